@@ -3642,7 +3642,7 @@ components:
         version: {type: integer, format: int64, minimum: 1, description: "Increases with every event."}
         caller: {type: string, description: "The caller that submitted it."}
         on_behalf_of: {type: string, description: "The person the caller acts for; empty when none was named."}
-        requester_proved: {type: boolean, description: "Whether the caller's token named that person. Absent if the caller only stated it."}
+        requester_proved: {type: boolean, description: "Whether a token, a form or the person's own key proves that person. Absent if the caller only stated it."}
         names:
           type: object
           additionalProperties: {type: string}

@@ -66,7 +66,7 @@ func (s *Server) resolveIdentity(ctx context.Context, x *exchange.Exchange, key,
 	}
 	if why := x.Config.Directory().Inactive[x.Caller.Person]; why != "" {
 		return problem.New(problem.Unauthenticated, "this key belongs to %s, who is inactive, because %s", x.Caller.Person, why).
-			With("WWW-Authenticate", `Bearer realm="countersign", error="invalid_token"`)
+			With("WWW-Authenticate", `Bearer realm="countersign", error="invalid_token"`).Because(problem.ErrKnownKey)
 	}
 	return nil
 }

@@ -1706,7 +1706,7 @@ type TicketSummary struct {
 	// Reason Why the ticket ended, in the words of the person or caller who ended it, or else as in `error`. Empty if there is no reason.
 	Reason string `json:"reason"`
 
-	// RequesterProved Whether the caller's token named that person. Absent if the caller only stated it.
+	// RequesterProved Whether a token, a form or the person's own key proves that person. Absent if the caller only stated it.
 	RequesterProved bool `json:"requester_proved,omitempty"`
 
 	// Requesters The people who counted as requesters at the submit. These are the caller's owners, and the person it acts for.
@@ -3199,7 +3199,6 @@ func RegisterHandlersWithBaseURL(router EchoRouter, si ServerInterface, baseURL 
 // RegisterHandlersWithOptions registers handlers using the supplied options,
 // including any per-operation middleware.
 func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options RegisterHandlersOptions) {
-
 	wrapper := ServerInterfaceWrapper{
 		Handler: si,
 	}
@@ -3237,11 +3236,9 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.POST(options.BaseURL+"/v1/tickets/:id/resolve", wrapper.ResolveTicket, options.OperationMiddlewares["resolveTicket"]...)
 	router.GET(options.BaseURL+"/v1/tickets/:id/result", wrapper.GetTicketResult, options.OperationMiddlewares["getTicketResult"]...)
 	router.POST(options.BaseURL+"/v1/tickets/:id/shred", wrapper.ShredTicket, options.OperationMiddlewares["shredTicket"]...)
-
 }
 
-type JwksRequestObject struct {
-}
+type JwksRequestObject struct{}
 
 type JwksResponseObject interface {
 	VisitJwksResponse(w http.ResponseWriter) error
@@ -3257,7 +3254,6 @@ type Jwks200JSONResponse struct {
 }
 
 func (response Jwks200JSONResponse) VisitJwksResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3269,8 +3265,7 @@ func (response Jwks200JSONResponse) VisitJwksResponse(w http.ResponseWriter) err
 	return err
 }
 
-type HealthzRequestObject struct {
-}
+type HealthzRequestObject struct{}
 
 type HealthzResponseObject interface {
 	VisitHealthzResponse(w http.ResponseWriter) error
@@ -3279,7 +3274,6 @@ type HealthzResponseObject interface {
 type Healthz200JSONResponse Health
 
 func (response Healthz200JSONResponse) VisitHealthzResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response); err != nil {
 		return err
@@ -3290,8 +3284,7 @@ func (response Healthz200JSONResponse) VisitHealthzResponse(w http.ResponseWrite
 	return err
 }
 
-type OpenapiRequestObject struct {
-}
+type OpenapiRequestObject struct{}
 
 type OpenapiResponseObject interface {
 	VisitOpenapiResponse(w http.ResponseWriter) error
@@ -3303,7 +3296,6 @@ type Openapi200ApplicationYamlResponse struct {
 }
 
 func (response Openapi200ApplicationYamlResponse) VisitOpenapiResponse(w http.ResponseWriter) error {
-
 	w.Header().Set("Content-Type", "application/yaml")
 	if response.ContentLength != 0 {
 		w.Header().Set("Content-Length", fmt.Sprint(response.ContentLength))
@@ -3317,8 +3309,7 @@ func (response Openapi200ApplicationYamlResponse) VisitOpenapiResponse(w http.Re
 	return err
 }
 
-type ReadyzRequestObject struct {
-}
+type ReadyzRequestObject struct{}
 
 type ReadyzResponseObject interface {
 	VisitReadyzResponse(w http.ResponseWriter) error
@@ -3327,7 +3318,6 @@ type ReadyzResponseObject interface {
 type Readyz200JSONResponse Health
 
 func (response Readyz200JSONResponse) VisitReadyzResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response); err != nil {
 		return err
@@ -3357,7 +3347,6 @@ type ListAuditEvents200JSONResponse struct {
 }
 
 func (response ListAuditEvents200JSONResponse) VisitListAuditEventsResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3377,7 +3366,6 @@ type ListAuditEvents200ApplicationXNdjsonResponse struct {
 }
 
 func (response ListAuditEvents200ApplicationXNdjsonResponse) VisitListAuditEventsResponse(w http.ResponseWriter) error {
-
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	if response.ContentLength != 0 {
 		w.Header().Set("Content-Length", fmt.Sprint(response.ContentLength))
@@ -3423,7 +3411,6 @@ type ListAuditEvents200TextCsvResponse struct {
 }
 
 func (response ListAuditEvents200TextCsvResponse) VisitListAuditEventsResponse(w http.ResponseWriter) error {
-
 	w.Header().Set("Content-Type", "text/csv")
 	if response.ContentLength != 0 {
 		w.Header().Set("Content-Length", fmt.Sprint(response.ContentLength))
@@ -3457,7 +3444,6 @@ type ListCallbackEndpoints200JSONResponse struct {
 }
 
 func (response ListCallbackEndpoints200JSONResponse) VisitListCallbackEndpointsResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3487,7 +3473,6 @@ type GetCallbackEndpoint200JSONResponse struct {
 }
 
 func (response GetCallbackEndpoint200JSONResponse) VisitGetCallbackEndpointResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3518,7 +3503,6 @@ type ListCallbackEndpointDeliveries200JSONResponse struct {
 }
 
 func (response ListCallbackEndpointDeliveries200JSONResponse) VisitListCallbackEndpointDeliveriesResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3549,7 +3533,6 @@ type DisableCallbackEndpoint200JSONResponse struct {
 }
 
 func (response DisableCallbackEndpoint200JSONResponse) VisitDisableCallbackEndpointResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3579,7 +3562,6 @@ type EnableCallbackEndpoint200JSONResponse struct {
 }
 
 func (response EnableCallbackEndpoint200JSONResponse) VisitEnableCallbackEndpointResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3612,7 +3594,6 @@ type RecoverCallbackEndpoint202JSONResponse struct {
 }
 
 func (response RecoverCallbackEndpoint202JSONResponse) VisitRecoverCallbackEndpointResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3645,7 +3626,6 @@ type GetCallbackEndpointStats200JSONResponse struct {
 }
 
 func (response GetCallbackEndpointStats200JSONResponse) VisitGetCallbackEndpointStatsResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3676,7 +3656,6 @@ type TestCallbackEndpoint200JSONResponse struct {
 }
 
 func (response TestCallbackEndpoint200JSONResponse) VisitTestCallbackEndpointResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3706,7 +3685,6 @@ type VerifyCallbackEndpoint200JSONResponse struct {
 }
 
 func (response VerifyCallbackEndpoint200JSONResponse) VisitVerifyCallbackEndpointResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3736,7 +3714,6 @@ type ListDeliveries200JSONResponse struct {
 }
 
 func (response ListDeliveries200JSONResponse) VisitListDeliveriesResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3766,7 +3743,6 @@ type GetDelivery200JSONResponse struct {
 }
 
 func (response GetDelivery200JSONResponse) VisitGetDeliveryResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3797,7 +3773,6 @@ type RedeliverDelivery202JSONResponse struct {
 }
 
 func (response RedeliverDelivery202JSONResponse) VisitRedeliverDeliveryResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3828,7 +3803,6 @@ type RedeliverDeliveries202JSONResponse struct {
 }
 
 func (response RedeliverDeliveries202JSONResponse) VisitRedeliverDeliveriesResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3859,7 +3833,6 @@ type ListEvents200JSONResponse struct {
 }
 
 func (response ListEvents200JSONResponse) VisitListEventsResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3879,7 +3852,6 @@ type ListEvents200TextEventStreamResponse struct {
 }
 
 func (response ListEvents200TextEventStreamResponse) VisitListEventsResponse(w http.ResponseWriter) error {
-
 	w.Header().Set("Content-Type", "text/event-stream")
 	if response.ContentLength != 0 {
 		w.Header().Set("Content-Length", fmt.Sprint(response.ContentLength))
@@ -3936,7 +3908,6 @@ type ExplainCall200JSONResponse struct {
 }
 
 func (response ExplainCall200JSONResponse) VisitExplainCallResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3967,7 +3938,6 @@ type GetRecovery200JSONResponse struct {
 }
 
 func (response GetRecovery200JSONResponse) VisitGetRecoveryResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -4003,7 +3973,6 @@ type ListTickets200JSONResponse struct {
 }
 
 func (response ListTickets200JSONResponse) VisitListTicketsResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -4027,7 +3996,6 @@ type ListTickets200TextCsvResponse struct {
 }
 
 func (response ListTickets200TextCsvResponse) VisitListTicketsResponse(w http.ResponseWriter) error {
-
 	w.Header().Set("Content-Type", "text/csv")
 	if response.ContentLength != 0 {
 		w.Header().Set("Content-Length", fmt.Sprint(response.ContentLength))
@@ -4095,7 +4063,6 @@ type SubmitTicket202JSONResponse struct {
 }
 
 func (response SubmitTicket202JSONResponse) VisitSubmitTicketResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -4141,7 +4108,6 @@ type GetTicket200JSONResponse struct {
 }
 
 func (response GetTicket200JSONResponse) VisitGetTicketResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -4202,7 +4168,6 @@ type AnswerTicket200JSONResponse struct {
 }
 
 func (response AnswerTicket200JSONResponse) VisitAnswerTicketResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -4237,7 +4202,6 @@ type CancelTicket200JSONResponse struct {
 }
 
 func (response CancelTicket200JSONResponse) VisitCancelTicketResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -4263,7 +4227,6 @@ type CancelTicket202JSONResponse struct {
 }
 
 func (response CancelTicket202JSONResponse) VisitCancelTicketResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -4299,7 +4262,6 @@ type DecideTicket200JSONResponse struct {
 }
 
 func (response DecideTicket200JSONResponse) VisitDecideTicketResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -4333,7 +4295,6 @@ type ListTicketEvents200JSONResponse struct {
 }
 
 func (response ListTicketEvents200JSONResponse) VisitListTicketEventsResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -4353,7 +4314,6 @@ type ListTicketEvents200TextEventStreamResponse struct {
 }
 
 func (response ListTicketEvents200TextEventStreamResponse) VisitListTicketEventsResponse(w http.ResponseWriter) error {
-
 	w.Header().Set("Content-Type", "text/event-stream")
 	if response.ContentLength != 0 {
 		w.Header().Set("Content-Length", fmt.Sprint(response.ContentLength))
@@ -4427,7 +4387,6 @@ type AskTicket200JSONResponse struct {
 }
 
 func (response AskTicket200JSONResponse) VisitAskTicketResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -4459,7 +4418,6 @@ type GetTicketReceipt200JSONResponse struct {
 }
 
 func (response GetTicketReceipt200JSONResponse) VisitGetTicketReceiptResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -4492,7 +4450,6 @@ type ResolveTicket200JSONResponse struct {
 }
 
 func (response ResolveTicket200JSONResponse) VisitResolveTicketResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -4529,7 +4486,6 @@ type GetTicketResult200JSONResponse struct {
 }
 
 func (response GetTicketResult200JSONResponse) VisitGetTicketResultResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -4558,7 +4514,6 @@ type GetTicketResult202JSONResponse struct {
 }
 
 func (response GetTicketResult202JSONResponse) VisitGetTicketResultResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -4610,7 +4565,6 @@ type ShredTicket200JSONResponse struct {
 }
 
 func (response ShredTicket200JSONResponse) VisitShredTicketResponse(w http.ResponseWriter) error {
-
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -4727,8 +4681,10 @@ type StrictServerInterface interface {
 	ShredTicket(ctx context.Context, request ShredTicketRequestObject) (ShredTicketResponseObject, error)
 }
 
-type StrictHandlerFunc func(ctx echo.Context, request any) (any, error)
-type StrictMiddlewareFunc func(f StrictHandlerFunc, operationID string) StrictHandlerFunc
+type (
+	StrictHandlerFunc    func(ctx echo.Context, request any) (any, error)
+	StrictMiddlewareFunc func(f StrictHandlerFunc, operationID string) StrictHandlerFunc
+)
 
 func NewStrictHandler(ssi StrictServerInterface, middlewares []StrictMiddlewareFunc) ServerInterface {
 	return &strictHandler{ssi: ssi, middlewares: middlewares}

@@ -66,7 +66,7 @@ func (s *Server) resolveRunKey(ctx context.Context, x *exchange.Exchange, key, i
 
 func endedRunKey(why string) error {
 	return problem.New(problem.Unauthenticated, "this key no longer works: %s; ask for a new run", why).
-		With("WWW-Authenticate", `Bearer realm="countersign", error="invalid_token"`).Because(problem.ErrRunKey)
+		With("WWW-Authenticate", `Bearer realm="countersign", error="invalid_token"`).Because(problem.ErrKnownKey)
 }
 
 // RequestRun opens the ticket of a run, or returns the one that the Idempotency-Key opened before.

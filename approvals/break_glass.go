@@ -60,11 +60,27 @@ func (t Ticket) ownCall(person string, b *BreakGlass) bool {
 	return t.AllowsOwnBypass(b) && slices.Contains(t.Requesters(), person)
 }
 
+func (t Ticket) refuseOwnBypass(b *BreakGlass) *Error {
+	if b != nil && b.OwnCalls && !t.AllowsOwnBypass(b) {
+		return refuse(CodeSelfApproval, "you can break the glass on your own form's call only if its rule has assurance: passkey")
+	}
+	return refuse(CodeSelfApproval, "you count as the requester of this call and so cannot decide on it")
+}
+
+// OwnBypassRefusal returns a refusal if the current policy no longer allows a requester's bypass. It would be announced,
+// and then not count.
+func (t Ticket) OwnBypassRefusal(person string, today Plan, dir Directory) *Error {
+	if today.Action != ActionApprove || t.mayBypass(person, today, dir) {
+		return nil
+	}
+	return refuse(CodeSelfApproval, "the current policy does not let you break the glass on your own call")
+}
+
 // refuseBypass returns why a person may not bypass the stages, or nil. A person who denied the call may not.
 func (t Ticket) refuseBypass(person string, dir Directory) *Error {
 	switch {
 	case t.requesters(dir)[person] && !t.ownCall(person, t.Plan.BreakGlass):
-		return refuse(CodeSelfApproval, "you count as the requester of this call and so cannot decide on it")
+		return t.refuseOwnBypass(t.Plan.BreakGlass)
 	case !t.mayBypass(person, t.Plan, dir):
 		return refuse(CodeNotApprover, "you may not break the glass for this request")
 	case t.denied(person, dir):

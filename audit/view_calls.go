@@ -30,7 +30,7 @@ func callViewRow(t approvals.Ticket, events []approvals.Event) viewRow {
 		"query": t.Call.Query, "state": t.State, "send_state": send, "may_have_been_made": nil, "finding": nil, "reason": nil,
 		"requesters": t.Requesters(), "approvers": t.Approvers(), "report": t.Plan.Report,
 		"created_at": BundleTime(t.CreatedAt), "approved_at": timeOrNull(t.ApprovedAt), "sent_at": nil, "finished_at": timeOrNull(t.FinishedAt),
-		"slack_channel": nil, "slack_message": nil, "own_break_glass": slices.ContainsFunc(t.Decisions, t.OwnBypass),
+		"slack_channel": nil, "slack_message": nil, "own_break_glass": slices.ContainsFunc(t.Approvals(), t.OwnBypass),
 	}
 	r.setCall(t)
 	if mayRevealHidden(t.Call.Query, t.Plan.Redact) {

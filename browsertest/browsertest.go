@@ -188,7 +188,8 @@ const find1 = `(sel.startsWith("//") ? document.evaluate(sel, document, null, 9,
 // Clear empties an input as a person would, by selecting all of it.
 func (t *Tab) Clear(selector string) {
 	t.tb.Helper()
-	t.Run(fmt.Sprintf(`document.querySelector(%q).select()`, selector))
+	const selected = `(sel) => { const n = document.querySelector(sel); n?.select(); return !!n; }`
+	t.watch("select the text of "+selector, poll(selected, selector))
 	t.Type(selector, "\b")
 }
 

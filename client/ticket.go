@@ -64,7 +64,7 @@ type Ticket struct {
 	Justification string            `json:"justification"`
 	Metadata      map[string]string `json:"metadata"`
 	Callback      Callback          `json:"callback"`
-	// RequesterProved is set if the caller's token named OnBehalfOf.
+	// RequesterProved is set if a token, a form or the person's own key proves OnBehalfOf.
 	RequesterProved bool `json:"requester_proved,omitempty"`
 	// Names has the names to show for people who are stored under a Slack account; see [Ticket.Name].
 	Names map[string]string `json:"names,omitempty"`

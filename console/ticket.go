@@ -86,6 +86,8 @@ type ticketPage struct {
 // form is the actions that the visitor may take, and what they have typed.
 type form struct {
 	Decide, Ask, Answer, Cancel, Glass, Resolve bool
+	// Own is set if the visitor counts as the requester.
+	Own bool
 	// Change is the page on which the visitor can change the call, or "".
 	Change string
 	// Later is a later stage that asks the visitor, or "".
@@ -395,6 +397,7 @@ func (v *visit) form(t approvals.Ticket, story account.Account, s describe.Sheet
 		Answer: t.State == approvals.NeedsInfo && t.MayAnswer(v.name, v.dir()),
 		Cancel: !t.Done() && v.offersCancel(t),
 		Change: v.changeLink(t),
+		Own:    v.config.Requester(v.name, t),
 	}
 	inDoubt := t.State == approvals.OutcomeUnknown || t.EndedInDoubt() && t.Finding == nil
 	f.Resolve = inDoubt && v.may(operator) && !v.config.Requester(v.name, t)

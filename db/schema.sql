@@ -1279,8 +1279,12 @@ CREATE VIEW audit.calls WITH (security_barrier='true') AS
     NULLIF(((card.data -> 'card'::text) ->> 'channel'::text), ''::text) AS slack_channel,
     NULLIF(((card.data -> 'card'::text) ->> 'ts'::text), ''::text) AS slack_message,
     (EXISTS ( SELECT
-           FROM public.decisions d
-          WHERE ((d.ticket_id = t.id) AND (d.verdict = 'break_glass'::text) AND ((c.plan -> 'excluded'::text) ? d.person)))) AS own_break_glass
+           FROM ( SELECT x.person,
+                    x.verdict,
+                    row_number() OVER (ORDER BY x.seq) AS "position"
+                   FROM public.decisions x
+                  WHERE (x.ticket_id = t.id)) d
+          WHERE ((d.verdict = 'break_glass'::text) AND ((c.plan -> 'excluded'::text) ? d.person) AND ((t.lapses ->> (d."position")::text) IS NULL)))) AS own_break_glass
    FROM (((public.tickets t
      JOIN public.calls c ON ((c.ticket_id = t.id)))
      CROSS JOIN LATERAL ( SELECT COALESCE(t.amended_plan, c.plan) AS plan,
@@ -1336,7 +1340,7 @@ COMMENT ON COLUMN audit.calls.slack_channel IS 'The ID of the Slack conversation
 
 COMMENT ON COLUMN audit.calls.slack_message IS 'The ts of that card.';
 
-COMMENT ON COLUMN audit.calls.own_break_glass IS 'Whether one of its requesters broke the glass on it.';
+COMMENT ON COLUMN audit.calls.own_break_glass IS 'Whether one of its requesters broke the glass on it, and that has not lapsed.';
 
 CREATE VIEW audit.config_history WITH (security_barrier='true') AS
  SELECT l.seq AS sequence,

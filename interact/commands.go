@@ -126,9 +126,13 @@ func (d *Desk) list(ctx context.Context, v viewer, title string, note func(appro
 }
 
 func (d *Desk) listRequests(ctx context.Context, v viewer) (render.Message, string, error) {
-	return d.list(ctx, v, "Your requests", noteForRequester, func() ([]approvals.Ticket, error) {
-		return d.requests(ctx, v, render.MaxListing+1) // one extra shows whether there are more
-	})
+	const title = "Your requests"
+	tickets, err := d.requests(ctx, v, render.MaxListing+1) // one extra shows whether there are more
+	if err != nil || len(tickets) <= render.MaxListing {
+		return d.list(ctx, v, title, noteForRequester, func() ([]approvals.Ticket, error) { return tickets, err })
+	}
+	items, err := d.items(ctx, v, tickets[:render.MaxListing], d.commandLinkTimeout(), noteForRequester)
+	return render.FirstOfMany(title, items, v.now), outcomeListed, err
 }
 
 func (d *Desk) hasRequests(ctx context.Context, v viewer) bool {

@@ -98,7 +98,7 @@ func TestMineListsOwnRequests(t *testing.T) {
 	for range 30 {
 		o.submit(t, oneApproval)
 	}
-	require.Contains(t, o.slash(t, ana, "mine").Text, "and 1 more", "the newest; how many there ever were is not counted")
+	require.Contains(t, o.slash(t, ana, "mine").Text, "There are more.", "how many there ever were is not counted")
 }
 
 func TestShowRequiresInvolvement(t *testing.T) {

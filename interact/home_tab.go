@@ -162,7 +162,7 @@ func (d *Desk) requests(ctx context.Context, v viewer, limit int) ([]approvals.T
 	}
 	// A call on behalf of a caller counts as made for that caller's owners.
 	names := slices.Concat(v.dir.StoredNames(v.person.Name), []string{v.person.Slack, v.person.Email}, v.person.Accounts, callers)
-	all, err := d.store.RequestedBy(ctx, names, callers, limit)
+	all, err := d.store.RequestedByOpenFirst(ctx, names, callers, limit)
 	if err != nil {
 		return nil, err
 	}

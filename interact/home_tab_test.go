@@ -122,7 +122,7 @@ func TestHomeTabSaysThatOlderRequestsAreLeftOut(t *testing.T) {
 	for range slack.MaxHomeRequests {
 		o.ask(t, oneApproval)
 	}
-	require.NotContains(t, o.home(t, ana).Text, "Older requests")
+	require.NotContains(t, o.home(t, ana).Text, "Further requests")
 	o.ask(t, oneApproval)
-	require.Contains(t, o.home(t, ana).Text, "Older requests are not listed.")
+	require.Contains(t, o.home(t, ana).Text, "Further requests are not listed.")
 }

@@ -36,7 +36,7 @@ type store interface {
 	PrepareCard(ctx context.Context, n db.NewCard) (db.Card, error)
 	ReportRejectedBlocks(ctx context.Context, what string) error
 	ReportRefusedClick(ctx context.Context, why string) error
-	RequestedBy(ctx context.Context, names, callers []string, limit int) ([]approvals.Ticket, error)
+	RequestedByOpenFirst(ctx context.Context, names, callers []string, limit int) ([]approvals.Ticket, error)
 	ReviewByHandle(ctx context.Context, handle string) (db.Review, error)
 	RunFailures(ctx context.Context, t approvals.Ticket) (map[approvals.State]int, error)
 	SetBack() time.Time

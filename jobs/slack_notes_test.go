@@ -83,7 +83,7 @@ func TestE2EQuestionAndAnswerAppearInTheThreadAndOnTheCard(t *testing.T) {
 	require.Contains(t, all[2].Text, "> The one of case 991 <@U0CHEN>")
 	require.Equal(t, card.TS, all[2].ThreadTS)
 	space.await("the answer on the card", func(all []emulator.Message) bool {
-		return strings.Contains(all[0].Text, "1 question, answered\n@bo asked: \n> Which <!channel> is this for?\nAnswer: \n> The one of case 991 <@U0CHEN>")
+		return strings.Contains(all[0].Text, "1 question, answered\n@bo asked: \n> Which <!channel> is this for?\nAnswer (the call is unchanged): \n> The one of case 991 <@U0CHEN>")
 	})
 	w.decide(id, "ana", approvals.Approve)
 	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)

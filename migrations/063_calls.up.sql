@@ -87,8 +87,9 @@ SELECT t.id AS ticket, t.caller, c.upstream, c.method, c.path,
     c.plan->'report' AS report, t.created_at, t.approved_at,
     CASE WHEN p.send_state <> 'not_sent' THEN t.execution_started_at END AS sent_at, t.finished_at,
     nullif(card.data->'card'->>'channel', '') AS slack_channel, nullif(card.data->'card'->>'ts', '') AS slack_message,
-    EXISTS (SELECT FROM public.decisions d
-        WHERE d.ticket_id = t.id AND d.verdict = 'break_glass' AND c.plan->'excluded' ? d.person) AS own_break_glass
+    EXISTS (SELECT FROM (SELECT x.person, x.verdict, row_number() OVER (ORDER BY x.seq) AS position
+            FROM public.decisions x WHERE x.ticket_id = t.id) d
+        WHERE d.verdict = 'break_glass' AND c.plan->'excluded' ? d.person AND t.lapses->>d.position::text IS NULL) AS own_break_glass
 FROM public.tickets t JOIN public.calls c ON c.ticket_id = t.id
 CROSS JOIN LATERAL (SELECT coalesce(t.amended_plan, c.plan) AS plan, public.send_state(t.state, t.result, t.problem, t.grant_state, t.id) AS send_state,
     coalesce(t.grant_state->>'id' <> t.id AND NOT coalesce(t.amended_plan, c.plan) ? 'reopened', false) AS covered) p
@@ -115,7 +116,7 @@ COMMENT ON COLUMN audit.calls.sent_at IS 'When the last attempt began; null if t
 COMMENT ON COLUMN audit.calls.finished_at IS 'When the ticket ended; null if it has not.';
 COMMENT ON COLUMN audit.calls.slack_channel IS 'The ID of the Slack conversation with its first card; null if it had none.';
 COMMENT ON COLUMN audit.calls.slack_message IS 'The ts of that card.';
-COMMENT ON COLUMN audit.calls.own_break_glass IS 'Whether one of its requesters broke the glass on it.';
+COMMENT ON COLUMN audit.calls.own_break_glass IS 'Whether one of its requesters broke the glass on it, and that has not lapsed.';
 
 -- It reads the events behind audit.people by their index. The view would read every name for each call.
 CREATE OR REPLACE FUNCTION audit.person(stored text) RETURNS text

@@ -115,7 +115,7 @@ func (s snapshot) outcomeRecipients() []string {
 	if !neededApproval && !s.scheduledFailed() {
 		return nil
 	}
-	if !s.tellsOutcomes() || s.endedOwnRequest() {
+	if !s.tellsOutcomes() || s.endedOwnRequest() || s.needsNoOutcome() {
 		return nil
 	}
 	who := s.onBehalfOf()
@@ -123,6 +123,16 @@ func (s snapshot) outcomeRecipients() []string {
 		who = t.Answering(s.dir)
 	}
 	return s.slackIDs(who)
+}
+
+// needsNoOutcome reports whether a call that asked no one has ended in a way that its requester sees elsewhere: in the
+// message about its run, or as a success of their own command. A call in doubt is always told.
+func (s snapshot) needsNoOutcome() bool {
+	t := s.ticket
+	if !t.UsesGrant() || t.State == approvals.OutcomeUnknown || t.EndedInDoubt() {
+		return false
+	}
+	return t.Grant.Run != nil || t.Plan.Personal() && t.State == approvals.Succeeded
 }
 
 // planOutcome plans the direct messages about a ticket's outcome. Everyone who was told that it is unknown also hears how

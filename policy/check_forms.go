@@ -103,9 +103,7 @@ func (d *decoder) checkFormCall(f formDraft, caller callerDraft, u Upstream) {
 func (d *decoder) warnOfHiddenFields(f formDraft, path []string) {
 	for _, r := range d.draft.rules {
 		m := r.Match
-		applies := (m.Upstream == "" || m.Upstream == f.Call.Upstream) && mayShare(m.Methods, []string{f.Call.Method}) &&
-			mayShare(m.Callers, []string{f.Caller}) && len(m.Tools) == 0 && r.route.Fits(path, true)
-		if !applies {
+		if !f.mayMatch(m, r.route, path) {
 			continue
 		}
 		hidden := display.NewRedaction(r.Redact)

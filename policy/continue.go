@@ -149,22 +149,30 @@ func lostGuard(r, later Rule) string {
 	return ""
 }
 
-// GlassBlockers names each rule with continue that asks without a break_glass, with the first later rule whose
-// break_glass it may take away.
-func (c *Config) GlassBlockers() (pairs [][2]string) {
+// GlassBlockers names each rule with continue that asks without a break_glass or without own_calls, with the first later
+// rule from which it may take that away, and the setting.
+func (c *Config) GlassBlockers() (found [][3]string) {
 	for i, r := range c.Rules {
-		if !r.Continue || r.Action != approvals.ActionApprove || r.BreakGlass != nil {
-			continue
-		}
 		added := ruleDraft{Rule: r, route: c.rules.paths[i]}
-		for j := i + 1; j < len(c.Rules); j++ {
-			if later := c.Rules[j]; later.BreakGlass != nil && added.mayOverlap(&ruleDraft{Rule: later, route: c.rules.paths[j]}) {
-				pairs = append(pairs, [2]string{r.Name, later.Name})
+		for j := i + 1; j < len(c.Rules) && r.Continue && r.Action == approvals.ActionApprove; j++ {
+			later := c.Rules[j]
+			if setting := lostBypass(r.BreakGlass, later.BreakGlass); setting != "" && added.mayOverlap(&ruleDraft{Rule: later, route: c.rules.paths[j]}) {
+				found = append(found, [3]string{r.Name, later.Name, setting})
 				break
 			}
 		}
 	}
-	return pairs
+	return found
+}
+
+func lostBypass(added, own *approvals.BreakGlass) (setting string) {
+	switch {
+	case own != nil && added == nil:
+		return "break_glass"
+	case own != nil && own.OwnCalls && !added.OwnCalls:
+		return "own_calls"
+	}
+	return ""
 }
 
 // mayOverlap reports whether one call could match two rules. It ignores their conditions.

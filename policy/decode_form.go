@@ -9,6 +9,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"countersign/internal/form"
+	"countersign/policy/internal/cel"
 	"countersign/policy/internal/yamlfile"
 )
 
@@ -86,6 +87,9 @@ func (d *decoder) formField(n ast.Node, names registry) (f form.Field) {
 	f.Currency, f.Min, f.Max, f.Options = strings.ToUpper(currency.Text), low.Text, high.Text, yamlfile.Texts(options)
 	if _, err := regexp.Compile(f.Pattern); err != nil {
 		d.Problem(pattern.At, "use RE2 syntax", "pattern is not a regular expression")
+	}
+	if currencyPattern.MatchString(f.Currency) && !cel.KnownCurrency(f.Currency) {
+		d.Warn(currency.At, "correct it, or use an integer", "%s is not a currency of ISO 4217, so its amounts are sent in hundredths", f.Currency)
 	}
 	for i, option := range options {
 		d.checkFitsSlack(option, maxOptionLabel)

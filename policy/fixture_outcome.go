@@ -80,7 +80,9 @@ func (c *Config) fillCase(o *fixtures.Outcome, one *Case) bool {
 		o.ReportUnknown("requester", one.OnBehalfOf, phrase.SortedKeys(o.People), one.Line)
 		return false
 	}
-	call, mistakes := c.Fill(f, person, one.Fields)
+	requester := c.requesterFacts(person)
+	requester["email"] = cmp.Or(requester["email"], "requester@example.com") // a test cannot ask Slack for theirs
+	call, mistakes := c.fill(f, requester, one.Fields)
 	if person != "" && !c.MayUseForm(person, f) {
 		mistakes = FormMistakes{"": "The form is not for " + person + "."}
 	}

@@ -7,6 +7,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/form"
+	"countersign/policy/internal/urlpath"
 )
 
 // Form lets people ask for a call. It only builds the call, which the rules then treat like any other.
@@ -60,8 +61,12 @@ type FormMistakes map[string]string
 
 // Fill builds a form's call from what a person has entered, by field. It does not check who may use the form.
 func (c *Config) Fill(f Form, person string, entered map[string]string) (approvals.Call, FormMistakes) {
+	return c.fill(f, c.requesterFacts(person), entered)
+}
+
+func (c *Config) fill(f Form, requester, entered map[string]string) (approvals.Call, FormMistakes) {
 	upstream, _ := c.Upstream(f.Call.Upstream)
-	b := callBuilder{fields: make(map[string]any), requester: c.requesterFacts(person), paths: upstream.Allowlist().Paths, mistakes: FormMistakes{}}
+	b := callBuilder{fields: make(map[string]any), requester: requester, paths: upstream.Allowlist().Paths, mistakes: FormMistakes{}}
 	texts := make(map[string]string)
 	for _, field := range f.Fields {
 		switch value, text, err := field.Read(entered[field.Name]); {
@@ -114,4 +119,24 @@ func FormRefusal(plan approvals.Plan) string {
 		return "This call is refused: " + reason + "."
 	}
 	return fmt.Sprintf("Rule %q denies this call: %s.", plan.Rule, reason)
+}
+
+// mayMatch reports whether a rule could match a call of the form. path has the segments of its path, with any values.
+func (f Form) mayMatch(m Match, route urlpath.Template, path []string) bool {
+	return (m.Upstream == "" || m.Upstream == f.Call.Upstream) && mayShare(m.Methods, []string{f.Call.Method}) &&
+		mayShare(m.Callers, []string{f.Caller}) && len(m.Tools) == 0 && route.Fits(path, true)
+}
+
+// FormsWithoutOwnCalls names each form whose rule has own_calls but no passkey, with that rule.
+func (c *Config) FormsWithoutOwnCalls() (pairs [][2]string) {
+	for _, f := range c.Forms {
+		u, _ := c.Upstream(f.Call.Upstream)
+		path, _ := u.splitPath(strings.Join(f.Call.path.literals, "x"))
+		for i, r := range c.Rules {
+			if b := r.BreakGlass; b != nil && b.OwnCalls && b.Assurance == approvals.AssuranceNone && f.mayMatch(r.Match, c.rules.paths[i], path) {
+				pairs = append(pairs, [2]string{f.Name, r.Name})
+			}
+		}
+	}
+	return pairs
 }

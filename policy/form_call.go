@@ -171,8 +171,10 @@ func (b *callBuilder) segment(e *cel.Expression, text string) string {
 	climbs := slices.ContainsFunc(parts, func(part string) bool { return strings.Trim(part, ". ") == "" })
 	splits := !slices.Equal(parts, []string{text}) && (!b.paths.ExactRouting || b.paths.ObjectKeys)
 	switch err := b.paths.Check("/" + encoded); {
-	case len(parts) == 0 || climbs || splits:
-		b.blame(e, "This is a part of an address, so it cannot be empty, be only dots, or have a slash.")
+	case len(parts) > 0 && splits:
+		b.blame(e, "This is a part of an address, so it cannot have a slash or a backslash.")
+	case len(parts) == 0 || climbs:
+		b.blame(e, "This is a part of an address, so it cannot be empty, or have a part that is only dots.")
 	case err != nil:
 		b.blame(e, "This is a part of an address, and has a character that is not allowed there.")
 	}

@@ -81,6 +81,7 @@ func TestMistakesInAFormAreFoundAtLoad(t *testing.T) {
 		"at most 100 options":            {"Charge, type: text", "Charge, type: choice, options: [" + strings.Join(options, ",") + "]"},
 		"type money needs currency":      {"currency: EUR, ", ""},
 		"type text has no max":           {"Charge, type: text", "Charge, type: text, max: 3"},
+		"JYP is not a currency":          {"EUR", "JYP"},
 		"min is above max":               {"max: 500", "min: 501, max: 500"},
 		`no field "charg"`:               {"fields.charge", "fields.charg"},
 		"cannot read requester.slack":    {"{{ fields.charge }}", "{{ fields.charge + requester.slack }}"},

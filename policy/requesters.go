@@ -48,7 +48,7 @@ var ErrNoRequester = errors.New("must be the name or e-mail address of a configu
 func (c *Config) RequesterOf(caller Caller, who string) (string, error) {
 	switch person, known := PersonOf(c.directory, cmp.Or(who, caller.Person)); {
 	case caller.Person != "" && person != caller.Person:
-		return "", fmt.Errorf("is not %s, whose own caller this is; leave it out", caller.Person)
+		return "", fmt.Errorf("is not a listed name or address of %s, whose own caller this is; leave it out", caller.Person)
 	case known:
 		return person, nil
 	}

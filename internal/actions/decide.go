@@ -42,6 +42,11 @@ func (u User) Decide(v Vote) db.Decide {
 		if !Permitted(err) || v.Verdict == approvals.Deny {
 			return tr, refusal.Explain(err, u.Config, t, v.Decision)
 		}
+		if t.OwnBypass(v.Decision) {
+			if why := t.OwnBypassRefusal(v.Person, u.Config.AtSend(t, now), u.Config.Directory().At(now)); why != nil {
+				return t.Refuse(u.Actor, tried, why, now)
+			}
+		}
 		if obstacle := checks.Obstacle(WithDestination(describe.Subject{Ticket: t}, u.Status, u.Config)); obstacle != "" {
 			return t.Refuse(u.Actor, tried, CannotApprove(obstacle), now)
 		}

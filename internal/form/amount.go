@@ -34,7 +34,12 @@ func (f Field) parseAmount(entered string) (*big.Rat, error) {
 	// In these two cases, English notation is the only likely reading.
 	thousands, thousandths := f.Decimals == 0 && strings.Contains(text, ","), f.Decimals >= 3 && strings.Contains(text, ".")
 	if unclearAmount.MatchString(text) && !thousands && !thousandths {
-		return nil, mistake("%s can be read in two ways. Type thousands without a separator, as in %s.", text, notDigit.ReplaceAllString(text, ""))
+		whole, fraction := text[:len(text)-4], strings.TrimRight(text[len(text)-3:], "0")
+		small := strings.TrimSuffix(whole+"."+fraction, ".")
+		if len(fraction) > f.Decimals { // it would be refused too
+			return nil, mistake("%s can be read in two ways. Type thousands without a separator, as in %s.", text, notDigit.ReplaceAllString(text, ""))
+		}
+		return nil, mistake("%s can be read in two ways. Type %s or %s.", text, small, notDigit.ReplaceAllString(text, ""))
 	}
 	parts := pointAmount.FindStringSubmatch(text)
 	if parts == nil {

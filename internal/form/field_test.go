@@ -23,7 +23,7 @@ func TestRead(t *testing.T) {
 		{euros, map[string]any{
 			"49": 4900, "19.99": 1999, "1,5": 150, "1.000,50": 100050, "1,000.50": 100050, "1 000,50": 100050, "1'000.50": 100050, "1\u202f000": 100000,
 			"1,00,000.00": 10000000, "1.000.000": 100000000, " € 5 ": 500, "5 eur": 500, ".5": 50, "0.070": 7, "+3": 300, "92233720368547758.07": 1<<63 - 1,
-			"1,000": "!two ways", "1.234": "!two ways", "0.001": "!2 decimal places", "0": "!above zero", "-5": "!above zero", "": "!required", " ": "!required",
+			"1,000": "!two ways", "1.234": "!as in 1234", "12.500": "!Type 12.5 or 12500", "0.001": "!2 decimal places", "0": "!above zero", "-5": "!above zero", "": "!required", " ": "!required",
 			"$5": "!amount in EUR", "1e3": "!amount in EUR", "1,2,3": "!amount in EUR", "1,00.5": "!amount in EUR", "10 00": "!amount in EUR", "€": "!amount in EUR",
 			"0x10": "!amount in EUR", "1/2": "!amount in EUR", "92233720368547758.08": "!too large",
 		}},

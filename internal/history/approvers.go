@@ -149,6 +149,9 @@ func (l *listing) addRule(row Approver, r rule) {
 		}
 	}
 	row.Stage, row.Needs = BreakGlass, "1 alone"
+	if r.BreakGlass.OwnCalls {
+		row.Needs += ", also on their own calls"
+	}
 	l.addNames(row, r.BreakGlass.From)
 }
 

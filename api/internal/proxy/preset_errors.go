@@ -29,7 +29,7 @@ var retryableCodes = []string{problem.QuotaExceeded, problem.Overloaded, problem
 
 // WriteError writes an error of a proxied request in the format of the upstream's API.
 func WriteError(c echo.Context, f *problem.Error, upstream policy.Upstream) error {
-	if f.Code == problem.Unauthenticated && !errors.Is(f, problem.ErrRunKey) {
+	if f.Code == problem.Unauthenticated && !errors.Is(f, problem.ErrKnownKey) {
 		f.Detail = keyAdvice(c.Request(), upstream)
 	}
 	format := upstream.ErrorFormat

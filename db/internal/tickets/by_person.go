@@ -74,6 +74,20 @@ func (s *Store) OpenAskedUnder(ctx context.Context, names []string, limit int) (
 // RequestedBy lists the newest tickets that one of callers submitted, or that were submitted on behalf of one of names,
 // ignoring case. Each caller and each name is an index scan. It loads the same fields as [Store.OpenNaming].
 func (s *Store) RequestedBy(ctx context.Context, names, callers []string, limit int) ([]approvals.Ticket, error) {
+	return s.requestedBy(ctx, names, callers, limit, limit, "")
+}
+
+// recentRequests is how far back, for each caller and each name, a list looks for requests that have not ended.
+const recentRequests = 200
+
+// RequestedByOpenFirst is [Store.RequestedBy] for a short list. It begins with the recent tickets that have not ended.
+func (s *Store) RequestedByOpenFirst(ctx context.Context, names, callers []string, limit int) ([]approvals.Ticket, error) {
+	return s.requestedBy(ctx, names, callers, max(limit, recentRequests), limit, "t.finished_at IS NOT NULL, ")
+}
+
+// requestedBy reads the newest tickets of each caller and name, up to among, and returns up to limit. first begins
+// their ORDER BY.
+func (s *Store) requestedBy(ctx context.Context, names, callers []string, among, limit int, first string) ([]approvals.Ticket, error) {
 	// The database's locale decides what lower() does, so it is applied to both sides. In the C locale, it changes only ASCII.
 	spellings := make([]string, 0, 2*len(names))
 	for _, n := range names {
@@ -88,5 +102,5 @@ func (s *Store) RequestedBy(ctx context.Context, names, callers []string, limit 
 			SELECT ticket_id FROM unnest($2::text[]) AS who (name), LATERAL (
 				SELECT ticket_id FROM calls WHERE on_behalf_of <> '' AND lower(on_behalf_of) = lower(who.name)
 				ORDER BY ticket_id DESC LIMIT $3) newest)
-		ORDER BY t.id DESC LIMIT $3`, callers, slices.Compact(spellings), limit)
+		ORDER BY `+first+`t.id DESC LIMIT $4`, callers, slices.Compact(spellings), among, limit)
 }

@@ -21,8 +21,9 @@ const (
 	AllForms = "*"
 	// ActionChange opens the form of a ticket with its values.
 	ActionChange = "cs.change"
-	// CallbackForm is the callback id of a form, and CallbackForms that of the list of all forms.
-	CallbackForm  = "cs.form"
+	// CallbackForm is the callback id of a form.
+	CallbackForm = "cs.form"
+	// CallbackForms is the callback id of the list of all forms.
 	CallbackForms = "cs.forms"
 )
 

@@ -70,7 +70,7 @@ func Home(h HomeTab) slackgo.HomeTabViewRequest {
 		blocks = append(blocks, h.part("a", "You asked", "You have no open questions. When you click Ask for details on a card, the request appears here until your question is answered.", h.Asked, h.More.Asked, MaxHomeAsked)...)
 		blocks = append(blocks, h.part("r", "Your requests", "You have no requests. Calls made on your behalf, or by a caller you own, appear here.", h.Requests, h.More.Requests, MaxHomeRequests)...)
 		if h.OlderRequests {
-			blocks = append(blocks, contextLine("r:older", "Older requests are not listed."))
+			blocks = append(blocks, contextLine("r:older", "Further requests are not listed."))
 		}
 	}
 	blocks = append(blocks, contextLine("foot", "Updated "+stamp(h.Now, "{date_short_pretty} {time_secs}", "2006-01-02 15:04:05 UTC")+

@@ -2,6 +2,7 @@ package render
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	slackgo "github.com/slack-go/slack"
@@ -20,6 +21,14 @@ const maxListingBytes = 19_000
 // are counted but not shown.
 func Listing(title string, items []HomeItem, now time.Time) Message {
 	return listing(fmt.Sprintf("%s: %s", title, plural.Count(len(items), "request", "requests")), items, now)
+}
+
+// FirstOfMany is [Listing] for the beginning of a list whose length is not known.
+func FirstOfMany(title string, items []HomeItem, now time.Time) Message {
+	m := listing(title, items, now)
+	m.Blocks = slices.DeleteFunc(m.Blocks, func(b slackgo.Block) bool { return b.ID() == "more" })
+	m.Blocks = append(m.Blocks, contextLine("more", "There are more. The console lists them all; type `/approvals login`."))
+	return m
 }
 
 // Single renders one request as the reply to a command.

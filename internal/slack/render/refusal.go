@@ -2,6 +2,7 @@ package render
 
 import (
 	"cmp"
+	"strings"
 
 	"countersign/approvals"
 	"countersign/internal/call/describe"
@@ -48,6 +49,9 @@ func Refusal(code approvals.Code, message string) string {
 func RefusalToBypass(code approvals.Code, message string) string {
 	if code == approvals.CodeNotApprover {
 		return "You may not break the glass for this request, so nothing was done. The card lists the approvers."
+	}
+	if code == approvals.CodeSelfApproval && strings.Contains(message, "glass") {
+		return "Nothing was done. " + describe.Capital(describe.ShortLine(message, 300)) + "."
 	}
 	return Refusal(code, message)
 }

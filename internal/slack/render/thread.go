@@ -75,14 +75,20 @@ func (v View) mentionAsked(asked []string) []string {
 }
 
 // Asked renders a question for a card's thread. It mentions the known requesters.
-func Asked(v View, q approvals.Question) Message {
+func Asked(v View, q approvals.Question) Message { return AskedWith(v, q, true) }
+
+// AskedWith is [Asked] for requesters who may get no direct message.
+func AskedWith(v View, q approvals.Question, direct bool) Message {
 	text := ":question: " + v.person(q.Person) + " asked "
 	otherwise := "with " + code("POST /v1/tickets/"+v.Ticket.ID+"/answers", 80) + "."
 	if v.Ticket.Plan.Form() != "" {
-		otherwise = "in the console."
+		otherwise = "in the console; type `/approvals login`."
 	}
 	if who := v.requesters(); len(who) > 0 {
-		text += list(who, " and ") + " for details. While the question is open, answer in the direct message from Countersign, or " + otherwise
+		if direct {
+			otherwise = "in the direct message from Countersign, or " + otherwise
+		}
+		text += list(who, " and ") + " for details. While the question is open, answer " + otherwise
 	} else {
 		text += "*" + mrkdwn(v.Ticket.Caller, roomName) + "* for details. While the question is open, answer " + otherwise
 	}

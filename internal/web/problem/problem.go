@@ -188,9 +188,9 @@ func BadParameter(name, format string, args ...any) *Error {
 	return List(InvalidParameter, []Item{{Parameter: name, Detail: fmt.Sprintf(format, args...)}})
 }
 
-// ErrRunKey is the cause of an [Unauthenticated] problem for a run's key that no longer works. Its detail says why, so no
+// ErrKnownKey is the cause of an [Unauthenticated] problem for a known key that no longer works. Its detail says why, so no
 // interface replaces it with advice on how to send a key.
-var ErrRunKey = errors.New("the run's key no longer works")
+var ErrKnownKey = errors.New("the key no longer works")
 
 // Unsupported returns the problem for a call that needs a feature that the gate does not have.
 func Unsupported(why string) *Error {

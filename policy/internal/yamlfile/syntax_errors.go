@@ -70,10 +70,10 @@ func syntaxHint(at Pos) string {
 		return commentHint
 	case strings.ContainsFunc(line, func(r rune) bool { return r > unicode.MaxASCII && unicode.IsSpace(r) }):
 		return "the line has a no-break space or another Unicode space: replace it with an ordinary one"
-	case titleLine.MatchString(line) && strings.Contains(line, "{{"):
-		return `put the title in quotes: title: "{{ body.customer }} gets a refund"`
 	case strings.Contains(line, "{{") && (strings.Contains(line, "fields.") || strings.Contains(line, "requester.")):
 		return `put the value in quotes: amount: "{{ fields.amount }}"`
+	case titleLine.MatchString(line) && strings.Contains(line, "{{"):
+		return `put the title in quotes: title: "{{ body.customer }} gets a refund"`
 	case summaryField.MatchString(line):
 		return "the value of a summary's field is an expression without {{ and }}: Amount: body.amount"
 	case strings.Contains(line, "{{"), strings.Contains(line, "${"):

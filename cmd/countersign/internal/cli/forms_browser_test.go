@@ -15,12 +15,12 @@ import (
 // sam is in the demo's user group for support, and is not listed.
 const sam = "U02SAM"
 
-func TestE2EBrowserForms(t *testing.T) { //nolint:tparallel,paralleltest // the subtests share one Slack
+func TestE2EBrowserForms(t *testing.T) {
 	t.Parallel()
 	dev := launch(t, nil, "dev", "--json", "--port", "0", "--dir", openDir(t))
 	at := announced(t, dev)
-	t.Run("in Slack", func(t *testing.T) { formInSlack(demo{t, at}) })
-	t.Run("in the console", func(t *testing.T) { formInConsole(demo{t, at}) })
+	formInSlack(demo{t, at})
+	formInConsole(demo{t, at})
 }
 
 var wholeTicketID = regexp.MustCompile(`tkt_\w{26}`)
@@ -112,7 +112,7 @@ func formInConsole(d demo) {
 	tab.Type("#field-amount", "30,00")
 	tab.Press("//main", "Submit")
 	tab.Await("main", "Your request is submitted")
-	ticket := func() string { return wholeTicketID.FindString(tab.Attribute(`form[action$="/cancel"]`, "action")) }
+	ticket := func() string { return wholeTicketID.FindString(tab.Await("#facts", "tkt_")) }
 
 	bo := askInSlack(d, ticket())
 	tab.Await("#act", "Would 300 do?", "An answer does not change the call")

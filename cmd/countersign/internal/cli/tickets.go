@@ -222,7 +222,7 @@ func formatTicket(p term.Style, t client.Ticket) string {
 	}
 	by := askedBy(t)
 	if t.RequesterProved {
-		by += " (proved by the caller's token)"
+		by += " (proved)"
 	}
 	add("By", by)
 	add("Requesters", listPeople(t.Requesters, t.Names))
@@ -243,6 +243,9 @@ func formatTicket(p term.Style, t client.Ticket) string {
 			who += " for " + t.Name(d.For)
 		}
 		add("Decision", fmt.Sprintf("%s: %s at stage %d, %s", who, withReason(d.Verdict, d.Comment), d.Stage, formatLocal(d.At))+lapseMark(counts))
+	}
+	if g := t.BreakGlass; g != nil && g.OwnCall {
+		add("Break glass", t.Name(g.Person)+", on their own call")
 	}
 	if t.Grant != nil && t.Run == nil && t.InRun == nil {
 		add("Grant", formatGrant(*t.Grant))

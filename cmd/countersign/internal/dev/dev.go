@@ -192,7 +192,7 @@ func (p *demo) open(ctx context.Context, o Options) error {
 	people.UserGroups = append(people.UserGroups, emulator.UserGroup{ID: "S0SUPPORT", Handle: "support", Name: "Support", Members: []string{"U02SAM"}})
 	for i := range people.Channels {
 		people.Channels[i].Members = append(people.Channels[i].Members, "U02EVA")
-		if people.Channels[i].Name == "general" {
+		if !people.Channels[i].Private {
 			people.Channels[i].Members = append(people.Channels[i].Members, "U02SAM")
 		}
 	}

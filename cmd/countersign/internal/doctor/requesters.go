@@ -12,9 +12,16 @@ import (
 // checkRequesters warns of settings that keep a requester from acting, or prove less about them than they seem to. They
 // are not warnings of the configuration, because --strict would then refuse a file that an earlier release accepts.
 func (d *doctor) checkRequesters() {
-	for _, pair := range d.config.GlassBlockers() {
-		d.warn(fmt.Sprintf("rule %s has continue and no break_glass, so while it applies, no one can break the glass of rule %s", pair[0], pair[1]),
-			"if that is not intended, give it a break_glass too")
+	for _, found := range d.config.GlassBlockers() {
+		added, later, setting := found[0], found[1], found[2]
+		lost := "no one can break the glass of rule " + later
+		if setting == "own_calls" {
+			lost += " on their own call"
+		}
+		d.warn(fmt.Sprintf("rule %s has continue and no %s, so while it applies, %s", added, setting, lost), "if that is not intended, give it "+setting+" too")
+	}
+	for _, pair := range d.config.FormsWithoutOwnCalls() {
+		d.warn(fmt.Sprintf("own_calls of rule %s does not apply to the calls of form %s", pair[1], pair[0]), "if it should, give the rule assurance: passkey")
 	}
 	for _, caller := range d.config.Callers {
 		for _, l := range caller.Logins {

@@ -220,7 +220,7 @@ func TestE2EFormShowsEachMistakeAndNeedsAnApproval(t *testing.T) {
 	f.slash(sam, "NEW Refund")
 	require.Equal(t, map[string]string{
 		"field:charge": `This must match the pattern ch_\w+.`, "field:_why": "This field is required.",
-		"field:amount": "1.000 can be read in two ways. Type thousands without a separator, as in 1000.",
+		"field:amount": "1.000 can be read in two ways. Type 1 or 1000.",
 	}, f.fill(sam, "charge", "1", "amount", "1.000", "_why", " ").Errors)
 	require.Contains(t, f.fill(sam, "charge", "ch_frozen", "amount", "5", "_why", "x").Errors["field:_why"], `Rule "frozen" denies this call: it is disputed.`)
 	require.Contains(t, f.fill(sam, "charge", "ch_1", "amount", "0,99", "_why", "x").Errors["field:_why"], "without approval")
@@ -333,6 +333,7 @@ func TestE2EFormsTicketChangesOnlyThroughItsForm(t *testing.T) {
 
 	status, body = f.try(keyOf("eve"), "/v1/tickets/"+id+"/decisions", fields{"verdict": "break_glass", "digest": f.ticket(id)["digest"], "comment": "now"})
 	require.Equal(t, http.StatusForbidden, status, "without a passkey, one account could ask and approve: %s", body)
+	require.Contains(t, body, "assurance: passkey")
 
 	f.awaitMessage(f.dm(eve), "waits for its approvers", 1)
 	f.press(eve, "cs.stop")
@@ -406,6 +407,8 @@ func TestE2ELeaversCallsAreNotSent(t *testing.T) {
 	status, body = f.try(keyOf("bot-eve"), "/v1/tickets", fields{"upstream": "billing", "method": "GET", "path": "/x"})
 	require.Equal(t, http.StatusUnauthorized, status)
 	require.Contains(t, body, "belongs to eve, who is inactive")
+	_, body = f.try(keyOf("bot-eve"), "/proxy/billing/x", fields{})
+	require.Contains(t, body, "belongs to eve, who is inactive")
 
 	f.awaitMessage(f.team.channel(0), "All owners of this caller are inactive", 1)
 	report, _ := f.cli("doctor", "--config", f.w.path, "--only", "slack")
@@ -440,8 +443,6 @@ func TestE2EPersonOnCallBreaksTheGlassOnTheirOwnCall(t *testing.T) {
 	// A rule that is added later has no such setting.
 	ticket = f.post(keyOf("bot-eve"), "/v1/tickets", refundOf(600))
 	f.reconfigure("rules:\n", "rules:\n  - {name: freeze, continue: true, match: {path: /refunds}, stages: *approval, break_glass: {from: [eve, bo00]}}\n")
-	glass(ticket)
-	f.awaitTicket(ticket["id"].(string), `"state":"pending"`)
 	for _, ticket := range []fields{ticket, f.post(keyOf("bot-eve"), "/v1/tickets", refundOf(700))} {
 		status, body = glass(ticket)
 		require.Equal(t, http.StatusForbidden, status, body)
@@ -461,7 +462,29 @@ func TestE2EDoctorAdvisesOnRequesters(t *testing.T) {
 	for _, advice := range []string{
 		"no one can break the glass of rule refund", "a job of any project can carry", `add run_attempt: "1"`,
 		"0 of 1 in Slack can use its forms; set enroll: true", "keep working after they leave",
+		"own_calls of rule refund does not apply to the calls of form refund",
 	} {
 		require.Regexp(t, `(?m)^warn .*`+regexp.QuoteMeta(advice), report)
 	}
+}
+
+func TestE2EARequestersMessagesStayFew(t *testing.T) {
+	t.Parallel()
+	f := newFormWorld(t, "people:\n", "runs: [{name: job, callers: [bot-eve], covers: [refund], max_duration: 1h, max_calls: 50, stages: *approval}]\npeople:\n")
+	eve := slackID("eve")
+	waiting := f.post(keyOf("bot-eve"), "/v1/tickets", refundOf(100))["id"].(string)
+	run := f.post(keyOf("bot-eve"), "/v1/runs", fields{"name": "job"})
+	f.awaitMessage(f.dm(eve), "waits for its approvers", 2)
+	id := f.approve(run)
+	key := f.post(keyOf("bot-eve"), "/v1/runs/"+id+"/start", fields{})["key"].(string)
+	for n := range 20 {
+		f.awaitTicket(f.post(key, "/v1/tickets", refundOf(200+n))["id"].(string), `"state":"succeeded"`)
+	}
+	f.post(key, "/v1/runs/"+id+"/finish", fields{"exit_status": 0})
+	f.awaitMessage(f.dm(eve), "20 of 50 calls used", 2)
+	require.Len(t, f.said(f.dm(eve)), 3, "the calls of a run have no messages")
+
+	mine := f.slash(eve, "mine").Message.Text
+	require.Equal(t, waiting[len(waiting)-4:], regexp.MustCompile(`tkt_\w+…(\w+)`).FindStringSubmatch(mine)[1], "a waiting request comes first")
+	require.Contains(t, mine, "There are more")
 }
