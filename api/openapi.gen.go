@@ -3199,6 +3199,7 @@ func RegisterHandlersWithBaseURL(router EchoRouter, si ServerInterface, baseURL 
 // RegisterHandlersWithOptions registers handlers using the supplied options,
 // including any per-operation middleware.
 func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options RegisterHandlersOptions) {
+
 	wrapper := ServerInterfaceWrapper{
 		Handler: si,
 	}
@@ -3236,9 +3237,11 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.POST(options.BaseURL+"/v1/tickets/:id/resolve", wrapper.ResolveTicket, options.OperationMiddlewares["resolveTicket"]...)
 	router.GET(options.BaseURL+"/v1/tickets/:id/result", wrapper.GetTicketResult, options.OperationMiddlewares["getTicketResult"]...)
 	router.POST(options.BaseURL+"/v1/tickets/:id/shred", wrapper.ShredTicket, options.OperationMiddlewares["shredTicket"]...)
+
 }
 
-type JwksRequestObject struct{}
+type JwksRequestObject struct {
+}
 
 type JwksResponseObject interface {
 	VisitJwksResponse(w http.ResponseWriter) error
@@ -3254,6 +3257,7 @@ type Jwks200JSONResponse struct {
 }
 
 func (response Jwks200JSONResponse) VisitJwksResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3265,7 +3269,8 @@ func (response Jwks200JSONResponse) VisitJwksResponse(w http.ResponseWriter) err
 	return err
 }
 
-type HealthzRequestObject struct{}
+type HealthzRequestObject struct {
+}
 
 type HealthzResponseObject interface {
 	VisitHealthzResponse(w http.ResponseWriter) error
@@ -3274,6 +3279,7 @@ type HealthzResponseObject interface {
 type Healthz200JSONResponse Health
 
 func (response Healthz200JSONResponse) VisitHealthzResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response); err != nil {
 		return err
@@ -3284,7 +3290,8 @@ func (response Healthz200JSONResponse) VisitHealthzResponse(w http.ResponseWrite
 	return err
 }
 
-type OpenapiRequestObject struct{}
+type OpenapiRequestObject struct {
+}
 
 type OpenapiResponseObject interface {
 	VisitOpenapiResponse(w http.ResponseWriter) error
@@ -3296,6 +3303,7 @@ type Openapi200ApplicationYamlResponse struct {
 }
 
 func (response Openapi200ApplicationYamlResponse) VisitOpenapiResponse(w http.ResponseWriter) error {
+
 	w.Header().Set("Content-Type", "application/yaml")
 	if response.ContentLength != 0 {
 		w.Header().Set("Content-Length", fmt.Sprint(response.ContentLength))
@@ -3309,7 +3317,8 @@ func (response Openapi200ApplicationYamlResponse) VisitOpenapiResponse(w http.Re
 	return err
 }
 
-type ReadyzRequestObject struct{}
+type ReadyzRequestObject struct {
+}
 
 type ReadyzResponseObject interface {
 	VisitReadyzResponse(w http.ResponseWriter) error
@@ -3318,6 +3327,7 @@ type ReadyzResponseObject interface {
 type Readyz200JSONResponse Health
 
 func (response Readyz200JSONResponse) VisitReadyzResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response); err != nil {
 		return err
@@ -3347,6 +3357,7 @@ type ListAuditEvents200JSONResponse struct {
 }
 
 func (response ListAuditEvents200JSONResponse) VisitListAuditEventsResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3366,6 +3377,7 @@ type ListAuditEvents200ApplicationXNdjsonResponse struct {
 }
 
 func (response ListAuditEvents200ApplicationXNdjsonResponse) VisitListAuditEventsResponse(w http.ResponseWriter) error {
+
 	w.Header().Set("Content-Type", "application/x-ndjson")
 	if response.ContentLength != 0 {
 		w.Header().Set("Content-Length", fmt.Sprint(response.ContentLength))
@@ -3411,6 +3423,7 @@ type ListAuditEvents200TextCsvResponse struct {
 }
 
 func (response ListAuditEvents200TextCsvResponse) VisitListAuditEventsResponse(w http.ResponseWriter) error {
+
 	w.Header().Set("Content-Type", "text/csv")
 	if response.ContentLength != 0 {
 		w.Header().Set("Content-Length", fmt.Sprint(response.ContentLength))
@@ -3444,6 +3457,7 @@ type ListCallbackEndpoints200JSONResponse struct {
 }
 
 func (response ListCallbackEndpoints200JSONResponse) VisitListCallbackEndpointsResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3473,6 +3487,7 @@ type GetCallbackEndpoint200JSONResponse struct {
 }
 
 func (response GetCallbackEndpoint200JSONResponse) VisitGetCallbackEndpointResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3503,6 +3518,7 @@ type ListCallbackEndpointDeliveries200JSONResponse struct {
 }
 
 func (response ListCallbackEndpointDeliveries200JSONResponse) VisitListCallbackEndpointDeliveriesResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3533,6 +3549,7 @@ type DisableCallbackEndpoint200JSONResponse struct {
 }
 
 func (response DisableCallbackEndpoint200JSONResponse) VisitDisableCallbackEndpointResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3562,6 +3579,7 @@ type EnableCallbackEndpoint200JSONResponse struct {
 }
 
 func (response EnableCallbackEndpoint200JSONResponse) VisitEnableCallbackEndpointResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3594,6 +3612,7 @@ type RecoverCallbackEndpoint202JSONResponse struct {
 }
 
 func (response RecoverCallbackEndpoint202JSONResponse) VisitRecoverCallbackEndpointResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3626,6 +3645,7 @@ type GetCallbackEndpointStats200JSONResponse struct {
 }
 
 func (response GetCallbackEndpointStats200JSONResponse) VisitGetCallbackEndpointStatsResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3656,6 +3676,7 @@ type TestCallbackEndpoint200JSONResponse struct {
 }
 
 func (response TestCallbackEndpoint200JSONResponse) VisitTestCallbackEndpointResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3685,6 +3706,7 @@ type VerifyCallbackEndpoint200JSONResponse struct {
 }
 
 func (response VerifyCallbackEndpoint200JSONResponse) VisitVerifyCallbackEndpointResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3714,6 +3736,7 @@ type ListDeliveries200JSONResponse struct {
 }
 
 func (response ListDeliveries200JSONResponse) VisitListDeliveriesResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3743,6 +3766,7 @@ type GetDelivery200JSONResponse struct {
 }
 
 func (response GetDelivery200JSONResponse) VisitGetDeliveryResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3773,6 +3797,7 @@ type RedeliverDelivery202JSONResponse struct {
 }
 
 func (response RedeliverDelivery202JSONResponse) VisitRedeliverDeliveryResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3803,6 +3828,7 @@ type RedeliverDeliveries202JSONResponse struct {
 }
 
 func (response RedeliverDeliveries202JSONResponse) VisitRedeliverDeliveriesResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3833,6 +3859,7 @@ type ListEvents200JSONResponse struct {
 }
 
 func (response ListEvents200JSONResponse) VisitListEventsResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3852,6 +3879,7 @@ type ListEvents200TextEventStreamResponse struct {
 }
 
 func (response ListEvents200TextEventStreamResponse) VisitListEventsResponse(w http.ResponseWriter) error {
+
 	w.Header().Set("Content-Type", "text/event-stream")
 	if response.ContentLength != 0 {
 		w.Header().Set("Content-Length", fmt.Sprint(response.ContentLength))
@@ -3908,6 +3936,7 @@ type ExplainCall200JSONResponse struct {
 }
 
 func (response ExplainCall200JSONResponse) VisitExplainCallResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3938,6 +3967,7 @@ type GetRecovery200JSONResponse struct {
 }
 
 func (response GetRecovery200JSONResponse) VisitGetRecoveryResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3973,6 +4003,7 @@ type ListTickets200JSONResponse struct {
 }
 
 func (response ListTickets200JSONResponse) VisitListTicketsResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -3996,6 +4027,7 @@ type ListTickets200TextCsvResponse struct {
 }
 
 func (response ListTickets200TextCsvResponse) VisitListTicketsResponse(w http.ResponseWriter) error {
+
 	w.Header().Set("Content-Type", "text/csv")
 	if response.ContentLength != 0 {
 		w.Header().Set("Content-Length", fmt.Sprint(response.ContentLength))
@@ -4063,6 +4095,7 @@ type SubmitTicket202JSONResponse struct {
 }
 
 func (response SubmitTicket202JSONResponse) VisitSubmitTicketResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -4108,6 +4141,7 @@ type GetTicket200JSONResponse struct {
 }
 
 func (response GetTicket200JSONResponse) VisitGetTicketResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -4168,6 +4202,7 @@ type AnswerTicket200JSONResponse struct {
 }
 
 func (response AnswerTicket200JSONResponse) VisitAnswerTicketResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -4202,6 +4237,7 @@ type CancelTicket200JSONResponse struct {
 }
 
 func (response CancelTicket200JSONResponse) VisitCancelTicketResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -4227,6 +4263,7 @@ type CancelTicket202JSONResponse struct {
 }
 
 func (response CancelTicket202JSONResponse) VisitCancelTicketResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -4262,6 +4299,7 @@ type DecideTicket200JSONResponse struct {
 }
 
 func (response DecideTicket200JSONResponse) VisitDecideTicketResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -4295,6 +4333,7 @@ type ListTicketEvents200JSONResponse struct {
 }
 
 func (response ListTicketEvents200JSONResponse) VisitListTicketEventsResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -4314,6 +4353,7 @@ type ListTicketEvents200TextEventStreamResponse struct {
 }
 
 func (response ListTicketEvents200TextEventStreamResponse) VisitListTicketEventsResponse(w http.ResponseWriter) error {
+
 	w.Header().Set("Content-Type", "text/event-stream")
 	if response.ContentLength != 0 {
 		w.Header().Set("Content-Length", fmt.Sprint(response.ContentLength))
@@ -4387,6 +4427,7 @@ type AskTicket200JSONResponse struct {
 }
 
 func (response AskTicket200JSONResponse) VisitAskTicketResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -4418,6 +4459,7 @@ type GetTicketReceipt200JSONResponse struct {
 }
 
 func (response GetTicketReceipt200JSONResponse) VisitGetTicketReceiptResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -4450,6 +4492,7 @@ type ResolveTicket200JSONResponse struct {
 }
 
 func (response ResolveTicket200JSONResponse) VisitResolveTicketResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -4486,6 +4529,7 @@ type GetTicketResult200JSONResponse struct {
 }
 
 func (response GetTicketResult200JSONResponse) VisitGetTicketResultResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -4514,6 +4558,7 @@ type GetTicketResult202JSONResponse struct {
 }
 
 func (response GetTicketResult202JSONResponse) VisitGetTicketResultResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -4565,6 +4610,7 @@ type ShredTicket200JSONResponse struct {
 }
 
 func (response ShredTicket200JSONResponse) VisitShredTicketResponse(w http.ResponseWriter) error {
+
 	var buf bytes.Buffer
 	if err := json.NewEncoder(&buf).Encode(response.Body); err != nil {
 		return err
@@ -4681,10 +4727,8 @@ type StrictServerInterface interface {
 	ShredTicket(ctx context.Context, request ShredTicketRequestObject) (ShredTicketResponseObject, error)
 }
 
-type (
-	StrictHandlerFunc    func(ctx echo.Context, request any) (any, error)
-	StrictMiddlewareFunc func(f StrictHandlerFunc, operationID string) StrictHandlerFunc
-)
+type StrictHandlerFunc func(ctx echo.Context, request any) (any, error)
+type StrictMiddlewareFunc func(f StrictHandlerFunc, operationID string) StrictHandlerFunc
 
 func NewStrictHandler(ssi StrictServerInterface, middlewares []StrictMiddlewareFunc) ServerInterface {
 	return &strictHandler{ssi: ssi, middlewares: middlewares}
