@@ -97,10 +97,9 @@ people:
 func keyHash(name string) [32]byte { return sha256.Sum256([]byte(keyOf(name))) }
 
 func (f *formWorld) reconfigure(pairs ...string) {
-	before := f.w.reloads.Load()
 	f.config = strings.NewReplacer(pairs...).Replace(f.config)
 	f.writeFile("countersign.yaml", f.config)
-	dbtest.Eventually(f.t, "the reload", func() bool { return f.w.reloads.Load() > before })
+	f.w.reload(f.t)
 }
 
 func (f *formWorld) slash(user, text string) emulator.Seen {
