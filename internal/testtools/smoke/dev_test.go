@@ -459,7 +459,7 @@ func (d *dev) requireEnd(t *testing.T, id string, state client.State, cards int,
 		require.Empty(t, calls)
 	}
 	for n := range cards {
-		require.Empty(t, d.Slack.card(t, id, n+1, cardTexts...).Buttons)
+		dbtest.Eventually(t, "the card closes", func() bool { return len(d.Slack.card(t, id, n+1, cardTexts...).Buttons) == 0 })
 	}
 	require.Len(t, d.Slack.cards(t, id), cards)
 	return ticket
