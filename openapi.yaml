@@ -864,7 +864,7 @@ paths:
       tags: [tickets]
       summary: Cancel a call
       description: |
-        The caller, a requester or an operator can cancel. An approver of the ticket can once it is approved. Others get
+        The caller, a requester or an operator can cancel. An approver can once they have approved it, or it is approved. Others get
         403 `not_requester`. The ticket's `error.detail` names the person and the reason.
 
         If nothing has been sent, the ticket is cancelled (200, also when repeated). If the call is being sent, the request
@@ -2610,7 +2610,7 @@ components:
       name: id
       in: path
       required: true
-      description: The ticket's id.
+      description: The ticket's id. An operation that only reads also takes it as cards shorten it.
       schema: {type: string, maxLength: 64, examples: [tkt_01jd8xk3r4f6v8w9y0z1a2b3c4]}
     EndpointID:
       name: id

@@ -22,6 +22,10 @@ func (o operations) ListAuditEvents(ctx context.Context, r ListAuditEventsReques
 	if !x.SeesAll() {
 		return nil, problem.New(problem.NotOperator, "only auditors and operators can read the audit log")
 	}
+	var err error
+	if r.Params.Ticket, err = o.gate.WholeID(ctx, x.Client, r.Params.Ticket); err != nil {
+		return nil, err
+	}
 	f, err := auditFilter(r.Params, x.Export != "")
 	f.PersonAliases = x.Config.SearchNames(f.Person)
 	if err != nil {

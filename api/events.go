@@ -15,7 +15,7 @@ import (
 func (o operations) ListTicketEvents(ctx context.Context, r ListTicketEventsRequestObject) (ListTicketEventsResponseObject, error) {
 	x := exchange.Of(ctx)
 	first, stop := context.WithTimeout(ctx, stream.ReadTimeout) // a stream has no deadline of its own
-	ref, err := o.gate.FindTicket(first, x.Client, r.ID)
+	ref, err := o.gate.FindShown(first, x.Client, r.ID)
 	stop()
 	if err != nil {
 		return nil, err

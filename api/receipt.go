@@ -12,7 +12,7 @@ import (
 
 // GetTicketReceipt returns the receipt of a call that was sent.
 func (o operations) GetTicketReceipt(ctx context.Context, r GetTicketReceiptRequestObject) (GetTicketReceiptResponseObject, error) {
-	ref, err := o.gate.FindTicket(ctx, exchange.Of(ctx).Client, r.ID)
+	ref, err := o.gate.FindShown(ctx, exchange.Of(ctx).Client, r.ID)
 	if err != nil {
 		return nil, err
 	}

@@ -19,7 +19,7 @@ func (o operations) GetTicketResult(ctx context.Context, r GetTicketResultReques
 	if err != nil {
 		return nil, err
 	}
-	ref, err := o.gate.FindTicket(ctx, x.Client, r.ID)
+	ref, err := o.gate.FindShown(ctx, x.Client, r.ID)
 	if err != nil {
 		return nil, err
 	}

@@ -182,9 +182,10 @@ func New(c Config) (*Server, error) {
 		heartbeat: c.Heartbeat, streamWrite: c.StreamWriteTimeout,
 		feeds: stream.NewFeeds(c.Store, func(e approvals.Event) any { return renderEvent(e) }),
 	}
+	ids, _ := c.Store.(gate.IDStore)
 	s.gate = gate.New(gate.Config{
-		WithRequester: c.WithRequester,
-		Store:         s.store, CheckCall: c.CheckCall, CheckCallbackURL: c.CheckCallbackURL, Executor: executor{&c}, HasWorkers: c.Direct != nil,
+		WithRequester: c.WithRequester, IDs: ids,
+		Store: s.store, CheckCall: c.CheckCall, CheckCallbackURL: c.CheckCallbackURL, Executor: executor{&c}, HasWorkers: c.Direct != nil,
 		PublicURL: s.publicURL, MaxWaiters: c.MaxWaitersPerCaller, Timeout: c.RequestTimeout, Now: c.Now, Log: c.Logger,
 	})
 	s.failedLogins = authFailureLog{every: authFailureWindow, note: s.recordAuthFailures, by: make(map[authFailureSource]int)}

@@ -13,7 +13,7 @@ import (
 // GetTicket returns a ticket, after a long poll if the client asks for one.
 func (o operations) GetTicket(ctx context.Context, r GetTicketRequestObject) (GetTicketResponseObject, error) {
 	x := exchange.Of(ctx)
-	ref, err := o.gate.FindTicket(ctx, x.Client, r.ID)
+	ref, err := o.gate.FindShown(ctx, x.Client, r.ID)
 	if err != nil {
 		return nil, err
 	}

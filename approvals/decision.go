@@ -253,6 +253,12 @@ func (t Ticket) mayDecide(d Decision, dir Directory) (seat, *Error) {
 	return t.chooseSeat(d.Person, d.Verdict, dir)
 }
 
+// MayDeny reports whether a person's denial would count now.
+func (t Ticket) MayDeny(person string, dir Directory) bool {
+	_, why := t.mayDecide(Decision{Person: person, Verdict: Deny, Stage: t.Stage, Digest: t.Digest}, dir)
+	return why == nil
+}
+
 // inactive returns the refusal for an inactive person.
 func inactive(person string, dir Directory) *Error {
 	return refuse(CodeNotApprover, "you are inactive and so cannot decide: %s", cleanDetail(dir.Inactive[person]))

@@ -72,6 +72,8 @@ type Directory struct {
 	Managers map[string][]string
 	// SlackRequesters holds the callers that may act for any colleague in Slack. It may be nil.
 	SlackRequesters map[string]bool
+	// Hours holds the working hours of the groups that have some. They decide who is told, never who may decide. It may be nil.
+	Hours map[string]WorkingHours
 	// SlackNames maps the Slack accounts of people who are not listed to their names. It may be nil.
 	SlackNames map[string]string
 

@@ -57,15 +57,27 @@ func (t Ticket) ShownProblem() *Problem {
 	return &Problem{Code: t.Problem.Code, Detail: detail}
 }
 
+// ApprovedBy reports whether a person has approved the ticket, also through a delegate or if the approval has lapsed.
+func (t Ticket) ApprovedBy(person string, dir Directory) bool {
+	return person != "" && slices.ContainsFunc(t.Decisions, func(d Decision) bool {
+		return d.Verdict != Deny && (dir.Same(d.Person, person) || dir.Same(d.For, person))
+	})
+}
+
+// StopsIt reports whether a person's cancel stops the call: it is approved, or they have approved it. Any other withdraws it.
+func (t Ticket) StopsIt(person string) bool {
+	return !t.ApprovedAt.IsZero() || t.ApprovedBy(person, Directory{})
+}
+
 // cancelDetail says who cancelled the call, and why.
 func (t Ticket) cancelDetail(by Actor, reason string) string {
 	detail := callerWithdrew
 	switch {
 	case by.Kind != ActorPerson:
-	case t.ApprovedAt.IsZero():
-		detail = "withdrawn by " + by.Name
-	default:
+	case t.StopsIt(by.Name):
 		detail = "stopped by " + by.Name
+	default:
+		detail = "withdrawn by " + by.Name
 	}
 	if reason == "" {
 		return detail

@@ -2,6 +2,7 @@ package approvals
 
 import (
 	"encoding/base32"
+	"regexp"
 	"strings"
 )
 
@@ -37,4 +38,33 @@ func ValidTicketID(id string) bool {
 	// The decoder skips line breaks and ignores the last two bits. Encoding again accepts only one spelling of each id.
 	raw, err := idEncoding.DecodeString(body)
 	return err == nil && idEncoding.EncodeToString(raw) == body
+}
+
+// ShortID is a ticket id as screens show it: its beginning and its end.
+type ShortID struct{ Head, Tail string }
+
+const shortHead, shortTail = 8, 4
+
+// ShortenID returns a valid ticket id without its middle, and any other text as it is.
+func ShortenID(id string) string {
+	if !ValidTicketID(id) {
+		return id
+	}
+	return id[:shortHead] + "…" + id[len(id)-shortTail:]
+}
+
+var shortID = regexp.MustCompile(`^(tkt_[0-9a-z]{4,26})(?:…|\.\.\.)([0-9a-z]{4,26})$`)
+
+// ParseShortID reads what [ShortenID] returns. The ellipsis may be three dots, and either part may be longer.
+func ParseShortID(text string) (ShortID, bool) {
+	parts := shortID.FindStringSubmatch(text)
+	if parts == nil {
+		return ShortID{}, false
+	}
+	return ShortID{Head: parts[1], Tail: parts[2]}, true
+}
+
+// Names reports whether the short id fits a whole one.
+func (s ShortID) Names(id string) bool {
+	return strings.HasPrefix(id, s.Head) && strings.HasSuffix(id, s.Tail)
 }

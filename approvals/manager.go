@@ -63,8 +63,8 @@ func (t Ticket) WhyNoManager(dir Directory) string {
 	return strings.TrimPrefix(t.whyNoManager(dir), "; ")
 }
 
-// AskedInPerson lists those of [Ticket.WaitingFor] who are asked as a manager, as a delegate or in an escalation. They may
-// not be in the stage's channel.
+// AskedInPerson lists those of [Ticket.WaitingFor] who are asked as a manager, only as a delegate or in an escalation. They
+// may not be in the stage's channel.
 func (t Ticket) AskedInPerson(dir Directory) []string {
 	if !t.State.Open() || t.Stage >= len(t.Plan.Stages) {
 		return nil
@@ -76,12 +76,10 @@ func (t Ticket) AskedInPerson(dir Directory) []string {
 			names = append(names, RequestersManager)
 		}
 	}
-	for _, tier := range stage.Escalate[:min(t.tiersOf(t.Stage), len(stage.Escalate))] {
-		names = append(names, tier.names()...)
-	}
-	asked := restricted.Members(names)
+	asked := restricted.Members(append(names, t.escalatedTo()...))
 	for absent := range dir.Away {
-		if to := dir.delegate(absent); to != "" && len(t.setsWith(absent, restricted)) > 0 {
+		to := dir.delegate(absent)
+		if to != "" && len(t.setsWith(absent, restricted)) > 0 && len(t.setsWith(to, restricted)) == 0 {
 			asked[to] = true
 		}
 	}

@@ -2,6 +2,7 @@ package approvals
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"time"
 )
@@ -46,11 +47,27 @@ type Preview struct {
 	visible bool
 }
 
-// FieldChange is a field that a call changes. Its values are JSON, or "" if the field is absent on that side.
+// FieldChange is a field or an item that a call changes. Its values are JSON that may be cut, or "" if it is absent on
+// that side.
 type FieldChange struct {
 	Name string `json:"name"`
 	Old  string `json:"old,omitempty"`
 	New  string `json:"new,omitempty"`
+}
+
+// FailedPreview returns the preview for a response that has another status than 200.
+func FailedPreview(status int) Preview {
+	return Preview{Error: fmt.Sprintf("the upstream responded with %d", status)}
+}
+
+// CreatesObject reports whether the shown preview found no object at the path to which the call writes one.
+func (t Ticket) CreatesObject() bool {
+	const notFound = 404
+	p := t.ShownPreview()
+	if p == nil || p.Error != FailedPreview(notFound).Error || t.Plan.Preview == nil {
+		return false
+	}
+	return (t.Call.Method == "PUT" || t.Call.Method == "POST") && t.Plan.Preview.Path == t.Call.Path
 }
 
 // Digest returns the preview's digest under a ticket's key.

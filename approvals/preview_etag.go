@@ -35,6 +35,8 @@ func (t Ticket) PreviewNote() string {
 	switch {
 	case p == nil:
 		return ""
+	case t.CreatesObject():
+		return "The upstream has no such object yet (404). The call is sent even if one is created first."
 	case t.AddedIfMatch() != "", strongETag.MatchString(p.ETag) && slices.Equal(own, []string{p.ETag}):
 		return "The call is sent with If-Match, so it fails if the object changes first."
 	case len(own) > 0:

@@ -8,6 +8,29 @@ type Interval struct {
 	To   time.Time `json:"to"`
 }
 
+// WorkingHours are the hours of a group.
+type WorkingHours interface {
+	// Between returns the periods of work that overlap a span of time, in order.
+	Between(from, to time.Time) []Interval
+}
+
+// NextShift returns when the hours of a group next begin or end. It looks a month ahead, and is zero if no group has hours.
+func (d Directory) NextShift(after time.Time) (next time.Time) {
+	if len(d.Hours) > 0 {
+		next = after.AddDate(0, 1, 0)
+	}
+	for _, hours := range d.Hours {
+		for _, period := range hours.Between(after, next) {
+			for _, at := range []time.Time{period.From, period.To} {
+				if at.After(after) {
+					next = earlier(next, at)
+				}
+			}
+		}
+	}
+	return next
+}
+
 // workingTime returns how much of the time from a to b is within hours. Without hours, all of it counts.
 func workingTime(hours []Interval, a, b time.Time) time.Duration {
 	if !a.Before(b) {

@@ -131,6 +131,10 @@ func (v *visit) auditFilter(kept, q url.Values) (f db.AuditFilter, mistake strin
 	}
 	f.PersonAliases = v.config.SearchNames(f.Person)
 	if id := kept.Get("ticket"); id != "" {
+		id, err := v.c.Store.WholeID(v.ctx(), id, v.sees)
+		if err != nil {
+			return f, "The ticket was not found by that ID. Use its whole ID."
+		}
 		f.Streams = []string{id}
 	}
 	var ok bool

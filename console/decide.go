@@ -79,7 +79,7 @@ func (v *visit) answer() error {
 	return v.advance("answer", form{Text: v.typed("text")}, v.user().AnswerTo(question, v.typed("text")))
 }
 
-// cancel withdraws or stops a call. A session from Slack can only stop an approved one, as in Slack itself.
+// cancel withdraws or stops a call.
 func (v *visit) cancel() error {
 	return v.advance("cancel", form{Text: v.typed("text")}, v.user().Cancel(v.typed("text")))
 }

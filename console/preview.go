@@ -1,6 +1,9 @@
 package console
 
-import "countersign/approvals"
+import (
+	"countersign/approvals"
+	"countersign/internal/call/describe"
+)
 
 // withPreview returns a ticket with its preview visible, unless the visitor counts as its requester.
 func (v *visit) withPreview(t approvals.Ticket) approvals.Ticket {
@@ -13,6 +16,8 @@ type previewView struct {
 	// Waiting is set until the preview has been read. Note says what happens if the object changes.
 	Waiting bool
 	Note    string
+	// Creates is set if there is no object, because the call creates it.
+	Creates bool
 }
 
 // previewOf returns the preview of a ticket that came from [visit.withPreview], or nil if there is none to show.
@@ -20,5 +25,14 @@ func previewOf(t approvals.Ticket) *previewView {
 	if t.ShownPreview() == nil && !t.AwaitsPreview() {
 		return nil
 	}
-	return &previewView{Preview: t.ShownPreview(), Waiting: t.AwaitsPreview(), Note: t.PreviewNote()}
+	return &previewView{Preview: t.ShownPreview(), Waiting: t.AwaitsPreview(), Note: t.PreviewNote(), Creates: t.CreatesObject()}
+}
+
+// Absent returns the words for the side of a change that has no value.
+func (previewView) Absent(c approvals.FieldChange) string {
+	before, after := describe.ChangeSides(c)
+	if c.Old == "" {
+		return before
+	}
+	return after
 }

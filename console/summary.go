@@ -1,11 +1,8 @@
 package console
 
 import (
-	"strings"
-
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
 )
 
@@ -26,11 +23,6 @@ func (s *sheetView) describe(t approvals.Ticket) {
 		s.Form, _ = display.FormFields(body)
 	}
 }
-
-// inline escapes a value that stands among other text. It keeps right-to-left words from reordering that text.
-func inline(text string) string { return describe.Data(lineBreaks.Replace(text)) }
-
-var lineBreaks = strings.NewReplacer("\n", `\u000a`, "\t", `\u0009`)
 
 // summariesOf returns the summaries of the tickets that events are about.
 func (v *visit) summariesOf(events []db.AuditEvent) (map[string]approvals.Summary, error) {

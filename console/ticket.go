@@ -88,6 +88,8 @@ type form struct {
 	Decide, Ask, Answer, Cancel, Glass, Resolve bool
 	// Own is set if the visitor counts as the requester.
 	Own bool
+	// Stops means that Cancel stops the call, and does not withdraw it.
+	Stops bool
 	// Change is the page on which the visitor can change the call, or "".
 	Change string
 	// Later is a later stage that asks the visitor, or "".
@@ -117,6 +119,12 @@ type eligible struct {
 
 // ticket shows a ticket's page.
 func (v *visit) ticket() error {
+	switch id, err := v.c.Store.WholeID(v.ctx(), v.r.PathValue("id"), v.sees); {
+	case err != nil:
+		return err
+	case id != v.r.PathValue("id"):
+		return v.redirect("/console/t/" + id)
+	}
 	t, err := v.ticketOf()
 	if err != nil {
 		return err
@@ -398,6 +406,7 @@ func (v *visit) form(t approvals.Ticket, story account.Account, s describe.Sheet
 		Cancel: !t.Done() && v.offersCancel(t),
 		Change: v.changeLink(t),
 		Own:    v.config.Requester(v.name, t),
+		Stops:  t.Plan.Run == nil && (story.Stoppable || t.ApprovedBy(v.name, v.dir())),
 	}
 	inDoubt := t.State == approvals.OutcomeUnknown || t.EndedInDoubt() && t.Finding == nil
 	f.Resolve = inDoubt && v.may(operator) && !v.config.Requester(v.name, t)
@@ -447,6 +456,8 @@ func (v *visit) consequence(t approvals.Ticket, stage account.Stage) string {
 		return "The command starts as soon as you approve."
 	case v.now.Before(t.NotBefore):
 		return "Yours is the last approval. The call is sent on " + clock(t.NotBefore) + "."
+	case !t.NotBefore.IsZero():
+		return "Its scheduled time has passed, so the call is sent as soon as you approve."
 	case t.SentOnRepeat():
 		return "Yours is the last approval. " + describe.OnRepeat(t.Call)
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -143,19 +144,34 @@ func (d *Desk) hasRequests(ctx context.Context, v viewer) bool {
 // commandLinkTimeout bounds fetching permalinks for a command's reply while the user waits.
 func (d *Desk) commandLinkTimeout() time.Duration { return d.c.Budget / 5 }
 
+// pastedID finds an id in what was copied from a message, which may be a link or have formatting.
+var pastedID = regexp.MustCompile(`tkt_\w+(?:(?:…|\.\.\.)\w+)?`)
+
 // showTicket shows a ticket to a person who is involved in it. Other users are told that it does not exist.
-func (d *Desk) showTicket(ctx context.Context, v viewer, id string) (render.Message, string, error) {
-	if !approvals.ValidTicketID(id) {
+func (d *Desk) showTicket(ctx context.Context, v viewer, typed string) (render.Message, string, error) {
+	sees := func(t approvals.Ticket) bool {
+		if v.requesterOnly {
+			return t.UnlistedRequester(v.dir) == v.person.Name
+		}
+		return involves(v.config, v.dir, t, v.person.Name)
+	}
+	id, err := d.store.WholeID(ctx, pastedID.FindString(typed), sees)
+	var refusal *approvals.Error
+	switch {
+	case errors.As(err, &refusal):
+		return render.Saying(refusal.Message + "."), outcomeTold, nil
+	case err != nil:
+		return render.Message{}, "", err
+	case !approvals.ValidTicketID(id):
 		return render.Saying(noSuchTicket), outcomeTold, nil
 	}
 	t, err := d.store.Ticket(ctx, db.Ref{ID: id})
-	var refusal *approvals.Error
 	switch {
 	case errors.As(err, &refusal) && refusal.Code == approvals.CodeNotFound:
 		return render.Saying(noSuchTicket), outcomeTold, nil
 	case err != nil:
 		return render.Message{}, "", err
-	case v.requesterOnly && t.UnlistedRequester(v.dir) != v.person.Name, !v.requesterOnly && !involves(v.config, v.dir, t, v.person.Name):
+	case !sees(t):
 		return render.Saying(noSuchTicket), outcomeRefused, nil
 	}
 	items, err := d.items(ctx, v, []approvals.Ticket{t}, d.commandLinkTimeout(), noteForViewer(v.person.Name))

@@ -2,6 +2,7 @@ package interact
 
 import (
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -11,6 +12,7 @@ import (
 	"countersign/internal/actions/checks"
 	"countersign/internal/call/describe"
 	"countersign/internal/slack/inbound"
+	"countersign/internal/slack/refusal"
 	"countersign/internal/slack/render"
 )
 
@@ -93,8 +95,12 @@ func (d *Desk) decide(p *interaction, t approvals.Ticket, text string) (approval
 		vote.Unseen = func(t approvals.Ticket) *approvals.Error { return d.checkSeenAll(p, t) }
 	}
 	tr, err := d.user(p).Decide(vote)(t, p.now)
-	if !t.State.Open() && isClosed(err) && p.decidedIn(t) {
-		p.userText = render.Refusal(approvals.CodeAlreadyDecided, "") // otherwise a double click would suggest that the first was not counted
+	doubleClick := !t.State.Open() && isClosed(err) && p.decidedIn(t) // it must not suggest that the first was not counted
+	if doubleClick || approvals.ErrorCode(err) == approvals.CodeAlreadyDecided {
+		p.userText = render.Refusal(approvals.CodeAlreadyDecided, "")
+		if refusal.MayTakeBack(p.config, t, p.actor.Name) {
+			p.userText = "You have already decided on this request, and each person counts once. To take your approval back, click Stop… on its card."
+		}
 	}
 	return tr, err
 }
@@ -186,16 +192,11 @@ func (d *Desk) answer(p *interaction, t approvals.Ticket, text string) (approval
 // stop cancels a call. If that comes too late, the user is told so.
 func (d *Desk) stop(p *interaction, t approvals.Ticket, reason string) (approvals.Transition, error) {
 	tr, err := d.user(p).Cancel(orPlaceholder(reason))(t, p.now)
+	refused, _ := errors.AsType[*approvals.Error](err)
 	sending := t.State == approvals.Executing && t.Plan.Run == nil && !t.AwaitsRetry()
 	switch {
-	case approvals.ErrorCode(err) == approvals.CodeNotRequester && t.State.Open() && t.Plan.Reopened+t.Plan.Round == 0:
-		p.userText = "Only a requester or an operator can withdraw this request, so nothing was done. An approver can deny it."
-		return tr, err
-	case approvals.ErrorCode(err) == approvals.CodeNotRequester && t.State.Open():
-		p.userText = "This call needs approval again, so nothing was stopped. An approver can deny it on its card."
-		return tr, err
-	case approvals.ErrorCode(err) == approvals.CodeNotRequester:
-		p.userText = "Only an approver of this call, a requester or an operator can stop it, so nothing was done."
+	case refused != nil && refused.Code == approvals.CodeNotRequester:
+		p.userText = "Nothing was done. " + describe.Capital(refused.Message) + "."
 		return tr, err
 	case !t.Done() && !sending:
 		return tr, err
@@ -249,7 +250,11 @@ func (d *Desk) handleOpenModal(ctx context.Context, p *interaction) error {
 	if err != nil {
 		return err
 	}
-	modal, _ := render.Modal(d.view(p, t), p.ActionID)
+	v := d.view(p, t)
+	if p.ActionID == render.ActionStop { // its words depend on the user
+		v.Reader = p.actor.Name
+	}
+	modal, _ := render.Modal(v, p.ActionID)
 	return d.openModal(ctx, p, modal, nil)
 }
 

@@ -43,5 +43,6 @@ type store interface {
 	TakeInbound(ctx context.Context, in db.Inbound) (fresh bool, err error)
 	Ticket(ctx context.Context, ref db.Ref) (approvals.Ticket, error)
 	TicketsByID(ctx context.Context, ids []string) ([]approvals.Ticket, error)
+	WholeID(ctx context.Context, text string, sees func(approvals.Ticket) bool) (string, error)
 	TurnPage(ctx context.Context, handle string, from, to int) (db.Review, error)
 }

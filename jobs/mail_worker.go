@@ -135,6 +135,8 @@ func (r *Runner) mail(ctx context.Context, args mailArgs) error {
 		return r.planMail(ctx, t, events[0], route, dir)
 	case !slices.Contains(t.WaitingFor(dir), args.Person):
 		return nil
+	case disturbs(t, events[0], args.Person, dir):
+		return deferMail(events[0], dir, now)
 	}
 	return r.sendMail(ctx, config, events[0], mailer.Render(config, t, events[0], dir.People[args.Person], route))
 }
@@ -151,7 +153,28 @@ func (r *Runner) mailBatch(ctx context.Context, args mailArgs, e approvals.Event
 	if err != nil || len(tickets) == 0 || !config.SMTP.Configured() {
 		return err
 	}
+	if !slices.ContainsFunc(tickets, func(t approvals.Ticket) bool { return !disturbs(t, e, args.Person, dir) }) {
+		return deferMail(e, dir, now)
+	}
 	return r.sendMail(ctx, config, e, mailer.RenderBatch(config, tickets, args.TicketID, e, dir.People[args.Person], mailer.Route{Fallback: b.Fallback}))
+}
+
+// disturbs reports whether the mail of an event must spare a person, because they are outside their working hours.
+func disturbs(t approvals.Ticket, e approvals.Event, person string, dir approvals.Directory) bool {
+	a := t.Attendance(dir)
+	if e.Type == approvals.EventReminded {
+		return a.Unreminded[person]
+	}
+	return e.Type != approvals.EventEscalated && a.Resting[person]
+}
+
+// deferMail drops a reminder. Any other mail is tried again when the next shift begins or ends, or sooner in case the person
+// is needed before.
+func deferMail(e approvals.Event, dir approvals.Directory, now time.Time) error {
+	if e.Type == approvals.EventReminded {
+		return nil
+	}
+	return river.JobSnooze(max(min(dir.NextShift(now).Sub(now), slowRetryWait), minSnooze))
 }
 
 // sendMail sends the notice of event e. It never gives up: the job ends when its ticket no longer waits.

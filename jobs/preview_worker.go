@@ -134,7 +134,7 @@ func previewOf(config *policy.Config, t approvals.Ticket, got egress.Outcome) (p
 	case got.Kind != egress.Answered:
 		return approvals.Preview{Error: "the upstream did not respond: " + got.ErrorClass}
 	case got.Status != http.StatusOK:
-		return approvals.Preview{Error: fmt.Sprintf("the upstream responded with %d", got.Status)}
+		return approvals.FailedPreview(got.Status)
 	case got.Truncated:
 		p.Error = fmt.Sprintf("the response is incomplete or larger than %d KiB", maxPreviewBytes>>10)
 	default:

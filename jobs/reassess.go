@@ -35,7 +35,7 @@ func (r *Runner) PolicyChanged() {
 }
 
 // reassessPass checks every open or approved ticket against the current directory. A pass starts when the people who may decide can
-// have changed: at startup, with a new configuration, and when an absence ends. It also starts when the configurations of
+// have changed: at startup, with a new configuration, and when an absence or a group's hours begin or end. It also starts when the configurations of
 // the running processes change, because a process may leave tickets and cards of its old one behind. Each process makes
 // its own passes, and writes only the tickets that change. A pass can span several runs of the loop.
 type reassessPass struct {
@@ -48,7 +48,7 @@ type reassessPass struct {
 	waiting string    // id of the last approved ticket checked
 	began   time.Time // all these times are by the database's clock, which decides who is away
 	settle  time.Time // when the second pass after a change is due, or zero
-	next    time.Time // when the next absence ends, or zero
+	next    time.Time // when the next absence or shift begins or ends, or zero
 	pages   int
 	checked int
 	changed int
@@ -118,7 +118,11 @@ func (p *reassessPass) pause(ctx context.Context, took time.Duration) {
 
 // finishPass ends a pass and schedules the next.
 func (r *Runner) finishPass(ctx context.Context, p *reassessPass) {
-	p.done, p.next = true, p.config.Directory().NextReturn(p.began.Add(-clockTolerance))
+	dir, since := p.config.Directory(), p.began.Add(-clockTolerance)
+	p.done, p.next = true, dir.NextReturn(since)
+	if shift := dir.NextShift(since); p.next.IsZero() || reached(shift, p.next) {
+		p.next = shift
+	}
 	r.log.InfoContext(ctx, "reassessed open tickets", slog.String("policy", p.config.Digest), slog.Int("looked", p.checked),
 		slog.Int("changed", p.changed), slog.Int("failed", p.failed), slog.Float64("duration_ms", milliseconds(r.cfg.Store.Now().Sub(p.began))))
 }

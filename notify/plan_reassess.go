@@ -39,7 +39,7 @@ func (p *Planner) PlanMissingCards(ctx context.Context, open []approvals.Ticket)
 	snapshots := make([]snapshot, 0, len(open))
 	for _, t := range open {
 		if t.State.Open() && t.Stage < len(t.Plan.Stages) && !t.AwaitsPreview() {
-			snapshots = append(snapshots, snapshot{ticket: t, cards: cards[t.ID], posts: posts[t.ID], slack: config.Slack, dir: dir})
+			snapshots = append(snapshots, snapshot{ticket: t, cards: cards[t.ID], posts: posts[t.ID], slack: config.Slack, dir: dir, batched: config.Batches(t)})
 		}
 	}
 	return errors.Join(allOrEach(ctx, snapshots, p.reassessCards), p.redrawBatches(ctx, snapshots))
@@ -58,7 +58,7 @@ func (p *Planner) reassessCards(ctx context.Context, snapshots []snapshot) error
 		if stale {
 			redraw = append(redraw, s.ticket.ID)
 		}
-		if posts = append(posts, s.planMissing(p.c.Now())...); stale || len(posts) > 0 {
+		if posts = slices.Concat(posts, s.planMissing(p.c.Now()), s.planHoursNotes(), s.planUnattended()); stale || len(posts) > 0 {
 			updates = append(updates, outboxUpdate{snapshot: s, posts: posts})
 		}
 	}
@@ -117,7 +117,7 @@ func (p *Planner) compareCards(ctx context.Context, s snapshot) (stale bool, not
 		}
 		v := p.view(s, card)
 		changed, newcomers := render.ApproversSince(v, kept)
-		stale = stale || changed || render.LacksAddress(v, kept) || render.OwnersChanged(v, kept)
+		stale = stale || changed || render.LacksAddress(v, kept) || render.WarningsChanged(v, kept)
 		notes = append(notes, s.planNewcomerNotes(card, newcomers, p.c.Now())...)
 	}
 	return stale, notes, nil
@@ -127,9 +127,13 @@ func (p *Planner) compareCards(ctx context.Context, s snapshot) (stale bool, not
 // name, or find the note pending. A note waits for notifyGrace, because the change may yet cause an event with a note of
 // its own.
 func (s snapshot) planNewcomerNotes(card db.Card, ids []string, now time.Time) (out []plannedPost) {
+	arrived := s.ticket.Attendance(s.dir).Arrived
 	ids = slices.DeleteFunc(ids, func(id string) bool {
 		othersCard := card.SlackUser != "" && card.SlackUser != id
-		return othersCard || s.newcomerNotePending(card, id)
+		person, _ := s.dir.BySlack(id)
+		began, isArrival := arrived[person.Name]
+		getsHoursNote := isArrival && postedAt(card).Before(began) && !s.hasPost(hoursNoteName(card, began))
+		return othersCard || getsHoursNote || s.newcomerNotePending(card, id)
 	})
 	for some := range slices.Chunk(ids, maxNewcomers) {
 		out = append(out, plannedPost{

@@ -20,11 +20,7 @@ func (s snapshot) planRepeatNotice() (out []plannedPost) {
 	if !s.ticket.AwaitsRequest() || s.slack.TellRequesters == tellNothing {
 		return nil
 	}
-	ids := s.slackIDs(s.onBehalfOf())
-	if len(ids) == 0 {
-		ids = s.slackIDs(s.ticket.Answering(s.dir))
-	}
-	for _, id := range ids {
+	for _, id := range s.requesterIDs() {
 		out = append(out, plannedPost{
 			name: s.repeatName(id), kind: db.PostOutcome, destination: id, seq: s.ticket.Version, priority: priorityNew,
 			due: s.ticket.ApprovedAt.Add(repeatDelay), card: s.requesterCard(id, fmt.Sprint(repeatPrefix, s.ticket.ApprovedAt.UnixMicro())),

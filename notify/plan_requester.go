@@ -41,6 +41,14 @@ func (s snapshot) slackIDs(names []string) []string {
 	return out
 }
 
+// requesterIDs returns the Slack ids of the people on whose behalf the call is made, or else of the caller's owners.
+func (s snapshot) requesterIDs() []string {
+	if ids := s.slackIDs(s.onBehalfOf()); len(ids) > 0 {
+		return ids
+	}
+	return s.slackIDs(s.ticket.Answering(s.dir))
+}
+
 // planQuestion plans a direct message with an Answer button for each person who may answer.
 func (s snapshot) planQuestion(e approvals.Event) []plannedPost {
 	if s.slack.TellRequesters == tellNothing || eventObsolete(s.ticket, e) {
@@ -108,21 +116,20 @@ func (p *Planner) answerCard(ctx context.Context, s snapshot, card db.Card) (Out
 
 // outcomeRecipients returns the Slack users who are told the outcome of a ticket that needed approval, or that a scheduled
 // call failed. The people on whose behalf the call was made get every outcome. If there are none, the caller's owners get
-// every outcome except success.
+// every outcome except success. The message about a run stands for its calls, unless one is in doubt.
 func (s snapshot) outcomeRecipients() []string {
 	t := s.ticket
 	neededApproval := t.State.Final() && t.Plan.Action == approvals.ActionApprove
 	if !neededApproval && !s.scheduledFailed() {
 		return nil
 	}
-	if !s.tellsOutcomes() || s.endedOwnRequest() || s.needsNoOutcome() {
+	switch {
+	case !s.tellsOutcomes() || s.endedOwnRequest() || s.needsNoOutcome():
 		return nil
+	case t.State == approvals.Succeeded:
+		return s.slackIDs(s.onBehalfOf())
 	}
-	who := s.onBehalfOf()
-	if len(s.slackIDs(who)) == 0 && t.State != approvals.Succeeded {
-		who = t.Answering(s.dir)
-	}
-	return s.slackIDs(who)
+	return s.requesterIDs()
 }
 
 // needsNoOutcome reports whether a call that asked no one has ended in a way that its requester sees elsewhere: in the
@@ -208,6 +215,8 @@ func (p *Planner) outcomePost(ctx context.Context, s snapshot, post db.Post) (Ou
 	case post.Name == s.outcomeName(post.Destination), s.needsRepeatNotice(post), replacesCopy(post):
 		return p.requesterMessage(s), nil
 	case strings.HasPrefix(post.Name, stallPrefix) && s.ticket.State.Open() && s.ticket.Stalled != nil:
+		return p.requesterMessage(s), nil
+	case strings.HasPrefix(post.Name, unattendedPrefix) && s.ticket.Attendance(s.dir).Unattended:
 		return p.requesterMessage(s), nil
 	}
 	return Outgoing{}, ErrOver // the ticket has moved on, and its outcome has its own post

@@ -37,11 +37,11 @@ func (s snapshot) planEvent(e approvals.Event) []plannedPost {
 	}
 	switch e.Type { //nolint:exhaustive // the others notify nobody
 	case approvals.EventCreated, approvals.EventPreviewed:
-		return append(s.planStage(), s.planRequestNotice()...)
+		return slices.Concat(s.planStage(), s.planRequestNotice(), s.planUnattended())
 	case approvals.EventStageCompleted:
-		return s.planStage()
+		return append(s.planStage(), s.planUnattended()...)
 	case approvals.EventReopened, approvals.EventTightened:
-		return append(s.planReopenedStage(e), s.planReapproval(e)...)
+		return slices.Concat(s.planReopenedStage(e), s.planReapproval(e), s.planUnattended())
 	case approvals.EventReminded, approvals.EventEscalated, approvals.EventAnswered, approvals.EventDelegated, approvals.EventApprovalLapsed:
 		return s.planNotes(e)
 	case approvals.EventStalled:
@@ -76,8 +76,9 @@ func (s snapshot) planStage() []plannedPost {
 
 // planInPerson plans a card for each approver who may not be in the stage's channel, up to [maxDirect].
 func (s snapshot) planInPerson() (out []plannedPost) {
+	untold := s.ticket.Attendance(s.dir).Untold
 	for _, name := range s.ticket.AskedInPerson(s.dir) {
-		if id := s.dir.SlackID(name); id != "" && len(out) < maxDirect {
+		if id := s.dir.SlackID(name); id != "" && !untold[name] && len(out) < maxDirect {
 			out = append(out, s.cardFor(id))
 		}
 	}
@@ -107,16 +108,18 @@ func (s snapshot) usesDMs() bool {
 	return stage.Direct || stage.Channel == ""
 }
 
-// reachable returns the Slack ids of up to [maxDirect] eligible approvers. rest counts the others: those over the limit
-// and those without an id.
+// reachable returns the Slack ids of up to [maxDirect] approvers who are asked now. rest counts the others: those over
+// the limit and those without an id.
 func (s snapshot) reachable() (ids []string, rest int) {
-	for _, name := range s.account().WaitingFor {
-		id := s.dir.People[name].Slack
-		if id == "" || len(ids) == maxDirect {
+	a := s.account()
+	for _, name := range a.WaitingFor {
+		switch id := s.dir.People[name].Slack; {
+		case a.Attendance.Untold[name]:
+		case id == "" || len(ids) == maxDirect:
 			rest++
-			continue
+		default:
+			ids = append(ids, id)
 		}
-		ids = append(ids, id)
 	}
 	return ids, rest
 }

@@ -162,6 +162,8 @@ type snapshot struct {
 	slack  policy.Slack
 	// dir is the current directory.
 	dir approvals.Directory
+	// batched is set if the ticket's rule puts its calls in batches.
+	batched bool
 	// runFailures counts the calls of a run that did not succeed.
 	runFailures map[approvals.State]int
 	// dead marks posts that have failed for good, even if posts does not show that yet.
@@ -194,7 +196,7 @@ func (p *Planner) loadSnapshots(ctx context.Context, ticketIDs []string) (map[st
 	dir := config.Directory().At(p.c.Now())
 	out := make(map[string]snapshot, len(tickets))
 	for _, t := range tickets {
-		out[t.ID] = snapshot{ticket: t, cards: cards[t.ID], posts: posts[t.ID], slack: config.Slack, dir: dir}
+		out[t.ID] = snapshot{ticket: t, cards: cards[t.ID], posts: posts[t.ID], slack: config.Slack, dir: dir, batched: config.Batches(t)}
 	}
 	return out, nil
 }

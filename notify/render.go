@@ -47,6 +47,9 @@ func (p *Planner) ticketPost(ctx context.Context, s snapshot, post db.Post) (Out
 	if strings.HasPrefix(post.Name, newcomerPrefix) {
 		return p.newcomerPost(ctx, s, post)
 	}
+	if strings.HasPrefix(post.Name, hoursPrefix) {
+		return p.hoursPost(s, post)
+	}
 	switch post.Kind {
 	case db.PostCard:
 		return p.cardPost(ctx, s, post)

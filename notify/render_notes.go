@@ -73,6 +73,9 @@ func (s snapshot) noteRelevant(card db.Card, e approvals.Event) bool {
 
 // concerns reports whether an event of an open ticket concerns the readers of a card.
 func (s snapshot) concerns(card db.Card, e approvals.Event) bool {
+	if s.disturbs(card, e) {
+		return false
+	}
 	if e.Type == approvals.EventDelegated {
 		return card.SlackUser == "" && slices.ContainsFunc(e.Data.Asked, func(name string) bool { return s.delegateNeedsNote(card, name) })
 	}

@@ -121,22 +121,15 @@ func (s *Sender) resolve(ctx context.Context, destination string) (string, error
 	return facts.ID, err
 }
 
-const (
-	metadataType = "countersign_post"
-	metadataKey  = "outbox_id"
-)
-
-// send calls chat.postMessage. All attempts of a post share one client_msg_id, so that Slack can detect a duplicate.
-// newID overrides that, for a message that Slack reported as a duplicate without returning its timestamp.
+// send calls chat.postMessage. newID gives the attempt a client_msg_id of its own, for a message that Slack reported as a
+// duplicate without returning its timestamp.
 func (s *Sender) send(ctx context.Context, p db.Post, channel string, out Outgoing, m render.Message, newID bool) (webapi.Ref, error) {
-	id := uuid.NewSHA1(uuid.NameSpaceURL, p.ID[:])
+	options := webapi.Tracked(p.ID)
+	options.ThreadTS, options.Broadcast = out.ThreadTS, out.Broadcast
 	if newID {
-		id = uuid.NewSHA1(id, []byte(strconv.Itoa(p.Attempts)))
+		options.ClientMsgID = uuid.NewSHA1(uuid.MustParse(options.ClientMsgID), []byte(strconv.Itoa(p.Attempts))).String()
 	}
-	ref, err := s.c.Client.Post(ctx, channel, m, webapi.PostOptions{
-		ThreadTS: out.ThreadTS, Broadcast: out.Broadcast, ClientMsgID: id.String(),
-		Metadata: &webapi.Metadata{EventType: metadataType, Payload: map[string]string{metadataKey: p.ID.String()}},
-	})
+	ref, err := s.c.Client.Post(ctx, channel, m, options)
 	s.recordResult(ctx, err)
 	if err == nil {
 		s.conversations.ids.Add(p.Destination, ref.Channel)

@@ -114,7 +114,7 @@ func (s *Sender) find(ctx context.Context, p db.Post) (ref webapi.Ref, called bo
 	case !can:
 		return webapi.Ref{}, false, errCannotSearch
 	}
-	ref, _, err = s.c.Client.FindByMetadata(ctx, channel, thread, p.SentFrom.Add(-clockSkew), metadataType, metadataKey, p.ID.String())
+	ref, _, err = s.c.Client.FindTracked(ctx, channel, thread, p.SentFrom.Add(-clockSkew), p.ID)
 	return ref, true, s.classifySearchError(ctx, channel, err)
 }
 

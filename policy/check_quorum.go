@@ -29,6 +29,12 @@ func (d *decoder) directory() approvals.Directory {
 			continue
 		}
 		dir.Groups[g.name.Text] = yamlfile.Texts(g.members)
+		if g.hours != nil {
+			if dir.Hours == nil {
+				dir.Hours = make(map[string]approvals.WorkingHours)
+			}
+			dir.Hours[g.name.Text] = g.hours
+		}
 		if g.liveID() != "" {
 			if dir.Live == nil {
 				dir.Live = make(map[string]string)

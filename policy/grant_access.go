@@ -13,14 +13,17 @@ func (c *Config) MayRevoke(person string, t approvals.Ticket) bool {
 		(c.gaveGrant(person, t) || c.enrolled(person, t) || c.Own(person, t) || c.Operator(person))
 }
 
-// MayCancel reports whether a person may cancel a ticket. Its requester and operators may. Its approvers may once it is
-// approved; before that, they can deny it. Being an auditor is not enough.
+// MayCancel reports whether a person may cancel a ticket. Its requester and operators may. Its approvers may once they
+// have approved it, or once it is approved. Being an auditor is not enough.
 func (c *Config) MayCancel(person string, t approvals.Ticket) bool {
 	if c.Own(person, t) || c.Operator(person) || person != "" && person == t.UnlistedRequester(c.directory) {
 		return true
 	}
-	if t.State.Open() || c.directory.Inactive[person] != "" {
+	if c.directory.Inactive[person] != "" {
 		return false
+	}
+	if approved := t.ApprovedBy(person, c.directory); approved || t.State.Open() {
+		return approved
 	}
 	return t.DecidedBy(person, c.directory) || c.gaveGrant(person, t) || c.enrolled(person, t) || c.Requester(person, t)
 }

@@ -18,7 +18,8 @@ type Hours struct {
 	Timezone string
 	// Days are the working days, ordered from Monday. Default Monday to Friday.
 	Days []time.Weekday
-	// From and To are local clock times, as durations since midnight. To is later than From and at most 24 h.
+	// From and To are local clock times, as durations since the midnight that begins a working day. To is later than From,
+	// and above 24 h if the hours pass midnight.
 	From, To time.Duration
 	// Holidays are dates, such as 2026-12-25, in order.
 	Holidays []string
@@ -68,9 +69,12 @@ func (d *decoder) hours(g *groupDraft) yamlfile.Field {
 		if len(d.Problems) > before {
 			return
 		}
-		if h.To <= h.From {
-			d.Problem(to.At, `split hours that cross midnight: one group until "24:00" and one from "00:00"`, "to must be later than from")
+		if h.To == h.From {
+			d.Problem(to.At, `write from: "00:00" and to: "24:00" for a whole day`, "from and to are the same time")
 			return
+		}
+		if h.To < h.From {
+			h.To += day
 		}
 		g.hours = h
 	}
@@ -242,6 +246,9 @@ func spans(some []*Hours, from, to time.Time) []approvals.Interval {
 	}
 	return out
 }
+
+// Between implements [approvals.WorkingHours].
+func (h *Hours) Between(from, to time.Time) []approvals.Interval { return h.appendSpans(nil, from, to) }
 
 // appendSpans appends the working interval of each day that overlaps the period.
 func (h *Hours) appendSpans(out []approvals.Interval, from, to time.Time) []approvals.Interval {

@@ -242,3 +242,11 @@ func TestGroupsExposeTheirHours(t *testing.T) {
 	require.Equal(t, 17*time.Hour, h.To)
 	require.Equal(t, []string{"2026-12-25", "2026-12-26"}, h.Holidays)
 }
+
+func TestHoursPassMidnight(t *testing.T) {
+	t.Parallel()
+	night := hours("night", `timezone: Europe/Berlin, from: "22:00", to: "06:00", days: [fri, sat], holidays: [2026-10-30]`)
+	got := hoursAt(t, night, "{from: [night], approvals: 1}", "2026-10-24T01:00:00Z", "10d")
+	require.Equal(t, times(t, "2026-10-23 20:00", "2026-10-24 04:00", "2026-10-24 20:00", "2026-10-25 05:00", "2026-10-31 21:00", "2026-11-01 05:00"), got,
+		"a shift belongs to the day on which it begins, and the clocks go back during the second")
+}

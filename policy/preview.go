@@ -1,8 +1,14 @@
 package policy
 
 import (
+	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
+	"unicode/utf16"
+	"unicode/utf8"
+
+	"golang.org/x/text/unicode/norm"
 
 	"countersign/approvals"
 	"countersign/internal/call/display"
@@ -12,10 +18,12 @@ import (
 	"countersign/policy/internal/urlpath"
 )
 
-// Limits of a stored preview: the fields and the changes that are kept, and the characters of a name.
+// Limits of a stored preview: the fields and the changes that are kept, the characters of a name, and those of both values
+// of a change.
 const (
 	maxPreviewFields = 40
 	maxPreviewName   = 80
+	maxChangeValues  = 1000
 )
 
 // Preview is a rule's GET of the object that a call changes, as written.
@@ -63,14 +71,39 @@ func (c *Config) ReadPreview(t approvals.Ticket, response []byte) approvals.Prev
 	changes, compared := objectdiff.Changes(read, call)
 	out.Compared, out.MoreChanges = compared, max(len(changes)-maxPreviewFields, 0)
 	for _, x := range changes[:len(changes)-out.MoreChanges] {
-		out.Changes = append(out.Changes, approvals.FieldChange{
-			Name: shorten.Runes(x.Name, maxPreviewName), Old: shorten.Runes(x.Old, maxFieldValue), New: shorten.Runes(x.New, maxFieldValue),
-		})
+		out.Changes = append(out.Changes, storedChange(x))
 	}
 	if i, ok := c.rules.summaries[t.Plan.Rule]; ok && c.Rules[i].Summary.usesPreview() {
 		out.Summary = c.summarize(t.Plan, approvals.Submission{Caller: t.Caller, OnBehalfOf: t.OnBehalfOf, Call: t.Call}, t.CreatedAt, object)
 	}
 	return out
+}
+
+// storedChange cuts a change around its difference. If its values look alike, it spells out their characters.
+func storedChange(c approvals.FieldChange) approvals.FieldChange {
+	if c.Old != c.New && norm.NFKC.String(c.Old) == norm.NFKC.String(c.New) {
+		c.Old, c.New = inASCII(c.Old), inASCII(c.New)
+	}
+	room := maxChangeValues
+	if c.Old != "" && c.New != "" {
+		room /= 2
+	}
+	c.Name = shorten.Middle(c.Name, maxPreviewName)
+	c.Old, c.New = shorten.Pair(c.Old, c.New, room)
+	return c
+}
+
+// inASCII escapes all other characters of a JSON text.
+func inASCII(text string) string {
+	var b strings.Builder
+	for _, unit := range utf16.Encode([]rune(text)) {
+		if unit < utf8.RuneSelf {
+			b.WriteRune(rune(unit))
+		} else {
+			_, _ = fmt.Fprintf(&b, `\u%04x`, unit)
+		}
+	}
+	return b.String()
 }
 
 // ForApprovers is [approvals.Ticket.ForApprovers] for a person, or for a channel if person is "". A requester gets no
@@ -98,7 +131,8 @@ func (c *Config) ForApprovers(person string, t approvals.Ticket) approvals.Ticke
 	}
 	byPlan := display.NewRedaction(t.Plan.Redact)
 	for i, value := range values {
-		if container := *value == "{}" || *value == "[]"; !container && (byPlan.Hides("preview."+members[i]) || c.presetHides(t, members[i], *value)) {
+		container := strings.HasPrefix(*value, "{") || strings.HasPrefix(*value, "[") // no earlier release stored its members
+		if !container && (byPlan.Hides("preview."+members[i]) || c.presetHides(t, members[i], *value)) {
 			*value, p.Summary = quotedMarker, nil
 		}
 	}
@@ -113,7 +147,7 @@ func (c *Config) presetHides(t approvals.Ticket, name, value string) bool {
 	if u.Preset == "" || t.Plan.Preview == nil {
 		return false
 	}
-	if strings.HasSuffix(value, "…") {
+	if !json.Valid([]byte(value)) {
 		value = `"…"`
 	}
 	name, _, _ = strings.Cut(name[strings.LastIndexByte(name, '.')+1:], "[")

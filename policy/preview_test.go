@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/internal/call/describe"
 	"countersign/policy"
 )
 
@@ -66,4 +67,32 @@ func TestPreviewMistakesAreReportedAtLoad(t *testing.T) {
 		_, err := policy.Parse("config.yaml", []byte(sections(previewRules(line))), getenv)
 		require.ErrorContains(t, err, want, line)
 	}
+}
+
+func TestDifferentValuesNeverLookTheSame(t *testing.T) {
+	t.Parallel()
+	c := parse(t, previewRules(`preview: {path: "/customers/{id}"}`))
+	bot, _ := c.Caller("bot")
+	long, invisible := strings.Repeat("x", 3000), strings.Repeat("\U000e0041", 300)
+	for _, v := range []struct{ before, after, want string }{
+		{long + "read" + long, long + "write" + long, "xwritex"},
+		{"a" + long + "1", "b" + long + "2", `x2"`},
+		{long, long + "!", `x!"`},
+		{invisible + "1" + invisible, invisible + "2" + invisible, `2\U`},
+		{"caf\u00e9", "cafe\u0301", `e\u0301`},
+		{"a b", "a\u00a0b", `a\u00a0b`},
+	} {
+		call := approvals.Call{
+			Upstream: "billing", Method: "PATCH", Path: "/customers/42",
+			Headers: []approvals.Header{{Name: "Content-Type", Value: "application/json"}}, Body: []byte(`{"v":"` + v.after + `"}`),
+		}
+		p := c.ReadPreview(approvals.Ticket{Caller: "bot", Call: call, Plan: c.Plan(bot, "", call, noon)}, []byte(`{"v":"`+v.before+`"}`))
+		require.Len(t, p.Changes, 1)
+		require.LessOrEqual(t, len([]rune(p.Changes[0].Old+p.Changes[0].New)), 1000)
+		shown := describe.ShortChange(p.Changes[0], 420)
+		require.NotEqual(t, shown.Old, shown.New)
+		require.Contains(t, shown.New, v.want)
+		require.LessOrEqual(t, describe.Units(shown.Old+shown.New), 420)
+	}
+	require.Equal(t, `a␍↵b⇥\u21b5`, describe.DataLine("a\r\nb\t↵"))
 }

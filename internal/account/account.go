@@ -22,6 +22,8 @@ type Account struct {
 	Stages []Stage
 	// WaitingFor lists the people whose approval would count now.
 	WaitingFor []string
+	// Attendance says whom of them a message may disturb.
+	Attendance approvals.Attendance
 	// Undecided lists the people whose decision was missing when the ticket expired. UndecidedGroups lists such groups
 	// whose members are not recorded.
 	Undecided, UndecidedGroups []string
@@ -77,7 +79,7 @@ type End struct {
 // database was last restored, or zero.
 func Of(t approvals.Ticket, dir approvals.Directory, setBack time.Time) Account {
 	a := Account{
-		Stages: stages(t, dir), WaitingFor: t.WaitingFor(dir), End: EndOf(t), current: t.Stage,
+		Stages: stages(t, dir), WaitingFor: t.WaitingFor(dir), Attendance: t.Attendance(dir), End: EndOf(t), current: t.Stage,
 		Send: t.SendState(setBack), Restored: t.MayHaveBeenMade(setBack), Stoppable: t.AwaitsSend(),
 		MayHaveTakenEffect: t.MayHaveTakenEffect(), Accepted: t.State == approvals.Succeeded && t.Result != nil && t.Result.Status == statusAccepted,
 	}

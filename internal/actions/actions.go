@@ -75,15 +75,26 @@ func (u User) AnswerTo(question int, text string) db.Decide {
 	}
 }
 
-// Cancel withdraws a call, or stops an approved one. If the call is already being sent, it only records the request.
+// Cancel withdraws a call, or stops one that has an approval. If the call is already being sent, it only records the request.
 func (u User) Cancel(reason string) db.Decide {
 	return func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		if !u.isCaller() && !u.MayCancel(t) {
-			const who = "only the caller, a requester or an operator can cancel a call; its approvers can deny it, or stop it once it is approved"
-			return u.refuse(t, "cancel", approvals.CodeNotRequester, who, now)
+			return u.refuse(t, "cancel", approvals.CodeNotRequester, u.whoCancels(t, now), now)
 		}
 		return t.Cancel(u.Actor, reason, now)
 	}
+}
+
+// whoCancels words the refusal of a cancel.
+func (u User) whoCancels(t approvals.Ticket, now time.Time) string {
+	if !t.State.Open() {
+		return "only an approver of this call, a requester or an operator can stop it"
+	}
+	text := "only a requester, an operator or an approver who has approved can cancel this call"
+	if t.MayDeny(u.Actor.Name, u.Config.Directory().At(now)) {
+		text += "; you can deny it"
+	}
+	return text
 }
 
 // MayCancel reports whether this person has the permission for [User.Cancel].

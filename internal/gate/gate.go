@@ -63,7 +63,9 @@ type Sink = accesscall.Sink
 
 // Config holds the dependencies of a Gate. api.Config documents those of the same name.
 type Config struct {
-	Store            Store
+	Store Store
+	// IDs is nil if the store cannot resolve short ids.
+	IDs              IDStore
 	CheckCall        func(path, rawQuery string, headers []approvals.Header) error
 	CheckCallbackURL func(raw string) (origin string, err error)
 	WithRequester    func(ctx context.Context, config *policy.Config, who string) (*policy.Config, error)

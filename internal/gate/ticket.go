@@ -18,6 +18,9 @@ import (
 // FindTicket returns a reference to a ticket that the client may see. Any other ticket is a 404. A ticket past its
 // retention period is a 410, except for auditors and operators.
 func (g *Gate) FindTicket(ctx context.Context, c *Client, id string) (db.Ref, error) {
+	if _, short := approvals.ParseShortID(id); short {
+		return db.Ref{}, problem.New(problem.NotFound, "this needs the ticket's whole ID; show the ticket to get it")
+	}
 	if !approvals.ValidTicketID(id) {
 		return db.Ref{}, problem.NoTicket()
 	}
@@ -36,12 +39,52 @@ func (g *Gate) FindTicket(ctx context.Context, c *Client, id string) (db.Ref, er
 		return db.Ref{}, cmp.Or(g.CheckRetention(ctx, c, db.Ref{ID: id}), err)
 	case err != nil:
 		return db.Ref{}, fmt.Errorf("read ticket %s: %w", id, err)
-	case !c.Sees(t) && !slices.Contains(t.WaitingFor(c.Config.Directory().At(g.Now())), c.Person.Name): // the plan may lack a new delegate
+	case !g.personSees(c, t):
 		return db.Ref{}, problem.NoTicket()
 	case c.SeesAll():
 		return db.Ref{ID: id}, nil
 	}
 	return db.Ref{ID: id}, g.CheckRetention(ctx, c, db.Ref{ID: id})
+}
+
+func (g *Gate) personSees(c *Client, t approvals.Ticket) bool {
+	return c.Sees(t) || slices.Contains(t.WaitingFor(c.Config.Directory().At(g.Now())), c.Person.Name) // the plan may lack a new delegate
+}
+
+// IDStore is the part of [db.Store] that resolves short ids.
+type IDStore interface {
+	WholeID(ctx context.Context, text string, sees func(approvals.Ticket) bool) (string, error)
+}
+
+// FindShown is [Gate.FindTicket] for an operation that only reads. It also takes an id as screens shorten it.
+func (g *Gate) FindShown(ctx context.Context, c *Client, text string) (db.Ref, error) {
+	id, err := g.WholeID(ctx, c, text)
+	if err != nil {
+		return db.Ref{}, err
+	}
+	return g.FindTicket(ctx, c, id)
+}
+
+// WholeID returns the id of the one ticket that a short id names, among those that the client may see. It returns any other
+// text as it is.
+func (g *Gate) WholeID(ctx context.Context, c *Client, text string) (string, error) {
+	_, short := approvals.ParseShortID(text)
+	if !short {
+		return text, nil
+	}
+	if g.IDs == nil {
+		return "", problem.NoTicket()
+	}
+	id, err := g.IDs.WholeID(ctx, text, func(t approvals.Ticket) bool {
+		if c.Person.Name == "" {
+			return t.Caller == c.Caller.Name
+		}
+		return g.personSees(c, t)
+	})
+	if err == nil && id == text {
+		err = problem.NoTicket()
+	}
+	return id, err
 }
 
 // firstTryWithin is how long after a change of a ticket no worker is assumed to have found a delay yet. The response to a

@@ -15,12 +15,15 @@ type charset int
 const (
 	// lines keeps line breaks and tabs.
 	lines charset = iota
-	// oneLine also escapes line breaks and tabs, so that one value cannot look like two.
+	// oneLine shows line breaks and tabs as [markers], so that one value cannot look like two.
 	oneLine
 	// asciiLine keeps only printable ASCII, for text where lookalike characters could mislead: methods, URLs and header
 	// names.
 	asciiLine
 )
+
+// markers stand for white space within one line. A text that has a marker itself gets it escaped.
+var markers = map[rune]string{'\n': "↵", '\r': "␍", '\t': "⇥"}
 
 // maxMarks bounds the consecutive combining marks that are shown unescaped. No script needs more, and a stack of them
 // can cover the lines above.
@@ -178,7 +181,11 @@ func (s *screen) spell(r rune, raw string, keep charset) (piece string, spelled 
 	if r == utf8.RuneError && len(raw) == 1 {
 		return fmt.Sprintf(`\x%02x`, raw[0]), true
 	}
-	if s.countMarks(r); s.marks <= maxMarks && plain(r, keep) {
+	s.countMarks(r)
+	if marker := markers[r]; marker != "" && keep == oneLine {
+		return marker, false
+	}
+	if s.marks <= maxMarks && plain(r, keep) {
 		return raw, false
 	}
 	if r > 0xffff {
@@ -203,7 +210,7 @@ func plain(r rune, keep charset) bool {
 		return keep == lines
 	case r < utf8.RuneSelf:
 		return r >= ' ' && r != 0x7f
-	case keep == asciiLine:
+	case keep == asciiLine, keep == oneLine && strings.ContainsRune("↵␍⇥", r):
 		return false
 	case r == '\u3000' || r == '\u00a0' || r == '\u202f': // the space of Chinese and Japanese text, and no-break spaces
 		return true
@@ -228,7 +235,7 @@ func Units(s string) (n int) {
 // ShortText escapes a text in at most room [Units]. It keeps line breaks and tabs, and marks a cut with an ellipsis.
 func ShortText(text string, room int) string { return fit(text, room, lines, false) }
 
-// ShortLine is [ShortText] for one line. It also escapes line breaks and tabs.
+// ShortLine is [ShortText] for one line. It shows line breaks and tabs as markers.
 func ShortLine(text string, room int) string { return fit(text, room, oneLine, false) }
 
 // ShortASCII is [ShortLine] for a method, a URL or a header name. It keeps only printable ASCII.
@@ -253,7 +260,7 @@ func Spelled(text string) string { return spelled(text, lines) }
 // Data is [Spelled] for structured text such as JSON. It also prevents bidirectional reordering.
 func Data(text string) string { return inOrder(text, lines) }
 
-// DataLine is [Data] for one line. It also escapes line breaks and tabs.
+// DataLine is [Data] for one line. It shows line breaks and tabs as markers.
 func DataLine(text string) string { return inOrder(text, oneLine) }
 
 func spelled(text string, keep charset) string {

@@ -10,12 +10,18 @@ import (
 // Ownerless is the warning for a caller whose owners are all inactive.
 const Ownerless = "All owners of this caller are inactive. Find out who makes its calls now."
 
-// Warnings tells the approvers of an open ticket what is wrong around its call, or returns "". rejecting lists the
-// upstreams that reject their credential. The text is not escaped.
+// Unattended is the warning for [approvals.Attendance.Unattended].
+const Unattended = "The approvers that this request needs are not at work before its deadline. It expires unless they decide outside their hours."
+
+// Warnings tells the approvers of an open ticket what is wrong around its call, or returns "". dir comes from
+// [approvals.Directory.At], and rejecting lists the upstreams that reject their credential. The text is not escaped.
 func Warnings(t approvals.Ticket, dir approvals.Directory, rejecting []string) string {
 	text := rejection(t, rejecting)
 	if t.State.Open() && dir.Ownerless(t.Caller) && !t.Plan.Personal() {
 		text += " " + Ownerless
+	}
+	if t.Attendance(dir).Unattended {
+		text += " " + Unattended
 	}
 	return strings.TrimSpace(text)
 }

@@ -105,15 +105,20 @@ func (w leafWalker) value(first request.Token, name []byte, path []string) bool 
 
 var identifier = regexp.MustCompile(`^"[\w-]+"$`)
 
+// Step returns the quoted name of a member as it appears in a [Leaf.Name]. A plain name loses its quotes.
+func Step(quoted string) string {
+	if identifier.MatchString(quoted) {
+		return quoted[1 : len(quoted)-1]
+	}
+	return quoted
+}
+
 // member walks the value after a quoted name.
 func (w leafWalker) member(quoted string, name []byte, path []string) bool {
 	step, _ := request.Unquote(quoted)
-	if identifier.MatchString(quoted) {
-		quoted = step
-	}
 	if len(name) > 0 {
 		name = append(name, '.')
 	}
 	first, ok := w.tokens.Next()
-	return ok && w.value(first, append(name, quoted...), append(path, step))
+	return ok && w.value(first, append(name, Step(quoted)...), append(path, step))
 }

@@ -28,9 +28,18 @@ type OnCallCheck = func(ctx context.Context, t approvals.Ticket, person string) 
 const OnCallUnknown = "PagerDuty did not say who is on call, so the decision was not counted; " +
 	"try again, and if it keeps failing ask an operator to run countersign doctor"
 
-// Explain adds [Advice] to a refusal with the code not_approver. It returns any other error unchanged.
+// MayTakeBack reports whether a person has approved a call that they can still stop.
+func MayTakeBack(c *policy.Config, t approvals.Ticket, person string) bool {
+	return (t.State.Open() || t.AwaitsSend()) && t.ApprovedBy(person, c.Directory()) && c.MayCancel(person, t)
+}
+
+// Explain adds [Advice] to a refusal with the code not_approver, and tells an approver who now denies how to stop the call.
+// It returns any other error unchanged.
 func Explain(err error, c *policy.Config, t approvals.Ticket, d approvals.Decision) error {
 	refused, ok := errors.AsType[*approvals.Error](err)
+	if ok && refused.Code == approvals.CodeAlreadyDecided && d.Verdict == approvals.Deny && MayTakeBack(c, t, d.Person) {
+		return &approvals.Error{Code: refused.Code, Message: refused.Message + ". To take your approval back, cancel the call"}
+	}
 	if !ok || refused.Code != approvals.CodeNotApprover {
 		return err
 	}
@@ -127,7 +136,11 @@ func notInUserGroup(c *policy.Config, g policy.Group, p approvals.Person) string
 		return fmt.Sprintf("Slack has not listed the members of the user group %s yet; try again, or tell %s.", label, Operator(c))
 	case facts.Disabled:
 		return fmt.Sprintf("The Slack user group %s is disabled or does not exist; a Slack admin can enable it.", label)
-	case p.Slack == "" || slices.Contains(facts.Members, p.Slack):
+	case p.Slack == "":
+		return fmt.Sprintf("Countersign knows no Slack account of yours, so it cannot find you in the user group %s; %s can add it under people.", label, Operator(c))
+	case slices.Contains(facts.Members, p.Slack) && g.Enroll:
+		return fmt.Sprintf("You are in the Slack user group %s, but do not count for this request; %s can run countersign doctor to see why.", label, Operator(c))
+	case slices.Contains(facts.Members, p.Slack):
 		return fmt.Sprintf("The Slack user group %s counts only accounts that are listed under people; %s can add yours.", label, Operator(c))
 	}
 	return fmt.Sprintf("You are not in the Slack user group %s; a Slack admin or a manager of that group can add you.", label)

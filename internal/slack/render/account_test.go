@@ -86,10 +86,11 @@ func TestOpenCardNamesApproversInNormalType(t *testing.T) {
 	require.Contains(t, votes.Text.Text, "waiting for <@U02BO>, <@U02CHEN>")
 }
 
-func TestOnlyAnApprovedUnsentCallHasAStopButton(t *testing.T) {
+func TestOnlyAnUnsentCallWithAnApprovalHasAStopButton(t *testing.T) {
 	t.Parallel()
 	for name, v := range states(t) {
-		require.Equal(t, v.Ticket.State == approvals.Approved, block(render.Card(v), "stop") != nil, name)
+		want := v.Ticket.State == approvals.Approved || v.Ticket.State.Open() && readerApproved(v)
+		require.Equal(t, want, strings.Contains(string(render.Card(v).JSON()), `"Stop…"`), name)
 	}
 }
 

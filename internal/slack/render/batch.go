@@ -64,7 +64,7 @@ func (b Batch) Message() Message {
 	m.Blocks = append(slices.Concat(m.Blocks, b.stopBlocks(), b.grantBlocks()), contextLine(blockFacts, b.facts(waiting)))
 	if len(waiting) > 0 {
 		m.Blocks = addIfFits(m.Blocks, blockWarnings, b.warnings(waiting))
-		m.Text += b.First.notifying(b.deciders(waiting))
+		m.Text += b.First.notifying(b.mentions(waiting, View.deciders))
 		value := b.First.carried(b.First.Handle)
 		m.Blocks = append(m.Blocks, slackgo.NewActionBlock(blockActions,
 			slackgo.NewButtonBlockElement(ActionApproveBatch, value, plainText("Review and approve…")).WithStyle(slackgo.StylePrimary),
@@ -189,17 +189,17 @@ func (b Batch) facts(waiting []approvals.Ticket) string {
 	return text + " · " + b.waitingFor(waiting)
 }
 
-// deciders mentions the approvers who may still decide on any of the tickets.
-func (b Batch) deciders(waiting []approvals.Ticket) (who []string) {
+// mentions joins the mentions of several tickets.
+func (b Batch) mentions(waiting []approvals.Ticket, of func(View) []string) (who []string) {
 	for _, t := range waiting {
-		who = appendNew(who, b.viewOf(t).deciders())
+		who = appendNew(who, of(b.viewOf(t).accounted()))
 	}
 	return who
 }
 
 // waitingFor mentions the deciders, and gives the first expiry.
 func (b Batch) waitingFor(waiting []approvals.Ticket) string {
-	who, expiry := b.deciders(waiting), waiting[0].ExpiresAt
+	who, expiry := b.mentions(waiting, View.deciders), waiting[0].ExpiresAt
 	for _, t := range waiting {
 		if t.ExpiresAt.Before(expiry) {
 			expiry = t.ExpiresAt
@@ -237,12 +237,17 @@ func (b Batch) Note(e approvals.Event) Message {
 	return Message{Text: heading + ": " + calls, Blocks: []slackgo.Block{section(blockOutcome, text)}}
 }
 
-// noteMentions mentions the new delegates for their event, and otherwise all who may decide.
+// noteMentions mentions those whom the note of an event asks.
 func (b Batch) noteMentions(e approvals.Event, waiting []approvals.Ticket) []string {
-	if e.Type == approvals.EventDelegated {
+	switch e.Type { //nolint:exhaustive // the others ask those who are present
+	case approvals.EventDelegated:
 		return b.First.people(e.Data.Asked)
+	case approvals.EventReminded:
+		return b.mentions(waiting, View.reminded)
+	case approvals.EventEscalated:
+		return b.mentions(waiting, func(v View) []string { return v.decidersBut(nil) })
 	}
-	return b.deciders(waiting)
+	return b.mentions(waiting, View.present)
 }
 
 // Outcome renders one direct message to a requester about tickets that have finished.

@@ -60,6 +60,9 @@ func (v View) buttons(shown exhibit) slackgo.Block {
 	if v.Ticket.State == approvals.Pending && v.Ticket.Questions < approvals.MaxQuestions {
 		out = append(out, slackgo.NewButtonBlockElement(ActionAsk, v.carried(v.Handle), plainText("Ask for details…")))
 	}
+	if v.offersStop() {
+		out = append(out, v.stopButton())
+	}
 	return slackgo.NewActionBlock(id, append(out, v.menu(shown))...)
 }
 

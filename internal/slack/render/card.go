@@ -96,15 +96,17 @@ func (v View) askingBlocks() []slackgo.Block {
 
 const blockWarnings = "warnings"
 
-// OwnersChanged reports whether a card that was kept is wrong about whether its caller has an active owner.
-func OwnersChanged(v View, kept []byte) bool {
-	warns := strings.Contains(describe.Warnings(v.Ticket, v.Directory, nil), describe.Ownerless)
-	return warns != bytes.Contains(kept, []byte(describe.Ownerless))
+// WarningsChanged reports whether a card that was kept is wrong about its caller's owners, or about who is at work.
+func WarningsChanged(v View, kept []byte) bool {
+	now := describe.Warnings(v.Ticket, v.Directory.At(v.Now), nil)
+	return slices.ContainsFunc([]string{describe.Ownerless, describe.Unattended}, func(warning string) bool {
+		return strings.Contains(now, warning) != bytes.Contains(kept, []byte(warning))
+	})
 }
 
 // warnings returns [describe.Warnings], or nil if there are none.
 func (v View) warnings() []slackgo.RichTextElement {
-	text := describe.Warnings(v.Ticket, v.Directory, v.rejecting)
+	text := describe.Warnings(v.Ticket, v.Directory.At(v.Now), v.rejecting)
 	if text == "" {
 		return nil
 	}
@@ -463,11 +465,20 @@ func (v View) progress() string {
 	}
 	waiting := "no eligible approver"
 	if who := v.deciders(); len(who) > 0 {
-		waiting = awaitedLabel + list(who, "")
+		waiting = awaitedLabel + list(who, "") + v.untold()
 	} else if why := v.Ticket.WhyNoManager(v.Directory.At(v.Now)); why != "" && v.Ticket.Stalled == nil {
 		waiting += ": " + mentioning(mrkdwn(why, roomReason))
 	}
 	return strings.Join(append(lines, waiting, "expires "+date(v.Ticket.ExpiresAt)), " · ")
+}
+
+// untold counts the approvers whom a card does not mention because of their hours, or returns "".
+func (v View) untold() string {
+	n := len(v.account().Attendance.Untold)
+	if n == 0 || len(v.Mention) > 0 {
+		return ""
+	}
+	return " · " + plural.Number(n) + " more outside their working hours"
 }
 
 // votes lists who gave a verdict in this stage, and when. It marks an approval that no longer counts.
@@ -650,8 +661,12 @@ func (v View) remarks(shown exhibit) (out []string) {
 	if len(parts) > 0 {
 		out = append(out, strings.Join(parts, " · "))
 	}
-	if shown.obstacle == "" && v.hour() != "" {
-		out = append(out, v.consequence())
+	switch {
+	case shown.obstacle != "" || v.Ticket.NotBefore.IsZero():
+	case v.hour() != "":
+		out = append(out, v.consequence()+" If that time has passed by then, it is sent at once.")
+	default:
+		out = append(out, "Its scheduled time, "+date(v.Ticket.NotBefore)+", has passed. "+v.consequence())
 	}
 	return out
 }

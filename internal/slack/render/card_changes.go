@@ -24,7 +24,23 @@ func ApproversSince(v View, kept []byte) (stale bool, newcomers []string) {
 		return true, nil
 	}
 	named := awaitedIn(before)
-	return true, slices.DeleteFunc(awaitedIn(now), func(id string) bool { return slices.Contains(named, id) })
+	awaited := append(awaitedIn(now), v.inNewUserGroups(before, now)...)
+	return true, slices.DeleteFunc(awaited, func(id string) bool { return slices.Contains(named, id) })
+}
+
+// inNewUserGroups returns the Slack ids of the first awaited members of the user groups that only the new facts mention.
+func (v View) inNewUserGroups(before, now string) (ids []string) {
+	groups := slices.DeleteFunc(v.userGroups(), func(name string) bool {
+		group := mention(v.Ticket.Plan.Live[name])
+		return strings.Contains(before, group) || !strings.Contains(now, group)
+	})
+	members := v.dir().Members(groups)
+	for _, name := range v.account().WaitingFor {
+		if id := v.Directory.SlackID(name); members[name] && id != "" && len(ids) < maxPeople {
+			ids = append(ids, id)
+		}
+	}
+	return ids
 }
 
 // factsOf returns what a card says about people, or "" if it says nothing. The list of those who are awaited comes last.

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -124,6 +125,9 @@ func TestOnlyAnOpenCardOfTheCurrentStageHasButtons(t *testing.T) {
 			if v.Ticket.Question == nil { // one at a time
 				want = append(want, render.ActionAsk)
 			}
+			if readerApproved(v) {
+				want = append(want, render.ActionStop)
+			}
 			want = append(want, render.ActionView)
 			if v.Ticket.Plan.BreakGlass != nil {
 				want = append(want, render.ActionBreakGlass)
@@ -136,6 +140,13 @@ func TestOnlyAnOpenCardOfTheCurrentStageHasButtons(t *testing.T) {
 		}
 		require.Empty(t, buttons(render.Card(v)), name)
 	}
+}
+
+// readerApproved reports whether the reader of a direct message has approved. For a channel, any approval counts.
+func readerApproved(v render.View) bool {
+	return slices.ContainsFunc(v.Ticket.Decisions, func(d approvals.Decision) bool {
+		return d.Verdict != approvals.Deny && (v.Reader == "" || v.Reader == d.Person)
+	})
 }
 
 func TestACardWithoutAValidHandleHasNoButtons(t *testing.T) {
@@ -180,7 +191,7 @@ func TestCardStatesTheEffect(t *testing.T) {
 		"allowed_by_policy": ":hourglass_flowing_sand: Allowed by rule `read-only`. No approval was needed. The call is queued to be sent.",
 		"held":              ":hourglass_flowing_sand: Approved by <@U02BO> and <@U02CHEN>. The call is scheduled for " + inThreeHours + ".",
 		"released":          ":hourglass_flowing_sand: Approved by <@U02BO> and <@U02CHEN>. The call is queued to be sent.",
-		"scheduled":         "The call is sent after you approve, not before " + inThreeHours + ".",
+		"scheduled":         "The call is sent after you approve, not before " + inThreeHours + ". If that time has passed by then, it is sent at once.",
 		"superseded":        ":leftwards_arrow_with_hook: Superseded by <https://countersign.example.com/t/" + otherTicket + "|tkt_01k9…r7q8>. Nothing was sent. Callback not delivered yet.",
 		"glass_broken":      ":hourglass_flowing_sand: <@U02DEV> approved this call alone: 2 approvals were bypassed. The call is queued to be sent.",
 		"glass_broken_succeeded": ":white_check_mark: <@U02DEV> approved this call alone: 1 approval was bypassed. Already approved by <@U02BO>. " +

@@ -2,6 +2,7 @@ package render
 
 import (
 	"fmt"
+	"time"
 
 	slackgo "github.com/slack-go/slack"
 )
@@ -12,18 +13,30 @@ const ActionCheck = "cs.check"
 // CheckRows are the block ids of the dialog's rows. The operator leaves the first selected, and clears the second.
 var CheckRows = []string{"row:0", "row:1"}
 
-// CheckCard renders the test card. It uses each kind of block that a real card does. Without a handle it has no button.
-func CheckCard(handle, status string) Message {
+// CheckCard renders the test card, with each kind of block and element that a real card has. bot is the app's member ID,
+// and now the time to show. Without a handle it has no buttons.
+func CheckCard(handle, status, bot string, now time.Time) Message {
+	by := slackgo.NewRichTextSection(slackgo.NewRichTextSectionUserElement(bot, nil), bold(" posted this for "), monospace("countersign slack check"))
 	m := Message{Text: "Countersign test card: " + mrkdwn(status, roomLine), Blocks: []slackgo.Block{
 		header("Test card"),
 		section(blockOutcome, mrkdwn(status, roomLine)),
-		rich(blockRequest, label("This is not a request."), quote("It opens no ticket, and sends no call."), preformatted("countersign slack check")),
-		contextLine(blockFacts, "An operator is testing the connection to Slack."),
+		rich(blockRequest, label("This is not a request."), quote("It opens no ticket, and sends no call."), preformatted("GET /nothing"), by),
+		smallPrint(blockCall, plainText, []string{"An operator is testing the connection to Slack."}),
+		contextLine(blockFacts, "Posted by "+mention(bot)+" "+date(now)),
 	}}
-	if handle != "" {
-		button := slackgo.NewButtonBlockElement(ActionCheck, handle, plainText("Open the test dialog")).WithStyle(slackgo.StylePrimary)
-		m.Blocks = append(m.Blocks, slackgo.NewActionBlock(blockActions, button))
+	if handle == "" {
+		return m
 	}
+	button := func(text string) *slackgo.ButtonBlockElement {
+		b := slackgo.NewButtonBlockElement(ActionCheck, handle, plainText(text))
+		b.AccessibilityLabel = text
+		return b
+	}
+	confirm := slackgo.NewConfirmationBlockObject(plainText("Open the test dialog?"), plainText("Nothing is approved."), plainText("Open"), plainText("Go back"))
+	menu := slackgo.NewOverflowBlockElement(ActionMenu, slackgo.NewOptionBlockObject(ActionCheck+" "+handle, plainText("Open the test dialog"), nil))
+	m.Blocks = append(m.Blocks,
+		slackgo.NewActionBlock(blockActions, button("Open the test dialog").WithStyle(slackgo.StylePrimary), menu),
+		slackgo.NewActionBlock(blockStop, button("Open it after a confirmation").WithStyle(slackgo.StyleDanger).WithConfirm(confirm.WithStyle(slackgo.StylePrimary))))
 	return m
 }
 

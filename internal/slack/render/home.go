@@ -22,6 +22,9 @@ const (
 	MaxHomeRequests = 10
 )
 
+// homeRequests is the block id of the section with the reader's own requests.
+const homeRequests = "r"
+
 // HomeTab is the content of one person's Home tab.
 type HomeTab struct {
 	// Waiting holds the requests that need their decision, Asked those with their open question, and Requests those
@@ -68,9 +71,9 @@ func Home(h HomeTab) slackgo.HomeTabViewRequest {
 	if h.Notice == "" || len(h.Waiting)+len(h.Asked)+len(h.Requests) > 0 {
 		blocks = append(blocks, h.part("w", "Waiting for you", "No requests are waiting for you. Requests that you can approve or deny appear here.", h.Waiting, h.More.Waiting, MaxHomeWaiting)...)
 		blocks = append(blocks, h.part("a", "You asked", "You have no open questions. When you click Ask for details on a card, the request appears here until your question is answered.", h.Asked, h.More.Asked, MaxHomeAsked)...)
-		blocks = append(blocks, h.part("r", "Your requests", "You have no requests. Calls made on your behalf, or by a caller you own, appear here.", h.Requests, h.More.Requests, MaxHomeRequests)...)
+		blocks = append(blocks, h.part(homeRequests, "Your requests", "You have no requests. Calls made on your behalf, or by a caller you own, appear here.", h.Requests, h.More.Requests, MaxHomeRequests)...)
 		if h.OlderRequests {
-			blocks = append(blocks, contextLine("r:older", "Further requests are not listed."))
+			blocks = append(blocks, contextLine(homeRequests+":older", "Further requests are not listed."))
 		}
 	}
 	blocks = append(blocks, contextLine("foot", "Updated "+stamp(h.Now, "{date_short_pretty} {time_secs}", "2006-01-02 15:04:05 UTC")+
@@ -86,22 +89,20 @@ func (h HomeTab) part(id, title, empty string, items []HomeItem, more, most int)
 	if all == 0 {
 		return append(blocks, contextLine(id+":none", empty))
 	}
-	blocks = append(blocks, itemBlocks(id, items, h.Now)...)
+	for i, item := range items {
+		shown := item.blocks(fmt.Sprintf("%s:%d", id, i), h.Now)
+		if id != homeRequests { // a view has no room for more rows of buttons
+			shown = shown[:2]
+		}
+		blocks = append(blocks, shown...)
+	}
 	if left := all - len(items); left > 0 {
 		blocks = append(blocks, contextLine(id+":more", "…and "+plural.Number(left)+" more."))
 	}
 	return blocks
 }
 
-// itemBlocks shows each request.
-func itemBlocks(id string, items []HomeItem, now time.Time) (out []slackgo.Block) {
-	for i, item := range items {
-		out = append(out, item.blocks(fmt.Sprintf("%s:%d", id, i), now)...)
-	}
-	return out
-}
-
-// blocks renders the request line and a summary below it.
+// blocks renders the request line, a summary below it, and the buttons that the reader has.
 func (i HomeItem) blocks(id string, now time.Time) []slackgo.Block {
 	v := i.View
 	v.Now = now
@@ -117,7 +118,8 @@ func (i HomeItem) blocks(id string, now time.Time) []slackgo.Block {
 	blocks := []slackgo.Block{rich(id+":req", append(v.titled(preformatted(SubjectOf(v).Line(roomItem))), v.gist()...)...), facts}
 	hasNoCard := v.Ticket.UsesGrant() && v.account().Stoppable
 	mayWithdraw := i.Own && (v.Ticket.State.Open() || v.account().Stoppable)
-	if (hasNoCard || mayWithdraw) && ValidHandle(v.Handle) {
+	mayTakeBack := v.offersStop() && v.Ticket.ApprovedBy(v.Reader, v.Directory)
+	if (hasNoCard || mayWithdraw || mayTakeBack) && ValidHandle(v.Handle) {
 		blocks = append(blocks, slackgo.NewActionBlock(id+":"+blockStop, append(v.changeButton(), v.stopButton())...))
 	}
 	return blocks

@@ -5,6 +5,7 @@ import (
 
 	"countersign/internal/call/describe"
 	"countersign/internal/call/repeat"
+	"countersign/internal/mcp/toolcall"
 )
 
 // RepeatNotice tells a requester to run their command again, because the approved call awaits a request.
@@ -12,6 +13,10 @@ func RepeatNotice(v View) Message {
 	t := v.Ticket
 	title, advice := "Approved, run it again", "*Run the same command again before "+date(t.ExecuteBy)+".* The call from *"+
 		mrkdwn(t.Caller, roomName)+"* is sent only when the same request comes again."
+	if toolcall.ByAgent(t) {
+		title, advice = "Approved, the agent must call again", "*Have the agent repeat its call before "+date(t.ExecuteBy)+".* The call from *"+
+			mrkdwn(t.Caller, roomName)+"* is sent only when the same call comes again."
+	}
 	if why := repeat.Unrepeatable(t.Call); why != "" {
 		title, advice = "Approved, but not sent", "*The call from "+mrkdwn(t.Caller, roomName)+" must be approved while the command waits.* "+
 			why+", so another run needs a new approval. Have an approver ready for it."
@@ -20,7 +25,7 @@ func RepeatNotice(v View) Message {
 	if v.account().Restored {
 		unsent = restoreWarning
 	} else if t.AwaitsRetry() {
-		unsent = describe.Capital(t.Attempts.Summary()) + ". If the command is still waiting, you need not do anything."
+		unsent = describe.Capital(t.Attempts.Summary()) + ". If the request is still waiting, you need not do anything."
 	}
 	blocks := append([]slackgo.Block{header(v.headlineOf(title)), section(blockOutcome, v.approved()+" "+advice+" "+unsent)}, v.closedRequest()...)
 	return Message{Text: v.sentenceOf(title), Blocks: append(blocks, contextLine(blockHash, v.footer()))}

@@ -301,7 +301,7 @@ func (v View) cancelled() string {
 		return text
 	case end.ByCaller:
 		text = "Cancelled by the caller."
-	case who != "" && t.ApprovedAt.IsZero():
+	case who != "" && !t.StopsIt(end.People[0]):
 		text = "Withdrawn by " + who + "."
 	case who != "":
 		text = "Stopped by " + who + "."

@@ -4,12 +4,14 @@ import (
 	"encoding/json"
 	"net/http"
 	"slices"
+	"strings"
 
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
 	"countersign/internal/call/describe"
 	"countersign/internal/text/plural"
+	"countersign/internal/text/shorten"
 )
 
 const (
@@ -21,21 +23,19 @@ const (
 	// roomObjectName and roomObjectValue bound the texts of a preview after escaping.
 	roomObjectName  = 80
 	roomObjectValue = 210
+	// roomChange bounds both values of a change on a card, and roomWholeChange in the full view.
+	roomChange      = 2 * roomObjectValue
+	roomWholeChange = 1100
 )
 
 // previewLine is a field of a preview, escaped.
 type previewLine struct{ name, value string }
 
-func changeLines(changes []approvals.FieldChange) (out []previewLine) {
+// changeLines gives the values of each change room units.
+func changeLines(changes []approvals.FieldChange, room int) (out []previewLine) {
 	for _, c := range changes {
-		before, after := "(not set)", "(left out)"
-		if c.Old != "" {
-			before = describe.ShortInOrder(c.Old, roomObjectValue)
-		}
-		if c.New != "" {
-			after = describe.ShortInOrder(c.New, roomObjectValue)
-		}
-		out = append(out, previewLine{describe.ShortInOrder(c.Name, roomObjectName), before + " → " + after})
+		before, after := describe.ChangeSides(describe.ShortChange(c, room))
+		out = append(out, previewLine{describe.ShortInOrder(shorten.Middle(c.Name, roomObjectName), roomObjectName), before + " → " + after})
 	}
 	return out
 }
@@ -85,7 +85,7 @@ func (v View) cardPreview() (out []slackgo.RichTextElement, whole bool) {
 	case p.Compared && len(p.Changes) == 0:
 		out = append(out, label(noChanges))
 	case p.Compared:
-		return previewList(headingChanges, changeLines(p.Changes), p.MoreChanges, maxCardChanges, roomCardObject)
+		return previewList(headingChanges, changeLines(p.Changes, roomChange), p.MoreChanges, maxCardChanges, roomCardObject)
 	case p.Summary == nil || p.Summary.Title == "":
 		out, _ = previewList(headingObject, fieldLines(p.Fields), p.MoreFields, maxCardFields, roomCardObject)
 	}
@@ -100,11 +100,14 @@ func (v View) cardChanges() []approvals.FieldChange {
 	return v.Ticket.ShownPreview().Changes
 }
 
-// isChange reports whether a list of changes shows a field with its whole JSON value.
+// isChange reports whether a card's list of changes shows a field with its whole JSON value, alone or in what contains it.
 func isChange(changes []approvals.FieldChange, name, value string) bool {
 	return slices.ContainsFunc(changes, func(c approvals.FieldChange) bool {
-		return c.Name == name && (c.New == value || sameString(c.New, value)) &&
-			describe.Units(describe.DataLine(name)) <= roomObjectName && describe.Units(describe.DataLine(c.New)) <= roomObjectValue
+		same := c.Name == name && (c.New == value || sameString(c.New, value))
+		within := strings.HasPrefix(name, c.Name+".") || strings.HasPrefix(name, c.Name+"[")
+		uncutContainer := !strings.Contains(c.New, "…") && (strings.HasPrefix(c.New, "{") || strings.HasPrefix(c.New, "["))
+		return (same || within && uncutContainer && strings.Contains(c.New, value)) &&
+			describe.Units(describe.DataLine(c.Name)) <= roomObjectName && describe.ShortChange(c, roomChange).New == describe.DataLine(c.New)
 	})
 }
 
@@ -146,9 +149,9 @@ func (v View) previewPassages() (out []passage) {
 			out = append(out, passage{heading: heading + ": ", text: text[:len(text)-1]})
 		}
 	}
-	add(headingChanges, changeLines(p.Changes), p.MoreChanges)
+	add(headingChanges, changeLines(p.Changes, roomWholeChange), p.MoreChanges)
 	add(headingObject, fieldLines(p.Fields), p.MoreFields)
-	if p.Error != "" {
+	if p.Error != "" && !v.Ticket.CreatesObject() {
 		out = append(out, passage{heading: "The preview failed: ", text: p.Error})
 	}
 	return out
@@ -157,7 +160,7 @@ func (v View) previewPassages() (out []passage) {
 // previewFailure says that the preview failed or could not be compared with the call, or returns "".
 func (v View) previewFailure() string {
 	switch p, method := v.Ticket.ShownPreview(), v.Ticket.Call.Method; {
-	case p == nil:
+	case p == nil, v.Ticket.CreatesObject():
 	case p.Error != "":
 		return ":warning: *The preview failed* (" + mrkdwn(p.Error, roomReason) + "), so this card does not show the object. "
 	case !p.Compared && (method == http.MethodPut || method == http.MethodPatch):

@@ -41,7 +41,7 @@ func (v View) sinceReplaced() []slackgo.RichTextElement {
 			changes[i].Old = "(under another rule)"
 		}
 	}
-	out, _ := previewList("Changed from the request that this one replaces (old → new)", changeLines(changes), 0, maxCardChanges, roomCardObject)
+	out, _ := previewList("Changed from the request that this one replaces (old → new)", changeLines(changes, roomChange), 0, maxCardChanges, roomCardObject)
 	return out
 }
 

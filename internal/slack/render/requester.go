@@ -2,6 +2,8 @@ package render
 
 import (
 	slackgo "github.com/slack-go/slack"
+
+	"countersign/internal/call/describe"
 )
 
 // OutcomeNotice renders a request's outcome and comments as a direct message to a requester. Redacted values stay
@@ -14,6 +16,10 @@ func OutcomeNotice(v View) Message {
 		section(blockOutcome, "Your request, made by *"+mrkdwn(v.Ticket.Caller, roomName)+"* under rule "+
 			code(v.Ticket.Plan.Rule, roomName)+". "+v.outcome()),
 	}}
+	if v.account().Attendance.Unattended {
+		m.Text += ". " + describe.Unattended
+		m.Blocks = append(m.Blocks, section(blockWarnings, ":warning: "+describe.Unattended))
+	}
 	m.Blocks = append(m.Blocks, v.closedRequest()...)
 	foot := v.footer()
 	if link := v.permalink("Open in its channel"); link != "" {

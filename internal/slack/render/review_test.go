@@ -97,7 +97,8 @@ var spelling = regexp.MustCompile(`\\(x[0-9a-f]{2}|u[0-9a-f]{4}|U[0-9a-f]{8})`)
 // unspelled turns what people read back into bytes. It is right for texts that hold no
 // backslashes of their own.
 func unspelled(t require.TestingT, text string) string {
-	return spelling.ReplaceAllStringFunc(strings.ReplaceAll(text, leftToRight, ""), func(s string) string {
+	text = strings.NewReplacer(leftToRight, "", "↵", "\n", "␍", "\r", "⇥", "\t").Replace(text)
+	return spelling.ReplaceAllStringFunc(text, func(s string) string {
 		n, err := strconv.ParseInt(s[2:], 16, 32)
 		require.NoError(t, err)
 		if s[1] == 'x' {

@@ -11,7 +11,7 @@ import (
 	"countersign/internal/text/plural"
 )
 
-// ActionStop opens the dialog that stops an approved call, or withdraws an open one. It is also that dialog's callback id.
+// ActionStop opens the dialog that stops a call with an approval, or withdraws a request. It is also that dialog's callback id.
 const ActionStop = "cs.stop"
 
 const (
@@ -20,9 +20,22 @@ const (
 	maxBatchStops = 10
 )
 
-// stopBlocks returns the Stop button of a call that is approved and not sent yet.
+// offersStop reports whether a message has a Stop button: the call is approved and not sent yet, or its reader can take
+// an approval back. In a channel, that is any approver.
+func (v View) offersStop() bool {
+	t := v.Ticket
+	switch {
+	case !t.State.Open():
+		return v.account().Stoppable
+	case v.Reader != "":
+		return t.ApprovedBy(v.Reader, v.Directory)
+	}
+	return slices.ContainsFunc(t.Decisions, func(d approvals.Decision) bool { return d.Verdict != approvals.Deny })
+}
+
+// stopBlocks returns the Stop button in a block of its own, if the message has one.
 func (v View) stopBlocks() []slackgo.Block {
-	if !v.account().Stoppable || !ValidHandle(v.Handle) {
+	if !v.offersStop() || !ValidHandle(v.Handle) {
 		return nil
 	}
 	return []slackgo.Block{slackgo.NewActionBlock(blockStop, v.stopButton())}
@@ -30,15 +43,18 @@ func (v View) stopBlocks() []slackgo.Block {
 
 func (v View) stopButton() *slackgo.ButtonBlockElement {
 	text := "Stop…"
-	if v.Ticket.State.Open() {
+	if v.withdraws() {
 		text = "Withdraw…"
 	}
 	return slackgo.NewButtonBlockElement(ActionStop, v.carried(v.Handle), plainText(text)).WithStyle(slackgo.StyleDanger)
 }
 
+// withdraws reports whether the reader's cancel would withdraw the request, and not stop the call.
+func (v View) withdraws() bool { return v.Ticket.State.Open() && !v.offersStop() }
+
 func (v View) stopModal() ModalView {
 	effect := "The call is cancelled and will not be sent."
-	if v.Ticket.State.Open() {
+	if v.withdraws() {
 		return v.modal(ActionStop, "Withdraw this request", "Withdraw", section(blockOutcome, effect),
 			typing(ReasonBlock, "Reason (shown to the approvers and kept in the audit log)", MaxReason, true))
 	}
@@ -80,13 +96,16 @@ func WithStoppable(b Batch, views []View) Batch {
 }
 
 func (b Batch) stoppableTickets() []approvals.Ticket {
-	return slices.DeleteFunc(slices.Clone(b.Tickets), func(t approvals.Ticket) bool { return t.State.Open() || !b.viewOf(t).account().Stoppable })
+	return slices.DeleteFunc(slices.Clone(b.Tickets), func(t approvals.Ticket) bool { return !b.viewOf(t).offersStop() })
 }
 
-// stopBlocks lists the approved calls of a batch that are not sent yet, each with a Stop button.
+// stopBlocks lists the calls of a batch that have an approval and are not sent yet, each with a Stop button.
 func (b Batch) stopBlocks() (out []slackgo.Block) {
 	for i, v := range b.stoppable {
 		text := "Approved: " + v.shortTitle() + " (" + v.Ticket.ID + ")"
+		if v.Ticket.State.Open() {
+			text = "Waits for more approvals: " + v.shortTitle() + " (" + v.Ticket.ID + ")"
+		}
 		if w := account.WaitOf(v.Ticket, v.Delay, v.Now); w != nil && w.Unusual {
 			text += ". It waits because " + w.Why + "."
 		}
@@ -95,7 +114,7 @@ func (b Batch) stopBlocks() (out []slackgo.Block) {
 		out = append(out, row)
 	}
 	if rest := len(b.stoppableTickets()) - len(out); rest > 0 && len(out) > 0 {
-		out = append(out, contextLine(blockStop, plural.Count(rest, "more approved call", "more approved calls")+" can be stopped in the console."))
+		out = append(out, contextLine(blockStop, plural.Count(rest, "more call", "more calls")+" can be stopped in the console."))
 	}
 	return out
 }

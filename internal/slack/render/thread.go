@@ -33,8 +33,10 @@ func Reminder(v View, number int) Message {
 	tally := v.tally()
 	missing := plural.Count(max(tally.Needed-tally.Have, 0), "approval was", "approvals were")
 	text := fmt.Sprintf(":bell: Reminder %d: %s missing at %s.", number, missing, clock(v.Now))
-	return v.threadMessage("rem", text+v.wereAsked(v.deciders()), fmt.Sprintf("Reminder %d", number))
+	return v.threadMessage("rem", text+v.wereAsked(v.reminded()), fmt.Sprintf("Reminder %d", number))
 }
+
+func (v View) reminded() []string { return v.decidersBut(v.account().Attendance.Unreminded) }
 
 // Escalation renders a ticket.escalated event for a card's thread. It gives the reason and mentions the tier's eligible
 // approvers. v.Ticket must be the ticket after the tier fired.
@@ -64,12 +66,9 @@ func why(e approvals.Data) string {
 
 // mentionAsked mentions the eligible approvers among asked, or all eligible approvers if there are none.
 func (v View) mentionAsked(asked []string) []string {
-	if len(v.Mention) > 0 {
-		return v.deciders()
-	}
 	out := v.waiting(func(name string) bool { return slices.Contains(asked, name) })
-	if len(out) == 0 {
-		return v.deciders()
+	if len(out) == 0 || len(v.Mention) > 0 {
+		return v.decidersBut(nil)
 	}
 	return out
 }
@@ -106,6 +105,12 @@ func Answered(v View, q approvals.Question, by approvals.Actor) Message {
 		label("Answer: "), quote(describe.ShortText(orDash(q.Answer), roomThread)))
 }
 
+// HoursBegan renders the thread note for approvers whose working hours have begun. It stands for all tickets of a batch.
+func HoursBegan(v View, people []string) Message {
+	who := v.waiting(func(name string) bool { return slices.Contains(people, name) })
+	return v.threadMessage("hours", ":bell: Working hours began."+v.wereAsked(who), "Approval needed")
+}
+
 // Stalled renders the thread note that too few approvers remain to complete the ticket.
 func Stalled(v View, reason string) Message {
 	text := ":warning: *Too few eligible approvers remained:* " + mentioning(mrkdwn(orDash(reason), roomReason)) +
@@ -120,8 +125,9 @@ func Stalled(v View, reason string) Message {
 // delegates, or else everyone who can approve now.
 func ApproversChanged(v View, e approvals.Event) Message {
 	heading, text := approverChange(e)
+	resting := v.account().Attendance.Resting
 	who := v.waiting(func(name string) bool {
-		return e.Type != approvals.EventDelegated || slices.Contains(e.Data.Asked, name)
+		return !resting[name] && (e.Type != approvals.EventDelegated || slices.Contains(e.Data.Asked, name))
 	})
 	return v.threadMessage("changed", text+v.wereAsked(who), heading)
 }
@@ -144,7 +150,7 @@ func AskedAgain(v View, reason string) Message {
 		if channel := v.Ticket.Plan.Stages[now].Channel; now != v.Stage && channel != "" {
 			text += " in " + channelMention(channel)
 		}
-		text += "." + v.wereAsked(v.deciders())
+		text += "." + v.wereAsked(v.present())
 	}
 	return v.threadMessage("again", text, "Reopened")
 }

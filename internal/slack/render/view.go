@@ -183,18 +183,23 @@ func list(items []string, last string) string {
 	return strings.Join(items, ", ")
 }
 
-// deciders mentions those who may still decide on the ticket.
-func (v View) deciders() []string {
-	var out []string
-	if len(v.Mention) > 0 {
-		for _, id := range v.Mention {
-			if m := mention(id); m != "" {
-				out = append(out, m)
-			}
-		}
-		return out
+// deciders mentions those who are asked to decide on the ticket.
+func (v View) deciders() []string { return v.decidersBut(v.account().Attendance.Untold) }
+
+// present is deciders for a later note, which must not disturb people whose working day is over.
+func (v View) present() []string { return v.decidersBut(v.account().Attendance.Resting) }
+
+// decidersBut mentions those who may still decide on the ticket, but for some.
+func (v View) decidersBut(some map[string]bool) (out []string) {
+	if len(v.Mention) == 0 {
+		return v.waiting(func(name string) bool { return !some[name] })
 	}
-	return v.waiting(func(string) bool { return true })
+	for _, id := range v.Mention {
+		if m := mention(id); m != "" {
+			out = append(out, m)
+		}
+	}
+	return out
 }
 
 // waiting mentions the eligible approvers for whom wanted is true. It mentions a user group instead of its members if
@@ -232,9 +237,10 @@ func (v View) neededLater(people map[string]bool) bool {
 	})
 }
 
-// userGroups returns the stage's groups that are Slack user groups in both the plan and the current configuration.
+// userGroups returns the current stage's groups that are Slack user groups in both the plan and the current configuration.
 func (v View) userGroups() (out []string) {
-	for _, set := range v.tally().Sets {
+	stage, _ := v.account().Current()
+	for _, set := range stage.Sets {
 		for _, name := range set.From {
 			id := v.Ticket.Plan.Live[name]
 			if groupPattern.MatchString(id) && v.Directory.Live[name] == id && !slices.Contains(out, name) {
@@ -286,13 +292,7 @@ func (v View) pageOf(id string) string {
 func (v View) ticketLink() string { return v.otherLink(v.Ticket.ID) }
 
 // otherLink is ticketLink for a ticket other than this one.
-func (v View) otherLink(id string) string {
-	label := id
-	if approvals.ValidTicketID(id) {
-		label = id[:8] + "…" + id[len(id)-4:]
-	}
-	return v.linkTo(id, label)
-}
+func (v View) otherLink(id string) string { return v.linkTo(id, approvals.ShortenID(id)) }
 
 // permalink leads to the card in Slack; "" when there is no address that can be a link.
 func (v View) permalink(label string) string {

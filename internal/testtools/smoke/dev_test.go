@@ -139,7 +139,7 @@ func (d *dev) twoStages(t *testing.T) {
 	d.Slack.requireRefused(t, bo, d.Slack.card(t, ticket.ID, 1, "[Approve]"), "approve", "not an approver")
 	_, err := d.person.Decide(t.Context(), ticket.ID, client.Approve, ticket.Digest, 0, "seen the case")
 	require.NoError(t, err)
-	require.Empty(t, d.Slack.card(t, ticket.ID, 1, "Stage 1 complete", "@dev").Buttons)
+	require.Len(t, d.Slack.card(t, ticket.ID, 1, "Stage 1 complete", "@dev", "[Stop…]").Buttons, 1)
 	card := d.Slack.card(t, ticket.ID, 2, "stage 2 of 2", "0 of 2", "@bo, @chen")
 	d.Slack.click(t, bo, card, "approve")
 	d.Slack.requireRefused(t, bo, card, "approve", "already decided")

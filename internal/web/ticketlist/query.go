@@ -159,8 +159,8 @@ func (u Unindexed) matchesTexts(t approvals.Ticket) bool {
 
 // namesID reports whether a word is a ticket's id, whole or as a card shortens it. Any other part would match by chance.
 func namesID(word, id string) bool {
-	head, tail, _ := strings.Cut(strings.Replace(word, "...", "…", 1), "…")
-	return word == id || len(head) >= 8 && len(tail) >= 4 && strings.HasPrefix(id, head) && strings.HasSuffix(id, tail)
+	short, isShort := approvals.ParseShortID(word)
+	return word == id || isShort && short.Names(id)
 }
 
 // searchable folds a text. It adds the form that cards show, in which invisible and imitating characters are spelled out.

@@ -54,7 +54,7 @@ type cancelCmd struct {
 // Help is shown below the flags.
 func (cancelCmd) Help() string {
 	return `Cancels a call. A call that is already being sent is not stopped, and ends with its real outcome.
-It needs the key of the caller, a requester or an operator. An approver's key works once the call is approved.
+It needs the key of the caller, a requester or an operator. An approver's key works once they have approved the call, or once it is approved.
 
 ` + remoteHelp
 }

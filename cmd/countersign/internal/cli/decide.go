@@ -8,6 +8,7 @@ import (
 	"io"
 	"strings"
 
+	"countersign/approvals"
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
 )
@@ -68,6 +69,9 @@ func (f decideFlags) decide(env environment, verdict client.Verdict, question st
 	remote, err := f.connect(env)
 	if err != nil {
 		return err
+	}
+	if _, short := approvals.ParseShortID(f.ID); short {
+		return usageError{fmt.Errorf("a decision needs the ticket's whole ID; countersign tickets %s shows it", f.ID)}
 	}
 	t, err := remote.Ticket(env.ctx, f.ID)
 	if err != nil {

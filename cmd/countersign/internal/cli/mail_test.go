@@ -209,6 +209,26 @@ func TestE2EMailWithoutSlack(t *testing.T) {
 	require.Contains(t, report.stdout.String(), "accepts the connection")
 }
 
+func TestE2EMailWaitsForWorkingHours(t *testing.T) {
+	t.Parallel()
+	server := newMailServer(t, "none")
+	h := &hot{policy: written{members: "bo", need: "{from: [security, night], approvals: 1}", more: ", remind: {every: 1s}"}}
+	evening := time.Now().UTC().Add(6 * time.Hour) //nolint:forbidigo // the service uses the real clock
+	night := fmt.Sprintf(`---
+groups: [{name: night, members: [chen], hours: {timezone: UTC, days: [mon, tue, wed, thu, fri, sat, sun], from: %q, to: %q}}]
+`, evening.Format("15:04"), evening.Add(8*time.Hour).Format("15:04"))
+	serveWithMail(t, h, server.section(t, "")+night)
+	id := h.refund(t, nil)
+	server.await(t, id, "bo@", "Approval needed")
+	require.Eventually(t, func() bool { return len(server.about(id, "bo@", "Reminder")) > 1 }, startLimit, 20*time.Millisecond)
+	require.Zero(t, server.tried("chen@example.com"))
+
+	var waiting int
+	require.NoError(t, dbtest.PoolOf(t, h.database).QueryRow(t.Context(),
+		`SELECT count(*) FROM river_job WHERE kind = 'mail' AND args->>'person' = 'chen' AND state = 'scheduled'`).Scan(&waiting))
+	require.Equal(t, 1, waiting, "the request waits for the morning, and the reminders are dropped")
+}
+
 func TestE2EMailIsRetriedUntilTheTicketCloses(t *testing.T) {
 	t.Parallel()
 	server := newMailServer(t, "none")

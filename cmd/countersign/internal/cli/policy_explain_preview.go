@@ -8,6 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/cmd/countersign/internal/term"
+	"countersign/internal/call/describe"
 	"countersign/policy"
 )
 
@@ -46,7 +47,8 @@ func (x explanation) preview() string {
 		return out + "  " + x.Alert("It fails: ") + p.Error + "\n\n"
 	}
 	for _, c := range p.Changes {
-		out += "  " + term.Line(c.Name+": "+cmp.Or(c.Old, "(not set)")+" → "+cmp.Or(c.New, "(left out)")) + "\n"
+		before, after := describe.ChangeSides(c)
+		out += "  " + term.Line(c.Name+": "+before+" → "+after) + "\n"
 	}
 	if p.MoreChanges > 0 {
 		out += fmt.Sprintf("  …and %d more\n", p.MoreChanges)

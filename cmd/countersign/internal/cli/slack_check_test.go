@@ -11,6 +11,7 @@ import (
 
 	"countersign/db/dbtest"
 	"countersign/internal/slack/render"
+	"countersign/internal/slack/webapi"
 	"countersign/slack/emulator"
 )
 
@@ -59,7 +60,7 @@ func anyMessage(t *testing.T, s *emulator.Server, want func(emulator.Message) bo
 // pressCheck presses the button of the open test card as bo.
 func pressCheck(t *testing.T, slack *emulator.Server) emulator.Seen {
 	t.Helper()
-	open := anyMessage(t, slack, func(m emulator.Message) bool { return len(m.Buttons) == 1 && strings.Contains(m.Summary, "test card") })
+	open := anyMessage(t, slack, func(m emulator.Message) bool { return len(m.Buttons) > 0 && strings.Contains(m.Summary, "test card") })
 	seen, err := slack.Click(t.Context(), "U02BO", open.Channel, open.TS, render.ActionCheck, true)
 	require.NoError(t, err)
 	return seen
@@ -80,7 +81,7 @@ func passCheck(t *testing.T, slack *emulator.Server, cleared ...string) {
 
 func TestE2ESlackCheckProvesTheConnection(t *testing.T) {
 	t.Parallel()
-	for name, config := range map[string]emulator.Config{"by http": {}, "by socket": {SocketMode: true, OmitUntouched: true}} {
+	for name, config := range map[string]emulator.Config{"by http": {}, "by socket": {SocketMode: true, OmitUntouched: true, Scopes: append(emulator.DefaultScopes(), webapi.HistoryScopes()...)}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := serveForCheck(t, config)
@@ -97,6 +98,7 @@ func TestE2ESlackCheckProvesTheConnection(t *testing.T) {
 			require.Zero(t, r.end(t, commandLimit), r.stdout)
 			require.Contains(t, r.stdout.String(), "the click of U02BO "+name)
 			require.Len(t, c.slack.Messages(c.slack.DM("U02BO")), 1)
+			require.Equal(t, config.SocketMode, strings.Contains(r.stdout.String(), "read the card back"), r.stdout)
 			require.Contains(t, doctor(), "the last click arrived at")
 			var tickets int
 			require.NoError(t, dbtest.PoolOf(t, c.database).QueryRow(t.Context(), `SELECT count(*) FROM tickets`).Scan(&tickets))

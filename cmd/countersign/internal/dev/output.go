@@ -162,7 +162,7 @@ func (p *printer) event(e approvals.Event) {
 		_ = json.NewEncoder(termtext.NewWriter(p.w)).Encode(e) // it ends with a newline, so nothing is held back
 		return
 	}
-	line := fmt.Sprintf("%s  %s  %-26s %s", e.At.Local().Format(time.TimeOnly), shortID(e.TicketID), e.Type, term.Line(describe(e)))
+	line := fmt.Sprintf("%s  %s  %-26s %s", e.At.Local().Format(time.TimeOnly), approvals.ShortenID(e.TicketID), e.Type, term.Line(describe(e)))
 	_, _ = fmt.Fprintln(p.w, strings.TrimRight(line, " "))
 }
 
@@ -176,7 +176,7 @@ func (p *printer) callback(c demoCallback, at time.Time) {
 	if !c.Verified {
 		verdict = "SIGNATURE WRONG"
 	}
-	_, _ = fmt.Fprintf(p.w, "%s  %s  %-26s the demo receiver got %s, %s\n", at.Local().Format(time.TimeOnly), shortID(c.TicketID), "(callback)", c.Type, verdict)
+	_, _ = fmt.Fprintf(p.w, "%s  %s  %-26s the demo receiver got %s, %s\n", at.Local().Format(time.TimeOnly), approvals.ShortenID(c.TicketID), "(callback)", c.Type, verdict)
 }
 
 // policy reports a reload of the demo policy.
@@ -187,13 +187,6 @@ func (p *printer) policy(c history.Summary) {
 		return
 	}
 	_, _ = fmt.Fprintf(p.w, "%s  policy reloaded: %s\n", time.Now().Format(time.TimeOnly), c) //nolint:forbidigo // display only
-}
-
-func shortID(id string) string {
-	if len(id) < 12 {
-		return id
-	}
-	return id[:8] + "…" + id[len(id)-4:]
 }
 
 // describe returns a short description of an event.

@@ -38,6 +38,7 @@ func (d *doctor) checkSlack(ctx context.Context) {
 	x.lookUpMembers(ctx)
 	x.checkPeople(ctx)
 	x.checkQuorums()
+	x.checkMembers(ctx)
 	x.checkPreviews(ctx)
 	d.slackFacts = x.facts
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/db"
@@ -24,6 +25,8 @@ const (
 	// startingFor is how long a service may take to start. connectingFor outlasts its pause between attempts to connect.
 	startingFor, connectingFor = 15 * time.Second, 35 * time.Second
 	checkPoll                  = 100 * time.Millisecond
+	// readingFor is how long Slack may take to show a new message in its history.
+	readingFor = 4 * time.Second
 )
 
 // slackCheck is one run of countersign slack check. Each step reports a line, and the first failure ends the run.
@@ -34,6 +37,7 @@ type slackCheck struct {
 	handle, channel string
 	timeout         time.Duration
 	card            webapi.Ref
+	postID          uuid.UUID
 	// posted is the database's time before the card was posted.
 	posted time.Time
 	// workers were running then.
@@ -55,7 +59,7 @@ func CheckSlack(ctx context.Context, o Options, channel string, timeout time.Dur
 	defer d.close()
 	var id [16]byte
 	rand.Read(id[:])
-	c := &slackCheck{slackChecker: &slackChecker{doctor: d}, handle: "h_" + hex.EncodeToString(id[:]), channel: channel, timeout: timeout}
+	c := &slackCheck{slackChecker: &slackChecker{doctor: d}, handle: "h_" + hex.EncodeToString(id[:]), channel: channel, timeout: timeout, postID: id}
 	defer c.cleanUp(ctx)
 	for _, step := range []struct {
 		name string
@@ -64,6 +68,7 @@ func CheckSlack(ctx context.Context, o Options, channel string, timeout time.Dur
 		{"token", c.checkTokens},
 		{"service", c.checkService},
 		{"card", c.postCard},
+		{"card", c.readBack},
 		{"click", c.awaitClick},
 		{"dialog", c.awaitDialog},
 		{"update", c.updateCard},
@@ -92,7 +97,7 @@ func (c *slackCheck) cleanUp(ctx context.Context) {
 	defer cancel()
 	_ = db.BeginSlackCheck(ctx, c.pool, c.handle, 0) // otherwise it expires
 	if c.card.TS != "" && (interrupted || c.result() != nil) {
-		_ = c.client.Update(ctx, c.card, render.CheckCard("", "The test did not pass. The operator's terminal says why.")) // the failure is already reported
+		_ = c.client.Update(ctx, c.card, c.testCard("", "The test did not pass. The operator's terminal says why.")) // the failure is already reported
 	}
 }
 
@@ -192,14 +197,44 @@ func (c *slackCheck) postCard(ctx context.Context) {
 		return
 	}
 	c.call(ctx, "posted a test card in "+c.channel, func() (err error) {
-		c.card, err = c.client.Post(ctx, channel, render.CheckCard(c.handle, "Press the button. In the dialog, clear the second row, and submit."), webapi.PostOptions{})
+		c.card, err = c.client.Post(ctx, channel, c.testCard(c.handle, "Press the button. In the dialog, clear the second row, and submit."), webapi.Tracked(c.postID))
 		return err
 	})
 }
 
+func (c *slackCheck) testCard(handle, status string) render.Message {
+	return render.CheckCard(handle, status, c.id.UserID, c.posted)
+}
+
+// readBack searches for the card, as the service does if the response to a post is lost.
+func (c *slackCheck) readBack(ctx context.Context) {
+	const effect = "if the response to a post is lost, its card is posted twice"
+	if !slices.ContainsFunc(webapi.HistoryScopes(), func(scope string) bool { return slices.Contains(c.id.Scopes, scope) }) {
+		return // checkScopes has said so
+	}
+	var err error
+	found := c.poll(ctx, min(c.timeout, deadline.Of(readingFor)), func() (found bool) {
+		_, found, err = c.client.FindTracked(ctx, c.card.Channel, "", c.posted.Add(-time.Minute), c.postID)
+		if !found && err == nil {
+			sleep.For(ctx, deadline.Of(readingFor)/4) // Slack limits these reads
+		}
+		return found || err != nil
+	})
+	switch {
+	case errorCode(err) == "missing_scope":
+		c.ok("the app may not read " + c.channel + ", so " + effect)
+	case err != nil:
+		c.warn("cannot read the card back: "+err.Error(), remedy(err, "try again"))
+	case !found:
+		c.warn("the card was not found by its metadata, so "+effect, "please report this as a bug")
+	default:
+		c.ok("read the card back")
+	}
+}
+
 func (c *slackCheck) updateCard(ctx context.Context) {
 	c.call(ctx, "updated the card", func() error {
-		return c.client.Update(ctx, c.card, render.CheckCard("", "The click and the dialog arrived."))
+		return c.client.Update(ctx, c.card, c.testCard("", "The click and the dialog arrived."))
 	})
 }
 

@@ -42,14 +42,19 @@ func newFormWorld(t *testing.T, pairs ...string) *formWorld {
 	x := &team{suffix: "00"}
 	w := &world{steps: map[string]int{}, teams: []*team{x}}
 	f := &formWorld{incidentWorld: &incidentWorld{history: &history{t: t, w: w, team: x}}}
-	api := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+	api := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasPrefix(r.URL.Path, "/policies/") && r.Method == http.MethodGet {
+			servePolicy(w, r)
+			return
+		}
 		body, _ := io.ReadAll(r.Body)
 		_, _ = f.bodies.Write(append(body, '\n'))
 	}))
 	t.Cleanup(api.Close)
 	workspace := w.workspace()
-	workspace.Users = append(workspace.Users, account("sam"), account("eve"), account("out"))
-	workspace.UserGroups = append(workspace.UserGroups, emulator.UserGroup{ID: supportGroup, Handle: "support", Members: []string{sam}})
+	workspace.Users = append(workspace.Users, account("sam"), account("eve"), account("out"), account("lone"))
+	workspace.UserGroups = append(workspace.UserGroups, emulator.UserGroup{ID: supportGroup, Handle: "support", Members: []string{sam}},
+		emulator.UserGroup{ID: "S0LATE", Handle: "late", Members: []string{slackID("chen00")}})
 	for i := range workspace.Channels {
 		workspace.Channels[i].Members = append(slices.Clone(workspace.Channels[i].Members), sam, slackID("eve"), slackID("out"))
 	}

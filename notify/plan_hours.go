@@ -1,0 +1,118 @@
+package notify
+
+import (
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/internal/slack/render"
+)
+
+// No event records that working hours have begun or ended. Each reassessment plans these posts, under the same names.
+const (
+	// hoursPrefix begins the name of a note to approvers whose hours have begun. The name ends in that time.
+	hoursPrefix = "hours/"
+	// unattendedPrefix begins the name of the message to a requester whose approvers are not at work before the deadline.
+	unattendedPrefix = "unattended/"
+)
+
+// planHoursNotes plans a note below each card that was posted before the hours of some of its readers began. An approver
+// without a direct message gets that instead, from [snapshot.planMissing].
+func (s snapshot) planHoursNotes() (out []plannedPost) {
+	arrived := s.ticket.Attendance(s.dir).Arrived
+	for _, card := range s.postedCards(s.ticket.Stage) {
+		for person, at := range arrived {
+			name := hoursNoteName(card, at)
+			isPlanned := slices.ContainsFunc(out, func(w plannedPost) bool { return w.name == name })
+			if !isPlanned && s.reads(card, person) && postedAt(card).Before(at) && !s.hasPost(name) {
+				out = append(out, plannedPost{name: name, kind: db.PostNote, handle: card.Handle, destination: cardDestination(card), priority: priorityNew})
+			}
+		}
+	}
+	return out
+}
+
+func hoursNoteName(card db.Card, began time.Time) string {
+	message := card.Handle
+	if card.Batch != "" {
+		message = card.Batch
+	}
+	return fmt.Sprintf("%s%s/%d", hoursPrefix, message, began.Unix())
+}
+
+func (s snapshot) hasPost(name string) bool {
+	return slices.ContainsFunc(s.posts, func(p db.Post) bool { return p.Name == name })
+}
+
+// reads reports whether a card is in a channel, or is a person's direct message.
+func (s snapshot) reads(card db.Card, person string) bool {
+	return card.SlackUser == "" || card.SlackUser == s.dir.SlackID(person)
+}
+
+// postedAt reads the time from a card's timestamp in Slack.
+func postedAt(card db.Card) time.Time {
+	seconds, _, _ := strings.Cut(card.TS, ".")
+	n, _ := strconv.ParseInt(seconds, 10, 64)
+	return time.Unix(n, 0)
+}
+
+// arrivalsOf returns the approvers whom the note with a name is for, as far as they are still awaited and at work.
+func (s snapshot) arrivalsOf(card db.Card, name string) (people []string) {
+	for person, at := range s.ticket.Attendance(s.dir).Arrived {
+		if hoursNoteName(card, at) == name && s.reads(card, person) {
+			people = append(people, person)
+		}
+	}
+	return people
+}
+
+func (p *Planner) hoursPost(s snapshot, post db.Post) (Outgoing, error) {
+	card, _ := s.card(post.Handle)
+	people := s.arrivalsOf(card, post.Name)
+	if len(people) == 0 || card.TS == "" || !s.decidable(card) {
+		return Outgoing{}, ErrOver
+	}
+	return Outgoing{Message: render.HoursBegan(p.view(s, card), people), ThreadTS: card.TS, Version: s.ticket.Version, Priority: post.Priority}, nil
+}
+
+// planUnattended plans the direct messages that tell the requesters that their request is likely to expire. The tickets of
+// a batch share one.
+func (s snapshot) planUnattended() (out []plannedPost) {
+	t := s.ticket
+	if s.slack.TellRequesters == tellNothing || !t.Attendance(s.dir).Unattended {
+		return nil
+	}
+	subject := t.ID
+	if s.batched {
+		subject = fmt.Sprint(t.Caller, "/", t.Plan.Rule, "/", t.CreatedAt.Truncate(notePeriod).Unix())
+	}
+	for _, id := range s.requesterIDs() {
+		if name := fmt.Sprintf("%s%s/%d/%s", unattendedPrefix, subject, t.Stage, id); !s.hasPost(name) {
+			out = append(out, plannedPost{
+				name: name, kind: db.PostOutcome, destination: id, seq: t.Version, priority: priorityNew, card: s.requesterCard(id, "unattended"),
+			})
+		}
+	}
+	return out
+}
+
+// disturbs reports whether the note of an event would disturb the readers of a card outside their hours. An escalation
+// always may, and so may the answer to a question.
+func (s snapshot) disturbs(card db.Card, e approvals.Event) bool {
+	if len(s.dir.Hours) == 0 || e.Type == approvals.EventEscalated || e.Type == approvals.EventAnswered {
+		return false
+	}
+	a := s.account()
+	spared := a.Attendance.Resting
+	if e.Type == approvals.EventReminded {
+		spared = a.Attendance.Unreminded
+	} else if card.SlackUser == "" {
+		return false // it mentions none of them
+	}
+	readers := slices.DeleteFunc(a.WaitingFor, func(person string) bool { return !s.reads(card, person) })
+	return len(readers) > 0 && !slices.ContainsFunc(readers, func(person string) bool { return !spared[person] })
+}
