@@ -50,7 +50,7 @@ func (e editor) value(depth int) any {
 	case depth > 0 && kind == 0:
 		members := map[string]any{}
 		for range e.IntN(4) {
-			members[string(rune('a'+e.IntN(4)))] = e.value(depth - 1)
+			members[[]string{"a", "b", "c", "d"}[e.IntN(4)]] = e.value(depth - 1)
 		}
 		return members
 	case depth > 0 && kind < 3:
@@ -84,7 +84,7 @@ func (e editor) edit(v any, replace bool) any {
 		}
 		return slices.Delete(items, i, i+1)
 	}
-	members, name := maps.Clone(v.(map[string]any)), string(rune('a'+e.IntN(4)))
+	members, name := maps.Clone(v.(map[string]any)), []string{"a", "b", "c", "d"}[e.IntN(4)]
 	old, has := members[name]
 	switch edited, ok := inner(old); {
 	case !has:

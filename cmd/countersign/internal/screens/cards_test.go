@@ -131,17 +131,17 @@ func TestE2EAnApprovalCanBeTakenBack(t *testing.T) {
 	require.Empty(t, f.bodies.String())
 }
 
-// shift returns the hours of a group that works every day, for some hours from a time on.
-func shift(from time.Time, hours time.Duration) string {
+// shift returns the hours of a group that works every day, for eight hours from a time on.
+func shift(from time.Time) string {
 	return fmt.Sprintf(`hours: {timezone: UTC, days: [mon, tue, wed, thu, fri, sat, sun], from: %q, to: %q}`,
-		from.UTC().Format("15:04"), from.Add(hours*time.Hour).UTC().Format("15:04"))
+		from.UTC().Format("15:04"), from.Add(8*time.Hour).UTC().Format("15:04"))
 }
 
 func TestE2EApproversAreToldWhenTheirHoursBegin(t *testing.T) {
 	t.Parallel()
 	morning := now().Add(80 * time.Second).Truncate(time.Minute)
 	const either = "need: [{from: [day, late], approvals: 1}]"
-	f := newCardWorld(t, "{name: day, members: [bo00], "+shift(now().Add(-time.Hour), 8)+"}, {name: late, slack_usergroup: S0LATE, "+shift(morning, 8)+"}, ",
+	f := newCardWorld(t, "{name: day, members: [bo00], "+shift(now().Add(-time.Hour))+"}, {name: late, slack_usergroup: S0LATE, "+shift(morning)+"}, ",
 		`  - {name: plain, match: {path: /plain}, stages: [{name: a, `+either+`}]}
   - {name: direct, match: {path: /direct}, stages: [{name: a, notify: {channel: C0STAGE200, direct: true}, remind: {every: 5s}, `+either+`}]}
   - {name: many, match: {path: "/many/{x}"}, batch: true, stages: [{name: a, `+either+`}]}
@@ -171,7 +171,7 @@ func TestE2EApproversAreToldWhenTheirHoursBegin(t *testing.T) {
 
 func TestE2EWorkingHoursSpareAndWarn(t *testing.T) {
 	t.Parallel()
-	f := newCardWorld(t, "{name: day, members: [bo00], "+shift(now().Add(-time.Hour), 8)+"}, {name: night, members: [chen00, dev00], "+shift(now().Add(9*time.Hour), 8)+"}, ",
+	f := newCardWorld(t, "{name: day, members: [bo00], "+shift(now().Add(-time.Hour))+"}, {name: night, members: [chen00, dev00], "+shift(now().Add(9*time.Hour))+"}, ",
 		`  - {name: short, match: {path: /short}, expires_in: 1h, stages: [{name: a, need: [{from: [night], approvals: 1}]}]}
   - {name: up, match: {path: /up}, stages: [{name: a, need: [{from: [day, night], approvals: 1}], escalate: [{after: 2s, to: [night]}]}]}
   - {name: either, match: {path: /either}, stages: [{name: a, need: [{from: [day, night], approvals: 1}]}]}
@@ -269,7 +269,7 @@ func TestE2EAShortIDShowsATicketAndChangesNone(t *testing.T) {
 
 func TestE2EBrowserChangedCards(t *testing.T) {
 	t.Parallel()
-	f := newCardWorld(t, "{name: night, members: [chen00, dev00], "+shift(now().Add(9*time.Hour), 8)+"}, ",
+	f := newCardWorld(t, "{name: night, members: [chen00, dev00], "+shift(now().Add(9*time.Hour))+"}, ",
 		`  - {name: iam, match: {path: "/policies/{name}"}, preview: {path: "/policies/{name}"}, stages: *approval}
   - {name: sql, match: {path: /sql}, summary: {title: Run SQL, fields: {SQL: body.sql}}, stages: [{name: a, need: [{from: [bo00, eli00, night], approvals: 2}]}]}
   - {name: short, match: {path: /short}, expires_in: 1h, stages: [{name: a, need: [{from: [night], approvals: 1}]}]}
