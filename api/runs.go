@@ -247,7 +247,7 @@ func (o laterOperations) findRun(ctx context.Context, x *exchange.Exchange, id s
 	case err != nil:
 		return t, fmt.Errorf("read ticket %s: %w", id, err)
 	case t.Plan.Run == nil:
-		return t, problem.New(problem.Conflict, "this ticket is a call, not a run")
+		return t, problem.New(problem.Conflict, "this ticket is a call, not a run; cancel ends a call")
 	}
 	return t, nil
 }

@@ -172,3 +172,15 @@ func (r roll) spare(present map[string]bool, needs []bool) map[string]bool {
 	}
 	return out
 }
+
+// NeededAfter lists the approvers who were spared for their hours, until a decision left too few of the others.
+func (t Ticket) NeededAfter(d Decision, dir Directory) []string {
+	before := t
+	before.Decisions = slices.DeleteFunc(slices.Clone(t.Decisions), func(x Decision) bool { return x.Stage == d.Stage && x.Person == d.Person })
+	spared := before.Attendance(dir).Untold
+	if len(spared) == 0 || d.Stage != t.Stage {
+		return nil
+	}
+	untold := t.Attendance(dir).Untold
+	return slices.DeleteFunc(t.WaitingFor(dir), func(person string) bool { return !spared[person] || untold[person] })
+}

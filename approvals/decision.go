@@ -161,6 +161,9 @@ func (c *change) vote(d Decision, dir Directory) {
 	tally := after.Tally(d.Stage, dir)
 	c.record(EventDecided, c.ticket.State, Data{Decision: &d, Tally: &tally})
 	c.updateCard()
+	if !tally.Met() && !tally.Refused() && len(c.ticket.NeededAfter(d, dir)) > 0 {
+		c.notify()
+	}
 	c.settle(dir)
 	c.reassess(dir) // a denial uses up a vote, and a new stage may lack approvers
 }

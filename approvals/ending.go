@@ -64,9 +64,11 @@ func (t Ticket) ApprovedBy(person string, dir Directory) bool {
 	})
 }
 
-// StopsIt reports whether a person's cancel stops the call: it is approved, or they have approved it. Any other withdraws it.
+// StopsIt reports whether a person's cancel stops the call: it is approved, they have approved it, or it is the run of
+// another person. Any other withdraws it.
 func (t Ticket) StopsIt(person string) bool {
-	return !t.ApprovedAt.IsZero() || t.ApprovedBy(person, Directory{})
+	othersRun := t.Plan.Run != nil && !t.requesters(Directory{})[person]
+	return !t.ApprovedAt.IsZero() || t.ApprovedBy(person, Directory{}) || othersRun
 }
 
 // cancelDetail says who cancelled the call, and why.

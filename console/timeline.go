@@ -46,6 +46,9 @@ func (v *visit) timeline(t approvals.Ticket, story account.Account) ([]timelineE
 		if e.Type == approvals.EventExpired && story.End != nil {
 			m.Quote = describe.Spelled(v.dir().WithNames(story.End.Problem.Detail))
 		}
+		if e.Type == approvals.EventCancelled && e.Actor.Kind == approvals.ActorPerson && t.StopsIt(e.Actor.Name) {
+			m.Text = "stopped the call"
+		}
 		if !v.may(auditor) {
 			m.Shown = ""
 		}

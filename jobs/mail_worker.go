@@ -168,13 +168,13 @@ func disturbs(t approvals.Ticket, e approvals.Event, person string, dir approval
 	return e.Type != approvals.EventEscalated && a.Resting[person]
 }
 
-// deferMail drops a reminder. Any other mail is tried again when the next shift begins or ends, or sooner in case the person
-// is needed before.
+// deferMail drops a reminder. Any other mail is tried again when the next shift begins or ends, and each minute before, in
+// case the person is needed by then.
 func deferMail(e approvals.Event, dir approvals.Directory, now time.Time) error {
 	if e.Type == approvals.EventReminded {
 		return nil
 	}
-	return river.JobSnooze(max(min(dir.NextShift(now).Sub(now), slowRetryWait), minSnooze))
+	return river.JobSnooze(max(min(dir.NextShift(now).Sub(now), time.Minute), minSnooze))
 }
 
 // sendMail sends the notice of event e. It never gives up: the job ends when its ticket no longer waits.

@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strconv"
@@ -36,13 +37,22 @@ func (s snapshot) planHoursNotes() (out []plannedPost) {
 	return out
 }
 
-func hoursNoteName(card db.Card, began time.Time) string {
-	message := card.Handle
-	if card.Batch != "" {
-		message = card.Batch
+// planNeeded tells the approvers outside their hours whom a decision has made necessary.
+func (s snapshot) planNeeded(e approvals.Event) []plannedPost {
+	ids := s.slackIDs(s.ticket.NeededAfter(*e.Data.Decision, s.dir))
+	out := append(s.planMissing(e.At), s.planUnattended()...)
+	for _, card := range s.postedCards(s.ticket.Stage) {
+		out = append(out, s.planNewcomerNotes(card, slices.Clone(ids), e.At)...)
 	}
-	return fmt.Sprintf("%s%s/%d", hoursPrefix, message, began.Unix())
+	return out
 }
+
+func hoursNoteName(card db.Card, began time.Time) string {
+	return fmt.Sprintf("%s%s/%d", hoursPrefix, messageOf(card), began.Unix())
+}
+
+// messageOf identifies the message of a card. The cards of a batch share one.
+func messageOf(card db.Card) string { return cmp.Or(card.Batch, card.Handle) }
 
 func (s snapshot) hasPost(name string) bool {
 	return slices.ContainsFunc(s.posts, func(p db.Post) bool { return p.Name == name })

@@ -137,7 +137,7 @@ func (s snapshot) planNewcomerNotes(card db.Card, ids []string, now time.Time) (
 	})
 	for some := range slices.Chunk(ids, maxNewcomers) {
 		out = append(out, plannedPost{
-			name: fmt.Sprintf("%s%s/%d/%s", newcomerPrefix, card.Handle, now.Truncate(time.Minute).Unix(), strings.Join(some, ",")),
+			name: fmt.Sprintf("%s%s/%d/%s", newcomerPrefix, messageOf(card), now.Truncate(time.Minute).Unix(), strings.Join(some, ",")),
 			kind: db.PostNote, handle: card.Handle, destination: cardDestination(card), seq: card.Shown,
 			priority: priorityNew, due: now.Add(notifyGrace),
 		})

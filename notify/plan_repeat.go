@@ -15,9 +15,10 @@ const (
 )
 
 // planRepeatNotice plans the direct messages that tell the requesters to run their command again. They go to the people
-// on whose behalf the call is made, or else to the caller's owners.
+// on whose behalf the call is made, or else to the caller's owners. A call under a run or a grant gets none, because it
+// waited for no one.
 func (s snapshot) planRepeatNotice() (out []plannedPost) {
-	if !s.ticket.AwaitsRequest() || s.slack.TellRequesters == tellNothing {
+	if !s.ticket.AwaitsRequest() || s.ticket.UsesGrant() || s.slack.TellRequesters == tellNothing {
 		return nil
 	}
 	for _, id := range s.requesterIDs() {

@@ -44,6 +44,8 @@ func (s snapshot) planEvent(e approvals.Event) []plannedPost {
 		return slices.Concat(s.planReopenedStage(e), s.planReapproval(e), s.planUnattended())
 	case approvals.EventReminded, approvals.EventEscalated, approvals.EventAnswered, approvals.EventDelegated, approvals.EventApprovalLapsed:
 		return s.planNotes(e)
+	case approvals.EventDecided:
+		return s.planNeeded(e)
 	case approvals.EventStalled:
 		return append(s.planNotes(e), s.planStallNotice(e)...)
 	case approvals.EventQuestionAsked:

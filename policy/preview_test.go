@@ -78,6 +78,8 @@ func TestDifferentValuesNeverLookTheSame(t *testing.T) {
 		{long + "read" + long, long + "write" + long, "xwritex"},
 		{"a" + long + "1", "b" + long + "2", `x2"`},
 		{long, long + "!", `x!"`},
+		{"1" + long + "Deny" + long + "1", "2" + long + "Allow" + long + "2", "xAllowx"},
+		{strings.Repeat("a"+long[:50], 60), strings.Repeat("b"+long[:50], 60), "…(more changes)"},
 		{invisible + "1" + invisible, invisible + "2" + invisible, `2\U`},
 		{"caf\u00e9", "cafe\u0301", `e\u0301`},
 		{"a b", "a\u00a0b", `a\u00a0b`},
@@ -88,11 +90,27 @@ func TestDifferentValuesNeverLookTheSame(t *testing.T) {
 		}
 		p := c.ReadPreview(approvals.Ticket{Caller: "bot", Call: call, Plan: c.Plan(bot, "", call, noon)}, []byte(`{"v":"`+v.before+`"}`))
 		require.Len(t, p.Changes, 1)
-		require.LessOrEqual(t, len([]rune(p.Changes[0].Old+p.Changes[0].New)), 1000)
+		require.LessOrEqual(t, len([]rune(p.Changes[0].Old+p.Changes[0].New)), 1030)
 		shown := describe.ShortChange(p.Changes[0], 420)
 		require.NotEqual(t, shown.Old, shown.New)
 		require.Contains(t, shown.New, v.want)
 		require.LessOrEqual(t, describe.Units(shown.Old+shown.New), 420)
 	}
 	require.Equal(t, `a␍↵b⇥\u21b5`, describe.DataLine("a\r\nb\t↵"))
+}
+
+func TestVisibleChangesComeBeforeRedactedFields(t *testing.T) {
+	t.Parallel()
+	c := parse(t, previewRules(`preview: {path: "/customers/{id}"}`))
+	bot, _ := c.Caller("bot")
+	users := `{"users":[` + strings.Repeat(`{"secret":"s","role":"viewer"},`, 44) + `{"secret":"s","role":"ROLE"}]}`
+	call := approvals.Call{
+		Upstream: "billing", Method: "PUT", Path: "/customers/42",
+		Headers: []approvals.Header{{Name: "Content-Type", Value: "application/json"}}, Body: []byte(strings.Replace(users, "ROLE", "admin", 1)),
+	}
+	ticket := approvals.Ticket{Caller: "bot", Call: call, Plan: c.Plan(bot, "", call, noon)}
+	ticket.Plan.Redact = []string{"body.users.secret"}
+	p := c.ReadPreview(ticket, []byte(strings.Replace(users, "ROLE", "viewer", 1)))
+	require.Equal(t, approvals.FieldChange{Name: "users[44].role", Old: `"viewer"`, New: `"admin"`}, p.Changes[0])
+	require.Equal(t, 46, len(p.Changes)+p.MoreChanges)
 }

@@ -7,6 +7,7 @@ import (
 	"unicode/utf8"
 
 	"countersign/internal/call/display"
+	"countersign/internal/text/termtext"
 )
 
 // charset selects the characters of untrusted text that are shown unchanged. All others are escaped, as \u202e or \xff.
@@ -15,15 +16,12 @@ type charset int
 const (
 	// lines keeps line breaks and tabs.
 	lines charset = iota
-	// oneLine shows line breaks and tabs as [markers], so that one value cannot look like two.
+	// oneLine shows line breaks and tabs as markers, so that one value cannot look like two.
 	oneLine
 	// asciiLine keeps only printable ASCII, for text where lookalike characters could mislead: methods, URLs and header
 	// names.
 	asciiLine
 )
-
-// markers stand for white space within one line. A text that has a marker itself gets it escaped.
-var markers = map[rune]string{'\n': "↵", '\r': "␍", '\t': "⇥"}
 
 // maxMarks bounds the consecutive combining marks that are shown unescaped. No script needs more, and a stack of them
 // can cover the lines above.
@@ -182,7 +180,7 @@ func (s *screen) spell(r rune, raw string, keep charset) (piece string, spelled 
 		return fmt.Sprintf(`\x%02x`, raw[0]), true
 	}
 	s.countMarks(r)
-	if marker := markers[r]; marker != "" && keep == oneLine {
+	if marker := termtext.Marker(r); marker != "" && keep == oneLine {
 		return marker, false
 	}
 	if s.marks <= maxMarks && plain(r, keep) {
@@ -210,7 +208,7 @@ func plain(r rune, keep charset) bool {
 		return keep == lines
 	case r < utf8.RuneSelf:
 		return r >= ' ' && r != 0x7f
-	case keep == asciiLine, keep == oneLine && strings.ContainsRune("↵␍⇥", r):
+	case keep == asciiLine, keep == oneLine && termtext.IsMarker(r):
 		return false
 	case r == '\u3000' || r == '\u00a0' || r == '\u202f': // the space of Chinese and Japanese text, and no-break spaces
 		return true
@@ -256,6 +254,9 @@ func fit(text string, room int, keep charset, ordered bool) string {
 
 // Spelled escapes the invisible characters in untrusted text. It keeps line breaks and tabs.
 func Spelled(text string) string { return spelled(text, lines) }
+
+// SpelledLine is [Spelled] for one line. It shows line breaks and tabs as markers.
+func SpelledLine(text string) string { return spelled(text, oneLine) }
 
 // Data is [Spelled] for structured text such as JSON. It also prevents bidirectional reordering.
 func Data(text string) string { return inOrder(text, lines) }

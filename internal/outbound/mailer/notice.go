@@ -8,9 +8,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/call/amounts"
+	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
 	"countersign/internal/text/plural"
-	"countersign/internal/text/termtext"
 	"countersign/policy"
 )
 
@@ -140,12 +140,12 @@ func field(label, value string) string {
 	return label + ": " + oneLine(value, maxValue) + "\n"
 }
 
-// inert spells out line breaks, and breaks up URLs so that mail programs do not turn them into links.
-var inert = strings.NewReplacer("\r", `\r`, "\n", `\n`, "\t", `\t`, "\u2028", `\u2028`, "\u2029", `\u2029`, "://", "[:]//", "www.", "www[.]")
+// inert breaks up URLs, so that mail programs do not turn them into links.
+var inert = strings.NewReplacer("://", "[:]//", "www.", "www[.]")
 
 // oneLine makes untrusted text safe for one line of a header or body, and cuts it after limit characters.
 func oneLine(text string, limit int) string {
-	runes := []rune(inert.Replace(termtext.Escape(text)))
+	runes := []rune(inert.Replace(describe.SpelledLine(text)))
 	if len(runes) > limit {
 		return string(runes[:limit]) + "… (cut)"
 	}

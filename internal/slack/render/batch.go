@@ -145,6 +145,8 @@ func (b Batch) outcomes() string {
 		case end == nil:
 		case end.Resolved:
 			people["Resolved"] = appendNew(people["Resolved"], v.people(end.People))
+		case t.State == approvals.Cancelled && slices.ContainsFunc(end.People, t.StopsIt):
+			people["Stopped"] = appendNew(people["Stopped"], v.people(end.People))
 		case t.State == approvals.Cancelled:
 			people["Cancelled"] = appendNew(people["Cancelled"], v.people(end.People))
 		}
@@ -153,7 +155,7 @@ func (b Batch) outcomes() string {
 	for _, state := range slices.Sorted(maps.Keys(counts)) {
 		parts = append(parts, fmt.Sprintf("%s: *%s*", state, plural.Number(counts[state])))
 	}
-	for _, what := range []string{"Approvals", "Denials", "Cancelled", "Resolved"} {
+	for _, what := range []string{"Approvals", "Denials", "Stopped", "Cancelled", "Resolved"} {
 		if len(people[what]) > 0 {
 			parts = append(parts, what+" by "+list(people[what], " and "))
 		}

@@ -25,8 +25,9 @@ func RepeatNotice(v View) Message {
 	if v.account().Restored {
 		unsent = restoreWarning
 	} else if t.AwaitsRetry() {
-		unsent = describe.Capital(t.Attempts.Summary()) + ". If the request is still waiting, you need not do anything."
+		unsent = describe.Capital(t.Attempts.Summary()) + "."
 	}
+	unsent += " If the request is still waiting, you need not do anything."
 	blocks := append([]slackgo.Block{header(v.headlineOf(title)), section(blockOutcome, v.approved()+" "+advice+" "+unsent)}, v.closedRequest()...)
 	return Message{Text: v.sentenceOf(title), Blocks: append(blocks, contextLine(blockHash, v.footer()))}
 }

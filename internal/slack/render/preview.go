@@ -85,7 +85,9 @@ func (v View) cardPreview() (out []slackgo.RichTextElement, whole bool) {
 	case p.Compared && len(p.Changes) == 0:
 		out = append(out, label(noChanges))
 	case p.Compared:
-		return previewList(headingChanges, changeLines(p.Changes, roomChange), p.MoreChanges, maxCardChanges, roomCardObject)
+		lines := changeLines(p.Changes, roomChange)
+		out, whole = previewList(headingChanges, lines, p.MoreChanges, maxCardChanges, roomCardObject)
+		return out, whole && !slices.ContainsFunc(lines, func(l previewLine) bool { return strings.Contains(l.value, shorten.MoreChanges) })
 	case p.Summary == nil || p.Summary.Title == "":
 		out, _ = previewList(headingObject, fieldLines(p.Fields), p.MoreFields, maxCardFields, roomCardObject)
 	}

@@ -30,30 +30,3 @@ func Middle(text string, n int) string {
 	}
 	return string(runes[:n/2]) + "…" + string(runes[len(runes)-(n-1)/2:])
 }
-
-// Pair cuts two texts to at most n characters each, so that the first and the last place where they differ remain. n must
-// be at least 12.
-func Pair(a, b string, n int) (string, string) {
-	x, y := []rune(a), []rune(b)
-	if max(len(x), len(y)) <= n {
-		return a, b
-	}
-	shorter, head, tail := min(len(x), len(y)), 0, 0
-	for head < shorter && x[head] == y[head] {
-		head++
-	}
-	for head+tail < shorter && x[len(x)-1-tail] == y[len(y)-1-tail] {
-		tail++
-	}
-	context := n / 4
-	cut := func(text []rune) string {
-		out := string(text[head : len(text)-tail])
-		before, after := string(text[:head]), string(text[len(text)-tail:])
-		if head > context {
-			before = "…" + string(text[head-context+1:head])
-		}
-		after = Runes(after, context)
-		return before + Middle(out, n-utf8.RuneCountInString(before+after)) + after
-	}
-	return cut(x), cut(y)
-}

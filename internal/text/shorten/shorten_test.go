@@ -1,6 +1,8 @@
 package shorten_test
 
 import (
+	"math/rand/v2"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -14,4 +16,31 @@ func TestCutKeepsWholeCharacters(t *testing.T) {
 	require.Equal(t, "grö…", shorten.Runes("größe", 4))
 	require.Equal(t, "größe", shorten.Bytes("größe", 7))
 	require.Equal(t, "gr…", shorten.Bytes("größe", 3))
+}
+
+func TestPairShowsEachDifferenceOrSaysThatThereAreMore(t *testing.T) {
+	t.Parallel()
+	random := rand.New(rand.NewPCG(75, 2)) //nolint:gosec // seeded
+	for range 500 {
+		var before, after strings.Builder
+		edits := 1 + random.IntN(8)
+		for i := range edits + 1 {
+			for range random.IntN(300) {
+				shared := string("abcdefgh "[random.IntN(9)])
+				before.WriteString(shared)
+				after.WriteString(shared)
+			}
+			if i < edits {
+				before.WriteString("0")
+				after.WriteString("11")
+			}
+		}
+		a, b := shorten.Pair(before.String(), after.String(), 200)
+		require.NotEqual(t, a, b)
+		for digit, text := range map[string]string{"0": a, "11": b} {
+			text, more := strings.CutSuffix(text, shorten.MoreChanges)
+			require.LessOrEqual(t, len([]rune(text)), 200)
+			require.True(t, more && edits > 3 || strings.Count(text, digit) == edits, text)
+		}
+	}
 }

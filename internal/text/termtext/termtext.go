@@ -73,3 +73,11 @@ func completeLen(text []byte) int {
 	}
 	return len(text)
 }
+
+// Marker returns what stands for a line break or a tab within one line, or "" for any other character.
+func Marker(r rune) string { return markers[r] }
+
+// IsMarker reports whether a character must be escaped within one line, because it looks like a [Marker].
+func IsMarker(r rune) bool { return strings.ContainsRune("↵␍⇥", r) }
+
+var markers = map[rune]string{'\n': "↵", '\r': "␍", '\t': "⇥"}

@@ -44,12 +44,18 @@ func align(before, after []*node) (pairs []pair) {
 	return pairs
 }
 
-// The scores of a pair. An equal one outweighs several that only share members.
-const scoreEqual, scoreSimilar, scoreOther = 10_000, 1000, 1
+// The scores of a pair. An equal one outweighs several that only share members. Items with different keys are never paired.
+const scoreEqual, scoreSameKey, scoreSimilar, scoreOther, scoreOtherKey = 10_000, 5000, 1000, 1, -1
 
 func likeness(a, b *node) int32 {
-	if a.id == b.id {
+	score := int32(scoreOther)
+	switch keyed := a.keyRank > 0 && a.keyRank == b.keyRank; {
+	case a.id == b.id:
 		return scoreEqual
+	case keyed && a.key == b.key:
+		score = scoreSameKey
+	case keyed:
+		return scoreOtherKey
 	}
 	shared := 0
 	for x, y := a.parts, b.parts; len(x) > 0 && len(y) > 0; {
@@ -62,5 +68,5 @@ func likeness(a, b *node) int32 {
 			shared, x, y = shared+1, x[1:], y[1:]
 		}
 	}
-	return scoreOther + int32(scoreSimilar*shared/max(len(a.parts), len(b.parts), 1)) //nolint:gosec // at most scoreSimilar
+	return score + int32(scoreSimilar*shared/max(len(a.parts), len(b.parts), 1)) //nolint:gosec // at most scoreSimilar
 }

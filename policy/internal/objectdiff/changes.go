@@ -11,8 +11,8 @@ import (
 )
 
 // Changes compares the body of a call with its object. Both must be redacted already. A redacted field of the body
-// counts as changed. A value that is added or removed is one change, whatever it contains. An item that is removed from a
-// list has its old index, and every other item its new one.
+// counts as changed, and comes last. A value that is added or removed is one change, whatever it contains. An item has its
+// new index, or one such as [was 3] if it is removed.
 //
 // Changes returns false unless the call is a PUT or PATCH of JSON or a form. It also returns false if either side has too
 // many fields, or if the query may override a field of the body.
@@ -34,7 +34,7 @@ func Changes(old Object, call approvals.Call) (out []approvals.FieldChange, ok b
 	} else {
 		c.objects("", before, sent, patch)
 	}
-	return c.out, true
+	return append(c.out, c.hidden...), true
 }
 
 func sentTree(r *request.Reading, call approvals.Call) (*node, bool) {
@@ -54,7 +54,8 @@ func sentTree(r *request.Reading, call approvals.Call) (*node, bool) {
 type comparison struct {
 	form bool
 	ids  map[string]int
-	out  []approvals.FieldChange
+	// hidden has the changes of which neither side can be read, and out the others.
+	out, hidden []approvals.FieldChange
 }
 
 func (c *comparison) idOf(key string) int {
@@ -63,6 +64,9 @@ func (c *comparison) idOf(key string) int {
 	}
 	return c.ids[key]
 }
+
+// keyNames are the members that say which item of a list an object is. A later one is preferred.
+var keyNames = []string{`"key"`, `"name"`, `"sid"`, `"id"`}
 
 // identify gives a value and all values in it their ids, so that comparing two of them takes one step.
 func (c *comparison) identify(n *node) {
@@ -79,6 +83,9 @@ func (c *comparison) identify(n *node) {
 		part := item.id
 		if n.kind == object {
 			part = c.idOf(n.names[i] + ":" + strconv.Itoa(item.id))
+			if rank := slices.Index(keyNames, strings.ToLower(n.names[i])) + 1; rank > n.keyRank && item.kind == 0 {
+				n.key, n.keyRank = part, rank
+			}
 		}
 		n.parts = append(n.parts, part)
 	}
@@ -94,7 +101,12 @@ func (c *comparison) identify(n *node) {
 }
 
 func (c *comparison) changed(name string, before, after *node) {
-	c.out = append(c.out, approvals.FieldChange{Name: name, Old: before.json(), New: after.json()})
+	change := approvals.FieldChange{Name: name, Old: before.json(), New: after.json()}
+	if change.Old == redacted && change.New == redacted {
+		c.hidden = append(c.hidden, change)
+	} else {
+		c.out = append(c.out, change)
+	}
 }
 
 // values compares two values, of which either may be nil. With patch, a member that is left out stays.
@@ -147,7 +159,7 @@ func (c *comparison) lists(name string, before, after *node) {
 	at := func(index int) string { return name + "[" + strconv.Itoa(index) + "]" }
 	for _, p := range append(align(before.items, after.items), pair{len(before.items), len(after.items)}) {
 		for ; i < p.before; i++ {
-			c.changed(at(i), before.items[i], nil)
+			c.changed(name+"[was "+strconv.Itoa(i)+"]", before.items[i], nil)
 		}
 		for ; j < p.after; j++ {
 			c.changed(at(j), nil, after.items[j])

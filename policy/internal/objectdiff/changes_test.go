@@ -118,7 +118,7 @@ func apply(t *testing.T, v any, steps []step) any {
 		case len(s.path) == 1 && s.Old == "":
 			added[name] = decode(t, s.New)
 		case len(s.path) == 1 && s.New == "":
-			removed[name] = decode(t, s.Old)
+			removed[strings.TrimPrefix(name, "was ")] = decode(t, s.Old)
 		default:
 			below[name] = append(below[name], step{s.path[1:], s.FieldChange})
 		}
@@ -174,6 +174,12 @@ func TestAChangedItemIsPairedWithItsOldSelf(t *testing.T) {
 	before := decode(t, `{"s":[{"id":"read","do":["get"]},{"id":"list","do":["list"]}]}`)
 	after := decode(t, `{"s":[{"id":"write","do":["put"]},{"id":"read","do":["get","head"]},{"id":"list","do":["list"]}]}`)
 	require.Equal(t, []approvals.FieldChange{{Name: "s[0]", New: `{"do":["put"],"id":"write"}`}, {Name: "s[1].do[1]", New: `"head"`}}, changesOf(t, before, after))
+
+	before = decode(t, `[{"name":"DEBUG","value":"off"},{"name":"TLS","value":"on"}]`)
+	after = decode(t, `[{"name":"TLS","value":"off"}]`)
+	require.Equal(t, []approvals.FieldChange{
+		{Name: "[was 0]", Old: `{"name":"DEBUG","value":"off"}`}, {Name: "[0].value", Old: `"on"`, New: `"off"`},
+	}, changesOf(t, before, after))
 }
 
 func TestLongListsAreComparedByPosition(t *testing.T) {

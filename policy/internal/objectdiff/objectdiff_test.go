@@ -26,8 +26,8 @@ func TestChanges(t *testing.T) {
 		"a removed object":  {"PATCH", json, `{"address":null}`, []string{`address {"city":"Graz"}>null`}},
 		"an inserted item":  {"PATCH", json, `{"tags":["z","a","b"]}`, []string{`tags[0] >"z"`}},
 		"an omitted member": {"PATCH", json, `{"address":{"zip":1.0}}`, []string{"address.zip >1.0"}},
-		"a redacted field": {"PATCH", json, `{"keys":[{"id":9007199254740993,"secret":"[redacted]"}]}`, []string{
-			"keys[0].id 9007199254740992>9007199254740993", `keys[0].secret "[redacted]">"[redacted]"`, `keys[0].live true>`,
+		"a redacted field": {"PATCH", json, `{"keys":[{"n":9007199254740993,"secret":"[redacted]"}]}`, []string{
+			"keys[0].n 9007199254740992>9007199254740993", `keys[0].live true>`, `keys[0].secret "[redacted]">"[redacted]"`,
 		}},
 		"a list in a form":   {"PATCH", form, `tags[]=z&tags[]=a&tags[]=b`, []string{`tags[0] >"z"`}},
 		"a repeated name":    {"PATCH", json, `{"seats":9,"seats":5}`, []string{"seats 5>9", "seats 5>5"}},

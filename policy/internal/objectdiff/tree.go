@@ -29,6 +29,8 @@ type node struct {
 	// id is the same for equal values, and parts has such an id for each item, sorted. [comparison.identify] sets them.
 	id    int
 	parts []int
+	// key is the part with the best of the keyNames, and keyRank counts its place there from 1. Both are 0 without one.
+	key, keyRank int
 }
 
 func (n *node) add(name string, item *node) {

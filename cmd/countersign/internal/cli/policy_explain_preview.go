@@ -46,6 +46,9 @@ func (x explanation) preview() string {
 	case p.Error != "":
 		return out + "  " + x.Alert("It fails: ") + p.Error + "\n\n"
 	}
+	if !p.Compared {
+		out += "  The call is not compared with the object, so approvers see no list of changes.\n"
+	}
 	for _, c := range p.Changes {
 		before, after := describe.ChangeSides(c)
 		out += "  " + term.Line(c.Name+": "+before+" → "+after) + "\n"

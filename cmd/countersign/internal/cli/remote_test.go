@@ -522,7 +522,7 @@ func TestTerminalEscapesUntrustedText(t *testing.T) {
 	for in, want := range map[string]string{
 		"plain – größe 漢字":                "plain – größe 漢字",
 		"a\x1b[2Jb":                       `a\u001b[2Jb`,
-		"a\nb\tc\r":                       `a\u000ab\u0009c\u000d`,
+		"a\nb\tc\r":                       `a↵b⇥c␍`,
 		"pay \u202elive":                  `pay \u202elive`,
 		"zero\u200bwidth":                 `zero\u200bwidth`,
 		"\u3164fill\u2800er":              `\u3164fill\u2800er`,

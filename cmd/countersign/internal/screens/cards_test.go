@@ -115,6 +115,8 @@ func TestE2EAnApprovalCanBeTakenBack(t *testing.T) {
 	csrf := regexp.MustCompile(`name="csrf" value="([^"]+)"`).FindStringSubmatch(page)[1]
 	f.postForm(browser, "/console/t/"+f.id+"/cancel", url.Values{"csrf": {csrf}, "text": {"by mistake"}})
 	f.awaitTicket(f.id, stopped)
+	_, page = f.openPage("bo00")
+	require.Contains(t, page, "stopped the call")
 
 	ticket = f.call("POST", "/staged")
 	f.card(channel, "/staged")
@@ -128,6 +130,7 @@ func TestE2EAnApprovalCanBeTakenBack(t *testing.T) {
 	id = f.approve(ticket)
 	f.stopOn("bo00", channel, f.card(channel, "Waits for more approvals"))
 	f.awaitTicket(id, stopped)
+	f.awaitMessage(channel, "Cancelled: 1.*Stopped by @bo00", 1)
 	require.Empty(t, f.bodies.String())
 }
 
@@ -174,6 +177,7 @@ func TestE2EWorkingHoursSpareAndWarn(t *testing.T) {
 	f := newCardWorld(t, "{name: day, members: [bo00], "+shift(now().Add(-time.Hour))+"}, {name: night, members: [chen00, dev00], "+shift(now().Add(9*time.Hour))+"}, ",
 		`  - {name: short, match: {path: /short}, expires_in: 1h, stages: [{name: a, need: [{from: [night], approvals: 1}]}]}
   - {name: up, match: {path: /up}, stages: [{name: a, need: [{from: [day, night], approvals: 1}], escalate: [{after: 2s, to: [night]}]}]}
+  - {name: split, match: {path: /split}, stages: [{name: a, denials: 2, notify: {channel: C0STAGE200, direct: true}, need: [{from: [day, eli00, night], approvals: 2}]}]}
   - {name: either, match: {path: /either}, stages: [{name: a, need: [{from: [day, night], approvals: 1}]}]}
 `)
 	const warning = "not at work before its deadline"
@@ -186,6 +190,12 @@ func TestE2EWorkingHoursSpareAndWarn(t *testing.T) {
 	f.awaitMessage(channel, "/either.*waiting for @bo00 · 2 more", 1)
 	f.post(keyOf("chen00"), "/v1/tickets/"+ticket["id"].(string)+"/decisions", fields{"verdict": "approve", "digest": ticket["digest"]})
 	f.awaitTicket(ticket["id"].(string), `"state":"succeeded"`)
+
+	ticket = f.call("POST", "/split")
+	f.awaitMessage(f.team.channel(1), "/split.*2 more outside", 1)
+	f.post(keyOf("bo00"), "/v1/tickets/"+ticket["id"].(string)+"/decisions", fields{"verdict": "deny", "digest": ticket["digest"], "comment": "no"})
+	f.awaitMessage(f.team.channel(1), "@chen00 and @dev00 were asked", 1)
+	f.card(f.dm(slackID("chen00")), "/split")
 
 	f.call("POST", "/up")
 	f.awaitMessage(channel, "@chen00 and @dev00 were asked.*Escalation", 1)

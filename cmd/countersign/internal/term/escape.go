@@ -9,13 +9,14 @@ import (
 
 	"countersign/internal/call/display"
 	"countersign/internal/text/shorten"
+	"countersign/internal/text/termtext"
 )
 
 // maxMarks bounds consecutive combining marks. A tall stack of them covers the lines above.
 const maxMarks = 3
 
 // Line escapes untrusted text as one line. It escapes control characters, direction marks, invisible characters,
-// letters that imitate Latin ones, and invalid UTF-8.
+// letters that imitate Latin ones, and invalid UTF-8. It shows line breaks and tabs as markers.
 func Line(text string) string {
 	var b strings.Builder
 	marks := 0
@@ -27,7 +28,9 @@ func Line(text string) string {
 		switch {
 		case r == utf8.RuneError && size == 1:
 			fmt.Fprintf(&b, `\x%02x`, text[i])
-		case visible(r) && marks <= maxMarks && !display.Imitates(text, i):
+		case termtext.Marker(r) != "":
+			b.WriteString(termtext.Marker(r))
+		case visible(r) && !termtext.IsMarker(r) && marks <= maxMarks && !display.Imitates(text, i):
 			b.WriteRune(r)
 		case r > 0xffff:
 			fmt.Fprintf(&b, `\U%08x`, r)
