@@ -21,6 +21,10 @@ const (
 	unattendedPrefix = "unattended/"
 )
 
+// redrawnWithin is how long a card may still lack the people whose hours have begun. Until then, the note about their hours
+// stands for the one to new approvers.
+const redrawnWithin = 10 * time.Minute
+
 // planHoursNotes plans a note below each card that was posted before the hours of some of its readers began. An approver
 // without a direct message gets that instead, from [snapshot.planMissing].
 func (s snapshot) planHoursNotes() (out []plannedPost) {

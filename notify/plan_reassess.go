@@ -132,7 +132,7 @@ func (s snapshot) planNewcomerNotes(card db.Card, ids []string, now time.Time) (
 		othersCard := card.SlackUser != "" && card.SlackUser != id
 		person, _ := s.dir.BySlack(id)
 		began, isArrival := arrived[person.Name]
-		getsHoursNote := isArrival && postedAt(card).Before(began) && !s.hasPost(hoursNoteName(card, began))
+		getsHoursNote := isArrival && postedAt(card).Before(began) && (now.Sub(began) < redrawnWithin || !s.hasPost(hoursNoteName(card, began)))
 		return othersCard || getsHoursNote || s.newcomerNotePending(card, id)
 	})
 	for some := range slices.Chunk(ids, maxNewcomers) {

@@ -67,10 +67,11 @@ func (w *peers) click(ctx context.Context, s *submission, t opened) bool {
 	_ = harness.Until(ctx, func() (bool, error) {
 		messages := w.slack.Messages(approvalsChannel)
 		i := slices.IndexFunc(messages, func(m emulator.Message) bool {
-			return len(m.Buttons) > 0 && strings.Contains(m.Text, t.ID[:8]+"…"+t.ID[len(t.ID)-4:]+" · ")
+			_, open := m.Button("cs.deny")
+			return open && strings.Contains(m.Text, t.ID[:8]+"…"+t.ID[len(t.ID)-4:]+" · ")
 		})
 		if i < 0 {
-			return clicked, nil // the card has no buttons left
+			return clicked, nil // the card no longer asks for a decision
 		}
 		w.recordVote(s, "approve")
 		n++

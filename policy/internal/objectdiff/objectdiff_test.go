@@ -14,7 +14,7 @@ import (
 func TestChanges(t *testing.T) {
 	t.Parallel()
 	const json, form = "application/json", "application/x-www-form-urlencoded"
-	object, ok := objectdiff.Read([]byte(`{"name":"Zoë","seats":5,"tags":["a","b"],"address":{"city":"Graz"},"keys":[{"id":9007199254740992,"secret":"[redacted]","live":true}]}`))
+	object, ok := objectdiff.Read([]byte(`{"name":"Zoë","seats":5,"tags":["a","b"],"address":{"city":"Graz"},"keys":[{"n":9007199254740992,"secret":"[redacted]","live":true}]}`))
 	require.True(t, ok)
 	for name, c := range map[string]struct {
 		method, contentType, body string
@@ -22,7 +22,7 @@ func TestChanges(t *testing.T) {
 	}{
 		"equal values":      {"PATCH", json, `{"name":"Zo\u00eb","seats":5}`, nil},
 		"changed and added": {"PATCH", json, `{"seats":6,"vip":true}`, []string{"seats 5>6", "vip >true"}},
-		"a shorter list":    {"PATCH", json, `{"tags":["a"]}`, []string{`tags[1] "b">`}},
+		"a shorter list":    {"PATCH", json, `{"tags":["a"]}`, []string{`tags[was 1] "b">`}},
 		"a removed object":  {"PATCH", json, `{"address":null}`, []string{`address {"city":"Graz"}>null`}},
 		"an inserted item":  {"PATCH", json, `{"tags":["z","a","b"]}`, []string{`tags[0] >"z"`}},
 		"an omitted member": {"PATCH", json, `{"address":{"zip":1.0}}`, []string{"address.zip >1.0"}},
@@ -31,7 +31,7 @@ func TestChanges(t *testing.T) {
 		}},
 		"a list in a form":   {"PATCH", form, `tags[]=z&tags[]=a&tags[]=b`, []string{`tags[0] >"z"`}},
 		"a repeated name":    {"PATCH", json, `{"seats":9,"seats":5}`, []string{"seats 5>9", "seats 5>5"}},
-		"PUT drops the rest": {"PUT", json, `{"name":"Zoë","tags":["a","b"]}`, []string{"seats 5>", `address {"city":"Graz"}>`, `keys [{"id":9007199254740992,"secret":"[redacted]","live":true}]>`}},
+		"PUT drops the rest": {"PUT", json, `{"name":"Zoë","tags":["a","b"]}`, []string{"seats 5>", `address {"city":"Graz"}>`, `keys [{"n":9007199254740992,"secret":"[redacted]","live":true}]>`}},
 		"a form":             {"PATCH", form, `seats=5&address[city]=Linz`, []string{`address[city] "Graz">"Linz"`}},
 	} {
 		call := approvals.Call{Method: c.method, Headers: []approvals.Header{{Name: "Content-Type", Value: c.contentType}}, Body: []byte(c.body)}

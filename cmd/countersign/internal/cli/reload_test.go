@@ -208,8 +208,8 @@ func (h *hot) asked(t *testing.T, id string, nth int) emulator.Message {
 		if len(cards) != nth {
 			return false
 		}
-		_, approved := cards[nth-1].Button("cs.stop")
-		return len(cards[nth-1].Buttons) > 0 && !approved && len(h.events(t, id, "ticket.notified")) == nth
+		_, open := cards[nth-1].Button("cs.deny")
+		return open && len(h.events(t, id, "ticket.notified")) == nth
 	})
 	return cards[nth-1]
 }
