@@ -37,3 +37,14 @@ func TestCountsOfARunArePaced(t *testing.T) {
 	update(start.Add(20 * time.Second))
 	require.Equal(t, 6, edits, "the end does not wait")
 }
+
+func TestCallOfARunGetsNoNoticeToRepeatIt(t *testing.T) {
+	t.Parallel()
+	s := snapshot{
+		ticket: approvals.Ticket{ID: "call", State: approvals.Approved, OnBehalfOf: "dora", Plan: approvals.Plan{OnRepeat: true}},
+		dir:    approvals.Directory{People: map[string]approvals.Person{"dora": {Name: "dora", Slack: "U0DORA"}}},
+	}
+	require.Len(t, s.planRepeatNotice(), 1)
+	s.ticket.Grant = &approvals.Grant{ID: "run"}
+	require.Empty(t, s.planRepeatNotice())
+}

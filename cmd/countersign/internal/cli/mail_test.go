@@ -194,7 +194,7 @@ func TestE2EMailWithoutSlack(t *testing.T) {
 	id := h.refund(t, map[string]any{"body": map[string]any{"note": "ü\r\nBcc: x@example.com\r\n.\r\n=?utf-8?q?x?= \u202e https://x"}})
 
 	got := server.await(t, id, "bo@", "Approval needed")
-	require.Equal(t, `Approval needed: Refund ü\r\nBcc: x@example.com\r\n.\r\n= ?utf-8?q?x?= \u202e https[:]//x`, got.subject)
+	require.Equal(t, `Approval needed: Refund ü␍↵Bcc: x@example.com␍↵.␍↵= ?utf-8?q?x?= \u202e https[:]//x`, got.subject)
 	require.Empty(t, got.header.Get("Bcc"))
 	require.Regexp(t, "^Refund ü", got.body, "the summary comes first")
 	require.Contains(t, got.body, publicURL+"/console/t/"+id+"\r\n")
