@@ -186,7 +186,7 @@ var errorTitles = map[string]string{
 	"denied_by_policy":   "The policy refuses the call",
 	"expired":            "The call was not approved in time",
 	"approval_stale":     "The approval was not used in time",
-	"cancelled":          "The call was cancelled",
+	"cancelled":          "The call was withdrawn",
 	"superseded":         "The ticket was superseded",
 	"approval_withdrawn": "An approval is no longer valid",
 	"policy_tightened":   "The current policy does not allow the call as it was approved",
