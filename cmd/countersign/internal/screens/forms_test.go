@@ -482,6 +482,7 @@ func TestE2EARequestersMessagesStayFew(t *testing.T) {
 	id := f.approve(run)
 	key := f.post(keyOf("bot-eve"), "/v1/runs/"+id+"/start", fields{})["key"].(string)
 	for n := range 20 {
+		f.post(key, "/v1/runs/"+id+"/heartbeat", fields{})
 		f.awaitTicket(f.post(key, "/v1/tickets", refundOf(200+n))["id"].(string), `"state":"succeeded"`)
 	}
 	f.post(key, "/v1/runs/"+id+"/finish", fields{"exit_status": 0})
