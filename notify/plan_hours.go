@@ -45,7 +45,7 @@ func (s snapshot) planHoursNotes() (out []plannedPost) {
 func (s snapshot) planNeeded(e approvals.Event) []plannedPost {
 	ids := s.slackIDs(s.ticket.NeededAfter(*e.Data.Decision, s.dir))
 	out := append(s.planMissing(e.At), s.planUnattended()...)
-	for _, card := range s.postedCards(s.ticket.Stage) {
+	for _, card := range s.liveCards(s.ticket.Stage) { // a pending card may be in Slack already
 		out = append(out, s.planNewcomerNotes(card, slices.Clone(ids), e.At)...)
 	}
 	return out

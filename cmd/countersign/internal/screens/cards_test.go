@@ -311,3 +311,14 @@ func TestE2EBrowserChangedCards(t *testing.T) {
 		tab.Screenshot("card-" + name + "-phone")
 	}
 }
+
+func TestE2EDenialBeforeItsCardIsRecordedTellsThoseNowNeeded(t *testing.T) {
+	t.Parallel()
+	f := newCardWorld(t, "{name: night, members: [chen00], "+shift(now().Add(9*time.Hour))+"}, ",
+		"  - {name: split, match: {path: /split}, stages: [{name: a, denials: 2, need: [{from: [bo00, eli00, night], approvals: 2}]}]}\n")
+	f.w.slack.AddFault(emulator.Fault{Method: "chat.postMessage", Kind: emulator.CommitThenLimit, RetryAfter: 3})
+	ticket := f.call("POST", "/split")
+	f.card(f.team.channel(0), "1 more outside")
+	f.post(keyOf("bo00"), "/v1/tickets/"+ticket["id"].(string)+"/decisions", fields{"verdict": "deny", "digest": ticket["digest"], "comment": "no"})
+	f.card(f.team.channel(0), "@chen00 was asked")
+}
