@@ -80,6 +80,9 @@ recording: postgres ## Record docs/demo.gif from the demo, in a real browser
 lint: ## Run the linters
 	go run $(GOLANGCI) run $(PKGS)
 
+lint-contract:
+	cd scripts/contract/go && go run $(GOLANGCI) run --no-config .
+
 lint-examples:
 	cd examples/temporal && go run $(GOLANGCI) run --no-config .
 	go run $(GOLANGCI) run --build-tags examples ./internal/testtools/sdktest

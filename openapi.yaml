@@ -117,9 +117,9 @@ info:
 
     ### Callback endpoints
     A callback may go only to the origins that are configured for its caller. Each origin is an endpoint with its own health.
-    An endpoint must be verified once, unless the configuration waives that. Until then, a submit that names it gets 422
-    `callback_unverified` and triggers a verification, at most once in ten seconds. The detail says when the next attempt is
-    and why the last one failed.
+    An endpoint must be verified once, unless the configuration waives that. Until then, a submit that names it triggers a
+    verification, and waits for it for up to eight seconds. If the endpoint is still not verified, the submit gets 422
+    `callback_unverified` with `Retry-After`. The detail says why the last attempt failed.
 
     To verify an endpoint, Countersign posts a signed `endpoint.verification` event to its configured path, or else to the
     first URL that a submit named. The endpoint must respond with 2xx and the header `webhook-challenge-response`, as Standard
@@ -196,7 +196,7 @@ info:
     | `unsupported_media_type` | 415 | the body is not plain application/json |
     | `validation_failed` | 422 | a value breaks a limit |
     | `call_invalid` | 422 | the call's path, query, headers or body cannot be sent |
-    | `callback_unverified` | 422 | the callback endpoint is not verified; `detail` says when the next attempt is |
+    | `callback_unverified` | 422 | the callback endpoint is not verified; `detail` says why, and `Retry-After` when to submit again |
     | `callback_refused` | 422 | the callback URL is malformed or outside the caller's origins |
     | `comment_required` | 422 | the rule requires a comment with that decision |
     | `plan_unsatisfiable` | 422 | no set of people can satisfy the rule |
@@ -406,11 +406,11 @@ paths:
         - name: created_after
           in: query
           description: Only tickets created after this time (RFC 3339). A date means the start of that day in UTC.
-          schema: {type: string, format: date-time, x-go-type: string}
+          schema: {type: string, format: date-time}
         - name: created_before
           in: query
           description: Only tickets created before this time (RFC 3339). A date means the start of that day in UTC.
-          schema: {type: string, format: date-time, x-go-type: string}
+          schema: {type: string, format: date-time}
         - name: caller
           in: query
           description: Only tickets of this caller. A caller sees only its own tickets, so any other name gives an empty list.
@@ -441,11 +441,11 @@ paths:
           in: query
           description: |
             `me` lists only the open tickets that you can approve now. For people only. The page size is at most 50.
-          schema: {type: string, enum: [me], x-go-type: string}
+          schema: {type: string, enum: [me]}
         - name: page_size
           in: query
           description: The page size. 0 means the default, values above 200 mean 200, and negative values are refused.
-          schema: {type: integer, minimum: 0, default: 50, x-go-type: string}
+          schema: {type: integer, minimum: 0, default: 50}
         - name: page_token
           in: query
           description: The previous page's `next_page_token`. Use the same filters. Empty for the first page.
@@ -593,7 +593,7 @@ paths:
         - name: raw
           in: query
           description: "`true` for the body alone, as the upstream sent it."
-          schema: {type: string, enum: ["true", "false"], x-go-type: string}
+          schema: {type: string, enum: ["true", "false"]}
         - {$ref: "#/components/parameters/IfNoneMatch"}
       responses:
         "200":
@@ -672,11 +672,11 @@ paths:
         - name: after
           in: query
           description: Only events after this sequence number.
-          schema: {type: integer, minimum: 0, default: 0, x-go-type: string}
+          schema: {type: integer, minimum: 0, default: 0}
         - name: page_size
           in: query
           description: The page size. 0 means the default, values above 200 mean 200, and negative values are refused.
-          schema: {type: integer, minimum: 0, default: 50, x-go-type: string}
+          schema: {type: integer, minimum: 0, default: 50}
         - {$ref: "#/components/parameters/LastEventID"}
       responses:
         "200":
@@ -732,7 +732,7 @@ paths:
         - name: page_size
           in: query
           description: The page size. 0 means the default, values above 200 mean 200, and negative values are refused.
-          schema: {type: integer, minimum: 0, default: 50, x-go-type: string}
+          schema: {type: integer, minimum: 0, default: 50}
         - {$ref: "#/components/parameters/LastEventID"}
       responses:
         "200":
@@ -777,11 +777,11 @@ paths:
         - name: since
           in: query
           description: Only events from this time on.
-          schema: {type: string, format: date-time, x-go-type: string}
+          schema: {type: string, format: date-time}
         - name: until
           in: query
           description: Only events before this time.
-          schema: {type: string, format: date-time, x-go-type: string}
+          schema: {type: string, format: date-time}
         - name: caller
           in: query
           description: Only events of this caller's tickets and callback endpoints.
@@ -801,7 +801,7 @@ paths:
         - name: state
           in: query
           description: Only events that left a ticket in this state.
-          schema: {type: string, x-go-type: string}
+          schema: {type: string}
         - name: ticket
           in: query
           description: Only events of this ticket, including the service's events about it.
@@ -817,7 +817,7 @@ paths:
         - name: order
           in: query
           description: Newest or oldest first.
-          schema: {type: string, enum: [newest, oldest], x-go-type: string}
+          schema: {type: string, enum: [newest, oldest]}
         - name: cursor
           in: query
           description: |
@@ -828,7 +828,7 @@ paths:
         - name: page_size
           in: query
           description: The page size. 0 means the default, values above 200 mean 200, and negative values are refused. Not for exports.
-          schema: {type: integer, minimum: 0, default: 50, x-go-type: string}
+          schema: {type: integer, minimum: 0, default: 50}
         - name: page_token
           in: query
           description: The previous page's `next_page_token`. Use the same filters. Empty for the first page. Not for exports.
@@ -1159,7 +1159,7 @@ paths:
         - name: page_size
           in: query
           description: The page size. 0 means the default, values above 200 mean 200, and negative values are refused.
-          schema: {type: integer, minimum: 0, default: 50, x-go-type: string}
+          schema: {type: integer, minimum: 0, default: 50}
         - name: page_token
           in: query
           description: The previous page's `next_page_token`. Empty for the first page.
@@ -1383,7 +1383,7 @@ paths:
         - name: page_size
           in: query
           description: The page size. 0 means the default, values above 200 mean 200, and negative values are refused.
-          schema: {type: integer, minimum: 0, default: 50, x-go-type: string}
+          schema: {type: integer, minimum: 0, default: 50}
         - name: page_token
           in: query
           description: The previous page's `next_page_token`. Empty for the first page.
@@ -1641,11 +1641,11 @@ paths:
         - name: disabled
           in: query
           description: Only disabled endpoints.
-          schema: {type: string, enum: ["true", "false"], x-go-type: string}
+          schema: {type: string, enum: ["true", "false"]}
         - name: page_size
           in: query
           description: The page size. 0 means the default, values above 200 mean 200, and negative values are refused.
-          schema: {type: integer, minimum: 0, default: 50, x-go-type: string}
+          schema: {type: integer, minimum: 0, default: 50}
         - name: page_token
           in: query
           description: The previous page's `next_page_token`. Use the same filters. Empty for the first page.
@@ -1920,7 +1920,7 @@ paths:
       parameters:
         - name: since
           in: query
-          schema: {type: string, format: date-time, x-go-type: string}
+          schema: {type: string, format: date-time}
       responses:
         "200":
           description: The statistics.
@@ -1952,19 +1952,19 @@ paths:
         - name: state
           in: query
           description: Only deliveries in this state.
-          schema: {type: string, enum: [pending, delivered, exhausted], x-go-type: string}
+          schema: {type: string, enum: [pending, delivered, exhausted]}
         - name: since
           in: query
           description: Only deliveries of events from this time on.
-          schema: {type: string, format: date-time, x-go-type: string}
+          schema: {type: string, format: date-time}
         - name: until
           in: query
           description: Only deliveries of events before this time.
-          schema: {type: string, format: date-time, x-go-type: string}
+          schema: {type: string, format: date-time}
         - name: page_size
           in: query
           description: The page size. 0 means the default, values above 200 mean 200, and negative values are refused.
-          schema: {type: integer, minimum: 0, default: 50, x-go-type: string}
+          schema: {type: integer, minimum: 0, default: 50}
         - name: page_token
           in: query
           description: The previous page's `next_page_token`. Use the same filters. Empty for the first page.
@@ -2013,19 +2013,19 @@ paths:
         - name: state
           in: query
           description: Only deliveries in this state.
-          schema: {type: string, enum: [pending, delivered, exhausted], x-go-type: string}
+          schema: {type: string, enum: [pending, delivered, exhausted]}
         - name: since
           in: query
           description: Only deliveries of events from this time on.
-          schema: {type: string, format: date-time, x-go-type: string}
+          schema: {type: string, format: date-time}
         - name: until
           in: query
           description: Only deliveries of events before this time.
-          schema: {type: string, format: date-time, x-go-type: string}
+          schema: {type: string, format: date-time}
         - name: page_size
           in: query
           description: The page size. 0 means the default, values above 200 mean 200, and negative values are refused.
-          schema: {type: integer, minimum: 0, default: 50, x-go-type: string}
+          schema: {type: integer, minimum: 0, default: 50}
         - name: page_token
           in: query
           description: The previous page's `next_page_token`. Use the same filters. Empty for the first page.
@@ -2646,7 +2646,7 @@ components:
       name: Countersign-Justification
       in: header
       description: |
-        The reason for the call, shown to approvers. UTF-8, where any byte may be percent-encoded. Always write a percent
+        The reason for the call, shown to approvers. Latin-1 or UTF-8, whose bytes may be percent-encoded. Always write a percent
         sign as `%25`.
       schema: {type: string, examples: ["customer asked for erasure, case 991", "R%C3%BCckfrage 100%25"]}
     OwnOnBehalfOf:
@@ -2903,6 +2903,10 @@ components:
         application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}
     Unprocessable:
       description: The request is well-formed but was refused. Nothing was done, and the Idempotency-Key can be reused.
+      headers:
+        Retry-After:
+          description: With `callback_unverified`, the seconds until a submit can cause another challenge.
+          schema: {type: integer, minimum: 1}
       content:
         application/problem+json:
           schema: {$ref: "#/components/schemas/Problem"}
@@ -2940,16 +2944,12 @@ components:
       description: The state of a ticket. See the table in the introduction.
       enum:
         [pending, needs_info, approved, executing, succeeded, failed, outcome_unknown, denied, expired, cancelled]
-      x-go-type: approvals.State
-      x-go-type-import: {path: countersign/approvals}
     CallbackState:
       type: string
       description: |
         The delivery state of the latest final event: `none` (no callback was requested), `pending` (not due yet, or being
         retried), `delivered`, or `exhausted` (no more retries).
       enum: [none, pending, delivered, exhausted]
-      x-go-type: approvals.CallbackState
-      x-go-type-import: {path: countersign/approvals}
     CallbackEventType:
       type: string
       description: An event that can be posted to a callback.
@@ -2972,8 +2972,6 @@ components:
         - ticket.failed
         - ticket.outcome_unknown
         - ticket.resolved
-      x-go-type: approvals.EventType
-      x-go-type-import: {path: countersign/approvals}
     EventType:
       type: string
       description: What happened.
@@ -3011,8 +3009,6 @@ components:
         - ticket.callback_exhausted
         - ticket.redelivery_requested
         - ticket.shredded
-      x-go-type: approvals.EventType
-      x-go-type-import: {path: countersign/approvals}
 
     SubmitRequest:
       type: object
@@ -3040,7 +3036,6 @@ components:
           type: object
           description: The call's query parameters. They are escaped and sorted by name. Repeated values keep their order.
           additionalProperties:
-            x-go-type: QueryValues
             oneOf:
               - {type: string}
               - {type: array, items: {type: string}}
@@ -3058,12 +3053,10 @@ components:
             The body of the call, as any JSON value. Its bytes are sent unchanged. Sets `Content-Type: application/json` unless
             `headers` has one. If that Content-Type is not JSON, a string is sent as text, without quotes.
             Excludes `body_base64`; `null` means no body.
-          x-go-type: json.RawMessage
         body_base64:
           type: string
           contentEncoding: base64
           description: The body of the call as any bytes, in standard base64 with padding. Excludes `body`.
-          x-go-type: "*string"
         justification:
           type: string
           maxLength: 4096
@@ -3075,12 +3068,10 @@ components:
             The configured name or e-mail address of the person the caller acts for. That person cannot approve this call.
             Under `requesters: slack`, it can be the address or member ID of any colleague in Slack. An unknown person is refused.
         callback:
-          x-go-type-skip-optional-pointer: false
           $ref: "#/components/schemas/CallbackRequest"
         not_before:
           type: string
           format: date-time
-          x-go-type: string
           description: |
             The earliest time to send the call (RFC 3339). It must be in the future, at most 30 days ahead. A call that is
             approved earlier waits until then. Approvers see this time. The offset is required. A space for the `T` and an
@@ -3139,16 +3130,14 @@ components:
       additionalProperties: false
       required: [verdict, digest]
       properties:
-        verdict: {type: string, enum: [approve, deny, break_glass], x-go-type: string}
+        verdict: {type: string, enum: [approve, deny, break_glass]}
         digest: {type: string, maxLength: 64, description: "The `digest` of the ticket that the person reviewed."}
         stage:
           type: integer
           minimum: 1
           description: The stage to decide on, counted from 1. Defaults to the current stage.
-          x-go-type: "*int"
         comment: {type: string, maxLength: 1000, description: "The reason. At most 1,000 characters. Some rules require it."}
         grant:
-          x-go-type-skip-optional-pointer: false
           $ref: "#/components/schemas/GrantTerms"
     GrantTerms:
       type: object
@@ -3193,7 +3182,7 @@ components:
         expires_at: {$ref: "#/components/schemas/Time"}
         use: {type: integer, minimum: 1, description: "This ticket's number among the calls that it covered."}
         state: {type: string, description: "`active`, `exhausted`, `expired`, `revoked` or `invalid`."}
-        used: {type: integer, description: "The number of calls that it has covered.", x-go-type: "*int"}
+        used: {type: integer, description: "The number of calls that it has covered."}
         revoked_by: {type: string}
         reason: {type: string, description: "Why it was revoked, or why it is invalid."}
     GrantList:
@@ -3215,7 +3204,6 @@ components:
         on_behalf_of: {type: string, maxLength: 320, description: "As in a submit. The run's calls inherit it."}
         metadata: {type: object, additionalProperties: {type: string}}
         callback:
-          x-go-type-skip-optional-pointer: false
           $ref: "#/components/schemas/CallbackRequest"
     RunFile:
       type: object
@@ -3236,7 +3224,7 @@ components:
       additionalProperties: false
       required: [exit_status]
       properties:
-        exit_status: {type: integer, minimum: 0, maximum: 255, x-go-type: "*int"}
+        exit_status: {type: integer, minimum: 0, maximum: 255}
     StartedRun:
       type: object
       required: [key, heartbeat_seconds, ticket]
@@ -3262,7 +3250,7 @@ components:
           description: Empty until the run ends. Then `exited`, `lost`, `stopped`, `time_limit`, `call_limit` or `invalid`.
         stopped_by: {type: string}
         reason: {type: string, description: "Why it was stopped, or is invalid."}
-        exit_status: {type: [integer, "null"], description: "As the caller reported it.", x-go-type: "*int", x-go-type-skip-optional-pointer: true}
+        exit_status: {type: [integer, "null"], description: "As the caller reported it."}
     RunCover:
       type: object
       required: [rule, upstreams, calls]
@@ -3298,14 +3286,13 @@ components:
         question:
           type: integer
           minimum: 1
-          x-go-type-skip-optional-pointer: false
           description: The `number` of the question that this answers. If another is open, the answer gets 409 `stale`. Defaults to the open question.
     ResolveRequest:
       type: object
       additionalProperties: false
       required: [outcome, reason]
       properties:
-        outcome: {type: string, enum: [succeeded, failed], x-go-type: string}
+        outcome: {type: string, enum: [succeeded, failed]}
         reason: {type: string, minLength: 1, maxLength: 1000, description: "How the operator verified the outcome. At most 1,000 characters."}
     ShredRequest:
       type: object
@@ -3326,7 +3313,6 @@ components:
         query:
           type: object
           additionalProperties:
-            x-go-type: QueryValues
             oneOf:
               - {type: string}
               - {type: array, items: {type: string}}
@@ -3334,16 +3320,14 @@ components:
         body:
           anyOf: [{}, {type: "null"}] # a list of types would make TypeScript clients reject an interface
           description: Any JSON value, as in a submit.
-          x-go-type: json.RawMessage
-        body_base64: {type: string, contentEncoding: base64, x-go-type: "*string"}
+        body_base64: {type: string, contentEncoding: base64}
         on_behalf_of: {type: string, maxLength: 320}
         justification: {type: string, maxLength: 4096, description: "Validated, but has no effect."}
         metadata: {type: object, additionalProperties: {type: string}, description: "Validated, but has no effect."}
         callback:
-          x-go-type-skip-optional-pointer: false
           description: Validated, except for whether the endpoint is verified. No challenge is sent.
           $ref: "#/components/schemas/CallbackRequest"
-        not_before: {type: string, format: date-time, x-go-type: string, description: "Validated and taken into account as in a submit."}
+        not_before: {type: string, format: date-time, description: "Validated and taken into account as in a submit."}
         supersedes: {type: string, maxLength: 64, description: "Its format is validated, but it has no effect."}
     Explanation:
       type: object
@@ -3355,13 +3339,10 @@ components:
           type: string
           enum: [approve, allow, deny]
           description: The rule's action, or `deny` if no rule matches.
-          x-go-type: approvals.Action
-          x-go-type-import: {path: countersign/approvals}
         reason: {type: string, description: "The reason for a `deny`. With `approve`, the rules that were added for another reading of the call."}
         problem: {type: string, description: "Why a submit would be refused although a rule matches, such as that no one could approve it. Otherwise empty."}
         runs: {type: array, items: {type: string}, description: "The caller's runs in which the call would need no further approval."}
         summary:
-          x-go-type: "*CallSummary"
           description: What the call does, in the words of its rule. Absent if the rule has no summary.
           allOf: [{$ref: "#/components/schemas/CallSummary"}]
         steps:
@@ -3373,7 +3354,6 @@ components:
           description: The stages that the rule requires.
           items: {$ref: "#/components/schemas/ExplanationStage"}
         grant_offer:
-          x-go-type-skip-optional-pointer: false
           $ref: "#/components/schemas/GrantOffer"
     ExplanationStep:
       type: object
@@ -3405,7 +3385,7 @@ components:
       required: [after_seconds, mode]
       properties:
         after_seconds: {type: integer, format: int64, minimum: 0, description: "The delay after the start of the stage."}
-        mode: {type: string, enum: [add, replace], x-go-type: approvals.Mode, x-go-type-import: {path: countersign/approvals}}
+        mode: {type: string, enum: [add, replace]}
         to: {type: array, items: {type: string}, description: "The people and groups who are asked."}
         need:
           type: array
@@ -3433,14 +3413,11 @@ components:
       format: date-time
       description: RFC 3339 in UTC with milliseconds.
       examples: ["2026-03-02T09:00:00.000Z"]
-      x-go-type: Timestamp
     NullableTime:
       type: [string, "null"]
       format: date-time
       description: RFC 3339 in UTC with milliseconds, or null if it has not happened.
       examples: ["2026-03-02T09:00:00.000Z"]
-      x-go-type: Timestamp
-      x-go-type-skip-optional-pointer: true
     Links:
       type: object
       description: Absolute URLs.
@@ -3454,7 +3431,7 @@ components:
       type: object
       required: [url, events, state]
       properties:
-        url: {type: [string, "null"], description: "Null if no callback was requested.", x-go-type: "*string", x-go-type-skip-optional-pointer: true}
+        url: {type: [string, "null"], description: "Null if no callback was requested."}
         events:
           type: array
           items: {$ref: "#/components/schemas/CallbackEventType"}
@@ -3502,7 +3479,6 @@ components:
             sent. `sent`: at least one message is in Slack. `delayed`: no message has arrived after a minute, or Slack is
             not accepting messages; it is sent as soon as possible. `failed`: Slack rejected the message at every
             destination. The ticket can always be decided through this API.
-          x-go-type: string
         detail: {type: string, description: "The reason, or how many messages were sent. May be empty."}
     GlassBroken:
       type: object
@@ -3530,7 +3506,7 @@ components:
       properties:
         person: {type: string}
         for: {type: string, description: "The absent person for whom they decided."}
-        verdict: {type: string, enum: [approve, deny, break_glass], x-go-type: approvals.Verdict, x-go-type-import: {path: countersign/approvals}}
+        verdict: {type: string, enum: [approve, deny, break_glass]}
         stage: {type: integer, minimum: 1, description: "Counted from 1."}
         groups:
           type: array
@@ -3539,16 +3515,13 @@ components:
         comment: {type: string}
         via: {type: string, description: "Where the decision was made, such as `slack` or `api`."}
         grant:
-          x-go-type-skip-optional-pointer: false
           $ref: "#/components/schemas/GrantTerms"
         at: {$ref: "#/components/schemas/Time"}
         counts:
           type: boolean
-          x-go-type-skip-optional-pointer: false
           description: Whether the decision counts. On a ticket that is `done`, it never changes. Event lists do not have it.
         lapsed_at:
           description: When this approval stopped counting. Absent while it counts.
-          x-go-type-skip-optional-pointer: false
           $ref: "#/components/schemas/Time"
     CallSummary:
       type: object
@@ -3612,8 +3585,6 @@ components:
         send_state:
           type: string
           enum: [not_sent, sent, unknown]
-          x-go-type: approvals.SendState
-          x-go-type-import: {path: countersign/approvals}
           description: |
             Whether the call reached the upstream. `not_sent` on a ticket that is `done` is a promise: the call was not sent
             and never will be, so it is safe to submit it again. `sent`: the upstream responded, or an operator found that
@@ -3624,7 +3595,6 @@ components:
             True if you must check the upstream before you submit the call again. Either `send_state` is `unknown`, other than
             because of attempts that are still going on, or the call has failed and may have taken effect, as after a 502.
         finding:
-          x-go-type: "*Finding"
           description: What an operator recorded with `resolve`. If that did not change the state, it appears without a new `version`.
           allOf: [{$ref: "#/components/schemas/Finding"}]
         reason:
@@ -3656,21 +3626,17 @@ components:
         callback: {$ref: "#/components/schemas/Callback"}
         rule: {type: string, description: "The matching rule, or empty if none matched."}
         summary:
-          x-go-type: "*CallSummary"
           description: What the call does, in the words of its rule. Absent if the rule has no summary, or the ticket was shredded.
           allOf: [{$ref: "#/components/schemas/CallSummary"}]
         run:
-          x-go-type: "*Run"
           description: Set if the ticket approves a whole command. Its `method` is then `RUN`, and its `upstream` is empty.
           allOf: [{$ref: "#/components/schemas/Run"}]
         in_run:
-          x-go-type: "*InRun"
           description: Set if a run covers this call.
           allOf: [{$ref: "#/components/schemas/InRun"}]
         digest: {type: string, description: "An HMAC-SHA256, in hex, over everything that an approval is bound to. Each ticket has its own key."}
         fingerprint: {type: string, description: "The short form of the digest that approvers see."}
         error:
-          x-go-type: "*TicketError"
           description: Null unless the ticket ended without success.
           oneOf:
             - {$ref: "#/components/schemas/TicketError"}
@@ -3684,17 +3650,15 @@ components:
         finished_at: {$ref: "#/components/schemas/NullableTime"}
         cancel_requested_at: {$ref: "#/components/schemas/NullableTime"}
         not_before: {$ref: "#/components/schemas/NullableTime"}
-        supersedes: {type: [string, "null"], description: "The ticket that this one replaced.", x-go-type: "*string", x-go-type-skip-optional-pointer: true}
-        superseded_by: {type: [string, "null"], description: "The ticket that replaced this one.", x-go-type: "*string", x-go-type-skip-optional-pointer: true}
+        supersedes: {type: [string, "null"], description: "The ticket that this one replaced."}
+        superseded_by: {type: [string, "null"], description: "The ticket that replaced this one."}
         stalled:
-          x-go-type: "*Stall"
           description: Set while the remaining approvers cannot complete the ticket.
           oneOf:
             - {$ref: "#/components/schemas/Stall"}
             - {type: "null"}
         links: {$ref: "#/components/schemas/Links"}
     Ticket:
-      x-go-type: TicketDetails
       description: |
         One privileged call and its state. If a ticket did not succeed, `send_state` says whether it can have had side effects.
       allOf:
@@ -3703,7 +3667,6 @@ components:
           required: [stage, waiting_for, question, decisions, break_glass, notification, evidence, may_have_been_made, on_hold]
           properties:
             stage:
-              x-go-type: "*StageProgress"
               description: Null if the rule requires no approval, or a standing approval covers the call.
               oneOf:
                 - {$ref: "#/components/schemas/StageProgress"}
@@ -3713,7 +3676,6 @@ components:
               description: The names of the people who can still decide on the current stage.
               items: {type: string}
             question:
-              x-go-type: "*Question"
               description: The open question, in `needs_info`; otherwise the latest one, with its answer.
               oneOf:
                 - {$ref: "#/components/schemas/Question"}
@@ -3722,7 +3684,6 @@ components:
               type: array
               items: {$ref: "#/components/schemas/Decision"}
             break_glass:
-              x-go-type: "*GlassBroken"
               description: Set if the current approval bypassed the stages.
               oneOf:
                 - {$ref: "#/components/schemas/GlassBroken"}
@@ -3750,8 +3711,6 @@ components:
           type: string
           enum: [succeeded, failed]
           description: "`succeeded` if the call took effect, and `failed` if it did not."
-          x-go-type: approvals.State
-          x-go-type-import: {path: countersign/approvals}
         reason: {type: string, description: "How the operator knows."}
         person: {type: string}
         at: {$ref: "#/components/schemas/Time"}
@@ -3771,8 +3730,6 @@ components:
         until: {$ref: "#/components/schemas/Time"}
     Evidence:
       type: object
-      x-go-type: approvals.Evidence
-      x-go-type-import: {path: countersign/approvals}
       description: |
         Store this to be able to prove later that the audit log was altered. See docs/audit.md.
       required: [sequence, leaf, checkpoint]
@@ -3795,7 +3752,6 @@ components:
           type: string
           description: A compact JWS (RFC 7515), signed with EdDSA. Its `cert` header certifies the signing key with the log's key.
         proof:
-          x-go-type: "*ReceiptProof"
           description: Null until a checkpoint covers the event, which takes seconds.
           oneOf:
             - {$ref: "#/components/schemas/ReceiptProof"}
@@ -3838,13 +3794,10 @@ components:
           type: string
           format: date-time
           description: Present if the page ended before the history did. Older tickets were not examined; continue with `next_page_token`.
-          x-go-type: "*Timestamp"
 
     DeliveryState:
       type: string
       enum: [pending, delivered, exhausted]
-      x-go-type: approvals.CallbackState
-      x-go-type-import: {path: countersign/approvals}
     CallbackEndpoint:
       type: object
       required: [id, caller, origin, state, verification, disabled, health, settings, created_at, links]
@@ -3859,21 +3812,18 @@ components:
             `disabled`: it must be enabled first. `unverified`: it has not passed verification. `held`: it asked for a
             pause. `resting`: its circuit breaker is open after repeated failures.
           enum: [active, unconfigured, disabled, unverified, held, resting]
-          x-go-type: string
         verification: {$ref: "#/components/schemas/EndpointVerification"}
         disabled:
           oneOf:
             - {$ref: "#/components/schemas/EndpointDisabled"}
             - {type: "null"}
-          x-go-type: "*EndpointDisabled"
         health: {$ref: "#/components/schemas/EndpointHealth"}
         settings:
           description: The endpoint's settings, or null if it was removed from the configuration.
           oneOf:
             - {$ref: "#/components/schemas/EndpointSettings"}
             - {type: "null"}
-          x-go-type: "*EndpointSettings"
-        held: {type: integer, description: "Only in the response to enable: the number of deliveries that were waiting.", x-go-type: "*int"}
+        held: {type: integer, description: "Only in the response to enable: the number of deliveries that were waiting."}
         created_at: {$ref: "#/components/schemas/Time"}
         links: {$ref: "#/components/schemas/EndpointLinks"}
     KeySet:
@@ -3896,9 +3846,9 @@ components:
       type: object
       required: [state, verified_at, how, tries, next_at, error, url]
       properties:
-        state: {type: string, enum: [unverified, verified, waived], x-go-type: string}
+        state: {type: string, enum: [unverified, verified, waived]}
         verified_at: {$ref: "#/components/schemas/NullableTime"}
-        how: {type: string, enum: ["", challenge, cloudevents], x-go-type: string}
+        how: {type: string, enum: ["", challenge, cloudevents]}
         tries: {type: integer, description: "The number of failed verification attempts."}
         next_at: {$ref: "#/components/schemas/NullableTime"}
         error: {type: string, description: "The error of the last attempt, or empty."}
@@ -3924,9 +3874,9 @@ components:
       type: object
       required: [payload, signature, message_signature, concurrency, rate_per_minute, timeout_ms, schedule_s, disable_after_s]
       properties:
-        payload: {type: string, enum: [auto, full, thin], x-go-type: string}
-        signature: {type: string, enum: [hmac, ed25519], x-go-type: string}
-        message_signature: {type: string, enum: [none, rfc9421], x-go-type: string}
+        payload: {type: string, enum: [auto, full, thin]}
+        signature: {type: string, enum: [hmac, ed25519]}
+        message_signature: {type: string, enum: [none, rfc9421]}
         concurrency: {type: integer}
         rate_per_minute: {type: number, format: double, description: "0 means no limit. If the configuration sets none, this is the rate that the endpoint asked for at verification."}
         timeout_ms: {type: integer, format: int64}
@@ -3977,8 +3927,8 @@ components:
       additionalProperties: false
       required: [since]
       properties:
-        since: {type: string, format: date-time, x-go-type: string}
-        until: {type: string, format: date-time, x-go-type: string, description: "Defaults to now."}
+        since: {type: string, format: date-time}
+        until: {type: string, format: date-time, description: "Defaults to now."}
         states:
           type: array
           description: Defaults to `exhausted`.
@@ -3994,7 +3944,6 @@ components:
           type: string
           description: "`stopped` means that it ended early; `reason` says why."
           enum: [running, done, stopped]
-          x-go-type: string
         since: {$ref: "#/components/schemas/Time"}
         until: {$ref: "#/components/schemas/Time"}
         states:
@@ -4034,13 +3983,13 @@ components:
         id: {type: string, description: "The delivery's `webhook-id`."}
         ticket_id: {type: string}
         sequence: {type: integer, format: int64, description: "The event's sequence number in its ticket."}
-        type: {type: string, description: "The event's type.", x-go-type: approvals.EventType, x-go-type-import: {path: countersign/approvals}}
+        type: {type: string, description: "The event's type."}
         caller: {type: string}
         endpoint_id: {type: string}
         url: {type: string, description: "People see only the origin."}
         state: {$ref: "#/components/schemas/DeliveryState"}
         attempts: {type: integer}
-        trigger: {type: string, enum: [auto, manual], description: "What triggers the next attempt: the schedule or a request.", x-go-type: string}
+        trigger: {type: string, enum: [auto, manual], description: "What triggers the next attempt: the schedule or a request."}
         next_attempt_at: {$ref: "#/components/schemas/NullableTime"}
         sending: {type: boolean}
         created_at: {$ref: "#/components/schemas/Time"}
@@ -4076,7 +4025,7 @@ components:
       properties:
         number: {type: integer}
         at: {$ref: "#/components/schemas/Time"}
-        trigger: {type: string, enum: [auto, manual], x-go-type: string}
+        trigger: {type: string, enum: [auto, manual]}
         status: {type: integer, description: "0 if there was no response."}
         error: {type: string, description: "A fixed description of the failure, including why there is no further attempt. Empty on success."}
         class: {type: string, description: "The kind of failure, such as dns, tls, timeout or http_status. Empty on success."}
@@ -4105,8 +4054,8 @@ components:
           items: {type: string, maxLength: 64}
         endpoint: {type: string, maxLength: 64, description: "Resend the matching deliveries of this endpoint."}
         ticket: {type: string, maxLength: 64, description: "Resend the matching deliveries of this ticket."}
-        since: {type: string, format: date-time, x-go-type: string, description: "From this time on; required with `endpoint`."}
-        until: {type: string, format: date-time, x-go-type: string}
+        since: {type: string, format: date-time, description: "From this time on; required with `endpoint`."}
+        until: {type: string, format: date-time}
         states:
           type: array
           description: Defaults to `exhausted`.
@@ -4152,8 +4101,7 @@ components:
           additionalProperties: true
           items: {}
           description: The body as JSON, or as a string.
-          x-go-type: json.RawMessage
-        body_base64: {type: string, contentEncoding: base64, x-go-type: string}
+        body_base64: {type: string, contentEncoding: base64}
         truncated: {type: boolean, description: "Whether the body was cut at the upstream's limit."}
         size: {type: integer, format: int64, description: "Bytes of the body as received."}
         digest: {type: string, description: "SHA-256 in hex of the body as received."}
@@ -4207,7 +4155,6 @@ components:
           type: object
           additionalProperties: true
           description: The details of the event. For events of a ticket they are an `EventData`.
-          x-go-type: json.RawMessage
         hash: {type: string, description: "The hash, in hex, by which the stream's next event refers to this one."}
     Event:
       type: object
@@ -4230,8 +4177,6 @@ components:
         kind:
           type: string
           enum: [caller, person, stranger, policy, timer, worker]
-          x-go-type: approvals.ActorKind
-          x-go-type-import: {path: countersign/approvals}
         name: {type: string, description: "The name of the caller, person or rule. Empty for the service's own actions."}
         via: {type: string}
     EventData:
@@ -4239,13 +4184,10 @@ components:
       description: The details of the event. The fields depend on its type.
       properties:
         decision:
-          x-go-type-skip-optional-pointer: false
           $ref: "#/components/schemas/Decision"
         progress:
-          x-go-type-skip-optional-pointer: false
           $ref: "#/components/schemas/Progress"
         question:
-          x-go-type-skip-optional-pointer: false
           $ref: "#/components/schemas/Question"
         stage: {type: integer, minimum: 1, description: "Counted from 1."}
         round: {type: integer, minimum: 1, description: "How often a stricter policy has added stages, this time included."}
@@ -4254,20 +4196,15 @@ components:
         superseded_by: {type: string, description: "The ticket that replaced this one."}
         number: {type: integer, minimum: 1, description: "The number of the reminder or escalation tier, or the position of an approval in the ticket's `decisions`."}
         execute_by:
-          x-go-type-skip-optional-pointer: false
           $ref: "#/components/schemas/Time"
         digest: {type: string}
         result:
-          x-go-type-skip-optional-pointer: false
           $ref: "#/components/schemas/ResultSummary"
         error:
-          x-go-type-skip-optional-pointer: false
           $ref: "#/components/schemas/TicketError"
         refusal:
-          x-go-type-skip-optional-pointer: false
           $ref: "#/components/schemas/Refusal"
         delivery:
-          x-go-type-skip-optional-pointer: false
           $ref: "#/components/schemas/DeliveryAttempt"
         reason: {type: string}
     Progress:
@@ -4308,7 +4245,6 @@ components:
         duration_ms: {type: integer, format: int64}
         error: {type: string}
         next_at:
-          x-go-type-skip-optional-pointer: false
           $ref: "#/components/schemas/Time"
 
     CallbackEvent:
@@ -4447,7 +4383,6 @@ components:
         - overloaded
         - unavailable
         - not_ready
-      x-go-type: string
     Problem:
       type: object
       description: A problem document (RFC 9457).

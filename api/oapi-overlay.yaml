@@ -1,8 +1,78 @@
-# What the code generator need not see: problems are rendered in one place (errors.go), and what is posted to callbacks
-# is rendered by package approvals.
+# What our own generator needs. It stays out of openapi.yaml, so that anyone can generate a client from that file.
 overlay: 1.0.0
 info: {title: Generate the server side only, version: "1"}
 actions:
+  # The handlers parse query parameters, so that each error names its parameter.
+  - {target: "$.paths.*.*.parameters[?(@.in == 'query' && @.schema.type != 'array')].schema", update: {x-go-type: string}}
+  # The Go types of the schemas. Many are released.
+  - {target: "$.components.schemas.State", update: {x-go-type: approvals.State, x-go-type-import: {path: countersign/approvals}}}
+  - {target: "$.components.schemas['CallbackState','DeliveryState']", update: {x-go-type: approvals.CallbackState, x-go-type-import: {path: countersign/approvals}}}
+  - {target: "$.components.schemas['CallbackEventType','EventType']", update: {x-go-type: approvals.EventType, x-go-type-import: {path: countersign/approvals}}}
+  - {target: "$.components.schemas.SubmitRequest.properties.query.additionalProperties", update: {x-go-type: QueryValues}}
+  - {target: "$.components.schemas.SubmitRequest.properties.body", update: {x-go-type: json.RawMessage}}
+  - {target: "$.components.schemas.SubmitRequest.properties.body_base64", update: {x-go-type: "*string"}}
+  - {target: "$.components.schemas.SubmitRequest.properties.callback", update: {x-go-type-skip-optional-pointer: false}}
+  - {target: "$.components.schemas.SubmitRequest.properties.not_before", update: {x-go-type: string}}
+  - {target: "$.components.schemas.DecisionRequest.properties.verdict", update: {x-go-type: string}}
+  - {target: "$.components.schemas.DecisionRequest.properties.stage", update: {x-go-type: "*int"}}
+  - {target: "$.components.schemas.DecisionRequest.properties.grant", update: {x-go-type-skip-optional-pointer: false}}
+  - {target: "$.components.schemas.Grant.properties.used", update: {x-go-type: "*int"}}
+  - {target: "$.components.schemas.RunRequest.properties.callback", update: {x-go-type-skip-optional-pointer: false}}
+  - {target: "$.components.schemas.RunFinishRequest.properties.exit_status", update: {x-go-type: "*int"}}
+  - {target: "$.components.schemas.Run.properties.exit_status", update: {x-go-type: "*int", x-go-type-skip-optional-pointer: true}}
+  - {target: "$.components.schemas.AnswerRequest.properties.question", update: {x-go-type-skip-optional-pointer: false}}
+  - {target: "$.components.schemas.ResolveRequest.properties.outcome", update: {x-go-type: string}}
+  - {target: "$.components.schemas.ExplainRequest.properties.query.additionalProperties", update: {x-go-type: QueryValues}}
+  - {target: "$.components.schemas.ExplainRequest.properties.body", update: {x-go-type: json.RawMessage}}
+  - {target: "$.components.schemas.ExplainRequest.properties.body_base64", update: {x-go-type: "*string"}}
+  - {target: "$.components.schemas.ExplainRequest.properties.callback", update: {x-go-type-skip-optional-pointer: false}}
+  - {target: "$.components.schemas.ExplainRequest.properties.not_before", update: {x-go-type: string}}
+  - {target: "$.components.schemas.Explanation.properties.action", update: {x-go-type: approvals.Action, x-go-type-import: {path: countersign/approvals}}}
+  - {target: "$.components.schemas.Explanation.properties.summary", update: {x-go-type: "*CallSummary"}}
+  - {target: "$.components.schemas.Explanation.properties.grant_offer", update: {x-go-type-skip-optional-pointer: false}}
+  - {target: "$.components.schemas.Escalation.properties.mode", update: {x-go-type: approvals.Mode, x-go-type-import: {path: countersign/approvals}}}
+  - {target: "$.components.schemas.Time", update: {x-go-type: Timestamp}}
+  - {target: "$.components.schemas.NullableTime", update: {x-go-type: Timestamp, x-go-type-skip-optional-pointer: true}}
+  - {target: "$.components.schemas.Callback.properties.url", update: {x-go-type: "*string", x-go-type-skip-optional-pointer: true}}
+  - {target: "$.components.schemas.Notification.properties.status", update: {x-go-type: string}}
+  - {target: "$.components.schemas.Decision.properties.verdict", update: {x-go-type: approvals.Verdict, x-go-type-import: {path: countersign/approvals}}}
+  - {target: "$.components.schemas.Decision.properties['grant','counts','lapsed_at']", update: {x-go-type-skip-optional-pointer: false}}
+  - {target: "$.components.schemas.TicketSummary.properties.send_state", update: {x-go-type: approvals.SendState, x-go-type-import: {path: countersign/approvals}}}
+  - {target: "$.components.schemas.TicketSummary.properties.finding", update: {x-go-type: "*Finding"}}
+  - {target: "$.components.schemas.TicketSummary.properties.summary", update: {x-go-type: "*CallSummary"}}
+  - {target: "$.components.schemas.TicketSummary.properties.run", update: {x-go-type: "*Run"}}
+  - {target: "$.components.schemas.TicketSummary.properties.in_run", update: {x-go-type: "*InRun"}}
+  - {target: "$.components.schemas.TicketSummary.properties.error", update: {x-go-type: "*TicketError"}}
+  - {target: "$.components.schemas.TicketSummary.properties['supersedes','superseded_by']", update: {x-go-type: "*string", x-go-type-skip-optional-pointer: true}}
+  - {target: "$.components.schemas.TicketSummary.properties.stalled", update: {x-go-type: "*Stall"}}
+  - {target: "$.components.schemas.Ticket", update: {x-go-type: TicketDetails}}
+  - {target: "$.components.schemas.Ticket.allOf[1].properties.stage", update: {x-go-type: "*StageProgress"}}
+  - {target: "$.components.schemas.Ticket.allOf[1].properties.question", update: {x-go-type: "*Question"}}
+  - {target: "$.components.schemas.Ticket.allOf[1].properties.break_glass", update: {x-go-type: "*GlassBroken"}}
+  - {target: "$.components.schemas.Finding.properties.outcome", update: {x-go-type: approvals.State, x-go-type-import: {path: countersign/approvals}}}
+  - {target: "$.components.schemas.Evidence", update: {x-go-type: approvals.Evidence, x-go-type-import: {path: countersign/approvals}}}
+  - {target: "$.components.schemas.Receipt.properties.proof", update: {x-go-type: "*ReceiptProof"}}
+  - {target: "$.components.schemas.TicketList.properties.searched_back_to", update: {x-go-type: "*Timestamp"}}
+  - {target: "$.components.schemas.CallbackEndpoint.properties.state", update: {x-go-type: string}}
+  - {target: "$.components.schemas.CallbackEndpoint.properties.disabled", update: {x-go-type: "*EndpointDisabled"}}
+  - {target: "$.components.schemas.CallbackEndpoint.properties.settings", update: {x-go-type: "*EndpointSettings"}}
+  - {target: "$.components.schemas.CallbackEndpoint.properties.held", update: {x-go-type: "*int"}}
+  - {target: "$.components.schemas.EndpointVerification.properties['state','how']", update: {x-go-type: string}}
+  - {target: "$.components.schemas.EndpointSettings.properties['payload','signature','message_signature']", update: {x-go-type: string}}
+  - {target: "$.components.schemas.RecoverRequest.properties['since','until']", update: {x-go-type: string}}
+  - {target: "$.components.schemas.Recovery.properties.state", update: {x-go-type: string}}
+  - {target: "$.components.schemas.Delivery.properties.type", update: {x-go-type: approvals.EventType, x-go-type-import: {path: countersign/approvals}}}
+  - {target: "$.components.schemas.Delivery.properties.trigger", update: {x-go-type: string}}
+  - {target: "$.components.schemas.LoggedAttempt.properties.trigger", update: {x-go-type: string}}
+  - {target: "$.components.schemas.BulkRequest.properties['since','until']", update: {x-go-type: string}}
+  - {target: "$.components.schemas.Result.properties.body", update: {x-go-type: json.RawMessage}}
+  - {target: "$.components.schemas.Result.properties.body_base64", update: {x-go-type: string}}
+  - {target: "$.components.schemas.AuditEvent.properties.data", update: {x-go-type: json.RawMessage}}
+  - {target: "$.components.schemas.Actor.properties.kind", update: {x-go-type: approvals.ActorKind, x-go-type-import: {path: countersign/approvals}}}
+  - {target: "$.components.schemas.EventData.properties['decision','progress','question','execute_by','result','error','refusal','delivery']", update: {x-go-type-skip-optional-pointer: false}}
+  - {target: "$.components.schemas.DeliveryAttempt.properties.next_at", update: {x-go-type-skip-optional-pointer: false}}
+  - {target: "$.components.schemas.ProblemCode", update: {x-go-type: string}}
+  # Problems are rendered in one place, and package approvals renders callbacks.
   - {target: "$.webhooks", remove: true}
   - {target: "$.paths['/v1/tickets'].post.callbacks", remove: true}
   - {target: "$.paths.*.*.responses['400','401','403','404','406','409','410','412','413','415','422','429','500','503']", remove: true}
