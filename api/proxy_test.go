@@ -404,6 +404,8 @@ func TestCountersignHeadersAreParsed(t *testing.T) {
 	old := requireOurs(t, w.do(t, call{method: "PUT", path: "/proxy/billing/x"}), approvals.Pending)
 	r := w.do(t, call{method: "PUT", path: "/proxy/billing/x", header: headers("Countersign-Supersedes", old, "Countersign-Justification", "raw ütf-8")})
 	require.Equal(t, []any{202, old, "raw ütf-8"}, []any{r.status, r.field(t, "supersedes"), r.field(t, "justification")}, "%s", r.raw)
+	r = w.do(t, call{method: "PUT", path: "/proxy/billing/y", header: headers("Countersign-Justification", "R\xfcckerstattung %E2%82%AC")})
+	require.Equal(t, "Rückerstattung €", r.field(t, "justification"), "fetch sends Latin-1: %s", r.raw)
 	before := w.tickets(t)
 	for name, c := range map[string]struct {
 		pairs  []string

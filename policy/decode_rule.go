@@ -138,7 +138,8 @@ func (d *decoder) finishRule(r *ruleDraft, n ast.Node) {
 		d.Problem(r.action.At, "remove one of them", "a rule has an action or stages, not both")
 	}
 	addsStages := r.Continue && staged
-	if r.Reason != "" && r.Action != approvals.ActionDeny && !addsStages {
+	badAction := r.action.Text != "" && r.Action == ""
+	if r.Reason != "" && r.Action != approvals.ActionDeny && !addsStages && !badAction {
 		d.Problem(r.at, "", "reason applies only to rules with action: deny, or with continue and stages")
 	}
 	r.yieldsExpiresIn = r.Continue && !yamlfile.HasField(m, "expires_in")

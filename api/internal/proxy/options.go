@@ -9,6 +9,8 @@ import (
 	"strings"
 	"unicode/utf8"
 
+	"golang.org/x/text/encoding/charmap"
+
 	"countersign/api/internal/strictjson"
 	"countersign/approvals"
 	"countersign/internal/gate"
@@ -16,7 +18,7 @@ import (
 	"countersign/internal/web/problem"
 )
 
-// optionHeaders parse the Countersign-* request headers into the fields of a submit. Text is UTF-8. Any byte may be
+// optionHeaders parse the Countersign-* request headers into the fields of a submit. Text is UTF-8 or Latin-1. UTF-8 may be
 // percent-encoded, because many clients cannot send bytes above 0x7E. A percent sign is always written %25.
 var optionHeaders = map[string]func(options *gate.Options, value string) error{
 	"Countersign-Justification": func(w *gate.Options, v string) (err error) {
@@ -90,7 +92,11 @@ func readOption(options *gate.Options, name string, values []string) error {
 	case strings.TrimSpace(values[0]) == "":
 		return errors.New("is empty; leave it out")
 	}
-	return read(options, strings.TrimSpace(values[0]))
+	value := values[0]
+	if !utf8.ValidString(value) { // fetch and Python's http.client send Latin-1
+		value, _ = charmap.ISO8859_1.NewDecoder().String(value) // every byte is a character
+	}
+	return read(options, strings.TrimSpace(value))
 }
 
 func unknownOption(name string) error {
@@ -122,7 +128,7 @@ func percentDecode(value string) (string, error) {
 	case err != nil:
 		return "", errors.New("has a percent sign that is not part of an escape; write it as %25")
 	case !utf8.ValidString(text):
-		return "", errors.New("is not valid UTF-8")
+		return "", errors.New("is not valid UTF-8 once it is decoded; percent-encode the bytes of UTF-8, as in %C3%BC for ü")
 	}
 	return text, nil
 }

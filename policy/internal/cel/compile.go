@@ -6,6 +6,7 @@ import (
 	"strings"
 	"sync"
 	"time"
+	"unicode"
 
 	"cel.dev/cel-go/cel"
 	celast "cel.dev/cel-go/common/ast"
@@ -143,7 +144,7 @@ func compile(environment func() (*cel.Env, error), text string, boolean bool, ch
 	if err != nil {
 		panic(err) // the environment does not depend on input
 	}
-	tree, issues := env.Compile(text)
+	tree, issues := compileWithAnySpaces(env, text)
 	if issues.Err() != nil {
 		return nil, issuesOf(issues)
 	}
@@ -169,6 +170,30 @@ func compile(environment func() (*cel.Env, error), text string, boolean bool, ch
 		return nil, []Fault{{Line: 1, Message: "the condition cannot be compiled: " + phrase.OneLine(err.Error())}}
 	}
 	return c, nil
+}
+
+// compileWithAnySpaces accepts a no-break space, or any other, between tokens. A space in a string stays as it is, because
+// only those that the compiler reports are replaced.
+func compileWithAnySpaces(env *cel.Env, text string) (*cel.Ast, *cel.Issues) {
+	for {
+		tree, issues := env.Compile(text)
+		lines := strings.Split(text, "\n")
+		for _, e := range issues.Errors() {
+			row, column := e.Location.Line()-1, e.Location.Column()
+			if row < 0 || row >= len(lines) || column < 0 {
+				continue
+			}
+			if line := []rune(lines[row]); column < len(line) && line[column] > unicode.MaxASCII && unicode.IsSpace(line[column]) {
+				line[column] = ' '
+				lines[row] = string(line)
+			}
+		}
+		plain := strings.Join(lines, "\n")
+		if plain == text {
+			return tree, issues
+		}
+		text = plain
+	}
 }
 
 // issuesOf converts the compiler's errors to faults.
