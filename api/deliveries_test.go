@@ -12,6 +12,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/concurrency/sleep"
 )
 
 // listed reads the ids of a list, and the token of the next page.
@@ -222,27 +223,26 @@ func TestSubmitNeedsAVerifiedCallbackEndpoint(t *testing.T) {
 		return b.do(t, call{method: "POST", path: "/v1/tickets", body: told, header: headers("Idempotency-Key", freshKey())})
 	}
 	strict(`"https://hooks.example.com"`)
+	id := db.EndpointID("payroll", originOf["payroll"])
+	answered := b.answerChallenge(t, db.VerificationResult{Err: "it answered 404"})
 	r := submit()
 	requireProblem(t, r, http.StatusUnprocessableEntity, "callback_unverified")
-	require.Contains(t, string(r.raw), "#/callback/url")
-	require.Contains(t, string(r.raw), "It is being verified now")
+	require.Equal(t, "https://hooks.example.com/hook?token=1", (<-answered).ProbeURL, "it is asked where the submit said")
+	for _, words := range []string{"#/callback/url", "it answered 404", "callbacks.secret"} {
+		require.Contains(t, string(r.raw), words)
+	}
+	require.Equal(t, "1", r.header.Get("Retry-After"))
 	require.Zero(t, b.tickets(t), "nothing was done")
-	id := db.EndpointID("payroll", originOf["payroll"])
-	e, err := b.store.EndpointByID(t.Context(), id)
-	require.NoError(t, err)
-	require.Equal(t, "https://hooks.example.com/hook?token=1", e.ProbeURL, "it is asked where the submit said")
-	require.False(t, e.VerifyDueAt.IsZero(), "soon")
 
-	require.NoError(t, b.store.RecordVerification(t.Context(), id, db.VerificationResult{Err: "it answered 404"}))
-	require.Contains(t, string(submit().raw), "it answered 404")
-	_, err = superuser(t, b.pool.Config().ConnString()).Exec(t.Context(), `UPDATE callback_endpoints SET verify_due_at = now() + interval '1 day', verify_asked_at = now() + interval '1 hour'`)
+	_, err := superuser(t, b.pool.Config().ConnString()).Exec(t.Context(), `UPDATE callback_endpoints SET verify_due_at = now() + interval '1 day', verify_asked_at = now() + interval '1 hour'`)
 	require.NoError(t, err)
-	require.Regexp(t, `It will be verified again in 3[56]\d\d s`, string(submit().raw), "not within ten seconds after another time")
+	require.Regexp(t, `Submit again in 3[56]\d\d s`, string(submit().raw), "a submit waits only for a challenge that is near")
 	require.NoError(t, b.store.RecordVerification(t.Context(), id, db.VerificationResult{OK: true, How: "challenge"}))
 	r = submit()
 	require.Equal(t, http.StatusAccepted, r.status, "%s", r.raw)
 
-	_, err = superuser(t, b.pool.Config().ConnString()).Exec(t.Context(), `UPDATE callback_endpoints SET verification = 'unverified', verified_at = NULL, verified_how = ''`)
+	_, err = superuser(t, b.pool.Config().ConnString()).Exec(t.Context(), `UPDATE callback_endpoints SET verification = 'unverified', verified_at = NULL, verified_how = '',
+		verify_asked_at = now() + interval '1 hour'`)
 	require.NoError(t, err)
 	require.Equal(t, http.StatusAccepted, submit().status, "for a minute it is believed")
 	b.clock.move(time.Minute)
@@ -257,10 +257,26 @@ func TestEndpointIsVerifiedAtItsConfiguredPath(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.config = parseConfig(t, replaceOnce(t, b.text(t, "", ""), `{verification: waived, origins: ["https://hooks.example.com"]`, `{origins: [{origin: "https://hooks.example.com", verify: /verify}]`))
-	requireProblem(t, b.do(t, call{method: "POST", path: "/v1/tickets", body: told, header: headers("Idempotency-Key", freshKey())}), http.StatusUnprocessableEntity, "callback_unverified")
-	e, err := b.store.Endpoint(t.Context(), "payroll", originOf["payroll"])
-	require.NoError(t, err)
-	require.Equal(t, "https://hooks.example.com:443/verify", e.ProbeURL)
+	answered := b.answerChallenge(t, db.VerificationResult{OK: true, How: "challenge"})
+	r := b.do(t, call{method: "POST", path: "/v1/tickets", body: told, header: headers("Idempotency-Key", freshKey())})
+	require.Equal(t, http.StatusAccepted, r.status, "the first submit waits for the challenge: %s", r.raw)
+	require.Equal(t, "https://hooks.example.com:443/verify", (<-answered).ProbeURL)
+}
+
+// answerChallenge plays the worker for the next challenge that is due, and returns its endpoint.
+func (b *bundle) answerChallenge(t *testing.T, result db.VerificationResult) <-chan db.Endpoint {
+	t.Helper()
+	answered := make(chan db.Endpoint, 1)
+	go func() {
+		for t.Context().Err() == nil {
+			if due, _ := b.store.DueVerifications(t.Context(), 1); len(due) > 0 && b.store.RecordVerification(t.Context(), due[0].ID, result) == nil {
+				answered <- due[0]
+				return
+			}
+			sleep.For(t.Context(), 10*time.Millisecond)
+		}
+	}()
+	return answered
 }
 
 func replaceOnce(t *testing.T, text, before, after string) string {

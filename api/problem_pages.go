@@ -69,7 +69,7 @@ var problemTexts = map[string]problemHelp{
 	problem.ValidationFailed:     {"A value is well-formed but breaks a limit or a rule.", "Correct the value that the errors field names."},
 	problem.CallInvalid:          {"The call's path, query, headers or body cannot be sent as given. Countersign never normalizes a call, so that exactly the approved call is sent.", "Correct what the errors field names."},
 	problem.CallbackRefused:      {"The callback URL is malformed, or not under a callback origin of this caller.", "Use a URL under a configured origin. Origins are compared by scheme, host and port."},
-	problem.CallbackUnverified:   {"The callback endpoint has not passed verification. A challenge is being sent to it.", "Make the receiver answer endpoint.verification with the challenge, then submit again. POST /v1/callback-endpoints/{id}/verify repeats the challenge."},
+	problem.CallbackUnverified:   {"The callback endpoint has not answered its challenge.", "Make the receiver answer endpoint.verification with the challenge, then submit again. POST /v1/callback-endpoints/{id}/verify repeats the challenge."},
 	problem.EndpointDisabled:     {"The callback endpoint was disabled, on request or because it kept failing. Its pending deliveries are kept.", "Fix the receiver, call POST /v1/callback-endpoints/{id}/enable, and try again."},
 	problem.CommentRequired:      {"The rule requires a comment with that decision.", "Give a reason in the comment field."},
 	problem.PlanUnsatisfiable:    {"A rule matches, but no set of people can satisfy it. No ticket was opened.", "Show the detail to the policy's maintainer. POST /v1/explain lists who could approve."},

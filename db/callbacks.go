@@ -1,6 +1,12 @@
 package db
 
-import "countersign/db/internal/callbacks"
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"countersign/db/internal/callbacks"
+)
 
 type (
 	// Trigger is [callbacks.Trigger].
@@ -83,4 +89,12 @@ func EndpointID(caller, origin string) string {
 // EndpointStream calls [callbacks.EndpointStream].
 func EndpointStream(id string) string {
 	return callbacks.EndpointStream(id)
+}
+
+// AwaitedCallbacks counts the tickets of a caller that have still to send a callback to one URL.
+type AwaitedCallbacks = callbacks.Awaited
+
+// ListAwaitedCallbacks counts the open tickets with a callback, and the tickets with a pending delivery.
+func ListAwaitedCallbacks(ctx context.Context, pool *pgxpool.Pool) ([]AwaitedCallbacks, error) {
+	return callbacks.ListAwaited(ctx, pool)
 }

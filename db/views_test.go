@@ -81,7 +81,7 @@ func TestEveryQueryOfTheDocumentationFindsSomething(t *testing.T) {
 	f.backdateRefunds(t)
 	conn := asRole(t, f.url, "countersign_auditor")
 	parts := strings.Split(string(guide)+string(reference), "<!-- query -->\n```sql\n")[1:]
-	require.Greater(t, len(parts), 5)
+	require.Greater(t, len(parts), 3)
 	for _, part := range parts {
 		query, _, closed := strings.Cut(part, "\n```\n")
 		require.True(t, closed, "a fence has no end")

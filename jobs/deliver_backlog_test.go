@@ -98,10 +98,10 @@ func TestE2EACallbackToAnOriginThatOnlyANewerConfigurationHasWaitsForIt(t *testi
 	w.origins(fmt.Sprintf("%q, %q", w.receiver.url(), added.url()))
 	id := w.submit(call{method: http.MethodPatch, tell: added.url()}).ID
 	dbtest.Eventually(t, "its job has come and gone", func() bool {
-		return w.number(`SELECT count(*) FROM river_job WHERE kind = 'deliver' AND state NOT IN ('available', 'running')`) > 0
+		return w.number(`SELECT count(*) FROM river_job WHERE kind = 'deliver' AND metadata->>'snoozes' IS NOT NULL`) > 0
 	})
 	require.Equal(t, approvals.CallbackPending, w.ticket(id).CallbackState)
 	w.halt(late)
-	w.run(sweeping, patient)
+	w.run(patient, func(c *jobs.Config) { c.SweepEvery = time.Hour })
 	w.awaitTold(id, approvals.Denied, approvals.CallbackDelivered)
 }

@@ -39,6 +39,8 @@ const (
 	// The shortest and longest wait after a callback failed for a reason on our side.
 	minLocalRetry = 30 * time.Second
 	maxLocalRetry = 5 * time.Minute
+	// unlistedRetry is how soon a callback is tried again if this process does not know its origin. Another may.
+	unlistedRetry = 2 * time.Second
 	// tripsToDisable is how often in a row an endpoint's circuit breaker opens before the endpoint is disabled.
 	tripsToDisable = 10
 )
@@ -73,7 +75,7 @@ func (r *Runner) deliver(ctx context.Context, args DeliverArgs) error {
 	}
 	if c.Admission == db.Unlisted {
 		if left := r.cfg.UnlistedGrace - c.Age; left > 0 {
-			return river.JobSnooze(left)
+			return river.JobSnooze(min(left, unlistedRetry))
 		}
 		return ignoreRefusal(r.giveUp(ctx, c.Delivery, "the caller may not send callbacks there any more"))
 	}

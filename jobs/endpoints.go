@@ -132,6 +132,12 @@ func (r *Runner) verify(ctx context.Context, e db.Endpoint, by approvals.Actor) 
 		attrs = append(attrs, slog.Any("error", got.Cause))
 	}
 	r.log.InfoContext(ctx, "callback endpoint verification finished", attrs...)
+	switch {
+	case got.ErrorClass == egress.ErrorStatus:
+		got.Err = fmt.Sprintf("the receiver answered %d", got.Status)
+	case got.Err == egress.ErrBlocked.Error():
+		got.Err += "; to reach a private address, add it to egress.callbacks.allow_prefixes and restart"
+	}
 	return r.cfg.Store.RecordVerification(ctx, e.ID, db.VerificationResult{
 		OK: got.Verified, How: string(got.Method), Rate: got.AllowedRate, Err: got.Err, By: by,
 	})

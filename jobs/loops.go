@@ -66,7 +66,7 @@ func (r *Runner) loops(endpoints []db.EndpointSpec) []loop {
 		{name: "rejections", every: r.cfg.SweepEvery, timeout: sweepTimeout, run: r.rejectionAnnouncer()},
 		{name: "incidents", every: incidentsEvery, timeout: sweepTimeout, run: r.announceIncidents},
 		{name: "run_calls", every: r.cfg.SweepEvery, timeout: sweepTimeout, needed: hasGrants, run: r.announceRunCalls},
-		{name: "endpoints", every: verifyEvery, timeout: verifyTimeout, run: func(ctx context.Context) error {
+		{name: "endpoints", every: verifyEvery, atStart: true, timeout: verifyTimeout, run: func(ctx context.Context) error {
 			return r.maintainEndpoints(ctx, &endpoints)
 		}},
 		{name: "redeliver", every: r.cfg.SweepEvery, timeout: sweepTimeout, needed: hasRedeliveries, run: r.redeliver},

@@ -34,31 +34,42 @@ func (d *decoder) origin(w yamlfile.Word) (string, bool) {
 
 // originProblem says what is wrong with an origin's form or destination, or returns "".
 func originProblem(p EgressPolicy, u *url.URL, text string) string {
-	host := strings.ToLower(u.Hostname())
 	switch {
 	case u.Scheme != "https" && u.Scheme != "http":
 		return "must be https"
-	case u.Scheme == "http" && !p.AllowHTTP:
-		return "must be https (egress.callbacks.allow_http is off)"
 	case u.User != nil:
 		return "must not have user information"
 	case u.Path != "" || strings.ContainsAny(text, "?#"):
 		return "must not have a path, query or fragment"
-	case !config.PlainHost(host):
+	case !config.PlainHost(strings.ToLower(u.Hostname())):
 		return "must name one host in ASCII letters, digits, - and ."
 	case !config.PlainPort(u):
 		return "has a bad port"
+	}
+	return egressProblem(p, u)
+}
+
+// CallbackEgressProblem names each setting of egress.callbacks that keeps callbacks from a URL, or returns "".
+func (c *Config) CallbackEgressProblem(u *url.URL) string {
+	return egressProblem(c.Egress.Callbacks, u)
+}
+
+func egressProblem(p EgressPolicy, u *url.URL) string {
+	var problems []string
+	if u.Scheme == "http" && !p.AllowHTTP {
+		problems = append(problems, "must be https (egress.callbacks.allow_http is off)")
+	}
+	switch host := strings.ToLower(u.Hostname()); {
 	case config.IsLoopback(host) || strings.HasSuffix(host, ".localhost"):
 		if !p.AllowLoopback {
-			return "is a loopback address (egress.callbacks.allow_loopback is off)"
+			problems = append(problems, "is a loopback address (egress.callbacks.allow_loopback is off)")
 		}
-		return ""
 	case !allowsHost(p, host):
-		return "is an address outside egress.callbacks.allow_prefixes"
+		problems = append(problems, "is an address outside egress.callbacks.allow_prefixes")
 	case !allowsPort(p, u.Port()):
-		return "has a port other than 443 and 8443 (see egress.callbacks.allow_ports)"
+		problems = append(problems, "has a port other than 443 and 8443 (see egress.callbacks.allow_ports)")
 	}
-	return ""
+	return strings.Join(problems, ", and ")
 }
 
 // allowsHost reports whether a host is a name, or an address in AllowPrefixes.

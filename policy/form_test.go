@@ -49,6 +49,7 @@ func TestFormBuildsItsCall(t *testing.T) {
 	const all = `charge: "{{ fields.charge }}", amount: "{{ fields.amount }}", note: "{{ fields.note }}"`
 	for _, c := range []struct{ template, person, want string }{
 		{refundBody, "ana", `{"charge":"a&b <c>","amount":1250}`},
+		{`body: {` + all + ", more: \"{{\u00a0'é\u00a0'\u00a0+\u202ffields.charge\u00a0}}\"}", "ana", "\"more\":\"é\u00a0a&b <c>\""},
 		{`body: {` + all + `, by: "{{ requester.name }} <{{ requester.email }}>", n: [1.10, true, null, "{{ fields.note }}"]}`, "ana", `"by":"ana <ana@example.com>","n":[1.10,true,null]}`},
 		{`body: {` + all + `, more: "{{ {'n': [fields.amount * 2], 'noted': has(fields.note)} }}"}`, "ana", `"more":{"n":[2500],"noted":false}}`},
 		{`form: {` + all + `, "tags[]": [x, "{{ fields.amount }}"]}`, "ana", `charge=a%26b%20%3Cc%3E&amount=1250&tags%5B%5D=x&tags%5B%5D=1250`},

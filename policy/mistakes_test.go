@@ -212,6 +212,7 @@ func mistakesOfRules() []mistake {
 		of("rule without match", "rules:\n  - ➤{name: r, action: allow}\n", `a rule needs the field "match"`),
 		of("rule that stands too far in", "rules:\n  - name: r\n    match: {path: /accounts}\n    action: deny\n    reason: closed by finance\n      ➤- name: ask\n        match: {path: /refunds}\n        action: deny\n  - {name: rest, match: {}, action: allow}\n", `reason contains a colon and a space, so it looks like a misindented field (indent the line like its neighbours, or put the text in quotes)`),
 		of("rule without consequence", "rules:\n  - ➤{name: r, match: {upstream: billing}}\n", `the rule has neither stages nor an action (add stages, or action: allow or deny)`),
+		of("unknown action with a reason", rule("action: ➤deny., reason: never"), `action must be allow or deny (to ask people, leave action out and list stages)`),
 		of("unknown action", rule("action: ➤alow"), `action must be allow or deny (to ask people, leave action out and list stages)`),
 		of("action and stages", rule("action: ➤allow, stages: [{name: one, need: [{from: [bo], approvals: 1}]}]"), `a rule has an action or stages, not both (remove one of them)`),
 		of("reason without denial", "rules:\n  - ➤{name: r, match: {}, action: allow, reason: because}\n", `reason applies only to rules with action: deny, or with continue and stages`),

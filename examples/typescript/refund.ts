@@ -11,13 +11,13 @@ const gate = createClient<paths>({
 });
 
 /** Returns the ticket's id. The key comes from the charge, so a second run gets the same ticket. */
-export async function submit(charge: string, amount: number): Promise<string> {
+export async function submit(charge: string, amount: number, path = "/refunds"): Promise<string> {
   const { data, error } = await gate.POST("/v1/tickets", {
     params: { header: { "Idempotency-Key": `refund-${charge}` } },
     body: {
       upstream: "billing",
       method: "POST",
-      path: "/refunds",
+      path,
       body: { charge, amount },
       justification: "charged twice",
     },
@@ -26,19 +26,26 @@ export async function submit(charge: string, amount: number): Promise<string> {
   return data.id;
 }
 
-/** Returns the ticket's state once it has ended. */
-export async function wait(id: string): Promise<string> {
+/** Returns the ticket once it has ended. */
+export async function wait(id: string): Promise<Schemas["Ticket"]> {
   for (;;) {
     const { data, error } = await gate.GET("/v1/tickets/{id}", { params: { path: { id }, query: { wait: "50s" } } });
     if (error) throw new Error(error.detail);
-    if (data.done) return data.state;
+    if (data.done) return data;
   }
+}
+
+/** Waits, and says what to tell the user. A call that did not succeed may still have taken effect. */
+export async function advice(id: string): Promise<string> {
+  const ticket = await wait(id);
+  if (ticket.state === "succeeded") return "refunded";
+  return ticket.may_have_been_made ? "check the billing system" : "not refunded";
 }
 
 /** Waits, and returns the upstream's response. Throws unless the call succeeded. */
 export async function result(id: string): Promise<Schemas["Result"]["body"]> {
-  const state = await wait(id);
-  if (state !== "succeeded") throw new Error(`ticket ${id} ended as ${state}`);
+  const { state } = await wait(id);
+  if (state !== "succeeded") throw new Error(`ticket ${id} ended as ${state}: ${await advice(id)}`);
   const { data, error } = await gate.GET("/v1/tickets/{id}/result", { params: { path: { id } } });
   // The type of data also covers an open ticket, and the string that raw=true returns.
   if (typeof data !== "object" || !("status" in data)) throw new Error(error?.detail);

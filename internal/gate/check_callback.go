@@ -1,6 +1,7 @@
 package gate
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -17,6 +18,10 @@ const (
 	// verifiedFor is how long a verified endpoint is trusted without reading it again. An unverified one is never cached.
 	verifiedFor = time.Minute
 	maxVerified = 10_000
+	// challengeTime is how long a due challenge takes at most with a quick receiver. Workers look for one every 2 s.
+	challengeTime = 5 * time.Second
+	// challengeSoon is the longest time until the next challenge for which a submit waits.
+	challengeSoon = 3 * time.Second
 )
 
 // callback validates a submit's callback and requires a verified endpoint.
@@ -41,7 +46,7 @@ func (g *Gate) callbackOf(caller policy.Caller, c *Callback) (*approvals.Callbac
 	endpoint, listed := caller.Endpoint(origin)
 	if !listed {
 		return nil, policy.Endpoint{}, problem.List(problem.CallbackRefused, []problem.Item{{
-			Pointer: "#/callback/url", Detail: "the URL is not under a callback origin of this caller",
+			Pointer: "#/callback/url", Detail: "the URL is not under a callback origin of this caller; add " + origin + " to the caller's callbacks.origins",
 		}})
 	}
 	out := &approvals.Callback{URL: c.URL, Payload: endpoint.Payload}
@@ -70,8 +75,8 @@ func unknownEvent(e approvals.EventType) string {
 	return detail
 }
 
-// checkVerified refuses a callback to an unverified endpoint and schedules its verification. The challenge goes to the
-// configured path, or else to the submit's callback URL.
+// checkVerified refuses a callback to an unverified endpoint. It first schedules a challenge, and waits briefly for it.
+// The challenge goes to the configured path, or else to the submit's callback URL.
 func (g *Gate) checkVerified(ctx context.Context, c *Client, e policy.Endpoint, address string) error {
 	id := db.EndpointID(c.Caller.Name, e.Origin)
 	at, cached := g.verified.Get(id)
@@ -83,32 +88,62 @@ func (g *Gate) checkVerified(ctx context.Context, c *Client, e policy.Endpoint, 
 	if err != nil && approvals.ErrorCode(err) != approvals.CodeNotFound {
 		return fmt.Errorf("read the endpoint of %s: %w", e.Origin, err)
 	}
-	if found.Verification == db.Verified {
-		g.verified.Add(id, g.Now())
-		return nil
+	if found.Verification != db.Verified {
+		probe := address
+		if e.Verify != "" {
+			probe = e.Origin + e.Verify
+		}
+		due, err := g.Store.WantVerification(ctx, c.Caller.Name, e.Origin, probe)
+		if err != nil {
+			return fmt.Errorf("schedule the verification of %s: %w", e.Origin, err)
+		}
+		if due <= challengeSoon {
+			found = g.awaitChallenge(ctx, c, e, found, due+challengeTime)
+		}
+		if found.Verification != db.Verified {
+			return unverified(e, found, due)
+		}
 	}
-	probe := address
-	if e.Verify != "" {
-		probe = e.Origin + e.Verify
-	}
-	wait, err := g.Store.WantVerification(ctx, c.Caller.Name, e.Origin, probe)
-	if err != nil {
-		return fmt.Errorf("schedule the verification of %s: %w", e.Origin, err)
-	}
-	return unverified(e, found, wait)
+	g.verified.Add(id, g.Now())
+	return nil
 }
 
-func unverified(e policy.Endpoint, found db.Endpoint, wait time.Duration) error {
-	asked := "is being verified now"
-	if wait >= time.Second {
-		asked = fmt.Sprintf("will be verified again in %d s", wait/time.Second)
+// awaitChallenge returns an endpoint once a challenge has ended, or as it was if none ends in time. It counts as one of
+// the caller's waits, so a dead receiver cannot tie up the server.
+func (g *Gate) awaitChallenge(ctx context.Context, c *Client, e policy.Endpoint, before db.Endpoint, limit time.Duration) db.Endpoint {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	end, err := g.BeginWait(c, cancel)
+	if err != nil {
+		return before
 	}
-	detail := "this callback endpoint is not verified. It " + asked + ": answer the signed endpoint.verification event " +
-		"with its challenge, and submit again"
+	defer end()
+	ticker := time.NewTicker(200 * time.Millisecond)
+	defer ticker.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return before
+		case <-ticker.C:
+		}
+		now, err := g.Store.Endpoint(ctx, c.Caller.Name, e.Origin)
+		if err == nil && (now.Verification == db.Verified || now.VerifyTries > before.VerifyTries) {
+			return now
+		}
+	}
+}
+
+// unverified explains the last challenge. due is the time until the next one.
+func unverified(e policy.Endpoint, found db.Endpoint, due time.Duration) error {
+	again := max(due, time.Second).Round(time.Second)
+	detail := "this callback endpoint has not answered its challenge, the signed endpoint.verification event. "
 	if found.VerifyError != "" {
-		detail += ". The last attempt failed: " + found.VerifyError
+		detail = "this callback endpoint failed its challenge: " + found.VerifyError + ". "
 	}
+	detail += "The receiver must run, have the caller's callbacks.secret, and answer at " + cmp.Or(e.Verify, "the first URL that was submitted") +
+		" without a redirect. The origin's verify sets that path. "
+	detail += fmt.Sprintf("Submit again in %d s", again/time.Second)
 	f := problem.List(problem.CallbackUnverified, []problem.Item{{Pointer: "#/callback/url", Detail: shorten.Bytes(detail, problem.MaxEcho)}})
 	f.Detail = e.Origin + ": " + detail
-	return f
+	return f.RetryAfter(again)
 }

@@ -101,7 +101,7 @@ func (i Incident) Words() Words {
 			receiver+" works again, was disabled, or has no pending callback left")
 	case CallbacksGivenUp:
 		return words("callbacks-given-up", fmt.Sprintf("Countersign gave up %s to %s", plural.Count(i.Count, "callback", "callbacks"), receiver),
-			"repair the receiver, then run countersign redeliver --endpoint "+i.Subject+" --since 7d; otherwise the incident ends after a day",
+			"repair the receiver, or list its origin again; then run countersign redeliver --endpoint "+i.Subject+" --since 7d; otherwise the incident ends after a day",
 			"the callbacks to "+receiver+" that were given up are queued again, or more than a day old")
 	case CallsInDoubt:
 		what, all := plural.Count(i.Count, "call", "calls")+" to upstream "+i.Subject, "the calls to upstream "+i.Subject

@@ -22,8 +22,8 @@ type EndpointSpec struct {
 	Waived bool
 }
 
-// SyncEndpoints stores the endpoints of the current configuration. A new endpoint is due for verification unless that
-// is waived. Removing a waiver makes an endpoint unverified again.
+// SyncEndpoints stores the endpoints of the current configuration. An unverified endpoint is due for verification
+// unless that is waived. Removing a waiver makes an endpoint unverified again.
 //
 // An endpoint that left the configuration keeps its row and gets no verification requests. If it returns it is still
 // verified, because it was verified with the same caller's secrets. It can be verified again on request.
@@ -49,23 +49,25 @@ func (s *Store) SyncEndpoints(ctx context.Context, specs []EndpointSpec) error {
 			OR excluded.probe_url NOT IN ('', e.probe_url)`,
 		pg.List(ids), pg.List(callers), pg.List(origins), pg.List(probes), waived)
 	b.Queue(`UPDATE callback_endpoints SET verify_due_at = NULL WHERE verify_due_at IS NOT NULL AND NOT id = ANY($1)`, pg.List(ids))
+	b.Queue(`UPDATE callback_endpoints e SET verify_due_at = ` + verifySoon + ` WHERE e.verify_due_at IS NOT NULL`)
 	if err := s.pool.SendBatch(ctx, b).Close(); err != nil {
 		return pg.Classify(fmt.Errorf("store %d endpoints: %w", len(specs), err))
 	}
 	return nil
 }
 
-// minVerifyInterval is the least time from one verification request to the next that a submit causes.
-const minVerifyInterval = 10 * time.Second
+// verifySoon is the earliest time for another challenge. Each failure adds a second to the pause, up to ten. So a receiver
+// that starts a little after the service is verified at once, and submits cannot flood one that does not agree.
+const verifySoon = `least(e.verify_due_at, greatest(clock_timestamp(), e.verify_asked_at + least(e.verify_tries, 10) * interval '1 second'))`
 
-// WantVerification schedules the verification of an unverified endpoint: now, but at least ten seconds after the last
+// WantVerification schedules the verification of an unverified endpoint: now, or up to ten seconds after the last
 // try. probeURL is used only if the endpoint has none yet. It returns the time until the verification is due.
 func (s *Store) WantVerification(ctx context.Context, caller, origin, probeURL string) (wait time.Duration, err error) {
 	err = s.pool.QueryRow(ctx, `INSERT INTO callback_endpoints AS e (id, caller, origin, probe_url, verify_due_at)
 		VALUES ($1, $2, $3, $4, clock_timestamp())
 		ON CONFLICT (id) DO UPDATE SET probe_url = CASE WHEN e.probe_url = '' THEN excluded.probe_url ELSE e.probe_url END,
-			verify_due_at = least(e.verify_due_at, greatest(clock_timestamp(), e.verify_asked_at + $5::interval))
-		WHERE e.verification = 'unverified' RETURNING greatest(e.verify_due_at - clock_timestamp(), interval '0')`, EndpointID(caller, origin), caller, origin, probeURL, minVerifyInterval).Scan(&wait)
+			verify_due_at = `+verifySoon+`
+		WHERE e.verification = 'unverified' RETURNING greatest(e.verify_due_at - clock_timestamp(), interval '0')`, EndpointID(caller, origin), caller, origin, probeURL).Scan(&wait)
 	if errors.Is(err, pgx.ErrNoRows) { // it was verified in the meantime
 		return 0, nil
 	}

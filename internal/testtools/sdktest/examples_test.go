@@ -22,6 +22,7 @@ import (
 
 	"countersign/client"
 	"countersign/db/dbtest"
+	"countersign/internal/testtools/harness"
 	"countersign/internal/testtools/ports"
 )
 
@@ -192,9 +193,22 @@ func TestExampleReceivesItsCallbackAfterARestart(t *testing.T) {
 	for _, file := range []string{"python/receiver.py", "typescript/receiver.ts"} {
 		t.Run(file, func(t *testing.T) {
 			t.Parallel()
-			newExample(t).receiveCallback(t, file)
+			newExample(t).receiveCallback(t, commandFor(t, file))
 		})
 	}
+}
+
+func TestExampleReceiverOfTheManual(t *testing.T) {
+	t.Parallel()
+	page, err := os.ReadFile(examplePath(t, "docs/callers.md"))
+	require.NoError(t, err)
+	_, code, _ := strings.Cut(string(page), "```js\n")
+	code, _, _ = strings.Cut(code, "```")
+	code = strings.NewReplacer("9000", "process.argv[2]", "event.data.ticket_id", "JSON.stringify(event.data)").Replace(code)
+	dir := t.TempDir()
+	require.NoError(t, os.Symlink(examplePath(t, "examples/typescript/node_modules"), filepath.Join(dir, "node_modules")))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "receiver.mjs"), []byte(code), 0o600)) //nolint:gosec // a temporary directory
+	newExample(t).receiveCallback(t, []string{"node", filepath.Join(dir, "receiver.mjs")})
 }
 
 func TestExampleVerifiesItsCallbackWithAPublicKey(t *testing.T) {
@@ -211,14 +225,14 @@ func TestExampleVerifiesItsCallbackWithAPublicKey(t *testing.T) {
 	e.callAPI(t, e.key, http.MethodGet, "/v1/callback-endpoints", nil, &endpoints)
 	require.Len(t, endpoints.Items, 1)
 	e.env = append(e.env, "CALLBACK_SECRET=", "PUBLIC_KEY="+key.Public, "ENDPOINT_ID="+endpoints.Items[0].ID)
-	e.receiveCallback(t, "typescript/receiver.ts")
+	e.receiveCallback(t, commandFor(t, "typescript/receiver.ts"))
 }
 
 // receiveCallback has a receiver answer the challenge, and get a callback that was sent while it was down.
-func (e *example) receiveCallback(t *testing.T, file string) {
+func (e *example) receiveCallback(t *testing.T, command []string) {
 	t.Helper()
 	_, port, _ := strings.Cut(e.receiver, ":")
-	first := e.start(t, slices.Concat(commandFor(t, file), []string{port})...)
+	first := e.start(t, slices.Concat(command, []string{port})...)
 	e.awaitListener(t, e.receiver)
 	e.submitWithCallback(t)
 	e.requireForgeryRefused(t)
@@ -236,21 +250,29 @@ func (e *example) awaitListener(t *testing.T, address string) {
 	})
 }
 
-// submitWithCallback submits until the receiver has answered the gate's challenge.
+// submitWithCallback submits once. The submit waits while the receiver answers the gate's challenge.
 func (e *example) submitWithCallback(t *testing.T) {
 	t.Helper()
 	caller, err := client.New(client.Config{BaseURL: e.url, Key: client.Secret(e.key)})
 	require.NoError(t, err)
-	dbtest.Eventually(t, "the verification of the receiver", func() bool {
-		_, err := caller.Submit(t.Context(), client.Call{
-			Upstream: "billing", Method: http.MethodPost, Path: "/refunds", Body: []byte(`{"charge": "ch_42", "amount": 4900}`),
-			CallbackURL: "http://" + e.receiver + "/",
-		})
-		if err != nil {
-			require.ErrorIs(t, err, client.Code("callback_unverified"))
-		}
-		return err == nil
+	_, err = caller.Submit(t.Context(), client.Call{
+		Upstream: "billing", Method: http.MethodPost, Path: "/refunds", Body: []byte(`{"charge": "ch_42", "amount": 4900}`),
+		CallbackURL: "http://" + e.receiver + "/",
 	})
+	require.NoError(t, err)
+}
+
+func TestExampleTestsEachEnding(t *testing.T) {
+	t.Parallel()
+	bin := t.TempDir()
+	require.NoError(t, os.Chmod(filepath.Dir(bin), 0o711)) //nolint:gosec // Postgres may run under another account
+	require.NoError(t, harness.Build(t.Context(), "", filepath.Join(bin, "countersign")))
+	cmd := exec.CommandContext(t.Context(), "npm", "test")
+	cmd.Dir = examplePath(t, "examples/typescript")
+	cmd.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"))
+	output, err := cmd.CombinedOutput()
+	require.NoError(t, err, "%s", output)
+	require.Contains(t, string(output), " pass 6")
 }
 
 func (e *example) requireForgeryRefused(t *testing.T) {

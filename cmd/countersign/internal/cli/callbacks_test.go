@@ -72,6 +72,7 @@ func TestE2ECallbacksAreListedPausedAndRedelivered(t *testing.T) {
 	require.Equal(t, 0, r.code, r.stderr)
 	require.Contains(t, r.stdout.String(), "it is being moved")
 	o.run(t, "bot", "redeliver", first.ID).requireRefused(t, exitFailed, "endpoint_disabled")
+	require.Equal(t, exitFailed, o.run(t, "bot", "redeliver", first.Data.TicketID, "--state", "delivered").code, "every delivery was refused")
 	r = o.run(t, "bot", "callbacks", "enable", endpoint)
 	require.Equal(t, 0, r.code, r.stderr)
 	require.Contains(t, r.stdout.String(), "countersign redeliver --endpoint "+endpoint+" --since", "nothing waited; perhaps something was given up")

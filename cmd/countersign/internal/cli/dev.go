@@ -10,6 +10,7 @@ type devCmd struct {
 	Port     int    `help:"First of four ports on 127.0.0.1: API, Slack page, demo upstream, demo receiver. 0 picks free ones." default:"8080"`
 	Dir      string `help:"Data directory, kept between starts. Default: /var/lib/countersign/dev for root, else countersign/dev in the user's data directory." placeholder:"DIR"`
 	Upstream string `help:"Also gate this real API, with the local Slack. Its token is $NAME_TOKEN." placeholder:"NAME=URL"`
+	Callback string `help:"Also allow callbacks to your own receiver. --json prints its secret." placeholder:"URL"`
 	Fresh    bool   `help:"Delete the tickets and keys of earlier runs first, and set an edited demo policy aside."`
 	JSON     bool   `help:"Print the addresses and keys as one JSON line, then one JSON line per event."`
 	LogLevel string `help:"Minimum log level on stderr: debug, info, warn (default) or error (or $LOG_LEVEL)." placeholder:"LEVEL"`
@@ -28,7 +29,12 @@ examples.txt in its directory has all keys, the settings for agents, and a comma
   (f) a call that is approved with a passkey in the console
   (g) calls within a budget                  (i) thirty calls that share one message
   (h) a standing approval                    (j) a preview of old and new values
-  (k) one approval for a whole command
+  (k) one approval for a whole command       (l) a form
+
+For an application's tests, run it with --json --port 0 --dir TEMP. A POST to the upstream billing
+at /test/ENDING then ends by itself within seconds. ENDING is one of
+
+  succeeded, denied, expired, failed, failed-in-doubt, outcome-unknown
 
 Ctrl-C stops everything. Tickets and your edits to the demo policy are kept for the next start.`
 }
@@ -41,7 +47,7 @@ func (c devCmd) Run(env environment) error {
 	}
 	setDefaultLogger(log)
 	return dev.Run(env.ctx, dev.Options{
-		Port: c.Port, Dir: c.Dir, Fresh: c.Fresh, JSON: c.JSON, Upstream: c.Upstream,
+		Port: c.Port, Dir: c.Dir, Fresh: c.Fresh, JSON: c.JSON, Upstream: c.Upstream, Callback: c.Callback,
 		Version: env.version, Getenv: env.getenv, Stdout: env.stdout, Now: env.now, Log: log,
 	})
 }

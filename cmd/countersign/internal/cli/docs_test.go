@@ -98,7 +98,7 @@ func TestE2EExamplesOfTheDocumentationWork(t *testing.T) {
 	got, dir := callbackOf(t, at["callback"], ticket), t.TempDir()
 	require.True(t, got.Verified)
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "body"), got.Body, 0o600))
-	signature := typedIn(t, dir, pageCode(t, "callers.md", "signature"),
+	signature := typedIn(t, dir, pageCode(t, "reference/callbacks.md", "signature"),
 		"SECRET="+at["callback_secret"], "ID="+got.ID, "TIMESTAMP="+got.Headers.Get("Webhook-Timestamp"))
 	require.Contains(t, strings.Fields(got.Headers.Get("Webhook-Signature")), "v1,"+strings.TrimSpace(signature))
 }

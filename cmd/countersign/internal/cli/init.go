@@ -15,6 +15,7 @@ type initCmd struct {
 	Channel      string   `help:"Slack channel for approval requests." placeholder:"NAME"`
 	Approvers    string   `help:"The Slack user group that approves, or people separated by commas: names, e-mail addresses or member IDs." placeholder:"GROUP"`
 	Caller       string   `help:"Name of the program that will call. Default: the API's name with -bot." placeholder:"NAME"`
+	Callback     string   `help:"Where that program receives callbacks. Default: nowhere." placeholder:"URL"`
 	PublicURL    string   `help:"The https address at which Slack reaches the service. Default: Socket Mode, which needs none." placeholder:"URL"`
 	Socket       bool     `help:"Use Socket Mode even with --public-url, for a service that Slack cannot reach."`
 	Listen       string   `help:"Address for the service to listen on." default:"127.0.0.1:8080" placeholder:"HOST:PORT"`
@@ -44,7 +45,7 @@ func (c initCmd) Run(env environment) error {
 	return setup.Run(env.ctx, setup.Options{
 		Upstream: c.Upstream, Preset: c.Preset, OpenAPI: c.OpenAPI, Channel: c.Channel, Approvers: c.Approvers,
 		Operations: c.Operations, AWSService: c.AWSService, AWSRegion: c.AWSRegion,
-		Caller: c.Caller, Socket: c.Socket, PublicURL: c.PublicURL, Listen: c.Listen, Dir: c.Dir, DataDir: c.DataDir, DatabaseName: c.DatabaseName,
+		Caller: c.Caller, Callback: c.Callback, Socket: c.Socket, PublicURL: c.PublicURL, Listen: c.Listen, Dir: c.Dir, DataDir: c.DataDir, DatabaseName: c.DatabaseName,
 		Getenv: env.getenv, Stdin: env.stdin, Stdout: env.stdout,
 		Doctor: doctor.Options{Operator: operator(), Now: env.now, Style: stdoutStyle(env)},
 	})

@@ -16,6 +16,7 @@ import (
 
 	"countersign/audit"
 	"countersign/cmd/countersign/internal/service"
+	"countersign/cmd/countersign/internal/setup"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/envelope"
 	"countersign/policy"
@@ -191,11 +192,7 @@ type callbackKeyCmd struct{}
 
 // Run generates a callback secret.
 func (callbackKeyCmd) Run(env environment) error {
-	var random [32]byte
-	if _, err := rand.Read(random[:]); err != nil {
-		return fmt.Errorf("read random bytes: %w", err)
-	}
-	return printSecret(env, "whsec_"+base64.StdEncoding.EncodeToString(random[:]))
+	return printSecret(env, setup.NewCallbackSecret())
 }
 
 type signingKeyCmd struct {

@@ -135,6 +135,8 @@ func (c redeliverCmd) all(env environment, remote *client.Client, filter client.
 	if !got.Complete {
 		lines += "There may be more: run the command again.\n"
 	}
-	_, err = io.WriteString(env.stdout, lines)
+	if _, err = io.WriteString(env.stdout, lines); err == nil && got.Count == 0 && len(got.Problems) > 0 {
+		return errors.New("every delivery was refused")
+	}
 	return err
 }

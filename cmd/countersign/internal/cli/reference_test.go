@@ -1,30 +1,17 @@
 package cli
 
 import (
-	"io"
 	"strconv"
 	"strings"
 	"testing"
-
-	"github.com/stretchr/testify/require"
 
 	"countersign/internal/testtools/manual"
 )
 
 func TestReferencePageOfCommands(t *testing.T) {
 	t.Parallel()
-	parser, err := newParser(io.Discard, io.Discard, func(int) {})
-	require.NoError(t, err)
 	var page strings.Builder
-	page.WriteString("# Commands\n\n`countersign COMMAND --help` explains each command and its flags.\n\n")
-	for _, command := range parser.Model.Leaves(true) {
-		name := command.Name
-		for parent := command.Parent; parent.Parent != nil; parent = parent.Parent {
-			name = parent.Name + " " + name
-		}
-		page.WriteString("* `" + name + "`: " + command.Help + "\n")
-	}
-
+	page.WriteString("# Commands\n\n`countersign --help` lists the commands. `countersign COMMAND --help` explains one, with its flags.\n")
 	page.WriteString("\n## Exit codes\n\n" + manual.Header("code", "meaning"))
 	for code, meaning := range []string{
 		0:              "Done. After a wait, the call succeeded.",
@@ -34,7 +21,7 @@ func TestReferencePageOfCommands(t *testing.T) {
 		exitEnded:      "The ticket expired or was cancelled.",
 		exitUpstream:   "The upstream failed or was unreachable.",
 		exitUnknown:    "The outcome is unknown. Check before you repeat the call.",
-		exitNotDone:    "`--timeout` or Ctrl-C ended the wait. The ticket continues.",
+		exitNotDone:    "`--timeout` or a signal ended the wait. The ticket continues. With `--cancel-on-interrupt`, the cancel failed, or the call is still being sent.",
 		exitNotAllowed: "Not allowed, or not found.",
 		exitTampered:   "`audit verify` found a problem.",
 	} {

@@ -15,6 +15,7 @@ import (
 
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
+	"countersign/internal/text/lenient"
 )
 
 // Exit codes of the commands that call a server, in addition to 0, 1 and 2. Scripts rely on them: see docs/reference/commands.md.
@@ -77,7 +78,7 @@ func (f remoteFlags) connect(env environment) (*client.Client, error) {
 const maxKeyFile = 16 << 10
 
 func (f remoteFlags) key(env environment) (client.Secret, error) {
-	text := env.getenv("COUNTERSIGN_KEY")
+	text := strings.TrimPrefix(env.getenv("COUNTERSIGN_KEY"), "\ufeff") // from $(cat FILE)
 	if f.KeyFile != "" {
 		var err error
 		if text, err = readSmall(env, f.KeyFile); err != nil {
@@ -93,6 +94,7 @@ func (f remoteFlags) key(env environment) (client.Secret, error) {
 // readSmall reads a file, or standard input for "-".
 func readSmall(env environment, name string) (string, error) { return readUpTo(env, name, maxKeyFile) }
 
+// readUpTo reads text, also as PowerShell writes it: with a byte order mark, or in UTF-16.
 func readUpTo(env environment, name string, most int64) (string, error) {
 	from := env.stdin
 	if name != "-" {
@@ -107,7 +109,7 @@ func readUpTo(env environment, name string, most int64) (string, error) {
 	if err == nil && int64(len(raw)) > most {
 		err = fmt.Errorf("%s is larger than %d bytes", name, most)
 	}
-	return string(raw), err
+	return string(lenient.UTF8(raw)), err
 }
 
 // codedError carries a specific exit code.

@@ -23,13 +23,14 @@ import (
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/db/dbtest"
+	"countersign/internal/concurrency/sleep"
 )
 
 // office is a service with a caller, an approver, an operator, and an upstream that does as
-// it is told by the path: /status/N, /cut, /long, and anything else is 200.
+// it is told by the path: /status/N, /cut, /long, /slow, and anything else is 200.
 type office struct {
 	served
-	database string
+	database, config string
 }
 
 func keyOf(who string) string {
@@ -52,6 +53,11 @@ func openOffice(t *testing.T, callbacks ...string) office {
 		switch _, err := fmt.Sscanf(r.URL.Path, "/status/%d", &status); {
 		case r.URL.Path == "/cut":
 			panic(http.ErrAbortHandler)
+		case r.URL.Path == "/slow":
+			sleep.For(r.Context(), 2*time.Second)
+		case r.URL.Path == "/later":
+			w.Header().Set("Retry-After", "300")
+			w.WriteHeader(http.StatusTooManyRequests)
 		case r.URL.Path == "/long":
 			_, _ = w.Write(make([]byte, 1<<20+1)) // the upstream keeps 1 MiB
 		case err == nil:
@@ -84,7 +90,7 @@ rules:
     stages: [{name: peer, need: [{from: [bo], approvals: 1}]}]
 `, hashOf("bot"), strings.Join(callbacks, ""), hashOf("ana"), hashOf("bo"), hashOf("dora"), up.URL))
 	database := dbtest.Database(t)
-	return office{serve(t, database, config), database}
+	return office{serve(t, database, config), database, config}
 }
 
 // as returns the environment of a command-line user.

@@ -20,8 +20,7 @@ type slackEmulatorCmd struct {
 // Help is shown below the flags.
 func (slackEmulatorCmd) Help() string {
 	return `Runs a small local workspace with people, channels and user groups. It prints the address of its
-page, and the token and signing secret for an app. Every user action is also a JSON endpoint:
-slack/emulator/README.md lists them. Ctrl-C stops it. Nothing is saved.`
+page, and the token and signing secret for an app. Ctrl-C stops it. Nothing is saved.`
 }
 
 // Run serves the emulator until the process is stopped.

@@ -21,6 +21,7 @@ import (
 type submitCmd struct {
 	remoteFlags
 	waitFlags
+	interruptFlags
 	Why            string   `help:"Justification, which the approvers read." placeholder:"TEXT" short:"m" aliases:"reason"`
 	Data           []string `help:"Body of the call: text, @FILE, or - for standard input. Several are joined with &." placeholder:"TEXT" short:"d" sep:"none"`
 	Header         []string `help:"Header of the call, as name:value. May be repeated." placeholder:"K:V" short:"H" sep:"none"`
@@ -63,14 +64,21 @@ func (c submitCmd) Run(env environment) error {
 	if call.IdempotencyKey == "" {
 		call.IdempotencyKey = rand.Text()
 	}
-	t, err := remote.Submit(env.ctx, call)
+	to := follower{withdraw: c.CancelOnInterrupt, json: c.JSON, lines: env.stderr, body: !c.JSON}
+	ctx, stop := to.lasting(env.ctx) // only a submit that returns has a ticket to withdraw
+	defer stop()
+	t, err := remote.Submit(ctx, call)
+	if err != nil && to.withdraw && ctx.Err() != nil {
+		_, _ = fmt.Fprintln(env.stderr, "Nothing was withdrawn, so the call may still be sent. Look for it with countersign tickets, and cancel it.")
+	}
 	if err != nil {
 		return withExitCode(c.repeatable(err, call.IdempotencyKey))
 	}
 	if c.Wait {
 		// The user needs the id to answer a question, or to resume after an interrupt.
 		_, _ = fmt.Fprintln(env.stderr, term.Line(t.ID+"  "+t.Target()))
-		return c.follow(env, remote, follower{id: t.ID, json: c.JSON, lines: env.stderr, body: !c.JSON})
+		to.id = t.ID
+		return c.follow(env, remote, to)
 	}
 	if c.JSON {
 		err = printJSON(env, t.Raw)
@@ -139,6 +147,9 @@ func (c submitCmd) call(env environment) (client.Call, error) {
 		if call.NotBefore, valid = lenient.Time(c.NotBefore); !valid {
 			errs = append(errs, fmt.Errorf("--not-before: %q is not an RFC 3339 time, such as 2026-11-23T12:00:00Z", c.NotBefore))
 		}
+	}
+	if c.CancelOnInterrupt && !c.Wait {
+		errs = append(errs, errors.New("--cancel-on-interrupt needs --wait"))
 	}
 	if c.CallbackEvent != nil && c.Callback == "" {
 		errs = append(errs, errors.New("--callback-event needs --callback"))

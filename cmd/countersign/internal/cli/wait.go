@@ -16,13 +16,15 @@ import (
 type waitCmd struct {
 	remoteFlags
 	waitFlags
+	interruptFlags
 	Result bool   `help:"Print the upstream's response body at the end. Events then go to standard error."`
 	ID     string `arg:"" help:"The ticket."`
 }
 
 // Help is shown below the flags.
 func (waitCmd) Help() string {
-	return `Prints one line per event until the ticket ends. Ctrl-C ends the wait, not the ticket.
+	return `Prints one line per event until the ticket ends. Without --cancel-on-interrupt, Ctrl-C ends the wait,
+and not the ticket.
 
 ` + remoteHelp
 }
@@ -37,7 +39,7 @@ func (c waitCmd) Run(env environment) error {
 	if err != nil {
 		return err
 	}
-	f := follower{id: c.ID, unseen: true, json: c.JSON, lines: env.stdout, body: c.Result && !c.JSON}
+	f := follower{id: c.ID, unseen: true, withdraw: c.CancelOnInterrupt, json: c.JSON, lines: env.stdout, body: c.Result && !c.JSON}
 	if c.JSON || c.Result {
 		f.lines = env.stderr
 	}
@@ -50,6 +52,8 @@ type follower struct {
 	// unseen is set until the server has responded once. A wait retries after failures, so a wrong address would
 	// otherwise never fail.
 	unseen bool
+	// withdraw cancels the ticket if the process is interrupted.
+	withdraw bool
 	// lines receives the events.
 	lines io.Writer
 	// At the end, json prints the ticket and body prints the upstream's response.
@@ -64,8 +68,10 @@ func (f waitFlags) follow(env environment, remote *client.Client, to follower) e
 		ctx, cancel = context.WithTimeout(ctx, f.Timeout)
 		defer cancel()
 	}
+	lasting, stop := to.lasting(ctx)
+	defer stop()
 	if to.unseen {
-		if _, err := remote.Ticket(ctx, to.id); err != nil {
+		if _, err := remote.Ticket(lasting, to.id); err != nil {
 			return withExitCode(err)
 		}
 	}
@@ -76,6 +82,8 @@ func (f waitFlags) follow(env environment, remote *client.Client, to follower) e
 	}
 	var refused *client.ProblemError
 	switch {
+	case err != nil && to.withdraw && env.ctx.Err() != nil:
+		return to.withdrawTicket(lasting, env, remote)
 	case keyRejected(err):
 		return to.endWithoutKey(env, client.Ticket{ID: to.id, State: last.State, Done: last.Done})
 	case err != nil && ctx.Err() != nil && !errors.As(err, &refused):
@@ -85,7 +93,7 @@ func (f waitFlags) follow(env environment, remote *client.Client, to follower) e
 	case err != nil:
 		return withExitCode(err)
 	}
-	return to.end(ctx, env, remote, t)
+	return to.end(lasting, env, remote, t)
 }
 
 // end prints the requested output for a finished ticket.

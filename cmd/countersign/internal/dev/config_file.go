@@ -29,7 +29,7 @@ func (p *demo) writePolicy() error {
 	if err := template.Must(template.New("dev.yaml").Parse(configTemplate)).Execute(&b, p.addresses); err != nil {
 		return err
 	}
-	generated, err := p.addUpstream(b.String())
+	generated, err := p.addFlags(b.String())
 	if err != nil {
 		return err
 	}
@@ -71,7 +71,7 @@ func (p *demo) keepEdits(generated string) (string, error) {
 	case text == last.Text, !known && demoPort.ReplaceAllString(text, "") == demoPort.ReplaceAllString(generated, ""):
 		return generated, nil
 	case known && !p.fresh:
-		return p.addUpstream(movePorts(text, last.Addresses, p.addresses))
+		return p.addFlags(movePorts(text, last.Addresses, p.addresses))
 	}
 	p.backup = p.configPath() + ".before"
 	return generated, os.Rename(p.configPath(), p.backup)
@@ -91,6 +91,22 @@ func movePorts(text string, from, to addresses) string {
 		return old
 	})
 }
+
+// addFlags adds what --upstream and --callback name to a configuration.
+func (p *demo) addFlags(text string) (string, error) {
+	text, err := p.addUpstream(text)
+	if err != nil || p.app == nil {
+		return text, err
+	}
+	// An entry that an earlier start wrote is replaced, because a test's receiver has a new port each time.
+	before, after, found := strings.Cut(appOrigin.ReplaceAllString(text, "$1"), "origins: [")
+	if !found {
+		return "", fmt.Errorf("--callback: %s has no list origins. Add the receiver to the file yourself", p.configPath())
+	}
+	return before + "origins: [" + p.app.YAML() + ", " + after, nil
+}
+
+var appOrigin = regexp.MustCompile(`(origins: \[)\{origin: "[^"]*", verification: required(?:, verify: "[^"]*")?\}, `)
 
 // addUpstream adds the API of --upstream and its starter rules to a configuration, unless it has them already.
 func (p *demo) addUpstream(text string) (string, error) {

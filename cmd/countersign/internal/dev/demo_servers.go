@@ -67,7 +67,25 @@ func (u *demoUpstream) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		u.serveContact(w, r, body)
 		return
 	}
+	if ending, ok := strings.CutPrefix(r.URL.Path, "/v1/test/"); ok && ending != "succeeded" {
+		misbehave(w, ending)
+		return
+	}
 	reply(w, http.StatusOK, map[string]any{"done": call.Method + " " + call.Path, "call_number": n})
+}
+
+// misbehave responds so that a ticket gets an ending other than success.
+func misbehave(w http.ResponseWriter, ending string) {
+	switch ending {
+	case "failed":
+		reply(w, http.StatusUnprocessableEntity, map[string]any{"error": "this call is always refused"})
+	case "failed-in-doubt":
+		reply(w, http.StatusBadGateway, map[string]any{"error": "this call always gets a bad gateway"})
+	case "outcome-unknown":
+		panic(http.ErrAbortHandler) // closes the connection without a response
+	default:
+		reply(w, http.StatusNotFound, map[string]any{"error": "the endings are succeeded, denied, expired, failed, failed-in-doubt and outcome-unknown"})
+	}
 }
 
 // demoReceiver records callbacks and accepts only those with a valid signature.

@@ -32,6 +32,7 @@ type demo struct {
 	backup    string          // backup of a demo policy that the user had edited
 	fresh     bool            // start from the built-in policy
 	gated     *setup.Upstream // the API of --upstream, if any
+	app       *setup.Receiver // the receiver of --callback, if any
 	listener  net.Listener
 	slack     *emulator.Server
 	upstream  *demoUpstream
@@ -49,6 +50,7 @@ type Options struct {
 	Fresh    bool   // delete the data of earlier runs first
 	JSON     bool
 	Upstream string // NAME=URL of a real API to gate; "" for none
+	Callback string // the URL of the user's own receiver; "" for none
 	Version  string
 	Getenv   func(string) string
 	Stdout   io.Writer
@@ -61,11 +63,9 @@ func Run(ctx context.Context, o Options) (err error) {
 	begun := o.Now()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	p := &demo{fresh: o.Fresh}
-	if o.Upstream != "" {
-		if p.gated, err = setup.ParseUpstream(o.Upstream, "", o.Getenv); err != nil {
-			return service.ConfigError{Err: err}
-		}
+	p, err := newDemo(o)
+	if err != nil {
+		return service.ConfigError{Err: err}
 	}
 	if p.dir, err = o.prepareDir(); err != nil {
 		return err
@@ -133,6 +133,17 @@ func Run(ctx context.Context, o Options) (err error) {
 	return err
 }
 
+func newDemo(o Options) (p *demo, err error) {
+	p = &demo{fresh: o.Fresh}
+	if o.Upstream != "" {
+		p.gated, err = setup.ParseUpstream(o.Upstream, "", o.Getenv)
+	}
+	if o.Callback != "" && err == nil {
+		p.app, err = setup.ParseReceiver(o.Callback)
+	}
+	return p, err
+}
+
 func (o Options) prepareDir() (string, error) {
 	dir := o.Dir
 	if dir == "" {
@@ -154,7 +165,18 @@ func (o Options) prepareDir() (string, error) {
 	if err := os.MkdirAll(dir, 0o755); err != nil { //nolint:gosec // the Postgres account must traverse it; the contents are private
 		return "", fmt.Errorf("create the data directory: %w; choose another with --dir DIR", err)
 	}
-	return dir, nil
+	return dir, letPostgresEnter(dir)
+}
+
+// letPostgresEnter opens an empty directory, such as one from mktemp, to the account under which root runs Postgres.
+// That account cannot list it.
+func letPostgresEnter(dir string) error {
+	entries, _ := os.ReadDir(dir) // writing to it reports a directory that cannot be used
+	info, err := os.Stat(dir)
+	if err != nil || os.Geteuid() != 0 || len(entries) > 0 {
+		return err
+	}
+	return os.Chmod(dir, info.Mode()|0o011)
 }
 
 // checkDeletable allows --fresh only in a directory that dev created, so that a mistyped --dir cannot delete other

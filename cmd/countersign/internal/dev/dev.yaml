@@ -169,3 +169,18 @@ rules:
     match: {upstream: billing, methods: [DELETE], path: "/accounts/{id}"}
     action: deny
     reason: accounts are closed by the finance team, never over the API
+
+  # (m) For an application's tests: each of these calls ends by itself, as its path says.
+  - name: test-denied
+    match: {upstream: billing, methods: [POST], path: /test/denied}
+    action: deny
+    reason: this call is always denied
+
+  - name: test-expired
+    match: {upstream: billing, methods: [POST], path: /test/expired}
+    expires_in: 2s
+    stages: [{name: security, need: [{from: [security], approvals: 1}]}]
+
+  - name: test-sent                       # succeeded, failed, failed-in-doubt and outcome-unknown
+    match: {upstream: billing, methods: [POST], path: "/test/{ending}"}
+    action: allow

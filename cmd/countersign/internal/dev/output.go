@@ -23,6 +23,9 @@ import (
 func (p *demo) announce(w io.Writer, databaseURL string, asJSON bool) {
 	a := p.addresses
 	if asJSON {
+		if p.app != nil {
+			a.Callback = p.app.URL
+		}
 		_ = json.NewEncoder(w).Encode(map[string]string{
 			"api": a.API, "console": a.Console + "/console/", "slack": a.Slack, "upstream": a.Upstream, "callback": a.Callback,
 			"caller": "demo-bot", "api_key": p.secrets.APIKey, "callback_secret": p.secrets.CallbackSecret,
@@ -49,6 +52,9 @@ curl -s $URL/v1/tickets -H "Authorization: Bearer $KEY" \
 `, a.Slack, a.Console, p.configPath(), p.backupNotice(), p.examplesPath(), a.API, p.secrets.APIKey)
 	if p.gated != nil {
 		p.announceUpstream(w)
+	}
+	if p.app != nil {
+		_, _ = fmt.Fprintf(w, "\n# your receiver, %s, verifies callbacks with\nCALLBACK_SECRET=%s\n", p.app.URL, p.secrets.CallbackSecret)
 	}
 	_, _ = fmt.Fprint(w, "\nCtrl-C stops. Events:\n")
 }
@@ -98,6 +104,8 @@ COUNTERSIGN_URL=%s COUNTERSIGN_KEY=%s %q run refunds --justification 'the outage
 `, a.API, p.secrets.APIKey, program())
 	_, _ = fmt.Fprintf(w, `
 # (l) without a terminal: in Slack, switch to sam and type /approvals new refund
+
+# (m) for tests: POST /test/ENDING ends as succeeded, denied, expired, failed, failed-in-doubt or outcome-unknown
 
 # then get a ticket by its id
 curl -s %[1]s/v1/tickets/<id> -H 'Authorization: Bearer %[2]s'

@@ -3,13 +3,13 @@ package dev
 import (
 	"crypto/rand"
 	"crypto/sha256"
-	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 
+	"countersign/cmd/countersign/internal/setup"
 	"countersign/policy"
 )
 
@@ -70,7 +70,7 @@ func generateSecrets(path string) (secrets, error) {
 		return secrets{}, fmt.Errorf("generate an API key: %w", err)
 	}
 	s := secrets{
-		APIKey: key, CallbackSecret: "whsec_" + base64.StdEncoding.EncodeToString(random(32)),
+		APIKey: key, CallbackSecret: setup.NewCallbackSecret(),
 		BotToken: "xoxb-dev-" + hex.EncodeToString(random(12)), SigningSecret: hex.EncodeToString(random(16)),
 		UpstreamToken: hex.EncodeToString(random(16)),
 	}

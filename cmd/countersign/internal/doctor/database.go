@@ -64,6 +64,7 @@ func (d *doctor) checkDatabase(ctx context.Context) {
 	d.checkKillSwitch(ctx, pool)
 	d.checkProcesses(ctx, pool)
 	d.checkWaitingTickets(ctx, pool)
+	d.checkAwaitedCallbacks(ctx, pool)
 	d.checkFailover(ctx, pool)
 	d.checkStandby(ctx, pool)
 	d.checkConnections(ctx, pool)
@@ -148,7 +149,7 @@ func (d *doctor) checkProcesses(ctx context.Context, pool *pgxpool.Pool) {
 	}
 	switch {
 	case len(others) > 0:
-		d.warn("a different configuration is in effect on "+strings.Join(others, ", "), "deploy the same file there; it is reloaded automatically, or on SIGHUP")
+		d.warn("a different configuration is in effect on "+strings.Join(others, ", "), "if this file is the right one, deploy it there; it is reloaded automatically, or on SIGHUP")
 	case len(all) > 0:
 		d.ok(fmt.Sprintf("this configuration is in effect on all running processes: %d", len(all)))
 	}

@@ -2,9 +2,6 @@ package doctor
 
 import (
 	"context"
-	"fmt"
-	"maps"
-	"slices"
 	"strings"
 	"time"
 
@@ -39,21 +36,5 @@ func (d *doctor) checkKillSwitch(ctx context.Context, pool *pgxpool.Pool) {
 		d.warn("calls were halted by "+who, resume)
 	case found.Queue:
 		d.warn("calls are halted: their queue was paused in the database without a signed event", resume)
-	}
-}
-
-// checkWaitingTickets reports how many waiting tickets this configuration would end.
-func (d *doctor) checkWaitingTickets(ctx context.Context, pool *pgxpool.Pool) {
-	counts, err := db.CountStranded(ctx, pool, d.config.Upstreams)
-	if err != nil {
-		d.fail("cannot count the waiting tickets that this configuration would end: "+err.Error(), "")
-		return
-	}
-	if len(counts) == 0 {
-		d.ok("this configuration would end no waiting ticket")
-	}
-	for _, name := range slices.Sorted(maps.Keys(counts)) {
-		d.warn(fmt.Sprintf("waiting tickets of upstream %s that this configuration would end: %d", name, counts[name]),
-			"apply it after they are decided, or have their callers submit them again")
 	}
 }

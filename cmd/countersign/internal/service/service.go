@@ -194,18 +194,6 @@ func (s *Service) close() {
 	}
 }
 
-// callbackConns is at least the highest concurrency an endpoint can have. Concurrency is limited earlier, so an attempt
-// never spends its deadline waiting for a connection.
-const callbackConns = 256
-
-func callbackPolicy(c *policy.Config) egress.Policy {
-	e := c.Egress.Callbacks
-	return egress.Policy{
-		AllowLoopback: e.AllowLoopback, AllowHTTP: e.AllowHTTP, AllowPrefixes: e.AllowPrefixes, AllowPorts: e.AllowPorts,
-		Proxy: e.Proxy, ProxyAuthorization: egress.NewSecret(e.ProxyAuthorization.Reveal()), MaxConnsPerHost: callbackConns,
-	}
-}
-
 func (s *Service) buildHandlers(ctx context.Context, current func() *policy.Config) error {
 	c := s.cfg
 	key, err := s.Store.Secret(ctx, fingerprintSecret)
@@ -237,14 +225,8 @@ func (s *Service) buildHandlers(ctx context.Context, current func() *policy.Conf
 	}
 	server, err := api.New(api.Config{ //nolint:contextcheck // the API logs with each request's context
 		Store: s.Store, Policy: current, CheckCall: checkCall, PublicURL: c.Policy.Server.PublicURL,
-		CheckCallbackURL: func(raw string) (string, error) {
-			u, err := egress.CheckURL(raw, callbackPolicy(current()))
-			if err != nil {
-				return "", err
-			}
-			return egress.Origin(u), nil
-		},
-		MaxBody: c.Policy.Server.MaxBody, Now: c.Now, Logger: c.Log, Version: c.Version,
+		CheckCallbackURL: func(raw string) (string, error) { return CallbackOrigin(current(), raw) },
+		MaxBody:          c.Policy.Server.MaxBody, Now: c.Now, Logger: c.Log, Version: c.Version,
 		ListTools: s.runner.ListTools, ToolInstructions: s.runner.ToolInstructions, SubmitDirect: s.runner.SubmitDirect,
 		RequestSend: s.runner.RequestSend, OnCall: s.onCallCheck(), Fresh: s.freshFor, WithRequester: s.people.WithRequester,
 		Slack: clicks, Console: s.console, FingerprintKey: key, Identify: providers.verifier.Verify,

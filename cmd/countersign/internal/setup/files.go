@@ -34,6 +34,8 @@ const (
 	callerKeyFile   = keysDir + "/caller.key"
 	approverKeyFile = keysDir + "/approver.key"
 	operatorKeyFile = keysDir + "/operator.key"
+
+	callbackSecretFile = keysDir + "/callback.secret"
 )
 
 //go:embed *.tmpl
@@ -86,6 +88,9 @@ func (in *installation) render() (map[string]string, error) {
 		"keys/metrics.token": rand.Text() + rand.Text() + "\n",
 		envfile.Name:         "# Secrets for " + ConfigFile + ". Countersign, systemd and shells can read this file.\n",
 		".gitignore":         "/" + envfile.Name + "\n/keys/\n/data/\n" + ignoredCopies,
+	}
+	if in.Receiver != nil {
+		files[callbackSecretFile] = NewCallbackSecret() + "\n"
 	}
 	if in.Slack == nil {
 		files[approverKeyFile] = approver + "\n"

@@ -33,6 +33,7 @@ type Options struct {
 	AWSService, AWSRegion      string
 	Channel, Approvers, Caller string
 	PublicURL, Listen          string
+	Callback                   string
 	Socket                     bool // use Socket Mode although PublicURL is set
 	Dir, DataDir, DatabaseName string
 	Getenv                     func(string) string
@@ -46,6 +47,7 @@ type installation struct {
 	Options
 	API      *Upstream
 	Slack    *workspace // nil without Slack
+	Receiver *Receiver  // nil without callbacks
 	Rules    []openapirule.Rule
 	Starter  preset.Starter
 	Database *database // nil for the embedded Postgres
@@ -91,7 +93,8 @@ func newInstallation(o Options) *installation {
 // choose completes the settings. It checks the flags before the first question, and each answer at its prompt.
 func (in *installation) choose(ctx context.Context) error {
 	for _, step := range []func(context.Context) error{
-		in.checkFlags, in.checkDir, in.chooseUpstream, in.chooseListen, in.chooseDatabase, in.chooseSlack, in.chooseCaller,
+		in.checkFlags, in.checkReceiver, in.checkDir,
+		in.chooseUpstream, in.chooseListen, in.chooseDatabase, in.chooseSlack, in.chooseCaller, in.chooseReceiver,
 	} {
 		if err := step(ctx); err != nil {
 			return service.ConfigError{Err: err}
@@ -216,7 +219,7 @@ func (in *installation) checkPublicURL() error {
 // CallerName returns the name of the first caller.
 func (in *installation) CallerName() string { return cmp.Or(in.Caller, in.API.Name+"-bot") }
 
-// chooseCaller asks last, and accepts the end of the input: scripts that pipe in the other answers keep working.
+// chooseCaller accepts the end of the input: scripts that pipe in the earlier answers keep working.
 func (in *installation) chooseCaller(ctx context.Context) error {
 	in.Caller = in.CallerName()
 	err := in.questions.ask(ctx, "Name of the program that will call, as approvers will see it", &in.Caller, func() error {
@@ -356,17 +359,17 @@ func (in *installation) printNextSteps() {
 			in.printf("\nWarning: this shell sets %s, which overrides %s. Unset it before you start the service.\n", name, envfile.Name)
 		}
 	}
-	address := cmp.Or(in.PublicURL, "http://"+in.Listen)
-	in.printf(`
-In %s, start the service:
-
-  countersign serve
-
+	in.printf("\nIn %s, start the service:\n\n  countersign serve\n", in.Dir)
+	if in.Receiver != nil {
+		in.printReceiverSteps()
+	} else {
+		in.printf(`
 Then make a call that needs approval. Replace PATH with a path of the API:
 
   curl -X POST %s/proxy/%s/PATH -H "Authorization: Bearer $(cat %s)"
 
-`, in.Dir, address, in.API.Name, callerKeyFile)
+`, cmp.Or(in.PublicURL, "http://"+in.Listen), in.API.Name, callerKeyFile)
+	}
 	if in.Slack != nil {
 		in.printf("Approve it in #%s.\n", in.Slack.ChannelName)
 	} else {

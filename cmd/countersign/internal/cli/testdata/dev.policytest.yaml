@@ -91,6 +91,18 @@ cases:
     call: {caller: demo-bot, upstream: billing, method: DELETE, path: /accounts/7}
     expect: {rule: close-account, action: deny, reason: finance team}
 
+  - name: a test's call is denied
+    call: {caller: demo-bot, upstream: billing, method: POST, path: /test/denied}
+    expect: {rule: test-denied, action: deny}
+
+  - name: a test's call waits until it expires
+    call: {caller: demo-bot, upstream: billing, method: POST, path: /test/expired}
+    expect: {rule: test-expired}
+
+  - name: a test's call is sent
+    call: {caller: demo-bot, upstream: billing, method: POST, path: /test/failed}
+    expect: {rule: test-sent, action: allow}
+
   - name: what no rule knows is denied
     call: {caller: demo-bot, upstream: billing, method: PUT, path: /customers/42}
     expect: {rule: "", action: deny, reason: no rule matches}

@@ -1,0 +1,60 @@
+package cli
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"countersign/client"
+	"countersign/cmd/countersign/internal/term"
+	"countersign/internal/deadline"
+)
+
+type interruptFlags struct {
+	CancelOnInterrupt bool `help:"Cancel the ticket if SIGINT or SIGTERM ends the wait."`
+}
+
+// interruptGrace is how long a command goes on after a signal. CI systems kill a cancelled job after 7.5 to 10 s.
+const interruptGrace = 6 * time.Second
+
+// lasting returns the context for requests that a signal must not break off. If the ticket is to be withdrawn, it ends
+// interruptGrace after ctx.
+func (to follower) lasting(ctx context.Context) (context.Context, context.CancelFunc) {
+	if !to.withdraw {
+		return context.WithCancel(ctx)
+	}
+	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(deadline.Of(interruptGrace), cancel) })
+	return longer, func() {
+		stop()
+		cancel()
+	}
+}
+
+// withdrawTicket cancels the ticket after a signal, and ends with the ticket's real state.
+func (to follower) withdrawTicket(ctx context.Context, env environment, remote *client.Client) error {
+	id := term.Line(to.id)
+	t, err := remote.Cancel(ctx, to.id, "the command that waited for it was interrupted")
+	if errors.Is(err, client.Code("already_final")) {
+		t, err = remote.Ticket(ctx, to.id)
+	}
+	if err != nil {
+		_, _ = fmt.Fprintf(env.stderr, "The cancel failed, so the call may still be sent: %s\nTry again with:  countersign cancel %s\n", term.Line(err.Error()), id)
+		return codedError{reportedError{err}, exitNotDone}
+	}
+	switch {
+	case !t.Done:
+		_, _ = fmt.Fprintln(env.stderr, "The cancel came too late: the call is being sent.")
+		if t, err = remote.Wait(ctx, to.id); err != nil {
+			_, _ = fmt.Fprintf(env.stderr, "Its outcome is not known yet. Continue with:  countersign wait --result %s\n", id)
+			return codedError{reportedError{err}, exitNotDone}
+		}
+	case t.State == client.Cancelled:
+	case t.Error != nil && t.Error.Code == "cancelled":
+		_, _ = fmt.Fprintln(env.stderr, "The cancel stopped the further attempts. An earlier one was made.")
+	default:
+		_, _ = fmt.Fprintf(env.stderr, "The cancel came too late: the ticket has ended as %s.\n", term.Line(string(t.State)))
+	}
+	return to.end(ctx, env, remote, t)
+}
