@@ -35,3 +35,22 @@ func TestAdviceTellsALaterApproverToWait(t *testing.T) {
 	require.Equal(t, "You can decide in stage 2 (review), when the earlier stages are complete.", refusal.Advice(config, ticket, "bo", false))
 	require.Contains(t, refusal.Advice(config, ticket, "chen", false), "You are not in the group payments")
 }
+
+func TestAdviceAsksForAnEntryUnderPeopleOnlyIfItWouldHelp(t *testing.T) {
+	t.Parallel()
+	advice := func(group string, links map[string]string) string {
+		text := "slack: {app_id: A0APP0001, bot_token: env:HASH, signing_secrets: [env:HASH], team_ids: [T0TEAM001]}" +
+			strings.NewReplacer("members: [ana]", group, ", slack: U0CHEN001", ", email: chen@example.com").Replace(twoStages)
+		config, err := policy.Parse("test.yaml", []byte(text), func(string) string { return strings.Repeat("ab", 32) })
+		require.NoError(t, err)
+		config = config.With(policy.Facts{Links: links, Groups: map[string]policy.SlackGroup{"S0PAYMENT": {ID: "S0PAYMENT", Members: []string{"U0CHEN001"}}}})
+		caller, _ := config.Caller("bot")
+		call := approvals.Call{Upstream: "billing", Method: http.MethodPost, Path: "/refunds"}
+		ticket := approvals.Ticket{State: approvals.Pending, Call: call, Plan: config.Plan(caller, "", call, time.Unix(0, 0))}
+		return refusal.Advice(config, ticket, "chen", false)
+	}
+	linked := map[string]string{"chen": "U0CHEN001"}
+	require.Contains(t, advice("slack_usergroup: S0PAYMENT", nil), "knows no Slack account of yours")
+	require.Contains(t, advice("slack_usergroup: S0PAYMENT", linked), "counts only accounts that are listed under people")
+	require.NotContains(t, advice("slack_usergroup: S0PAYMENT, enroll: true", linked), "under people")
+}

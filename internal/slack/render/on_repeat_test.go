@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/internal/mcp/toolcall"
 	"countersign/internal/slack/render"
 )
 
@@ -38,4 +39,15 @@ func TestMultipartUploadMustBeApprovedWhileItsCommandWaits(t *testing.T) {
 	require.NoError(t, render.Lint(notice))
 	require.Contains(t, pretty(t, notice), "must be approved while the command waits")
 	require.NotContains(t, pretty(t, notice), "Run the same command again")
+}
+
+func TestRepeatNoticeTellsAnAgentsOwnerOfNoCommand(t *testing.T) {
+	t.Parallel()
+	v := pendingView(t, func(_ *approvals.Submission, p *approvals.Plan) { p.OnRepeat = true })
+	v.Ticket.Metadata = toolcall.AgentMetadata()
+	v.Ticket.State, v.Ticket.ApprovedAt, v.Ticket.ExecuteBy = approvals.Approved, v.Now, v.Ticket.ExpiresAt
+	notice := render.RepeatNotice(v)
+	require.NoError(t, render.Lint(notice))
+	require.Contains(t, pretty(t, notice), "Have the agent repeat its call")
+	require.NotContains(t, pretty(t, notice), "command")
 }

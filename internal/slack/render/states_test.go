@@ -211,3 +211,13 @@ func addRounds(t *testing.T, out map[string]render.View) {
 	back, _ := changed(t, yes, without("bo"), yes.Plan)
 	out["reopened"] = viewIn(back, without("bo"))
 }
+
+func TestCardSaysWhenItsScheduledTimeHasPassed(t *testing.T) {
+	t.Parallel()
+	v := pendingView(t, func(s *approvals.Submission, _ *approvals.Plan) { s.NotBefore = start.Add(30 * time.Minute) })
+	require.Contains(t, pretty(t, render.Card(v)), "If that time has passed by then, it is sent at once.")
+
+	v.Now = v.Ticket.NotBefore
+	require.Contains(t, pretty(t, render.Card(v)), "Its scheduled time, ")
+	require.NotContains(t, pretty(t, render.Card(v)), "by then")
+}
