@@ -73,10 +73,7 @@ func (c *Config) addedAtOtherTimes(q *cel.Input, upstream Upstream, path []strin
 		return nil
 	}
 	for _, at := range c.otherTimes {
-		then := &cel.Input{
-			Caller: q.Caller, Owners: q.Owners, PeopleNamed: q.PeopleNamed, OnBehalfOf: q.OnBehalfOf, Call: q.Call, Tool: q.Tool, Operation: q.Operation, Now: at,
-		}
-		out = append(out, c.matchRules(then, upstream, path).added...)
+		out = append(out, c.matchRules(inputAt(q, at), upstream, path).added...)
 	}
 	return slices.DeleteFunc(out, func(x addedMatch) bool {
 		return x.rule < 0 || !c.Rules[x.rule].Continue || c.Rules[x.rule].Action != approvals.ActionApprove

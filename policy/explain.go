@@ -177,6 +177,8 @@ func (c *Config) step(i int, q *cel.Input, m ruleMatch, path []string) Step {
 		out.Matched, out.Why = true, "it is the first rule that matches"
 	case at >= 0:
 		out.Matched, out.Why = true, m.added[at].why
+	case slices.ContainsFunc(m.success, func(x match) bool { return x.rule == i }):
+		out.Why = whySuccessAdds
 	default:
 		out.Why, out.Condition = c.whyNot(i, q, path)
 	}

@@ -36,6 +36,8 @@ type addedMatch struct {
 type ruleMatch struct {
 	exact exactMatch
 	added []addedMatch
+	// success has the allow rules of other spellings. They add their conditions of success, and nothing else.
+	success []match
 }
 
 // all returns every match, the exact one first.
@@ -119,6 +121,7 @@ func (c *Config) matchSpellings(q *cel.Input, path []string) ruleMatch {
 		}
 	}
 	m.added = slices.Concat(m.added, c.continuingRules(q, m.exact, spellings, loose), c.passedBudgets(q, m.exact))
+	m.success = c.successRules(q, m.exact, spellings)
 	return m
 }
 

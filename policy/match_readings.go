@@ -35,7 +35,13 @@ func (c *Config) matchRules(q *cel.Input, u Upstream, path []string) ruleMatch {
 		if _, denied := c.denial(m); denied {
 			break
 		}
-		for _, x := range c.matchReading(q, u, reading, m.exact).all() {
+		other := c.matchReading(q, u, reading, m.exact)
+		for _, x := range other.success {
+			if !reading.Alias || c.aliasCounts(m.exact, x, reading) {
+				m.success = append(m.success, x)
+			}
+		}
+		for _, x := range other.all() {
 			if !reading.Alias || c.aliasCounts(m.exact, x, reading) {
 				m.added = append(m.added, rerouted(x))
 			}

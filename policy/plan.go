@@ -63,6 +63,7 @@ func (c *Config) plan(caller Caller, q *cel.Input) approvals.Plan {
 		m = c.matchRules(q, upstream, path)
 		m.added = append(m.added, c.addedAtOtherTimes(q, upstream, path)...)
 		c.applyRules(&plan, m, q)
+		c.addSuccess(&plan, m, upstream)
 	}
 	c.redact(&plan, c.rulesIn(m), &q.Operation, call.Upstream)
 	if plan.Action == approvals.ActionApprove {
@@ -78,6 +79,13 @@ func (c *Config) input(caller Caller, onBehalfOf string, call approvals.Call, no
 	q := &cel.Input{Caller: caller.Name, Owners: caller.Owners, PeopleNamed: c.peopleNamed, OnBehalfOf: onBehalfOf, Call: c.asSent(call), Tool: toolcall.Name(call), Now: now}
 	q.Operation = c.describe(q.Call, q.Reading())
 	return q
+}
+
+// inputAt returns a new input for the same call at a time. No budget covers it.
+func inputAt(q *cel.Input, now time.Time) *cel.Input {
+	return &cel.Input{
+		Caller: q.Caller, Owners: q.Owners, PeopleNamed: q.PeopleNamed, OnBehalfOf: q.OnBehalfOf, Call: q.Call, Tool: q.Tool, Operation: q.Operation, Now: now,
+	}
 }
 
 // asSent returns a call with the headers that its upstream's configuration adds. It leaves out Authorization, which no
@@ -203,6 +211,8 @@ type ruleIndex struct {
 	any   map[string][]route // by method
 	// continuing has the rules with continue, which are in neither of those.
 	continuing []route
+	// withSuccess has the allow rules with conditions of success.
+	withSuccess []route
 	// strictBudgets has the rules with a budget that also restrict their calls. The routes have no budget.
 	strictBudgets []route
 	paths         []urlpath.Template // by rule
@@ -257,7 +267,11 @@ func newRuleIndex(rules []ruleDraft) ruleIndex {
 			}
 			entry.callers[name] = true
 		}
-		restricts := r.Sensitive || r.KeyRequired || r.Justification != nil || r.Success != nil || r.SuccessWhen != ""
+		checksSuccess := r.Success != nil || r.SuccessWhen != ""
+		if entry.allows && checksSuccess {
+			x.withSuccess = append(x.withSuccess, entry)
+		}
+		restricts := r.Sensitive || r.KeyRequired || r.Justification != nil || checksSuccess
 		if r.Budget != nil && restricts {
 			unlimited := entry
 			unlimited.budget = nil

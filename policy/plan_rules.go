@@ -43,10 +43,6 @@ func (c *Config) applyRules(plan *approvals.Plan, m ruleMatch, q *cel.Input) {
 			plan.ExecuteWithin = min(plan.ExecuteWithin, r.ExecuteWithin)
 		}
 	}
-	if plan.Action != approvals.ActionDeny {
-		upstream, _ := c.Upstream(q.Call.Upstream)
-		narrowSuccess(plan, rules[1:], upstream)
-	}
 }
 
 func (c *Config) deny(plan *approvals.Plan, denial match, q *cel.Input) {

@@ -10,10 +10,10 @@ import (
 // RecordAccess is the value of [Rule].Record for "record: access".
 const RecordAccess = "access"
 
-// RecordsAccess reports whether a proxied call with this plan gets an access record instead of a ticket. A request body
-// and a receipt for the upstream both need a ticket.
+// RecordsAccess reports whether a proxied call with this plan gets an access record instead of a ticket. A request body,
+// a rule's success_when and a receipt for the upstream each need a ticket.
 func (c *Config) RecordsAccess(plan approvals.Plan, call approvals.Call) bool {
-	if plan.Action != approvals.ActionAllow || len(call.Body) > 0 {
+	if plan.Action != approvals.ActionAllow || len(call.Body) > 0 || plan.SuccessWhen != "" {
 		return false
 	}
 	rules := slices.DeleteFunc(c.rulesOf(plan), func(r Rule) bool { return r.Continue })
