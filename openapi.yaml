@@ -3612,6 +3612,7 @@ components:
         version: {type: integer, format: int64, minimum: 1, description: "Increases with every event."}
         caller: {type: string, description: "The caller that submitted it."}
         on_behalf_of: {type: string, description: "The person the caller acts for; empty when none was named."}
+        result_truncated: {type: boolean, description: "True if the call succeeded, but its stored response is incomplete. Otherwise absent."}
         requester_proved: {type: boolean, description: "Whether a token, a form or the person's own key proves that person. Absent if the caller only stated it."}
         names:
           type: object
@@ -3691,6 +3692,11 @@ components:
             notification: {$ref: "#/components/schemas/Notification"}
             evidence: {$ref: "#/components/schemas/Evidence"}
             call: {$ref: "#/components/schemas/ShownCall"}
+            warnings:
+              type: array
+              items: {type: string}
+              description: The warnings of an open ticket's card. Only a person who reads the ticket gets them. They change without a new `version`.
+            reads: {type: boolean, description: "Set with `result_truncated` if the call is known to change nothing."}
             grant: {$ref: "#/components/schemas/Grant"}
             grant_offer: {$ref: "#/components/schemas/GrantOffer"}
             may_have_been_made: {type: boolean, description: "As in the summary."}

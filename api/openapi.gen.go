@@ -1712,6 +1712,9 @@ type TicketSummary struct {
 	// Requesters The people who counted as requesters at the submit. These are the caller's owners, and the person it acts for.
 	Requesters []string `json:"requesters"`
 
+	// ResultTruncated True if the call succeeded, but its stored response is incomplete. Otherwise absent.
+	ResultTruncated bool `json:"result_truncated,omitempty"`
+
 	// Rule The matching rule, or empty if none matched.
 	Rule string `json:"rule"`
 

@@ -27,6 +27,10 @@ type TicketDetails struct {
 	// Evidence lets a caller detect later changes to the audit log.
 	Evidence Evidence   `json:"evidence"`
 	Call     *ShownCall `json:"call,omitempty"`
+	// Warnings are those of the ticket's card. Only people get them.
+	Warnings []string `json:"warnings,omitempty"`
+	// Reads is set with ResultTruncated if the call is known to change nothing.
+	Reads bool `json:"reads,omitempty"`
 	// OnHold is why an approved call is not being sent.
 	OnHold approvals.Hold `json:"on_hold"`
 	// Waiting says why an approved call waits.
@@ -94,8 +98,8 @@ func (s *Server) summary(t approvals.Ticket) TicketSummary {
 		Caller: t.Caller, OnBehalfOf: t.OnBehalfOf, RequesterProved: t.Plan.RequesterProof != nil, Names: namesOn(t, dir),
 		Upstream: t.Call.Upstream, Method: t.Call.Method, Path: t.Call.Path, RawQuery: t.Call.Query,
 		Justification: t.Justification, Metadata: orEmptyMap(t.Metadata), Callback: callback(t),
-		Summary: callSummary(t.ShownSummary()),
-		Rule:    t.Plan.Rule, Digest: t.Digest, Fingerprint: approvals.Fingerprint(s.fingerprint, t.Digest),
+		Summary: callSummary(t.ShownSummary()), ResultTruncated: account.Truncated(t),
+		Rule: t.Plan.Rule, Digest: t.Digest, Fingerprint: approvals.Fingerprint(s.fingerprint, t.Digest),
 		Run: renderRun(t, s.now()), InRun: renderInRun(t),
 		Error:     ticketError(t.ShownProblem().Named(dir)),
 		CreatedAt: Timestamp{t.CreatedAt}, UpdatedAt: Timestamp{t.UpdatedAt}, ExpiresAt: Timestamp{t.ExpiresAt},

@@ -106,6 +106,7 @@ func (s *Server) ticketResponse(ctx context.Context, x *exchange.Exchange, statu
 	}
 	details := s.details(t, x.Config.Directory().At(s.now()), told)
 	s.addGrant(x, t, details)
+	details.Reads = details.ResultTruncated && x.Config.Reads(t.Call)
 	details.Waiting = s.renderWaiting(ctx, t)
 	if t.Question == nil && t.Questions > 0 {
 		last, err := s.lastAnsweredQuestion(ctx, t.ID)

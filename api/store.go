@@ -94,6 +94,8 @@ var _ store = (*db.Store)(nil)
 type laterStore interface {
 	gate.JoinStore
 	ticketlist.Store
+	Duplicates(ctx context.Context, config *policy.Config, tickets ...approvals.Ticket) (map[string][]repeat.Duplicate, error)
+	Rejecting() []string
 	Destination(t approvals.Ticket, current policy.Upstream) policy.Destination
 	Delay(ctx context.Context, t approvals.Ticket) (approvals.Delay, error)
 	NoteKeyUse(hash [32]byte, at time.Time)
@@ -171,6 +173,12 @@ func (releasedStore) EndHold(context.Context, string, string) error { return err
 func (releasedStore) CallHistory(context.Context, approvals.Ticket, string) (repeat.History, error) {
 	return repeat.History{}, errReleasedStore
 }
+
+func (releasedStore) Duplicates(context.Context, *policy.Config, ...approvals.Ticket) (map[string][]repeat.Duplicate, error) {
+	return nil, errReleasedStore
+}
+
+func (releasedStore) Rejecting() []string { return nil }
 
 func (releasedStore) BudgetsUsed(context.Context, string, []approvals.Plan) (map[string]string, error) {
 	return nil, errReleasedStore

@@ -51,6 +51,11 @@ func (o operations) GetTicket(ctx context.Context, r GetTicketRequestObject) (Ge
 	if err != nil {
 		return nil, err
 	}
+	if details, ok := a.body.(*TicketDetails); ok {
+		if details.Warnings, err = o.warnings(ctx, x, t); err != nil {
+			return nil, err
+		}
+	}
 	a.setWaitApplied(wait)
 	return a, nil
 }

@@ -44,6 +44,10 @@ type Ticket struct {
 	// MayHaveBeenMade is set if you must check the upstream before you submit the call again: its outcome is unknown, or
 	// it has failed and may have taken effect.
 	MayHaveBeenMade bool `json:"may_have_been_made"`
+	// ResultTruncated is set if the call succeeded, but its stored response is incomplete. Reads is then set if the call
+	// is known to change nothing. Lists omit Reads.
+	ResultTruncated bool `json:"result_truncated,omitempty"`
+	Reads           bool `json:"reads,omitempty"`
 	// Finding is what an operator found about a call that ended in doubt, or nil.
 	Finding *Finding `json:"finding"`
 	// Reason says why the ticket ended. Query is RawQuery without its hidden values. A server before 0.7.0 leaves them empty.
@@ -104,6 +108,8 @@ type Ticket struct {
 	Evidence *Evidence `json:"evidence"`
 	// Call is the rest of the call, as approvers see it.
 	Call *ShownCall `json:"call"`
+	// Warnings are those of an open ticket's card. Only a person gets them, from [Client.Ticket]. They are not escaped.
+	Warnings []string `json:"warnings,omitempty"`
 	// OnHold says why an approved call is waiting while all upstream calls are paused: "halted" by an operator,
 	// "log_held" or "log_unseen". Otherwise it is "".
 	OnHold string `json:"on_hold"`

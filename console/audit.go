@@ -14,6 +14,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/call/describe"
 )
 
 // auditPage is a search of the audit trail.
@@ -204,6 +205,9 @@ func eventText(e db.AuditEvent) string {
 	}
 	if d.Result != nil {
 		words = append(words, "HTTP "+strconv.Itoa(d.Result.Status))
+		if d.Result.Truncated {
+			words = append(words, describe.TruncatedMark)
+		}
 	}
 	words = append(words, d.Reason)
 	return strings.Join(nonEmpty(words), " · ")

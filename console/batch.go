@@ -113,14 +113,18 @@ func (v *visit) batchList(ctx context.Context, outlines []approvals.Ticket) (bat
 		row := rows[i]
 		_, notice := row.Lines()
 		facts, lines := render.OwnFacts(row, shared)
-		switch h, err := v.history(t); { //nolint:contextcheck // the visit has the request's context
-		case err != nil:
+		h, err := v.history(t) //nolint:contextcheck // the visit has the request's context
+		if err != nil {
 			return list, err
-		case h.Settled():
+		}
+		if h.Duplicate {
+			notice = describe.Duplicate + ". " + notice
+		}
+		if h.Settled() {
 			notice, row.Approvable = describe.HistoryLines(h)[0].Text+". "+notice, false
 		}
 		list.Rows = append(list.Rows, batchRow{
-			ID: t.ID, Title: row.Title, Facts: facts, Lines: lines, Notice: notice, Approvable: row.Approvable, Preselected: row.Preselected(),
+			ID: t.ID, Title: row.Title, Facts: facts, Lines: lines, Notice: notice, Approvable: row.Approvable, Preselected: row.Preselected() && !h.Duplicate,
 			Value: fmt.Sprintf("%s %d %s %s", t.ID, t.Stage, t.Digest, row.Proof()),
 		})
 	}

@@ -1,9 +1,15 @@
 package console_test
 
 import (
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"countersign/approvals"
+	"countersign/internal/call/describe"
+	"countersign/internal/slack/render"
 )
 
 func TestTicketPageRemembersTheSameCall(t *testing.T) {
@@ -20,4 +26,45 @@ func TestTicketPageRemembersTheSameCall(t *testing.T) {
 
 	bo.post("/console/t/"+first.ID+"/decide", with(bo.form(first.ID), "verdict", "deny", "comment", "no"))
 	require.Contains(t, bo.get("/console/t/"+second.ID).body, "The same call was denied by bo on ")
+}
+
+func TestDuplicateIsShownToApproversOnly(t *testing.T) {
+	t.Parallel()
+	h := setup(t)
+	h.reload(t, strings.NewReplacer("confirm: code", "batch: true", "auditors: [vera]", "auditors: [vera, ana]").Replace(configuration))
+	first := h.submit(t, "/transfers", `{"a":1,"b":2}`)
+	second := h.submit(t, "/transfers", `{"b": 2, "a": 1}`)
+	approver, requester := h.as(t, "bo"), h.as(t, "ana")
+	path := "/console/t/" + second.ID
+	page := approver.get(path).body
+	require.Contains(t, page, describe.Duplicate+".</p>")
+	require.NotContains(t, page, first.ID)
+	require.Contains(t, approver.get("/console/").body, describe.Duplicate)
+	require.NotContains(t, requester.get(path).body, describe.Duplicate)
+
+	card := render.NewView(describe.Subject{Ticket: second, Directory: h.policy().Directory(), Now: realTime()})
+	card.History.Duplicate = true
+	hash, err := h.store.KeepRendering(t.Context(), second.ID, render.Card(card).JSON())
+	require.NoError(t, err)
+	require.Contains(t, h.as(t, "vera").get(path+"/shown/"+hash).body, describe.Duplicate)
+	stored := requester.get(path + "/shown/" + hash).body
+	require.Contains(t, stored, "Approval needed")
+	require.NotContains(t, stored, describe.Duplicate)
+
+	h.submit(t, "/transfers", `{"b": 2, "a": 1}`)
+	require.NotContains(t, approver.get(path).body, describe.Duplicate, "the caller's own history says more")
+}
+
+func TestPagesSayThatTheResponseWasTruncated(t *testing.T) {
+	t.Parallel()
+	h := setup(t)
+	id := h.sent(t)
+	h.advance(t, id, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		r := &approvals.Result{ResultSummary: approvals.ResultSummary{Status: 200, Digest: strings.Repeat("a", 64), Truncated: true, ExecutedAt: now}}
+		return x.FinishExecution(x.Epoch, "w1", approvals.Outcome{Kind: approvals.Answered, Success: true, Result: r}, now)
+	})
+	for path, person := range map[string]string{"": "bo", "t/" + id: "bo", "tickets": "vera", "audit": "vera"} {
+		require.Contains(t, h.as(t, person).get("/console/"+path).body, describe.TruncatedMark, path)
+	}
+	require.Contains(t, h.as(t, "ana").get("/console/t/"+id+"/result").body, describe.Truncated)
 }

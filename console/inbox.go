@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/account"
 	"countersign/internal/mcp/toolcall"
 )
 
@@ -54,6 +55,8 @@ type item struct {
 	// At is when the visitor decided on it, or else when it was created. Due is when it expires, or zero if it is
 	// closed.
 	At, Due time.Time
+	// Truncated is [account.Truncated].
+	Truncated bool
 	// Note is a short hint, such as "a question is open".
 	Note string
 	// Verdict says what the visitor decided, or is "".
@@ -171,6 +174,7 @@ func (v *visit) item(t approvals.Ticket) item {
 		ID: t.ID, Method: t.Call.Method, Path: pathAndQuery(t), Upstream: t.Call.Upstream, Caller: t.Caller, Why: t.Justification,
 		Agent: toolcall.ByAgent(t), State: t.State, At: t.CreatedAt, Title: v.withPreview(t).ShownSummary().Title,
 	}
+	i.Truncated = account.Truncated(t)
 	i.Requester = v.config.DisplayName(t.OnBehalfOf)
 	story := v.story(t)
 	if stage, staged := story.Current(); staged && t.State.Open() {

@@ -51,6 +51,9 @@ func (v *visit) showRendering() error {
 	if err != nil {
 		return err
 	}
+	if v.config.Requester(v.name, t) {
+		words = describe.WithoutDuplicate(words)
+	}
 	page.Words = describe.Spelled(strings.Join(words, "\n\n"))
 	return v.render(http.StatusOK, "rendering", page)
 }

@@ -66,6 +66,8 @@ type ticketPage struct {
 	Questions int
 	Timeline  []timelineEntry
 	Result    *approvals.ResultSummary
+	// Truncated is [account.Truncated].
+	Truncated bool
 	// MayRead is true if the visitor may read the upstream's response.
 	MayRead    bool
 	Callback   approvals.CallbackState
@@ -220,7 +222,7 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 		Finding: t.Finding, Requesters: t.Requesters(), Warnings: describe.Warnings(t, v.dir(), v.c.Store.Rejecting()), Proof: describe.Proof(t.Plan),
 		OverBudget: t.Plan.OverBudget, Metadata: t.Metadata, Question: t.Question, Result: t.Result, Callback: t.CallbackState, Title: v.withPreview(t).ShownSummary().Title,
 		Agent: toolcall.ByAgent(t), MayRead: t.Result != nil && (v.mayManage(t) || v.roles.Operator),
-		Stages: stages(t, story), People: v.people(t), Form: v.form(t, story, sheet),
+		Stages: stages(t, story), People: v.people(t), Form: v.form(t, story, sheet), Truncated: account.Truncated(t),
 	}
 	if page.Folded = isLong(sheet) && v.r.FormValue("all") == ""; page.Folded {
 		page.Call, err = v.foldedSheet(t, sheet)

@@ -260,6 +260,9 @@ func (m *timelineEntry) outcome(e approvals.Event) {
 	if r != nil && r.Status > 0 {
 		m.Text += fmt.Sprintf(": the upstream responded with %d in %d ms", r.Status, r.DurationMS)
 	}
+	if r != nil && r.Truncated {
+		m.Text += ", " + describe.TruncatedMark
+	}
 	if m.Quote == "" {
 		m.problem(e.Data)
 	}

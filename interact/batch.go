@@ -79,14 +79,20 @@ func (d *Desk) openList(ctx context.Context, p *interaction, cards map[string]db
 	if err != nil {
 		return err
 	}
+	duplicates, err := d.store.Duplicates(ctx, p.config, tickets...) // one search for all rows, because Slack does not wait long
+	if err != nil {
+		return err
+	}
 	rows := make([]render.Row, len(tickets))
 	for _, t := range tickets {
 		v := d.view(p.forCard(cards[t.ID], p.now), t)
-		if repeat.SetsState(t.Call) && p.action() == render.ActionApproveBatch {
+		duplicate := len(duplicates[t.ID]) > 0
+		if (duplicate || repeat.SetsState(t.Call)) && p.action() == render.ActionApproveBatch {
 			upstream, _ := p.config.Upstream(t.Call.Upstream)
 			if v.History, err = d.store.CallHistory(ctx, t, upstream.Preset); err != nil {
 				return err
 			}
+			v.History.Duplicate = duplicate && !v.History.SameCall()
 		}
 		rows[slices.Index(ids, t.ID)] = render.NewRow(v)
 	}

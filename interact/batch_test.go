@@ -9,6 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/call/describe"
 	"countersign/internal/slack/render"
 	"countersign/notify"
 	"countersign/slack"
@@ -155,4 +156,15 @@ func TestListIsRefusedOnceItsRuleNeedsACode(t *testing.T) {
 	o.submitModal(t, bo, list.ID, slack.CommentBlock, "")
 	require.Contains(t, o.shownTo(t, bo), "counted for 0 of the 2 selected calls")
 	require.Equal(t, []approvals.State{approvals.Pending, approvals.Pending}, o.states(t, ids...))
+}
+
+func TestE2EListWarnsOfDuplicatesAndDoesNotSelectThem(t *testing.T) {
+	t.Parallel()
+	o := setupBatch(t)
+	const call = `{"upstream":"billing","method":"POST","path":"/refunds","body":%q}`
+	ids := o.join(t, fmt.Sprintf(call, `{"a":1}`), fmt.Sprintf(call, `{"a": 1}`), fmt.Sprintf(call, `{"a":2}`))
+	list := o.openModal(t, bo, o.postBatch(t), slack.ActionApproveBatch)
+	require.Equal(t, 2, strings.Count(list.Text, describe.Duplicate))
+	o.mustSubmitModal(t, bo, list.ID, slack.CommentBlock, "checked")
+	require.Equal(t, []approvals.State{approvals.Pending, approvals.Pending, approvals.Approved}, o.states(t, ids...))
 }

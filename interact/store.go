@@ -18,6 +18,7 @@ type store interface {
 	AdvanceInbound(ctx context.Context, key string, ref db.Ref, decide db.Decide) (approvals.Ticket, error)
 	BatchCards(ctx context.Context, batch string) ([]db.Card, error)
 	CallHistory(ctx context.Context, t approvals.Ticket, preset string) (repeat.History, error)
+	Duplicates(ctx context.Context, config *policy.Config, tickets ...approvals.Ticket) (map[string][]repeat.Duplicate, error)
 	CardAt(ctx context.Context, channel, ts string) (handle string, err error)
 	CardByHandle(ctx context.Context, handle string) (db.Card, error)
 	CardsFor(ctx context.Context, tickets []string, user string) (map[string][]db.Card, error)

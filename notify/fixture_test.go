@@ -184,10 +184,15 @@ func (s *station) send(change ...func(*notify.SenderConfig)) (sender *notify.Sen
 // submit makes a ticket that is to be shown in a channel, and plans its card.
 func (s *station) submit(channel string) approvals.Ticket {
 	s.tb.Helper()
+	return s.submitAs("payroll-bot", channel)
+}
+
+func (s *station) submitAs(caller, channel string) approvals.Ticket {
+	s.tb.Helper()
 	id, err := uuid.NewV7()
 	require.NoError(s.tb, err)
 	sub := approvals.Submission{
-		ID: approvals.TicketID(id), Caller: "payroll-bot", Justification: "asked for erasure",
+		ID: approvals.TicketID(id), Caller: caller, Justification: "asked for erasure",
 		Call: approvals.Call{Upstream: "billing", Method: "DELETE", Path: "/customers/42"},
 	}
 	res, err := s.store.Submit(s.tb.Context(), db.SubmitRequest{

@@ -8,7 +8,7 @@ import (
 	"countersign/internal/call/repeat"
 )
 
-// history returns what the card of a ticket says about other tickets.
+// history returns what the card of a ticket says about other tickets, except for duplicates.
 func (p *Planner) history(ctx context.Context, t approvals.Ticket) (repeat.History, error) {
 	return repeat.Shown(t, func() (repeat.History, error) { return p.readHistory(ctx, t) })
 }
@@ -69,6 +69,24 @@ func (p *Planner) refreshSameCalls(ctx context.Context, tickets []approvals.Tick
 	}
 	if len(stale) == 0 {
 		return nil
+	}
+	defer p.c.Wake()
+	return p.store.RefreshCards(ctx, stale)
+}
+
+// refreshDuplicates updates the open cards of the tickets' duplicates, unless a ticket has more than maxRefreshed.
+func (p *Planner) refreshDuplicates(ctx context.Context, tickets ...approvals.Ticket) error {
+	found, err := p.store.Duplicates(ctx, p.c.Policy(), tickets...)
+	var stale []string
+	for _, duplicates := range found {
+		for _, d := range duplicates {
+			if d.Open && len(duplicates) <= maxRefreshed {
+				stale = append(stale, d.ID)
+			}
+		}
+	}
+	if len(stale) == 0 {
+		return err
 	}
 	defer p.c.Wake()
 	return p.store.RefreshCards(ctx, stale)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"countersign/internal/call/describe"
 	"countersign/internal/testtools/settle"
 )
 
@@ -40,4 +41,24 @@ func TestE2EOpenCardLearnsThatTheSameCallWaitsAndWasDenied(t *testing.T) {
 	card, err = json.Marshal(s.cardOf(older))
 	require.NoError(t, err)
 	require.Contains(t, string(card), "The same call was denied by ana")
+}
+
+func TestE2ECardsFollowTheDuplicateOfAnotherCaller(t *testing.T) {
+	t.Parallel()
+	s := newStation(t)
+	s.send()
+	text := func(id string) string {
+		settle.Wait(s.tb, s.url)
+		card, err := json.Marshal(s.cardOf(id))
+		require.NoError(t, err)
+		return string(card)
+	}
+	older := s.submit("#approvals").ID
+	require.NotContains(t, text(older), describe.Duplicate)
+	newer := s.submitAs("forms", "#approvals").ID
+	require.Contains(t, text(newer), describe.Duplicate)
+	require.NotContains(t, text(newer), older)
+	require.Contains(t, text(older), describe.Duplicate)
+	s.deny(older)
+	require.NotContains(t, text(newer), describe.Duplicate)
 }

@@ -28,6 +28,7 @@ const (
 // a card of its own, which says so.
 func (p *Planner) joinBatches(ctx context.Context, all []outboxUpdate) error {
 	var cards []db.BatchCard
+	var joined []approvals.Ticket
 	config := p.c.Policy()
 	for _, o := range all {
 		t := o.snapshot.ticket
@@ -42,6 +43,9 @@ func (p *Planner) joinBatches(ctx context.Context, all []outboxUpdate) error {
 			if h.Settled() {
 				continue
 			}
+			if !h.SameCall() {
+				joined = append(joined, t)
+			}
 			key := sha256.Sum256(fmt.Appendf(nil, "%q %q %d %q", t.Caller, t.Plan.Rule, w.card.Stage, w.card.Channel))
 			cards = append(cards, db.BatchCard{Card: *w.card, Key: hex.EncodeToString(key[:]), Post: db.Post{
 				Name: w.name, TicketID: t.ID, Kind: w.kind, Destination: w.destination, Priority: w.priority,
@@ -52,7 +56,10 @@ func (p *Planner) joinBatches(ctx context.Context, all []outboxUpdate) error {
 		return nil
 	}
 	defer p.c.Wake()
-	return p.store.JoinBatches(ctx, cards)
+	if err := p.store.JoinBatches(ctx, cards); err != nil {
+		return err
+	}
+	return p.refreshDuplicates(ctx, joined...)
 }
 
 // batchPost returns what to queue in place of the post of a batched card. That is nothing, because the batch has its

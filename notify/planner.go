@@ -122,7 +122,7 @@ func (p *Planner) Changed(ctx context.Context, ticketIDs ...string) error {
 			return err
 		}
 		defer p.c.Wake()
-		var decided []approvals.Ticket
+		var decided, unsent []approvals.Ticket
 		var checked []string
 		for _, s := range snapshots {
 			if s.ticket.Finding != nil { // it changes no version
@@ -131,11 +131,14 @@ func (p *Planner) Changed(ctx context.Context, ticketIDs ...string) error {
 			if s.ticket.Done() && len(s.ticket.Decisions) > 0 {
 				decided = append(decided, s.ticket)
 			}
+			if s.ticket.Done() && s.ticket.Result == nil {
+				unsent = append(unsent, s.ticket)
+			}
 		}
 		if len(checked) > 0 {
 			err = p.store.RefreshCards(ctx, checked)
 		}
-		return errors.Join(err, p.refreshSameCalls(ctx, decided, maxRefreshed), p.refreshOlderWrites(ctx, snapshots))
+		return errors.Join(err, p.refreshSameCalls(ctx, decided, maxRefreshed), p.refreshDuplicates(ctx, unsent...), p.refreshOlderWrites(ctx, snapshots))
 	})
 }
 

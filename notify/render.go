@@ -122,7 +122,7 @@ func (p *Planner) stageCard(ctx context.Context, s snapshot, card db.Card) (Outg
 	}
 	v := p.view(s, card)
 	v.Answered = answered
-	if v.History, err = p.history(ctx, s.ticket); err != nil {
+	if v.History, err = actions.History(ctx, p.store, p.c.Policy(), v.Reader, s.ticket); err != nil {
 		return Outgoing{}, err
 	}
 	if v.Delay, err = p.store.Delay(ctx, s.ticket); err != nil {
@@ -174,6 +174,10 @@ func (p *Planner) loneCardPost(ctx context.Context, s snapshot, card db.Card, po
 	asksInVain := card.SlackUser != "" && (!s.decidable(card) || !s.awaits(card.SlackUser))
 	if (asksInVain || s.postedByAnother(post, card)) && !replacesCopy(post) {
 		return Outgoing{}, ErrOver
+	}
+	// The search runs here and not when the ticket opens, so that Slack's rate limit also bounds it.
+	if err := p.refreshDuplicates(ctx, s.ticket); err != nil {
+		return Outgoing{}, err
 	}
 	out, err := p.stageCard(ctx, s, card)
 	out.Priority = post.Priority

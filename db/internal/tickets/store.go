@@ -47,6 +47,7 @@ type Store struct {
 	log        *slog.Logger
 	quotas     *quotas
 	cache      ticketCache
+	digests    *digestCache
 	hooks      []Hook // run for every transition
 	choosers   []PlanChooser
 
@@ -60,6 +61,7 @@ func New(c Config) *Store {
 	s := &Store{
 		pool: c.Pool, shared: c.Shared, standby: c.Standby, outbox: c.Outbox, box: c.Box, signer: c.Signer, signatures: c.Signatures,
 		auditlog: c.AuditLog, feed: c.Feed, committed: c.Committed, log: c.Logger, quotas: newQuotas(), cache: newTicketCache(),
+		digests: newDigestCache(),
 	}
 	s.submits = newSubmitQueue(c.Committers, c.Queue, pg.BatchLog(s.log, "submits"), s.commitSubmits)
 	s.changes = s.newChangeBatcher()

@@ -13,19 +13,37 @@ import (
 // maxDeniers is how many people a history names, and roomDenier the room for each.
 const maxDeniers, roomDenier = 3, 30
 
+// Duplicate is the line about a [repeat.Duplicate]. It names no one and no ticket, because its reader may not see them.
+const Duplicate = "The same call waits or was sent on another ticket"
+
 // HistoryLine is one statement about other tickets. It is read as Text, At if that is not zero, and Ticket.
 type HistoryLine struct {
 	// Text is plain, with people's names as they are configured.
 	Text string
 	At   time.Time
-	// Ticket is the latest ticket that the line is about.
+	// Ticket is the latest ticket that the line is about, or "".
 	Ticket string
+}
+
+// String returns the line as a plain sentence.
+func (l HistoryLine) String() string {
+	text := l.Text
+	if !l.At.IsZero() {
+		text += " on " + l.At.UTC().Format("2006-01-02 15:04 UTC")
+	}
+	if l.Ticket != "" {
+		text += " (" + l.Ticket + ")"
+	}
+	return text + "."
 }
 
 // HistoryLines describes a history, the most important line first. That is the line about a newer call, if there is one.
 func HistoryLines(h repeat.History) (lines []HistoryLine) {
 	if len(h.Newer) > 0 {
 		lines = append(lines, newerLine(h.Newer[0]))
+	}
+	if h.Duplicate {
+		lines = append(lines, HistoryLine{Text: Duplicate})
 	}
 	if len(h.Restored) > 0 {
 		const text = "The same call may already have been sent, because the database was restored to an earlier state. Check the upstream before you approve"
@@ -91,4 +109,19 @@ func deniers(denied []repeat.Past) string {
 		return names[0]
 	}
 	return strings.Join(names[:last], ", ") + " and " + names[last]
+}
+
+// DuplicateOnCard is [Duplicate] in Slack. It has its own icon, so that [WithoutDuplicate] leaves no trace of it.
+const DuplicateOnCard = ":warning: " + Duplicate + "."
+
+// WithoutDuplicate removes the line about a duplicate from the [Transcript] of a card.
+func WithoutDuplicate(paragraphs []string) (out []string) {
+	hidden := WithoutMarkup(DuplicateOnCard)
+	for _, paragraph := range paragraphs {
+		lines := slices.DeleteFunc(strings.Split(paragraph, "\n"), func(line string) bool { return line == hidden })
+		if len(lines) > 0 {
+			out = append(out, strings.Join(lines, "\n"))
+		}
+	}
+	return out
 }

@@ -3,8 +3,10 @@ package describe
 import (
 	"slices"
 	"strings"
+	"unicode"
 
 	"countersign/approvals"
+	"countersign/internal/call/display"
 )
 
 // Ownerless is the warning for a caller whose owners are all inactive.
@@ -12,6 +14,12 @@ const Ownerless = "All owners of this caller are inactive. Find out who makes it
 
 // Unattended is the warning for [approvals.Attendance.Unattended].
 const Unattended = "The approvers that this request needs are not at work before its deadline. It expires unless they decide outside their hours."
+
+// Truncated is the warning for a success whose response was cut, and TruncatedMark is its short form.
+const (
+	Truncated     = "The response was truncated: it was cut at the size limit, or broke off."
+	TruncatedMark = "response truncated"
+)
 
 // Warnings tells the approvers of an open ticket what is wrong around its call, or returns "". dir comes from
 // [approvals.Directory.At], and rejecting lists the upstreams that reject their credential. The text is not escaped.
@@ -42,4 +50,48 @@ func rejection(t approvals.Ticket, rejecting []string) string {
 		return text + "the run's calls to it cannot succeed."
 	}
 	return text + "this call cannot succeed, even if it is approved."
+}
+
+// CallWarnings returns the card's warnings about the call itself as plain sentences, which are not escaped.
+func CallWarnings(t approvals.Ticket) (out []string) {
+	if b := t.Plan.OverBudget; b != nil {
+		out = append(out, "This call would exceed the budget of rule "+b.Rule+".")
+	}
+	if p := t.ShownPreview(); p != nil && p.Error != "" && !t.CreatesObject() {
+		out = append(out, "The preview failed ("+p.Error+").")
+	}
+	if display.Mask(t).SharedNames() > 0 {
+		out = append(out, "A name is in both the query and the body, and the upstream may use either value.")
+	}
+	if HasGap(t) {
+		out = append(out, "This request contains a long run of whitespace. Read what is before and after it.")
+	}
+	return out
+}
+
+const (
+	// lineWidth is roughly the width of a line in Slack. maxGap is the run of whitespace that triggers a warning.
+	lineWidth = 80
+	maxGap    = 5 * lineWidth
+)
+
+// HasGap reports whether text follows so much whitespace that an approver might not scroll to it.
+func HasGap(t approvals.Ticket) bool {
+	body, _ := display.Mask(t).BodyText()
+	for _, text := range []string{string(body), t.Justification} {
+		width := 0
+		for _, r := range strings.ReplaceAll(text, `\u3000`, "\u3000") {
+			switch {
+			case r == '\n':
+				width += lineWidth
+			case unicode.IsSpace(r):
+				width++
+			case width >= maxGap:
+				return true
+			default:
+				width = 0
+			}
+		}
+	}
+	return false
 }

@@ -50,6 +50,13 @@ func (m Masked) GuardsQuery() bool {
 	return m.call.Query != "" && (len(m.rules.query) > 0 || slices.ContainsFunc(m.Query(), isHidden))
 }
 
+// HidesAny reports whether the query, a header or the body has a hidden value.
+func (m Masked) HidesAny() bool {
+	body, _ := m.Body()
+	inHeader := slices.ContainsFunc(m.Headers(), func(h Header) bool { return h.Value.Hidden })
+	return inHeader || slices.ContainsFunc(m.Query(), isHidden) || slices.ContainsFunc(body, isHidden)
+}
+
 func isHidden(p Part) bool { return p.Hidden }
 
 // Header is a header whose value may be hidden.

@@ -24,6 +24,8 @@ type History struct {
 	// ids of such calls that were submitted earlier, and still wait.
 	Newer []Past
 	Older []string
+	// Duplicate means that the lists have no ticket for the same call, but the call has a [Duplicate]. Only approvers get it.
+	Duplicate bool
 }
 
 // SetsState reports whether a call replaces what is at its path, so that the order of two such calls matters.

@@ -10,6 +10,7 @@ import (
 	"countersign/approvals"
 	"countersign/internal/actions/checks"
 	"countersign/internal/call/describe"
+	"countersign/internal/call/repeat"
 	"countersign/internal/text/plural"
 )
 
@@ -156,8 +157,9 @@ func (l listLayout) row(r Row, i int) []slackgo.Block {
 	if r.notice != "" && l.notice == "" {
 		out = append(out, contextLine(fmt.Sprintf("note:%d", i), r.notice))
 	}
-	if len(v.History.Newer) > 0 { // not part of the row's proof, because it changes while the list is open
-		out = append(out, section(fmt.Sprintf("newer:%d", i), v.historyText(describe.HistoryLines(v.History)[:1])))
+	warned := repeat.History{Newer: v.History.Newer, Duplicate: v.History.Duplicate}
+	if lines := describe.HistoryLines(warned); len(lines) > 0 { // not part of the row's proof, because it changes while the list is open
+		out = append(out, section(fmt.Sprintf("newer:%d", i), v.historyText(lines)))
 	}
 	return out
 }

@@ -104,9 +104,9 @@ func (r *Row) addContext() {
 }
 
 // Preselected reports whether the row's checkbox starts selected. A row whose summary failed does not, because the
-// list's total leaves it out. Nor does one that may overwrite a newer call.
+// list's total leaves it out. Nor does one that may overwrite a newer call, or that has a duplicate.
 func (r Row) Preselected() bool {
-	return r.view.Ticket.ShownSummary().Error == "" && len(r.view.History.Newer) == 0
+	return r.view.Ticket.ShownSummary().Error == "" && len(r.view.History.Newer) == 0 && !r.view.History.Duplicate
 }
 
 // factSeparator stands between the facts on one line.

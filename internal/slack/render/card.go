@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"unicode"
 
 	slackgo "github.com/slack-go/slack"
 
@@ -259,6 +258,9 @@ func (v View) title() string {
 		title += ", and had no effect"
 	case a.MayHaveTakenEffect:
 		title = "Failed, may have taken effect"
+	}
+	if account.Truncated(v.Ticket) {
+		title += ", " + describe.TruncatedMark
 	}
 	if v.account().BreakGlass != nil {
 		return title + " (glass broken)"
@@ -532,30 +534,12 @@ func (v View) unsent() string {
 	return "Nothing has been sent."
 }
 
-const (
-	// lineWidth is roughly the width of a line in Slack. maxGap is the run of whitespace that triggers a warning.
-	lineWidth = 80
-	maxGap    = 5 * lineWidth
-)
-
-// warnOfGap warns if text follows so much whitespace that an approver might not scroll to it.
+// warnOfGap is the warning for [describe.HasGap], or "".
 func (v View) warnOfGap() string {
-	for _, text := range []string{v.maskedBody(), v.Ticket.Justification} {
-		width := 0
-		for _, r := range strings.ReplaceAll(text, `\u3000`, "\u3000") {
-			switch {
-			case r == '\n':
-				width += lineWidth
-			case unicode.IsSpace(r):
-				width++
-			case width >= maxGap:
-				return ":warning: *This request contains a long run of whitespace.* Scroll down and read what follows it. "
-			default:
-				width = 0
-			}
-		}
+	if !describe.HasGap(v.Ticket) {
+		return ""
 	}
-	return ""
+	return ":warning: *This request contains a long run of whitespace.* Scroll down and read what follows it. "
 }
 
 // consequence says what approving does.

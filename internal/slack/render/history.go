@@ -37,6 +37,10 @@ func (v View) withHistory(blocks []slackgo.Block, above string) []slackgo.Block 
 func (v View) historyText(lines []describe.HistoryLine) string {
 	var out []string
 	for _, line := range lines {
+		if line.Text == describe.Duplicate {
+			out = append(out, describe.DuplicateOnCard)
+			continue
+		}
 		text := extid.ReplacePeople(mrkdwn(line.Text, roomLine/10), v.person)
 		if !line.At.IsZero() {
 			text += " " + date(line.At)

@@ -7,6 +7,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/account"
+	"countersign/internal/call/describe"
 	"countersign/internal/text/plural"
 )
 
@@ -60,6 +61,9 @@ func (v View) happened() string {
 	case approvals.Executing:
 		return ":hourglass_flowing_sand: " + v.approved() + " The call is being sent."
 	case approvals.Succeeded:
+		if account.Truncated(t) {
+			return ":warning: " + v.approved() + v.answer() + " " + describe.Truncated
+		}
 		return ":white_check_mark: " + v.approved() + v.answer()
 	case approvals.Failed:
 		return ":x: " + v.approved() + v.answer()

@@ -3,7 +3,6 @@ package render
 import (
 	"countersign/internal/actions/checks"
 	"countersign/internal/call/describe"
-	"countersign/internal/call/display"
 )
 
 // Limits on the lines of a body that is laid out on a card. A longer one gets a preview and must be read in the full
@@ -41,10 +40,4 @@ func (v View) obstacle() string {
 func (v View) withObstacle() View {
 	v.cachedObstacle = new(v.obstacle())
 	return v
-}
-
-// maskedBody returns the call's body with a marker in place of each hidden value.
-func (v View) maskedBody() string {
-	body, _ := display.Mask(v.Ticket).BodyText()
-	return string(body)
 }

@@ -11,6 +11,7 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/account"
 	"countersign/internal/call/describe"
 	"countersign/internal/text/plural"
 )
@@ -138,7 +139,7 @@ func RunEnded(v View, calls []approvals.Ticket) Message {
 	return v.threadMessage(blockRun, icon+v.runProgress(), heading, list...)
 }
 
-// runCallLines lists calls, first those that did not succeed. Equal lines are counted.
+// runCallLines lists calls, first those that did not succeed or whose response was cut. Equal lines are counted.
 func runCallLines(calls []approvals.Ticket) string {
 	calls = slices.Clone(calls)
 	slices.SortStableFunc(calls, func(a, b approvals.Ticket) int { return cmp.Compare(succeeded(a), succeeded(b)) })
@@ -167,7 +168,7 @@ func runCallLines(calls []approvals.Ticket) string {
 }
 
 func succeeded(t approvals.Ticket) int {
-	if t.State == approvals.Succeeded {
+	if t.State == approvals.Succeeded && !account.Truncated(t) {
 		return 1
 	}
 	return 0
@@ -176,6 +177,8 @@ func succeeded(t approvals.Ticket) int {
 func callResult(t approvals.Ticket) string {
 	switch {
 	case t.Result == nil || t.Result.Status == 0:
+	case account.Truncated(t):
+		return fmt.Sprintf("%d, %s", t.Result.Status, describe.TruncatedMark)
 	case t.MayHaveTakenEffect():
 		return fmt.Sprintf("%d, may have taken effect", t.Result.Status)
 	case t.State == approvals.Failed && t.Result.Status < http.StatusMultipleChoices:

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"countersign/db"
+	"countersign/internal/account"
 	"countersign/internal/call/describe"
 	"countersign/internal/text/termtext"
 	"countersign/internal/web/httpstream"
@@ -76,7 +77,7 @@ func (e Export) WriteCSV(ctx context.Context, w http.ResponseWriter, authorize f
 // ticketsHead names the values of [Row.csv].
 const ticketsHead = "ticket,created_at,title,caller,on_behalf_of,upstream,method,path,rule,justification," +
 	"approved_by,denied_by,approved_through,state,status,error,waited_seconds,finished_at," +
-	"send_state,may_have_been_made,finding,reason,query,requesters,report\r\n"
+	"send_state,may_have_been_made,finding,reason,query,requesters,report,result_truncated\r\n"
 
 func (r Row) csv() string {
 	var status, code, waited, finished, finding, report string
@@ -113,7 +114,7 @@ func (r Row) csv() string {
 		text(r.Call.Path), text(r.Plan.Rule), text(r.Justification), text(r.Approved), text(r.Denied), text(through), text(string(r.State)),
 		value(status), text(code), value(waited), value(finished),
 		text(string(r.Facts.SendState)), value(strconv.FormatBool(r.Facts.MayHaveBeenMade)), text(finding), text(r.Facts.Reason),
-		text(r.Facts.Query), text(r.Requesters), text(report),
+		text(r.Facts.Query), text(r.Requesters), text(report), value(strconv.FormatBool(account.Truncated(r.Ticket))),
 	}, ",") + "\r\n"
 }
 

@@ -91,10 +91,15 @@ func (f decideFlags) decide(env environment, verdict client.Verdict, question st
 		}
 		question = "Approve this call, and " + scope + "?"
 	}
+	style := styleFor(env, env.stderr)
+	shown := formatWarnings(style, t)
 	if !f.Yes {
-		if _, err := io.WriteString(env.stderr, formatCall(styleFor(env, env.stderr), t)); err != nil {
-			return err
-		}
+		shown = formatCall(style, t) + shown // a long body must not push the warnings off the screen
+	}
+	if _, err := io.WriteString(env.stderr, shown); err != nil {
+		return err
+	}
+	if !f.Yes {
 		yes, err := confirm(env, question)
 		if err != nil {
 			return withExitCode(err)
@@ -138,7 +143,7 @@ func (f remoteFlags) printState(env environment, t client.Ticket) error {
 		return printJSON(env, t.Raw)
 	}
 	p := stdoutStyle(env)
-	line := p.Bold(term.Line(t.ID)) + "  " + styledState(p, t.State)
+	line := p.Bold(term.Line(t.ID)) + "  " + styledState(p, t.State) + truncatedMark(t)
 	if s := t.Stage; s != nil && !t.Done && t.ApprovedAt == nil {
 		line += fmt.Sprintf(", stage %d of %d: %d of %d approvals", s.Index, s.Of, s.Have, s.Needed)
 	}
@@ -152,6 +157,14 @@ func (f remoteFlags) printState(env environment, t client.Ticket) error {
 	}
 	_, err := fmt.Fprintln(env.stdout, line)
 	return err
+}
+
+// formatWarnings formats the warnings of a ticket's card, one on each line.
+func formatWarnings(p term.Style, t client.Ticket) (text string) {
+	for _, warning := range t.Warnings {
+		text += p.Bad("Warning:") + " " + term.Line(warning) + "\n"
+	}
+	return text
 }
 
 // formatCall formats the ticket and the call exactly as it will be sent.

@@ -24,6 +24,7 @@ func TestReferencePageOfCommands(t *testing.T) {
 		exitNotDone:    "`--timeout` or a signal ended the wait. The ticket continues. With `--cancel-on-interrupt`, the cancel failed, or the call is still being sent.",
 		exitNotAllowed: "Not allowed, or not found.",
 		exitTampered:   "`audit verify` found a problem.",
+		exitTruncated:  "The printed body of a successful read, or of `--result`, is truncated. `submit --wait` of a write only warns, and exits with 0.",
 	} {
 		page.WriteString(manual.Row(strconv.Itoa(code), meaning))
 	}

@@ -20,12 +20,13 @@ import (
 
 // Exit codes of the commands that call a server, in addition to 0, 1 and 2. Scripts rely on them: see docs/reference/commands.md.
 const (
-	exitDenied     = 3 // the call was denied
-	exitEnded      = 4 // it expired, or was cancelled
-	exitUpstream   = 5 // the upstream returned a failure status, or was unreachable
-	exitUnknown    = 6 // the call may have been sent, and no response was seen
-	exitNotDone    = 7 // the wait ended before the ticket did
-	exitNotAllowed = 8 // unknown key or ticket, or not permitted
+	exitDenied     = 3  // the call was denied
+	exitEnded      = 4  // it expired, or was cancelled
+	exitUpstream   = 5  // the upstream returned a failure status, or was unreachable
+	exitUnknown    = 6  // the call may have been sent, and no response was seen
+	exitNotDone    = 7  // the wait ended before the ticket did
+	exitNotAllowed = 8  // unknown key or ticket, or not permitted
+	exitTruncated  = 10 // the response body that was printed is incomplete
 )
 
 // remoteHelp is appended to the help of every command that calls a server.
@@ -34,7 +35,8 @@ It is never part of the command line, which other users can read and the shell s
 In a directory that init wrote, both default to that installation's.
 
 Exit codes: 0 done, 1 other error, 2 wrong usage, 3 denied, 4 expired or cancelled, 5 failed
-upstream, 6 outcome unknown, 7 the wait ended first, 8 not allowed or not found.`
+upstream, 6 outcome unknown, 7 the wait ended first, 8 not allowed or not found, 10 the printed
+response is truncated.`
 
 // remoteFlags select the server and the key.
 type remoteFlags struct {

@@ -23,6 +23,7 @@ import (
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/db/dbtest"
+	"countersign/internal/call/describe"
 	"countersign/internal/concurrency/sleep"
 )
 
@@ -303,12 +304,50 @@ func TestE2ETruncatedResponseIsPrintedWithAWarning(t *testing.T) {
 	t.Parallel()
 	o := openOffice(t)
 	waited := o.run(t, "bot", "submit", "billing", "GET", "/long", "--wait")
+	require.Equal(t, exitTruncated, waited.code, waited.stderr)
 	require.Contains(t, waited.stderr.String(), "was truncated")
 	id := ticketID.FindString(o.run(t, "bot", "tickets").stdout.String())
 	later := o.run(t, "bot", "tickets", id, "--result")
-	require.Equal(t, 0, later.code, later.stderr)
+	require.Equal(t, exitTruncated, later.code, later.stderr)
 	require.Len(t, later.stdout.String(), 1<<20)
 	require.Contains(t, later.stderr.String(), "was truncated")
+	for _, args := range [][]string{{"tickets"}, {"tickets", id}, {"wait", id}} {
+		r := o.run(t, "bot", args...)
+		require.Equal(t, 0, r.code, r.stderr)
+		require.Contains(t, r.stdout.String(), describe.TruncatedMark, args)
+	}
+	require.Regexp(t, `result_truncated\s+.*,"?true"?\s+$`, o.run(t, "dora", "tickets", "--csv").stdout.String())
+
+	submit := []string{"submit", "billing", "POST", "/long", "--idempotency-key", "export-of-march-2026"}
+	id = ticketID.FindString(o.run(t, "bot", submit...).stdout.String())
+	o.approve(t, id)
+	written := o.run(t, "bot", append(submit, "--wait")...)
+	require.Equal(t, 0, written.code, "a script must not repeat a write")
+	require.Contains(t, written.stderr.String(), "was truncated")
+	require.Equal(t, exitTruncated, o.run(t, "bot", "wait", "--result", id).code)
+}
+
+func TestE2EApproveShowsTheCardsWarnings(t *testing.T) {
+	t.Parallel()
+	o := openOffice(t)
+	submit := func(body string) string {
+		return ticketID.FindString(o.run(t, "bot", "submit", "billing", "POST", "/refunds", "-d", body).stdout.String())
+	}
+	approve := func(id string) string {
+		r := o.run(t, "bo", "approve", id, "--yes", "--digest", o.digest(t, id))
+		require.Equal(t, 0, o.run(t, "bot", "wait", id).code)
+		return r.stderr.String()
+	}
+	first := submit(`{"a":1,"b":2}`)
+	require.Empty(t, approve(first))
+	second := submit(`{"b": 2, "a": 1}`)
+	for _, who := range []string{"bot", "ana"} {
+		shown := o.run(t, who, "tickets", second, "--json").stdout.String()
+		require.Contains(t, shown, second)
+		require.NotContains(t, shown, "same call", who)
+	}
+	require.Equal(t, "Warning: "+describe.Duplicate+".\n", approve(second))
+	require.Regexp(t, "Warning: The same call was already sent on .*"+first, approve(submit(`{"a":1,"b":2}`)))
 }
 
 func TestE2EWhatIsNotAllowedIsExitCode8(t *testing.T) {

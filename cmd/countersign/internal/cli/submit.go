@@ -64,7 +64,7 @@ func (c submitCmd) Run(env environment) error {
 	if call.IdempotencyKey == "" {
 		call.IdempotencyKey = rand.Text()
 	}
-	to := follower{withdraw: c.CancelOnInterrupt, json: c.JSON, lines: env.stderr, body: !c.JSON}
+	to := follower{withdraw: c.CancelOnInterrupt, json: c.JSON, lines: env.stderr, body: !c.JSON, submitted: true}
 	ctx, stop := to.lasting(env.ctx) // only a submit that returns has a ticket to withdraw
 	defer stop()
 	t, err := remote.Submit(ctx, call)
@@ -105,7 +105,7 @@ func (c submitCmd) repeatable(err error, key string) error {
 // printSubmitted prints the new ticket and how to follow it.
 func printSubmitted(env environment, t client.Ticket) error {
 	p := stdoutStyle(env)
-	lines := p.Bold(t.ID) + "  " + styledState(p, t.State) + "\n" + term.Line(t.Target()) + "\n"
+	lines := p.Bold(t.ID) + "  " + styledState(p, t.State) + truncatedMark(t) + "\n" + term.Line(t.Target()) + "\n"
 	if len(t.WaitingFor) > 0 {
 		lines += "waits for " + term.Line(listPeople(t.WaitingFor, t.Names)) + "\n"
 	}

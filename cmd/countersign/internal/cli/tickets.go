@@ -14,6 +14,7 @@ import (
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/internal/account"
+	"countersign/internal/call/describe"
 	"countersign/internal/text/duration"
 	"countersign/internal/text/plural"
 	"countersign/internal/text/termtext"
@@ -71,7 +72,10 @@ func (c ticketsCmd) Run(env environment) error {
 		if err != nil {
 			return withExitCode(err)
 		}
-		return printBody(env, result)
+		if err := printBody(env, result); err != nil || !result.Truncated {
+			return err
+		}
+		return errTruncated
 	case c.ID != "":
 		return c.one(env, remote)
 	}
@@ -86,7 +90,7 @@ func (c ticketsCmd) one(env environment, remote *client.Client) error {
 	if c.JSON {
 		return printJSON(env, t.Raw)
 	}
-	_, err = io.WriteString(env.stdout, formatTicket(stdoutStyle(env), t))
+	_, err = io.WriteString(env.stdout, formatTicket(stdoutStyle(env), t)+formatWarnings(stdoutStyle(env), t))
 	return err
 }
 
@@ -169,7 +173,7 @@ func ticketRow(t client.Ticket, now time.Time) []string {
 		call = cmp.Or(t.Summary.Title, call)
 	}
 	return []string{
-		term.Line(t.ID), term.Line(string(t.State)), duration.OneUnit(now.Sub(t.CreatedAt)), term.Truncate(askedBy(t), 48), term.Truncate(call, 60), term.Truncate(t.Justification, 50),
+		term.Line(t.ID), term.Line(string(t.State)) + truncatedMark(t), duration.OneUnit(now.Sub(t.CreatedAt)), term.Truncate(askedBy(t), 48), term.Truncate(call, 60), term.Truncate(t.Justification, 50),
 		sendWord(t), term.Truncate(listPeople(t.Requesters, t.Names), 40), term.Truncate(listPeople(t.Approvers, t.Names), 40), term.Truncate(t.Reason, 60),
 	}
 }
@@ -289,11 +293,19 @@ func formatTicket(p term.Style, t client.Ticket) string {
 }
 
 func stateLine(t client.Ticket) string {
-	out := term.Line(string(t.State))
+	out := term.Line(string(t.State)) + truncatedMark(t)
 	if t.CancelRequestedAt != nil && !t.Done {
 		out += ", cancel requested"
 	}
 	return out
+}
+
+// truncatedMark returns the remark after the state of a success whose response was cut, or "".
+func truncatedMark(t client.Ticket) string {
+	if !t.ResultTruncated {
+		return ""
+	}
+	return ", " + describe.TruncatedMark
 }
 
 func formatLocal(at time.Time) string { return at.Local().Format("2006-01-02 15:04:05 MST") }

@@ -10,6 +10,7 @@ import (
 
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
+	"countersign/internal/call/describe"
 	"countersign/internal/deadline"
 )
 
@@ -58,6 +59,8 @@ type follower struct {
 	lines io.Writer
 	// At the end, json prints the ticket and body prints the upstream's response.
 	json, body bool
+	// submitted means that this command made the call, so that running it again would repeat the call.
+	submitted bool
 }
 
 // follow prints a ticket's events until it is done or the wait times out.
@@ -110,6 +113,9 @@ func (to follower) end(ctx context.Context, env environment, remote *client.Clie
 			if err := printBody(env, result); err != nil {
 				return err
 			}
+			if result.Truncated && t.State == client.Succeeded && to.safeToRepeat(t) {
+				return errTruncated
+			}
 		case keyRejected(err):
 			return to.endWithoutKey(env, t)
 		case !errors.Is(err, client.ErrNoResult):
@@ -118,6 +124,20 @@ func (to follower) end(ctx context.Context, env environment, remote *client.Clie
 	}
 	return withExitCode(t.Err())
 }
+
+// safeToRepeat reports whether a script may run the command again after an error.
+func (to follower) safeToRepeat(t client.Ticket) bool {
+	if !to.submitted {
+		return true
+	}
+	if !t.ResultTruncated { // an older server does not say which calls read
+		return t.Method == http.MethodGet
+	}
+	return t.Reads
+}
+
+// errTruncated ends a command after [printBody] has warned.
+var errTruncated error = codedError{reportedError{errors.New(describe.TruncatedMark)}, exitTruncated}
 
 func keyRejected(err error) bool {
 	problem, ok := errors.AsType[*client.ProblemError](err)

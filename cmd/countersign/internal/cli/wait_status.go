@@ -10,6 +10,7 @@ import (
 
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
+	"countersign/internal/call/describe"
 )
 
 // styleFor turns colours on if w is a terminal.
@@ -138,6 +139,9 @@ func describeOutcome(e client.Event) string {
 			out = "accepted"
 		}
 		out += fmt.Sprintf(": the upstream returned %d after %d ms", r.Status, r.DurationMS)
+		if r.Truncated {
+			out += ", " + describe.TruncatedMark
+		}
 	}
 	if e.Data.SupersededBy != "" {
 		out += ", superseded by " + e.Data.SupersededBy

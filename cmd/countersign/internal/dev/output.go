@@ -263,6 +263,8 @@ func describeDecision(d approvals.Data) string {
 
 func describeOutcome(d approvals.Data) string {
 	switch {
+	case d.Result != nil && d.Result.Truncated:
+		return fmt.Sprintf("the upstream returned %d in %d ms, response truncated", d.Result.Status, d.Result.DurationMS)
 	case d.Result != nil:
 		return fmt.Sprintf("the upstream returned %d in %d ms", d.Result.Status, d.Result.DurationMS)
 	case d.Problem != nil:
