@@ -99,6 +99,13 @@ func (v *visit) batchList(ctx context.Context, outlines []approvals.Ticket) (bat
 		ids = append(ids, t.ID)
 	}
 	tickets, err := v.c.Store.TicketsByID(ctx, ids)
+	if err != nil {
+		return list, err
+	}
+	histories, err := actions.Histories(ctx, v.c.Store, v.config, v.name, tickets)
+	if err != nil {
+		return list, err
+	}
 	amounts.Sort(tickets)
 	rows := make([]render.Row, len(tickets))
 	for i, t := range tickets {
@@ -113,10 +120,7 @@ func (v *visit) batchList(ctx context.Context, outlines []approvals.Ticket) (bat
 		row := rows[i]
 		_, notice := row.Lines()
 		facts, lines := render.OwnFacts(row, shared)
-		h, err := v.history(t) //nolint:contextcheck // the visit has the request's context
-		if err != nil {
-			return list, err
-		}
+		h := histories[t.ID]
 		if h.Duplicate {
 			notice = describe.Duplicate + ". " + notice
 		}
@@ -128,7 +132,7 @@ func (v *visit) batchList(ctx context.Context, outlines []approvals.Ticket) (bat
 			Value: fmt.Sprintf("%s %d %s %s", t.ID, t.Stage, t.Digest, row.Proof()),
 		})
 	}
-	return list, err
+	return list, nil
 }
 
 // selection is a parsed checkbox value.

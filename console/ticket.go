@@ -185,7 +185,7 @@ func (v *visit) showTicket(status int, t approvals.Ticket, typed form, notice, t
 		return err
 	}
 	page.Notice, page.Trouble = notice, trouble
-	history, err := v.history(t)
+	history, err := actions.History(v.ctx(), v.c.Store, v.config, v.name, t)
 	if err != nil {
 		return err
 	}

@@ -40,10 +40,6 @@ func (c *Config) decidesSpelling(r route, q *cel.Input, path []string) bool {
 		return false
 	}
 	path = r.path.Respell(c.conditionSpelling(r.rule, q, path))
-	upstream, _ := c.Upstream(q.Call.Upstream)
-	if upstream.Protocol != ProtocolMCP {
-		q.Operation = upstream.api().Describe(q.Call, path, q.Reading())
-	}
 	if !c.matchesExactly(r.rule, q, path) {
 		return false
 	}

@@ -29,7 +29,7 @@ func TestAllowRuleAddsOnlyItsSuccessToOtherReadings(t *testing.T) {
 		{match: `{path: "/refunds/{id}", when: 'vars.id == "7"'}`, path: "/Refunds/7/", adds: true},
 		{preset: "gitlab", match: `{path: /a/refunds}`, path: "/a%2FRefunds", adds: true},
 		{preset: "gitlab", match: `{path: /a%2Fb}`, path: "/a/b", adds: true},
-		{preset: "stripe", match: `{upstream: api, operation: [refunds.create]}`, path: "/v1/Refunds/", adds: true},
+		{preset: "stripe", match: `{upstream: api, path: /v1/refunds, operation: [refunds.create]}`, path: "/v1/Refunds/", adds: true},
 		{match: `{path: /refunds}`, path: "/charges/"},
 		{match: `{path: /refunds, methods: [PUT]}`, path: "/refunds/"},
 		{match: `{path: /refunds, when: 'body.amount < 5'}`, path: "/refunds/"},
