@@ -6,16 +6,12 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"io"
-	"strings"
-	"time"
 
 	"github.com/golang-migrate/migrate/v4"
 	"github.com/golang-migrate/migrate/v4/database"
 	pgxmigrate "github.com/golang-migrate/migrate/v4/database/pgx/v5"
 	"github.com/golang-migrate/migrate/v4/source/iofs"
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"countersign/internal/postgres/dbaccess"
@@ -68,15 +64,10 @@ func MigrateTo(ctx context.Context, url string, version int) (from, to int, err 
 	if err != nil {
 		return 0, 0, err
 	}
-	if version == 0 {
-		err = m.Down()
-	} else if from < version || version != migrations.Latest {
+	if from < version || version != migrations.Latest {
 		err = migrateWithRetry(ctx, m, from, version)
 	}
 	if err != nil && !errors.Is(err, migrate.ErrNoChange) {
-		if version < from {
-			clearDirty(m, 1)
-		}
 		return from, from, fmt.Errorf("migrate from %d to %d: %w", from, version, withoutSQL(err))
 	}
 	if to, err = currentVersion(m); err != nil {
@@ -103,33 +94,6 @@ func withPgx(conn *sql.Conn, f func(*pgx.Conn) error) error {
 	})
 }
 
-const (
-	// lockWait is how long a step waits for a table lock. Every later query, even a read, queues behind it.
-	// Postgres needs a second to cancel a conflicting vacuum.
-	lockWait = "2s"
-	// lockPause is the pause between two attempts, and lockRetryTimeout the limit for all of them.
-	lockPause, lockRetryTimeout = time.Second, time.Minute
-)
-
-// migrateWithRetry migrates, and retries a step whose table is locked by something slow, such as a backup.
-func migrateWithRetry(ctx context.Context, m *migrate.Migrate, from, to int) error {
-	ctx, cancel := context.WithTimeout(ctx, lockRetryTimeout)
-	defer cancel()
-	for {
-		err := m.Migrate(uint(to))
-		var pg *pgconn.PgError
-		if from > to || !errors.As(withoutSQL(err), &pg) || pg.Code != "55P03" {
-			return err
-		}
-		clearDirty(m, -1)
-		select {
-		case <-time.NewTimer(lockPause).C:
-		case <-ctx.Done():
-			return fmt.Errorf("%w: a table stays locked, perhaps by a backup or a report; migrate again when that has ended", withoutSQL(err))
-		}
-	}
-}
-
 // lockMigrations takes the lock that serializes migrations. The library's own lock covers only one
 // run: reading the version outside it would mistake another process's dirty mark for a failure.
 func lockMigrations(ctx context.Context, db *sql.DB) (*sql.Conn, error) {
@@ -153,24 +117,11 @@ func migrator(conn *sql.DB) (*migrate.Migrate, error) {
 	if err != nil {
 		return nil, fmt.Errorf("prepare migrations: %w", err)
 	}
-	m, err := migrate.NewWithInstance("iofs", source, "pgx5", rollbackDriver{target})
+	m, err := migrate.NewWithInstance("iofs", source, "pgx5", &stepDriver{Driver: target})
 	if err != nil {
 		return nil, fmt.Errorf("prepare migrations: %w", err)
 	}
 	return m, nil
-}
-
-// rollbackDriver rolls back the transaction that a failed step began. The library leaves it open, and can then neither
-// release its lock nor clear the dirty mark.
-type rollbackDriver struct{ database.Driver }
-
-// Run runs one migration step.
-func (d rollbackDriver) Run(step io.Reader) error {
-	err := d.Driver.Run(step)
-	if err != nil {
-		_ = d.Driver.Run(strings.NewReader("ROLLBACK")) // if this fails, the connection is closed and the transaction has ended
-	}
-	return err
 }
 
 // withoutSQL removes the step's full SQL, which the library includes in its errors.
@@ -178,6 +129,9 @@ func withoutSQL(err error) error {
 	var step database.Error
 	if errors.As(err, &step) && step.OrigErr != nil {
 		return step.OrigErr
+	}
+	if mark, ok := errors.AsType[*database.Error](err); ok && mark.OrigErr != nil {
+		return mark.OrigErr
 	}
 	return err
 }

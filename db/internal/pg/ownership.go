@@ -23,7 +23,7 @@ func transferOwnership(ctx context.Context, conn *pgx.Conn, version int) error {
 	if version < ownedSince {
 		return nil
 	}
-	if err := Retry(ctx, func() error { return dbaccess.TransferOwnership(ctx, conn) }); err != nil {
+	if err := retryLockConflicts(ctx, func() error { return dbaccess.TransferOwnership(ctx, conn) }); err != nil {
 		return fmt.Errorf("transfer the schema to %s: %w", OwnerRole, err)
 	}
 	return nil
