@@ -53,8 +53,8 @@ func ReadAccess(ctx context.Context, conn Conn) (Access, error) {
 }
 
 // Restrict revokes CONNECT from PUBLIC and grants it to this installation's logins, and returns
-// messages for the operator. logins are the ones that the operator named. fresh means that the
-// database was just created.
+// messages for the operator, which also name the other [Grantees]. logins are the ones that the
+// operator named. fresh means that the database was just created.
 func Restrict(ctx context.Context, conn Conn, logins []string, fresh bool) ([]string, error) {
 	a, err := ReadAccess(ctx, conn)
 	if err != nil {
@@ -74,7 +74,11 @@ func Restrict(ctx context.Context, conn Conn, logins []string, fresh bool) ([]st
 		messages = append(messages, "warning: this installation's logins can read other Countersign databases on this server: "+
 			Summary(a.OpenOthers)+". Run countersign migrate --login NAME on each of them.")
 	}
-	return messages, nil
+	grantees, err := Grantees(ctx, conn)
+	for _, g := range grantees {
+		messages = append(messages, "warning: "+g.Warning()+"; "+g.Advice())
+	}
+	return messages, err
 }
 
 // plan decides which statements to run. It never guesses which installation a login belongs to:

@@ -170,3 +170,54 @@ func TestE2EMigrateLocksNoLoginOutOfTwoExistingInstallations(t *testing.T) {
 	_, err := queryText(t, s.url(t, "gate_b", "a"), countTickets)
 	require.ErrorContains(t, err, "permission denied for database")
 }
+
+// printedRevokes returns the SQL in the warnings about other roles.
+func printedRevokes(output string) (sql string) {
+	for line := range strings.Lines(output) {
+		_, statements, _ := strings.Cut(line, "run this as the login that migrates: ")
+		sql += statements
+	}
+	return sql
+}
+
+func TestE2EMigrateAndDoctorPrintARevokeThatWorks(t *testing.T) {
+	t.Parallel()
+	const odd = `"Data  ""Team""; 100%s"`
+	s := newPrivateServer(t, `CREATE ROLE migrator LOGIN CREATEROLE PASSWORD 'secret'; CREATE ROLE anon; CREATE ROLE "PUBLIC"; CREATE ROLE `+odd,
+		`CREATE DATABASE a OWNER migrator`, `CREATE DATABASE fresh OWNER migrator`)
+	admin := s.url(t, "", "a")
+	migrator := s.url(t, "migrator", "a")
+	for _, database := range []string{"a", "fresh"} {
+		runSQL(t, s.url(t, "", database), `ALTER SCHEMA public OWNER TO migrator`)
+	}
+	require.NotContains(t, s.migrate(t, "migrator", "fresh"), "warning")
+
+	for _, kind := range []string{"TABLES", "FUNCTIONS", "SEQUENCES"} { // as Supabase does
+		runSQL(t, migrator, `ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT ALL ON `+kind+` TO migrator, anon`)
+	}
+	runSQL(t, migrator, `CREATE TABLE orders (id int); CREATE FUNCTION total() RETURNS int SECURITY DEFINER LANGUAGE sql AS 'SELECT 1'`)
+	require.Contains(t, s.migrate(t, "migrator", "a"), "warning: anon has privileges")
+	runSQL(t, admin, `CREATE ROLE gate`+serviceRoles+`;
+		GRANT EXECUTE ON FUNCTION prepare_months, audit.person TO PUBLIC;
+		GRANT SELECT (body) ON calls TO "PUBLIC";
+		ALTER DEFAULT PRIVILEGES FOR ROLE countersign_owner GRANT SELECT ON TABLES TO anon;
+		ALTER DEFAULT PRIVILEGES FOR ROLE countersign_owner IN SCHEMA public GRANT SELECT ON TABLES TO `+odd+`;
+		GRANT SELECT ON tickets, audit.tickets TO `+odd+` WITH GRANT OPTION;
+		SET ROLE `+odd+`; GRANT SELECT ON tickets TO PUBLIC`)
+	doctor := func() string {
+		return command(t, servingEnv(s.url(t, "gate", "a")), "doctor", "--config", settings{}.file(t), "--only", "database").stdout.String()
+	}
+	sql := printedRevokes(s.migrate(t, "migrator", "a", "--login", "gate"))
+	require.Equal(t, sql, printedRevokes(doctor()))
+
+	runSQL(t, migrator, sql)
+	runSQL(t, admin, `SELECT prepare_months(12)`)
+	requireText(t, admin, `SELECT string_agg(pg_describe_object(classid, objid, objsubid), ', ' ORDER BY objid) FROM pg_shdepend
+		WHERE refobjid IN ('anon'::regrole, '"PUBLIC"'::regrole, '`+odd+`'::regrole) AND classid IN ('pg_class'::regclass, 'pg_proc'::regclass)`,
+		"table orders, function total()")
+	requireText(t, admin, `SELECT string_agg(proname, ', ') FROM pg_proc WHERE prosecdef AND has_function_privilege('anon', oid, 'EXECUTE')`, "total")
+	requireText(t, admin, `SELECT has_table_privilege('anon', 'tickets', 'SELECT, UPDATE')::text`, "false")
+	require.Empty(t, s.migrate(t, "migrator", "a"))
+	require.NotContains(t, doctor(), "REVOKE")
+	serve(t, s.url(t, "gate", "a"), settings{}.file(t)).submit(t, map[string]any{"upstream": "billing", "method": "PUT", "path": "/customers/42"})
+}

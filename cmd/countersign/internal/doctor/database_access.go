@@ -2,7 +2,6 @@ package doctor
 
 import (
 	"context"
-	"strings"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
@@ -28,7 +27,6 @@ func (d *doctor) checkAccess(ctx context.Context, pool *pgxpool.Pool) {
 		d.fail("cannot list the other grantees: "+err.Error(), "")
 	}
 	for _, g := range grantees {
-		d.warn(g.Role+" has privileges that the migrations did not grant",
-			"unless that is intended: REVOKE ALL ON "+strings.Join(g.Relations, ", ")+" FROM "+g.Role)
+		d.warn(g.Warning(), g.Advice())
 	}
 }
