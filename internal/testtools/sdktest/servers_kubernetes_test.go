@@ -109,6 +109,8 @@ func TestKubernetesServer(t *testing.T) { //nolint:paralleltest // the subtests 
 	c.forEachLateApproval(t, "ApplyRollBackApply", in, c.applyRollBackApply)
 	c.forEachLateApproval(t, "TofuApplyRollBackApply", in, c.tofuApplyRollBackApply)
 
+	t.Run("PreviewAgreesWithTheCluster", c.previewAgrees)
+
 	in.rules, in.late = []string{allowedByName}, "send"
 	c.with(t, "Held", in, func(t *testing.T) { runHeld(t, c.gate, c) })
 	in.hold, in.settings = "1s", []string{"timeout: " + clusterTimeout.String(), "idle_timeout: 5m"}
@@ -138,6 +140,50 @@ func (c cluster) deleteNamesTheObject(t *testing.T) {
 	cards, _ = c.costs(t, 1, "kubectl delete deployment web --namespace prod")
 	require.Contains(t, cards[0].text, "Delete deployment web in prod")
 	require.Empty(t, c.run(t, c.direct+"kubectl get deployments --namespace prod --output name"))
+}
+
+const deploymentWithSidecar = `
+apiVersion: apps/v1
+kind: Deployment
+metadata: {name: shop}
+spec:
+  selector: {matchLabels: {app: shop}}
+  template:
+    metadata: {labels: {app: shop}}
+    spec:
+      containers:
+        - {name: web, image: "web:1", securityContext: {runAsNonRoot: true}}
+        - {name: sidecar, image: "sidecar:1"}
+`
+
+// previewAgrees changes one container with each kind of patch. Only a merge patch removes what it leaves out.
+func (c cluster) previewAgrees(t *testing.T) {
+	t.Helper()
+	const path = `"/apis/apps/v1/namespaces/{namespace}/deployments/{name}"`
+	c.serve(t, install{recipe: "kubernetes", server: c.upstream.URL, rules: []string{
+		"{name: previewed, match: {methods: [PATCH], path: " + path + "}, preview: {path: " + path + "}, stages: [{name: one, need: [{from: [bo], approvals: 1}]}]}",
+	}})
+	c.run(t, c.direct+"kubectl create --filename "+writeFile(t, "shop.yaml", []byte(deploymentWithSidecar)))
+	containers := func() string {
+		return c.run(t, c.direct+"kubectl get deployment shop --output 'jsonpath={..containers[*].image} {..runAsNonRoot}'")
+	}
+	spec := func(image string) string {
+		return `"spec":{"template":{"spec":{"containers":[{"name":"web","image":"` + image + `"}]}}}`
+	}
+	for i, script := range []string{
+		"kubectl set image deployment/shop web=web:2",
+		`kubectl patch deployment shop --type json --patch '[{"op":"replace","path":"/spec/template/spec/containers/0/image","value":"web:3"}]'`,
+		`kubectl apply --server-side --force-conflicts --filename - <<<'{"apiVersion":"apps/v1","kind":"Deployment","metadata":{"name":"shop"},` + spec("web:4") + "}'",
+	} {
+		cards, _ := c.costs(t, 1, script)
+		require.Equal(t, fmt.Sprintf("web:%d sidecar:1 true", i+2), containers())
+		require.Contains(t, cards[0].text, "cannot be compared")
+		require.NotRegexp(t, `\((removed|left out)\)`, cards[0].text)
+	}
+	cards, _ := c.costs(t, 1, `kubectl patch deployment shop --type merge --patch '{"metadata":{},`+spec("web:5")+"}'")
+	require.Equal(t, "web:5", strings.TrimSpace(containers()))
+	require.Regexp(t, `(?s)"web:4" → "web:5".*securityContext.*\(left out\).*sidecar.*\(removed\)`, cards[0].text)
+	require.NotContains(t, cards[0].text, "→ {}")
 }
 
 func (c cluster) secretStaysOutOfSlack(t *testing.T) {

@@ -1,23 +1,33 @@
 package objectdiff
 
-// maxAligned bounds the lists that are compared by their items, because that takes quadratic time. Longer ones are
-// compared by position.
+// maxAligned bounds the lists whose items are paired by likeness, because that takes quadratic time. In longer ones,
+// items without a key are paired by position.
 const maxAligned = 1000
 
-// pair has the indexes of an old item, and of the item that it has become.
-type pair struct{ before, after int }
+// align gives the items of two lists their partners. An item without one is removed or inserted.
+func align(before, after []*node) {
+	pairByKey(before, after, true)
+	pairInOrder(before, after) // where a key repeats, the neighbours say which item is which
+	pairByKey(before, after, false)
+}
 
-// align pairs the items of two lists, in order, so that the pairs are as alike as possible. The other items are removed
-// or inserted.
-func align(before, after []*node) (pairs []pair) {
+// pair makes two items partners, unless they are known to be different items.
+func pair(a, b *node) {
+	if likeness(a, b) != scoreNever {
+		a.partner, b.partner = b, a
+	}
+}
+
+// pairInOrder pairs items without changing their order, so that the pairs are as alike as possible.
+func pairInOrder(before, after []*node) {
 	n, m := len(before), len(after)
 	byPosition := max(n, m) > maxAligned
 	start := 0
-	for ; start < min(n, m) && (byPosition || before[start].id == after[start].id); start++ {
-		pairs = append(pairs, pair{start, start})
+	for ; start < min(n, m) && (byPosition || likeness(before[start], after[start]) == scoreEqual); start++ {
+		pair(before[start], after[start])
 	}
 	if start == min(n, m) {
-		return pairs
+		return
 	}
 	// best[i][j] is the highest score for the items from start+i and start+j on.
 	best := make([][]int32, n-start+1)
@@ -33,7 +43,7 @@ func align(before, after []*node) (pairs []pair) {
 	for i, j := 0, 0; i < n-start && j < m-start; {
 		switch best[i][j] {
 		case paired(i, j):
-			pairs = append(pairs, pair{start + i, start + j})
+			pair(before[start+i], after[start+j])
 			i, j = i+1, j+1
 		case best[i+1][j]:
 			i++
@@ -41,21 +51,24 @@ func align(before, after []*node) (pairs []pair) {
 			j++
 		}
 	}
-	return pairs
 }
 
 // The scores of a pair. An equal one outweighs several that only share members. Items with different keys are never paired.
-const scoreEqual, scoreSameKey, scoreSimilar, scoreOther, scoreOtherKey = 10_000, 5000, 1000, 1, -1
+const scoreEqual, scoreSameKey, scoreSimilar, scoreOther, scoreNever = 10_000, 5000, 1000, 1, -1
 
 func likeness(a, b *node) int32 {
 	score := int32(scoreOther)
-	switch keyed := a.keyRank > 0 && a.keyRank == b.keyRank; {
+	switch keyA, keyB := sharedKey(a, b); {
+	case a.partner == b:
+		return scoreEqual
+	case a.partner != nil || b.partner != nil:
+		return scoreNever
 	case a.id == b.id:
 		return scoreEqual
-	case keyed && a.key == b.key:
+	case keyA != nil && keyA.id == keyB.id:
 		score = scoreSameKey
-	case keyed:
-		return scoreOtherKey
+	case keyA != nil:
+		return scoreNever
 	}
 	shared := 0
 	for x, y := a.parts, b.parts; len(x) > 0 && len(y) > 0; {

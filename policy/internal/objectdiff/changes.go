@@ -12,9 +12,9 @@ import (
 
 // Changes compares the body of a call with its object. Both must be redacted already. A redacted field of the body
 // counts as changed, and comes last. A value that is added or removed is one change, whatever it contains. An item has its
-// new index, or one such as [was 3] if it is removed.
+// new index, or one such as [was 3] if it is removed. A new order of items with keys is one change.
 //
-// Changes returns false unless the call is a PUT or PATCH of JSON or a form. It also returns false if either side has too
+// Changes returns false unless the call has one of the knownFormats. It also returns false if either side has too
 // many fields, or if the query may override a field of the body.
 func Changes(old Object, call approvals.Call) (out []approvals.FieldChange, ok bool) {
 	r := request.Read(call)
@@ -23,10 +23,10 @@ func Changes(old Object, call approvals.Call) (out []approvals.FieldChange, ok b
 		return nil, false
 	}
 	before, patch := jsonTree(old.text), call.Method == "PATCH"
-	if before.kind != sent.kind || patch && sent.kind == list { // that would be a list of operations
+	if before.kind != sent.kind || patch && hasOperations(before, sent) {
 		return nil, false
 	}
-	c := comparison{form: r.IsForm(), ids: make(map[string]int)}
+	c := comparison{form: r.IsForm(), merge: r.MediaType() == mergePatch, ids: make(map[string]int)}
 	c.identify(before)
 	c.identify(sent)
 	if sent.kind == list {
@@ -34,12 +34,15 @@ func Changes(old Object, call approvals.Call) (out []approvals.FieldChange, ok b
 	} else {
 		c.objects("", before, sent, patch)
 	}
+	if c.unclear {
+		return nil, false
+	}
 	return append(c.out, c.hidden...), true
 }
 
 func sentTree(r *request.Reading, call approvals.Call) (*node, bool) {
 	switch {
-	case call.Method != "PUT" && call.Method != "PATCH":
+	case !knownFormat(r, call):
 	case r.IsForm():
 		return formTree(call.Body)
 	case r.IsJSON():
@@ -52,8 +55,11 @@ func sentTree(r *request.Reading, call approvals.Call) (*node, bool) {
 
 // comparison collects the changes of one call.
 type comparison struct {
-	form bool
-	ids  map[string]int
+	// form is set for a form, and merge for a JSON Merge Patch (RFC 7396).
+	form, merge bool
+	// unclear is set if servers differ on what a part of the body means.
+	unclear bool
+	ids     map[string]int
 	// hidden has the changes of which neither side can be read, and out the others.
 	out, hidden []approvals.FieldChange
 }
@@ -64,9 +70,6 @@ func (c *comparison) idOf(key string) int {
 	}
 	return c.ids[key]
 }
-
-// keyNames are the members that say which item of a list an object is. A later one is preferred.
-var keyNames = []string{`"key"`, `"name"`, `"sid"`, `"id"`}
 
 // identify gives a value and all values in it their ids, so that comparing two of them takes one step.
 func (c *comparison) identify(n *node) {
@@ -83,9 +86,7 @@ func (c *comparison) identify(n *node) {
 		part := item.id
 		if n.kind == object {
 			part = c.idOf(n.names[i] + ":" + strconv.Itoa(item.id))
-			if rank := slices.Index(keyNames, strings.ToLower(n.names[i])) + 1; rank > n.keyRank && item.kind == 0 {
-				n.key, n.keyRank = part, rank
-			}
+			n.noteKey(n.names[i], item)
 		}
 		n.parts = append(n.parts, part)
 	}
@@ -109,14 +110,19 @@ func (c *comparison) changed(name string, before, after *node) {
 	}
 }
 
-// values compares two values, of which either may be nil. With patch, a member that is left out stays.
+// values compares a value of the body with the old one, which may be nil. With patch, a member that is left out stays.
 func (c *comparison) values(name string, before, after *node, patch bool) {
 	switch {
-	case before == nil || after == nil || before.kind != after.kind:
+	case before == nil && c.merge && patch && after.text == "null": // there is nothing to remove
+	case before == nil:
+		c.changed(name, nil, after)
+	case c.form && before.kind == list && after.kind != list && after.text != `""`: // as in tags=a&tags=b, or items[2][n]=1
+		c.unclear = true
+	case before.kind != after.kind:
 		c.changed(name, before, after)
 	case after.kind == list:
 		c.lists(name, before, after)
-	case after.kind == object && (len(after.items) > 0 || !patch): // servers differ on a PATCH with {}
+	case after.kind == object && (len(after.items) > 0 || !patch || c.merge): // servers differ on any other PATCH with {}
 		c.objects(name, before, after, patch)
 	case before.id != after.id || after.text == redacted:
 		c.changed(name, before, after)
@@ -155,18 +161,22 @@ func (c *comparison) member(parent, quoted string) string {
 
 // lists compares two lists. A call replaces a list whole, so what its items leave out is removed.
 func (c *comparison) lists(name string, before, after *node) {
-	i, j := 0, 0
-	at := func(index int) string { return name + "[" + strconv.Itoa(index) + "]" }
-	for _, p := range append(align(before.items, after.items), pair{len(before.items), len(after.items)}) {
-		for ; i < p.before; i++ {
+	align(before.items, after.items)
+	i := 0
+	listRemoved := func() {
+		for ; i < len(before.items) && before.items[i].partner == nil; i++ {
 			c.changed(name+"[was "+strconv.Itoa(i)+"]", before.items[i], nil)
 		}
-		for ; j < p.after; j++ {
-			c.changed(at(j), nil, after.items[j])
+	}
+	listRemoved()
+	for j, item := range after.items {
+		c.values(name+"["+strconv.Itoa(j)+"]", item.partner, item, false)
+		if item.partner != nil {
+			i++
+			listRemoved()
 		}
-		if i < len(before.items) {
-			c.values(at(j), before.items[i], after.items[j], false)
-			i, j = i+1, j+1
-		}
+	}
+	if was, is := newOrder(before.items, after.items); was != nil {
+		c.changed(strings.TrimSpace(name+" (order)"), was, is)
 	}
 }

@@ -29,8 +29,10 @@ type node struct {
 	// id is the same for equal values, and parts has such an id for each item, sorted. [comparison.identify] sets them.
 	id    int
 	parts []int
-	// key is the part with the best of the keyNames, and keyRank counts its place there from 1. Both are 0 without one.
-	key, keyRank int
+	// keys has an object's value for each of the keyNames, or nil.
+	keys [len(keyNames)]*node
+	// partner is the same item in the other list, or nil if the item is added or removed. [align] sets it.
+	partner *node
 }
 
 func (n *node) add(name string, item *node) {
@@ -109,7 +111,7 @@ func formTree(body []byte) (*node, bool) {
 	root := &node{kind: object}
 	for _, f := range fields {
 		steps := strings.Split(strings.ReplaceAll(f.Name, "]", ""), "[")
-		if len(steps) > maxFormDepth {
+		if len(steps) > maxFormDepth || strings.Contains(f.Name, "[][") { // servers differ on where such an item ends
 			return nil, false
 		}
 		parent := root
