@@ -1,6 +1,8 @@
 package console
 
 import (
+	"strings"
+
 	"countersign/approvals"
 	"countersign/internal/call/describe"
 )
@@ -13,7 +15,8 @@ func (v *visit) withPreview(t approvals.Ticket) approvals.Ticket {
 // previewView is the preview on a ticket's sheet. Its texts are not escaped yet.
 type previewView struct {
 	*approvals.Preview
-	// Waiting is set until the preview has been read. Note says what happens if the object changes.
+	// Waiting is set until the preview has been read. Note says if the body was not compared, and what happens if the
+	// object changes.
 	Waiting bool
 	Note    string
 	// Creates is set if there is no object, because the call creates it.
@@ -25,7 +28,8 @@ func previewOf(t approvals.Ticket) *previewView {
 	if t.ShownPreview() == nil && !t.AwaitsPreview() {
 		return nil
 	}
-	return &previewView{Preview: t.ShownPreview(), Waiting: t.AwaitsPreview(), Note: t.PreviewNote(), Creates: t.CreatesObject()}
+	note := strings.TrimSpace(describe.NotCompared(t) + " " + t.PreviewNote())
+	return &previewView{Preview: t.ShownPreview(), Waiting: t.AwaitsPreview(), Note: note, Creates: t.CreatesObject()}
 }
 
 // Absent returns the words for the side of a change that has no value.

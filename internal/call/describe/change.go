@@ -31,3 +31,13 @@ func ShortChange(c approvals.FieldChange, room int) approvals.FieldChange {
 		}
 	}
 }
+
+// NotCompared says that a call changes fields which its shown preview cannot list. It returns "" otherwise.
+func NotCompared(t approvals.Ticket) string {
+	p := t.ShownPreview()
+	setsFields := t.Call.Method == "PUT" || t.Call.Method == "PATCH"
+	if p == nil || p.Error != "" || p.Compared || !setsFields {
+		return ""
+	}
+	return "The body cannot be compared with the preview."
+}

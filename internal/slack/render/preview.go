@@ -2,7 +2,6 @@ package render
 
 import (
 	"encoding/json"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -151,6 +150,9 @@ func (v View) previewPassages() (out []passage) {
 			out = append(out, passage{heading: heading + ": ", text: text[:len(text)-1]})
 		}
 	}
+	if note := describe.NotCompared(v.Ticket); note != "" {
+		out = append(out, passage{heading: "Changes: ", text: note})
+	}
 	add(headingChanges, changeLines(p.Changes, roomWholeChange), p.MoreChanges)
 	add(headingObject, fieldLines(p.Fields), p.MoreFields)
 	if p.Error != "" && !v.Ticket.CreatesObject() {
@@ -161,12 +163,13 @@ func (v View) previewPassages() (out []passage) {
 
 // previewFailure says that the preview failed or could not be compared with the call, or returns "".
 func (v View) previewFailure() string {
-	switch p, method := v.Ticket.ShownPreview(), v.Ticket.Call.Method; {
+	switch p := v.Ticket.ShownPreview(); {
 	case p == nil, v.Ticket.CreatesObject():
 	case p.Error != "":
 		return ":warning: *The preview failed* (" + mrkdwn(p.Error, roomReason) + "), so this card does not show the object. "
-	case !p.Compared && (method == http.MethodPut || method == http.MethodPatch):
-		return ":warning: *The body cannot be compared with the preview.* "
+	}
+	if note := describe.NotCompared(v.Ticket); note != "" {
+		return ":warning: *" + note + "* "
 	}
 	return ""
 }
