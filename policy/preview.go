@@ -1,8 +1,10 @@
 package policy
 
 import (
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"unicode/utf16"
@@ -81,7 +83,7 @@ func (c *Config) ReadPreview(t approvals.Ticket, response []byte) approvals.Prev
 
 // storedChange cuts a change around its difference. If its values look alike, it spells out their characters.
 func storedChange(c approvals.FieldChange) approvals.FieldChange {
-	if c.Old != c.New && norm.NFKC.String(c.Old) == norm.NFKC.String(c.New) {
+	if c.Old != c.New && lookAlike(c.Old, c.New) {
 		c.Old, c.New = inASCII(c.Old), inASCII(c.New)
 	}
 	room := maxChangeValues
@@ -91,6 +93,17 @@ func storedChange(c approvals.FieldChange) approvals.FieldChange {
 	c.Name = shorten.Middle(c.Name, maxPreviewName)
 	c.Old, c.New = shorten.Pair(c.Old, c.New, room)
 	return c
+}
+
+// lookAlike reports whether two texts have the same normal form. That form can be eleven times as large, so only its
+// hash is kept.
+func lookAlike(a, b string) bool {
+	sum := func(text string) string {
+		hash := sha256.New()
+		_, _ = io.Copy(hash, norm.NFKC.Reader(strings.NewReader(text))) // neither side can fail
+		return string(hash.Sum(nil))
+	}
+	return sum(a) == sum(b)
 }
 
 // inASCII escapes all other characters of a JSON text.

@@ -24,8 +24,12 @@ const (
 
 var largeBody = sync.OnceValue(func() []byte { return bytes.Repeat([]byte(rand.Text()[:16]), largeSize/16) })
 
-// serveLarge responds with largeBody. It announces the length only for a path that ends in "sized".
+// serveLarge responds with a document or with largeBody. It announces the length only for a path that ends in "sized".
 func serveLarge(w http.ResponseWriter, r *http.Request) {
+	if strings.Contains(r.URL.Path, documentsPath) {
+		_, _ = io.WriteString(w, document(oldTextSize))
+		return
+	}
 	if strings.HasSuffix(r.URL.Path, "/sized") {
 		w.Header().Set("Content-Length", strconv.Itoa(largeSize))
 	}

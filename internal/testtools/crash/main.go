@@ -61,7 +61,7 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	flags.IntVar(&o.tickets, "tickets", 24, "tickets submitted in each cycle")
 	flags.Uint64Var(&o.seed, "seed", 0, "seed for the order and timing of faults; 0 picks a random one")
 	flags.StringVar(&o.faults, "faults", "", "run only these faults, by their first word, such as kill,zombie")
-	flags.StringVar(&o.measure, "measure", "", "run a scenario instead of random faults: overload, exhaustion, replicas, upgrade or soak")
+	flags.StringVar(&o.measure, "measure", "", "run a scenario instead of random faults: overload, responses, previews, exhaustion, replicas, upgrade or soak")
 	flags.DurationVar(&o.lasts, "for", 30*time.Minute, "how long a soak lasts")
 	flags.StringVar(&o.from, "from", "", "git revision to run the faults against, or to upgrade from; an upgrade's default is the last one before the newest migration")
 	flags.StringVar(&o.patroni, "patroni", "", "run a switchover and a failover under the Patroni in this directory, instead of the other faults; not as root")

@@ -14,7 +14,7 @@ import (
 // measures are the scenarios of -measure. Each prints lines of figures that end in ok or short.
 var measures = map[string]func(*campaign, context.Context) error{
 	"overload": (*campaign).overload, "responses": (*campaign).largeResponses, "exhaustion": (*campaign).exhaustion,
-	"replicas": (*campaign).compareReplicas, "upgrade": (*campaign).upgrade, "soak": (*campaign).soak,
+	"replicas": (*campaign).compareReplicas, "upgrade": (*campaign).upgrade, "soak": (*campaign).soak, "previews": (*campaign).largePreviews,
 }
 
 const (
@@ -60,7 +60,11 @@ func (c *campaign) overload(ctx context.Context) error {
 	if err := c.checker.checkAll(ctx, c.dir); err != nil {
 		return err
 	}
-	return c.largeResponses(ctx) // last, because the checker does not know its calls
+	// These come last, because the checker does not know their calls.
+	if err := c.largeResponses(ctx); err != nil {
+		return err
+	}
+	return c.largePreviews(ctx)
 }
 
 // besideOther sends the calls of both callers at once, and returns the peak memory in MiB.

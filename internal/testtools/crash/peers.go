@@ -133,7 +133,7 @@ rules:%s
   - name: one
     match: {methods: [DELETE]}
     stages: [{name: one, need: [{from: [security], approvals: 1}]}]
-%s`, w.slack.APIURL(), approvalsChannel, strings.Join(people, ", "), limits, w.receiver, w.upstream, w.large, w.upstream, w.budgetRules()+w.grantRules()+w.batchRules(), w.runsSection()), 0o600)
+%s`, w.slack.APIURL(), approvalsChannel, strings.Join(people, ", "), limits, w.receiver, w.upstream, w.large, w.upstream, w.budgetRules()+w.grantRules()+w.batchRules()+w.previewRules(), w.runsSection()), 0o600)
 }
 
 // connect gives the callers, the approvers and Slack the addresses of the replicas.

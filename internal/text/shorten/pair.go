@@ -13,6 +13,9 @@ const (
 	anchor = 24
 	// leastContext is how many characters stay around a difference, if there is room.
 	leastContext = 16
+	// maxDifference bounds the search for the end of a difference, which takes memory for each character. A longer
+	// difference is cut anyway, and is taken to last until the texts' common end.
+	maxDifference = 4096
 )
 
 // Pair cuts two texts to n characters each, by leaving out what both have. If that is not enough, a text keeps its first
@@ -34,8 +37,8 @@ func Pair(a, b string, n int) (string, string) {
 		}
 	}
 	cut := func(text string) string {
-		if runes := []rune(text); len(runes) > n {
-			return string(runes[:n]) + MoreChanges
+		if head := firstRunes(text, n); len(head) < len(text) {
+			return head + MoreChanges
 		}
 		return text
 	}
@@ -75,7 +78,7 @@ func commonPrefix(x, y []rune) (n int) {
 // nextAnchor finds the nearest place at which two texts agree again.
 func nextAnchor(texts [2][]rune) (at [2]int, found bool) {
 	seen := [2]map[string]int{{}, {}}
-	for i := 0; i+anchor <= max(len(texts[0]), len(texts[1])); i++ {
+	for i := 0; i <= maxDifference && i+anchor <= max(len(texts[0]), len(texts[1])); i++ {
 		for side, text := range texts {
 			if i+anchor > len(text) {
 				continue

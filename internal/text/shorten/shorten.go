@@ -8,7 +8,18 @@ func Runes(text string, n int) string {
 	if utf8.RuneCountInString(text) <= n {
 		return text
 	}
-	return string([]rune(text)[:n-1]) + "…"
+	return string([]rune(firstRunes(text, n-1))) + "…" // the conversion replaces invalid bytes
+}
+
+// firstRunes returns the first n characters without copying the text.
+func firstRunes(text string, n int) string {
+	for at := range text {
+		if n == 0 {
+			return text[:at]
+		}
+		n--
+	}
+	return text
 }
 
 // Bytes returns at most n bytes, plus the ellipsis. It does not cut inside a character.

@@ -2,6 +2,7 @@ package shorten_test
 
 import (
 	"math/rand/v2"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -43,4 +44,19 @@ func TestPairShowsEachDifferenceOrSaysThatThereAreMore(t *testing.T) {
 			require.True(t, more && edits > 3 || strings.Count(text, digit) == edits, text)
 		}
 	}
+}
+
+func TestPairOfUnrelatedTextsTakesLittleMemory(t *testing.T) { //nolint:paralleltest // it measures allocations
+	random := rand.New(rand.NewPCG(84, 2)) //nolint:gosec // seeded
+	letters := make([]byte, 2_000_000)
+	for i := range letters {
+		letters[i] = "abcdefgh "[random.IntN(9)]
+	}
+	text := string(letters)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	a, _ := shorten.Pair(text[:len(text)/2], text[len(text)/2:], 500)
+	runtime.ReadMemStats(&after)
+	require.Equal(t, text[:500]+shorten.MoreChanges, a)
+	require.Less(t, after.TotalAlloc-before.TotalAlloc, 15*uint64(len(text)))
 }
