@@ -32,21 +32,10 @@ func (v View) sinceReplaced() []slackgo.RichTextElement {
 	old.Plan.Redact = appendNew(slices.Clone(old.Plan.Redact), current.Plan.Redact)
 	current.Plan.Redact = old.Plan.Redact
 	out := visibleChanges(old, current)
-	if hidesValues(old) || hidesValues(current) {
+	if display.Mask(old).HidesAny() || display.Mask(current).HidesAny() {
 		out = append(out, label("Hidden values were not compared, and may differ."))
 	}
 	return out
-}
-
-// hidesValues reports whether any part of a call is hidden.
-func hidesValues(t approvals.Ticket) bool {
-	call := display.Mask(t)
-	parts, _ := call.Body()
-	parts = append(parts, call.Query()...)
-	for _, h := range call.Headers() {
-		parts = append(parts, h.Value)
-	}
-	return slices.ContainsFunc(parts, func(p display.Part) bool { return p.Hidden })
 }
 
 // visibleChanges lists the differences between two requests that have the same redactions.
