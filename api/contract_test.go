@@ -308,6 +308,9 @@ func TestTicketHasExactlyTheDocumentedFields(t *testing.T) {
 	delete(want, "names")   // only with people who are not listed
 	delete(want, "requester_proved")
 	delete(want, "finding")
+	delete(want, "warnings")
+	delete(want, "result_truncated")
+	delete(want, "reads")
 	id := b.submit(t, deletion).id(t)
 	fields := func(r reply) map[string]bool {
 		got := make(map[string]bool)
