@@ -93,9 +93,9 @@ func run(ctx context.Context, o options) error {
 
 // build returns the binary to compare with and the one to measure. It builds those that no flag names.
 func build(ctx context.Context, o options, dir string) (binaries [2]string, err error) {
-	binaries = [2]string{cmp.Or(o.against, filepath.Join(dir, harness.SixthRelease)), cmp.Or(o.binary, filepath.Join(dir, "countersign"))}
+	binaries = [2]string{cmp.Or(o.against, filepath.Join(dir, harness.SeventhRelease)), cmp.Or(o.binary, filepath.Join(dir, "countersign"))}
 	if o.against == "" {
-		tree, err := harness.Checkout(ctx, harness.SixthRelease)
+		tree, err := harness.Checkout(ctx, harness.SeventhRelease)
 		if err != nil {
 			return binaries, err
 		}

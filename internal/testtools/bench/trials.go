@@ -62,7 +62,7 @@ var trials = []trial{
 		{"response to callback, ms", callbackMS, mostDelay},
 	}},
 	{name: "submits", prepare: submitting, rows: []row{{"submits a second", perSecond, leastRate}, {"… peak memory, MiB", memoryMiB, mostUsage}}},
-	{name: "polls", prepare: polling, rows: []row{{"polls a second", perSecond, leastPollRate}}},
+	{name: "polls", prepare: polling, rows: []row{{"polls a second", perSecond, leastRate}}},
 	{name: "idle", workers: true, idle: true, people: 2, prepare: idling, rows: []row{
 		{"idle: processor time, ms a second", totalCPU, mostUsage},
 		{"… transactions a second", transactions, noLimit},

@@ -14,14 +14,12 @@ const turnFor = time.Second
 // warmTurns are not counted. A new process must first open its connections and plan its statements.
 const warmTurns = 2
 
-// The budget: the limits on the ratio to the last release. They are wide, because this version gave up speed for simpler
-// code. After the next release, narrow them to 1.1 and its inverse. Two processes of one build can differ by that much.
+// The budget: the limits on the ratio to the last release. Two processes of one build can differ by about a tenth.
 const (
-	leastRate     = 0.85
-	leastPollRate = 0.3
-	mostDelay     = 2
-	mostUsage     = 1.25 // of idle processor time, and of peak memory
-	noLimit       = 0
+	leastRate = 0.9
+	mostDelay = 1.15
+	mostUsage = 1.15 // of idle processor time, and of peak memory
+	noLimit   = 0
 )
 
 // figure names a result. More is better only for perSecond.

@@ -30,12 +30,11 @@ func TestALimitIsMissedOnlyBeyondTheNoise(t *testing.T) {
 	t.Parallel()
 	half, triple := pairs{{10, 5}, {10, 5.1}, {20, 10}}, pairs{{5, 15}, {5.1, 15}, {10, 30}}
 	require.True(t, half.misses(perSecond, leastRate))
-	require.False(t, half.misses(perSecond, leastPollRate))
 	require.False(t, half.misses(medianMS, mostDelay))
 	require.True(t, triple.misses(medianMS, mostDelay))
 	require.False(t, triple.misses(perSecond, leastRate))
 	require.False(t, triple.misses(storedKB, noLimit))
 	require.False(t, pairs{{10, 3}, {10, 15}, {10, 6}}.misses(perSecond, leastRate), "the turns disagree")
-	require.True(t, pairs{{10, 13}}.misses(memoryMiB, mostUsage), "measured once")
-	require.False(t, pairs{{10, 12}}.misses(totalCPU, mostUsage))
+	require.True(t, pairs{{10, 12}}.misses(memoryMiB, mostUsage), "measured once")
+	require.False(t, pairs{{10, 11}}.misses(totalCPU, mostUsage))
 }

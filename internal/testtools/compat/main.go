@@ -44,6 +44,7 @@ var releases = []release{
 	{commit: harness.FourthRelease, features: true, runs: true, lapses: true},
 	{commit: harness.FifthRelease, features: true, runs: true, lapses: true},
 	{commit: harness.SixthRelease, features: true, runs: true, lapses: true},
+	{commit: harness.SeventhRelease, features: true, runs: true, lapses: true},
 }
 
 // part is one check. It returns the incompatibilities it found, and an error if it could not finish.

@@ -9,12 +9,13 @@ import (
 
 // The released commits. The working tree must stay compatible with each.
 const (
-	FirstRelease  = "1215b06"  // schema 40
-	SecondRelease = "5142a22"  // schema 50
-	ThirdRelease  = "5a8088d"  // schema 56
-	FourthRelease = "66badc5c" // schema 57
-	FifthRelease  = "4862f758" // schema 58
-	SixthRelease  = "684adecc" // schema 62
+	FirstRelease   = "1215b06"  // schema 40
+	SecondRelease  = "5142a22"  // schema 50
+	ThirdRelease   = "5a8088d"  // schema 56
+	FourthRelease  = "66badc5c" // schema 57
+	FifthRelease   = "4862f758" // schema 58
+	SixthRelease   = "684adecc" // schema 62
+	SeventhRelease = "04d1590d" // schema 64
 )
 
 // Checkout returns a directory with the source of a git revision. The directory is kept in the
