@@ -67,11 +67,14 @@ func (t Ticket) refuseOwnBypass(b *BreakGlass) *Error {
 	return refuse(CodeSelfApproval, "you count as the requester of this call and so cannot decide on it")
 }
 
-// OwnBypassRefusal returns a refusal if the current policy no longer allows a requester's bypass. It would be announced,
-// and then not count.
+// OwnBypassRefusal returns a refusal if the current policy no longer lets a person bypass the stages, on their own call or
+// on any other. The bypass would be announced, and then not count.
 func (t Ticket) OwnBypassRefusal(person string, today Plan, dir Directory) *Error {
 	if today.Action != ActionApprove || t.mayBypass(person, today, dir) {
 		return nil
+	}
+	if !slices.Contains(t.Requesters(), person) {
+		return refuse(CodeNotApprover, "the current policy does not let you break the glass for this request")
 	}
 	return refuse(CodeSelfApproval, "the current policy does not let you break the glass on your own call")
 }

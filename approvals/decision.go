@@ -178,6 +178,8 @@ func (c *change) settle(dir Directory) {
 		switch {
 		case tally.Refused():
 			c.deny(stage, dir)
+		case !tally.Met() && moved && c.revives() && c.ticket.hidesItsWait(c.now):
+			c.endRevived()
 		case !tally.Met():
 			if moved {
 				c.notify()
@@ -187,12 +189,20 @@ func (c *change) settle(dir Directory) {
 		case stage+1 < len(c.ticket.Plan.Stages):
 			c.record(EventStageCompleted, Pending, Data{Stage: &stage, Tally: &tally})
 		default:
-			if earlier, unmet := c.ticket.firstUnmetStage(dir); unmet && c.ticket.mayReopen(c.now) {
-				c.returnTo(earlier, dir)
-			} else {
-				c.approveWith("quorum of the last stage", c.ticket.newGrant(dir, c.now))
-			}
+			c.completeLastStage(dir)
 		}
+	}
+}
+
+// completeLastStage approves a ticket, unless an earlier stage has lost an approval or people may have given up on it.
+func (c *change) completeLastStage(dir Directory) {
+	switch earlier, unmet := c.ticket.firstUnmetStage(dir); {
+	case unmet && c.ticket.mayReopen(c.now):
+		c.returnTo(earlier, dir)
+	case c.revives():
+		c.endRevived()
+	default:
+		c.approveWith("quorum of the last stage", c.ticket.newGrant(dir, c.now))
 	}
 }
 
@@ -247,7 +257,7 @@ func (t Ticket) mayDecide(d Decision, dir Directory) (seat, *Error) {
 	case d.Verdict == GlassBroken:
 		return seat{}, t.refuseBypass(d.Person, dir)
 	case t.spent(d.Person, dir):
-		return seat{}, refuse(CodeAlreadyDecided, "you have already decided on this request; one person counts once")
+		return seat{}, t.refuseSpent(d.Person, dir)
 	case d.Stage != t.Stage:
 		return seat{}, refuse(CodeStale, "the request is in stage %d of %d; you can only decide on that stage", t.Stage+1, len(t.Plan.Stages))
 	case t.requesters(dir)[d.Person]:
@@ -267,6 +277,14 @@ func inactive(person string, dir Directory) *Error {
 	return refuse(CodeNotApprover, "you are inactive and so cannot decide: %s", cleanDetail(dir.Inactive[person]))
 }
 
+// refuseSpent returns the refusal for a person who has no vote left.
+func (t Ticket) refuseSpent(person string, dir Directory) *Error {
+	if slices.ContainsFunc(t.Decisions, func(d Decision) bool { return dir.Same(d.Person, person) }) {
+		return refuse(CodeAlreadyDecided, "you have already decided on this request; one person counts once")
+	}
+	return refuse(CodeAlreadyDecided, "a delegate has already decided in your place; one place counts once")
+}
+
 // refuseNoSeat returns the refusal for a person who has no seat in the current stage.
 func (t Ticket) refuseNoSeat(person string, dir Directory) *Error {
 	restricted := t.restrict(dir)
@@ -275,6 +293,11 @@ func (t Ticket) refuseNoSeat(person string, dir Directory) *Error {
 		return refuse(CodeAway, "you are marked as away until %s and cannot decide before then", restricted.Away[person].Until.UTC().Format(time.RFC3339))
 	case len(t.setsWith(person, dir.For(t.OnBehalfOf))) > 0:
 		return refuse(CodeNotApprover, "you became an approver after this request was submitted; you can decide only on newer requests")
+	}
+	for absent := range dir.Away {
+		if dir.delegate(absent) == person && t.spent(absent, dir) && len(t.setsWith(absent, restricted)) > 0 {
+			return refuse(CodeNotApprover, "you are the delegate of an approver whose vote is already used; one place counts once")
+		}
 	}
 	return refuse(CodeNotApprover, "you are not an approver of this stage")
 }

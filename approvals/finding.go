@@ -2,8 +2,9 @@ package approvals
 
 import "time"
 
-// Finding is what an operator found at the upstream, about a call that ended in doubt. It changes neither the ticket's
-// state nor its result, because the caller may have acted on them.
+// Finding is what an operator found at the upstream, about a call that ended in doubt. If By is a worker, it is a late
+// response that contradicts an operator's resolution. A finding changes neither the ticket's state nor its result, because
+// the caller may have acted on them.
 type Finding struct {
 	// Outcome is Succeeded if the call took effect, and Failed if it did not.
 	Outcome State `json:"outcome"`

@@ -762,7 +762,11 @@ func reassesses(e approvals.Event) bool {
 func (l *history) checkReassessed() {
 	t := l.ticket
 	l.require(l.steps[t.Stage].fired == len(l.steps[t.Stage].Escalate) || !l.stuck(t.Stage), "nobody who is asked can complete the stage, and a tier waits")
-	l.require((t.Stalled != nil) == l.hopeless(t.Stage), "stalled: %v, and hopeless: %t", t.Stalled, l.hopeless(t.Stage))
+	first := 0 // an earlier stage may have lost an approval
+	for first < t.Stage && l.met(first) {
+		first++
+	}
+	l.require((t.Stalled != nil) == l.hopeless(first), "stalled: %v, and hopeless: %t", t.Stalled, l.hopeless(first))
 	l.require(!l.met(t.Stage) && !l.refused(t.Stage), "stage %d is decided, and the ticket stays there", t.Stage)
 }
 

@@ -30,6 +30,7 @@ func (c *change) recordLapses(dir Directory) {
 		data := Data{Stage: &d.Stage, Number: i + 1}
 		switch {
 		case counts && d.Lapsed():
+			c.lateReturn = c.lateReturn || t.returnsLate(d, c.now)
 			data.Reason = cleanDetail(d.describe() + " counts again")
 			c.record(EventApprovalRestored, t.State, data)
 		case !counts && !d.Lapsed() && t.ExecutionStartedAt.IsZero():
@@ -137,7 +138,12 @@ func (t Ticket) applyLapse(e Event) Ticket {
 // recheck records the approvals that have lapsed, and then applies [Ticket.recheck]. With an error, it returns the whole
 // transition. Otherwise the caller goes on with c.
 func (c *change) recheck(dir Directory, today Plan, now time.Time) (Transition, error) {
+	before := c.ticket
 	c.recordLapses(dir)
+	if before.State == Approved && c.revives() && before.lacksRecordedApproval() { // it could not reopen
+		failed := c.ticket.failUnsent(c.actor, revivalCode, revivalDetail, now)
+		return c.done().Then(failed), refuse(CodeConflict, "an approval had lapsed for more than a minute")
+	}
 	refusal, err := c.ticket.recheck(c.actor, dir, today, now)
 	if err != nil && !refusal.Empty() {
 		return c.done().Then(refusal), err

@@ -5,7 +5,8 @@ import "time"
 // Reassess re-evaluates an open ticket after membership changed. If the existing votes now meet the stage, the ticket
 // advances, because there may be no one left to vote. If the current approvers can no longer complete the stage, the
 // next tier fires at once. If no one can, the ticket is marked stalled and the caller is notified. Approvals that
-// have lapsed and new delegates are recorded. Otherwise nothing changes.
+// have lapsed and new delegates are recorded. Otherwise nothing changes. If an approval that was missed for more than a
+// minute would complete the ticket, the ticket is cancelled instead.
 //
 // An approved ticket that waits to be sent is reopened if its approvals no longer meet a stage. Otherwise Reassess returns
 // CodeConflict if the ticket is not open. It expires an open ticket that is past its deadline.
@@ -58,10 +59,16 @@ func (c *change) reassess(dir Directory) {
 	}
 }
 
-// updateStall records whether the rest of the plan can still be met.
+// updateStall records whether the rest of the plan can still be met. That includes an earlier stage that has lost an approval.
 func (c *change) updateStall(dir Directory) {
 	t := c.ticket
-	missing := t.remaining(dir.returningWithin(t.ExpiresAt.Sub(c.now)), false).shortfall(maxScenarios)
+	rest := t.remaining(dir.returningWithin(t.ExpiresAt.Sub(c.now)), false)
+	for _, d := range t.Decisions {
+		if d.Lapsed() {
+			rest.stage = min(rest.stage, d.Stage)
+		}
+	}
+	missing := rest.shortfall(maxScenarios)
 	switch {
 	case missing != nil && t.Stalled == nil:
 		c.record(EventStalled, t.State, Data{Stage: &t.Stage, Reason: missing.String() + " by the remaining approvers" + t.whyNoManager(dir)})

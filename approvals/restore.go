@@ -19,6 +19,7 @@ const (
 // dropUnsentClaims removes the parts of a detail that contradict restoreWarning.
 var dropUnsentClaims = strings.NewReplacer(
 	"; nothing was sent", "", "; the call was not sent", "", "; submit the call again", "", "the run was not started", "the run was withdrawn",
+	askAgain, "",
 )
 
 // Doubt ends a call that no person has decided on since a restore. since is when the restore was found, or zero. The

@@ -82,7 +82,7 @@ type Ticket struct {
 	Problem *Problem
 	// Ending is set if the ticket was cancelled, also too late, or resolved by an operator.
 	Ending *Ending
-	// Finding is set if an operator has checked a call that ended in doubt. The store sets it from a service event.
+	// Finding is what was found out about the call after the ticket had ended. The store sets it from a service event.
 	Finding *Finding
 	// Uncounted holds the positions in Decisions, from 1, of approvals that stopped counting without a recorded lapse.
 	// The store sets it for final tickets of releases before 0.4.0, from the tallies in their events.
@@ -133,6 +133,8 @@ type change struct {
 	effects []Effect
 	// timerChanged means that done must schedule the ticket's next timer.
 	timerChanged bool
+	// lateReturn means that an approval counts again after more than lapseGrace.
+	lateReturn bool
 }
 
 func (t Ticket) change(actor Actor, now time.Time) *change {

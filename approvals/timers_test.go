@@ -128,7 +128,8 @@ func TestTierMayMakeVotesCountThatDidNot(t *testing.T) {
 	require.Equal(t, approvals.Pending, tk.State)
 	tr, err := tk.Escalate(0, 1, dir, after(30*time.Minute))
 	require.NoError(t, err)
-	require.Equal(t, []approvals.EventType{approvals.EventEscalated, approvals.EventApprovalRestored, approvals.EventApproved}, types(tr.Events))
+	require.Equal(t, []approvals.EventType{approvals.EventEscalated, approvals.EventApprovalRestored, approvals.EventCancelled}, types(tr.Events),
+		"the approval was missed for over a minute")
 }
 
 func TestTimerThatComesAfterTheDeadlineExpiresTheTicket(t *testing.T) {

@@ -19,7 +19,12 @@ func (t Ticket) endWaiting(code, reason string, now time.Time) (Transition, erro
 		return Transition{}, refuse(CodeConflict, "the ticket is not waiting: it is %s", t.State)
 	}
 	c := t.change(timer, now)
+	c.cancelUnsent(code, reason)
+	return c.done(), nil
+}
+
+// cancelUnsent cancels an open ticket for a reason of the service's own.
+func (c *change) cancelUnsent(code, reason string) {
 	c.record(EventCancelled, Cancelled, Data{Reason: reason, Problem: &Problem{Code: code, Detail: reason}})
 	c.updateCard()
-	return c.done(), nil
 }

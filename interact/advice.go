@@ -10,6 +10,15 @@ import (
 	"countersign/policy"
 )
 
+// refusalText words a refused click. After a lapse, the usual texts would say that a decision stands, or that others decide.
+func (p *interaction) refusalText(refused *approvals.Error) string {
+	if p.refusal == nil && refusal.NoOneCanDecide(p.ticket, refused.Code) {
+		why := strings.TrimSuffix(refused.Message, ". "+refusal.AfterLapse)
+		return render.Refusal(approvals.CodeConflict, why) + " " + refusal.AfterLapse + "."
+	}
+	return p.withAdvice(render.Refusal(refused.Code, refused.Message), refused)
+}
+
 // withAdvice appends why the user is not an approver, and who can change that, to the text of such a refusal.
 func (p *interaction) withAdvice(text string, refused *approvals.Error) string {
 	switch {

@@ -96,7 +96,9 @@ func (d *Desk) decide(p *interaction, t approvals.Ticket, text string) (approval
 	}
 	tr, err := d.user(p).Decide(vote)(t, p.now)
 	doubleClick := !t.State.Open() && isClosed(err) && p.decidedIn(t) // it must not suggest that the first was not counted
-	if doubleClick || approvals.ErrorCode(err) == approvals.CodeAlreadyDecided {
+	code := approvals.ErrorCode(err)
+	secondVote := code == approvals.CodeAlreadyDecided && !refusal.NoOneCanDecide(t, code)
+	if doubleClick || secondVote {
 		p.userText = render.Refusal(approvals.CodeAlreadyDecided, "")
 		if refusal.MayTakeBack(p.config, t, p.actor.Name) {
 			p.userText = "You have already decided on this request, and each person counts once. To take your approval back, click Stop… on its card."

@@ -139,7 +139,7 @@ func (d *Desk) errorText(ctx context.Context, p *interaction, err error) string 
 	case errors.As(err, &refusal) && p.action() == render.ActionBreakGlass:
 		return p.withAdvice(render.RefusalToBypass(refusal.Code, refusal.Message), refusal)
 	case errors.As(err, &refusal):
-		return p.withAdvice(render.Refusal(refusal.Code, refusal.Message), refusal)
+		return p.refusalText(refusal)
 	}
 	d.c.Logger.ErrorContext(ctx, "cannot handle a Slack interaction", slog.Any("error", err))
 	if failure, ok := errors.AsType[*webapi.Error](err); ok && webapi.BlocksRejected(err) {

@@ -55,13 +55,17 @@ type reassessPass struct {
 	failed  int
 }
 
-// reassessExclusively continues an unfinished pass, unless another process is running one.
+// reassessExclusively continues an unfinished pass, unless another process is running one. A process with an outdated
+// configuration waits, because it would undo what the others record.
 func (r *Runner) reassessExclusively(ctx context.Context, p *reassessPass) error {
 	if p.done {
 		return nil
 	}
 	bounded, cancel := context.WithTimeout(ctx, sweepTimeout)
 	defer cancel()
+	if outdated, err := r.outdated(bounded, p.config); err != nil || outdated {
+		return err
+	}
 	return r.cfg.Store.Exclusively(bounded, "reassess", func(ctx context.Context) error { return r.reassess(ctx, p) })
 }
 

@@ -49,7 +49,7 @@ func (r *Runner) listStranded(ctx context.Context, config *policy.Config, after 
 	if err != nil || len(ids) == 0 {
 		return nil, err
 	}
-	if newer, err := r.cfg.Store.NewerConfigs(ctx, config.Digest); err != nil || len(newer) > 0 {
+	if outdated, err := r.outdated(ctx, config); err != nil || outdated {
 		return nil, err
 	}
 	return ids, nil

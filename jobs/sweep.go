@@ -110,10 +110,9 @@ func (r *Runner) fireOverdueTimers(ctx context.Context) error {
 	retries, retriesErr := r.cfg.Store.OverdueRetries(ctx, sweepBatch)
 	errs := []error{err, retriesErr}
 	for _, id := range append(ids, retries...) {
-		_, err := advance(ctx, r.cfg.Store, id, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-			return t.Wake(r.cfg.Policy().Directory(), now)
-		})
-		errs = append(errs, ignoreRefusal(err))
+		if err := r.fireTimer(ctx, id, approvals.Ticket.Wake); !errors.Is(err, errOutdated) {
+			errs = append(errs, ignoreRefusal(err))
+		}
 	}
 	return errors.Join(errs...)
 }

@@ -9,16 +9,18 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/postgres/notready"
-	"countersign/policy"
 )
 
 // comparedWithin is how long the signer usually takes to compare a restarted database. No ticket expires until it has.
 const comparedWithin = 2 * time.Second
 
+// outdatedSnooze is how long a timer waits for a process with the newest configuration.
+const outdatedSnooze = 2 * time.Second
+
 // timerWorker runs the jobs of due timers: reminders, escalations, expiry and scheduled release.
 type timerWorker struct {
-	store  advancer
-	policy func() *policy.Config
+	store advancer
+	fire  func(ctx context.Context, id string, verb timerVerb) error
 }
 
 func (w timerWorker) remind(ctx context.Context, args RemindArgs) error {
@@ -29,9 +31,12 @@ func (w timerWorker) remind(ctx context.Context, args RemindArgs) error {
 }
 
 func (w timerWorker) escalate(ctx context.Context, args EscalateArgs) error {
-	_, err := advance(ctx, w.store, args.TicketID, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		return t.Escalate(args.Stage, args.Tier, w.policy().Directory(), now)
+	err := w.fire(ctx, args.TicketID, func(t approvals.Ticket, dir approvals.Directory, now time.Time) (approvals.Transition, error) {
+		return t.Escalate(args.Stage, args.Tier, dir, now)
 	})
+	if errors.Is(err, errOutdated) {
+		return river.JobSnooze(outdatedSnooze)
+	}
 	return err
 }
 

@@ -74,7 +74,7 @@ func (r *Runner) riverConfig() *river.Config {
 // a case in jobFor and a queue in riverConfig.
 func (r *Runner) workers() *river.Workers {
 	notifier := newNotifyWorker(mailingNotifier{r})
-	timers := timerWorker{store: r.cfg.Store, policy: r.cfg.Policy}
+	timers := timerWorker{store: r.cfg.Store, fire: r.fireTimer}
 	keys := reencryptWorker{store: r.cfg.Store, settled: r.cfg.KeysSettled, id: r.id, now: r.cfg.Now, log: r.log}
 	w := river.NewWorkers()
 	river.AddWorker(w, work(r, notifier.notify))

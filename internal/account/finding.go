@@ -2,10 +2,27 @@ package account
 
 import "countersign/approvals"
 
-// Found says what an operator found at the upstream. It follows their name.
+// Found says what became of a call. It follows the finder's name.
 func Found(f approvals.Finding) string {
 	if f.TookEffect() {
 		return "found that the call took effect"
 	}
 	return "found that the call had no effect"
 }
+
+// Finder says who made a finding, without a person's name.
+func Finder(f approvals.Finding) string {
+	if f.By.Kind == approvals.ActorWorker {
+		return f.By.Name
+	}
+	return "an operator"
+}
+
+// Resolved reports whether an operator recorded the outcome of a ticket, after it was unknown.
+func Resolved(t approvals.Ticket) bool {
+	return t.Ending != nil && t.Done() && EndOf(t).Resolved
+}
+
+// Contradicted reports whether a late response has shown that an operator's resolution was wrong. The ticket's finding is
+// then that of the response.
+func Contradicted(t approvals.Ticket) bool { return t.Finding != nil && Resolved(t) }

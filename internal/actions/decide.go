@@ -12,6 +12,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/account"
 	"countersign/internal/actions/checks"
 	"countersign/internal/call/describe"
 	"countersign/internal/slack/refusal"
@@ -39,13 +40,14 @@ func (u User) Decide(v Vote) db.Decide {
 			return u.refuse(t, tried, approvals.CodeUnchecked, refusal.OnCallUnknown, now)
 		}
 		tr, err := t.Decide(u.Actor, v.Decision, u.Config.Directory(), now)
-		if !Permitted(err) || v.Verdict == approvals.Deny {
-			return tr, refusal.Explain(err, u.Config, t, v.Decision)
-		}
-		if t.OwnBypass(v.Decision) {
-			if why := t.OwnBypassRefusal(v.Person, u.Config.AtSend(t, now), u.Config.Directory().At(now)); why != nil {
+		lacksPasskey := approvals.ErrorCode(err) == approvals.CodeAssuranceRequired
+		if v.Verdict == approvals.GlassBroken && (Permitted(err) || lacksPasskey) {
+			if why := u.checkBypass(t, v.Decision, now); why != nil {
 				return t.Refuse(u.Actor, tried, why, now)
 			}
+		}
+		if !Permitted(err) || v.Verdict == approvals.Deny {
+			return tr, refusal.Explain(err, u.Config, t, v.Decision)
 		}
 		if obstacle := checks.Obstacle(WithDestination(describe.Subject{Ticket: t}, u.Status, u.Config)); obstacle != "" {
 			return t.Refuse(u.Actor, tried, CannotApprove(obstacle), now)
@@ -63,6 +65,30 @@ func (u User) Decide(v Vote) db.Decide {
 		}
 		return tr, nil
 	}
+}
+
+// checkBypass returns a refusal if today's rules would not send the call on this break glass. The ticket's plan permits it.
+func (u User) checkBypass(t approvals.Ticket, d approvals.Decision, now time.Time) *approvals.Error {
+	sendAt := now
+	if t.NotBefore.After(now) {
+		sendAt = t.NotBefore
+	}
+	today := u.Config.AtSend(t, sendAt)
+	if t.Plan.Run != nil { // as at its start
+		today = u.Config.Today(t)
+	}
+	switch why := t.OwnBypassRefusal(d.Person, today, u.Config.Directory().At(now)); {
+	case why != nil, today.Action == approvals.ActionAllow:
+		return why
+	case today.Action != approvals.ActionApprove:
+		return CannotApprove(strings.TrimSuffix("the current policy denies it: "+today.Reason, ": "))
+	case today.ExpiresIn > 0 && now.After(t.CreatedAt.Add(today.ExpiresIn)):
+		return CannotApprove("its deadline under the current policy has passed; " + account.AskAgain)
+	case today.BreakGlass.Assurance != approvals.AssuranceNone && d.Assertion == nil && t.Unassured(d) == nil:
+		const text = "the current policy needs a passkey to break the glass, and this older request takes none; wait for its approvers, or submit the call again"
+		return &approvals.Error{Code: approvals.CodeConflict, Message: text}
+	}
+	return nil
 }
 
 // Permitted reports whether the result of [User.Decide] says that the decision counts, or lacks only a comment.

@@ -33,12 +33,26 @@ func MayTakeBack(c *policy.Config, t approvals.Ticket, person string) bool {
 	return (t.State.Open() || t.AwaitsSend()) && t.ApprovedBy(person, c.Directory()) && c.MayCancel(person, t)
 }
 
+// AfterLapse is the advice for a refusal of which [NoOneCanDecide] is true.
+const AfterLapse = "An approval no longer counts, and too few approvers are left, so " + account.AskAgain
+
+// NoOneCanDecide reports whether a person was refused on a ticket that a lapse has left without enough approvers.
+func NoOneCanDecide(t approvals.Ticket, code approvals.Code) bool {
+	ofThePerson := []approvals.Code{
+		approvals.CodeNotApprover, approvals.CodeAlreadyDecided, approvals.CodeAway, approvals.CodeSelfApproval, approvals.CodeNotNeeded, approvals.CodeStale,
+	}
+	return account.NeedsNewRequest(t) && slices.Contains(ofThePerson, code)
+}
+
 // Explain adds [Advice] to a refusal with the code not_approver, and tells an approver who now denies how to stop the call.
-// It returns any other error unchanged.
+// It adds [AfterLapse] where that applies, and returns any other error unchanged.
 func Explain(err error, c *policy.Config, t approvals.Ticket, d approvals.Decision) error {
 	refused, ok := errors.AsType[*approvals.Error](err)
 	if ok && refused.Code == approvals.CodeAlreadyDecided && d.Verdict == approvals.Deny && MayTakeBack(c, t, d.Person) {
 		return &approvals.Error{Code: refused.Code, Message: refused.Message + ". To take your approval back, cancel the call"}
+	}
+	if ok && NoOneCanDecide(t, refused.Code) {
+		return &approvals.Error{Code: refused.Code, Message: refused.Message + ". " + AfterLapse}
 	}
 	if !ok || refused.Code != approvals.CodeNotApprover {
 		return err
@@ -61,6 +75,11 @@ func Advice(c *policy.Config, t approvals.Ticket, person string, breakGlass bool
 		return ""
 	case dir.For(t.OnBehalfOf).Members(asked)[person]:
 		return "You became an approver after this request was submitted. The requester can submit it again."
+	}
+	for member := range t.Directory(dir).Members(asked) {
+		if dir.Away[member].Delegate == person && t.ApprovedBy(member, dir) && !breakGlass {
+			return "You can decide as a delegate only where that approver's vote is unused."
+		}
 	}
 	if later, ok := laterStage(t, t.Directory(dir), person); ok && !breakGlass {
 		return fmt.Sprintf("You can decide in stage %d (%s), when the earlier stages are complete.", later+1, t.Plan.Stages[later].Name)
