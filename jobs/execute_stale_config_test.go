@@ -81,3 +81,42 @@ func TestAStricterConfigurationStopsACallThatOthersWouldMake(t *testing.T) {
 	w.awaitState(id, approvals.Failed)
 	require.Empty(t, w.upstream.requests())
 }
+
+func TestE2EOutdatedProcessDoesNotRecountApprovals(t *testing.T) {
+	t.Parallel()
+	w := setup(t, quorumOfTwo, func(s *shape) { s.stage = ", escalate: [{after: 1s, to: [hal], mode: add}]" })
+	behind, catchUp := w.laggard()
+	w.reports("1", w.config.Load())
+	id := w.approved(call{}).ID
+	w.reload(func(s *shape) { s.members = "bo, chen" })
+	w.reports("2", w.config.Load())
+	w.decide(id, "bo", approvals.Approve) // it records that ana's approval has lapsed
+
+	w.run(behind, sweeping)
+	dbtest.Eventually(t, "the escalation is put off", func() bool {
+		return w.number(`SELECT count(*) FROM river_job WHERE kind = 'escalate' AND metadata ? 'snoozes'`) > 0
+	})
+	catchUp()
+	w.await(id, "escalated", func(x approvals.Ticket) bool { return x.Tiers[0] == 1 })
+	require.Zero(t, count(w.requireWhole(id), approvals.EventApprovalRestored))
+	require.Empty(t, w.upstream.requests())
+}
+
+func TestE2EOutdatedProcessDoesNotReopenAnApprovedCall(t *testing.T) {
+	t.Parallel()
+	w := setup(t)
+	id := w.approved(call{}).ID
+	w.reload(func(s *shape) { s.members = "bo, chen" })
+	behind, catchUp := w.laggard()
+	w.reports("1", w.config.Load())
+	w.reload(func(s *shape) { s.members = "ana, bo" })
+	w.reports("2", w.config.Load())
+
+	w.run(behind)
+	dbtest.Eventually(t, "the call has been put off", func() bool {
+		return w.number(`SELECT count(*) FROM river_job WHERE kind = 'execute'`) > 1
+	})
+	catchUp()
+	w.awaitState(id, approvals.Succeeded)
+	require.Zero(t, count(w.requireWhole(id), approvals.EventApprovalLapsed))
+}

@@ -25,3 +25,6 @@ func (r *Runner) PostponeBriefly() { r.executor.MaxPostpone = 300 * time.Millise
 
 // RetryIntentBriefly shortens the quick retries to commit a send intent. Call it before Start.
 func (r *Runner) RetryIntentBriefly() { r.executor.BeginTimeout = 100 * time.Millisecond }
+
+// LimitDirectCalls sets the time limit of direct and late calls. Call it before Start.
+func (r *Runner) LimitDirectCalls(limit time.Duration) { r.executor.DirectTimeout = limit }

@@ -164,46 +164,6 @@ func TestE2ELostCommitStillSendsOnceAndRecordsTheOutcome(t *testing.T) {
 	}
 }
 
-func TestE2EOutageDuringTheSendIntentLeavesNoUnknownOutcome(t *testing.T) {
-	t.Parallel()
-	for steps, change := range map[string]func(*shape){"one step": func(*shape) {}, "two steps": inTwoSteps} {
-		for name, test := range map[string]struct {
-			meanwhile func(*world)
-			state     approvals.State
-			send      approvals.SendState
-			calls     int
-		}{
-			"is sent": {func(*world) {}, approvals.Succeeded, approvals.SendStateSent, 1},
-			"upstream changed": {
-				func(w *world) { w.reload(func(s *shape) { s.upstream = "http://127.0.0.1:1" }) }, approvals.Failed, approvals.SendStateNotSent, 0,
-			},
-		} {
-			t.Run(steps+", "+name, func(t *testing.T) {
-				t.Parallel()
-				w := setup(t, change)
-				wire := newWire(t, w.url, string(approvals.EventExecuting), true, 1)
-				wire.lasting.Store(true)
-				pool := dbtest.PoolOf(t, wire.url)
-				r := w.runner(sweeping, func(c *jobs.Config) { c.Pool, c.Store = pool, dbtest.Store(t, pool, w.outbox) })
-				r.RetryIntentBriefly()
-				w.startRunner(r)
-				id := w.approved(call{}).ID // only now, because the outage would fail the start
-				w.awaitState(id, approvals.Executing)
-				<-time.NewTimer(2 * time.Second).C // the outage outlasts the quick retries
-				require.Zero(t, w.upstream.callsOf(id))
-				test.meanwhile(w)
-				wire.down.Store(false)
-
-				got := w.await(id, "it has ended", func(x approvals.Ticket) bool { return x.State != approvals.Executing })
-				require.Equal(t, test.state, got.State)
-				require.Equal(t, test.send, got.SendState(time.Time{}))
-				require.Equal(t, test.calls, w.upstream.callsOf(id))
-				require.Equal(t, 1, count(w.requireWhole(id), approvals.EventExecuting))
-			})
-		}
-	}
-}
-
 func TestE2EOneCallPerTicketWhileSessionsAreTerminated(t *testing.T) {
 	t.Parallel()
 	w := setup(t)

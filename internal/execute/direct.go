@@ -88,7 +88,7 @@ func (d *directCall) register() bool {
 // directContext returns the context of a direct call, which outlives its request, and the timer that cancels it.
 func (e *Executor) directContext(ctx context.Context) (context.Context, *time.Timer, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	timeout := time.AfterFunc(Timeout+e.LongCallExtra(), cancel)
+	timeout := time.AfterFunc(e.DirectTimeout+e.LongCallExtra(), cancel)
 	return ctx, timeout, func() { timeout.Stop(); cancel() }
 }
 

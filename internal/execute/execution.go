@@ -9,6 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/account"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/upstream"
 	"countersign/jobs/crashpoint"
@@ -23,6 +24,8 @@ const (
 	finishTimeout = 20 * time.Second
 	// commitRetry is the pause between those retries.
 	commitRetry = 200 * time.Millisecond
+	// recheckPause is the pause between the checks of a late send intent.
+	recheckPause = time.Second
 )
 
 // execution is the state of one claim of one ticket.
@@ -42,17 +45,22 @@ type execution struct {
 	memory      *reservation
 	freshness   freshness
 	unreachable error // why the connection to the upstream failed
-	staleConfig bool  // the ticket comes from a newer configuration than this process has
+	staleConfig bool  // see [Executor.hasStaleConfig]
 	// connectedUnder is the configuration under which call.Conn was opened.
 	connectedUnder *policy.Config
 
 	// lastDecision is that of the latest transaction, which may not have been committed.
 	lastDecision decision
 
-	// Set by adopt, so they describe what is committed. Before the claim, call has only its key and its connection.
+	// Set by adopt, so they describe what is committed. Before the claim, call has only its connection.
 	claim
 	stage  stage
 	ticket approvals.Ticket
+
+	// checkedAt is when the send intent passed its checks. It is zero once they must be repeated.
+	checkedAt time.Time
+	// cancelled means that a repeated check has found a cancel.
+	cancelled bool
 
 	// got is the result of send. err is why a step could not go on.
 	got upstream.Result
@@ -70,8 +78,7 @@ type client struct {
 }
 
 func (e *Executor) newExecution(id string, c client) *execution {
-	// Unless the caller set an Idempotency-Key, the ticket's id is used, so every attempt has the same key.
-	return &execution{e: e, id: id, client: c, claim: claim{call: upstream.Call{IdempotencyKey: id}}}
+	return &execution{e: e, id: id, client: c}
 }
 
 // run makes at most one attempt at a ticket's call. It is the only function that sends one.
@@ -87,7 +94,7 @@ func (x *execution) run(ctx context.Context) result {
 	switch {
 	case x.stage == begun: // the submit has committed both
 	case x.submit != nil: // the submit may have committed both
-		x.err = x.findSubmittedIntent(ctx)
+		x.err = x.awaitSubmit(ctx)
 	default:
 		if x.err = x.prepare(ctx); x.err == nil {
 			x.err = x.commit(ctx)
@@ -99,16 +106,9 @@ func (x *execution) run(ctx context.Context) result {
 		x.send(ctx)
 	}
 
-	// 4. A commit that failed may still have stored the send intent. Wait for the database to find out.
-	if x.intentInDoubt() {
-		var inTime bool
-		if ctx, inTime = x.confirm(ctx); inTime {
-			x.send(ctx)
-		} else if x.stage == begun {
-			x.finish(ctx, tooLate, db.Nothing)
-			return x.result(ctx)
-		}
-	}
+	// 4. A commit that failed may still have stored the send intent. Such a call starts over, with the same checks.
+	x.findIntent(ctx)
+	x.sendLate(ctx)
 
 	// 5. Commit the outcome. Without a send intent nothing was sent, so only the claim is released.
 	if x.stage == begun {
@@ -156,9 +156,12 @@ func (x *execution) send(ctx context.Context) {
 			return x.err
 		}
 	}
+	x.call.LastCheck = func() error { return x.lastCheck(ctx) }
 	x.call.Sized = x.memory.shrink
 	x.got = x.e.Sender.Send(ctx, &x.call)
-	x.memory.shrink(int64(cap(x.got.Body)))
+	if x.err == nil { // otherwise a late send may need the memory
+		x.memory.shrink(int64(cap(x.got.Body)))
+	}
 	if x.stage != begun && unsendable(x.got) != nil && !x.metOutage() {
 		// Only an executing ticket can fail. The commit reports the better reason if the configuration has changed.
 		x.err = x.commit(ctx)
@@ -170,6 +173,11 @@ func (x *execution) send(ctx context.Context) {
 
 // record records the attempt, and waits until the client has the response.
 func (x *execution) record(ctx context.Context) {
+	if x.err != nil {
+		x.finish(ctx, x.refusedOutcome(ctx), db.Nothing)
+		x.err = nil
+		return
+	}
 	x.e.LogFailure(ctx, slog.String("ticket_id", x.id), x.call.Upstream.Name, x.got)
 	crashpoint.Hit("execute.answered")
 	outcome := x.outcomeOf(ctx, x.got)
@@ -225,12 +233,21 @@ func (x *execution) release(ctx context.Context) {
 func (x *execution) finish(ctx context.Context, outcome approvals.Outcome, health db.CallHealth) {
 	x.pauseAfter(outcome)
 	for {
+		var resolvedAs approvals.State
 		err := x.endCall(ctx, health, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+			if account.Resolved(t) {
+				resolvedAs = t.State
+				return x.contradiction(t, outcome, now), nil
+			}
 			if t.LacksIntent(x.epoch) { // the send intent was lost in a failover to a lagging standby
 				return t.FinishUntraced(x.e.Worker, outcome, now)
 			}
 			return t.FinishExecution(x.epoch, x.e.Worker, outcome, now)
 		})
+		if err == nil && resolvedAs != "" && outcome.Result != nil {
+			x.e.Log.WarnContext(ctx, "a response arrived after an operator had resolved its call", slog.String("ticket_id", x.id),
+				slog.String("resolved_as", string(resolvedAs)), slog.Int("status", outcome.Result.Status))
+		}
 		if err == nil || approvals.ErrorCode(err) != "" {
 			return
 		}

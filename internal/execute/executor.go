@@ -64,8 +64,9 @@ func (s *SnoozeError) Error() string { return "the call is postponed for " + s.F
 type Executor struct {
 	Config
 	// MaxPostpone is the longest snooze of a postponed call. BeginTimeout bounds the quick retries to commit a send
-	// intent; late_intent.go takes over after them. Tests shorten both before Start.
-	MaxPostpone, BeginTimeout time.Duration
+	// intent; late_intent.go takes over after them. DirectTimeout is Timeout for a direct or late call. Tests shorten
+	// them before Start.
+	MaxPostpone, BeginTimeout, DirectTimeout time.Duration
 
 	// Jobs, waiting requests and calls without a ticket have separate shares, because a stream may last for hours.
 	jobShares, directShares, accessShares *shares
@@ -86,7 +87,7 @@ type Executor struct {
 func New(c Config) *Executor {
 	since, _ := lru.New[string, time.Time](maxPostponed) // fails only for a size below 1
 	return &Executor{
-		Config: c, MaxPostpone: maxPostpone, BeginTimeout: beginTimeout, postponed: postponedTickets{since},
+		Config: c, MaxPostpone: maxPostpone, BeginTimeout: beginTimeout, DirectTimeout: Timeout, postponed: postponedTickets{since},
 		jobShares: newShares(maxShare, shareWait), directShares: newShares(min(maxShare, c.Executions), 0), accessShares: newShares(maxAccessCalls, 0),
 		memory: newResponseMemory(), queueTimer: newQueueTimer(), queueLog: ratelimit.New[string](maxLoggedLanes),
 	}

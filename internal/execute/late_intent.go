@@ -3,63 +3,148 @@ package execute
 import (
 	"context"
 	"errors"
+	"fmt"
+	"log/slog"
 	"time"
 
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/concurrency/sleep"
+	"countersign/internal/deadline"
+	"countersign/internal/postgres/notready"
 )
 
-// tooLate is the outcome of a call that may no longer start when its send intent is confirmed.
-var tooLate = approvals.Outcome{Kind: approvals.NotSent, Problem: &approvals.Problem{
-	Code: "approval_stale", Detail: "the database was unavailable when the call was to start, and the call could not start later; nothing was sent; submit the call again",
-}}
+// A call leaves right after its checks. If anything comes between them, such as an outage of the database, the send intent
+// is late. The call is then prepared and checked again.
 
-// intentInDoubt reports whether a commit has failed that may still have stored the send intent.
-func (x *execution) intentInDoubt() bool {
-	return x.stage != begun && x.lastDecision.intent && mayHaveCommitted(x.err)
-}
+// checksLast is how long the checks of a send intent are good.
+const checksLast = time.Second
 
-// confirm waits for the database, because only this process knows that nothing was sent. If the send intent is there,
-// confirm adopts it, and reports whether the call may still start. It returns the context for the remaining steps, because
-// the outage has used up the time of ctx.
-func (x *execution) confirm(ctx context.Context) (_ context.Context, inTime bool) {
-	own := x.lastDecision.claim
-	var found, allowed bool
+var (
+	// errLateIntent means that the first commit of a send intent was not acknowledged. The intent may be stored.
+	errLateIntent = errors.New("the send intent was not confirmed at once")
+	errIntentLost = errors.New("another process has taken over the ticket")
+)
+
+// findIntent adopts a send intent that a failed commit has stored after all. It waits for the database, because only this
+// process knows that nothing was sent.
+func (x *execution) findIntent(ctx context.Context) {
+	inDoubt := x.stage != begun && x.lastDecision.intent
+	unacknowledged := mayHaveCommitted(x.err) || errors.Is(x.err, errLateIntent)
+	if !inDoubt || !unacknowledged {
+		return
+	}
 	var t approvals.Ticket
 	err := x.e.untilAvailable(ctx, func(ctx context.Context) (err error) {
-		// Claim locks the ticket, and so waits for a commit that is still in progress. It changes nothing here.
-		t, err = x.e.Store.Claim(ctx, x.id, nil, func(t approvals.Ticket, verify func() error, now time.Time) (approvals.Transition, error) {
-			found = x.hasOwnIntent(own, t)
-			allowed = found && x.couldStart(own, t, verify(), now)
+		// Advance locks the ticket, and so waits for a commit that is still in progress.
+		t, err = x.e.Store.Advance(ctx, db.Ref{ID: x.id}, func(approvals.Ticket, time.Time) (approvals.Transition, error) {
 			return approvals.Transition{}, nil
 		})
 		return err
 	})
-	if err != nil || !found {
-		return ctx, false
+	if err != nil {
+		x.err = err
+	} else if x.hasOwnIntent(x.lastDecision.claim, t) {
+		x.adopt(x.lastDecision, t)
 	}
-	x.adopt(decision{claim: own, intent: true}, t)
-	x.call.Conn.Close() // it has been idle for too long
-	x.err = nil
-
-	ctx, _, cancel := x.e.directContext(ctx)
-	x.cleanups = append(x.cleanups, cancel)
-	leave, running := x.e.directCalls.enter(cancel)
-	if running {
-		x.cleanups = append(x.cleanups, leave)
-	}
-	return ctx, running && allowed && !x.e.callsHalted(ctx)
 }
 
-// couldStart reports whether the call would get its send intent now, if it had none yet.
-func (x *execution) couldStart(c claim, t approvals.Ticket, unproven error, now time.Time) bool {
-	t.State = approvals.Approved
-	if t.AwaitsRequest() && !x.client.waits(now) {
-		return false
+// sendLate sends a call whose committed intent could not be used at once. It tries until the checks have a result.
+func (x *execution) sendLate(ctx context.Context) {
+	for x.stage == begun && isTemporary(x.err) {
+		// No connection is opened, and no credential program runs, for a call that is stopped.
+		x.checkFreshness(context.WithoutCancel(ctx), x.ticket)
+		x.err = x.recheck(ctx)
+		if x.err == nil {
+			x.send(x.renew(ctx))
+		}
+		overdue := !x.e.Store.Now().Before(x.ticket.ExecuteBy) && !mayHaveCommitted(x.err) // an outage may hide a restore
+		if !isTemporary(x.err) || x.e.Stopping() || overdue {
+			return
+		}
+		sleep.For(context.WithoutCancel(ctx), recheckPause)
 	}
-	_, err := x.authorize(c, t, unproven, now)
-	return err == nil
+}
+
+// renew gives a call a new time limit and connection, and the current credential. It returns the call's context.
+func (x *execution) renew(ctx context.Context) context.Context {
+	fresh, timeout, cancel := x.e.directContext(ctx)
+	x.cleanups = append(x.cleanups, cancel)
+	if leave, running := x.e.directCalls.enter(cancel); running { // a shutdown can cancel only the old context
+		x.cleanups = append(x.cleanups, leave)
+		ctx = fresh
+	}
+	if x.client.sink != nil {
+		x.client.sink = directSink{x.client.sink, timeout}
+	}
+	x.call.Conn.Close()
+	x.call = callOf(x.e.Policy(), x.ticket)
+	x.call.Conn, _ = x.e.Sender.Connect(ctx, x.call.Upstream) // without one, Send dials and reports the failure
+	x.unreachable = nil
+	x.checkedAt = time.Time{}
+	return ctx
+}
+
+// lastCheck runs just before each try to send the call. It repeats the checks, unless they were just made for this try.
+func (x *execution) lastCheck(ctx context.Context) error {
+	if x.e.Now().Sub(x.checkedAt) > deadline.Of(checksLast) {
+		x.err = x.recheck(ctx)
+	}
+	x.checkedAt = time.Time{}
+	return x.err
+}
+
+// recheck returns why the call would not get its send intent now, or nil. It writes nothing.
+func (x *execution) recheck(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
+	defer cancel()
+	t, err := x.e.Store.RecheckIntent(ctx, x.id, func(t approvals.Ticket, verify func() error, now time.Time) (approvals.Transition, error) {
+		d, err := x.decide(ctx, decision{}, t, verify, now)
+		return d.transition, err
+	})
+	switch {
+	case t.ID == "":
+		return err
+	case !x.hasOwnIntent(x.claim, t):
+		return errIntentLost
+	}
+	x.cancelled = !t.CancelRequestedAt.IsZero()
+	return err
+}
+
+// refusedOutcome returns the outcome of an attempt that has its send intent, and that a later check has stopped.
+func (x *execution) refusedOutcome(ctx context.Context) approvals.Outcome {
+	x.e.Log.WarnContext(ctx, "a delayed call is not sent", slog.String("ticket_id", x.id), slog.Any("error", x.err))
+	// An unchecked database may be a restored one. Another worker may have repeated an idempotent call in the lost time.
+	unchecked := errors.Is(x.err, notready.ErrLogUnchecked)
+	if errors.Is(x.err, db.ErrLogHeld) || unchecked && x.ticket.Plan.Idempotent {
+		const detail = "the database may have been restored to an earlier state; the call may have been sent since, and is not sent again"
+		return approvals.Outcome{Kind: approvals.Unknown, Problem: &approvals.Problem{Code: "trace_lost", Detail: detail}}
+	}
+	problem := approvals.Problem{Code: "approval_stale"}
+	why := "it could not be checked in time"
+	switch refusal, refused := errors.AsType[*approvals.Error](x.err); {
+	case x.cancelled:
+		problem.Code = "cancelled"
+		why = "it was cancelled"
+	case errors.Is(x.err, db.ErrHalted):
+		why = "an operator halted all calls"
+	case errors.Is(x.err, errNoRequest):
+		why = errNoRequest.Error()
+	case refused:
+		why = refusal.Message
+	}
+	problem.Detail = fmt.Sprintf("the start of the call was delayed, and then a check stopped it (%s); nothing was sent", why)
+	if !x.cancelled {
+		problem.Detail += "; submit the call again"
+	}
+	return approvals.Outcome{Kind: approvals.NotSent, Problem: &problem}
+}
+
+// isTemporary reports whether err leaves open if a call may be sent.
+func isTemporary(err error) bool {
+	var later *postponement
+	return mayHaveCommitted(err) || errors.Is(err, errLateIntent) || errors.Is(err, notready.ErrLogUnchecked) || errors.As(err, &later)
 }
 
 // mayHaveCommitted reports whether a transaction that returned err may have been committed.

@@ -105,15 +105,20 @@ func (x *execution) readTicket(ctx context.Context) (approvals.Ticket, error) {
 	return x.e.Store.Ticket(ctx, db.Ref{ID: x.id})
 }
 
-// hasStaleConfig reports whether the ticket is known to come from a newer configuration than this process has.
+// hasStaleConfig reports whether a refusal of the ticket may come only from this process's outdated configuration. Either
+// the ticket comes from a newer one, or this one would take an approval away.
 func (e *Executor) hasStaleConfig(ctx context.Context, t approvals.Ticket) bool {
-	config := e.Policy().Digest
-	if t.Plan.PolicyDigest == config {
+	config := e.Policy()
+	reopening, _ := t.Reassess(config.Directory(), e.Store.Now())
+	if t.Plan.PolicyDigest == config.Digest && reopening.Empty() {
 		return false
 	}
-	newer, err := e.Store.NewerConfigs(ctx, config)
+	newer, err := e.Store.NewerConfigs(ctx, config.Digest)
 	if err != nil {
 		e.Log.WarnContext(ctx, "cannot check whether other processes have a newer configuration", slog.Any("error", err))
+	}
+	if !reopening.Empty() {
+		return len(newer) > 0
 	}
 	return slices.Contains(newer, t.Plan.PolicyDigest)
 }

@@ -41,6 +41,8 @@ type decision struct {
 	claim      claim
 	// intent means that the ticket has this claim's send intent once the transaction commits.
 	intent bool
+	// checkedAt is when the intent passed its checks, by this process's clock.
+	checkedAt time.Time
 }
 
 // commit commits the claim and the send intent that decide returns.
@@ -69,6 +71,9 @@ func (x *execution) commit(ctx context.Context) error {
 	for errors.Is(err, db.ErrUnavailable) && (x.stage != unclaimed || last.intent) && retry.Err() == nil {
 		sleep.For(retry, commitRetry)
 		t, err = x.e.Store.Claim(retry, x.id, lanes, decide)
+		if err == nil && last.intent { // its connection and its credential have waited too
+			err = errLateIntent
+		}
 	}
 	x.lastDecision = last
 	if err != nil {
@@ -90,6 +95,7 @@ func (x *execution) adopt(d decision, t approvals.Ticket) {
 	}
 	if d.intent {
 		x.stage = begun
+		x.checkedAt = d.checkedAt
 		crashpoint.Hit("execute.begun")
 	}
 }
@@ -100,21 +106,22 @@ func (x *execution) adopt(d decision, t approvals.Ticket) {
 func (x *execution) decide(ctx context.Context, previous decision, t approvals.Ticket, verify func() error, now time.Time) (decision, error) {
 	// 1. An earlier try has committed the intent, but its response was lost.
 	if previous.intent && x.hasOwnIntent(previous.claim, t) {
-		return decision{claim: previous.claim, intent: true}, nil
+		return decision{claim: previous.claim, intent: true}, errLateIntent
 	}
 
-	// 2. With late_approval: on_repeat, a request must be waiting.
-	if !x.client.mayStart(t, now) {
+	// 2. With late_approval: on_repeat, a request must be waiting. The data on the approvers must be fresh.
+	clientGaveUp := x.stage == begun && t.AwaitsRequest() && !x.client.waits(now)
+	if clientGaveUp || !x.client.mayStart(t, now) {
 		return decision{}, errNoRequest
+	}
+	if (x.stage == begun || due(t, now)) && !x.freshness.covers(t) {
+		return decision{}, x.freshness.postponement()
 	}
 
 	// 3. Claim the ticket, unless the first commit has.
 	locked, first := t, x.stage == unclaimed
 	d := decision{claim: x.claim}
 	if first {
-		if due(t, now) && !x.freshness.covers(t) {
-			return decision{}, x.freshness.postponement()
-		}
 		var err error
 		if d, err = x.decideClaim(t, now); err != nil {
 			return x.refuse(locked, d, err, now)
@@ -142,23 +149,28 @@ func (x *execution) decide(ctx context.Context, previous decision, t approvals.T
 	}
 
 	// 6. From this commit on, the call may have been sent.
-	return decision{transition: d.transition.Then(intent), claim: d.claim, intent: true}, nil
+	return decision{transition: d.transition.Then(intent), claim: d.claim, intent: true, checkedAt: x.e.Now()}, nil
 }
 
 // decideClaim returns the claim, with the call as the current configuration has it.
 func (x *execution) decideClaim(t approvals.Ticket, now time.Time) (decision, error) {
 	config := x.e.Policy()
 	tr, err := t.Claim(x.e.Worker, config.Directory(), config.AtSend(t, now), now)
-	call := x.call
-	call.Upstream, _ = config.Upstream(t.Call.Upstream) // it exists if the claim succeeds
-	call.Request = withIfMatch(t)
-	call.Caller = t.Caller
-	call.Success = t.Plan.Success
-	call.CachedTools = t.Plan.Action == approvals.ActionAllow
-	call.Approved = t.OutlastsOutage()
+	call := callOf(config, t)
+	call.Conn = x.call.Conn
 	return decision{transition: tr, claim: claim{
 		call: call, config: config, epoch: tr.Ticket.Epoch, lanes: upstream.TicketLanes(config, t), earlier: t.Attempts,
 	}}, err
+}
+
+// callOf returns a ticket's call to its upstream in a configuration. The checks refuse it if that upstream is missing.
+func callOf(config *policy.Config, t approvals.Ticket) upstream.Call {
+	u, _ := config.Upstream(t.Call.Upstream)
+	return upstream.Call{
+		Upstream: u, Request: withIfMatch(t), Caller: t.Caller, Success: t.Plan.Success,
+		CachedTools: t.Plan.Action == approvals.ActionAllow, Approved: t.OutlastsOutage(),
+		IdempotencyKey: t.ID, // unless the caller set one, so every attempt has the same key
+	}
 }
 
 // connectionOutdated reports whether prepare connected under another configuration, in which the upstream may have had
@@ -181,8 +193,7 @@ func (x *execution) authorize(c claim, t approvals.Ticket, unproven error, now t
 	return t.BeginExecution(c.epoch, x.e.Worker, digest, config.Directory(), config.AtSend(t, now), now)
 }
 
-// refuse records a refusal. But if the ticket was submitted under a newer configuration than this process has, this
-// process's policy is no reason to fail the call or to ask for approval again.
+// refuse records a refusal. But a stale configuration is no reason to fail the call or to ask for approval again.
 func (x *execution) refuse(t approvals.Ticket, d decision, refusal error, now time.Time) (decision, error) {
 	if left := untilFinalAttempt(t, now); x.staleConfig && due(t, now) && left > 0 {
 		return decision{}, &postponement{

@@ -1,6 +1,7 @@
 package execute
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -132,19 +133,8 @@ func (d *directCall) runWithoutClient() {
 	err = d.run(d.ctx).err
 }
 
-// errSubmitUnconfirmed leaves a send intent to [execution.confirm], which checks again whether the call may start.
-var errSubmitUnconfirmed = fmt.Errorf("%w: the submit was not confirmed in time", db.ErrUnavailable)
-
-// findSubmittedIntent waits for the transaction of a submit that has returned an error, and adopts its send intent if
-// that was committed.
-func (x *execution) findSubmittedIntent(ctx context.Context) error {
-	began := x.e.Now()
+// awaitSubmit waits for the transaction of a submit that has returned an error. Any send intent of it is late.
+func (x *execution) awaitSubmit(ctx context.Context) error {
 	err := x.e.untilAvailable(ctx, func(ctx context.Context) error { return x.e.Store.AwaitSubmit(ctx, *x.submit) })
-	switch {
-	case err != nil:
-		return err
-	case x.e.Now().Sub(began) > x.e.BeginTimeout, x.lastDecision.transition.Ticket.SentOnRepeat():
-		return errSubmitUnconfirmed
-	}
-	return x.commit(ctx) // it finds the intent
+	return cmp.Or(err, errLateIntent)
 }

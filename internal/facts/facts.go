@@ -32,9 +32,9 @@ func Of(t approvals.Ticket, dir approvals.Directory, setBack time.Time) approval
 func Query(t approvals.Ticket) string { return display.Mask(t.Folded()).QueryText() }
 
 // Finding returns what an operator has recorded with resolve, or nil. That is also the resolution of an unknown outcome,
-// which became the ticket's state.
+// which became the ticket's state. A late response that contradicts the resolution takes its place.
 func Finding(t approvals.Ticket) *approvals.Finding {
-	if end := account.EndOf(t); end != nil && end.Resolved {
+	if end := account.EndOf(t); end != nil && end.Resolved && t.Finding == nil {
 		return &approvals.Finding{Outcome: t.State, Reason: end.Reason, By: t.Ending.By, At: end.At}
 	}
 	return t.Finding

@@ -175,6 +175,8 @@ func (h *Request) NoResponse() error {
 	if t.Problem != nil {
 		code = problemCodes[t.Problem.Code]
 		detail = WhyEnded(t, h.Directory())
+	} else if t.Finding != nil {
+		detail += ", but " + t.Finding.Reason
 	}
 	if notice := h.DenialNotice(); notice != "" {
 		detail = strings.TrimSuffix(detail, ".") + ". " + notice

@@ -15,7 +15,7 @@ func WhyEnded(t approvals.Ticket, dir approvals.Directory) string {
 	case end == nil || end.Problem == nil:
 		return ""
 	case t.Finding != nil:
-		return dir.WithNames(end.Problem.Detail) + "; an operator has since " + account.Found(*t.Finding)
+		return dir.WithNames(end.Problem.Detail) + "; " + account.Finder(*t.Finding) + " has since " + account.Found(*t.Finding)
 	case t.State == approvals.Denied && end.Reason != "":
 		return dir.WithNames(end.Problem.Detail) + ": " + end.Reason
 	}
@@ -24,10 +24,11 @@ func WhyEnded(t approvals.Ticket, dir approvals.Directory) string {
 
 // withSetting returns the detail of a problem. If a time limit ended the ticket, it adds the name of the setting.
 func withSetting(p approvals.Problem) string {
+	delayed := strings.HasPrefix(p.Detail, "the database") || strings.HasPrefix(p.Detail, "the start of the call")
 	switch {
 	case p.Code == "expired":
 		return p.Detail + " (the rule's expires_in)"
-	case p.Code == "approval_stale" && !strings.HasPrefix(p.Detail, "the database"): // an outage is no time limit
+	case p.Code == "approval_stale" && !delayed: // an outage is no time limit
 		return p.Detail + " (the rule's execute_within)"
 	case p.Code == "no_answer" && strings.HasSuffix(p.Detail, "(timeout)"):
 		return p.Detail + "; an operator can raise the upstream's timeout"

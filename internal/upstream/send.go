@@ -87,9 +87,12 @@ type Call struct {
 	// BeforeSend runs when only the request itself remains to be sent. An error ends the call. After a success it does not
 	// run again.
 	BeforeSend func() error
+	// LastCheck runs after BeforeSend, once in each try. An error ends the call.
+	LastCheck func() error
 	// Sink receives the response as it arrives; see [Result.Wait].
 	Sink accesscall.Sink
 
+	checked bool                 // LastCheck has run in this try
 	auth    egress.Authenticator // set by Ready
 	catalog *mcpclient.Catalog   // the tools of an MCP server, once they are known
 }
@@ -109,6 +112,7 @@ type Result struct {
 func (s *Sender) Send(ctx context.Context, c *Call) Result {
 	for try := 0; ; try++ {
 		began := s.cfg.Store.Now()
+		c.checked = false
 		got := s.attempt(ctx, c)
 		s.noteResponse(ctx, c, got, began)
 		if got.Status == http.StatusUnauthorized || got.Status == http.StatusForbidden {
@@ -142,7 +146,7 @@ func (c *Call) mayRetry(got Result) bool {
 	switch got.ErrorClass {
 	case NoCredential, ToolsUnlisted:
 		return true
-	case egress.ErrorInvalid, ToolChanged:
+	case egress.ErrorInvalid, egress.ErrorRefused, ToolChanged:
 		return false
 	}
 	return got.Kind == egress.NotSent && c.BeforeSend == nil
@@ -155,7 +159,11 @@ func (c *Call) beforeSend(*http.Request) error {
 		}
 	}
 	c.BeforeSend = nil
-	return nil
+	if c.LastCheck == nil || c.checked { // a tool call can take several exchanges
+		return nil
+	}
+	c.checked = true
+	return c.LastCheck()
 }
 
 func (c *Call) request() egress.Request {

@@ -45,6 +45,38 @@ func (s *Store) Claim(ctx context.Context, id string, lanes func(approvals.Ticke
 	return tickets.Commit(ctx, s.tickets, c)
 }
 
+// RecheckIntent runs the checks of [Store.Claim] again, for a send intent that is committed and whose call has not left.
+// claim gets the ticket as it was before that intent. Nothing is written.
+//
+// It returns the stored ticket, also with a refusal. A ticket that was approved before a restore gets ErrLogHeld, even
+// after the restore stop has ended.
+func (s *Store) RecheckIntent(ctx context.Context, id string, claim DecideClaim) (approvals.Ticket, error) {
+	c := s.provenChange(tickets.Ref{ID: id}, func(t approvals.Ticket, unproven func() error, stops *stopState, now time.Time) (approvals.Transition, error) {
+		t = beforeIntent(t)
+		if _, err := stops.endIfRestored(t, now); err != nil {
+			return approvals.Transition{}, ErrLogHeld
+		}
+		if err := stops.check(); err != nil {
+			return approvals.Transition{}, err
+		}
+		_, err := claim(t, unproven, now)
+		return approvals.Transition{}, err
+	})
+	return tickets.Commit(ctx, s.tickets, c)
+}
+
+// beforeIntent returns an executing ticket without its last attempt.
+func beforeIntent(t approvals.Ticket) approvals.Ticket {
+	if t.State != approvals.Executing || len(t.Attempts) == 0 {
+		return t
+	}
+	t.Attempts = t.Attempts[:len(t.Attempts)-1]
+	if len(t.Attempts) == 0 {
+		t.State = approvals.Approved
+	}
+	return t
+}
+
 // EndCall is Advance for the transition that ends a claimed call. It also records the call's health in the
 // lanes that have a circuit breaker, and pauses those that have PauseFor.
 func (s *Store) EndCall(ctx context.Context, id string, lanes []Lane, v CallHealth, decide tickets.Decide) (approvals.Ticket, error) {

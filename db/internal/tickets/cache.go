@@ -8,6 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/internal/pg"
+	"countersign/internal/account"
 )
 
 const (
@@ -39,7 +40,8 @@ func (c ticketCache) add(t approvals.Ticket) {
 	for _, members := range t.Plan.Roster {
 		names += len(members)
 	}
-	if t.ShreddedAt.IsZero() && !t.EndedInDoubt() && len(t.Call.Body) <= maxCachedBody && names <= maxCachedNames {
+	mayGetFinding := t.EndedInDoubt() || account.Resolved(t)
+	if t.ShreddedAt.IsZero() && !mayGetFinding && len(t.Call.Body) <= maxCachedBody && names <= maxCachedNames {
 		c.Add(t.ID, t)
 	} else {
 		c.Remove(t.ID)

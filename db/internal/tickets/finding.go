@@ -7,7 +7,7 @@ import (
 	"countersign/db/internal/auditlog"
 )
 
-// recordFinding writes an operator's finding to the ticket's stream of service events, and enqueues the jobs of its
+// recordFinding writes a finding to the ticket's stream of service events, and enqueues the jobs of its
 // transition. The stream must be the last lock of the transaction, so the change gets one of its own.
 func (s *Store) recordFinding(ctx context.Context, tx *Tx, c *Change) error {
 	if !tx.Exclusive {

@@ -23,7 +23,7 @@ const Columns = `
 	CASE WHEN t.state = 'cancelled' OR t.cancel_requested_at IS NOT NULL OR t.state IN ('succeeded', 'failed') AND t.result IS NULL
 		THEN ticket_ending(t.id) END,
 	CASE WHEN t.state IN ('executing', 'outcome_unknown') AND NOT c.plan ? 'run' THEN attempt_events(t.id) END,
-	CASE WHEN t.state IN ('failed', 'denied', 'expired', 'cancelled') THEN ticket_finding(t.id) END,
+	CASE WHEN t.state IN ('failed', 'denied', 'expired', 'cancelled') OR t.state = 'succeeded' AND t.result IS NULL THEN ticket_finding(t.id) END,
 	CASE WHEN t.amended_plan IS NOT NULL THEN
 		(SELECT jsonb_agg(name) FROM jsonb_array_elements(t.amended_plan->'excluded') name WHERE (c.plan->'excluded' @> name) IS NOT true) END`
 
