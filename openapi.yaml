@@ -3595,7 +3595,7 @@ components:
             True if you must check the upstream before you submit the call again. Either `send_state` is `unknown`, other than
             because of attempts that are still going on, or the call has failed and may have taken effect, as after a 502.
         finding:
-          description: What an operator recorded with `resolve`. If that did not change the state, it appears without a new `version`.
+          description: What an operator recorded with `resolve`, or a late response that contradicts it. If that did not change the state, it appears without a new `version`.
           allOf: [{$ref: "#/components/schemas/Finding"}]
         reason:
           type: string
@@ -3717,8 +3717,8 @@ components:
           type: string
           enum: [succeeded, failed]
           description: "`succeeded` if the call took effect, and `failed` if it did not."
-        reason: {type: string, description: "How the operator knows."}
-        person: {type: string}
+        reason: {type: string, description: "How the operator knows, or what the late response was."}
+        person: {type: string, description: "The operator, or `Countersign` for a late response."}
         at: {$ref: "#/components/schemas/Time"}
     CallWait:
       type: object

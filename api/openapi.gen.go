@@ -874,9 +874,11 @@ type Finding struct {
 
 	// Outcome `succeeded` if the call took effect, and `failed` if it did not.
 	Outcome approvals.State `json:"outcome"`
-	Person  string          `json:"person"`
 
-	// Reason How the operator knows.
+	// Person The operator, or `Countersign` for a late response.
+	Person string `json:"person"`
+
+	// Reason How the operator knows, or what the late response was.
 	Reason string `json:"reason"`
 }
 
@@ -1658,7 +1660,7 @@ type TicketSummary struct {
 	// Examples: 2026-03-02T09:00:00.000Z
 	ExpiresAt Time `json:"expires_at"`
 
-	// Finding What an operator recorded with `resolve`. If that did not change the state, it appears without a new `version`.
+	// Finding What an operator recorded with `resolve`, or a late response that contradicts it. If that did not change the state, it appears without a new `version`.
 	Finding *Finding `json:"finding,omitempty"`
 
 	// Fingerprint The short form of the digest that approvers see.

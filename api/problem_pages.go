@@ -82,7 +82,7 @@ var problemTexts = map[string]problemHelp{
 
 	"denied_by_policy":       {"A rule denies this call, or no rule allows it. It was not sent.", "POST /v1/explain shows the rule and the reason."},
 	"approval_stale":         {"The call was not started before its approval expired. It was not sent" + unlessRestored, "Submit again if you still want the call."},
-	"approval_withdrawn":     {"An approver lost the right to approve, and the rule ends the ticket in that case. The call was not sent" + unlessRestored, "Submit again to get new approvals."},
+	"approval_withdrawn":     {"An approver lost the right to approve. Either the rule ends the ticket in that case, or the approval returned too late. The call was not sent" + unlessRestored, "Submit again to get new approvals."},
 	"policy_tightened":       {"The policy became stricter, and the rule ends the ticket in that case. The call was not sent" + unlessRestored, "Submit again under the current policy."},
 	"superseded":             {"The caller replaced this ticket with another. The call was not sent" + unlessRestored, "The ticket's superseded_by field names the new one."},
 	"resolved_as_failed":     {"The outcome was unknown, and an operator found that the call failed.", "The ticket's events have the operator's reason."},

@@ -106,7 +106,7 @@ func (s *Server) summary(t approvals.Ticket) TicketSummary {
 		ApprovedAt: Timestamp{t.ApprovedAt}, ExecuteBy: Timestamp{t.ExecuteBy},
 		ExecutionStartedAt: Timestamp{t.ExecutionStartedAt}, FinishedAt: Timestamp{t.FinishedAt},
 		CancelRequestedAt: Timestamp{t.CancelRequestedAt},
-		NotBefore:         Timestamp{t.NotBefore}, Stalled: stalled(t.Stalled, dir),
+		NotBefore:         Timestamp{t.NotBefore}, Stalled: stalled(account.StallOf(t), dir),
 		Supersedes: orNull(t.Supersedes), SupersededBy: orNull(t.SupersededBy),
 		Links: Links{Self: links["self"], Result: links["result"], Events: links["events"], Cancel: links["cancel"]},
 	}

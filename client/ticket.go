@@ -48,7 +48,7 @@ type Ticket struct {
 	// is known to change nothing. Lists omit Reads.
 	ResultTruncated bool `json:"result_truncated,omitempty"`
 	Reads           bool `json:"reads,omitempty"`
-	// Finding is what an operator found about a call that ended in doubt, or nil.
+	// Finding is what an operator found about a call that ended in doubt, or a late response that contradicts them, or nil.
 	Finding *Finding `json:"finding"`
 	// Reason says why the ticket ended. Query is RawQuery without its hidden values. A server before 0.7.0 leaves them empty.
 	Reason string `json:"reason"`

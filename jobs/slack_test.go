@@ -285,3 +285,14 @@ func TestTicketsAreExecutedWithoutSlack(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []db.Card{}, append([]db.Card{}, cards...))
 }
+
+func TestE2EOpenCardLearnsThatAnAllowedCallSentTheSame(t *testing.T) {
+	t.Parallel()
+	w, space := setup(t), newWorkspace(t)
+	w.run(w.withSlack(space.client()))
+	w.submit(call{method: "POST", body: `{"charge":7,"amount":5}`})
+	space.awaitTitles("Approval needed")
+	w.reload(func(s *shape) { s.swap = []string{"methods: [GET]", "methods: [POST]"} })
+	w.submit(call{method: "POST", body: `{"amount": 5, "charge": 7}`})
+	space.awaitTitles("The same call")
+}

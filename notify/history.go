@@ -2,6 +2,7 @@ package notify
 
 import (
 	"context"
+	"net/http"
 	"slices"
 
 	"countersign/approvals"
@@ -89,5 +90,46 @@ func (p *Planner) refreshDuplicates(ctx context.Context, tickets ...approvals.Ti
 		return err
 	}
 	defer p.c.Wake()
+	return p.store.RefreshCards(ctx, stale)
+}
+
+// maxOvertaken bounds the open tickets that [Planner.refreshOvertaken] compares.
+const maxOvertaken = 200
+
+// refreshOvertaken updates the open cards whose call one of the tickets has sent without a card of its own. Such writes can
+// be frequent, so it compares them with the open tickets, and searches no history.
+func (p *Planner) refreshOvertaken(ctx context.Context, snapshots map[string]snapshot) error {
+	config := p.c.Policy()
+	digestOf := func(t approvals.Ticket) [32]byte {
+		upstream, _ := config.Upstream(t.Call.Upstream)
+		return repeat.DuplicateDigest(t.Call, upstream.Preset)
+	}
+	var upstreams []string
+	sent := make(map[[32]byte]bool)
+	for _, s := range snapshots {
+		t := s.ticket
+		wrote := t.Call.Method != http.MethodGet && !t.ExecutionStartedAt.IsZero()
+		if wrote && len(t.Decisions) == 0 {
+			upstreams = append(upstreams, t.Call.Upstream)
+			sent[digestOf(t)] = true
+		}
+	}
+	if len(sent) == 0 {
+		return nil
+	}
+	ids, err := p.store.OpenAt(ctx, upstreams, maxOvertaken)
+	if err != nil || len(ids) == 0 {
+		return err
+	}
+	open, err := p.store.TicketsByID(ctx, ids)
+	var stale []string
+	for _, t := range open {
+		if sent[digestOf(t)] && len(stale) < maxRefreshed {
+			stale = append(stale, t.ID)
+		}
+	}
+	if len(stale) == 0 {
+		return err
+	}
 	return p.store.RefreshCards(ctx, stale)
 }

@@ -8,6 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/account"
 	"countersign/internal/slack/render"
 )
 
@@ -164,15 +165,22 @@ func (s snapshot) planOutcome() []plannedPost {
 
 const stallPrefix = "stalled/"
 
-// planStallNotice plans a direct message to the person whose manager can no longer decide. Only a new request helps then.
+// planStallNotice plans a direct message to the requesters if only a new request helps: after a lapse, or if their manager
+// can no longer decide. Each stall has one.
 func (s snapshot) planStallNotice(e approvals.Event) (out []plannedPost) {
-	if s.ticket.Stalled == nil || s.ticket.WhyNoManager(s.dir) == "" || s.slack.TellRequesters == tellNothing {
-		return nil
+	var recipients []string
+	switch {
+	case s.ticket.Stalled == nil || s.slack.TellRequesters == tellNothing:
+	case account.NeedsNewRequest(s.ticket):
+		recipients = s.requesterIDs()
+	case s.ticket.WhyNoManager(s.dir) != "":
+		recipients = s.slackIDs(s.onBehalfOf())
 	}
-	for _, id := range s.slackIDs(s.onBehalfOf()) {
+	for _, id := range recipients {
+		since := s.ticket.Stalled.Since.UnixMicro()
 		out = append(out, plannedPost{
-			name: fmt.Sprintf("%s%s/%d/%s", stallPrefix, s.ticket.ID, e.Seq, id), kind: db.PostOutcome, destination: id,
-			seq: e.Seq, priority: priorityNew, card: s.requesterCard(id, fmt.Sprint(stallPrefix, e.Seq)),
+			name: fmt.Sprintf("%s%s/%d/%s", stallPrefix, s.ticket.ID, since, id), kind: db.PostOutcome, destination: id,
+			seq: e.Seq, priority: priorityNew, card: s.requesterCard(id, fmt.Sprint(stallPrefix, since)),
 		})
 	}
 	return out
@@ -212,6 +220,8 @@ func (p *Planner) outcomePost(ctx context.Context, s snapshot, post db.Post) (Ou
 		return p.batchOutcomePost(ctx, s, post)
 	case strings.HasPrefix(post.Name, scheduledPrefix):
 		return Outgoing{Message: render.ScheduledFailure(p.view(s, db.Card{})), Version: s.ticket.Version, Priority: post.Priority}, nil
+	case strings.HasPrefix(post.Name, lateResponsePrefix) && account.Contradicted(s.ticket):
+		return Outgoing{Message: render.LateResponse(p.view(s, db.Card{})), Version: s.ticket.Version, Priority: post.Priority}, nil
 	case post.Name == s.outcomeName(post.Destination), s.needsRepeatNotice(post), replacesCopy(post):
 		return p.requesterMessage(s), nil
 	case strings.HasPrefix(post.Name, stallPrefix) && s.ticket.State.Open() && s.ticket.Stalled != nil:

@@ -42,11 +42,11 @@ func (s snapshot) planEvent(e approvals.Event) []plannedPost {
 		return append(s.planStage(), s.planUnattended()...)
 	case approvals.EventReopened, approvals.EventTightened:
 		return slices.Concat(s.planReopenedStage(e), s.planReapproval(e), s.planUnattended())
-	case approvals.EventReminded, approvals.EventEscalated, approvals.EventAnswered, approvals.EventDelegated, approvals.EventApprovalLapsed:
+	case approvals.EventReminded, approvals.EventEscalated, approvals.EventAnswered, approvals.EventDelegated:
 		return s.planNotes(e)
 	case approvals.EventDecided:
 		return s.planNeeded(e)
-	case approvals.EventStalled:
+	case approvals.EventStalled, approvals.EventApprovalLapsed:
 		return append(s.planNotes(e), s.planStallNotice(e)...)
 	case approvals.EventQuestionAsked:
 		return append(s.planNotes(e), s.planQuestion(e)...)

@@ -115,7 +115,7 @@ func (p *Planner) Changed(ctx context.Context, ticketIDs ...string) error {
 		var updates []outboxUpdate
 		for _, s := range snapshots {
 			closed, obsolete := s.planClosedCards()
-			posts := slices.Concat(closed, s.planOutcome(), s.planScheduledAlert(), s.planRepeatNotice(), s.planResolutionNotices())
+			posts := slices.Concat(closed, s.planOutcome(), s.planScheduledAlert(), s.planRepeatNotice(), s.planResolutionNotices(), s.planLateResponse())
 			updates = append(updates, outboxUpdate{snapshot: s, posts: posts, version: s.ticket.Version, obsolete: obsolete})
 		}
 		if err := p.enqueueAll(ctx, updates); err != nil {
@@ -138,7 +138,8 @@ func (p *Planner) Changed(ctx context.Context, ticketIDs ...string) error {
 		if len(checked) > 0 {
 			err = p.store.RefreshCards(ctx, checked)
 		}
-		return errors.Join(err, p.refreshSameCalls(ctx, decided, maxRefreshed), p.refreshDuplicates(ctx, unsent...), p.refreshOlderWrites(ctx, snapshots))
+		return errors.Join(err, p.refreshSameCalls(ctx, decided, maxRefreshed), p.refreshDuplicates(ctx, unsent...),
+			p.refreshOvertaken(ctx, snapshots), p.refreshOlderWrites(ctx, snapshots))
 	})
 }
 

@@ -139,7 +139,7 @@ func neededText(t approvals.Ticket, a account.Account) string {
 		text += " Waiting for: " + shorten.Bytes(strings.Join(a.WaitingFor, ", "), 2*problem.MaxEcho) + "."
 	}
 	if t.Stalled != nil {
-		text += " It cannot be approved at present: " + t.Stalled.Reason + "."
+		text += " It cannot be approved at present: " + account.StallOf(t).Reason + "."
 	}
 	return text
 }
@@ -195,6 +195,10 @@ func noResponseText(t approvals.Ticket, dir approvals.Directory) string {
 	switch {
 	case t.State == approvals.OutcomeUnknown:
 		what, advice = "The outcome is UNKNOWN: the call may or may not have been made.", "Do not retry it. Check the upstream, or ask an operator to resolve the ticket."
+	case account.Contradicted(t) && t.Finding.TookEffect():
+		what, advice = "The call was made and TOOK EFFECT, although its ticket is failed.", "Do not retry it."
+	case account.Contradicted(t):
+		what = "The call had NO effect: " + t.Finding.Reason + "."
 	case a.Send == approvals.SendStateSent:
 		what, advice = "The call was made, but its response is not available.", "Do not retry it."
 	case a.Restored:

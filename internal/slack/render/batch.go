@@ -10,6 +10,7 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/account"
 	"countersign/internal/call/amounts"
 	"countersign/internal/call/describe"
 	"countersign/internal/mcp/toolcall"
@@ -225,6 +226,9 @@ func (b Batch) Note(e approvals.Event) Message {
 		heading, text = approverChange(e)
 	case approvals.EventStalled:
 		heading, text = "Stalled", ":warning: *Too few eligible approvers remained:* "+mentioning(mrkdwn(orDash(e.Data.Reason), roomReason))+"."
+		if slices.ContainsFunc(b.Tickets, account.NeedsNewRequest) {
+			text += " Where an approval has lapsed, " + account.AskAgain + "."
+		}
 	case approvals.EventReopened, approvals.EventTightened:
 		heading, text = "Reopened", ":leftwards_arrow_with_hook: Approval was needed again: "+mentioning(prose(orDash(e.Data.Reason), roomReason))+"."
 	}

@@ -254,6 +254,8 @@ func (v View) title() string {
 		title = "Accepted"
 	case v.Ticket.Finding != nil && v.Ticket.Finding.TookEffect():
 		title += ", but took effect"
+	case account.Contradicted(v.Ticket):
+		title = "Resolved as succeeded, but had no effect"
 	case v.Ticket.Finding != nil:
 		title += ", and had no effect"
 	case a.MayHaveTakenEffect:
@@ -618,7 +620,15 @@ func (v View) stalled() string {
 	if v.Ticket.Stalled == nil {
 		return ""
 	}
-	return ":warning: *Too few eligible approvers remain:* " + mentioning(mrkdwn(v.Ticket.Stalled.Reason, roomReason)) + ". "
+	return ":warning: *Too few eligible approvers remain:* " + mentioning(mrkdwn(v.Ticket.Stalled.Reason, roomReason)) + ". " + v.askAgain()
+}
+
+// askAgain says what to do if a lapse has left too few approvers, or returns "". It ends with a space.
+func (v View) askAgain() string {
+	if !account.NeedsNewRequest(v.Ticket) {
+		return ""
+	}
+	return "*" + describe.Capital(account.AskAgain) + ".* "
 }
 
 // wanted says which decisions need a comment.

@@ -33,6 +33,18 @@ func ScheduledFailure(v View) Message {
 		"No requester was told. For the details, run countersign tickets "+t.ID+".")
 }
 
+// LateResponse renders the finding of a response that contradicts an operator's resolution.
+func LateResponse(v View) Message {
+	t := v.Ticket
+	effect, advice := "had no effect", "Ask again if the call is still needed."
+	if t.Finding.TookEffect() {
+		effect, advice = "took effect", "Do not ask for it again. If it was repeated, check the upstream for a duplicate."
+	}
+	what := "a call of " + t.Caller + " to " + t.Call.Upstream + " " + effect + ": " + t.Finding.Reason
+	return alert("A late response contradicts a resolution", what, "It was sent "+date(t.ExecutionStartedAt)+". "+v.ticketLink(),
+		advice, "The ticket keeps its state, and the caller gets no further callback. For the details, run countersign tickets "+t.ID+".")
+}
+
 // alert lays out plain sentences, and a line of small print in mrkdwn.
 func alert(title, what, small string, more ...string) Message {
 	text := strings.Join(append([]string{describe.Capital(what) + "."}, more...), "\n")

@@ -25,10 +25,14 @@ func (v View) outcome() string {
 func (v View) resolution() string {
 	end := v.account().End
 	switch f := v.Ticket.Finding; {
+	case end != nil && end.Resolved:
+		text := fmt.Sprintf(" %s resolved the outcome as *%s* %s.", list(v.people(end.People), " and "), v.Ticket.State, date(end.At))
+		if f != nil {
+			text += fmt.Sprintf(" :warning: The response arrived later, and Countersign *%s*.", account.Found(*f))
+		}
+		return text
 	case f != nil:
 		return fmt.Sprintf(" %s checked the upstream %s, and *%s*.", v.person(f.By.Name), date(f.At), account.Found(*f))
-	case end != nil && end.Resolved:
-		return fmt.Sprintf(" %s resolved the outcome as *%s* %s.", list(v.people(end.People), " and "), v.Ticket.State, date(end.At))
 	case v.Ticket.State != approvals.OutcomeUnknown:
 		return ""
 	case len(v.resolvers) == 0:
@@ -95,12 +99,17 @@ func (v View) elsewhere() string {
 	}
 	if now == v.Stage { // only a message to a requester, because this stage's card is open
 		switch t := v.Ticket; {
+		case account.NeedsNewRequest(t):
+			return ":warning: " + lapseOf(v.lapsed()) + "Too few approvers are left. *Withdraw the request and ask again.* `/approvals mine` lists it. " + v.unsent()
 		case t.Stalled != nil:
 			return v.stalled() + "To ask again, withdraw it with `/approvals mine`, and make a new request."
 		case t.Plan.Reopened+t.Plan.Round == 0 && !slices.ContainsFunc(t.Decisions, approvals.Decision.Lapsed):
 			return ":hourglass_flowing_sand: The request waits for approval."
 		}
 		return ":leftwards_arrow_with_hook: The earlier approval no longer counts, so the request needs approval again. " + v.unsent()
+	}
+	if account.NeedsNewRequest(v.Ticket) {
+		return v.stalled() + lapseOf(v.lapsed()) + v.unsent()
 	}
 	if now < v.Stage {
 		return fmt.Sprintf(":leftwards_arrow_with_hook: An earlier approval no longer counts, so stage %d%s must be approved again first. ", now+1, name) + v.unsent()
@@ -184,6 +193,8 @@ func (v View) approvedBy() string {
 func (v View) answer() string {
 	a, r := v.account(), v.Ticket.Result
 	switch {
+	case account.Contradicted(v.Ticket):
+		return ""
 	case a.End.Resolved && a.Send == approvals.SendStateUnknown:
 		return " No response was recorded, so the call may have reached the upstream."
 	case a.End.Resolved:

@@ -12,7 +12,7 @@ import (
 var refusals = map[approvals.Code]string{
 	approvals.CodeNotApprover:    "You are not an approver for this request, so your click was not counted. The card lists the approvers.",
 	approvals.CodeSelfApproval:   "You count as the requester of this call, so another person must decide on it. Your click was not counted.",
-	approvals.CodeAlreadyDecided: "You have already decided on this request, and that decision stands. Each person counts once.",
+	approvals.CodeAlreadyDecided: "You have already decided on this request, or your delegate has. Each person counts once.",
 	approvals.CodeDigestMismatch: "This button does not match the current request, so your click was not counted. Please use the newest card.",
 	approvals.CodeExpired:        "This request has expired, so your click was not counted. Its card says whether anything was sent. If the call is still needed, submit it again.",
 	approvals.CodeNotFound: "This button no longer leads to a request, so nothing was counted. Type /approvals to list the requests waiting for you. " +

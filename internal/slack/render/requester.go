@@ -3,6 +3,7 @@ package render
 import (
 	slackgo "github.com/slack-go/slack"
 
+	"countersign/internal/account"
 	"countersign/internal/call/describe"
 )
 
@@ -11,6 +12,9 @@ import (
 func OutcomeNotice(v View) Message {
 	v = v.accounted()
 	title := v.title()
+	if account.NeedsNewRequest(v.Ticket) {
+		title = "Withdraw and ask again"
+	}
 	m := Message{Text: "Your request. " + v.sentenceOf(title), Blocks: []slackgo.Block{
 		header(v.headlineOf(title)),
 		section(blockOutcome, "Your request, made by *"+mrkdwn(v.Ticket.Caller, roomName)+"* under rule "+
@@ -36,7 +40,7 @@ func RequestNotice(v View) Message {
 	buttons.Stage = 0
 	v = v.accounted()
 	m := OutcomeNotice(v)
-	if t := v.Ticket; t.State.Open() {
+	if t := v.Ticket; t.State.Open() && !account.NeedsNewRequest(t) {
 		text := "Your request waits for its approvers, and expires " + date(t.ExpiresAt) + ". " + v.unsent()
 		if t.Question != nil {
 			text += " An approver has a question, which you can answer in its own message."

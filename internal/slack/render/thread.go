@@ -1,6 +1,7 @@
 package render
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -113,8 +114,9 @@ func HoursBegan(v View, people []string) Message {
 
 // Stalled renders the thread note that too few approvers remain to complete the ticket.
 func Stalled(v View, reason string) Message {
-	text := ":warning: *Too few eligible approvers remained:* " + mentioning(mrkdwn(orDash(reason), roomReason)) +
-		". It expires unless enough of its approvers return. A person who is added to a listed group now can decide only a new request. The deadline is " + date(v.Ticket.ExpiresAt) + "."
+	advice := cmp.Or(v.askAgain(), "It expires unless enough of its approvers return. A person who is added to a listed group now can decide only a new request. ")
+	text := ":warning: *Too few eligible approvers remained:* " + mentioning(mrkdwn(orDash(reason), roomReason)) + ". " + advice +
+		"The deadline is " + date(v.Ticket.ExpiresAt) + "."
 	if who := v.requesters(); len(who) > 0 {
 		text += " Requested by " + list(who, " and ") + "."
 	}

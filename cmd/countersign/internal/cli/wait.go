@@ -101,6 +101,9 @@ func (f waitFlags) follow(env environment, remote *client.Client, to follower) e
 
 // end prints the requested output for a finished ticket.
 func (to follower) end(ctx context.Context, env environment, remote *client.Client, t client.Ticket) error {
+	if t.Finding != nil && t.Finding.Outcome != t.State { // no event says so
+		_, _ = fmt.Fprintln(env.stderr, term.Line(findingLine(t)))
+	}
 	if to.json {
 		if err := printJSON(env, t.Raw); err != nil {
 			return err

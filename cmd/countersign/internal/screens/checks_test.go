@@ -239,6 +239,7 @@ func (h *history) checkCommandLine() {
 	if h.state != "succeeded" {
 		h.checkEnding(s)
 	}
+	out = strings.ReplaceAll(out, " for "+h.team.manager(0)+": ", ": ") // a delegate's decision
 	for _, v := range h.votes {
 		_, line, _ := strings.Cut(out, h.shown(v.person)+": "+v.verdict)
 		line, _, _ = strings.Cut(line, "\n")

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/csv"
 	"encoding/json"
+	"fmt"
 	"net/http"
 	"slices"
 	"strings"
@@ -56,7 +57,7 @@ func (h *history) checkFacts(t assert.TestingT, name string, got facts) {
 // plainNames returns the sorted names that the record has for some people, however an output writes them.
 func plainNames(people []string) (out []string) {
 	for _, person := range people {
-		person, _, _ = strings.Cut(strings.TrimPrefix(strings.TrimSpace(person), "slack:U0"), " (")
+		person, _, _ = strings.Cut(strings.TrimPrefix(strings.TrimSpace(person), "slack:U0"), " ")
 		out = append(out, strings.ToLower(person))
 	}
 	slices.Sort(out)
@@ -86,7 +87,7 @@ func (h *history) checkLists() {
 	require.NoError(h.t, json.Unmarshal([]byte(h.run(operator, "tickets", "--path", h.name, "--json")), &line))
 	assert.Equal(h.t, page.Tickets[0], line, "the command line's JSON")
 	table := screen{h.t, "the command line's list", h.run(operator, "tickets", "--path", h.name)}
-	table.says(h.state, h.team.owner(), h.reason)
+	table.says(h.state, h.team.owner(), fmt.Sprintf("%.50s", h.reason))
 	table.saysIf(h.sendState() == "sent" && h.mayHaveBeenMade() && h.finding == "", "yes; it may have taken effect")
 
 	sheet := h.spreadsheet("tickets", "--path", h.name, "--csv")

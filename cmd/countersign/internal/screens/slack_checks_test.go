@@ -33,6 +33,8 @@ func (h *history) checkSlack(c *assert.CollectT) {
 		if h.resolved { // an edit notifies no one
 			want++
 		}
+		const stallNotices = `SELECT name FROM slack_outbox WHERE ticket_id = $1 AND name LIKE 'stalled/%' AND state = 'sent'`
+		want += len(h.column(stallNotices)) // they are updated
 		assert.Equal(c, want, cards, "the requester's messages about the outcome")
 	}
 }

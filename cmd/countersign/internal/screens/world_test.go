@@ -74,6 +74,8 @@ type team struct {
 	listed []string
 	// moves counts the changes of its upstream's address.
 	moves int
+	// delegate is set while the manager of its first department is away.
+	delegate string
 }
 
 func (x *team) upstream() string { return "ledger" + x.suffix }
@@ -293,13 +295,18 @@ func (w *world) write(t *testing.T, path string) {
 		}
 		groups, rules = groups+x.groups, rules+x.rule
 	}
+	base := w.base
 	for _, x := range w.teams {
+		if x.delegate != "" {
+			manager := "{name: " + x.manager(0) + ", "
+			base = strings.Replace(base, manager, manager+"away: {until: "+now().AddDate(0, 0, 7).Format(time.DateOnly)+", delegate: "+x.delegate+"}, ", 1)
+		}
 		rules += fmt.Sprintf("---\nupstreams: [{name: %s, base_url: %q, mcp: true}]\n", x.upstream(), w.upstream+basePath(x.moves))
 		for _, name := range x.listed {
 			rules += "---\npeople:\n" + entry(name)
 		}
 	}
-	require.NoError(t, os.WriteFile(path+".new", []byte(w.base+groups+rules), 0o600))
+	require.NoError(t, os.WriteFile(path+".new", []byte(base+groups+rules), 0o600))
 	require.NoError(t, os.Rename(path+".new", path))
 }
 

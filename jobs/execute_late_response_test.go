@@ -1,0 +1,93 @@
+package jobs_test
+
+import (
+	"net/http"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"countersign/approvals"
+	"countersign/db/dbtest"
+	"countersign/internal/facts"
+	"countersign/internal/testtools/settle"
+)
+
+func TestE2EResponseAfterAResolutionIsAFindingIfItContradicts(t *testing.T) {
+	t.Parallel()
+	for name, test := range map[string]struct {
+		resolved approvals.State
+		status   int
+		found    approvals.State
+		title    string
+	}{
+		"failed, but 200":    {approvals.Failed, 200, approvals.Succeeded, "Failed, but took effect"},
+		"succeeded, but 422": {approvals.Succeeded, 422, approvals.Failed, "Resolved as succeeded, but had no effect"},
+		"succeeded, and 200": {approvals.Succeeded, 200, "", "Executed"},
+		"succeeded, and 303": {approvals.Succeeded, 303, "", "Executed"},
+		"succeeded, and 502": {approvals.Succeeded, 502, "", "Executed"},
+		"failed, and 422":    {approvals.Failed, 422, "", "Failed:"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w, space := setup(t), newWorkspace(t)
+			respond := make(chan struct{})
+			w.upstream.answers(func(rw http.ResponseWriter, r *http.Request) {
+				select {
+				case <-respond:
+					rw.WriteHeader(test.status)
+				case <-r.Context().Done():
+				}
+			})
+			w.run(w.withSlack(space.client()))
+			id := w.submit(call{behalf: "dora"}).ID
+			w.await(id, "posted", func(x approvals.Ticket) bool { return x.Version > 1 })
+			w.decide(id, "ana", approvals.Approve)
+			dbtest.Eventually(t, "the call is sent", func() bool { return w.upstream.callsOf(id) == 1 })
+			w.advance(id, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) { return x.Abandon(x.Epoch, now) })
+			w.awaitTold(id, approvals.OutcomeUnknown, approvals.CallbackDelivered)
+			w.advance(id, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+				return x.Resolve(operator, test.resolved == approvals.Succeeded, "I read the ledger", now)
+			})
+			w.awaitTold(id, test.resolved, approvals.CallbackDelivered)
+			auditor := superuser(t, w.url)
+			viewRow := func() (row string) {
+				require.NoError(t, auditor.QueryRow(t.Context(), `SELECT c::text FROM audit.calls c`).Scan(&row))
+				return row
+			}
+			before := viewRow()
+
+			close(respond)
+			settle.Wait(t, w.url)
+			w.enqueue(approvals.UpdateCard{TicketID: id}) // it must not repeat the announcement
+			settle.Wait(t, w.url)
+
+			got := w.ticket(id)
+			require.Equal(t, test.resolved, got.State)
+			require.Nil(t, got.Result)
+			require.Equal(t, before, viewRow())
+			require.Len(t, w.callbacks(id), 2)
+			incidents, err := w.store.Incidents(t.Context())
+			require.NoError(t, err)
+			require.Empty(t, incidents)
+			w.requireWhole(id)
+			space.awaitTitles(test.title)
+			var told []string
+			for _, user := range []string{"U0DORA", "U0HAL"} {
+				for _, m := range space.Messages(space.DM(user)) {
+					if strings.HasPrefix(m.Text, "A late response") {
+						told = append(told, user)
+					}
+				}
+			}
+			if test.found == "" {
+				require.Nil(t, got.Finding)
+				require.Empty(t, told)
+				return
+			}
+			require.Equal(t, test.found, facts.Finding(got).Outcome)
+			require.Equal(t, []string{"U0DORA", "U0HAL"}, told)
+		})
+	}
+}

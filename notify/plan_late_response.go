@@ -1,0 +1,30 @@
+package notify
+
+import (
+	"cmp"
+	"slices"
+
+	"countersign/db"
+	"countersign/internal/account"
+)
+
+// lateResponsePrefix begins the name of a message about a response that contradicts an operator's resolution.
+const lateResponsePrefix = "late-response/"
+
+// planLateResponse plans one message for the alert channel, or else for the operator, and one for each requester who was
+// told of the resolution.
+func (s snapshot) planLateResponse() (out []plannedPost) {
+	t := s.ticket
+	if !account.Contradicted(t) {
+		return nil
+	}
+	destinations := slices.Concat(s.outcomeRecipients(), s.toldUnknown())
+	if operators := cmp.Or(s.slack.AlertChannel, s.dir.SlackID(t.Ending.By.Name)); operators != "" {
+		destinations = append(destinations, operators)
+	}
+	slices.Sort(destinations)
+	for _, to := range slices.Compact(destinations) {
+		out = append(out, plannedPost{name: lateResponsePrefix + t.ID + "/" + to, kind: db.PostOutcome, destination: to, seq: t.Version, priority: priorityFinal})
+	}
+	return out
+}
