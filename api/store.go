@@ -97,6 +97,7 @@ type laterStore interface {
 	Duplicates(ctx context.Context, config *policy.Config, tickets ...approvals.Ticket) (map[string][]repeat.Duplicate, error)
 	Rejecting() []string
 	Destination(t approvals.Ticket, current policy.Upstream) policy.Destination
+	Outdated(config string) bool
 	Delay(ctx context.Context, t approvals.Ticket) (approvals.Delay, error)
 	NoteKeyUse(hash [32]byte, at time.Time)
 	BudgetsUsed(ctx context.Context, caller string, plans []approvals.Plan) (map[string]string, error)
@@ -209,3 +210,5 @@ func (releasedStore) UnsentUses(context.Context, string) (bool, error) {
 func (releasedStore) FinishRun(context.Context, db.Ref, approvals.Actor, int, approvals.Directory) (approvals.Ticket, error) {
 	return approvals.Ticket{}, errReleasedStore
 }
+
+func (releasedStore) Outdated(string) bool { return false }

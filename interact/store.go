@@ -28,6 +28,7 @@ type store interface {
 	FinishInbound(ctx context.Context, key, outcome string) error
 	KeepRendering(ctx context.Context, ticketID string, body []byte) (hash string, err error)
 	Destination(t approvals.Ticket, current policy.Upstream) policy.Destination
+	Outdated(config string) bool
 	OfferSlackLink(ctx context.Context, a db.SlackAccount, hash []byte, life time.Duration) error
 	OpenAskedUnder(ctx context.Context, names []string, limit int) ([]approvals.Ticket, error)
 	OpenNaming(ctx context.Context, person string, limit int) ([]approvals.Ticket, error)

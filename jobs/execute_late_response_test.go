@@ -88,6 +88,12 @@ func TestE2EResponseAfterAResolutionIsAFindingIfItContradicts(t *testing.T) {
 			}
 			require.Equal(t, test.found, facts.Finding(got).Outcome)
 			require.Equal(t, []string{"U0DORA", "U0HAL"}, told)
+			for _, m := range space.Messages(space.DM("U0DORA")) {
+				require.NotContains(t, m.Text, "No response was recorded")
+			}
+			history, err := w.store.CallHistory(t.Context(), w.submit(call{}), "")
+			require.NoError(t, err)
+			require.Equal(t, test.found == approvals.Failed, history.Sent[0].Failed, "the warning on the card of a repeat")
 		})
 	}
 }

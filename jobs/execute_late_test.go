@@ -48,6 +48,8 @@ var waysToSend = map[string]wayToSend{
 // stopOfCall is what happens before a call can leave.
 type stopOfCall struct {
 	apply func(w *world, id string)
+	// code is the problem of a first attempt that it stops late, unless that is approval_stale.
+	code string
 	// lift ends it, after the link has returned.
 	lift                       func(w *world, id string)
 	sent, doubted, hasDeadline bool
@@ -79,13 +81,13 @@ var stopsOfCalls = map[string]stopOfCall{
 	"a restore stop that has ended": {doubted: true, apply: asSuperuser(`INSERT INTO audit_status (part, held_since) VALUES ('signer', clock_timestamp())`)},
 	"a restart that is checked":     {apply: restartPostgres, lift: asSuperuser(`UPDATE audit_status SET timeline = server_timeline()`), sent: true},
 	"a restart that is not checked": {apply: restartPostgres, hasDeadline: true},
-	"a cancel":                      {apply: (*world).cancel},
+	"a cancel":                      {code: "cancelled", apply: (*world).cancel},
 	"the deadline": {hasDeadline: true, apply: func(w *world, id string) {
 		<-time.NewTimer(w.ticket(id).ExecuteBy.Sub(wallClock())).C
 	}},
-	"a lapse":          {needsApprover: true, apply: reloading(func(s *shape) { s.members = "bo, chen" })},
-	"a stricter rule":  {apply: reloading(func(s *shape) { s.swap = append(s.swap, "action: allow", "action: deny"); s.denied = true })},
-	"another upstream": {apply: reloading(func(s *shape) { s.upstream += "/v2" })},
+	"a lapse":          {code: "approval_withdrawn", needsApprover: true, apply: reloading(func(s *shape) { s.members = "bo, chen" })},
+	"a stricter rule":  {code: "policy_tightened", apply: reloading(func(s *shape) { s.swap = append(s.swap, "action: allow", "action: deny"); s.denied = true })},
+	"another upstream": {code: "binding_violation", apply: reloading(func(s *shape) { s.upstream += "/v2" })},
 }
 
 func TestE2EEveryStopHoldsOnEveryWayToSend(t *testing.T) {
@@ -162,6 +164,7 @@ func (w *world) checkLateIntent(c call, way wayToSend, stop stopOfCall) {
 	default:
 		require.Equal(w.tb, []any{approvals.Failed, approvals.SendStateNotSent}, []any{got.State, send})
 		require.Len(w.tb, events, 1)
+		require.Equal(w.tb, or(stop.code, "approval_stale"), got.Problem.Code)
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/internal/actions"
 	"countersign/jobs"
 	"countersign/policy"
 )
@@ -119,4 +120,28 @@ func TestE2EOutdatedProcessDoesNotReopenAnApprovedCall(t *testing.T) {
 	catchUp()
 	w.awaitState(id, approvals.Succeeded)
 	require.Zero(t, count(w.requireWhole(id), approvals.EventApprovalLapsed))
+}
+
+func TestOutdatedProcessRefusesAnApprovalThatRestoresAnother(t *testing.T) {
+	t.Parallel()
+	w := setup(t, quorumOfTwo)
+	old := w.config.Load()
+	w.reports("1", old)
+	id := w.approved(call{}).ID
+	w.reload(func(s *shape) { s.members = "bo, chen" })
+	w.reports("2", w.config.Load())
+	ticket := w.decide(id, "bo", approvals.Approve) // it records that ana's approval has lapsed
+
+	w.reports("1", old) // the store is that of the old process
+	dbtest.Eventually(t, "the process knows that it is outdated", func() bool {
+		return w.store.LookAtLog(t.Context()) == nil && w.store.Outdated(old.Digest)
+	})
+	chen := actions.User{Actor: approvals.Actor{Kind: approvals.ActorPerson, Name: "chen"}, Config: old, Status: w.store}
+	vote := actions.Vote{Decision: approvals.Decision{Verdict: approvals.Approve, Digest: ticket.Digest}}
+	ticket.Decisions = ticket.Decisions[:1] // so that the lapsed approval has a free place
+	_, err := chen.Decide(vote)(ticket, wallClock())
+	require.ErrorContains(t, err, "different configurations")
+	chen.Config = w.config.Load()
+	_, err = chen.Decide(vote)(ticket, wallClock())
+	require.NoError(t, err)
 }

@@ -155,7 +155,7 @@ func (s snapshot) planOutcome() []plannedPost {
 			continue
 		}
 		w := plannedPost{name: s.outcomeName(id), kind: db.PostOutcome, destination: id, seq: s.ticket.Version, priority: priorityFinal}
-		if s.ticket.State == approvals.OutcomeUnknown || s.ticket.EndedInDoubt() { // an operator may settle it
+		if s.ticket.State == approvals.OutcomeUnknown || s.ticket.EndedInDoubt() || account.Resolved(s.ticket) { // it can still change
 			w.card = s.requesterCard(id, string(s.ticket.State))
 		}
 		out = append(out, w)

@@ -30,6 +30,7 @@ type plannerStore interface {
 	Messages(ctx context.Context, ticketIDs []string) (cards map[string][]db.Card, posts map[string][]db.Post, err error)
 	MoveConversation(ctx context.Context, before, after string) error
 	Destination(t approvals.Ticket, current policy.Upstream) policy.Destination
+	Outdated(config string) bool
 	OpenCardsIn(ctx context.Context, conversation string, limit int) ([]db.Card, error)
 	Outlines(ctx context.Context, ids []string) ([]approvals.Ticket, error)
 	Owe(ctx context.Context, all ...db.Owed) error

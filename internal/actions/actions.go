@@ -35,6 +35,7 @@ type User struct {
 // Status is the part of [db.Store] that knows what happened around a ticket. Its methods read only memory.
 type Status interface {
 	Destination(t approvals.Ticket, current policy.Upstream) policy.Destination
+	Outdated(config string) bool
 	SetBack() time.Time
 }
 

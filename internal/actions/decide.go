@@ -52,6 +52,9 @@ func (u User) Decide(v Vote) db.Decide {
 		if obstacle := checks.Obstacle(WithDestination(describe.Subject{Ticket: t}, u.Status, u.Config)); obstacle != "" {
 			return t.Refuse(u.Actor, tried, CannotApprove(obstacle), now)
 		}
+		if slices.ContainsFunc(tr.Events, restoresApproval) && u.Status.Outdated(u.Config.Digest) {
+			return t.Refuse(u.Actor, tried, CannotApprove(outdatedCount), now)
+		}
 		if v.Unseen != nil {
 			if why := v.Unseen(t); why != nil {
 				return t.Refuse(u.Actor, tried, why, now)
@@ -66,6 +69,12 @@ func (u User) Decide(v Vote) db.Decide {
 		return tr, nil
 	}
 }
+
+// outdatedCount is the obstacle for an approval that would also bring back one which a newer configuration has taken away.
+const outdatedCount = "Countersign's processes have different configurations, and disagree about an earlier approval; " +
+	"try again in a moment, or ask an operator to run countersign doctor"
+
+func restoresApproval(e approvals.Event) bool { return e.Type == approvals.EventApprovalRestored }
 
 // checkBypass returns a refusal if today's rules would not send the call on this break glass. The ticket's plan permits it.
 func (u User) checkBypass(t approvals.Ticket, d approvals.Decision, now time.Time) *approvals.Error {

@@ -1,6 +1,7 @@
 package execute
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -112,6 +113,13 @@ func (x *execution) recheck(ctx context.Context) error {
 	return err
 }
 
+// refusalProblems has the problem code with which each refusal ends a call that has no send intent yet.
+var refusalProblems = map[approvals.Code]string{
+	approvals.CodeStalePolicy:    string(approvals.CodeStalePolicy),
+	approvals.CodeConflict:       "approval_withdrawn",
+	approvals.CodeDigestMismatch: "binding_violation",
+}
+
 // refusedOutcome returns the outcome of an attempt that has its send intent, and that a later check has stopped.
 func (x *execution) refusedOutcome(ctx context.Context) approvals.Outcome {
 	x.e.Log.WarnContext(ctx, "a delayed call is not sent", slog.String("ticket_id", x.id), slog.Any("error", x.err))
@@ -132,10 +140,11 @@ func (x *execution) refusedOutcome(ctx context.Context) approvals.Outcome {
 	case errors.Is(x.err, errNoRequest):
 		why = errNoRequest.Error()
 	case refused:
+		problem.Code = cmp.Or(refusalProblems[refusal.Code], problem.Code)
 		why = refusal.Message
 	}
 	problem.Detail = fmt.Sprintf("the start of the call was delayed, and then a check stopped it (%s); nothing was sent", why)
-	if !x.cancelled {
+	if problem.Code == "approval_stale" {
 		problem.Detail += "; submit the call again"
 	}
 	return approvals.Outcome{Kind: approvals.NotSent, Problem: &problem}

@@ -132,3 +132,10 @@ func (s *Store) SetBack() time.Time {
 
 // Hold returns the reason why calls are stopped, if any. The value is cached for up to a second.
 func (s *Store) Hold() approvals.Hold { return s.currentStatus().stops.reason() }
+
+// Outdated reports whether another process runs a newer configuration than config, which is this process's. The value is
+// cached for up to a second.
+func (s *Store) Outdated(config string) bool {
+	newer := s.currentStatus().newerConfigs
+	return len(newer) > 0 && !slices.Contains(newer, config) // otherwise this process has just caught up
+}

@@ -27,7 +27,7 @@ const (
 // returns the encrypted call c only if that may be the same call. from must select c and t, newest first.
 // The caller is compared outside the lookup of a ticket, or Postgres may read all of the caller's tickets for each call.
 func historyRows(from, order string) string {
-	return `SELECT t.id, t.state, t.created_at, t.finished_at, d.sent, c.query, t.result, t.problem,
+	return `SELECT t.id, t.state, t.created_at, t.finished_at, d.sent, c.query, t.result, t.problem, ` + findingOf + `,
 		(SELECT held_since FROM audit_status WHERE part = 'signer'),
 		CASE WHEN t.state = 'denied' THEN ARRAY(SELECT x.person FROM decisions x WHERE x.ticket_id = t.id AND x.verdict = 'deny' ORDER BY x.seq) END,
 		d.sent IS NOT NULL AND NOT ` + calledBack + ` AND EXISTS (SELECT FROM ticket_joins j WHERE j.ticket_id = t.id AND NOT j.by_key
@@ -99,6 +99,7 @@ func (s *Store) readHistory(ctx context.Context, sql string, t approvals.Ticket,
 		setBack     *time.Time
 		result      *approvals.ResultSummary
 		problem     *approvals.Problem
+		finding     *approvals.Finding
 		sealed      []byte
 		key         encryption.KeptKey
 	)
@@ -120,14 +121,17 @@ func (s *Store) readHistory(ctx context.Context, sql string, t approvals.Ticket,
 			h.Denied = append(h.Denied, p)
 		case same:
 			p.At, p.Failed, p.Unknown = *sent, state == approvals.Failed, state == approvals.Executing || state == approvals.OutcomeUnknown
-			p.MayHaveTakenEffect = other.MayHaveTakenEffect()
+			p.MayHaveTakenEffect = other.MayHaveTakenEffect() && finding == nil
+			if finding != nil {
+				p.Failed = !finding.TookEffect()
+			}
 			h.Sent = append(h.Sent, p)
 		}
 	}
 	b := &pgx.Batch{}
 	b.Queue(`SELECT set_config('enable_bitmapscan', 'off', true)`) // such a scan would read and sort every call to the path
 	b.Queue(sql, t.ID, t.Caller, t.Call.Upstream, t.Call.Method, t.Call.Path, historyScan, query, sizeSlack, repeat.HistoryWindow, limit).Query(func(rows pgx.Rows) error {
-		columns := []any{&past.ID, &state, &past.At, &ended, &sent, &call.Query, &result, &problem, &setBack, &past.DeniedBy, &past.Uncollected, &sealed, &key}
+		columns := []any{&past.ID, &state, &past.At, &ended, &sent, &call.Query, &result, &problem, &finding, &setBack, &past.DeniedBy, &past.Uncollected, &sealed, &key}
 		tag, err := pgx.ForEachRow(rows, columns, func() error { add(); return nil })
 		full = tag.RowsAffected() == int64(limit)
 		return err

@@ -23,9 +23,12 @@ const Columns = `
 	CASE WHEN t.state = 'cancelled' OR t.cancel_requested_at IS NOT NULL OR t.state IN ('succeeded', 'failed') AND t.result IS NULL
 		THEN ticket_ending(t.id) END,
 	CASE WHEN t.state IN ('executing', 'outcome_unknown') AND NOT c.plan ? 'run' THEN attempt_events(t.id) END,
-	CASE WHEN t.state IN ('failed', 'denied', 'expired', 'cancelled') OR t.state = 'succeeded' AND t.result IS NULL THEN ticket_finding(t.id) END,
+	` + findingOf + `,
 	CASE WHEN t.amended_plan IS NOT NULL THEN
 		(SELECT jsonb_agg(name) FROM jsonb_array_elements(t.amended_plan->'excluded') name WHERE (c.plan->'excluded' @> name) IS NOT true) END`
+
+// findingOf selects the finding of a ticket t, if it can have one.
+const findingOf = `CASE WHEN t.state IN ('failed', 'denied', 'expired', 'cancelled') OR t.state = 'succeeded' AND t.result IS NULL THEN ticket_finding(t.id) END`
 
 // listColumns add the key of a ticket that has a summary or a preview to Columns. scanListed reads them.
 const listColumns = Columns + `, CASE WHEN t.summary IS NOT NULL OR t.preview IS NOT NULL THEN ` + encryption.KeyOf + ` END`

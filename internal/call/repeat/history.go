@@ -40,7 +40,7 @@ type Past struct {
 	At time.Time
 	// DeniedBy are the people who denied it. It is empty if a rule did.
 	DeniedBy []string
-	// Failed means that the call was sent and did not succeed. Unknown means that it has no outcome yet.
+	// Failed means that the call was sent and did not succeed; a finding overrules the state. Unknown means that it has no outcome yet.
 	Failed, Unknown bool
 	// MayHaveTakenEffect is set for a failed call; see [approvals.Ticket.MayHaveTakenEffect].
 	MayHaveTakenEffect bool

@@ -1,6 +1,7 @@
 package render
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -109,7 +110,7 @@ func (v View) elsewhere() string {
 		return ":leftwards_arrow_with_hook: The earlier approval no longer counts, so the request needs approval again. " + v.unsent()
 	}
 	if account.NeedsNewRequest(v.Ticket) {
-		return v.stalled() + lapseOf(v.lapsed()) + v.unsent()
+		return cmp.Or(v.askedAgain(v.Stage), lapseOf(v.lapsed())) + v.stalled() + v.unsent()
 	}
 	if now < v.Stage {
 		return fmt.Sprintf(":leftwards_arrow_with_hook: An earlier approval no longer counts, so stage %d%s must be approved again first. ", now+1, name) + v.unsent()

@@ -49,7 +49,7 @@ func TestE2EScreensAgreeWhenPeopleLeaveAndReturn(t *testing.T) {
 	seed := number(t, "SEED", os.Getenv("SEED"), "1")
 	w := newWorld(t)
 	var playing sync.WaitGroup
-	for n, team := range w.teams {
+	for n, team := range w.teams { //nolint:paralleltest // -parallel must not limit how many wait together
 		playing.Go(func() {
 			how, when := absences[n%len(absences)], comebacks[n%len(comebacks)]
 			t.Run(fmt.Sprint(how, "/", when), func(t *testing.T) {
