@@ -103,11 +103,10 @@ func TestE2EEveryStopHoldsOnEveryWayToSend(t *testing.T) {
 				if way.shape != nil {
 					w.reload(way.shape)
 				}
-				c := call{quiet: true, plan: func(p *approvals.Plan) {
-					if stop.hasDeadline {
-						p.ExecuteWithin = 6 * time.Second
-					}
-				}}
+				c := call{quiet: true}
+				if stop.hasDeadline {
+					c.within = min(dbtest.Stretch(6*time.Second), 20*time.Second) // the test waits for it
+				}
 				if way.fresh {
 					w.checkNewIntent(c, stop)
 				} else {
@@ -270,7 +269,7 @@ func TestE2ELateCallGetsAFreshToken(t *testing.T) {
 
 func TestE2ELateCallStreamsBeyondItsTimeLimit(t *testing.T) {
 	t.Parallel()
-	limit := dbtest.Stretch(3 * time.Second)
+	limit := min(dbtest.Stretch(3*time.Second), 15*time.Second) // the upstream's own timeout must not end the stream
 	w := setup(t, func(s *shape) { s.timeout = 50 * time.Second })
 	w.upstream.answers(func(rw http.ResponseWriter, _ *http.Request) {
 		_, _ = io.WriteString(rw, "start\n")

@@ -248,6 +248,7 @@ type call struct {
 	header approvals.Header
 	plan   func(*approvals.Plan)
 	after  time.Duration // not before that much later; 0: at once
+	within time.Duration // replaces execute_within, and is not stretched
 	behalf string        // whom it is made for
 	direct bool          // without a job of its own
 	caller string        // "" for payroll-bot
@@ -284,6 +285,9 @@ func (w *world) request(c call) db.SubmitRequest {
 	if c.plan != nil {
 		c.plan(&plan)
 		stretch(&plan)
+	}
+	if c.within > 0 {
+		plan.ExecuteWithin = c.within
 	}
 	return db.SubmitRequest{
 		Submission: s, Plan: plan, Directory: config.Directory().At(now),
