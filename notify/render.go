@@ -163,6 +163,8 @@ func (p *Planner) cardPost(ctx context.Context, s snapshot, post db.Post) (Outgo
 	switch {
 	case !ok:
 		return Outgoing{}, ErrOver
+	case s.unconfirmedByAnother(post) && !replacesCopy(post):
+		return Outgoing{}, errOtherPostUnconfirmed
 	case card.Batch != "" || card.Joinable:
 		return p.batchCardPost(ctx, s, card, post)
 	}
@@ -189,6 +191,18 @@ func (p *Planner) loneCardPost(ctx context.Context, s snapshot, card db.Card, po
 func (s snapshot) postedByAnother(post db.Post, card db.Card) bool {
 	return !strings.HasPrefix(post.Name, repostPrefix) && slices.ContainsFunc(s.posts, func(p db.Post) bool {
 		return p.Kind == db.PostCard && p.Handle == card.Handle && p.State == db.PostSent && p.TS == card.TS
+	})
+}
+
+// errOtherPostUnconfirmed makes the sender try a post again later.
+var errOtherPostUnconfirmed = errors.New("another post of this card is not confirmed yet")
+
+// unconfirmedByAnother reports whether another post may have delivered the card. This post must then wait. Once the card has
+// a message, the sender stops searching for the other one, which would keep its old text and buttons.
+func (s snapshot) unconfirmedByAnother(post db.Post) bool {
+	return slices.ContainsFunc(s.posts, func(p db.Post) bool {
+		unconfirmed := p.State == db.PostSending || p.State == db.PostUnknown
+		return unconfirmed && p.Kind == db.PostCard && p.Handle == post.Handle && p.ID != post.ID
 	})
 }
 

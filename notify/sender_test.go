@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/internal/testtools/settle"
 	"countersign/notify"
@@ -126,6 +127,32 @@ func TestCardWithALostResponseIsFoundByAClick(t *testing.T) {
 	require.Equal(t, []string{"card #approvals sent"}, s.posts(x.ID))
 	require.Len(t, s.channel("approvals"), 1)
 	require.Equal(t, 1, s.notified(x.ID))
+}
+
+// The planner replaces the queued post of a stage that has ended. If the sender claims that post at the same moment, both stay.
+func TestE2ESecondPostOfACardWaitsForAnUnconfirmedOne(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []emulator.FaultKind{emulator.CommitThenDrop, emulator.Drop} {
+		t.Run(string(kind), func(t *testing.T) {
+			t.Parallel()
+			s := newStation(t)
+			x := s.submit("#approvals")
+			require.NoError(t, s.store.QueuePosts(t.Context(), []db.Post{{
+				Name: "second", TicketID: x.ID, Kind: db.PostCard, Handle: s.everyCard()[0].Handle, Destination: "#approvals", Priority: 7,
+			}}))
+			s.space.AddFault(emulator.Fault{Method: "chat.postMessage", Kind: kind})
+			s.send()
+			settle.Wait(t, s.url)
+			s.deny(x.ID)
+			settle.Wait(t, s.url)
+
+			cards := s.cardsIn("approvals")
+			require.NotEmpty(t, cards)
+			require.Contains(t, cards[0].Text, "Denied")
+			require.Len(t, cards, 1)
+			require.Equal(t, 1, s.notified(x.ID))
+		})
+	}
 }
 
 func TestE2EAnArchivedChannelHasItsFallback(t *testing.T) {
