@@ -89,7 +89,8 @@ type SenderConfig struct {
 	// Poll is how often the outbox is read without a Wake. Zero: 1 s.
 	Poll time.Duration
 	// Pause is how long the circuit breaker first stays open. The pause doubles each time, up to LongestPause.
-	// LongestPause is also the probe interval after an error that an operator must fix. Zero: 5 s and 1 min.
+	// LongestPause is also the probe interval after an error that an operator must fix, and the longest backoff of one
+	// message. Zero: 5 s and 1 min.
 	Pause, LongestPause time.Duration
 	// Look is how long an open card may go without an update before the sender checks that it still exists. Zero: 15
 	// min.

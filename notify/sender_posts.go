@@ -193,7 +193,7 @@ func (s *Sender) handleRenderError(ctx context.Context, due, p db.Post, err erro
 		s.giveUp(ctx, due, p, undeliverable.Reason)
 	default:
 		s.logPostError(ctx, "render the post", p, err)
-		wait := backoff(p.Attempts)
+		wait := s.backoff(p.Attempts)
 		if failure, ok := errors.AsType[*webapi.Error](err); ok {
 			wait = max(wait, failure.RetryAfter)
 		}
@@ -212,7 +212,7 @@ func (s *Sender) handlePostError(ctx context.Context, due, p db.Post, err error)
 	case webapi.App:
 		s.requeue(ctx, due, p, 0, reason)
 	case webapi.Retryable:
-		s.requeue(ctx, due, p, backoff(p.Attempts), reason)
+		s.requeue(ctx, due, p, s.backoff(p.Attempts), reason)
 	case webapi.Permanent:
 		s.giveUp(ctx, due, p, e.Code)
 	case webapi.Ambiguous, webapi.RateLimited:
@@ -236,15 +236,15 @@ func (s *Sender) giveUp(ctx context.Context, due, p db.Post, reason string) {
 		slog.String("destination", p.Destination), slog.String("reason", reason))
 	if err := s.c.Content.Dead(ctx, p, reason); err != nil {
 		s.logPostError(ctx, "plan a fallback", p, err)
-		s.requeue(ctx, due, p, backoff(p.Attempts), reason)
+		s.requeue(ctx, due, p, s.backoff(p.Attempts), reason)
 		return
 	}
 	s.logPostError(ctx, "mark the post as undeliverable", p, s.store.GiveUpPost(ctx, p, db.PostDead, reason))
 }
 
-// backoff returns the delay before the next attempt at one message: 1 s, doubling up to a minute.
-func backoff(attempts int) time.Duration {
-	return min(time.Second<<min(max(attempts-1, 0), 10), time.Minute)
+// backoff returns the delay before the next attempt at one message: 1 s, doubling up to SenderConfig.LongestPause.
+func (s *Sender) backoff(attempts int) time.Duration {
+	return min(time.Second<<min(max(attempts-1, 0), 10), s.c.LongestPause)
 }
 
 // logPostError logs err unless it is nil. what names the step that failed.

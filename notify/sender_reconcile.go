@@ -80,7 +80,7 @@ func (s *Sender) searchDelay(p db.Post, err error) time.Duration {
 	if errors.As(err, &e) && e.Class == webapi.RateLimited {
 		return e.RetryAfter
 	}
-	return max(firstSearchDelay, backoff(p.Attempts))
+	return max(firstSearchDelay, s.backoff(p.Attempts))
 }
 
 // adoptedRef returns the location of a post's card, if a click on the card has revealed it.

@@ -155,6 +155,18 @@ func TestE2ESecondPostOfACardWaitsForAnUnconfirmedOne(t *testing.T) {
 	}
 }
 
+func TestE2ECardCatchesUpAfterManyFailedUpdates(t *testing.T) {
+	t.Parallel()
+	s := newStation(t)
+	s.send()
+	x := s.submit("#approvals")
+	settle.Wait(t, s.url)
+	s.space.AddFault(emulator.Fault{Method: "chat.update", Kind: emulator.ServerError, Times: 10})
+	s.deny(x.ID)
+	settle.Wait(t, s.url)
+	require.Contains(t, s.cardOf(x.ID).Text, "Denied")
+}
+
 func TestE2EAnArchivedChannelHasItsFallback(t *testing.T) {
 	t.Parallel()
 	s := newStation(t, func(c *emulator.Config) { c.Workspace.Channels[0].Archived = true })

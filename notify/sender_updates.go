@@ -48,7 +48,7 @@ func (s *Sender) update(ctx context.Context, due db.Place) (called bool) {
 		return false
 	case err != nil || !s.inTime(begun):
 		s.logCardError(ctx, "render the card", p, err)
-		s.logCardError(ctx, "reschedule the update", p, s.store.PlaceLater(ctx, p, backoff(p.Attempts)))
+		s.logCardError(ctx, "reschedule the update", p, s.store.PlaceLater(ctx, p, s.backoff(p.Attempts)))
 		return false
 	}
 	if wait := s.counts.delay(out, s.c.Now()); wait > 0 {
@@ -85,7 +85,7 @@ func (s *Sender) recordUpdate(ctx context.Context, p db.Place, out Outgoing, has
 		crashpoint.Hit("card.updated")
 		if !p.Copy {
 			if err = s.recordShared(ctx, out, p.Channel, p.TS); err != nil {
-				err = errors.Join(err, s.store.PlaceLater(ctx, p, backoff(p.Attempts)))
+				err = errors.Join(err, s.store.PlaceLater(ctx, p, s.backoff(p.Attempts)))
 				break
 			}
 		}
@@ -105,7 +105,7 @@ func (s *Sender) recordUpdate(ctx context.Context, p db.Place, out Outgoing, has
 	case errors.As(err, &e) && e.Class == webapi.App:
 		err = s.store.PlaceLater(ctx, p, 0)
 	default:
-		err = s.store.PlaceLater(ctx, p, backoff(p.Attempts))
+		err = s.store.PlaceLater(ctx, p, s.backoff(p.Attempts))
 	}
 	s.logCardError(ctx, "record the update", p, err)
 }
@@ -156,7 +156,7 @@ func (s *Sender) finishFrozen(ctx context.Context, p db.Place) {
 	if err == nil {
 		err = s.store.PlaceShown(ctx, p, p.Card.Desired, p.Card.Rendered)
 	} else {
-		_ = s.store.PlaceLater(ctx, p, backoff(p.Attempts))
+		_ = s.store.PlaceLater(ctx, p, s.backoff(p.Attempts))
 	}
 	s.logCardError(ctx, "finish a card that cannot be edited", p, err)
 	s.Wake()
