@@ -3,6 +3,7 @@ package console
 import (
 	"errors"
 	"net/http"
+	"net/url"
 	"slices"
 	"strings"
 
@@ -22,21 +23,33 @@ func (v *visit) listForms() error {
 	return v.render(http.StatusOK, "forms", v.config.FormsFor(v.name))
 }
 
-// openForm shows an empty form, or one with the values of the ticket that it replaces.
+// openForm shows a new form, or one with the values of a ticket: to replace that, or to ask again.
 func (v *visit) openForm() error {
 	sheet, err := ask.Open(v.config, v.name, v.r.PathValue("name"), newToken())
-	if id := v.r.URL.Query().Get("replaces"); id != "" && err == nil {
+	id, reopen := v.r.URL.Query().Get("replaces"), v.asking.Change
+	if id == "" {
+		id, reopen = v.r.URL.Query().Get("again"), ask.Again
+	}
+	if id != "" && err == nil {
 		var t approvals.Ticket
 		v.r.SetPathValue("id", id)
 		if t, err = v.ticketOf(); err != nil {
 			return err
 		}
-		sheet, err = v.asking.Change(v.config, v.name, t, sheet.ID)
+		sheet, err = reopen(v.config, v.name, t, sheet.ID)
 	}
 	if err != nil {
 		return formFailure(err)
 	}
 	return v.render(http.StatusOK, "form", sheet)
+}
+
+// againLink returns the page on which the visitor can ask again with the values of a ticket, or "".
+func (v *visit) againLink(t approvals.Ticket) string {
+	if _, err := ask.Again(v.config, v.name, t, ""); err != nil {
+		return ""
+	}
+	return formsPath + "/" + url.PathEscape(t.Plan.Form()) + "?again=" + t.ID
 }
 
 // submitForm opens a form's ticket, or shows the form again with its mistakes.

@@ -1,14 +1,19 @@
 package console
 
 import (
+	"cmp"
 	"encoding/json"
+	"mime"
 	"net/http"
+	"strconv"
+	"strings"
 	"unicode/utf8"
 
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
+	"countersign/internal/text/extid"
 )
 
 // resultPage shows the upstream's response.
@@ -23,26 +28,56 @@ type resultPage struct {
 	Binary, Cut bool
 }
 
-// maxShownResult bounds the part of a response that is shown, in bytes. The API returns all of it.
+// maxShownResult bounds the part of a response that is shown, in bytes. The download has all of it.
 const maxShownResult = 64 << 10
 
-// result shows the upstream's response to a requester or an operator.
+var (
+	errSecretResult = &failure{http.StatusForbidden, "This response is hidden", "It can hold the values of a Secret, so only the caller can read it."}
+	errSlackResult  = &failure{http.StatusForbidden, errSlackSession.Title, "An operator can read this response for you."}
+	errOwnResult    = &failure{http.StatusForbidden, errSlackSession.Title, errSlackResult.Advice + " You can also read it after a login with your identity provider."}
+)
+
+// resultAccess returns a refusal unless the visitor may read the body of a ticket's response. headers says whether they
+// may also read its headers.
+func (v *visit) resultAccess(t approvals.Ticket) (headers bool, refusal error) {
+	_, unlisted := extid.Account(v.name)
+	switch privileged := v.mayManage(t) || v.roles.Operator; {
+	case privileged && v.config.ResultIsSecret(t.Call):
+		return false, errSecretResult
+	case privileged:
+		return true, nil
+	case v.config.FormDisclosure(v.name, t).Download:
+		return false, nil
+	case !v.session.FromSlack():
+		return false, errNoResult
+	case unlisted || len(v.config.Logins()) == 0 || !v.config.Own(v.name, t):
+		return false, errSlackResult
+	}
+	return false, errOwnResult
+}
+
+// readResult returns the ticket that the URL names, and its response if the visitor may read it.
+func (v *visit) readResult() (t approvals.Ticket, r approvals.Result, headers bool, err error) {
+	if t, err = v.ticketOf(); err != nil {
+		return t, r, false, err
+	}
+	if headers, err = v.resultAccess(t); err != nil {
+		return t, r, false, err
+	}
+	r, err = v.c.Store.ReadResult(v.ctx(), db.Ref{ID: t.ID}, v.actor())
+	return t, r, headers, err
+}
+
+// result shows the upstream's response.
 func (v *visit) result() error {
-	t, err := v.ticketOf()
-	if err != nil {
-		return err
-	}
-	if !v.config.Own(v.name, t) && !v.roles.Operator {
-		return errNoResult
-	}
-	if v.config.ResultIsSecret(t.Call) {
-		return &failure{http.StatusForbidden, "This response is hidden", "It can hold the values of a Secret, so only the caller can read it."}
-	}
-	r, err := v.c.Store.ReadResult(v.ctx(), db.Ref{ID: t.ID}, v.actor())
+	t, r, headers, err := v.readResult()
 	if err != nil {
 		return err
 	}
 	page := resultPage{ID: t.ID, Result: r.ResultSummary, Cut: len(r.Body) > maxShownResult, Binary: !utf8.Valid(r.Body)}
+	if !headers {
+		r.Headers = nil
+	}
 	for _, h := range r.Headers {
 		page.Headers = append(page.Headers, approvals.Header{Name: describe.Spelled(h.Name), Value: describe.Data(h.Value)})
 	}
@@ -53,4 +88,46 @@ func (v *visit) result() error {
 		}
 	}
 	return v.render(http.StatusOK, "result", page)
+}
+
+// download sends the body of the upstream's response as a file. The body is untrusted, so a browser never displays it.
+func (v *visit) download() error {
+	t, r, _, err := v.readResult()
+	if err != nil {
+		return err
+	}
+	name := cmp.Or(t.Plan.Form(), "response") + "-" + t.ID
+	if r.Truncated {
+		name += "-truncated"
+	}
+	h := v.w.Header()
+	h.Set("Content-Type", "application/octet-stream")
+	h.Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name + extensionOf(r)}))
+	h.Set("Content-Length", strconv.Itoa(len(r.Body)))
+	_, _ = v.w.Write(r.Body) // the browser notices a short body by its length
+	return nil
+}
+
+// extensions has the media types whose files keep their usual extension. None of them runs a script when it is opened.
+var extensions = map[string]string{
+	"application/json": ".json", "application/x-ndjson": ".jsonl", "text/csv": ".csv", "text/tab-separated-values": ".tsv",
+	"application/pdf": ".pdf", "application/zip": ".zip", "application/gzip": ".gz", "image/png": ".png", "image/jpeg": ".jpg",
+	"application/vnd.openxmlformats-officedocument.spreadsheetml.sheet": ".xlsx",
+}
+
+// extensionOf returns the extension of a response's file. It is never one that the upstream has named.
+func extensionOf(r approvals.Result) string {
+	for _, h := range r.Headers {
+		media, _, _ := mime.ParseMediaType(h.Value)
+		if strings.EqualFold(h.Name, "Content-Type") && extensions[media] != "" {
+			return extensions[media]
+		}
+	}
+	switch {
+	case json.Valid(r.Body):
+		return ".json"
+	case utf8.Valid(r.Body):
+		return ".txt"
+	}
+	return ".bin"
 }

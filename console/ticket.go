@@ -21,6 +21,7 @@ import (
 	"countersign/internal/actions/checks"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
+	askform "countersign/internal/form"
 	"countersign/internal/mcp/toolcall"
 	"countersign/internal/text/plural"
 )
@@ -69,7 +70,9 @@ type ticketPage struct {
 	// Truncated is [account.Truncated].
 	Truncated bool
 	// MayRead is true if the visitor may read the upstream's response.
-	MayRead    bool
+	MayRead bool
+	// Answer is what a form tells the visitor about the response.
+	Answer     askform.Answer
 	Callback   approvals.CallbackState
 	Deliveries []db.Delivery
 	Form       form
@@ -94,6 +97,8 @@ type form struct {
 	Stops bool
 	// Change is the page on which the visitor can change the call, or "".
 	Change string
+	// Again is the page on which the visitor can ask again with the same values, or "".
+	Again string
 	// Later is a later stage that asks the visitor, or "".
 	Later string
 	// Why says why an approver may deny but not approve.
@@ -221,9 +226,13 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 		AddedRules: addedRules(t.Plan), Story: story, Send: v.sendText(t, story, delay), Questions: t.Questions,
 		Finding: t.Finding, Requesters: t.Requesters(), Warnings: describe.Warnings(t, v.dir(), v.c.Store.Rejecting()), Proof: describe.Proof(t.Plan),
 		OverBudget: t.Plan.OverBudget, Metadata: t.Metadata, Question: t.Question, Result: t.Result, Callback: t.CallbackState, Title: v.withPreview(t).ShownSummary().Title,
-		Agent: toolcall.ByAgent(t), MayRead: t.Result != nil && (v.mayManage(t) || v.roles.Operator),
+		Agent:  toolcall.ByAgent(t),
 		Stages: stages(t, story), People: v.people(t), Form: v.form(t, story, sheet), Truncated: account.Truncated(t),
 	}
+	if page.Answer, err = actions.FormAnswer(v.ctx(), v.c.Store, v.config, v.name, t); err != nil {
+		return page, nil, err
+	}
+	page.MayRead = t.Result != nil && (v.mayManage(t) || v.roles.Operator || page.Answer.Download)
 	if page.Folded = isLong(sheet) && v.r.FormValue("all") == ""; page.Folded {
 		page.Call, err = v.foldedSheet(t, sheet)
 	} else {
@@ -407,6 +416,7 @@ func (v *visit) form(t approvals.Ticket, story account.Account, s describe.Sheet
 		Answer: t.State == approvals.NeedsInfo && t.MayAnswer(v.name, v.dir()),
 		Cancel: !t.Done() && v.offersCancel(t),
 		Change: v.changeLink(t),
+		Again:  v.againLink(t),
 		Own:    v.config.Requester(v.name, t),
 		Stops:  t.Plan.Run == nil && story.Stoppable || t.ApprovedBy(v.name, v.dir()),
 	}

@@ -29,7 +29,7 @@ func (v *visit) sendText(t approvals.Ticket, story account.Account, delay approv
 		return "It is not retried automatically. An operator must check the records of " + upstream + " and record the outcome here."
 	case story.End != nil && story.Send == approvals.SendStateUnknown:
 		return "Check the records of " + upstream + " before the call is submitted again."
-	case t.State == approvals.Expired:
+	case t.State == approvals.Expired && t.Plan.Form() == "":
 		return "Nothing was sent. If the call is still needed, " + t.Caller + " must submit it again."
 	case story.End != nil && story.Send == approvals.SendStateNotSent && t.State != approvals.Failed: // a failure's problem says so
 		return "Nothing was sent."

@@ -9,8 +9,10 @@ import (
 	"countersign/approvals"
 	"countersign/internal/actions/ask"
 	"countersign/internal/call/describe"
+	"countersign/internal/form"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"
+	"countersign/internal/slack/webapi"
 	"countersign/internal/text/extid"
 	"countersign/policy"
 )
@@ -77,11 +79,18 @@ func (d *Desk) handleForm(ctx context.Context, p *interaction) error {
 	return d.openModal(ctx, p, render.FormModal(sheet), nil)
 }
 
-// handleChange opens the form of a ticket with its values.
-func (d *Desk) handleChange(ctx context.Context, p *interaction) error {
-	sheet, err := d.asking.Change(p.config, p.actor.Name, p.ticket, p.key)
+// handleReopen opens the form of a ticket with its values, to change the request or to ask again.
+func (d *Desk) handleReopen(ctx context.Context, p *interaction) error {
+	reopen := d.asking.Change
+	if p.ActionID == render.ActionAgain {
+		reopen = ask.Again
+	}
+	sheet, err := reopen(p.config, p.actor.Name, p.ticket, p.key)
 	if err != nil {
 		return p.formRefusal(err)
+	}
+	if form.Hidden(p.ticket.Plan) {
+		return d.openModal(ctx, p, render.FormInConsole(d.view(p, p.ticket), p.ActionID), nil)
 	}
 	return d.openModal(ctx, p, render.FormModal(sheet), nil)
 }
@@ -94,12 +103,18 @@ func (p *interaction) formRefusal(err error) error {
 	return err
 }
 
+// errLongAck leaves a submit to [Desk.Work], which shows its result through the Web API.
+var errLongAck = errors.New("the form is too long for an acknowledgement in Socket Mode")
+
 // submitForm submits a form, and keeps the result for the reply. A retry is safe, because an opened form has one ticket.
 func (d *Desk) submitForm(ctx context.Context, p *interaction) error {
 	entered, lost := p.Entered()
 	result, err := d.asking.Submit(ctx, p.config, p.actor, p.Form, entered, lost)
 	if err != nil {
 		return p.formRefusal(err)
+	}
+	if !p.late && p.transport == TransportSocket && !webapi.FitsAck(ackForm(result)) {
+		return errLongAck
 	}
 	p.filled, p.card.TicketID, p.outcome = &result, result.Ticket.ID, "submitted"
 	if result.Ticket.ID == "" {
@@ -123,7 +138,7 @@ func (d *Desk) replyToForm(ctx context.Context, p *interaction) {
 		d.reply(ctx, p, render.Submitted(r.Sheet, r.Ticket, r.Other))
 		return
 	}
-	if d.c.Client.UpdateView(ctx, p.View.ID, "", render.FormModal(r.Sheet)) != nil {
+	if d.c.Client.UpdateView(ctx, p.View.ID, "", render.FormRedrawn(r.Sheet)) != nil {
 		d.reply(ctx, p, "Your form “"+r.Sheet.Title+"” was not submitted. "+r.Sheet.MistakeList())
 	}
 }

@@ -107,10 +107,10 @@ func (w *identity) identify(user inbound.User) {
 }
 
 // admitRequester lets a requester who is known only as a Slack account answer a question, or withdraw their request.
-// If they click Change, they learn that the form is no longer for them.
+// If they click Change or Ask again, they learn that the form is no longer for them.
 func (p *interaction) admitRequester() {
 	name, action := extid.Person(p.User.ID), p.action()
-	if p.refusal == nil || !slices.Contains([]string{render.ActionAnswer, render.ActionStop, render.ActionChange}, action) {
+	if p.refusal == nil || !slices.Contains([]string{render.ActionAnswer, render.ActionStop, render.ActionChange, render.ActionAgain}, action) {
 		return
 	}
 	if p.ticket.UnlistedRequester(p.dir) == name && mayRequest(p.config, p.User.TeamID, p.User.ID) {

@@ -114,7 +114,7 @@ var auditActions = map[string]string{
 	render.ActionAnswer: "answer", render.ActionView: "view", render.ActionNext: "view", render.ActionPrev: "view",
 	render.ActionSimilar: "approve", render.ActionRevoke: "revoke", render.ActionStop: "cancel",
 	render.ActionApproveBatch: "approve", render.ActionDenyBatch: "deny",
-	render.ActionChange: "supersede", render.ActionOpenForm: "form", render.CallbackForm: "form",
+	render.ActionChange: "supersede", render.ActionAgain: "form", render.ActionOpenForm: "form", render.CallbackForm: "form",
 }
 
 // clearsList reports whether the user clicked Select none in a list.
@@ -166,8 +166,8 @@ func (d *Desk) dispatch(ctx context.Context, p *interaction) error {
 		return d.handleView(ctx, p)
 	case render.ActionSimilar:
 		return d.handleApprove(ctx, p)
-	case render.ActionChange:
-		return d.handleChange(ctx, p)
+	case render.ActionChange, render.ActionAgain:
+		return d.handleReopen(ctx, p)
 	case render.ActionRevoke:
 		return d.handleRevoke(ctx, p)
 	case render.ActionNext, render.ActionPrev:
@@ -205,7 +205,7 @@ func (p *interaction) actionValid() bool {
 		return false // these have no modal
 	case p.Surface == inbound.SurfaceModal && p.Type == inbound.BlockActions && !p.clearsList():
 		return p.InList() && p.card.Batch != "" && slices.Contains(rowActions, action)
-	case action == render.ActionChange:
+	case action == render.ActionChange, action == render.ActionAgain:
 		return p.Type == inbound.BlockActions && p.card.Kind != db.CardStage
 	case batchVerdicts[action] != "":
 		return p.card.Batch == p.card.Handle

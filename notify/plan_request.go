@@ -1,12 +1,16 @@
 package notify
 
 import (
+	"cmp"
 	"context"
+	"slices"
 	"strings"
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/actions"
 	"countersign/internal/slack/render"
+	"countersign/internal/text/extid"
 )
 
 // requestSubject names the direct message that follows a person's own request, and its card.
@@ -17,16 +21,26 @@ func (s snapshot) tellsOutcomes() bool {
 	return s.slack.TellRequesters == "" || s.slack.TellRequesters == tellOutcomes
 }
 
-// planRequestNotice plans the direct message to a person whose own request waits for approvers.
+// followed reports whether a ticket is a person's own request to approvers. One direct message follows such a request,
+// and any other is only a line that leads to it.
+func (s snapshot) followed() bool {
+	t := s.ticket
+	return t.Plan.Personal() && t.Plan.Action == approvals.ActionApprove && !t.UsesGrant() && s.tellsOutcomes()
+}
+
+// toRequester reports whether a Slack id is that of the person on whose behalf the call is made.
+func (s snapshot) toRequester(id string) bool { return slices.Contains(s.slackIDs(s.onBehalfOf()), id) }
+
+// planRequestNotice plans the direct message that follows a person's own request.
 func (s snapshot) planRequestNotice() (out []plannedPost) {
-	if !s.ticket.Plan.Personal() || !s.tellsOutcomes() {
+	if !s.followed() {
 		return nil
 	}
 	for _, id := range s.slackIDs(s.onBehalfOf()) {
 		card := s.requesterCard(id, requestSubject)
 		card.Stage = 0 // it is one card through all stages
 		out = append(out, plannedPost{
-			name: requestSubject + "/" + s.ticket.ID + "/" + id, kind: db.PostOutcome, destination: id, seq: 1, priority: priorityProgress, card: card,
+			name: requestSubject + "/" + s.ticket.ID + "/" + id, kind: db.PostOutcome, destination: id, seq: 1, priority: updatePriority(s.ticket), card: card,
 		})
 	}
 	return out
@@ -50,6 +64,13 @@ func followsRequest(card db.Card) bool {
 func (p *Planner) requestMessage(ctx context.Context, s snapshot, card db.Card) (out Outgoing, err error) {
 	card.Stage = lastStage(s.ticket)
 	v := p.view(s, card)
+	if f, isForm := p.formView(s); isForm {
+		reader := cmp.Or(v.Reader, extid.Person(card.SlackUser)) // a person who is not listed may have left their group
+		if f.Answer, err = actions.FormAnswer(ctx, p.store, p.c.Policy(), reader, s.ticket); err != nil {
+			return Outgoing{}, err
+		}
+		v = render.WithForm(v, f)
+	}
 	if v.Answered, err = p.answered(ctx, s.ticket); err != nil {
 		return Outgoing{}, err
 	}

@@ -86,7 +86,7 @@ func (p *Planner) questionPost(ctx context.Context, s snapshot, post db.Post) (O
 		return Outgoing{}, ErrOver
 	}
 	return Outgoing{
-		Message: render.AnswerRequest(p.view(s, card), *e.Data.Question), Version: s.ticket.Version, Priority: post.Priority,
+		Message: render.AnswerRequest(p.requesterView(s, card), *e.Data.Question), Version: s.ticket.Version, Priority: post.Priority,
 	}, nil
 }
 
@@ -111,7 +111,7 @@ func (p *Planner) answerCard(ctx context.Context, s snapshot, card db.Card) (Out
 		}
 	}
 	return Outgoing{
-		Message: render.AnswerRequest(p.view(s, card), q), Version: s.ticket.Version, Priority: updatePriority(s.ticket),
+		Message: render.AnswerRequest(p.requesterView(s, card), q), Version: s.ticket.Version, Priority: updatePriority(s.ticket),
 	}, nil
 }
 
@@ -150,13 +150,16 @@ func (s snapshot) planOutcome() []plannedPost {
 	recipients := slices.Concat(s.outcomeRecipients(), s.toldUnknown())
 	slices.Sort(recipients)
 	for _, id := range slices.Compact(recipients) {
-		if card, batched := s.outcomeCard(); batched {
+		if card, batched := s.outcomeCard(); batched && s.ticket.Plan.Form() == "" {
 			out = append(out, sharedOutcome(card, s.ticket, id))
 			continue
 		}
 		w := plannedPost{name: s.outcomeName(id), kind: db.PostOutcome, destination: id, seq: s.ticket.Version, priority: priorityFinal}
 		if s.ticket.State == approvals.OutcomeUnknown || s.ticket.EndedInDoubt() || account.Resolved(s.ticket) { // it can still change
 			w.card = s.requesterCard(id, string(s.ticket.State))
+		}
+		if !slices.ContainsFunc(s.posts, func(p db.Post) bool { return p.Name == w.name }) {
+			out = append(out, s.planRequestNotice()...) // the ticket may have ended before that was planned
 		}
 		out = append(out, w)
 	}
@@ -220,24 +223,29 @@ func (p *Planner) outcomePost(ctx context.Context, s snapshot, post db.Post) (Ou
 		return p.batchOutcomePost(ctx, s, post)
 	case strings.HasPrefix(post.Name, scheduledPrefix):
 		return Outgoing{Message: render.ScheduledFailure(p.view(s, db.Card{})), Version: s.ticket.Version, Priority: post.Priority}, nil
+	case strings.HasPrefix(post.Name, lateResponsePrefix) && s.ticket.Plan.Form() != "" && s.followed() && s.toRequester(post.Destination):
+		return p.requesterMessage(s, post.Destination), nil
 	case strings.HasPrefix(post.Name, lateResponsePrefix) && account.Contradicted(s.ticket):
 		return Outgoing{Message: render.LateResponse(p.view(s, db.Card{})), Version: s.ticket.Version, Priority: post.Priority}, nil
 	case post.Name == s.outcomeName(post.Destination), s.needsRepeatNotice(post), replacesCopy(post):
-		return p.requesterMessage(s), nil
+		return p.requesterMessage(s, post.Destination), nil
 	case strings.HasPrefix(post.Name, stallPrefix) && s.ticket.State.Open() && s.ticket.Stalled != nil:
-		return p.requesterMessage(s), nil
+		return p.requesterMessage(s, post.Destination), nil
 	case strings.HasPrefix(post.Name, unattendedPrefix) && s.ticket.Attendance(s.dir).Unattended:
-		return p.requesterMessage(s), nil
+		return p.requesterMessage(s, post.Destination), nil
 	}
 	return Outgoing{}, ErrOver // the ticket has moved on, and its outcome has its own post
 }
 
-// requesterMessage renders the ticket's current state for a requester.
-func (p *Planner) requesterMessage(s snapshot) Outgoing {
-	v := p.view(s, db.Card{TicketID: s.ticket.ID, Stage: lastStage(s.ticket)})
+// requesterMessage renders the ticket's current state for a requester, given by their Slack id.
+func (p *Planner) requesterMessage(s snapshot, to string) Outgoing {
+	v := p.requesterView(s, db.Card{TicketID: s.ticket.ID, Stage: lastStage(s.ticket)})
 	message := render.OutcomeNotice
-	if s.ticket.AwaitsRequest() {
+	switch {
+	case s.ticket.AwaitsRequest():
 		message = render.RepeatNotice
+	case s.followed() && (s.ticket.Done() || s.ticket.Plan.Form() != "") && s.toRequester(to):
+		message = render.RequestLine
 	}
 	return Outgoing{Message: message(v), Version: s.ticket.Version, Priority: updatePriority(s.ticket)}
 }

@@ -134,14 +134,15 @@ func (p *Planner) batchOutcomePost(ctx context.Context, s snapshot, post db.Post
 	}
 	b.Tickets = slices.DeleteFunc(b.Tickets, func(t approvals.Ticket) bool {
 		recipients := snapshot{ticket: t, dir: s.dir, slack: s.slack}.outcomeRecipients()
-		return t.State == approvals.OutcomeUnknown || lastStage(t) != card.Stage || !slices.Contains(recipients, post.Destination) ||
+		toldAlone := t.State == approvals.OutcomeUnknown || t.Plan.Form() != ""
+		return toldAlone || lastStage(t) != card.Stage || !slices.Contains(recipients, post.Destination) ||
 			sharedOutcome(card, t, post.Destination).name != post.Name
 	})
 	switch {
 	case len(b.Tickets) == 0:
 		return Outgoing{}, ErrOver
 	case len(b.Tickets) == 1 && b.Tickets[0].ID == s.ticket.ID:
-		return p.requesterMessage(s), nil
+		return p.requesterMessage(s, post.Destination), nil
 	}
 	return Outgoing{Message: b.Outcome(), Priority: priorityFinal}, nil
 }

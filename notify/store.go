@@ -40,6 +40,7 @@ type plannerStore interface {
 	Rejecting() []string
 	Rendering(ctx context.Context, ticketID, hash string) ([]byte, error)
 	ReopenConversation(ctx context.Context, conversation string, reasons []string) (int64, error)
+	Result(ctx context.Context, ref db.Ref) (approvals.Result, error)
 	RunFailures(ctx context.Context, t approvals.Ticket) (map[approvals.State]int, error)
 	SetBack() time.Time
 	Delay(ctx context.Context, t approvals.Ticket) (approvals.Delay, error)

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 
@@ -8,13 +9,12 @@ import (
 	"countersign/internal/call/display"
 	"countersign/internal/call/request"
 	"countersign/internal/form"
-	"countersign/policy/internal/cel"
 	"countersign/policy/internal/phrase"
 	"countersign/policy/internal/urlpath"
 	"countersign/policy/internal/yamlfile"
 )
 
-// checkForms checks what forms refer to, and gives their money its decimal places.
+// checkForms checks what forms refer to, and completes their fields.
 func (d *decoder) checkForms() {
 	forms, users := registry{}, phrase.NewNameSet(d.approverNames())
 	callers, upstreams := phrase.NewNameSet(d.callerNames()), phrase.NewNameSet(d.upstreamNames())
@@ -53,6 +53,12 @@ func (d *decoder) checkFormExpressions(f formDraft) {
 				d.Problem(use.at, "test it with has(fields."+name+"), or make it required", "the call cannot be built if the optional field %q is empty", name)
 			}
 		}
+		for _, field := range f.Fields {
+			if field.Unit != form.Minor && use.Computes(field.Name) {
+				d.Problem(use.at, fmt.Sprintf("write fields.%s alone, or has(fields.%[1]s)", field.Name),
+					"CEL has no decimals, so an expression cannot use the field %q, whose unit is %s", field.Name, field.Unit)
+			}
+		}
 		for _, path := range use.Fields {
 			if fact, ok := strings.CutPrefix(path, "requester."); ok && fact != "name" && fact != "email" {
 				d.Problem(use.at, "write requester.name or requester.email", "a form cannot read %s", phrase.Shorten(path))
@@ -89,10 +95,8 @@ func (d *decoder) checkFormCall(f formDraft, caller callerDraft, u Upstream) {
 	default:
 		call := approvals.Call{Upstream: f.Call.Upstream, Method: f.Call.Method, Path: path}
 		stripe := u.api().Describe(call, urlpath.Segments(path), request.Read(call)).StripeUnits
-		for i, field := range f.Fields {
-			if field.Type == form.Money {
-				f.Fields[i].Decimals = cel.DecimalPlaces(field.Currency, stripe)
-			}
+		for i := range f.Fields {
+			d.finishField(&f.Fields[i], f.drafts[i], stripe)
 		}
 		segments, _ := u.splitPath(path)
 		d.warnOfHiddenFields(f, segments)

@@ -45,6 +45,7 @@ type Config struct {
 	Revision string `json:",omitempty"`
 
 	warnings    Problems
+	advice      Problems
 	base        *Config         // the configuration before With; nil if this is it
 	knownGroups map[string]bool // IDs of the Slack user groups whose members are known
 	facts       Facts           // the facts given to With

@@ -21,6 +21,16 @@ type expressionUse struct {
 	// place is what it fills, such as path or body.amount. whole is set if it is all of that value.
 	place string
 	whole bool
+	// before is the text before it.
+	before string
+	// shifts is set for an item of a JSON list that has later items.
+	shifts bool
+}
+
+// sends reports whether the expression puts a field's value into the call unchanged, as a value or in the path.
+func (u expressionUse) sends(field string) bool {
+	names, only := u.FormFields()
+	return only && names[0] == field && (u.whole || u.place == "path")
 }
 
 func (d *decoder) formCall(f *formDraft) yamlfile.Field {
@@ -80,7 +90,11 @@ func (d *decoder) valueTemplate(f *formDraft, n ast.Node, place string, depth in
 		return t, inner
 	case *ast.SequenceNode:
 		for i, item := range node.Values {
+			first := len(f.uses)
 			add(item, strconv.Itoa(i))
+			if t.items[i].text != nil && len(f.uses) > first {
+				f.uses[first].shifts = i < len(node.Values)-1 && strings.HasPrefix(place, "body")
+			}
 		}
 		t.list = true
 		return t, inner.values
@@ -108,9 +122,12 @@ func (d *decoder) valueTemplate(f *formDraft, n ast.Node, place string, depth in
 // textTemplate decodes a text of a form's call.
 func (d *decoder) textTemplate(f *formDraft, n ast.Node, text, place string) textTemplate {
 	t := (&summaryDecoder{decoder: d}).template(n, text, "the text", cel.CompileForm, nil)
-	for _, e := range t.expressions {
+	if len(t.expressions) == 0 {
+		f.constants[place] = text
+	}
+	for i, e := range t.expressions {
 		if e != nil {
-			f.uses = append(f.uses, expressionUse{Expression: e, at: d.At(n), place: place, whole: t.sole() != nil && place != "path"})
+			f.uses = append(f.uses, expressionUse{Expression: e, at: d.At(n), place: place, whole: t.sole() != nil && place != "path", before: t.literals[i]})
 		}
 	}
 	return t

@@ -2,11 +2,13 @@ package policy
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"strings"
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/form"
 	"countersign/internal/text/extid"
 	"countersign/policy/internal/fixtures"
 	"countersign/policy/internal/phrase"
@@ -43,7 +45,11 @@ func (c *Config) outcomeOf(filled *Case) *fixtures.Outcome {
 		}
 	}
 	o.Operation, o.Reads = q.Operation.Name, q.Operation.Reads
-	o.Summary = c.Summarize(o.Plan, approvals.Submission{Caller: one.Caller, OnBehalfOf: o.OnBehalfOf, Call: one.Call}, one.At)
+	submission := approvals.Submission{Caller: one.Caller, OnBehalfOf: o.OnBehalfOf, Call: one.Call}
+	if one.Form != "" {
+		submission.RequesterProof = approvals.OwnRequest(o.OnBehalfOf, one.Form)
+	}
+	o.Summary = c.Summarize(o.Plan, submission, one.At)
 	if o.Plan.Preview != nil && one.Preview != nil {
 		t := approvals.Ticket{Caller: one.Caller, OnBehalfOf: o.OnBehalfOf, Call: one.Call, Plan: o.Plan, CreatedAt: one.At}
 		o.Summary = cmp.Or(c.ReadPreview(t, one.Preview).Summary, o.Summary)
@@ -82,7 +88,9 @@ func (c *Config) fillCase(o *fixtures.Outcome, one *Case) bool {
 	}
 	requester := c.requesterFacts(person)
 	requester["email"] = cmp.Or(requester["email"], "requester@example.com") // a test cannot ask Slack for theirs
-	call, mistakes := c.fill(f, requester, one.Fields)
+	entered := form.Defaults(f.Fields)                                       // a case names the fields that the person changes
+	maps.Copy(entered, one.Fields)
+	call, mistakes := c.fill(f, requester, entered)
 	if person != "" && !c.MayUseForm(person, f) {
 		mistakes = FormMistakes{"": "The form is not for " + person + "."}
 	}

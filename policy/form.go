@@ -18,6 +18,11 @@ type Form struct {
 	Caller string
 	Fields []form.Field
 	Call   FormCall
+	Result form.Result `json:",omitzero"`
+
+	success, failure textTemplate
+	// unchanged has the fields that the call sends as they are.
+	unchanged []form.Field
 }
 
 // FormCall is the template of a form's call, as it is written. Query, Body and Form are JSON, or "".
@@ -46,13 +51,14 @@ func (c *Config) Form(name string) (Form, bool) {
 	return c.Forms[i], true
 }
 
-// Version identifies what a form's inputs mean. Values that were entered under another version must not be used unseen.
+// Version identifies what a form's inputs mean, and the call that they build. Values that were entered under another
+// version must not be used unseen.
 func (f Form) Version() string {
-	var inputs []string
+	parts := []any{f.Caller, f.Call}
 	for _, field := range f.Fields {
-		inputs = append(inputs, field.Name+" "+string(field.Type)+" "+field.Currency)
+		parts = append(parts, field.Name, field.Type, field.Currency, field.Unit, field.Decimals, field.Labels)
 	}
-	return digest("countersign-form/v1\n", inputs)[:16]
+	return digest("countersign-form/v2\n", parts)[:16]
 }
 
 // FormMistakes say why a form opens no ticket, in sentences for its person. The key is a field's name, or "" for the form

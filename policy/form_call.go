@@ -71,6 +71,8 @@ type callBuilder struct {
 	requester map[string]string
 	paths     callcheck.PathOptions
 	mistakes  FormMistakes
+	// constantsOnly leaves out each value that has an expression.
+	constantsOnly bool
 }
 
 func (b *callBuilder) build(t FormCall) approvals.Call {
@@ -94,11 +96,16 @@ func (b *callBuilder) blame(e *cel.Expression, mistake string) {
 }
 
 func (b *callBuilder) evaluate(e *cel.Expression) any {
+	names, only := e.FormFields()
+	if only {
+		if amount, exact := b.fields[names[0]].(json.Number); exact { // CEL would make a float of it
+			return amount
+		}
+	}
 	value, err := e.EvalForm(b.fields, b.requester)
 	if err == nil {
 		return value
 	}
-	names, _ := e.FormFields()
 	switch empty := slices.IndexFunc(names, func(name string) bool { return b.fields[name] == nil }); {
 	case empty >= 0:
 		b.mistakes[names[empty]] = "The call cannot be built without this value."
@@ -131,6 +138,8 @@ func (b *callBuilder) value(t valueTemplate) (value any, present bool) {
 		return filled, true
 	case t.text == nil:
 		return t.constant, true
+	case b.constantsOnly && len(t.text.expressions) > 0:
+		return nil, false
 	}
 	e := t.text.sole()
 	if e == nil {

@@ -183,6 +183,7 @@ func (d *decoder) finish(order map[string]int) (*Config, error) {
 	}
 	c := d.build()
 	c.warnings = yamlfile.SortProblems(d.Warnings, order)
+	c.advice = yamlfile.SortProblems(d.adviseOnForms(c), order)
 	return c, nil
 }
 
@@ -228,7 +229,7 @@ func (d *decoder) build() *Config {
 		c.Runs = append(c.Runs, r.run())
 	}
 	for _, f := range draft.forms {
-		c.Forms = append(c.Forms, f.Form)
+		c.Forms = append(c.Forms, f.build())
 	}
 	c.directory.Managers = c.managers()
 	c.Digest, c.oldPolicyDigest = c.digest(), c.oldDigest()

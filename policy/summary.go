@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"cmp"
 	"errors"
 	"strings"
 	"time"
@@ -34,8 +35,8 @@ type Summary struct {
 }
 
 // Summarize evaluates the summary of the call's exact rule. If the rule has none, it returns the preset's title for
-// a call that needs approval, or nil. Expressions see the call only after the plan's redactions, so a summary cannot
-// reveal a hidden value. If an expression fails, the result has only an Error.
+// a call that needs approval, or else the summary of the call's form, or nil. Expressions see the call only after the
+// plan's redactions, so a summary cannot reveal a hidden value. If an expression fails, the result has only an Error.
 //
 // The caller may see the result. It therefore lacks the fields that use the preview, and is nil if the title does; see
 // [Config.ReadPreview].
@@ -47,7 +48,7 @@ func (c *Config) Summarize(plan approvals.Plan, s approvals.Submission, now time
 func (c *Config) summarize(plan approvals.Plan, s approvals.Submission, now time.Time, preview []byte) *approvals.Summary {
 	i, ok := c.rules.summaries[exactRuleOf(plan)]
 	if !ok {
-		return c.operationSummary(plan, s.Call)
+		return cmp.Or(c.operationSummary(plan, s.Call), c.formSummary(plan, s))
 	}
 	if preview == nil && anyUsesPreview(c.Rules[i].Summary.title) {
 		return nil

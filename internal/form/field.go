@@ -2,6 +2,7 @@
 package form
 
 import (
+	"encoding/json"
 	"fmt"
 	"math/big"
 	"regexp"
@@ -9,6 +10,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"countersign/internal/text/plural"
 )
 
 // Type is the kind of value that a field takes.
@@ -22,6 +25,16 @@ const (
 	Choice  Type = "choice"
 	Boolean Type = "boolean"
 	Date    Type = "date"
+)
+
+// Unit is how a call carries an amount of money.
+type Unit string
+
+// The units, for an amount of 12.50. The configuration's "minor" is the zero value, so that it changes no digest.
+const (
+	Minor   Unit = ""        // the number 1250
+	Major   Unit = "major"   // the number 12.50
+	Decimal Unit = "decimal" // the text "12.50"
 )
 
 // MaxText is the most characters that Slack lets a person type into one input.
@@ -39,8 +52,16 @@ type Field struct {
 	// Currency is the code of money, and Decimals the digits of its minor unit.
 	Currency string `json:",omitempty"`
 	Decimals int    `json:",omitempty"`
-	// Options are the values of a choice.
+	Unit     Unit   `json:",omitempty"`
+	// Options are the values of a choice. Labels has the label of each, or is nil if all are their own labels.
 	Options []string `json:",omitempty"`
+	Labels  []string `json:",omitempty"`
+	// Help is the operator's hint, or "".
+	Help string `json:",omitempty"`
+	// Lines is set for a text of several lines.
+	Lines bool `json:",omitempty"`
+	// Default prefills a new form. It is a text from [Field.Read], or "".
+	Default string `json:",omitempty"`
 }
 
 // Option is a value that a person can pick.
@@ -51,8 +72,12 @@ func (f Field) Choices() (out []Option) {
 	if f.Type == Boolean {
 		return []Option{{"true", "Yes"}, {"false", "No"}}
 	}
-	for _, value := range f.Options {
-		out = append(out, Option{value, value})
+	for i, value := range f.Options {
+		option := Option{value, value}
+		if f.Labels != nil {
+			option.Label = f.Labels[i]
+		}
+		out = append(out, option)
 	}
 	return out
 }
@@ -65,8 +90,19 @@ func (f Field) Caption() string {
 	return f.Label + " (" + f.Currency + ")"
 }
 
-// Hint says which numbers the field takes, or is "".
+// Multiline reports whether the input takes several lines.
+func (f Field) Multiline() bool { return f.Lines }
+
+// Hint has the operator's hint and the bounds of a number, or is "".
 func (f Field) Hint() string {
+	help, bounds := f.Help, f.bounds()
+	if help == "" || bounds == "" {
+		return help + bounds
+	}
+	return strings.TrimSuffix(help, ".") + ". " + bounds
+}
+
+func (f Field) bounds() string {
 	switch {
 	case f.Min != "" && f.Max != "":
 		return "From " + f.Min + " to " + f.Max + "."
@@ -91,10 +127,13 @@ func (f Field) Shown(text string) string {
 	return text
 }
 
-// Read returns the value of what a person has entered, as a string, an int64 or a bool. It is nil for an empty optional
-// field. text is the value's plain spelling, which reads the same again. An error is a sentence for the person.
+// Read returns the value of what a person has entered, as a string, an int64, a [json.Number] or a bool. It is nil for an
+// empty optional field. text is the value's plain spelling, which reads the same again. An error is a sentence for the person.
 func (f Field) Read(entered string) (value any, text string, err error) {
-	text = strings.TrimSpace(entered)
+	text = trim(entered)
+	if f.Lines {
+		text = lineEnds.Replace(text)
+	}
 	switch {
 	case text == "" && f.Optional:
 		return nil, "", nil
@@ -107,24 +146,48 @@ func (f Field) Read(entered string) (value any, text string, err error) {
 	}
 	switch f.Type {
 	case Integer, Money:
-		return f.readNumber(text)
+		return f.readNumber(plainDigits(text))
 	case Choice, Boolean:
-		if !slices.ContainsFunc(f.Choices(), func(o Option) bool { return o.Value == text }) {
-			return nil, "", mistake("Choose one of the options.")
-		}
-		if f.Type == Boolean {
-			return text == "true", text, nil
-		}
+		return f.readChoice(text)
 	case Date:
+		text = plainDigits(text)
 		if _, err := time.Parse(time.DateOnly, text); err != nil {
 			return nil, "", mistake("Enter a date such as 2027-03-31.")
 		}
 	case Text:
 		if f.Pattern != "" && !matchesWhole(f.Pattern, text) {
-			return nil, "", mistake("This must match the pattern %s.", f.Pattern)
+			return nil, "", f.mismatch()
 		}
 	}
 	return text, text, nil
+}
+
+// mismatch is the mistake of a text that does not match the pattern. Few people can read a pattern, so the hint comes first.
+func (f Field) mismatch() error {
+	if f.Help != "" {
+		return mistake("This is not in the expected format. %s", f.Help)
+	}
+	return mistake("This must match the pattern %s.", f.Pattern)
+}
+
+// readChoice finds an option by its value, or else by its label.
+func (f Field) readChoice(text string) (any, string, error) {
+	same := func(name string) bool {
+		return trim(name) == text || f.Type == Boolean && strings.EqualFold(name, text)
+	}
+	options := f.Choices()
+	i := slices.IndexFunc(options, func(o Option) bool { return same(o.Value) })
+	if i < 0 {
+		i = slices.IndexFunc(options, func(o Option) bool { return same(o.Label) })
+	}
+	if i < 0 {
+		return nil, "", mistake("Choose one of the options.")
+	}
+	value := options[i].Value
+	if f.Type == Boolean {
+		return value == "true", value, nil
+	}
+	return value, value, nil
 }
 
 func matchesWhole(pattern, text string) bool {
@@ -136,7 +199,7 @@ func matchesWhole(pattern, text string) bool {
 	return compiled.FindString(text) == text
 }
 
-// readNumber returns an integer, or money in minor units.
+// readNumber returns an integer, or money in its unit.
 func (f Field) readNumber(entered string) (any, string, error) {
 	amount, err := f.parseAmount(entered)
 	if err != nil {
@@ -150,7 +213,7 @@ func (f Field) readNumber(entered string) (any, string, error) {
 	case !minor.IsInt() && f.Decimals == 0:
 		return nil, "", mistake("Enter a whole number.")
 	case !minor.IsInt():
-		return nil, "", mistake("%s has only %d decimal places.", f.Currency, f.Decimals)
+		return nil, "", mistake("Enter at most %s.", plural.Count(f.Decimals, "decimal place", "decimal places"))
 	case hasMin && amount.Cmp(low) < 0:
 		return nil, "", mistake("Enter at least %s%s.", f.Min, unit)
 	case hasMax && amount.Cmp(high) > 0:
@@ -160,7 +223,15 @@ func (f Field) readNumber(entered string) (any, string, error) {
 	case !minor.Num().IsInt64():
 		return nil, "", mistake("This number is too large.")
 	}
-	return minor.Num().Int64(), amount.FloatString(f.Decimals), nil
+	text := amount.FloatString(f.Decimals)
+	switch f.Unit {
+	case Major:
+		return json.Number(text), text, nil
+	case Decimal:
+		return text, text, nil
+	case Minor:
+	}
+	return minor.Num().Int64(), text, nil
 }
 
 func mistake(format string, args ...any) error { return fmt.Errorf(format, args...) }

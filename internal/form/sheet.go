@@ -11,10 +11,20 @@ import (
 const Why = "_why"
 
 // WhyField returns the input for the justification.
-func WhyField() Field { return Field{Name: Why, Label: "Why do you need this?", Type: Text} }
+func WhyField() Field {
+	return Field{Name: Why, Label: "Why do you need this?", Type: Text, Lines: true}
+}
 
-// Multiline reports whether the input takes several lines.
-func (f Field) Multiline() bool { return f.Name == Why }
+// Defaults returns what a new form has in its inputs, by name.
+func Defaults(fields []Field) map[string]string {
+	entered := make(map[string]string)
+	for _, f := range fields {
+		if f.Default != "" {
+			entered[f.Name] = f.Default
+		}
+	}
+	return entered
+}
 
 // Opening identifies one opened form. It travels with the dialog or the page, and grants nothing.
 type Opening struct {
@@ -24,6 +34,8 @@ type Opening struct {
 	ID string `json:"id"`
 	// Replaces is the ticket that the form changes, or "".
 	Replaces string `json:"replaces,omitempty"`
+	// Redrawn counts the updates of a dialog in Slack.
+	Redrawn uint8 `json:"redrawn,omitempty"`
 }
 
 var openingID = regexp.MustCompile(`^[\w-]{16,64}$`)
@@ -56,9 +68,4 @@ func (s Sheet) MistakeList() string {
 		}
 	}
 	return text
-}
-
-// Changeable reports whether a ticket comes from a form, and has a state in which the form can replace it.
-func Changeable(t approvals.Ticket) bool {
-	return t.Plan.Form() != "" && (t.State.Open() || t.State == approvals.Approved)
 }

@@ -204,9 +204,10 @@ forms:
     for: [ana, oncall]
     caller: backoffice
     fields:
-      - {name: customer, label: Customer, type: text, pattern: '\d+'}
-      - {name: amount, label: Amount, type: money, currency: EUR, min: 1, max: 500}
-      - {name: reason, label: Reason, type: choice, options: [outage, goodwill]}
+      - {name: customer, label: Customer, type: text, pattern: '\d+', hint: The number on the invoice.}
+      - {name: amount, label: Amount, type: money, currency: EUR, min: 1, max: 500, unit: major, decimals: 2, default: 10}
+      - {name: reason, label: Reason, type: choice, options: [outage, {value: goodwill, label: A gesture of goodwill}]}
+      - {name: details, label: Details, type: text, multiline: true, optional: true}
       - {name: months, label: Months, type: integer, optional: true}
       - {name: start, label: First day, type: date, optional: true}
       - {name: notify, label: Tell the customer, type: boolean}
@@ -220,6 +221,8 @@ forms:
         months: "{{ fields.months }}"
         start: "{{ fields.start }}"
         note: "{{ fields.reason }}, asked for by {{ requester.name }}"
+        details: "{{ fields.details }}"
+    result: {success: "Credited as {{ response.body.id }}", failure: "{{ response.body.error }}", download: true}
   - name: reindex
     title: Rebuild the invoices
     for: [oncall]

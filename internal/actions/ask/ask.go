@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"strings"
 	"time"
 
 	"github.com/google/uuid"
@@ -53,33 +52,8 @@ func Open(config *policy.Config, person, name, id string) (form.Sheet, error) {
 	if !known || !config.MayUseForm(person, f) {
 		return form.Sheet{}, ErrNoForm
 	}
-	return form.Sheet{Opening: form.Opening{Form: f.Name, Version: f.Version(), ID: id}, Title: f.Title, Fields: f.Fields}, nil
-}
-
-// Change returns a sheet that has the values of a form's ticket, and replaces it.
-func (s *Service) Change(config *policy.Config, person string, t approvals.Ticket, id string) (form.Sheet, error) {
-	if err := s.mayChange(config, person, t); err != nil {
-		return form.Sheet{}, err
-	}
-	sheet, err := Open(config, person, t.Plan.Form(), id)
-	sheet.Replaces, sheet.Entered = t.ID, map[string]string{form.Why: t.Justification}
-	maps.Copy(sheet.Entered, t.Call.FormValues)
-	return sheet, err
-}
-
-func (s *Service) mayChange(config *policy.Config, person string, t approvals.Ticket) error {
-	refuse := func(code approvals.Code, why string) error { return &approvals.Error{Code: code, Message: why} }
-	switch {
-	case t.Plan.Form() == "" || !config.Directory().Same(t.OnBehalfOf, person):
-		return refuse(approvals.CodeNotRequester, "only the person who submitted a form can change its request")
-	case t.SupersededBy != "":
-		return refuse(approvals.CodeConflict, "this request was already replaced by "+t.SupersededBy)
-	case t.Done():
-		return refuse(approvals.CodeConflict, "this request has already ended as "+strings.ReplaceAll(string(t.State), "_", " "))
-	case !form.Changeable(t) || t.MayHaveBeenMade(s.store.SetBack()):
-		return refuse(approvals.CodeConflict, "this call may have been sent already")
-	}
-	return nil
+	opening := form.Opening{Form: f.Name, Version: f.Version(), ID: id}
+	return form.Sheet{Opening: opening, Title: f.Title, Fields: f.Fields, Entered: form.Defaults(f.Fields)}, nil
 }
 
 // Result is what came of a submit.
@@ -98,7 +72,8 @@ func (s *Service) Submit(ctx context.Context, config *policy.Config, by approval
 	f, _ := config.Form(opened.Form)
 	key := keyOf(by.Name, opened, entered)
 	sheet, err := Open(config, by.Name, opened.Form, opened.ID)
-	sheet.Replaces, sheet.Entered = opened.Replaces, entered
+	sheet.Replaces, sheet.Redrawn = opened.Replaces, opened.Redrawn
+	sheet.Entered = entered
 	// An earlier submit comes first, because a refusal would suggest that there is no ticket.
 	switch t, same, missing := s.store.KeyedAny(ctx, f.Caller, key); {
 	case missing == nil:
@@ -133,7 +108,7 @@ func keyOf(person string, opened form.Opening, entered map[string]string) db.Ide
 func (s *Service) plan(ctx context.Context, config *policy.Config, by approvals.Actor, f policy.Form, sheet form.Sheet, key db.IdempotencyKey) (r db.SubmitRequest, mistakes map[string]string, err error) {
 	call, found := config.Fill(f, by.Name, sheet.Entered)
 	mistakes = maps.Collect(maps.All(found))
-	_, why, wrong := form.WhyField().Read(strings.ReplaceAll(sheet.Entered[form.Why], "\r\n", "\n"))
+	_, why, wrong := form.WhyField().Read(sheet.Entered[form.Why])
 	if wrong != nil {
 		mistakes[form.Why] = wrong.Error()
 	}
@@ -151,6 +126,7 @@ func (s *Service) plan(ctx context.Context, config *policy.Config, by approvals.
 		ID: approvals.TicketID(id), Caller: f.Caller, OnBehalfOf: by.Name, RequesterProof: approvals.OwnRequest(by.Name, f.Name), Author: by,
 		Call: call, Justification: why, Supersedes: sheet.Replaces,
 	}, key, gate.ViaForm)
+	form.Keep(&r.Submission.Call, config.FormRecord(f, r.Plan, call))
 	r.Candidates, r.Plan.Grants = nil, nil // neither a budget nor a standing approval covers it
 	if refusal := policy.FormRefusal(r.Plan); refusal != "" {
 		mistakes[""] = refusal
@@ -158,22 +134,6 @@ func (s *Service) plan(ctx context.Context, config *policy.Config, by approvals.
 		mistakes[form.Why] = describe.Capital(r.Plan.Refusal) + "."
 	}
 	return r, mistakes, nil
-}
-
-// checkChange refuses a change of a ticket that cannot be changed. One that changes nothing would only discard approvals.
-func (s *Service) checkChange(ctx context.Context, config *policy.Config, person string, sheet form.Sheet, call approvals.Call, why string, mistakes map[string]string) error {
-	old, err := s.store.Ticket(ctx, db.Ref{ID: sheet.Replaces})
-	if err != nil {
-		return err
-	}
-	if old.Plan.Form() != sheet.Form {
-		return ErrNoForm
-	}
-	sameCall := call.Path == old.Call.Path && call.Query == old.Call.Query && string(call.Body) == string(old.Call.Body) //nolint:forbidigo // compared, not shown
-	if len(mistakes) == 0 && sameCall && why == old.Justification {
-		mistakes[""] = "You did not change anything."
-	}
-	return s.mayChange(config, person, old)
 }
 
 // open stores the ticket, within the caller's limits.
@@ -196,8 +156,8 @@ func (s *Service) open(ctx context.Context, config *policy.Config, r db.SubmitRe
 	if quota, full := errors.AsType[*db.QuotaError](err); full {
 		return refused(fmt.Sprintf("%s already has its limit of %d open requests. Try again later.", caller.Name, quota.Open))
 	}
-	if refusal, ok := errors.AsType[*approvals.Error](err); ok {
-		return refused(describe.Capital(config.Directory().WithNames(refusal.Message)) + ".")
+	if why, ok := errors.AsType[*approvals.Error](err); ok {
+		return refused(describe.Capital(config.Directory().WithNames(why.Message)) + ".")
 	}
 	return Result{Sheet: sheet, Ticket: done.Ticket}, err
 }

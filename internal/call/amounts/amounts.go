@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
+	"countersign/internal/text/plural"
 )
 
 // maxDigits bounds the text of a number that is added up.
@@ -88,12 +89,5 @@ func Totals(tickets []approvals.Ticket) (totals []string, without int) {
 }
 
 func (a amount) String() string {
-	whole, fraction, point := strings.Cut(a.value.FloatString(a.decimals), ".")
-	for i := len(whole) - 3; i > 0 && whole[i-1] != '-'; i -= 3 {
-		whole = whole[:i] + "," + whole[i:]
-	}
-	if point {
-		whole += "." + fraction
-	}
-	return whole + " " + a.currency
+	return plural.Decimal(a.value.FloatString(a.decimals)) + " " + a.currency
 }

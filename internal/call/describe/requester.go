@@ -1,6 +1,9 @@
 package describe
 
-import "countersign/approvals"
+import (
+	"countersign/approvals"
+	"countersign/internal/form"
+)
 
 // AnswerChangesNothing is shown with every answer, because "yes, make it 300" can look like a change.
 const AnswerChangesNothing = "An answer does not change the call."
@@ -17,3 +20,17 @@ func Proof(p approvals.Plan) string {
 	}
 	return ""
 }
+
+// Disclosure says what a ticket's form shows its requester of the response, or returns "". It follows [HeadingDisclosure].
+func Disclosure(t approvals.Ticket) string {
+	switch record, _ := form.RecordOf(t); {
+	case record.Result.Download:
+		return "the whole body of the response, as a download"
+	case record.Result != form.Result{}:
+		return "a message that can quote the response"
+	}
+	return ""
+}
+
+// UnreadableAnswer stands for a text of a form's result whose expression has failed.
+const UnreadableAnswer = "The answer could not be read."

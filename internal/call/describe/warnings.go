@@ -66,6 +66,9 @@ func CallWarnings(t approvals.Ticket) (out []string) {
 	if HasGap(t) {
 		out = append(out, "This request contains a long run of whitespace. Read what is before and after it.")
 	}
+	if what := Disclosure(t); what != "" {
+		out = append(out, HeadingDisclosure+what+".")
+	}
 	return out
 }
 

@@ -14,6 +14,9 @@ const (
 	HeadingAttached       = "Attached text (from the requester): "
 )
 
+// HeadingDisclosure begins the one writing that is not the requester's own. It is among them, so that every screen has it.
+const HeadingDisclosure = "The requester gets: "
+
 // Writing is a text that the requester sent along with the call.
 type Writing struct {
 	Heading string
@@ -42,7 +45,7 @@ func (s Subject) Writings() (all []Writing) {
 	} else if t.Plan.RequesterProof != nil {
 		behalf.Heading = HeadingOnBehalfProved
 	}
-	all = append(all, Writing{HeadingWhy, t.Justification, lines}, behalf)
+	all = append(all, Writing{HeadingWhy, t.Justification, lines}, behalf, Writing{HeadingDisclosure, Disclosure(t), oneLine})
 	if t.Callback != nil {
 		all = append(all, Writing{HeadingResultTo, t.Callback.URL, asciiLine})
 	}

@@ -1,8 +1,6 @@
 package inbound
 
 import (
-	"strings"
-
 	"countersign/internal/slack/render"
 	"countersign/internal/text/boundedjson"
 )
@@ -35,12 +33,13 @@ func (p payload) filledForm(out Interaction) (Interaction, error) {
 func (i Interaction) Entered() (values map[string]string, lost []string) {
 	values = make(map[string]string)
 	for block, actions := range i.View.State {
-		if name, ok := strings.CutPrefix(block, render.FormInput); ok {
+		if name, ok := render.InputName(block); ok {
 			values[name] = actions[render.InputAction]
 		}
 	}
 	for _, block := range i.View.Omitted {
-		lost = append(lost, strings.TrimPrefix(block, render.FormInput))
+		name, _ := render.InputName(block)
+		lost = append(lost, name)
 	}
 	return values, lost
 }

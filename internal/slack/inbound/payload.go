@@ -222,7 +222,7 @@ func (p payload) state() ModalState {
 			switch {
 			case typed.Value != nil:
 				out.State[block][action] = *typed.Value
-			case typed.Chosen.Value != "":
+			case typed.Chosen.Value != "" && typed.Chosen.Value != render.NoOption:
 				out.State[block][action] = typed.Chosen.Value
 			case typed.Date != "":
 				out.State[block][action] = typed.Date

@@ -37,6 +37,12 @@ func AnswerRequest(v View, q approvals.Question) Message {
 		section(blockOutcome, v.answering(q)),
 		contextLine(blockHash, v.footer()),
 	}}
+	if v.form != nil {
+		title += ": " + describe.ShortInOrder(v.form.Title, roomName)
+		m.Text, m.Blocks[0] = entities.Replace(title), header(title)
+		m.Blocks[1] = v.formValues()
+		m.Blocks[4] = contextLine(blockHash, "Your request "+v.ticketLink())
+	}
 	if v.answerable(q) && ValidHandle(v.Handle) {
 		answer := slackgo.NewButtonBlockElement(ActionAnswer, v.carried(v.Handle), plainText("Answer…")).WithStyle(slackgo.StylePrimary)
 		m.Blocks = append(m.Blocks, slackgo.NewActionBlock(blockActions, append([]slackgo.BlockElement{answer}, v.changeButton()...)...))

@@ -94,6 +94,9 @@ func (r *Row) addContext() {
 	if proof := describe.Proof(t.Plan); proof != "" {
 		r.facts = append(r.facts, proof)
 	}
+	if what := describe.Disclosure(t); what != "" {
+		r.facts = append(r.facts, "the requester gets "+what)
+	}
 	switch why := describe.ShortInOrder(t.Justification, roomItem); {
 	case why == "":
 	case !r.shown.Complete, !strings.Contains(t.Justification, "\n") && describe.Units(describe.DataLine(t.Justification)) <= roomItem:

@@ -88,7 +88,8 @@ func addIfFits(blocks []slackgo.Block, id string, elements []slackgo.RichTextEle
 
 // askingBlocks returns the blocks of a card that is open for decisions.
 func (v View) askingBlocks() []slackgo.Block {
-	shown, notes := v.face()
+	v = v.callFirst()
+	shown, notes := v.arrange()
 	blocks := addIfFits(v.layOut(shown, notes), blockWarnings, v.warnings()) // it must not change how much of the call is shown
 	return addIfFits(v.withHistory(blocks, blockVotes), blockReplaced, v.sinceReplaced())
 }
@@ -112,9 +113,12 @@ func (v View) warnings() []slackgo.RichTextElement {
 	return []slackgo.RichTextElement{slackgo.NewRichTextSection(bold("Warning: "), literal(text))}
 }
 
-// face returns the request as the card shows it, and the notes. Room for answers is reserved from the first question on,
-// so the visible part of the request does not depend on whether the answers were loaded.
-func (v View) face() (exhibit, []slackgo.RichTextElement) {
+// face returns the request as the card shows it, and the notes.
+func (v View) face() (exhibit, []slackgo.RichTextElement) { return v.callFirst().arrange() }
+
+// arrange is [View.face] for a view from [View.callFirst]. Room for answers is reserved from the first question on, so the
+// visible part of the request does not depend on whether the answers were loaded.
+func (v View) arrange() (exhibit, []slackgo.RichTextElement) {
 	v = v.withObstacle().accounted()
 	notes, kept := v.notes(), 0
 	if v.Ticket.Questions > 0 {
@@ -380,6 +384,7 @@ var textStyles = map[string]textStyle{
 	describe.HeadingOnBehalfProved: {room: roomOnBehalf, quoted: true},
 	describe.HeadingOnBehalfOwn:    {room: roomOnBehalf, quoted: true},
 	describe.HeadingResultTo:       {},
+	describe.HeadingDisclosure:     {room: roomItem},
 	describe.HeadingCommand:        {room: roomCommand, code: true},
 	describe.HeadingFiles:          {room: roomFiles, code: true},
 	describe.HeadingAttached:       {code: true},

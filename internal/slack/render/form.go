@@ -21,14 +21,35 @@ const (
 	AllForms = "*"
 	// ActionChange opens the form of a ticket with its values.
 	ActionChange = "cs.change"
+	// ActionAgain opens a new form with the values of a ticket that had no effect.
+	ActionAgain = "cs.again"
 	// CallbackForm is the callback id of a form.
 	CallbackForm = "cs.form"
 	// CallbackForms is the callback id of the list of all forms.
 	CallbackForms = "cs.forms"
 )
 
-// FormInput begins the block id of a form's input. The input's name follows.
-const FormInput = "field:"
+// formInputPrefix begins the block id of a form's input. The input's name follows.
+const formInputPrefix = "field:"
+
+// NoOption is the value of the option that clears an optional menu. Slack may offer no other way.
+const NoOption = "cs:none"
+
+// inputID returns the block id of an input. Each update of the dialog has new ids. With the old ones, Slack can report a
+// prefilled value as null.
+func inputID(s form.Sheet, name string) string {
+	if s.Redrawn == 0 {
+		return formInputPrefix + name
+	}
+	return fmt.Sprintf("%s%s:%d", formInputPrefix, name, s.Redrawn)
+}
+
+// InputName returns the name of the input with a block id. It returns false for any other block.
+func InputName(blockID string) (string, bool) {
+	rest, ok := strings.CutPrefix(blockID, formInputPrefix)
+	name, _, _ := strings.Cut(rest, ":")
+	return name, ok
+}
 
 // maxListedForms is how many forms a message or the Home tab has buttons for.
 const maxListedForms = 12
@@ -78,7 +99,7 @@ func FormModal(s form.Sheet) ModalView {
 	}
 	var inputs []slackgo.Block
 	for _, f := range s.Inputs() {
-		inputs = append(inputs, formInput(f, s.Entered[f.Name]))
+		inputs = append(inputs, formInput(f, inputID(s, f.Name), s.Entered[f.Name]))
 	}
 	m := Notice(text)
 	m.CallbackID, m.PrivateMetadata = CallbackForm, string(encode(s.Opening))
@@ -87,20 +108,18 @@ func FormModal(s form.Sheet) ModalView {
 	return m
 }
 
+// FormRedrawn is [FormModal] for an update of a dialog that has shown the form.
+func FormRedrawn(s form.Sheet) ModalView {
+	s.Redrawn++
+	return FormModal(s)
+}
+
 // formInput renders a field. A number is typed as text, because Slack's number input would not say how it read a comma.
-func formInput(f form.Field, entered string) slackgo.Block {
-	var options []*slackgo.OptionBlockObject
-	var chosen *slackgo.OptionBlockObject
-	for _, o := range f.Choices() {
-		options = append(options, slackgo.NewOptionBlockObject(o.Value, plainText(o.Label), nil))
-		if o.Value == entered {
-			chosen = options[len(options)-1]
-		}
-	}
+func formInput(f form.Field, id, entered string) slackgo.Block {
 	var element slackgo.BlockElement
 	switch {
-	case len(options) > 0:
-		element = slackgo.NewOptionsSelectBlockElement(slackgo.OptTypeStatic, nil, InputAction, options...).WithInitialOption(chosen)
+	case len(f.Choices()) > 0:
+		element = formMenu(f, entered)
 	case f.Type == form.Date:
 		picker := slackgo.NewDatePickerBlockElement(InputAction)
 		_, picker.InitialDate, _ = f.Read(entered)
@@ -112,7 +131,33 @@ func formInput(f form.Field, entered string) slackgo.Block {
 	if f.Hint() != "" {
 		hint = plainText(f.Hint())
 	}
-	return slackgo.NewInputBlock(FormInput+f.Name, plainText(f.Caption()), hint, element).WithOptional(f.Optional)
+	return slackgo.NewInputBlock(id, plainText(f.Caption()), hint, element).WithOptional(f.Optional)
+}
+
+// maxMenuOptions is how many options a menu, or a group within it, can have.
+const maxMenuOptions = 100
+
+func formMenu(f form.Field, entered string) slackgo.BlockElement {
+	choices := f.Choices()
+	if f.Optional {
+		choices = slices.Insert(choices, 0, form.Option{Value: NoOption, Label: "(none)"})
+	}
+	menu := slackgo.NewOptionsSelectBlockElement(slackgo.OptTypeStatic, nil, InputAction)
+	for _, o := range choices {
+		option := slackgo.NewOptionBlockObject(o.Value, plainText(o.Label), nil)
+		menu.Options = append(menu.Options, option)
+		if o.Value == entered {
+			menu.InitialOption = option
+		}
+	}
+	if all := menu.Options; len(all) > maxMenuOptions { // the option for none is one too many
+		menu.Options = nil
+		menu.OptionGroups = []*slackgo.OptionGroupBlockObject{
+			slackgo.NewOptionGroupBlockElement(plainText("No value"), all[0]),
+			slackgo.NewOptionGroupBlockElement(plainText("Options"), all[1:]...),
+		}
+	}
+	return menu
 }
 
 // ParseOpening returns the opening in a form's private_metadata.
@@ -125,7 +170,7 @@ func ParseOpening(metadata string) (o form.Opening, ok bool) {
 // form as a whole is shown below the last input, next to the button. Send it like [AckError].
 func AckMistakes(s form.Sheet) []byte {
 	if s.Stale {
-		return AckView(FormModal(s))
+		return AckView(FormRedrawn(s))
 	}
 	errors := make(map[string]string)
 	for _, f := range s.Inputs() {
@@ -134,7 +179,7 @@ func AckMistakes(s form.Sheet) []byte {
 			text = strings.TrimSpace(text + " Not submitted. " + whole)
 		}
 		if text != "" {
-			errors[FormInput+f.Name] = describe.ShortText(text, 500)
+			errors[inputID(s, f.Name)] = describe.ShortText(text, 500)
 		}
 	}
 	return encode(map[string]any{"response_action": "errors", "errors": errors})
@@ -153,16 +198,11 @@ func Submitted(s form.Sheet, t approvals.Ticket, other bool) string {
 		text = "You had already submitted this form with other values, as " + t.ID + ". This submit changed nothing."
 	}
 	text += " Type /approvals mine to follow, change or withdraw it.\n"
+	if form.Hidden(t.Plan) {
+		return text
+	}
 	for _, f := range s.Fields {
 		text += "\n" + f.Caption() + ": " + describe.ShortLine(f.Shown(t.Call.FormValues[f.Name]), 100)
 	}
 	return text
-}
-
-// changeButton returns the button that opens the form of a ticket, or nil unless the reader can change it that way.
-func (v View) changeButton() []slackgo.BlockElement {
-	if !form.Changeable(v.Ticket) || !v.Directory.Same(v.Reader, v.Ticket.OnBehalfOf) {
-		return nil
-	}
-	return []slackgo.BlockElement{slackgo.NewButtonBlockElement(ActionChange, v.carried(v.Handle), plainText("Change…"))}
 }

@@ -253,7 +253,12 @@ func (l *linter) input(b *slackgo.InputBlock, submit bool) {
 	case *slackgo.RadioButtonsBlockElement:
 		l.options("radio buttons", in.Options, 10)
 	case *slackgo.SelectBlockElement:
-		l.options("menu", in.Options, 100)
+		if in.OptionGroups == nil {
+			l.options("menu", in.Options, maxMenuOptions)
+		}
+		for _, group := range in.OptionGroups {
+			l.options("group of a menu", group.Options, maxMenuOptions)
+		}
 	case *slackgo.DatePickerBlockElement:
 	case *slackgo.PlainTextInputBlockElement:
 		l.length("action_id", in.ActionID, 1, maxID)

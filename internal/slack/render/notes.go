@@ -63,7 +63,7 @@ func (v View) notes() []slackgo.RichTextElement {
 			n.add(v.byline("", d.Person, d.For, " approved: "), d.Comment)
 		}
 	}
-	if t.Plan.Action != approvals.ActionDeny {
+	if t.Plan.Action != approvals.ActionDeny && v.form == nil {
 		n.add(label("More than one rule applies: "), t.Plan.Reason)
 	}
 	return n.out
@@ -87,6 +87,7 @@ func (v View) noteEnding(n *noting) {
 	case end.Resolved, cancelled && byPerson:
 		n.add(v.byline("Reason from ", end.People[0], "", ": "), end.Reason)
 	case end.Problem == nil, t.Finding != nil, t.State == approvals.Expired, v.upstreamChanged():
+	case v.form != nil: // the detail names rules and addresses, and the ticket's page has it
 	case !byPerson, t.State == approvals.Failed, t.State == approvals.OutcomeUnknown:
 		n.add(label("Why: "), v.Directory.WithNames(end.Problem.Detail))
 	}

@@ -208,13 +208,18 @@ func (v View) answer() string {
 		return " There is no response from the upstream" + v.problemCode() + "."
 	}
 	text := fmt.Sprintf(" The upstream responded with *%d* in %s ms", r.Status, plural.Number(int(r.DurationMS)))
+	succeeded, failed := ".", ", which counts as a failure."
+	if v.form != nil {
+		text = " The call was sent to " + v.upstream()
+		succeeded, failed = ", and succeeded.", ", and failed."
+	}
 	switch {
 	case a.Accepted:
 		return text + ". It has accepted the call, and may not have finished it."
 	case v.Ticket.State != approvals.Failed:
-		return text + "."
+		return text + succeeded
 	}
-	text += ", which counts as a failure."
+	text += failed
 	if a.MayHaveTakenEffect && v.Ticket.Finding == nil {
 		text += " *The call may have taken effect.*"
 	}
@@ -222,7 +227,7 @@ func (v View) answer() string {
 }
 
 func (v View) problemCode() string {
-	if p := v.Ticket.Problem; p != nil && p.Code != "" {
+	if p := v.Ticket.Problem; p != nil && p.Code != "" && v.form == nil {
 		return " (" + code(p.Code, 40) + ")"
 	}
 	return ""
@@ -248,6 +253,9 @@ func (v View) nothingSent() string {
 }
 
 func (v View) denied() string {
+	if len(v.account().End.People) == 0 && v.form != nil {
+		return ":no_entry: Denied by the current policy. " + v.nothingSent()
+	}
 	if len(v.account().End.People) == 0 {
 		return ":no_entry: Denied by rule " + code(v.Ticket.Plan.Rule, roomName) + ". " + v.nothingSent()
 	}
@@ -311,7 +319,7 @@ func (v View) cancelled() string {
 		text = "Superseded by " + v.otherLink(t.SupersededBy) + "."
 	case v.upstreamChanged():
 		text = icon + "Cancelled: the upstream's configuration changed after this call was submitted. " + v.approvedEarlier() + v.nothingSent()
-		if v.account().Send == approvals.SendStateNotSent {
+		if v.account().Send == approvals.SendStateNotSent && v.form == nil {
 			text += " The caller must submit it again."
 		}
 		return text

@@ -1,8 +1,11 @@
 package render
 
 import (
+	"strings"
+
 	slackgo "github.com/slack-go/slack"
 
+	"countersign/approvals"
 	"countersign/internal/account"
 	"countersign/internal/call/describe"
 )
@@ -39,17 +42,72 @@ func RequestNotice(v View) Message {
 	buttons := v
 	buttons.Stage = 0
 	v = v.accounted()
-	m := OutcomeNotice(v)
-	if t := v.Ticket; t.State.Open() && !account.NeedsNewRequest(t) {
-		text := "Your request waits for its approvers, and expires " + date(t.ExpiresAt) + ". " + v.unsent()
-		if t.Question != nil {
-			text += " An approver has a question, which you can answer in its own message."
-		}
-		m.Text = v.sentenceOf("Your request waits for approval")
-		m.Blocks[0], m.Blocks[1] = header(v.headlineOf("Your request")), section(blockOutcome, text)
-	}
-	if (v.Ticket.State.Open() || v.account().Stoppable) && ValidHandle(v.Handle) {
+	m := v.ownRequest()
+	switch {
+	case !ValidHandle(v.Handle):
+	case v.Ticket.State.Open() || v.account().Stoppable:
 		m.Blocks = append(m.Blocks, slackgo.NewActionBlock(blockStop, append(buttons.changeButton(), buttons.stopButton())...))
+	case v.form != nil && v.form.Again:
+		m.Blocks = append(m.Blocks, slackgo.NewActionBlock(blockActions, buttons.reopenButton(ActionAgain, "Ask again…")))
 	}
 	return m
+}
+
+// ownRequest is [RequestNotice] without its buttons.
+func (v View) ownRequest() Message {
+	if v.form != nil {
+		return v.formRequest()
+	}
+	m := OutcomeNotice(v)
+	if t := v.Ticket; t.State.Open() && !account.NeedsNewRequest(t) {
+		m.Text = v.sentenceOf("Your request waits for approval")
+		m.Blocks[0], m.Blocks[1] = header(v.headlineOf("Your request")), section(blockOutcome, v.waitsFor())
+	}
+	return m
+}
+
+// waitsFor tells a requester whom their open request waits for.
+func (v View) waitsFor() string {
+	t := v.Ticket
+	text := "Your request waits for its approvers."
+	if who := v.decidersBut(nil); len(who) > 0 {
+		text = "Your request waits for its approvers: " + list(who, " or ") + "."
+	}
+	if by := v.approvers(); len(by) > 0 {
+		text += " " + list(by, " and ") + " already approved."
+	}
+	text += " It expires " + date(t.ExpiresAt) + ". " + v.unsent()
+	if t.Question != nil {
+		text += " An approver has a question, which you can answer in its own message."
+	}
+	return text
+}
+
+// RequestLine renders the one line that notifies a person of a change to their [RequestNotice], because an edit notifies
+// no one. It repeats no value of the call, so that no one takes it for a second call.
+func RequestLine(v View) Message {
+	v = v.accounted()
+	t := v.Ticket
+	text := "Your request " + approvals.ShortenID(t.ID)
+	if v.form != nil {
+		text = "Your request “" + describe.ShortInOrder(v.form.Title, roomTitle) + "” (" + approvals.ShortenID(t.ID) + ")"
+	}
+	switch {
+	case t.Done():
+		text += " has ended: " + strings.ToLower(v.plainTitle()) + "."
+	case t.Stalled != nil:
+		text += " has too few approvers left."
+	case v.account().Attendance.Unattended:
+		text += " may expire, because its approvers are not at work."
+	default:
+		text += " has not ended yet."
+	}
+	text += " Its first message has the details."
+	// Slack refuses an edit that removes the rich text of a message, and this line can replace a longer notice.
+	return Message{Text: entities.Replace(text), Blocks: []slackgo.Block{rich(blockOutcome, slackgo.NewRichTextSection(literal(text)))}}
+}
+
+// plainTitle is [View.title] for a person's own request.
+func (v View) plainTitle() string {
+	return strings.NewReplacer("Executed", "Done", "Executing", "Sending").Replace(v.title())
 }

@@ -5,6 +5,7 @@ import (
 
 	slackgo "github.com/slack-go/slack"
 
+	"countersign/approvals"
 	"countersign/internal/call/describe"
 )
 
@@ -28,12 +29,16 @@ func (v View) summaryTitle(room int) string {
 	return describe.ShortInOrder(v.Ticket.ShownSummary().Title, room)
 }
 
-// summaryFields renders the fields of the ticket's summary: on one line if they are short, otherwise one on each line.
+// summaryFields renders the fields of the ticket's summary.
 func (v View) summaryFields() []slackgo.RichTextElement {
 	if v.isRun() {
 		return v.runLead()
 	}
-	fields := v.Ticket.ShownSummary().Fields
+	return labelled(v.Ticket.ShownSummary().Fields)
+}
+
+// labelled renders values with their labels: on one line if they are short, otherwise one on each line.
+func labelled(fields []approvals.SummaryField) []slackgo.RichTextElement {
 	width, separator := 0, between
 	for _, f := range fields {
 		if width += describe.Units(f.Label + f.Value + separator); width > roomInline {
@@ -91,7 +96,30 @@ func (v View) compact() (exhibit, bool) {
 	if v.Ticket.ShownSummary().Title == "" && len(v.cardChanges()) == 0 {
 		return exhibit{}, false
 	}
-	return v.inFields()
+	shown, ok := v.inFields()
+	return shown, ok && (shown.Complete || !v.summaryOnlyAdds())
+}
+
+// summaryOnlyAdds reports whether a form's summary stands for no value of the call, and so must displace none.
+func (v View) summaryOnlyAdds() bool {
+	return v.Ticket.Plan.Form() != "" && len(v.Ticket.ShownSummary().Shows) == 0
+}
+
+// callFirst returns the view without the fields of such a summary, if the whole call fits on the card only then.
+func (v View) callFirst() View {
+	if !v.summaryOnlyAdds() || v.Ticket.Summary == nil {
+		return v
+	}
+	if shown, _ := v.arrange(); shown.Complete {
+		return v
+	}
+	summary, shorter := *v.Ticket.Summary, v
+	summary.Fields = nil
+	shorter.Ticket.Summary = &summary
+	if shown, _ := shorter.arrange(); shown.Complete {
+		return shorter
+	}
+	return v
 }
 
 // inFields returns the request line, the headers, and those fields of the body that the summary and the changes leave

@@ -82,7 +82,7 @@ func AskedWith(v View, q approvals.Question, direct bool) Message {
 	text := ":question: " + v.person(q.Person) + " asked "
 	otherwise := "with " + code("POST /v1/tickets/"+v.Ticket.ID+"/answers", 80) + "."
 	if v.Ticket.Plan.Form() != "" {
-		otherwise = "in the console; type `/approvals login`."
+		otherwise = "on " + v.link("the ticket's page") + " in the console." // Slack runs no command of an app in a thread
 	}
 	if who := v.requesters(); len(who) > 0 {
 		if direct {

@@ -86,6 +86,8 @@ type View struct {
 	// runFailures and rejecting are set by [WithRunFailures] and [WithRejecting].
 	runFailures string
 	rejecting   []string
+	// form is set by [WithForm]. The words about the ticket then assume no knowledge of HTTP or of the rules.
+	form *FormView
 }
 
 // WithRejecting returns a view whose open card warns if its upstream is one of those that reject their credential.

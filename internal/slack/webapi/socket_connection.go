@@ -235,6 +235,12 @@ func (s *Socket) handled(ctx context.Context, e Envelope) (ack Ack) {
 	return s.c.Handle(ctx, e)
 }
 
+// FitsAck reports whether an acknowledgement can carry a payload from [json.Marshal].
+func FitsAck(payload []byte) bool {
+	const envelope = 200 // its id and its keys
+	return len(payload)+envelope < maxAck
+}
+
 func (l *connection) acknowledge(ctx context.Context, e Envelope, ack Ack) error {
 	body := map[string]any{"envelope_id": e.ID}
 	if len(ack.Payload) > 0 && e.AcceptsResponse {

@@ -45,3 +45,12 @@ func People(names []string) string {
 }
 
 var withoutCommas = strings.NewReplacer(", ", " ", ",", " ")
+
+// Decimal puts commas between the thousands of a decimal number, such as "-1234.50".
+func Decimal(number string) string {
+	whole, _, _ := strings.Cut(number, ".")
+	for i := len(whole) - 3; i > 0 && number[i-1] != '-'; i -= 3 {
+		number = number[:i] + "," + number[i:]
+	}
+	return number
+}

@@ -11,6 +11,7 @@ import (
 	lru "github.com/hashicorp/golang-lru/v2"
 
 	"countersign/approvals"
+	"countersign/internal/call/preset"
 	"countersign/internal/call/request"
 )
 
@@ -46,6 +47,37 @@ func CompileSuccess(text string) (*Condition, []Fault) {
 		}
 	}
 	return c, faults
+}
+
+// results has the environment of the texts in a form's result.
+var results = withFormats(responses)
+
+// CompileResult compiles an expression in a form's result, or returns its faults.
+func CompileResult(text string) (*Expression, []Fault) {
+	e, faults := compileExpression(results, text, exactConversions)
+	for i, f := range faults {
+		if strings.HasPrefix(f.Message, "unknown name") {
+			faults[i].Hint = "a result can read response.status, response.headers and response.body"
+		}
+	}
+	return e, faults
+}
+
+// ResponseInput returns the input of expressions from [CompileResult]. op is that of the call.
+func ResponseInput(r approvals.Result, op preset.Operation) *Input {
+	return &Input{response: &response{Result: r}, Operation: op}
+}
+
+// ResultText evaluates an expression from [CompileResult] to at most limit characters. It returns false if the expression
+// fails or gives null.
+func (e *Expression) ResultText(q *Input, limit int) (string, bool) {
+	q.numberTexts, q.response.parsed = e.field, nil // a number alone keeps the digits that the upstream sent
+	out, err := e.result(q, nil, nil)
+	if err != nil || isNull(out) {
+		return "", false
+	}
+	v, err := formatValue(out, limit)
+	return v.Text, err == nil
 }
 
 // response is an upstream's response, with its body once that is parsed.

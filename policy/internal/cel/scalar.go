@@ -10,7 +10,7 @@ import (
 
 // CompileScalar compiles an expression of a report, or returns its faults.
 func CompileScalar(text string) (*Expression, []Fault) {
-	e, faults := compileExpression(text, exactConversions, exactDivision)
+	e, faults := compileExpression(summaries, text, exactConversions, exactDivision)
 	if e == nil {
 		return nil, faults
 	}

@@ -39,18 +39,25 @@ type Value struct {
 	Shows [][]string
 }
 
-// summaries returns the environment of summaries: that of conditions, and the formatting functions. A function cannot
+// summaries has the environment of summaries: that of conditions, and the formatting functions. A function cannot
 // see the call, so Stripe's money() has an environment of its own.
-var summaries, stripeSummaries = summaryEnv(decimalPlaces), summaryEnv(stripeDecimalPlaces)
+var summaries = withFormats(conditions, cel.Variable("preview", cel.DynType))
 
-func summaryEnv(places func(currency string) int64) func() (*cel.Env, error) {
-	return sync.OnceValues(func() (*cel.Env, error) {
-		env, err := conditions()
-		if err != nil {
-			return nil, err
-		}
-		return env.Extend(append(formatFunctions(places), cel.Variable("preview", cel.DynType))...)
-	})
+// formatEnvs are two environments that differ only in the minor units of money().
+type formatEnvs struct{ iso, stripe func() (*cel.Env, error) }
+
+// withFormats adds the formatting functions and some variables to an environment.
+func withFormats(base func() (*cel.Env, error), variables ...cel.EnvOption) formatEnvs {
+	extend := func(places func(currency string) int64) func() (*cel.Env, error) {
+		return sync.OnceValues(func() (*cel.Env, error) {
+			env, err := base()
+			if err != nil {
+				return nil, err
+			}
+			return env.Extend(append(formatFunctions(places), variables...)...)
+		})
+	}
+	return formatEnvs{iso: extend(decimalPlaces), stripe: extend(stripeDecimalPlaces)}
 }
 
 // asExpression rewords a message about a condition.
@@ -58,11 +65,11 @@ var asExpression = strings.NewReplacer("a condition", "an expression", "conditio
 
 // CompileExpression compiles an expression of a summary, or returns its faults.
 func CompileExpression(text string) (*Expression, []Fault) {
-	return compileExpression(text, exactConversions)
+	return compileExpression(summaries, text, exactConversions)
 }
 
-func compileExpression(text string, checks ...interpreter.InterpretableDecoratorV2) (*Expression, []Fault) {
-	c, faults := compile(summaries, text, false, checks...)
+func compileExpression(envs formatEnvs, text string, checks ...interpreter.InterpretableDecoratorV2) (*Expression, []Fault) {
+	c, faults := compile(envs.iso, text, false, checks...)
 	if c != nil {
 		faults = c.checkCurrencies()
 	}
@@ -79,7 +86,7 @@ func compileExpression(text string, checks ...interpreter.InterpretableDecorator
 	}
 	root := c.tree.Expr()
 	stripe := sync.OnceValue(func() *Condition {
-		again, _ := compile(stripeSummaries, text, false, checks...) // the declarations are the same, so it has no faults
+		again, _ := compile(envs.stripe, text, false, checks...) // the declarations are the same, so it has no faults
 		return again
 	})
 	return &Expression{Condition: c, Doubts: c.wholeDivisions(), field: fieldPath(root) != nil, money: isMoney(root), stripe: stripe}, nil

@@ -15,6 +15,7 @@ import (
 	"cel.dev/cel-go/common/types/traits"
 
 	"countersign/internal/call/display"
+	"countersign/internal/text/plural"
 )
 
 const (
@@ -103,7 +104,7 @@ func formatMoney(args []ref.Val, placesOf func(currency string) int64) (string, 
 		}
 	}
 	scale := new(big.Int).Exp(big.NewInt(10), big.NewInt(places), nil)
-	return groupDigits(new(big.Rat).SetFrac(big.NewInt(amount), scale).FloatString(int(places))) + " " + code, nil
+	return plural.Decimal(new(big.Rat).SetFrac(big.NewInt(amount), scale).FloatString(int(places))) + " " + code, nil
 }
 
 var decimalPattern = regexp.MustCompile(`^-?(0|[1-9]\d{0,17})(\.\d{1,18})?$`)
@@ -121,7 +122,7 @@ func formatMajor(args []ref.Val) (string, error) {
 	code = strings.ToUpper(code)
 	exact, _ := new(big.Rat).SetString(amount)
 	digits, _ := exact.FloatPrec()
-	return groupDigits(exact.FloatString(max(digits, int(decimalPlaces(code))))) + " " + code, nil
+	return plural.Decimal(exact.FloatString(max(digits, int(decimalPlaces(code))))) + " " + code, nil
 }
 
 // wholeNumber accepts an integer, a double without a fraction, and the digits that a form carries. It refuses leading
@@ -137,15 +138,6 @@ func wholeNumber(v ref.Val) (int64, bool) {
 		return n, err == nil && strconv.FormatInt(n, 10) == string(v)
 	}
 	return 0, false
-}
-
-// groupDigits puts commas between the thousands of a decimal number.
-func groupDigits(number string) string {
-	whole, _, _ := strings.Cut(number, ".")
-	for i := len(whole) - 3; i > 0 && number[i-1] != '-'; i -= 3 {
-		number = number[:i] + "," + number[i:]
-	}
-	return number
 }
 
 // lastSecond is the end of the year 9999. A larger number is probably in milliseconds.
@@ -188,7 +180,7 @@ func count(args []ref.Val) (string, error) {
 	if !ok {
 		return "", errCount
 	}
-	text := groupDigits(strconv.FormatInt(n, 10))
+	text := plural.Decimal(strconv.FormatInt(n, 10))
 	if len(args) == 1 {
 		return text, nil
 	}

@@ -2,6 +2,7 @@ package yamlfile
 
 import (
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/goccy/go-yaml/ast"
@@ -16,18 +17,25 @@ func (d *Decoder) Warn(at Pos, hint, format string, args ...any) {
 	d.Warnings = append(d.Warnings, newProblem(at, hint, format, args...))
 }
 
+// Advice returns a likely mistake that is no warning, because --strict would then refuse a file that a release accepts.
+func Advice(at Pos, hint, format string, args ...any) Problem {
+	return newProblem(at, hint, format, args...)
+}
+
 const variableHint = "variables and templates are not expanded: fill in the value before loading the file"
 
 // placeholderPattern finds the placeholders of shells, Compose, Kubernetes and template engines. A
 // lower-case $name is left alone, because OData paths have them.
 var placeholderPattern = regexp.MustCompile(`\$\{[^}]{1,64}\}|\$\(\w{1,64}\)|\$env:\w+|\$[A-Z_][A-Z0-9_]+\b|\{\{[^}]{1,64}\}\}|%[A-Z_]{4,64}%`)
 
+// withExpressions has the fields that may have braces, and that have their own checks.
+var withExpressions = []string{"path", "title", "success", "failure", conditionField}
+
 // warnVariable warns about a value that has a placeholder in it. If the value turns out to be
-// invalid, the problem's hint names the placeholder instead. Paths, conditions and the titles of
-// summaries have their own checks.
+// invalid, the problem's hint names the placeholder instead.
 func (d *Decoder) warnVariable(n ast.Node) {
 	text, ok := n.(*ast.StringNode)
-	if !ok || d.Fixture || d.Label == "path" || d.Label == "title" || d.Label == conditionField || !strings.ContainsAny(text.Value, "${%") {
+	if !ok || d.Fixture || slices.Contains(withExpressions, d.Label) || !strings.ContainsAny(text.Value, "${%") {
 		return
 	}
 	if mayBeSecret(d.Label) && !strings.HasPrefix(text.Value, ExecPrefix) {

@@ -71,8 +71,25 @@ func (u *demoUpstream) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		misbehave(w, ending)
 		return
 	}
-	reply(w, http.StatusOK, map[string]any{"done": call.Method + " " + call.Path, "call_number": n})
+	done := map[string]any{"done": call.Method + " " + call.Path, "call_number": n}
+	switch call.Method + " " + call.Path {
+	case "POST /v1/exports":
+		w.Header().Set("Content-Type", "text/csv")
+		_, _ = io.WriteString(w, "customer,plan\ncus_7,team\ncus_42,business\n")
+		return
+	case "POST /v1/refunds":
+		var refund struct{ Charge string }
+		if json.Unmarshal(body, &refund) == nil && refund.Charge == unknownCharge {
+			reply(w, http.StatusNotFound, map[string]any{"error": map[string]any{"message": "No such charge: " + unknownCharge}})
+			return
+		}
+		done["id"] = fmt.Sprintf("re_%d", n)
+	}
+	reply(w, http.StatusOK, done)
 }
+
+// unknownCharge is the one charge that the demo cannot refund.
+const unknownCharge = "ch_404"
 
 // misbehave responds so that a ticket gets an ending other than success.
 func misbehave(w http.ResponseWriter, ending string) {

@@ -32,7 +32,7 @@ callers:
     owners: [ana]
     upstreams: [billing]
     callbacks: {verification: waived, origins: ["{{.Callback}}"], secret: env:DEMO_CALLBACK_SECRET}
-  - {name: backoffice, upstreams: [billing]}    # it only serves the form, so it has no key
+  - {name: backoffice, upstreams: [billing]}    # it only serves forms, so it has no key
 
 forms:
   - name: refund                          # as sam, type /approvals new refund
@@ -40,13 +40,24 @@ forms:
     for: [support, ana]
     caller: backoffice
     fields:
-      - {name: charge, label: Charge, type: text, pattern: 'ch_\w+'}
+      - {name: charge, label: Charge, type: text, pattern: 'ch_\w+', hint: "Such as ch_42. The demo has every charge but ch_404."}
       - {name: amount, label: Amount, type: money, currency: EUR, max: 500}
     call:
       upstream: billing
       method: POST
       path: /refunds
       body: {charge: "{{`{{ fields.charge }}`}}", amount: "{{`{{ fields.amount }}`}}"}
+    result:
+      success: "Refunded as {{`{{ response.body.id }}`}}"
+      failure: "{{`{{ response.body.error.message }}`}}"
+  - name: export
+    title: Export customers
+    for: [support, ana]
+    caller: backoffice
+    fields:
+      - {name: region, label: Region, type: choice, default: eu, options: [{value: eu, label: Europe}, {value: us, label: United States}]}
+    call: {upstream: billing, method: POST, path: /exports, body: {region: "{{`{{ fields.region }}`}}"}}
+    result: {download: true}
 
 upstreams:
   - name: billing
@@ -160,6 +171,13 @@ rules:
     summary:
       title: "Update {{`{{ preview.name }}`}}"
     redact: [body.iban]
+    expires_in: 1h
+    stages:
+      - name: security
+        need: [{from: [security], approvals: 1}]
+
+  - name: export                          # (l) no summary, so the card has the form's title and fields
+    match: {upstream: billing, methods: [POST], path: /exports}
     expires_in: 1h
     stages:
       - name: security

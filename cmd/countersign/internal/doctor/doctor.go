@@ -129,14 +129,15 @@ func (d *doctor) close() {
 // progress prints the current step on stderr.
 func (d *doctor) progress(text string) { _, _ = fmt.Fprintln(d.opts.Stderr, text) }
 
-// reportWarnings lists the warnings of the configuration, as failures when strict is set.
+// reportWarnings lists the warnings of the configuration, as failures when strict is set. Advice is never a failure.
 func (d *doctor) reportWarnings(warnings policy.Problems, strict bool) {
 	d.area = "configuration"
-	level := LevelWarn
-	if strict {
-		level = LevelFail
-	}
+	advice := d.config.Advice()
 	for _, w := range warnings {
+		level := LevelWarn
+		if strict && !slices.Contains(advice, w) {
+			level = LevelFail
+		}
 		d.add(level, w.String(), "")
 	}
 }

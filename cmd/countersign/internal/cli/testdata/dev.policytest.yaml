@@ -78,6 +78,10 @@ cases:
     call: {caller: demo-bot, upstream: billing, method: POST, path: /rebates, body: {amount: 500, customer: cus_42}}
     expect: {rule: rebate}
 
+  - name: an export needs one of security
+    form: export
+    expect: {rule: export}
+
   - name: a contact is read before it is changed
     call: {caller: demo-bot, upstream: billing, method: PATCH, path: /contacts/7, body: {name: Acme Ltd}}
     preview: {name: Acme}

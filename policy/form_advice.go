@@ -1,0 +1,150 @@
+package policy
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"countersign/internal/form"
+	"countersign/policy/internal/cel"
+	"countersign/policy/internal/yamlfile"
+)
+
+// Advice lists the likely mistakes in forms. Unlike [Config.Warnings], they are no reason to refuse a configuration.
+func (c *Config) Advice() Problems { return slices.Clone(c.advice) }
+
+// formAdviser collects the advice on one form.
+type formAdviser struct {
+	formDraft
+	out Problems
+}
+
+func (a *formAdviser) advise(at yamlfile.Pos, hint, format string, args ...any) {
+	if p := yamlfile.Advice(at, hint, format, args...); !slices.Contains(a.out, p) {
+		a.out = append(a.out, p)
+	}
+}
+
+// adviseOnForms returns [Config.Advice] for the configuration that was built from the draft.
+func (d *decoder) adviseOnForms(c *Config) (out Problems) {
+	for _, f := range d.draft.forms {
+		a := formAdviser{formDraft: f}
+		reach := c.reachOf(f)
+		for _, use := range f.uses {
+			a.checkUse(use)
+		}
+		a.checkRules(reach)
+		for _, r := range reach.asking {
+			a.checkSummary(r, reach.stripe)
+		}
+		out = append(out, a.out...)
+	}
+	return out
+}
+
+// checkUse advises on one expression of the call.
+func (a *formAdviser) checkUse(use expressionUse) {
+	price := false
+	for _, f := range a.Fields {
+		if !slices.Contains(use.Fields, "fields."+f.Name) {
+			continue
+		}
+		price = price || f.Type == form.Money && use.before != "$"
+		minor := f.Type == form.Money && f.Unit == form.Minor
+		inSentence := use.MakesSentence(f.Name) || !use.whole && use.place != "path" && !use.Computes(f.Name)
+		switch {
+		case minor && use.MakesFloat(f.Name):
+			a.advise(use.at, "give the field unit: major or unit: decimal, and write fields."+f.Name+" alone",
+				"the amount %q passes through a float, which drops digits and ignores the currency's decimal places", f.Name)
+		case minor && inSentence && f.Decimals > 0:
+			a.advise(use.at, "if people read it, give the field unit: decimal", "the amount %q is in minor units within a text, so 1 %s reads as 1%s",
+				f.Name, f.Currency, strings.Repeat("0", f.Decimals))
+		case f.Optional && use.shifts && use.sends(f.Name):
+			a.advise(use.at, keepPlace(f), "if the optional field %q is empty, the later items of this list move up", f.Name)
+		}
+	}
+	if strings.HasSuffix(use.before, "$") && !price {
+		a.advise(use.at, "write {{ }} without it", "the dollar sign before {{ is sent with the value")
+	}
+}
+
+// keepPlace says how an empty field keeps its place in a list.
+func keepPlace(f form.Field) string {
+	if f.Unit != form.Minor {
+		return "if their positions matter, make it required"
+	}
+	return fmt.Sprintf("to send null instead, write {{ has(fields.%s) ? fields.%[1]s : null }}", f.Name)
+}
+
+// checkRules advises on a form whose calls no rule asks approvers for, and on a result that a rule turns off.
+func (a *formAdviser) checkRules(reach formReach) {
+	const never = "no call of the form %q can be submitted: "
+	call := a.Call.Method + " " + a.Call.Path
+	switch {
+	case len(reach.asking) > 0:
+	case reach.decides != nil:
+		a.advise(a.path.At, "correct the call, or put a rule with stages before that one", never+"rule %q always has the action %s for %s",
+			a.Name, reach.decides.Name, reach.decides.Action, call)
+	default:
+		a.advise(a.path.At, "correct the call, or add a rule with stages", never+"no rule asks approvers for %s", a.Name, call)
+	}
+	for _, r := range reach.asking {
+		if r.Sensitive && a.Result != (form.Result{}) {
+			a.advise(a.resultAt, "remove one of them", "result does not apply under rule %q, which is sensitive", r.Name)
+		}
+	}
+}
+
+// checkSummary advises on a rule's summary that shows another amount than the person typed.
+func (a *formAdviser) checkSummary(r Rule, stripe bool) {
+	if r.Summary == nil {
+		return
+	}
+	var calls []cel.MoneyCall
+	for _, e := range slices.Concat(r.Summary.title, r.Summary.fields) {
+		calls = append(calls, e.MoneyCalls()...)
+	}
+	for _, call := range calls {
+		call.Currency = strings.ToUpper(cmp.Or(call.Currency, a.constants[call.CurrencyFrom]))
+		for _, use := range a.uses {
+			i := slices.IndexFunc(a.Fields, func(f form.Field) bool { return f.Type == form.Money && use.sends(f.Name) })
+			if i < 0 || use.place != call.Amount {
+				continue
+			}
+			if other := moneyMismatch(call, a.Fields[i], stripe); other != "" {
+				a.advise(use.at, "write "+moneyCallFor(a.Fields[i], use.place)+" there, or correct the field",
+					"the summary of rule %q shows %s with another %s than the field %q has", r.Name, use.place, other, a.Fields[i].Name)
+			}
+		}
+	}
+}
+
+// moneyMismatch names what a summary's call reads otherwise than a field sends it, or returns "".
+func moneyMismatch(call cel.MoneyCall, f form.Field, stripe bool) string {
+	read := call.Places // by how many places the call moves the decimal point
+	switch {
+	case call.Major:
+		read = 0
+	case read < 0:
+		read = cel.DecimalPlaces(f.Currency, stripe)
+	}
+	minor := f.Unit == form.Minor
+	switch {
+	case call.Currency != "" && call.Currency != f.Currency:
+		return "currency"
+	case call.Major == minor && (f.Decimals > 0 || read > 0):
+		return "unit"
+	case minor && read != f.Decimals:
+		return "number of decimal places"
+	}
+	return ""
+}
+
+// moneyCallFor returns the expression that shows a field's amount at a place of the call.
+func moneyCallFor(f form.Field, place string) string {
+	if f.Unit != form.Minor {
+		return fmt.Sprintf("money_major(%s, '%s')", place, f.Currency)
+	}
+	return fmt.Sprintf("money(%s, '%s', %d)", place, f.Currency, f.Decimals)
+}

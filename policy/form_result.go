@@ -1,0 +1,69 @@
+package policy
+
+import (
+	"slices"
+	"strings"
+
+	"countersign/approvals"
+	"countersign/internal/call/preset"
+	"countersign/internal/form"
+	"countersign/internal/text/shorten"
+	"countersign/policy/internal/cel"
+)
+
+// maxResultText bounds a text of a form's result, in characters.
+const maxResultText = 1000
+
+// FormRecord returns what a new ticket keeps of its form. It leaves out a result that does not apply under the plan, so
+// that the card does not announce it.
+func (c *Config) FormRecord(f Form, plan approvals.Plan, call approvals.Call) form.Record {
+	out := form.Record{Title: f.Title, Values: form.Values(f.Fields, call.FormValues)}
+	if !c.guardsResult(plan, call) {
+		out.Result = f.Result
+	}
+	return out
+}
+
+// FormDisclosure returns what a person may see of the response to a form's call. Slack, the ticket's page and the download
+// all use it. Only the form's requester gets anything. A setting applies only if the ticket has stored it, and the form
+// still has it.
+func (c *Config) FormDisclosure(person string, t approvals.Ticket) form.Disclosure {
+	record, _ := form.RecordOf(t)
+	stored := record.Result
+	if stored == (form.Result{}) || person == "" || !c.directory.Same(person, t.OnBehalfOf) {
+		return form.Disclosure{}
+	}
+	if c.guardsResult(t.Plan, t.Call) || c.today(t).Sensitive {
+		return form.Disclosure{}
+	}
+	f, _ := c.Form(t.Plan.Form())
+	out := form.Disclosure{Download: stored.Download && f.Result.Download}
+	text, was, is := f.success, stored.Success, f.Result.Success
+	if t.State == approvals.Failed {
+		text, was, is = f.failure, stored.Failure, f.Result.Failure
+	}
+	if was != "" && was == is && form.Answered(t) {
+		out.Text = func(r approvals.Result) (string, bool) { return text.fromResponse(r, c.operation(t.Call)) }
+	}
+	return out
+}
+
+// guardsResult reports whether a preset hides a call's response, or whether a rule of its plan was or is sensitive.
+func (c *Config) guardsResult(plan approvals.Plan, call approvals.Call) bool {
+	sensitiveNow := slices.ContainsFunc(c.rulesOf(plan), func(r Rule) bool { return r.Sensitive })
+	return plan.Sensitive || sensitiveNow || c.ResultIsSecret(call)
+}
+
+// fromResponse fills a text of a form's result. It returns false if an expression fails.
+func (t textTemplate) fromResponse(r approvals.Result, op preset.Operation) (string, bool) {
+	input := cel.ResponseInput(r, op)
+	parts := []string{t.literals[0]}
+	for i, e := range t.expressions {
+		text, ok := e.ResultText(input, maxResultText)
+		if !ok {
+			return "", false
+		}
+		parts = append(parts, text, t.literals[i+1])
+	}
+	return shorten.Runes(strings.TrimSpace(strings.Join(parts, "")), maxResultText), true
+}
