@@ -161,6 +161,9 @@ func (v *visit) noticeOf(t approvals.Ticket, word string) string {
 	if word == "cancel" && t.State != approvals.Cancelled {
 		return "The call was already being sent, so it was not stopped."
 	}
+	if (word == "form" || word == "change") && !t.State.Open() { // the page is updated live, and its approvers have decided
+		return ""
+	}
 	return notices[word]
 }
 

@@ -40,7 +40,7 @@ func (s snapshot) planRequestNotice() (out []plannedPost) {
 		card := s.requesterCard(id, requestSubject)
 		card.Stage = 0 // it is one card through all stages
 		out = append(out, plannedPost{
-			name: requestSubject + "/" + s.ticket.ID + "/" + id, kind: db.PostOutcome, destination: id, seq: 1, priority: updatePriority(s.ticket), card: card,
+			name: requestSubject + "/" + s.ticket.ID + "/" + id, kind: db.PostOutcome, destination: id, seq: 1, priority: priorityProgress, card: card,
 		})
 	}
 	return out

@@ -158,6 +158,9 @@ func (s snapshot) planOutcome() []plannedPost {
 		if s.ticket.State == approvals.OutcomeUnknown || s.ticket.EndedInDoubt() || account.Resolved(s.ticket) { // it can still change
 			w.card = s.requesterCard(id, string(s.ticket.State))
 		}
+		if s.followed() {
+			w.priority = priorityProgress // the line must not overtake the message that it leads to
+		}
 		if !slices.ContainsFunc(s.posts, func(p db.Post) bool { return p.Name == w.name }) {
 			out = append(out, s.planRequestNotice()...) // the ticket may have ended before that was planned
 		}

@@ -34,6 +34,7 @@ func (d *decoder) adviseOnForms(c *Config) (out Problems) {
 		for _, use := range f.uses {
 			a.checkUse(use)
 		}
+		a.checkCurrency()
 		a.checkRules(reach)
 		for _, r := range reach.asking {
 			a.checkSummary(r, reach.stripe)
@@ -77,6 +78,26 @@ func keepPlace(f form.Field) string {
 	return fmt.Sprintf("to send null instead, write {{ has(fields.%s) ? fields.%[1]s : null }}", f.Name)
 }
 
+// checkCurrency advises on an amount that the call sends beside another currency than its field has.
+func (a *formAdviser) checkCurrency() {
+	for _, use := range a.uses {
+		f, isMoney := a.amountOf(use)
+		beside := use.place[:strings.LastIndex(use.place, ".")+1] + "currency"
+		if code := strings.ToUpper(a.constants[beside]); isMoney && cel.KnownCurrency(code) && code != f.Currency {
+			a.advise(use.at, "each currency needs its own form", "the field %q is in %s, but %s is %s", f.Name, f.Currency, beside, code)
+		}
+	}
+}
+
+// amountOf returns the money field that an expression sends unchanged.
+func (a *formAdviser) amountOf(use expressionUse) (form.Field, bool) {
+	i := slices.IndexFunc(a.Fields, func(f form.Field) bool { return f.Type == form.Money && use.sends(f.Name) })
+	if i < 0 {
+		return form.Field{}, false
+	}
+	return a.Fields[i], true
+}
+
 // checkRules advises on a form whose calls no rule asks approvers for, and on a result that a rule turns off.
 func (a *formAdviser) checkRules(reach formReach) {
 	const never = "no call of the form %q can be submitted: "
@@ -108,13 +129,13 @@ func (a *formAdviser) checkSummary(r Rule, stripe bool) {
 	for _, call := range calls {
 		call.Currency = strings.ToUpper(cmp.Or(call.Currency, a.constants[call.CurrencyFrom]))
 		for _, use := range a.uses {
-			i := slices.IndexFunc(a.Fields, func(f form.Field) bool { return f.Type == form.Money && use.sends(f.Name) })
-			if i < 0 || use.place != call.Amount {
+			f, isMoney := a.amountOf(use)
+			if !isMoney || use.place != call.Amount {
 				continue
 			}
-			if other := moneyMismatch(call, a.Fields[i], stripe); other != "" {
-				a.advise(use.at, "write "+moneyCallFor(a.Fields[i], use.place)+" there, or correct the field",
-					"the summary of rule %q shows %s with another %s than the field %q has", r.Name, use.place, other, a.Fields[i].Name)
+			if other := moneyMismatch(call, f, stripe); other != "" {
+				a.advise(use.at, "write "+moneyCallFor(f, use.place)+" there, or correct the field",
+					"the summary of rule %q shows %s with another %s than the field %q has", r.Name, use.place, other, f.Name)
 			}
 		}
 	}

@@ -155,7 +155,7 @@ func (f Field) Read(entered string) (value any, text string, err error) {
 			return nil, "", mistake("Enter a date such as 2027-03-31.")
 		}
 	case Text:
-		if f.Pattern != "" && !matchesWhole(f.Pattern, text) {
+		if f.Pattern != "" && !f.matches(text) {
 			return nil, "", f.mismatch()
 		}
 	}
@@ -190,7 +190,12 @@ func (f Field) readChoice(text string) (any, string, error) {
 	return value, value, nil
 }
 
-func matchesWhole(pattern, text string) bool {
+// matches reports whether the pattern matches all of a text. In a text of several lines, a dot also matches a line end.
+func (f Field) matches(text string) bool {
+	pattern := f.Pattern
+	if f.Lines {
+		pattern = "(?s)" + pattern
+	}
 	compiled, err := regexp.Compile(pattern)
 	if err != nil {
 		return false

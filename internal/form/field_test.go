@@ -1,12 +1,14 @@
 package form_test
 
 import (
+	"encoding/json"
 	"fmt"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"countersign/approvals"
 	"countersign/internal/form"
 )
 
@@ -35,6 +37,13 @@ func TestRead(t *testing.T) {
 		{form.Field{Type: form.Text}, map[string]any{"a\x00": "!cannot be sent", "\xff": "!cannot be sent", strings.Repeat("é", 3001): "!longer"}},
 		{form.Field{Type: form.Boolean}, map[string]any{"true": true, "false": false, "": "!required", "maybe": "!options"}},
 		{form.Field{Type: form.Choice, Options: []string{"a"}}, map[string]any{"a": "a", "b": "!options"}},
+		{yen, map[string]any{"１７０００": 17000, "￥１７，０００": 17000, "١٧٠٠٠": 17000, "१७": 17, "\u202a17\u200b000\u202c": 17000, "2²": "!whole number"}},
+		{form.Field{Type: form.Money, Currency: "EUR", Decimals: 2, Unit: form.Major}, map[string]any{"10,1": json.Number("10.10"), "1000000": json.Number("1000000.00")}},
+		{form.Field{Type: form.Money, Currency: "EUR", Decimals: 2, Unit: form.Decimal}, map[string]any{"10,1": "10.10"}},
+		{form.Field{Type: form.Text, Pattern: `ch_\w+`, Help: "Such as ch_1."}, map[string]any{"\ufeffch_1 \u200b": "ch_1", "1": "!format. Such as ch_1.", "\u200b": "!required"}},
+		{form.Field{Type: form.Text, Lines: true, Pattern: ".{1,9}"}, map[string]any{"a\r\nb\rc\n": "a\nb\nc"}},
+		{form.Field{Type: form.Boolean}, map[string]any{"TRUE": true, "False": false, "yes": true}},
+		{form.Field{Type: form.Choice, Options: []string{"a", "b"}, Labels: []string{"b", "Bee"}}, map[string]any{"b": "b", "Bee": "b"}},
 		{form.Field{Type: form.Date, Optional: true}, map[string]any{"2028-02-29": "2028-02-29", "2027-02-29": "!date", "": nil}},
 	} {
 		for entered, want := range c.entered {
@@ -50,4 +59,14 @@ func TestRead(t *testing.T) {
 			require.Equal(t, value, again, "the stored text of %q reads the same", entered)
 		}
 	}
+}
+
+func TestAmountIsNotReusedInAnotherCurrency(t *testing.T) {
+	t.Parallel()
+	fields := []form.Field{{Name: "note", Type: form.Text}, {Name: "amount", Type: form.Money, Currency: "EUR", Decimals: 2}}
+	ticket := approvals.Ticket{Call: approvals.Call{FormValues: map[string]string{"note": "now", "amount": "5.00"}}}
+	form.Keep(&ticket.Call, form.Record{Values: form.Values(fields, ticket.Call.FormValues)})
+	require.Equal(t, map[string]string{"note": "now", "amount": "5.00"}, form.Reusable(ticket, fields))
+	fields[1].Currency = "USD"
+	require.Equal(t, map[string]string{"note": "now"}, form.Reusable(ticket, fields))
 }

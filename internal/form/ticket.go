@@ -2,6 +2,7 @@ package form
 
 import (
 	"encoding/json"
+	"slices"
 	"time"
 
 	"countersign/approvals"
@@ -85,6 +86,21 @@ func RecordOf(t approvals.Ticket) (r Record, ok bool) {
 	text, ok := t.Call.FormValues[recordName]
 	ok = ok && json.Unmarshal([]byte(text), &r) == nil
 	return r, ok
+}
+
+// Reusable returns a ticket's values for the fields that its form has now. It leaves out an amount whose currency has
+// changed, because the same number would ask for another sum.
+func Reusable(t approvals.Ticket, fields []Field) map[string]string {
+	record, kept := RecordOf(t)
+	out := make(map[string]string)
+	for _, f := range fields {
+		text := t.Call.FormValues[f.Name]
+		sameSum := slices.ContainsFunc(record.Values, func(v Value) bool { return v.Text == Phrase(f, text) })
+		if f.Type != Money || !kept || sameSum {
+			out[f.Name] = text
+		}
+	}
+	return out
 }
 
 // Hidden reports whether a plan hides a part of its call. No value of its form may then be shown in Slack, because an

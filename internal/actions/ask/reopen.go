@@ -38,7 +38,7 @@ func Again(config *policy.Config, person string, t approvals.Ticket, id string) 
 func reopen(config *policy.Config, person string, t approvals.Ticket, id string) (form.Sheet, error) {
 	sheet, err := Open(config, person, t.Plan.Form(), id)
 	sheet.Entered = map[string]string{form.Why: t.Justification}
-	maps.Copy(sheet.Entered, t.Call.FormValues)
+	maps.Copy(sheet.Entered, form.Reusable(t, sheet.Fields))
 	return sheet, err
 }
 

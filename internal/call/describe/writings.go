@@ -15,7 +15,7 @@ const (
 )
 
 // HeadingDisclosure begins the one writing that is not the requester's own. It is among them, so that every screen has it.
-const HeadingDisclosure = "The requester gets: "
+const HeadingDisclosure = "The requester may get: "
 
 // Writing is a text that the requester sent along with the call.
 type Writing struct {

@@ -95,7 +95,7 @@ func (r *Row) addContext() {
 		r.facts = append(r.facts, proof)
 	}
 	if what := describe.Disclosure(t); what != "" {
-		r.facts = append(r.facts, "the requester gets "+what)
+		r.facts = append(r.facts, "the requester may get "+what)
 	}
 	switch why := describe.ShortInOrder(t.Justification, roomItem); {
 	case why == "":

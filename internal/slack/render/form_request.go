@@ -115,8 +115,10 @@ func (v View) formAdvice() string {
 	}
 	switch {
 	case t.Result == nil || !t.ShreddedAt.IsZero():
+	case answer.Download && t.Result.Size == 0:
+		sentences = append(sentences, "The response is empty.")
 	case answer.Download && v.pageOf(t.ID) != "":
-		sentences = append(sentences, "<"+v.consolePage("/t/"+t.ID+"/result")+"|Read or download the response>")
+		sentences = append(sentences, "<"+v.consolePage("/t/"+t.ID+"/result")+"|View or download the response>")
 	case answer.Download:
 		sentences = append(sentences, "You can download the response in the console. To log in, type `/approvals login`.")
 	case answer.Text != "":
@@ -148,7 +150,7 @@ func (v View) consolePage(path string) string {
 	if v.pageOf(v.Ticket.ID) == "" {
 		return ""
 	}
-	return strings.TrimRight(v.PublicURL, "/") + "/console" + path
+	return strings.TrimRight(v.PublicURL, "/") + path
 }
 
 // changeButton returns the button that opens the form of a ticket, or nil unless the reader can change it that way.

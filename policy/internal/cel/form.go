@@ -35,7 +35,12 @@ func CompileForm(text string) (*Expression, []Fault) {
 	if c == nil {
 		return nil, faults
 	}
-	return &Expression{Condition: c, Doubts: c.wholeDivisions(), field: fieldPath(c.tree.Expr()) != nil}, nil
+	doubts := c.wholeDivisions()
+	for i := range doubts {
+		doubts[i].Message = "this division drops the remainder, so 5050 / 100 is sent as 50"
+		doubts[i].Hint = "for money, give the field unit: major; otherwise divide by a decimal such as 100.0"
+	}
+	return &Expression{Condition: c, Doubts: doubts, field: fieldPath(c.tree.Expr()) != nil}, nil
 }
 
 // FormFields lists the fields of a form that the expression reads. only is true if it is nothing but one such field.

@@ -20,7 +20,9 @@ func TestE2EBrowserForms(t *testing.T) {
 	dev := launch(t, nil, "dev", "--json", "--port", "0", "--dir", openDir(t))
 	at := announced(t, dev)
 	formInSlack(demo{t, at})
-	formInConsole(demo{t, at})
+	console := formInConsole(demo{t, at})
+	answerInSlack(demo{t, at})
+	exportInConsole(demo{t, at}, console)
 }
 
 var wholeTicketID = regexp.MustCompile(`tkt_\w{26}`)
@@ -54,8 +56,9 @@ func approveOnce(d demo, bo *browsertest.Tab, id, charge string) {
 	require.Contains(d.t, string(calls), charge+`\",\"amount\":30000}`)
 }
 
+func input(name string) string { return `#modal [data-block="field:` + name + `"]` }
+
 func formInSlack(d demo) {
-	input := func(name string) string { return `#modal [data-block="field:` + name + `"]` }
 	tab := d.look(sam, "C02GENERAL", phoneSize)
 	typeCommand(tab, "/approvals new")
 	tab.Press(message("Choose a form"), "Refund a charge")
@@ -89,15 +92,22 @@ func formInSlack(d demo) {
 	id := wholeTicketID.FindString(tab.Await(modal, "is submitted as", "300.00"))
 	tab.Press(modal, "Close")
 	approveOnce(d, bo, id, "ch_slack")
-	tab.Await(message("Executed"), "Refund 300.00 EUR")
+	tab.Await(message("Done: Refund a charge"), "300.00 EUR", "Refunded as re_")
 }
 
-func formInConsole(d demo) {
-	slack := d.look(sam, "C02GENERAL", desktopSize)
+// signIn opens the console with a link from Slack.
+func signIn(d demo, user string) *browsertest.Tab {
+	slack := d.look(user, "C02GENERAL", desktopSize)
 	typeCommand(slack, "/approvals login")
 	slack.Await("#log", "Open the console")
 	tab := browsertest.Open(d.t, slack.Attribute(`#log a[href*="/login/slack"]`, "href"), phoneSize)
 	tab.Press("//main", "Log in")
+	tab.Await("nav", "Inbox")
+	return tab
+}
+
+func formInConsole(d demo) *browsertest.Tab {
+	tab := signIn(d, sam)
 	tab.Click(`nav a[href="/console/forms"]`)
 	tab.Click(`main a[href="/console/forms/refund"]`)
 	tab.Type("#field-charge", "ch_console")
@@ -123,6 +133,68 @@ func formInConsole(d demo) {
 	tab.Await("main", "This is the changed call")
 	id := ticket()
 	approveOnce(d, bo, id, "ch_console")
+	require.NotContains(d.t, tab.Await("#said", "billing says", "Refunded as re_"), "needs new approvals")
+	tab.RequireAccessible("an answer")
+	tab.Screenshot("console-answer-phone")
 	tab.Go(d.at["console"] + "t/" + id + "/result")
-	tab.Await("h1", "A login from Slack does not allow this")
+	require.NotContains(d.t, tab.Await("main", "A login from Slack does not allow this", "An operator can read"), "identity provider")
+	return tab
+}
+
+// approveAsBo approves the card of a ticket.
+func approveAsBo(d demo, id string) {
+	bo := d.look("U02BO", "C01BILLING", desktopSize)
+	bo.Await(cardOf(id), "The requester may get")
+	bo.Screenshot("form-card")
+	bo.Press(cardOf(id), "Approve")
+	bo.Press(dialog, "Approve")
+	bo.Await(cardOf(id), "Approved by")
+}
+
+// answerInSlack has sam mistype a charge, read billing's reason, and ask again.
+func answerInSlack(d demo) {
+	tab := d.look(sam, "home", desktopSize)
+	submit := func() {
+		tab.Press(modal, "Submit")
+		id := wholeTicketID.FindString(tab.Await(modal, "is submitted as"))
+		tab.Press(modal, "Close")
+		approveAsBo(d, id)
+	}
+	tab.Press(`//*[@id="log"]`, "Refund a charge")
+	tab.Type(input("charge"), "ch_404")
+	tab.Type(input("amount"), "12,50")
+	tab.Type(input("_why"), "charged twice")
+	submit()
+	tab.Click(messagesTab)
+	tab.Await(message("Failed: Refund a charge"), "billing says: No such charge: ch_404")
+	tab.Press(message("Failed: Refund a charge"), "Ask again…")
+	tab.Clear(input("charge"))
+	tab.Type(input("charge"), "ch_again")
+	submit()
+	tab.Await(message("ch_again"), "Done", "12.50 EUR", "Refunded as re_")
+	tab.Screenshot("form-answer")
+}
+
+// download has a tab fetch a ticket's download, and waits until the response has some words.
+func download(tab *browsertest.Tab, id string, words ...string) {
+	tab.Run(`fetch("/console/t/` + id + `/result/download").then(async r => {
+		document.querySelector("main").textContent = [r.status, r.headers.get("Content-Disposition"), await r.text()].join(" ")})`)
+	tab.Await("main", words...)
+}
+
+// exportInConsole has sam download an export, which the colleague who approved it cannot.
+func exportInConsole(d demo, tab *browsertest.Tab) {
+	tab.Go(d.at["console"] + "forms/export")
+	tab.Type("#field-_why", "the quarter's review")
+	tab.Press("//main", "Submit")
+	id := wholeTicketID.FindString(tab.Await("#facts", "tkt_"))
+	tab.Await("#sheet", "Europe (eu)")
+	approveAsBo(d, id)
+	tab.Click(`#answer a[href$="/result"]`)
+	require.NotContains(d.t, tab.Await("main", "cus_42,business", "Download"), "text/csv", "the headers are not for the requester")
+	tab.RequireAccessible("a response")
+	tab.Screenshot("console-download-phone")
+	require.Equal(d.t, "/console/t/"+id+"/result/download", tab.Attribute("main a.button", "href"))
+	download(tab, id, "200 attachment; filename=export-"+id+".csv", "cus_42,business")
+	download(signIn(d, "U02BO"), id, "403")
 }

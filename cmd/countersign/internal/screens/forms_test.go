@@ -49,6 +49,7 @@ func newFormWorld(t *testing.T, pairs ...string) *formWorld {
 		}
 		body, _ := io.ReadAll(r.Body)
 		_, _ = f.bodies.Write(append(body, '\n'))
+		serveRefund(w, body)
 	}))
 	t.Cleanup(api.Close)
 	workspace := w.workspace()
@@ -128,13 +129,25 @@ func (f *formWorld) top(user, text string) (view emulator.View) {
 // fill submits the user's open form. pairs are the names and values of the inputs that they change.
 func (f *formWorld) fill(user string, pairs ...string) emulator.Seen {
 	f.t.Helper()
+	view := f.top(user, "Why do you need this?")
 	values := map[string]map[string]string{}
 	for pair := range slices.Chunk(pairs, 2) {
-		values["field:"+pair[0]] = map[string]string{"v": pair[1]}
+		values[inputsOf(view)[pair[0]].BlockID] = map[string]string{"v": pair[1]}
 	}
-	seen, err := f.w.slack.SubmitView(f.t.Context(), user, f.top(user, "Why do you need this?").ID, values)
+	seen, err := f.w.slack.SubmitView(f.t.Context(), user, view.ID, values)
 	require.NoError(f.t, err)
 	return seen
+}
+
+// inputsOf returns the inputs of a form by their names.
+func inputsOf(view emulator.View) map[string]emulator.Element {
+	inputs := map[string]emulator.Element{}
+	for _, part := range view.Parts {
+		if part.Kind == "input" {
+			inputs[strings.Split(part.BlockID, ":")[1]] = part.Elements[0]
+		}
+	}
+	return inputs
 }
 
 var ticketID = regexp.MustCompile(`tkt_\w{26}`)
@@ -246,7 +259,7 @@ func TestE2EFormShowsEachMistakeAndNeedsAnApproval(t *testing.T) {
 	f.approve(ticket)
 	f.awaitTicket(id, `"state":"succeeded"`)
 	require.Equal(t, `{"amount":100001,"charge":"ch_1"}`+"\n"+`{"charge":"ch_1","amount":1250,"reason":"fraud","notify":false,"due":"2027-03-31"}`+"\n", f.bodies.String())
-	f.awaitMessage(f.dm(sam), "Your request.*Approved by", 2)
+	f.awaitMessage(f.dm(sam), "^Done: Refund a charge.*Amount: 12.50 USD.*Tell the customer: No.*Approved by @bo00", 1)
 	f.requireTrue(id)
 
 	f.slash(sam, "new refund")
@@ -486,7 +499,8 @@ func TestE2EARequestersMessagesStayFew(t *testing.T) {
 		f.awaitTicket(f.post(key, "/v1/tickets", refundOf(200+n))["id"].(string), `"state":"succeeded"`)
 	}
 	f.post(key, "/v1/runs/"+id+"/finish", fields{"exit_status": 0})
-	f.awaitMessage(f.dm(eve), "20 of 50 calls used", 2)
+	f.awaitMessage(f.dm(eve), "20 of 50 calls used", 1)
+	f.awaitMessage(f.dm(eve), `^Your request tkt_\S+ has ended: finished\.`, 1)
 	require.Len(t, f.said(f.dm(eve)), 3, "the calls of a run have no messages")
 
 	mine := f.slash(eve, "mine").Message.Text

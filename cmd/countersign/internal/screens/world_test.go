@@ -247,7 +247,7 @@ func entry(name string) string {
 }
 
 var secrets = map[string]string{
-	"BOT_TOKEN": "xoxb-emulator", "SIGNING_SECRET": "emulator-signing-secret", "KEYSET": dbtest.Keyset,
+	"BOT_TOKEN": "xoxb-emulator", "APP_TOKEN": "xapp-emulator", "SIGNING_SECRET": "emulator-signing-secret", "KEYSET": dbtest.Keyset,
 	"CALLBACK_SECRET": "whsec_MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE=",
 }
 
