@@ -149,6 +149,7 @@ func (w *world) run(t *testing.T, workspace emulator.Workspace, configure func()
 		Workspace: workspace, Scopes: slices.Concat(emulator.DefaultScopes(), webapi.HistoryScopes(), []string{"usergroups:read", "users:read.email"}),
 		EventsURL: w.url + "/slack/events", CommandsURL: w.url + "/slack/commands",
 		InteractionsURL: w.url + "/slack/interactions", Client: apiClient,
+		AckTimeout: time.Minute, // the service stretches its own budget in tests, and the histories keep the processors busy
 	})
 	slack := httptest.NewServer(w.slack)
 	t.Cleanup(slack.Close)
