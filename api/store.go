@@ -95,7 +95,7 @@ type laterStore interface {
 	gate.JoinStore
 	ticketlist.Store
 	Duplicates(ctx context.Context, config *policy.Config, tickets ...approvals.Ticket) (map[string][]repeat.Duplicate, error)
-	Rejecting() []string
+	RejectedSince() map[string]time.Time
 	Destination(t approvals.Ticket, current policy.Upstream) policy.Destination
 	Outdated(config string) bool
 	Delay(ctx context.Context, t approvals.Ticket) (approvals.Delay, error)
@@ -179,7 +179,7 @@ func (releasedStore) Duplicates(context.Context, *policy.Config, ...approvals.Ti
 	return nil, errReleasedStore
 }
 
-func (releasedStore) Rejecting() []string { return nil }
+func (releasedStore) RejectedSince() map[string]time.Time { return nil }
 
 func (releasedStore) BudgetsUsed(context.Context, string, []approvals.Plan) (map[string]string, error) {
 	return nil, errReleasedStore

@@ -24,7 +24,7 @@ func (s *Server) warnings(ctx context.Context, x *exchange.Exchange, t approvals
 	for _, line := range describe.HistoryLines(history) {
 		out = append(out, dir.WithNames(line.String()))
 	}
-	if text := describe.Warnings(t, dir, s.store.Rejecting()); text != "" {
+	if text := describe.Warnings(t, dir, s.store.RejectedSince()); text != "" {
 		out = append(out, text)
 	}
 	return slices.Concat(out, describe.CallWarnings(actions.WithPreview(x.Config, x.Person.Name, t))), nil

@@ -210,7 +210,11 @@ func (as Attempts) problem(o Outcome, r Retries) *Problem {
 	case o.Kind == NotSent:
 		return &Problem{Code: "upstream_error", Detail: as.Summary() + ", and the call could not be sent again"}
 	case as.worthRetrying(r) && as.Next(r).RetryAt.IsZero():
-		return &Problem{Code: "upstream_error", Detail: as.Summary() + ", and the next attempt would come after the deadline"}
+		summary := as.Summary()
+		if o.Throttled && o.Problem != nil { // it says more than the attempts keep
+			summary = o.Problem.Detail
+		}
+		return &Problem{Code: "upstream_error", Detail: summary + ", and the next attempt would come after the deadline"}
 	}
 	return o.Problem
 }

@@ -100,7 +100,7 @@ func (as Attempts) Summary() string {
 	case as.Unanswered():
 		return fmt.Sprintf("an attempt got no response, the upstream answered a later one with %d", response.Status)
 	case as.lastSent().Throttled:
-		return fmt.Sprintf("the upstream reported a rate limit, with status %d", response.Status)
+		return fmt.Sprintf("the upstream reported a rate limit or an exhausted quota, with status %d", response.Status)
 	}
 	return fmt.Sprintf("the upstream answered %d", response.Status)
 }

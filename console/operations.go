@@ -2,6 +2,7 @@ package console
 
 import (
 	"cmp"
+	"context"
 	"net/http"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/actions"
+	"countersign/internal/deadline"
 	"countersign/internal/incident"
 	"countersign/policy"
 )
@@ -20,8 +22,9 @@ type operationsPage struct {
 	Incidents []incident.Incident
 	Vitals    db.Vitals
 	Processes []db.Process
-	// Unknown lists the outcome_unknown tickets. Stuck lists those that have been executing for too long.
+	// Unknown lists the calls in doubt, and InDoubt counts them. Stuck lists those that have been executing for too long.
 	Unknown, Stuck []item
+	InDoubt        int64
 	Endpoints      []db.Endpoint
 	DeadLetters    []db.Delivery
 	Lanes          []db.HeldUp
@@ -61,8 +64,7 @@ func (v *visit) operations() error {
 	if page.Processes, err = v.c.Store.Processes(v.ctx()); err != nil {
 		return err
 	}
-	unknown, err := v.c.Store.Tickets(v.ctx(), db.Filter{States: []approvals.State{approvals.OutcomeUnknown}, Limit: maxListed})
-	if err != nil {
+	if page.Unknown, page.InDoubt, err = v.callsInDoubt(); err != nil {
 		return err
 	}
 	executing, err := v.c.Store.Tickets(v.ctx(), db.Filter{States: []approvals.State{approvals.Executing}, Limit: maxListed})
@@ -70,7 +72,6 @@ func (v *visit) operations() error {
 		return err
 	}
 	late := v.now.Add(-stuckAfter)
-	page.Unknown = v.items(unknown)
 	page.Stuck = v.items(slices.DeleteFunc(executing, func(t approvals.Ticket) bool { return t.UpdatedAt.After(late) || t.Plan.Run != nil }))
 	if page.Endpoints, err = v.c.Store.Endpoints(v.ctx(), db.EndpointFilter{}); err != nil {
 		return err
@@ -96,6 +97,31 @@ func (v *visit) operations() error {
 		}
 	}
 	return v.render(http.StatusOK, "operations", page)
+}
+
+// maxInDoubt bounds the list of calls in doubt. The others follow as these are resolved.
+const maxInDoubt = 200
+
+// callsInDoubt lists and counts the calls that wait for an operator's resolution.
+func (v *visit) callsInDoubt() ([]item, int64, error) {
+	ids, count, err := v.c.Store.CallsInDoubt(v.ctx(), maxInDoubt)
+	if err != nil || len(ids) == 0 {
+		return nil, 0, err
+	}
+	tickets, err := v.c.Store.TicketsByID(v.ctx(), ids)
+	slices.SortFunc(tickets, func(a, b approvals.Ticket) int { return slices.Index(ids, a.ID) - slices.Index(ids, b.ID) })
+	return v.items(tickets), count, err
+}
+
+// openIncidents counts the open incidents for an operator. It returns 0 after an error, so that the page is still shown.
+func (v *visit) openIncidents() int {
+	if !v.may(operator) {
+		return 0
+	}
+	ctx, cancel := context.WithTimeout(v.ctx(), deadline.Of(time.Second))
+	defer cancel()
+	n, _ := v.c.Store.OpenIncidents(ctx)
+	return n
 }
 
 // river serves River's UI. It needs inline styles, so its content security policy allows them. Inline scripts stay

@@ -61,6 +61,8 @@ type frame struct {
 	FromSlack bool
 	// Auditor is set if the visitor may read the policy.
 	Auditor bool
+	// Incidents is the number of open incidents, if the visitor is an operator.
+	Incidents int
 	// Page is the view model of the page.
 	Page any
 
@@ -79,6 +81,7 @@ func (v *visit) render(status int, name string, model any) error {
 	f := frame{config: v.config, Name: v.name, Path: v.r.URL.Path, Demo: v.c.Choice, CSRF: v.csrf(), FromSlack: v.session.FromSlack(), Page: model}
 	if v.name != "" {
 		f.Name, f.Menu, f.Auditor = f.Who(v.name), v.menuOf(), v.may(auditor)
+		f.Incidents = v.openIncidents()
 	}
 	if err := v.pages[name].Execute(&b, f); err != nil {
 		return fmt.Errorf("render page %s: %w", name, err)

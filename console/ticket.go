@@ -227,7 +227,7 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 		State: t.State, OnHold: t.OnHold(v.c.Store.Hold()), Version: t.Version, Method: sheet.Method, Path: pathAndQuery(t), Stalled: account.StallOf(t),
 		CreatedAt: t.CreatedAt, ExpiresAt: t.ExpiresAt, ExecuteBy: t.ExecuteBy, NotBefore: t.NotBefore, Supersedes: t.Supersedes, SupersededBy: t.SupersededBy,
 		AddedRules: addedRules(t.Plan), Story: story, Send: v.sendText(t, story, delay), Questions: t.Questions,
-		Finding: t.Finding, Requesters: t.Requesters(), Warnings: describe.Warnings(t, v.dir(), v.c.Store.Rejecting()), Proof: describe.Proof(t.Plan),
+		Finding: t.Finding, Requesters: t.Requesters(), Warnings: describe.Warnings(t, v.dir(), v.c.Store.RejectedSince()), Proof: describe.Proof(t.Plan),
 		OverBudget: t.Plan.OverBudget, Metadata: t.Metadata, Question: t.Question, Result: t.Result, Callback: t.CallbackState, Title: v.withPreview(t).ShownSummary().Title,
 		Agent:  toolcall.ByAgent(t),
 		Stages: stages(t, story), People: v.people(t), Form: v.form(t, story, sheet), Truncated: account.Truncated(t),

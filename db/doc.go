@@ -10,6 +10,7 @@
 //   - [execution]: claims of calls, limits, holds, the kill switch, heartbeats and receipts.
 //   - [callbacks]: deliveries, attempts and endpoints.
 //   - [slackstate]: cards, posts and the other Slack tables.
+//   - [faults]: what is known about the failures of each upstream.
 //   - [incidents]: the list of what needs an operator, and its announcements.
 //   - [auditlog]: the Merkle log, checkpoints and service events.
 //   - [feed]: change notifications and the event stream.

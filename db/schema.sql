@@ -2516,7 +2516,9 @@ CREATE TABLE public.incidents (
     detail text NOT NULL,
     channels text[] DEFAULT '{}'::text[] NOT NULL,
     missing_since timestamp with time zone,
-    ended_at timestamp with time zone
+    ended_at timestamp with time zone,
+    latest jsonb DEFAULT '{}'::jsonb NOT NULL,
+    told_at timestamp with time zone
 );
 
 COMMENT ON TABLE public.incidents IS 'The incidents that were announced, as they were then. Only the announcements depend on it; the list itself is computed.';
@@ -2524,6 +2526,10 @@ COMMENT ON TABLE public.incidents IS 'The incidents that were announced, as they
 COMMENT ON COLUMN public.incidents.channels IS 'The Slack channels that hear of it.';
 
 COMMENT ON COLUMN public.incidents.missing_since IS 'Since when the list has not had it. It ends if that lasts.';
+
+COMMENT ON COLUMN public.incidents.latest IS 'The incident as its latest message describes it.';
+
+COMMENT ON COLUMN public.incidents.told_at IS 'When that message was queued.';
 
 CREATE TABLE public.instance_secrets (
     name text NOT NULL,
@@ -3039,6 +3045,12 @@ CREATE TABLE public.traces (
 
 COMMENT ON TABLE public.traces IS 'The W3C trace context of a submit with a callback. Callbacks repeat it, and nothing else trusts it. Rows are deleted after a while.';
 
+CREATE TABLE public.unanswered_reads (
+    ticket_id text NOT NULL COLLATE pg_catalog."C"
+);
+
+COMMENT ON TABLE public.unanswered_reads IS 'The allowed calls with an unknown outcome that are known to change nothing. They raise no incident.';
+
 CREATE TABLE public.upstream_addresses (
     digest text NOT NULL,
     base_url text NOT NULL,
@@ -3052,6 +3064,16 @@ COMMENT ON TABLE public.upstream_addresses IS 'The address of each upstream conf
 COMMENT ON COLUMN public.upstream_addresses.digest IS 'The upstream_digest in a ticket''s plan.';
 
 COMMENT ON COLUMN public.upstream_addresses.base_url IS 'The base URL, without its query.';
+
+CREATE TABLE public.upstream_faults (
+    upstream text NOT NULL,
+    active boolean NOT NULL,
+    data jsonb NOT NULL
+);
+
+COMMENT ON TABLE public.upstream_faults IS 'The failures of each upstream since it last worked, and its latest incident.';
+
+COMMENT ON COLUMN public.upstream_faults.active IS 'A success would change the row.';
 
 CREATE TABLE public.upstream_lanes (
     name text NOT NULL,
@@ -3070,7 +3092,7 @@ CREATE TABLE public.upstream_rejections (
     last_at timestamp with time zone NOT NULL
 );
 
-COMMENT ON TABLE public.upstream_rejections IS 'The 401s of each upstream since its last other response.';
+COMMENT ON TABLE public.upstream_rejections IS 'Only processes of schema 64 use it.';
 
 COMMENT ON COLUMN public.upstream_rejections.source IS 'The SHA-256 of the path of an allowed call. It is empty for a call that people approved, or a listing of tools.';
 
@@ -3083,6 +3105,15 @@ CREATE TABLE public.upstream_settings (
 );
 
 COMMENT ON TABLE public.upstream_settings IS 'Timeouts, limits and header lists of each upstream configuration that was in use. The service recomputes the digest from a row, so an edited row cannot redirect a call.';
+
+CREATE TABLE public.upstream_signs (
+    id uuid DEFAULT gen_random_uuid() NOT NULL,
+    upstream text NOT NULL,
+    at timestamp with time zone DEFAULT clock_timestamp() NOT NULL,
+    data jsonb NOT NULL
+);
+
+COMMENT ON TABLE public.upstream_signs IS 'What approved calls have shown about their upstreams. A process moves the rows into upstream_faults within a second.';
 
 CREATE TABLE public.workers (
     id text NOT NULL,
@@ -3336,8 +3367,14 @@ ALTER TABLE ONLY public.tickets
 ALTER TABLE ONLY public.traces
     ADD CONSTRAINT traces_pkey PRIMARY KEY (ticket_id);
 
+ALTER TABLE ONLY public.unanswered_reads
+    ADD CONSTRAINT unanswered_reads_pkey PRIMARY KEY (ticket_id);
+
 ALTER TABLE ONLY public.upstream_addresses
     ADD CONSTRAINT upstream_addresses_pkey PRIMARY KEY (digest);
+
+ALTER TABLE ONLY public.upstream_faults
+    ADD CONSTRAINT upstream_faults_pkey PRIMARY KEY (upstream);
 
 ALTER TABLE ONLY public.upstream_lanes
     ADD CONSTRAINT upstream_lanes_pkey PRIMARY KEY (name);
@@ -3347,6 +3384,9 @@ ALTER TABLE ONLY public.upstream_rejections
 
 ALTER TABLE ONLY public.upstream_settings
     ADD CONSTRAINT upstream_settings_pkey PRIMARY KEY (digest);
+
+ALTER TABLE ONLY public.upstream_signs
+    ADD CONSTRAINT upstream_signs_pkey PRIMARY KEY (id);
 
 ALTER TABLE ONLY public.workers
     ADD CONSTRAINT workers_pkey PRIMARY KEY (id);

@@ -48,6 +48,9 @@ type State struct {
 	PausedUntil time.Time `json:"paused_until,omitzero"`
 	// ProbeEvery, if set, makes each admitted call start a pause of this length. So only one call at a time probes.
 	ProbeEvery time.Duration `json:"probe_every,omitempty"`
+	// LimitedUntil keeps the earlier PausedUntil during probes. SpareProbe means that one probe need not wait for its turn.
+	LimitedUntil time.Time `json:"limited_until,omitzero"`
+	SpareProbe   bool      `json:"spare_probe,omitempty"`
 	// MissedBy is the first worker that could not reach the destination, and MissedAt is when. A success clears both.
 	MissedBy string    `json:"missed_by,omitempty"`
 	MissedAt time.Time `json:"missed_at,omitzero"`

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -93,19 +94,81 @@ func TestE2EAnExpiredAWSTokenIsAnIncident(t *testing.T) {
 	t.Parallel()
 	w := setup(t, upstreamWith("preset: aws"))
 	w.upstream.answers(func(rw http.ResponseWriter, r *http.Request) {
-		rw.WriteHeader(http.StatusForbidden)
 		if code := path.Base(r.URL.Path); code != "none" {
+			rw.WriteHeader(http.StatusForbidden)
 			_, _ = io.WriteString(rw, "<Error><Code>"+code+"</Code></Error>")
 		}
 	})
 	w.run()
 	rejectsAfter := func(code string, want int) {
-		w.awaitState(w.approved(call{method: http.MethodPost, path: "/" + code}).ID, approvals.Failed)
+		w.awaitState(w.approved(call{method: http.MethodPost, path: "/" + code}).ID, []approvals.State{approvals.Succeeded, approvals.Failed}[want])
 		dbtest.Eventually(t, code, func() bool { return len(w.store.Rejecting()) == want })
 	}
 	rejectsAfter("ExpiredToken", 1)
-	rejectsAfter("none", 1)
-	rejectsAfter("AccessDenied", 0)
+	rejectsAfter("AccessDenied", 1)
+	rejectsAfter("none", 0)
+	rejectsAfter("RequestExpired", 1)
+}
+
+func TestE2EAFixedQuotaIsNotCalledARateLimit(t *testing.T) {
+	t.Parallel()
+	w := setup(t, upstreamWith("preset: aws, retry_on: [throttled]"))
+	w.upstream.answers(func(rw http.ResponseWriter, _ *http.Request) {
+		rw.Header().Set("Retry-After", "90000")
+		rw.WriteHeader(http.StatusBadRequest)
+		_, _ = io.WriteString(rw, `{"__type":"LimitExceededException"}`)
+	})
+	w.run()
+	id := w.approved(call{}).ID
+	w.awaitState(id, approvals.Failed)
+	require.Contains(t, w.ticket(id).Problem.Detail, "LimitExceededException, which often means a fixed quota, and the next attempt")
+}
+
+func TestE2EA401AndASuccessKeepThePauseOfA429(t *testing.T) {
+	t.Parallel()
+	w := setup(t, upstreamWith("retry_on: [401, 429]"))
+	release := map[string]chan struct{}{"429": make(chan struct{}), "401": make(chan struct{}), "200": make(chan struct{})}
+	w.upstream.answers(func(rw http.ResponseWriter, r *http.Request) {
+		select {
+		case <-release[path.Base(r.URL.Path)]:
+		case <-t.Context().Done():
+		}
+		status, _ := strconv.Atoi(path.Base(r.URL.Path))
+		rw.Header().Set("Retry-After", "60")
+		rw.WriteHeader(status)
+	})
+	w.run()
+	ids := map[string]string{}
+	for status := range release {
+		ids[status] = w.approved(call{method: http.MethodPost, path: "/" + status}).ID
+		dbtest.Eventually(t, "the call arrives", func() bool { return w.upstream.callsOf(ids[status]) == 1 })
+	}
+	for _, status := range []string{"429", "401"} {
+		close(release[status])
+		w.awaitRetry(ids[status])
+	}
+	close(release["200"])
+	w.awaitState(ids["200"], approvals.Succeeded)
+	require.EqualValues(t, 1, w.number(`SELECT count(*) FROM upstream_lanes WHERE health ? 'paused_until' AND NOT health ? 'probe_every'`))
+}
+
+func TestE2EA401EndsOnlyTheCallThatItConcerns(t *testing.T) {
+	t.Parallel()
+	w := setup(t, upstreamWith("retry_on: [401]"))
+	w.upstream.answers(func(rw http.ResponseWriter, r *http.Request) {
+		if path.Base(r.URL.Path) == "merge" {
+			rw.WriteHeader(http.StatusUnauthorized)
+		}
+	})
+	w.run()
+	w.awaitState(w.approved(call{method: http.MethodPost, path: "/earlier"}).ID, approvals.Succeeded)
+	merge := w.awaitRetry(w.approved(call{method: http.MethodPost, path: "/merge"}).ID).ID
+	w.awaitState(w.approved(call{method: http.MethodPost, path: "/later"}).ID, approvals.Succeeded)
+	w.awaitState(merge, approvals.Failed)
+	require.Equal(t, 2, w.upstream.callsOf(merge))
+	require.Equal(t, http.StatusUnauthorized, w.ticket(merge).Result.Status)
+	require.Empty(t, audit.Judge(w.requireWhole(merge)))
+	require.Zero(t, w.number(`SELECT count(*) FROM upstream_lanes WHERE health ? 'probe_every'`))
 }
 
 func TestE2EGitHubs429WithoutAHeaderWaitsAMinute(t *testing.T) {

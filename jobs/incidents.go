@@ -3,6 +3,7 @@ package jobs
 import (
 	"context"
 	"log/slog"
+	"maps"
 	"slices"
 	"time"
 
@@ -19,7 +20,12 @@ func (r *Runner) announceIncidents(ctx context.Context) error {
 		return []slog.Attr{slog.String("kind", string(i.Kind)), slog.String("what", what), slog.Time("since", i.Since)}
 	}
 	for _, i := range began {
-		r.log.LogAttrs(ctx, slog.LevelWarn, "an incident began", append(attrs(i, i.Words().What), slog.String("do", i.Words().Do))...)
+		all := append(attrs(i, i.Words().What), slog.String("do", i.Words().Do))
+		if i.Grown {
+			r.log.LogAttrs(ctx, slog.LevelWarn, "an incident grew", all...)
+		} else {
+			r.log.LogAttrs(ctx, slog.LevelWarn, "an incident began", all...)
+		}
 	}
 	for _, i := range ended {
 		r.log.LogAttrs(ctx, slog.LevelWarn, "an incident ended", attrs(i, i.Words().Ended)...)
@@ -30,13 +36,14 @@ func (r *Runner) announceIncidents(ctx context.Context) error {
 // rejectionAnnouncer returns a task that redraws an upstream's open cards when it begins or ceases to reject its credential.
 // Every worker does that, because each draws cards from its own cached status.
 func (r *Runner) rejectionAnnouncer() func(context.Context) error {
-	var shown []string
+	var shown map[string]time.Time
 	return func(ctx context.Context) error {
-		rejecting := r.cfg.Store.Rejecting()
-		if slices.Equal(rejecting, shown) {
+		rejecting := r.cfg.Store.RejectedSince()
+		if maps.EqualFunc(rejecting, shown, time.Time.Equal) {
 			return nil
 		}
-		ids, err := r.cfg.Store.OpenAt(ctx, slices.Concat(shown, rejecting), maxHaltedCards)
+		upstreams := slices.AppendSeq(slices.Collect(maps.Keys(shown)), maps.Keys(rejecting))
+		ids, err := r.cfg.Store.OpenAt(ctx, upstreams, maxHaltedCards)
 		if err == nil && len(ids) > 0 {
 			err = r.redraw(ctx, ids)
 		}

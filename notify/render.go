@@ -245,7 +245,7 @@ func (p *Planner) view(s snapshot, card db.Card) render.View {
 		Fingerprint: approvals.Fingerprint(p.c.FingerprintKey, s.ticket.Digest), Confirm: config.Confirm(s.ticket), SetBack: p.store.SetBack(),
 	}
 	v := render.NewView(actions.WithDestination(subject, p.store, config))
-	v = render.WithRunFailures(render.WithRejecting(v, p.store.Rejecting()), s.runFailures)
+	v = render.WithRunFailures(render.WithRejecting(v, p.store.RejectedSince()), s.runFailures)
 	v.Handle, v.PublicURL = card.Handle, p.c.PublicURL
 	v.Matches = ruletext.Matches(config, s.ticket)
 	v.Pinned, v.GrantOffer = config.GrantScope(s.ticket)

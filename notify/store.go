@@ -37,7 +37,7 @@ type plannerStore interface {
 	PrepareCards(ctx context.Context, all []db.NewCard) ([]db.Card, error)
 	QueuePosts(ctx context.Context, posts []db.Post) error
 	RefreshCards(ctx context.Context, ticketIDs []string) error
-	Rejecting() []string
+	RejectedSince() map[string]time.Time
 	Rendering(ctx context.Context, ticketID, hash string) ([]byte, error)
 	ReopenConversation(ctx context.Context, conversation string, reasons []string) (int64, error)
 	Result(ctx context.Context, ref db.Ref) (approvals.Result, error)

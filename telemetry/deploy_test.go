@@ -42,7 +42,7 @@ func TestEachKindOfIncidentHasAnAlertAndASection(t *testing.T) {
 	require.NoError(t, err)
 	for _, kind := range incident.Kinds() {
 		link := incident.Incident{Kind: kind}.Words().Runbook
-		require.Regexp(t, `expr: max\(countersign_incidents\{kind="`+string(kind)+`"\}\) > 0\n(.*\n){1,2}.*runbook: "`+link+`"`, string(alerts))
+		require.Regexp(t, `max\(countersign_incidents\{kind="`+string(kind)+`"\}\) > 0.*\n(.*\n){1,2}.*runbook: "`+link+`"`, string(alerts))
 		_, section, _ := strings.Cut(link, "#")
 		require.Contains(t, strings.ToLower(string(runbook)), "\n## "+strings.ReplaceAll(section, "-", " ")+"\n")
 	}

@@ -23,16 +23,16 @@ const pageURL = () => (document.querySelector("[data-stream]")?.dataset.stream.r
 if (new URLSearchParams(search).has("done")) history.replaceState(null, "", location.pathname + location.hash);
 
 // Elements with data-live are replaced when the server's version of them changes. Typed text, open details, the focus
-// and a form's error message are kept.
-const live = "[data-live][id]", fields = "textarea[id], input[id], select[id]";
-const rendered = new Map([...document.querySelectorAll(live)].map((e) => [e.id, e.innerHTML]));
+// and a form's error message are kept. Those with data-follows are replaced too, but are no reason to fetch the page.
+const live = "[data-live][id]", replaced = live + ", [data-follows][id]", fields = "textarea[id], input[id], select[id]";
+const rendered = new Map([...document.querySelectorAll(replaced)].map((e) => [e.id, e.innerHTML]));
 async function refresh() {
   const response = await fetch(pageURL(), { headers: { Accept: "text/html" } });
   if (response.status >= 500) return; // try again at the next refresh
   if (!response.ok || response.redirected) { onLoggedOut(); return; }
   document.getElementById("gone")?.remove();
   const fresh = new DOMParser().parseFromString(await response.text(), "text/html");
-  for (const old of document.querySelectorAll(live)) {
+  for (const old of document.querySelectorAll(replaced)) {
     const now = fresh.getElementById(old.id);
     if (!now || now.innerHTML === rendered.get(old.id) || old.querySelector(":scope > [data-stays]")) continue;
     rendered.set(old.id, now.innerHTML);

@@ -24,7 +24,7 @@ groups:
       - alert: CountersignUpstreamFailing
         expr: max(countersign_incidents{kind="upstream_failing"}) > 0
         labels: {severity: page}
-        annotations: {summary: "Approved calls have waited five minutes for an upstream that fails", runbook: "docs/runbook.md#an-upstream-fails"}
+        annotations: {summary: "Approved calls are stuck or lost, because an upstream fails", runbook: "docs/runbook.md#an-upstream-fails"}
       - alert: CountersignReceiverFailing
         expr: max(countersign_incidents{kind="receiver_failing"}) > 0
         labels: {severity: ticket}
@@ -38,7 +38,15 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations: {summary: "Calls may or may not have taken effect, and are not resolved", runbook: "docs/runbook.md#outcome-unknown"}
-      # An alert below stays silent if an incident gives its cause.
+      - alert: CountersignRuleUnsatisfiable
+        expr: max(countersign_incidents{kind="rule_unsatisfiable"}) > 0
+        labels: {severity: ticket}
+        annotations: {summary: "A rule has too few active approvers, so its requests are refused", runbook: "docs/runbook.md#a-rule-has-too-few-approvers"}
+      - alert: CountersignCallsHalted
+        expr: max(countersign_incidents{kind="calls_halted"}) > 0
+        labels: {severity: ticket}
+        annotations: {summary: "All upstream calls are halted", runbook: "docs/runbook.md#no-calls"}
+      # CountersignNoCalls is the alert for calls_stopped. An alert below stays silent if an incident gives its cause.
       - alert: CountersignExecutionsStuck
         expr: max(countersign_executions_stuck) > 0
         for: 2m
@@ -90,7 +98,9 @@ groups:
         labels: {severity: ticket}
         annotations: {summary: "Queue {{ $labels.queue }} is {{ $value | humanizeDuration }} behind", runbook: "docs/runbook.md#queues"}
       - alert: CountersignNoCalls
-        expr: max by (reason) (countersign_calls_on_hold{reason!="halted"}) > 0
+        expr: >-
+          max by (reason) (countersign_calls_on_hold{reason!="halted"}) > 0
+          or on () label_replace(max(countersign_incidents{kind="calls_stopped"}) > 0, "reason", "calls_stopped", "", "")
         for: 30s
         labels: {severity: page}
         annotations: {summary: "All upstream calls are stopped ({{ $labels.reason }})", runbook: "docs/runbook.md#no-calls"}

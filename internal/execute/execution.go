@@ -174,7 +174,7 @@ func (x *execution) send(ctx context.Context) {
 // record records the attempt, and waits until the client has the response.
 func (x *execution) record(ctx context.Context) {
 	if x.err != nil {
-		x.finish(ctx, x.refusedOutcome(ctx), db.Nothing)
+		x.finish(ctx, x.refusedOutcome(ctx), db.Evidence{Health: db.Nothing})
 		x.err = nil
 		return
 	}
@@ -182,7 +182,10 @@ func (x *execution) record(ctx context.Context) {
 	crashpoint.Hit("execute.answered")
 	outcome := x.outcomeOf(ctx, x.got)
 	x.logErrorResponse(ctx, outcome)
-	x.finish(ctx, outcome, x.got.Health)
+	if outcome.Success && x.got.Sign != nil {
+		x.e.Sender.NoteSuccess(&x.call, x.got.Sign.Began)
+	}
+	x.finish(ctx, outcome, x.evidence(outcome))
 	crashpoint.Hit("execute.recorded")
 	x.err = awaitStream(x.got)
 }
@@ -213,7 +216,7 @@ func (x *execution) release(ctx context.Context) {
 	} else if refusal == "" && !errors.Is(x.err, errNoRequest) {
 		sleep.For(ctx, time.Second<<min(x.epoch-1, 5)) // a lasting error must not flood the audit trail
 	}
-	err := x.endCall(ctx, db.Nothing, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	err := x.endCall(ctx, db.Evidence{Health: db.Nothing}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		if refusal != "" {
 			return approvals.Transition{}, nil
 		}
@@ -230,11 +233,11 @@ func (x *execution) release(ctx context.Context) {
 
 // finish records the outcome, and retries until it succeeds or the process ends. An unrecorded response would leave the
 // ticket's outcome unknown.
-func (x *execution) finish(ctx context.Context, outcome approvals.Outcome, health db.CallHealth) {
+func (x *execution) finish(ctx context.Context, outcome approvals.Outcome, evidence db.Evidence) {
 	x.pauseAfter(outcome)
 	for {
 		var resolvedAs approvals.State
-		err := x.endCall(ctx, health, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		err := x.endCall(ctx, evidence, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			if account.Resolved(t) {
 				resolvedAs = t.State
 				return x.contradiction(t, outcome, now), nil
@@ -257,9 +260,9 @@ func (x *execution) finish(ctx context.Context, outcome approvals.Outcome, healt
 }
 
 // endCall changes the ticket and frees its slots, even if ctx has ended.
-func (x *execution) endCall(ctx context.Context, health db.CallHealth, decide db.Decide) error {
+func (x *execution) endCall(ctx context.Context, evidence db.Evidence, decide db.Decide) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
 	defer cancel()
-	_, err := x.e.Store.EndCall(ctx, x.id, x.lanes, health, decide)
+	_, err := x.e.Store.EndAttempt(ctx, x.id, x.lanes, evidence, decide)
 	return err
 }

@@ -14,6 +14,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/egress"
+	"countersign/internal/call/preset"
 	"countersign/internal/upstream"
 )
 
@@ -60,11 +61,15 @@ func (x *execution) outcomeOf(ctx context.Context, got upstream.Result) approval
 	detail := cmp.Or(got.ToolFailure, fmt.Sprintf("the upstream answered %d", got.Status))
 	if out.Throttled {
 		out.Success = false
-		detail += ", and reported a rate limit"
+		detail += ", and reported " + preset.DescribeThrottling(response)
 	} else if got.Success {
 		failure, inconclusive := x.call.Upstream.CheckResponse(x.ticket, response)
 		out.Success, out.Inconclusive = failure == "", inconclusive
 		detail += ", but " + failure
+	}
+	if x.ownRejection(got) {
+		out.Final = true
+		detail += " again, although it accepts the credential for other calls"
 	}
 	if !out.Success {
 		out.Problem = &approvals.Problem{Code: "upstream_error", Detail: detail}

@@ -53,7 +53,7 @@ func (x *execution) pauseAfter(o approvals.Outcome) {
 	switch lane, u := &x.lanes[i], x.call.Upstream; {
 	case o.Throttled, o.RateLimited && u.RetriesOn(http.StatusTooManyRequests):
 		lane.PauseFor = min(cmp.Or(o.RetryAfter, defaultPause), maxPause)
-	case o.Result.Status == http.StatusUnauthorized && u.RetriesOn(http.StatusUnauthorized):
+	case o.Result.Status == http.StatusUnauthorized && u.RetriesOn(http.StatusUnauthorized) && !o.Final:
 		lane.PauseFor, lane.Probe = x.e.MaxPostpone, true
 	default:
 		lane.EndProbes = true

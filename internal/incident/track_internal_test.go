@@ -15,7 +15,7 @@ var (
 func TestEachChannelHearsOfAnIncidentOnce(t *testing.T) {
 	t.Parallel()
 	list := []Incident{fault}
-	require.Equal(t, []Change{{Tracked: Tracked{Incident: fault}}}, Track(nil, list, "", start))
+	require.Equal(t, []Change{{Tracked: Tracked{Incident: fault, ToldAt: start}}}, Track(nil, list, "", start))
 
 	tracked := []Tracked{{ID: "1", Incident: fault}}
 	told := Track(tracked, list, "#alerts", start)

@@ -11,6 +11,7 @@ import (
 	"io"
 	"log/slog"
 	"net/http"
+	"sync"
 	"time"
 
 	lru "github.com/hashicorp/golang-lru/v2"
@@ -20,6 +21,7 @@ import (
 	"countersign/egress"
 	"countersign/internal/call/accesscall"
 	"countersign/internal/concurrency/sleep"
+	"countersign/internal/incident"
 	"countersign/internal/mcp/mcpclient"
 	"countersign/internal/upstream/credexec"
 	"countersign/internal/upstream/upstreamauth"
@@ -53,6 +55,8 @@ type Sender struct {
 	auth *upstreamauth.Source
 	mcp  *mcpclient.Client
 	tls  *lru.Cache[tlsKey, TLS]
+	// accepted has the last success of an approved call, by upstream.
+	accepted sync.Map
 }
 
 // New returns a Sender.
@@ -71,7 +75,7 @@ type Call struct {
 	// Caller selects the session of an MCP server. CachedTools lets a tool call rely on a recent list of tools.
 	Caller      string
 	CachedTools bool
-	// Approved means that people approved the call, or that it is scheduled. One 401 is then an incident.
+	// Approved means that people approved the call, or that it is scheduled. Its ticket then commits [Result.Sign].
 	Approved bool
 	// Success replaces the upstream's successful statuses.
 	Success []approvals.StatusRange
@@ -95,6 +99,8 @@ type Call struct {
 	checked bool                 // LastCheck has run in this try
 	auth    egress.Authenticator // set by Ready
 	catalog *mcpclient.Catalog   // the tools of an MCP server, once they are known
+	// credential identifies the credential of the last attempt; see [Sender.Accepts].
+	credential credentialID
 }
 
 // Result is how a call ended.
@@ -104,6 +110,8 @@ type Result struct {
 	Health db.CallHealth
 	// ToolFailure says why a tool's response with a 2xx status is not a success.
 	ToolFailure string
+	// Sign is what the last attempt has shown about the upstream, or nil.
+	Sign *incident.Sign
 
 	toolSink accesscall.Sink
 }
@@ -114,7 +122,8 @@ func (s *Sender) Send(ctx context.Context, c *Call) Result {
 		began := s.cfg.Store.Now()
 		c.checked = false
 		got := s.attempt(ctx, c)
-		s.noteResponse(ctx, c, got, began)
+		got.Sign = s.signOf(ctx, c, got, began)
+		s.noteSign(c, got.Sign)
 		if got.Status == http.StatusUnauthorized || got.Status == http.StatusForbidden {
 			s.dropCredentials(c.Upstream)
 		}
@@ -130,6 +139,9 @@ func (s *Sender) attempt(ctx context.Context, c *Call) Result {
 	up, err := s.withCredentials(ctx, c)
 	if err != nil {
 		return unsent(NoCredential, err)
+	}
+	if c.Approved && c.Upstream.RetriesOn(http.StatusUnauthorized) {
+		c.credential = credentialOf(c.Upstream, up)
 	}
 	if c.Upstream.Protocol == policy.ProtocolMCP {
 		return s.attemptTool(ctx, c, up)

@@ -5,7 +5,9 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/db/internal/faults"
 	"countersign/db/internal/tickets"
+	"countersign/internal/incident"
 )
 
 // DecideClaim computes the transition that claims a ticket; see [Store.Claim].
@@ -80,19 +82,48 @@ func beforeIntent(t approvals.Ticket) approvals.Ticket {
 // EndCall is Advance for the transition that ends a claimed call. It also records the call's health in the
 // lanes that have a circuit breaker, and pauses those that have PauseFor.
 func (s *Store) EndCall(ctx context.Context, id string, lanes []Lane, v CallHealth, decide tickets.Decide) (approvals.Ticket, error) {
+	return s.EndAttempt(ctx, id, lanes, Evidence{Health: v}, decide)
+}
+
+// Evidence is what an attempt has shown besides its outcome.
+type Evidence struct {
+	Health CallHealth
+	// Sign is set for an approved call that has shown something about its upstream.
+	Sign *incident.Sign
+	// AllowedRead means that a rule allowed the call, and that it is known to change nothing.
+	AllowedRead bool
+}
+
+// queue stores the evidence with the ticket as the attempt leaves it.
+func (e Evidence) queue(tx *tickets.Tx, t approvals.Ticket) {
+	if t.AwaitsRetry() {
+		faults.QueueWait(tx.Queue, t.ID)
+	}
+	if e.Sign != nil {
+		sign := *e.Sign
+		sign.Ticket, sign.Ended = t.ID, t.Done()
+		faults.QueueSign(tx.Queue, sign)
+	}
+	if e.AllowedRead && t.State == approvals.OutcomeUnknown {
+		tx.Queue(`INSERT INTO unanswered_reads (ticket_id) VALUES ($1) ON CONFLICT DO NOTHING`, t.ID)
+	}
+}
+
+// EndAttempt is [Store.EndCall] with the evidence that incidents need.
+func (s *Store) EndAttempt(ctx context.Context, id string, lanes []Lane, e Evidence, decide tickets.Decide) (approvals.Ticket, error) {
 	watched := withBreaker(lanes)
 	return tickets.Commit(ctx, s.tickets, &tickets.Change{Ref: tickets.Ref{ID: id}, Decide: decide, Exclusive: len(watched) > 0, Hook: tickets.Hook{
 		Write: func(ctx context.Context, tx *tickets.Tx, c *tickets.Change) error {
 			if c.Refusal != nil {
 				return nil //nolint:nilerr // the change reports its refusal
 			}
-			if !c.Transition.Empty() && c.Transition.Ticket.AwaitsRetry() {
-				tx.Queue(noteFailure, id)
+			if !c.Transition.Empty() {
+				e.queue(tx, c.Transition.Ticket)
 			}
 			if err := pause(ctx, tx, lanes); err != nil || len(watched) == 0 {
 				return err
 			}
-			return recordHealth(ctx, tx, watched, v)
+			return recordHealth(ctx, tx, watched, e.Health)
 		},
 	}})
 }

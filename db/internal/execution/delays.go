@@ -3,12 +3,13 @@ package execution
 import (
 	"context"
 	"fmt"
-	"slices"
 
 	"github.com/jackc/pgx/v5"
 
 	"countersign/approvals"
+	"countersign/db/internal/faults"
 	"countersign/db/internal/pg"
+	"countersign/internal/incident"
 )
 
 // noteDelay records that ticket $1 waits for the reason $2. It is no event, so a long outage does not grow the audit log.
@@ -24,18 +25,26 @@ const noteDelay = `INSERT INTO call_delays AS d (ticket_id, approved_at, epoch, 
 const currentDelays = ` FROM call_delays d WHERE (SELECT t.approved_at = d.approved_at AND t.epoch = d.epoch AND t.finished_at IS NULL
 	FROM tickets t WHERE t.id = d.ticket_id)`
 
-// noteFailure records that the upstream has failed for the waiting ticket $1. Unlike a delay, that outlasts an attempt.
-const noteFailure = `INSERT INTO call_failures (ticket_id, approved_at) SELECT id, approved_at FROM tickets WHERE id = $1 AND approved_at IS NOT NULL
-	ON CONFLICT (ticket_id, approved_at) DO UPDATE SET last_at = clock_timestamp()`
-
-// upstreamFailures are the delays for which the upstream or its credential is at fault.
-var upstreamFailures = []approvals.Delay{approvals.DelayUnreachable, approvals.DelayCredential, approvals.DelayTools, approvals.DelayBreaker}
+// delayCauses has the delays for which the upstream or its credential is at fault. A pause has no cause of its own,
+// because it follows a response.
+var delayCauses = map[approvals.Delay]incident.Cause{
+	approvals.DelayUnreachable: incident.Unreachable,
+	approvals.DelayCredential:  incident.NoCredential,
+	approvals.DelayTools:       incident.NoTools,
+	approvals.DelayBreaker:     incident.BreakerOpen,
+	approvals.DelayPaused:      "",
+	approvals.DelayRejected:    "",
+}
 
 // queueDelay queues the statements that record why a ticket waits.
 func queueDelay(queue func(sql string, args ...any) *pgx.QueuedQuery, id string, reason approvals.Delay) {
 	queue(noteDelay, id, reason)
-	if slices.Contains(upstreamFailures, reason) {
-		queue(noteFailure, id)
+	cause, byUpstream := delayCauses[reason]
+	if cause != "" {
+		faults.QueueUnsent(queue, id, cause)
+	}
+	if byUpstream {
+		faults.QueueWait(queue, id)
 	}
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"net/http"
 	"slices"
 	"time"
 
@@ -31,6 +32,8 @@ type Lane struct {
 	Probe, EndProbes bool
 	// order is the name of an [OrderLane].
 	order string
+	// unrejected means that the call which enters the lane has not had a 401.
+	unrejected bool
 }
 
 // Name identifies the lane, such as upstream/billing or caller/payroll-bot.
@@ -84,6 +87,9 @@ func enterLanes(ctx context.Context, tx *tickets.Tx, c *tickets.Change, lanes []
 	if err != nil {
 		return err
 	}
+	for i := range limits {
+		limits[i].unrejected = !slices.ContainsFunc(t.Attempts, func(a approvals.Attempt) bool { return a.Status() == http.StatusUnauthorized })
+	}
 	full, err := admit(ctx, tx, limits, func(l Lane, state health.State, now time.Time) (bool, error) {
 		if l.Pausable {
 			return yieldsAfterPause(ctx, tx, t, state, now)
@@ -121,7 +127,7 @@ func admit(ctx context.Context, tx pgx.Tx, lanes []Lane, yields yieldCheck) (*No
 	}
 	b := &pgx.Batch{}
 	for _, l := range lanes {
-		state := snapshot.health[l.Name()]
+		state := l.withSpareProbe(snapshot.health[l.Name()])
 		after, wait := state.Admit(snapshot.now, l.Limits)
 		reason := l.delay(state, wait, snapshot.now)
 		if l.Slots > 0 && snapshot.claimed(l) >= l.Slots {
@@ -135,7 +141,7 @@ func admit(ctx context.Context, tx pgx.Tx, lanes []Lane, yields yieldCheck) (*No
 				return &NoRoomError{Lane: l.Name(), Reason: reason}, err
 			}
 		}
-		if err := queueHealth(b, l, state, after); err != nil {
+		if err := queueHealth(b, l, snapshot.health[l.Name()], after); err != nil {
 			return nil, err
 		}
 	}

@@ -41,25 +41,35 @@ func yieldsAfterPause(ctx context.Context, tx pgx.Tx, t approvals.Ticket, state 
 	return yields, err
 }
 
+// limitedUntil is the end of the pause that the upstream has asked for, or NULL. Probes keep it apart from their own pause.
+const limitedUntil = `(health->>CASE WHEN health ? 'probe_every' THEN 'limited_until' ELSE 'paused_until' END)::timestamptz`
+
 // pause applies PauseFor, Probe and EndProbes. It never shortens a pause that the upstream asked for.
 func pause(ctx context.Context, tx pgx.Tx, lanes []Lane) error {
+	const set = `UPDATE upstream_lanes SET updated_at = clock_timestamp(), health = jsonb_strip_nulls(jsonb_build_object(`
+	const longer = `'paused_until', greatest(clock_timestamp() + $2::interval, ` + limitedUntil + `)`
 	for _, l := range lanes {
 		var err error
-		var probeEvery time.Duration
-		if l.Probe {
-			probeEvery = l.PauseFor
-		}
 		switch {
+		case l.PauseFor > 0 && l.Probe:
+			_, err = tx.Exec(ctx, set+longer+`, 'limited_until', `+limitedUntil+`, 'probe_every', $3::bigint,
+				'spare_probe', health ? 'spare_probe' OR NOT health ? 'probe_every' OR NULL)) WHERE name = $1`, l.Name(), l.PauseFor, int64(l.PauseFor))
 		case l.PauseFor > 0:
-			_, err = tx.Exec(ctx, `UPDATE upstream_lanes SET updated_at = clock_timestamp(), health = jsonb_strip_nulls(jsonb_build_object(
-				'paused_until', greatest(clock_timestamp() + $2::interval, CASE WHEN NOT health ? 'probe_every' THEN (health->>'paused_until')::timestamptz END),
-				'probe_every', nullif($3::bigint, 0))) WHERE name = $1`, l.Name(), l.PauseFor, int64(probeEvery))
+			_, err = tx.Exec(ctx, set+longer+`)) WHERE name = $1`, l.Name(), l.PauseFor)
 		case l.EndProbes:
-			_, err = tx.Exec(ctx, `UPDATE upstream_lanes SET updated_at = clock_timestamp(), health = '{}' WHERE name = $1 AND health ? 'probe_every'`, l.Name())
+			_, err = tx.Exec(ctx, set+`'paused_until', `+limitedUntil+`)) WHERE name = $1 AND health ? 'probe_every'`, l.Name())
 		}
 		if err != nil {
 			return fmt.Errorf("change the pause of %s: %w", l.Name(), err)
 		}
 	}
 	return nil
+}
+
+// withSpareProbe lets the first call that has not had a 401 probe at once. It shows whether the 401 concerned only one call.
+func (l Lane) withSpareProbe(state health.State) health.State {
+	if l.unrejected && state.SpareProbe {
+		state.PausedUntil, state.SpareProbe = state.LimitedUntil, false
+	}
+	return state
 }

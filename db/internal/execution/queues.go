@@ -119,7 +119,7 @@ func (s *Store) Lines(ctx context.Context) (out []Line, now time.Time, err error
 func (s *Store) ForgetWaiting(ctx context.Context) error {
 	const movedOn = `NOT EXISTS (SELECT FROM tickets t WHERE t.id = ticket_id AND t.state IN ('approved', 'executing'))`
 	_, err := s.pool.Exec(ctx, `WITH places AS (DELETE FROM call_order WHERE `+movedOn+`), delays AS (DELETE FROM call_delays WHERE `+movedOn+`),
-		failures AS (DELETE FROM call_failures WHERE `+movedOn+`)
+		reads AS (DELETE FROM unanswered_reads WHERE NOT EXISTS (SELECT FROM tickets t WHERE t.id = ticket_id AND t.state = 'outcome_unknown'))
 		DELETE FROM lane_waiting w USING tickets t
 		WHERE t.id = w.ticket_id AND (t.state NOT IN ('approved', 'executing') OR t.claimed_by IS NOT NULL)`)
 	return pg.Classify(err)

@@ -11,6 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/internal/auditlog"
+	"countersign/db/internal/faults"
 	"countersign/db/internal/pg"
 )
 
@@ -30,7 +31,7 @@ type storedStatus struct {
 	certificate  string // of this process's signing key, or "" if it has none yet
 	stops        stopState
 	newerConfigs []string // configurations that other processes have loaded and this one has not
-	rejections   []rejecting
+	faults       faults.Status
 }
 
 // statusInterval is how often the cached status is refreshed.
@@ -47,6 +48,9 @@ func (s *Store) statusLoop(ctx context.Context) {
 		if err := s.LookAtLog(ctx); err != nil && ctx.Err() == nil {
 			s.log.DebugContext(ctx, "cannot read the last checkpoint", slog.Any("error", err))
 		}
+		if err := s.flushSigns(ctx); err != nil && ctx.Err() == nil {
+			s.log.DebugContext(ctx, "cannot record the failures of upstreams", slog.Any("error", err))
+		}
 		select {
 		case <-ticker.C:
 		case <-ctx.Done():
@@ -56,7 +60,7 @@ func (s *Store) statusLoop(ctx context.Context) {
 }
 
 // LookAtLog refreshes the cached status now; a background loop does so every second. It reads the latest checkpoint,
-// the stops, newer configurations, the 401s, and the certificate of this process's key, which is needed to verify a receipt with
+// the stops, newer configurations, the failures of upstreams, and the certificate of this process's key, which is needed to verify a receipt with
 // the log's key.
 func (s *Store) LookAtLog(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
@@ -76,9 +80,6 @@ func (s *Store) LookAtLog(ctx context.Context) error {
 		p.unsureSince = before.unsureSince // a ticket that was created since cannot have been sent
 	}
 	s.status.Store(&p)
-	if err == nil {
-		err = s.forgetRejections(ctx, p.rejections)
-	}
 	if !slices.Equal(p.newerConfigs, before.newerConfigs) { // their tickets may be shown here before the next heartbeat
 		err = errors.Join(err, s.loadUpstreams(ctx))
 	}
@@ -87,10 +88,10 @@ func (s *Store) LookAtLog(ctx context.Context) error {
 
 func (s *Store) readStatus(ctx context.Context) (p storedStatus, err error) {
 	b := &pgx.Batch{}
-	b.Queue(`SELECT coalesce(c.note, ''), coalesce(c.size, 0), coalesce(k.certificate, ''), (SELECT json_agg(r) FROM (`+RejectionsSQL+`) r) FROM (SELECT) one
+	b.Queue(`SELECT coalesce(c.note, ''), coalesce(c.size, 0), coalesce(k.certificate, ''), `+faults.StatusColumns+` FROM (SELECT) one
 		LEFT JOIN audit_publications p ON p.sink = $1 LEFT JOIN audit_checkpoints c ON c.size = p.size
 		LEFT JOIN LATERAL (`+certificateOf+`$2`+newestCertificate+`) k ON true`, auditlog.Acknowledged, s.signer.ID()).QueryRow(func(row pgx.Row) error {
-		return row.Scan(&p.checkpoint, &p.size, &p.certificate, &p.rejections)
+		return row.Scan(&p.checkpoint, &p.size, &p.certificate, &p.faults.Active, &p.faults.Pending)
 	})
 	b.Queue(stopsSQL).QueryRow(func(row pgx.Row) (err error) {
 		p.stops, err = s.readStops(row)

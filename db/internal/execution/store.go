@@ -10,6 +10,7 @@ import (
 
 	"countersign/audit"
 	"countersign/db/internal/auditlog"
+	"countersign/db/internal/faults"
 	"countersign/db/internal/tickets"
 	"countersign/internal/postgres/durable"
 )
@@ -44,7 +45,7 @@ type Store struct {
 	upstreams    upstreamHistory
 	access       *accessLog
 	pending      pendingCache
-	responses    lastResponses
+	signs        *faults.Memory
 }
 
 // New returns a Store.
@@ -52,7 +53,7 @@ func New(c Config) *Store {
 	s := &Store{
 		pool: c.Pool, shared: c.Shared, tickets: c.Tickets, signer: c.Signer, signatures: c.Signatures, trusted: c.Trusted, log: c.Logger,
 		clock: newClock(c.Now), killSwitch: &killSwitch{trusted: c.Trusted, log: c.LogKey},
-		responses: lastResponses{at: make(map[string]time.Time)},
+		signs: faults.NewMemory(),
 	}
 	s.access = newAccessLog(s)
 	return s

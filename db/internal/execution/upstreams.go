@@ -64,7 +64,7 @@ func (s *Store) RecordUpstreams(ctx context.Context, upstreams []policy.Upstream
 		SELECT * FROM unnest($1::text[], $2::text[], $3::text[]) ORDER BY 1 ON CONFLICT DO NOTHING`, digests, names, settings)
 	b.Queue(`INSERT INTO upstream_addresses (digest, base_url, set_headers)
 		SELECT * FROM unnest($1::text[], $2::text[], $3::jsonb[]) ORDER BY 1 ON CONFLICT DO NOTHING`, digests, urls, headers)
-	if config := s.config.Load(); config != nil && len(s.currentStatus().rejections) > 0 {
+	if config := s.config.Load(); config != nil && len(s.currentStatus().faults.Active) > 0 {
 		b.Queue(forgetRemovedUpstreams, pg.List(names), *config, ProcessSeen)
 	}
 	err := s.pool.SendBatch(ctx, b).Close()

@@ -2,15 +2,19 @@
 package incidents
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/db/internal/execution"
+	"countersign/db/internal/faults"
 	"countersign/db/internal/pg"
 	"countersign/internal/incident"
+	"countersign/internal/postgres/riversql"
 )
 
 // Store reads and tracks incidents.
@@ -19,23 +23,15 @@ type Store struct{ pool *pgxpool.Pool }
 // New returns a Store.
 func New(pool *pgxpool.Pool) *Store { return &Store{pool: pool} }
 
-// Each of these selects the fields of [incident.Incident].
+// Each of these selects the first fields of [incident.Incident].
 const (
 	ofProcesses = `SELECT i.kind, i.subject, min(i.since), count(*), (array_agg(p.host ORDER BY i.since))[1]
 		FROM processes p, jsonb_to_recordset(p.incidents) AS i (kind text, subject text, since timestamptz)
 		WHERE p.seen_at > statement_timestamp() - $1::interval GROUP BY 1, 2`
 
-	rejecting          = ` FROM (` + execution.RejectionsSQL + `) r WHERE rejects`
-	credentialRejected = `SELECT '` + string(incident.CredentialRejected) + `', upstream, since, 0, ''` + rejecting
-
-	// No one tries a call under on_repeat while no request waits for it, so only a recent failure counts.
-	upstreamFailing = `SELECT '` + string(incident.UpstreamFailing) + `', w.upstream, min(f.first_at), count(*), min(f.ticket_id) COLLATE "default"
-		FROM call_failures f, LATERAL (
-			SELECT c.upstream, CASE WHEN c.plan ? 'on_repeat' THEN f.last_at ELSE statement_timestamp() END AS until
-			FROM tickets t JOIN calls c ON c.ticket_id = t.id
-			WHERE t.id = f.ticket_id AND t.approved_at = f.approved_at AND ` + pg.UnindexedState + ` IN ('approved', 'executing') OFFSET 0) w
-		WHERE w.until > statement_timestamp() - interval '5 minutes' AND w.upstream NOT IN (SELECT upstream` + rejecting + `)
-		GROUP BY 2 HAVING max(w.until) - min(f.first_at) >= interval '5 minutes'`
+	// These two hold while no process runs. A process reports the other stops.
+	restoreStop = `SELECT '` + string(incident.CallsStopped) + `', '` + incident.RestoreStop + `', coalesce(held_since, red_since), 0, '' FROM audit_status WHERE held`
+	halted      = `SELECT '` + string(incident.CallsHalted) + `', '', paused_at, 0, '' FROM (` + riversql.ExecutePausedAt + `) q`
 
 	// A person who has disabled an endpoint knows of it.
 	receiverFailing = `SELECT '` + string(incident.ReceiverFailing) + `', e.id COLLATE "default", e.failing_since, d.pending, e.caller
@@ -52,36 +48,59 @@ const (
 			AND (SELECT shredded_at IS NULL FROM tickets WHERE id = a.ticket_id) OFFSET 0) d
 		GROUP BY 2`
 
-	callsInDoubt = `SELECT '` + string(incident.CallsInDoubt) + `', c.upstream, min(t.finished_at), count(*), min(t.id) COLLATE "default" FROM (
-			(SELECT id, state, finished_at, result, problem, grant_state FROM tickets WHERE state = 'outcome_unknown' LIMIT 50000)
-			UNION ALL SELECT id, state, finished_at, result, problem, grant_state FROM tickets
-			WHERE state = 'failed' AND cardinality(tiers) > 0 AND finished_at > statement_timestamp() - interval '7 days'
-		) t, LATERAL (SELECT upstream, method FROM calls WHERE ticket_id = t.id OFFSET 0) c
-		WHERE CASE WHEN t.state = 'outcome_unknown' THEN true
-			WHEN t.problem->>'code' = 'resolved_as_failed' THEN false
-			WHEN ended_in_doubt(t.state, send_state(t.state, t.result, t.problem, t.grant_state, t.id), c.method, t.result, t.problem)
-			THEN ticket_finding(t.id) IS NULL END
-		GROUP BY 2`
-
-	listSQL = ofProcesses + ` UNION ALL ` + credentialRejected + ` UNION ALL ` + upstreamFailing + ` UNION ALL ` + receiverFailing +
-		` UNION ALL ` + callbacksGivenUp + ` UNION ALL ` + callsInDoubt + ` ORDER BY 3, 1, 2`
+	listSQL = ofProcesses + ` UNION ALL ` + restoreStop + ` UNION ALL ` + halted + ` UNION ALL ` + receiverFailing +
+		` UNION ALL ` + callbacksGivenUp + ` ORDER BY 3`
 )
 
 // Incidents lists what needs an operator now, oldest first. It reads only the database, so every process gets the same list.
-func (s *Store) Incidents(ctx context.Context) (list []incident.Incident, err error) {
+func (s *Store) Incidents(ctx context.Context) ([]incident.Incident, error) {
 	b := &pgx.Batch{}
-	queueList(b, &list)
+	found := queueList(b)
 	if err := s.pool.SendBatch(ctx, b).Close(); err != nil {
 		return nil, pg.Classify(fmt.Errorf("list incidents: %w", err))
 	}
-	return list, nil
+	return found.list(func(r incident.Record) bool { return r.Open }), nil
 }
 
-func queueList(b *pgx.Batch, list *[]incident.Incident) {
-	b.Queue(listSQL, execution.ProcessSeen).Query(func(rows pgx.Rows) (err error) {
-		*list, err = pgx.CollectRows(rows, pgx.RowToStructByPos[incident.Incident])
+// sources is what the list is made of.
+type sources struct {
+	upstreams faults.Records
+	others    []incident.Incident
+}
+
+// queueList queues the queries that fill the result.
+func queueList(b *pgx.Batch) *sources {
+	found := &sources{upstreams: faults.Records{}}
+	b.Queue(listSQL, execution.ProcessSeen).Query(func(rows pgx.Rows) error {
+		var i incident.Incident
+		_, err := pgx.ForEachRow(rows, []any{&i.Kind, &i.Subject, &i.Since, &i.Count, &i.Detail}, func() error {
+			if !slices.ContainsFunc(found.others, i.Same) {
+				found.others = append(found.others, i)
+			}
+			return nil
+		})
 		return err
 	})
+	b.Queue(callsInDoubt, incident.MaxDoubts).Query(func(rows pgx.Rows) (err error) {
+		found.others, err = pgx.AppendRows(found.others, rows, scanDoubts)
+		return err
+	})
+	faults.QueueRecords(b, found.upstreams)
+	return found
+}
+
+// list returns the incidents, oldest first. has says which upstreams have one.
+func (s *sources) list(has func(incident.Record) bool) []incident.Incident {
+	list := slices.Clone(s.others)
+	for _, r := range s.upstreams {
+		if has(r) {
+			list = append(list, r.Incident)
+		}
+	}
+	slices.SortFunc(list, func(a, b incident.Incident) int {
+		return cmp.Or(a.Since.Compare(b.Since), cmp.Compare(a.Kind, b.Kind), cmp.Compare(a.Subject, b.Subject))
+	})
+	return list
 }
 
 // ReportIncidents records the incidents that only one process knows of. They end with that process.

@@ -3,6 +3,7 @@ package describe
 import (
 	"slices"
 	"strings"
+	"time"
 	"unicode"
 
 	"countersign/approvals"
@@ -22,8 +23,8 @@ const (
 )
 
 // Warnings tells the approvers of an open ticket what is wrong around its call, or returns "". dir comes from
-// [approvals.Directory.At], and rejecting lists the upstreams that reject their credential. The text is not escaped.
-func Warnings(t approvals.Ticket, dir approvals.Directory, rejecting []string) string {
+// [approvals.Directory.At], and rejecting says since when some upstreams reject their credential. The text is not escaped.
+func Warnings(t approvals.Ticket, dir approvals.Directory, rejecting map[string]time.Time) string {
 	text := rejection(t, rejecting)
 	if t.State.Open() && dir.Ownerless(t.Caller) && !t.Plan.Personal() {
 		text += " " + Ownerless
@@ -34,22 +35,19 @@ func Warnings(t approvals.Ticket, dir approvals.Directory, rejecting []string) s
 	return strings.TrimSpace(text)
 }
 
-func rejection(t approvals.Ticket, rejecting []string) string {
+func rejection(t approvals.Ticket, rejecting map[string]time.Time) string {
 	upstreams := []string{t.Call.Upstream}
 	if t.Plan.Run != nil {
 		for _, cover := range t.Plan.Run.Covers {
 			upstreams = append(upstreams, cover.Upstreams...)
 		}
 	}
-	i := slices.IndexFunc(upstreams, func(name string) bool { return slices.Contains(rejecting, name) })
+	i := slices.IndexFunc(upstreams, func(name string) bool { return !rejecting[name].IsZero() })
 	if i < 0 || !t.State.Open() {
 		return ""
 	}
-	text := ShortLine(upstreams[i], 60) + " rejects Countersign's credential. Until an operator replaces it, "
-	if t.Plan.Run != nil {
-		return text + "the run's calls to it cannot succeed."
-	}
-	return text + "this call cannot succeed, even if it is approved."
+	seen := rejecting[upstreams[i]].UTC().Format("2006-01-02 15:04 UTC")
+	return ShortLine(upstreams[i], 60) + " rejected Countersign's credential on " + seen + ". No recovery has been seen since."
 }
 
 // CallWarnings returns the card's warnings about the call itself as plain sentences, which are not escaped.

@@ -13,6 +13,7 @@ import (
 // awsCredentialCodes are the errors with which AWS rejects an access key or a session token.
 var awsCredentialCodes = []string{
 	"ExpiredToken", "ExpiredTokenException", "InvalidAccessKeyId", "InvalidClientTokenId", "InvalidToken", "UnrecognizedClientException",
+	"RequestExpired", // EC2's word for an expired session token
 }
 
 // MayRejectCredential reports whether an API uses a status other than 401 for a bad credential, as well as for other errors.
@@ -20,11 +21,9 @@ func MayRejectCredential(preset string, status int) bool {
 	return preset == "aws" && (status == http.StatusBadRequest || status == http.StatusForbidden)
 }
 
-// RejectsCredential reads a response for which [MayRejectCredential] holds. known is false if it has no error code, as
-// after a HEAD.
-func RejectsCredential(r approvals.Result) (rejects, known bool) {
-	codes := awsErrorCodes(r)
-	return slices.ContainsFunc(codes, func(code string) bool { return slices.Contains(awsCredentialCodes, code) }), len(codes) > 0
+// RejectsCredential reads a response for which [MayRejectCredential] holds.
+func RejectsCredential(r approvals.Result) bool {
+	return slices.ContainsFunc(awsErrorCodes(r), func(code string) bool { return slices.Contains(awsCredentialCodes, code) })
 }
 
 // awsErrorCodes looks for an error code in each place where one of AWS's protocols puts it.

@@ -98,3 +98,12 @@ func responseHeader(r approvals.Result, name string) string {
 	}
 	return ""
 }
+
+// DescribeThrottling says what a response for which [API.Throttled] holds has reported. AWS's SDKs count
+// LimitExceededException as throttling, but it often means a fixed quota.
+func DescribeThrottling(r approvals.Result) string {
+	if slices.Contains(awsErrorCodes(r), "LimitExceededException") {
+		return "LimitExceededException, which often means a fixed quota"
+	}
+	return "a rate limit"
+}

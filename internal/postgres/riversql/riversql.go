@@ -57,7 +57,9 @@ const (
 	// EnsureQueue creates queue $1, so that it can be paused before any worker has started.
 	EnsureQueue = `INSERT INTO river_queue (name, updated_at) VALUES ($1, now()) ON CONFLICT DO NOTHING`
 	// ExecutePaused is a condition. A transaction that evaluates it keeps a lock on QueueTable until it ends.
-	ExecutePaused = `EXISTS (SELECT FROM river_queue WHERE name = 'execute' AND paused_at IS NOT NULL)`
+	ExecutePaused = `EXISTS (` + ExecutePausedAt + `)`
+	// ExecutePausedAt selects since when that queue is paused, or no row.
+	ExecutePausedAt = `SELECT paused_at FROM river_queue WHERE name = 'execute' AND paused_at IS NOT NULL`
 	// QueueTable is the table of queues.
 	QueueTable = "river_queue"
 )

@@ -1,6 +1,7 @@
 package render
 
 import (
+	"cmp"
 	"strings"
 
 	slackgo "github.com/slack-go/slack"
@@ -11,15 +12,25 @@ import (
 
 // The messages for the alert channel hold no part of a call, because its members need not be approvers.
 
-// IncidentBegan renders the beginning of an incident.
+// IncidentBegan renders the beginning of an incident, or what has been added to it.
 func IncidentBegan(i incident.Incident) Message {
-	words := i.Words()
-	return alert("Incident", words.What, "Since "+date(i.Since)+". "+words.Runbook+" has more.", "To do: "+words.Do+".")
+	words, title := i.Words(), "Incident"
+	if i.Grown {
+		title = "Incident update"
+	}
+	more := []string{"To do: " + words.Do + "."}
+	if tickets := i.NewDoubts(); tickets != "" {
+		more = append(more, "New in doubt: "+tickets+".")
+	}
+	return alert(title, words.What, "Since "+date(i.Since)+". "+words.Runbook+" has more.", more...)
 }
 
 // IncidentEnded renders the end of an incident. It stands alone, because Slack may not have heard of the beginning.
 func IncidentEnded(i incident.Tracked) Message {
-	return alert("Incident ended", i.Words().Ended, "It lasted from "+date(i.Since)+" to "+date(i.MissingSince)+".")
+	if i.Unrecovered() {
+		return alert("Incident closed", i.Words().Ended, "It began "+date(i.Since)+".")
+	}
+	return alert("Incident ended", i.Words().Ended, "It lasted from "+date(i.Since)+" to "+date(cmp.Or(i.RecoveredAt, i.MissingSince))+".")
 }
 
 // ScheduledFailure renders the end of a scheduled call that did not succeed, and whose requesters cannot be told.

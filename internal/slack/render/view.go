@@ -85,13 +85,13 @@ type View struct {
 	replaced  *approvals.Ticket
 	// runFailures and rejecting are set by [WithRunFailures] and [WithRejecting].
 	runFailures string
-	rejecting   []string
+	rejecting   map[string]time.Time
 	// form is set by [WithForm]. The words about the ticket then assume no knowledge of HTTP or of the rules.
 	form *FormView
 }
 
 // WithRejecting returns a view whose open card warns if its upstream is one of those that reject their credential.
-func WithRejecting(v View, upstreams []string) View {
+func WithRejecting(v View, upstreams map[string]time.Time) View {
 	v.rejecting = upstreams
 	return v
 }

@@ -211,3 +211,11 @@ func parsed(address string) *url.URL {
 	}
 	return u
 }
+
+// Identity returns texts that differ if two authenticators of an upstream have different secrets. They are secret too.
+func Identity(a *policy.Auth, auth egress.Authenticator) []string {
+	if t, fetched := auth.(*token); fetched {
+		return []string{t.fetched.String()}
+	}
+	return secretValues(a)
+}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -29,7 +30,7 @@ func TestE2EEachIncidentIsAnnouncedOnceAndEnds(t *testing.T) {
 		waiting, paths = append(waiting, i.approved("vault", fmt.Sprint(n), nil)), append(paths, fmt.Sprintf("/%s/%d", canary, n))
 		i.awaitTicket(waiting[n], `"reason":"credential_rejected"`)
 	}
-	i.awaitMessage(cards, "undecided.*vault rejects Countersign's credential", 1)
+	i.awaitMessage(cards, "undecided.*vault rejected Countersign's credential on 20.* UTC. No recovery has been seen since", 1)
 
 	// An upstream is down, and so is the receiver. One call gets no response, and one a 502.
 	stuck := i.approved("offline", "stuck", nil)
@@ -44,17 +45,19 @@ func TestE2EEachIncidentIsAnnouncedOnceAndEnds(t *testing.T) {
 	i.awaitRows(`UPDATE callback_endpoints SET failing_since = failing_since - interval '10 minutes', health = health || jsonb_build_object(
 		'open_until', now() + interval '14 minutes', 'trips', 7) WHERE health ? 'open_until'`)
 	lost := i.approved("billing", "lost", fields{"body": fields{"respond": respondNever}})
+	i.awaitTicket(lost, `"state":"outcome_unknown"`)
+	i.awaitTicket(i.approved("billing", "fine", nil), `"state":"succeeded"`)
 	doubtful := i.approved("billing", "doubtful", fields{"body": fields{"respond": respondBadGateway}})
 	i.awaitTicket(i.approved("billing", "refused", fields{"body": fields{"respond": respondError}}), `"state":"failed"`)
-	i.awaitTicket(lost, `"state":"outcome_unknown"`)
 	i.awaitTicket(doubtful, `"state":"failed"`)
 
 	// An emergency rule has a typo.
 	i.writeFile("countersign.yaml", i.config+"---\nrules: [{name: "+canary+", match: {upstream: billing}, actoin: deny}]\n")
 
-	i.awaitIncidents(incident.ConfigRejected, incident.CredentialRejected, incident.UpstreamFailing, incident.ReceiverFailing, incident.CallbacksGivenUp, incident.CallsInDoubt)
+	kinds := []incident.Kind{incident.ConfigRejected, incident.CredentialRejected, incident.UpstreamFailing, incident.ReceiverFailing, incident.CallbacksGivenUp, incident.CallsInDoubt}
+	i.awaitIncidents(kinds...)
 	i.requireAlerts("ConfigurationRejected", "CredentialRejected", "UpstreamFailing", "ReceiverFailing", "CallbacksGivenUp", "OutcomeUnknown")
-	i.awaitMessage(alertChannel, "To do: ", 6)
+	i.awaitMessage(alertChannel, "(?i)^Incident\n", 6)
 
 	// The remedies of the runbook.
 	i.writeFile("countersign.yaml", i.config)
@@ -80,7 +83,7 @@ func TestE2EEachIncidentIsAnnouncedOnceAndEnds(t *testing.T) {
 	require.Less(t, len(refused), len(paths), "one call at a time probes")
 	i.awaitIncidents()
 	i.requireAlerts()
-	i.awaitMessage(cards, "rejects Countersign's credential", 0)
+	i.awaitMessage(cards, "rejected Countersign's credential", 0)
 	i.awaitMessage(alertChannel, "Incident ended", 6)
 
 	// Slack hears of its own token only afterwards.
@@ -93,9 +96,9 @@ func TestE2EEachIncidentIsAnnouncedOnceAndEnds(t *testing.T) {
 	i.awaitMessage(alertChannel, "Incident ended.*Slack no longer refuses slack.bot_token", 1)
 	i.awaitIncidents()
 
-	require.Len(t, i.said(alertChannel), 13)
+	i.awaitMessage(alertChannel, "(?i)^Incident( ended)?\n", 13)
 	require.NotContains(t, fmt.Sprint(i.said(alertChannel)), canary)
-	for _, kind := range incident.Kinds() {
+	for _, kind := range slices.Concat(kinds, []incident.Kind{incident.SlackToken}) {
 		for _, moment := range []string{"began", "ended"} {
 			require.Equal(t, 1, strings.Count(i.lines.String(), fmt.Sprintf(`level=WARN msg="an incident %s" kind=%s`, moment, kind)), "%s %s", kind, moment)
 		}
@@ -121,7 +124,7 @@ func TestE2EAllowedCallsNeedTwoPathsForAnIncident(t *testing.T) {
 	i.awaitIncidents()
 	i.api.rotate("the-first-token")
 	read("a", 3, "succeeded")
-	i.awaitRows(`SELECT WHERE NOT EXISTS (SELECT FROM upstream_rejections)`)
+	i.awaitRows(`SELECT WHERE NOT EXISTS (SELECT FROM upstream_faults WHERE active)`)
 	i.api.rotate("another")
 	read("b", 4, "failed")
 	i.awaitIncidents()
@@ -152,8 +155,9 @@ func TestE2EScheduledCallWaitsAndItsFailureIsTold(t *testing.T) {
 	i.startOffline()
 	i.awaitTicket(late, `"state":"succeeded"`)
 	require.Len(t, i.said(i.w.slack.DM(owner)), 1)
-	require.Len(t, i.said(alertChannel), 1)
-	require.NotContains(t, i.said(alertChannel)[0], canary)
+	i.awaitMessage(alertChannel, "^A scheduled call", 1)
+	i.awaitMessage(alertChannel, "(?i)^Incident\nupstream offline fails.*could not be reached", 1)
+	require.NotContains(t, fmt.Sprint(i.said(alertChannel)), canary)
 	i.eventually(func(c *assert.CollectT) {
 		seen, err := i.w.slack.Slash(t.Context(), owner, i.team.channel(0), "/approvals", "mine")
 		require.NoError(c, err)

@@ -9,6 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/incident"
 	"countersign/policy"
 )
 
@@ -41,7 +42,7 @@ func (s *Service) runHeartbeat(ctx context.Context) {
 			before := hold
 			hold = s.Store.Hold()
 			restored := hold != before && hold == approvals.HoldLog // that ends the lost time of the history
-			if !restored && slices.Equal(s.ownIncidents(), s.reported) {
+			if !restored && slices.EqualFunc(s.ownIncidents(), s.reported, incident.Incident.Same) {
 				continue
 			}
 		}
@@ -101,6 +102,7 @@ func (s *Service) heartbeat(ctx context.Context, starting bool) {
 	s.recordUpstreams(ctx, s.config.snapshot())
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
+	s.checkSwitch(ctx)
 	s.reported = s.ownIncidents()
 	err := s.reportProcess(ctx, starting)
 	if err == nil {

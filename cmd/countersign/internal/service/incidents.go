@@ -1,13 +1,17 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"time"
 
+	"countersign/approvals"
 	"countersign/internal/incident"
 	"countersign/internal/slack/webapi"
+	"countersign/policy"
 )
 
 // How often a process tests Slack's token. Without that, an idle one would learn neither of a revocation nor of its end.
@@ -15,6 +19,52 @@ const (
 	tokenCheckInterval   = time.Minute
 	refusedCheckInterval = 10 * time.Second
 )
+
+const (
+	// signerPatience is how long calls may wait for the signer's first check. That normally takes seconds.
+	signerPatience = 30 * time.Second
+	// rulesInterval is how often the rules are checked while the directory is unchanged, because absences begin and end.
+	rulesInterval = 10 * time.Second
+)
+
+// processFaults is the state behind [Service.ownIncidents]. A reload sets the atomic fields, and the heartbeat the others.
+type processFaults struct {
+	keysetRejected, secretsRejected atomic.Bool
+
+	// switchChanged means that the kill switch stops calls although their queue is not paused, which the list cannot see.
+	switchChanged bool
+	unseenSince   time.Time
+	// rules were unsatisfiable under checked at checkedAt.
+	rules     []string
+	checked   *policy.Config
+	checkedAt time.Time
+}
+
+func (f *processFaults) signerLate(hold approvals.Hold, now time.Time) bool {
+	if hold != approvals.HoldUnseen {
+		f.unseenSince = time.Time{}
+		return false
+	}
+	f.unseenSince = cmp.Or(f.unseenSince, now)
+	return now.Sub(f.unseenSince) >= signerPatience
+}
+
+func (f *processFaults) unsatisfiable(config *policy.Config, now time.Time) []string {
+	if config != f.checked || now.Sub(f.checkedAt) >= rulesInterval {
+		f.rules = config.Unsatisfiable(now)
+		f.checked, f.checkedAt = config, now
+	}
+	return f.rules
+}
+
+// checkSwitch sets switchChanged. After an error, it keeps its value.
+func (s *Service) checkSwitch(ctx context.Context) {
+	if s.Store.Hold() != approvals.HoldHalted {
+		s.faults.switchChanged = false
+	} else if state, err := s.Store.Switch(ctx); err == nil {
+		s.faults.switchChanged = !state.Queue && state.Forbids() != nil
+	}
+}
 
 // ownIncidents returns the incidents that only this process knows of. Those that it has reported keep their time.
 func (s *Service) ownIncidents() (own []incident.Incident) {
@@ -29,6 +79,13 @@ func (s *Service) ownIncidents() (own []incident.Incident) {
 		own = append(own, i)
 	}
 	add(s.config.rejected.Load(), incident.ConfigRejected, "")
+	add(s.faults.keysetRejected.Load(), incident.ConfigRejected, incident.Keyset)
+	add(s.faults.secretsRejected.Load(), incident.ConfigRejected, incident.SigningSecrets)
+	add(s.faults.signerLate(s.Store.Hold(), s.Store.Now()), incident.CallsStopped, incident.LogUnseen)
+	add(s.faults.switchChanged, incident.CallsStopped, incident.KillSwitch)
+	for _, rule := range s.faults.unsatisfiable(s.people.Known(), s.Store.Now()) {
+		add(true, incident.RuleUnsatisfiable, rule)
+	}
 	if s.slack != nil {
 		add(webapi.TokenRefused(s.slack.client), incident.SlackToken, incident.BotToken)
 		add(s.slack.socket != nil && s.slack.socket.Open() == 0 && needsOperator(s.slack.socket.Problem()), incident.SlackToken, incident.AppToken)

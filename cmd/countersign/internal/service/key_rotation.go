@@ -30,6 +30,7 @@ func (s *Service) reloadKeyset(ctx context.Context, config *policy.Config) {
 		defer cancel()
 		changed, err = s.Store.TakeKeys(bounded, next)
 	}
+	s.faults.keysetRejected.Store(err != nil)
 	switch {
 	case err != nil:
 		s.cfg.Log.ErrorContext(ctx, "new keyset rejected; the old one stays in effect", slog.Any("error", err))

@@ -90,6 +90,7 @@ type Service struct {
 	heartbeatDue chan struct{}
 	// reported are the incidents in the last heartbeat.
 	reported []incident.Incident
+	faults   processFaults
 	cleanups []func()
 }
 
@@ -169,7 +170,7 @@ func New(ctx context.Context, c Config) (_ *Service, err error) {
 // reloaded applies a new configuration to the running components.
 func (s *Service) reloaded(after *policy.Config, changes history.Summary) {
 	if s.slack != nil {
-		s.slack.reloaded(context.Background(), after.Slack)
+		s.faults.secretsRejected.Store(!s.slack.reloaded(context.Background(), after.Slack))
 	}
 	s.recheckTickets()
 	s.people.PolicyChanged()

@@ -145,14 +145,16 @@ func signingSecrets(c policy.Slack) (out []wire.Secret) {
 	return out
 }
 
-// reloaded applies changed signing secrets.
-func (c *slackApp) reloaded(ctx context.Context, config policy.Slack) {
+// reloaded applies changed signing secrets. It reports whether they are valid.
+func (c *slackApp) reloaded(ctx context.Context, config policy.Slack) (ok bool) {
 	if c.verifier == nil {
-		return
+		return true
 	}
-	if err := c.verifier.Rotate(signingSecrets(config)); err != nil {
+	err := c.verifier.Rotate(signingSecrets(config))
+	if err != nil {
 		c.log.ErrorContext(ctx, "new Slack signing secrets rejected; the old ones stay in effect", slog.Any("error", err))
 	}
+	return err == nil
 }
 
 // httpHandler returns the handler for Slack's HTTP requests, or nil in Socket Mode.

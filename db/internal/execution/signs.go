@@ -1,0 +1,72 @@
+package execution
+
+import (
+	"context"
+	"maps"
+	"net/http"
+	"slices"
+	"time"
+
+	"countersign/db/internal/pg"
+	"countersign/internal/incident"
+)
+
+// NoteSign remembers what an attempt has shown about its upstream. It does not query the database. The sign of an approved
+// call goes to [Store.EndAttempt] instead.
+func (s *Store) NoteSign(sign incident.Sign) { s.signs.Note(sign) }
+
+// flushSigns applies the signs of this process, and those that tickets have committed.
+func (s *Store) flushSigns(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
+	defer cancel()
+	return s.signs.Flush(ctx, s.pool, s.currentStatus().faults, s.Now())
+}
+
+// Rejection is a call that an upstream has answered with 401.
+type Rejection struct {
+	Upstream, Path string
+	// Conclusive means that this response is enough to show that the credential is at fault. Otherwise it takes two paths.
+	Conclusive bool
+	// At is when the call began, by [Store.Now].
+	At time.Time
+}
+
+// NoteResponse is [Store.NoteSign] for a response that is no failure, to a call that began at the given time.
+func (s *Store) NoteResponse(upstream string, at time.Time) {
+	s.NoteSign(incident.Sign{Upstream: upstream, Began: at, At: at})
+}
+
+// NoteRejection is [Store.NoteSign] for a 401. It writes the sign at once.
+func (s *Store) NoteRejection(ctx context.Context, r Rejection) error {
+	s.NoteSign(incident.Sign{
+		Upstream: r.Upstream, Began: r.At, At: r.At, Path: incident.PathOf(http.MethodGet, r.Path),
+		Cause: incident.Rejected, Status: http.StatusUnauthorized, Conclusive: r.Conclusive,
+	})
+	return s.flushSigns(ctx)
+}
+
+// forgetRemovedUpstreams deletes the records of the upstreams that are not in $1, unless a process has another configuration
+// than $2.
+const forgetRemovedUpstreams = `DELETE FROM upstream_faults WHERE upstream <> ALL ($1::text[])
+	AND NOT EXISTS (SELECT FROM processes WHERE config <> $2 AND seen_at > clock_timestamp() - $3::interval)`
+
+// RejectedSince has the upstreams that reject their credential, with the time of the first rejection. The value is cached
+// for up to a second.
+func (s *Store) RejectedSince() map[string]time.Time {
+	since := make(map[string]time.Time)
+	for name, r := range s.currentStatus().faults.Active {
+		if r.Open && r.Incident.Kind == incident.CredentialRejected {
+			since[name] = r.Incident.RejectedAt
+		}
+	}
+	return since
+}
+
+// Rejecting lists the upstreams of [Store.RejectedSince], sorted.
+func (s *Store) Rejecting() []string { return slices.Sorted(maps.Keys(s.RejectedSince())) }
+
+// OpenAt lists up to n open tickets whose cards depend on these upstreams, oldest first. They include the runs.
+func (s *Store) OpenAt(ctx context.Context, upstreams []string, n int) ([]string, error) {
+	return pg.QueryIDs(ctx, s.pool, `SELECT t.id FROM tickets t JOIN calls c ON c.ticket_id = t.id
+		WHERE t.state IN ('pending', 'needs_info') AND (c.upstream = ANY($1) OR `+isRun+`) ORDER BY t.id LIMIT $2`, upstreams, n)
+}

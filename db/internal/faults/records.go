@@ -1,0 +1,138 @@
+// Package faults stores what is known about the failures of each upstream. [incident.Record] decides what it means.
+//
+// An approved call commits its sign with its ticket, so the signs of all processes have one order. The signs of other calls
+// are many, and matter less: a process keeps them in a [Memory]. Each second, a process applies both to the records.
+package faults
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"countersign/db/internal/pg"
+	"countersign/internal/incident"
+	"countersign/internal/postgres/durable"
+)
+
+// Records has the record of each upstream that has ever failed.
+type Records map[string]incident.Record
+
+// Status is what a process reads every second.
+type Status struct {
+	// Active has the records that a success would change. Pending means that committed signs wait to be applied.
+	Active  Records
+	Pending bool
+}
+
+// StatusColumns selects the fields of a [Status].
+const StatusColumns = `(SELECT jsonb_object_agg(upstream, data) FROM upstream_faults WHERE active), EXISTS (SELECT FROM upstream_signs)`
+
+// QueueSign queues the statement that stores the sign of an approved call. It stores a sign that is no failure only after
+// a failure, so a healthy upstream costs no write.
+func QueueSign(queue func(sql string, args ...any) *pgx.QueuedQuery, s incident.Sign) {
+	queue(`INSERT INTO upstream_signs (upstream, at, data) SELECT $1, $2, $3 WHERE $4
+		OR EXISTS (SELECT FROM upstream_faults WHERE upstream = $1 AND active) OR EXISTS (SELECT FROM upstream_signs WHERE upstream = $1 AND data ? 'cause')`,
+		s.Upstream, s.At, pg.MustJSON(s), s.Cause != "")
+}
+
+// recordsSQL takes what is older than a day for announced, because the table incidents does not keep its rows for ever.
+const recordsSQL = `SELECT f.upstream, f.data, coalesce(i.announced, false), greatest(i.last_end, now() - interval '1 day') FROM upstream_faults f, LATERAL (
+	SELECT bool_or(ended_at IS NULL) AS announced, max(ended_at) AS last_end FROM incidents
+	WHERE subject = f.upstream AND kind IN ('` + string(incident.UpstreamFailing) + `', '` + string(incident.CredentialRejected) + `')) i`
+
+// QueueRecords queues the query that fills records.
+func QueueRecords(b *pgx.Batch, records Records) {
+	b.Queue(recordsSQL).Query(func(rows pgx.Rows) error {
+		for rows.Next() {
+			var r incident.Record
+			var name string
+			var announced bool
+			var lastEnd time.Time
+			if err := rows.Scan(&name, &r, &announced, &lastEnd); err != nil {
+				return err
+			}
+			r.Upstream, r.Announced = name, announced
+			r.LastEnd = lastEnd
+			records[name] = r
+		}
+		return rows.Err()
+	})
+}
+
+// takeSigns deletes and returns the oldest signs. The limit bounds the work after an outage with a long queue.
+const takeSigns = `DELETE FROM upstream_signs WHERE id IN (SELECT id FROM upstream_signs ORDER BY at LIMIT 10000) RETURNING upstream, at, data`
+
+func scanSign(row pgx.CollectableRow) (s incident.Sign, err error) {
+	var upstream string
+	var at time.Time
+	err = row.Scan(&upstream, &at, &s)
+	s.Upstream, s.At = upstream, at
+	return s, err
+}
+
+// update applies the committed signs and those of this process to the records, then calls more, and stores what has changed.
+// more may be nil.
+func update(ctx context.Context, pool *pgxpool.Pool, own []incident.Sign, more func(context.Context, pgx.Tx, Records, time.Time) error) error {
+	ctx = durable.Unconfirmed(ctx) // a failover loses the taking of the signs with their effect
+	err := pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
+		var signs []incident.Sign
+		var now time.Time
+		before, b := Records{}, &pgx.Batch{}
+		b.Queue(`SELECT pg_advisory_xact_lock(hashtextextended('faults', 0))`)
+		QueueRecords(b, before)
+		b.Queue(takeSigns).Query(func(rows pgx.Rows) (err error) {
+			signs, err = pgx.CollectRows(rows, scanSign)
+			return err
+		})
+		b.Queue(`SELECT clock_timestamp()`).QueryRow(func(row pgx.Row) error { return row.Scan(&now) })
+		if err := tx.SendBatch(ctx, b).Close(); err != nil {
+			return err
+		}
+		after := before.after(append(signs, own...), now)
+		if more != nil {
+			if err := more(ctx, tx, after, now); err != nil {
+				return err
+			}
+		}
+		b = &pgx.Batch{}
+		for _, name := range after.changedSince(before) {
+			b.Queue(`INSERT INTO upstream_faults (upstream, active, data) VALUES ($1, $2, $3)
+				ON CONFLICT (upstream) DO UPDATE SET active = excluded.active, data = excluded.data`, name, after[name].Active(), pg.MustJSON(after[name]))
+		}
+		return tx.SendBatch(ctx, b).Close()
+	})
+	if err != nil {
+		return pg.Classify(fmt.Errorf("record the failures of upstreams: %w", err))
+	}
+	return nil
+}
+
+// after returns a copy with the signs applied, oldest first.
+func (records Records) after(signs []incident.Sign, now time.Time) Records {
+	out := Records{}
+	maps.Copy(out, records)
+	slices.SortStableFunc(signs, func(a, b incident.Sign) int { return a.At.Compare(b.At) })
+	for _, s := range signs {
+		r := out[s.Upstream]
+		r.Upstream = s.Upstream
+		out[s.Upstream] = r.After(s)
+	}
+	for name, r := range out {
+		out[name] = r.At(now)
+	}
+	return out
+}
+
+func (records Records) changedSince(before Records) (names []string) {
+	for name, r := range records {
+		if pg.MustJSON(r) != pg.MustJSON(before[name]) {
+			names = append(names, name)
+		}
+	}
+	return names
+}

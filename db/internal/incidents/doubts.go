@@ -1,0 +1,46 @@
+package incidents
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+
+	"countersign/db/internal/pg"
+	"countersign/internal/incident"
+)
+
+// inDoubt selects the unknown outcomes, and the approved calls of the last week that failed, may have taken effect and
+// are not resolved. An allowed read is harmless: it changed nothing, whatever became of it.
+const inDoubt = `(SELECT t.id, t.finished_at, c.upstream, c.allowed AND (c.method IN ('GET', 'HEAD', 'OPTIONS')
+		OR EXISTS (SELECT FROM unanswered_reads WHERE ticket_id = t.id)) AS harmless FROM (
+		(SELECT id, state, finished_at, result, problem, grant_state, tiers FROM tickets WHERE state = 'outcome_unknown' ORDER BY finished_at DESC LIMIT 50000)
+		UNION ALL SELECT id, state, finished_at, result, problem, grant_state, tiers FROM tickets
+		WHERE state = 'failed' AND cardinality(tiers) > 0 AND finished_at > statement_timestamp() - interval '7 days'
+	) t, LATERAL (SELECT upstream, method, plan->>'action' = 'allow' AND cardinality(t.tiers) = 0 AS allowed FROM calls WHERE ticket_id = t.id OFFSET 0) c
+	WHERE CASE WHEN t.state = 'outcome_unknown' THEN true
+		WHEN t.problem->>'code' = 'resolved_as_failed' THEN false
+		WHEN ended_in_doubt(t.state, send_state(t.state, t.result, t.problem, t.grant_state, t.id), c.method, t.result, t.problem)
+		THEN ticket_finding(t.id) IS NULL END) d`
+
+// callsInDoubt selects one incident for each upstream, with its latest $1 calls.
+const callsInDoubt = `SELECT upstream, min(finished_at), count(*), min(id) COLLATE "default", max(finished_at),
+		jsonb_agg(jsonb_build_object('ticket', id, 'at', finished_at) ORDER BY finished_at) FILTER (WHERE place <= $1)
+	FROM (SELECT *, row_number() OVER (PARTITION BY upstream ORDER BY finished_at DESC) AS place FROM ` + inDoubt + ` WHERE NOT harmless) numbered
+	GROUP BY upstream`
+
+func scanDoubts(row pgx.CollectableRow) (incident.Incident, error) {
+	i := incident.Incident{Kind: incident.CallsInDoubt}
+	err := row.Scan(&i.Subject, &i.Since, &i.Count, &i.Detail, &i.LastAt, &i.Doubts)
+	return i, err
+}
+
+// CallsInDoubt counts the tickets that wait for an operator's resolution, and lists up to n of them, newest first. Allowed
+// reads come last, because they raise no incident.
+func (s *Store) CallsInDoubt(ctx context.Context, n int) (ids []string, count int64, err error) {
+	err = s.pool.QueryRow(ctx, `SELECT (array_agg(id ORDER BY harmless, finished_at DESC, id))[:$1], count(*) FROM `+inDoubt, n).Scan(&ids, &count)
+	if err != nil {
+		return nil, 0, pg.Classify(fmt.Errorf("list the calls in doubt: %w", err))
+	}
+	return ids, count, nil
+}

@@ -1,0 +1,36 @@
+package execute
+
+import (
+	"net/http"
+	"slices"
+
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/internal/incident"
+	"countersign/internal/upstream"
+)
+
+// ownRejection reports whether a 401 concerns only this call: it has had one before, and the same credential has worked since.
+func (x *execution) ownRejection(got upstream.Result) bool {
+	first := slices.IndexFunc(x.earlier, func(a approvals.Attempt) bool { return a.Status() == http.StatusUnauthorized })
+	return got.Status == http.StatusUnauthorized && first >= 0 && x.e.Sender.Accepts(&x.call, x.earlier[first].EndedAt)
+}
+
+// evidence returns what the attempt has shown besides its outcome.
+func (x *execution) evidence(o approvals.Outcome) db.Evidence {
+	e := db.Evidence{Health: x.got.Health}
+	e.AllowedRead = o.Kind == approvals.Unknown && x.ticket.Plan.Action == approvals.ActionAllow && x.config.Reads(x.ticket.Call)
+	if x.got.Sign == nil || !x.call.Approved {
+		return e
+	}
+	sign := *x.got.Sign
+	sign.Approved, sign.Success = true, o.Success
+	switch {
+	case o.RateLimited, o.Throttled:
+		sign.Cause = incident.RateLimited
+	case o.Success, o.Final && sign.Cause == incident.Rejected:
+		sign.Cause = ""
+	}
+	e.Sign = &sign
+	return e
+}

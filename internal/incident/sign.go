@@ -1,0 +1,62 @@
+package incident
+
+import (
+	"crypto/sha256"
+	"encoding/hex"
+	"time"
+)
+
+// Cause is the way in which an upstream has failed a call.
+type Cause string
+
+// The causes.
+const (
+	Rejected     Cause = "credential_rejected"
+	Forbidden    Cause = "forbidden"
+	RateLimited  Cause = "rate_limited"
+	ServerError  Cause = "server_error"
+	NoResponse   Cause = "no_response"
+	Unreachable  Cause = "unreachable"
+	NoCredential Cause = "credential_unavailable" //nolint:gosec // no secret
+	NoTools      Cause = "tools_unlisted"
+	ToolChanged  Cause = "tool_changed"
+	BreakerOpen  Cause = "breaker_open"
+)
+
+// class returns one cause for all that an outage can have.
+func (c Cause) class() Cause {
+	switch c {
+	case ServerError, NoResponse, NoTools, BreakerOpen:
+		return Unreachable
+	default:
+		return c
+	}
+}
+
+// Sign is what one attempt has shown about its upstream. Without Success and Cause, it is an ordinary response such as a 404.
+type Sign struct {
+	Upstream string `json:"-"`
+	// Began is when the attempt began, and At is when it ended.
+	Began time.Time `json:"began,omitzero"`
+	At    time.Time `json:"-"`
+	// Path comes from [PathOf]. It is "" if the call did not leave.
+	Path    string `json:"path,omitempty"`
+	Success bool   `json:"success,omitempty"`
+	Cause   Cause  `json:"cause,omitempty"`
+	// Status is that of the response, or zero.
+	Status int `json:"status,omitempty"`
+	// Approved means that people approved the call, or that it is scheduled. Ticket is then its ID.
+	Approved bool   `json:"approved,omitempty"`
+	Ticket   string `json:"ticket,omitempty"`
+	// Conclusive means that a rejection of another call shows by itself that the credential is at fault.
+	Conclusive bool `json:"conclusive,omitempty"`
+	// Ended means that the ticket has ended. Unsent means that the attempt did not leave.
+	Ended  bool `json:"ended,omitempty"`
+	Unsent bool `json:"unsent,omitempty"`
+}
+
+// PathOf returns a digest of a call's path. It includes the method, because an upstream can serve reads while writes fail.
+func PathOf(method, path string) string {
+	sum := sha256.Sum256([]byte(method + " " + path))
+	return hex.EncodeToString(sum[:12])
+}

@@ -1,0 +1,253 @@
+package incident
+
+import (
+	"cmp"
+	"maps"
+	"slices"
+	"time"
+)
+
+const (
+	// failuresInARow is how many approved calls must end with a failure to begin an incident.
+	failuresInARow = 3
+	// StuckAfter is how long an approved call may wait for an upstream that fails.
+	StuckAfter = 5 * time.Minute
+	// closeAfter is how long an incident stays open without failures or waiting calls.
+	closeAfter = time.Hour
+	// confirmAfter is how long the 401s of allowed calls wait for another response, which each process reports every second.
+	confirmAfter = 2 * time.Second
+	// announceAfter lets another call show that a 401 concerns only one call.
+	announceAfter = 5 * time.Second
+	// MaxPaths is how many failed paths a record has at most.
+	MaxPaths = 16
+)
+
+// Record is what is known about the failures of one upstream. Its methods change nothing, and return the next value.
+type Record struct {
+	Upstream string `json:"-"`
+	// Failures are those since the last recovery. SucceededAt is when the call that showed it began.
+	Failures    Failures  `json:"failures,omitzero"`
+	SucceededAt time.Time `json:"succeeded_at,omitzero"`
+	// InARow counts the latest approved calls that have ended with a failure.
+	InARow int `json:"in_a_row,omitempty"`
+	// Suspects has the first 401 of allowed calls since the last other response, by path.
+	Suspects map[string]time.Time `json:"suspects,omitempty"`
+	// Waiting counts the approved calls that wait after a failure. WaitedUntil is when the last of them stopped.
+	Waiting     int       `json:"waiting,omitempty"`
+	WaitedUntil time.Time `json:"waited_until,omitzero"`
+
+	// Incident is the latest one. It began at OpenedAt, and lasts while Open.
+	Incident Incident  `json:"incident,omitzero"`
+	OpenedAt time.Time `json:"opened_at,omitzero"`
+	Open     bool      `json:"open,omitempty"`
+	// Severe means that the incident is announced, however short it is.
+	Severe bool `json:"severe,omitempty"`
+
+	// Announced means that an incident was announced, and its end was not. LastEnd is when an end was last announced.
+	Announced bool      `json:"-"`
+	LastEnd   time.Time `json:"-"`
+}
+
+// Failures are the failures of an upstream that no success has followed.
+type Failures struct {
+	FirstAt time.Time `json:"first_at"`
+	LastAt  time.Time `json:"last_at"`
+	// Cause and Status are those of the last failure. RejectedAt is when the credential was first rejected, or zero.
+	Cause      Cause     `json:"cause"`
+	Status     int       `json:"status,omitempty"`
+	RejectedAt time.Time `json:"rejected_at,omitzero"`
+	// Paths have failed in the way that [Failures.class] names.
+	Paths []string `json:"paths,omitempty"`
+}
+
+// class says in which way the upstream fails. A later failure does not show that a rejected credential works again.
+func (f Failures) class() Cause {
+	if !f.RejectedAt.IsZero() {
+		return Rejected
+	}
+	return f.Cause.class()
+}
+
+func (f Failures) with(s Sign) Failures {
+	before := f.class()
+	f.FirstAt = earlier(f.FirstAt, s.At)
+	if s.Cause == Rejected {
+		f.RejectedAt = earlier(f.RejectedAt, s.At)
+	}
+	if !s.At.Before(f.LastAt) {
+		f.LastAt, f.Cause, f.Status = s.At, s.Cause, s.Status
+	}
+	if f.class() != before {
+		f.Paths = nil
+	}
+	if s.Path != "" && !slices.Contains(f.Paths, s.Path) {
+		kept := f.Paths[max(len(f.Paths)-MaxPaths+1, 0):]
+		f.Paths = append(slices.Clone(kept), s.Path)
+	}
+	return f
+}
+
+// Failing reports whether no recovery has followed the last failure.
+func (r Record) Failing() bool { return !r.Failures.LastAt.IsZero() }
+
+// Active reports whether a success would change the record.
+func (r Record) Active() bool { return r.Failing() || r.InARow > 0 || len(r.Suspects) > 0 }
+
+// After returns the record after a sign.
+func (r Record) After(s Sign) Record {
+	switch {
+	case s.Cause == "":
+		return r.afterResponse(s)
+	case s.At.Before(r.SucceededAt) && !s.Ended: // its process has reported it late
+		return r
+	case s.Cause == BreakerOpen && r.Failing(): // the breaker only repeats earlier failures
+		return r
+	case s.Approved, s.Conclusive, r.Open && s.Cause.class() == r.Failures.class():
+		return r.afterFailure(s)
+	case s.Cause == Rejected:
+		return r.suspect(s)
+	}
+	return r
+}
+
+func (r Record) afterResponse(s Sign) Record {
+	r.Suspects = maps.Clone(r.Suspects)
+	maps.DeleteFunc(r.Suspects, func(_ string, at time.Time) bool { return at.Before(s.Began) })
+	if s.Approved {
+		r.InARow = 0
+	}
+	relevant := s.Approved || slices.Contains(r.Failures.Paths, s.Path)
+	recovered := s.Success && relevant && r.Failing() && s.Began.After(r.Failures.LastAt)
+	if !recovered {
+		return r
+	}
+	r.Failures, r.SucceededAt = Failures{}, s.Began
+	if r.Open {
+		r.Open, r.InARow = false, 0
+		r.Incident.RecoveredAt = s.At
+	}
+	return r
+}
+
+func (r Record) afterFailure(s Sign) Record {
+	if !r.Open && s.At.Sub(r.Failures.LastAt) > closeAfter { // an old, lone failure does not date the incident
+		r.Failures.FirstAt = time.Time{}
+	}
+	r.Failures = r.Failures.with(s)
+	if s.Ended {
+		r.InARow++
+	}
+	severe := s.Ended && (s.Unsent || r.InARow >= failuresInARow)
+	continues := r.Open || r.Announced || r.unannounced()
+	if !continues && !severe && s.Cause != Rejected {
+		return r
+	}
+	r = r.open(r.Failures.FirstAt, s.At)
+	r.Severe = r.Severe || severe
+	r.Incident.Detail = cmp.Or(r.Incident.Detail, s.Ticket)
+	if continues && s.Ended {
+		r.Incident.Lost++
+	}
+	return r
+}
+
+// suspect notes the 401 of an allowed call, which may concern only its path.
+func (r Record) suspect(s Sign) Record {
+	if _, known := r.Suspects[s.Path]; known || len(r.Suspects) >= MaxPaths {
+		return r
+	}
+	suspects := map[string]time.Time{s.Path: s.At}
+	maps.Copy(suspects, r.Suspects)
+	r.Suspects = suspects
+	return r
+}
+
+// At returns the record at a later time. The 401s on two paths show that the credential is at fault, if no other response
+// follows them soon.
+func (r Record) At(now time.Time) Record {
+	times := slices.SortedFunc(maps.Values(r.Suspects), time.Time.Compare)
+	if len(times) < 2 || now.Sub(times[1]) < confirmAfter {
+		return r
+	}
+	const unauthorized = 401
+	for _, path := range slices.Sorted(maps.Keys(r.Suspects)) {
+		r = r.afterFailure(Sign{At: r.Suspects[path], Path: path, Cause: Rejected, Status: unauthorized})
+	}
+	r.Suspects = nil
+	return r
+}
+
+// Waits describes the approved calls that wait after a failure of their upstream.
+type Waits struct {
+	Count int
+	// Oldest is the first of their tickets. StuckSince is set if they have met failures for [StuckAfter].
+	Oldest     string
+	StuckSince time.Time
+}
+
+// With returns the record while some calls wait. It opens the incident if they are stuck, and closes one that is quiet.
+func (r Record) With(w Waits, now time.Time) Record {
+	if r.Waiting > 0 && w.Count == 0 {
+		r.WaitedUntil = now
+	}
+	r.Waiting = w.Count
+	if r.Failing() && !w.StuckSince.IsZero() {
+		r = r.open(w.StuckSince, now)
+	}
+	if !r.Open {
+		return r
+	}
+	r.Incident.Count = w.Count
+	r.Incident.Detail = cmp.Or(w.Oldest, r.Incident.Detail)
+	quiet := w.Count == 0 && now.Sub(r.Failures.LastAt) >= closeAfter && now.Sub(r.WaitedUntil) >= closeAfter
+	if quiet {
+		r.Incident.Closed = true
+		return Record{Upstream: r.Upstream, Incident: r.Incident, OpenedAt: r.OpenedAt}
+	}
+	return r
+}
+
+// Lose returns the record after an approved call has run out of time while it waited for the upstream.
+func (r Record) Lose(ticket string, unsent bool) Record {
+	if !r.Failing() {
+		return r
+	}
+	f := r.Failures
+	return r.afterFailure(Sign{At: f.LastAt, Cause: f.Cause, Status: f.Status, Approved: true, Ticket: ticket, Ended: true, Unsent: unsent})
+}
+
+// open begins an incident, or continues one whose end was not announced. It then describes the latest failure.
+func (r Record) open(since, now time.Time) Record {
+	continues := r.Open || r.Announced || r.unannounced()
+	if !continues {
+		r.Incident = Incident{Lost: r.InARow, Count: r.Waiting}
+		r.OpenedAt, r.Severe = now, false
+	}
+	f, i := r.Failures, &r.Incident
+	i.Kind, i.Subject = UpstreamFailing, r.Upstream
+	if f.class() == Rejected {
+		i.Kind = CredentialRejected
+	}
+	i.Since = earlier(i.Since, since)
+	i.Cause, i.Status = f.Cause, f.Status
+	i.LastAt, i.RejectedAt = f.LastAt, f.RejectedAt
+	i.RecoveredAt, i.Closed = time.Time{}, false
+	r.Open = true
+	return r
+}
+
+// unannounced reports whether a severe incident has yet to be announced.
+func (r Record) unannounced() bool { return r.Severe && !r.Announced && r.LastEnd.Before(r.OpenedAt) }
+
+// Tracks reports whether the list that [Track] gets has the record's incident.
+func (r Record) Tracks(now time.Time) bool {
+	return r.unannounced() || r.Open && (r.Announced || now.Sub(r.OpenedAt) >= announceAfter)
+}
+
+// earlier returns the earlier of two times. A zero a is unknown.
+func earlier(a, b time.Time) time.Time {
+	if a.IsZero() || b.Before(a) {
+		return b
+	}
+	return a
+}

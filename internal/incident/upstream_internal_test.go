@@ -1,0 +1,124 @@
+package incident
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// signs has the calls of the tests by name. Those in capitals are approved, and have ended.
+var signs = map[string]Sign{
+	"OK":     {Approved: true, Ended: true, Success: true},
+	"404":    {Approved: true, Ended: true},
+	"R401":   {Approved: true, Cause: Rejected, Status: 401, Path: "write"},
+	"F403":   {Approved: true, Ended: true, Cause: Forbidden, Status: 403},
+	"F502":   {Approved: true, Ended: true, Cause: ServerError, Status: 502},
+	"UNSENT": {Approved: true, Ended: true, Unsent: true, Cause: Unreachable},
+	"a200":   {Path: "a", Success: true},
+	"b200":   {Path: "b", Success: true},
+	"a401":   {Path: "a", Cause: Rejected, Status: 401},
+	"b401":   {Path: "b", Cause: Rejected, Status: 401},
+	"a403":   {Path: "a", Cause: Forbidden, Status: 403},
+	"a503":   {Path: "a", Cause: ServerError, Status: 503},
+}
+
+// after applies calls that follow each other by ten seconds.
+func after(r Record, calls string) (_ Record, now time.Time) {
+	now = start
+	for name := range strings.FieldsSeq(calls) {
+		s := signs[name]
+		s.Began, s.At = now, now.Add(time.Second)
+		now = now.Add(10 * time.Second)
+		r = r.After(s).At(now)
+	}
+	return r, now
+}
+
+func TestUpstreamIncidentFollowsTheEvidence(t *testing.T) {
+	t.Parallel()
+	for calls, want := range map[string]Kind{
+		"F502 F403":                    "",
+		"F502 F403 404 F502":           "",
+		"F502 F403 OK F502":            "",
+		"F502 a200 F403 a200 F502":     UpstreamFailing,
+		"a503 a503 a503":               "",
+		"UNSENT":                       UpstreamFailing,
+		"UNSENT 404 a200":              UpstreamFailing,
+		"UNSENT a503 a200":             "",
+		"UNSENT a403 a200":             UpstreamFailing,
+		"UNSENT a503 F403 a200":        UpstreamFailing,
+		"UNSENT R401":                  CredentialRejected,
+		"R401 F502":                    CredentialRejected,
+		"R401 F403 404 a200 a503 a200": CredentialRejected,
+		"R401 a401 a200":               "",
+		"R401 F502 OK":                 "",
+		"a401 a401":                    "",
+		"a401 b200 b401":               "",
+		"a401 b401":                    CredentialRejected,
+		"a401 b401 a200":               "",
+	} {
+		r, _ := after(Record{}, calls)
+		require.Equal(t, want != "", r.Open, calls)
+		if r.Open {
+			require.Equal(t, want, r.Incident.Kind, calls)
+		}
+	}
+}
+
+func TestSuccessThatBeganBeforeTheFailureIsNoRecovery(t *testing.T) {
+	t.Parallel()
+	r, now := after(Record{}, "R401")
+	require.True(t, r.After(Sign{Approved: true, Success: true, Began: start, At: now}).Open)
+}
+
+func TestIncidentClosesAfterAQuietHour(t *testing.T) {
+	t.Parallel()
+	r, now := after(Record{Upstream: "billing"}, "F502 F502 F502 F403")
+	now = now.Add(2 * time.Hour)
+	r = r.With(Waits{Count: 1}, now).With(Waits{}, now).With(Waits{}, now.Add(closeAfter-time.Second))
+	require.True(t, r.Open)
+	r = r.With(Waits{}, now.Add(closeAfter))
+	require.False(t, r.Open || r.Active())
+	require.Regexp(t, "^no recovery of upstream billing was seen.*4 approved calls were lost$", r.Incident.Words().Ended)
+}
+
+func TestShortIncidentIsAnnouncedOnlyIfItIsSevere(t *testing.T) {
+	t.Parallel()
+	r, now := after(Record{}, "R401")
+	require.False(t, r.Tracks(r.OpenedAt.Add(time.Second)))
+	require.True(t, r.Tracks(now))
+	r, now = after(Record{}, "R401 OK")
+	require.False(t, r.Tracks(now))
+	r, now = after(Record{}, "F502 F502 F502 OK")
+	require.True(t, r.Tracks(now))
+	r.LastEnd = now
+	require.False(t, r.Tracks(now))
+}
+
+func TestFailureBeforeTheEndIsAnnouncedContinuesTheIncident(t *testing.T) {
+	t.Parallel()
+	r, _ := after(Record{}, "UNSENT OK")
+	r.Announced = true
+	again := signs["F502"]
+	again.At = start.Add(time.Minute)
+	r = r.After(again)
+	require.True(t, r.Open)
+	require.Equal(t, 2, r.Incident.Lost)
+	require.Zero(t, r.Incident.RecoveredAt)
+}
+
+func TestFurtherDoubtsAreToldOnceAMinute(t *testing.T) {
+	t.Parallel()
+	first := Incident{Kind: CallsInDoubt, Subject: "billing", Since: start, LastAt: start, Doubts: []Doubt{{"a", start}}}
+	tracked := []Tracked{Track(nil, []Incident{first}, "#alerts", start)[0].Tracked}
+	require.Empty(t, Track(tracked, []Incident{first}, "#alerts", start.Add(time.Hour)))
+	more := first
+	more.LastAt = start.Add(time.Second)
+	more.Doubts = []Doubt{{"a", start}, {"b", more.LastAt}}
+	require.Empty(t, Track(tracked, []Incident{more}, "#alerts", start.Add(tellEvery-time.Second)))
+	told := Track(tracked, []Incident{more}, "#alerts", start.Add(tellEvery))[0]
+	require.Equal(t, []any{"b", []string{"#alerts"}}, []any{told.NewDoubts(), told.Tell})
+	require.Empty(t, Track([]Tracked{told.Tracked}, []Incident{more}, "#alerts", start.Add(time.Hour)))
+}

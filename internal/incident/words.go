@@ -1,0 +1,166 @@
+package incident
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"countersign/internal/text/plural"
+)
+
+const untilRecovery = "the incident ends when an approved call succeeds, or a call on a path that has failed"
+
+// Words describe an incident in plain text, without final periods.
+type Words struct {
+	// What is wrong, and Do is the remedy. Ended says what is true afterwards.
+	What, Do, Ended string
+	// Runbook is the section of the manual.
+	Runbook string
+}
+
+// Words describes the incident.
+func (i Incident) Words() Words {
+	words := func(section, what, do, ended string) Words {
+		return Words{What: what, Do: do, Ended: ended, Runbook: "docs/runbook.md#" + section}
+	}
+	receiver := fmt.Sprintf("receiver %s of caller %s", i.Subject, i.Detail)
+	switch i.Kind {
+	case ConfigRejected:
+		what, do, ended := i.rejectedWords()
+		return words("configuration-rejected", what, do, ended)
+	case SlackToken:
+		do := "install the app again with all its scopes, and set the new token; until then, decide in the console or from a shell"
+		if i.Subject == AppToken {
+			do = "generate an app-level token with connections:write, set it and restart; until then, no click arrives"
+		}
+		return words("slack-refuses-the-token", "Slack refuses slack."+i.Subject, do, "Slack no longer refuses slack."+i.Subject)
+	case CredentialRejected:
+		return words("the-api-responds-with-401", "upstream "+i.Subject+" rejects its credential"+i.lastFailure()+i.damage(),
+			"replace the credential; "+untilRecovery, i.upstreamEnded())
+	case UpstreamFailing:
+		do := "repair the upstream or its settings; "
+		if i.Detail != "" {
+			do = "run countersign tickets " + i.Detail + " for the reason, and repair it; "
+		}
+		return words("an-upstream-fails", "upstream "+i.Subject+" fails"+i.lastFailure()+i.damage(), do+untilRecovery, i.upstreamEnded())
+	case CallsStopped:
+		what, do, ended := i.stoppedWords()
+		return words("no-calls", what, do, ended)
+	case CallsHalted:
+		return words("no-calls", "all calls are halted, so approved calls wait and can expire",
+			"run countersign resume when it is safe; countersign doctor says who halted them", "the halt has ended")
+	case RuleUnsatisfiable:
+		return words("a-rule-has-too-few-approvers", i.Subject+" has too few active approvers, so its new requests are refused",
+			"add an approver or a delegate, or change the rule", "no running process finds too few approvers for "+i.Subject)
+	case ReceiverFailing:
+		return words("callbacks", fmt.Sprintf("%s fails, and has %s", receiver, plural.Count(i.Count, "pending callback", "pending callbacks")),
+			"repair the receiver, then run countersign callbacks enable "+i.Subject,
+			receiver+" works again, was disabled, or has no pending callback left")
+	case CallbacksGivenUp:
+		return words("callbacks-given-up", fmt.Sprintf("Countersign gave up %s to %s", plural.Count(i.Count, "callback", "callbacks"), receiver),
+			"repair the receiver, or list its origin again; then run countersign redeliver --endpoint "+i.Subject+" --since 7d; otherwise the incident ends after a day",
+			"the callbacks to "+receiver+" that were given up are queued again, or more than a day old")
+	case CallsInDoubt:
+		what, all := plural.Count(i.Count, "call", "calls")+" to upstream "+i.Subject, "the calls to upstream "+i.Subject
+		if i.Subject == "" {
+			what, all = plural.Count(i.Count, "run", "runs"), "the runs"
+		}
+		return words("outcome-unknown", what+" may or may not have taken effect",
+			"find out what happened, and record it with countersign resolve, starting with "+i.Detail,
+			all+" that were in doubt are resolved, or failed more than a week ago")
+	}
+	other := "incident of kind " + string(i.Kind)
+	return Words{What: "there is an " + other, Do: "run countersign doctor of the newest release", Ended: "the " + other + " has ended", Runbook: "docs/runbook.md"}
+}
+
+func (i Incident) rejectedWords() (what, do, ended string) {
+	processes := fmt.Sprintf("%s, the first on %s, rejected ", plural.Count(i.Count, "process", "processes"), i.Detail)
+	if i.Subject == "" {
+		return processes + "a new configuration, so the old rules still apply",
+			"run countersign serve --check there, and correct the file; until then, a restart fails",
+			"no running process rejects its configuration"
+	}
+	return processes + "a new value of " + i.Subject + ", so the old one still applies",
+		"read the reason in that process's log, correct the value and send the process SIGHUP; until then, a restart can fail",
+		"no running process rejects its " + i.Subject
+}
+
+func (i Incident) stoppedWords() (what, do, ended string) {
+	switch i.Subject {
+	case LogUnseen:
+		return "all calls are stopped until the signer has compared the database with its checkpoints",
+			"start the process that has the checkpoint key, or read its log", "no running process waits for the signer"
+	case KillSwitch:
+		return "all calls are stopped, because the kill switch was changed outside Countersign",
+			"run countersign doctor, and find out who changed it", "no running process finds the kill switch changed"
+	}
+	return "a restore stop holds all calls, because the database was restored or has lost events",
+		"find out what happened, then run countersign audit continue", "the restore stop has ended"
+}
+
+var causeTexts = map[Cause]string{ //nolint:gosec // no secret
+	RateLimited:  "it reported a rate limit or an exhausted quota",
+	NoResponse:   "a call got no response",
+	Unreachable:  "it could not be reached",
+	NoCredential: "its credential could not be read",
+	NoTools:      "it did not list its tools",
+	ToolChanged:  "it had changed the tool of an approved call",
+	BreakerOpen:  "its circuit breaker was open",
+}
+
+// lastFailure says what was seen last, and when.
+func (i Incident) lastFailure() string {
+	text, known := causeTexts[i.Cause]
+	switch {
+	case known && i.Status != 0:
+		text += fmt.Sprintf(" (%d)", i.Status)
+	case i.Status != 0:
+		text = fmt.Sprintf("it responded with %d", i.Status)
+	case !known:
+		return ""
+	}
+	return ". At " + Clock(i.LastAt) + ", " + text
+}
+
+// damage says how many approved calls are affected.
+func (i Incident) damage() (text string) {
+	if i.Lost > 0 {
+		text += ". " + i.losses()
+	}
+	if i.Count > 0 {
+		text += ". It keeps " + plural.Count(i.Count, "approved call", "approved calls") + " waiting"
+	}
+	return text
+}
+
+func (i Incident) losses() string {
+	if i.Lost == 0 {
+		return "No approved call was lost"
+	}
+	return plural.Count(i.Lost, "approved call was", "approved calls were") + " lost"
+}
+
+func (i Incident) upstreamEnded() string {
+	switch {
+	case !i.RecoveredAt.IsZero():
+		return "upstream " + i.Subject + " has recovered: a call succeeded at " + Clock(i.RecoveredAt) + ". " + i.losses()
+	case i.Closed:
+		return "no recovery of upstream " + i.Subject + " was seen, but no call has failed or waited for an hour. " + i.losses()
+	}
+	return "no recovery of upstream " + i.Subject + " was seen, and its failures are no longer tracked. " + i.losses()
+}
+
+// NewDoubts names the calls in doubt that a message announces, or returns "".
+func (i Incident) NewDoubts() string {
+	var ids []string
+	for _, d := range i.Doubts {
+		ids = append(ids, d.Ticket)
+	}
+	if len(ids) == MaxDoubts && i.Count > MaxDoubts {
+		ids = append(ids, "and perhaps more, which the console's Operations page lists")
+	}
+	return strings.Join(ids, ", ")
+}
+
+// Clock formats the time at which something was seen.
+func Clock(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") }

@@ -1,0 +1,76 @@
+package upstream
+
+import (
+	"context"
+	"net/http"
+	"time"
+
+	"countersign/approvals"
+	"countersign/egress"
+	"countersign/internal/call/preset"
+	"countersign/internal/incident"
+)
+
+// signOf returns what an attempt has shown about its upstream, or nil if it has shown nothing.
+func (s *Sender) signOf(ctx context.Context, c *Call, got Result, began time.Time) *incident.Sign {
+	sign := &incident.Sign{
+		Upstream: c.Upstream.Name, Began: began, At: s.cfg.Store.Now(), Path: incident.PathOf(c.Request.Method, c.Request.Path),
+		Success: got.Success, Status: got.Status, Cause: causeOf(got.Status), Unsent: got.Kind == egress.NotSent,
+	}
+	switch class := got.ErrorClass; {
+	case class == egress.ErrorInvalid, class == egress.ErrorRefused, class == egress.ErrorCanceled, got.Kind != egress.Answered && ctx.Err() != nil:
+		return nil
+	case class == ToolsUnlisted:
+		sign.Path, sign.Success = incident.PathOf("", ""), got.Err == nil
+		sign.Conclusive = sign.Cause == incident.Rejected
+		if got.Err != nil && sign.Cause == "" {
+			sign.Cause = incident.NoTools
+		}
+	case class == NoCredential:
+		sign.Cause = incident.NoCredential
+	case class == ToolChanged:
+		sign.Cause = incident.ToolChanged
+	case got.Kind == egress.NotSent:
+		sign.Cause = incident.Unreachable
+	case got.Kind != egress.Answered:
+		sign.Cause = incident.NoResponse
+	case got.Success:
+		sign.Cause = ""
+	case rejectsCredential(ctx, c, got):
+		sign.Cause, sign.Conclusive = incident.Rejected, true // the code names the credential
+	}
+	return sign
+}
+
+// causeOf returns "" for a status that concerns only its call.
+func causeOf(status int) incident.Cause {
+	switch {
+	case status == http.StatusUnauthorized:
+		return incident.Rejected
+	case status == http.StatusForbidden:
+		return incident.Forbidden
+	case status == http.StatusTooManyRequests:
+		return incident.RateLimited
+	case status >= http.StatusInternalServerError:
+		return incident.ServerError
+	}
+	return ""
+}
+
+// rejectsCredential reports whether a response has an API's own sign of a bad credential.
+func rejectsCredential(ctx context.Context, c *Call, got Result) bool {
+	if !preset.MayRejectCredential(c.Upstream.Preset, got.Status) {
+		return false
+	}
+	body, _ := got.DecodedBody(ctx, preset.MaxThrottledBody)
+	return preset.RejectsCredential(approvals.Result{Headers: Headers(got.AllHeaders), Body: body[:min(len(body), preset.MaxThrottledBody)]})
+}
+
+// noteSign remembers a sign. An approved call commits its own with its ticket, unless it got no further than a listing of tools.
+func (s *Sender) noteSign(c *Call, sign *incident.Sign) {
+	if sign != nil && (!c.Approved || sign.Conclusive && sign.Unsent) {
+		s.cfg.Store.NoteSign(*sign)
+	} else if sign != nil && sign.Cause == "" { // only the ticket knows whether it is a success
+		s.cfg.Store.NoteResponse(sign.Upstream, sign.Began)
+	}
+}
