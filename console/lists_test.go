@@ -375,14 +375,16 @@ func TestE2ESearchSaysThatItSawPartOfTheHistory(t *testing.T) {
 	require.Contains(t, h.as(t, "vera").get("/console/tickets.csv?q=cus_42").body, old, "the file covers the whole history")
 }
 
-func TestOperationsSayThatAListIsCut(t *testing.T) {
+func TestOperationsListEveryCallThatTheyCount(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
-	h.unknownOutcome(t)
-	vera := h.as(t, "vera")
-	require.NotContains(t, plain(vera.get("/console/operations")), "Only the newest")
-	for range 25 {
-		h.unknownOutcome(t)
+	var ids []string
+	for range 26 {
+		ids = append(ids, h.unknownOutcome(t).ID)
 	}
-	require.Contains(t, plain(vera.get("/console/operations")), "Only the newest 25 are listed.")
+	page := h.as(t, "vera").get("/console/operations")
+	require.Contains(t, plain(page), "26 unknown outcomes")
+	for _, id := range ids {
+		require.Contains(t, page.body, `href="/console/t/`+id+`"`)
+	}
 }

@@ -22,9 +22,9 @@ type operationsPage struct {
 	Incidents []incident.Incident
 	Vitals    db.Vitals
 	Processes []db.Process
-	// Unknown lists the calls in doubt, and InDoubt counts them. Stuck lists those that have been executing for too long.
+	// Unknown and MoreUnknown list the calls in doubt. Stuck lists those that have been executing for too long.
 	Unknown, Stuck []item
-	InDoubt        int64
+	MoreUnknown    []string
 	Endpoints      []db.Endpoint
 	DeadLetters    []db.Delivery
 	Lanes          []db.HeldUp
@@ -41,6 +41,9 @@ type operationsPage struct {
 	Operates bool
 	Now      time.Time
 }
+
+// InDoubt counts the calls in doubt.
+func (p operationsPage) InDoubt() int64 { return int64(len(p.Unknown) + len(p.MoreUnknown)) }
 
 // Full reports whether a list of this length may have been cut off.
 func (operationsPage) Full(length int) bool { return length == maxListed }
@@ -64,7 +67,7 @@ func (v *visit) operations() error {
 	if page.Processes, err = v.c.Store.Processes(v.ctx()); err != nil {
 		return err
 	}
-	if page.Unknown, page.InDoubt, err = v.callsInDoubt(); err != nil {
+	if page.Unknown, page.MoreUnknown, err = v.callsInDoubt(); err != nil {
 		return err
 	}
 	executing, err := v.c.Store.Tickets(v.ctx(), db.Filter{States: []approvals.State{approvals.Executing}, Limit: maxListed})
@@ -99,18 +102,16 @@ func (v *visit) operations() error {
 	return v.render(http.StatusOK, "operations", page)
 }
 
-// maxInDoubt bounds the list of calls in doubt. The others follow as these are resolved.
-const maxInDoubt = 200
-
-// callsInDoubt lists and counts the calls that wait for an operator's resolution.
-func (v *visit) callsInDoubt() ([]item, int64, error) {
-	ids, count, err := v.c.Store.CallsInDoubt(v.ctx(), maxInDoubt)
+// callsInDoubt lists the calls that wait for an operator's resolution. Of those that follow the first, it has only the IDs.
+func (v *visit) callsInDoubt() (first []item, more []string, err error) {
+	ids, err := v.c.Store.CallsInDoubt(v.ctx())
 	if err != nil || len(ids) == 0 {
-		return nil, 0, err
+		return nil, nil, err
 	}
-	tickets, err := v.c.Store.TicketsByID(v.ctx(), ids)
+	n := min(len(ids), maxListed)
+	tickets, err := v.c.Store.TicketsByID(v.ctx(), ids[:n])
 	slices.SortFunc(tickets, func(a, b approvals.Ticket) int { return slices.Index(ids, a.ID) - slices.Index(ids, b.ID) })
-	return v.items(tickets), count, err
+	return v.items(tickets), ids[n:], err
 }
 
 // openIncidents counts the open incidents for an operator. It returns 0 after an error, so that the page is still shown.

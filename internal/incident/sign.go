@@ -3,6 +3,7 @@ package incident
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"slices"
 	"time"
 )
 
@@ -25,12 +26,10 @@ const (
 
 // class returns one cause for all that an outage can have.
 func (c Cause) class() Cause {
-	switch c {
-	case ServerError, NoResponse, NoTools, BreakerOpen:
+	if slices.Contains([]Cause{ServerError, NoResponse, NoTools, BreakerOpen}, c) {
 		return Unreachable
-	default:
-		return c
 	}
+	return c
 }
 
 // Sign is what one attempt has shown about its upstream. Without Success and Cause, it is an ordinary response such as a 404.

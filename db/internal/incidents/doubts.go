@@ -2,7 +2,6 @@ package incidents
 
 import (
 	"context"
-	"fmt"
 
 	"github.com/jackc/pgx/v5"
 
@@ -35,12 +34,8 @@ func scanDoubts(row pgx.CollectableRow) (incident.Incident, error) {
 	return i, err
 }
 
-// CallsInDoubt counts the tickets that wait for an operator's resolution, and lists up to n of them, newest first. Allowed
-// reads come last, because they raise no incident.
-func (s *Store) CallsInDoubt(ctx context.Context, n int) (ids []string, count int64, err error) {
-	err = s.pool.QueryRow(ctx, `SELECT (array_agg(id ORDER BY harmless, finished_at DESC, id))[:$1], count(*) FROM `+inDoubt, n).Scan(&ids, &count)
-	if err != nil {
-		return nil, 0, pg.Classify(fmt.Errorf("list the calls in doubt: %w", err))
-	}
-	return ids, count, nil
+// CallsInDoubt lists the tickets that wait for an operator's resolution, newest first. Allowed reads come last, because they
+// raise no incident.
+func (s *Store) CallsInDoubt(ctx context.Context) ([]string, error) {
+	return pg.QueryIDs(ctx, s.pool, `SELECT id FROM `+inDoubt+` ORDER BY harmless, finished_at DESC, id`)
 }

@@ -1,6 +1,7 @@
 package screens
 
 import (
+	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -8,6 +9,7 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -59,7 +61,10 @@ func TestE2EStopsAndUnsatisfiableRulesAreIncidents(t *testing.T) {
 	i.w.slack.UpdateUser(slackID("bo00"), func(u *emulator.User) { u.Deleted = false })
 	i.awaitIncidents()
 
-	i.awaitRows(`UPDATE audit_status SET held = true, held_since = now(), red_since = now(), reason = 'restored' WHERE part = 'signer'`)
+	owner, err := pgx.Connect(t.Context(), i.w.database)
+	require.NoError(t, err)
+	_, err = owner.Exec(t.Context(), `UPDATE audit_status SET held = true, held_since = now(), red_since = now(), reason = 'restored' WHERE part = 'signer'`)
+	require.NoError(t, errors.Join(err, owner.Close(t.Context())))
 	i.awaitMessage(alertChannel, "(?i)^Incident\na restore stop holds all calls", 1)
 	report, code = i.cli("doctor", "--config", i.w.path, "--only", "incidents")
 	require.Equal(t, 1, code, report)
