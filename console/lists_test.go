@@ -380,7 +380,7 @@ func TestOperationsListEveryCallThatTheyCount(t *testing.T) {
 	h := setup(t)
 	var ids []string
 	for range 26 {
-		ids = append(ids, h.unknownOutcome(t).ID)
+		ids = append(ids, h.unknownOutcome(t))
 	}
 	page := h.as(t, "vera").get("/console/operations")
 	require.Contains(t, plain(page), "26 unknown outcomes")

@@ -207,3 +207,19 @@ func TestE2ERedeliverEndsThePauseOfItsEndpoint(t *testing.T) {
 	require.NoError(t, err)
 	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 }
+
+func TestE2EAnUntriedCallProbesFirst(t *testing.T) {
+	t.Parallel()
+	w := setup(t, upstreamWith("retry_on: [401]"))
+	w.upstream.status(http.StatusUnauthorized)
+	w.run()
+	var untried string
+	for n := range 3 {
+		untried = w.approved(call{method: http.MethodPost, path: "/" + strconv.Itoa(n)}).ID
+		dbtest.Eventually(t, "the call is queued", func() bool { return w.number(`SELECT count(*) FROM lane_waiting`) == n+1 })
+	}
+	require.Zero(t, w.upstream.callsOf(untried))
+	next, err := w.store.TakeWaiting(t.Context(), "paused/"+w.ticket(untried).Call.Upstream, 1)
+	require.NoError(t, err)
+	require.Equal(t, []string{untried}, next)
+}

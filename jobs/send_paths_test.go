@@ -1,6 +1,7 @@
 package jobs_test
 
 import (
+	"bytes"
 	"context"
 	"encoding/json"
 	"io"
@@ -143,4 +144,36 @@ func TestAccessCallIsStreamedAndCountsForTheBreaker(t *testing.T) {
 	require.ErrorAs(t, err, &full)
 	require.True(t, full.Open)
 	require.Equal(t, "Bearer first", w.upstream.requests()[0].header.Get("Authorization"))
+}
+
+func TestE2EUnansweredReadOnlyToolIsNoIncident(t *testing.T) {
+	t.Parallel()
+	tools := mcp.NewServer(&mcp.Implementation{Name: "test"}, nil)
+	tools.AddTool(&mcp.Tool{Name: "read", InputSchema: json.RawMessage(`{"type":"object"}`), Annotations: &mcp.ToolAnnotations{ReadOnlyHint: true}}, nil)
+	sdk := mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return tools }, &mcp.StreamableHTTPOptions{Stateless: true})
+	server := httptest.NewServer(http.HandlerFunc(func(rw http.ResponseWriter, r *http.Request) {
+		body, _ := io.ReadAll(r.Body)
+		if bytes.Contains(body, []byte("tools/call")) {
+			panic(http.ErrAbortHandler)
+		}
+		r.Body = io.NopCloser(bytes.NewReader(body))
+		sdk.ServeHTTP(rw, r)
+	}))
+	t.Cleanup(server.Close)
+	w := setup(t, func(s *shape) {
+		s.upstream = server.URL
+		s.swap = []string{"idempotent: false", "protocol: mcp", "methods: [GET]", "tool: read", "methods: [PATCH]", "tool: patch"}
+	})
+	listed, err := w.started().ListTools(t.Context(), "billing", callerName, "")
+	require.NoError(t, err)
+	config, request := w.config.Load(), w.request(call{quiet: true})
+	caller, _ := config.Caller(callerName)
+	request.Submission.Call = toolcall.New("billing", "read", listed[0].Digest, nil)
+	request.Plan = config.Plan(caller, "", request.Submission.Call, wallClock())
+	res, err := w.store.Submit(t.Context(), request)
+	require.NoError(t, err)
+	w.awaitState(res.Ticket.ID, approvals.OutcomeUnknown)
+	list, err := w.store.Incidents(t.Context())
+	require.NoError(t, err)
+	require.Empty(t, list)
 }

@@ -19,7 +19,9 @@ func (x *execution) ownRejection(got upstream.Result) bool {
 // evidence returns what the attempt has shown besides its outcome.
 func (x *execution) evidence(o approvals.Outcome) db.Evidence {
 	e := db.Evidence{Health: x.got.Health}
-	e.AllowedRead = o.Kind == approvals.Unknown && x.ticket.Plan.Action == approvals.ActionAllow && x.config.Reads(x.ticket.Call)
+	if o.Kind == approvals.Unknown && x.ticket.Plan.Action == approvals.ActionAllow {
+		e.AllowedRead = x.config.Reads(x.ticket.Call) || x.call.ReadOnlyTool()
+	}
 	if x.got.Sign == nil || !x.call.Approved {
 		return e
 	}
@@ -30,6 +32,9 @@ func (x *execution) evidence(o approvals.Outcome) db.Evidence {
 		sign.Cause = incident.RateLimited
 	case o.Success, o.Final && sign.Cause == incident.Rejected:
 		sign.Cause = ""
+	}
+	if len(x.earlier) > 0 && x.ticket.CancelRequestedAt.IsZero() {
+		sign.WaitedSince = x.earlier[0].StartedAt
 	}
 	e.Sign = &sign
 	return e

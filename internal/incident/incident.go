@@ -62,11 +62,11 @@ type Incident struct {
 	// LastAt is the time of the latest failure, or of the latest call in doubt.
 	LastAt time.Time `json:"last_at,omitzero"`
 
-	// Cause, Status and RejectedAt are as in [Failures]. Lost counts the approved calls that the upstream has failed.
+	// Cause, Status and RejectedAt are as in [Failures].
 	Cause      Cause     `json:"cause,omitempty"`
 	Status     int       `json:"status,omitempty"`
 	RejectedAt time.Time `json:"rejected_at,omitzero"`
-	Lost       int       `json:"lost,omitempty"`
+	Losses     Losses    `json:"losses,omitzero"`
 	// RecoveredAt is when a call showed that the upstream works again. Closed means that nothing happened for an hour.
 	RecoveredAt time.Time `json:"recovered_at,omitzero"`
 	Closed      bool      `json:"closed,omitempty"`

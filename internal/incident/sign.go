@@ -49,9 +49,12 @@ type Sign struct {
 	Ticket   string `json:"ticket,omitempty"`
 	// Conclusive means that a rejection of another call shows by itself that the credential is at fault.
 	Conclusive bool `json:"conclusive,omitempty"`
-	// Ended means that the ticket has ended. Unsent means that the attempt did not leave.
-	Ended  bool `json:"ended,omitempty"`
-	Unsent bool `json:"unsent,omitempty"`
+	// Ended means that the ticket has ended, and InDoubt that its call may have taken effect.
+	Ended   bool `json:"ended,omitempty"`
+	InDoubt bool `json:"in_doubt,omitempty"`
+	// Unsent means that the attempt did not leave. WaitedSince is when the first attempt began, if this is a later one.
+	Unsent      bool      `json:"unsent,omitempty"`
+	WaitedSince time.Time `json:"waited_since,omitzero"`
 }
 
 // PathOf returns a digest of a call's path. It includes the method, because an upstream can serve reads while writes fail.

@@ -94,7 +94,7 @@ func (c Change) grownTo(i Incident, now time.Time) Change {
 // zero record.
 func (c Change) WithEnding(r Record) Change {
 	if c.Ended && c.OfUpstream() && !r.Incident.Since.IsZero() {
-		c.Lost = r.Incident.Lost
+		c.Losses = r.Incident.Losses
 		c.RecoveredAt, c.Closed = r.Incident.RecoveredAt, r.Incident.Closed
 	}
 	return c

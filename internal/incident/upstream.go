@@ -29,7 +29,7 @@ type Record struct {
 	Failures    Failures  `json:"failures,omitzero"`
 	SucceededAt time.Time `json:"succeeded_at,omitzero"`
 	// InARow counts the latest approved calls that have ended with a failure.
-	InARow int `json:"in_a_row,omitempty"`
+	InARow Losses `json:"in_a_row,omitzero"`
 	// Suspects has the first 401 of allowed calls since the last other response, by path.
 	Suspects map[string]time.Time `json:"suspects,omitempty"`
 	// Waiting counts the approved calls that wait after a failure. WaitedUntil is when the last of them stopped.
@@ -46,6 +46,23 @@ type Record struct {
 	// Announced means that an incident was announced, and its end was not. LastEnd is when an end was last announced.
 	Announced bool      `json:"-"`
 	LastEnd   time.Time `json:"-"`
+}
+
+// Losses counts approved calls that an upstream has failed. Those that may have taken effect are in doubt, and not lost.
+type Losses struct {
+	Lost    int `json:"lost,omitempty"`
+	InDoubt int `json:"in_doubt,omitempty"`
+}
+
+func (l Losses) total() int { return l.Lost + l.InDoubt }
+
+func (l Losses) with(s Sign) Losses {
+	if s.Ended && s.InDoubt {
+		l.InDoubt++
+	} else if s.Ended {
+		l.Lost++
+	}
+	return l
 }
 
 // Failures are the failures of an upstream that no success has followed.
@@ -80,7 +97,10 @@ func (f Failures) with(s Sign) Failures {
 	if f.class() != before {
 		f.Paths = nil
 	}
-	if s.Path != "" && !slices.Contains(f.Paths, s.Path) {
+	// An allowed call on the path of an approved one does something else, such as a GraphQL query beside a mutation. It
+	// shares only the credential.
+	provable := s.Path != "" && (!s.Approved || s.Cause == Rejected)
+	if provable && !slices.Contains(f.Paths, s.Path) {
 		kept := f.Paths[max(len(f.Paths)-MaxPaths+1, 0):]
 		f.Paths = append(slices.Clone(kept), s.Path)
 	}
@@ -91,7 +111,7 @@ func (f Failures) with(s Sign) Failures {
 func (r Record) Failing() bool { return !r.Failures.LastAt.IsZero() }
 
 // Active reports whether a success would change the record.
-func (r Record) Active() bool { return r.Failing() || r.InARow > 0 || len(r.Suspects) > 0 }
+func (r Record) Active() bool { return r.Failing() || r.InARow.total() > 0 || len(r.Suspects) > 0 }
 
 // After returns the record after a sign.
 func (r Record) After(s Sign) Record {
@@ -114,7 +134,7 @@ func (r Record) afterResponse(s Sign) Record {
 	r.Suspects = maps.Clone(r.Suspects)
 	maps.DeleteFunc(r.Suspects, func(_ string, at time.Time) bool { return at.Before(s.Began) })
 	if s.Approved {
-		r.InARow = 0
+		r.InARow = Losses{}
 	}
 	relevant := s.Approved || slices.Contains(r.Failures.Paths, s.Path)
 	recovered := s.Success && relevant && r.Failing() && s.Began.After(r.Failures.LastAt)
@@ -123,7 +143,7 @@ func (r Record) afterResponse(s Sign) Record {
 	}
 	r.Failures, r.SucceededAt = Failures{}, s.Began
 	if r.Open {
-		r.Open, r.InARow = false, 0
+		r.Open = false
 		r.Incident.RecoveredAt = s.At
 	}
 	return r
@@ -134,10 +154,9 @@ func (r Record) afterFailure(s Sign) Record {
 		r.Failures.FirstAt = time.Time{}
 	}
 	r.Failures = r.Failures.with(s)
-	if s.Ended {
-		r.InARow++
-	}
-	severe := s.Ended && (s.Unsent || r.InARow >= failuresInARow)
+	r.InARow = r.InARow.with(s)
+	waitedInVain := s.WaitedSince.After(r.SucceededAt)
+	severe := s.Ended && (s.Unsent || waitedInVain || r.InARow.total() >= failuresInARow)
 	continues := r.Open || r.Announced || r.unannounced()
 	if !continues && !severe && s.Cause != Rejected {
 		return r
@@ -145,8 +164,8 @@ func (r Record) afterFailure(s Sign) Record {
 	r = r.open(r.Failures.FirstAt, s.At)
 	r.Severe = r.Severe || severe
 	r.Incident.Detail = cmp.Or(r.Incident.Detail, s.Ticket)
-	if continues && s.Ended {
-		r.Incident.Lost++
+	if continues {
+		r.Incident.Losses = r.Incident.Losses.with(s)
 	}
 	return r
 }
@@ -208,19 +227,19 @@ func (r Record) With(w Waits, now time.Time) Record {
 }
 
 // Lose returns the record after an approved call has run out of time while it waited for the upstream.
-func (r Record) Lose(ticket string, unsent bool) Record {
+func (r Record) Lose(ticket string, inDoubt bool) Record {
 	if !r.Failing() {
 		return r
 	}
 	f := r.Failures
-	return r.afterFailure(Sign{At: f.LastAt, Cause: f.Cause, Status: f.Status, Approved: true, Ticket: ticket, Ended: true, Unsent: unsent})
+	return r.afterFailure(Sign{At: f.LastAt, Cause: f.Cause, Status: f.Status, Approved: true, Ticket: ticket, Ended: true, Unsent: true, InDoubt: inDoubt})
 }
 
 // open begins an incident, or continues one whose end was not announced. It then describes the latest failure.
 func (r Record) open(since, now time.Time) Record {
 	continues := r.Open || r.Announced || r.unannounced()
 	if !continues {
-		r.Incident = Incident{Lost: r.InARow, Count: r.Waiting}
+		r.Incident = Incident{Losses: r.InARow, Count: r.Waiting}
 		r.OpenedAt, r.Severe = now, false
 	}
 	f, i := r.Failures, &r.Incident

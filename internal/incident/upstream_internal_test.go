@@ -13,14 +13,16 @@ var signs = map[string]Sign{
 	"OK":     {Approved: true, Ended: true, Success: true},
 	"404":    {Approved: true, Ended: true},
 	"R401":   {Approved: true, Cause: Rejected, Status: 401, Path: "write"},
-	"F403":   {Approved: true, Ended: true, Cause: Forbidden, Status: 403},
-	"F502":   {Approved: true, Ended: true, Cause: ServerError, Status: 502},
+	"F403":   {Approved: true, Ended: true, Cause: Forbidden, Status: 403, Path: "a"},
+	"LAST":   {Approved: true, Ended: true, Cause: RateLimited, WaitedSince: start},
+	"F502":   {Approved: true, Ended: true, InDoubt: true, Cause: ServerError, Status: 502},
 	"UNSENT": {Approved: true, Ended: true, Unsent: true, Cause: Unreachable},
 	"a200":   {Path: "a", Success: true},
 	"b200":   {Path: "b", Success: true},
 	"a401":   {Path: "a", Cause: Rejected, Status: 401},
 	"b401":   {Path: "b", Cause: Rejected, Status: 401},
 	"a403":   {Path: "a", Cause: Forbidden, Status: 403},
+	"b403":   {Path: "b", Cause: Forbidden, Status: 403},
 	"a503":   {Path: "a", Cause: ServerError, Status: 503},
 }
 
@@ -39,25 +41,30 @@ func after(r Record, calls string) (_ Record, now time.Time) {
 func TestUpstreamIncidentFollowsTheEvidence(t *testing.T) {
 	t.Parallel()
 	for calls, want := range map[string]Kind{
-		"F502 F403":                    "",
-		"F502 F403 404 F502":           "",
-		"F502 F403 OK F502":            "",
-		"F502 a200 F403 a200 F502":     UpstreamFailing,
-		"a503 a503 a503":               "",
-		"UNSENT":                       UpstreamFailing,
-		"UNSENT 404 a200":              UpstreamFailing,
-		"UNSENT a503 a200":             "",
-		"UNSENT a403 a200":             UpstreamFailing,
-		"UNSENT a503 F403 a200":        UpstreamFailing,
-		"UNSENT R401":                  CredentialRejected,
-		"R401 F502":                    CredentialRejected,
-		"R401 F403 404 a200 a503 a200": CredentialRejected,
-		"R401 a401 a200":               "",
-		"R401 F502 OK":                 "",
-		"a401 a401":                    "",
-		"a401 b200 b401":               "",
-		"a401 b401":                    CredentialRejected,
-		"a401 b401 a200":               "",
+		"F502 F403":                     "",
+		"F502 F403 404 F502":            "",
+		"F502 F403 OK F502":             "",
+		"F502 a200 F403 a200 F502":      UpstreamFailing,
+		"a503 a503 a503":                "",
+		"UNSENT":                        UpstreamFailing,
+		"UNSENT 404 a200":               UpstreamFailing,
+		"UNSENT a503 a200":              "",
+		"UNSENT a403 a200":              UpstreamFailing,
+		"UNSENT a503 F403 a200":         UpstreamFailing,
+		"F403 F403 F403 a200":           UpstreamFailing,
+		"F403 F403 F403 b403 b200":      "",
+		"F403 F403 F403 b403 b200 F403": UpstreamFailing,
+		"LAST":                          UpstreamFailing,
+		"F403 OK LAST":                  "",
+		"UNSENT R401":                   CredentialRejected,
+		"R401 F502":                     CredentialRejected,
+		"R401 F403 404 a200 a503 a200":  CredentialRejected,
+		"R401 a401 a200":                "",
+		"R401 F502 OK":                  "",
+		"a401 a401":                     "",
+		"a401 b200 b401":                "",
+		"a401 b401":                     CredentialRejected,
+		"a401 b401 a200":                "",
 	} {
 		r, _ := after(Record{}, calls)
 		require.Equal(t, want != "", r.Open, calls)
@@ -81,7 +88,7 @@ func TestIncidentClosesAfterAQuietHour(t *testing.T) {
 	require.True(t, r.Open)
 	r = r.With(Waits{}, now.Add(closeAfter))
 	require.False(t, r.Open || r.Active())
-	require.Regexp(t, "^no recovery of upstream billing was seen.*4 approved calls were lost$", r.Incident.Words().Ended)
+	require.Regexp(t, "^no recovery of upstream billing was seen.*1 approved call was lost, and 3 more ended in doubt$", r.Incident.Words().Ended)
 }
 
 func TestShortIncidentIsAnnouncedOnlyIfItIsSevere(t *testing.T) {
@@ -105,7 +112,7 @@ func TestFailureBeforeTheEndIsAnnouncedContinuesTheIncident(t *testing.T) {
 	again.At = start.Add(time.Minute)
 	r = r.After(again)
 	require.True(t, r.Open)
-	require.Equal(t, 2, r.Incident.Lost)
+	require.Equal(t, Losses{Lost: 1, InDoubt: 1}, r.Incident.Losses)
 	require.Zero(t, r.Incident.RecoveredAt)
 }
 

@@ -8,7 +8,7 @@ import (
 	"countersign/internal/text/plural"
 )
 
-const untilRecovery = "the incident ends when an approved call succeeds, or a call on a path that has failed"
+const untilRecovery = "the incident ends when an approved call succeeds, or when a path that has failed works again"
 
 // Words describe an incident in plain text, without final periods.
 type Words struct {
@@ -40,11 +40,14 @@ func (i Incident) Words() Words {
 	case UpstreamFailing:
 		do := "repair the upstream or its settings; "
 		if i.Detail != "" {
-			do = "run countersign tickets " + i.Detail + " for the reason, and repair it; "
+			do = "repair the upstream or its settings; countersign tickets " + i.Detail + " shows an affected call; "
 		}
 		return words("an-upstream-fails", "upstream "+i.Subject+" fails"+i.lastFailure()+i.damage(), do+untilRecovery, i.upstreamEnded())
 	case CallsStopped:
 		what, do, ended := i.stoppedWords()
+		if i.Subject == RestoreStop {
+			return words("restore-stop", what, do, ended)
+		}
 		return words("no-calls", what, do, ended)
 	case CallsHalted:
 		return words("no-calls", "all calls are halted, so approved calls wait and can expire",
@@ -82,7 +85,7 @@ func (i Incident) rejectedWords() (what, do, ended string) {
 	}
 	return processes + "a new value of " + i.Subject + ", so the old one still applies",
 		"read the reason in that process's log, correct the value and send the process SIGHUP; until then, a restart can fail",
-		"no running process rejects its " + i.Subject
+		"no running process has a rejected " + i.Subject + " any longer"
 }
 
 func (i Incident) stoppedWords() (what, do, ended string) {
@@ -124,7 +127,7 @@ func (i Incident) lastFailure() string {
 
 // damage says how many approved calls are affected.
 func (i Incident) damage() (text string) {
-	if i.Lost > 0 {
+	if i.Losses.total() > 0 {
 		text += ". " + i.losses()
 	}
 	if i.Count > 0 {
@@ -134,10 +137,16 @@ func (i Incident) damage() (text string) {
 }
 
 func (i Incident) losses() string {
-	if i.Lost == 0 {
-		return "No approved call was lost"
+	lost := plural.Count(i.Losses.Lost, "approved call was", "approved calls were") + " lost"
+	switch {
+	case i.Losses.total() == 0:
+		return "No approved call was lost because of this"
+	case i.Losses.InDoubt == 0:
+		return lost
+	case i.Losses.Lost == 0:
+		return plural.Count(i.Losses.InDoubt, "approved call", "approved calls") + " ended in doubt, and no other was lost"
 	}
-	return plural.Count(i.Lost, "approved call was", "approved calls were") + " lost"
+	return fmt.Sprintf("%s, and %d more ended in doubt", lost, i.Losses.InDoubt)
 }
 
 func (i Incident) upstreamEnded() string {
@@ -157,7 +166,7 @@ func (i Incident) NewDoubts() string {
 		ids = append(ids, d.Ticket)
 	}
 	if len(ids) == MaxDoubts && i.Count > MaxDoubts {
-		ids = append(ids, "and perhaps more, which the console's Operations page lists")
+		ids = append(ids, "and any others that the console's Operations page lists")
 	}
 	return strings.Join(ids, ", ")
 }

@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"log/slog"
 	"slices"
@@ -151,4 +152,18 @@ func submittedTool(c *mcpclient.Catalog, call approvals.Call) (toolcall.Tool, er
 		return tool, errors.New("the MCP server changed the tool's definition after the call was submitted")
 	}
 	return tool, nil
+}
+
+// ReadOnlyTool reports whether the call was sent to a tool that its server marks as read-only.
+func (c *Call) ReadOnlyTool() bool {
+	if c.catalog == nil {
+		return false
+	}
+	var definition struct {
+		Annotations struct {
+			ReadOnlyHint bool `json:"readOnlyHint"`
+		} `json:"annotations"`
+	}
+	tool, _ := toolcall.Find(c.catalog.Tools, toolcall.Name(c.Request))
+	return json.Unmarshal(tool.Definition, &definition) == nil && definition.Annotations.ReadOnlyHint
 }

@@ -102,6 +102,7 @@ func (e Evidence) queue(tx *tickets.Tx, t approvals.Ticket) {
 	if e.Sign != nil {
 		sign := *e.Sign
 		sign.Ticket, sign.Ended = t.ID, t.Done()
+		sign.InDoubt = t.InDoubt(time.Time{})
 		faults.QueueSign(tx.Queue, sign)
 	}
 	if e.AllowedRead && t.State == approvals.OutcomeUnknown {

@@ -108,6 +108,8 @@ func queue(tx *tickets.Tx, c *tickets.Change, full *NoRoomError) {
 	since := turnOf(t)
 	if full.Reason == approvals.DelayOrder {
 		since = t.ReadyAt()
+	} else if full.Reason == approvals.DelayRejected && len(t.Attempts) == 0 {
+		since = since.Add(-untriedLead)
 	}
 	tx.Queue(`INSERT INTO lane_waiting (ticket_id, lane, caller, since, until) VALUES ($1, $2, $3, $4, $5)
 		ON CONFLICT (ticket_id) DO UPDATE SET lane = excluded.lane, since = excluded.since, until = excluded.until`,

@@ -23,6 +23,10 @@ func turnOf(t approvals.Ticket) time.Time {
 	return t.ExecutionStartedAt
 }
 
+// untriedLead puts the calls without an attempt before those that have had a 401, whose probe would show less. It is longer
+// than any call waits.
+const untriedLead = 48 * time.Hour
+
 // yieldFor is how long after a pause a call leaves the turn to others. It bounds the harm of a call that does not come.
 const yieldFor = 3 * time.Second
 

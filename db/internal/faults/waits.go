@@ -46,8 +46,9 @@ const waitsSQL = `SELECT upstream, count(*), min(ticket_id) COLLATE "default",
 // stopped, the upstream is not the reason for that.
 const takeEndedSQL = `WITH ended AS (DELETE FROM call_failures WHERE ctid = ANY (ARRAY(SELECT f.ctid FROM call_failures f WHERE NOT coalesce((
 		SELECT t.approved_at = f.approved_at AND t.finished_at IS NULL FROM tickets t WHERE t.id = f.ticket_id), false) FOR UPDATE SKIP LOCKED)) RETURNING *)
-	SELECT w.upstream, f.ticket_id, f.last_at, w.unsent FROM ended f, LATERAL (
-		SELECT c.upstream, t.state = 'expired' AS unsent FROM tickets t JOIN calls c ON c.ticket_id = t.id
+	SELECT w.upstream, f.ticket_id, f.last_at, w.in_doubt FROM ended f, LATERAL (
+		SELECT c.upstream, ended_in_doubt(t.state, send_state(t.state, t.result, t.problem, t.grant_state, t.id), c.method, t.result, t.problem) AS in_doubt
+		FROM tickets t JOIN calls c ON c.ticket_id = t.id
 		WHERE t.id = f.ticket_id AND t.approved_at = f.approved_at AND t.problem->>'code' = 'approval_stale'
 		AND (NOT c.plan ? 'on_repeat' OR f.last_at > t.finished_at - $1::interval) OFFSET 0) w
 	WHERE NOT ` + riversql.ExecutePaused + ` AND NOT EXISTS (SELECT FROM audit_status WHERE held) ORDER BY f.ticket_id`
@@ -70,11 +71,11 @@ func CheckWaits(ctx context.Context, pool *pgxpool.Pool) error {
 func applyEnded(ctx context.Context, tx pgx.Tx, records Records) error {
 	var upstream, ticket string
 	var failedAt time.Time
-	var unsent bool
+	var inDoubt bool
 	rows, _ := tx.Query(ctx, takeEndedSQL, incident.StuckAfter) // ForEachRow returns the error
-	_, err := pgx.ForEachRow(rows, []any{&upstream, &ticket, &failedAt, &unsent}, func() error {
+	_, err := pgx.ForEachRow(rows, []any{&upstream, &ticket, &failedAt, &inDoubt}, func() error {
 		if r, ok := records[upstream]; ok && failedAt.After(r.SucceededAt) {
-			records[upstream] = r.Lose(ticket, unsent)
+			records[upstream] = r.Lose(ticket, inDoubt)
 		}
 		return nil
 	})
