@@ -345,3 +345,26 @@ func TestOlderServiceLeavesNoUnsignedEvent(t *testing.T) {
 	require.Equal(t, "service_event_is_signed", refused(t, conn, checkViolation,
 		`INSERT INTO service_events (stream, type, actor_kind, actor_name, actor_via) VALUES ('s', 't', '', '', '')`))
 }
+
+func TestE2EIncidentsOfUpstreamsOutlastTheUpgrade(t *testing.T) {
+	t.Parallel()
+	const released = 64
+	url := dbtest.Empty(t)
+	migrateTo(t, url, released, 0, released)
+	_, err := superuser(t, url).Exec(t.Context(), `INSERT INTO upstream_rejections VALUES
+		('billing', '', now() - interval '2 days', now()), ('docs', 'one path', now(), now());
+		INSERT INTO incidents (id, kind, subject, since, count, detail) VALUES (gen_random_uuid(), 'upstream_failing', 'mail', now(), 1, '')`)
+	require.NoError(t, err)
+	migrateTo(t, url, migrations.Latest, released, migrations.Latest)
+	s := dbtest.Store(t, dbtest.PoolOf(t, url), &dbtest.Outbox{})
+	dbtest.Eventually(t, "the rejection is known", func() bool { return len(s.Rejecting()) == 1 })
+	_, _, err = s.TrackIncidents(t.Context(), "")
+	require.NoError(t, err)
+	list, err := s.Incidents(t.Context())
+	require.NoError(t, err)
+	var got []string
+	for _, i := range list {
+		got = append(got, string(i.Kind)+" "+i.Subject)
+	}
+	require.Equal(t, []string{"credential_rejected billing", "upstream_failing mail"}, got)
+}

@@ -31,8 +31,9 @@ COMMENT ON COLUMN incidents.told_at IS 'When that message was queued.';
 COMMENT ON TABLE upstream_rejections IS 'Only processes of schema 64 use it.';
 
 -- An upstream that fails during the upgrade keeps its incident.
+INSERT INTO upstream_faults SELECT subject, false, '{}' FROM incidents WHERE kind = 'upstream_failing' AND ended_at IS NULL ON CONFLICT DO NOTHING;
 INSERT INTO upstream_signs (upstream, at, data)
-SELECT upstream, min(first_at), '{"cause": "credential_rejected", "conclusive": true}'::jsonb FROM upstream_rejections
+SELECT upstream, unnest(ARRAY[min(first_at), max(last_at)]), '{"cause": "credential_rejected", "conclusive": true}'::jsonb FROM upstream_rejections
 GROUP BY upstream HAVING bool_or(source = '') OR count(*) > 1
 UNION ALL
 SELECT subject, now(), '{"cause": "unknown", "approved": true}' FROM incidents WHERE kind = 'upstream_failing' AND ended_at IS NULL AND missing_since IS NULL;

@@ -33,7 +33,8 @@ func (x *execution) evidence(o approvals.Outcome) db.Evidence {
 	case o.Success, o.Final && sign.Cause == incident.Rejected:
 		sign.Cause = ""
 	}
-	if len(x.earlier) > 0 && x.ticket.CancelRequestedAt.IsZero() {
+	listed := o.RateLimited || o.Throttled || x.ticket.Plan.RetriesOn(x.got.Status)
+	if listed && len(x.earlier) > 0 && !o.Final && x.ticket.CancelRequestedAt.IsZero() {
 		sign.WaitedSince = x.earlier[0].StartedAt
 	}
 	e.Sign = &sign

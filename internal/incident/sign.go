@@ -52,7 +52,8 @@ type Sign struct {
 	// Ended means that the ticket has ended, and InDoubt that its call may have taken effect.
 	Ended   bool `json:"ended,omitempty"`
 	InDoubt bool `json:"in_doubt,omitempty"`
-	// Unsent means that the attempt did not leave. WaitedSince is when the first attempt began, if this is a later one.
+	// Unsent means that the attempt did not leave. WaitedSince is when the first attempt began, if this is a later one
+	// after which only the deadline can end the ticket.
 	Unsent      bool      `json:"unsent,omitempty"`
 	WaitedSince time.Time `json:"waited_since,omitzero"`
 }
