@@ -72,7 +72,8 @@ type Incident struct {
 	Closed      bool      `json:"closed,omitempty"`
 
 	// Doubts are the latest calls in doubt, up to [MaxDoubts]. In a message, they are those that no earlier message had.
-	Doubts []Doubt `json:"doubts,omitempty"`
+	// It is a pointer, because a release has exposed Incident as a comparable type.
+	Doubts *[]Doubt `json:"doubts,omitempty"`
 	// Grown means that the latest message follows the one about the beginning.
 	Grown bool `json:"grown,omitempty"`
 }
@@ -84,6 +85,19 @@ const MaxDoubts = 20
 type Doubt struct {
 	Ticket string    `json:"ticket"`
 	At     time.Time `json:"at"`
+}
+
+// doubtsAfter returns the calls in doubt that ended after a time.
+func (i Incident) doubtsAfter(t time.Time) (later []Doubt) {
+	if i.Doubts == nil {
+		return nil
+	}
+	for _, d := range *i.Doubts {
+		if d.At.After(t) {
+			later = append(later, d)
+		}
+	}
+	return later
 }
 
 // OfUpstream reports whether the incident is about an upstream that fails. An upstream has one of those at most.

@@ -79,12 +79,13 @@ func (i Incident) Same(other Incident) bool {
 
 // grownTo announces what an open incident would hide: further calls in doubt, or that the credential is rejected as well.
 func (c Change) grownTo(i Incident, now time.Time) Change {
-	i.Doubts = slices.DeleteFunc(slices.Clone(i.Doubts), func(d Doubt) bool { return !d.At.After(c.LastAt) })
-	hasNews := len(i.Doubts) > 0 || i.Kind == CredentialRejected && c.Kind != CredentialRejected
+	further := i.doubtsAfter(c.LastAt)
+	hasNews := len(further) > 0 || i.Kind == CredentialRejected && c.Kind != CredentialRejected
 	if !hasNews || c.Unsent || now.Sub(c.ToldAt) < tellEvery {
 		return c
 	}
 	i.Since, i.Grown = c.Since, true
+	i.Doubts = &further
 	c.Incident, c.ToldAt = i, now
 	c.Grew, c.Tell = true, c.Channels
 	return c

@@ -118,12 +118,12 @@ func TestFailureBeforeTheEndIsAnnouncedContinuesTheIncident(t *testing.T) {
 
 func TestFurtherDoubtsAreToldOnceAMinute(t *testing.T) {
 	t.Parallel()
-	first := Incident{Kind: CallsInDoubt, Subject: "billing", Since: start, LastAt: start, Doubts: []Doubt{{"a", start}}}
+	first := Incident{Kind: CallsInDoubt, Subject: "billing", Since: start, LastAt: start, Doubts: &[]Doubt{{"a", start}}}
 	tracked := []Tracked{Track(nil, []Incident{first}, "#alerts", start)[0].Tracked}
 	require.Empty(t, Track(tracked, []Incident{first}, "#alerts", start.Add(time.Hour)))
 	more := first
 	more.LastAt = start.Add(time.Second)
-	more.Doubts = []Doubt{{"a", start}, {"b", more.LastAt}}
+	more.Doubts = &[]Doubt{{"a", start}, {"b", more.LastAt}}
 	require.Empty(t, Track(tracked, []Incident{more}, "#alerts", start.Add(tellEvery-time.Second)))
 	told := Track(tracked, []Incident{more}, "#alerts", start.Add(tellEvery))[0]
 	require.Equal(t, []any{"b", []string{"#alerts"}}, []any{told.NewDoubts(), told.Tell})

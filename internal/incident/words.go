@@ -162,7 +162,7 @@ func (i Incident) upstreamEnded() string {
 // NewDoubts names the calls in doubt that a message announces, or returns "".
 func (i Incident) NewDoubts() string {
 	var ids []string
-	for _, d := range i.Doubts {
+	for _, d := range i.doubtsAfter(time.Time{}) {
 		ids = append(ids, d.Ticket)
 	}
 	if len(ids) == MaxDoubts && i.Count > MaxDoubts {
