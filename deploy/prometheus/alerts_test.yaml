@@ -139,3 +139,21 @@ tests:
       - expr: ALERTS{alertstate="firing"}
         eval_time: 29m
         exp_samples: [{labels: 'ALERTS{alertname="CountersignFailoverUnsafe",alertstate="firing",severity="ticket"}', value: 1}]
+
+  - name: calls are halted, then stopped, and then a rule has too few approvers
+    interval: 1m
+    input_series:
+      - {series: 'countersign_build_info{instance="a"}', values: 1x30}
+      - {series: 'countersign_incidents{kind="calls_halted"}', values: 1x9 0x9 0x9}
+      - {series: 'countersign_incidents{kind="calls_stopped"}', values: 0x9 1x9 0x9}
+      - {series: 'countersign_incidents{kind="rule_unsatisfiable"}', values: 0x9 0x9 1x9}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 9m
+        exp_samples: [{labels: 'ALERTS{alertname="CountersignCallsHalted",alertstate="firing",severity="ticket"}', value: 1}]
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 19m
+        exp_samples: [{labels: 'ALERTS{alertname="CountersignNoCalls",alertstate="firing",reason="calls_stopped",severity="page"}', value: 1}]
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 29m
+        exp_samples: [{labels: 'ALERTS{alertname="CountersignRuleUnsatisfiable",alertstate="firing",severity="ticket"}', value: 1}]
