@@ -157,7 +157,7 @@ func (r Record) afterFailure(s Sign) Record {
 	r.InARow = r.InARow.with(s)
 	waitedInVain := s.WaitedSince.After(r.SucceededAt)
 	severe := s.Ended && (s.Unsent || waitedInVain || r.InARow.total() >= failuresInARow)
-	continues := r.Open || r.Announced || r.unannounced()
+	continues := r.continues()
 	if !continues && !severe && s.Cause != Rejected {
 		return r
 	}
@@ -235,10 +235,9 @@ func (r Record) Lose(ticket string, inDoubt bool) Record {
 	return r.afterFailure(Sign{At: f.LastAt, Cause: f.Cause, Status: f.Status, Approved: true, Ticket: ticket, Ended: true, Unsent: true, InDoubt: inDoubt})
 }
 
-// open begins an incident, or continues one whose end was not announced. It then describes the latest failure.
+// open begins an incident, or continues the latest. It then describes the latest failure.
 func (r Record) open(since, now time.Time) Record {
-	continues := r.Open || r.Announced || r.unannounced()
-	if !continues {
+	if !r.continues() {
 		r.Incident = Incident{Losses: r.InARow, Count: r.Waiting}
 		r.OpenedAt, r.Severe = now, false
 	}
@@ -254,6 +253,9 @@ func (r Record) open(since, now time.Time) Record {
 	r.Open = true
 	return r
 }
+
+// continues reports whether a failure belongs to the latest incident. It does until the end of that incident is announced.
+func (r Record) continues() bool { return r.Open || r.Announced || r.unannounced() }
 
 // unannounced reports whether a severe incident has yet to be announced.
 func (r Record) unannounced() bool { return r.Severe && !r.Announced && r.LastEnd.Before(r.OpenedAt) }
