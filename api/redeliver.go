@@ -40,17 +40,7 @@ func (o operations) redeliver(ctx context.Context, x *exchange.Exchange, id stri
 	if err := mayManage(x, d.Caller); err != nil {
 		return d, err
 	}
-	e, err := o.store.EndpointByID(ctx, d.EndpointID)
-	if err != nil {
-		return d, fmt.Errorf("read endpoint %s: %w", d.EndpointID, err)
-	}
-	if err := actions.CheckRedelivery(x.Config, e); err != nil {
-		return d, err
-	}
-	if d, err = o.store.Redeliver(ctx, d.MessageID, x.Actor()); err != nil {
-		return d, fmt.Errorf("redeliver %s: %w", id, err)
-	}
-	return d, nil
+	return actions.Redeliver(ctx, o.store, x.Config, d, x.Actor())
 }
 
 // deliveryRange selects deliveries by time and state.

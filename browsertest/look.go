@@ -27,7 +27,7 @@ type finding struct {
 	}
 }
 
-// RequireAccessible fails the test for each serious or critical violation that axe-core finds.
+// RequireAccessible fails the test for each violation that axe-core finds.
 func (t *Tab) RequireAccessible(what string) {
 	t.tb.Helper()
 	t.requireNothingFound(what, `{resultTypes: ["violations"]}`)
@@ -52,10 +52,6 @@ func (t *Tab) requireNothingFound(what, options string) {
 	require.NoError(t.tb, json.Unmarshal([]byte(raw), &found), "decode what axe found on %s", what)
 	var out strings.Builder
 	for _, f := range found {
-		if f.Impact != "serious" && f.Impact != "critical" {
-			t.tb.Logf("%s: %s finding: %s", what, f.Impact, f.Help)
-			continue
-		}
 		out.WriteString("\n" + f.Impact + " " + f.ID + ": " + f.Help)
 		for _, n := range f.Nodes {
 			out.WriteString("\n  " + n.HTML + "\n  " + n.FailureSummary)

@@ -115,7 +115,7 @@ func TestQuestionAndAnswer(t *testing.T) {
 	require.Equal(t, http.StatusOK, bo.post("/console/t/"+id+"/ask", url.Values{"text": {"which case <b>is</b> it?"}}).status)
 	require.Equal(t, http.StatusForbidden, bo.post("/console/t/"+id+"/answer", url.Values{"text": {"mine"}}).status)
 	page := ana.get("/console/")
-	require.Contains(t, page.body, "waiting for your answer")
+	require.Contains(t, page.body, "needs your answer")
 	require.Contains(t, ana.get("/console/t/"+id).body, "which case &lt;b&gt;is&lt;/b&gt; it?")
 	require.Equal(t, http.StatusOK, ana.post("/console/t/"+id+"/answer", url.Values{"text": {"case 991"}}).status)
 	require.Contains(t, bo.get("/console/t/"+id).body, "case 991")

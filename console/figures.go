@@ -49,12 +49,12 @@ type segment struct{ Tone, Word, States string }
 // segments are in the order of a column, from the bottom up.
 var segments = []segment{
 	{"good", "succeeded", "succeeded"},
-	{"go", "in progress", "approved,executing"},
-	{"wait", "waiting", "pending,needs_info"},
-	{"still", "expired or withdrawn", "expired,cancelled"},
+	{"go", "approved or sending", "approved,executing"},
+	{"wait", "approval needed or question open", "pending,needs_info"},
+	{"still", "expired or cancelled", "expired,cancelled"},
 	{"denied", "denied", "denied"},
 	{"bad", "failed", "failed"},
-	{"doubt", "unknown", "outcome_unknown"},
+	{"doubt", "outcome unknown", "outcome_unknown"},
 }
 
 func (s segment) has(state approvals.State) bool {

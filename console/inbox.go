@@ -1,30 +1,29 @@
 package console
 
 import (
-	"context"
 	"errors"
 	"net/http"
-	"slices"
 	"strconv"
 	"sync"
 	"time"
 
 	"countersign/approvals"
 	"countersign/internal/account"
+	"countersign/internal/call/describe"
+	"countersign/internal/inbox"
 	"countersign/internal/mcp/toolcall"
 )
 
+// maxListed bounds each list, and maxOlder bounds the lists of past tickets after "Show older".
 const (
-	// maxOpen bounds the open tickets that are read for one person. maxListed bounds each list, and maxOlder bounds the
-	// lists of past tickets after "Show older".
-	maxOpen   = 500
 	maxListed = 25
 	maxOlder  = 200
 )
 
 // inboxPage lists the tickets that concern the visitor.
 type inboxPage struct {
-	Waiting, Asked, Requests, Decided, Grants []item
+	Waiting, Asked, Requests, Decided itemList
+	Grants                            []item
 	// Total counts the waiting tickets outside batches. From is the index of the first one that is listed.
 	Total, From int
 	// Batches are listed apart from Waiting. WithBatches is Total plus their tickets.
@@ -35,29 +34,28 @@ type inboxPage struct {
 	Older bool
 }
 
-// More reports whether Requests or Decided may have been cut off.
-func (p inboxPage) More(list []item) bool { return !p.Older && len(list) == maxListed }
-
-// Cut reports whether Requests or Decided may have been cut off even after "Show older".
-func (inboxPage) Cut(list []item) bool { return len(list) == maxOlder }
+// itemList is a list that says whether it is cut.
+type itemList struct {
+	Items []item
+	Cut   bool
+}
 
 // item is a ticket in a list.
 type item struct {
 	ID, Method, Path, Upstream, Caller, Why string
-	State                                   approvals.State
+	Status                                  account.Status
 	Stage, Stages, Have, Needed             int
 	// Requester names the person on whose behalf the call is made, or is "".
 	Requester string
 	// Agent is true if the call came over MCP.
 	Agent bool
-	// Title is that of the ticket's summary, or "".
-	Title string
+	// Title and Fields are the start of the ticket's summary, if it has one.
+	Title  string
+	Fields []approvals.SummaryField
 	// At is when the visitor decided on it, or else when it was created. Due is when it expires, or zero if it is
 	// closed.
 	At, Due time.Time
-	// Truncated is [account.Truncated].
-	Truncated bool
-	// Note is a short hint, such as "a question is open".
+	// Note is a short hint, such as that of [inbox.Inbox.Note].
 	Note string
 	// Verdict says what the visitor decided, or is "".
 	Verdict string
@@ -68,7 +66,7 @@ func (v *visit) inbox() error { return v.showInbox(http.StatusOK, batchResult{})
 
 // showInbox shows the inbox, with the result of a decision on a batch if one was just made.
 func (v *visit) showInbox(status int, result batchResult) error {
-	var waiting, asked, requests, decided []approvals.Ticket
+	var waiting, asked, requests, decided inbox.List
 	var grants []item
 	older, behind := v.r.URL.Query().Has("older"), maxListed
 	if older {
@@ -76,33 +74,32 @@ func (v *visit) showInbox(status int, result batchResult) error {
 	}
 	err := concurrently(
 		func() (err error) { grants, err = v.activeGrants(v.ctx()); return err },
-		func() (err error) { waiting, err = v.waiting(v.ctx()); return err },
-		func() (err error) {
-			asked, err = v.c.Store.OpenAskedUnder(v.ctx(), v.storedNames(), maxListed)
-			return err
-		},
-		func() (err error) { requests, err = v.requests(v.ctx(), behind); return err },
-		func() (err error) {
-			decided, err = v.c.Store.DecidedUnder(v.ctx(), v.storedNames(), behind)
+		func() (err error) { waiting, err = v.lists().Waiting(v.ctx()); return err },
+		func() (err error) { asked, err = v.lists().Asked(v.ctx(), maxOlder); return err },
+		func() (err error) { requests, err = v.lists().Requests(v.ctx(), behind); return err },
+		func() error {
+			tickets, err := v.c.Store.DecidedUnder(v.ctx(), v.storedNames(), behind+1)
+			decided = inbox.First(tickets, behind)
 			return err
 		},
 	)
 	if err != nil {
 		return err
 	}
-	total := len(waiting)
-	batches, waiting, err := v.splitBatches(v.ctx(), waiting)
+	total := len(waiting.Tickets)
+	batches, single, err := v.splitBatches(v.ctx(), waiting.Tickets)
 	if err != nil {
 		return err
 	}
 	from, err := strconv.Atoi(v.r.URL.Query().Get("from"))
-	if err != nil || from < 0 || from >= len(waiting) {
+	if err != nil || from < 0 || from >= len(single) {
 		from = 0 // the list has shrunk, or from is not a number
 	}
+	waiting.Tickets = single[from:min(len(single), from+maxListed)]
 	return v.render(status, "inbox", inboxPage{
 		Batches: batches, Result: result, WithBatches: total,
-		Waiting: v.items(waiting[from:min(len(waiting), from+maxListed)]), Total: len(waiting), From: from, Older: older,
-		Asked: v.items(asked), Requests: v.items(requests), Decided: v.items(decided), Grants: grants,
+		Waiting: v.itemList(waiting), Total: len(single), From: from, Older: older,
+		Asked: v.itemList(asked), Requests: v.itemList(requests), Decided: v.itemList(decided), Grants: grants,
 	})
 }
 
@@ -116,17 +113,17 @@ func (p inboxPage) Earlier() int {
 
 // Later returns the index at which the next page begins, or -1.
 func (p inboxPage) Later() int {
-	if p.From+len(p.Waiting) >= p.Total {
+	if p.From+len(p.Waiting.Items) >= p.Total {
 		return -1
 	}
-	return p.From + len(p.Waiting)
+	return p.From + len(p.Waiting.Items)
 }
 
 // First returns the number of the first listed ticket, counted from 1.
 func (p inboxPage) First() int { return p.From + 1 }
 
 // Last returns the number of the last listed ticket.
-func (p inboxPage) Last() int { return p.From + len(p.Waiting) }
+func (p inboxPage) Last() int { return p.From + len(p.Waiting.Items) }
 
 // concurrently runs a page's reads concurrently, and joins their errors.
 func concurrently(reads ...func() error) error {
@@ -139,26 +136,16 @@ func concurrently(reads ...func() error) error {
 	return errors.Join(errs...)
 }
 
-// waiting lists the tickets that wait for the visitor's decision, the soonest to expire first.
-func (v *visit) waiting(ctx context.Context) ([]approvals.Ticket, error) {
-	all, err := v.c.Store.OpenNaming(ctx, v.name, maxOpen)
-	return slices.DeleteFunc(all, func(t approvals.Ticket) bool { return !slices.Contains(t.WaitingFor(v.dir()), v.name) }), err
+// lists returns the visitor's inbox.
+func (v *visit) lists() inbox.Inbox {
+	dir := v.dir()
+	return inbox.Inbox{Store: v.c.Store, Directory: dir, Person: dir.People[v.name]}
 }
 
 func (v *visit) storedNames() []string { return v.config.Directory().StoredNames(v.name) }
 
-// requests lists the newest tickets of which the visitor is a requester.
-func (v *visit) requests(ctx context.Context, limit int) ([]approvals.Ticket, error) {
-	dir, p := v.dir(), v.dir().People[v.name]
-	var callers []string
-	for caller, owners := range dir.Owners {
-		if slices.Contains(owners, v.name) {
-			callers = append(callers, caller)
-		}
-	}
-	names := slices.Concat(v.storedNames(), []string{p.Slack, p.Email}, p.Accounts, callers)
-	all, err := v.c.Store.RequestedBy(ctx, names, callers, limit)
-	return slices.DeleteFunc(all, func(t approvals.Ticket) bool { return !t.MayAnswer(v.name, dir) }), err
+func (v *visit) itemList(l inbox.List) itemList {
+	return itemList{Items: v.items(l.Tickets), Cut: l.Cut}
 }
 
 func (v *visit) items(tickets []approvals.Ticket) []item {
@@ -170,11 +157,12 @@ func (v *visit) items(tickets []approvals.Ticket) []item {
 }
 
 func (v *visit) item(t approvals.Ticket) item {
+	shown := v.withPreview(t)
 	i := item{
 		ID: t.ID, Method: t.Call.Method, Path: pathAndQuery(t), Upstream: t.Call.Upstream, Caller: t.Caller, Why: t.Justification,
-		Agent: toolcall.ByAgent(t), State: t.State, At: t.CreatedAt, Title: v.withPreview(t).ShownSummary().Title,
+		Agent: toolcall.ByAgent(t), Status: v.status(t), At: t.CreatedAt, Note: v.lists().Note(t),
+		Title: shown.ShownSummary().Title, Fields: describe.LeadFields(shown),
 	}
-	i.Truncated = account.Truncated(t)
 	i.Requester = v.config.DisplayName(t.OnBehalfOf)
 	story := v.story(t)
 	if stage, staged := story.Current(); staged && t.State.Open() {
@@ -184,14 +172,6 @@ func (v *visit) item(t approvals.Ticket) item {
 		if v.dir().Same(vote.Person, v.name) {
 			i.At, i.Verdict = vote.At, verdictNote(vote)
 		}
-	}
-	switch {
-	case t.Question != nil && t.MayAnswer(v.name, v.dir()):
-		i.Note = "waiting for your answer"
-	case t.Question != nil:
-		i.Note = "a question is open"
-	case t.Stalled != nil:
-		i.Note = "not enough approvers are available"
 	}
 	return i
 }

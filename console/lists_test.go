@@ -143,7 +143,7 @@ func TestTicketList(t *testing.T) {
 
 	all := vera.get("/console/tickets")
 	require.Equal(t, []string{credit, use, owner, erasure}, listed(all))
-	require.Contains(t, plain(all), `Erase customer cus_42 =HYPERLINK("x") <b> payroll → billing erasures denied by chen denied`)
+	require.Contains(t, plain(all), `Erase customer cus_42 =HYPERLINK("x") <b> payroll to billing, rule erasures denied by chen waited`)
 	require.Contains(t, plain(all), "retries bo (standing approval) approved")
 	require.Contains(t, plain(all), "small-credits not asked approved")
 	found := vera.get("/console/tickets?q=cus_42&state=&rule=")
@@ -174,7 +174,7 @@ func TestTicketListMarksABreakGlassAndKeepsTextAsText(t *testing.T) {
 	h.vote(t, h.open(t, "/emergencies", "{}", "0012345"), "olga", approvals.GlassBroken)
 	h.open(t, "/erasures", `{"customer":"cus_\u0430cme"}`, "")
 	vera := h.as(t, "vera")
-	require.Contains(t, plain(vera.get("/console/tickets")), "emergencies olga break glass approved")
+	require.Contains(t, plain(vera.get("/console/tickets")), "emergencies olga break glass waited")
 	row := onlyRow(t, vera.get("/console/tickets.csv?rule=emergencies"))
 	require.Subset(t, row, map[string]string{"approved_by": "olga", "approved_through": "break glass", "justification": "'0012345"})
 	require.Regexp(t, `^[\d.]+$`, row["waited_seconds"], "a number stays a number")
@@ -386,5 +386,24 @@ func TestOperationsListEveryCallThatTheyCount(t *testing.T) {
 	require.Contains(t, plain(page), "26 unknown outcomes")
 	for _, id := range ids {
 		require.Contains(t, page.body, `href="/console/t/`+id+`"`)
+	}
+}
+
+func TestDownloadHasAColumnForEachNameInAReport(t *testing.T) {
+	t.Parallel()
+	h := setup(t)
+	h.reload(t, strings.Replace(configuration, "rules:\n", `rules:
+  - {name: reported, match: {path: /reported}, action: allow, report: {value: body.value, "=big": body.value == 5}}
+`, 1))
+	vera := h.as(t, "vera")
+	for body, want := range map[string]string{
+		`4900`: "4900", `-12.5`: "-12.5", `"0042"`: "'0042", `"12345678901234567890"`: "'12345678901234567890", `"-1+cmd"`: "'-1+cmd", `null`: "",
+	} {
+		id := h.open(t, "/reported", `{"value":`+body+`}`, "", func(r *db.SubmitRequest) {
+			r.Plan, _ = h.policy().WithReports(r.Plan, nil, r.Submission, realTime())
+		})
+		got := vera.get("/console/tickets.csv?q=" + id)
+		require.Equal(t, want, onlyRow(t, got)["report.value"], body)
+		require.Contains(t, got.body, `,result_truncated,"report.=big","report.value"`+"\r\n")
 	}
 }

@@ -11,7 +11,6 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/actions"
 	"countersign/internal/deadline"
 	"countersign/internal/incident"
 	"countersign/policy"
@@ -26,8 +25,9 @@ type operationsPage struct {
 	Unknown, Stuck []item
 	MoreUnknown    []string
 	Endpoints      []db.Endpoint
-	DeadLetters    []db.Delivery
-	Lanes          []db.HeldUp
+	// Retried are the callbacks that have failed and will be tried again. DeadLetters were given up.
+	Retried, DeadLetters []db.Delivery
+	Lanes                []db.HeldUp
 	// Slack is nil if the configuration has no Slack app. Socket is true in Socket Mode.
 	Slack  *db.SlackStatus
 	Socket bool
@@ -81,6 +81,9 @@ func (v *visit) operations() error {
 	}
 	slices.SortStableFunc(page.Endpoints, func(a, b db.Endpoint) int { return severity(b) - severity(a) })
 	if page.DeadLetters, err = v.c.Store.Deliveries(v.ctx(), db.DeliveryFilter{State: approvals.CallbackExhausted, Limit: maxListed}); err != nil {
+		return err
+	}
+	if page.Retried, err = v.c.Store.RetriedDeliveries(v.ctx(), maxListed); err != nil {
 		return err
 	}
 	if page.Lanes, err = v.heldUp(); err != nil {
@@ -173,25 +176,6 @@ func severity(e db.Endpoint) int {
 		return 1
 	}
 	return 0
-}
-
-// redeliver sends an undelivered callback again.
-func (v *visit) redeliver() error {
-	d, err := v.c.Store.DeliveryByID(v.ctx(), v.r.PathValue("id"))
-	if err != nil {
-		return err
-	}
-	e, err := v.c.Store.EndpointByID(v.ctx(), d.EndpointID)
-	if err != nil {
-		return err
-	}
-	if err := actions.CheckRedelivery(v.config, e); err != nil {
-		return err
-	}
-	if _, err := v.c.Store.Redeliver(v.ctx(), d.MessageID, v.actor()); err != nil {
-		return err
-	}
-	return v.redirect("/console/operations?done=redelivered")
 }
 
 // switchEndpoint enables or disables a callback endpoint.

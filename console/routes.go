@@ -54,6 +54,7 @@ var routes = []route{
 	{http.MethodGet, "/console/t/{id}/change", providerLogin, (*visit).editCall, false},
 	{http.MethodPost, "/console/t/{id}/change", providerLogin, (*visit).change, false},
 	{http.MethodPost, "/console/t/{id}/resolve", loggedIn, (*visit).resolve, false},
+	{http.MethodPost, "/console/t/{id}/redeliver", providerLogin, (*visit).redeliverOnTicket, false},
 	{http.MethodGet, "/console/audit", auditor, (*visit).searchAudit, false},
 	{http.MethodGet, "/console/audit/events.csv", auditor, (*visit).exportAudit, true},
 	{http.MethodGet, "/console/audit/receipt", loggedIn, (*visit).receipt, false},
@@ -109,7 +110,7 @@ var menu = []menuItem{
 	{ticketsPath, "Tickets", loggedIn},
 	{"/console/audit", "Audit", auditor},
 	{"/console/policies", "Policies", auditor},
-	{"/console/in-force", "In force", auditor},
+	{"/console/in-force", "Current access", auditor},
 	{"/console/operations", "Operations", auditor},
 	{"/console/figures", "Figures", auditor},
 }

@@ -18,8 +18,8 @@ import (
 
 // funcs are the functions that templates can call.
 var funcs = template.FuncMap{
-	"asset": assetURL, "clock": clock, "exact": exact, "iso": iso, "grouped": plural.Number, "bytes": inBytes, "bytes64": func(n int) string { return inBytes(int64(n)) }, "state": stateWord, "tone": toneOf,
-	"plural": plural.Count, "spelled": describe.Spelled, "capital": describe.Capital, "short": short, "dict": dict, "initial": initial,
+	"asset": assetURL, "clock": clock, "exact": exact, "iso": iso, "grouped": plural.Number, "bytes": inBytes, "bytes64": func(n int) string { return inBytes(int64(n)) }, "state": account.Word, "tone": toneOf, "statusTone": statusTone,
+	"plural": plural.Count, "spelled": describe.Spelled, "capital": describe.Capital, "short": short, "via": via, "cut": func(most int, text string) string { return shorten.Runes(text, most) }, "dict": dict, "initial": initial,
 	"grouped64": func(n int64) string { return plural.Number(int(n)) }, "plural64": func(n int64, one, many string) string { return plural.Count(int(n), one, many) },
 	"noun": noun, "path": shortPath, "pathAndQuery": pathAndQuery, "found": account.Found, "finder": account.Finder, "line": describe.DataLine,
 	"list": func(items ...any) []any { return items }, "budget": describe.BudgetLimit, "budgetUnit": func() string { return describe.BudgetUnit }, "unreadableAnswer": func() string { return describe.UnreadableAnswer }, "span": duration.TwoUnits, "share": share, "slowest": slowest, "tones": toneWord, "differ": db.Differ, "browser": browserName, "within": within, "tier": tierWords, "spaced": func(code string) string { return strings.ReplaceAll(code, "_", " ") }, "sentence": sentence,
@@ -68,19 +68,12 @@ func dict(pairs ...any) (map[string]any, error) {
 	return out, nil
 }
 
-// stateWord returns a state's label.
-func stateWord(s approvals.State) string {
-	switch s {
-	case approvals.Pending:
-		return "waiting"
-	case approvals.NeedsInfo:
-		return "question open"
-	case approvals.OutcomeUnknown:
-		return "outcome unknown"
-	case approvals.Approved, approvals.Executing, approvals.Succeeded, approvals.Failed, approvals.Denied,
-		approvals.Expired, approvals.Cancelled:
+// statusTone is [toneOf] for a status.
+func statusTone(s account.Status) string {
+	if s.Caveat {
+		return "doubt"
 	}
-	return string(s)
+	return toneOf(s.State)
 }
 
 // toneOf returns the CSS class that colours a state: wait, go, good, bad, doubt or still.
@@ -99,6 +92,23 @@ func toneOf(s approvals.State) string {
 	case approvals.Expired, approvals.Cancelled:
 	}
 	return "still"
+}
+
+// via says which interface an actor used. It returns "" for the service's own jobs.
+func via(name string) string {
+	switch name {
+	case "", "job", "process":
+		return ""
+	case "slack":
+		return "in Slack"
+	case "console":
+		return "in the console"
+	case "api", "mcp":
+		return "over " + strings.ToUpper(name)
+	case "command":
+		return "on the command line"
+	}
+	return "through the " + name
 }
 
 // browserName shortens a User-Agent to a name such as "Firefox on Linux".

@@ -30,6 +30,7 @@ import (
 type ticketPage struct {
 	ID, Fingerprint, Digest, Rule, Caller, OnBehalf, Upstream string
 	State                                                     approvals.State
+	Status                                                    account.Status
 	// Story is what happened to the ticket. Send is its sentence about whether the call was or will be sent, or "".
 	Story account.Account
 	Send  string
@@ -67,18 +68,15 @@ type ticketPage struct {
 	Questions int
 	Timeline  []timelineEntry
 	Result    *approvals.ResultSummary
-	// Truncated is [account.Truncated].
-	Truncated bool
 	// MayRead is true if the visitor may read the upstream's response.
 	MayRead bool
 	// Answer is what a form tells the visitor about the response.
-	Answer     askform.Answer
-	Callback   approvals.CallbackState
-	Deliveries []db.Delivery
-	Form       form
-	Grant      grantView
-	Run        *runView
-	History    []describe.HistoryLine
+	Answer    askform.Answer
+	Callbacks []callbackView
+	Form      form
+	Grant     grantView
+	Run       *runView
+	History   []describe.HistoryLine
 	// Notice and Trouble say that the form just submitted succeeded or failed.
 	Notice, Trouble string
 	// Decided is true if the notice is about a decision. Left then counts the other tickets that wait for the visitor,
@@ -86,6 +84,8 @@ type ticketPage struct {
 	Decided bool
 	Next    *item
 	Left    int
+	// LeftCut is true if there are more than Left.
+	LeftCut bool
 }
 
 // form is the actions that the visitor may take, and what they have typed.
@@ -177,8 +177,9 @@ func (v *visit) addNext(page *ticketPage) error {
 	if !page.Decided {
 		return nil
 	}
-	waiting, err := v.waiting(v.ctx())
-	waiting = slices.DeleteFunc(waiting, func(t approvals.Ticket) bool { return t.ID == page.ID })
+	list, err := v.lists().Waiting(v.ctx())
+	waiting := slices.DeleteFunc(list.Tickets, func(t approvals.Ticket) bool { return t.ID == page.ID })
+	page.LeftCut = list.Cut
 	if page.Left = len(waiting); page.Left > 0 {
 		next := v.item(waiting[0])
 		page.Next = &next
@@ -228,9 +229,9 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 		CreatedAt: t.CreatedAt, ExpiresAt: t.ExpiresAt, ExecuteBy: t.ExecuteBy, NotBefore: t.NotBefore, Supersedes: t.Supersedes, SupersededBy: t.SupersededBy,
 		AddedRules: addedRules(t.Plan), Story: story, Send: v.sendText(t, story, delay), Questions: t.Questions,
 		Finding: t.Finding, Requesters: t.Requesters(), Warnings: describe.Warnings(t, v.dir(), v.c.Store.RejectedSince()), Proof: describe.Proof(t.Plan),
-		OverBudget: t.Plan.OverBudget, Metadata: t.Metadata, Question: t.Question, Result: t.Result, Callback: t.CallbackState, Title: v.withPreview(t).ShownSummary().Title,
+		OverBudget: t.Plan.OverBudget, Metadata: t.Metadata, Question: t.Question, Result: t.Result, Title: v.withPreview(t).ShownSummary().Title,
 		Agent:  toolcall.ByAgent(t),
-		Stages: stages(t, story), People: v.people(t), Form: v.form(t, story, sheet), Truncated: account.Truncated(t),
+		Stages: stages(t, story), People: v.people(t), Form: v.form(t, story, sheet), Status: v.status(t),
 	}
 	if page.Answer, err = actions.FormAnswer(v.ctx(), v.c.Store, v.config, v.name, t); err != nil {
 		return page, nil, err
@@ -253,9 +254,7 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 	if page.Timeline, err = v.timeline(t, story); err != nil {
 		return page, nil, err
 	}
-	if t.Callback != nil {
-		page.Deliveries, err = v.c.Store.Deliveries(v.ctx(), db.DeliveryFilter{TicketID: t.ID, Limit: 20})
-	}
+	page.Callbacks, err = v.callbacks(t)
 	return page, body, err
 }
 

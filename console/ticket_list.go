@@ -167,6 +167,7 @@ func (v *visit) exportTickets() error {
 		return err
 	}
 	export := ticketlist.Export{Store: v.c.Store, Request: r, Now: v.now, ReadTimeout: requestTimeout, WriteTimeout: writeTimeout}
+	export.Reports = ticketlist.ReportNames(v.config)
 	err = export.WriteCSV(v.ctx(), v.w, func() (*policy.Config, error) {
 		again := v.refreshed()
 		if again == nil || r.Viewer == "" && !again.may(auditor) {

@@ -14,6 +14,10 @@ func (v *visit) story(t approvals.Ticket) account.Account {
 	return account.Of(t, v.dir(), v.c.Store.SetBack())
 }
 
+func (v *visit) status(t approvals.Ticket) account.Status {
+	return account.StatusOf(t, v.now, v.c.Store.SetBack())
+}
+
 // pathAndQuery returns what names a call in a heading or a list.
 func pathAndQuery(t approvals.Ticket) string {
 	return strings.TrimSuffix(t.Call.Path+"?"+facts.Query(t), "?")

@@ -235,10 +235,10 @@ func (m *timelineEntry) problem(d approvals.Data) {
 func (m *timelineEntry) undelivered(d approvals.Data) {
 	switch {
 	case d.Delivery == nil:
-	case d.Delivery.Error != "":
-		m.Quote = d.Delivery.Error
 	case d.Delivery.Status > 0:
 		m.Quote = fmt.Sprintf("the receiver responded with %d", d.Delivery.Status)
+	default:
+		m.Quote = d.Delivery.Error
 	}
 }
 
@@ -255,7 +255,7 @@ func (m *timelineEntry) outcome(e approvals.Event) {
 	case approvals.EventOutcomeUnknown:
 		m.Who, m.Text, m.Tone = "", "The outcome of the call is unknown; an operator must resolve it", "doubt"
 	default:
-		m.Text, m.Quote = "resolved it: "+string(e.State), e.Data.Reason
+		m.Text, m.Quote = "resolved it: "+account.Word(e.State), e.Data.Reason
 	}
 	if r != nil && r.Status > 0 {
 		m.Text += fmt.Sprintf(": the upstream responded with %d in %d ms", r.Status, r.DurationMS)

@@ -419,6 +419,7 @@ var privileges = []string{
 	"countersign_app: UPDATE on cards.channel",
 	"countersign_app: UPDATE on cards.desired",
 	"countersign_app: UPDATE on cards.due_at",
+	"countersign_app: UPDATE on cards.facts",
 	"countersign_app: UPDATE on cards.frozen",
 	"countersign_app: UPDATE on cards.lease_until",
 	"countersign_app: UPDATE on cards.posted_to",

@@ -2394,6 +2394,7 @@ CREATE TABLE public.cards (
     frozen text DEFAULT ''::text NOT NULL,
     batch text DEFAULT ''::text NOT NULL,
     batch_key text DEFAULT ''::text NOT NULL,
+    facts text DEFAULT ''::text NOT NULL,
     CONSTRAINT cards_digest_check CHECK (((octet_length(digest) = 64) AND (encode(decode(digest, 'hex'::text), 'hex'::text) = digest))),
     CONSTRAINT cards_handle_check CHECK ((handle ~ '^h_[0-9a-f]{32}$'::text)),
     CONSTRAINT cards_kind_check CHECK ((kind = ANY (ARRAY['card'::text, 'answer'::text, 'personal'::text]))),
@@ -2418,6 +2419,8 @@ COMMENT ON COLUMN public.cards.frozen IS 'Why it can never be updated again; emp
 COMMENT ON COLUMN public.cards.batch IS 'The handle of the card whose message this card shares with others, or empty. The first card of a batch names itself.';
 
 COMMENT ON COLUMN public.cards.batch_key IS 'Set on the first card of a batch while more may join: a hash of the caller, rule, stage and destination.';
+
+COMMENT ON COLUMN public.cards.facts IS 'JSON: whom the card mentions and what it warns of, with the hash of that rendering. It is outdated if rendered has another hash.';
 
 CREATE TABLE public.config_fingerprint_key (
     one boolean DEFAULT true NOT NULL,

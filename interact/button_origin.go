@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"regexp"
+	"strconv"
 	"strings"
 
 	"countersign/approvals"
@@ -32,6 +33,23 @@ func (d *Desk) loadHandle(ctx context.Context, p *interaction) error {
 	}
 	p.card = card
 	return nil
+}
+
+// lostInRestore is the reply to a click on a card that the restored database does not have.
+const lostInRestore = "The database was restored from a backup that does not have this card, so nothing was counted. " +
+	"Type /approvals to see whether its request still waits. If it does not, the requester must check whether the call was sent, and then ask again."
+
+// explainUnknownCard logs a click on a card that the database does not have. If the card is older than a restore, that is
+// the cause, and the user is told so.
+func (d *Desk) explainUnknownCard(ctx context.Context, p *interaction) {
+	seconds, _ := strconv.ParseFloat(p.MessageTS, 64) // 0 in a dialog or on the Home tab
+	restored := d.store.SetBack()
+	what := "a click is for a card that this installation does not know; check that no other installation uses this Slack app"
+	if !restored.IsZero() && seconds < float64(restored.UnixMilli())/1000 {
+		what = "a click is for a card that a restore of the database has lost"
+		p.userText = lostInRestore
+	}
+	d.c.Logger.WarnContext(ctx, what, slog.String("channel", p.Channel), slog.String("user", p.User.ID))
 }
 
 // checkOrigin returns a refusal if a button was used in the wrong place or by the wrong user, which means that its

@@ -14,6 +14,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/account"
+	"countersign/internal/inbox"
 	"countersign/internal/slack/render"
 	"countersign/policy"
 )
@@ -81,7 +82,7 @@ func (d *Desk) command(ctx context.Context, r request) (m render.Message, outcom
 	case verb == "login":
 		return d.offerLogin(ctx, v, c)
 	case len(words) == 0:
-		return d.list(ctx, v, "Waiting for you", noteForApprover, func() ([]approvals.Ticket, error) { return d.waiting(ctx, v) })
+		return d.listWaiting(ctx, v)
 	case verb == "mine" && len(words) == 1:
 		return d.listRequests(ctx, v)
 	case verb == "show" && len(words) == 2:
@@ -111,34 +112,37 @@ func (d *Desk) isOurApp(ctx context.Context, app, team, enterprise string) (bool
 	return self.EnterpriseInstall && self.EnterpriseID == enterprise, nil
 }
 
-func (d *Desk) list(ctx context.Context, v viewer, title string, note func(approvals.Ticket) string,
-	read func() ([]approvals.Ticket, error),
-) (render.Message, string, error) {
-	tickets, err := read()
+func (d *Desk) listWaiting(ctx context.Context, v viewer) (render.Message, string, error) {
+	waiting, err := d.inbox(v).Waiting(ctx)
 	if err != nil {
 		return render.Message{}, "", err
 	}
-	items, err := d.items(ctx, v, tickets[:min(len(tickets), render.MaxListing)], d.commandLinkTimeout(), note)
-	if err != nil {
-		return render.Message{}, "", err
-	}
-	items = append(items, make([]render.HomeItem, len(tickets)-len(items))...) // counted, not shown
-	return render.Listing(title, items, v.now), outcomeListed, nil
+	return d.list(ctx, v, "Waiting for you", waiting)
 }
 
 func (d *Desk) listRequests(ctx context.Context, v viewer) (render.Message, string, error) {
-	const title = "Your requests"
-	tickets, err := d.requests(ctx, v, render.MaxListing+1) // one extra shows whether there are more
-	if err != nil || len(tickets) <= render.MaxListing {
-		return d.list(ctx, v, title, noteForRequester, func() ([]approvals.Ticket, error) { return tickets, err })
+	requests, err := d.inbox(v).Requests(ctx, render.MaxListing)
+	if err != nil {
+		return render.Message{}, "", err
 	}
-	items, err := d.items(ctx, v, tickets[:render.MaxListing], d.commandLinkTimeout(), noteForRequester)
-	return render.FirstOfMany(title, items, v.now), outcomeListed, err
+	return d.list(ctx, v, "Your requests", requests)
+}
+
+func (d *Desk) list(ctx context.Context, v viewer, title string, l inbox.List) (render.Message, string, error) {
+	items, err := d.items(ctx, v, l.Tickets[:min(len(l.Tickets), render.MaxListing)], d.commandLinkTimeout())
+	if err != nil {
+		return render.Message{}, "", err
+	}
+	if l.Cut {
+		return render.FirstOfMany(title, items, v.now), outcomeListed, nil
+	}
+	items = append(items, make([]render.HomeItem, len(l.Tickets)-len(items))...) // counted, not shown
+	return render.Listing(title, items, v.now), outcomeListed, nil
 }
 
 func (d *Desk) hasRequests(ctx context.Context, v viewer) bool {
-	found, err := d.requests(ctx, v, 1)
-	return err == nil && len(found) > 0
+	found, err := d.inbox(v).Requests(ctx, 1)
+	return err == nil && len(found.Tickets) > 0
 }
 
 // commandLinkTimeout bounds fetching permalinks for a command's reply while the user waits.
@@ -174,20 +178,11 @@ func (d *Desk) showTicket(ctx context.Context, v viewer, typed string) (render.M
 	case !sees(t):
 		return render.Saying(noSuchTicket), outcomeRefused, nil
 	}
-	items, err := d.items(ctx, v, []approvals.Ticket{t}, d.commandLinkTimeout(), noteForViewer(v.person.Name))
+	items, err := d.items(ctx, v, []approvals.Ticket{t}, d.commandLinkTimeout())
 	if err != nil {
 		return render.Message{}, "", err
 	}
 	return render.Single(items[0], v.now), outcomeListed, nil
-}
-
-func noteForViewer(person string) func(approvals.Ticket) string {
-	return func(t approvals.Ticket) string {
-		if t.Question != nil && t.Question.Person == person {
-			return noteForAsker(t)
-		}
-		return noteForRequester(t)
-	}
 }
 
 // involves reports whether a person may see a ticket: as an operator, requester, approver or break-glass approver, or

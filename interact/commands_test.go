@@ -93,8 +93,8 @@ func TestMineListsOwnRequests(t *testing.T) {
 	o.mustClick(t, bo, c, slack.ActionAsk)
 	view := o.emu.OpenViews(bo)[0]
 	o.mustSubmitModal(t, bo, view.ID, slack.QuestionBlock, "why on a Friday?")
-	require.Contains(t, o.slash(t, ana, "mine").Text, "needs an answer: “why on a Friday?”")
-	require.Contains(t, o.slash(t, bo, "").Text, "a question is open")
+	require.Contains(t, o.slash(t, ana, "mine").Text, "Needs your answer: “why on a Friday?”")
+	require.Contains(t, o.slash(t, bo, "").Text, "Your question: ")
 	for range 30 {
 		o.submit(t, oneApproval)
 	}

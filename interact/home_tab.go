@@ -3,8 +3,6 @@ package interact
 import (
 	"context"
 	"fmt"
-	"slices"
-	"strings"
 	"time"
 
 	"countersign/approvals"
@@ -12,22 +10,16 @@ import (
 	"countersign/internal/actions"
 	"countersign/internal/call/describe"
 	"countersign/internal/deadline"
+	"countersign/internal/inbox"
 	refusals "countersign/internal/slack/refusal"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
 	"countersign/internal/text/extid"
-	"countersign/internal/text/shorten"
 	"countersign/policy"
 )
 
-const (
-	// maxCandidates bounds the open tickets that are read for one person. Those that expire soonest come first.
-	maxCandidates = 500
-	// maxQuestion is how many characters of a question a list shows.
-	maxQuestion = 200
-	// homeLinkTimeout bounds fetching the permalinks of a Home tab. Links that do not arrive in time are omitted.
-	homeLinkTimeout = 5 * time.Second
-)
+// homeLinkTimeout bounds fetching the permalinks of a Home tab. Links that do not arrive in time are omitted.
+const homeLinkTimeout = 5 * time.Second
 
 // viewer is a person who lists tickets in Slack.
 type viewer struct {
@@ -102,104 +94,51 @@ func (d *Desk) Home(ctx context.Context, h db.Home) (render.HomeView, error) {
 		return render.Home(tab), nil
 	}
 	tab.Forms = formLinks(config, v.person.Name)
-	waiting, err := d.waiting(ctx, v)
+	in := d.inbox(v)
+	waiting, err := in.Waiting(ctx)
 	if err != nil {
 		return render.HomeView{}, err
 	}
-	asked, err := d.store.OpenAskedUnder(ctx, v.dir.StoredNames(v.person.Name), maxCandidates)
+	asked, err := in.Asked(ctx, inbox.MaxOpen)
 	if err != nil {
 		return render.HomeView{}, err
 	}
-	requests, err := d.requests(ctx, v, render.MaxHomeRequests+1) // one extra shows whether there are more
+	requests, err := in.Requests(ctx, render.MaxHomeRequests)
 	if err != nil {
 		return render.HomeView{}, err
 	}
-	tab.OlderRequests = len(requests) > render.MaxHomeRequests
 	if v.requesterOnly {
-		asked = nil // they may have left a group since
-		if len(requests) > 0 {
+		asked = inbox.List{} // they may have left a group since
+		if len(requests.Tickets) > 0 {
 			tab.Notice = ""
 		}
 	}
+	tab.FurtherWaiting, tab.FurtherAsked, tab.OlderRequests = waiting.Cut, asked.Cut, requests.Cut
 	for _, part := range []struct {
 		tickets []approvals.Ticket
 		most    int
-		note    func(approvals.Ticket) string
 		items   *[]render.HomeItem
 		more    *int
 	}{
-		{waiting, render.MaxHomeWaiting, noteForApprover, &tab.Waiting, &tab.More.Waiting},
-		{asked, render.MaxHomeAsked, noteForAsker, &tab.Asked, &tab.More.Asked},
-		{requests, render.MaxHomeRequests, noteForRequester, &tab.Requests, nil},
+		{waiting.Tickets, render.MaxHomeWaiting, &tab.Waiting, &tab.More.Waiting},
+		{asked.Tickets, render.MaxHomeAsked, &tab.Asked, &tab.More.Asked},
+		{requests.Tickets, render.MaxHomeRequests, &tab.Requests, &tab.More.Requests},
 	} {
 		shown := part.tickets[:min(len(part.tickets), part.most)]
-		if part.more != nil {
-			*part.more = len(part.tickets) - len(shown)
-		}
-		if *part.items, err = d.items(ctx, v, shown, deadline.Of(homeLinkTimeout), part.note); err != nil {
+		*part.more = len(part.tickets) - len(shown)
+		if *part.items, err = d.items(ctx, v, shown, deadline.Of(homeLinkTimeout)); err != nil {
 			return render.HomeView{}, err
 		}
 	}
 	return render.Home(tab), nil
 }
 
-// waiting lists the open tickets that wait for the viewer's decision, soonest expiry first.
-func (d *Desk) waiting(ctx context.Context, v viewer) ([]approvals.Ticket, error) {
-	all, err := d.store.OpenNaming(ctx, v.person.Name, maxCandidates)
-	if err != nil {
-		return nil, err
-	}
-	return slices.DeleteFunc(all, func(t approvals.Ticket) bool { return !waitsFor(t, v.dir, v.person.Name) }), nil
-}
-
-// requests lists the newest tickets for which the viewer counts as the requester.
-func (d *Desk) requests(ctx context.Context, v viewer, limit int) ([]approvals.Ticket, error) {
-	var callers []string
-	for caller, owners := range v.dir.Owners {
-		if slices.Contains(owners, v.person.Name) {
-			callers = append(callers, caller)
-		}
-	}
-	// A call on behalf of a caller counts as made for that caller's owners.
-	names := slices.Concat(v.dir.StoredNames(v.person.Name), []string{v.person.Slack, v.person.Email}, v.person.Accounts, callers)
-	all, err := d.store.RequestedByOpenFirst(ctx, names, callers, limit)
-	if err != nil {
-		return nil, err
-	}
-	return slices.DeleteFunc(all, func(t approvals.Ticket) bool { return !t.MayAnswer(v.person.Name, v.dir) }), nil
-}
-
-func noteForApprover(t approvals.Ticket) string {
-	if t.Question != nil {
-		return "a question is open; you can still decide"
-	}
-	return ""
-}
-
-func noteForAsker(t approvals.Ticket) string {
-	if t.Question == nil {
-		return ""
-	}
-	return "your question: " + quotedQuestion(t)
-}
-
-func noteForRequester(t approvals.Ticket) string {
-	switch {
-	case t.Question != nil:
-		return "needs an answer: " + quotedQuestion(t)
-	case t.Stalled != nil && t.State.Open():
-		return "too few approvers remain"
-	}
-	return ""
-}
-
-// quotedQuestion returns the start of a ticket's question, on one line.
-func quotedQuestion(t approvals.Ticket) string {
-	return "“" + shorten.Runes(strings.Join(strings.Fields(t.Question.Text), " "), maxQuestion) + "”"
+func (d *Desk) inbox(v viewer) inbox.Inbox {
+	return inbox.Inbox{Store: d.store, Directory: v.dir, Person: v.person}
 }
 
 // items turns tickets into list items. Each has a button that only the viewer can use, and a link to its card.
-func (d *Desk) items(ctx context.Context, v viewer, tickets []approvals.Ticket, timeout time.Duration, note func(approvals.Ticket) string) ([]render.HomeItem, error) {
+func (d *Desk) items(ctx context.Context, v viewer, tickets []approvals.Ticket, timeout time.Duration) ([]render.HomeItem, error) {
 	var ids []string
 	for _, t := range tickets {
 		ids = append(ids, t.ID)
@@ -220,7 +159,7 @@ func (d *Desk) items(ctx context.Context, v viewer, tickets []approvals.Ticket, 
 		if err != nil {
 			return nil, err
 		}
-		out[i] = render.HomeItem{View: render.WithRunFailures(d.listView(v, t, handle), failures), Handle: handle, Note: note(t), Own: v.requesterOnly || v.config.Own(v.person.Name, t)}
+		out[i] = render.HomeItem{View: render.WithRunFailures(d.listView(v, t, handle), failures), Handle: handle, Note: d.inbox(v).Note(t), Own: v.requesterOnly || v.config.Own(v.person.Name, t)}
 		if v.requesterOnly {
 			out[i].Handle = "" // no full view
 		}

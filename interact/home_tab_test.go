@@ -33,10 +33,10 @@ func TestHomeTabListsOwnTickets(t *testing.T) {
 
 	mine := o.home(t, bo)
 	require.Contains(t, mine.Text, "Waiting for you (2)")
-	require.Contains(t, mine.Text, "You asked (1)")
-	require.Contains(t, mine.Text, "your question: “which customer is that?”")
+	require.Contains(t, mine.Text, "Your unanswered questions (1)")
+	require.Contains(t, mine.Text, "Your question: “which customer is that?”")
 	require.Contains(t, mine.Text, "Your requests (0)")
-	require.Contains(t, mine.Text, fingerprint(o.ticket(t, refund.ticket)))
+	require.Contains(t, mine.Text, "Approval needed · Requested by payroll")
 	links := fmt.Sprint(mine.Parts)
 	for _, c := range []card{refund, staged} {
 		require.Contains(t, links, "/p"+strings.ReplaceAll(c.ts, ".", ""), "a link to the card")
@@ -47,7 +47,7 @@ func TestHomeTabListsOwnTickets(t *testing.T) {
 	owners := o.home(t, ana)
 	require.Contains(t, owners.Text, "Waiting for you (0)")
 	require.Contains(t, owners.Text, "Your requests (2)")
-	require.Contains(t, owners.Text, "needs an answer: “which customer is that?”")
+	require.Contains(t, owners.Text, "Needs your answer: “which customer is that?”")
 }
 
 func TestReviewOnTheHomeTabOpensTheWholeRequest(t *testing.T) {
@@ -91,9 +91,9 @@ func TestPermalinksAreCached(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	o.ask(t, oneApproval)
-	require.Contains(t, o.home(t, bo).Text, "Open in its channel")
+	require.Contains(t, o.home(t, bo).Text, "Open its card")
 	o.emu.AddFault(emulator.Fault{Method: "chat.getPermalink", Kind: emulator.ErrorReply, Times: 100})
-	require.Contains(t, o.home(t, bo).Text, "Open in its channel", "from memory")
+	require.Contains(t, o.home(t, bo).Text, "Open its card", "from memory")
 	o.ask(t, twoApprovals)
 	require.Contains(t, o.home(t, bo).Text, "Waiting for you (2)", "without a link rather than not at all")
 }
@@ -124,5 +124,5 @@ func TestHomeTabSaysThatOlderRequestsAreLeftOut(t *testing.T) {
 	}
 	require.NotContains(t, o.home(t, ana).Text, "Further requests")
 	o.ask(t, oneApproval)
-	require.Contains(t, o.home(t, ana).Text, "Further requests are not listed.")
+	require.Contains(t, o.home(t, ana).Text, "There are more.")
 }

@@ -70,8 +70,7 @@ func (d *Desk) handleInteraction(ctx context.Context, p *interaction) error {
 	}
 	if err := d.loadHandle(ctx, p); err != nil {
 		if approvals.ErrorCode(err) == approvals.CodeNotFound {
-			d.c.Logger.WarnContext(ctx, "a click is for a card that this installation does not know; check that no other installation uses this Slack app",
-				slog.String("channel", p.Channel), slog.String("user", p.User.ID))
+			d.explainUnknownCard(ctx, p)
 		}
 		return err
 	}

@@ -7,11 +7,13 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/call/repeat"
+	"countersign/internal/inbox"
 	"countersign/policy"
 )
 
 // store is the part of [db.Store] that a Desk uses.
 type store interface {
+	inbox.Store
 	AdoptCopy(ctx context.Context, handle, channel, ts string) error
 	Advance(ctx context.Context, ref db.Ref, decide db.Decide) (approvals.Ticket, error)
 	AdvanceCheck(ctx context.Context, handle string, progress db.SlackCheck) (running bool, err error)
@@ -30,15 +32,12 @@ type store interface {
 	Destination(t approvals.Ticket, current policy.Upstream) policy.Destination
 	Outdated(config string) bool
 	OfferSlackLink(ctx context.Context, a db.SlackAccount, hash []byte, life time.Duration) error
-	OpenAskedUnder(ctx context.Context, names []string, limit int) ([]approvals.Ticket, error)
-	OpenNaming(ctx context.Context, person string, limit int) ([]approvals.Ticket, error)
 	OpenReview(ctx context.Context, r db.Review) (db.Review, error)
 	OpenedHome(ctx context.Context, team, user, person string) error
 	Outlines(ctx context.Context, ids []string) ([]approvals.Ticket, error)
 	PrepareCard(ctx context.Context, n db.NewCard) (db.Card, error)
 	ReportRejectedBlocks(ctx context.Context, what string) error
 	ReportRefusedClick(ctx context.Context, why string) error
-	RequestedByOpenFirst(ctx context.Context, names, callers []string, limit int) ([]approvals.Ticket, error)
 	ReviewByHandle(ctx context.Context, handle string) (db.Review, error)
 	RunFailures(ctx context.Context, t approvals.Ticket) (map[approvals.State]int, error)
 	SetBack() time.Time

@@ -445,7 +445,7 @@ func TestCrashAfterACardWasPostedLeavesCardsThatActOnOneTicket(t *testing.T) {
 
 	w.decide(id, "ana", approvals.Approve)
 	x := w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	space.awaitTitles("Approval needed", "Executed")
+	space.awaitTitles("Approval needed", "Succeeded")
 	w.awaitNoExecuteJobs()
 	second.ends()
 	w.report("outbox.posted", x)

@@ -24,9 +24,9 @@ func TestE2EResponseAfterAResolutionIsAFindingIfItContradicts(t *testing.T) {
 	}{
 		"failed, but 200":    {approvals.Failed, 200, approvals.Succeeded, "Failed, but took effect"},
 		"succeeded, but 422": {approvals.Succeeded, 422, approvals.Failed, "Resolved as succeeded, but had no effect"},
-		"succeeded, and 200": {approvals.Succeeded, 200, "", "Executed"},
-		"succeeded, and 303": {approvals.Succeeded, 303, "", "Executed"},
-		"succeeded, and 502": {approvals.Succeeded, 502, "", "Executed"},
+		"succeeded, and 200": {approvals.Succeeded, 200, "", "Succeeded"},
+		"succeeded, and 303": {approvals.Succeeded, 303, "", "Succeeded"},
+		"succeeded, and 502": {approvals.Succeeded, 502, "", "Succeeded"},
 		"failed, and 422":    {approvals.Failed, 422, "", "Failed:"},
 	} {
 		t.Run(name, func(t *testing.T) {

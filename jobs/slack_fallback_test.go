@@ -95,7 +95,7 @@ func TestE2ERejectedCardGoesToTheFallbackChannel(t *testing.T) {
 	space.awaitIn("C0SECOND", "Approval needed", "asked @dora", "has an answer")
 	w.decide(id, "ana", approvals.Approve)
 	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	space.awaitIn("C0SECOND", "Executed", "asked @dora", "has an answer")
+	space.awaitIn("C0SECOND", "Succeeded", "asked @dora", "has an answer")
 	w.requireWhole(id)
 }
 
@@ -115,7 +115,7 @@ func TestE2ECardWithoutAChannelGoesToTheApprovers(t *testing.T) {
 	require.Empty(t, alarms.alarms(), "somebody is asked")
 	w.decide(id, "chen", approvals.Approve)
 	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	space.awaitDirect("U0BO", "Executed")
+	space.awaitDirect("U0BO", "Succeeded")
 	w.requireWhole(id)
 }
 
@@ -229,7 +229,7 @@ func TestE2EOpenTicketsAreShownElsewhereWhenTheirChannelIsGone(t *testing.T) {
 	space.awaitIn("C0LAST", "Approval needed")
 	w.decide(open, "ana", approvals.Approve)
 	w.awaitTold(open, approvals.Succeeded, approvals.CallbackDelivered)
-	space.awaitIn("C0LAST", "Executed")
+	space.awaitIn("C0LAST", "Succeeded")
 	settle.Wait(w.tb, w.url)
 	require.Len(t, space.Messages("C0LAST"), 1)
 }
@@ -260,6 +260,6 @@ func TestE2EFailedBreakGlassAnnouncementFallsBackAndIsLogged(t *testing.T) {
 	w.breakGlass(id, "Production is down")
 	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 	space.awaitIn("C0LAST", "Glass broken")
-	space.awaitTitles("Executed (glass broken)", "@chen approved this call alone")
+	space.awaitTitles("Succeeded (glass broken)", "@chen approved this call alone")
 	require.Equal(t, []string{"cannot announce a break-glass approval in its channel"}, alarms.alarms())
 }

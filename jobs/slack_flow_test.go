@@ -98,14 +98,14 @@ func TestE2ESlackMessagesOfATwoStageRequest(t *testing.T) {
 	w.decide(id, "hal", approvals.Approve)
 	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 	for _, user := range []string{"U0CHEN", "U0HAL", "U0GIL"} {
-		require.Empty(t, space.awaitDirect(user, "Executed")[0].Buttons)
+		require.Empty(t, space.awaitDirect(user, "Succeeded")[0].Buttons)
 	}
-	told := space.awaitDirect("U0FAY", "Question answered", "Your request. Executed")[1]
+	told := space.awaitDirect("U0FAY", "Question answered", "Your request. Succeeded")[1]
 	require.Contains(t, told.Text, "Your request, made by payroll-bot under rule ask.")
-	space.await("the end on the first card", func(all []emulator.Message) bool { return strings.HasPrefix(all[0].Text, "Executed") })
+	space.await("the end on the first card", func(all []emulator.Message) bool { return strings.HasPrefix(all[0].Text, "Succeeded") })
 	settle.Wait(w.tb, w.url)
 
-	require.ElementsMatch(t, []string{"Executed", "Question", "Answer", "Reminder 1", "Escalation 1 of 1"}, firstWords(messages(space.Snapshot())))
+	require.ElementsMatch(t, []string{"Succeeded", "Question", "Answer", "Reminder 1", "Escalation 1 of 1"}, firstWords(messages(space.Snapshot())))
 	require.Equal(t, []string{"Question answered"}, summaries(space.direct("U0DORA")), "who owns the caller learns of success from it")
 	for _, user := range []string{"U0ANA", "U0BO"} {
 		require.Empty(t, space.direct(user), "%s has the channel", user)
@@ -154,7 +154,7 @@ func TestE2EApproversGetDirectMessagesWithoutAChannel(t *testing.T) {
 	w.decide(id, "bo", approvals.Approve)
 	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 	for user, n := range map[string]int{"U0ANA": 1, "U0BO": 2, "U0CHEN": 2} {
-		dbtest.Eventually(t, user+" sees the end", func() bool { return strings.HasPrefix(space.direct(user)[0].Text, "Executed") })
+		dbtest.Eventually(t, user+" sees the end", func() bool { return strings.HasPrefix(space.direct(user)[0].Text, "Succeeded") })
 		require.Len(t, space.direct(user), n)
 	}
 	require.Empty(t, messages(space.Snapshot()), "and nothing in any channel")

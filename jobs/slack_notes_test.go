@@ -87,7 +87,7 @@ func TestE2EQuestionAndAnswerAppearInTheThreadAndOnTheCard(t *testing.T) {
 	})
 	w.decide(id, "ana", approvals.Approve)
 	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	require.Contains(t, space.await("the end", func(all []emulator.Message) bool { return strings.Contains(all[0].Text, "Executed") })[0].Text,
+	require.Contains(t, space.await("the end", func(all []emulator.Message) bool { return strings.Contains(all[0].Text, "Succeeded") })[0].Text,
 		"1 question, answered", "and still there in the end")
 	require.Empty(t, space.Snapshot().Warnings)
 	w.requireWhole(id)
@@ -120,7 +120,7 @@ func TestE2EBreakGlassIsBroadcastAfterTheDecision(t *testing.T) {
 	w.await(id, "notified", func(x approvals.Ticket) bool { return x.Version >= 2 })
 	w.breakGlass(id, "Production is <!channel> down")
 	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	all := space.awaitTitles("Executed (glass broken)", "@chen approved this call alone: 2 approvals were bypassed")
+	all := space.awaitTitles("Succeeded (glass broken)", "@chen approved this call alone: 2 approvals were bypassed")
 	require.Equal(t, []any{card.TS, true}, []any{all[1].ThreadTS, all[1].Broadcast}, "in the thread, and in the channel")
 	settle.Wait(w.tb, w.url)
 	require.Len(t, space.loud(), 1)
@@ -153,7 +153,7 @@ func TestE2EBrokenGlassIsAnnouncedWhereThereIsNoCardYet(t *testing.T) {
 	settle.Wait(w.tb, w.url)
 	all := space.awaitTitles("@chen approved this call alone", "@chen approved this call alone")
 	require.Empty(t, saying(t, all, "Bypassed approvers").ThreadTS)
-	require.Empty(t, saying(t, all, "Executed (glass broken)").Buttons)
+	require.Empty(t, saying(t, all, "Succeeded (glass broken)").Buttons)
 	require.Len(t, space.loud(), 1)
 }
 
@@ -166,9 +166,9 @@ func TestE2EBrokenGlassIsAnnouncedInOneChannelWhereTheOtherIsMissing(t *testing.
 	w.await(id, "notified", func(x approvals.Ticket) bool { return x.Version >= 2 })
 	w.breakGlass(id, "Production is down")
 	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	space.awaitTitles("Executed (glass broken)", "@chen approved this call alone")
+	space.awaitTitles("Succeeded (glass broken)", "@chen approved this call alone")
 	settle.Wait(w.tb, w.url)
-	space.awaitTitles("Executed (glass broken)", "@chen approved this call alone")
+	space.awaitTitles("Succeeded (glass broken)", "@chen approved this call alone")
 }
 
 func TestE2EBrokenGlassIsAnnouncedWhenSlackIsBack(t *testing.T) {
@@ -183,7 +183,7 @@ func TestE2EBrokenGlassIsAnnouncedWhenSlackIsBack(t *testing.T) {
 	w.breakGlass(id, "Production is down")
 	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 	space.SetOutage(false)
-	space.awaitTitles("Executed (glass broken)", "@chen approved this call alone")
+	space.awaitTitles("Succeeded (glass broken)", "@chen approved this call alone")
 	dbtest.Eventually(t, "the other channel hears of it", func() bool { return len(space.loud()) == 1 })
 	settle.Wait(w.tb, w.url)
 	require.Len(t, space.loud(), 1)

@@ -92,7 +92,7 @@ func TestE2ECardIsPostedAndFollowsTheTicketToItsEnd(t *testing.T) {
 
 	w.decide(id, "ana", approvals.Approve)
 	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	card = space.awaitTitles("Executed")[0]
+	card = space.awaitTitles("Succeeded")[0]
 	require.Empty(t, card.Buttons, "nothing is left to press")
 	space.await("that the caller was told", func(all []emulator.Message) bool {
 		return strings.Contains(strings.ToLower(all[0].Text), "delivered")
@@ -111,7 +111,7 @@ func TestE2EEveryStageHasACardOfItsOwn(t *testing.T) {
 	w.decide(id, "ana", approvals.Approve)
 	space.awaitTitles("Stage 1 complete", "stage 2 of 2")
 	w.decide(id, "bo", approvals.Approve)
-	space.awaitTitles("Executed", "Executed")
+	space.awaitTitles("Succeeded", "Succeeded")
 	require.Equal(t, 2, count(w.requireWhole(id), approvals.EventNotified))
 }
 

@@ -18,5 +18,5 @@ func (p *Planner) incidentPost(ctx context.Context, id string, ended bool) (Outg
 	case ended:
 		return Outgoing{Message: render.IncidentEnded(i)}, nil
 	}
-	return Outgoing{Message: render.IncidentBegan(i.Incident)}, nil
+	return Outgoing{Message: render.IncidentBegan(i.Incident, p.c.PublicURL)}, nil
 }

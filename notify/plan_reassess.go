@@ -51,10 +51,7 @@ func (p *Planner) reassessCards(ctx context.Context, snapshots []snapshot) error
 	var updates []outboxUpdate
 	var redraw []string
 	for _, s := range snapshots {
-		stale, posts, err := p.compareCards(ctx, s)
-		if err != nil {
-			return err
-		}
+		stale, posts := p.compareCards(s)
 		if stale {
 			redraw = append(redraw, s.ticket.ID)
 		}
@@ -106,21 +103,16 @@ func (s snapshot) planMissing(now time.Time) []plannedPost {
 
 // compareCards reports whether a posted card of the current stage is wrong about its approvers or its address. It plans
 // notes for the approvers whom that card does not mention, because an edit notifies no one.
-func (p *Planner) compareCards(ctx context.Context, s snapshot) (stale bool, notes []plannedPost, err error) {
+func (p *Planner) compareCards(s snapshot) (stale bool, notes []plannedPost) {
 	for _, card := range s.postedCards(s.ticket.Stage) {
 		if card.Batch != "" || card.Rendered == "" || card.Frozen != "" {
 			continue
 		}
-		kept, err := p.store.Rendering(ctx, s.ticket.ID, card.Rendered)
-		if err != nil {
-			return false, nil, fmt.Errorf("read what the card of ticket %s shows: %w", s.ticket.ID, err)
-		}
-		v := p.view(s, card)
-		changed, newcomers := render.ApproversSince(v, kept)
-		stale = stale || changed || render.LacksAddress(v, kept) || render.WarningsChanged(v, kept)
+		changed, newcomers := compareCard(p.view(s, card), card)
+		stale = stale || changed
 		notes = append(notes, s.planNewcomerNotes(card, newcomers, p.c.Now())...)
 	}
-	return stale, notes, nil
+	return stale, notes
 }
 
 // planNewcomerNotes plans the notes to new approvers below a card. Processes that notice the same change plan the same

@@ -227,3 +227,27 @@ func (s *changingStation) reopen(id, rule, members string) {
 	require.NoError(s.tb, s.planner.Notify(s.tb.Context(), approvals.Notify{TicketID: id, Seq: seq}))
 	require.NoError(s.tb, s.planner.Changed(s.tb.Context(), id))
 }
+
+func TestCardWithoutItsFactsIsDrawnAgainAndNotifiesNoOne(t *testing.T) {
+	t.Parallel()
+	for name, facts := range map[string]string{"posted by 0.7.0": `''`, "edited by 0.7.0": `replace(facts, rendered, repeat('0', 64))`} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newChangingStation(t, everyone, "[ana, bo]", anaIsHere, anaIsAway())
+			s.send()
+			id := s.submit("#approvals").ID
+			settle.Wait(t, s.url)
+			pool := dbtest.PoolOf(t, s.url)
+			_, err := pool.Exec(t.Context(), `UPDATE cards SET facts = `+facts)
+			require.NoError(t, err)
+
+			s.reload(everyone, "[ana, bo]")
+			s.pass()
+			require.Contains(t, s.cardOf(id).Text, "waiting for @ana, @bo ·")
+			require.Empty(t, s.notes())
+			var matches bool
+			require.NoError(t, pool.QueryRow(t.Context(), `SELECT bool_and(facts::jsonb ->> 'rendered' = rendered) FROM cards`).Scan(&matches))
+			require.True(t, matches, "so the next change notifies again")
+		})
+	}
+}

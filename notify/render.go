@@ -138,10 +138,14 @@ func (p *Planner) stageCard(ctx context.Context, s snapshot, card db.Card) (Outg
 	if !s.ticket.PreviewInFullViewOnly() { // no other message shows the preview
 		v.Ticket = p.c.Policy().ForApprovers(v.Reader, s.ticket)
 	}
-	return Outgoing{
+	out := Outgoing{
 		Message: render.Card(v), Version: s.ticket.Version, Keep: s.decidable(card), Priority: updatePriority(s.ticket),
 		Plain: func() render.Message { return render.Plain(v) }, onlyCounts: s.onlyCounts(card, v.Now),
-	}, nil
+	}
+	if out.Keep {
+		out.facts = new(render.FactsOf(v))
+	}
+	return out, nil
 }
 
 // decidable reports whether a card belongs to the current stage of an open ticket.

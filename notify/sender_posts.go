@@ -73,7 +73,7 @@ func (s *Sender) post(ctx context.Context, due db.Post) (called bool) {
 		return true
 	}
 	crashpoint.Hit("outbox.posted")
-	s.recordPost(ctx, p, db.Shown{Channel: ref.Channel, TS: ref.TS, Version: out.Version, Rendered: hash})
+	s.recordPost(ctx, p, out.shown(ref.Channel, ref.TS, hash))
 	s.logPostError(ctx, "record the tickets of a batch", p, s.recordShared(ctx, out, ref.Channel, ref.TS))
 	s.reopenChannel(ctx, ref.Channel)
 	return true

@@ -89,7 +89,7 @@ func (s *Sender) recordUpdate(ctx context.Context, p db.Place, out Outgoing, has
 				break
 			}
 		}
-		err = s.persist(ctx, func() error { return s.store.PlaceShown(ctx, p, out.Version, hash) })
+		err = s.persist(ctx, func() error { return s.store.PlaceUpdated(ctx, p, out.shown(p.Channel, p.TS, hash)) })
 	case errors.As(err, &e) && e.Class == webapi.Permanent && needsRepost(p, out, e.Code):
 		err = s.repost(ctx, p)
 	case errors.As(err, &e) && e.Class == webapi.Permanent:

@@ -38,7 +38,6 @@ type plannerStore interface {
 	QueuePosts(ctx context.Context, posts []db.Post) error
 	RefreshCards(ctx context.Context, ticketIDs []string) error
 	RejectedSince() map[string]time.Time
-	Rendering(ctx context.Context, ticketID, hash string) ([]byte, error)
 	ReopenConversation(ctx context.Context, conversation string, reasons []string) (int64, error)
 	Result(ctx context.Context, ref db.Ref) (approvals.Result, error)
 	RunFailures(ctx context.Context, t approvals.Ticket) (map[approvals.State]int, error)
@@ -68,6 +67,7 @@ type senderStore interface {
 	LeaveSender(ctx context.Context, holder string) error
 	PlaceLater(ctx context.Context, p db.Place, wait time.Duration) error
 	PlaceShown(ctx context.Context, p db.Place, version int64, rendered string) error
+	PlaceUpdated(ctx context.Context, p db.Place, at db.Shown) error
 	PublishedHome(ctx context.Context, user string, dirtyAt time.Time) error
 	PutSenderStatus(ctx context.Context, holder string, status db.SenderStatus) error
 	QueuePosts(ctx context.Context, posts []db.Post) error

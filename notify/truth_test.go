@@ -95,7 +95,7 @@ func TestTicketThatEndsBeforeItsCardIsPostedStillGetsOne(t *testing.T) {
 	require.Len(t, cards, 3)
 	require.Contains(t, cards[0].Text, "Approval needed", "it goes first")
 	for _, card := range cards[1:] {
-		require.Contains(t, card.Text, "Executed")
+		require.Contains(t, card.Text, "Succeeded")
 		require.Empty(t, card.Buttons)
 	}
 }
@@ -183,7 +183,7 @@ func TestE2ENoticeToRepeatARequestFollowsItsTicket(t *testing.T) {
 	s.finish(id, success())
 	settle.Wait(s.tb, s.url)
 	require.Len(t, s.direct("U0DORA"), 1)
-	require.Contains(t, s.direct("U0DORA")[0].Text, "Executed")
+	require.Contains(t, s.direct("U0DORA")[0].Text, "Succeeded")
 	require.NotContains(t, s.direct("U0DORA")[0].Text, "again")
 }
 

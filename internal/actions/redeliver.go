@@ -1,6 +1,9 @@
 package actions
 
 import (
+	"context"
+	"fmt"
+
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/policy"
@@ -16,4 +19,26 @@ func CheckRedelivery(config *policy.Config, e db.Endpoint) error {
 		return &approvals.Error{Code: approvals.CodeConflict, Message: "this endpoint is not verified, so it gets no callbacks; verify it first"}
 	}
 	return nil
+}
+
+// DeliveryStore is the part of [db.Store] that [Redeliver] uses.
+type DeliveryStore interface {
+	EndpointByID(ctx context.Context, id string) (db.Endpoint, error)
+	Redeliver(ctx context.Context, messageID string, actor approvals.Actor) (db.Delivery, error)
+}
+
+// Redeliver schedules a callback to be sent again, and returns it. The handler checks that the actor may do so.
+func Redeliver(ctx context.Context, store DeliveryStore, config *policy.Config, d db.Delivery, actor approvals.Actor) (db.Delivery, error) {
+	e, err := store.EndpointByID(ctx, d.EndpointID)
+	if err != nil {
+		return d, fmt.Errorf("read endpoint %s: %w", d.EndpointID, err)
+	}
+	if err := CheckRedelivery(config, e); err != nil {
+		return d, err
+	}
+	again, err := store.Redeliver(ctx, d.MessageID, actor)
+	if err != nil {
+		return d, fmt.Errorf("redeliver %s: %w", d.MessageID, err)
+	}
+	return again, nil
 }

@@ -141,6 +141,17 @@ func (s *Store) Deliveries(ctx context.Context, f DeliveryFilter) ([]Delivery, e
 	return out, pg.Classify(err)
 }
 
+// RetriedDeliveries lists the newest deliveries that are pending after an attempt, without their payloads.
+func (s *Store) RetriedDeliveries(ctx context.Context, limit int) ([]Delivery, error) {
+	rows, err := s.pool.Query(ctx, `SELECT `+deliveryColumns+fromDeliveries+`
+		WHERE d.state = 'pending' AND d.attempts > 0 ORDER BY d.created_at DESC, d.message_id DESC LIMIT $1`, limit)
+	if err != nil {
+		return nil, pg.Classify(fmt.Errorf("list retried deliveries: %w", err))
+	}
+	out, err := pgx.CollectRows(rows, scanDelivery)
+	return out, pg.Classify(err)
+}
+
 // Attempt is one try to send a delivery, and its result.
 type Attempt struct {
 	Number  int

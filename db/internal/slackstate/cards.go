@@ -52,6 +52,8 @@ type Card struct {
 	// Rendered is the keyed digest, in hex, of the content that Slack confirmed. It is empty while the card allows no
 	// decision.
 	Rendered string
+	// Facts is what [Shown.Facts] last stored. An older release may have drawn the card since.
+	Facts string
 	// Frozen is the reason why the message can no longer be updated, or empty.
 	Frozen string
 	// Batch is the handle of the first card of the batch whose message shows this card, or empty. For that first card,
@@ -61,7 +63,7 @@ type Card struct {
 	Joinable bool
 }
 
-const cardColumns = `handle, ticket_id, stage, kind, slack_user, channel, digest, posted_to, ts, shown, desired, rendered, frozen, batch, batch_key <> ''`
+const cardColumns = `handle, ticket_id, stage, kind, slack_user, channel, digest, posted_to, ts, shown, desired, rendered, facts, frozen, batch, batch_key <> ''`
 
 // prefixed qualifies a list of columns with the alias c.
 func prefixed(columns string) string { return "c." + strings.ReplaceAll(columns, ", ", ", c.") }
@@ -69,7 +71,7 @@ func prefixed(columns string) string { return "c." + strings.ReplaceAll(columns,
 func (c *Card) targets() []any {
 	return []any{
 		&c.Handle, &c.TicketID, &c.Stage, &c.Kind, &c.SlackUser, &c.Channel, &c.Digest, &c.PostedTo, &c.TS,
-		&c.Shown, &c.Desired, &c.Rendered, &c.Frozen, &c.Batch, &c.Joinable,
+		&c.Shown, &c.Desired, &c.Rendered, &c.Facts, &c.Frozen, &c.Batch, &c.Joinable,
 	}
 }
 
@@ -324,7 +326,12 @@ func (s *Store) ClaimPlace(ctx context.Context, p Place, lease time.Duration) (P
 // message was claimed again in the meantime, this update may have overwritten a newer one, so another update is
 // scheduled. It is idempotent.
 func (s *Store) PlaceShown(ctx context.Context, p Place, version int64, rendered string) error {
-	hash, args := `, rendered = $6`, []any{p.Card.Handle, p.Channel, p.TS, p.Lease, version, rendered}
+	return s.PlaceUpdated(ctx, p, Shown{Version: version, Rendered: rendered, Facts: p.Card.Facts})
+}
+
+// PlaceUpdated is [Store.PlaceShown] with the facts of the new content. It ignores the location in at.
+func (s *Store) PlaceUpdated(ctx context.Context, p Place, at Shown) error {
+	hash, args := `, rendered = $6, facts = $7`, []any{p.Card.Handle, p.Channel, p.TS, p.Lease, at.Version, at.Rendered, at.Facts}
 	if p.Copy {
 		hash, args = ``, args[:5]
 	}
@@ -333,7 +340,7 @@ func (s *Store) PlaceShown(ctx context.Context, p Place, version int64, rendered
 	if err == nil && tag.RowsAffected() == 0 {
 		_, err = s.pool.Exec(ctx, `UPDATE `+p.table()+` SET desired = greatest(desired, shown, $4),
 			shown = least(shown, greatest(desired, shown, $4) - 1), due_at = clock_timestamp()
-			WHERE `+p.where()+` AND NOT (lease_until IS NULL AND shown = $4)`, p.Card.Handle, p.Channel, p.TS, version)
+			WHERE `+p.where()+` AND NOT (lease_until IS NULL AND shown = $4)`, p.Card.Handle, p.Channel, p.TS, at.Version)
 	}
 	return pg.Classify(err)
 }

@@ -348,6 +348,8 @@ type Shown struct {
 	// in hex, or empty if the message allows no decision.
 	Version  int64
 	Rendered string
+	// Facts says what that content shows. The sender chooses its format.
+	Facts string
 }
 
 // SentPost stores the message that was sent for a post, and the post's Reason. For a card it also commits the transition
@@ -418,6 +420,7 @@ func requireOne(err error) func(pgconn.CommandTag) error {
 func queueCardMessage(b *pgx.Batch, handle string, at Shown) *pgx.QueuedQuery {
 	return b.Queue(`UPDATE cards SET posted_to = $2, ts = $3, shown = greatest(shown, $4), attempts = 0, due_at = clock_timestamp(),
 			rendered = CASE WHEN $4 > 0 AND $4 >= shown THEN $5 ELSE rendered END,
+			facts = CASE WHEN $4 > 0 AND $4 >= shown THEN $6 ELSE facts END,
 			desired = CASE WHEN $4 = 0 AND shown = 0 THEN greatest(desired, 1) ELSE desired END
-		WHERE handle = $1 AND (ts = '' OR (posted_to = $2 AND ts = $3))`, handle, at.Channel, at.TS, at.Version, at.Rendered)
+		WHERE handle = $1 AND (ts = '' OR (posted_to = $2 AND ts = $3))`, handle, at.Channel, at.TS, at.Version, at.Rendered, at.Facts)
 }

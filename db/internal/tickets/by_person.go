@@ -1,6 +1,7 @@
 package tickets
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -59,6 +60,18 @@ func (s *Store) OpenNaming(ctx context.Context, person string, limit int) ([]app
 		ORDER BY t.expires_at, t.id LIMIT $2`, person, limit)
 }
 
+// OpenFor lists the open tickets whose roster has one of names, or that ask one of some Slack user groups, given by their
+// ids. It adds those that predate rosters. The list begins behind the ticket after, which may be zero, and has the earliest
+// expiry first. It loads the same fields as [Store.OpenNaming].
+func (s *Store) OpenFor(ctx context.Context, names, userGroups []string, after approvals.Ticket, limit int) ([]approvals.Ticket, error) {
+	return s.queryOutlines(ctx, "list tickets that ask a person", fromOpenTickets+`
+		AND (t.expires_at, t.id) > ($3, $4)
+		AND (jsonb_path_query_array(coalesce(t.amended_plan, c.plan), '$.roster.*[*]') ?| $1
+			OR jsonb_path_query_array(coalesce(t.amended_plan, c.plan), '$.live.*') ?| $2
+			OR NOT coalesce(t.amended_plan, c.plan) ?| '{roster, live}')
+		ORDER BY t.expires_at, t.id LIMIT $5`, names, userGroups, after.ExpiresAt, after.ID, limit)
+}
+
 // OpenAskedBy lists open tickets with an unanswered question from a person, oldest first. It loads the same fields as
 // [Store.OpenNaming].
 func (s *Store) OpenAskedBy(ctx context.Context, person string, limit int) ([]approvals.Ticket, error) {
@@ -74,20 +87,43 @@ func (s *Store) OpenAskedUnder(ctx context.Context, names []string, limit int) (
 // RequestedBy lists the newest tickets that one of callers submitted, or that were submitted on behalf of one of names,
 // ignoring case. Each caller and each name is an index scan. It loads the same fields as [Store.OpenNaming].
 func (s *Store) RequestedBy(ctx context.Context, names, callers []string, limit int) ([]approvals.Ticket, error) {
-	return s.requestedBy(ctx, names, callers, limit, limit, "")
+	return s.RequestsOf(ctx, names, callers, false, "", limit)
 }
 
-// recentRequests is how far back, for each caller and each name, a list looks for requests that have not ended.
-const recentRequests = 200
-
-// RequestedByOpenFirst is [Store.RequestedBy] for a short list. It begins with the recent tickets that have not ended.
+// RequestedByOpenFirst is [Store.RequestedBy] for a short list. It begins with the tickets that have not ended.
 func (s *Store) RequestedByOpenFirst(ctx context.Context, names, callers []string, limit int) ([]approvals.Ticket, error) {
-	return s.requestedBy(ctx, names, callers, max(limit, recentRequests), limit, "t.finished_at IS NOT NULL, ")
+	return s.requests(ctx, unfinishedRequests+` UNION `+newestRequests, "t.finished_at IS NOT NULL, ", names, callers, "", limit)
 }
 
-// requestedBy reads the newest tickets of each caller and name, up to among, and returns up to limit. first begins
-// their ORDER BY.
-func (s *Store) requestedBy(ctx context.Context, names, callers []string, among, limit int, first string) ([]approvals.Ticket, error) {
+// RequestsOf is a page of [Store.RequestedBy]: the tickets whose id is below before, unless that is "". With unfinished, it
+// has only those that have not ended.
+func (s *Store) RequestsOf(ctx context.Context, names, callers []string, unfinished bool, before string, limit int) ([]approvals.Ticket, error) {
+	if unfinished {
+		return s.requests(ctx, unfinishedRequests, "", names, callers, before, limit)
+	}
+	return s.requests(ctx, newestRequests, "", names, callers, before, limit)
+}
+
+// These select the ids of up to $4 tickets below the id $3, for each of the callers $1 and the names $2.
+const (
+	newestRequests = `SELECT id FROM unnest($1::text[]) AS by (caller), LATERAL (
+			SELECT id FROM tickets WHERE tickets.caller = by.caller AND id < $3 ORDER BY created_at DESC, id DESC LIMIT $4) newest
+		UNION
+		SELECT ticket_id FROM unnest($2::text[]) AS who (name), LATERAL (
+			SELECT ticket_id FROM calls WHERE on_behalf_of <> '' AND lower(on_behalf_of) = lower(who.name) AND ticket_id < $3
+			ORDER BY ticket_id DESC LIMIT $4) newest`
+	// OFFSET keeps Postgres from walking the whole history in the order of its ids.
+	unfinishedRequests = `(SELECT u.id FROM (SELECT id, caller FROM tickets WHERE finished_at IS NULL OFFSET 0) u
+		WHERE u.id < $3 AND (u.caller = ANY($1)
+			OR (SELECT lower(on_behalf_of) FROM calls WHERE ticket_id = u.id) IN (SELECT lower(unnest($2::text[]))))
+		ORDER BY u.id DESC LIMIT $4)`
+)
+
+// behindEveryID sorts after the id of every ticket.
+const behindEveryID = "u"
+
+// requests reads the newest tickets whose ids a query selects. first begins their ORDER BY.
+func (s *Store) requests(ctx context.Context, ids, first string, names, callers []string, before string, limit int) ([]approvals.Ticket, error) {
 	// The database's locale decides what lower() does, so it is applied to both sides. In the C locale, it changes only ASCII.
 	spellings := make([]string, 0, 2*len(names))
 	for _, n := range names {
@@ -95,12 +131,6 @@ func (s *Store) requestedBy(ctx context.Context, names, callers []string, among,
 			spellings = append(spellings, n, strings.ToLower(n))
 		}
 	}
-	return s.queryOutlines(ctx, "list the requests of a person", From+`WHERE t.id IN (
-			SELECT id FROM unnest($1::text[]) AS by (caller), LATERAL (
-				SELECT id FROM tickets WHERE tickets.caller = by.caller ORDER BY created_at DESC, id DESC LIMIT $3) newest
-			UNION
-			SELECT ticket_id FROM unnest($2::text[]) AS who (name), LATERAL (
-				SELECT ticket_id FROM calls WHERE on_behalf_of <> '' AND lower(on_behalf_of) = lower(who.name)
-				ORDER BY ticket_id DESC LIMIT $3) newest)
-		ORDER BY `+first+`t.id DESC LIMIT $4`, callers, slices.Compact(spellings), among, limit)
+	return s.queryOutlines(ctx, "list the requests of a person", From+`WHERE t.id IN (`+ids+`) ORDER BY `+first+`t.id DESC LIMIT $4`,
+		callers, slices.Compact(spellings), cmp.Or(before, behindEveryID), limit)
 }

@@ -295,7 +295,10 @@ func (e *callWriter) bodyAccount() string {
 	if e.binary > 0 && len(e.parts) == 1 {
 		return "binary body, shown as its size and hash"
 	}
-	text := "body " + plural.Number(e.bodyShown) + " of " + plural.Number(e.call.BodySize()) + " bytes shown"
+	text := "the whole body is shown"
+	if e.bodyShown < e.call.BodySize() {
+		text = "only " + plural.Number(e.bodyShown) + " of the body's " + plural.Number(e.call.BodySize()) + " bytes are shown"
+	}
 	if e.binary > 0 {
 		text += ", " + plural.Count(e.binary, "binary file", "binary files") + " as size and hash"
 	}

@@ -279,6 +279,9 @@ func inOrder(text string, keep charset) string {
 
 // Capital returns s with its first letter in upper case.
 func Capital(s string) string {
+	if s == "" {
+		return ""
+	}
 	r, size := utf8.DecodeRuneInString(s)
 	return string(unicode.ToUpper(r)) + s[size:]
 }

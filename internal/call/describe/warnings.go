@@ -26,13 +26,18 @@ const (
 // [approvals.Directory.At], and rejecting says since when some upstreams reject their credential. The text is not escaped.
 func Warnings(t approvals.Ticket, dir approvals.Directory, rejecting map[string]time.Time) string {
 	text := rejection(t, rejecting)
-	if t.State.Open() && dir.Ownerless(t.Caller) && !t.Plan.Personal() {
+	if IsOwnerless(t, dir) {
 		text += " " + Ownerless
 	}
 	if t.Attendance(dir).Unattended {
 		text += " " + Unattended
 	}
 	return strings.TrimSpace(text)
+}
+
+// IsOwnerless reports whether a ticket gets the warning [Ownerless].
+func IsOwnerless(t approvals.Ticket, dir approvals.Directory) bool {
+	return t.State.Open() && dir.Ownerless(t.Caller) && !t.Plan.Personal()
 }
 
 func rejection(t approvals.Ticket, rejecting map[string]time.Time) string {

@@ -70,10 +70,13 @@ func (v View) lapsed() []string {
 
 // voter mentions who decided and, for a delegate, the one they stood in for.
 func (v View) voter(d approvals.Decision) string {
-	if d.For == "" {
+	switch {
+	case d.For == "":
 		return v.person(d.Person)
+	case v.openWording:
+		return v.person(d.Person) + " for " + v.person(d.For)
 	}
-	return v.person(d.Person) + " for " + v.person(d.For)
+	return v.person(d.Person) + " (for " + v.person(d.For) + ")"
 }
 
 // people mentions each of the named people.

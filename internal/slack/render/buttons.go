@@ -99,24 +99,41 @@ func (v View) viewButton() slackgo.BlockElement {
 	return slackgo.NewButtonBlockElement(ActionView, v.carried(v.Handle), plainText("View full request"))
 }
 
-// confirmation is the text of the confirmation dialog. A long target may be cut, because the card shows all of it.
+// confirmation is the text of the confirmation dialog. Its parts may be cut, because the card shows all of them. The
+// fingerprint tells apart two calls that differ only in a hidden value.
 func (v View) confirmation() string {
-	if v.isRun() {
-		return v.summaryTitle(roomConfirm) + "\nfingerprint " + describe.ShortASCII(v.shownFingerprint(), 64) + "\n" + runConsequence
+	who := v.Ticket.Caller
+	if v.Ticket.OnBehalfOf != "" {
+		who = v.Directory.DisplayName(v.Ticket.OnBehalfOf) + " through " + who
 	}
-	text := v.summaryTitle(roomConfirm * 2 / 3)
-	if text != "" {
-		text += "\n"
+	end := "\nRequested by " + describe.ShortInOrder(who, roomName)
+	end += "\nfingerprint " + describe.ShortASCII(v.shownFingerprint(), roomFingerprint) + "\n" + v.whenSent()
+	room := roomConfirm - describe.Units(end)
+	title := v.summaryTitle(room)
+	switch {
+	case v.isRun():
+		return title + end
+	case len(describe.LeadFields(v.Ticket)) > 0:
+		title = v.summaryTitle(room / 2)
+		return title + "\n" + describe.Lead(v.Ticket, room-describe.Units(title)-1) + end
+	case title != "":
+		title = v.summaryTitle(room/2) + "\n"
 	}
-	text += describe.ShortASCII(describe.Verb(v.Ticket.Call), 10) + " " + v.shortTarget(roomConfirm-describe.Units(text)) +
-		"\nfingerprint " + describe.ShortASCII(v.shownFingerprint(), 64)
-	if v.Now.Before(v.Ticket.NotBefore) {
-		return text + "\nThe call is sent after the last approval, but not before " + v.Ticket.NotBefore.UTC().Format("2006-01-02 15:04 UTC") + "."
+	start := title + describe.ShortASCII(describe.Verb(v.Ticket.Call), 10) + " "
+	return start + v.shortTarget(room-describe.Units(start)) + end
+}
+
+// whenSent ends the confirmation dialog.
+func (v View) whenSent() string {
+	switch {
+	case v.isRun():
+		return runConsequence
+	case v.Now.Before(v.Ticket.NotBefore):
+		return "The call is sent after the last approval, but not before " + v.Ticket.NotBefore.UTC().Format("2006-01-02 15:04 UTC") + "."
+	case v.Ticket.SentOnRepeat():
+		return "The call is sent when it is approved and a request is waiting."
 	}
-	if v.Ticket.SentOnRepeat() {
-		return text + "\nThe call is sent when it is approved and a request is waiting."
-	}
-	return text + "\nThe call is sent right after the last approval."
+	return "The call is sent right after the last approval."
 }
 
 // shortTarget returns the address and the query in at most room units. A long address leaves the query half of the room.

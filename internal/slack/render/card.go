@@ -1,7 +1,6 @@
 package render
 
 import (
-	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -27,49 +26,8 @@ func Card(v View) Message {
 		m.Blocks = v.askingBlocks()
 		return m
 	}
-	m.Blocks = append([]slackgo.Block{header(v.headline()), section(blockOutcome, v.outcome()+v.callback())}, v.closedRequest()...)
-	m.Blocks = slices.Concat(m.Blocks, v.grantBlocks(), []slackgo.Block{contextLine(blockHash, v.requestedBy()+" · "+v.footer())}, v.stopBlocks())
-	m.Blocks = v.withBackground(v.withHistory(m.Blocks, blockRequest))
+	m.Blocks = v.closedBlocks()
 	return m
-}
-
-// closedRequest shows the call of a ticket that is past this card's stage, and the notes on it. A long body is cut.
-func (v View) closedRequest() []slackgo.Block {
-	v.Moved, v.Unconfirmed, v.cachedObstacle = false, false, nil // they only prevent an approval
-	v = v.withObstacle()
-	request := SubjectOf(v).Line(roomLine)
-	shown, compact := v.compact()
-	if !compact {
-		shown = v.exhibit(roomLine, maxCardLines)
-	}
-	switch {
-	case shown.obstacle != "" || v.isRun():
-		shown = exhibit{}
-	case !compact:
-		request = shown.Text
-	case shown.Text != "":
-		request += "\n" + shown.Text
-	}
-	blocks := []slackgo.Block{rich(blockRequest, append(v.summaryFields(), preformatted(request))...)}
-	if !shown.Complete && len(shown.Account) > 0 {
-		blocks = append(blocks, contextLine(blockCall, strings.Join(shown.Account, " · ")))
-	}
-	if notes := v.notes(); len(notes) > 0 {
-		blocks = append(blocks, rich(blockNotes, notes...))
-	}
-	return blocks
-}
-
-// withBackground adds the justification and the changes below the request of a closed card, if they fit.
-func (v View) withBackground(blocks []slackgo.Block) []slackgo.Block {
-	var elements []slackgo.RichTextElement
-	if p := v.Ticket.ShownPreview(); p != nil && p.Compared {
-		elements, _ = v.cardPreview()
-	}
-	if why := v.Ticket.Justification; why != "" {
-		elements = append(elements, textStyle{quoted: true}.elements(describe.HeadingWhy, describe.ShortText(why, roomItem))...)
-	}
-	return addIfFits(blocks, blockPreview, elements)
 }
 
 // addIfFits adds a block of rich text below the request, unless it is empty or the card has no room for it.
@@ -95,14 +53,6 @@ func (v View) askingBlocks() []slackgo.Block {
 }
 
 const blockWarnings = "warnings"
-
-// WarningsChanged reports whether a card that was kept is wrong about its caller's owners, or about who is at work.
-func WarningsChanged(v View, kept []byte) bool {
-	now := describe.Warnings(v.Ticket, v.Directory.At(v.Now), nil)
-	return slices.ContainsFunc([]string{describe.Ownerless, describe.Unattended}, func(warning string) bool {
-		return strings.Contains(now, warning) != bytes.Contains(kept, []byte(warning))
-	})
-}
 
 // warnings returns [describe.Warnings], or nil if there are none.
 func (v View) warnings() []slackgo.RichTextElement {
@@ -197,8 +147,10 @@ func (v View) layOut(shown exhibit, notes []slackgo.RichTextElement) []slackgo.B
 	return blocks
 }
 
-// peopleBlocks says who has decided and who is awaited, and in small print who asks.
+// peopleBlocks says who has decided and who is awaited, and in small print who asks. During an upgrade, release 0.7.0
+// searches these two blocks, so their ids and their wording must stay.
 func (v View) peopleBlocks() []slackgo.Block {
+	v.openWording = true
 	return []slackgo.Block{section(blockVotes, v.earlierStages()+v.progress()), contextLine(blockFacts, v.who())}
 }
 
@@ -208,6 +160,7 @@ func Plain(v View) Message {
 	oldSection := func(id string, text *slackgo.TextBlockObject) slackgo.Block {
 		return slackgo.NewSectionBlock(text, nil, nil, slackgo.SectionBlockOptionBlockID(id))
 	}
+	v.openWording = v.asking()
 	status := "Slack did not accept the full card. To approve, open the full request.\n" + v.progress()
 	if !v.asking() {
 		status = v.outcome()
@@ -226,50 +179,24 @@ func Plain(v View) Message {
 	return m
 }
 
-// titles holds the card title for each state.
-var titles = map[approvals.State]string{
-	approvals.Pending: "Approval needed", approvals.NeedsInfo: "Question open", approvals.Approved: "Approved",
-	approvals.Executing: "Executing", approvals.Succeeded: "Executed", approvals.Failed: "Failed",
-	approvals.OutcomeUnknown: "Outcome unknown", approvals.Denied: "Denied", approvals.Expired: "Expired",
-	approvals.Cancelled: "Cancelled",
-}
-
 func (v View) title() string {
-	if v.Ticket.State.Open() && !v.asking() {
-		if v.Ticket.Stage > v.Stage && v.askedAgain(v.Stage) == "" {
-			return fmt.Sprintf("Stage %d complete", v.Stage+1)
-		}
+	t := v.Ticket
+	switch {
+	case v.asking():
+		return describe.Capital(account.Word(t.State))
+	case t.State.Open() && t.Stage > v.Stage && v.askedAgain(v.Stage) == "":
+		return fmt.Sprintf("Stage %d complete", v.Stage+1)
+	case t.State.Open():
 		return fmt.Sprintf("Stage %d is on hold", v.Stage+1)
-	}
-	title, ok := titles[v.Ticket.State]
-	if v.isRun() {
-		title = v.runTitle(title)
-	}
-	if !ok {
+	case !slices.Contains(approvals.States(), t.State):
 		return "Request"
 	}
-	if v.Ticket.State == approvals.Cancelled && v.Ticket.SupersededBy != "" {
-		return "Superseded"
-	}
-	switch a := v.account(); {
-	case v.Ticket.AwaitsRetry():
-		title = "Waiting to retry"
-	case a.Accepted:
-		title = "Accepted"
-	case v.Ticket.Finding != nil && v.Ticket.Finding.TookEffect():
-		title += ", but took effect"
-	case account.Contradicted(v.Ticket):
-		title = "Resolved as succeeded, but had no effect"
-	case v.Ticket.Finding != nil:
-		title += ", and had no effect"
-	case a.MayHaveTakenEffect:
-		title = "Failed, may have taken effect"
-	}
-	if account.Truncated(v.Ticket) {
-		title += ", " + describe.TruncatedMark
+	title := describe.Capital(account.StatusOf(t, v.Now, v.SetBack).Text)
+	if t.State == approvals.Succeeded && v.runFailures != "" {
+		title += ", but not all calls succeeded"
 	}
 	if v.account().BreakGlass != nil {
-		return title + " (glass broken)"
+		title += " (glass broken)"
 	}
 	return title
 }
@@ -474,7 +401,7 @@ func (v View) progress() string {
 	}
 	waiting := "no eligible approver"
 	if who := v.deciders(); len(who) > 0 {
-		waiting = awaitedLabel + list(who, "") + v.untold()
+		waiting = "waiting for " + list(who, "") + v.untold()
 	} else if why := v.Ticket.WhyNoManager(v.Directory.At(v.Now)); why != "" && v.Ticket.Stalled == nil {
 		waiting += ": " + mentioning(mrkdwn(why, roomReason))
 	}
@@ -681,7 +608,7 @@ func (v View) shownFingerprint() string {
 }
 
 func (v View) footer() string {
-	text := v.ticketLink() + " · fingerprint " + v.fingerprint()
+	text := v.ticketLink()
 	if v.Ticket.State.Final() {
 		text += " · closed " + date(v.Ticket.FinishedAt) + v.references()
 	}

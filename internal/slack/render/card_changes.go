@@ -1,94 +1,83 @@
 package render
 
 import (
-	"encoding/json"
-	"regexp"
+	"crypto/sha256"
+	"encoding/hex"
 	"slices"
-	"strings"
 
 	"countersign/internal/call/describe"
 )
 
-// ApproversSince compares an open card with kept, its earlier [Message.JSON]. stale is true if the card would now say
-// something else about who has approved or who can. newcomers are the Slack ids of the people whom only the new card
-// mentions as awaited.
-func ApproversSince(v View, kept []byte) (stale bool, newcomers []string) {
-	if !v.asking() {
-		return false, nil
-	}
-	before, now := factsOf(kept), factsOf(Message{Blocks: v.accounted().peopleBlocks()}.JSON())
-	switch before {
-	case now:
-		return false, nil
-	case "": // the card had another layout
-		return true, nil
-	}
-	named := awaitedIn(before)
-	awaited := append(awaitedIn(now), v.inNewUserGroups(before, now)...)
-	return true, slices.DeleteFunc(awaited, func(id string) bool { return slices.Contains(named, id) })
+// CardFacts are what an open card says that can change without an event of its ticket. They are stored with the card, so
+// that no decision depends on its wording.
+type CardFacts struct {
+	// Rendered is the hash of the rendering that the facts belong to.
+	Rendered string `json:"rendered"`
+	// Awaited has the Slack ids of the people and the user groups that the card mentions as awaited.
+	Awaited []string `json:"awaited"`
+	// People is a digest of what the card says about its approvers and its requester. It only decides on a redraw.
+	People string `json:"people"`
+	// Base is the upstream's address, or "" if the process that drew the card had another configuration.
+	Base string `json:"base"`
+	// Ownerless and Unattended are the warnings of those names in package describe.
+	Ownerless  bool `json:"ownerless"`
+	Unattended bool `json:"unattended"`
 }
 
-// inNewUserGroups returns the Slack ids of the first awaited members of the user groups that only the new facts mention.
-func (v View) inNewUserGroups(before, now string) (ids []string) {
-	groups := slices.DeleteFunc(v.userGroups(), func(name string) bool {
-		group := mention(v.Ticket.Plan.Live[name])
-		return strings.Contains(before, group) || !strings.Contains(now, group)
-	})
+// FactsOf returns the facts of the open card of a view, without a hash.
+func FactsOf(v View) CardFacts {
+	v = v.accounted()
+	people := sha256.Sum256(encode(v.peopleBlocks()))
+	facts := CardFacts{
+		Awaited:    v.mentionedIDs(),
+		People:     hex.EncodeToString(people[:]),
+		Ownerless:  describe.IsOwnerless(v.Ticket, v.Directory),
+		Unattended: v.account().Attendance.Unattended,
+	}
+	if base, known := SubjectOf(v).Base(); known {
+		facts.Base = base
+	}
+	return facts
+}
+
+// mentionedIDs returns the Slack ids of those [View.deciders] for whom the card has room.
+func (v View) mentionedIDs() (ids []string) {
+	shown := v.deciders()
+	shown = shown[:listed(shown)]
+	for _, group := range v.userGroups() {
+		ids = append(ids, v.Ticket.Plan.Live[group])
+	}
+	for _, name := range v.account().WaitingFor {
+		ids = append(ids, v.Directory.SlackID(name))
+	}
+	return slices.DeleteFunc(ids, func(id string) bool { return !slices.Contains(shown, mention(id)) })
+}
+
+// ChangedSince compares the open card of a view with the facts of its earlier rendering. stale is true if the card must be
+// drawn again. newcomers are the Slack ids of the people whom only the new card would mention, also through a user group.
+func ChangedSince(v View, before CardFacts) (stale bool, newcomers []string) {
+	v = v.accounted()
+	now := FactsOf(v)
+	lacksAddress := now.Base != "" && now.Base != before.Base
+	warningsChanged := now.Ownerless != before.Ownerless || now.Unattended != before.Unattended
+	mentioned := func(id string) bool { return slices.Contains(before.Awaited, id) }
+	added := slices.DeleteFunc(now.Awaited, mentioned)
+	newcomers = slices.DeleteFunc(v.peopleIn(added), mentioned)
+	return now.People != before.People || lacksAddress || warningsChanged, newcomers
+}
+
+// peopleIn returns the Slack ids of the first awaited people who have one of ids, or are in a user group that has one.
+func (v View) peopleIn(ids []string) (people []string) {
+	groups := slices.DeleteFunc(v.userGroups(), func(name string) bool { return !slices.Contains(ids, v.Ticket.Plan.Live[name]) })
 	members := v.dir().Members(groups)
 	for _, name := range v.account().WaitingFor {
-		if id := v.Directory.SlackID(name); members[name] && id != "" && len(ids) < maxPeople {
-			ids = append(ids, id)
+		id := v.Directory.SlackID(name)
+		asMember := members[name] && id != "" && len(people) < maxPeople
+		if asMember || slices.Contains(ids, id) {
+			people = append(people, id)
 		}
 	}
-	return ids
-}
-
-// factsOf returns what a card says about people, or "" if it says nothing. The list of those who are awaited comes last.
-func factsOf(message []byte) string {
-	type text struct {
-		Text string `json:"text"`
-	}
-	var m struct {
-		Blocks []struct {
-			ID       string          `json:"block_id"`
-			Text     text            `json:"text"`
-			Elements json.RawMessage `json:"elements"`
-		} `json:"blocks"`
-	}
-	if json.Unmarshal(message, &m) != nil {
-		return ""
-	}
-	var facts, votes strings.Builder
-	for _, b := range m.Blocks {
-		var elements []text
-		if b.ID == blockVotes {
-			votes.WriteString(b.Text.Text)
-		}
-		if b.ID != blockFacts || json.Unmarshal(b.Elements, &elements) != nil {
-			continue
-		}
-		for _, e := range elements {
-			facts.WriteString(e.Text + "\n")
-		}
-	}
-	return facts.String() + votes.String()
-}
-
-// awaitedLabel begins the list of the approvers whom a card waits for.
-const awaitedLabel = "waiting for "
-
-var personMention = regexp.MustCompile(`<@([UW][A-Z0-9]{1,30})>`)
-
-// awaitedIn returns the Slack ids of the people whom a card's facts mention as awaited.
-func awaitedIn(facts string) (ids []string) {
-	at := strings.LastIndex(facts, awaitedLabel)
-	if at < 0 {
-		return nil
-	}
-	for _, match := range personMention.FindAllStringSubmatch(facts[at:], -1) {
-		ids = append(ids, match[1])
-	}
-	return ids
+	return people
 }
 
 // NowAwaited renders the thread note for people who have become able to approve, given by their Slack ids.
@@ -99,15 +88,4 @@ func NowAwaited(v View, ids []string) Message {
 	}
 	text := ":bell: The approvers changed." + v.wereAsked(who)
 	return v.threadMessage("awaited", text, "Approvers changed")
-}
-
-// LacksAddress reports whether the stored rendering of a card does not show the address that v has. A process with another
-// configuration drew such a card.
-func LacksAddress(v View, kept []byte) bool {
-	subject := SubjectOf(v)
-	if _, known := subject.Base(); !known {
-		return false
-	}
-	paragraphs, err := describe.Transcript(kept)
-	return err != nil || !strings.Contains(strings.Join(paragraphs, "\n"), subject.ReadableAddress(roomItem))
 }

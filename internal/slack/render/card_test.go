@@ -187,7 +187,7 @@ func TestCardStatesTheEffect(t *testing.T) {
 		"denied":            ":no_entry: Denied by <@U02CHEN>. Nothing was sent. Callback not delivered yet.",
 		"expired":           ":hourglass: The request expired without a decision. No decision came from <@U02BO>, <@U02CHEN> or *eve*. Nothing was sent. Callback not delivered yet.",
 		"succeeded":         ":white_check_mark: Approved by <@U02BO> and <@U02CHEN>. The upstream responded with *200* in 312 ms. Callback not delivered yet.",
-		"failed":            ":x: Approved by <@U02BO> and <@U02CHEN>. The upstream responded with *503* in 312 ms, which counts as a failure. *The call may have taken effect.* Callback not delivered yet.",
+		"failed":            ":x: Approved by <@U02BO> and <@U02CHEN>. The upstream responded with *503* in 312 ms. *The call may have taken effect.* Check the upstream before you repeat it. Callback not delivered yet.",
 		"allowed_by_policy": ":hourglass_flowing_sand: Allowed by rule `read-only`. No approval was needed. The call is queued to be sent.",
 		"held":              ":hourglass_flowing_sand: Approved by <@U02BO> and <@U02CHEN>. The call is scheduled for " + inThreeHours + ".",
 		"released":          ":hourglass_flowing_sand: Approved by <@U02BO> and <@U02CHEN>. The call is queued to be sent.",
@@ -196,7 +196,7 @@ func TestCardStatesTheEffect(t *testing.T) {
 		"glass_broken":      ":hourglass_flowing_sand: <@U02DEV> approved this call alone: 2 approvals were bypassed. The call is queued to be sent.",
 		"glass_broken_succeeded": ":white_check_mark: <@U02DEV> approved this call alone: 1 approval was bypassed. Already approved by <@U02BO>. " +
 			"The upstream responded with *200* in 312 ms. Callback not delivered yet.",
-		"denied_in_a_place": ":no_entry: Denied by <@U02DAN> for <@U02CHEN>. Nothing was sent. Callback not delivered yet.",
+		"denied_in_a_place": ":no_entry: Denied by <@U02DAN> (for <@U02CHEN>). Nothing was sent. Callback not delivered yet.",
 		"stalled":           ":warning: *Too few eligible approvers remain:* of 2 needed approvals only 1 can be given by the remaining approvers.",
 		"asked_again_elsewhere": ":white_check_mark: Stage 1 is complete, approved by <@U02BO> and <@U02CHEN>. " +
 			"The policy became stricter: *approval needed again*. Stage 2 of 3 (security) is waiting for approval. Nothing has been sent.",
@@ -227,7 +227,7 @@ func TestTheConfirmationNamesVerbTargetAndFingerprint(t *testing.T) {
 	act := block(render.Card(v), "act").(*slackgo.ActionBlock)
 	confirm := act.Elements.ElementSet[0].(*slackgo.ButtonBlockElement).Confirm
 	require.Equal(t, slackgo.PlainTextType, confirm.Text.Type)
-	require.Equal(t, "DELETE billing.internal/v1/customers/42?hard=true\nfingerprint "+v.Fingerprint+
+	require.Equal(t, "DELETE billing.internal/v1/customers/42?hard=true\nRequested by ana through payroll-bot\nfingerprint "+v.Fingerprint+
 		"\nThe call is sent right after the last approval.", confirm.Text.Text)
 }
 

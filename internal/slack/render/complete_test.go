@@ -44,7 +44,7 @@ func TestABodyOf40kBIsApprovedFromTheFullViewAloneAndSaysSo(t *testing.T) {
 	require.Contains(t, textsOf(t, m.Blocks).all(), "*This request is too long to show here.* Click Review… to read all of it and approve.")
 	_, shown, _ := strings.Cut(shownRequest(m), "\n\n")
 	shown = strings.Replace(shown, "\n  \"note\": ", `"note":`, 1)
-	require.Contains(t, accountOf(m), "body "+thousands(len(shown))+" of 40,011 bytes shown")
+	require.Contains(t, accountOf(m), "only "+thousands(len(shown))+" of the body's 40,011 bytes are shown")
 	require.True(t, strings.HasPrefix(body, shown))
 	golden(t, "card_too_long", map[string]any{"text": m.Text, "blocks": m.Blocks[2:]})
 }

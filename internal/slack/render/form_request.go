@@ -65,15 +65,15 @@ func (v View) formOutcome() (title, text string) {
 	t := v.Ticket
 	switch {
 	case !t.State.Open():
-		return v.plainTitle(), v.outcome()
+		return v.title(), v.outcome()
 	case account.NeedsNewRequest(t):
 		return "Withdraw and ask again", ":warning: " + lapseOf(v.lapsed()) + "Too few approvers are left. " + askAgain + v.unsent()
 	case t.Stalled != nil:
-		return "Waiting", v.stalled() + "Your request expires " + date(t.ExpiresAt) + ". " + v.unsent()
+		return "Your request", v.stalled() + "Your request expires " + date(t.ExpiresAt) + ". " + v.unsent()
 	case v.account().Attendance.Unattended:
-		return "Waiting", v.waitsFor() + "\n:warning: " + describe.Unattended
+		return "Your request", v.waitsFor() + "\n:warning: " + describe.Unattended
 	}
-	return "Waiting", v.waitsFor()
+	return "Your request", v.waitsFor()
 }
 
 // formValues renders what the requester entered. The block is never missing, because Slack refuses an edit that removes
@@ -145,14 +145,6 @@ func (v View) whoReads() string {
 
 func (v View) upstream() string { return "*" + mrkdwn(v.Ticket.Call.Upstream, roomName) + "*" }
 
-// consolePage returns the address of a page of the console, or "" if there is none.
-func (v View) consolePage(path string) string {
-	if v.pageOf(v.Ticket.ID) == "" {
-		return ""
-	}
-	return strings.TrimRight(v.PublicURL, "/") + path
-}
-
 // changeButton returns the button that opens the form of a ticket, or nil unless the reader can change it that way.
 func (v View) changeButton() []slackgo.BlockElement {
 	if !form.Changeable(v.Ticket) || !v.Directory.Same(v.Reader, v.Ticket.OnBehalfOf) {
@@ -172,6 +164,9 @@ func (v View) reopenButton(action, label string) slackgo.BlockElement {
 
 // formPage returns the console's page for [ActionChange] or [ActionAgain], or "".
 func (v View) formPage(action string) string {
+	if !approvals.ValidTicketID(v.Ticket.ID) {
+		return ""
+	}
 	parameter := "?again="
 	if action == ActionChange {
 		parameter = "?replaces="

@@ -1,13 +1,14 @@
 package render
 
 import (
-	"cmp"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	slackgo "github.com/slack-go/slack"
 
+	"countersign/approvals"
 	"countersign/internal/call/describe"
 	"countersign/internal/text/plural"
 )
@@ -34,6 +35,8 @@ type HomeTab struct {
 	More HomeMore
 	// OlderRequests means that Requests leaves out older ones, which were not counted.
 	OlderRequests bool
+	// FurtherWaiting and FurtherAsked mean the same for Waiting and Asked.
+	FurtherWaiting, FurtherAsked bool
 	// Notice is plain text shown at the top, such as why an unknown user sees nothing. If it is set and the lists are
 	// empty, the sections are omitted.
 	Notice string
@@ -69,95 +72,155 @@ func Home(h HomeTab) slackgo.HomeTabViewRequest {
 		blocks = append(append(blocks, header("New request")), formButtons(h.Forms, maxListedForms)...)
 	}
 	if h.Notice == "" || len(h.Waiting)+len(h.Asked)+len(h.Requests) > 0 {
-		blocks = append(blocks, h.part("w", "Waiting for you", "No requests are waiting for you. Requests that you can approve or deny appear here.", h.Waiting, h.More.Waiting, MaxHomeWaiting)...)
-		blocks = append(blocks, h.part("a", "You asked", "You have no open questions. When you click Ask for details on a card, the request appears here until your question is answered.", h.Asked, h.More.Asked, MaxHomeAsked)...)
-		blocks = append(blocks, h.part(homeRequests, "Your requests", "You have no requests. Calls made on your behalf, or by a caller you own, appear here.", h.Requests, h.More.Requests, MaxHomeRequests)...)
-		if h.OlderRequests {
-			blocks = append(blocks, contextLine(homeRequests+":older", "Further requests are not listed."))
+		for _, part := range h.parts() {
+			blocks = append(blocks, part.blocks(h.Now)...)
 		}
 	}
 	blocks = append(blocks, contextLine("foot", "Updated "+stamp(h.Now, "{date_short_pretty} {time_secs}", "2006-01-02 15:04:05 UTC")+
 		" · Type `/approvals help` for commands."))
+	if len(blocks) > maxViewBlocks {
+		blocks = slices.DeleteFunc(blocks, func(b slackgo.Block) bool { return b.BlockType() == slackgo.MBTDivider })
+	}
 	return slackgo.HomeTabViewRequest{Type: slackgo.VTHomeTab, CallbackID: CallbackHome, Blocks: slackgo.Blocks{BlockSet: blocks}}
 }
 
-// part renders one section of the Home tab. id prefixes its block ids.
-func (h HomeTab) part(id, title, empty string, items []HomeItem, more, most int) []slackgo.Block {
-	all := len(items) + max(more, 0)
-	items = items[:min(len(items), most)]
-	blocks := []slackgo.Block{slackgo.NewHeaderBlock(plainText(fmt.Sprintf("%s (%s)", title, plural.Number(all))), slackgo.HeaderBlockOptionBlockID(id))}
-	if all == 0 {
-		return append(blocks, contextLine(id+":none", empty))
+// homePart is one section of the Home tab.
+type homePart struct {
+	// id prefixes its block ids. empty is its text without items. Without that text, an empty section is left out.
+	id, title, empty string
+	items            []HomeItem
+	// more counts requests beyond the items, and most bounds the items that are shown.
+	more, most int
+	// cut means that there are further requests, which were not counted.
+	cut bool
+}
+
+func (h HomeTab) parts() []homePart {
+	return []homePart{{
+		id: "w", title: "Waiting for you", empty: "No requests are waiting for you. Requests that you can approve or deny appear here.",
+		items: h.Waiting, more: h.More.Waiting, most: MaxHomeWaiting, cut: h.FurtherWaiting,
+	}, {
+		id: "a", title: "Your unanswered questions",
+		items: h.Asked, more: h.More.Asked, most: MaxHomeAsked, cut: h.FurtherAsked,
+	}, {
+		id: homeRequests, title: "Your requests", empty: "You have no requests. Calls made on your behalf, or by a caller you own, appear here.",
+		items: h.Requests, more: h.More.Requests, most: MaxHomeRequests, cut: h.OlderRequests,
+	}}
+}
+
+func (p homePart) blocks(now time.Time) []slackgo.Block {
+	all := len(p.items) + max(p.more, 0)
+	if all == 0 && p.empty == "" {
+		return nil
 	}
+	count := plural.Number(all)
+	if p.cut {
+		count += "+"
+	}
+	blocks := []slackgo.Block{slackgo.NewHeaderBlock(plainText(p.title+" ("+count+")"), slackgo.HeaderBlockOptionBlockID(p.id))}
+	items := p.items[:min(len(p.items), p.most)]
 	for i, item := range items {
-		shown := item.blocks(fmt.Sprintf("%s:%d", id, i), h.Now)
-		if id != homeRequests { // a view has no room for more rows of buttons
+		if i > 0 {
+			blocks = append(blocks, slackgo.NewDividerBlock())
+		}
+		shown := item.blocks(fmt.Sprintf("%s:%d", p.id, i), now)
+		if p.id != homeRequests { // a view has no room for more rows of buttons
 			shown = shown[:2]
 		}
 		blocks = append(blocks, shown...)
 	}
-	if left := all - len(items); left > 0 {
-		blocks = append(blocks, contextLine(id+":more", "…and "+plural.Number(left)+" more."))
+	switch {
+	case p.cut:
+		blocks = append(blocks, contextLine(p.id+":more", thereAreMore))
+	case all > len(items):
+		blocks = append(blocks, contextLine(p.id+":more", "…and "+plural.Number(all-len(items))+" more."))
+	case all == 0:
+		blocks = append(blocks, contextLine(p.id+":none", p.empty))
 	}
 	return blocks
 }
 
-// blocks renders the request line, a summary below it, and the buttons that the reader has.
+// thereAreMore ends a list whose length is not known.
+const thereAreMore = "There are more. To see them in the console, type `/approvals login`."
+
+// blocks renders a row: what is asked, its status, and the buttons that the reader has.
 func (i HomeItem) blocks(id string, now time.Time) []slackgo.Block {
 	v := i.View
 	v.Now = now
 	if i.Permalink != "" {
 		v.Permalink = i.Permalink
 	}
-	facts := newSection(id, ours(v.summary(i.Note)))
+	facts := newSection(id, ours(v.rowStatus()))
 	if ValidHandle(i.Handle) {
 		review := slackgo.NewButtonBlockElement(ActionView, i.Handle, plainText("Review"))
 		review.AccessibilityLabel = describe.ShortASCII("Review "+v.Ticket.Call.Method+" "+v.Ticket.Call.Path, 75)
 		facts.Accessory = slackgo.NewAccessory(review)
 	}
-	blocks := []slackgo.Block{rich(id+":req", append(v.titled(preformatted(SubjectOf(v).Line(roomItem))), v.gist()...)...), facts}
+	blocks := []slackgo.Block{rich(id+":req", v.rowRequest(i.Note)), facts}
 	hasNoCard := v.Ticket.UsesGrant() && v.account().Stoppable
 	mayWithdraw := i.Own && (v.Ticket.State.Open() || v.account().Stoppable)
 	mayTakeBack := v.offersStop() && v.Ticket.ApprovedBy(v.Reader, v.Directory)
 	if (hasNoCard || mayWithdraw || mayTakeBack) && ValidHandle(v.Handle) {
-		blocks = append(blocks, slackgo.NewActionBlock(id+":"+blockStop, append(v.changeButton(), v.stopButton())...))
+		stop := v.stopButton().WithStyle(slackgo.StyleDefault) // a list of red buttons would look like a list of faults
+		blocks = append(blocks, slackgo.NewActionBlock(id+":"+blockStop, append(v.changeButton(), stop)...))
 	}
 	return blocks
 }
 
+// rowRequest has the title or the request line, and below it the first fields or else the justification.
+func (v View) rowRequest(note string) slackgo.RichTextElement {
+	name := v.summaryTitle(roomTitle)
+	if name == "" {
+		name = describe.ShortASCII(describe.Verb(v.Ticket.Call), 10) + " " + v.shortTarget(roomTitlePath)
+	}
+	details := describe.Lead(v.Ticket, roomGist)
+	if details == "" {
+		details = v.gist()
+	}
+	if v.Ticket.OnBehalfOf != "" && !v.knowsRequester() {
+		details = strings.TrimPrefix(details+factSeparator+"on behalf of “"+describe.ShortInOrder(v.Ticket.OnBehalfOf, roomName)+"”", factSeparator)
+	}
+	row := slackgo.NewRichTextSection(bold(name))
+	for _, line := range []string{details, describe.Capital(describe.ShortLine(note, roomReason))} {
+		if line != "" {
+			row.Elements = append(row.Elements, literal("\n"+line))
+		}
+	}
+	return row
+}
+
 // gist quotes the start of the justification, because many requests have the same URL.
-func (v View) gist() []slackgo.RichTextElement {
+func (v View) gist() string {
 	first, _, more := strings.Cut(strings.TrimSpace(v.Ticket.Justification), "\n")
-	if first = describe.ShortLine(strings.TrimSpace(first), roomGist); first == "" {
-		return nil
+	first = describe.ShortLine(strings.TrimSpace(first), roomGist)
+	if first == "" {
+		return ""
 	}
 	if more && !strings.HasSuffix(first, "…") {
 		first += " …"
 	}
-	return []slackgo.RichTextElement{quote(first)}
+	return "“" + first + "”"
 }
 
-// summary describes a request in two lines: its state, and its caller and links.
-func (v View) summary(note string) string {
+// rowStatus says on one line how a request stands, who asked, and where to read more.
+func (v View) rowStatus() string {
 	t := v.Ticket
-	text := "*" + mrkdwn(v.title(), roomName) + "* · " + mrkdwn(cmp.Or(t.Call.Upstream, "a run"), roomName) + " · rule " + code(t.Plan.Rule, roomName)
-	if t.State.Open() {
-		if _, ok := v.stage(); ok {
-			text += " · " + v.place()
-		}
-		text += " · expires " + date(t.ExpiresAt)
-	} else if t.State.Final() {
-		text += " · closed " + date(t.FinishedAt)
+	parts := []string{"*" + mrkdwn(v.title(), roomTitle) + "*", v.requestedBy()}
+	if t.State.Open() && len(t.Plan.Stages) > 1 {
+		parts = append(parts, v.place())
 	}
-	if !t.NotBefore.IsZero() {
-		text += " · scheduled for " + date(t.NotBefore)
+	switch {
+	case t.State.Open():
+		parts = append(parts, "expires "+date(t.ExpiresAt))
+	case t.State.Final():
+		parts = append(parts, date(t.FinishedAt))
 	}
-	text += "\n" + v.requestedBy() + " · " + v.ticketLink() + " · fingerprint " + v.fingerprint()
-	if link := v.permalink("Open in its channel"); link != "" {
-		text += " · " + link
+	if !t.NotBefore.IsZero() && (t.State.Open() || t.State == approvals.Approved) {
+		parts = append(parts, "scheduled for "+date(t.NotBefore))
 	}
-	if note != "" {
-		text += " · " + mrkdwn(note, roomReason)
+	parts = append(parts, v.ticketLink())
+	if link := v.permalink("Open its card"); link != "" {
+		parts = append(parts, link)
 	}
-	return text
+	return strings.Join(parts, factSeparator)
 }

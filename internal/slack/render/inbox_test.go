@@ -61,8 +61,8 @@ func TestRequestsToOneAddressAreToldApartInLists(t *testing.T) {
 	} {
 		v := pendingView(t, func(s *approvals.Submission, _ *approvals.Plan) { s.Justification = why })
 		shown := func(blocks any) string {
-			_, after, _ := strings.Cut(textsOf(t, blocks).all(), "hard=true\n")
-			words, _, _ := strings.Cut(after, "\n")
+			_, after, _ := strings.Cut(textsOf(t, blocks).all(), "hard=true\n\n“")
+			words, _, _ := strings.Cut(after, "”")
 			return words
 		}
 		require.Equal(t, want, shown(render.Listing("Waiting for you", []render.HomeItem{item(v, "")}, start).Blocks))
@@ -76,7 +76,7 @@ func TestAHomeTabNeverGrowsBeyondWhatSlackTakes(t *testing.T) {
 	require.NoError(t, render.LintHome(view))
 	require.LessOrEqual(t, len(view.Blocks.BlockSet), 100)
 	text := textsOf(t, view.Blocks.BlockSet).all()
-	for _, want := range []string{"Waiting for you (500)", "You asked (507)", "Your requests (500)", "…and 480 more.", "…and 497 more.", "…and 490 more."} {
+	for _, want := range []string{"Waiting for you (500)", "Your unanswered questions (507)", "Your requests (500)", "…and 480 more.", "…and 497 more.", "…and 490 more."} {
 		require.Contains(t, text, want)
 	}
 }
@@ -90,7 +90,7 @@ func TestE2EListsNeverInterpretWhatCallersWrote(t *testing.T) {
 		listing := render.Listing("Waiting for you", []render.HomeItem{item(v, "")}, start)
 		require.NoError(t, render.Lint(listing))
 		shown := slices.Concat(textsOf(t, home.Blocks.BlockSet).mrkdwn, textsOf(t, listing.Blocks).mrkdwn)
-		for _, r := range withoutEmoji(textsOf(t, listing.Blocks).all() + textsOf(t, home.Blocks.BlockSet).all()) {
+		for _, r := range withoutEmoji(strings.ReplaceAll(textsOf(t, listing.Blocks).all()+textsOf(t, home.Blocks.BlockSet).all(), leftToRight, "")) {
 			require.False(t, invisible(r), "%q shows %U", text, r)
 		}
 		return strings.ReplaceAll(strings.Join(shown, "\n"), v.Fingerprint, "F")
@@ -129,7 +129,7 @@ func TestPermalinkRequiresValidURL(t *testing.T) {
 		v := states(t)["denied"]
 		v.Permalink = link
 		text := strings.Join(textsOf(t, render.OutcomeNotice(v).Blocks).mrkdwn, "\n")
-		require.Equal(t, want, strings.Contains(text, "|Open in its channel>"), link)
+		require.Equal(t, want, strings.Contains(text, "|Open its card>"), link)
 		require.NotContains(t, text, "<!channel>")
 	}
 }

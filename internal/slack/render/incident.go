@@ -3,17 +3,20 @@ package render
 import (
 	"cmp"
 	"strings"
+	"time"
 
 	slackgo "github.com/slack-go/slack"
 
+	"countersign/internal/account"
 	"countersign/internal/call/describe"
 	"countersign/internal/incident"
+	"countersign/internal/text/duration"
 )
 
 // The messages for the alert channel hold no part of a call, because its members need not be approvers.
 
-// IncidentBegan renders the beginning of an incident, or what has been added to it.
-func IncidentBegan(i incident.Incident) Message {
+// IncidentBegan renders the beginning of an incident, or what has been added to it. console is [View.PublicURL].
+func IncidentBegan(i incident.Incident, console string) Message {
 	words, title := i.Words(), "Incident"
 	if i.Grown {
 		title = "Incident update"
@@ -22,7 +25,11 @@ func IncidentBegan(i incident.Incident) Message {
 	if tickets := i.NewDoubts(); tickets != "" {
 		more = append(more, "New in doubt: "+tickets+".")
 	}
-	return alert(title, words.What, "Since "+date(i.Since)+". "+words.Runbook+" has more.", more...)
+	small := "Since " + date(i.Since) + ". " + words.Runbook + " has more."
+	if page := (View{PublicURL: console}).consolePage("/operations"); page != "" {
+		small += " <" + page + "|Open Operations>"
+	}
+	return withSign("🚨", alert(title, words.What, small, more...))
 }
 
 // IncidentEnded renders the end of an incident. It stands alone, because Slack may not have heard of the beginning.
@@ -30,13 +37,21 @@ func IncidentEnded(i incident.Tracked) Message {
 	if i.Unrecovered() {
 		return alert("Incident closed", i.Words().Ended, "It began "+date(i.Since)+".")
 	}
-	return alert("Incident ended", i.Words().Ended, "It lasted from "+date(i.Since)+" to "+date(cmp.Or(i.RecoveredAt, i.MissingSince))+".")
+	lasted := duration.TwoUnits(max(cmp.Or(i.RecoveredAt, i.MissingSince).Sub(i.Since), time.Second).Round(time.Second))
+	return withSign("✅", alert("Incident ended", i.Words().Ended, "It began "+date(i.Since)+", and lasted "+lasted+"."))
+}
+
+// withSign adds a sign to the header of an alert, so that a beginning and an end differ at a glance.
+func withSign(sign string, m Message) Message {
+	title := m.Blocks[0].(*slackgo.HeaderBlock).Text
+	title.Text = sign + " " + title.Text
+	return m
 }
 
 // ScheduledFailure renders the end of a scheduled call that did not succeed, and whose requesters cannot be told.
 func ScheduledFailure(v View) Message {
 	t := v.Ticket
-	what := "a scheduled call of " + t.Caller + " to " + t.Call.Upstream + " ended as " + strings.ReplaceAll(string(t.State), "_", " ")
+	what := "a scheduled call of " + t.Caller + " to " + t.Call.Upstream + " ended as " + account.Word(t.State)
 	if t.Problem != nil && t.Problem.Code != string(t.State) {
 		what += " (" + t.Problem.Code + ")"
 	}

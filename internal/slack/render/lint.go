@@ -105,6 +105,9 @@ func (l *linter) surface(view any, callback, metadata string, blocks []slackgo.B
 
 func (l *linter) blocks(blocks []slackgo.Block) {
 	for _, b := range blocks {
+		if b.BlockType() == slackgo.MBTDivider {
+			continue
+		}
 		l.id(b.ID())
 		switch b := b.(type) {
 		case *slackgo.HeaderBlock:

@@ -48,7 +48,7 @@ func TestLintReportsWhatSlackWouldRefuse(t *testing.T) {
 		"empty context":     {slackgo.NewContextBlock("a")},
 		"empty actions":     {slackgo.NewActionBlock("a")},
 		"two of one action": {slackgo.NewActionBlock("a", slackgo.NewButtonBlockElement("a", "", plainObject(1)), slackgo.NewButtonBlockElement("a", "", plainObject(1)))},
-		"a divider":         {&slackgo.DividerBlock{Type: slackgo.MBTDivider, BlockID: "a"}},
+		"a file":            {slackgo.NewFileBlock("a", "b", "remote")},
 		"empty rich text":   {slackgo.NewRichTextBlock("a")},
 		"a user that is no id": {slackgo.NewRichTextBlock("a", slackgo.NewRichTextSection(
 			slackgo.NewRichTextSectionUserElement("channel", nil)))},

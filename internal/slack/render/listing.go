@@ -26,14 +26,17 @@ func Listing(title string, items []HomeItem, now time.Time) Message {
 // FirstOfMany is [Listing] for the beginning of a list whose length is not known.
 func FirstOfMany(title string, items []HomeItem, now time.Time) Message {
 	m := listing(title, items, now)
-	m.Blocks = slices.DeleteFunc(m.Blocks, func(b slackgo.Block) bool { return b.ID() == "more" })
-	m.Blocks = append(m.Blocks, contextLine("more", "There are more. The console lists them all; type `/approvals login`."))
+	m.Blocks = slices.DeleteFunc(m.Blocks, func(b slackgo.Block) bool { return b.ID() == "more" || b.ID() == "none" })
+	m.Blocks = append(m.Blocks, contextLine("more", thereAreMore))
 	return m
 }
 
 // Single renders one request as the reply to a command.
 func Single(item HomeItem, now time.Time) Message {
-	return listing("Request "+item.View.Ticket.ID, []HomeItem{item}, now)
+	m := listing("Request "+item.View.Ticket.ID, []HomeItem{item}, now)
+	v := item.View
+	m.Blocks = append(m.Blocks, contextLine(blockHash, "Rule "+code(v.Ticket.Plan.Rule, roomName)+factSeparator+code(SubjectOf(v).Line(roomItem), 2*roomItem)))
+	return m
 }
 
 func listing(text string, items []HomeItem, now time.Time) Message {
@@ -47,15 +50,18 @@ func listing(text string, items []HomeItem, now time.Time) Message {
 	shown, size, l := 0, 0, linter{ids: map[string]bool{}}
 	for _, item := range items[:min(len(items), MaxListing)] {
 		blocks := item.blocks(fmt.Sprintf("i:%d", shown), now)
+		if shown > 0 {
+			blocks = slices.Insert(blocks, 0, slackgo.Block(slackgo.NewDividerBlock()))
+		}
 		l.blocks(blocks)
-		if size += len(encode(blocks)); l.text > roomListing || size > maxListingBytes {
+		if size += len(encode(blocks)); l.text > roomListing || len(m.Blocks)+len(blocks) >= maxBlocks || size > maxListingBytes {
 			break
 		}
 		m.Blocks = append(m.Blocks, blocks...)
 		shown++
 	}
 	if left := len(items) - shown; left > 0 {
-		m.Blocks = append(m.Blocks, contextLine("more", "…and "+plural.Number(left)+" more. The Home tab shows more of them."))
+		m.Blocks = append(m.Blocks, contextLine("more", "…and "+plural.Number(left)+" more. To see them in the console, type `/approvals login`."))
 	}
 	return m
 }

@@ -2,10 +2,12 @@ package render
 
 import (
 	"slices"
+	"strings"
 
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/account"
 	"countersign/internal/call/describe"
 	"countersign/internal/text/plural"
 )
@@ -14,7 +16,9 @@ import (
 // rendered as mrkdwn.
 type noting struct {
 	room int
-	out  []slackgo.RichTextElement
+	// inline puts a short text beside its heading.
+	inline bool
+	out    []slackgo.RichTextElement
 }
 
 // leastNote is the minimum room for a note. With less, the note is omitted.
@@ -27,6 +31,12 @@ func (n *noting) add(heading slackgo.RichTextElement, text string) {
 	}
 	shown := describe.ShortText(text, min(n.room-used, roomNotes/2))
 	n.room -= used + describe.Units(shown)
+	line, isLine := heading.(*slackgo.RichTextSection)
+	if n.inline && isLine && describe.Units(shown) <= roomItem && !strings.Contains(shown, "\n") {
+		line.Elements = append(line.Elements, literal(shown))
+		n.out = append(n.out, line)
+		return
+	}
 	n.out = append(n.out, heading, quote(shown))
 }
 
@@ -39,7 +49,7 @@ func sizeOf(e slackgo.RichTextElement) int {
 
 // notes quotes the comments and questions on a ticket, most important first.
 func (v View) notes() []slackgo.RichTextElement {
-	n, t, a := &noting{room: roomNotes}, v.Ticket, v.account()
+	n, t, a := &noting{room: roomNotes, inline: !v.Ticket.State.Open()}, v.Ticket, v.account()
 	v.noteEnding(n)
 	for _, d := range a.Votes {
 		switch {
@@ -87,9 +97,10 @@ func (v View) noteEnding(n *noting) {
 	case end.Resolved, cancelled && byPerson:
 		n.add(v.byline("Reason from ", end.People[0], "", ": "), end.Reason)
 	case end.Problem == nil, t.Finding != nil, t.State == approvals.Expired, v.upstreamChanged():
+	case t.State == approvals.OutcomeUnknown && len(t.Attempts) == 1 && end.Problem.Code == "no_answer": // the outcome says the same
 	case v.form != nil: // the detail names rules and addresses, and the ticket's page has it
 	case !byPerson, t.State == approvals.Failed, t.State == approvals.OutcomeUnknown:
-		n.add(label("Why: "), v.Directory.WithNames(end.Problem.Detail))
+		n.add(label("Cause: "), v.Directory.WithNames(account.Cause(t)))
 	}
 }
 

@@ -73,8 +73,7 @@ func (v View) happened() string {
 	case approvals.Failed:
 		return ":x: " + v.approved() + v.answer()
 	case approvals.OutcomeUnknown:
-		return ":warning: " + v.approved() + " The call may have been sent, but no response was recorded" + v.problemCode() +
-			". It will not be retried."
+		return ":warning: " + v.approved() + " The call may have been sent, but no response was recorded. It will not be retried."
 	case approvals.Denied:
 		return v.denied()
 	case approvals.Expired:
@@ -208,7 +207,7 @@ func (v View) answer() string {
 		return " There is no response from the upstream" + v.problemCode() + "."
 	}
 	text := fmt.Sprintf(" The upstream responded with *%d* in %s ms", r.Status, plural.Number(int(r.DurationMS)))
-	succeeded, failed := ".", ", which counts as a failure."
+	succeeded, failed := ".", "."
 	if v.form != nil {
 		text = " The call was sent to " + v.upstream()
 		succeeded, failed = ", and succeeded.", ", and failed."
@@ -222,6 +221,9 @@ func (v View) answer() string {
 	text += failed
 	if a.MayHaveTakenEffect && v.Ticket.Finding == nil {
 		text += " *The call may have taken effect.*"
+		if v.form == nil { // a form's message has advice of its own
+			text += " Check the upstream before you repeat it."
+		}
 	}
 	return text
 }

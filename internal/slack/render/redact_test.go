@@ -187,7 +187,7 @@ func TestNamesInJSONAreReadInSlackAsLetters(t *testing.T) {
 	const body = `{"name":"M\u00fcller \u6771\u4eac \ud83d\ude80","odd":"\u202e \u0022 \\u00fc \ud83d"}`
 	request, account := show("application/json; charset=utf-8", body)
 	require.Contains(t, request, `"name": "Müller 東京 🚀",`+"\n"+`  "odd": "\u202e \u0022 \\u00fc \ud83d"`, "what has no ink, or would be something else, stays")
-	require.NotContains(t, account, "bytes shown", "all of them are")
+	require.NotContains(t, account, "bytes are shown", "all of them are")
 	require.Contains(t, account, `4 letters sent as \u…`)
 	require.NotContains(t, account, "spelled out")
 	request, account = show("text/plain", body)

@@ -16,7 +16,7 @@ var refusals = map[approvals.Code]string{
 	approvals.CodeDigestMismatch: "This button does not match the current request, so your click was not counted. Please use the newest card.",
 	approvals.CodeExpired:        "This request has expired, so your click was not counted. Its card says whether anything was sent. If the call is still needed, submit it again.",
 	approvals.CodeNotFound: "This button no longer leads to a request, so nothing was counted. Type /approvals to list the requests waiting for you. " +
-		"If the card is still open, a second Countersign installation on this Slack app probably got your click. Click again, and tell an operator.",
+		"If the card is still open, tell an operator: a restore of the database may have lost the request, or another installation shares this Slack app.",
 	approvals.CodeAway: "You are marked as away, so your click was not counted. Until you are back, your delegate decides in your place. " +
 		"If you are back, ask a Countersign operator to end your absence.",
 	approvals.CodeCommentRequired: "This rule requires a comment, so your decision was not counted yet. " +

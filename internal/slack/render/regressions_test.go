@@ -64,7 +64,7 @@ func TestCardNeverReportsSuccessEarly(t *testing.T) {
 	for name, v := range all {
 		text := render.Card(v).Text + textsOf(t, render.Card(v).Blocks).all()
 		if v.Ticket.State != approvals.Succeeded {
-			require.NotContains(t, text, "Executed", name)
+			require.NotContains(t, text, "Succeeded", name)
 		}
 		if v.Ticket.State.Open() {
 			require.Regexp(t, `^(Approval needed|Question open|Stage \d)`, text, name)

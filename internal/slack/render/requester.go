@@ -28,8 +28,8 @@ func OutcomeNotice(v View) Message {
 		m.Blocks = append(m.Blocks, section(blockWarnings, ":warning: "+describe.Unattended))
 	}
 	m.Blocks = append(m.Blocks, v.closedRequest()...)
-	foot := v.footer()
-	if link := v.permalink("Open in its channel"); link != "" {
+	foot := "Ticket " + v.footer()
+	if link := v.permalink("Open its card"); link != "" {
 		foot += " · " + link
 	}
 	m.Blocks = append(m.Blocks, contextLine(blockHash, foot))
@@ -94,7 +94,7 @@ func RequestLine(v View) Message {
 	}
 	switch {
 	case t.Done():
-		text += " has ended: " + strings.ToLower(v.plainTitle()) + "."
+		text += " has ended: " + strings.ToLower(v.title()) + "."
 	case t.Stalled != nil:
 		text += " has too few approvers left."
 	case v.account().Attendance.Unattended:
@@ -105,9 +105,4 @@ func RequestLine(v View) Message {
 	text += " Its first message has the details."
 	// Slack refuses an edit that removes the rich text of a message, and this line can replace a longer notice.
 	return Message{Text: entities.Replace(text), Blocks: []slackgo.Block{rich(blockOutcome, slackgo.NewRichTextSection(literal(text)))}}
-}
-
-// plainTitle is [View.title] for a person's own request.
-func (v View) plainTitle() string {
-	return strings.NewReplacer("Executed", "Done", "Executing", "Sending").Replace(v.title())
 }

@@ -34,21 +34,6 @@ func WithRunFailures(v View, counts map[approvals.State]int) View {
 	return v
 }
 
-// runTitle replaces a card title that speaks of a call.
-func (v View) runTitle(title string) string {
-	switch t := v.Ticket; {
-	case t.Running(v.Now):
-		return "Running"
-	case t.State == approvals.Executing:
-		return "Stopping"
-	case t.State == approvals.Succeeded && v.runFailures != "":
-		return "Finished, but not all calls succeeded"
-	case t.State == approvals.Succeeded:
-		return "Finished"
-	}
-	return title
-}
-
 // runLead returns the first lines of a run's card.
 func (v View) runLead() []slackgo.RichTextElement {
 	heading, text := describe.RunTerms(*v.Ticket.Plan.Run)

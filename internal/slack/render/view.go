@@ -86,6 +86,8 @@ type View struct {
 	// runFailures and rejecting are set by [WithRunFailures] and [WithRejecting].
 	runFailures string
 	rejecting   map[string]time.Time
+	// openWording is set by [View.peopleBlocks].
+	openWording bool
 	// form is set by [WithForm]. The words about the ticket then assume no knowledge of HTTP or of the rules.
 	form *FormView
 }
@@ -127,7 +129,8 @@ const (
 	roomName          = 60
 	roomTitlePath     = 80
 	roomReason        = 400
-	roomConfirm       = 160
+	roomConfirm       = 300
+	roomFingerprint   = 24
 	roomItem          = 300
 	roomGist          = 150
 	roomPreview       = 2000
@@ -171,18 +174,23 @@ func mentioning(text string) string { return extid.ReplacePeople(text, View{}.pe
 // list joins names or mentions, with last before the last one, and counts those beyond
 // maxPeople or what there is room for.
 func list(items []string, last string) string {
-	n, room := 0, roomList
-	for n < min(len(items), maxPeople) && describe.Units(items[n]) < room {
-		room -= describe.Units(items[n]) + 2
-		n++
-	}
-	if n < len(items) {
+	if n := listed(items); n < len(items) {
 		items = append(slices.Clone(items[:n]), plural.Number(len(items)-n)+" more")
 	}
 	if n := len(items); n > 1 && last != "" {
 		return strings.Join(items[:n-1], ", ") + last + items[n-1]
 	}
 	return strings.Join(items, ", ")
+}
+
+// listed returns how many items [list] shows.
+func listed(items []string) (n int) {
+	room := roomList
+	for n < min(len(items), maxPeople) && describe.Units(items[n]) < room {
+		room -= describe.Units(items[n]) + 2
+		n++
+	}
+	return n
 }
 
 // deciders mentions those who are asked to decide on the ticket.
@@ -284,10 +292,18 @@ func (v View) linkTo(id, label string) string {
 
 // pageOf is the address of a ticket's page, "" where there is none.
 func (v View) pageOf(id string) string {
-	if v.PublicURL == "" || !approvals.ValidTicketID(id) || len(v.PublicURL) > 200 || strings.ContainsAny(v.PublicURL, "<>|& \n") {
+	if !approvals.ValidTicketID(id) {
 		return ""
 	}
-	return strings.TrimRight(v.PublicURL, "/") + "/t/" + id
+	return v.consolePage("/t/" + id)
+}
+
+// consolePage returns the address of a page of the console, or "" if there is none.
+func (v View) consolePage(path string) string {
+	if v.PublicURL == "" || len(v.PublicURL) > 200 || strings.ContainsAny(v.PublicURL, "<>|& \n") {
+		return ""
+	}
+	return strings.TrimRight(v.PublicURL, "/") + path
 }
 
 // ticketLink is link with the ticket's id, shortened in the middle.

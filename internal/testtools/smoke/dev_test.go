@@ -62,9 +62,9 @@ func TestE2ESmokeDev(t *testing.T) { //nolint:tparallel // the scenarios share o
 	require.Equal(t, before, again.states(t))
 	// The emulator starts empty, so dev posts the open cards again.
 	again.Slack.click(t, chen, again.Slack.card(t, undecided.ID, 1, "Approval needed", "0 of 1", "[Approve]"), "approve")
-	again.requireEnd(t, undecided.ID, client.Succeeded, 1, "Executed: Refund 42.00 EUR", "Approved by @chen")
+	again.requireEnd(t, undecided.ID, client.Succeeded, 1, "Succeeded: Refund 42.00 EUR", "Approved by @chen")
 	again.Slack.click(t, chen, again.Slack.card(t, halfApproved.ID, 1, "Approval needed", "1 of 2: @bo", "[Approve]"), "approve")
-	again.requireEnd(t, halfApproved.ID, client.Succeeded, 2, "Executed: Delete customer 42", "@dev, @bo and @chen") // one for each stage
+	again.requireEnd(t, halfApproved.ID, client.Succeeded, 2, "Succeeded: Delete customer 42", "@dev, @bo and @chen") // one for each stage
 	again.allowedByRule(t)
 	require.Len(t, again.calls(t), 3, "no earlier call is sent again")
 	again.interrupt(t)
@@ -126,7 +126,7 @@ func (d *dev) questionThenApproval(t *testing.T) {
 	_, err := d.caller.Answer(t.Context(), id, answer)
 	require.NoError(t, err)
 	d.Slack.click(t, chen, d.Slack.card(t, id, 1, question, answer, "[Approve]"), "approve")
-	end := d.requireEnd(t, id, client.Succeeded, 1, "Executed: Refund 42.00 EUR", "Approved by @chen", "The upstream responded with 200")
+	end := d.requireEnd(t, id, client.Succeeded, 1, "Succeeded: Refund 42.00 EUR", "Approved by @chen", "The upstream responded with 200")
 	require.Equal(t, []string{"1 chen approve "}, decisions(end))
 	require.Equal(t, []upstreamCall{{"POST", "/v1/refunds", refundBody, id, true}}, d.callsOf(t, id))
 }
@@ -146,7 +146,7 @@ func (d *dev) twoStages(t *testing.T) {
 	require.Equal(t, client.Pending, d.ticket(t, ticket.ID).State)
 	require.Empty(t, d.callsOf(t, ticket.ID))
 	d.Slack.click(t, chen, card, "approve")
-	end := d.requireEnd(t, ticket.ID, client.Succeeded, 2, "Executed: Delete customer 42", "The upstream responded with 200")
+	end := d.requireEnd(t, ticket.ID, client.Succeeded, 2, "Succeeded: Delete customer 42", "The upstream responded with 200")
 	require.Equal(t, []string{"1 dev approve seen the case", "2 bo approve ", "2 chen approve "}, decisions(end))
 }
 
@@ -179,7 +179,7 @@ func (d *dev) scheduled(t *testing.T) {
 	call.NotBefore = time.Now().Add(3 * time.Second).Truncate(time.Millisecond)
 	id := d.submit(t, call).ID
 	d.Slack.click(t, chen, d.Slack.card(t, id, 1, "[Approve]"), "approve")
-	d.requireEnd(t, id, client.Succeeded, 1, "Executed: Refund 42.00 EUR")
+	d.requireEnd(t, id, client.Succeeded, 1, "Succeeded: Refund 42.00 EUR")
 	events := d.events(t, id)
 	sent := events[slices.IndexFunc(events, func(e client.Event) bool { return e.Type == "ticket.executing" })]
 	require.False(t, sent.At.Before(call.NotBefore))
@@ -193,7 +193,7 @@ func (d *dev) breakGlass(t *testing.T) {
 	d.Slack.requireRefused(t, bo, card, "break_glass", "glass")
 	d.Slack.requireRefused(t, ana, card, "break_glass", "requester")
 	require.True(t, d.Slack.submit(t, eva, d.Slack.click(t, eva, card, "break_glass"), "comment", why).Closed)
-	end := d.requireEnd(t, id, client.Succeeded, 1, "Executed (glass broken): Refund 42.00 EUR", "@eva approved this call alone", why)
+	end := d.requireEnd(t, id, client.Succeeded, 1, "Succeeded (glass broken): Refund 42.00 EUR", "@eva approved this call alone", why)
 	require.Equal(t, "eva: "+why, end.BreakGlass.Person+": "+end.BreakGlass.Comment)
 	dbtest.Eventually(t, "one announcement in #general", func() bool { return len(d.Slack.messages(t, "general", why)) == 1 })
 }
@@ -232,7 +232,7 @@ func (d *dev) proxy(t *testing.T) {
 	require.NoError(t, <-held)
 	require.Equal(t, http.StatusOK, resp.StatusCode, body)
 	require.Contains(t, body, "POST /v1/refunds")
-	d.requireEnd(t, ticketOf(resp), client.Succeeded, 1, "Executed: Refund 42.00 EUR")
+	d.requireEnd(t, ticketOf(resp), client.Succeeded, 1, "Succeeded: Refund 42.00 EUR")
 }
 
 // reload appends a rule to the demo's configuration, whose last section is its rules.

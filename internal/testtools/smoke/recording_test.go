@@ -76,7 +76,7 @@ func TestRecording(t *testing.T) {
 	r.frame(t, screen(), 200)
 	r.click(t, screen(), dialog)
 	require.NoError(t, call.Wait())
-	r.slack.Await("body", "Executed")
+	r.slack.Await("body", "Succeeded")
 	r.frame(t, screen(), 600)
 	d.interrupt(t)
 

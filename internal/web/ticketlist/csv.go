@@ -40,6 +40,8 @@ type Export struct {
 	Now     time.Time
 	// ReadTimeout and WriteTimeout bound the reading and the writing of one part.
 	ReadTimeout, WriteTimeout time.Duration
+	// Reports are the names in reports that get a column of their own, after all others.
+	Reports []string
 }
 
 // WriteCSV writes the response. Before each part it calls authorize, which returns the current configuration, or an error
@@ -50,7 +52,7 @@ func (e Export) WriteCSV(ctx context.Context, w http.ResponseWriter, authorize f
 	h.Set("Content-Disposition", `attachment; filename="countersign-tickets.csv"`)
 	h.Set("Connection", "close") // the write deadline must not carry over to another request
 	out, r := httpstream.NewWriter(w, e.WriteTimeout), e.Request
-	out.Add("\ufeff" + ticketsHead) // without the byte order mark, Excel does not read UTF-8
+	out.Add("\ufeff" + ticketsHead + reportHead(e.Reports) + "\r\n") // without the byte order mark, Excel does not read UTF-8
 	r.Size = ticketsPerWrite
 	for {
 		if err := out.Flush(); err != nil {
@@ -66,7 +68,7 @@ func (e Export) WriteCSV(ctx context.Context, w http.ResponseWriter, authorize f
 			return err
 		}
 		for _, t := range page.Tickets {
-			out.Add(NewRow(t, r.Config, e.Now, e.Store.SetBack()).csv())
+			out.Add(NewRow(t, r.Config, e.Now, e.Store.SetBack()).csv() + reportCells(t.Plan.Report, e.Reports) + "\r\n")
 		}
 		if r.From = page.Next; r.From == (db.Cursor{}) {
 			return out.Flush()
@@ -77,7 +79,7 @@ func (e Export) WriteCSV(ctx context.Context, w http.ResponseWriter, authorize f
 // ticketsHead names the values of [Row.csv].
 const ticketsHead = "ticket,created_at,title,caller,on_behalf_of,upstream,method,path,rule,justification," +
 	"approved_by,denied_by,approved_through,state,status,error,waited_seconds,finished_at," +
-	"send_state,may_have_been_made,finding,reason,query,requesters,report,result_truncated\r\n"
+	"send_state,may_have_been_made,finding,reason,query,requesters,report,result_truncated"
 
 func (r Row) csv() string {
 	var status, code, waited, finished, finding, report string
@@ -108,14 +110,16 @@ func (r Row) csv() string {
 		through += " on their own call"
 	}
 	value := termtext.CSVField
-	text := func(s string) string { return termtext.CSVText(termtext.Escape(describe.Spelled(s))) }
 	return strings.Join([]string{
 		text(r.ID), value(iso(r.CreatedAt)), text(r.Title), text(r.Caller), text(r.Requester), text(r.Call.Upstream), text(r.Call.Method),
 		text(r.Call.Path), text(r.Plan.Rule), text(r.Justification), text(r.Approved), text(r.Denied), text(through), text(string(r.State)),
 		value(status), text(code), value(waited), value(finished),
 		text(string(r.Facts.SendState)), value(strconv.FormatBool(r.Facts.MayHaveBeenMade)), text(finding), text(r.Facts.Reason),
 		text(r.Facts.Query), text(r.Requesters), text(report), value(strconv.FormatBool(account.Truncated(r.Ticket))),
-	}, ",") + "\r\n"
+	}, ",")
 }
+
+// text returns the cell of a value that must stay text.
+func text(s string) string { return termtext.CSVText(termtext.Escape(describe.Spelled(s))) }
 
 func iso(t time.Time) string { return t.UTC().Format(time.RFC3339) }

@@ -44,7 +44,7 @@ type Unindexed struct {
 	Rule, Upstream string
 	// Person has decided on the ticket, or is one of its requesters.
 	Person string
-	// Path is a part of the path. Each word of Text is a part of one of the ticket's texts. Both are folded.
+	// Path is a part of the path. Each of the [terms] of Text is in one of the ticket's texts. Both are folded.
 	Path, Text string
 }
 
@@ -149,8 +149,8 @@ func (u Unindexed) matchesTexts(t approvals.Ticket) bool {
 		texts = append(texts, value)
 	}
 	all := searchable(strings.Join(texts, "\n"))
-	for word := range strings.FieldsSeq(u.Text) {
-		if !namesID(word, t.ID) && !strings.Contains(all, word) {
+	for term := range terms(u.Text) {
+		if !namesID(term.text, t.ID) && !term.in(all) {
 			return false
 		}
 	}

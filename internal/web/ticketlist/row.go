@@ -2,9 +2,12 @@ package ticketlist
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/account"
+	"countersign/internal/call/describe"
 	"countersign/internal/facts"
 	"countersign/internal/text/plural"
 	"countersign/policy"
@@ -16,7 +19,10 @@ type Row struct {
 	Facts approvals.Facts
 	// Finding is that of [facts.Finding].
 	Finding *approvals.Finding
-	Title   string
+	Status  account.Status
+	// Title and Fields are the start of the summary.
+	Title  string
+	Fields []approvals.SummaryField
 	// Requester names the person on whose behalf the call is made.
 	Requester string
 	// Requesters names those of Facts.
@@ -36,23 +42,21 @@ type Row struct {
 func NewRow(t approvals.Ticket, config *policy.Config, now, setBack time.Time) Row {
 	row := Row{
 		Ticket: t, Facts: facts.Of(t, config.Directory(), setBack), Finding: facts.Finding(t), Title: t.ShownSummary().Title,
+		Status: account.StatusOf(t, now, setBack), Fields: describe.LeadFields(t),
 		Requester: config.DisplayName(t.OnBehalfOf), Asked: len(t.Plan.Stages) > 0 && !t.UsesGrant(),
-	}
-	if t.Plan.Run != nil {
-		row.Title = "Run " + t.Plan.Run.Name
 	}
 	var requesters, approved, denied []string
 	for _, person := range row.Facts.Requesters {
 		requesters = append(requesters, config.DisplayName(person))
 	}
 	for _, d := range t.Approvals() {
-		approved = append(approved, decider(d, config))
+		approved = appendNew(approved, decider(d, config))
 		row.BrokeGlass = row.BrokeGlass || d.Verdict == approvals.GlassBroken
 		row.OwnCall = row.OwnCall || t.OwnBypass(d)
 	}
 	for _, d := range t.Decisions {
 		if d.Verdict == approvals.Deny {
-			denied = append(denied, decider(d, config))
+			denied = appendNew(denied, decider(d, config))
 		}
 	}
 	row.Requesters, row.Approved, row.Denied = plural.People(requesters), plural.People(approved), plural.People(denied)
@@ -65,6 +69,14 @@ func NewRow(t approvals.Ticket, config *policy.Config, now, setBack time.Time) R
 		row.Through = "standing approval"
 	}
 	return row
+}
+
+// appendNew adds a name once, although its person can decide in several stages or rounds.
+func appendNew(names []string, name string) []string {
+	if slices.Contains(names, name) {
+		return names
+	}
+	return append(names, name)
 }
 
 // decider names the person of a decision, and the person for whom a delegate stood in.

@@ -28,3 +28,9 @@ func TestCommaInANameIsNoSecondApprover(t *testing.T) {
 	row := ticketlist.NewRow(approvals.Ticket{Decisions: decisions}, &policy.Config{}, time.Unix(2, 0), time.Time{})
 	require.Equal(t, "Smith Sam, ana", row.Approved)
 }
+
+func TestRowNamesAPersonOnceForTwoRounds(t *testing.T) {
+	t.Parallel()
+	decisions := []approvals.Decision{{Person: "ana", Verdict: approvals.Approve}, {Person: "ana", Stage: 1, Verdict: approvals.Approve}}
+	require.Equal(t, "ana", ticketlist.NewRow(approvals.Ticket{Decisions: decisions}, &policy.Config{}, time.Unix(2, 0), time.Time{}).Approved)
+}

@@ -50,7 +50,7 @@ func batchInSlack(d demo) {
 	tab.Click(`#modal [data-block="row:0"] input`)
 	tab.Screenshot("batch-list")
 	submitModal(tab, "Approve selected")
-	tab.Await(shared, "Approval needed: 2 calls", "Executed: 29")
+	tab.Await(shared, "Approval needed: 2 calls", "Succeeded: 29")
 	require.Equal(d.t, "succeeded", d.ticket(ids[0], "")["state"])
 	require.Equal(d.t, "pending", d.ticket(ids[29], "")["state"], "it was not selected")
 	require.Equal(d.t, "pending", d.ticket(late, "")["state"], "it arrived after the list was opened")

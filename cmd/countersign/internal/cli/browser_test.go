@@ -156,7 +156,7 @@ func browserApproves(d demo) {
 	tab.Screenshot("dialog-approve-dark")
 	require.Contains(d.t, asked, d.fingerprint(id), "the dialog names the request that the API has")
 	tab.Press(dialog, "Approve")
-	tab.Await(card, "Executed", "Approved by", "responded with 200")
+	tab.Await(card, "Succeeded", "Approved by", "responded with 200")
 	tab.Screenshot("card-executed-dark")
 	require.Equal(d.t, "succeeded", d.ticket(id, "?wait=20s")["state"])
 }
@@ -165,7 +165,7 @@ func browserReviews(d demo) {
 	id := d.ask("/refunds", "refund 4713 of a whole month", map[string]any{"charges": strings.Repeat("ch_0123456789, ", 1500), "last": "the end of it all"})
 	tab := d.look("U02BO", "C01BILLING", browsertest.Size{})
 	card := cardOf(id)
-	shown := tab.Await(card, "Approval needed", "bytes shown")
+	shown := tab.Await(card, "Approval needed", "bytes are shown")
 	require.NotContains(d.t, shown, "the end of it all")
 	tab.Press(card, "Review…")
 	tab.Await(modal, "Page 1 of")
@@ -179,7 +179,7 @@ func browserReviews(d demo) {
 	}
 	tab.Screenshot("review-last-page")
 	submitModal(tab, "Approve")
-	tab.Await(card, "Executed")
+	tab.Await(card, "Succeeded")
 	require.Equal(d.t, "succeeded", d.ticket(id, "?wait=20s")["state"])
 	require.Contains(d.t, fmt.Sprint(d.events(id)), "ticket.viewed")
 }
@@ -200,7 +200,7 @@ func browserCode(d demo) {
 	tab.Clear(`#modal input[type="text"]`)
 	tab.Type(`#modal input[type="text"]`, fingerprint[len(fingerprint)-4:])
 	submitModal(tab, "Approve")
-	tab.Await(card, "Executed")
+	tab.Await(card, "Succeeded")
 	require.Equal(d.t, "succeeded", d.ticket(id, "?wait=20s")["state"])
 }
 

@@ -44,7 +44,7 @@ func approveOnce(d demo, bo *browsertest.Tab, id, charge string) {
 	bo.Await(cardOf(id), "Refund 300.00 EUR", "3000 → 30000")
 	bo.Press(cardOf(id), "Approve")
 	bo.Press(dialog, "Approve")
-	bo.Await(cardOf(id), "Executed")
+	bo.Await(cardOf(id), "Succeeded")
 	req, err := http.NewRequestWithContext(d.t.Context(), http.MethodGet, d.at["upstream"]+"/calls", nil)
 	require.NoError(d.t, err)
 	resp, err := http.DefaultClient.Do(req)
@@ -92,7 +92,7 @@ func formInSlack(d demo) {
 	id := wholeTicketID.FindString(tab.Await(modal, "is submitted as", "300.00"))
 	tab.Press(modal, "Close")
 	approveOnce(d, bo, id, "ch_slack")
-	tab.Await(message("Done: Refund a charge"), "300.00 EUR", "Refunded as re_")
+	tab.Await(message("Succeeded: Refund a charge"), "300.00 EUR", "Refunded as re_")
 }
 
 // signIn opens the console with a link from Slack.
@@ -171,7 +171,7 @@ func answerInSlack(d demo) {
 	tab.Clear(input("charge"))
 	tab.Type(input("charge"), "ch_again")
 	submit()
-	tab.Await(message("ch_again"), "Done", "12.50 EUR", "Refunded as re_")
+	tab.Await(message("ch_again"), "Succeeded", "12.50 EUR", "Refunded as re_")
 	tab.Screenshot("form-answer")
 }
 

@@ -98,7 +98,7 @@ func grantInSlack(d demo) {
 	chen.Screenshot("grant-second-phone")
 	chen.Press(card, "Approve similar calls…")
 	choose(chen, "grant-choose-phone")
-	chen.Await(card, "Executed", "0 of 20 similar calls used")
+	chen.Await(card, "Succeeded", "0 of 20 similar calls used")
 
 	_, state = d.coupon("cus_slack", 501, 0)
 	require.Equal(d.t, "pending", state, "more than was approved")

@@ -97,7 +97,7 @@ func previewChanges(d demo) {
 	tab.Press(modal, "Close")
 	tab.Press(card, "Approve")
 	tab.Press(dialog, "Approve")
-	require.Equal(d.t, 1, strings.Count(tab.Await(card, "Executed: Update Example Trading Ltd", "5 → 50", "they upgraded"), "business"))
+	require.Equal(d.t, 1, strings.Count(tab.Await(card, "Succeeded: Update Example Trading Ltd", "5 → 50", "they upgraded"), "business"))
 	page := d.be("bo", "/console/t/"+late, desktopSize)
 	page.Press(`//*[@id="act"]`, "Approve")
 	tab.Await(lateCard, "Failed", "412", "the object changed")

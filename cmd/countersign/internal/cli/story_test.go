@@ -99,7 +99,7 @@ func TestACallIsApprovedInSlackMadeOnceAndItsResultDelivered(t *testing.T) {
 		return bytes.Contains(s.get(t, "/v1/tickets/"+id).body, []byte(`"state":"delivered"`))
 	}, commandLimit, 10*time.Millisecond, "the delivery is recorded")
 	card(t, slack, func(m emulator.Message) bool {
-		return len(m.Buttons) == 0 && strings.Contains(m.Text, "Executed: POST")
+		return len(m.Buttons) == 0 && strings.Contains(m.Text, "Succeeded: POST")
 	})
 
 	s.stop()

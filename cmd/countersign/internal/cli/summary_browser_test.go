@@ -79,7 +79,7 @@ func summaryCard(d demo) {
 	tab.Await(dialog, "Refund 42.00 EUR", "/v1/refunds")
 	tab.Screenshot("summary-confirm")
 	tab.Press(dialog, "Approve")
-	tab.Await(card, "Executed: Refund 42.00 EUR", "Charge: ch_1")
+	tab.Await(card, "Succeeded: Refund 42.00 EUR", "Charge: ch_1")
 }
 
 func summaryConsole(d demo) {
@@ -114,7 +114,7 @@ func summaryLeavesOut(d demo) {
 	tab.Await(modal, `"line_11": 11`)
 	tab.Screenshot("summary-review")
 	submitModal(tab, "Approve")
-	tab.Await(card, "Executed")
+	tab.Await(card, "Succeeded")
 }
 
 func summaryFallsBack(d demo) {

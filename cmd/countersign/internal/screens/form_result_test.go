@@ -78,7 +78,7 @@ func TestE2EFormsRequesterGetsTheAnswer(t *testing.T) {
 	t.Parallel()
 	f := newFormWorld(t, "people:\n", withResult)
 	id := f.askFor(sam, "ch_refunded", "12,50")
-	f.following(sam, id, `^Waiting: Refund a charge\nCharge: ch_refunded.*Amount: 12.50 EUR.*waits for its approvers: @bo00\.`)
+	f.following(sam, id, `^Your request: Refund a charge\nCharge: ch_refunded.*Amount: 12.50 EUR.*waits for its approvers: @bo00\.`)
 	f.awaitMessage(f.team.channel(0), `Approval needed: Refund a charge.*12.50 EUR.*amount: 1250.*The requester may get: the whole body`, 1)
 	f.approve(f.ticket(id))
 	failed := f.following(sam, id, `^Failed: .*sent to billing, and failed.*billing says: already refunded <!channel> \*twice\*.*Ask again`)
@@ -89,20 +89,20 @@ func TestE2EFormsRequesterGetsTheAnswer(t *testing.T) {
 	require.Equal(t, "12.50", inputsOf(f.top(sam, "Why do you need this?"))["amount"].Value)
 	f.fill(sam, "charge", "ch_1")
 	id = f.approve(f.ticket(f.confirmed(sam)))
-	done := f.following(sam, id, "^Done: .*billing says: Refunded as re_81.*download the response")
+	done := f.following(sam, id, "^Succeeded: .*billing says: Refunded as re_81.*download the response")
 	require.Empty(t, done.Buttons)
 	require.Contains(t, fmt.Sprint(done.Parts), f.w.url+"/console/t/"+id+"/result")
-	f.awaitMessage(f.dm(sam), "has ended: done", 1)
+	f.awaitMessage(f.dm(sam), "has ended: succeeded", 1)
 	require.Len(t, f.said(f.dm(sam)), 4)
 	require.NotContains(t, fmt.Sprint(f.said(f.team.channel(0))), "re_81")
 
 	doubt := f.following(sam, f.sent(sam, "ch_doubt"), "^Failed, may have taken effect.*Do not ask again")
 	require.Empty(t, doubt.Buttons)
 	require.NotContains(t, doubt.Text, "try again")
-	f.following(sam, f.sent(sam, "ch_long"), "^Done, response truncated.*The answer could not be read")
+	f.following(sam, f.sent(sam, "ch_long"), "^Succeeded, response truncated.*The answer could not be read")
 
 	f.post(keyOf(operator), "/v1/tickets/"+id+"/shred", fields{"reason": "erasure"})
-	require.NotRegexp(t, "re_81|ch_1|download", f.following(sam, id, "^Done: Refund a charge.*erased").Text)
+	require.NotRegexp(t, "re_81|ch_1|download", f.following(sam, id, "^Succeeded: Refund a charge.*erased").Text)
 }
 
 func TestE2EOnlyTheRequesterReadsAFormsResult(t *testing.T) {
@@ -128,7 +128,7 @@ func TestE2EOnlyTheRequesterReadsAFormsResult(t *testing.T) {
 	require.NotContains(t, page, "re_81", "neither the old text nor the new one applies")
 
 	f.reconfigure("{name: refund, match", "{name: refund, sensitive: true, match")
-	message := f.following(eve, f.sent(eve, "ch_2"), "^Done: .*An operator can read the response of billing: ask @")
+	message := f.following(eve, f.sent(eve, "ch_2"), "^Succeeded: .*An operator can read the response of billing: ask @")
 	require.NotRegexp(t, "re_81|download", message.Text)
 	f.awaitMessage(f.team.channel(0), "ch_2", 1)
 	f.awaitMessage(f.team.channel(0), "ch_2.*The requester may get", 0)

@@ -259,7 +259,7 @@ func TestE2EFormShowsEachMistakeAndNeedsAnApproval(t *testing.T) {
 	f.approve(ticket)
 	f.awaitTicket(id, `"state":"succeeded"`)
 	require.Equal(t, `{"amount":100001,"charge":"ch_1"}`+"\n"+`{"charge":"ch_1","amount":1250,"reason":"fraud","notify":false,"due":"2027-03-31"}`+"\n", f.bodies.String())
-	f.awaitMessage(f.dm(sam), "^Done: Refund a charge.*Amount: 12.50 USD.*Tell the customer: No.*Approved by @bo00", 1)
+	f.awaitMessage(f.dm(sam), "^Succeeded: Refund a charge.*Amount: 12.50 USD.*Tell the customer: No.*Approved by @bo00", 1)
 	f.requireTrue(id)
 
 	f.slash(sam, "new refund")

@@ -43,7 +43,7 @@ func TestE2EStopsAndUnsatisfiableRulesAreIncidents(t *testing.T) {
 	t.Parallel()
 	i := newIncidentWorld(t)
 	i.requireCommand("", "halt", "--reason", canary)
-	i.awaitMessage(alertChannel, "(?i)^Incident\nall calls are halted", 1)
+	i.awaitMessage(alertChannel, "(?i)^🚨 Incident\nall calls are halted", 1)
 	report, code := i.cli("doctor", "--config", i.w.path, "--only", "incidents")
 	require.Zero(t, code, report)
 	require.Contains(t, report, "all calls are halted")
@@ -54,7 +54,7 @@ func TestE2EStopsAndUnsatisfiableRulesAreIncidents(t *testing.T) {
 	// The only approver leaves. The rule that asks the manager depends on the requester, so it is no incident.
 	i.reconfigure(strings.Replace(i.config, "[PUT]}, stages: *approval", `[PUT]}, stages: [{name: boss, need: [{from: ["requester:manager"], approvals: 1}]}]`, 1))
 	i.w.slack.UpdateUser(slackID("bo00"), func(u *emulator.User) { u.Deleted = true })
-	i.awaitMessage(alertChannel, "(?i)^Incident\n(rule write|run script) has too few active approvers", 2)
+	i.awaitMessage(alertChannel, "(?i)^🚨 Incident\n(rule write|run script) has too few active approvers", 2)
 	i.requireAlerts("RuleUnsatisfiable")
 	i.awaitPage(operator, "/console/you", "2 open incidents")
 	require.NotContains(t, i.awaitPage(i.team.owner(), "/console/you", "Log out"), "open incident")
@@ -65,11 +65,11 @@ func TestE2EStopsAndUnsatisfiableRulesAreIncidents(t *testing.T) {
 	require.NoError(t, err)
 	_, err = owner.Exec(t.Context(), `UPDATE audit_status SET held = true, held_since = now(), red_since = now(), reason = 'restored' WHERE part = 'signer'`)
 	require.NoError(t, errors.Join(err, owner.Close(t.Context())))
-	i.awaitMessage(alertChannel, "(?i)^Incident\na restore stop holds all calls", 1)
+	i.awaitMessage(alertChannel, "(?i)^🚨 Incident\na restore stop holds all calls", 1)
 	report, code = i.cli("doctor", "--config", i.w.path, "--only", "incidents")
 	require.Equal(t, 1, code, report)
 	require.Contains(t, report, "a restore stop holds all calls")
-	i.awaitMessage(alertChannel, "(?i)^Incident ended\n(the halt has ended|no running process finds too few approvers)", 3)
+	i.awaitMessage(alertChannel, "(?i)^✅ Incident ended\n(the halt has ended|no running process finds too few approvers)", 3)
 	require.NotContains(t, fmt.Sprint(i.said(alertChannel)), canary)
 }
 
@@ -103,7 +103,7 @@ func TestE2EEachFurtherCallInDoubtIsAnnounced(t *testing.T) {
 	i.awaitIncidents()
 
 	first := i.approved("extra", "first", nil)
-	i.awaitMessage(alertChannel, "(?i)^Incident\n1 call to upstream extra .*"+first, 1)
+	i.awaitMessage(alertChannel, "(?i)^🚨 Incident\n1 call to upstream extra .*"+first, 1)
 	second := i.approved("extra", "502", nil)
 	i.awaitTicket(second, `"state":"failed"`)
 	page := i.awaitPage(operator, "/console/operations", "2 calls to upstream extra")
@@ -116,7 +116,7 @@ func TestE2EEachFurtherCallInDoubtIsAnnounced(t *testing.T) {
 	i.requireCommand("", "resolve", first, "failed", "--reason", "it is not in the ledger")
 	require.Len(t, i.said(alertChannel), 1)
 	i.awaitRows(`UPDATE incidents SET told_at = told_at - interval '1 minute'`)
-	i.awaitMessage(alertChannel, "(?i)^Incident update\n1 call to upstream extra .*"+second, 1)
+	i.awaitMessage(alertChannel, "(?i)^🚨 Incident update\n1 call to upstream extra .*"+second, 1)
 }
 
 func TestE2EOneCallsOwn401EndsIt(t *testing.T) {

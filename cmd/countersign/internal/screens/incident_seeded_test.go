@@ -125,7 +125,7 @@ func (a *moodyAPI) outages() (all []outage) {
 // compare checks the alert channel against the log. It reports what is only missing to late, and what is false to t.
 func (a *moodyAPI) compare(t *testing.T, late assert.TestingT, channel []string) {
 	t.Helper()
-	about := regexp.MustCompile(`(?i)^Incident( ended| closed)?\n(no recovery of )?upstream ` + a.name + ` |no approved call waits for upstream ` + a.name)
+	about := regexp.MustCompile(`(?i)^(. )?Incident( ended| closed)?\n(no recovery of )?upstream ` + a.name + ` |no approved call waits for upstream ` + a.name)
 	channel = slices.DeleteFunc(slices.Clone(channel), func(text string) bool { return !about.MatchString(text) })
 	for _, text := range channel[len(a.heard):] {
 		a.heard = append(a.heard, apiEntry{at: now(), text: text})
@@ -143,7 +143,7 @@ func (a *moodyAPI) compare(t *testing.T, late assert.TestingT, channel []string)
 		}
 	}
 	for n, m := range a.heard {
-		justified := n < len(want) && m.at.After(want[n]) && strings.HasPrefix(m.text, []string{"Incident\n", "Incident ended\n"}[n%2])
+		justified := n < len(want) && m.at.After(want[n]) && strings.HasPrefix(m.text, []string{"🚨 Incident\n", "✅ Incident ended\n"}[n%2])
 		assert.True(t, justified, "the log of %s does not justify %q", a.name, m.text)
 	}
 	assert.GreaterOrEqual(late, len(a.heard), due, "the alert channel lacks a message about %s, whose state is %d: %q", a.name, a.mood, channel)

@@ -57,7 +57,7 @@ func TestE2EEachIncidentIsAnnouncedOnceAndEnds(t *testing.T) {
 	kinds := []incident.Kind{incident.ConfigRejected, incident.CredentialRejected, incident.UpstreamFailing, incident.ReceiverFailing, incident.CallbacksGivenUp, incident.CallsInDoubt}
 	i.awaitIncidents(kinds...)
 	i.requireAlerts("ConfigurationRejected", "CredentialRejected", "UpstreamFailing", "ReceiverFailing", "CallbacksGivenUp", "OutcomeUnknown")
-	i.awaitMessage(alertChannel, "(?i)^Incident\n", 6)
+	i.awaitMessage(alertChannel, "(?i)^🚨 Incident\n", 6)
 
 	// The remedies of the runbook.
 	i.writeFile("countersign.yaml", i.config)
@@ -96,7 +96,7 @@ func TestE2EEachIncidentIsAnnouncedOnceAndEnds(t *testing.T) {
 	i.awaitMessage(alertChannel, "Incident ended.*Slack no longer refuses slack.bot_token", 1)
 	i.awaitIncidents()
 
-	i.awaitMessage(alertChannel, "(?i)^Incident( ended)?\n", 13)
+	i.awaitMessage(alertChannel, "(?i)^(. )?Incident( ended)?\n", 13)
 	require.NotContains(t, fmt.Sprint(i.said(alertChannel)), canary)
 	for _, kind := range slices.Concat(kinds, []incident.Kind{incident.SlackToken}) {
 		for _, moment := range []string{"began", "ended"} {
@@ -156,7 +156,7 @@ func TestE2EScheduledCallWaitsAndItsFailureIsTold(t *testing.T) {
 	i.awaitTicket(late, `"state":"succeeded"`)
 	require.Len(t, i.said(i.w.slack.DM(owner)), 1)
 	i.awaitMessage(alertChannel, "^A scheduled call", 1)
-	i.awaitMessage(alertChannel, "(?i)^Incident\nupstream offline fails.*could not be reached", 1)
+	i.awaitMessage(alertChannel, "(?i)^🚨 Incident\nupstream offline fails.*could not be reached", 1)
 	require.NotContains(t, fmt.Sprint(i.said(alertChannel)), canary)
 	i.eventually(func(c *assert.CollectT) {
 		seen, err := i.w.slack.Slash(t.Context(), owner, i.team.channel(0), "/approvals", "mine")

@@ -11,7 +11,7 @@ import (
 )
 
 var cardTitles = map[string]string{
-	"succeeded": "Executed", "failed": "Failed", "outcome_unknown": "Outcome unknown", "denied": "Denied", "expired": "Expired", "cancelled": "Cancelled",
+	"succeeded": "Succeeded", "failed": "Failed", "outcome_unknown": "Outcome unknown", "denied": "Denied", "expired": "Expired", "cancelled": "Cancelled",
 }
 
 // checkSlack reads every message about the ticket, in the channels and in direct messages.

@@ -121,7 +121,7 @@ func TestStaffExampleOfTheGuide(t *testing.T) {
 	h.awaitState("pending")
 	h.press("max", "cs.approve", "", "")
 	h.awaitState("succeeded")
-	h.awaitMessage(sam, "Executed")
+	h.awaitMessage(sam, "Succeeded")
 	calls, _, _ := h.w.received("refunds")
 	require.Equal(t, []string{strings.TrimPrefix(h.w.upstream, "http://") + `/refunds {"for":"` + sam + `@example.com"}`}, calls)
 

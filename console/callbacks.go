@@ -1,0 +1,124 @@
+package console
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/internal/actions"
+	"countersign/internal/text/shorten"
+)
+
+const (
+	// maxCallbacks bounds the callbacks on a ticket's page.
+	maxCallbacks = 20
+	// maxSnippet is how many characters of a receiver's response the page shows.
+	maxSnippet = 500
+)
+
+var errNoRedelivery = &failure{http.StatusForbidden, "You cannot send this callback again", "Only the caller's owners and operators can."}
+
+// callbackView is a callback on its ticket's page.
+type callbackView struct {
+	db.Delivery
+	// Log has the attempts, the latest first. It is nil if the visitor may not see them.
+	Log []attemptView
+	// Again is true if the visitor may send the callback again.
+	Again bool
+	// Off and Unverified describe the receiver.
+	Off, Unverified bool
+}
+
+// attemptView is an attempt with the start of the receiver's response as text.
+type attemptView struct {
+	db.Attempt
+	Response string
+}
+
+// seesAttempts reports whether the visitor may see the attempts of a caller's callbacks. A login from Slack may not, because
+// Slack does not show them.
+func (v *visit) seesAttempts(caller string) bool {
+	return v.mayRedeliver(caller) || v.may(providerLogin) && v.may(auditor)
+}
+
+// mayRedeliver reports whether the visitor may send a caller's callbacks again.
+func (v *visit) mayRedeliver(caller string) bool {
+	owns := slices.Contains(v.dir().Owners[caller], v.name)
+	return v.may(providerLogin) && (owns || v.may(operator))
+}
+
+// callbacks returns a ticket's callbacks, the latest first.
+func (v *visit) callbacks(t approvals.Ticket) (out []callbackView, err error) {
+	if t.Callback == nil {
+		return nil, nil
+	}
+	deliveries, err := v.c.Store.Deliveries(v.ctx(), db.DeliveryFilter{TicketID: t.ID, Limit: maxCallbacks})
+	if err != nil {
+		return nil, err
+	}
+	for _, d := range deliveries {
+		view := callbackView{Delivery: d, Again: v.mayRedeliver(t.Caller)}
+		if v.seesAttempts(t.Caller) {
+			if err := v.addAttempts(&view); err != nil {
+				return nil, err
+			}
+		}
+		out = append(out, view)
+	}
+	return out, nil
+}
+
+func (v *visit) addAttempts(view *callbackView) error {
+	attempts, err := v.c.Store.Attempts(v.ctx(), view.MessageID)
+	if err != nil {
+		return err
+	}
+	for _, a := range slices.Backward(attempts) {
+		response := strings.TrimSpace(strings.ToValidUTF8(string(a.Snippet), "\ufffd"))
+		response = strings.ReplaceAll(response, "\r\n", "\n")
+		view.Log = append(view.Log, attemptView{Attempt: a, Response: shorten.Runes(response, maxSnippet)})
+	}
+	endpoint, err := v.c.Store.EndpointByID(v.ctx(), view.EndpointID)
+	if approvals.ErrorCode(err) == approvals.CodeNotFound { // no attempt has created it yet
+		return nil
+	}
+	view.Off, view.Unverified = endpoint.Disabled(), endpoint.Verification != db.Verified
+	return err
+}
+
+// redeliverOnTicket sends one of a ticket's callbacks again.
+func (v *visit) redeliverOnTicket() error {
+	t, err := v.ticketOf()
+	if err != nil {
+		return err
+	}
+	if !v.mayRedeliver(t.Caller) {
+		return errNoRedelivery
+	}
+	d, err := v.c.Store.DeliveryByID(v.ctx(), v.r.PostFormValue("message"))
+	if err != nil {
+		return err
+	}
+	if d.TicketID != t.ID {
+		return errForm
+	}
+	return v.sendAgain(d, "/console/t/"+t.ID+"#callbacks")
+}
+
+// redeliver sends a callback again from the Operations page.
+func (v *visit) redeliver() error {
+	d, err := v.c.Store.DeliveryByID(v.ctx(), v.r.PathValue("id"))
+	if err != nil {
+		return err
+	}
+	return v.sendAgain(d, "/console/operations?done=redelivered")
+}
+
+func (v *visit) sendAgain(d db.Delivery, then string) error {
+	if _, err := actions.Redeliver(v.ctx(), v.c.Store, v.config, d, v.actor()); err != nil {
+		return err
+	}
+	return v.redirect(then)
+}

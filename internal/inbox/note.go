@@ -1,0 +1,35 @@
+package inbox
+
+import (
+	"strings"
+
+	"countersign/approvals"
+	"countersign/internal/text/shorten"
+)
+
+// maxQuestion is how many characters of a question a row shows.
+const maxQuestion = 200
+
+// Note returns what a ticket's row tells the person besides its status, or "". The text is not escaped.
+func (in Inbox) Note(t approvals.Ticket) string {
+	switch {
+	case !t.State.Open():
+		return ""
+	case t.Question == nil && t.Stalled != nil:
+		return "too few approvers remain"
+	case t.Question == nil:
+		return ""
+	case in.Directory.Same(t.Question.Person, in.Person.Name):
+		return "your question: " + quoted(t.Question.Text)
+	case t.MayAnswer(in.Person.Name, in.Directory):
+		return "needs your answer: " + quoted(t.Question.Text)
+	case in.awaited(t):
+		return "you can still decide"
+	}
+	return ""
+}
+
+// quoted returns the start of a question, on one line.
+func quoted(question string) string {
+	return "“" + shorten.Runes(strings.Join(strings.Fields(question), " "), maxQuestion) + "”"
+}

@@ -1,0 +1,55 @@
+package ticketlist
+
+import (
+	"iter"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+)
+
+// term is a word of a search, or a text that was in quotes.
+type term struct {
+	text   string
+	quoted bool
+}
+
+// straighten replaces the quotes that phones and word processors type.
+var straighten = strings.NewReplacer("“", `"`, "”", `"`, "„", `"`)
+
+// terms splits a search. A quote that is not closed reaches to the end.
+func terms(search string) iter.Seq[term] {
+	return func(yield func(term) bool) {
+		for i, part := range strings.Split(straighten.Replace(search), `"`) {
+			quoted := i%2 == 1
+			words := strings.Fields(part)
+			if quoted && len(words) > 0 {
+				words = []string{strings.TrimSpace(part)}
+			}
+			for _, word := range words {
+				if !yield(term{text: word, quoted: quoted}) {
+					return
+				}
+			}
+		}
+	}
+}
+
+// in reports whether a text has the term. A quoted term counts only where no letter, digit or underscore adjoins it.
+func (t term) in(text string) bool {
+	for from := 0; ; from++ {
+		at := strings.Index(text[from:], t.text)
+		if at < 0 {
+			return false
+		}
+		from += at
+		before, _ := utf8.DecodeLastRuneInString(text[:from])
+		after, _ := utf8.DecodeRuneInString(text[from+len(t.text):])
+		if !t.quoted || !continuesWord(before) && !continuesWord(after) {
+			return true
+		}
+	}
+}
+
+func continuesWord(r rune) bool {
+	return r == '_' || unicode.In(r, unicode.Letter, unicode.Digit, unicode.Mark)
+}
