@@ -435,7 +435,8 @@ paths:
           in: query
           description: |
             Only tickets that contain each of these words, in any case, in their summary, justification, path, query or
-            metadata values. A whole ticket id also matches. Bodies, previews and redacted values are not searched.
+            metadata values. Text in double quotes matches only where no letter, digit or underscore adjoins it.
+            A whole ticket id also matches. Bodies, previews and redacted values are not searched.
           schema: {type: string, maxLength: 200}
         - name: waiting_for
           in: query

@@ -1954,7 +1954,8 @@ type ListTicketsParams struct {
 	Path string `form:"path,omitempty" json:"path,omitempty"`
 
 	// Q Only tickets that contain each of these words, in any case, in their summary, justification, path, query or
-	// metadata values. A whole ticket id also matches. Bodies, previews and redacted values are not searched.
+	// metadata values. Text in double quotes matches only where no letter, digit or underscore adjoins it.
+	// A whole ticket id also matches. Bodies, previews and redacted values are not searched.
 	Q string `form:"q,omitempty" json:"q,omitempty"`
 
 	// WaitingFor `me` lists only the open tickets that you can approve now. For people only. The page size is at most 50.

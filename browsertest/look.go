@@ -10,6 +10,7 @@ import (
 	"github.com/chromedp/cdproto/cdp"
 	"github.com/chromedp/cdproto/webauthn"
 	"github.com/chromedp/chromedp"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -57,7 +58,7 @@ func (t *Tab) requireNothingFound(what, options string) {
 			out.WriteString("\n  " + n.HTML + "\n  " + n.FailureSummary)
 		}
 	}
-	require.Empty(t.tb, out.String(), "accessibility of %s", what)
+	assert.Empty(t.tb, out.String(), "accessibility of %s", what)
 }
 
 // RequireWhole fails the test for text that is cut off or overlaps its neighbour.

@@ -1,11 +1,13 @@
 package interact_test
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/db/dbtest"
 	"countersign/slack"
 )
 
@@ -34,4 +36,17 @@ func TestE2EFullViewIsBoundToItsTicket(t *testing.T) {
 	o.approveFrom(t, bo, view.ID, nil)
 	require.Empty(t, o.ticket(t, other.ticket).Decisions)
 	o.trail(t, other.ticket, approvals.EventViewed, approvals.EventRefused)
+}
+
+func TestClickOnACardThatARestoreLostSaysSo(t *testing.T) {
+	t.Parallel()
+	o := setup(t)
+	c := o.ask(t, oneApproval)
+	o.execAsSuperuser(t, `INSERT INTO audit_status (part, timeline) VALUES ('signer', '7/00000001')`)
+	dbtest.Eventually(t, "the restore is noticed", func() bool {
+		require.NoError(t, o.store.LookAtLog(t.Context()))
+		return !o.store.SetBack().IsZero()
+	})
+	o.send(t, o.payload(t, bo, c, slack.ActionApprove, set("h_"+strings.Repeat("0", 32), "actions", "value")))
+	o.requireEphemeral(t, bo, "restored from a backup that does not have this card")
 }

@@ -5,7 +5,10 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/http/cookiejar"
 	"net/http/httptest"
+	"net/url"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -250,6 +253,22 @@ func TestE2EACallbackIsDebuggedOnItsTicketsPage(t *testing.T) {
 		assert.Equal(t, want[0], strings.Contains(page, "KeyError"), person)
 		assert.Equal(t, want[1], strings.Contains(page, "<button>Send again"), person)
 		assert.NotContains(t, page, "<h1>KeyError", person)
+	}
+
+	message := regexp.MustCompile(`msg_\w+`).FindString(b.awaitPage(operator, path, "Send again"))
+	jar, err := cookiejar.New(nil)
+	require.NoError(t, err)
+	fromSlack := &http.Client{Jar: jar, Transport: apiClient.Transport}
+	link := fmt.Sprint(b.slash(slackID("eve"), "login").Message.Parts)
+	b.postForm(fromSlack, "/console/login/slack", url.Values{"token": regexp.MustCompile(`token=([\w-]+)`).FindStringSubmatch(link)[1:]})
+	auditor, _ := b.openPage("vera")
+	for name, browser := range map[string]*http.Client{"an owner from Slack": fromSlack, "an auditor": auditor} {
+		_, page := b.send(browser, http.MethodGet, path, http.Header{}, nil)
+		require.Contains(t, page, "not delivered yet", name)
+		require.Equal(t, browser == auditor, strings.Contains(page, "KeyError"), name)
+		csrf := regexp.MustCompile(`name="csrf" value="([^"]+)"`).FindStringSubmatch(page)[1]
+		status, _ := b.postForm(browser, path+"/redeliver", url.Values{"csrf": {csrf}, "message": {message}})
+		require.Equal(t, http.StatusForbidden, status, name)
 	}
 
 	b.up.Store(true)
