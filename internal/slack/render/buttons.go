@@ -102,11 +102,10 @@ func (v View) viewButton() slackgo.BlockElement {
 // confirmation is the text of the confirmation dialog. Its parts may be cut, because the card shows all of them. The
 // fingerprint tells apart two calls that differ only in a hidden value.
 func (v View) confirmation() string {
-	who := v.Ticket.Caller
+	end := "\nRequested by " + describe.ShortLine(v.Ticket.Caller, roomRequester)
 	if v.Ticket.OnBehalfOf != "" {
-		who = v.Directory.DisplayName(v.Ticket.OnBehalfOf) + " through " + who
+		end += " for " + describe.ShortInOrder(v.Directory.DisplayName(v.Ticket.OnBehalfOf), roomRequester)
 	}
-	end := "\nRequested by " + describe.ShortInOrder(who, roomName)
 	end += "\nfingerprint " + describe.ShortASCII(v.shownFingerprint(), roomFingerprint) + "\n" + v.whenSent()
 	room := roomConfirm - describe.Units(end)
 	title := v.summaryTitle(room)

@@ -227,7 +227,7 @@ func TestTheConfirmationNamesVerbTargetAndFingerprint(t *testing.T) {
 	act := block(render.Card(v), "act").(*slackgo.ActionBlock)
 	confirm := act.Elements.ElementSet[0].(*slackgo.ButtonBlockElement).Confirm
 	require.Equal(t, slackgo.PlainTextType, confirm.Text.Type)
-	require.Equal(t, "DELETE billing.internal/v1/customers/42?hard=true\nRequested by ana through payroll-bot\nfingerprint "+v.Fingerprint+
+	require.Equal(t, "DELETE billing.internal/v1/customers/42?hard=true\nRequested by payroll-bot for ana\nfingerprint "+v.Fingerprint+
 		"\nThe call is sent right after the last approval.", confirm.Text.Text)
 }
 

@@ -20,15 +20,14 @@ func OutcomeNotice(v View) Message {
 	}
 	m := Message{Text: "Your request. " + v.sentenceOf(title), Blocks: []slackgo.Block{
 		header(v.headlineOf(title)),
-		section(blockOutcome, "Your request, made by *"+mrkdwn(v.Ticket.Caller, roomName)+"* under rule "+
-			code(v.Ticket.Plan.Rule, roomName)+". "+v.outcome()),
+		section(blockOutcome, v.outcome()),
 	}}
 	if v.account().Attendance.Unattended {
 		m.Text += ". " + describe.Unattended
 		m.Blocks = append(m.Blocks, section(blockWarnings, ":warning: "+describe.Unattended))
 	}
 	m.Blocks = append(m.Blocks, v.closedRequest()...)
-	foot := "Ticket " + v.footer()
+	foot := "Your request, made by *" + mrkdwn(v.Ticket.Caller, roomName) + "* under rule " + code(v.Ticket.Plan.Rule, roomName) + " · " + v.footer()
 	if link := v.permalink("Open its card"); link != "" {
 		foot += " · " + link
 	}

@@ -37,7 +37,7 @@ func TestSummaryAppearsInEveryMessage(t *testing.T) {
 	card := render.Card(v)
 	golden(t, "card_summary", map[string]any{"text": card.Text, "blocks": card.Blocks})
 	require.True(t, render.ShowsAll(v))
-	require.Contains(t, string(card.JSON()), refundTitle+`\nCharge: ch_1\nRequested by ana through payroll-bot\nfingerprint`, "the confirm dialog")
+	require.Contains(t, string(card.JSON()), refundTitle+`\nCharge: ch_1\nRequested by payroll-bot for ana\nfingerprint`, "the confirm dialog")
 	closed := viewOf(approved(t, v.Ticket, "bo", "chen"), 0)
 	for name, m := range map[string]render.Message{
 		"card": card, "closed": render.Card(closed), "plain": render.Plain(v), "outcome": render.OutcomeNotice(closed), "reminder": render.Reminder(v, 1),

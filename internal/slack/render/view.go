@@ -131,6 +131,7 @@ const (
 	roomReason        = 400
 	roomConfirm       = 300
 	roomFingerprint   = 24
+	roomRequester     = 36
 	roomItem          = 300
 	roomGist          = 150
 	roomPreview       = 2000

@@ -234,6 +234,12 @@ func TestE2EBrowserSlackUsesTheConsolesWordsOnShortCards(t *testing.T) {
 				assert.LessOrEqual(t, height, open, "%s at %d pixels", status, width)
 			}
 		}
+		tab.Press(fmt.Sprintf(`//main//article[contains(., %q)]`, approvals.ShortenID(byStatus["approval needed"])), "Approve")
+		tab.Await("dialog#confirm", "Charge: ch_1234", "Customer: cus_12", "Requested by "+longCaller+" for "+longPerson)
+		tab.Screenshot(fmt.Sprint("dialog-", width))
+		messages := browsertest.Open(t, b.w.slack.BaseURL()+"/#"+slackID("eve")+"/"+b.dm(slackID("eve")), browsertest.Size{Width: width, Height: 1300})
+		messages.Await("main", "Denied: Refund", "Charge: ch_deny")
+		messages.Screenshot(fmt.Sprint("requester-", width))
 		for _, person := range []string{"bo00", "eve"} {
 			home := browsertest.Open(t, b.w.slack.BaseURL()+"/#"+slackID(person)+"/home", browsertest.Size{Width: width, Height: 1300})
 			home.Await("main", "Charge: ch_", "Customer: cus_", longPerson)
