@@ -282,7 +282,7 @@ func TestOperationsShowSlackAsAllProcessesSeeIt(t *testing.T) {
 	_, err := other.HoldSender(ctx, "other", time.Hour)
 	require.NoError(t, err)
 	require.NoError(t, other.ReportSocket(ctx, time.Hour))
-	shows("Messages to Slack sending", "Clicks from Slack connected")
+	shows("Messages to Slack working", "Clicks from Slack connected")
 	require.NoError(t, other.PutSenderStatus(ctx, "other", db.SenderStatus{Open: true, Reason: "invalid_auth"}))
 	require.NoError(t, other.ReportSocket(ctx, -time.Second))
 	shows("failing invalid_auth", "not connected")

@@ -50,7 +50,7 @@ func (o *office) submit(n int, group, onBehalfOf string) (id string) {
 	plan := approvals.Plan{Rule: "r", Action: approvals.ActionDeny, ExpiresIn: time.Hour, ExecuteWithin: time.Hour}
 	if group != "" {
 		plan.Action = approvals.ActionApprove
-		plan.Stages = []approvals.Stage{{Name: "one", Need: []approvals.ApproverSet{{From: []string{group}, Approvals: 1}}}}
+		plan.Stages = []approvals.Stage{{Name: "one", Denials: 1, Need: []approvals.ApproverSet{{From: []string{group}, Approvals: 1}}}}
 	}
 	var submits sync.WaitGroup
 	slots := make(chan struct{}, 50)

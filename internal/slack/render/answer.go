@@ -35,7 +35,7 @@ func AnswerRequest(v View, q approvals.Question) Message {
 		rich(blockRequest, preformatted(SubjectOf(v).Line(roomLine))),
 		rich(blockNotes, said...),
 		section(blockOutcome, v.answering(q)),
-		contextLine(blockHash, v.footer()),
+		contextLine(blockHash, "Ticket "+v.footer()),
 	}}
 	if v.form != nil {
 		title += ": " + describe.ShortInOrder(v.form.Title, roomName)

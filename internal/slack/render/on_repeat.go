@@ -29,7 +29,7 @@ func RepeatNotice(v View) Message {
 	}
 	unsent += " If the request is still waiting, you need not do anything."
 	blocks := append([]slackgo.Block{header(v.headlineOf(title)), section(blockOutcome, v.approved()+" "+advice+" "+unsent)}, v.closedRequest()...)
-	return Message{Text: v.sentenceOf(title), Blocks: append(blocks, contextLine(blockHash, v.footer()))}
+	return Message{Text: v.sentenceOf(title), Blocks: append(blocks, contextLine(blockHash, "Ticket "+v.footer()))}
 }
 
 // onRepeat is [describe.OnRepeat] and a space, or "" for other tickets.
