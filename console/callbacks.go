@@ -27,6 +27,8 @@ type callbackView struct {
 	Log []attemptView
 	// Again is true if the visitor may send the callback again.
 	Again bool
+	// Arrived is true if an attempt has succeeded. The state is that of the latest repeat.
+	Arrived bool
 	// Off and Unverified describe the receiver.
 	Off, Unverified bool
 }
@@ -76,6 +78,7 @@ func (v *visit) addAttempts(view *callbackView) error {
 		return err
 	}
 	for _, a := range slices.Backward(attempts) {
+		view.Arrived = view.Arrived || a.Error == ""
 		response := strings.TrimSpace(strings.ToValidUTF8(string(a.Snippet), "\ufffd"))
 		response = strings.ReplaceAll(response, "\r\n", "\n")
 		view.Log = append(view.Log, attemptView{Attempt: a, Response: shorten.Runes(response, maxSnippet)})
@@ -86,6 +89,44 @@ func (v *visit) addAttempts(view *callbackView) error {
 	}
 	view.Off, view.Unverified = endpoint.Disabled(), endpoint.Verification != db.Verified
 	return err
+}
+
+// deliveryRow is a callback on the Operations page.
+type deliveryRow struct {
+	db.Delivery
+	Ticket item
+}
+
+func (v *visit) deliveryRows(deliveries []db.Delivery) ([]deliveryRow, error) {
+	ids := make([]string, 0, len(deliveries))
+	for _, d := range deliveries {
+		ids = append(ids, d.TicketID)
+	}
+	tickets, err := v.c.Store.Outlines(v.ctx(), ids)
+	var rows []deliveryRow
+	for _, d := range deliveries {
+		if at := slices.IndexFunc(tickets, func(t approvals.Ticket) bool { return t.ID == d.TicketID }); at >= 0 {
+			rows = append(rows, deliveryRow{Delivery: d, Ticket: v.item(tickets[at])})
+		}
+	}
+	return rows, err
+}
+
+// failedCallbacks lists the callbacks that will be tried again, and those that were given up.
+func (v *visit) failedCallbacks() (retried, givenUp []deliveryRow, err error) {
+	pending, err := v.c.Store.RetriedDeliveries(v.ctx(), maxListed)
+	if err != nil {
+		return nil, nil, err
+	}
+	exhausted, err := v.c.Store.Deliveries(v.ctx(), db.DeliveryFilter{State: approvals.CallbackExhausted, Limit: maxListed})
+	if err != nil {
+		return nil, nil, err
+	}
+	if retried, err = v.deliveryRows(pending); err != nil {
+		return nil, nil, err
+	}
+	givenUp, err = v.deliveryRows(exhausted)
+	return retried, givenUp, err
 }
 
 // redeliverOnTicket sends one of a ticket's callbacks again.

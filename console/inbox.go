@@ -96,11 +96,18 @@ func (v *visit) showInbox(status int, result batchResult) error {
 		from = 0 // the list has shrunk, or from is not a number
 	}
 	waiting.Tickets = single[from:min(len(single), from+maxListed)]
-	return v.render(status, "inbox", inboxPage{
+	page := inboxPage{
 		Batches: batches, Result: result, WithBatches: total,
 		Waiting: v.itemList(waiting), Total: len(single), From: from, Older: older,
-		Asked: v.itemList(asked), Requests: v.itemList(requests), Decided: v.itemList(decided), Grants: grants,
-	})
+		Asked: v.itemList(asked), Grants: grants,
+	}
+	if page.Requests, err = v.pastList(requests); err != nil {
+		return err
+	}
+	if page.Decided, err = v.pastList(decided); err != nil {
+		return err
+	}
+	return v.render(status, "inbox", page)
 }
 
 // Earlier returns the index at which the previous page begins, or -1.
@@ -148,6 +155,17 @@ func (v *visit) itemList(l inbox.List) itemList {
 	return itemList{Items: v.items(l.Tickets), Cut: l.Cut}
 }
 
+// pastList is itemList for tickets that may have ended.
+func (v *visit) pastList(l inbox.List) (list itemList, err error) {
+	list = v.itemList(l)
+	for i, t := range l.Tickets {
+		if list.Items[i].Status, err = v.status(t); err != nil {
+			return list, err
+		}
+	}
+	return list, nil
+}
+
 func (v *visit) items(tickets []approvals.Ticket) []item {
 	out := make([]item, 0, len(tickets))
 	for _, t := range tickets {
@@ -160,7 +178,7 @@ func (v *visit) item(t approvals.Ticket) item {
 	shown := v.withPreview(t)
 	i := item{
 		ID: t.ID, Method: t.Call.Method, Path: pathAndQuery(t), Upstream: t.Call.Upstream, Caller: t.Caller, Why: t.Justification,
-		Agent: toolcall.ByAgent(t), Status: v.status(t), At: t.CreatedAt, Note: v.lists().Note(t),
+		Agent: toolcall.ByAgent(t), Status: account.StatusOf(t, v.now, v.c.Store.SetBack()), At: t.CreatedAt, Note: v.lists().Note(t),
 		Title: shown.ShownSummary().Title, Fields: describe.LeadFields(shown),
 	}
 	i.Requester = v.config.DisplayName(t.OnBehalfOf)

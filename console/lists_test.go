@@ -407,3 +407,12 @@ func TestDownloadHasAColumnForEachNameInAReport(t *testing.T) {
 		require.Contains(t, got.body, `,result_truncated,"report.=big","report.value"`+"\r\n")
 	}
 }
+
+func TestEndedTicketShowsNoStandingApprovalThatWasOnlyOffered(t *testing.T) {
+	t.Parallel()
+	h := setupLists(t)
+	id, ana := h.open(t, "/retries", "{}", ""), h.as(t, "ana")
+	require.Contains(t, ana.get("/console/t/"+id).body, "Similar calls")
+	h.vote(t, id, "bo", approvals.Approve)
+	require.NotContains(t, ana.get("/console/t/"+id).body, "Similar calls")
+}

@@ -26,7 +26,7 @@ type operationsPage struct {
 	MoreUnknown    []string
 	Endpoints      []db.Endpoint
 	// Retried are the callbacks that have failed and will be tried again. DeadLetters were given up.
-	Retried, DeadLetters []db.Delivery
+	Retried, DeadLetters []deliveryRow
 	Lanes                []db.HeldUp
 	// Slack is nil if the configuration has no Slack app. Socket is true in Socket Mode.
 	Slack  *db.SlackStatus
@@ -80,10 +80,7 @@ func (v *visit) operations() error {
 		return err
 	}
 	slices.SortStableFunc(page.Endpoints, func(a, b db.Endpoint) int { return severity(b) - severity(a) })
-	if page.DeadLetters, err = v.c.Store.Deliveries(v.ctx(), db.DeliveryFilter{State: approvals.CallbackExhausted, Limit: maxListed}); err != nil {
-		return err
-	}
-	if page.Retried, err = v.c.Store.RetriedDeliveries(v.ctx(), maxListed); err != nil {
+	if page.Retried, page.DeadLetters, err = v.failedCallbacks(); err != nil {
 		return err
 	}
 	if page.Lanes, err = v.heldUp(); err != nil {

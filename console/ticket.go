@@ -231,7 +231,10 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 		Finding: t.Finding, Requesters: t.Requesters(), Warnings: describe.Warnings(t, v.dir(), v.c.Store.RejectedSince()), Proof: describe.Proof(t.Plan),
 		OverBudget: t.Plan.OverBudget, Metadata: t.Metadata, Question: t.Question, Result: t.Result, Title: v.withPreview(t).ShownSummary().Title,
 		Agent:  toolcall.ByAgent(t),
-		Stages: stages(t, story), People: v.people(t), Form: v.form(t, story, sheet), Status: v.status(t),
+		Stages: stages(t, story), People: v.people(t), Form: v.form(t, story, sheet),
+	}
+	if page.Status, err = v.status(t); err != nil {
+		return page, nil, err
 	}
 	if page.Answer, err = actions.FormAnswer(v.ctx(), v.c.Store, v.config, v.name, t); err != nil {
 		return page, nil, err
@@ -313,7 +316,10 @@ func (s *sheetView) layOutBody(t approvals.Ticket) {
 // sheet renders the part of the page that shows the call. It also returns the bytes that are stored as evidence, and
 // their hash.
 func (v *visit) sheet(t approvals.Ticket, s describe.Sheet) (part template.HTML, body []byte, hash string, err error) {
-	model := sheetView{Sheet: s, Fingerprint: approvals.Fingerprint(v.c.FingerprintKey, t.Digest), Similar: v.scopeOf(t)}
+	model := sheetView{Sheet: s, Fingerprint: approvals.Fingerprint(v.c.FingerprintKey, t.Digest)}
+	if t.State.Open() { // later, the offer would read as a standing approval that was given
+		model.Similar = v.scopeOf(t)
+	}
 	model.Done, model.Shredded = t.Done(), !t.ShreddedAt.IsZero()
 	model.References = t.Plan.References
 	model.layOutBody(t)

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/account"
+	"countersign/internal/call/describe"
 	"countersign/internal/web/ticketlist"
 	"countersign/policy"
 )
@@ -28,7 +30,7 @@ type ticketListPage struct {
 	// States are the options of the form, and Names its suggestions, by filter.
 	States []approvals.State
 	Names  map[string][]string
-	Rows   []ticketlist.Row
+	Rows   []ticketRow
 	// Older and Newest are the addresses of the next and the first page, or "". File is that of the CSV.
 	Older, Newest, File string
 	// SearchedBackTo is set if the search stopped before the end of the history.
@@ -37,6 +39,13 @@ type ticketListPage struct {
 	Mistake        string
 	// Doubts say why the filters may not be what the visitor meant.
 	Doubts []string
+}
+
+// ticketRow is a row of the table. Fields are the first of its summary.
+type ticketRow struct {
+	ticketlist.Row
+	Status account.Status
+	Fields []approvals.SummaryField
 }
 
 // InputType returns the type of the input for a time filter. A date input cannot hold a time of day.
@@ -92,7 +101,11 @@ func (v *visit) ticketList() error {
 		return err
 	}
 	for _, t := range found.Tickets {
-		page.Rows = append(page.Rows, ticketlist.NewRow(t, v.config, v.now, v.c.Store.SetBack()))
+		row := ticketRow{Row: ticketlist.NewRow(t, v.config, v.now, v.c.Store.SetBack()), Fields: describe.LeadFields(t)}
+		if row.Status, err = v.status(t); err != nil {
+			return err
+		}
+		page.Rows = append(page.Rows, row)
 	}
 	page.Doubts = v.doubts(r.Query, page.Names)
 	page.File = ticketsPath + ".csv?" + filters.Encode()

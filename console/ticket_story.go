@@ -5,6 +5,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/account"
+	"countersign/internal/call/describe"
 	"countersign/internal/facts"
 	"countersign/internal/text/duration"
 )
@@ -14,8 +15,17 @@ func (v *visit) story(t approvals.Ticket) account.Account {
 	return account.Of(t, v.dir(), v.c.Store.SetBack())
 }
 
-func (v *visit) status(t approvals.Ticket) account.Status {
-	return account.StatusOf(t, v.now, v.c.Store.SetBack())
+// status returns the status of a ticket. For a run that has ended, it reads how its calls went.
+func (v *visit) status(t approvals.Ticket) (account.Status, error) {
+	status := account.StatusOf(t, v.now, v.c.Store.SetBack())
+	if t.Plan.Run == nil || !t.Done() {
+		return status, nil
+	}
+	failures, err := v.c.Store.RunFailures(v.ctx(), t)
+	if describe.RunFailures(failures) != "" {
+		status = status.WithFailedCalls()
+	}
+	return status, err
 }
 
 // pathAndQuery returns what names a call in a heading or a list.

@@ -44,12 +44,13 @@ const lostInRestore = "The database was restored from a backup that does not hav
 func (d *Desk) explainUnknownCard(ctx context.Context, p *interaction) {
 	seconds, _ := strconv.ParseFloat(p.MessageTS, 64) // 0 in a dialog or on the Home tab
 	restored := d.store.SetBack()
-	what := "a click is for a card that this installation does not know; check that no other installation uses this Slack app"
-	if !restored.IsZero() && seconds < float64(restored.UnixMilli())/1000 {
-		what = "a click is for a card that a restore of the database has lost"
-		p.userText = lostInRestore
+	log := d.c.Logger.With(slog.String("channel", p.Channel), slog.String("user", p.User.ID))
+	if restored.IsZero() || seconds >= float64(restored.UnixMilli())/1000 {
+		log.WarnContext(ctx, "a click is for a card that this installation does not know; check that no other installation uses this Slack app")
+		return
 	}
-	d.c.Logger.WarnContext(ctx, what, slog.String("channel", p.Channel), slog.String("user", p.User.ID))
+	log.WarnContext(ctx, "a click is for a card that a restore of the database has lost")
+	p.userText = lostInRestore
 }
 
 // checkOrigin returns a refusal if a button was used in the wrong place or by the wrong user, which means that its

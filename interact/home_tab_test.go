@@ -33,7 +33,7 @@ func TestHomeTabListsOwnTickets(t *testing.T) {
 
 	mine := o.home(t, bo)
 	require.Contains(t, mine.Text, "Waiting for you (2)")
-	require.Contains(t, mine.Text, "Your unanswered questions (1)")
+	require.Contains(t, mine.Text, "Questions you asked (1)")
 	require.Contains(t, mine.Text, "Your question: “which customer is that?”")
 	require.Contains(t, mine.Text, "Your requests (0)")
 	require.Contains(t, mine.Text, "Approval needed · Requested by payroll")

@@ -54,6 +54,15 @@ func StatusOf(t approvals.Ticket, now, setBack time.Time) Status {
 	return s
 }
 
+// WithFailedCalls returns the status of a run in which some calls did not succeed.
+func (s Status) WithFailedCalls() Status {
+	if s.State == approvals.Succeeded {
+		s.Text += ", but not all calls succeeded"
+		s.Caveat = true
+	}
+	return s
+}
+
 // stateOf is [Word], except where that would be wrong. A run sends nothing, and its exit status says nothing of its calls.
 func stateOf(t approvals.Ticket, now time.Time) string {
 	run := t.Plan.Run != nil

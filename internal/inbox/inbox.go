@@ -8,6 +8,7 @@ package inbox
 import (
 	"context"
 	"slices"
+	"strings"
 
 	"countersign/approvals"
 )
@@ -24,7 +25,7 @@ const (
 type Store interface {
 	OpenAskedUnder(ctx context.Context, names []string, limit int) ([]approvals.Ticket, error)
 	OpenFor(ctx context.Context, names, userGroups []string, after approvals.Ticket, limit int) ([]approvals.Ticket, error)
-	RequestsOf(ctx context.Context, names, callers []string, unfinished bool, before string, limit int) ([]approvals.Ticket, error)
+	RequestsOf(ctx context.Context, names, callers []string, unfinished []approvals.State, before string, limit int) ([]approvals.Ticket, error)
 }
 
 // Inbox has the lists of one person.
@@ -65,12 +66,7 @@ func (in Inbox) awaited(t approvals.Ticket) bool {
 // places returns the stored names and the Slack user groups of the person, and of those for whom they stand in.
 func (in Inbox) places() (names, userGroups []string) {
 	dir := in.Directory
-	people := []string{in.Person.Name}
-	for absent := range dir.Away {
-		if dir.ActingFor(absent) == in.Person.Name {
-			people = append(people, absent)
-		}
-	}
+	people := append(in.standsInFor(), in.Person.Name)
 	for _, person := range people {
 		names = append(names, dir.StoredNames(person)...)
 	}
@@ -82,14 +78,23 @@ func (in Inbox) places() (names, userGroups []string) {
 	return names, userGroups
 }
 
+func (in Inbox) standsInFor() (people []string) {
+	for absent := range in.Directory.Away {
+		if absent != in.Person.Name && in.Directory.ActingFor(absent) == in.Person.Name {
+			people = append(people, absent)
+		}
+	}
+	return people
+}
+
 // Asked lists up to limit tickets with an unanswered question from the person, the oldest first.
 func (in Inbox) Asked(ctx context.Context, limit int) (List, error) {
 	tickets, err := in.Store.OpenAskedUnder(ctx, in.Directory.StoredNames(in.Person.Name), limit+1)
 	return First(tickets, limit), err
 }
 
-// Requests lists up to limit tickets of which the person is a requester. It begins with those that have not ended: first the
-// person's own, then those of the callers that they own. Each part has the newest first.
+// Requests lists up to limit tickets of which the person is a requester. Those that have not ended come first. A busy
+// caller that the person owns pushes out neither a question to them, nor the latest calls made on their behalf.
 func (in Inbox) Requests(ctx context.Context, limit int) (List, error) {
 	p := in.Person
 	var callers []string
@@ -102,20 +107,42 @@ func (in Inbox) Requests(ctx context.Context, limit int) (List, error) {
 	names := slices.Concat(in.Directory.StoredNames(p.Name), []string{p.Slack, p.Email}, p.Accounts, callers)
 	parts := []struct {
 		callers    []string
-		unfinished bool
-	}{{nil, true}, {callers, true}, {callers, false}}
+		unfinished []approvals.State
+		limit      int
+	}{
+		{nil, approvals.States(), limit},
+		{callers, []approvals.State{approvals.NeedsInfo}, limit},
+		{nil, nil, limit / 2},
+		{callers, approvals.States(), limit},
+		{callers, nil, limit},
+	}
 
 	var list List
 	belongs := func(t approvals.Ticket) bool { return !list.has(t.ID) && t.MayAnswer(p.Name, in.Directory) }
 	for _, part := range parts {
-		err := list.fill(limit, belongs, func(last approvals.Ticket, n int) ([]approvals.Ticket, error) {
+		list.Cut = false // the last part has every ticket, so it decides
+		err := list.fill(part.limit, belongs, func(last approvals.Ticket, n int) ([]approvals.Ticket, error) {
 			return in.Store.RequestsOf(ctx, names, part.callers, part.unfinished, last.ID, n)
 		})
-		if err != nil || list.Cut {
-			return list, err
+		if err != nil {
+			return List{}, err
 		}
 	}
+	slices.SortStableFunc(list.Tickets, unfinishedFirst)
 	return list, nil
+}
+
+// unfinishedFirst keeps the order of the tickets that have not ended, and puts the others behind them, the newest first.
+func unfinishedFirst(a, b approvals.Ticket) int {
+	switch {
+	case a.Done() && b.Done():
+		return strings.Compare(b.ID, a.ID)
+	case a.Done():
+		return 1
+	case b.Done():
+		return -1
+	}
+	return 0
 }
 
 func (l *List) has(id string) bool {

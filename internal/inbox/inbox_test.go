@@ -114,6 +114,7 @@ func TestWaitingReadsOnlyTheTicketsOfAPersonsPlaces(t *testing.T) {
 	back := o.store.Now().Add(time.Hour)
 	o.dir.Away = map[string]approvals.Absence{"bo": {Until: back, Delegate: "dev"}, "dev": {Until: back, Delegate: "fay"}}
 	require.Equal(t, []string{finance, legal}, ids(o.waiting("fay")), "fay stands in for both, although no plan says so yet")
+	require.Equal(t, "you decide for bo", o.of("fay").Note(o.waiting("fay").Tickets[0]))
 	require.Empty(t, o.waiting("bo").Tickets)
 }
 
@@ -143,19 +144,33 @@ func TestRequestsBeginWithThoseThatHaveNotEnded(t *testing.T) {
 	o := newOffice(t)
 	own, callers := o.submit(1, "legal", "ana"), o.submit(1, "legal", "fay")
 	older, newer := o.submit(1, "", "ana"), o.submit(1, "", "")
-	o.submit(1, "", "FAY") // the database ignores case, and the domain does not
+	shouted := o.submit(1, "", "FAY") // the database ignores case, and the domain does not
 	for limit, cut := range map[int]bool{4: true, 5: false} {
 		list, err := o.of("ana").Requests(t.Context(), limit)
 		require.NoError(t, err)
-		require.Equal(t, []string{own, callers}, ids(list)[:2])
-		require.Equal(t, newer, list.Tickets[3].ID)
+		require.Equal(t, []string{own, callers, shouted, newer}[:limit-1], ids(list)[:limit-1])
+		require.Equal(t, older, ids(list)[limit-1], "it was made for her")
 		require.Equal(t, cut, list.Cut)
-		require.Equal(t, !cut, list.Tickets[len(list.Tickets)-1].ID == older)
 	}
 	list, err := o.of("fay").Requests(t.Context(), 1)
 	require.NoError(t, err)
 	require.Equal(t, []string{callers}, ids(list))
 	require.False(t, list.Cut)
+}
+
+func TestABusyCallerHidesNeitherAQuestionNorItsOwnersCall(t *testing.T) {
+	t.Parallel()
+	o := newOffice(t)
+	asked, ended := o.submit(1, "legal", ""), o.submit(1, "", "ana")
+	_, err := o.store.Advance(t.Context(), db.Ref{ID: asked}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		return x.Ask(approvals.Actor{Kind: approvals.ActorPerson, Name: "dev"}, approvals.Question{Person: "dev", Text: "why?"}, o.dir, now)
+	})
+	require.NoError(t, err)
+	o.submit(8, "legal", "fay")
+	list, err := o.of("ana").Requests(t.Context(), 4)
+	require.NoError(t, err)
+	require.True(t, list.Cut)
+	require.Equal(t, []string{asked, ended}, []string{ids(list)[0], ids(list)[3]})
 }
 
 // BenchmarkInbox reads the three lists of one approver behind the open tickets of other teams. Run it with -benchtime 1x.

@@ -18,13 +18,26 @@ func (in Inbox) Note(t approvals.Ticket) string {
 	case t.Question == nil && t.Stalled != nil:
 		return "too few approvers remain"
 	case t.Question == nil:
-		return ""
+		return in.place(t)
 	case in.Directory.Same(t.Question.Person, in.Person.Name):
 		return "your question: " + quoted(t.Question.Text)
 	case t.MayAnswer(in.Person.Name, in.Directory):
 		return "needs your answer: " + quoted(t.Question.Text)
 	case in.awaited(t):
 		return "you can still decide"
+	}
+	return ""
+}
+
+// place says for whom the person would decide, or returns "" if that is for themselves.
+func (in Inbox) place(t approvals.Ticket) string {
+	if len(in.standsInFor()) == 0 {
+		return ""
+	}
+	for _, e := range t.Eligible(in.Directory) {
+		if e.Person == in.Person.Name && e.Can && e.For != "" {
+			return "you decide for " + in.Directory.DisplayName(e.For)
+		}
 	}
 	return ""
 }

@@ -87,19 +87,19 @@ func (s *Store) OpenAskedUnder(ctx context.Context, names []string, limit int) (
 // RequestedBy lists the newest tickets that one of callers submitted, or that were submitted on behalf of one of names,
 // ignoring case. Each caller and each name is an index scan. It loads the same fields as [Store.OpenNaming].
 func (s *Store) RequestedBy(ctx context.Context, names, callers []string, limit int) ([]approvals.Ticket, error) {
-	return s.RequestsOf(ctx, names, callers, false, "", limit)
+	return s.RequestsOf(ctx, names, callers, nil, "", limit)
 }
 
 // RequestedByOpenFirst is [Store.RequestedBy] for a short list. It begins with the tickets that have not ended.
 func (s *Store) RequestedByOpenFirst(ctx context.Context, names, callers []string, limit int) ([]approvals.Ticket, error) {
-	return s.requests(ctx, unfinishedRequests+` UNION `+newestRequests, "t.finished_at IS NOT NULL, ", names, callers, "", limit)
+	return s.requests(ctx, unfinishedRequests+` UNION `+newestRequests, "t.finished_at IS NOT NULL, ", names, callers, "", limit, approvals.States())
 }
 
-// RequestsOf is a page of [Store.RequestedBy]: the tickets whose id is below before, unless that is "". With unfinished, it
-// has only those that have not ended.
-func (s *Store) RequestsOf(ctx context.Context, names, callers []string, unfinished bool, before string, limit int) ([]approvals.Ticket, error) {
-	if unfinished {
-		return s.requests(ctx, unfinishedRequests, "", names, callers, before, limit)
+// RequestsOf is a page of [Store.RequestedBy]: the tickets whose id is below before, unless that is "". If unfinished
+// lists states, it has only the tickets that have not ended and are in one of them.
+func (s *Store) RequestsOf(ctx context.Context, names, callers []string, unfinished []approvals.State, before string, limit int) ([]approvals.Ticket, error) {
+	if unfinished != nil {
+		return s.requests(ctx, unfinishedRequests, "", names, callers, before, limit, unfinished)
 	}
 	return s.requests(ctx, newestRequests, "", names, callers, before, limit)
 }
@@ -112,8 +112,8 @@ const (
 		SELECT ticket_id FROM unnest($2::text[]) AS who (name), LATERAL (
 			SELECT ticket_id FROM calls WHERE on_behalf_of <> '' AND lower(on_behalf_of) = lower(who.name) AND ticket_id < $3
 			ORDER BY ticket_id DESC LIMIT $4) newest`
-	// OFFSET keeps Postgres from walking the whole history in the order of its ids.
-	unfinishedRequests = `(SELECT u.id FROM (SELECT id, caller FROM tickets WHERE finished_at IS NULL OFFSET 0) u
+	// $5 has the states. OFFSET keeps Postgres from walking the whole history in the order of its ids.
+	unfinishedRequests = `(SELECT u.id FROM (SELECT id, caller FROM tickets WHERE finished_at IS NULL AND state = ANY($5) OFFSET 0) u
 		WHERE u.id < $3 AND (u.caller = ANY($1)
 			OR (SELECT lower(on_behalf_of) FROM calls WHERE ticket_id = u.id) IN (SELECT lower(unnest($2::text[]))))
 		ORDER BY u.id DESC LIMIT $4)`
@@ -123,7 +123,7 @@ const (
 const behindEveryID = "u"
 
 // requests reads the newest tickets whose ids a query selects. first begins their ORDER BY.
-func (s *Store) requests(ctx context.Context, ids, first string, names, callers []string, before string, limit int) ([]approvals.Ticket, error) {
+func (s *Store) requests(ctx context.Context, ids, first string, names, callers []string, before string, limit int, more ...any) ([]approvals.Ticket, error) {
 	// The database's locale decides what lower() does, so it is applied to both sides. In the C locale, it changes only ASCII.
 	spellings := make([]string, 0, 2*len(names))
 	for _, n := range names {
@@ -131,6 +131,6 @@ func (s *Store) requests(ctx context.Context, ids, first string, names, callers 
 			spellings = append(spellings, n, strings.ToLower(n))
 		}
 	}
-	return s.queryOutlines(ctx, "list the requests of a person", From+`WHERE t.id IN (`+ids+`) ORDER BY `+first+`t.id DESC LIMIT $4`,
-		callers, slices.Compact(spellings), cmp.Or(before, behindEveryID), limit)
+	args := append([]any{callers, slices.Compact(spellings), cmp.Or(before, behindEveryID), limit}, more...)
+	return s.queryOutlines(ctx, "list the requests of a person", From+`WHERE t.id IN (`+ids+`) ORDER BY `+first+`t.id DESC LIMIT $4`, args...)
 }

@@ -191,10 +191,11 @@ func (v View) title() string {
 	case !slices.Contains(approvals.States(), t.State):
 		return "Request"
 	}
-	title := describe.Capital(account.StatusOf(t, v.Now, v.SetBack).Text)
-	if t.State == approvals.Succeeded && v.runFailures != "" {
-		title += ", but not all calls succeeded"
+	status := account.StatusOf(t, v.Now, v.SetBack)
+	if v.runFailures != "" {
+		status = status.WithFailedCalls()
 	}
+	title := describe.Capital(status.Text)
 	if v.account().BreakGlass != nil {
 		title += " (glass broken)"
 	}

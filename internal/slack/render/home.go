@@ -100,7 +100,7 @@ func (h HomeTab) parts() []homePart {
 		id: "w", title: "Waiting for you", empty: "No requests are waiting for you. Requests that you can approve or deny appear here.",
 		items: h.Waiting, more: h.More.Waiting, most: MaxHomeWaiting, cut: h.FurtherWaiting,
 	}, {
-		id: "a", title: "Your unanswered questions",
+		id: "a", title: "Questions you asked",
 		items: h.Asked, more: h.More.Asked, most: MaxHomeAsked, cut: h.FurtherAsked,
 	}, {
 		id: homeRequests, title: "Your requests", empty: "You have no requests. Calls made on your behalf, or by a caller you own, appear here.",
@@ -133,15 +133,18 @@ func (p homePart) blocks(now time.Time) []slackgo.Block {
 	case p.cut:
 		blocks = append(blocks, contextLine(p.id+":more", thereAreMore))
 	case all > len(items):
-		blocks = append(blocks, contextLine(p.id+":more", "…and "+plural.Number(all-len(items))+" more."))
+		blocks = append(blocks, contextLine(p.id+":more", "…and "+plural.Number(all-len(items))+" more. "+inConsole))
 	case all == 0:
 		blocks = append(blocks, contextLine(p.id+":none", p.empty))
 	}
 	return blocks
 }
 
-// thereAreMore ends a list whose length is not known.
-const thereAreMore = "There are more. To see them in the console, type `/approvals login`."
+// These end a list that is cut. thereAreMore is for one whose length is not known.
+const (
+	inConsole    = "To see them in the console, type `/approvals login`."
+	thereAreMore = "There are more. " + inConsole
+)
 
 // blocks renders a row: what is asked, its status, and the buttons that the reader has.
 func (i HomeItem) blocks(id string, now time.Time) []slackgo.Block {
@@ -208,6 +211,9 @@ func (v View) rowStatus() string {
 	parts := []string{"*" + mrkdwn(v.title(), roomTitle) + "*", v.requestedBy()}
 	if t.State.Open() && len(t.Plan.Stages) > 1 {
 		parts = append(parts, v.place())
+	}
+	if tally := v.tally(); t.State.Open() && tally.Needed > 1 {
+		parts = append(parts, fmt.Sprintf("%d of %d approvals", tally.Have, tally.Needed))
 	}
 	switch {
 	case t.State.Open():

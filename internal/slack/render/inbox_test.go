@@ -76,7 +76,7 @@ func TestAHomeTabNeverGrowsBeyondWhatSlackTakes(t *testing.T) {
 	require.NoError(t, render.LintHome(view))
 	require.LessOrEqual(t, len(view.Blocks.BlockSet), 100)
 	text := textsOf(t, view.Blocks.BlockSet).all()
-	for _, want := range []string{"Waiting for you (500)", "Your unanswered questions (507)", "Your requests (500)", "…and 480 more.", "…and 497 more.", "…and 490 more."} {
+	for _, want := range []string{"Waiting for you (500)", "Questions you asked (507)", "Your requests (500)", "…and 480 more.", "…and 497 more.", "…and 490 more."} {
 		require.Contains(t, text, want)
 	}
 }

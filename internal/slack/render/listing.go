@@ -61,7 +61,7 @@ func listing(text string, items []HomeItem, now time.Time) Message {
 		shown++
 	}
 	if left := len(items) - shown; left > 0 {
-		m.Blocks = append(m.Blocks, contextLine("more", "…and "+plural.Number(left)+" more. To see them in the console, type `/approvals login`."))
+		m.Blocks = append(m.Blocks, contextLine("more", "…and "+plural.Number(left)+" more. "+inConsole))
 	}
 	return m
 }

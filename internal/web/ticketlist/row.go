@@ -6,8 +6,6 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/account"
-	"countersign/internal/call/describe"
 	"countersign/internal/facts"
 	"countersign/internal/text/plural"
 	"countersign/policy"
@@ -19,10 +17,7 @@ type Row struct {
 	Facts approvals.Facts
 	// Finding is that of [facts.Finding].
 	Finding *approvals.Finding
-	Status  account.Status
-	// Title and Fields are the start of the summary.
-	Title  string
-	Fields []approvals.SummaryField
+	Title   string
 	// Requester names the person on whose behalf the call is made.
 	Requester string
 	// Requesters names those of Facts.
@@ -42,7 +37,6 @@ type Row struct {
 func NewRow(t approvals.Ticket, config *policy.Config, now, setBack time.Time) Row {
 	row := Row{
 		Ticket: t, Facts: facts.Of(t, config.Directory(), setBack), Finding: facts.Finding(t), Title: t.ShownSummary().Title,
-		Status: account.StatusOf(t, now, setBack), Fields: describe.LeadFields(t),
 		Requester: config.DisplayName(t.OnBehalfOf), Asked: len(t.Plan.Stages) > 0 && !t.UsesGrant(),
 	}
 	var requesters, approved, denied []string

@@ -193,4 +193,7 @@ func TestE2ERunCountsItsDeniedAndFailedCalls(t *testing.T) {
 	require.NotContains(t, fmt.Sprint(i.said(cards)), "✅")
 	_, page := i.openPage(operator)
 	require.Contains(t, pageText(page), counts)
+	for _, path := range []string{"/console/t/" + i.id, "/console/tickets"} {
+		i.awaitPage(operator, path, "finished, but not all calls succeeded")
+	}
 }

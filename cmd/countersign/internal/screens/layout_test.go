@@ -91,9 +91,12 @@ func (b *busyWorld) receive(w http.ResponseWriter, r *http.Request) {
 // refund submits a refund of a charge, for a person with a long name.
 func (b *busyWorld) refund(charge string, more ...any) fields {
 	b.submitted++
+	body := fields{"charge": charge, "amount": 4900, "customer": fmt.Sprint("cus_", b.submitted)}
 	request := refundOf(4900, append([]any{
-		"upstream", longUpstream, "on_behalf_of", longPerson, "justification", fmt.Sprint("Charged twice, see case ", b.submitted),
-		"body", fields{"charge": charge, "amount": 4900, "customer": fmt.Sprint("cus_", b.submitted)},
+		"upstream", longUpstream,
+		"on_behalf_of", longPerson,
+		"justification", fmt.Sprint("Charged twice, see case ", b.submitted),
+		"body", body,
 	}, more...)...)
 	return b.post(keyOf(longCaller), "/v1/tickets", request)
 }
@@ -253,7 +256,7 @@ func TestE2EACallbackIsDebuggedOnItsTicketsPage(t *testing.T) {
 	b := newBusyWorld(t)
 	b.id = b.approve(b.withCallback())
 	path := "/console/t/" + b.id
-	require.Contains(t, b.awaitPage(operator, "/console/operations", "next attempt"), path+"#callbacks")
+	require.Contains(t, b.awaitPage(operator, "/console/operations", "Refund 49.00 EUR ticket.succeeded"), path+"#callbacks")
 	for person, want := range map[string][2]bool{"eve": {true, true}, operator: {true, true}, "vera": {true, false}, "bo00": {}, longPerson: {}} {
 		page := b.awaitPage(person, path, "the receiver responded with 500")
 		assert.Equal(t, want[0], strings.Contains(page, "KeyError"), person)
