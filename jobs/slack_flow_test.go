@@ -101,7 +101,7 @@ func TestE2ESlackMessagesOfATwoStageRequest(t *testing.T) {
 		require.Empty(t, space.awaitDirect(user, "Succeeded")[0].Buttons)
 	}
 	told := space.awaitDirect("U0FAY", "Question answered", "Your request. Succeeded")[1]
-	require.Contains(t, told.Text, "Your request, made by payroll-bot under rule ask.")
+	require.Contains(t, told.Text, "Your request, made by payroll-bot under rule ask")
 	space.await("the end on the first card", func(all []emulator.Message) bool { return strings.HasPrefix(all[0].Text, "Succeeded") })
 	settle.Wait(w.tb, w.url)
 

@@ -62,7 +62,7 @@ func TestE2EOutcomeRecipients(t *testing.T) {
 				}
 				told = append(told, user)
 				require.Len(t, all, 1, "once")
-				require.Contains(t, all[0].Text, "Your request, made by payroll-bot under rule ask.")
+				require.Contains(t, all[0].Text, "Your request, made by payroll-bot under rule ask")
 				require.Empty(t, all[0].Buttons)
 			}
 			require.Equal(t, c.told, told)

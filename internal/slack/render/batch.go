@@ -95,6 +95,9 @@ func (b Batch) heading(title string, tickets []approvals.Ticket) Message {
 	for _, t := range tickets[:min(len(tickets), maxPreviewed)] {
 		v := b.viewOf(t)
 		line := "• " + v.shortTitle()
+		if lead := describe.Lead(v.Ticket, roomInline); lead != "" {
+			line += factSeparator + lead
+		}
 		if !v.asking() {
 			line += " (" + strings.ToLower(v.title()) + ")"
 		}

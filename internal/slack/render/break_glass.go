@@ -34,7 +34,7 @@ func GlassBroken(v View, d approvals.Decision) Message {
 	if who := v.bypassedApprovers(d); len(who) > 0 {
 		m.Blocks = append(m.Blocks, section("asked", "Bypassed approvers: "+list(who, " and ")+"."))
 	}
-	m.Blocks = append(m.Blocks, contextLine("ref", v.reference()))
+	m.Blocks = append(m.Blocks, contextLine("ref", "Ticket "+v.ticketLink()))
 	return m
 }
 

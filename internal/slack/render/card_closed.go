@@ -64,14 +64,15 @@ func (v View) closedCall() (request []slackgo.RichTextElement, small []string) {
 	shown, compact := v.compact()
 	if !compact {
 		shown = v.exhibit(roomLine, maxCardLines)
+		if !shown.Complete {
+			shown = v.exhibit(roomPreview, maxPreviewLines)
+		}
+		if !shown.Complete && len(shown.Account) > 0 {
+			small = []string{strings.Join(shown.Account, " · ")}
+		}
+		return append(request, preformatted(shown.Text)), small
 	}
-	switch {
-	case !compact && !shown.Complete:
-		shown = v.exhibit(roomPreview, maxPreviewLines)
-		return append(request, preformatted(shown.Text)), []string{strings.Join(shown.Account, " · ")}
-	case !compact:
-		return append(request, preformatted(shown.Text)), nil
-	case shown.Text != "":
+	if shown.Text != "" {
 		request = joinShort(append(request, inlineCode(strings.ReplaceAll(shown.Text, "\n", "  "))))
 	}
 	if v.Ticket.Done() && len(request) > 0 {

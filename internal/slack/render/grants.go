@@ -196,7 +196,7 @@ func GrantUsed(v View, use approvals.Ticket, number int) Message {
 	}
 	return Message{Text: covered.sentenceOf(heading), Blocks: []slackgo.Block{
 		section(blockGrant, text),
-		rich(blockRequest, covered.titled(preformatted(SubjectOf(covered).Line(roomItem)))...),
+		rich(blockRequest, covered.inBrief(roomItem)...),
 	}}
 }
 

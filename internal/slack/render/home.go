@@ -8,7 +8,6 @@ import (
 
 	slackgo "github.com/slack-go/slack"
 
-	"countersign/approvals"
 	"countersign/internal/call/describe"
 	"countersign/internal/text/plural"
 )
@@ -205,10 +204,10 @@ func (v View) gist() string {
 	return "“" + first + "”"
 }
 
-// rowStatus says on one line how a request stands, who asked, and where to read more.
+// rowStatus says how a request stands and who asked, and on a second line where to read more.
 func (v View) rowStatus() string {
 	t := v.Ticket
-	parts := []string{"*" + mrkdwn(v.title(), roomTitle) + "*", v.requestedBy()}
+	var parts []string
 	if t.State.Open() && len(t.Plan.Stages) > 1 {
 		parts = append(parts, v.place())
 	}
@@ -221,12 +220,12 @@ func (v View) rowStatus() string {
 	case t.State.Final():
 		parts = append(parts, date(t.FinishedAt))
 	}
-	if !t.NotBefore.IsZero() && (t.State.Open() || t.State == approvals.Approved) {
+	if !t.NotBefore.IsZero() {
 		parts = append(parts, "scheduled for "+date(t.NotBefore))
 	}
 	parts = append(parts, v.ticketLink())
 	if link := v.permalink("Open its card"); link != "" {
 		parts = append(parts, link)
 	}
-	return strings.Join(parts, factSeparator)
+	return "*" + mrkdwn(v.title(), roomTitle) + "*" + factSeparator + v.requestedBy() + "\n" + strings.Join(parts, factSeparator)
 }

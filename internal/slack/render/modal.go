@@ -70,7 +70,7 @@ func BreakGlassModal(v View) slackgo.ModalViewRequest {
 // modal renders the request line, the effect of submitting, and one input.
 func (v View) modal(callback, title, submit string, effect, input slackgo.Block) slackgo.ModalViewRequest {
 	blocks := []slackgo.Block{
-		rich(blockRequest, v.titled(preformatted(SubjectOf(v).Line(roomLine)))...),
+		rich(blockRequest, v.inBrief(roomLine)...),
 		contextLine(blockHash, "Request fingerprint "+v.fingerprint()),
 	}
 	if effect != nil {

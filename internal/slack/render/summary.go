@@ -81,6 +81,11 @@ func (v View) titled(elements ...slackgo.RichTextElement) []slackgo.RichTextElem
 	return elements
 }
 
+// inBrief names the call in a dialog or a note: its title, its first fields and its request line in at most room units.
+func (v View) inBrief(room int) []slackgo.RichTextElement {
+	return v.titled(append(labelled(describe.LeadFields(v.Ticket)), preformatted(SubjectOf(v).Line(room)))...)
+}
+
 // summaryFailure says that the rule's summary is missing and why, or returns "".
 func (v View) summaryFailure() string {
 	why := v.Ticket.ShownSummary().Error

@@ -182,9 +182,6 @@ func (v View) threadMessage(id, text, heading string, said ...slackgo.RichTextEl
 	if len(said) > 0 {
 		m.Blocks = append(m.Blocks, rich(blockNotes, said...))
 	}
-	m.Blocks = append(m.Blocks, contextLine("ref", heading+" · "+v.reference()))
+	m.Blocks = append(m.Blocks, contextLine("ref", heading+" · "+v.ticketLink()))
 	return m
 }
-
-// reference identifies the ticket of a message that is never updated.
-func (v View) reference() string { return v.ticketLink() + " · fingerprint " + v.fingerprint() }

@@ -76,7 +76,7 @@ func summaryCard(d demo) {
 	home.Screenshot("summary-home")
 	tab = d.look("U02BO", "C01BILLING", desktopSize)
 	tab.Press(card, "Approve")
-	tab.Await(dialog, "Refund 42.00 EUR", "/v1/refunds")
+	tab.Await(dialog, "Refund 42.00 EUR", "Charge: ch_1")
 	tab.Screenshot("summary-confirm")
 	tab.Press(dialog, "Approve")
 	tab.Await(card, "Succeeded: Refund 42.00 EUR", "Charge: ch_1")
