@@ -160,7 +160,7 @@ func (s slack) messages(t *testing.T, channel, text string) (found []emulator.Me
 
 func (s slack) cards(t *testing.T, id string) []emulator.Message {
 	t.Helper()
-	return s.messages(t, "billing-approvals", shortID(id)+" · ") // other cards may name the ticket too
+	return s.messages(t, "billing-approvals", " · "+shortID(id)) // other cards may name the ticket too
 }
 
 // card waits until the nth card of a ticket contains all the texts.
