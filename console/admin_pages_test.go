@@ -226,7 +226,11 @@ func TestRedeliverExhaustedCallback(t *testing.T) {
 	owed, err := h.store.Deliveries(t.Context(), db.DeliveryFilter{TicketID: id, Limit: 10})
 	require.NoError(t, err)
 	require.Len(t, owed, 1)
-	require.Contains(t, olga.post("/console/operations/deliveries/"+owed[0].MessageID, url.Values{}).body, "None. A callback appears here")
+	require.Contains(t, olga.post("/console/operations/deliveries/"+owed[0].MessageID, url.Values{}).body, "None. A callback appears here when")
+	olga.post("/console/operations/receivers/"+owed[0].EndpointID, url.Values{"to": {"off"}})
+	refused := olga.post("/console/operations/deliveries/"+owed[0].MessageID, url.Values{})
+	require.Equal(t, http.StatusConflict, refused.status)
+	require.Contains(t, refused.body, "The receiver is switched off")
 
 	h.callback = &approvals.Callback{URL: "https://removed.example.com/outcomes"}
 	require.NoError(t, h.store.SyncEndpoints(t.Context(), []db.EndpointSpec{{Caller: "payroll", Origin: "https://removed.example.com:443", Waived: true}}))

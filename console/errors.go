@@ -173,6 +173,8 @@ func (v *visit) fail(err error) {
 	case errors.As(err, &f):
 	case errors.As(err, &refusal):
 		f = &failure{statusOf(refusal.Code), "That was not possible", "Nothing was changed: " + refusal.Message + "."}
+	case errors.Is(err, db.ErrEndpointDisabled):
+		f = &failure{http.StatusConflict, "The receiver is switched off", "Nothing was sent. Switch the receiver on, and try again."}
 	case errors.Is(err, db.ErrUnavailable):
 		f = &failure{http.StatusServiceUnavailable, "The database cannot be reached", "Nothing was changed. Try again in a minute; Slack and the API are affected as well."}
 	case errors.Is(err, envelope.ErrOtherKey):
