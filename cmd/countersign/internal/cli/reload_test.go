@@ -203,7 +203,7 @@ func (h *hot) asked(t *testing.T, id string, nth int) emulator.Message {
 	dbtest.Eventually(t, "the card asks for a decision", func() bool { // a reload reaches tickets without a job
 		settle.Wait(t, h.database)
 		cards = slices.DeleteFunc(h.slack.Messages("C01BILLING"), func(m emulator.Message) bool {
-			return m.ThreadTS != "" || !strings.Contains(m.Text, id[:8]+"…"+id[len(id)-4:]+" · ") // other cards may name the ticket too
+			return m.ThreadTS != "" || !strings.Contains(m.Text, " · "+id[:8]+"…"+id[len(id)-4:]) // other cards may name the ticket too
 		})
 		if len(cards) != nth {
 			return false
