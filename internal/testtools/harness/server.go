@@ -3,14 +3,11 @@ package harness
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
 	"slices"
-	"sync/atomic"
 	"syscall"
 	"time"
 )
@@ -129,22 +126,6 @@ func (s *Server) ExitsWithin(ctx context.Context, timeout time.Duration) bool {
 	}
 	return false
 }
-
-// FreeAddress returns a free loopback address that it has not returned before. The port is below
-// the ephemeral range, so no outgoing connection takes it while a server restarts.
-func FreeAddress(ctx context.Context) (string, error) {
-	for {
-		port := 10_000 + os.Getpid()%15_000 + int(portsTried.Add(1))
-		if port >= 30_000 {
-			return "", errors.New("no free port below 30000")
-		}
-		if l, err := (&net.ListenConfig{}).Listen(ctx, "tcp", fmt.Sprintf("127.0.0.1:%d", port)); err == nil {
-			return l.Addr().String(), l.Close()
-		}
-	}
-}
-
-var portsTried atomic.Int32
 
 // Until polls f until it returns true or an error, or until ctx ends.
 func Until(ctx context.Context, f func() (bool, error)) error {
