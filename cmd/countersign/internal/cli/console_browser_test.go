@@ -55,10 +55,11 @@ func consoleApproves(d demo) {
 		"charge": "ch_1", "amount": 4200, "lines": []any{map[string]any{"sku": "A-1", "note": "late \u202e"}, map[string]any{"sku": "B-2"}},
 	})
 	tab := d.be("bo", "/console/", browsertest.Size{})
-	tab.Await("#waiting-list", "POST", "/refunds", "case 991", "demo-bot")
+	row := `//*[@id="waiting-list"]//li[.//a[@href="/console/t/` + id + `"]]` // the other stories have rows there too
+	tab.Await(row, "Refund 42.00 EUR", "Charge: ch_1", "case 991", "demo-bot")
 	tab.Screenshot("console-inbox")
 	tab.Go(d.at["console"]) // as a returning visitor sees it
-	tab.Await("#waiting-list", "/refunds")
+	tab.Await(row, "case 991")
 	tab.Click(`a[href="/console/t/` + id + `"]`)
 	tab.Await("#sheet", "The call, as it is sent", "/v1/refunds", `"amount": 4200`, `\u202e`, d.fingerprint(id))
 	tab.Screenshot("console-ticket")
