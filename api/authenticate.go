@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -59,13 +60,15 @@ func (s *Server) clientAddress(r *http.Request) string {
 }
 
 // resolveIdentity sets the caller or person that a key or token belongs to. It sets neither for an unknown one, and refuses
-// the caller of an inactive person.
+// an inactive person and their caller. A run can still learn of its end, and report its exit status.
 func (s *Server) resolveIdentity(ctx context.Context, x *exchange.Exchange, key, ip string) error {
 	if err := s.resolveHolder(ctx, x, key, ip); err != nil {
 		return err
 	}
-	if why := x.Config.Directory().Inactive[x.Caller.Person]; why != "" {
-		return problem.New(problem.Unauthenticated, "this key belongs to %s, who is inactive, because %s", x.Caller.Person, why).
+	holder := cmp.Or(x.Person.Name, x.Caller.Person)
+	isRunReport := x.Run != nil && x.ReportsRun
+	if why := x.Config.Directory().Inactive[holder]; why != "" && !isRunReport {
+		return problem.New(problem.Unauthenticated, "this key belongs to %s, who is inactive, because %s", holder, why).
 			With("WWW-Authenticate", `Bearer realm="countersign", error="invalid_token"`).Because(problem.ErrKnownKey)
 	}
 	return nil

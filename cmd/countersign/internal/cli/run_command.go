@@ -342,6 +342,8 @@ func (g *gatedCommand) finish(started *client.StartedRun, status int, notStarted
 		return codedError{escapedError{fmt.Errorf("the command was not started: %w", notStarted)}, status}
 	case status == 0 && terminated:
 		return codedError{errors.New("the command exited with 0 after it was told to terminate"), exitEnded}
+	case status == 0 && keyRejection(err) != "":
+		return codedError{errors.New("the command exited with 0, but its run had ended early"), exitEnded}
 	case status == 0 && t.State == client.Failed:
 		return codedError{escapedError{t.Err()}, exitEnded}
 	case status == 0:

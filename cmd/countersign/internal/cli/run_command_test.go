@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"crypto/sha256"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -204,6 +205,19 @@ func TestE2EStopTerminatesTheCommand(t *testing.T) {
 	require.Contains(t, p.stderr.String(), "the run was stopped by bo")
 	g.message(t, id, true, "stopped by bo")
 	g.state(t, id, "failed")
+}
+
+func TestE2ERunOfARemovedKeyIsNoSuccess(t *testing.T) {
+	t.Parallel()
+	g := newRunGate(t)
+	p := spawn(t, g.env, "run", "apply", "--", "sh", "-c", `trap 'exit 0' TERM; echo ready; while :; do sleep 1; done`)
+	g.decide(t, "approve", waitsForApproval(t, p.running))
+	prints(t, p.running, p.stdout, "ready")
+	config, err := os.ReadFile(g.path)
+	require.NoError(t, err)
+	replace(t, g.path, strings.Replace(string(config), fmt.Sprintf("%x", sha256.Sum256([]byte(apiKey))), strings.Repeat("ab", 32), 1))
+	require.Equal(t, exitEnded, p.end(t, startLimit), p.stderr)
+	require.Contains(t, p.stderr.String(), "rejects the run's key")
 }
 
 func TestE2ERunDiesOfAnInterrupt(t *testing.T) {

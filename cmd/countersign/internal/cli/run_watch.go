@@ -3,7 +3,9 @@ package cli
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
+	"net/http"
 	"sync"
 	"time"
 
@@ -46,11 +48,21 @@ func (g *gatedCommand) keepAlive(ctx context.Context, started *client.StartedRun
 		one, cancel := context.WithTimeout(ctx, runRequestLimit)
 		t, err := started.Heartbeat(one)
 		cancel()
-		if why := cutShort(t); err == nil && why != "" {
+		if why := cmp.Or(keyRejection(err), cutShort(t)); why != "" {
 			g.terminate(why, false)
 			return
 		}
 	}
+}
+
+// keyRejection says why the gate has rejected the run's key, as it does once its caller is removed. It returns "" for any
+// other error.
+func keyRejection(err error) string {
+	p, ok := errors.AsType[*client.ProblemError](err)
+	if !ok || p.Status != http.StatusUnauthorized || p.Code == "" {
+		return ""
+	}
+	return "the gate rejects the run's key: " + p.Detail
 }
 
 // watchTimeLimit has the command terminated early enough to clean up within the approved time.

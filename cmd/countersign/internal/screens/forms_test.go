@@ -427,11 +427,33 @@ func TestE2ELeaversCallsAreNotSent(t *testing.T) {
 	_, body = f.try(keyOf("bot-eve"), "/proxy/billing/x", fields{})
 	require.Contains(t, body, "belongs to eve, who is inactive")
 
+	status, body = f.request("eve", http.MethodGet, "/v1/tickets", nil, nil)
+	require.Equal(t, http.StatusUnauthorized, status, "her personal key reads nothing")
+	require.Contains(t, body, "belongs to eve, who is inactive")
+
 	f.awaitMessage(f.team.channel(0), "All owners of this caller are inactive", 1)
 	report, _ := f.cli("doctor", "--config", f.w.path, "--only", "slack")
 	require.Regexp(t, "(?s)keys of caller bot-eve do not work.*all owners of caller bot-owned are inactive", report)
 	f.awaitTicket(f.approve(owned), `"state":"succeeded"`)
 	require.Equal(t, `{"amount":700,"charge":"ch_1"}`+"\n", f.bodies.String())
+}
+
+func TestE2ELeaversRunLearnsOfItsEnd(t *testing.T) {
+	t.Parallel()
+	f := newFormWorld(t, "\nrules:\n", "\nruns: [{name: shell, callers: [bot-eve], stages: *approval}]\nrules:\n")
+	command := fields{"command": []string{"bash"}}
+	id := f.approve(f.post(keyOf("bot-eve"), "/v1/runs", fields{"name": "shell", "command": command["command"]}))
+	key := f.post(keyOf("bot-eve"), "/v1/runs/"+id+"/start", command)["key"].(string)
+
+	f.deactivate(slackID("eve"))
+	f.eventually(func(c *assert.CollectT) {
+		status, body := f.try(key, "/v1/runs/"+id+"/heartbeat", fields{})
+		require.Equal(c, http.StatusOK, status, body)
+		require.Contains(c, body, "eve is inactive")
+	})
+	status, body := f.try(key, "/v1/tickets", refundOf(1))
+	require.Equal(t, http.StatusUnauthorized, status, body)
+	require.Equal(t, "failed", f.post(key, "/v1/runs/"+id+"/finish", fields{"exit_status": 0})["state"])
 }
 
 func TestE2EPersonOnCallBreaksTheGlassOnTheirOwnCall(t *testing.T) {
