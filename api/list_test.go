@@ -108,7 +108,7 @@ func TestListRefusesWhatItDoesNotKnow(t *testing.T) {
 	for query, want := range map[string]string{
 		"state=":                             "is empty",
 		"stat=pending":                       `did you mean \"state\"?`,
-		"limit=3":                            "unknown parameter",
+		"limit=3":                            "page_size",
 		"page_size=1&page_size=2":            "more than once",
 		"state=open":                         `there is no state \"open\"; use one of: pending, needs_info, `,
 		"page_size=-1":                       "0 or more",

@@ -217,6 +217,8 @@ func queryProblems(raw string, names []string) []problem.Item {
 			detail := "unknown parameter " + problem.Quote(name)
 			if near := problem.Nearest(name, names); near != "" {
 				detail += " (did you mean " + problem.Quote(near) + "?)"
+			} else if len(names) > 0 {
+				detail += "; use one of: " + strings.Join(names, ", ")
 			}
 			items = append(items, problem.Item{Parameter: shorten.Bytes(name, 64), Detail: detail})
 		case values[0] == "" && name != "page_token": // an empty token is the first page

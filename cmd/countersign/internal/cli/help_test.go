@@ -90,9 +90,31 @@ func TestE2EAMistypedCommandLineIsOneLineAndExitCode2(t *testing.T) {
 
 func TestVersionIsPrinted(t *testing.T) {
 	t.Parallel()
-	r := command(t, nil, "version")
-	require.Equal(t, 0, r.code)
-	require.Equal(t, "countersign "+testVersion+"\n", r.stdout.String())
+	for _, word := range []string{"version", "--version"} {
+		r := command(t, nil, word)
+		require.Equal(t, 0, r.code)
+		require.Equal(t, "countersign "+testVersion+"\n", r.stdout.String())
+	}
+}
+
+func TestHelpFitsAScreen(t *testing.T) {
+	t.Parallel()
+	text := command(t, nil, "help").stdout.String()
+	require.LessOrEqual(t, strings.Count(text, "\n"), 50)
+	require.NotRegexp(t, `.{81}`, text)
+	require.Less(t, strings.Index(text, "\n  submit "), strings.Index(text, "\n  keys "))
+	require.Equal(t, 1, strings.Count(text, "\n  audit "))
+}
+
+func TestHelpExplainsACommand(t *testing.T) {
+	t.Parallel()
+	for _, words := range [][]string{{"submit"}, {"audit"}, {"keys", "new"}, {"tickets"}} {
+		r := command(t, nil, append([]string{"help"}, words...)...)
+		require.Equal(t, 0, r.code)
+		require.Contains(t, r.stdout.String(), "Usage: countersign "+strings.Join(words, " "))
+		require.Equal(t, command(t, nil, append(words, "--help")...).stdout.String(), r.stdout.String())
+	}
+	command(t, nil, "help", "frobnicate").requireRefused(t, exitUsage, "frobnicate")
 }
 
 func TestAMistypedCommandLineNamesTheHelpOfItsCommand(t *testing.T) {
@@ -103,6 +125,7 @@ func TestAMistypedCommandLineNamesTheHelpOfItsCommand(t *testing.T) {
 		"callbacks disable end_1":                "countersign callbacks disable",
 		"callbacks":                              "countersign callbacks",
 		"submit billing GET /x --weight 3":       "countersign submit",
+		"tickets a b":                            "countersign tickets",
 		"keys new --jsn":                         "countersign keys new",
 		"resolve tkt_1 perhaps --reason because": "countersign resolve",
 	} {

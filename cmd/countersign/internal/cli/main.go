@@ -31,41 +31,44 @@ const (
 	exitUsage  = 2
 )
 
+// commands are in the order of the help. Each help text fits one line of 80 columns.
 type commands struct {
-	Init    initCmd    `cmd:"" help:"Set up a directory for serve: configuration, keys, database and Slack."`
-	Dev     devCmd     `cmd:"" help:"Try everything on this machine: database, Slack emulator, demo upstream and receiver, demo policy. Nothing to configure."`
-	Serve   serveCmd   `cmd:"" help:"Run the service with a configuration file and a real Slack."`
-	Migrate migrateCmd `cmd:"" help:"Migrate a database to the schema of this build."`
-	Backup  backupCmd  `cmd:"" help:"Write a checked backup of the database."`
-	Restore restoreCmd `cmd:"" help:"Restore a backup, or move the data to another Postgres."`
-	Policy  policyCmd  `cmd:"" help:"Test, explain and backtest policies."`
-	Slack   slackCmd   `cmd:"" help:"Print the Slack app's manifest, or run a local Slack emulator."`
-	Doctor  doctorCmd  `cmd:"" help:"Check what the service needs: database, configuration, Slack, upstreams."`
-	Keys    keysCmd    `cmd:"" help:"Generate and check keys and secrets."`
-	Audit   auditCmd   `cmd:"" help:"Search, export, verify and maintain the audit log."`
+	Dev    devCmd    `cmd:"" section:"start" help:"Try everything on this machine, with nothing to configure."`
+	Init   initCmd   `cmd:"" section:"start" help:"Set up a directory for serve."`
+	Serve  serveCmd  `cmd:"" section:"start" help:"Run the service."`
+	Doctor doctorCmd `cmd:"" section:"start" help:"Check the database, configuration, Slack and upstreams."`
 
-	Submit  submitCmd  `cmd:"" help:"Submit a call for approval." group:"Tickets"`
-	Run     runCmd     `cmd:"" help:"Ask for approval once, then run a whole command." group:"Tickets"`
-	Wait    waitCmd    `cmd:"" help:"Follow a ticket until it ends." group:"Tickets"`
-	Tickets ticketsCmd `cmd:"" help:"List tickets, or show one." group:"Tickets"`
-	Answer  answerCmd  `cmd:"" help:"Answer an approver's question." group:"Tickets"`
-	Cancel  cancelCmd  `cmd:"" help:"Cancel a call." group:"Tickets"`
-	MCP     mcpCmd     `cmd:"" name:"mcp" help:"Connect an MCP host to the server over standard input and output, or expose a local MCP server." group:"Tickets"`
-	Approve approveCmd `cmd:"" help:"Approve a call." group:"People"`
-	Deny    denyCmd    `cmd:"" help:"Deny a call." group:"People"`
-	Ask     askCmd     `cmd:"" help:"Ask the requester for details." group:"People"`
-	Grants  grantsCmd  `cmd:"" help:"List and revoke standing approvals." group:"People"`
-	Stop    stopCmd    `cmd:"" help:"Stop a run." group:"People"`
-	Resolve resolveCmd `cmd:"" help:"Record what became of a call that is in doubt." group:"People"`
-	Login   loginCmd   `cmd:"" help:"Print a single-use link that logs you in to the console." group:"People"`
-	Halt    haltCmd    `cmd:"" help:"Halt all upstream calls." group:"People"`
-	Resume  resumeCmd  `cmd:"" help:"Resume upstream calls after a halt." group:"People"`
+	Submit  submitCmd  `cmd:"" section:"call" help:"Submit a call for approval."`
+	Tickets ticketsCmd `cmd:"" section:"call" help:"List tickets, or show one."`
+	Wait    waitCmd    `cmd:"" section:"call" help:"Follow a ticket until it ends."`
+	Answer  answerCmd  `cmd:"" section:"call" help:"Answer an approver's question."`
+	Cancel  cancelCmd  `cmd:"" section:"call" help:"Cancel a call."`
+	Run     runCmd     `cmd:"" section:"call" help:"Ask for approval once, then run a whole command."`
+	MCP     mcpCmd     `cmd:"" section:"call" help:"Connect an MCP host, or expose a local MCP server." name:"mcp"`
 
-	Callbacks callbacksCmd `cmd:"" help:"Manage callback endpoints and list their deliveries." group:"Callbacks"`
-	Redeliver redeliverCmd `cmd:"" help:"Send callbacks again." group:"Callbacks"`
+	Approve approveCmd `cmd:"" section:"decide" help:"Approve a call."`
+	Deny    denyCmd    `cmd:"" section:"decide" help:"Deny a call."`
+	Ask     askCmd     `cmd:"" section:"decide" help:"Ask the requester for details."`
+	Stop    stopCmd    `cmd:"" section:"decide" help:"Stop a run."`
+	Grants  grantsCmd  `cmd:"" section:"decide" help:"List and revoke standing approvals."`
+	Login   loginCmd   `cmd:"" section:"decide" help:"Print a single-use link that logs you in to the console."`
 
-	Completion completionCmd `cmd:"" help:"Print a shell completion script."`
-	Version    versionCmd    `cmd:"" help:"Print the version."`
+	Resolve   resolveCmd   `cmd:"" section:"operate" help:"Record what became of a call that is in doubt."`
+	Halt      haltCmd      `cmd:"" section:"operate" help:"Halt all upstream calls."`
+	Resume    resumeCmd    `cmd:"" section:"operate" help:"Resume upstream calls after a halt."`
+	Callbacks callbacksCmd `cmd:"" section:"operate" help:"Manage callback endpoints and list their deliveries."`
+	Redeliver redeliverCmd `cmd:"" section:"operate" help:"Send callbacks again."`
+	Policy    policyCmd    `cmd:"" section:"operate" help:"Test, explain and backtest policies."`
+	Audit     auditCmd     `cmd:"" section:"operate" help:"Search, export, verify and maintain the audit log."`
+	Keys      keysCmd      `cmd:"" section:"operate" help:"Generate and check keys and secrets."`
+	Slack     slackCmd     `cmd:"" section:"operate" help:"Set up and check the Slack app, or run a Slack emulator."`
+	Backup    backupCmd    `cmd:"" section:"operate" help:"Write a checked backup of the database."`
+	Restore   restoreCmd   `cmd:"" section:"operate" help:"Restore a backup, or move the data to another Postgres."`
+	Migrate   migrateCmd   `cmd:"" section:"operate" help:"Migrate a database to the schema of this build."`
+
+	Help       helpCmd       `cmd:"" section:"other" help:"Explain a command, as COMMAND --help does."`
+	Completion completionCmd `cmd:"" section:"other" help:"Print a shell completion script."`
+	Version    versionCmd    `cmd:"" section:"other" help:"Print the version, as --version does."`
 }
 
 // environment holds the process's inputs and outputs, so that tests can replace them.
@@ -84,12 +87,6 @@ type usageError struct{ error }
 
 func (e usageError) Unwrap() error { return e.error }
 
-const description = `A gate in front of privileged APIs. A caller submits an HTTP call and gets a ticket at once;
-people approve it in Slack; Countersign makes the call itself, once, and posts the signed
-result to the caller's callback.
-
-Start with:  countersign init   (or countersign dev, for a local demo)`
-
 // Run executes one command line and returns the code for child.Exit. It prints errors to stderr, one line per problem.
 func Run(ctx context.Context, version string, args []string, getenv func(string) string, stdin io.Reader, stdout, stderr io.Writer) int {
 	code := -1
@@ -98,10 +95,7 @@ func Run(ctx context.Context, version string, args []string, getenv func(string)
 		_, _ = fmt.Fprintln(stderr, "countersign:", err)
 		return exitFailed
 	}
-	if len(args) == 0 {
-		args = []string{"--help"}
-	}
-	command, err := parser.Parse(args)
+	command, err := parser.Parse(withConventions(args))
 	if code >= 0 { // help was asked for and printed
 		return code
 	}
@@ -109,28 +103,36 @@ func Run(ctx context.Context, version string, args []string, getenv func(string)
 		_, _ = fmt.Fprintf(stderr, "countersign: %v\nSee %s --help.\n", err, parsedCommand(err))
 		return exitUsage
 	}
-	if getenv, err = withEnvFile(command, getenv); err != nil {
+	extended, keys, err := withEnvFile(command, getenv)
+	if err != nil {
 		return exitCode(err, stderr)
 	}
-	env := environment{ctx: ctx, version: version, getenv: getenv, stdin: stdin, stdout: stdout, stderr: stderr, now: time.Now} //nolint:forbidigo // the one real clock
-	return exitCode(command.Run(env), stderr)
+	env := environment{ctx: ctx, version: version, getenv: extended, stdin: stdin, stdout: stdout, stderr: stderr, now: time.Now} //nolint:forbidigo // the one real clock
+	err = command.Run(env)
+	code = exitCode(err, stderr)
+	if advice := keys.adviceOn(err); advice != "" {
+		_, _ = fmt.Fprintln(stderr, termtext.Escape(advice))
+	}
+	return code
 }
 
 // parsedCommand returns as much of the command as was parsed before an error.
 func parsedCommand(err error) string {
-	var mistake *kong.ParseError
-	if errors.As(err, &mistake) && mistake.Context != nil {
-		if command := mistake.Context.Selected(); command != nil {
-			return command.FullPath()
-		}
+	mistake, ok := errors.AsType[*kong.ParseError](err)
+	if !ok || mistake.Context == nil || mistake.Context.Selected() == nil {
+		return "countersign"
 	}
-	return "countersign"
+	command := mistake.Context.Selected()
+	if command.Hidden {
+		command = command.Parent
+	}
+	return command.FullPath()
 }
 
 // newParser builds the parser. exit is called after help is printed.
 func newParser(stdout, stderr io.Writer, exit func(int)) (*kong.Kong, error) {
 	var c commands
-	return kong.New(&c, kong.Name("countersign"), kong.Description(description), kong.UsageOnError(),
+	return kong.New(&c, kong.Name("countersign"), kong.UsageOnError(), kong.Help(printHelp),
 		kong.Writers(stdout, stderr), kong.ConfigureHelp(kong.HelpOptions{Compact: true, WrapUpperBound: 100}),
 		kong.Exit(exit))
 }

@@ -11,7 +11,7 @@ import (
 func TestReferencePageOfCommands(t *testing.T) {
 	t.Parallel()
 	var page strings.Builder
-	page.WriteString("# Commands\n\n`countersign --help` lists the commands. `countersign COMMAND --help` explains one, with its flags.\n")
+	page.WriteString("# Commands\n\n`countersign --help` lists the commands. `countersign help COMMAND` explains one, with its flags.\n")
 	page.WriteString("\n## Exit codes\n\n" + manual.Header("code", "meaning"))
 	for code, meaning := range []string{
 		0:              "Done. After a wait, the call succeeded.",

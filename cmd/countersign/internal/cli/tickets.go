@@ -35,8 +35,18 @@ type ticketsCmd struct {
 	Limit    int      `help:"Maximum number of rows (default 50)." placeholder:"N"`
 	Result   bool     `help:"Print only the ticket's upstream response body."`
 	CSV      bool     `help:"Print all matching tickets as the console's spreadsheet, with their approvers. Needs a person's key." name:"csv"`
-	ID       string   `arg:"" optional:"" help:"Ticket to show in full. Default: list tickets, newest first."`
+
+	List struct{} `cmd:"" aliases:"ls" help:"List tickets, newest first. This is the default."`
+	Show struct {
+		ID string `arg:"" help:"The ticket."`
+	} `cmd:"" aliases:"view,get" help:"Show one ticket in full. The word show is optional."`
+	Bare struct {
+		ID string `arg:"" optional:"" help:"The ticket."`
+	} `cmd:"" default:"withargs" hidden:""`
 }
+
+// id returns the ticket to show, or "" for a list.
+func (c ticketsCmd) id() string { return cmp.Or(c.Show.ID, c.Bare.ID) }
 
 // Help is shown below the flags.
 func (ticketsCmd) Help() string {
@@ -56,10 +66,10 @@ func (c ticketsCmd) Run(env environment) error {
 	if c.Limit < 0 || c.Limit > maxLimit {
 		return usageError{fmt.Errorf("--limit must be between 1 and %d", maxLimit)}
 	}
-	if c.Result && c.ID == "" {
+	if c.Result && c.id() == "" {
 		return usageError{fmt.Errorf("--result needs a ticket id")}
 	}
-	if c.CSV && (c.JSON || c.Mine || c.Limit > 0 || c.ID != "") {
+	if c.CSV && (c.JSON || c.Mine || c.Limit > 0 || c.id() != "") {
 		return usageError{errors.New("--csv cannot be combined with --json, --mine, --limit or a ticket id")}
 	}
 	remote, err := c.connect(env)
@@ -68,7 +78,7 @@ func (c ticketsCmd) Run(env environment) error {
 	}
 	switch {
 	case c.Result:
-		result, err := remote.Result(env.ctx, c.ID)
+		result, err := remote.Result(env.ctx, c.id())
 		if err != nil {
 			return withExitCode(err)
 		}
@@ -76,14 +86,14 @@ func (c ticketsCmd) Run(env environment) error {
 			return err
 		}
 		return errTruncated
-	case c.ID != "":
+	case c.id() != "":
 		return c.one(env, remote)
 	}
 	return c.list(env, remote)
 }
 
 func (c ticketsCmd) one(env environment, remote *client.Client) error {
-	t, err := remote.Ticket(env.ctx, c.ID)
+	t, err := remote.Ticket(env.ctx, c.id())
 	if err != nil {
 		return withExitCode(err)
 	}

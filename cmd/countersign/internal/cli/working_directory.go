@@ -19,8 +19,9 @@ import (
 
 // withEnvFile extends a command's environment with what the installation's directory says. A command with --config
 // gets the env file, and one that calls the API gets the server's address and a key. Variables of the process win. In a
-// directory that init wrote, the configuration need not be named.
-func withEnvFile(command *kong.Context, getenv func(string) string) (func(string) string, error) {
+// directory that init wrote, the configuration need not be named. It also returns the keys that the command could use.
+func withEnvFile(command *kong.Context, getenv func(string) string) (func(string) string, folderKeys, error) {
+	var keys folderKeys
 	flags := map[string]string{}
 	for _, flag := range command.Flags() {
 		flags[flag.Name] = fmt.Sprint(command.FlagValue(flag))
@@ -30,7 +31,7 @@ func withEnvFile(command *kong.Context, getenv func(string) string) (func(string
 		path = setup.ConfigFile
 	}
 	if _, err := os.Stat(path); err != nil { //nolint:gosec // the operator's own path
-		return getenv, nil //nolint:nilerr // a command that needs the configuration reports this
+		return getenv, keys, nil //nolint:nilerr // a command that needs the configuration reports this
 	}
 	defaults, lookup := map[string]string{}, getenv
 	if _, calls := flags["key-file"]; calls && flags["offline"] != "true" {
@@ -40,17 +41,21 @@ func withEnvFile(command *kong.Context, getenv func(string) string) (func(string
 		}
 		var err error
 		if defaults, err = remoteDefaults(path, name, cmp.Or(flags["server"], getenv("COUNTERSIGN_URL"))); err != nil {
-			return nil, usageError{err}
+			return nil, keys, usageError{err}
+		}
+		if isThisInstallation := defaults["COUNTERSIGN_URL"] != ""; isThisInstallation {
+			keys = folderKeys{usual: usualKeys(filepath.Dir(envfile.PathFor(path)), name), flag: flags["key-file"], variable: getenv("COUNTERSIGN_KEY")}
+			defaults["COUNTERSIGN_KEY"] = keys.byDefault().key
 		}
 	}
 	if _, configured := flags["config"]; configured && flags["offline"] != "false" { // a plain halt must not depend on the env file
 		file, err := envfile.Open(envfile.PathFor(path), getenv)
 		if err != nil {
-			return nil, usageError{err}
+			return nil, keys, usageError{err}
 		}
 		defaults["COUNTERSIGN_CONFIG"], lookup = path, file.Getenv
 	}
-	return func(name string) string { return cmp.Or(lookup(name), defaults[name]) }, nil
+	return func(name string) string { return cmp.Or(lookup(name), defaults[name]) }, keys, nil
 }
 
 // noConfig is the error of a command that has found no configuration. In init's directory, the env file is what is missing.
@@ -87,24 +92,7 @@ func remoteDefaults(path, command, named string) (map[string]string, error) {
 			defaults["COUNTERSIGN_CA_FILE"] = file
 		}
 	}
-	for _, holder := range keyHolders(command) {
-		if key, err := readSmall(environment{}, filepath.Join(dir, "keys", holder+".key")); err == nil {
-			defaults["COUNTERSIGN_KEY"] = key
-			break
-		}
-	}
 	return defaults, nil
-}
-
-// keyHolders lists whose key in keys/ a command uses, in order of preference.
-func keyHolders(command string) []string {
-	switch command {
-	case "submit", "cancel", "answer", "run":
-		return []string{"caller"}
-	case "approve", "deny", "ask":
-		return []string{"approver", "operator"}
-	}
-	return []string{"operator", "approver"}
 }
 
 // serverAddresses returns a configuration's public URL if it has one, the URL of its listener, and the reference to its
