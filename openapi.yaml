@@ -32,8 +32,8 @@ info:
     A **caller** is a program that submits calls and sees its own tickets. It authenticates with a key (`csk_…`), or with
     an identity provider's token that has the configured claims. A **person** approves calls, in Slack or through this API.
     A person authenticates with a personal key (`csp_…`) or a token (JWT) from a configured identity provider. Send any of
-    these as `Authorization: Bearer …`. People cannot submit or cancel (403 `not_a_caller`), and callers cannot decide
-    (403 `not_a_person`). A token that matches both a person and a caller, or two callers, is rejected.
+    these as `Authorization: Bearer …`. People cannot submit (403 `not_a_caller`), and callers cannot decide
+    (403 `not_a_person`). Some people can cancel a ticket, such as operators. A token that matches both a person and a caller, or two callers, is rejected.
 
     A key can be restricted to **scopes**: `submit`, `read`, `cancel`, `answer` or `callbacks` (403 `scope_missing`). It can
     also be restricted to upstreams, methods and networks, and it can expire. A key that has expired, was removed or is used
@@ -4299,6 +4299,11 @@ components:
             may_have_been_made:
               type: boolean
               description: Present and true in a final event whose `send_state` is `unknown`, or whose failed call may have taken effect.
+            finding:
+              $ref: "#/components/schemas/Finding"
+              description: |
+                Only in `ticket.resolved`, when an operator resolved the outcome. It settles `may_have_been_made`. No callback
+                is sent for any other finding: poll the ticket.
             result:
               oneOf:
                 - {$ref: "#/components/schemas/Result"}

@@ -69,6 +69,16 @@ type callbackData struct {
 	Result        *ResultBody `json:"result"`
 	ResultOmitted *string     `json:"result_omitted"`
 	Evidence      Evidence    `json:"evidence"`
+	// Finding is set in the event of an operator's resolution.
+	Finding *findingBody `json:"finding,omitempty"`
+}
+
+// findingBody is a finding as the API presents it.
+type findingBody struct {
+	Outcome State     `json:"outcome"`
+	Reason  string    `json:"reason"`
+	Person  string    `json:"person"`
+	At      time.Time `json:"at"`
 }
 
 // numberedQuestion is a question with the number by which an answer names it.
@@ -180,6 +190,9 @@ func (t Ticket) CallbackWithFacts(e Event, r *Result, base string, evidence Evid
 		data.MayHaveBeenMade, data.Reason = facts.MayHaveBeenMade, cmp.Or(facts.Reason, data.Reason)
 		data.Requesters, data.Approvers = facts.Requesters, facts.Approvers
 		data.Query = facts.Query
+	}
+	if f := facts.Finding; f != nil && e.Type == EventResolved {
+		data.Finding = &findingBody{Outcome: f.Outcome, Reason: f.Reason, Person: f.By.Name, At: f.At.UTC()}
 	}
 	if q := e.Data.Question; q != nil {
 		data.Question = &numberedQuestion{Question: *q, Number: t.Questions}

@@ -15,6 +15,8 @@ type Facts struct {
 	Query string
 	// Requesters is [Ticket.Requesters], and Approvers is [Ticket.Approvers].
 	Requesters, Approvers []string
+	// Finding is what an operator found at the upstream, or nil.
+	Finding *Finding
 }
 
 // Requesters lists the people who counted as the call's requesters at the submit: the caller's owners, and the person it

@@ -48,6 +48,8 @@ type CallbackData struct {
 	Query           string   `json:"query"`
 	Requesters      []string `json:"requesters"`
 	Approvers       []string `json:"approvers"`
+	// Finding is set in a ticket.resolved event, unless the upstream's late response settled the outcome.
+	Finding *Finding `json:"finding"`
 	// Result is the upstream's response. If ResultOmitted is set, fetch it with Client.Result.
 	Result        *ResultDocument `json:"result"`
 	ResultOmitted string          `json:"result_omitted"`

@@ -24,6 +24,8 @@ class Receiver(BaseHTTPRequestHandler):
         if self.headers["Webhook-Id"] not in handled:  # a callback can arrive twice
             handled.add(self.headers["Webhook-Id"])
             print(event["type"], event["data"].get("ticket_id"), event["data"].get("result"), flush=True)
+            if finding := event["data"].get("finding"):  # an operator has resolved an unknown outcome
+                print("refunded" if finding["outcome"] == "succeeded" else "not refunded", flush=True)
         self.reply(204)
 
     def reply(self, status: int, challenge_response: str = "") -> None:

@@ -23,6 +23,13 @@ import (
 
 const queue, outcomeSignal = "refunds", "outcome"
 
+// Outcome is how a ticket ended.
+type Outcome struct {
+	State           client.State
+	MayHaveBeenMade bool
+	Finding         *client.Finding
+}
+
 // Refund returns the upstream's response. It can wait for days, and across restarts of its worker.
 func Refund(ctx workflow.Context, charge string) (response string, err error) {
 	ctx = workflow.WithActivityOptions(ctx, workflow.ActivityOptions{StartToCloseTimeout: 10 * time.Second})
@@ -31,10 +38,15 @@ func Refund(ctx workflow.Context, charge string) (response string, err error) {
 	if err := workflow.ExecuteActivity(ctx, a.Submit, workflow.GetInfo(ctx).WorkflowExecution.ID, charge).Get(ctx, &ticketID); err != nil {
 		return "", err
 	}
-	var state client.State
-	workflow.GetSignalChannel(ctx, outcomeSignal).Receive(ctx, &state)
-	if state != client.Succeeded {
-		return "", fmt.Errorf("ticket %s ended as %s", ticketID, state)
+	var end Outcome
+	workflow.GetSignalChannel(ctx, outcomeSignal).Receive(ctx, &end)
+	switch {
+	case end.Finding != nil && end.Finding.Outcome == client.Succeeded:
+		return "refunded, as an operator found: " + end.Finding.Reason, nil // there is no response
+	case end.Finding == nil && end.MayHaveBeenMade:
+		return "", fmt.Errorf("ticket %s may have taken effect: check the billing system, or poll for its finding", ticketID)
+	case end.State != client.Succeeded:
+		return "", fmt.Errorf("ticket %s ended as %s: not refunded", ticketID, end.State)
 	}
 	err = workflow.ExecuteActivity(ctx, a.Result, ticketID).Get(ctx, &response)
 	return response, err
@@ -69,10 +81,11 @@ func (a *Activities) Result(ctx context.Context, ticketID string) (string, error
 func signalOutcome(workflows temporal.Client) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		event, _ := client.EventFrom(r.Context())
-		if !event.Data.Done {
+		if !event.Data.Done || event.Data.State == client.OutcomeUnknown { // ticket.resolved follows an unknown outcome
 			return
 		}
-		err := workflows.SignalWorkflow(r.Context(), event.Data.Metadata["workflow"], "", outcomeSignal, event.Data.State)
+		end := Outcome{State: event.Data.State, MayHaveBeenMade: event.Data.MayHaveBeenMade, Finding: event.Data.Finding}
+		err := workflows.SignalWorkflow(r.Context(), event.Data.Metadata["workflow"], "", outcomeSignal, end)
 		if _, ended := errors.AsType[*serviceerror.NotFound](err); err != nil && !ended {
 			http.Error(w, "cannot signal the workflow", http.StatusServiceUnavailable)
 		}

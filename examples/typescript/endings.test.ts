@@ -1,6 +1,6 @@
 // Test an application against each way in which a ticket can end: npm test
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -26,11 +26,24 @@ for (const [ending, expected] of Object.entries({
   denied: "not refunded",
   expired: "not refunded",
   failed: "not refunded",
-  "failed-in-doubt": "check the billing system",
-  "outcome-unknown": "check the billing system",
+  failed_in_doubt: "check the billing system",
+  outcome_unknown: "check the billing system",
 })) {
   test(ending, async () => {
-    const id = await submit(`ch_${ending}`, 4900, `/test/${ending}`);
+    const id = await submit(`ch_test_${ending}`, 4900); // the charge chooses the ending
     assert.equal(await advice(id), expected);
   });
+}
+
+for (const ending of ["failed_in_doubt", "outcome_unknown"]) {
+  for (const [outcome, expected] of Object.entries({ succeeded: "refunded", failed: "not refunded" })) {
+    test(`${ending}, and an operator finds that it ${outcome}`, async () => {
+      const id = await submit(`ch_${outcome}_test_${ending}`, 4900);
+      assert.equal(await advice(id), "check the billing system");
+      execFileSync("countersign", ["resolve", id, outcome, "--reason", "I read the ledger"], {
+        env: { ...process.env, COUNTERSIGN_KEY: demo.operator_key },
+      });
+      assert.equal(await advice(id), expected);
+    });
+  }
 }

@@ -5,7 +5,7 @@ import { Webhook, WebhookAsymmetric } from "standardwebhooks";
 
 interface Callback {
   type: string;
-  data: { ticket_id?: string; result?: unknown };
+  data: { ticket_id?: string; result?: unknown; finding?: { outcome: "succeeded" | "failed" } };
 }
 
 const { CALLBACK_SECRET = "", ENDPOINT_ID = "", PUBLIC_KEY } = process.env;
@@ -30,6 +30,8 @@ createServer(async (request, response) => {
   if (!handled.has(headers["webhook-id"])) {
     handled.add(headers["webhook-id"]);
     console.log(event.type, event.data.ticket_id, JSON.stringify(event.data.result));
+    // An operator has resolved an unknown outcome.
+    if (event.data.finding) console.log(event.data.finding.outcome === "succeeded" ? "refunded" : "not refunded");
   }
   response.end();
 }).listen(Number(process.argv[2]), "127.0.0.1");

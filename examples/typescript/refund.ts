@@ -11,13 +11,13 @@ const gate = createClient<paths>({
 });
 
 /** Returns the ticket's id. The key comes from the charge, so a second run gets the same ticket. */
-export async function submit(charge: string, amount: number, path = "/refunds"): Promise<string> {
+export async function submit(charge: string, amount: number): Promise<string> {
   const { data, error } = await gate.POST("/v1/tickets", {
     params: { header: { "Idempotency-Key": `refund-${charge}` } },
     body: {
       upstream: "billing",
       method: "POST",
-      path,
+      path: "/refunds",
       body: { charge, amount },
       justification: "charged twice",
     },
@@ -38,6 +38,8 @@ export async function wait(id: string): Promise<Schemas["Ticket"]> {
 /** Waits, and says what to tell the user. A call that did not succeed may still have taken effect. */
 export async function advice(id: string): Promise<string> {
   const ticket = await wait(id);
+  // An operator's finding settles a doubt. It can come days later, so ask again until there is one.
+  if (ticket.finding) return ticket.finding.outcome === "succeeded" ? "refunded" : "not refunded";
   if (ticket.state === "succeeded") return "refunded";
   return ticket.may_have_been_made ? "check the billing system" : "not refunded";
 }

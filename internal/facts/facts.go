@@ -15,7 +15,7 @@ import (
 func Of(t approvals.Ticket, dir approvals.Directory, setBack time.Time) approvals.Facts {
 	out := approvals.Facts{
 		State: t.State, SendState: t.SendState(setBack), MayHaveBeenMade: t.InDoubt(setBack),
-		Query: Query(t), Requesters: t.Requesters(), Approvers: t.Approvers(),
+		Query: Query(t), Requesters: t.Requesters(), Approvers: t.Approvers(), Finding: Finding(t),
 	}
 	switch end := account.EndOf(t); {
 	case end == nil:

@@ -272,7 +272,7 @@ func TestExampleTestsEachEnding(t *testing.T) {
 	cmd.Env = append(os.Environ(), "PATH="+bin+":"+os.Getenv("PATH"))
 	output, err := cmd.CombinedOutput()
 	require.NoError(t, err, "%s", output)
-	require.Contains(t, string(output), " pass 6")
+	require.Contains(t, string(output), " pass 10")
 }
 
 func (e *example) requireForgeryRefused(t *testing.T) {
