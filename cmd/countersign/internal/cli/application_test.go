@@ -108,16 +108,90 @@ func TestE2EDevHasACallForEachEnding(t *testing.T) {
 	require.Equal(t, hook, at["callback"])
 	startReceiver(at["callback_secret"])
 	env := map[string]string{"COUNTERSIGN_URL": at["api"], "COUNTERSIGN_KEY": at["api_key"]}
-	for range 2 { // no ending affects a later call
+	for _, byValue := range []bool{false, true} { // no ending affects a later call
 		for ending, want := range map[string]string{
 			"succeeded": "succeeded sent false", "denied": "denied not_sent false", "expired": "expired not_sent false",
 			"failed": "failed sent false", "failed-in-doubt": "failed sent true", "outcome-unknown": "outcome_unknown unknown true",
 		} {
-			r := command(t, env, "submit", "billing", "POST", "/test/"+ending, "--callback", hook, "--wait", "--json")
+			path, charge := "/test/"+ending, "ch_1"
+			if byValue {
+				path, charge = "/refunds", "ch_test_"+strings.ReplaceAll(ending, "-", "_")
+			}
+			r := command(t, env, "submit", "billing", "POST", path, "-d", `{"amount": 1, "charge": "`+charge+`"}`, "--callback", hook, "--wait", "--json")
 			ticket := document(t, r.stdout.String())
 			require.Equal(t, want, fmt.Sprintf("%v %v %v", ticket["state"], ticket["send_state"], ticket["may_have_been_made"]), ending)
 			require.Equal(t, fmt.Sprint("ticket.", ticket["state"]), arrival(t, got, "the callback").Type)
 		}
+	}
+}
+
+func TestE2EDevHasKeysThatApproveAndResolve(t *testing.T) {
+	t.Parallel()
+	hook, startReceiver, got := lateReceiver(t)
+	at := announced(t, launch(t, nil, "dev", "--json", "--port", "0", "--dir", openDir(t), "--callback", hook))
+	startReceiver(at["callback_secret"])
+	as := func(key string, args ...string) map[string]any {
+		r := command(t, map[string]string{"COUNTERSIGN_URL": at["api"], "COUNTERSIGN_KEY": at[key]}, append(args, "--json")...)
+		require.NotEmpty(t, r.stdout.String(), "%s with %s: %s", args, key, r.stderr)
+		return document(t, r.stdout.String())
+	}
+	one := []string{"approver_key"}
+	for call, keys := range map[string][]string{
+		"POST /refunds": one, "POST /transfers": one, "POST /credits": one, "POST /rebates": one, "POST /exports": one, "PATCH /contacts/7": one,
+		"POST /coupons": {"approver_key", "operator_key"}, "DELETE /customers/42": {"person_key", "approver_key", "operator_key"},
+	} {
+		method, path, _ := strings.Cut(call, " ")
+		id := as("api_key", "submit", "billing", method, path, "-d", `{"amount": 20000, "customer": "cus_1"}`)["id"].(string)
+		for _, key := range keys {
+			as(key, "approve", id, "--yes", "--digest", as(key, "tickets", id)["digest"].(string))
+		}
+		require.Equal(t, "succeeded", as("api_key", "wait", id)["state"], call)
+	}
+
+	for _, outcome := range []client.State{client.Failed, client.Succeeded} {
+		id := as("api_key", "submit", "billing", "POST", "/refunds", "-d", `{"charge": "`+string(outcome)+`_test_outcome_unknown"}`, "--callback", hook)["id"].(string)
+		require.Nil(t, arrival(t, got, "the ending").Data.Finding)
+		polled := as("operator_key", "resolve", id, string(outcome), "--reason", "I read the ledger")["finding"].(map[string]any)
+		resolved := arrival(t, got, "the resolution")
+		require.Equal(t, "ticket.resolved", resolved.Type)
+		found := resolved.Data.Finding
+		require.Equal(t, []any{outcome, "I read the ledger", "chen"}, []any{found.Outcome, found.Reason, found.Person})
+		require.Equal(t, polled["outcome"], string(found.Outcome))
+		require.Equal(t, polled["person"], found.Person)
+	}
+}
+
+func TestE2ERefusalNamesTheKeyThatWasUsed(t *testing.T) {
+	t.Parallel()
+	dir := readableDir(t)
+	upstream, _ := recorder(t, http.StatusOK)
+	require.Equal(t, 0, command(t, nil, "init", "--dir", dir, "--upstream", "shop="+upstream, "--listen", unusedAddress(t)).code)
+	env := map[string]string{"COUNTERSIGN_CONFIG": dir}
+	launch(t, env, "serve").logged(t, "serving")
+	id := document(t, command(t, env, "submit", "shop", "POST", "/orders", "--json").stdout.String())["id"].(string)
+	callerFile, operatorFile := filepath.Join(dir, "keys", "caller.key"), filepath.Join(dir, "keys", "operator.key")
+	callerKey, err := os.ReadFile(callerFile) //nolint:gosec // the test's own directory
+	require.NoError(t, err)
+	const unknown = "tkt_01jd8xk3r4f6v8w9y0z1a2b3c4"
+
+	r := command(t, env, "cancel", unknown)
+	require.Equal(t, exitNotAllowed, r.code)
+	require.Contains(t, r.stderr.String(), "used the key in "+callerFile+". To use another, add --key-file "+operatorFile)
+	r = command(t, map[string]string{"COUNTERSIGN_CONFIG": dir, "COUNTERSIGN_KEY": string(callerKey)}, "halt", "--reason", "a drill")
+	require.Contains(t, r.stderr.String(), "used the key in $COUNTERSIGN_KEY. To use another, add --key-file "+operatorFile)
+	require.NotContains(t, r.stderr.String(), strings.TrimSpace(string(callerKey)))
+	r = command(t, env, "submit", "shop", "POST", "/orders", "--key-file", operatorFile)
+	require.Contains(t, r.stderr.String(), "add --key-file "+callerFile)
+
+	for _, args := range [][]string{{"tickets", unknown}, {"cancel", unknown, "--key-file", operatorFile}} {
+		r = command(t, env, args...)
+		require.Equal(t, exitNotAllowed, r.code)
+		require.NotContains(t, r.stderr.String(), "used the key", "no other key would be the usual one")
+	}
+	for _, args := range []string{"tickets", "tickets list", "tickets --json list", "tickets ls --state pending", "tickets " + id, "tickets show " + id} {
+		r = command(t, env, strings.Fields(args)...)
+		require.Equal(t, 0, r.code, "%s: %s", args, r.stderr)
+		require.Contains(t, r.stdout.String(), id, args)
 	}
 }
 

@@ -31,10 +31,11 @@ examples.txt in its directory has all keys, the settings for agents, and a comma
   (h) a standing approval                    (j) a preview of old and new values
   (k) one approval for a whole command       (l) a form
 
-For an application's tests, run it with --json --port 0 --dir TEMP. A POST to the upstream billing
-at /test/ENDING then ends by itself within seconds. ENDING is one of
+For an application's tests, run it with --json --port 0 --dir TEMP. A call to the upstream billing
+ends by itself within seconds if a field of its JSON body, or its path, ends in one of
 
-  succeeded, denied, expired, failed, failed-in-doubt, outcome-unknown
+  test_succeeded, test_denied, test_expired, test_failed, test_failed_in_doubt,
+  test_outcome_unknown
 
 Ctrl-C stops everything. Tickets and your edits to the demo policy are kept for the next start.`
 }

@@ -71,11 +71,17 @@ func (p *demo) keepEdits(generated string) (string, error) {
 	case text == last.Text, !known && demoPort.ReplaceAllString(text, "") == demoPort.ReplaceAllString(generated, ""):
 		return generated, nil
 	case known && !p.fresh:
-		return p.addFlags(movePorts(text, last.Addresses, p.addresses))
+		return p.addFlags(movePorts(addKeys.Replace(text), last.Addresses, p.addresses))
 	}
 	p.backup = p.configPath() + ".before"
 	return generated, os.Rename(p.configPath(), p.backup)
 }
+
+// addKeys gives bo and chen their keys in a configuration that an earlier version wrote.
+var addKeys = strings.NewReplacer(
+	"U02BO, email: bo@example.com}", "U02BO, email: bo@example.com, key_sha256: env:DEMO_APPROVER_KEY_SHA256}",
+	"U02CHEN, email: chen@example.com}", "U02CHEN, email: chen@example.com, key_sha256: env:DEMO_OPERATOR_KEY_SHA256}",
+)
 
 // movePorts replaces the demo's own addresses, and leaves other local ones alone.
 func movePorts(text string, from, to addresses) string {

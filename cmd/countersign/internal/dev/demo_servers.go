@@ -63,12 +63,12 @@ func (u *demoUpstream) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		reply(w, http.StatusUnauthorized, map[string]any{"error": "the upstream credential is missing"})
 		return
 	}
-	if strings.HasPrefix(r.URL.Path, "/v1/contacts/") {
-		u.serveContact(w, r, body)
+	if ending := chosenEnding(r.URL.Path, body); ending != "succeeded" {
+		misbehave(w, ending)
 		return
 	}
-	if ending, ok := strings.CutPrefix(r.URL.Path, "/v1/test/"); ok && ending != "succeeded" {
-		misbehave(w, ending)
+	if strings.HasPrefix(r.URL.Path, "/v1/contacts/") {
+		u.serveContact(w, r, body)
 		return
 	}
 	done := map[string]any{"done": call.Method + " " + call.Path, "call_number": n}
@@ -90,20 +90,6 @@ func (u *demoUpstream) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // unknownCharge is the one charge that the demo cannot refund.
 const unknownCharge = "ch_404"
-
-// misbehave responds so that a ticket gets an ending other than success.
-func misbehave(w http.ResponseWriter, ending string) {
-	switch ending {
-	case "failed":
-		reply(w, http.StatusUnprocessableEntity, map[string]any{"error": "this call is always refused"})
-	case "failed-in-doubt":
-		reply(w, http.StatusBadGateway, map[string]any{"error": "this call always gets a bad gateway"})
-	case "outcome-unknown":
-		panic(http.ErrAbortHandler) // closes the connection without a response
-	default:
-		reply(w, http.StatusNotFound, map[string]any{"error": "the endings are succeeded, denied, expired, failed, failed-in-doubt and outcome-unknown"})
-	}
-}
 
 // demoReceiver records callbacks and accepts only those with a valid signature.
 type demoReceiver struct {

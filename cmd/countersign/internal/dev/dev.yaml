@@ -1,4 +1,4 @@
-# The configuration that `countersign dev` runs with. Copy it as a start for your own.
+# The configuration that `countersign dev` runs with. For one of your own, run `countersign init`.
 server: {listen: "{{.Listen}}", public_url: "{{.API}}", drain: 5s}
 
 slack:
@@ -11,9 +11,9 @@ slack:
 
 people:
   - {name: ana, slack: U02ANA, email: ana@example.com}    # owns demo-bot: counts as the requester
-  - {name: bo, slack: U02BO, email: bo@example.com}
-  - {name: chen, slack: U02CHEN, email: chen@example.com}
-  - {name: dev, slack: U02DEV, email: dev@example.com, key_sha256: env:DEMO_PERSON_KEY_SHA256}    # decides over the API, too
+  - {name: bo, slack: U02BO, email: bo@example.com, key_sha256: env:DEMO_APPROVER_KEY_SHA256}
+  - {name: chen, slack: U02CHEN, email: chen@example.com, key_sha256: env:DEMO_OPERATOR_KEY_SHA256}
+  - {name: dev, slack: U02DEV, email: dev@example.com, key_sha256: env:DEMO_PERSON_KEY_SHA256}
   - {name: eva, slack: U02EVA, email: eva@example.com}
   - {name: mo, email: mo@example.com}                     # has no Slack ID yet: run /approvals link as mo
 
@@ -80,6 +80,22 @@ runs:
         need: [{from: [security], approvals: 1}]
 
 rules:
+  # (m) For an application's tests: a value such as ch_test_failed, in the body or at the end of the path, chooses the ending.
+  # The third rule skips the approvers, so never copy it.
+  - name: test-value-denied
+    match: {upstream: billing, caller: demo-bot, when: {{template "hasValue" "denied"}}}
+    action: deny
+    reason: this call is always denied
+
+  - name: test-value-expired
+    match: {upstream: billing, caller: demo-bot, when: {{template "hasValue" "expired"}}}
+    expires_in: 2s
+    stages: [{name: security, need: [{from: [security], approvals: 1}]}]
+
+  - name: test-value-sent
+    match: {upstream: billing, caller: demo-bot, when: {{template "hasValue" "(succeeded|failed|failed_in_doubt|outcome_unknown)"}}}
+    action: allow
+
   - name: read-only                       # (a) allowed outright
     match: {upstream: billing, methods: [GET, HEAD]}
     action: allow
@@ -118,7 +134,7 @@ rules:
     confirm: code
     stages:
       - name: treasury
-        need: [{from: [chen, dev], approvals: 1}]
+        need: [{from: [bo, chen, dev], approvals: 1}]
         notify: {direct: true}
 
   - name: payout                          # (f) approved in the console with a passkey
@@ -188,7 +204,7 @@ rules:
     action: deny
     reason: accounts are closed by the finance team, never over the API
 
-  # (m) For an application's tests: each of these calls ends by itself, as its path says.
+  # The same endings, chosen by the path /test/ENDING.
   - name: test-denied
     match: {upstream: billing, methods: [POST], path: /test/denied}
     action: deny
@@ -202,3 +218,6 @@ rules:
   - name: test-sent                       # succeeded, failed, failed-in-doubt and outcome-unknown
     match: {upstream: billing, methods: [POST], path: "/test/{ending}"}
     action: allow
+{{- /* Reading a body that is not JSON would be an error, which denies the call. */}}
+{{define "hasValue"}}'path.matches("test_{{.}}$") || headers["content-type"].startsWith("application/json") && type(body) == map &&
+      body.exists(k, type(body[k]) == string && body[k].matches("test_{{.}}$"))'{{end -}}

@@ -94,3 +94,24 @@ func TestDevPrintsOneScreenAndSavesTheRest(t *testing.T) {
 		require.Contains(t, string(saved), want)
 	}
 }
+
+func TestEditedPolicyOfAnEarlierVersionGetsTheNewKeys(t *testing.T) {
+	t.Parallel()
+	secrets, err := loadSecrets(filepath.Join(t.TempDir(), "keys.json"), false)
+	require.NoError(t, err)
+	p := &demo{dir: t.TempDir(), addresses: addresses{
+		Listen: "127.0.0.1:1", API: "http://127.0.0.1:1", Slack: "http://127.0.0.1:2", Upstream: "http://127.0.0.1:3", Callback: "http://127.0.0.1:4",
+	}}
+	require.NoError(t, p.writePolicy())
+	current, err := os.ReadFile(p.configPath())
+	require.NoError(t, err)
+	earlier := strings.NewReplacer(", key_sha256: env:DEMO_APPROVER_KEY_SHA256", "", ", key_sha256: env:DEMO_OPERATOR_KEY_SHA256", "").Replace(string(current))
+	require.NoError(t, replaceFile(p.configPath(), []byte(earlier+"# an edit\n")))
+
+	require.NoError(t, p.writePolicy())
+	kept, err := os.ReadFile(p.configPath())
+	require.NoError(t, err)
+	require.Equal(t, string(current)+"# an edit\n", string(kept))
+	_, err = policy.Load(p.configPath(), secrets.getenv)
+	require.NoError(t, err)
+}

@@ -30,6 +30,7 @@ func (p *demo) announce(w io.Writer, databaseURL string, asJSON bool) {
 			"api": a.API, "console": a.Console + "/console/", "slack": a.Slack, "upstream": a.Upstream, "callback": a.Callback,
 			"caller": "demo-bot", "api_key": p.secrets.APIKey, "callback_secret": p.secrets.CallbackSecret,
 			"person": "dev", "person_key": p.secrets.PersonKey,
+			"approver": "bo", "approver_key": p.secrets.ApproverKey, "operator": "chen", "operator_key": p.secrets.OperatorKey,
 			"config": p.configPath(), "data_dir": p.dir, "database_url": databaseURL, "log_key": p.logKey,
 		})
 		return
@@ -76,18 +77,20 @@ Edits to the demo policy apply within seconds, and are kept for the next start.
 URL=%[1]s # the API; its contract is $URL/openapi.yaml
 KEY=%[2]s # the caller demo-bot, owned by ana
 PKEY=%[3]s # lets dev decide over the API
+APPROVER_KEY=%[8]s # lets bo decide
+OPERATOR_KEY=%[9]s # lets chen decide, resolve and halt
 HOOK=%[4]s/hook # the demo receiver; %[4]s/received lists the callbacks that it got
 
 # the calls that the demo upstream got: %[5]s/calls
 # the database: %[6]s
 # the audit log's key, for countersign audit verify: %[7]s
-`, a.API, p.secrets.APIKey, p.secrets.PersonKey, a.Callback, a.Upstream, databaseURL, p.logKey)
+`, a.API, p.secrets.APIKey, p.secrets.PersonKey, a.Callback, a.Upstream, databaseURL, p.logKey, p.secrets.ApproverKey, p.secrets.OperatorKey)
 	for _, e := range []struct{ title, method, path, why string }{
 		{"(a) allowed outright", "GET", "/customers/42", "look at a customer"},
 		{"(b) one approver: bo or chen; eva may break the glass", "POST", "/refunds", "customer was charged twice"},
 		{"(c) two stages: dev, then bo and chen; after 30 s eva may stand in for dev", "DELETE", "/customers/42", "asked for erasure, case 991"},
 		{"(d) denied by rule", "DELETE", "/accounts/7", "clean-up"},
-		{"(e) also sent by direct message, approved by typing the fingerprint: chen or dev", "POST", "/transfers", "invoice 12 is due"},
+		{"(e) also sent by direct message, approved by typing the fingerprint: bo, chen or dev", "POST", "/transfers", "invoice 12 is due"},
 		{"(f) approved in the console with a passkey, which chen must confirm first: bo or dev", "POST", "/payouts", "salaries of March"},
 		{"(g) run it three times: two calls are within the budget, and the third asks bo or chen", "POST", "/credits", "goodwill for a late delivery"},
 		{"(h) bo and chen choose Approve similar calls in the card's menu; run it again, and it is sent at once", "POST", "/coupons", "sorry for the outage"},
@@ -105,7 +108,7 @@ COUNTERSIGN_URL=%s COUNTERSIGN_KEY=%s %q run refunds --justification 'the outage
 	_, _ = fmt.Fprintf(w, `
 # (l) without a terminal: in Slack, switch to sam and type /approvals new refund
 
-# (m) for tests: POST /test/ENDING ends as succeeded, denied, expired, failed, failed-in-doubt or outcome-unknown
+# (m) for tests: a value such as ch_test_failed in the body chooses the ending; see countersign help dev
 
 # then get a ticket by its id
 curl -s %[1]s/v1/tickets/<id> -H 'Authorization: Bearer %[2]s'

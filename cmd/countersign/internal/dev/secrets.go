@@ -1,6 +1,7 @@
 package dev
 
 import (
+	"cmp"
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
@@ -16,7 +17,9 @@ import (
 // secrets are the demo's keys. They are generated at the first start and saved in the data directory.
 type secrets struct {
 	APIKey         string `json:"api_key"`
-	PersonKey      string `json:"person_key"` // of the person named dev
+	PersonKey      string `json:"person_key"`   // of the person named dev
+	ApproverKey    string `json:"approver_key"` // of bo
+	OperatorKey    string `json:"operator_key"` // of chen
 	CallbackSecret string `json:"callback_secret"`
 	BotToken       string `json:"slack_bot_token"`
 	SigningSecret  string `json:"slack_signing_secret"`
@@ -29,8 +32,8 @@ type secrets struct {
 func loadSecrets(path string, fresh bool) (secrets, error) {
 	if !fresh {
 		s, err := readSecrets(path)
-		if err == nil && s.PersonKey == "" { // written by a version without personal keys
-			return s, s.addPersonKey(path)
+		if err == nil && s.OperatorKey == "" { // an earlier version wrote the file
+			return s, s.addPersonalKeys(path)
 		}
 		if err == nil || !errors.Is(err, os.ErrNotExist) {
 			return s, err
@@ -39,13 +42,15 @@ func loadSecrets(path string, fresh bool) (secrets, error) {
 	return generateSecrets(path)
 }
 
-// addPersonKey generates and saves the personal key.
-func (s *secrets) addPersonKey(path string) error {
-	key, _, err := policy.NewPersonKey()
-	if err != nil {
-		return fmt.Errorf("generate a personal key: %w", err)
+// addPersonalKeys generates and saves the personal keys that are missing.
+func (s *secrets) addPersonalKeys(path string) error {
+	for _, key := range []*string{&s.PersonKey, &s.ApproverKey, &s.OperatorKey} {
+		generated, _, err := policy.NewPersonKey()
+		if err != nil {
+			return fmt.Errorf("generate a personal key: %w", err)
+		}
+		*key = cmp.Or(*key, generated)
 	}
-	s.PersonKey = key
 	return writeSecrets(path, *s)
 }
 
@@ -74,7 +79,7 @@ func generateSecrets(path string) (secrets, error) {
 		BotToken: "xoxb-dev-" + hex.EncodeToString(random(12)), SigningSecret: hex.EncodeToString(random(16)),
 		UpstreamToken: hex.EncodeToString(random(16)),
 	}
-	return s, s.addPersonKey(path)
+	return s, s.addPersonalKeys(path)
 }
 
 func writeSecrets(path string, s secrets) error {
@@ -103,6 +108,7 @@ func (s secrets) getenv(name string) string {
 	return map[string]string{
 		"SLACK_BOT_TOKEN": s.BotToken, "SLACK_SIGNING_SECRET": s.SigningSecret,
 		"DEMO_KEY_SHA256": hash(s.APIKey), "DEMO_PERSON_KEY_SHA256": hash(s.PersonKey), "DEMO_CALLBACK_SECRET": s.CallbackSecret,
+		"DEMO_APPROVER_KEY_SHA256": hash(s.ApproverKey), "DEMO_OPERATOR_KEY_SHA256": hash(s.OperatorKey),
 		"BILLING_TOKEN": "Bearer " + s.UpstreamToken,
 	}[name]
 }

@@ -55,7 +55,7 @@ cases:
 
   - name: a transfer takes the fingerprint typed
     call: {caller: demo-bot, upstream: billing, method: POST, path: /transfers}
-    expect: {rule: transfer, confirm: code, can_approve: [chen, dev]}
+    expect: {rule: transfer, confirm: code, can_approve: [bo, chen, dev]}
 
   - name: a payout takes the signature of a passkey
     call: {caller: demo-bot, upstream: billing, method: POST, path: /payouts}
@@ -106,6 +106,22 @@ cases:
   - name: a test's call is sent
     call: {caller: demo-bot, upstream: billing, method: POST, path: /test/failed}
     expect: {rule: test-sent, action: allow}
+
+  - name: a value denies a call
+    call: {caller: demo-bot, upstream: billing, method: POST, path: /refunds, body: {charge: ch_test_denied, amount: 1}}
+    expect: {rule: test-value-denied, action: deny}
+
+  - name: an ID in the path lets a call expire
+    call: {caller: demo-bot, upstream: billing, method: DELETE, path: /customers/cus_test_expired}
+    expect: {rule: test-value-expired}
+
+  - name: a value sends a call to any path
+    call: {caller: demo-bot, upstream: billing, method: POST, path: /orders, body: {lines: [1], note: test_failed}}
+    expect: {rule: test-value-sent, action: allow}
+
+  - name: a body that is not JSON chooses no ending
+    call: {caller: demo-bot, upstream: billing, method: POST, path: /refunds, headers: {content-type: text/plain}, body: test_denied}
+    expect: {rule: refund}
 
   - name: what no rule knows is denied
     call: {caller: demo-bot, upstream: billing, method: PUT, path: /customers/42}
