@@ -13,7 +13,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"golang.org/x/sys/unix"
+
+	"countersign/internal/testtools/pty"
 )
 
 // TestMain lets the test binary be the parent, and a command that prints the signals that it gets.
@@ -111,23 +112,9 @@ func TestEachSignalArrivesOnceWithoutATerminal(t *testing.T) {
 	requireNoMoreSignals(t, parent, next)
 }
 
-func openTerminal(t *testing.T) (keyboard, terminal *os.File) {
-	t.Helper()
-	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = keyboard.Close() })
-	require.NoError(t, unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
-	number, err := unix.IoctlGetUint32(int(keyboard.Fd()), unix.TIOCGPTN)
-	require.NoError(t, err)
-	terminal, err = os.OpenFile("/dev/pts/"+strconv.Itoa(int(number)), os.O_RDWR|unix.O_NOCTTY, 0)
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = terminal.Close() })
-	return keyboard, terminal
-}
-
 func TestCtrlCArrivesOnceOnATerminal(t *testing.T) {
 	t.Parallel()
-	keyboard, terminal := openTerminal(t)
+	keyboard, terminal := pty.Open(t)
 	parent, next := startParent(t, terminal)
 	_, err := keyboard.WriteString("\x03")
 	require.NoError(t, err)
@@ -159,7 +146,7 @@ func TestTheCommandsChildrenEndWithIt(t *testing.T) {
 					t.Parallel()
 					var terminal *os.File
 					if onTerminal {
-						_, terminal = openTerminal(t)
+						_, terminal = pty.Open(t)
 					}
 					// The parent leads its session, so its death also hangs up the terminal.
 					parent, next := startParent(t, terminal, "trap '' HUP; "+script)
@@ -192,7 +179,7 @@ func TestTheParentDiesOfCtrlCIfItsCommandDoes(t *testing.T) {
 	if signal.Ignored(syscall.SIGINT) {
 		t.Skip("the tests run in the background, so their children ignore SIGINT")
 	}
-	keyboard, terminal := openTerminal(t)
+	keyboard, terminal := pty.Open(t)
 	parent, _ := startParent(t, terminal, `echo ready; read -r line`)
 	_, err := keyboard.WriteString("\x03")
 	require.NoError(t, err)
