@@ -65,10 +65,10 @@ func TestGuideAddsUpLastMonthsRefunds(t *testing.T) {
 
 	guide, err := os.ReadFile("../docs/audit.md")
 	require.NoError(t, err)
-	_, query, _ := strings.Cut(string(guide), "```sql\nSELECT audit.person(approver)")
-	query, _, _ = strings.Cut("SELECT audit.person(approver)"+query, ";")
+	_, query, _ := strings.Cut(string(guide), "```sql\nSELECT report->>'currency'")
+	query, _, _ = strings.Cut("SELECT report->>'currency'"+query, ";")
 	got := queryTexts(t, asRole(t, f.url, "countersign_auditor"), `SELECT q::text FROM (`+query+`) q`)
-	require.Equal(t, []string{"(ana,eur,f,9007199254740993.3,2)", "(bo,eur,f,300,0)", "(bo,eur,t,20,0)"}, got)
+	require.Equal(t, []string{"(eur,f,9007199254741293.3,2)", "(eur,t,20,0)"}, got)
 }
 
 func TestCallsViewHasTheFactsOfEachTicket(t *testing.T) {
