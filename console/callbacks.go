@@ -9,6 +9,7 @@ import (
 	"countersign/db"
 	"countersign/internal/actions"
 	"countersign/internal/text/shorten"
+	"countersign/internal/unreleased"
 )
 
 const (
@@ -114,7 +115,7 @@ func (v *visit) deliveryRows(deliveries []db.Delivery) ([]deliveryRow, error) {
 
 // failedCallbacks lists the callbacks that will be tried again, and those that were given up.
 func (v *visit) failedCallbacks() (retried, givenUp []deliveryRow, err error) {
-	pending, err := v.c.Store.RetriedDeliveries(v.ctx(), maxListed)
+	pending, err := unreleased.Of(v.c.Store).RetriedDeliveries(v.ctx(), maxListed)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -12,6 +12,7 @@ import (
 	"countersign/internal/call/describe"
 	"countersign/internal/inbox"
 	"countersign/internal/mcp/toolcall"
+	"countersign/internal/unreleased"
 )
 
 // maxListed bounds each list, and maxOlder bounds the lists of past tickets after "Show older".
@@ -146,7 +147,7 @@ func concurrently(reads ...func() error) error {
 // lists returns the visitor's inbox.
 func (v *visit) lists() inbox.Inbox {
 	dir := v.dir()
-	return inbox.Inbox{Store: v.c.Store, Directory: dir, Person: dir.People[v.name]}
+	return inbox.Inbox{Store: unreleased.Of(v.c.Store), Directory: dir, Person: dir.People[v.name]}
 }
 
 func (v *visit) storedNames() []string { return v.config.Directory().StoredNames(v.name) }

@@ -13,6 +13,7 @@ import (
 	"countersign/db"
 	"countersign/internal/deadline"
 	"countersign/internal/incident"
+	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -104,7 +105,7 @@ func (v *visit) operations() error {
 
 // callsInDoubt lists the calls that wait for an operator's resolution. Of those that follow the first, it has only the IDs.
 func (v *visit) callsInDoubt() (first []item, more []string, err error) {
-	ids, err := v.c.Store.CallsInDoubt(v.ctx())
+	ids, err := unreleased.Of(v.c.Store).CallsInDoubt(v.ctx())
 	if err != nil || len(ids) == 0 {
 		return nil, nil, err
 	}
@@ -121,7 +122,7 @@ func (v *visit) openIncidents() int {
 	}
 	ctx, cancel := context.WithTimeout(v.ctx(), deadline.Of(time.Second))
 	defer cancel()
-	n, _ := v.c.Store.OpenIncidents(ctx)
+	n, _ := unreleased.Of(v.c.Store).OpenIncidents(ctx)
 	return n
 }
 

@@ -14,6 +14,7 @@ import (
 	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
 	"countersign/internal/text/extid"
+	"countersign/internal/unreleased"
 )
 
 // resultPage shows the upstream's response.
@@ -46,7 +47,7 @@ func (v *visit) resultAccess(t approvals.Ticket) (headers bool, refusal error) {
 		return false, errSecretResult
 	case privileged:
 		return true, nil
-	case v.config.FormDisclosure(v.name, t).Download:
+	case unreleased.Of(v.config).FormDisclosure(v.name, t).Download:
 		return false, nil
 	case !v.session.FromSlack():
 		return false, errNoResult

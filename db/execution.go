@@ -33,8 +33,6 @@ type (
 	Verdict = execution.CallHealth
 	// Rejection is [execution.Rejection].
 	Rejection = execution.Rejection
-	// Evidence is [execution.Evidence].
-	Evidence = execution.Evidence
 	// Line is [execution.Line].
 	Line = execution.Line
 	// Process is [execution.Process].

@@ -91,6 +91,7 @@ type Store struct {
 	*keyStore
 	*reportStore
 	*incidentStore
+	unreleasedMethods
 
 	pool    *pgxpool.Pool
 	shared  *pgxpool.Pool
@@ -101,7 +102,7 @@ type Store struct {
 }
 
 // These aliases give the embedded fields of Store distinct, unexported names. Every exported method
-// of these types is public API, so helpers that only other stores need are functions.
+// of these types is public API, so all that no outside program needs are functions.
 type (
 	ticketStore    = tickets.Store
 	executionStore = execution.Store

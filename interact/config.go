@@ -18,6 +18,7 @@ import (
 	"countersign/internal/deadline"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/webapi"
+	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -115,5 +116,5 @@ func New(c Config) (*Desk, error) {
 	c.Budget = cmp.Or(c.Budget, deadline.Of(ackBudget))
 	c.PublicURL = strings.TrimSuffix(c.PublicURL, "/")
 	links, _ := lru.New[webapi.Ref, string](maxPermalinks) // fails only for a size below 1
-	return &Desk{c: c, store: c.Store, asking: ask.New(c.Store, c.Now), links: links, forgeryLog: rate.NewLimiter(rate.Every(forgeryEvery), forgeryBurst)}, nil
+	return &Desk{c: c, store: unreleased.Of(c.Store), asking: ask.New(c.Store, c.Now), links: links, forgeryLog: rate.NewLimiter(rate.Every(forgeryEvery), forgeryBurst)}, nil
 }

@@ -16,6 +16,7 @@ import (
 	"countersign/internal/postgres/durable"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
+	"countersign/internal/unreleased"
 	"countersign/jobs/crashpoint"
 )
 
@@ -144,7 +145,7 @@ func NewSender(c SenderConfig) (*Sender, error) {
 	c.Look = cmp.Or(c.Look, 15*time.Minute)
 	c.InFlight = cmp.Or(c.InFlight, 8)
 	return &Sender{
-		c: c, store: c.Store, log: c.Logger,
+		c: c, store: unreleased.Of(c.Store), log: c.Logger,
 		limiter: newLimiter(c.Limits), breaker: newBreaker(c.Pause, c.LongestPause), conversations: newConversations(c),
 		woken: make(chan struct{}, 1), freed: make(chan struct{}, 1), slots: make(chan struct{}, c.InFlight), busy: map[string]bool{},
 	}, nil

@@ -10,6 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/form"
+	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -25,7 +26,7 @@ func formTicket(t *testing.T, config *policy.Config, entered map[string]string) 
 	plan := config.Plan(caller, "ana", call, formTime)
 	plan.RequesterProof = approvals.OwnRequest("ana", f.Name)
 	summary := config.Summarize(plan, approvals.Submission{Caller: f.Caller, OnBehalfOf: "ana", RequesterProof: plan.RequesterProof, Call: call}, formTime)
-	form.Keep(&call, config.FormRecord(f, plan, call))
+	form.Keep(&call, unreleased.Of(config).FormRecord(f, plan, call))
 	return approvals.Ticket{
 		Caller: f.Caller, OnBehalfOf: "ana", Call: call, Plan: plan, Summary: summary, CreatedAt: formTime,
 		State: approvals.Succeeded, Result: &approvals.ResultSummary{Status: 200},
@@ -54,7 +55,7 @@ func TestResultTextReadsTheResponse(t *testing.T) {
 		config := loadText(t, formWithResult(`{success: "`+text+`"}`))
 		require.Empty(t, config.Warnings())
 		response := approvals.Result{ResultSummary: approvals.ResultSummary{Status: 200}, Headers: []approvals.Header{{Name: "Etag", Value: "v1"}}, Body: []byte(body)}
-		got, ok := config.FormDisclosure("ana", formTicket(t, config, smallRefund())).Text(response)
+		got, ok := unreleased.Of(config).FormDisclosure("ana", formTicket(t, config, smallRefund())).Text(response)
 		require.Equal(t, want, got)
 		require.Equal(t, want != "", ok)
 	}
@@ -81,7 +82,7 @@ func TestResultAppliesOnlyWhileNothingForbidsIt(t *testing.T) {
 		"a sensitive rule more": {formWithResult(both), added, "ana", false, false},
 		"a preset hides it":     {secret, secret, "ana", false, false},
 	} {
-		shown := loadText(t, c.now).FormDisclosure(c.person, formTicket(t, loadText(t, c.then), smallRefund()))
+		shown := unreleased.Of(loadText(t, c.now)).FormDisclosure(c.person, formTicket(t, loadText(t, c.then), smallRefund()))
 		require.Equal(t, []bool{c.text, c.download}, []bool{shown.Text != nil, shown.Download}, name)
 	}
 }
@@ -183,7 +184,7 @@ func TestAdviceOnForms(t *testing.T) {
 		{"", first("{name: all, match: {methods: [POST]}, action: allow}\n  - {name: more, continue: true, match: {path: /refunds}, stages: *approval}")},
 		{"", inPath},
 	} {
-		advice := loadText(t, formsWith(c.pairs...)).Advice()
+		advice := unreleased.Of(loadText(t, formsWith(c.pairs...))).Advice()
 		if c.want == "" {
 			require.Empty(t, advice, c.pairs)
 			continue

@@ -11,7 +11,7 @@ import (
 
 // Unsatisfiable names the rules and runs that have too few active approvers for any caller, such as "rule refund". It takes
 // the requester's manager for granted, and leaves out a rule that asks a group whose members are not known yet.
-func (c *Config) Unsatisfiable(now time.Time) (names []string) {
+func (c wholeConfig) Unsatisfiable(now time.Time) (names []string) {
 	const manager = "the requester's manager"
 	dir := c.Directory().At(now)
 	dir.People, dir.Groups = maps.Clone(dir.People), maps.Clone(dir.Groups)

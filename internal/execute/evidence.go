@@ -16,9 +16,15 @@ func (x *execution) ownRejection(got upstream.Result) bool {
 	return got.Status == http.StatusUnauthorized && first >= 0 && x.e.Sender.Accepts(&x.call, x.earlier[first].EndedAt)
 }
 
+// attemptEvidence is what circuit breakers and incidents learn from an attempt.
+type attemptEvidence struct {
+	incident.Evidence
+	health db.CallHealth
+}
+
 // evidence returns what the attempt has shown besides its outcome.
-func (x *execution) evidence(o approvals.Outcome) db.Evidence {
-	e := db.Evidence{Health: x.got.Health}
+func (x *execution) evidence(o approvals.Outcome) attemptEvidence {
+	e := attemptEvidence{health: x.got.Health}
 	if o.Kind == approvals.Unknown && x.ticket.Plan.Action == approvals.ActionAllow {
 		e.AllowedRead = x.config.Reads(x.ticket.Call) || x.call.ReadOnlyTool()
 	}

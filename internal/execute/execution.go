@@ -11,6 +11,7 @@ import (
 	"countersign/db"
 	"countersign/internal/account"
 	"countersign/internal/concurrency/sleep"
+	"countersign/internal/unreleased"
 	"countersign/internal/upstream"
 	"countersign/jobs/crashpoint"
 	"countersign/policy"
@@ -174,7 +175,7 @@ func (x *execution) send(ctx context.Context) {
 // record records the attempt, and waits until the client has the response.
 func (x *execution) record(ctx context.Context) {
 	if x.err != nil {
-		x.finish(ctx, x.refusedOutcome(ctx), db.Evidence{Health: db.Nothing})
+		x.finish(ctx, x.refusedOutcome(ctx), attemptEvidence{health: db.Nothing})
 		x.err = nil
 		return
 	}
@@ -216,7 +217,7 @@ func (x *execution) release(ctx context.Context) {
 	} else if refusal == "" && !errors.Is(x.err, errNoRequest) {
 		sleep.For(ctx, time.Second<<min(x.epoch-1, 5)) // a lasting error must not flood the audit trail
 	}
-	err := x.endCall(ctx, db.Evidence{Health: db.Nothing}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	err := x.endCall(ctx, attemptEvidence{health: db.Nothing}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		if refusal != "" {
 			return approvals.Transition{}, nil
 		}
@@ -233,7 +234,7 @@ func (x *execution) release(ctx context.Context) {
 
 // finish records the outcome, and retries until it succeeds or the process ends. An unrecorded response would leave the
 // ticket's outcome unknown.
-func (x *execution) finish(ctx context.Context, outcome approvals.Outcome, evidence db.Evidence) {
+func (x *execution) finish(ctx context.Context, outcome approvals.Outcome, evidence attemptEvidence) {
 	x.pauseAfter(outcome)
 	for {
 		var resolvedAs approvals.State
@@ -260,9 +261,9 @@ func (x *execution) finish(ctx context.Context, outcome approvals.Outcome, evide
 }
 
 // endCall changes the ticket and frees its slots, even if ctx has ended.
-func (x *execution) endCall(ctx context.Context, evidence db.Evidence, decide db.Decide) error {
+func (x *execution) endCall(ctx context.Context, evidence attemptEvidence, decide db.Decide) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
 	defer cancel()
-	_, err := x.e.Store.EndAttempt(ctx, x.id, x.lanes, evidence, decide)
+	_, err := unreleased.Of(x.e.Store).EndAttempt(ctx, x.id, x.lanes, evidence.health, evidence.Evidence, decide)
 	return err
 }

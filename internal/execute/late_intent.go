@@ -13,6 +13,7 @@ import (
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/deadline"
 	"countersign/internal/postgres/notready"
+	"countersign/internal/unreleased"
 )
 
 // A call leaves right after its checks. If anything comes between them, such as an outage of the database, the send intent
@@ -99,7 +100,7 @@ func (x *execution) lastCheck(ctx context.Context) error {
 func (x *execution) recheck(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
 	defer cancel()
-	t, err := x.e.Store.RecheckIntent(ctx, x.id, func(t approvals.Ticket, verify func() error, now time.Time) (approvals.Transition, error) {
+	t, err := unreleased.Of(x.e.Store).RecheckIntent(ctx, x.id, func(t approvals.Ticket, verify func() error, now time.Time) (approvals.Transition, error) {
 		d, err := x.decide(ctx, decision{}, t, verify, now)
 		return d.transition, err
 	})

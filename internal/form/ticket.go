@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/facts"
 	"countersign/internal/text/plural"
 	"countersign/internal/text/shorten"
 )
@@ -118,8 +119,12 @@ func Changeable(t approvals.Ticket) bool {
 	return t.Plan.Form() != "" && (t.State.Open() || t.State == approvals.Approved)
 }
 
-// Repeatable reports whether a form's ticket has its values, and has ended in a way that proves that its call had no effect.
+// Repeatable reports whether a form's ticket has its values, and if its ending or a finding proves that its call had no effect.
 func Repeatable(t approvals.Ticket) bool {
 	unsuccessful := t.State == approvals.Denied || t.State == approvals.Expired || t.State == approvals.Failed
-	return t.Plan.Form() != "" && unsuccessful && !t.InDoubt(time.Time{}) && t.ShreddedAt.IsZero()
+	noEffect := !t.InDoubt(time.Time{})
+	if f := facts.Finding(t); f != nil {
+		noEffect = !f.TookEffect()
+	}
+	return t.Plan.Form() != "" && unsuccessful && noEffect && t.ShreddedAt.IsZero()
 }

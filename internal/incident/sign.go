@@ -32,6 +32,14 @@ func (c Cause) class() Cause {
 	return c
 }
 
+// Evidence is what an attempt has shown besides its outcome.
+type Evidence struct {
+	// Sign is set for an approved call that has shown something about its upstream.
+	Sign *Sign
+	// AllowedRead means that a rule allowed the call, and that it is known to change nothing.
+	AllowedRead bool
+}
+
 // Sign is what one attempt has shown about its upstream. Without Success and Cause, it is an ordinary response such as a 404.
 type Sign struct {
 	Upstream string `json:"-"`

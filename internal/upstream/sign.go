@@ -9,6 +9,7 @@ import (
 	"countersign/egress"
 	"countersign/internal/call/preset"
 	"countersign/internal/incident"
+	"countersign/internal/unreleased"
 )
 
 // signOf returns what an attempt has shown about its upstream, or nil if it has shown nothing.
@@ -69,7 +70,7 @@ func rejectsCredential(ctx context.Context, c *Call, got Result) bool {
 // noteSign remembers a sign. An approved call commits its own with its ticket, unless it got no further than a listing of tools.
 func (s *Sender) noteSign(c *Call, sign *incident.Sign) {
 	if sign != nil && (!c.Approved || sign.Conclusive && sign.Unsent) {
-		s.cfg.Store.NoteSign(*sign)
+		unreleased.Of(s.cfg.Store).NoteSign(*sign)
 	} else if sign != nil && sign.Cause == "" { // only the ticket knows whether it is a success
 		s.cfg.Store.NoteResponse(sign.Upstream, sign.Began)
 	}

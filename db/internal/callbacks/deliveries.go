@@ -142,7 +142,7 @@ func (s *Store) Deliveries(ctx context.Context, f DeliveryFilter) ([]Delivery, e
 }
 
 // RetriedDeliveries lists the newest deliveries that are pending after an attempt, without their payloads.
-func (s *Store) RetriedDeliveries(ctx context.Context, limit int) ([]Delivery, error) {
+func RetriedDeliveries(ctx context.Context, s *Store, limit int) ([]Delivery, error) {
 	rows, err := s.pool.Query(ctx, `SELECT `+deliveryColumns+fromDeliveries+`
 		WHERE d.state = 'pending' AND d.attempts > 0 ORDER BY d.created_at DESC, d.message_id DESC LIMIT $1`, limit)
 	if err != nil {

@@ -52,7 +52,7 @@ func (s *Store) Claim(ctx context.Context, id string, lanes func(approvals.Ticke
 //
 // It returns the stored ticket, also with a refusal. A ticket that was approved before a restore gets ErrLogHeld, even
 // after the restore stop has ended.
-func (s *Store) RecheckIntent(ctx context.Context, id string, claim DecideClaim) (approvals.Ticket, error) {
+func RecheckIntent(ctx context.Context, s *Store, id string, claim DecideClaim) (approvals.Ticket, error) {
 	c := s.provenChange(tickets.Ref{ID: id}, func(t approvals.Ticket, unproven func() error, stops *stopState, now time.Time) (approvals.Transition, error) {
 		t = beforeIntent(t)
 		if _, err := stops.endIfRestored(t, now); err != nil {
@@ -82,20 +82,11 @@ func beforeIntent(t approvals.Ticket) approvals.Ticket {
 // EndCall is Advance for the transition that ends a claimed call. It also records the call's health in the
 // lanes that have a circuit breaker, and pauses those that have PauseFor.
 func (s *Store) EndCall(ctx context.Context, id string, lanes []Lane, v CallHealth, decide tickets.Decide) (approvals.Ticket, error) {
-	return s.EndAttempt(ctx, id, lanes, Evidence{Health: v}, decide)
+	return EndAttempt(ctx, s, id, lanes, v, incident.Evidence{}, decide)
 }
 
-// Evidence is what an attempt has shown besides its outcome.
-type Evidence struct {
-	Health CallHealth
-	// Sign is set for an approved call that has shown something about its upstream.
-	Sign *incident.Sign
-	// AllowedRead means that a rule allowed the call, and that it is known to change nothing.
-	AllowedRead bool
-}
-
-// queue stores the evidence with the ticket as the attempt leaves it.
-func (e Evidence) queue(tx *tickets.Tx, t approvals.Ticket) {
+// queueEvidence stores the evidence with the ticket as the attempt leaves it.
+func queueEvidence(tx *tickets.Tx, e incident.Evidence, t approvals.Ticket) {
 	if t.AwaitsRetry() {
 		faults.QueueWait(tx.Queue, t.ID)
 	}
@@ -111,7 +102,7 @@ func (e Evidence) queue(tx *tickets.Tx, t approvals.Ticket) {
 }
 
 // EndAttempt is [Store.EndCall] with the evidence that incidents need.
-func (s *Store) EndAttempt(ctx context.Context, id string, lanes []Lane, e Evidence, decide tickets.Decide) (approvals.Ticket, error) {
+func EndAttempt(ctx context.Context, s *Store, id string, lanes []Lane, health CallHealth, e incident.Evidence, decide tickets.Decide) (approvals.Ticket, error) {
 	watched := withBreaker(lanes)
 	return tickets.Commit(ctx, s.tickets, &tickets.Change{Ref: tickets.Ref{ID: id}, Decide: decide, Exclusive: len(watched) > 0, Hook: tickets.Hook{
 		Write: func(ctx context.Context, tx *tickets.Tx, c *tickets.Change) error {
@@ -119,12 +110,12 @@ func (s *Store) EndAttempt(ctx context.Context, id string, lanes []Lane, e Evide
 				return nil //nolint:nilerr // the change reports its refusal
 			}
 			if !c.Transition.Empty() {
-				e.queue(tx, c.Transition.Ticket)
+				queueEvidence(tx, e, c.Transition.Ticket)
 			}
 			if err := pause(ctx, tx, lanes); err != nil || len(watched) == 0 {
 				return err
 			}
-			return recordHealth(ctx, tx, watched, e.Health)
+			return recordHealth(ctx, tx, watched, health)
 		},
 	}})
 }

@@ -12,8 +12,8 @@ import (
 )
 
 // NoteSign remembers what an attempt has shown about its upstream. It does not query the database. The sign of an approved
-// call goes to [Store.EndAttempt] instead.
-func (s *Store) NoteSign(sign incident.Sign) { s.signs.Note(sign) }
+// call goes to [EndAttempt] instead.
+func NoteSign(s *Store, sign incident.Sign) { s.signs.Note(sign) }
 
 // flushSigns applies the signs of this process, and those that tickets have committed.
 func (s *Store) flushSigns(ctx context.Context) error {
@@ -31,14 +31,14 @@ type Rejection struct {
 	At time.Time
 }
 
-// NoteResponse is [Store.NoteSign] for a response that is no failure, to a call that began at the given time.
+// NoteResponse is [NoteSign] for a response that is no failure, to a call that began at the given time.
 func (s *Store) NoteResponse(upstream string, at time.Time) {
-	s.NoteSign(incident.Sign{Upstream: upstream, Began: at, At: at})
+	NoteSign(s, incident.Sign{Upstream: upstream, Began: at, At: at})
 }
 
-// NoteRejection is [Store.NoteSign] for a 401. It writes the sign at once.
+// NoteRejection is [NoteSign] for a 401. It writes the sign at once.
 func (s *Store) NoteRejection(ctx context.Context, r Rejection) error {
-	s.NoteSign(incident.Sign{
+	NoteSign(s, incident.Sign{
 		Upstream: r.Upstream, Began: r.At, At: r.At, Path: incident.PathOf(http.MethodGet, r.Path),
 		Cause: incident.Rejected, Status: http.StatusUnauthorized, Conclusive: r.Conclusive,
 	})

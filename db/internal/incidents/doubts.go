@@ -36,6 +36,6 @@ func scanDoubts(row pgx.CollectableRow) (incident.Incident, error) {
 
 // CallsInDoubt lists the tickets that wait for an operator's resolution, newest first. Allowed reads come last, because they
 // raise no incident.
-func (s *Store) CallsInDoubt(ctx context.Context) ([]string, error) {
+func CallsInDoubt(ctx context.Context, s *Store) ([]string, error) {
 	return pg.QueryIDs(ctx, s.pool, `SELECT id FROM `+inDoubt+` ORDER BY harmless, finished_at DESC, id`)
 }

@@ -326,11 +326,11 @@ func (s *Store) ClaimPlace(ctx context.Context, p Place, lease time.Duration) (P
 // message was claimed again in the meantime, this update may have overwritten a newer one, so another update is
 // scheduled. It is idempotent.
 func (s *Store) PlaceShown(ctx context.Context, p Place, version int64, rendered string) error {
-	return s.PlaceUpdated(ctx, p, Shown{Version: version, Rendered: rendered, Facts: p.Card.Facts})
+	return PlaceUpdated(ctx, s, p, Shown{Version: version, Rendered: rendered, Facts: p.Card.Facts})
 }
 
 // PlaceUpdated is [Store.PlaceShown] with the facts of the new content. It ignores the location in at.
-func (s *Store) PlaceUpdated(ctx context.Context, p Place, at Shown) error {
+func PlaceUpdated(ctx context.Context, s *Store, p Place, at Shown) error {
 	hash, args := `, rendered = $6, facts = $7`, []any{p.Card.Handle, p.Channel, p.TS, p.Lease, at.Version, at.Rendered, at.Facts}
 	if p.Copy {
 		hash, args = ``, args[:5]

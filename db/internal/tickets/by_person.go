@@ -63,7 +63,7 @@ func (s *Store) OpenNaming(ctx context.Context, person string, limit int) ([]app
 // OpenFor lists the open tickets whose roster has one of names, or that ask one of some Slack user groups, given by their
 // ids. It adds those that predate rosters. The list begins behind the ticket after, which may be zero, and has the earliest
 // expiry first. It loads the same fields as [Store.OpenNaming].
-func (s *Store) OpenFor(ctx context.Context, names, userGroups []string, after approvals.Ticket, limit int) ([]approvals.Ticket, error) {
+func OpenFor(ctx context.Context, s *Store, names, userGroups []string, after approvals.Ticket, limit int) ([]approvals.Ticket, error) {
 	return s.queryOutlines(ctx, "list tickets that ask a person", fromOpenTickets+`
 		AND (t.expires_at, t.id) > ($3, $4)
 		AND (jsonb_path_query_array(coalesce(t.amended_plan, c.plan), '$.roster.*[*]') ?| $1
@@ -87,7 +87,7 @@ func (s *Store) OpenAskedUnder(ctx context.Context, names []string, limit int) (
 // RequestedBy lists the newest tickets that one of callers submitted, or that were submitted on behalf of one of names,
 // ignoring case. Each caller and each name is an index scan. It loads the same fields as [Store.OpenNaming].
 func (s *Store) RequestedBy(ctx context.Context, names, callers []string, limit int) ([]approvals.Ticket, error) {
-	return s.RequestsOf(ctx, names, callers, nil, "", limit)
+	return RequestsOf(ctx, s, names, callers, nil, "", limit)
 }
 
 // RequestedByOpenFirst is [Store.RequestedBy] for a short list. It begins with the tickets that have not ended.
@@ -97,7 +97,7 @@ func (s *Store) RequestedByOpenFirst(ctx context.Context, names, callers []strin
 
 // RequestsOf is a page of [Store.RequestedBy]: the tickets whose id is below before, unless that is "". If unfinished
 // lists states, it has only the tickets that have not ended and are in one of them.
-func (s *Store) RequestsOf(ctx context.Context, names, callers []string, unfinished []approvals.State, before string, limit int) ([]approvals.Ticket, error) {
+func RequestsOf(ctx context.Context, s *Store, names, callers []string, unfinished []approvals.State, before string, limit int) ([]approvals.Ticket, error) {
 	if unfinished != nil {
 		return s.requests(ctx, unfinishedRequests, "", names, callers, before, limit, unfinished)
 	}

@@ -19,6 +19,7 @@ import (
 	"countersign/internal/form"
 	"countersign/internal/gate"
 	"countersign/internal/text/duration"
+	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -126,7 +127,7 @@ func (s *Service) plan(ctx context.Context, config *policy.Config, by approvals.
 		ID: approvals.TicketID(id), Caller: f.Caller, OnBehalfOf: by.Name, RequesterProof: approvals.OwnRequest(by.Name, f.Name), Author: by,
 		Call: call, Justification: why, Supersedes: sheet.Replaces,
 	}, key, gate.ViaForm)
-	form.Keep(&r.Submission.Call, config.FormRecord(f, r.Plan, call))
+	form.Keep(&r.Submission.Call, unreleased.Of(config).FormRecord(f, r.Plan, call))
 	r.Candidates, r.Plan.Grants = nil, nil // neither a budget nor a standing approval covers it
 	if refusal := policy.FormRefusal(r.Plan); refusal != "" {
 		mistakes[""] = refusal

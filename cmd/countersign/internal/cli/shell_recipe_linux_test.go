@@ -32,8 +32,8 @@ func TestE2EShellsAccessEndsByItself(t *testing.T) {
 	_, err = config.WriteString("---\npeople: [{name: eve, slack: U02EVE}]\n" + strings.Replace(recipe, "max_duration: 1h", "max_duration: 30s", 1))
 	require.NoError(t, err)
 	require.NoError(t, config.Close())
-	require.NoError(t, os.WriteFile(filepath.Join(laptop, "eve.key"), []byte(keyOf("eve-laptop")), 0o600))
-	operator := map[string]string{"COUNTERSIGN_CONFIG": dir, "EVE_KEY_SHA256": hashOf("eve-laptop")}
+	require.NoError(t, os.WriteFile(filepath.Join(laptop, "eve.key"), []byte(keyOf("bot")), 0o600))
+	operator := map[string]string{"COUNTERSIGN_CONFIG": dir, "EVE_KEY_SHA256": hashOf("bot")}
 	launch(t, operator, "serve").logged(t, "serving")
 
 	keyboard, terminal := pty.Open(t)

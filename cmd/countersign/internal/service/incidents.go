@@ -11,6 +11,7 @@ import (
 	"countersign/approvals"
 	"countersign/internal/incident"
 	"countersign/internal/slack/webapi"
+	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -51,7 +52,7 @@ func (f *processFaults) signerLate(hold approvals.Hold, now time.Time) bool {
 
 func (f *processFaults) unsatisfiable(config *policy.Config, now time.Time) []string {
 	if config != f.checked || now.Sub(f.checkedAt) >= rulesInterval {
-		f.rules = config.Unsatisfiable(now)
+		f.rules = unreleased.Of(config).Unsatisfiable(now)
 		f.checked, f.checkedAt = config, now
 	}
 	return f.rules

@@ -1,0 +1,56 @@
+package db
+
+import (
+	"context"
+
+	"countersign/approvals"
+	"countersign/db/internal/callbacks"
+	"countersign/db/internal/execution"
+	"countersign/db/internal/incidents"
+	"countersign/db/internal/slackstate"
+	"countersign/db/internal/tickets"
+	"countersign/internal/incident"
+	"countersign/internal/unreleased"
+)
+
+type unreleasedMethods = unreleased.Methods[wholeStore]
+
+// wholeStore adds the methods that no outside program needs. [unreleased.Of] returns it, and the functions that it calls
+// have the comments.
+type wholeStore struct{ *Store }
+
+func (wholeStore) Wrap(s *Store) wholeStore { return wholeStore{s} }
+
+func (s wholeStore) OpenFor(ctx context.Context, names, userGroups []string, after approvals.Ticket, limit int) ([]approvals.Ticket, error) {
+	return tickets.OpenFor(ctx, s.ticketStore, names, userGroups, after, limit)
+}
+
+func (s wholeStore) RequestsOf(ctx context.Context, names, callers []string, unfinished []approvals.State, before string, limit int) ([]approvals.Ticket, error) {
+	return tickets.RequestsOf(ctx, s.ticketStore, names, callers, unfinished, before, limit)
+}
+
+func (s wholeStore) RecheckIntent(ctx context.Context, id string, claim DecideClaim) (approvals.Ticket, error) {
+	return execution.RecheckIntent(ctx, s.executionStore, id, claim)
+}
+
+func (s wholeStore) EndAttempt(ctx context.Context, id string, lanes []Lane, health CallHealth, e incident.Evidence, decide Decide) (approvals.Ticket, error) {
+	return execution.EndAttempt(ctx, s.executionStore, id, lanes, health, e, decide)
+}
+
+func (s wholeStore) NoteSign(sign incident.Sign) { execution.NoteSign(s.executionStore, sign) }
+
+func (s wholeStore) RetriedDeliveries(ctx context.Context, limit int) ([]Delivery, error) {
+	return callbacks.RetriedDeliveries(ctx, s.callbackStore, limit)
+}
+
+func (s wholeStore) PlaceUpdated(ctx context.Context, p Place, at Shown) error {
+	return slackstate.PlaceUpdated(ctx, s.slackStore, p, at)
+}
+
+func (s wholeStore) CallsInDoubt(ctx context.Context) ([]string, error) {
+	return incidents.CallsInDoubt(ctx, s.incidentStore)
+}
+
+func (s wholeStore) OpenIncidents(ctx context.Context) (int, error) {
+	return incidents.OpenIncidents(ctx, s.incidentStore)
+}

@@ -1,0 +1,17 @@
+// Package unreleased gives a released type methods that only this module can call, and that can therefore still change.
+//
+// The type embeds [Methods] under an unexported name. V is an unexported wrapper of the type, and has those methods:
+//
+//	unreleased.Of(store).OpenIncidents(ctx)
+package unreleased
+
+// Methods names the wrapper V of the type that embeds it. It has no size, and adds no exported name.
+type Methods[V any] struct{}
+
+func (Methods[V]) wrapper(V) {}
+
+// Of returns a released value inside its wrapper.
+func Of[R interface{ wrapper(V) }, V interface{ Wrap(R) V }](released R) V {
+	var empty V
+	return empty.Wrap(released)
+}

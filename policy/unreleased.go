@@ -1,0 +1,10 @@
+package policy
+
+import "countersign/internal/unreleased"
+
+type unreleasedMethods = unreleased.Methods[wholeConfig]
+
+// wholeConfig adds the methods that no outside program needs. [unreleased.Of] returns it.
+type wholeConfig struct{ *Config }
+
+func (wholeConfig) Wrap(c *Config) wholeConfig { return wholeConfig{c} }
