@@ -57,7 +57,7 @@ func PoolOf(tb testing.TB, url string) *pgxpool.Pool {
 	if pool := poolOf(tb, url); pool != nil {
 		return pool
 	}
-	pool, err := open(tb.Context(), url)
+	pool, err := db.Open(tb.Context(), db.PoolConfig{URL: url, MaxConns: maxConns})
 	require.NoError(tb, err, "connect to the test database")
 	tb.Cleanup(pool.Close)
 	return pool

@@ -4,9 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 	"time"
+
+	"github.com/jackc/pgx/v5"
 
 	"countersign/db"
 )
@@ -30,9 +31,9 @@ func (l *reusable) reset(fingerprint string) error {
 	if len(conns) == 0 {
 		return errors.New("it has no connection left")
 	}
-	pids, begin := make([]string, 0, len(conns)), l.pool.Config().AfterConnect
+	pids, begin := make([]uint32, 0, len(conns)), l.pool.Config().AfterConnect
 	for _, conn := range conns {
-		pids = append(pids, strconv.FormatUint(uint64(conn.Conn().PgConn().PID()), 10))
+		pids = append(pids, conn.Conn().PgConn().PID())
 		_, err := conn.Conn().PgConn().Exec(ctx, resetSession).ReadAll()
 		if err == nil {
 			err = begin(ctx, conn.Conn()) // restores the timeouts, which RESET ALL cleared
@@ -41,14 +42,14 @@ func (l *reusable) reset(fingerprint string) error {
 			return fmt.Errorf("reset a connection: %w", err)
 		}
 	}
-	results, err := conns[0].Conn().PgConn().Exec(ctx, strings.Replace(deleteRows, "OURS", strings.Join(pids, ","), 1)+fingerprintQuery+`; COMMIT`).ReadAll()
+	found, err := l.clean(ctx, pids)
 	if err != nil {
 		return err
 	}
-	if string(results[len(results)-2].Rows[0][0]) != fingerprint {
+	if found != fingerprint {
 		return errors.New("its schema was changed")
 	}
-	if int(l.pool.Stat().TotalConns()) != len(conns) { // deleteRows may have ended the others, and the pool would not know
+	if int(l.pool.Stat().TotalConns()) != len(conns) { // clean may have ended the others, and the pool would not know
 		return errors.New("a test that has ended still has a connection")
 	}
 	return nil
@@ -57,11 +58,30 @@ func (l *reusable) reset(fingerprint string) error {
 // resetSession clears what a test may have left in a session.
 const resetSession = `RESET SESSION AUTHORIZATION; SET ROLE ` + db.AppRole + `; RESET ALL; UNLISTEN *; SELECT pg_advisory_unlock_all()`
 
-// deleteRows ends other sessions and deletes every row that the migrations did not create. It disables the triggers
-// that would refuse this. TRUNCATE would cost more than a new database.
-const deleteRows = `BEGIN; SET LOCAL ROLE NONE; SET LOCAL enable_seqscan = on; SET LOCAL session_replication_role = replica;
-	SELECT count(pg_terminate_backend(pid, 10000)) FROM pg_stat_activity WHERE datname = current_database() AND pid NOT IN (OURS);
-	DO $$
+// clean ends all sessions but those of the pool, deletes the rows, and returns the schema's fingerprint. It has a connection
+// of its own, because disabling the triggers makes a connection forget its plans.
+func (l *reusable) clean(ctx context.Context, pids []uint32) (fingerprint string, err error) {
+	if l.cleaner == nil {
+		config, err := pgx.ParseConfig(l.url)
+		if err != nil {
+			return "", err
+		}
+		config.RuntimeParams["session_replication_role"] = "replica"
+		if l.cleaner, err = pgx.ConnectConfig(ctx, config); err != nil {
+			return "", err
+		}
+	}
+	var batch pgx.Batch
+	batch.Queue(`SELECT count(pg_terminate_backend(pid, 10000)) FROM pg_stat_activity
+		WHERE datname = current_database() AND pid <> ALL ($1) AND pid <> pg_backend_pid()`, pids)
+	batch.Queue(deleteRows)
+	batch.Queue(fingerprintQuery).QueryRow(func(row pgx.Row) error { return row.Scan(&fingerprint) })
+	err = l.cleaner.SendBatch(ctx, &batch).Close()
+	return fingerprint, err
+}
+
+// deleteRows deletes every row that the migrations did not create. TRUNCATE would cost more than a new database.
+const deleteRows = `DO $$
 	DECLARE
 		t regclass;
 		bytes bigint := 0;
@@ -75,7 +95,7 @@ const deleteRows = `BEGIN; SET LOCAL ROLE NONE; SET LOCAL enable_seqscan = on; S
 			RAISE 'it has become too large';
 		END IF;
 		PERFORM setval(seqrelid, seqstart, false) FROM pg_sequence;
-	END $$;`
+	END $$`
 
 // fingerprintQuery detects a changed schema by each catalog's row count and newest transaction. It has no final semicolon.
 var fingerprintQuery = func() string {

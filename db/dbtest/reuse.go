@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 
@@ -18,6 +19,7 @@ import (
 type reusable struct {
 	url       string
 	pool      *pgxpool.Pool // nil until a test asks for it
+	cleaner   *pgx.Conn     // nil until the first reset
 	poolInUse bool          // a test is using the pool
 	acquired  int64         // the pool's acquire count when the last test ended
 
@@ -106,6 +108,9 @@ func (l *reusable) close() {
 	if l.pool != nil {
 		l.pool.Close()
 	}
+	if l.cleaner != nil {
+		_ = l.cleaner.Close(context.Background()) // a test may have ended its session
+	}
 }
 
 func (l *reusable) drop(m *factory) error {
@@ -124,16 +129,13 @@ func poolOf(tb testing.TB, url string) *pgxpool.Pool {
 	}
 	if l.pool == nil {
 		var err error
-		l.pool, err = open(context.Background(), url) // it outlives the test
+		// The pool outlives the test. With generic plans, each connection plans a statement once.
+		l.pool, err = db.Open(context.Background(), db.PoolConfig{URL: url, MaxConns: maxConns, Generic: true})
 		require.NoError(tb, err, "connect to the test database")
 	}
 	l.poolInUse = true
 	tb.Cleanup(func() { l.releasePool(tb) })
 	return l.pool
-}
-
-func open(ctx context.Context, url string) (*pgxpool.Pool, error) {
-	return db.Open(ctx, db.PoolConfig{URL: url, MaxConns: maxConns})
 }
 
 // releasePool waits until all connections are released, as closing the pool would.
