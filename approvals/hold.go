@@ -26,7 +26,7 @@ func (h Hold) Why() string {
 	case HoldHalted:
 		return "an operator has halted all calls until they are resumed"
 	case HoldLog:
-		return "the audit log contradicts a published checkpoint, and an operator must investigate"
+		return "the database was restored or has lost data, and an operator must end the restore stop"
 	case HoldUnseen:
 		return "the database was restarted, and the audit log's signer has not checked it yet; if this lasts more than a minute, an " +
 			"operator must start the signer"

@@ -463,10 +463,13 @@ func (v View) notices(shown exhibit) string {
 
 // unsent says that nothing has been sent, or warns if a database restore makes that uncertain.
 func (v View) unsent() string {
-	if v.account().Restored {
-		return restoreWarning + " Check the upstream before you approve."
+	switch {
+	case !v.account().Restored:
+		return "Nothing has been sent."
+	case v.Reader != "" && v.Directory.Same(v.Reader, v.Ticket.OnBehalfOf):
+		return restoreWarning
 	}
-	return "Nothing has been sent."
+	return restoreWarning + " Check the upstream before you approve."
 }
 
 // warnOfGap is the warning for [describe.HasGap], or "".

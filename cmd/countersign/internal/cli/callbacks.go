@@ -13,7 +13,7 @@ import (
 )
 
 type callbacksCmd struct {
-	List       callbacksListCmd       `cmd:"" help:"List the callback endpoints."`
+	List       callbacksListCmd       `cmd:"" aliases:"ls" help:"List the callback endpoints."`
 	Show       callbacksShowCmd       `cmd:"" help:"Show one endpoint."`
 	Verify     callbacksVerifyCmd     `cmd:"" help:"Send the verification challenge to an endpoint."`
 	Enable     callbacksEnableCmd     `cmd:"" help:"Resume callbacks to an endpoint, and send the pending ones now."`

@@ -17,7 +17,7 @@ import (
 )
 
 type grantsCmd struct {
-	List   grantsListCmd   `cmd:"" default:"withargs" help:"List the standing approvals that have not ended."`
+	List   grantsListCmd   `cmd:"" aliases:"ls" default:"withargs" help:"List the standing approvals that have not ended."`
 	Revoke grantsRevokeCmd `cmd:"" help:"End a standing approval."`
 }
 

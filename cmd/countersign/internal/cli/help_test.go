@@ -70,6 +70,7 @@ func TestE2EAMistypedCommandLineIsOneLineAndExitCode2(t *testing.T) {
 		"frobnicate":             "frobnicate",
 		"serve --confg x":        "--confg",
 		"serve":                  "--config",
+		"tickets lst":            "no subcommand",
 		"dev extra":              "extra",
 		"dev --port many":        "--port",
 		"keys":                   "new",
@@ -126,6 +127,7 @@ func TestAMistypedCommandLineNamesTheHelpOfItsCommand(t *testing.T) {
 		"callbacks":                              "countersign callbacks",
 		"submit billing GET /x --weight 3":       "countersign submit",
 		"tickets a b":                            "countersign tickets",
+		"tickets view":                           "countersign tickets show",
 		"keys new --jsn":                         "countersign keys new",
 		"resolve tkt_1 perhaps --reason because": "countersign resolve",
 	} {

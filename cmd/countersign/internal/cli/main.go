@@ -126,7 +126,11 @@ func parsedCommand(err error) string {
 	if command.Hidden {
 		command = command.Parent
 	}
-	return command.FullPath()
+	path := ""
+	for ; command != nil; command = command.Parent { // FullPath would add the aliases
+		path = command.Name + " " + path
+	}
+	return strings.TrimSpace(path)
 }
 
 // newParser builds the parser. exit is called after help is printed.

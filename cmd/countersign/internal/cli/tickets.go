@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -34,7 +35,7 @@ type ticketsCmd struct {
 	Until    string   `help:"Only tickets submitted before: a time, a date (in UTC), or an age." placeholder:"TIME"`
 	Limit    int      `help:"Maximum number of rows (default 50)." placeholder:"N"`
 	Result   bool     `help:"Print only the ticket's upstream response body."`
-	CSV      bool     `help:"Print all matching tickets as the console's spreadsheet, with their approvers. Needs a person's key." name:"csv"`
+	CSV      bool     `help:"Print all matching tickets as a spreadsheet, with their approvers. Needs a person's key." name:"csv"`
 
 	List struct{} `cmd:"" aliases:"ls" help:"List tickets, newest first. This is the default."`
 	Show struct {
@@ -44,6 +45,9 @@ type ticketsCmd struct {
 		ID string `arg:"" optional:"" help:"The ticket."`
 	} `cmd:"" default:"withargs" hidden:""`
 }
+
+// isWord matches what cannot be a ticket's ID.
+var isWord = regexp.MustCompile(`^[a-z]+$`)
 
 // id returns the ticket to show, or "" for a list.
 func (c ticketsCmd) id() string { return cmp.Or(c.Show.ID, c.Bare.ID) }
@@ -65,6 +69,9 @@ func (ticketsCmd) Help() string {
 func (c ticketsCmd) Run(env environment) error {
 	if c.Limit < 0 || c.Limit > maxLimit {
 		return usageError{fmt.Errorf("--limit must be between 1 and %d", maxLimit)}
+	}
+	if word := c.Bare.ID; isWord.MatchString(word) {
+		return usageError{fmt.Errorf("tickets has no subcommand %q. It has list and show; commands such as cancel stand alone. See countersign --help", word)}
 	}
 	if c.Result && c.id() == "" {
 		return usageError{fmt.Errorf("--result needs a ticket id")}
@@ -182,9 +189,13 @@ func ticketRow(t client.Ticket, now time.Time) []string {
 	if t.Summary != nil {
 		call = cmp.Or(t.Summary.Title, call)
 	}
+	reason := t.Reason
+	if t.Finding != nil { // the ticket's own reason would advise a check
+		reason = t.Finding.Reason
+	}
 	return []string{
 		term.Line(t.ID), term.Line(string(t.State)) + truncatedMark(t), duration.OneUnit(now.Sub(t.CreatedAt)), term.Truncate(askedBy(t), 48), term.Truncate(call, 60), term.Truncate(t.Justification, 50),
-		sendWord(t), term.Truncate(listPeople(t.Requesters, t.Names), 40), term.Truncate(listPeople(t.Approvers, t.Names), 40), term.Truncate(t.Reason, 60),
+		sendWord(t), term.Truncate(listPeople(t.Requesters, t.Names), 40), term.Truncate(listPeople(t.Approvers, t.Names), 40), term.Truncate(reason, 60),
 	}
 }
 
