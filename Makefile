@@ -3,12 +3,15 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
 GOLANGCI := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+GOTESTSUM := gotest.tools/gotestsum@v1.13.0
 PKGS     ?= ./...
 PREFIX   ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 VERSION  ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 
 # go test with one Postgres for all packages. make lint runs vet.
 GO_TEST := go run ./db/dbtest/testcluster -- go test -vet=off
+# go test reports packages in the order of their names, and gotestsum as they end. -v and -json need go test's own output.
+GO_TEST_LIVE = $(if $(filter -v -json,$(ARGS)),$(GO_TEST),go run ./db/dbtest/testcluster -- go run $(GOTESTSUM) --format standard-quiet --hide-summary skipped -- -vet=off)
 # A test that is slow, or needs more than Go and Postgres, is named TestE2E….
 LONG := ^TestE2E
 # Go links every test binary again in each run, unless -o keeps it. Packages with tests therefore need different names.
@@ -33,7 +36,7 @@ dev: postgres ## Run the service with a database, a Slack emulator and a demo AP
 # GOGC trades memory for time. Go's test cache does not notice another server in TEST_DATABASE_URL, so that turns it off.
 test: postgres ## Run the tests; needs only Go and Postgres
 	@echo "Compiling the tests and starting Postgres. The first time, this takes several minutes."
-	@GOGC=400 RAPID_SEED=1 $(GO_TEST) $(KEEP_BINARIES) $(if $(TEST_DATABASE_URL),-count 1) \
+	@GOGC=400 RAPID_SEED=1 $(GO_TEST_LIVE) $(KEEP_BINARIES) $(if $(TEST_DATABASE_URL),-count 1) \
 		-p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) -parallel 4 -timeout 15m -skip '$(LONG)' $(ARGS) $(TESTED)
 
 test-long: postgres ## Run the slow tests, and those with a browser or Node.js

@@ -146,7 +146,7 @@ func TestEachPersonHasOneName(t *testing.T) {
 }
 
 // Releases before 0.5.0 recorded queries with some of their hidden values.
-func TestCallsViewShowsNoQueryThatTodaysRedactionWouldChange(t *testing.T) {
+func TestE2ECallsViewShowsNoQueryThatTodaysRedactionWouldChange(t *testing.T) {
 	t.Parallel()
 	conn := superuser(t, dbtest.Database(t))
 	random := rand.New(rand.NewPCG(1, 1)) //nolint:gosec // it must be repeatable

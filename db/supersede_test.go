@@ -155,7 +155,7 @@ func TestE2EOneOfConcurrentSupersedesWins(t *testing.T) {
 // and votes meet on few tickets, and asks Postgres whether any two waited for each other.
 func TestE2ESupersedesDoNotDeadlock(t *testing.T) {
 	t.Parallel()
-	url := dbtest.Database(t)
+	url := dbtest.Fresh(t) // a reused database has another session
 	pools := []*pgxpool.Pool{dbtest.PoolOf(t, url), dbtest.PoolOf(t, url)}
 	stores := []*db.Store{dbtest.Store(t, pools[0], &dbtest.Outbox{}), dbtest.Store(t, pools[1], &dbtest.Outbox{})}
 	for round := range 10 {

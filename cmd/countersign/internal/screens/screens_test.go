@@ -18,11 +18,6 @@ import (
 
 func TestMain(m *testing.M) { dbtest.Main(m) }
 
-func TestScreensAgreeWithTheRecord(t *testing.T) {
-	t.Parallel()
-	playHistories(t, len(endings))
-}
-
 func TestE2EScreensAgreeWithTheRecord(t *testing.T) {
 	t.Parallel()
 	playHistories(t, number(t, "ACCOUNTS", os.Getenv("ACCOUNTS"), "150"))

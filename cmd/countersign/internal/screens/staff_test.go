@@ -106,7 +106,7 @@ func (h *history) awaitMessage(person, text string) {
 	})
 }
 
-func TestStaffExampleOfTheGuide(t *testing.T) {
+func TestE2EStaffExampleOfTheGuide(t *testing.T) {
 	t.Parallel()
 	h := company(t)
 	sam := employee(0, 0)
