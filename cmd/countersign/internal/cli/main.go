@@ -109,11 +109,10 @@ func Run(ctx context.Context, version string, args []string, getenv func(string)
 	}
 	env := environment{ctx: ctx, version: version, getenv: extended, stdin: stdin, stdout: stdout, stderr: stderr, now: time.Now} //nolint:forbidigo // the one real clock
 	err = command.Run(env)
-	code = exitCode(err, stderr)
 	if advice := keys.adviceOn(err); advice != "" {
-		_, _ = fmt.Fprintln(stderr, termtext.Escape(advice))
+		err = fmt.Errorf("%w. %s", err, advice)
 	}
-	return code
+	return exitCode(err, stderr)
 }
 
 // parsedCommand returns as much of the command as was parsed before an error.

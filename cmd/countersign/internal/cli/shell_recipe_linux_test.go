@@ -29,7 +29,7 @@ func TestE2EShellsAccessEndsByItself(t *testing.T) {
 	recipe, _, _ = strings.Cut(recipe, "```")
 	config, err := os.OpenFile(filepath.Join(dir, "countersign.yaml"), os.O_APPEND|os.O_WRONLY, 0) //nolint:gosec // the test's own directory
 	require.NoError(t, err)
-	_, err = config.WriteString("---\npeople: [{name: eve, slack: U02EVE}]\n" + strings.Replace(recipe, "max_duration: 1h", "max_duration: 30s", 1))
+	_, err = config.WriteString("---\n" + strings.Replace(recipe, "max_duration: 1h", "max_duration: 30s", 1))
 	require.NoError(t, err)
 	require.NoError(t, config.Close())
 	require.NoError(t, os.WriteFile(filepath.Join(laptop, "eve.key"), []byte(keyOf("bot")), 0o600))
