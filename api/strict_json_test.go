@@ -79,7 +79,7 @@ func TestFingerprintIsOfTheMeaningNotTheSpelling(t *testing.T) {
 }
 
 // A reader that copies the path of each member would allocate 24 GB for this body.
-func TestManyMembersBelowALongNameDecodeCheaply(t *testing.T) { //nolint:paralleltest // allocations of other tests would count
+func TestE2EManyMembersBelowALongNameDecodeCheaply(t *testing.T) { //nolint:paralleltest // allocations of other tests would count
 	members := make([]string, 60_000)
 	for i := range members {
 		members[i] = fmt.Sprintf(`"%x":1`, i)

@@ -11,7 +11,7 @@ import (
 )
 
 // After each step of a random history, everyone whom WaitingFor names can approve, and no one else can.
-func TestWaitingForNamesExactlyThoseWhoCanApprove(t *testing.T) {
+func TestE2EWaitingForNamesExactlyThoseWhoCanApprove(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(150) {
 		require.NotPanics(t, func() {

@@ -54,7 +54,7 @@ func (r *reference) ReadHashes(indexes []int64) ([]tlog.Hash, error) {
 	return out, nil
 }
 
-func TestTiledTreeMatchesRFC6962AtEverySize(t *testing.T) {
+func TestE2ETiledTreeMatchesRFC6962AtEverySize(t *testing.T) {
 	t.Parallel()
 	const size = 66_300 // the first tile of the third level begins at 65,536
 	tiles, all := forest{}, &reference{}

@@ -129,7 +129,7 @@ func TestFindingIsRecordedOnce(t *testing.T) {
 	}
 }
 
-func TestEachPersonHasOneName(t *testing.T) {
+func TestE2EEachPersonHasOneName(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	eventfulWorld(t, f)

@@ -142,7 +142,7 @@ func TestDecisionsViewNamesTheSlackAction(t *testing.T) {
 }
 
 // Attempts recorded without a Ref sign only an error text, from which the class is inferred.
-func TestErrorClassOfAnAttemptWithoutRefIsChecked(t *testing.T) {
+func TestE2EErrorClassOfAnAttemptWithoutRefIsChecked(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	f.advance(t, f.owed(t).TicketID, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {

@@ -15,6 +15,8 @@ import (
 
 type unreleasedMethods = unreleased.Methods[wholeStore]
 
+var _ = Store{}.unreleasedMethods // only other packages use the field, which the linter cannot see
+
 // wholeStore adds the methods that no outside program needs. [unreleased.Of] returns it, and the functions that it calls
 // have the comments.
 type wholeStore struct{ *Store }

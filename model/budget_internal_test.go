@@ -209,7 +209,7 @@ func TestE2ENoInterleavingExceedsABudget(t *testing.T) {
 	t.Logf("%d states, %d steps, depth %d", r.States, r.Steps, r.Depth)
 }
 
-func TestEveryBudgetFaultIsCaught(t *testing.T) {
+func TestE2EEveryBudgetFaultIsCaught(t *testing.T) {
 	t.Parallel()
 	for fault, want := range map[budgetFault]string{
 		budgetNoLock:         "was sent in one window",

@@ -135,7 +135,7 @@ func generateConfig(random *rand.Rand) string {
 
 // No variation of a call needs less than its exact rule, or than an earlier rule that matches another reading of it.
 // Rules with continue only add: the call also needs all that it needs without them.
-func TestDoubtOnlyAdds(t *testing.T) {
+func TestE2EDoubtOnlyAdds(t *testing.T) {
 	t.Parallel()
 	loaded, doubtful := 0, 0
 	for seed := range uint64(150) {

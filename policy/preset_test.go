@@ -129,7 +129,7 @@ func unescaped(target string) string {
 }
 
 // The test tries every path of up to five parts. If one is allowed, no server may route it to a protected operation.
-func TestNoSpellingOfAPathBypassesARule(t *testing.T) {
+func TestE2ENoSpellingOfAPathBypassesARule(t *testing.T) {
 	t.Parallel()
 	protected := regexp.MustCompile(`^/a/[^/]+/b$|^/b(/|$)`)
 	parts := []string{"a", "b", "/", "/a/", "%2F", ";", "%3B", "..", "|"}

@@ -27,7 +27,7 @@ func TestE2EKilledParentLeavesNoServerAndLosesNothing(t *testing.T) {
 	require.Equal(t, 42, query[int](t, connect(t, db.URL.Reveal()), `SELECT answer FROM kept`))
 }
 
-func TestStartRightAfterAKillWaitsForTheOldServer(t *testing.T) {
+func TestE2EStartRightAfterAKillWaitsForTheOldServer(t *testing.T) {
 	t.Parallel()
 	dir := openDir(t)
 	parent, _ := startParent(t, dir)

@@ -119,7 +119,7 @@ func described(t require.TestingT, before, after []byte) (lines []string, summar
 	return lines, history.Summarize(changes).String()
 }
 
-func TestOneChangedSettingIsTheOnlyChange(t *testing.T) {
+func TestE2EOneChangedSettingIsTheOnlyChange(t *testing.T) {
 	t.Parallel()
 	names := slices.Sorted(maps.Keys(settings))
 	rapid.Check(t, func(t *rapid.T) {

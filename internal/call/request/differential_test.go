@@ -189,7 +189,7 @@ func report(w http.ResponseWriter, r *http.Request) {
 	_ = json.NewEncoder(w).Encode(got)
 }
 
-func TestCertainValuesAreWhatNetHTTPReads(t *testing.T) {
+func TestE2ECertainValuesAreWhatNetHTTPReads(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewServer(http.HandlerFunc(report))
 	t.Cleanup(server.Close)

@@ -76,7 +76,7 @@ func messagesOf(v render.View) []render.Message {
 	}
 }
 
-func TestUserTextIsNeverInterpreted(t *testing.T) {
+func TestE2EUserTextIsNeverInterpreted(t *testing.T) {
 	t.Parallel()
 	for _, text := range hostile {
 		require.Equal(t, mrkdwnOf(t, everywhere(t, "harmless")), mrkdwnOf(t, everywhere(t, text)), "%q", text)
@@ -119,7 +119,7 @@ func TestNamesInReasonsAreEscaped(t *testing.T) {
 	require.NotContains(t, textsOf(t, render.Card(v).Blocks).all(), "<!channel>")
 }
 
-func TestNothingInvisibleIsShownAsItIs(t *testing.T) {
+func TestE2ENothingInvisibleIsShownAsItIs(t *testing.T) {
 	t.Parallel()
 	for _, text := range hostile {
 		for _, v := range everywhere(t, text) {

@@ -27,7 +27,7 @@ func TestChangesThatDoNotFitNeedTheFullView(t *testing.T) {
 	require.True(t, render.NeedsReview(withChanges(v, 11, "a")))
 }
 
-func TestAnyPreviewFitsOnACardAsText(t *testing.T) {
+func TestE2EAnyPreviewFitsOnACardAsText(t *testing.T) {
 	t.Parallel()
 	long := strings.Repeat("x", 5000)
 	v := refundView(t, `{"note":"`+long[:980]+`"}`, func(s *approvals.Submission, _ *approvals.Plan) {

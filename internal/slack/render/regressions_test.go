@@ -76,7 +76,7 @@ func TestCardNeverReportsSuccessEarly(t *testing.T) {
 }
 
 // Whether a card can approve must not depend on the answered questions, because the click is checked without them.
-func TestAnswersDoNotAffectApprovability(t *testing.T) {
+func TestE2EAnswersDoNotAffectApprovability(t *testing.T) {
 	t.Parallel()
 	for size := 4000; size < 9500; size += 250 {
 		s := submission()

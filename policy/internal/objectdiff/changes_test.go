@@ -151,7 +151,7 @@ func apply(t *testing.T, v any, steps []step) any {
 	return out
 }
 
-func TestChangesTurnTheOldDocumentIntoTheNew(t *testing.T) {
+func TestE2EChangesTurnTheOldDocumentIntoTheNew(t *testing.T) {
 	t.Parallel()
 	e := editor{rand.New(rand.NewPCG(75, 1))} //nolint:gosec // seeded
 	for range 3000 {

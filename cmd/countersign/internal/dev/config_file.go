@@ -45,7 +45,7 @@ func (p *demo) writePolicy() error {
 }
 
 func replaceFile(path string, content []byte) error {
-	if err := os.WriteFile(path+".new", content, 0o600); err != nil {
+	if err := os.WriteFile(path+".new", content, 0o600); err != nil { //nolint:gosec // the user names the data directory
 		return fmt.Errorf("write the demo configuration: %w", err)
 	}
 	return os.Rename(path+".new", path)

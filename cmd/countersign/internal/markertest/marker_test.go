@@ -20,11 +20,6 @@ import (
 	"countersign/slack/emulator"
 )
 
-func TestHiddenValuesAreInNoOutput(t *testing.T) {
-	t.Parallel()
-	trySeeds(t, 0, 12, false)
-}
-
 // MARKER_SEEDS is the number of seeds, up to 10,000. Each service takes 50 of them.
 func TestE2EHiddenValuesAreInNoOutput(t *testing.T) {
 	t.Parallel()
@@ -34,13 +29,13 @@ func TestE2EHiddenValuesAreInNoOutput(t *testing.T) {
 	for first := 0; first < seeds; first += perService {
 		t.Run(fmt.Sprintf("From%d", first), func(t *testing.T) {
 			t.Parallel()
-			trySeeds(t, first, perService, true)
+			trySeeds(t, first, perService)
 		})
 	}
 }
 
-// trySeeds runs the scenarios of some seeds on one service. The mail of a batch takes 15 s, so only slow waits for it.
-func trySeeds(t *testing.T, first, count int, slow bool) {
+// trySeeds runs the scenarios of some seeds on one service.
+func trySeeds(t *testing.T, first, count int) {
 	t.Helper()
 	var scenarios []*scenario
 	bySeed := map[int]*scenario{}
@@ -67,7 +62,7 @@ func trySeeds(t *testing.T, first, count int, slow bool) {
 		g.command(t, "U02BO", "show "+id)
 	}
 	bo.readLists(t)
-	if slow && slices.ContainsFunc(g.slack.Messages("C01BILLING"), isBatch) {
+	if slices.ContainsFunc(g.slack.Messages("C01BILLING"), isBatch) {
 		dbtest.Eventually(t, "the mail of a batch", g.batchMailed.Load)
 	}
 
