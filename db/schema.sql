@@ -3518,6 +3518,8 @@ CREATE INDEX tickets_caller_idx ON public.tickets USING btree (caller, created_a
 
 CREATE INDEX tickets_claimed ON public.tickets USING btree (claimed_by) WHERE (claimed_by IS NOT NULL);
 
+CREATE INDEX tickets_ended_restored ON public.tickets USING btree (finished_at) WHERE ((state = ANY (ARRAY['denied'::text, 'expired'::text, 'cancelled'::text])) AND starts_with((problem ->> 'detail'::text), 'the call may already have been sent, because the database was restored to an earlier state; '::text));
+
 CREATE INDEX tickets_failed_approved ON public.tickets USING btree (finished_at) WHERE ((state = 'failed'::text) AND (cardinality(tiers) > 0));
 
 CREATE INDEX tickets_finished ON public.tickets USING btree (state COLLATE "C", caller COLLATE "C", created_at, id) WHERE (finished_at IS NOT NULL);

@@ -50,3 +50,20 @@ func TestClickOnACardThatARestoreLostSaysSo(t *testing.T) {
 	o.send(t, o.payload(t, bo, c, slack.ActionApprove, set("h_"+strings.Repeat("0", 32), "actions", "value")))
 	o.requireEphemeral(t, bo, "restored from a backup that does not have this card")
 }
+
+// The cards are redrawn one by one, so a click can come before the warning.
+func TestClickOnACardFromBeforeARestoreOpensTheWarning(t *testing.T) {
+	t.Parallel()
+	o := setup(t)
+	c := o.ask(t, oneApproval)
+	o.execAsSuperuser(t, `INSERT INTO audit_status (part, held_since) VALUES ('signer', clock_timestamp())`)
+	dbtest.Eventually(t, "the restore is noticed", func() bool {
+		require.NoError(t, o.store.LookAtLog(t.Context()))
+		return !o.store.SetBack().IsZero()
+	})
+	view := o.openModal(t, bo, c, slack.ActionApprove)
+	require.Contains(t, view.Text, "may already have been sent")
+	o.trail(t, c.ticket, approvals.EventViewed)
+	require.True(t, o.approveFrom(t, bo, view.ID, nil).Closed)
+	o.trail(t, c.ticket, approvals.EventViewed, approvals.EventDecided, approvals.EventApproved)
+}

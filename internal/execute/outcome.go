@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -66,6 +67,8 @@ func (x *execution) outcomeOf(ctx context.Context, got upstream.Result) approval
 		failure, inconclusive := x.call.Upstream.CheckResponse(x.ticket, response)
 		out.Success, out.Inconclusive = failure == "", inconclusive
 		detail += ", but " + failure
+	} else if redirectsAfterWrite(x.ticket.Call.Method, got.Status) {
+		out.Inconclusive = true
 	}
 	if x.ownRejection(got) {
 		out.Final = true
@@ -78,6 +81,12 @@ func (x *execution) outcomeOf(ctx context.Context, got upstream.Result) approval
 		out.Problem.Detail = "the object changed after the approvers saw it, so the upstream refused the call (412); submit it again"
 	}
 	return out
+}
+
+// redirectsAfterWrite reports whether a response may point to the result of a write. Many servers confirm a write that way.
+func redirectsAfterWrite(method string, status int) bool {
+	reads := slices.Contains([]string{http.MethodGet, http.MethodHead, http.MethodOptions}, method)
+	return !reads && (status == http.StatusFound || status == http.StatusSeeOther)
 }
 
 // fullResponse returns a response as conditions and presets read it, with every header and a decoded body. It is never

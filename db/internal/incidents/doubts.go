@@ -9,13 +9,17 @@ import (
 	"countersign/internal/incident"
 )
 
-// inDoubt selects the unknown outcomes, and the approved calls of the last week that failed, may have taken effect and
-// are not resolved. An allowed read is harmless: it changed nothing, whatever became of it.
+// inDoubt selects the unknown outcomes, and the unresolved calls of the last week that may have taken effect: approved ones
+// that failed, and those that ended unsent after a restore. An allowed read is harmless: it changed nothing, whatever
+// became of it. Each part of the union repeats the condition of an index.
 const inDoubt = `(SELECT t.id, t.finished_at, c.upstream, c.allowed AND (c.method IN ('GET', 'HEAD', 'OPTIONS')
 		OR EXISTS (SELECT FROM unanswered_reads WHERE ticket_id = t.id)) AS harmless FROM (
 		(SELECT id, state, finished_at, result, problem, grant_state, tiers FROM tickets WHERE state = 'outcome_unknown' ORDER BY finished_at DESC LIMIT 50000)
 		UNION ALL SELECT id, state, finished_at, result, problem, grant_state, tiers FROM tickets
 		WHERE state = 'failed' AND cardinality(tiers) > 0 AND finished_at > statement_timestamp() - interval '7 days'
+		UNION ALL SELECT id, state, finished_at, result, problem, grant_state, tiers FROM tickets
+		WHERE state IN ('denied', 'expired', 'cancelled') AND finished_at > statement_timestamp() - interval '7 days'
+		AND starts_with(problem->>'detail', 'the call may already have been sent, because the database was restored to an earlier state; ')
 	) t, LATERAL (SELECT upstream, method, plan->>'action' = 'allow' AND cardinality(t.tiers) = 0 AS allowed FROM calls WHERE ticket_id = t.id OFFSET 0) c
 	WHERE CASE WHEN t.state = 'outcome_unknown' THEN true
 		WHEN t.problem->>'code' = 'resolved_as_failed' THEN false

@@ -110,7 +110,7 @@ func (s *Store) readHistory(ctx context.Context, sql string, t approvals.Ticket,
 		other := approvals.Ticket{State: state, CreatedAt: p.At, Call: call, Result: result, Problem: problem}
 		noAttempt := state != approvals.Executing && state != approvals.OutcomeUnknown && result == nil
 		switch waiting := ended == nil && sent == nil; {
-		case same && noAttempt && other.MayHaveBeenMade(orZero(setBack)):
+		case same && noAttempt && finding == nil && other.MayHaveBeenMade(orZero(setBack)):
 			h.Restored = append(h.Restored, p)
 		case waiting && same:
 			h.Waiting = append(h.Waiting, p)

@@ -62,9 +62,11 @@ func ConfirmMode(mode approvals.Confirm) approvals.Confirm {
 	return mode
 }
 
-// NeedsFullView reports whether the rule allows an approval only from the full view, however short the call is.
+// NeedsFullView reports whether an approval must come from the full view, however short the call is. The rule can demand that.
+// So does a restore, because a card may not have its warning yet.
 func NeedsFullView(s describe.Subject) bool {
 	mode := ConfirmMode(s.Confirm)
 	confirmsThere := mode == approvals.ConfirmModal || mode == approvals.ConfirmCode
-	return confirmsThere || CommentRequired(s.Ticket, s.Stage, approvals.Approve) || s.Ticket.PreviewInFullViewOnly()
+	restored := s.Ticket.MayHaveBeenMade(s.SetBack)
+	return confirmsThere || restored || CommentRequired(s.Ticket, s.Stage, approvals.Approve) || s.Ticket.PreviewInFullViewOnly()
 }

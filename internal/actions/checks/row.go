@@ -15,7 +15,7 @@ func ApprovableInList(s describe.Subject) bool {
 		return false
 	}
 	needsPasskey := t.Plan.Stages[s.Stage].Assurance != approvals.AssuranceNone
-	return !needsPasskey && !NeedsFullView(s) && !t.MayHaveBeenMade(s.SetBack)
+	return !needsPasskey && !NeedsFullView(s)
 }
 
 // Row is what a batch's list shows of one ticket.

@@ -50,3 +50,11 @@ func TestLongestMessageOfAFormFitsSlack(t *testing.T) {
 	require.Empty(t, render.Lint(render.RequestNotice(v)))
 	require.Empty(t, render.Lint(render.RequestLine(v)))
 }
+
+func TestRequesterReadsHowManyApprovalsAreNeeded(t *testing.T) {
+	t.Parallel()
+	v := pendingView(t, nil)
+	require.Regexp(t, `approvers: .* and \S+\. It still needs 2 approvals\.`, textsOf(t, render.RequestNotice(v).Blocks).all())
+	v = viewOf(decided(t, v.Ticket, "bo", approvals.Approve, ""), 0)
+	require.NotContains(t, textsOf(t, render.RequestNotice(v).Blocks).all(), "still needs")
+}

@@ -8,6 +8,7 @@ import (
 	"countersign/approvals"
 	"countersign/internal/account"
 	"countersign/internal/call/describe"
+	"countersign/internal/text/plural"
 )
 
 // OutcomeNotice renders a request's outcome and comments as a direct message to a requester. Redacted values stay
@@ -69,7 +70,10 @@ func (v View) ownRequest() Message {
 func (v View) waitsFor() string {
 	t := v.Ticket
 	text := "Your request waits for its approvers."
-	if who := v.decidersBut(nil); len(who) > 0 {
+	switch who, tally := v.decidersBut(nil), v.tally(); {
+	case len(who) > 0 && tally.Needed-tally.Have > 1:
+		text = "Your request waits for its approvers: " + list(who, " and ") + ". It still needs " + plural.Number(tally.Needed-tally.Have) + " approvals."
+	case len(who) > 0:
 		text = "Your request waits for its approvers: " + list(who, " or ") + "."
 	}
 	if by := v.approvers(); len(by) > 0 {

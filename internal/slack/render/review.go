@@ -190,8 +190,8 @@ func (r Review) inputs() []slackgo.Block {
 	return append(out, slackgo.NewInputBlock(CodeBlock, plainText("Last four digits of the fingerprint "+describe.ShortLine(v.shownFingerprint(), 64)), nil, digits))
 }
 
-// NeedsReview reports whether the request must be approved from the full view. That is so if the confirmation mode
-// demands it, a comment is required, or the card cannot show the whole request.
+// NeedsReview reports whether the request must be approved from the full view. That is so if [checks.NeedsFullView]
+// says so, or the card cannot show the whole request.
 func NeedsReview(v View) bool {
 	return checks.NeedsFullView(SubjectOf(v)) || !ShowsAll(v)
 }

@@ -101,7 +101,9 @@ func (f waitFlags) follow(env environment, remote *client.Client, to follower) e
 
 // end prints the requested output for a finished ticket.
 func (to follower) end(ctx context.Context, env environment, remote *client.Client, t client.Ticket) error {
-	if t.Finding != nil && t.Finding.Outcome != t.State { // no event says so
+	failedWithResponse := t.State == client.Failed && t.SendState == client.SendStateSent
+	found := t.Finding != nil && (t.Finding.Outcome != t.State || failedWithResponse)
+	if found { // no event says so
 		_, _ = fmt.Fprintln(env.stderr, term.Line(findingLine(t)))
 	}
 	if to.json {
@@ -124,6 +126,9 @@ func (to follower) end(ctx context.Context, env environment, remote *client.Clie
 		case !errors.Is(err, client.ErrNoResult):
 			return withExitCode(err)
 		}
+	}
+	if err := t.Err(); err != nil && found { // the error's advice to check the upstream is outdated
+		return codedError{reportedError{err}, codeOf(err)}
 	}
 	return withExitCode(t.Err())
 }

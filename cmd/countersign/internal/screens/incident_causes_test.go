@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"net/http"
 	"net/http/httptest"
+	"path"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -117,6 +119,50 @@ func TestE2EEachFurtherCallInDoubtIsAnnounced(t *testing.T) {
 	require.Len(t, i.said(alertChannel), 1)
 	i.awaitRows(`UPDATE incidents SET told_at = told_at - interval '1 minute'`)
 	i.awaitMessage(alertChannel, "(?i)^🚨 Incident update\n1 call to upstream extra .*"+second, 1)
+}
+
+func TestE2EWriteThatGetsARedirectIsInDoubt(t *testing.T) {
+	t.Parallel()
+	i := newIncidentWorld(t)
+	i.withUpstream("timeout: 30s", func(w http.ResponseWriter, r *http.Request) {
+		status, _ := strconv.Atoi(path.Base(r.URL.Path))
+		http.Redirect(w, r, "/payouts/991", status)
+	})
+	i.awaitTicket(i.approved("extra", "307", nil), `"state":"failed"`)
+	i.awaitIncidents()
+	for _, status := range []string{"302", "303"} {
+		id := i.approved("extra", status, nil)
+		i.awaitTicket(id, `"may_have_been_made":true`)
+		i.awaitIncidents(incident.CallsInDoubt)
+		i.requireCommand("", "resolve", id, map[string]string{"302": "failed", "303": "succeeded"}[status], "--reason", "by the ledger")
+		i.awaitIncidents()
+		output, code := i.cli("wait", id)
+		require.Equal(t, 5, code, output)
+		require.Regexp(t, `by the ledger\n$`, output)
+	}
+}
+
+func TestE2ECancelAfterARestoreIsInDoubtUntilItIsResolved(t *testing.T) {
+	t.Parallel()
+	i := newIncidentWorld(t)
+	caller := keyOf(i.team.caller())
+	id := i.submit(caller, http.MethodPost, "billing", "paid", nil)["id"].(string)
+	i.awaitRows(`SELECT FROM audit_status WHERE part = 'signer'`)
+	owner, err := pgx.Connect(t.Context(), i.w.database)
+	require.NoError(t, err)
+	_, err = owner.Exec(t.Context(), `UPDATE audit_status SET held_since = clock_timestamp() WHERE part = 'signer'`)
+	require.NoError(t, errors.Join(err, owner.Close(t.Context())))
+	i.awaitTicket(id, `"may_have_been_made":true`)
+	i.requireCommand("", "cancel", id)
+	i.awaitIncidents(incident.CallsInDoubt)
+	require.Contains(t, i.awaitPage(operator, "/console/operations", "1 call to upstream billing"), "/console/t/"+id+"/resolve")
+
+	i.requireCommand("", "resolve", id, "succeeded", "--reason", "it is in the ledger")
+	i.awaitIncidents()
+	again := i.submit(caller, http.MethodPost, "billing", "paid", fields{"justification": "once more"})["id"].(string)
+	_, forApprover := i.request("bo00", http.MethodGet, "/v1/tickets/"+again, nil, nil)
+	require.Contains(t, forApprover, "The same call was already sent")
+	require.NotContains(t, forApprover, "may already have been sent")
 }
 
 func TestE2EOneCallsOwn401EndsIt(t *testing.T) {

@@ -1,0 +1,5 @@
+BEGIN;
+
+DROP INDEX IF EXISTS tickets_ended_restored;
+
+COMMIT;
