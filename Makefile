@@ -37,7 +37,7 @@ dev: postgres ## Run the service with a database, a Slack emulator and a demo AP
 test: postgres ## Run the tests; needs only Go and Postgres
 	@echo "Compiling the tests and starting Postgres. The first time, this takes several minutes."
 	@GOGC=400 RAPID_SEED=1 $(GO_TEST_LIVE) $(KEEP_BINARIES) $(if $(TEST_DATABASE_URL),-count 1) \
-		-p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) -parallel 4 -timeout 15m -skip '$(LONG)' $(ARGS) $(TESTED)
+		-p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) -timeout 15m -skip '$(LONG)' $(ARGS) $(TESTED)
 
 test-long: postgres ## Run the slow tests, and those with a browser or Node.js
 	@scripts/ensure-chromium

@@ -157,7 +157,7 @@ func TestLongLinesAndWhitespaceAreAccepted(t *testing.T) {
 	require.Empty(t, findingsOf(f.verify(t, e.against)))
 }
 
-func TestLineLengthIsBounded(t *testing.T) {
+func TestE2ELineLengthIsBounded(t *testing.T) {
 	t.Parallel()
 	dir := files{"manifest.json": manifestOf(0), "keys/1": ""}.unpacked(t)
 	require.NoError(t, os.Truncate(filepath.Join(dir, "keys", "1"), 48<<20+1))

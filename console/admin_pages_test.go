@@ -179,7 +179,7 @@ func TestOperatorResolvesUnknownOutcome(t *testing.T) {
 	require.Contains(t, h.as(t, "vera").get("/console/audit?type=ticket.resolved").body, "upstream&#39;s log")
 }
 
-func TestResponseIsShownLaidOutAndRaw(t *testing.T) {
+func TestE2EResponseIsShownLaidOutAndRaw(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	ana := h.as(t, "ana")

@@ -108,7 +108,7 @@ func TestE2EAuditorExportVerifiesWithRetainedAndShreddedTickets(t *testing.T) {
 	}
 }
 
-func TestLimitedAuditorCannotExportOrReadTheExportViews(t *testing.T) {
+func TestE2ELimitedAuditorCannotExportOrReadTheExportViews(t *testing.T) {
 	t.Parallel()
 	w := newTamperWorld(t)
 	login, loginURL := auditorLogin(t, w.fixture)

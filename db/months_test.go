@@ -35,7 +35,7 @@ func ofEachMonth(sql string) string {
 	END $$`
 }
 
-func TestEachMonthHasItsOwnPartition(t *testing.T) {
+func TestE2EEachMonthHasItsOwnPartition(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	conn := superuser(t, f.url)

@@ -276,7 +276,7 @@ func TestCleanupDeletesOnlyExpiredRows(t *testing.T) {
 }
 
 // Another session locks one of many old rows.
-func TestCleanupContinuesAfterAFailure(t *testing.T) {
+func TestE2ECleanupContinuesAfterAFailure(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	id := f.keyedOf(t, retired, "Cancel")

@@ -134,7 +134,7 @@ func TestE2EStartDoesNotWaitForAFrozenProcess(t *testing.T) {
 	require.NoError(t, tx.Rollback(t.Context()))
 }
 
-func TestStartFailsWithoutItsDatabase(t *testing.T) {
+func TestE2EStartFailsWithoutItsDatabase(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	var c jobs.Config

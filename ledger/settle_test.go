@@ -58,7 +58,7 @@ func within(t *testing.T, d time.Duration) context.Context {
 	return ctx
 }
 
-func TestSettleGetsPastDeadConnections(t *testing.T) {
+func TestE2ESettleGetsPastDeadConnections(t *testing.T) {
 	t.Parallel()
 	w := signedTwice(t)
 	w.exec(promoted)

@@ -85,7 +85,7 @@ func BenchmarkPlanWithAThousandRules(b *testing.B) {
 }
 
 // Planning evaluates only the 33 conditions of the call's upstream and method, and parses the body once.
-func TestPlanningSkipsTheRulesOfOtherUpstreamsAndMethods(t *testing.T) { //nolint:paralleltest // allocations are counted per process
+func TestE2EPlanningSkipsTheRulesOfOtherUpstreamsAndMethods(t *testing.T) { //nolint:paralleltest // allocations are counted per process
 	allocations := func(c *policy.Config, call approvals.Call) float64 {
 		bot, _ := c.Caller("bot")
 		require.Equal(t, "r999", c.Plan(bot, "", call, noon).Rule)

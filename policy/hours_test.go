@@ -181,7 +181,7 @@ func TestTheHoursOfTheLongestTicketAreFew(t *testing.T) {
 
 // Whatever the zone and the time of year, each local day from nine to five is there, at
 // nine and until five of that place.
-func TestHoursAreNineToFiveInEveryZone(t *testing.T) {
+func TestE2EHoursAreNineToFiveInEveryZone(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{
 		"Europe/Berlin", "America/New_York", "America/St_Johns", "Asia/Kathmandu", "Australia/Lord_Howe", "Pacific/Chatham",

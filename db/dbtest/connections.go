@@ -22,10 +22,11 @@ const (
 	clusterConnections = 3*packageConnections + 20
 )
 
-// limitParallel sets the flag -parallel of go test, whose default is the number of processors.
+// limitParallel keeps the flag -parallel of go test, whose default is the number of processors, between 2 and maxParallel.
 func limitParallel() error {
 	flag.Parse()
-	return flag.Set("test.parallel", strconv.Itoa(maxParallel))
+	asked, _ := strconv.Atoi(flag.Lookup("test.parallel").Value.String())
+	return flag.Set("test.parallel", strconv.Itoa(min(max(asked, 2), maxParallel)))
 }
 
 // reserveConnections waits until the cluster has room for this package's connections. The package keeps that room until

@@ -13,13 +13,12 @@ import (
 )
 
 // A test must not see anything that the previous one left.
-func TestReusedDatabaseIsLikeNew(t *testing.T) { //nolint:tparallel // the subtests must run in order
-	t.Parallel()
+func TestReusedDatabaseIsLikeNew(t *testing.T) { //nolint:paralleltest // another test could take the database
 	var (
 		before string
 		again  bool
 	)
-	for _, test := range []struct { //nolint:paralleltest // as above
+	for _, test := range []struct { //nolint:paralleltest // the subtests must run in order
 		left, sql string
 		again     bool // the next test reuses it
 	}{
@@ -45,10 +44,9 @@ func TestReusedDatabaseIsLikeNew(t *testing.T) { //nolint:tparallel // the subte
 }
 
 // A test may end connections without its pool noticing. The reset must not wait for the others.
-func TestDatabaseWithEndedConnectionsIsNotReused(t *testing.T) { //nolint:tparallel // the subtests must run in order
-	t.Parallel()
+func TestDatabaseWithEndedConnectionsIsNotReused(t *testing.T) { //nolint:paralleltest // another test could take the database
 	var before string
-	t.Run("a test ends one of three connections", func(t *testing.T) { //nolint:paralleltest // as above
+	t.Run("a test ends one of three connections", func(t *testing.T) {
 		before = dbtest.Database(t)
 		pool := dbtest.PoolOf(t, before)
 		conns := make([]*pgxpool.Conn, 3)
@@ -63,7 +61,7 @@ func TestDatabaseWithEndedConnectionsIsNotReused(t *testing.T) { //nolint:tparal
 		_, err = conns[0].Exec(t.Context(), `SELECT pg_terminate_backend($1, 10000)`, conns[1].Conn().PgConn().PID())
 		require.NoError(t, err)
 	})
-	t.Run("the next test has another database", func(t *testing.T) { //nolint:paralleltest // as above
+	t.Run("the next test has another database", func(t *testing.T) {
 		require.NotEqual(t, before, dbtest.Database(t))
 	})
 }

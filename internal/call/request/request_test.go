@@ -215,7 +215,7 @@ func TestJSONScalars(t *testing.T) {
 	}
 }
 
-func TestABodyBeyondTheLimitIsNotScanned(t *testing.T) {
+func TestE2EABodyBeyondTheLimitIsNotScanned(t *testing.T) {
 	t.Parallel()
 	late := strings.Repeat(" ", 2<<20) + `{"_method":"DELETE"}`
 	found, err := request.Read(compressed("gzip", post(jsonType, "", late))).Sets("_method")

@@ -254,7 +254,7 @@ func TestApprovalIsOfferedOnTheLastPageOnly(t *testing.T) {
 	}
 }
 
-func TestNobodyIsOfferedToApproveWhatCannotBeJudged(t *testing.T) {
+func TestE2ENobodyIsOfferedToApproveWhatCannotBeJudged(t *testing.T) {
 	t.Parallel()
 	tampered := pendingView(t, nil)
 	tampered.Ticket.Call.Path += "0"

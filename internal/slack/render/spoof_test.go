@@ -73,7 +73,7 @@ func TestE2ENoSpoofIsInterpretedInAFullView(t *testing.T) {
 	}
 }
 
-func TestNoSpoofHidesAnythingOrLooksLikeAnother(t *testing.T) {
+func TestE2ENoSpoofHidesAnythingOrLooksLikeAnother(t *testing.T) {
 	t.Parallel()
 	cards, reviews := map[string]string{}, map[string]string{}
 	for _, text := range spoofs(t) {

@@ -98,7 +98,7 @@ func TestE2EServeSaysInOneLineWhyItCannotStart(t *testing.T) {
 	}
 }
 
-func TestServeRefusesADatabaseThatWasNotMigrated(t *testing.T) {
+func TestE2EServeRefusesADatabaseThatWasNotMigrated(t *testing.T) {
 	t.Parallel()
 	r := command(t, servingEnv(dbtest.Empty(t)), "serve", "--config", settings{}.file(t), "--listen", "127.0.0.1:0")
 	r.requireRefused(t, exitFailed, "countersign migrate")

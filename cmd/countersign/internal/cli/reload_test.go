@@ -386,7 +386,7 @@ func (h *hot) submitAndExpect(t *testing.T, method, state string) {
 
 // Kubernetes updates a secret by pointing a link at a new directory. A container without a shell cannot be sent a
 // signal.
-func TestChangedSecretFileIsReloaded(t *testing.T) {
+func TestE2EChangedSecretFileIsReloaded(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	mount := func(version string) {
