@@ -60,13 +60,18 @@ func TestPagesThatTheCodeNamesExist(t *testing.T) {
 
 func TestGuideStaysShort(t *testing.T) {
 	t.Parallel()
-	words := 0
+	guide, all := 0, 0
 	for name, text := range readFiles(t, ".md") {
+		words := len(strings.Fields(text))
 		if path.Dir(name) == "docs" {
-			words += len(strings.Fields(text))
+			guide += words
+		}
+		if strings.HasPrefix(name, "docs/") {
+			all += words
 		}
 	}
-	require.Less(t, words, 12_500, "move details to docs/reference, or leave them out")
+	require.Less(t, guide, 12_500, "move details to docs/reference, or leave them out")
+	require.Less(t, all, 54_000, "leave details out")
 }
 
 // exists reports whether a file is in the repository, and has the heading that follows # in target.
