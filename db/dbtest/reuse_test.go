@@ -46,7 +46,7 @@ func TestReusedDatabaseIsLikeNew(t *testing.T) { //nolint:paralleltest // anothe
 // A test may end connections without its pool noticing. The reset must not wait for the others.
 func TestDatabaseWithEndedConnectionsIsNotReused(t *testing.T) { //nolint:paralleltest // another test could take the database
 	var before string
-	t.Run("a test ends one of three connections", func(t *testing.T) {
+	t.Run("a test ends one of three connections", func(t *testing.T) { //nolint:paralleltest // as above
 		before = dbtest.Database(t)
 		pool := dbtest.PoolOf(t, before)
 		conns := make([]*pgxpool.Conn, 3)
@@ -61,7 +61,7 @@ func TestDatabaseWithEndedConnectionsIsNotReused(t *testing.T) { //nolint:parall
 		_, err = conns[0].Exec(t.Context(), `SELECT pg_terminate_backend($1, 10000)`, conns[1].Conn().PgConn().PID())
 		require.NoError(t, err)
 	})
-	t.Run("the next test has another database", func(t *testing.T) {
+	t.Run("the next test has another database", func(t *testing.T) { //nolint:paralleltest // as above
 		require.NotEqual(t, before, dbtest.Database(t))
 	})
 }

@@ -60,14 +60,15 @@ func (x *execution) outcomeOf(ctx context.Context, got upstream.Result) approval
 	response := x.fullResponse(ctx, got)
 	out = x.withRetryAdvice(out, got, response)
 	detail := cmp.Or(got.ToolFailure, fmt.Sprintf("the upstream answered %d", got.Status))
-	if out.Throttled {
+	switch {
+	case out.Throttled:
 		out.Success = false
 		detail += ", and reported " + preset.DescribeThrottling(response)
-	} else if got.Success {
+	case got.Success:
 		failure, inconclusive := x.call.Upstream.CheckResponse(x.ticket, response)
 		out.Success, out.Inconclusive = failure == "", inconclusive
 		detail += ", but " + failure
-	} else if redirectsAfterWrite(x.ticket.Call.Method, got.Status) {
+	case redirectsAfterWrite(x.ticket.Call.Method, got.Status):
 		out.Inconclusive = true
 	}
 	if x.ownRejection(got) {
