@@ -83,8 +83,9 @@ type refreshState struct {
 	named, grouped *joined
 }
 
-// tick loads recently stored facts. The lease holder also refreshes from Slack and deletes old facts.
+// tick fetches the changed facts, and loads recently stored ones. The lease holder also refreshes from Slack and deletes old facts.
 func (s *Source) tick(ctx context.Context) {
+	s.refreshQueued(ctx)
 	ctx, cancel := context.WithTimeout(ctx, tickTimeout)
 	defer cancel()
 	mine, err := s.store.HoldLease(ctx, leaseName, s.holder, leaseTTL)
@@ -248,6 +249,15 @@ func (s *Source) changed(ctx context.Context, k key, flight string) {
 	case s.notices <- notice{k}:
 	default: // the fact is fetched when it is next needed
 		s.c.Logger.DebugContext(ctx, "the queue of Slack changes is full; the entry is refreshed when it is next needed", slog.String("id", k.id))
+	}
+}
+
+// refreshQueued handles the changes that wait. Otherwise each would wait for a tick of its own while ticks are slow. It
+// stops in time for the lease to be renewed.
+func (s *Source) refreshQueued(ctx context.Context) {
+	start := s.c.Now()
+	for len(s.notices) > 0 && s.c.Now().Sub(start) < leaseTTL/4 {
+		s.refreshChanged(ctx, <-s.notices)
 	}
 }
 

@@ -153,6 +153,22 @@ func TestEventsTriggerARefresh(t *testing.T) {
 	}
 }
 
+func TestQueuedChangesDoNotWaitForATick(t *testing.T) {
+	t.Parallel()
+	w := setup(t)
+	s := w.source()
+	leavers := []string{"U0ANA", "U0BO", "U0CHEN"}
+	for _, id := range leavers {
+		w.emu.UpdateUser(id, func(u *emulator.User) { u.Deleted = true })
+		s.UserChanged(t.Context(), id)
+	}
+	w.emu.AddFault(emulator.Fault{Method: "usergroups.list", Kind: emulator.Hang})
+	w.run(s)
+	defer w.emu.ReleaseHangs()
+	dbtest.Eventually(t, "the tick waits for Slack", func() bool { return w.called("usergroups.list") > 0 })
+	require.Len(t, s.Policy().Directory().Inactive, len(leavers))
+}
+
 func TestResponseFromBeforeAChangeIsNotFresh(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
