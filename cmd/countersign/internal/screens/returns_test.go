@@ -156,7 +156,9 @@ func (h *history) setAbsent(how absence, person string, absent bool) {
 	case delegateChanges:
 		h.setDelegate(delegate)
 	case delegateLeaves:
+		h.awaitPostsTo(person)
 		h.w.slack.UpdateUser(slackID(person), func(u *emulator.User) { u.Deleted = absent })
+		require.NoError(h.t, h.w.slack.WaitEvents(h.t.Context())) // the emulator delivers all teams' events one at a time
 	case managerChanges:
 		h.w.setMembers(h.team.department(1 - department))
 		h.w.setMembers(h.team.department(department), h.team.colleague())
@@ -165,6 +167,14 @@ func (h *history) setAbsent(how absence, person string, absent bool) {
 	case memberLeaves:
 		h.w.setMembers(h.team.crewID(), first.members...)
 	}
+}
+
+// awaitPostsTo waits until Slack has confirmed or refused each post to a person. Once their account is deactivated, Slack
+// does not reveal a card whose response was lost.
+func (h *history) awaitPostsTo(person string) {
+	h.eventually(func(c *assert.CollectT) {
+		assert.NotContains(c, h.column(`SELECT destination FROM slack_outbox WHERE ticket_id = $1 AND done_at IS NULL`), slackID(person))
+	})
 }
 
 // checkAdviceToAskAgain checks what people read when no one can replace the lapsed approval.

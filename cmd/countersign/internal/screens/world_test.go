@@ -13,7 +13,6 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"testing"
 	"time"
 
@@ -46,6 +45,8 @@ type world struct {
 	slack *emulator.Server
 	pool  *pgxpool.Pool
 	teams []*team
+	// main is the process that reload waits for.
+	main *service.Service
 	// database and keys are shared by its processes.
 	database string
 	keys     service.AuditKeys
@@ -191,6 +192,9 @@ func (w *world) serve(t *testing.T, path string, listener net.Listener, main boo
 	}
 	s, err := service.New(t.Context(), settings)
 	require.NoError(t, err)
+	if main {
+		w.main = s
+	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	var running sync.WaitGroup
 	running.Go(func() { assert.NoError(t, s.Run(ctx)) })
@@ -326,13 +330,11 @@ func (w *world) reconfigure(t *testing.T, x *team, groups, rule string) {
 // reload waits until the main process has read its file.
 func (w *world) reload(t *testing.T) {
 	t.Helper()
-	self, err := os.FindProcess(os.Getpid())
-	require.NoError(t, err)
 	seen := w.reloads.Load()
 	dbtest.Eventually(t, "the configuration is reloaded", func() bool {
 		done := w.reloads.Load() >= seen+2 // the first may have read the file before the change
 		if !done {
-			require.NoError(t, self.Signal(syscall.SIGHUP))
+			w.main.Reload()
 		}
 		return done
 	})

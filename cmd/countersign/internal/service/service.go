@@ -13,6 +13,7 @@ import (
 	"os"
 	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"countersign/api"
@@ -165,6 +166,14 @@ func New(ctx context.Context, c Config) (_ *Service, err error) {
 	s.config.versions = &versionRecorder{store: s.Store, process: s.id, key: settingsKey, log: c.Log}
 	s.config.prepare, s.config.changed, s.config.record = s.recordUpstreams, s.reloaded, s.recordEvent
 	return s, s.buildHandlers(ctx, current)
+}
+
+// Reload does what SIGHUP does, but leaves the other services in this process alone. It does not wait for the reload.
+func (s *Service) Reload() {
+	select {
+	case s.config.hangup <- syscall.SIGHUP:
+	default: // a reload is already due
+	}
 }
 
 // reloaded applies a new configuration to the running components.
