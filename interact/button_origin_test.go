@@ -56,14 +56,29 @@ func TestClickOnACardFromBeforeARestoreOpensTheWarning(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, oneApproval)
-	o.execAsSuperuser(t, `INSERT INTO audit_status (part, held_since) VALUES ('signer', clock_timestamp())`)
-	dbtest.Eventually(t, "the restore is noticed", func() bool {
-		require.NoError(t, o.store.LookAtLog(t.Context()))
-		return !o.store.SetBack().IsZero()
-	})
+	o.restore(t)
 	view := o.openModal(t, bo, c, slack.ActionApprove)
 	require.Contains(t, view.Text, "may already have been sent")
 	o.trail(t, c.ticket, approvals.EventViewed)
 	require.True(t, o.approveFrom(t, bo, view.ID, nil).Closed)
 	o.trail(t, c.ticket, approvals.EventViewed, approvals.EventDecided, approvals.EventApproved)
+}
+
+func TestBreakGlassOnACardFromBeforeARestoreShowsTheWarning(t *testing.T) {
+	t.Parallel()
+	o := setup(t)
+	c := o.ask(t, withGlass)
+	require.NotContains(t, o.openModal(t, bo, c, slack.ActionBreakGlass).Text, "may already have been sent")
+	o.restore(t)
+	require.Contains(t, o.openModal(t, bo, c, slack.ActionBreakGlass).Text, "may already have been sent")
+}
+
+// restore makes the store notice that the database was restored.
+func (o *fixture) restore(t *testing.T) {
+	t.Helper()
+	o.execAsSuperuser(t, `INSERT INTO audit_status (part, held_since) VALUES ('signer', clock_timestamp())`)
+	dbtest.Eventually(t, "the restore is noticed", func() bool {
+		require.NoError(t, o.store.LookAtLog(t.Context()))
+		return !o.store.SetBack().IsZero()
+	})
 }

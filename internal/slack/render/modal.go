@@ -63,7 +63,11 @@ func BreakGlassModal(v View) slackgo.ModalViewRequest {
 	if where := v.announceChannels(); len(where) > 0 {
 		text += ", and it is announced in " + list(where, " and ") + " with your name and comment"
 	}
-	return v.modal(CallbackBreakGlass, "Break glass", "Break glass", section(blockOutcome, text+"."),
+	text += "."
+	if v.account().Restored { // the card may not have the warning yet
+		text = restoreWarning + " Check the upstream first.\n" + text
+	}
+	return v.modal(CallbackBreakGlass, "Break glass", "Break glass", section(blockOutcome, text),
 		typing(CommentBlock, "Why it cannot wait (announced and kept in the audit log)", MaxReason, true))
 }
 
