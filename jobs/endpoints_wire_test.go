@@ -245,7 +245,8 @@ func TestE2EDeadLetterAlertsAreRateLimitedAcrossProcesses(t *testing.T) {
 		w.halt(r) //nolint:contextcheck // it stops in its own time
 		return nil
 	}))
-	require.False(t, w.endpoint(w.receiver.url()).DeadLetterAt.IsZero())
+	first := w.endpoint(w.receiver.url()).DeadLetterAt
+	require.False(t, first.IsZero())
 	w.run(w.withSlack(space.client()))
 	all := space.awaitTitles("A callback could not be delivered")
 	require.Contains(t, all[0].Text, callerName)
@@ -258,7 +259,8 @@ func TestE2EDeadLetterAlertsAreRateLimitedAcrossProcesses(t *testing.T) {
 	require.Equal(t, 1, w.number(`SELECT count(*) FROM slack_outbox`))
 	require.Equal(t, []string{db.EndpointDeadLetter, db.EndpointDeadLetter}, w.endpointEvents(w.endpoint(w.receiver.url()).ID))
 
-	w.sql(`UPDATE callback_endpoints SET alerted_at = now() - interval '61 minutes'`)
+	// An hour has passed. As in a burst, the third dead letter came in the same second as the first.
+	w.sql(`UPDATE callback_endpoints SET alerted_at = now() - interval '61 minutes', dead_letter_at = $1`, first.Add(time.Microsecond))
 	space.awaitTitles("A callback could not be delivered", "A callback could not be delivered")
 }
 

@@ -24,17 +24,17 @@ const (
 // EndpointTrouble queues an alert that an endpoint is failing, has a dead letter, or was disabled. The alert goes to
 // the caller's alert channel, or to each of its owners if it has none. Each incident is reported once.
 func (p *Planner) EndpointTrouble(ctx context.Context, e db.Endpoint) error {
-	what, since := endpointFailing, e.FailingSince
+	what, since := endpointFailing, e.FailingSince.Unix()
 	switch {
 	case e.Disabled():
-		what, since = endpointDisabled, e.DisabledAt
+		what, since = endpointDisabled, e.DisabledAt.Unix()
 	case !e.DeadLetterAt.IsZero():
-		what, since = endpointDeadLetter, e.DeadLetterAt
+		what, since = endpointDeadLetter, e.DeadLetterAt.UnixMicro() // a burst has several in one second
 	}
 	var posts []db.Post
 	for _, to := range p.endpointRecipients(e.Caller) {
 		posts = append(posts, db.Post{
-			Name: fmt.Sprintf("%s%s/%s/%d/%s", endpointPrefix, e.ID, what, since.Unix(), to),
+			Name: fmt.Sprintf("%s%s/%s/%d/%s", endpointPrefix, e.ID, what, since, to),
 			Kind: db.PostAnnouncement, Destination: to, Priority: priorityProgress,
 		})
 	}
