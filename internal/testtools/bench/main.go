@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"os/exec"
 	"os/signal"
 	"path/filepath"
 	"slices"
@@ -37,7 +38,7 @@ func main() {
 	flag.IntVar(&o.rate, "rate", 0, "tickets a second in the paced trials, instead of 15 without a standby and 5 with one")
 	flag.StringVar(&o.only, "only", "", "run only these trials, such as paced,polls: "+strings.Join(trialNames(), ", "))
 	flag.StringVar(&o.binary, "binary", "", "measure this build of countersign instead of this tree")
-	flag.StringVar(&o.against, "against", "", "compare with this build of countersign instead of the last release")
+	flag.StringVar(&o.against, "against", "last", "compare with this release, such as 0.5.0, or with the binary at this path")
 	flag.StringVar(&o.profile, "profile", "", "write CPU profiles and pg_stat_statements to this directory")
 	flag.BoolVar(&o.verbose, "v", false, "show the log of the service")
 	flag.Parse()
@@ -91,17 +92,16 @@ func run(ctx context.Context, o options) error {
 	return nil
 }
 
-// build returns the binary to compare with and the one to measure. It builds those that no flag names.
+// build returns the binary to compare with and the one to measure. It builds those that no flag gives as a path.
 func build(ctx context.Context, o options, dir string) (binaries [2]string, err error) {
-	binaries = [2]string{cmp.Or(o.against, filepath.Join(dir, harness.SeventhRelease)), cmp.Or(o.binary, filepath.Join(dir, "countersign"))}
-	if o.against == "" {
-		tree, err := harness.Checkout(ctx, harness.SeventhRelease)
-		if err != nil {
+	binaries = [2]string{o.against, cmp.Or(o.binary, filepath.Join(dir, "countersign"))}
+	if release, ok := harness.FindRelease(o.against); ok {
+		binaries[0] = filepath.Join(dir, release.Version)
+		if err := release.Build(ctx, binaries[0]); err != nil {
 			return binaries, err
 		}
-		if err := harness.Build(ctx, tree, binaries[0]); err != nil {
-			return binaries, err
-		}
+	} else if _, err := exec.LookPath(o.against); err != nil {
+		return binaries, fmt.Errorf("-against: %q is neither a release nor a binary. UPGRADING.md lists the releases", o.against)
 	}
 	if o.binary == "" {
 		err = harness.Build(ctx, "", binaries[1])

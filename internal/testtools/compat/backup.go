@@ -10,7 +10,7 @@ const oldBackup = "released.dump"
 
 // keepBackup has the stopped release write a backup. rows are what an auditor saw at that moment.
 func (u *upgrade) keepBackup(ctx context.Context, rows map[string]any) error {
-	if !u.release.runs {
+	if !u.release.hasRuns() {
 		return nil
 	}
 	u.backedUp = rows

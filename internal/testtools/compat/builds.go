@@ -27,10 +27,10 @@ type builds struct {
 
 // newBuilds prepares the comparison with a release in root. All comparisons share the current binary.
 func newBuilds(ctx context.Context, root string, r release) (b *builds, err error) {
-	b = &builds{release: r, dir: filepath.Join(root, r.commit)}
+	b = &builds{release: r, dir: filepath.Join(root, r.Commit)}
 	b.released = build{name: "released", binary: filepath.Join(b.dir, "released")}
 	b.current = build{name: "current", binary: filepath.Join(root, "current")}
-	if b.released.tree, err = harness.Checkout(ctx, r.commit); err != nil {
+	if b.released.tree, err = harness.Checkout(ctx, r.Commit); err != nil {
 		return nil, err
 	}
 	if b.current.tree, err = os.Getwd(); err != nil {

@@ -104,7 +104,7 @@ func (u *upgrade) writePending(ctx context.Context) (err error) {
 }
 
 func (u *upgrade) writeFeatures(ctx context.Context) (err error) {
-	if u.release.features {
+	if u.release.hasFeatures() {
 		u.featureChecks, err = u.useFeatures(ctx)
 	}
 	return err

@@ -65,7 +65,7 @@ func (d *database) initialize(ctx context.Context, b *builds) error {
 	if err := d.addLogin(ctx, "auditor", "countersign_auditor"); err != nil {
 		return err
 	}
-	if b.release.commit == harness.FirstRelease { // it lets every login connect
+	if !b.release.AtLeast("0.2.0") { // it lets every login connect
 		return nil
 	}
 	return d.migrate(ctx, b.released, "--login", "gate", "--login", "auditor")

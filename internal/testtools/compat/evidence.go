@@ -55,7 +55,7 @@ func (u *upgrade) checkExport(ctx context.Context) error {
 // checkReleasedVerifier has the release verify a new bundle, as an auditor does who has not upgraded yet. The bundle has
 // a call that never left, which the current views show differently. Releases before the fourth reject its new events.
 func (u *upgrade) checkReleasedVerifier(ctx context.Context) error {
-	if !u.release.lapses {
+	if !u.release.hasLapses() {
 		return nil
 	}
 	var unsent ticket

@@ -1,11 +1,15 @@
 package main
 
-import "context"
+import (
+	"context"
+
+	"countersign/internal/testtools/harness"
+)
 
 // checkGoingBack starts the last release on the new schema, as UPGRADING.md allows. It must send a call whose ticket the
 // current build opened, and find no broken invariant.
 func (u *upgrade) checkGoingBack(ctx context.Context) error {
-	if u.release.commit != releases[len(releases)-1].commit {
+	if u.release.Release != harness.LastRelease() {
 		return nil
 	}
 	back := call{"going-back", "POST"}

@@ -122,7 +122,7 @@ func (in *installation) writeConfig() error {
 	if err := template.Must(template.New("config").Parse(configTemplate)).Execute(&text, map[string]any{
 		"Listen": in.server.Addr, "Operations": in.operations, "Slack": in.slack.APIURL(), "Upstream": in.upstream.URL,
 		"Offline": in.offline, "Receiver": in.receiver.URL, "PersonKeyHash": in.secrets.personKeyHash,
-		"Features": in.release.features, "Runs": in.release.runs, "Lapses": in.release.lapses, "Reorganized": in.reorganized,
+		"Features": in.release.hasFeatures(), "Runs": in.release.hasRuns(), "Lapses": in.release.hasLapses(), "Reorganized": in.reorganized,
 	}); err != nil {
 		return err
 	}

@@ -19,7 +19,7 @@ var (
 // writeLapses leaves the state that the fourth release added. It reloads the configuration, so it comes before the
 // grants and runs that a reload could end.
 func (u *upgrade) writeLapses(ctx context.Context) (err error) {
-	if !u.release.lapses {
+	if !u.release.hasLapses() {
 		return nil
 	}
 	calls := []call{lapsedAndSent, lapsedAndWaiting}
@@ -53,7 +53,7 @@ func (u *upgrade) writeLapses(ctx context.Context) (err error) {
 
 // checkLapses checks that the finished ticket reads as before, and that the waiting one can be approved.
 func (u *upgrade) checkLapses(ctx context.Context) error {
-	if !u.release.lapses {
+	if !u.release.hasLapses() {
 		return nil
 	}
 	var after any

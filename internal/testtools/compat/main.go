@@ -1,5 +1,6 @@
 // Command compat checks that the working tree is compatible with each release. Run it from the
-// root of the repository. Its arguments select releases by commit, and these parts; the default is all:
+// root of the repository. Its arguments select releases and parts, and the default is all. A release is named by its
+// version, by its commit, or as "last". The parts are:
 //
 //	api        exported Go names (apidiff)
 //	openapi    breaking changes in openapi.yaml (oasdiff)
@@ -26,26 +27,17 @@ import (
 	"countersign/internal/testtools/harness"
 )
 
-// release is a commit that the working tree must stay compatible with.
-type release struct {
-	commit string
-	// features says that it has grants, budgets, batches, previews, held requests, access records and MCP.
-	features bool
-	// runs says that it has runs, late_approval and backups.
-	runs bool
-	// lapses says that it records lapsed approvals and late delegates, and has the view audit.approvals.
-	lapses bool
-}
+// release says which features a release has.
+type release struct{ harness.Release }
 
-var releases = []release{
-	{commit: harness.FirstRelease},
-	{commit: harness.SecondRelease, features: true},
-	{commit: harness.ThirdRelease, features: true, runs: true},
-	{commit: harness.FourthRelease, features: true, runs: true, lapses: true},
-	{commit: harness.FifthRelease, features: true, runs: true, lapses: true},
-	{commit: harness.SixthRelease, features: true, runs: true, lapses: true},
-	{commit: harness.SeventhRelease, features: true, runs: true, lapses: true},
-}
+// hasFeatures reports whether it has grants, budgets, batches, previews, held requests, access records and MCP.
+func (r release) hasFeatures() bool { return r.AtLeast("0.2.0") }
+
+// hasRuns reports whether it has runs, late_approval and backups.
+func (r release) hasRuns() bool { return r.AtLeast("0.3.0") }
+
+// hasLapses reports whether it records lapsed approvals and late delegates, and has the view audit.approvals.
+func (r release) hasLapses() bool { return r.AtLeast("0.4.0") }
 
 // part is one check. It returns the incompatibilities it found, and an error if it could not finish.
 type part struct {
@@ -85,13 +77,13 @@ func run(ctx context.Context, names []string) error {
 	}
 	var failed []string
 	for _, r := range selectedReleases {
-		b, err := newBuilds(ctx, root, r)
+		b, err := newBuilds(ctx, root, release{r})
 		if err != nil {
 			return errors.Join(err, os.RemoveAll(root))
 		}
 		for _, p := range selectedParts {
 			if !p.run(ctx, b) {
-				failed = append(failed, r.commit+" "+p.name)
+				failed = append(failed, r.Version+" "+p.name)
 			}
 		}
 	}
@@ -102,18 +94,18 @@ func run(ctx context.Context, names []string) error {
 }
 
 // parseArgs returns the named releases and parts. If it finds none of a kind, it returns all.
-func parseArgs(names []string) (selectedReleases []release, selectedParts []part, err error) {
+func parseArgs(names []string) (selectedReleases []harness.Release, selectedParts []part, err error) {
 	for _, name := range names {
-		if i := slices.IndexFunc(releases, func(r release) bool { return r.commit == name }); i >= 0 {
-			selectedReleases = append(selectedReleases, releases[i])
+		if r, ok := harness.FindRelease(name); ok {
+			selectedReleases = append(selectedReleases, r)
 		} else if i := slices.IndexFunc(parts, func(p part) bool { return p.name == name }); i >= 0 {
 			selectedParts = append(selectedParts, parts[i])
 		} else {
-			return nil, nil, fmt.Errorf("%q is neither a part nor a release. UPGRADING.md lists them", name)
+			return nil, nil, fmt.Errorf("%q is neither a part nor a release. UPGRADING.md lists the releases, and internal/testtools/README.md the parts", name)
 		}
 	}
 	if selectedReleases == nil {
-		selectedReleases = releases
+		selectedReleases = harness.Releases
 	}
 	if selectedParts == nil {
 		selectedParts = parts
@@ -128,10 +120,10 @@ func (p part) run(ctx context.Context, b *builds) bool {
 		problems = append(problems, err.Error())
 	}
 	for _, problem := range problems {
-		fmt.Printf("FAIL %s %s: %s\n", b.release.commit, p.name, problem)
+		fmt.Printf("FAIL %s %s: %s\n", b.release.Version, p.name, problem)
 	}
 	if len(problems) == 0 {
-		fmt.Printf("ok   %s %s\n", b.release.commit, p.name)
+		fmt.Printf("ok   %s %s\n", b.release.Version, p.name)
 	}
 	return len(problems) == 0
 }

@@ -36,7 +36,7 @@ func metricsOf(ctx context.Context, b *builds, side build) ([]string, error) {
 		if err != nil {
 			return nil, err
 		}
-		if in.release.features {
+		if in.release.hasFeatures() {
 			if _, err := in.useFeatures(ctx); err != nil {
 				return nil, err
 			}

@@ -13,7 +13,7 @@ const runCommand = `"command": ["./deploy.sh"]`
 // writeRuns leaves the unfinished state that the third release added. It comes shortly before the upgrade, and its
 // checks come first, because a run without heartbeats is abandoned after a minute.
 func (u *upgrade) writeRuns(ctx context.Context) error {
-	if !u.release.runs {
+	if !u.release.hasRuns() {
 		return nil
 	}
 	onRepeat, err := u.leaveOnRepeat(ctx)

@@ -49,7 +49,7 @@ var viewOrder = map[string]string{
 func (d *database) viewRows(ctx context.Context, r release) (map[string]any, error) {
 	views := map[string]any{}
 	for view, order := range viewOrder {
-		if (view == "access" && !r.features) || (view == "approvals" && !r.lapses) {
+		if (view == "access" && !r.hasFeatures()) || (view == "approvals" && !r.hasLapses()) {
 			continue
 		}
 		text, err := query(ctx, d.url("auditor"), "SELECT coalesce(jsonb_agg(v ORDER BY "+order+"), '[]')::text FROM audit."+view+" v")

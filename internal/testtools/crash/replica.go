@@ -27,7 +27,7 @@ func build(ctx context.Context, dir string, o options) (binary string, err error
 			return "", err
 		}
 	}
-	return binary, harness.Build(ctx, tree, binary, "-tags", "faultinject")
+	return binary, harness.Build(ctx, tree, binary, "faultinject")
 }
 
 // replica is a process of countersign serve.

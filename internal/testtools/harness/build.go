@@ -1,30 +1,29 @@
 package harness
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
+	"syscall"
 )
 
-// The released commits. The working tree must stay compatible with each.
-const (
-	FirstRelease   = "1215b06"  // schema 40
-	SecondRelease  = "5142a22"  // schema 50
-	ThirdRelease   = "5a8088d"  // schema 56
-	FourthRelease  = "66badc5c" // schema 57
-	FifthRelease   = "4862f758" // schema 58
-	SixthRelease   = "684adecc" // schema 62
-	SeventhRelease = "04d1590d" // schema 64
-)
+// ErrNoHistory means that this copy of the source lacks a revision.
+var ErrNoHistory = errors.New("this check needs git and a clone with the full history. In a shallow clone, run `git fetch --unshallow`. " +
+	"In GitHub Actions, check out with `fetch-depth: 0`")
 
-// Checkout returns a directory with the source of a git revision. The directory is kept in the
+// Checkout returns a directory with the source of a release or a git revision. The directory is kept in the
 // user's cache, so later builds of the revision are quick.
 func Checkout(ctx context.Context, revision string) (string, error) {
+	if release, ok := FindRelease(revision); ok {
+		revision = release.Commit
+	}
 	commit, err := Output(ctx, "", nil, "git", "rev-parse", "--verify", "--quiet", revision+"^{commit}")
 	if err != nil {
-		return "", fmt.Errorf("revision %s is not in this clone. If the clone is shallow, run `git fetch --unshallow` "+
-			"(in GitHub Actions, check out with `fetch-depth: 0`)", revision)
+		return "", fmt.Errorf("revision %s is not in this copy: %w", revision, ErrNoHistory)
 	}
 	cache, err := os.UserCacheDir()
 	if err != nil {
@@ -69,9 +68,42 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// Build compiles the countersign binary from the source in tree.
-func Build(ctx context.Context, tree, binary string, flags ...string) error {
-	command := append(append([]string{"go", "build", "-o", binary}, flags...), "countersign/cmd/countersign")
-	_, err := Output(ctx, tree, nil, command...)
+// Build compiles the countersign binary from the source in tree, or from this module if tree is "".
+//
+// Linking takes seconds, and Go skips it only if its output is current. So Build keeps one binary for each set of tags
+// in the tree's bin/builds, and copies it.
+func Build(ctx context.Context, tree, binary string, tags ...string) error {
+	module, err := Output(ctx, tree, nil, "go", "env", "GOMOD")
+	if err != nil {
+		return err
+	}
+	tagList := strings.Join(tags, ",")
+	dir := filepath.Join(filepath.Dir(module), "bin", "builds", cmp.Or(tagList, "default"))
+	lock, err := lockDir(dir) // two tests must not compile the same packages at once
+	if err != nil {
+		return err
+	}
+	defer lock.Close()
+	kept := filepath.Join(dir, "countersign")
+	if _, err := Output(ctx, tree, nil, "go", "build", "-tags", tagList, "-o", kept, "countersign/cmd/countersign"); err != nil {
+		return err
+	}
+	// Another process copies it. If this one had the file open, a concurrent fork could make it "text file busy".
+	_, err = Output(ctx, "", nil, "cp", kept, binary)
 	return err
+}
+
+// lockDir creates a directory, and waits for its lock. Closing the file releases the lock.
+func lockDir(dir string) (*os.File, error) {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return nil, err
+	}
+	file, err := os.Open(dir)
+	if err != nil {
+		return nil, err
+	}
+	if err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX); err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	return file, nil
 }

@@ -12,7 +12,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
@@ -26,9 +25,6 @@ import (
 
 func TestMain(m *testing.M) { dbtest.Main(m) }
 
-// building keeps two tests from compiling the same packages at once. The second then only links.
-var building sync.Mutex
-
 // build compiles countersign into a new directory, which Postgres can enter.
 func build(tb testing.TB) (dir, binary string) {
 	tb.Helper()
@@ -36,8 +32,6 @@ func build(tb testing.TB) (dir, binary string) {
 	require.NoError(tb, err)
 	tb.Cleanup(func() { _ = os.RemoveAll(dir) })
 	binary = filepath.Join(dir, "countersign")
-	building.Lock()
-	defer building.Unlock()
 	require.NoError(tb, harness.Build(tb.Context(), "", binary))
 	return dir, binary
 }

@@ -1,7 +1,9 @@
 package cli
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"net/http"
 	"net/http/httptest"
@@ -19,10 +21,11 @@ import (
 
 	"countersign/db/dbtest"
 	"countersign/internal/testtools/harness"
+	"countersign/migrations"
 )
 
 // markedBlock is shell code to run. Its mark can name the one kind of installation that it is for.
-var markedBlock = regexp.MustCompile("(?s)<!-- run(?:: (\\w+))? -->\n```sh\n(.*?\n)```\n")
+var markedBlock = regexp.MustCompile("(?s)<!-- run(?:: ([\\w.]+))? -->\n```sh\n(.*?\n)```\n")
 
 // tutorialFolder leaves what the tutorial does: a stopped service that has sent a read. One ticket still waits for approval.
 const tutorialFolder = `GITHUB_TOKEN=github_pat_test SLACK_BOT_TOKEN=xoxb-test SLACK_APP_TOKEN=xapp-test $FIRST init \
@@ -120,15 +123,16 @@ func (s *site) run(t *testing.T, code string) (output string, states []string) {
 func TestE2EProductionPage(t *testing.T) {
 	t.Parallel()
 	postgres15, postgres17 := harness.PostgresPrograms(t, 15), harness.PostgresPrograms(t, 17)
-	for _, kinds := range [][]string{{"embedded", harness.SecondRelease}, {"postgres", harness.SecondRelease}, {"embedded"}, {"postgres"}} {
+	release := earlierRelease(t)
+	for _, kinds := range [][]string{{"embedded", release.Version}, {"postgres", release.Version}, {"embedded"}, {"postgres"}} {
 		t.Run(strings.Join(kinds, " from "), func(t *testing.T) {
 			t.Parallel()
 			s := newSite(t, postgres17)
 			s.env = append(s.env, "EMBEDDED_PG_BIN="+postgres15)
 			want := []string{"pending", "succeeded"}
 			if len(kinds) > 1 {
-				want = append(want, "succeeded") // the release opens a ticket for a read
-				s.env = append(s.env, "FIRST="+releasedBinary(t))
+				want = append(want, ticketsOfARead(release)...)
+				s.env = append(s.env, "FIRST="+releasedBinary(t, release))
 			}
 			if kinds[0] == "postgres" {
 				s.env = append(s.env, "MIGRATE_DATABASE_URL="+s.server.url(t, "admin", "postgres"))
@@ -153,7 +157,7 @@ func TestE2EProductionPage(t *testing.T) {
 				require.DirExists(t, filepath.Join(s.dir, "moved/old-postgres/pg15"))
 				require.DirExists(t, filepath.Join(s.dir, "moved/pg17"))
 			}
-			if !slices.Contains(kinds, harness.SecondRelease) {
+			if !slices.Contains(kinds, release.Version) || release.AtLeast("0.4.0") { // earlier releases wrote a shorter .gitignore
 				requireOnlyPublicFilesInGit(t, s.dir)
 			}
 		})
@@ -174,8 +178,9 @@ func requireOnlyPublicFilesInGit(t *testing.T, dir string) {
 // TestE2ERecoveryPageUndoesAnUpgrade runs the part of UPGRADING.md that needs an earlier release.
 func TestE2ERecoveryPageUndoesAnUpgrade(t *testing.T) {
 	t.Parallel()
+	release := earlierRelease(t)
 	s := newSite(t, "")
-	s.env = append(s.env, "FIRST="+releasedBinary(t))
+	s.env = append(s.env, "FIRST="+releasedBinary(t, release))
 	const upgrade = `countersign-old() { exec "$FIRST" "$@"; }
 cp countersign.yaml countersign.yaml.before-upgrade
 countersign backup --out before-upgrade.dump
@@ -185,21 +190,42 @@ countersign migrate
 export COUNTERSIGN_KEY=$(cat keys/caller.key)
 `
 	out, states := s.run(t, upgrade+pageCode(t, "recovery.md", "always")+pageCode(t, "../UPGRADING.md", "rollback")+calls)
-	require.Contains(t, out, "still run countersign audit continue with this build")
+	if release.Schema < migrations.Latest {
+		require.Contains(t, out, "still run countersign audit continue with this build")
+	}
 	require.Contains(t, out, "the log continues as")
-	require.ElementsMatch(t, []string{"pending", "succeeded"}, states)
+	require.ElementsMatch(t, append(ticketsOfARead(release), "pending"), states)
 }
 
-// releasedBinary builds the last release, from the source and the build cache that make compat uses. RELEASED_BINARY
-// names one that is built already.
-func releasedBinary(t *testing.T) string {
+// earlierRelease returns the release from which the tests upgrade: the last one, unless UPGRADE_FROM names another.
+func earlierRelease(t *testing.T) harness.Release {
+	t.Helper()
+	name := cmp.Or(os.Getenv("UPGRADE_FROM"), "last")
+	release, ok := harness.FindRelease(name)
+	require.True(t, ok, "UPGRADE_FROM: %q is not a release. UPGRADING.md lists the releases", name)
+	return release
+}
+
+// ticketsOfARead returns the states of the tickets that the tutorial's read leaves. Since 0.3.0, it gets an access record instead.
+func ticketsOfARead(release harness.Release) []string {
+	if release.AtLeast("0.3.0") {
+		return nil
+	}
+	return []string{"succeeded"}
+}
+
+// releasedBinary builds a release. RELEASED_BINARY names one that is built already. In a copy without git history, it
+// skips the test, unless UPGRADE_FROM asks for it.
+func releasedBinary(t *testing.T, release harness.Release) string {
 	t.Helper()
 	if built := os.Getenv("RELEASED_BINARY"); built != "" {
 		return built
 	}
-	tree, err := harness.Checkout(t.Context(), harness.SecondRelease)
-	require.NoError(t, err)
 	binary := filepath.Join(readableDir(t), "countersign")
-	require.NoError(t, harness.Build(t.Context(), tree, binary))
+	err := release.Build(t.Context(), binary)
+	if errors.Is(err, harness.ErrNoHistory) && os.Getenv("UPGRADE_FROM") == "" {
+		t.Skipf("SKIPPED, NOT TESTED: %v", err)
+	}
+	require.NoError(t, err)
 	return binary
 }
