@@ -7,4 +7,10 @@
 // HTTP status.
 //
 // This package is not meant for reuse. Its released names stay.
+//
+// # Runs
+//
+// A run is a ticket whose call is never sent. StartRun (runs.go, approvals/run.go) takes the place of the send intent:
+// it rechecks the approvals, and creates a grant for the run's key. Config.InRun marks each call that the run covers,
+// and the submit transaction counts it.
 package api

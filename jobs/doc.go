@@ -10,4 +10,19 @@
 // Start reading at runner.go. workers.go lists the jobs, and loops.go the background loops.
 //
 // This package is not meant for reuse. Its released names stay.
+//
+// # Loops
+//
+// Store.PendingWork tells the loops whether they have work, so an idle worker skips them. The main ones are:
+//
+//   - timers inserts jobs for due timers.
+//   - sweep takes over the work of silent workers, and replaces lost jobs.
+//   - reassess rechecks open and approved tickets after approvers or upstreams change. It also queues the cards that a
+//     stage never had. A process with an outdated configuration skips it.
+//   - restore redraws open cards after a restore, and ends the tickets that were approved before it (Ticket.Doubt).
+//   - incidents compares the list of incidents with those that were announced, with the pure incident.Track. An
+//     upstream's incident comes from its incident.Record, which db/internal/faults stores.
+//
+// Every process, with or without workers, also reloads the configuration and refreshes the directory. It reads the kill
+// switch and restore stops each second.
 package jobs

@@ -1,12 +1,3 @@
-// Package execute sends the calls of approved tickets.
-//
-// A job (job.go) or a waiting request (direct.go) calls [execution.run], which makes at most one attempt. Read that
-// function first. The send intent is committed before the first byte is sent. After the attempt,
-// [approvals.Attempts.Next] says whether the ticket ends or gets another execution.
-//
-// If the upstream or the caller has limits, the call also needs room in their lanes, which all processes share. A call
-// without room is queued in the database. The worker that frees a slot starts the next call, and the sweep starts any
-// that are left (queue.go).
 package execute
 
 import (

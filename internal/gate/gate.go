@@ -1,9 +1,3 @@
-// Package gate takes a call from a client to its outcome. It checks and plans the call, opens a ticket or joins an
-// earlier one, holds the request while the ticket waits, and records that the client has the result. The REST API, the
-// proxy and MCP are adapters over it.
-//
-// submit.go and hold.go have that flow, in order. state.go says who sends the call, and when its outcome counts as
-// handed over. Repeats add join.go, lease.go and handover.go.
 package gate
 
 import (

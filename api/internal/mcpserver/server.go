@@ -1,4 +1,3 @@
-// Package mcpserver serves /mcp. It is an adapter over the gate: a tool call is a held request, and a task is its ticket.
 package mcpserver
 
 import (

@@ -1,5 +1,3 @@
-// Package proxy serves /proxy. It reads a raw HTTP request as a call, hands it to the gate, and writes the upstream's
-// response or an error in the upstream's format.
 package proxy
 
 import (

@@ -1,4 +1,3 @@
-// Package ask turns a submitted form into a ticket. Slack and the console both call it, so they refuse the same things.
 package ask
 
 import (
