@@ -65,10 +65,9 @@ func (s *Server) renderWaiting(ctx context.Context, t approvals.Ticket) *CallWai
 func (s *Server) details(t approvals.Ticket, dir approvals.Directory, told Notification) *TicketDetails {
 	story := account.Of(t, dir, s.store.SetBack())
 	out := &TicketDetails{
-		TicketSummary: s.summary(t), WaitingFor: orEmpty(story.WaitingFor), Question: question(t.Question, t.Questions),
+		TicketSummary: s.summary(t, story.WaitingFor...), WaitingFor: orEmpty(story.WaitingFor), Question: question(t.Question, t.Questions),
 		Decisions: make([]Decision, 0, len(story.Votes)), Notification: told, Evidence: s.store.Evidence(t), OnHold: t.OnHold(s.store.Hold()),
 	}
-	out.Names = namesOn(t, dir, story.WaitingFor...)
 	if stage, staged := story.Current(); staged { // the API counts stages from 1
 		out.Stage = &StageProgress{
 			Name: stage.Name, Index: t.Stage + 1, Of: len(story.Stages), Needed: stage.Needed, Have: stage.Have, Round: stage.Round,
@@ -85,7 +84,8 @@ func (s *Server) details(t approvals.Ticket, dir approvals.Directory, told Notif
 	return out
 }
 
-func (s *Server) summary(t approvals.Ticket) TicketSummary {
+// summary renders what a list shows of a ticket. Its names also cover the people in awaited.
+func (s *Server) summary(t approvals.Ticket, awaited ...string) TicketSummary {
 	links := approvals.Links(t.ID, s.publicURL)
 	var dir approvals.Directory
 	if config := s.policy(); config != nil {
@@ -95,7 +95,7 @@ func (s *Server) summary(t approvals.Ticket) TicketSummary {
 	return TicketSummary{
 		ID: t.ID, State: f.State, Done: t.Done(), SendState: f.SendState, MayHaveBeenMade: f.MayHaveBeenMade, Version: t.Version,
 		Reason: f.Reason, Query: f.Query, Requesters: f.Requesters, Approvers: f.Approvers, Finding: finding(f.Finding),
-		Caller: t.Caller, OnBehalfOf: t.OnBehalfOf, RequesterProved: t.Plan.RequesterProof != nil, Names: namesOn(t, dir),
+		Caller: t.Caller, OnBehalfOf: t.OnBehalfOf, RequesterProved: t.Plan.RequesterProof != nil, Names: namesOn(t, dir, awaited...),
 		Upstream: t.Call.Upstream, Method: t.Call.Method, Path: t.Call.Path, RawQuery: t.Call.Query,
 		Justification: t.Justification, Metadata: orEmptyMap(t.Metadata), Callback: callback(t),
 		Summary: callSummary(t.ShownSummary()), ResultTruncated: account.Truncated(t),

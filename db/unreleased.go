@@ -31,6 +31,10 @@ func (s wholeStore) RequestsOf(ctx context.Context, names, callers []string, unf
 	return tickets.RequestsOf(ctx, s.ticketStore, names, callers, unfinished, before, limit)
 }
 
+func (s wholeStore) OlderWrites(ctx context.Context, t approvals.Ticket) ([]string, error) {
+	return tickets.OlderWrites(ctx, s.ticketStore, t)
+}
+
 func (s wholeStore) RecheckIntent(ctx context.Context, id string, claim DecideClaim) (approvals.Ticket, error) {
 	return execution.RecheckIntent(ctx, s.executionStore, id, claim)
 }

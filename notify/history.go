@@ -11,12 +11,10 @@ import (
 
 // history returns what the card of a ticket says about other tickets, except for duplicates.
 func (p *Planner) history(ctx context.Context, t approvals.Ticket) (repeat.History, error) {
-	return repeat.Shown(t, func() (repeat.History, error) { return p.readHistory(ctx, t) })
-}
-
-func (p *Planner) readHistory(ctx context.Context, t approvals.Ticket) (repeat.History, error) {
-	upstream, _ := p.c.Policy().Upstream(t.Call.Upstream)
-	return p.store.CallHistory(ctx, t, upstream.Preset)
+	return repeat.Shown(t, func() (repeat.History, error) {
+		upstream, _ := p.c.Policy().Upstream(t.Call.Upstream)
+		return p.store.CallHistory(ctx, t, upstream.Preset)
+	})
 }
 
 // refreshOlderWrites updates the cards of waiting calls that would overwrite what one of the tickets has sent.
@@ -32,11 +30,11 @@ func (p *Planner) refreshOlderWrites(ctx context.Context, snapshots map[string]s
 	}
 	var stale []string
 	for _, t := range newest {
-		h, err := p.readHistory(ctx, t)
+		older, err := p.store.OlderWrites(ctx, t)
 		if err != nil {
 			return err
 		}
-		stale = append(stale, h.Older...)
+		stale = append(stale, older...)
 	}
 	if len(stale) == 0 {
 		return nil

@@ -13,6 +13,7 @@ import (
 	"countersign/db"
 	"countersign/internal/account"
 	"countersign/internal/slack/render"
+	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -61,7 +62,7 @@ func NewPlanner(c PlannerConfig) (*Planner, error) {
 	if c.Wake == nil {
 		c.Wake = func() {}
 	}
-	return &Planner{c: c, store: c.Store, log: c.Logger}, nil
+	return &Planner{c: c, store: unreleased.Of(c.Store), log: c.Logger}, nil
 }
 
 // Notify queues the messages for events. It plans from the tickets' current state and skips obsolete events.

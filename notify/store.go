@@ -15,6 +15,7 @@ import (
 type plannerStore interface {
 	BatchCards(ctx context.Context, batch string) ([]db.Card, error)
 	CallHistory(ctx context.Context, t approvals.Ticket, preset string) (repeat.History, error)
+	OlderWrites(ctx context.Context, t approvals.Ticket) ([]string, error)
 	OpenAt(ctx context.Context, upstreams []string, n int) ([]string, error)
 	Duplicates(ctx context.Context, config *policy.Config, tickets ...approvals.Ticket) (map[string][]repeat.Duplicate, error)
 	CardByHandle(ctx context.Context, handle string) (db.Card, error)

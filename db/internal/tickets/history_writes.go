@@ -2,12 +2,14 @@ package tickets
 
 import (
 	"context"
+	"fmt"
 	"net/http"
 	"slices"
 
 	"github.com/jackc/pgx/v5"
 
 	"countersign/approvals"
+	"countersign/db/internal/pg"
 	"countersign/internal/call/repeat"
 )
 
@@ -19,6 +21,15 @@ const writesSQL = `SELECT t.id, t.state, t.created_at, coalesce(t.execution_star
 		LATERAL (SELECT id, state, created_at, execution_started_at, claimed_by FROM tickets t WHERE t.id = c.ticket_id LIMIT 1) t
 	WHERE t.id <> $1 AND (c.upstream, c.method, c.path) = ($2, m.verb, $3) AND t.state NOT IN ('denied', 'expired', 'cancelled', 'failed')
 	ORDER BY t.created_at DESC`
+
+// OlderWrites returns [repeat.History.Older] without the rest of the history, so it decrypts no call.
+func OlderWrites(ctx context.Context, s *Store, t approvals.Ticket) ([]string, error) {
+	var h repeat.History
+	if err := s.addWrites(ctx, t, &h); err != nil {
+		return nil, pg.Classify(fmt.Errorf("list the writes before ticket %s: %w", t.ID, err))
+	}
+	return h.Older, nil
+}
 
 // addWrites adds the other calls to the ticket's path to its history, if its call sets state.
 func (s *Store) addWrites(ctx context.Context, t approvals.Ticket, h *repeat.History) error {
