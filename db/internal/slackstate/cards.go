@@ -173,12 +173,26 @@ func (s *Store) WantCards(ctx context.Context, ticketID string, version int64) e
 }
 
 // RefreshCards marks the cards of tickets for an update although the tickets have not changed.
+//
+// A card that is being sent was drawn before this call, so it needs another update afterwards. Its post gets a due_at
+// after its claim, which markSent notices. A claimed update gets attempts = 0, which [PlaceUpdated] notices.
 func (s *Store) RefreshCards(ctx context.Context, ticketIDs []string) error {
-	_, err := s.pool.Exec(ctx, `WITH copies AS (UPDATE card_copies SET desired = shown, shown = shown - 1, due_at = clock_timestamp()
-			WHERE handle IN (SELECT handle FROM cards WHERE ticket_id = ANY($1) AND batch = '') AND shown >= desired AND shown > 0)
-		UPDATE cards SET desired = shown, shown = shown - 1, due_at = clock_timestamp()
-		WHERE ticket_id = ANY($1) AND batch = '' AND shown >= desired AND shown > 0`, ticketIDs)
+	_, err := s.pool.Exec(ctx, `UPDATE slack_outbox SET due_at = clock_timestamp()
+		WHERE ticket_id = ANY($1) AND `+pg.UnindexedState+` = 'sending'`, ticketIDs)
+	if err == nil {
+		_, err = s.pool.Exec(ctx, refreshCards(`ticket_id = ANY($1)`), ticketIDs)
+	}
 	return pg.Classify(err)
+}
+
+// refreshCards returns the statement that marks the selected cards and their copies as outdated. It skips a message that
+// already waits for its update.
+func refreshCards(selected string) string {
+	const outdate = ` SET desired = greatest(desired, shown), shown = least(shown, greatest(desired, shown) - 1), attempts = 0, due_at = clock_timestamp()
+		WHERE ((shown >= desired AND shown > 0) OR lease_until IS NOT NULL) AND `
+	selected += ` AND batch = ''`
+	return `WITH copies AS (UPDATE card_copies` + outdate + `handle IN (SELECT handle FROM cards WHERE ` + selected + `))
+		UPDATE cards` + outdate + selected
 }
 
 func queueCardUpdates(b *pgx.Batch, all []Owed) {
@@ -329,13 +343,15 @@ func (s *Store) PlaceShown(ctx context.Context, p Place, version int64, rendered
 	return PlaceUpdated(ctx, s, p, Shown{Version: version, Rendered: rendered, Facts: p.Card.Facts})
 }
 
-// PlaceUpdated is [Store.PlaceShown] with the facts of the new content. It ignores the location in at.
+// PlaceUpdated is [Store.PlaceShown] with the facts of the new content. It ignores the location in at. The message
+// stays outdated if [Store.RefreshCards] has reset its attempts since the claim.
 func PlaceUpdated(ctx context.Context, s *Store, p Place, at Shown) error {
 	hash, args := `, rendered = $6, facts = $7`, []any{p.Card.Handle, p.Channel, p.TS, p.Lease, at.Version, at.Rendered, at.Facts}
 	if p.Copy {
 		hash, args = ``, args[:5]
 	}
-	tag, err := s.pool.Exec(ctx, `UPDATE `+p.table()+` SET shown = greatest(shown, $5), attempts = 0, lease_until = NULL`+hash+`
+	tag, err := s.pool.Exec(ctx, `UPDATE `+p.table()+` SET shown = CASE WHEN attempts = 0 THEN shown ELSE greatest(shown, $5) END,
+		attempts = 0, lease_until = NULL`+hash+`
 		WHERE `+p.where()+` AND lease_until = $4`, args...)
 	if err == nil && tag.RowsAffected() == 0 {
 		_, err = s.pool.Exec(ctx, `UPDATE `+p.table()+` SET desired = greatest(desired, shown, $4),

@@ -375,27 +375,39 @@ func (s *Store) SentPost(ctx context.Context, p Post, at Shown, record tickets.D
 }
 
 const postSent = `UPDATE slack_outbox SET state = 'sent', lease_until = NULL, done_at = clock_timestamp(), channel = $2, ts = $3, reason = $4
-	WHERE id = $1 AND ` + pg.UnindexedState + ` IN ('queued', 'sending', 'unknown')`
+	WHERE id = $1 AND ` + pg.UnindexedState + ` IN ('queued', 'sending', 'unknown') RETURNING (due_at > sent_last) IS TRUE`
 
 // markSent stores the message of a post. first is false if the post was already finished.
 func markSent(ctx context.Context, tx pgx.Tx, p Post, at Shown) (first bool, err error) {
-	placed := true
+	var placed bool    // the card had no other message
+	var refreshed bool // see [Store.RefreshCards]
 	b := &pgx.Batch{}
-	b.Queue(postSent, p.ID, at.Channel, at.TS, p.Reason).Exec(affectedOne(&first))
-	switch {
-	case p.Handle == "":
-	case p.Kind.IsCard(), p.Kind == PostOutcome:
+	b.Queue(postSent, p.ID, at.Channel, at.TS, p.Reason).Query(func(rows pgx.Rows) error {
+		tag, err := pgx.ForEachRow(rows, []any{&refreshed}, func() error { return nil })
+		first = tag.RowsAffected() == 1
+		return err
+	})
+	isCard := p.Handle != "" && (p.Kind.IsCard() || p.Kind == PostOutcome)
+	isCopy := p.Handle != "" && p.Kind == PostNotice // it shows the card, so it is updated too
+	if isCard {
 		queueCardMessage(b, p.Handle, at).Exec(affectedOne(&placed))
-	case p.Kind == PostNotice: // it shows the card, so it is updated as a copy
-		placed = false
 	}
-	if err := tx.SendBatch(ctx, b).Close(); err != nil || placed {
+	if err := tx.SendBatch(ctx, b).Close(); err != nil {
 		return first, err
 	}
-	if err := adopt(ctx, tx, p.Handle, at.Channel, at.TS, at.Version); !errors.Is(err, ErrCopies) {
-		return first, err
+	if !isCard && !isCopy {
+		return first, nil
 	}
-	return first, nil // the post is sent all the same
+	if !placed {
+		err := adopt(ctx, tx, p.Handle, at.Channel, at.TS, at.Version)
+		if err != nil && !errors.Is(err, ErrCopies) { // with too many copies, the post is sent all the same
+			return first, err
+		}
+	}
+	if refreshed {
+		_, err = tx.Exec(ctx, refreshCards(`handle = $1`), p.Handle)
+	}
+	return first, err
 }
 
 // affectedOne returns a callback that sets *one to whether the statement changed exactly one row.
