@@ -84,6 +84,7 @@ linters:
       # gosec's taint analysis (G70x) reports an unchanged line in some runs and not in others. Tests have no untrusted input.
       - {path: _test\.go$, linters: [gosec], text: "^G70\\d"}
       - {path: _test\.go$, linters: [gosec], text: "^G101"} # tests make up their credentials
+      - {path: _test\.go$|^db/dbtest/, linters: [staticcheck], text: Countersign no longer calls this method} # released methods keep their tests
       - {linters: [nolintlint], text: is unused for linter "gosec"}
       # Test programs are not part of the product. They use the real clock and plain HTTP clients.
       - {path: ^internal/testtools/(bench|compat|crash|harness|smoke)/, linters: [forbidigo, gosec, errcheck, noctx, contextcheck]}

@@ -73,6 +73,8 @@ func scanDeliveryAnd(r pgx.Row, more ...any) (Delivery, error) {
 }
 
 // Delivery reads a delivery with its payload. It returns CodeNotFound if there is none.
+//
+// Deprecated: Countersign no longer calls this method. Use [Store.DeliveryByID].
 func (s *Store) Delivery(ctx context.Context, ticketID string, seq int64) (Delivery, error) {
 	return s.delivery(ctx, `WHERE d.ticket_id = $1 AND d.seq = $2`, ticketID, seq)
 }

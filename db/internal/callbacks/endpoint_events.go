@@ -40,6 +40,8 @@ type ServiceEvent struct {
 }
 
 // ServiceEvents lists the events of a stream after an id, in order.
+//
+// Deprecated: Countersign no longer calls this method.
 func (s *Store) ServiceEvents(ctx context.Context, stream string, after int64, limit int) ([]ServiceEvent, error) {
 	rows, err := s.pool.Query(ctx, `SELECT id, at, type, actor_kind, actor_name, actor_via, data FROM service_events
 		WHERE stream = $1 AND id > $2 ORDER BY id LIMIT $3`, stream, after, limit)

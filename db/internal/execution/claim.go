@@ -81,6 +81,8 @@ func beforeIntent(t approvals.Ticket) approvals.Ticket {
 
 // EndCall is Advance for the transition that ends a claimed call. It also records the call's health in the
 // lanes that have a circuit breaker, and pauses those that have PauseFor.
+//
+// Deprecated: Countersign no longer calls this method.
 func (s *Store) EndCall(ctx context.Context, id string, lanes []Lane, v CallHealth, decide tickets.Decide) (approvals.Ticket, error) {
 	return EndAttempt(ctx, s, id, lanes, v, incident.Evidence{}, decide)
 }

@@ -37,6 +37,8 @@ func (s *Store) NoteResponse(upstream string, at time.Time) {
 }
 
 // NoteRejection is [NoteSign] for a 401. It writes the sign at once.
+//
+// Deprecated: Countersign no longer calls this method.
 func (s *Store) NoteRejection(ctx context.Context, r Rejection) error {
 	NoteSign(s, incident.Sign{
 		Upstream: r.Upstream, Began: r.At, At: r.At, Path: incident.PathOf(http.MethodGet, r.Path),
@@ -63,6 +65,8 @@ func (s *Store) RejectedSince() map[string]time.Time {
 }
 
 // Rejecting lists the upstreams of [Store.RejectedSince], sorted.
+//
+// Deprecated: Countersign no longer calls this method. Use [Store.RejectedSince].
 func (s *Store) Rejecting() []string { return slices.Sorted(maps.Keys(s.RejectedSince())) }
 
 // OpenAt lists up to n open tickets whose cards depend on these upstreams, oldest first. They include the runs.

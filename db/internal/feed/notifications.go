@@ -89,6 +89,8 @@ func (w *notifier) broadcast(id string) {
 
 // Wait returns nil when the ticket's version exceeds version, or when the store closes. The caller then reads the
 // ticket again. It returns ctx's error if ctx ends first, and CodeNotFound if there is no such ticket.
+//
+// Deprecated: Countersign no longer calls this method. Use [Store.Subscribe].
 func (s *Store) Wait(ctx context.Context, id string, version int64) error {
 	sub := s.Subscribe(Topic{Ticket: id})
 	defer sub.Close()

@@ -168,6 +168,8 @@ func newHandle() string {
 }
 
 // WantCards marks the cards of a ticket, and their copies, for an update to at least version.
+//
+// Deprecated: Countersign no longer calls this method. Use [Store.Owe].
 func (s *Store) WantCards(ctx context.Context, ticketID string, version int64) error {
 	return s.Owe(ctx, Owed{TicketID: ticketID, Version: version})
 }
@@ -263,6 +265,8 @@ func adopt(ctx context.Context, tx pgx.Tx, handle, channel, ts string, shown int
 const cardsOf = `WHERE ticket_id = $1 ORDER BY stage, created_at`
 
 // Cards lists the cards of a ticket in stage order.
+//
+// Deprecated: Countersign no longer calls this method. Use [Store.Messages].
 func (s *Store) Cards(ctx context.Context, ticketID string) ([]Card, error) {
 	rows, err := s.pool.Query(ctx, `SELECT `+cardColumns+` FROM cards `+cardsOf, ticketID)
 	if err != nil {

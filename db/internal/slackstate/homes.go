@@ -38,6 +38,8 @@ func (s *Store) OpenedHome(ctx context.Context, team, user, person string) error
 }
 
 // DirtyHomes marks the tabs of some people as outdated. It skips tabs that were not opened within a week.
+//
+// Deprecated: Countersign no longer calls this method. Use [Store.Owe].
 func (s *Store) DirtyHomes(ctx context.Context, people []string) error {
 	return s.Owe(ctx, Owed{Homes: people})
 }

@@ -70,6 +70,8 @@ func (s *Store) PutSenderStatus(ctx context.Context, holder string, status Sende
 }
 
 // SenderStatus reads the sender's status. alive is false if no process holds the lease.
+//
+// Deprecated: Countersign no longer calls this method.
 func (s *Store) SenderStatus(ctx context.Context) (status SenderStatus, alive bool, err error) {
 	err = s.pool.QueryRow(ctx, `SELECT value, coalesce(lease_until > clock_timestamp(), false) FROM slack_state WHERE name = $1`,
 		senderTask).Scan(&status, &alive)

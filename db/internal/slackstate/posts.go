@@ -216,6 +216,8 @@ func nullNumber(n int64) *int64 {
 }
 
 // PostsOf lists up to 1000 posts of a ticket in the order in which they were queued.
+//
+// Deprecated: Countersign no longer calls this method. Use [Store.Messages].
 func (s *Store) PostsOf(ctx context.Context, ticketID string) ([]Post, error) {
 	return s.posts(ctx, postsOf, ticketID)
 }

@@ -14,7 +14,9 @@ import (
 )
 
 // DecidedBy lists the tickets on which a person has decided, latest decision first. It loads the same fields as
-// [Store.OpenNaming].
+// [Store.Outlines].
+//
+// Deprecated: Countersign no longer calls this method. Use [Store.DecidedUnder].
 func (s *Store) DecidedBy(ctx context.Context, person string, limit int) ([]approvals.Ticket, error) {
 	return s.DecidedUnder(ctx, []string{person}, limit)
 }
@@ -52,6 +54,8 @@ func (s *Store) queryOutlines(ctx context.Context, op, sql string, args ...any) 
 // person as an approver or a delegate, or name a Slack user group, whose members the database does not know. The caller
 // must check with the domain whether the person can decide now. The tickets include their decisions, but not the
 // headers and bodies of their calls.
+//
+// Deprecated: Countersign no longer calls this method.
 func (s *Store) OpenNaming(ctx context.Context, person string, limit int) ([]approvals.Ticket, error) {
 	return s.queryOutlines(ctx, "list tickets that name a person", fromOpenTickets+`
 		AND (coalesce(t.amended_plan, c.plan) ? 'live' OR NOT coalesce(t.amended_plan, c.plan) ? 'roster'
@@ -62,7 +66,7 @@ func (s *Store) OpenNaming(ctx context.Context, person string, limit int) ([]app
 
 // OpenFor lists the open tickets whose roster has one of names, or that ask one of some Slack user groups, given by their
 // ids. It adds those that predate rosters. The list begins behind the ticket after, which may be zero, and has the earliest
-// expiry first. It loads the same fields as [Store.OpenNaming].
+// expiry first. It loads the same fields as [Store.Outlines].
 func OpenFor(ctx context.Context, s *Store, names, userGroups []string, after approvals.Ticket, limit int) ([]approvals.Ticket, error) {
 	return s.queryOutlines(ctx, "list tickets that ask a person", fromOpenTickets+`
 		AND (t.expires_at, t.id) > ($3, $4)
@@ -73,7 +77,9 @@ func OpenFor(ctx context.Context, s *Store, names, userGroups []string, after ap
 }
 
 // OpenAskedBy lists open tickets with an unanswered question from a person, oldest first. It loads the same fields as
-// [Store.OpenNaming].
+// [Store.Outlines].
+//
+// Deprecated: Countersign no longer calls this method. Use [Store.OpenAskedUnder].
 func (s *Store) OpenAskedBy(ctx context.Context, person string, limit int) ([]approvals.Ticket, error) {
 	return s.OpenAskedUnder(ctx, []string{person}, limit)
 }
@@ -85,12 +91,16 @@ func (s *Store) OpenAskedUnder(ctx context.Context, names []string, limit int) (
 }
 
 // RequestedBy lists the newest tickets that one of callers submitted, or that were submitted on behalf of one of names,
-// ignoring case. Each caller and each name is an index scan. It loads the same fields as [Store.OpenNaming].
+// ignoring case. Each caller and each name is an index scan. It loads the same fields as [Store.Outlines].
+//
+// Deprecated: Countersign no longer calls this method.
 func (s *Store) RequestedBy(ctx context.Context, names, callers []string, limit int) ([]approvals.Ticket, error) {
 	return RequestsOf(ctx, s, names, callers, nil, "", limit)
 }
 
 // RequestedByOpenFirst is [Store.RequestedBy] for a short list. It begins with the tickets that have not ended.
+//
+// Deprecated: Countersign no longer calls this method.
 func (s *Store) RequestedByOpenFirst(ctx context.Context, names, callers []string, limit int) ([]approvals.Ticket, error) {
 	return s.requests(ctx, unfinishedRequests+` UNION `+newestRequests, "t.finished_at IS NOT NULL, ", names, callers, "", limit, approvals.States())
 }

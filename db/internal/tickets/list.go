@@ -178,7 +178,7 @@ func (n Narrowing) sql() string {
 
 // Scanned is the result of [Store.ScanTickets].
 type Scanned struct {
-	// Tickets are those that were kept, newest first. They have the same fields as those of [Store.OpenNaming].
+	// Tickets are those that were kept, newest first. They have the same fields as those of [Store.Outlines].
 	Tickets []approvals.Ticket
 	// Count is how many tickets were examined, and Last is the position of the oldest. Neither depends on the Narrowing.
 	Count int

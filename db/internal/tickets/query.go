@@ -97,6 +97,8 @@ func decodeEvents(entries []audit.Entry) ([]approvals.Event, error) {
 
 // Entries reads all events of a ticket with their hashes and signatures. It does not verify them; [audit.VerifyChain]
 // does. The error has CodeNotFound if ref matches no ticket.
+//
+// Deprecated: Countersign no longer calls this method.
 func (s *Store) Entries(ctx context.Context, ref Ref) ([]audit.Entry, error) {
 	return s.readEntries(ctx, ref, 0, 1<<30)
 }
