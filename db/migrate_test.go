@@ -232,7 +232,8 @@ func migrateBesideABackup(t *testing.T, from int) {
 	conn := superuser(t, url)
 	dbtest.Eventually(t, "the migration to wait for the table", func() bool {
 		var waiting bool
-		err := conn.QueryRow(t.Context(), `SELECT EXISTS (SELECT FROM pg_locks WHERE relation = 'deliveries'::regclass AND NOT granted)`).Scan(&waiting)
+		err := conn.QueryRow(t.Context(), `SELECT EXISTS (SELECT FROM pg_locks JOIN pg_stat_activity USING (pid)
+			WHERE datname = current_database() AND relation = 'deliveries'::regclass AND NOT granted)`).Scan(&waiting)
 		return err == nil && waiting
 	})
 	exec(t, conn, `SET statement_timeout = 0; SET lock_timeout = '10s'`) // as long as the service waits

@@ -170,7 +170,8 @@ func TestE2EPartitionsAreCreatedDuringWrites(t *testing.T) {
 	}()
 	watch := superuser(t, f.url)
 	dbtest.Eventually(t, "the migration to wait for the writer", func() bool {
-		return len(rowsOf(t, watch, `SELECT FROM pg_locks WHERE NOT granted AND relation = 'audit_events'::regclass`)) > 0
+		return len(rowsOf(t, watch, `SELECT FROM pg_locks JOIN pg_stat_activity USING (pid)
+			WHERE datname = current_database() AND NOT granted AND relation = 'audit_events'::regclass`)) > 0
 	})
 	_, err := tx.Exec(t.Context(), `LOCK TABLE tickets IN ROW EXCLUSIVE MODE`)
 	require.NoError(t, err, "the writer goes on")

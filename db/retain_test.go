@@ -116,7 +116,7 @@ func TestE2ETicketMarkedForDeletionCannotChange(t *testing.T) {
 		done <- err
 	}()
 	dbtest.Eventually(t, "the retention to wait for who is changing a ticket", func() bool {
-		return len(rowsOf(t, super, `SELECT FROM pg_locks WHERE NOT granted`)) > 0
+		return len(rowsOf(t, super, `SELECT FROM pg_locks JOIN pg_stat_activity USING (pid) WHERE datname = current_database() AND NOT granted`)) > 0
 	})
 	require.NoError(t, changing.Rollback(t.Context()))
 	require.NoError(t, <-done)

@@ -137,6 +137,8 @@ func TestE2EARequestOfAProcessThatDiedIsFinishedOnce(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, fresh)
 	o.trail(t, c.ticket)
+	_, err = o.admin(t).Exec(t.Context(), `UPDATE slack_inbound SET at = at - interval '15 seconds'`) // a worker takes only older requests
+	require.NoError(t, err)
 
 	ctx, stop := context.WithCancel(t.Context())
 	var workers sync.WaitGroup

@@ -15,6 +15,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
+	"countersign/internal/testtools/harness"
 )
 
 const crashSymbol = "countersign/jobs/crashpoint.Hit"
@@ -23,8 +24,7 @@ const crashSymbol = "countersign/jobs/crashpoint.Hit"
 func binary(t *testing.T, tags string) string {
 	t.Helper()
 	path := filepath.Join(openDir(t), "countersign")
-	out, err := exec.CommandContext(t.Context(), "go", "build", "-tags", tags, "-o", path, "countersign/cmd/countersign").CombinedOutput() //nolint:gosec // our own package
-	require.NoError(t, err, "%s", out)
+	require.NoError(t, harness.Build(t.Context(), "", path, tags))
 	return path
 }
 
@@ -55,6 +55,7 @@ func process(t *testing.T, path, databaseURL, config string, env ...string) (ser
 	}()
 	t.Cleanup(func() { _ = cmd.Process.Kill(); <-s.done })
 	s.base = fmt.Sprintf("http://%s", s.logged(t, "serving")["address"])
+	dbtest.Eventually(t, "it is ready", func() bool { return s.get(t, "/readyz").status == http.StatusOK })
 	return s, cmd
 }
 
@@ -87,11 +88,11 @@ func TestE2EFaultInjectionBuildDiesAtItsCrashPoint(t *testing.T) {
 	require.True(t, ok && status.Signal() == syscall.SIGKILL, "how it ended: %s; stderr:\n%s", cmd.ProcessState, s.stderr)
 	require.Empty(t, calls, "it died before it dialled")
 
-	again := serve(t, database, settings{upstream: up}.file(t))
+	again, cmd := process(t, path, database, settings{upstream: up}.file(t)) // in this process, the dead worker's lease would be stretched
 	id := onlyTicket(t, again)
 	again.state(t, id, "outcome_unknown")
 	require.Empty(t, calls, "what may have been sent is not sent again")
-	again.stop()
+	require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
 	require.Equal(t, 0, again.end(t, 15*time.Second), again.stderr)
 	requireState(t, database, id, approvals.OutcomeUnknown)
 }

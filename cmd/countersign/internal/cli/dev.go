@@ -46,7 +46,9 @@ func (c devCmd) Run(env environment) error {
 	if err != nil {
 		return err
 	}
-	setDefaultLogger(log)
+	if !env.sharesProcess {
+		setDefaultLogger(log)
+	}
 	return dev.Run(env.ctx, dev.Options{
 		Port: c.Port, Dir: c.Dir, Fresh: c.Fresh, JSON: c.JSON, Upstream: c.Upstream, Callback: c.Callback,
 		Version: env.version, Getenv: env.getenv, Stdout: env.stdout, Now: env.now, Log: log,

@@ -82,7 +82,7 @@ func TestE2EConfiguredLoginsAreAccepted(t *testing.T) {
 	h := &hot{served: serve(t, dbtest.Database(t), path), policy: policy, path: path}
 	put := func(issuer string) map[string]any {
 		replace(t, path, text(issuer))
-		hangUp(t)
+		h.hangUp()
 		return h.taken(t)
 	}
 	require.Equal(t, http.StatusUnauthorized, listed(t, h.base, p.token(t, "subject-of-bo")), "no provider is configured")

@@ -80,6 +80,11 @@ type environment struct {
 	stdout  io.Writer
 	stderr  io.Writer
 	now     func() time.Time
+	// sharesProcess is set by tests, which run many commands in one process. The command then leaves the default logger
+	// and the garbage collector alone.
+	sharesProcess bool
+	// hangup is passed to the service as [service.Config.Hangup].
+	hangup chan os.Signal
 }
 
 // usageError is a mistake in the command line or the configuration.
@@ -89,10 +94,15 @@ func (e usageError) Unwrap() error { return e.error }
 
 // Run executes one command line and returns the code for child.Exit. It prints errors to stderr, one line per problem.
 func Run(ctx context.Context, version string, args []string, getenv func(string) string, stdin io.Reader, stdout, stderr io.Writer) int {
+	env := environment{ctx: ctx, version: version, getenv: getenv, stdin: stdin, stdout: stdout, stderr: stderr}
+	return env.run(args)
+}
+
+func (env environment) run(args []string) int {
 	code := -1
-	parser, err := newParser(stdout, stderr, func(n int) { code = n })
+	parser, err := newParser(env.stdout, env.stderr, func(n int) { code = n })
 	if err != nil {
-		_, _ = fmt.Fprintln(stderr, "countersign:", err)
+		_, _ = fmt.Fprintln(env.stderr, "countersign:", err)
 		return exitFailed
 	}
 	command, err := parser.Parse(withConventions(args))
@@ -100,19 +110,20 @@ func Run(ctx context.Context, version string, args []string, getenv func(string)
 		return code
 	}
 	if err != nil {
-		_, _ = fmt.Fprintf(stderr, "countersign: %v\nSee %s --help.\n", err, parsedCommand(err))
+		_, _ = fmt.Fprintf(env.stderr, "countersign: %v\nSee %s --help.\n", err, parsedCommand(err))
 		return exitUsage
 	}
-	extended, keys, err := withEnvFile(command, getenv)
+	extended, keys, err := withEnvFile(command, env.getenv)
 	if err != nil {
-		return exitCode(err, stderr)
+		return exitCode(err, env.stderr)
 	}
-	env := environment{ctx: ctx, version: version, getenv: extended, stdin: stdin, stdout: stdout, stderr: stderr, now: time.Now} //nolint:forbidigo // the one real clock
+	env.getenv = extended
+	env.now = time.Now //nolint:forbidigo // the one real clock
 	err = command.Run(env)
 	if advice := keys.adviceOn(err); advice != "" {
 		err = fmt.Errorf("%w. %s", err, advice)
 	}
-	return exitCode(err, stderr)
+	return exitCode(err, env.stderr)
 }
 
 // parsedCommand returns as much of the command as was parsed before an error.

@@ -77,9 +77,18 @@ func (b *buffer) lines() []string {
 type running struct {
 	stdout, stderr *buffer
 	// stop is what a signal does to the context.
-	stop context.CancelFunc
-	done chan struct{} // closed when code is set
-	code int
+	stop   context.CancelFunc
+	done   chan struct{} // closed when code is set
+	code   int
+	hangup chan os.Signal
+}
+
+// hangUp does to this command what SIGHUP does. The signal itself would also reach the other tests' services.
+func (r *running) hangUp() {
+	select {
+	case r.hangup <- syscall.SIGHUP:
+	default: // a reload is already due
+	}
 }
 
 // launch begins a command line with nothing in the environment but env. It is stopped
@@ -93,10 +102,13 @@ func launch(t *testing.T, env map[string]string, args ...string) *running {
 func launchWith(t *testing.T, env map[string]string, stdin io.Reader, args ...string) *running {
 	t.Helper()
 	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
-	r := &running{stdout: &buffer{}, stderr: &buffer{}, stop: stop, done: make(chan struct{})}
+	r := &running{stdout: &buffer{}, stderr: &buffer{}, stop: stop, done: make(chan struct{}), hangup: make(chan os.Signal, 1)}
 	go func() {
 		defer close(r.done)
-		r.code = Run(ctx, testVersion, args, func(name string) string { return env[name] }, stdin, r.stdout, r.stderr)
+		r.code = environment{
+			ctx: ctx, version: testVersion, getenv: func(name string) string { return env[name] },
+			stdin: stdin, stdout: r.stdout, stderr: r.stderr, sharesProcess: true, hangup: r.hangup,
+		}.run(args)
 	}()
 	t.Cleanup(func() { stop(); r.end(t, startLimit) })
 	return r

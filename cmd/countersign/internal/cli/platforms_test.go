@@ -71,7 +71,7 @@ func compilesFor(t *testing.T, goos, goarch string) {
 	require.Contains(t, done, "countersign/cmd/countersign")
 }
 
-// CI builds a release only for its own system, so this test checks the others.
+// The checks build a release only for their own system, so this test checks the others.
 func TestE2EProgramTypeChecksForEveryReleasedSystem(t *testing.T) {
 	t.Parallel()
 	text, err := os.ReadFile("../../../../.goreleaser.yaml")

@@ -50,7 +50,7 @@ func TestE2EAnAuditorLearnsWhoCouldApproveAndWhenThatChanged(t *testing.T) {
 
 	h.slack.PutUserGroup(emulator.UserGroup{ID: "S0TEAM", Handle: "team", Members: []string{"U02CHEN", "U02GIL"}})
 	replace(t, h.path, strings.Replace(h.policy.yaml(), "members: [bo, fay]", "slack_usergroup: S0TEAM", 1))
-	hangUp(t)
+	h.hangUp()
 	awaitPeople("chen", "gil")
 	before := time.Now().UTC().Format(time.RFC3339Nano) //nolint:forbidigo // the service runs in real time
 	h.slack.SetEventsURL(h.base + "/slack/events")

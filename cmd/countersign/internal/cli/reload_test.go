@@ -8,11 +8,9 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"os/signal"
 	"path/filepath"
 	"slices"
 	"strings"
-	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -107,17 +105,6 @@ func hotService(t *testing.T, change ...func(*written)) *hot {
 	return h
 }
 
-// heedHangups keeps a SIGHUP from ending the tests: services come and go.
-var heedHangups = sync.OnceFunc(func() { signal.Notify(make(chan os.Signal, 1), syscall.SIGHUP) })
-
-// hangUp has every service of this process read its configuration again. So a test must wait for the log line that
-// names its own change, and never for any reload.
-func hangUp(t *testing.T) {
-	t.Helper()
-	heedHangups()
-	require.NoError(t, syscall.Kill(os.Getpid(), syscall.SIGHUP))
-}
-
 // save writes another policy.
 func (h *hot) save(t *testing.T, change ...func(*written)) {
 	t.Helper()
@@ -127,7 +114,7 @@ func (h *hot) save(t *testing.T, change ...func(*written)) {
 	replace(t, h.path, h.policy.yaml())
 }
 
-// replace writes a watched file atomically, because another test's SIGHUP can have it read at any moment.
+// replace writes a watched file atomically, because the service can read it at any moment.
 func replace(t *testing.T, path, text string) {
 	t.Helper()
 	next := filepath.Join(filepath.Dir(path), ".next")
@@ -154,7 +141,7 @@ func (h *hot) requireSends(t *testing.T, token string) {
 func (h *hot) reload(t *testing.T, change ...func(*written)) {
 	t.Helper()
 	h.save(t, change...)
-	hangUp(t)
+	h.hangUp()
 	h.taken(t)
 }
 
@@ -439,11 +426,11 @@ func TestE2EEnvFileIsReloaded(t *testing.T) {
 	checked := command(t, servingEnv(database), "serve", "--check", "--config", dir)
 	require.Equal(t, 0, checked.code, checked.stderr)
 	require.Contains(t, checked.stderr.String(), `countersign.env:2:1: CRM_TOKEN: the value starts with "Bearer "`)
-	hangUp(t)
+	h.hangUp()
 	h.awaitLine(t, "configuration reloaded", "upstreams_added:[crm]")
 
 	replace(t, file, "CRM_TOKEN=crm\nBILLING_TOKEN=\"third\n")
-	hangUp(t)
+	h.hangUp()
 	h.awaitLine(t, "problem in the new configuration", "countersign.env:2:1: a quote is not closed")
 	h.requireSends(t, "second")
 	require.NotContains(t, h.stderr.String(), "third")
@@ -496,9 +483,7 @@ func TestE2EInvalidConfigurationChangesNothing(t *testing.T) {
 			}
 			require.Equal(t, http.StatusOK, h.get(t, "/readyz").status)
 			h.submitAndExpect(t, "GET", "succeeded")
-			// A SIGHUP, which other tests send as well, has it looked at and said again.
-			unasked := func(line map[string]any) bool { return line["prompted_by"] == "files" }
-			require.LessOrEqual(t, len(h.lines("new configuration rejected; the old one stays in effect", unasked)), 1, "it is said once")
+			require.Len(t, h.lines("new configuration rejected; the old one stays in effect", all), 1, "it is said once")
 
 			h.policy = good
 			h.reload(t, func(p *written) { p.get = "action: deny, reason: closed" })
@@ -533,4 +518,11 @@ func TestE2EReloadNamesSettingsThatNeedARestart(t *testing.T) {
 	id := h.refund(t, nil)
 	h.approve(t, "U02BO", h.asked(t, id, 1)) // and in the Slack of before
 	h.executed(t, id)
+}
+
+func TestE2ESignalReloadsAProcess(t *testing.T) {
+	t.Parallel()
+	s, cmd := process(t, binary(t, ""), dbtest.Database(t), settings{upstream: nowhere}.file(t))
+	require.NoError(t, cmd.Process.Signal(syscall.SIGHUP))
+	require.Equal(t, "SIGHUP", s.logged(t, "configuration reloaded")["prompted_by"])
 }

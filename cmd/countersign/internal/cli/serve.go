@@ -70,8 +70,10 @@ func (c serveCmd) Run(env environment) (err error) {
 	if err != nil {
 		return err
 	}
-	setDefaultLogger(log)
-	defer service.TuneGC(env.ctx, env.getenv)()
+	if !env.sharesProcess {
+		setDefaultLogger(log)
+		defer service.TuneGC(env.ctx, env.getenv)()
+	}
 	stopProfile, err := profile(c.CPUProfile)
 	if err != nil {
 		return err
@@ -128,7 +130,7 @@ func (c serveCmd) Run(env environment) (err error) {
 		Policy: config, Loaded: &start, Source: from, DatabaseURL: data.URL, DatabaseDone: data.Done,
 		ReadURL: cmp.Or(config.Database.ReadURL.Reveal(), env.getenv("READ_DATABASE_URL")),
 		Box:     box, DataDir: data.Dir, AuditKeys: auditKeys, Listener: listener, Now: env.now, Getenv: env.getenv, Log: log,
-		Workers: c.Workers, Version: env.version, SlackHTTP: service.SlackHTTPClient(config.Slack),
+		Workers: c.Workers, Version: env.version, SlackHTTP: service.SlackHTTPClient(config.Slack), Hangup: env.hangup,
 	})
 	if err != nil {
 		return err

@@ -6,6 +6,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"strings"
+	"syscall"
 	"testing"
 	"time"
 
@@ -33,7 +34,8 @@ func TestE2EServeEndsAWatchWhenItDrains(t *testing.T) {
 	}))
 	t.Cleanup(up.Close)
 	database := dbtest.Database(t)
-	s := serve(t, database, withUpstreamFields(t, settings{upstream: up.URL, drain: "1m"}.file(t), "preset: generic", "timeout: 2s", "idle_timeout: 1h"))
+	// In this process, the drain would wait for a stretched deadline.
+	s, cmd := process(t, binary(t, ""), database, withUpstreamFields(t, settings{upstream: up.URL, drain: "1m"}.file(t), "preset: generic", "timeout: 2s", "idle_timeout: 1h"))
 	request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, s.base+"/proxy/billing/watch", nil)
 	require.NoError(t, err)
 	request.Header.Set("Authorization", "Bearer "+apiKey)
@@ -41,7 +43,7 @@ func TestE2EServeEndsAWatchWhenItDrains(t *testing.T) {
 	require.NoError(t, err)
 	defer response.Body.Close() //nolint:errcheck // it is cut off
 
-	s.stop()
+	require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
 	body, err := io.ReadAll(response.Body)
 	require.Error(t, err, "a stream that was cut off must not look complete")
 	require.Equal(t, "event\n", string(body))

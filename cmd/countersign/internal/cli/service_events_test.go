@@ -31,7 +31,7 @@ func TestE2EServiceEventsAreAudited(t *testing.T) {
 	url := dbtest.Database(t)
 	policy := written{upstream: nowhere, origin: nowhere, slack: workspace(t).BaseURL()}
 	path := write(t, "countersign.yaml", policy.yaml())
-	serve(t, url, path)
+	s := serve(t, url, path)
 	requireNoted(t, url, "process.started", `"workers"`)
 	requireNoted(t, url, "config.loaded", `countersign.yaml`)
 	requireNoted(t, url, "keys.changed", `"added": ["caller `)
@@ -40,10 +40,10 @@ func TestE2EServiceEventsAreAudited(t *testing.T) {
 	require.Len(t, processes, 1)
 	require.Equal(t, os.Getpid(), processes[0].PID)
 	require.Len(t, processes[0].Config, 64)
-	hangUp(t)
+	s.hangUp()
 	requireNoted(t, url, "config.reloaded", "SIGHUP", "no policy changes")
 	replace(t, path, "rules: [")
-	hangUp(t)
+	s.hangUp()
 	requireNoted(t, url, "config.refused", `"problems": 1`)
 }
 

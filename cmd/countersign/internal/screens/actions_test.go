@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"countersign/internal/concurrency/sleep"
 	"countersign/slack/emulator"
 )
 
@@ -204,14 +205,18 @@ func (h *history) messagesIn(channel string) (out []emulator.Message) {
 	return out
 }
 
+// eventually repeats a check until it passes. Its pauses grow with the wait, because many histories that poll at once
+// slow down the service that they wait for.
 func (h *history) eventually(check func(*assert.CollectT)) {
 	h.t.Helper()
 	var running sync.Mutex
 	defer running.Lock() // after a timeout, a check that is still running must not outlive the test
+	began := now()
 	require.EventuallyWithT(h.t, func(c *assert.CollectT) {
+		sleep.For(h.t.Context(), min(now().Sub(began)/3, time.Second))
 		if running.TryLock() {
 			defer running.Unlock()
 			check(c)
 		}
-	}, patience, 50*time.Millisecond)
+	}, patience, 20*time.Millisecond)
 }

@@ -313,6 +313,8 @@ func TestE2EFormOutlastsASlowSlack(t *testing.T) {
 			f.top(sam, "still checking")
 		}
 		f.w.slack.ClearFaults()
+		_, err := f.w.pool.Exec(t.Context(), `UPDATE slack_inbound SET at = at - interval '1 minute' WHERE state = 'received'`) // a worker retries only older requests
+		require.NoError(t, err)
 		f.top(sam, step.result)
 	}
 	require.Equal(t, 1, f.ticketCount())

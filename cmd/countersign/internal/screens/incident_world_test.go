@@ -259,9 +259,10 @@ func (i *incidentWorld) said(channel string) (texts []string) {
 // awaitMessage waits until a conversation has exactly n messages that match.
 func (i *incidentWorld) awaitMessage(channel, pattern string, n int) {
 	i.t.Helper()
+	wanted := regexp.MustCompile("(?s)" + pattern)
 	i.eventually(func(c *assert.CollectT) {
 		all := i.said(channel)
-		matches := slices.DeleteFunc(slices.Clone(all), func(text string) bool { return !regexp.MustCompile("(?s)" + pattern).MatchString(text) })
+		matches := slices.DeleteFunc(slices.Clone(all), func(text string) bool { return !wanted.MatchString(text) })
 		assert.Len(c, matches, n, "%s in %q", pattern, all)
 	})
 }

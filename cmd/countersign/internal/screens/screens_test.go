@@ -20,7 +20,7 @@ func TestMain(m *testing.M) { dbtest.Main(m) }
 
 func TestE2EScreensAgreeWithTheRecord(t *testing.T) {
 	t.Parallel()
-	playHistories(t, number(t, "ACCOUNTS", os.Getenv("ACCOUNTS"), "150"))
+	playHistories(t, number(t, "ACCOUNTS", os.Getenv("ACCOUNTS"), strconv.Itoa(4*len(endings)))) // make test-screens plays more
 }
 
 func number(t *testing.T, name, value, otherwise string) int {

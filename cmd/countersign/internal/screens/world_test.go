@@ -13,6 +13,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"syscall"
 	"testing"
 	"time"
 
@@ -45,8 +46,8 @@ type world struct {
 	slack *emulator.Server
 	pool  *pgxpool.Pool
 	teams []*team
-	// main is the process that reload waits for.
-	main *service.Service
+	// hangup reloads the main process.
+	hangup chan os.Signal
 	// database and keys are shared by its processes.
 	database string
 	keys     service.AuditKeys
@@ -188,13 +189,12 @@ func (w *world) serve(t *testing.T, path string, listener net.Listener, main boo
 		settings.Log = slog.New(w.log)
 	}
 	if main {
+		w.hangup = make(chan os.Signal, 1)
+		settings.Hangup = w.hangup
 		settings.Reloaded = func(versions.Summary) { w.reloads.Add(1) }
 	}
 	s, err := service.New(t.Context(), settings)
 	require.NoError(t, err)
-	if main {
-		w.main = s
-	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	var running sync.WaitGroup
 	running.Go(func() { assert.NoError(t, s.Run(ctx)) })
@@ -334,7 +334,10 @@ func (w *world) reload(t *testing.T) {
 	dbtest.Eventually(t, "the configuration is reloaded", func() bool {
 		done := w.reloads.Load() >= seen+2 // the first may have read the file before the change
 		if !done {
-			w.main.Reload()
+			select {
+			case w.hangup <- syscall.SIGHUP:
+			default: // a reload is already due
+			}
 		}
 		return done
 	})

@@ -42,14 +42,14 @@ type reloader struct {
 	log      *slog.Logger
 }
 
-// newReloader starts with initial, which is start plus the command-line overrides. From here on SIGHUP no longer ends
-// the process.
-func newReloader(from ConfigSource, start, initial *policy.Config, log *slog.Logger) *reloader {
-	r := &reloader{
-		source: from, start: start, startEnv: from.env, hangup: make(chan os.Signal, 1), log: log,
+// newReloader starts with c.Policy. From here on SIGHUP no longer ends the process.
+func newReloader(c Config) *reloader {
+	r := &reloader{source: c.Source, start: c.Loaded, startEnv: c.Source.env, hangup: c.Hangup, log: c.Log}
+	r.current.Store(c.Policy)
+	if r.hangup == nil {
+		r.hangup = make(chan os.Signal, 1)
+		signal.Notify(r.hangup, syscall.SIGHUP)
 	}
-	r.current.Store(initial)
-	signal.Notify(r.hangup, syscall.SIGHUP)
 	return r
 }
 

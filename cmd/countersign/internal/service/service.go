@@ -13,7 +13,6 @@ import (
 	"os"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"countersign/api"
@@ -39,6 +38,8 @@ type Config struct {
 	// overrides.
 	Policy, Loaded *policy.Config
 	Source         ConfigSource
+	// Hangup, if set, takes the place of SIGHUP, which would reach every service in the process. Only tests set it.
+	Hangup chan os.Signal
 	// Reloaded, if set, is called after each successful reload.
 	Reloaded    func(history.Summary)
 	DatabaseURL string
@@ -98,7 +99,7 @@ type Service struct {
 // New connects to the database and builds the outbox, the store, the workers and the HTTP handlers, in that order. Run
 // starts them.
 func New(ctx context.Context, c Config) (_ *Service, err error) {
-	s := &Service{cfg: c, config: newReloader(c.Source, c.Loaded, c.Policy, c.Log), id: db.NewProcessID(), heartbeatDue: make(chan struct{}, 1)}
+	s := &Service{cfg: c, config: newReloader(c), id: db.NewProcessID(), heartbeatDue: make(chan struct{}, 1)}
 	s.cleanups = append(s.cleanups, s.config.close)
 	defer func() {
 		if err != nil {
@@ -166,14 +167,6 @@ func New(ctx context.Context, c Config) (_ *Service, err error) {
 	s.config.versions = &versionRecorder{store: s.Store, process: s.id, key: settingsKey, log: c.Log}
 	s.config.prepare, s.config.changed, s.config.record = s.recordUpstreams, s.reloaded, s.recordEvent
 	return s, s.buildHandlers(ctx, current)
-}
-
-// Reload does what SIGHUP does, but leaves the other services in this process alone. It does not wait for the reload.
-func (s *Service) Reload() {
-	select {
-	case s.config.hangup <- syscall.SIGHUP:
-	default: // a reload is already due
-	}
 }
 
 // reloaded applies a new configuration to the running components.
