@@ -8,6 +8,10 @@ PKGS     ?= ./...
 PREFIX   ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 VERSION  ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 
+# Every target uses the flags of a release, so that each package is compiled once. Only the race detector needs cgo.
+export CGO_ENABLED := 0
+export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS)) -trimpath
+
 # go test with one Postgres for all packages. make lint runs vet.
 GO_TEST := go run ./db/dbtest/testcluster -- go test -vet=off
 # go test reports packages in the order of their names, and gotestsum as they end. -v and -json need go test's own output.
@@ -18,8 +22,9 @@ LONG := ^TestE2E
 KEEP_BINARIES := -o bin/tests/ -ldflags '-s -w'
 TESTED = $$(go list -e -f '{{if or .TestGoFiles .XTestGoFiles .Error}}{{.ImportPath}}{{end}}' $(PKGS))
 
-.PHONY: help dev test test-long test-race test-seeds test-servers test-examples test-conformance test-openapi smoke recording lint lint-examples generate reference schema compat races faults histories crashpoints crash \
-	tamper upgrade bench overload install release publish postgres
+.PHONY: help postgres dev test test-long test-race test-seeds test-contract test-install test-upgrade-page test-servers test-examples \
+	test-screens test-conformance test-openapi smoke recording lint lint-tagged lint-contract lint-examples check-generated generate reference schema compat \
+	races faults histories crashpoints crash tamper upgrade bench bench-drift overload install release release-check publish
 
 help:
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -45,24 +50,35 @@ test-long: postgres ## Run the slow tests, and those with a browser or Node.js
 	@scripts/ensure-tools pgbouncer nginx
 	@scripts/ensure-postgres-versions
 	@scripts/ensure-sdks
-	@RAPID_SEED=1 $(GO_TEST) $(KEEP_BINARIES) -count 1 -parallel 4 -timeout 40m -run '$(LONG)' $(ARGS) $(TESTED)
-	@$(MAKE) --no-print-directory crashpoints
+	@GOGC=400 RAPID_SEED=1 $(GO_TEST) $(KEEP_BINARIES) -count 1 -parallel 4 -timeout 40m -run '$(LONG)' $(ARGS) $(TESTED)
 
 # The packages that send, store and serve calls.
 RACE_PKGS := ./api/... ./db ./egress ./jobs/... ./internal/execute ./internal/gate ./internal/concurrency/... ./internal/upstream/...
 
 test-race: postgres ## Run the race detector; needs a C compiler
-	@CGO_ENABLED=1 RAPID_SEED=1 $(GO_TEST) -race -parallel 4 -timeout 20m -skip '$(LONG)' $(ARGS) $(RACE_PKGS)
+	@CGO_ENABLED=1 GOGC=400 RAPID_SEED=1 $(GO_TEST) -race -parallel 4 -timeout 20m -skip '$(LONG)' $(ARGS) $(RACE_PKGS)
 
 test-seeds: postgres ## Run the property tests with a new seed, or with SEED
 	@seed=$(or $(SEED),$$((RANDOM * 32768 + RANDOM + 1))); echo "SEED=$$seed"; \
 	SEED=$$seed RAPID_SEED=$$seed $(GO_TEST) -count 1 -timeout 40m $(ARGS) \
 		$$(grep -rlE --include='*_test.go' 'pgregory.net/rapid|Getenv\("SEED"\)' . | xargs -n 1 dirname | sort -u)
 
-test-servers: ## Run real clients against real servers; needs Linux and micromamba
-	@scripts/test-servers
+test-contract: ## Lint openapi.yaml, and try the clients that are generated from it; needs Node.js
+	@scripts/check-contract
 
-test-examples: ## Check the examples, and run each against the gate; needs Linux and micromamba
+test-install: ## Build a release for this system, and try each way to install it; needs root on Debian
+	@$(MAKE) --no-print-directory release ONLY=host
+	@scripts/check-install
+
+test-upgrade-page: postgres ## Run the commands of UPGRADING.md in a folder of the release FROM=0.2.0
+	@scripts/ensure-tools
+	@scripts/ensure-postgres-versions
+	UPGRADE_FROM=$(or $(FROM),0.2.0) $(GO_TEST) -timeout 20m -count 1 -v -run 'TestE2EProductionPage|TestE2ERecoveryPageUndoesAnUpgrade' ./cmd/countersign/internal/cli
+
+test-servers: ## Run real clients against real servers; needs Linux and micromamba
+	@scripts/test-servers $(ARGS)
+
+test-examples: lint-examples ## Check the examples, and run each against the gate; needs Linux and micromamba
 	@scripts/test-examples
 
 test-conformance: postgres ## Run the official MCP conformance suite
@@ -83,12 +99,21 @@ recording: postgres ## Record docs/demo.gif from the demo, in a real browser
 lint: ## Run the linters
 	go run $(GOLANGCI) run $(PKGS)
 
+# The files that lint does not see.
+lint-tagged:
+	go vet -tags faultinject,servers,conformance,examples ./jobs/... ./notify ./internal/testtools/sdktest
+
 lint-contract:
 	cd scripts/contract/go && go run $(GOLANGCI) run --no-config .
 
 lint-examples:
 	cd examples/temporal && go run $(GOLANGCI) run --no-config .
 	go run $(GOLANGCI) run --build-tags examples ./internal/testtools/sdktest
+
+check-generated: generate
+	@unformatted=$$(git ls-files '*.go' | xargs gofmt -l); test -z "$$unformatted" || { echo "Run gofmt on: $$unformatted"; exit 1; }
+	git diff --exit-code -- '*.gen.go'
+	go mod tidy -diff
 
 generate: ## Generate the API code from openapi.yaml
 	go generate .
@@ -100,8 +125,9 @@ schema: postgres ## Generate db/schema.sql from the migrations
 	@scripts/ensure-postgres-versions
 	UPDATE_REFERENCE=1 $(GO_TEST) -count 1 -run TestE2ESchemaFileIsCurrent ./db
 
-compat: postgres ## Check compatibility with the releases
+compat: postgres ## Check compatibility with every release, or with ONLY=last; needs the git history
 	go run ./internal/testtools/compat $(ONLY)
+	go -C internal/testtools/compat/apicheck test .
 
 races: postgres ## Have two approvers decide at once, N=10000 times
 	RACES=$(or $(N),10000) $(GO_TEST) -timeout 60m -count 1 -v -run TestTwoApproversAtOnce ./db
@@ -111,6 +137,9 @@ faults: postgres ## Cut the database connection at every commit of the store
 
 histories: postgres ## Check that N=10000 concurrent histories are linearizable
 	HISTORIES=$(or $(N),10000) $(GO_TEST) -timeout 180m -count 1 -v -run TestE2EHistories ./db
+
+test-screens: postgres ## Check that all screens agree in N=150 random histories
+	GOGC=400 ACCOUNTS=$(or $(N),150) $(GO_TEST) -timeout 180m -count 1 -run TestE2EScreensAgreeWithTheRecord ./cmd/countersign/internal/screens
 
 crashpoints: postgres ## Kill a worker at each crash point, N=1 times
 	$(GO_TEST) -timeout 10m -tags faultinject -run Crash -v -count $(or $(N),1) ./jobs/ ./notify/
@@ -131,17 +160,35 @@ upgrade: postgres ## Rehearse a rolling upgrade under load, FROM=a git revision
 bench: postgres ## Compare speed with the last release
 	go run ./internal/testtools/bench $(ARGS)
 
+# Each release may lose a tenth against the last. A fixed baseline keeps those losses from adding up.
+bench-drift: postgres ## Compare the rates of allowed calls and whole tickets with 0.5.0
+	go run ./internal/testtools/bench -against 0.5.0 -only allowed,whole -turns 48 $(ARGS)
+
 overload: postgres ## Check that a flood from one caller does not hurt another
 	@$(CRASH) -measure overload $(ARGS)
 
 install: ## Build the binary and install it in PREFIX/bin
-	CGO_ENABLED=0 go build -trimpath -ldflags "-s -w -X main.version=$(VERSION)" -o bin/countersign ./cmd/countersign
+	go build -ldflags "-s -w -X main.version=$(VERSION)" -o bin/countersign ./cmd/countersign
 	mkdir -p "$(DESTDIR)$(PREFIX)/bin"
 	install -m 755 bin/countersign "$(DESTDIR)$(PREFIX)/bin/countersign"
 	@case ":$$PATH:" in *":$(PREFIX)/bin:"*) ;; *) echo "Add $(PREFIX)/bin to your PATH." ;; esac
 
 release: ## Build archives, Debian packages, images and SBOMs in out/release
 	@VERSION=$(VERSION) scripts/release $(ONLY)
+
+release-check: ## Run the checks that .ci/run leaves out; needs root on Debian, and micromamba
+	@scripts/steps --keep-going \
+		compat \
+		test-upgrade-page \
+		test-install \
+		test-examples \
+		'test-servers ARGS=short' \
+		test-screens \
+		'tamper N=1' \
+		bench \
+		bench-drift \
+		'crash CYCLES=25 ARGS="-faults kill"' \
+		'crash CYCLES=3 ARGS="-faults failover -tickets 12"'
 
 publish: ## Write a copy for go install, as MODULE at VERSION
 	go run ./internal/testtools/publish -module '$(MODULE)' -version '$(VERSION)'
