@@ -190,7 +190,7 @@ func (t Ticket) FinishExecution(epoch int64, worker string, o Outcome, now time.
 	default:
 		c.awaitRetry(as.last(), o.Problem, retryAt)
 	}
-	if t.shownInSlack() || t.State == OutcomeUnknown {
+	if t.shownInSlack() || t.State == OutcomeUnknown || t.isWrite() { // other tickets' cards warn of a write
 		c.updateCard()
 	}
 	tr := c.done()

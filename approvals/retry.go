@@ -66,7 +66,12 @@ func (t Ticket) InDoubt(setBack time.Time) bool {
 
 // failedWrite reports whether the call is a write, and the status leaves open whether the upstream acted on it.
 func (t Ticket) failedWrite(status int) bool {
-	return isServerError(status) && !slices.Contains([]string{"GET", "HEAD", "OPTIONS"}, t.Call.Method)
+	return isServerError(status) && t.isWrite()
+}
+
+// isWrite reports whether the call's method can change the upstream.
+func (t Ticket) isWrite() bool {
+	return !slices.Contains([]string{"GET", "HEAD", "OPTIONS"}, t.Call.Method)
 }
 
 func (t Ticket) retries() Retries {
