@@ -526,3 +526,13 @@ func TestE2ESignalReloadsAProcess(t *testing.T) {
 	require.NoError(t, cmd.Process.Signal(syscall.SIGHUP))
 	require.Equal(t, "SIGHUP", s.logged(t, "configuration reloaded")["prompted_by"])
 }
+
+func TestE2ESignalDuringTheStartIsAReload(t *testing.T) {
+	t.Parallel()
+	keyset := write(t, "keyset", dbtest.Keyset)
+	script := write(t, "keyset.sh", `if mkdir "$0.once"; then kill -HUP $PPID; fi; cat `+keyset)
+	keys := "encryption: {keyset: exec:/bin/sh " + script + "}\naudit: {event_key: env:EVENT_KEY, checkpoint_key: env:CHECKPOINT_KEY}\n"
+	config := settings{upstream: nowhere, keyless: true, more: keys}.file(t)
+	s, _ := process(t, binary(t, ""), dbtest.Database(t), config, "PATH="+os.Getenv("PATH"))
+	require.Equal(t, "SIGHUP", s.logged(t, "configuration reloaded")["prompted_by"])
+}

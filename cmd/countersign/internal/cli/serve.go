@@ -8,7 +8,9 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"os/signal"
 	"runtime/pprof"
+	"syscall"
 
 	"countersign/cmd/countersign/internal/service"
 	"countersign/internal/postgres/pgurl"
@@ -102,6 +104,11 @@ func (c serveCmd) Run(env environment) (err error) {
 			return err
 		}
 		return printSummary(env.stdout, c.Config, config)
+	}
+	if env.hangup == nil { // a reload during the start must not end the process
+		env.hangup = make(chan os.Signal, 1)
+		signal.Notify(env.hangup, syscall.SIGHUP)
+		defer signal.Stop(env.hangup)
 	}
 	from.LogWarnings(env.ctx, log, config)
 	if c.Listen != "" {

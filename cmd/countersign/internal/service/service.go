@@ -38,7 +38,7 @@ type Config struct {
 	// overrides.
 	Policy, Loaded *policy.Config
 	Source         ConfigSource
-	// Hangup, if set, takes the place of SIGHUP, which would reach every service in the process. Only tests set it.
+	// Hangup receives the requests to reload. If it is nil, the service subscribes to SIGHUP itself.
 	Hangup chan os.Signal
 	// Reloaded, if set, is called after each successful reload.
 	Reloaded    func(history.Summary)
