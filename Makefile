@@ -176,7 +176,7 @@ install: ## Build the binary and install it in PREFIX/bin
 release: ## Build archives, Debian packages, images and SBOMs in out/release
 	@VERSION=$(VERSION) scripts/release $(ONLY)
 
-release-check: ## Run the checks that .ci/run leaves out; needs root on Debian, and micromamba
+release-check: ## Run the slower checks that a release needs besides .ci/run; needs root on Debian, and micromamba
 	@scripts/steps --keep-going \
 		compat \
 		test-upgrade-page \
