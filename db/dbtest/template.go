@@ -12,6 +12,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -82,7 +83,9 @@ func (m *factory) prepare(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("read the migrations: %w", err)
 	}
-	m.template = "test_template_" + steps
+	// The migrations create the partitions of the current month, so last month's template has another schema.
+	month := time.Now().UTC().Format("200601") //nolint:forbidigo // the migrations use the real clock
+	m.template = "test_template_" + month + "_" + steps
 	return m.pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error {
 		if _, err := conn.Exec(ctx, `SELECT pg_advisory_lock(hashtext('countersign tests'))`); err != nil {
 			return fmt.Errorf("lock the template: %w", err)
