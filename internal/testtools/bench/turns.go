@@ -53,13 +53,18 @@ type pairs [][2]float64
 
 // byTurns measures two sides for a number of turns each, after warmTurns. The side that goes first
 // alternates, so that a drift in speed favours neither.
+//
+// A side goes on working after its turn: it updates cards and adds events to the log. That slows the next turn. So each
+// counted turn follows a turn of the same side, and each side pays for its own work.
 func byTurns(ctx context.Context, turns int, probes [2]probe) (map[figure]pairs, error) {
 	out := make(map[figure]pairs)
 	for turn := range warmTurns + turns {
 		var got [2]figures
-		for _, side := range []int{turn % 2, 1 - turn%2} {
+		first := turn % 2 // it went second in the last round
+		second := 1 - first
+		for step, side := range []int{first, second, second} { // the last step replaces the figures of the one before
 			var err error
-			if got[side], err = probes[side](ctx, fmt.Sprint("turn-", turn)); err != nil {
+			if got[side], err = probes[side](ctx, fmt.Sprintf("turn-%d-%d", turn, step)); err != nil {
 				return nil, err
 			}
 		}

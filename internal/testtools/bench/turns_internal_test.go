@@ -22,8 +22,24 @@ func TestByTurnsCancelsADriftInSpeed(t *testing.T) {
 	require.Len(t, got[perSecond], 10)
 	ratio, low, high := got[perSecond].ratio()
 	require.InDelta(t, 0.8, ratio, 1e-9)
-	require.InDelta(t, 0.8*math.Pow(0.95, 2.0/3), low, 1e-9)
-	require.InDelta(t, 0.8/math.Pow(0.95, 2.0/3), high, 1e-9)
+	require.InDelta(t, 0.8*math.Pow(0.95, 4.0/3), low, 1e-9)
+	require.InDelta(t, 0.8/math.Pow(0.95, 4.0/3), high, 1e-9)
+}
+
+func TestByTurnsChargesLeftoverWorkToItsOwnSide(t *testing.T) {
+	t.Parallel()
+	leftover := 0.0
+	leaving := func(work float64) probe {
+		return func(context.Context, string) (figures, error) {
+			rate := 1000 * (1 - leftover)
+			leftover = work
+			return figures{perSecond: rate}, nil
+		}
+	}
+	got, err := byTurns(t.Context(), 10, [2]probe{leaving(0), leaving(0.2)})
+	require.NoError(t, err)
+	ratio, _, _ := got[perSecond].ratio()
+	require.InDelta(t, 0.8, ratio, 1e-9)
 }
 
 func TestALimitIsMissedOnlyBeyondTheNoise(t *testing.T) {
