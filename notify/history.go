@@ -4,6 +4,7 @@ import (
 	"context"
 	"net/http"
 	"slices"
+	"time"
 
 	"countersign/approvals"
 	"countersign/internal/call/repeat"
@@ -23,7 +24,7 @@ func (p *Planner) refreshOlderWrites(ctx context.Context, snapshots map[string]s
 	for _, s := range snapshots {
 		t := s.ticket
 		target := [2]string{t.Call.Upstream, t.Call.Path}
-		wrote := t.Done() && repeat.SetsState(t.Call) && s.account().Send != approvals.SendStateNotSent
+		wrote := t.Done() && repeat.SetsState(t.Call) && t.SendState(time.Time{}) != approvals.SendStateNotSent
 		if wrote && t.CreatedAt.After(newest[target].CreatedAt) {
 			newest[target] = t
 		}

@@ -7,6 +7,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/account"
 )
 
 // A stage can end before its card is posted, because Slack is down or because the approvers use the API. Its channel still
@@ -79,7 +80,7 @@ func (s snapshot) planResolutionNotices() (out []plannedPost) {
 	if !s.ticket.Done() {
 		return nil
 	}
-	end := s.account().End
+	end := account.EndOf(s.ticket)
 	for _, p := range s.posts {
 		saidUnknown := p.Kind == db.PostNotice && !p.SentFrom.IsZero() && p.SentFrom.Before(end.At)
 		if end.Resolved && saidUnknown {

@@ -257,7 +257,7 @@ func (p *Planner) requesterMessage(s snapshot, to string) Outgoing {
 func (s snapshot) homeTabPeople() []string {
 	t := s.ticket
 	people := t.Answering(s.dir)
-	people = append(people, s.account().WaitingFor...)
+	people = append(people, t.WaitingFor(s.dir)...)
 	for _, members := range t.Plan.Roster {
 		people = append(people, members...)
 	}

@@ -24,10 +24,14 @@ func OrderLane(t approvals.Ticket) (Lane, bool) {
 }
 
 func orderLaneName(t approvals.Ticket) string {
-	if !t.Ordered() || t.Target() == "" {
+	if !t.Ordered() {
 		return ""
 	}
-	return laneOfTarget(t.Target())
+	target := t.Target()
+	if target == "" {
+		return ""
+	}
+	return laneOfTarget(target)
 }
 
 func laneOfTarget(target string) string {
@@ -36,9 +40,9 @@ func laneOfTarget(target string) string {
 
 // adoptOlderLane moves the calls that release 0.6.0 has queued for a ticket's URL into the ticket's lane, so that they
 // stay ahead of it. That release names a lane after the URL as it is written.
-func adoptOlderLane(tx *tickets.Tx, t approvals.Ticket) {
+func adoptOlderLane(tx *tickets.Tx, t approvals.Ticket, lane string) {
 	call := t.Folded().Call
-	older, lane := laneOfTarget(call.Upstream+" "+call.Path+"?"+call.Query), orderLaneName(t)
+	older := laneOfTarget(call.Upstream + " " + call.Path + "?" + call.Query)
 	if lane != "" && lane != older {
 		tx.Queue(`UPDATE call_order SET lane = $2 WHERE lane = $1`, older, lane)
 	}
@@ -55,8 +59,9 @@ var (
 func OrderHook(_ context.Context, tx *tickets.Tx, c *tickets.Change) error {
 	switch t := c.Transition.Ticket; {
 	case t.Ordered() && (!t.ApprovedAt.Equal(c.Before.ApprovedAt) || t.AwaitsRetry()):
-		adoptOlderLane(tx, t)
-		tx.AddRow(enterOrder, t.ID, t.Call.Upstream, pg.NullText(orderLaneName(t)), t.ReadyAt(), pg.Null(t.RetryAt()))
+		lane := orderLaneName(t)
+		adoptOlderLane(tx, t, lane)
+		tx.AddRow(enterOrder, t.ID, t.Call.Upstream, pg.NullText(lane), t.ReadyAt(), pg.Null(t.RetryAt()))
 	case !t.Ordered() && c.Before.Ordered():
 		tx.AddRow(leaveOrder, t.ID)
 	}
