@@ -123,7 +123,7 @@ func (c *comparison) values(name string, before, after *node, patch bool) {
 	case after.kind == list:
 		c.lists(name, before, after)
 	case after.kind == object && (len(after.items) > 0 || !patch || c.merge): // servers differ on any other PATCH with {}
-		c.objects(name, before, after, patch)
+		c.objects(name, before, after, patch && (c.merge || c.form)) // a plain JSON PATCH may replace a nested object
 	case before.id != after.id || after.text == redacted:
 		c.changed(name, before, after)
 	}

@@ -25,7 +25,8 @@ func TestChanges(t *testing.T) {
 		"a shorter list":    {"PATCH", json, `{"tags":["a"]}`, []string{`tags[was 1] "b">`}},
 		"a removed object":  {"PATCH", json, `{"address":null}`, []string{`address {"city":"Graz"}>null`}},
 		"an inserted item":  {"PATCH", json, `{"tags":["z","a","b"]}`, []string{`tags[0] >"z"`}},
-		"an omitted member": {"PATCH", json, `{"address":{"zip":1.0}}`, []string{"address.zip >1.0"}},
+		"an omitted member": {"PATCH", json, `{"address":{"zip":1.0}}`, []string{"address.zip >1.0", `address.city "Graz">`}},
+		"a merged member":   {"PATCH", "application/merge-patch+json", `{"address":{"zip":1.0}}`, []string{"address.zip >1.0"}},
 		"a redacted field": {"PATCH", json, `{"keys":[{"n":9007199254740993,"secret":"[redacted]"}]}`, []string{
 			"keys[0].n 9007199254740992>9007199254740993", `keys[0].live true>`, `keys[0].secret "[redacted]">"[redacted]"`,
 		}},
