@@ -58,8 +58,8 @@ func (d *decoder) form(n ast.Node) {
 // build returns the form of a draft that has passed its checks.
 func (f formDraft) build() Form {
 	for _, field := range f.Fields {
-		if slices.ContainsFunc(f.uses, func(use expressionUse) bool { return use.sends(field.Name) }) {
-			f.unchanged = append(f.unchanged, field)
+		if slices.ContainsFunc(f.uses, func(use expressionUse) bool { return use.sends(field.Name) || use.converts(field) }) {
+			f.summarized = append(f.summarized, field)
 		}
 	}
 	return f.Form

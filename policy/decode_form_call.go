@@ -2,11 +2,13 @@ package policy
 
 import (
 	"encoding/json"
+	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/goccy/go-yaml/ast"
 
+	"countersign/internal/form"
 	"countersign/policy/internal/cel"
 	"countersign/policy/internal/yamlfile"
 )
@@ -31,6 +33,13 @@ type expressionUse struct {
 func (u expressionUse) sends(field string) bool {
 	names, only := u.FormFields()
 	return only && names[0] == field && (u.whole || u.place == "path")
+}
+
+// converts reports whether the expression reads only a choice that has labels, as int(fields.level) does. The call alone
+// would not tell approvers what was chosen.
+func (u expressionUse) converts(field form.Field) bool {
+	names, _ := u.FormFields()
+	return field.Labels != nil && slices.Equal(names, []string{field.Name})
 }
 
 func (d *decoder) formCall(f *formDraft) yamlfile.Field {

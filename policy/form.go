@@ -21,8 +21,8 @@ type Form struct {
 	Result form.Result `json:",omitzero"`
 
 	success, failure textTemplate
-	// unchanged has the fields that the call sends as they are.
-	unchanged []form.Field
+	// summarized has the fields that the call sends as they are, and the labelled choices that it converts.
+	summarized []form.Field
 }
 
 // FormCall is the template of a form's call, as it is written. Query, Body and Form are JSON, or "".

@@ -20,7 +20,7 @@ func (c *Config) formSummary(plan approvals.Plan, s approvals.Submission) *appro
 	if form.Hidden(plan) {
 		return out
 	}
-	for _, field := range f.unchanged {
+	for _, field := range f.summarized {
 		text := s.Call.FormValues[field.Name]
 		if text == "" || len(out.Fields) == maxSummaryFields {
 			continue
