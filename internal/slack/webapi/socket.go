@@ -140,7 +140,10 @@ func NewSocket(c SocketConfig) (*Socket, error) {
 	return &Socket{
 		c: c, client: client, places: make(chan struct{}, maxHandling),
 		// No Proxy: the dial functions apply the configured one, and the environment is ignored.
-		dialer: websocket.Dialer{NetDialContext: c.Dial, NetDialTLSContext: c.DialTLS, HandshakeTimeout: 10 * time.Second},
+		dialer: websocket.Dialer{
+			NetDialContext: c.Dial, NetDialTLSContext: c.DialTLS, HandshakeTimeout: 10 * time.Second,
+			WriteBufferSize: maxAck, // a longer message is fragmented, and Slack drops it (slack-go/slack#1196)
+		},
 	}, nil
 }
 
