@@ -44,7 +44,7 @@ linters:
             {pkg: countersign/slack, desc: use internal/actions and internal/call/describe}, {pkg: countersign/internal/slack/webapi, desc: likewise},
             {pkg: countersign/internal/slack/inbound, desc: likewise}, {pkg: countersign/internal/slack/render, desc: likewise}]}
         renderer-decides-nothing:
-          {files: ["**/internal/slack/render/*.go", "**/internal/call/describe/*.go", "**/internal/actions/checks/*.go", "!$test"], deny: [
+          {files: ["**/internal/slack/render/*.go", "**/internal/call/describe/*.go", "**/internal/actions/checks/*.go", "**/internal/actions/briefing/*.go", "!$test"], deny: [
             {pkg: countersign/db, desc: screens get their facts passed in}, {pkg: countersign/internal/actions$, desc: below actions}]}
         racing-tests-never-settle:
           {files: ["**/*crash*_test.go", "**/*race*_test.go", "**/*halt*_test.go", "**/*kill_switch*_test.go", "**/*hold*_test.go", "**/*repeat*_test.go"], deny: [

@@ -3696,7 +3696,11 @@ components:
             warnings:
               type: array
               items: {type: string}
-              description: The warnings of an open ticket's card. Only a person who reads the ticket gets them. They change without a new `version`.
+              description: The warnings of an open ticket's card, the changes from a request that it replaces, and where to see its preview. Only a person who reads the ticket gets them. They change without a new `version`.
+            remarks:
+              type: array
+              items: {type: string}
+              description: The decisions, questions and answers on an open ticket, as sentences. They come with `warnings`.
             reads: {type: boolean, description: "Set with `result_truncated` if the call is known to change nothing."}
             grant: {$ref: "#/components/schemas/Grant"}
             grant_offer: {$ref: "#/components/schemas/GrantOffer"}

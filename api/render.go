@@ -27,8 +27,9 @@ type TicketDetails struct {
 	// Evidence lets a caller detect later changes to the audit log.
 	Evidence Evidence   `json:"evidence"`
 	Call     *ShownCall `json:"call,omitempty"`
-	// Warnings are those of the ticket's card. Only people get them.
+	// Warnings and Remarks are what an approver must know beside the call. Only people get them.
 	Warnings []string `json:"warnings,omitempty"`
+	Remarks  []string `json:"remarks,omitempty"`
 	// Reads is set with ResultTruncated if the call is known to change nothing.
 	Reads bool `json:"reads,omitempty"`
 	// OnHold is why an approved call is not being sent.

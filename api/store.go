@@ -94,7 +94,7 @@ var _ store = (*db.Store)(nil)
 type laterStore interface {
 	gate.JoinStore
 	ticketlist.Store
-	Duplicates(ctx context.Context, config *policy.Config, tickets ...approvals.Ticket) (map[string][]repeat.Duplicate, error)
+	Histories(ctx context.Context, config *policy.Config, tickets ...approvals.Ticket) (map[string]repeat.History, error)
 	RejectedSince() map[string]time.Time
 	Destination(t approvals.Ticket, current policy.Upstream) policy.Destination
 	Outdated(config string) bool
@@ -175,8 +175,9 @@ func (releasedStore) CallHistory(context.Context, approvals.Ticket, string) (rep
 	return repeat.History{}, errReleasedStore
 }
 
-func (releasedStore) Duplicates(context.Context, *policy.Config, ...approvals.Ticket) (map[string][]repeat.Duplicate, error) {
-	return nil, errReleasedStore
+// Histories knows of no other tickets.
+func (releasedStore) Histories(context.Context, *policy.Config, ...approvals.Ticket) (map[string]repeat.History, error) {
+	return nil, nil
 }
 
 func (releasedStore) RejectedSince() map[string]time.Time { return nil }

@@ -52,7 +52,7 @@ func (o operations) GetTicket(ctx context.Context, r GetTicketRequestObject) (Ge
 		return nil, err
 	}
 	if details, ok := a.body.(*TicketDetails); ok {
-		if details.Warnings, err = o.warnings(ctx, x, t); err != nil {
+		if err := o.addBriefing(ctx, x, t, details); err != nil {
 			return nil, err
 		}
 	}

@@ -2,30 +2,31 @@ package api
 
 import (
 	"context"
-	"errors"
-	"slices"
+	"strings"
 
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/internal/actions"
-	"countersign/internal/call/describe"
+	"countersign/internal/actions/briefing"
 )
 
-// warnings returns the warnings of an open ticket's card. A caller gets none.
-func (s *Server) warnings(ctx context.Context, x *exchange.Exchange, t approvals.Ticket) (out []string, _ error) {
+// addBriefing adds the briefing of an open ticket to its details. A caller gets none.
+func (s *Server) addBriefing(ctx context.Context, x *exchange.Exchange, t approvals.Ticket, details *TicketDetails) error {
 	if x.Person.Name == "" || !t.State.Open() {
-		return nil, nil
+		return nil
 	}
-	history, err := actions.History(ctx, s.store, x.Config, x.Person.Name, t)
-	if err != nil && !errors.Is(err, errReleasedStore) {
-		return nil, err
+	reader := actions.Reader{Store: s.store, Config: x.Config, Log: s.log, Now: s.now(), Person: x.Person.Name}
+	items, err := reader.Brief(ctx, t)
+	for _, item := range items {
+		text := item.Sentence(x.Config.Directory())
+		if item.Kind == briefing.Preview {
+			text += " See it in Slack's full view, or on the ticket's page: " + strings.TrimSuffix(x.Config.Server.PublicURL, "/") + "/t/" + t.ID
+		}
+		if item.Kind.Remark() {
+			details.Remarks = append(details.Remarks, text)
+		} else {
+			details.Warnings = append(details.Warnings, text)
+		}
 	}
-	dir := x.Config.Directory().At(s.now())
-	for _, line := range describe.HistoryLines(history) {
-		out = append(out, dir.WithNames(line.String()))
-	}
-	if text := describe.Warnings(t, dir, s.store.RejectedSince()); text != "" {
-		out = append(out, text)
-	}
-	return slices.Concat(out, describe.CallWarnings(actions.WithPreview(x.Config, x.Person.Name, t))), nil
+	return err
 }

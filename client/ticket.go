@@ -110,6 +110,8 @@ type Ticket struct {
 	Call *ShownCall `json:"call"`
 	// Warnings are those of an open ticket's card. Only a person gets them, from [Client.Ticket]. They are not escaped.
 	Warnings []string `json:"warnings,omitempty"`
+	// Remarks are the decisions, questions and answers on an open ticket, as sentences. They come with Warnings.
+	Remarks []string `json:"remarks,omitempty"`
 	// OnHold says why an approved call is waiting while all upstream calls are paused: "halted" by an operator,
 	// "log_held" or "log_unseen". Otherwise it is "".
 	OnHold string `json:"on_hold"`

@@ -24,5 +24,5 @@ func TestTicketPageSaysWhichRuleWasAdded(t *testing.T) {
 		Plan:       plan, Directory: h.policy().Directory(), Key: db.IdempotencyKey{Route: "POST /v1/tickets", Key: id},
 	})
 	require.NoError(t, err)
-	require.Contains(t, h.as(t, "bo").get("/console/t/"+id).body, "More than one rule applies. Rule a was added: it matches /&lt;b&gt;.")
+	require.Contains(t, h.as(t, "bo").get("/console/t/"+id).body, "More than one rule applies: </p><blockquote>Rule a was added: it matches /&lt;b&gt;.")
 }

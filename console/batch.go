@@ -12,10 +12,11 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/actions"
+	"countersign/internal/actions/briefing"
 	"countersign/internal/actions/checks"
 	"countersign/internal/call/amounts"
 	"countersign/internal/call/describe"
-	"countersign/internal/slack/render" //nolint:depguard // see newRow
+	"countersign/internal/slack/render" //nolint:depguard // see shownRow
 )
 
 // maxBatchRows bounds the rows of one batch in the inbox, and maxBatches the batches that are listed with checkboxes.
@@ -37,8 +38,10 @@ type batchList struct {
 type batchRow struct {
 	ID, Title, Facts, Notice string
 	Lines                    []string
+	Briefing                 briefing.Briefing
 	// Value is what the checkbox submits: the ticket, its stage, its digest and the row's proof.
-	Value                   string
+	Value string
+	// Preselected is false if the row needs a tick of its own.
 	Approvable, Preselected bool
 }
 
@@ -86,9 +89,11 @@ func (v *visit) splitBatches(ctx context.Context, waiting []approvals.Ticket) (l
 	return lists, rest, nil
 }
 
-// newRow lays out a ticket as Slack's list does. A row is approvable only if the card has room for the whole call, and its
+// shownRow lays out a ticket as Slack's list does. A row is approvable only if the card has room for the whole call, and its
 // proof and its stored evidence are made from Slack's blocks.
-func newRow(s describe.Subject) render.Row { return render.NewRow(render.NewView(s)) }
+func shownRow(s describe.Subject) checks.Row {
+	return render.ShownRow(render.NewRow(render.NewView(s)))
+}
 
 func (v *visit) batchList(ctx context.Context, outlines []approvals.Ticket) (batchList, error) {
 	amounts.Sort(outlines)
@@ -102,14 +107,14 @@ func (v *visit) batchList(ctx context.Context, outlines []approvals.Ticket) (bat
 	if err != nil {
 		return list, err
 	}
-	histories, err := actions.Histories(ctx, v.c.Store, v.config, v.name, tickets)
+	briefings, err := v.reader().BriefAll(ctx, tickets)
 	if err != nil {
 		return list, err
 	}
 	amounts.Sort(tickets)
 	rows := make([]render.Row, len(tickets))
 	for i, t := range tickets {
-		rows[i] = newRow(v.subject(t))
+		rows[i] = render.NewRow(render.Briefed(render.NewView(v.subject(t)), briefings[t.ID]))
 	}
 	shared := render.SharedFacts(rows)
 	list.Shared = strings.Join(shared, " · ")
@@ -120,15 +125,9 @@ func (v *visit) batchList(ctx context.Context, outlines []approvals.Ticket) (bat
 		row := rows[i]
 		_, notice := row.Lines()
 		facts, lines := render.OwnFacts(row, shared)
-		h := histories[t.ID]
-		if h.Duplicate {
-			notice = describe.Duplicate + ". " + notice
-		}
-		if h.Settled() {
-			notice, row.Approvable = describe.HistoryLines(h)[0].Text+". "+notice, false
-		}
 		list.Rows = append(list.Rows, batchRow{
-			ID: t.ID, Title: row.Title, Facts: facts, Lines: lines, Notice: notice, Approvable: row.Approvable, Preselected: row.Preselected() && !h.Duplicate,
+			ID: t.ID, Title: row.Title, Facts: facts, Lines: lines, Notice: notice, Briefing: render.Beside(row),
+			Approvable: row.Approvable, Preselected: row.Preselected(),
 			Value: fmt.Sprintf("%s %d %s %s", t.ID, t.Stage, t.Digest, row.Proof()),
 		})
 	}
@@ -171,12 +170,15 @@ func (v *visit) decideBatch() error {
 	if err != nil {
 		return err
 	}
+	submission, err := v.reader().NewSubmission(v.ctx(), verdict, tickets)
+	if err != nil {
+		return err
+	}
 	refusals, err := actions.InSubmitOrder(tickets, func(t approvals.Ticket) error {
 		row := selected[t.ID]
 		d := approvals.Decision{Verdict: verdict, Comment: v.typed("comment"), Stage: row.stage, Digest: row.digest}
-		return v.approver(t).DecideRow(v.ctx(), v.c.Store, t, d, row.proof, v.subject, func(s describe.Subject) checks.Row {
-			return render.ShownRow(newRow(s))
-		})
+		selected := actions.Row{Ticket: t, Decision: d, Proof: row.proof, Subject: v.subject, LayOut: shownRow}
+		return v.approver(t).DecideRow(v.ctx(), v.c.Store, submission, selected)
 	})
 	if err != nil {
 		return err
@@ -222,6 +224,8 @@ func (v *visit) showDecided(verdict approvals.Verdict, selected int, refusals ma
 	if counted := selected - len(refusals); counted > 0 {
 		word := map[approvals.Verdict]string{approvals.Approve: "approval", approvals.Deny: "denial"}[verdict]
 		result.Notice = fmt.Sprintf("Your %s is counted for %d of %d selected.", word, counted, selected)
+	} else if len(result.Refused) > 0 {
+		result.Trouble = fmt.Sprintf("0 of %d selected are counted. %s", selected, result.Trouble)
 	}
 	return v.showInbox(status, result)
 }

@@ -25,5 +25,5 @@ func TestTicketPageShowsExhaustedBudget(t *testing.T) {
 		Plan:       plan, Directory: h.policy().Directory(), Key: db.IdempotencyKey{Route: "POST /v1/tickets", Key: id},
 	})
 	require.NoError(t, err)
-	require.Contains(t, h.as(t, "bo").get("/console/t/"+id).body, "This call would exceed a budget. Without approval, rule <code>small</code> allows payroll 20 calls per hour")
+	require.Contains(t, h.as(t, "bo").get("/console/t/"+id).body, "This call would exceed a budget.</b> Without approval, rule <code>small</code> allows 20 calls per hour")
 }

@@ -9,11 +9,17 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/actions"
+	"countersign/internal/actions/briefing"
 )
 
 // user returns the visitor as package actions knows them.
 func (v *visit) user() actions.User {
 	return actions.User{Actor: v.actor(), Config: v.config, Operator: v.may(operator), Status: v.c.Store, FingerprintKey: v.c.FingerprintKey}
+}
+
+// reader returns the visitor as the reader of briefings.
+func (v *visit) reader() actions.Reader {
+	return actions.Reader{Store: v.c.Store, Config: v.config, Log: v.c.Logger, Now: v.now, Person: v.name}
 }
 
 // approver is user with current PagerDuty data for a ticket.
@@ -39,7 +45,14 @@ func (v *visit) decide() error {
 		return err
 	}
 	vote := actions.Vote{Decision: d, Unseen: v.unseen, Code: new(v.r.PostFormValue("code"))}
-	return v.advance(string(d.Verdict), form{Comment: d.Comment, Similar: v.r.PostFormValue("similar")}, v.approver(t).Decide(vote))
+	approver := v.approver(t)
+	if d.Verdict != approvals.Deny {
+		vote.Screen = &actions.Screen{Drawn: briefing.ParseGraves(v.r.PostFormValue("warned"))}
+		if vote.Screen.Current, err = v.reader().Brief(v.ctx(), t); err != nil {
+			return err
+		}
+	}
+	return v.advance(string(d.Verdict), form{Comment: d.Comment, Similar: v.r.PostFormValue("similar")}, approver.Decide(vote))
 }
 
 // keepShown stores what the visitor's page showed of the call, and returns its hash. It returns "" if the page would

@@ -8,7 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/internal/actions/briefing"
 	"countersign/internal/call/describe"
+	"countersign/internal/call/repeat"
 	"countersign/internal/slack/render"
 )
 
@@ -37,22 +39,23 @@ func TestDuplicateIsShownToApproversOnly(t *testing.T) {
 	approver, requester := h.as(t, "bo"), h.as(t, "ana")
 	path := "/console/t/" + second.ID
 	page := approver.get(path).body
-	require.Contains(t, page, describe.Duplicate+".</p>")
+	require.Contains(t, page, briefing.DuplicateWaitsLine+"</p>")
 	require.NotContains(t, page, first.ID)
-	require.Contains(t, approver.get("/console/").body, describe.Duplicate)
-	require.NotContains(t, requester.get(path).body, describe.Duplicate)
+	require.Contains(t, approver.get("/console/").body, briefing.DuplicateWaitsLine)
+	require.NotContains(t, requester.get(path).body, briefing.DuplicateWaitsLine)
 
 	card := render.NewView(describe.Subject{Ticket: second, Directory: h.policy().Directory(), Now: realTime()})
-	card.History.Duplicate = true
+	card.History = repeat.History{Duplicate: true, DuplicatesWaiting: []repeat.Past{{ID: first.ID}}}
 	hash, err := h.store.KeepRendering(t.Context(), second.ID, render.Card(card).JSON())
 	require.NoError(t, err)
-	require.Contains(t, h.as(t, "vera").get(path+"/shown/"+hash).body, describe.Duplicate)
+	require.Contains(t, h.as(t, "vera").get(path+"/shown/"+hash).body, briefing.DuplicateWaitsLine)
 	stored := requester.get(path + "/shown/" + hash).body
 	require.Contains(t, stored, "Approval needed")
-	require.NotContains(t, stored, describe.Duplicate)
+	require.NotContains(t, stored, "The same call")
+	require.NotContains(t, stored, ":warning:")
 
 	h.submit(t, "/transfers", `{"b": 2, "a": 1}`)
-	require.NotContains(t, approver.get(path).body, describe.Duplicate, "the caller's own history says more")
+	require.Contains(t, approver.get(path).body, briefing.DuplicateWaitsLine, "the caller's own ticket must not hide it")
 }
 
 func TestPagesSayThatTheResponseWasTruncated(t *testing.T) {

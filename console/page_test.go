@@ -81,7 +81,7 @@ func TestApproverIsWarnedAfterRestore(t *testing.T) {
 	require.NoError(t, db.NewLog(signer, nil).Report(t.Context(), db.Signer, "it is older than what was published", true))
 	require.NoError(t, h.store.LookAtLog(t.Context()))
 	after := h.submit(t, "/refunds", "").ID
-	bo, warning := h.as(t, "bo"), "This call may already have been approved and sent"
+	bo, warning := h.as(t, "bo"), "This call may already have been sent"
 	require.Contains(t, bo.get("/console/t/"+before).body, warning)
 	require.NotContains(t, bo.get("/console/t/"+after).body, warning)
 }

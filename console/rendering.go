@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
+	"countersign/internal/actions/briefing"
 	"countersign/internal/call/describe"
 )
 
@@ -52,7 +53,7 @@ func (v *visit) showRendering() error {
 		return err
 	}
 	if v.config.Requester(v.name, t) {
-		words = describe.WithoutDuplicate(words)
+		words = briefing.WithoutDuplicates(words)
 	}
 	page.Words = describe.Spelled(strings.Join(words, "\n\n"))
 	return v.render(http.StatusOK, "rendering", page)

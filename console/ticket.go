@@ -18,6 +18,7 @@ import (
 	"countersign/db"
 	"countersign/internal/account"
 	"countersign/internal/actions"
+	"countersign/internal/actions/briefing"
 	"countersign/internal/actions/checks"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
@@ -42,16 +43,15 @@ type ticketPage struct {
 	OnHold                                     approvals.Hold
 	Version                                    int64
 	Method, Path                               string
-	Stalled                                    *approvals.Stall
 	CreatedAt, ExpiresAt, ExecuteBy, NotBefore time.Time
-	OverBudget                                 *approvals.Budget
 	Supersedes, SupersededBy                   string
 	Metadata                                   map[string]string
 
-	// Warnings is [describe.Warnings]. Proof says how the requester is known, or is "".
-	Warnings, Proof string
-	// AddedRules says which rules apply besides the exact one, and why.
-	AddedRules string
+	// Proof says how the requester is known, or is "".
+	Proof string
+	// Briefing has the items that the sheet lacks. Drawn names their grave kinds.
+	Briefing briefing.Briefing
+	Drawn    string
 	// Agent is true if the call came over MCP.
 	Agent bool
 	// Title is that of the ticket's summary, or "".
@@ -76,7 +76,6 @@ type ticketPage struct {
 	Form      form
 	Grant     grantView
 	Run       *runView
-	History   []describe.HistoryLine
 	// Notice and Trouble say that the form just submitted succeeded or failed.
 	Notice, Trouble string
 	// Decided is true if the notice is about a decision. Left then counts the other tickets that wait for the visitor,
@@ -194,11 +193,15 @@ func (v *visit) showTicket(status int, t approvals.Ticket, typed form, notice, t
 		return err
 	}
 	page.Notice, page.Trouble = notice, trouble
-	history, err := actions.History(v.ctx(), v.c.Store, v.config, v.name, t)
+	items, err := v.reader().Brief(v.ctx(), t)
 	if err != nil {
 		return err
 	}
-	page.History = describe.HistoryLines(history)
+	page.Briefing = items.BesideCall().Without(briefing.Question) // which has a card of its own
+	if !t.State.Open() {                                          // the timeline has them, and no one decides
+		page.Briefing = page.Briefing.Without(briefing.Decision, briefing.Asked, briefing.Answer)
+	}
+	page.Drawn = page.Briefing.Graves().String()
 	if err := v.addNext(&page); err != nil {
 		return err
 	}
@@ -225,11 +228,11 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 	sheet, story := v.newSheet(t), v.story(t)
 	page = ticketPage{
 		ID: t.ID, Fingerprint: approvals.Fingerprint(v.c.FingerprintKey, t.Digest), Digest: t.Digest, Rule: t.Plan.Rule, Caller: t.Caller, OnBehalf: t.OnBehalfOf, Upstream: t.Call.Upstream,
-		State: t.State, OnHold: t.OnHold(v.c.Store.Hold()), Version: t.Version, Method: sheet.Method, Path: pathAndQuery(t), Stalled: account.StallOf(t),
+		State: t.State, OnHold: t.OnHold(v.c.Store.Hold()), Version: t.Version, Method: sheet.Method, Path: pathAndQuery(t),
 		CreatedAt: t.CreatedAt, ExpiresAt: t.ExpiresAt, ExecuteBy: t.ExecuteBy, NotBefore: t.NotBefore, Supersedes: t.Supersedes, SupersededBy: t.SupersededBy,
-		AddedRules: addedRules(t.Plan), Story: story, Send: v.sendText(t, story, delay), Questions: t.Questions,
-		Finding: t.Finding, Requesters: t.Requesters(), Warnings: describe.Warnings(t, v.dir(), v.c.Store.RejectedSince()), Proof: describe.Proof(t.Plan),
-		OverBudget: t.Plan.OverBudget, Metadata: t.Metadata, Question: t.Question, Result: t.Result, Title: v.withPreview(t).ShownSummary().Title,
+		Story: story, Send: v.sendText(t, story, delay), Questions: t.Questions,
+		Finding: t.Finding, Requesters: t.Requesters(), Proof: describe.Proof(t.Plan),
+		Metadata: t.Metadata, Question: t.Question, Result: t.Result, Title: v.withPreview(t).ShownSummary().Title,
 		Agent:  toolcall.ByAgent(t),
 		Stages: stages(t, story), People: v.people(t), Form: v.form(t, story, sheet),
 	}

@@ -352,5 +352,5 @@ func TestHistoryOfABusyPathKeepsItsDenialAndReadsFewRows(t *testing.T) {
 		}
 		return tx.QueryRow(t.Context(), `SELECT (`+sofar+`) - $1`, before).Scan(&read)
 	}))
-	require.InDelta(t, 400, read, 20, "200 for the same call, and 200 for newer calls to its path")
+	require.Less(t, read, 3000, "the latest 2,000 calls, and a few hundred that wait")
 }

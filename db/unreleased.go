@@ -11,6 +11,7 @@ import (
 	"countersign/db/internal/tickets"
 	"countersign/internal/incident"
 	"countersign/internal/unreleased"
+	"countersign/policy"
 )
 
 type unreleasedMethods = unreleased.Methods[wholeStore]
@@ -33,6 +34,10 @@ func (s wholeStore) RequestsOf(ctx context.Context, names, callers []string, unf
 
 func (s wholeStore) OlderWrites(ctx context.Context, t approvals.Ticket) ([]string, error) {
 	return tickets.OlderWrites(ctx, s.ticketStore, t)
+}
+
+func (s wholeStore) OpenRepeats(ctx context.Context, config *policy.Config, of ...approvals.Ticket) (map[string][]string, error) {
+	return tickets.OpenRepeats(ctx, s.ticketStore, config, of...)
 }
 
 func (s wholeStore) RecheckIntent(ctx context.Context, id string, claim DecideClaim) (approvals.Ticket, error) {

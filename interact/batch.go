@@ -14,9 +14,9 @@ import (
 	"countersign/internal/actions"
 	"countersign/internal/actions/checks"
 	"countersign/internal/call/describe"
-	"countersign/internal/call/repeat"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"
+	"countersign/internal/text/plural"
 	"countersign/policy"
 )
 
@@ -39,10 +39,16 @@ func (d *Desk) handleBatch(ctx context.Context, p *interaction) error {
 			cards[c.TicketID] = c
 		}
 	}
-	if p.Type == inbound.BlockActions {
+	switch {
+	case p.Type == inbound.BlockActions:
 		return d.openList(ctx, p, cards)
-	}
-	if len(cards) == 0 {
+	case p.View.Stale:
+		p.userText = "Slack sent the selection of an earlier list, so nothing was counted. Close this list, and open it again."
+		return &approvals.Error{Code: approvals.CodeConflict, Message: "the state names a block that the list lacks"}
+	case len(cards) == 0 && len(p.View.Omitted) > 0:
+		p.userText = "Your decision was counted for 0 calls." + p.omittedRows()
+		return &approvals.Error{Code: approvals.CodeInvalid, Message: "Slack reported no selected row"}
+	case len(cards) == 0:
 		return &approvals.Error{Code: approvals.CodeInvalid, Message: "please select at least one call"}
 	}
 	return d.decideSelected(ctx, p, cards, selected)
@@ -75,26 +81,9 @@ func (d *Desk) openList(ctx context.Context, p *interaction, cards map[string]db
 		_, err := d.advance(ctx, p, nil)
 		return err
 	}
-	tickets, err := d.store.TicketsByID(ctx, ids[:min(len(ids), render.MaxRows)])
+	rows, err := d.listRows(ctx, p, cards, ids[:min(len(ids), render.MaxRows)])
 	if err != nil {
 		return err
-	}
-	duplicates, err := d.store.Duplicates(ctx, p.config, tickets...) // one search for all rows, because Slack does not wait long
-	if err != nil {
-		return err
-	}
-	rows := make([]render.Row, len(tickets))
-	for _, t := range tickets {
-		v := d.view(p.forCard(cards[t.ID], p.now), t)
-		duplicate := len(duplicates[t.ID]) > 0
-		if (duplicate || repeat.SetsState(t.Call)) && p.action() == render.ActionApproveBatch {
-			upstream, _ := p.config.Upstream(t.Call.Upstream)
-			if v.History, err = d.store.CallHistory(ctx, t, upstream.Preset); err != nil {
-				return err
-			}
-			v.History.Duplicate = duplicate && !v.History.SameCall()
-		}
-		rows[slices.Index(ids, t.ID)] = render.NewRow(v)
 	}
 	if p.clearsList() {
 		p.outcome = "cleared"
@@ -102,6 +91,24 @@ func (d *Desk) openList(ctx context.Context, p *interaction, cards map[string]db
 		return d.outlastAck(ctx, p, func(ctx context.Context, p *interaction) error { return d.updateModal(ctx, p, list) })
 	}
 	return d.openModal(ctx, p, render.List(first, p.ActionID, rows, len(ids)), nil)
+}
+
+// listRows lays out the rows of some tickets, in the order of their ids.
+func (d *Desk) listRows(ctx context.Context, p *interaction, cards map[string]db.Card, ids []string) ([]render.Row, error) {
+	tickets, err := d.store.TicketsByID(ctx, ids)
+	if err != nil {
+		return nil, err
+	}
+	briefings, err := d.reader(p).BriefAll(ctx, tickets)
+	if err != nil {
+		return nil, err
+	}
+	rows := make([]render.Row, len(tickets))
+	for _, t := range tickets {
+		v := d.view(p.forCard(cards[t.ID], p.now), t)
+		rows[slices.Index(ids, t.ID)] = render.NewRow(render.Briefed(v, briefings[t.ID]))
+	}
+	return rows, nil
 }
 
 // decideSelected makes one decision for each selected ticket, each in that ticket's own transition. If it fails part of
@@ -121,14 +128,37 @@ func (d *Desk) decideSelected(ctx context.Context, p *interaction, cards map[str
 		_, err := d.advance(ctx, p, nil)
 		return err
 	}
-	refusals, err := actions.InSubmitOrder(tickets, func(t approvals.Ticket) error {
-		card := cards[t.ID]
-		return d.decideRow(ctx, p.forCard(card, d.c.Now()), t, proofs[card.Handle])
-	})
-	if err != nil || len(refusals) == 0 {
+	submission, err := d.reader(p).NewSubmission(ctx, batchVerdicts[p.action()], tickets)
+	if err != nil {
 		return err
 	}
-	return p.reportRefusals(refusals, len(tickets))
+	refusals, err := actions.InSubmitOrder(tickets, func(t approvals.Ticket) error {
+		card := cards[t.ID]
+		return d.decideRow(ctx, p.forCard(card, d.c.Now()), submission, t, proofs[card.Handle])
+	})
+	if err != nil {
+		return err
+	}
+	p.userText = p.listResult(refusals, len(tickets))
+	p.next = new(d.afterList(ctx, p, cards, refusals))
+	if len(refusals) > 0 {
+		return &approvals.Error{Code: approvals.CodeConflict, Message: "some of the selected calls were refused"}
+	}
+	return nil
+}
+
+// afterList returns what replaces a submitted list: its result, and the rows that did not count because of a warning.
+func (d *Desk) afterList(ctx context.Context, p *interaction, cards map[string]db.Card, refusals map[string]error) render.ModalView {
+	warned := slices.DeleteFunc(slices.Sorted(maps.Keys(refusals)), func(id string) bool { return !actions.IsUnwarned(refusals[id]) })
+	if len(warned) == 0 {
+		return render.Notice(p.userText)
+	}
+	p.now = d.c.Now()
+	rows, err := d.listRows(ctx, p, cards, warned)
+	if err != nil { // the result matters more
+		return render.Notice(p.userText)
+	}
+	return render.ListAfter(d.view(p, p.ticket), rows, p.View.Hash, p.userText)
 }
 
 // listable reports whether the user's list has a ticket. An approver whose approval is not needed may still deny.
@@ -153,29 +183,43 @@ func (p *interaction) checkReason(tickets []approvals.Ticket) error {
 }
 
 // decideRow applies the user's verdict to one selected ticket.
-func (d *Desk) decideRow(ctx context.Context, p *interaction, t approvals.Ticket, proof string) error {
+func (d *Desk) decideRow(ctx context.Context, p *interaction, submission *actions.Submission, t approvals.Ticket, proof string) error {
 	if err := d.refreshOnCall(ctx, p, t, func() bool { return true }); err != nil {
 		return err
 	}
-	decision := p.decision(batchVerdicts[p.action()], strings.TrimSpace(p.Typed()))
-	subject := func(t approvals.Ticket) describe.Subject { return d.subject(p, t) }
-	layOut := func(s describe.Subject) checks.Row { return render.ShownRow(render.NewRow(d.viewOf(p, s))) }
-	return d.user(p).DecideRow(ctx, d.store, t, decision, proof, subject, layOut)
+	return d.user(p).DecideRow(ctx, d.store, submission, actions.Row{
+		Ticket: t, Decision: p.decision(batchVerdicts[p.action()], strings.TrimSpace(p.Typed())), Proof: proof,
+		Subject: func(t approvals.Ticket) describe.Subject { return d.subject(p, t) },
+		LayOut:  func(s describe.Subject) checks.Row { return render.ShownRow(render.NewRow(d.viewOf(p, s))) },
+	})
 }
 
-// reportRefusals returns a refusal whose text says which of the selected calls counted.
-func (p *interaction) reportRefusals(refusals map[string]error, selected int) error {
+// listResult says how many of the selected calls counted, and why the others did not.
+func (p *interaction) listResult(refusals map[string]error, selected int) string {
+	text := fmt.Sprintf("Your decision was counted for %d of the %d selected calls.", selected-len(refusals), selected)
+	if len(refusals) == 0 {
+		return "Your decision was counted for " + plural.Count(selected, "selected call", "selected calls") + "." + p.omittedRows()
+	}
 	reasons := make(map[string]int)
 	for _, err := range refusals {
 		if refusal, ok := errors.AsType[*approvals.Error](err); ok {
 			reasons[refusal.Message]++
 		}
 	}
-	p.userText = fmt.Sprintf("Your decision was counted for %d of the %d selected calls. It was not counted for the others:", selected-len(refusals), selected)
+	text += " It was not counted for the others:"
 	for _, reason := range slices.Sorted(maps.Keys(reasons)) {
-		p.userText += fmt.Sprintf("\n• %d × %s", reasons[reason], reason)
+		text += fmt.Sprintf("\n• %d × %s", reasons[reason], reason)
 	}
-	return &approvals.Error{Code: approvals.CodeConflict, Message: "some of the selected calls were refused"}
+	return text + p.omittedRows()
+}
+
+// omittedRows tells of the rows that started selected, and that Slack left out of the submission. It returns "" for none.
+func (p *interaction) omittedRows() string {
+	if len(p.View.Omitted) == 0 {
+		return ""
+	}
+	return "\nSlack did not report " + plural.Count(len(p.View.Omitted), "row", "rows") +
+		" that started selected. Such a row does not count. To decide on it, clear it in the list and select it again."
 }
 
 // factsNeededForAll is factsNeeded for several tickets.

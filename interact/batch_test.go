@@ -2,14 +2,16 @@ package interact_test
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/call/describe"
+	"countersign/internal/actions/briefing"
 	"countersign/internal/slack/render"
 	"countersign/notify"
 	"countersign/slack"
@@ -47,6 +49,26 @@ func (o batchFixture) join(t *testing.T, calls ...string) (ids []string) {
 	return ids
 }
 
+// unique returns a call with a query that no other has.
+func unique(call string) string { return fmt.Sprintf(`{"query":"n=%s",%s`, uuid.NewString(), call[1:]) }
+
+// distinct returns n unique copies of a call.
+func distinct(call string, n int) (calls []string) {
+	for range n {
+		calls = append(calls, unique(call))
+	}
+	return calls
+}
+
+// submitList submits a list, and returns the text that replaces it.
+func (o batchFixture) submitList(t *testing.T, user, viewID, block, text string) string {
+	t.Helper()
+	seen := o.submitModal(t, user, viewID, block, text)
+	require.Empty(t, seen.Errors)
+	require.Empty(t, seen.Warning)
+	return seen.OpenedView.Text
+}
+
 // postBatch sends the one queued post.
 func (o batchFixture) postBatch(t *testing.T) card {
 	t.Helper()
@@ -73,7 +95,7 @@ func TestE2EListDecidesOnlyWhatWasShownAndSelected(t *testing.T) {
 	t.Parallel()
 	o := setupBatch(t)
 	hidden := fmt.Sprintf(`{"upstream":"billing","method":"POST","path":"/refunds","body":%q}`, strings.Repeat("x", 20_000))
-	ids := o.join(t, oneApproval, oneApproval, oneApproval, hidden)
+	ids := o.join(t, append(distinct(oneApproval, 3), hidden)...)
 	message := o.postBatch(t)
 
 	require.Nil(t, o.mustClick(t, ana, message, slack.ActionApproveBatch).OpenedView, "the requester gets no list")
@@ -85,7 +107,7 @@ func TestE2EListDecidesOnlyWhatWasShownAndSelected(t *testing.T) {
 	seen, err := o.emu.Do(t.Context(), emulator.Action{User: bo, ViewID: list.ID, BlockID: "row:1", ActionID: slack.ActionSelect})
 	require.NoError(t, err)
 	require.Empty(t, seen.Warning)
-	o.mustSubmitModal(t, bo, list.ID, slack.CommentBlock, "checked")
+	require.Contains(t, o.submitList(t, bo, list.ID, slack.CommentBlock, "checked"), "counted for 2 selected calls")
 	const approved, pending = approvals.Approved, approvals.Pending
 	require.Equal(t, []approvals.State{approved, pending, approved, pending, pending}, o.states(t, ids...))
 
@@ -104,14 +126,14 @@ func TestE2EListDecidesOnlyWhatWasShownAndSelected(t *testing.T) {
 	require.Len(t, o.emu.OpenViews(chen), 2)
 
 	list = o.openModal(t, bo, message, slack.ActionDenyBatch)
-	o.mustSubmitModal(t, bo, list.ID, slack.ReasonBlock, "not these")
+	o.submitList(t, bo, list.ID, slack.ReasonBlock, "not these")
 	require.Equal(t, []approvals.State{approvals.Denied, approvals.Denied, approvals.Denied}, o.states(t, ids[1], ids[3], ids[4]))
 }
 
-func TestE2EListCountsUntouchedCheckboxesThatSlackOmits(t *testing.T) {
+func TestE2EListCountsNoRowThatSlackOmits(t *testing.T) {
 	t.Parallel()
 	o := setupBatchIn(t, emulator.Config{OmitUntouched: true})
-	ids := o.join(t, oneApproval, oneApproval, oneApproval)
+	ids := o.join(t, distinct(oneApproval, 3)...)
 	message := o.postBatch(t)
 	list := o.openModal(t, chen, message, slack.ActionApproveBatch)
 	_, err := o.emu.Do(t.Context(), emulator.Action{User: chen, ViewID: list.ID, BlockID: "act", ActionID: render.ActionSelectNone})
@@ -119,19 +141,43 @@ func TestE2EListCountsUntouchedCheckboxesThatSlackOmits(t *testing.T) {
 	require.Contains(t, o.submitModal(t, chen, list.ID, slack.CommentBlock, "").Errors[slack.CommentBlock], "select at least one call")
 
 	list = o.openModal(t, bo, message, slack.ActionApproveBatch)
-	_, err = o.emu.Do(t.Context(), emulator.Action{User: bo, ViewID: list.ID, BlockID: "row:1", ActionID: slack.ActionSelect})
+	require.Contains(t, o.submitModal(t, bo, list.ID, slack.CommentBlock, "").Errors[slack.CommentBlock], "counted for 0 calls")
+	o.tick(t, bo, list, 1)
+	result := o.submitList(t, bo, list.ID, slack.CommentBlock, "")
+	require.Contains(t, result, "counted for 1 selected call")
+	require.Contains(t, result, "Slack did not report 2 rows")
+	require.Equal(t, []approvals.State{approvals.Pending, approvals.Approved, approvals.Pending}, o.states(t, ids...))
+}
+
+// tick selects the nth checkbox of a list.
+func (o batchFixture) tick(t *testing.T, user string, list *emulator.View, n int) {
+	t.Helper()
+	var boxes []emulator.Element
+	for _, part := range list.Parts {
+		boxes = append(boxes, slices.DeleteFunc(slices.Clone(part.Elements), func(e emulator.Element) bool { return e.ActionID != slack.ActionSelect })...)
+	}
+	box := boxes[n]
+	_, err := o.emu.Do(t.Context(), emulator.Action{User: user, ViewID: list.ID, BlockID: box.BlockID, ActionID: box.ActionID, Value: box.Options[0].Value})
 	require.NoError(t, err)
-	o.mustSubmitModal(t, bo, list.ID, slack.CommentBlock, "")
-	require.Equal(t, 1, strings.Count(o.newest(t).Body, "selected_options"), "only the cleared checkbox is in the state")
-	require.Equal(t, []approvals.State{approvals.Approved, approvals.Pending, approvals.Approved}, o.states(t, ids...))
+}
+
+func TestListWithAStaleStateIsRefused(t *testing.T) {
+	t.Parallel()
+	o := setupBatchIn(t, emulator.Config{StaleState: true})
+	ids := o.join(t, distinct(oneApproval, 2)...)
+	list := o.openModal(t, bo, o.postBatch(t), slack.ActionApproveBatch)
+	_, err := o.emu.Do(t.Context(), emulator.Action{User: bo, ViewID: list.ID, BlockID: "act", ActionID: render.ActionSelectNone})
+	require.NoError(t, err)
+	require.Contains(t, o.submitList(t, bo, list.ID, slack.CommentBlock, ""), "nothing was counted")
+	require.Equal(t, []approvals.State{approvals.Pending, approvals.Pending}, o.states(t, ids...))
 }
 
 func TestListKeepsEachQuorum(t *testing.T) {
 	t.Parallel()
 	o := setupBatch(t)
-	ids := o.join(t, twoApprovals, twoApprovals)
+	ids := o.join(t, distinct(twoApprovals, 2)...)
 	message := o.postBatch(t)
-	o.mustSubmitModal(t, bo, o.openModal(t, bo, message, slack.ActionApproveBatch).ID, slack.CommentBlock, "")
+	o.submitList(t, bo, o.openModal(t, bo, message, slack.ActionApproveBatch).ID, slack.CommentBlock, "")
 	require.Equal(t, []approvals.State{approvals.Pending, approvals.Pending}, o.states(t, ids...))
 
 	list := o.openModal(t, chen, message, slack.ActionApproveBatch)
@@ -143,14 +189,14 @@ func TestListKeepsEachQuorum(t *testing.T) {
 	_, err = o.emu.CloseView(t.Context(), chen, list.ID)
 	require.NoError(t, err)
 
-	o.mustSubmitModal(t, chen, o.openModal(t, chen, message, slack.ActionApproveBatch).ID, slack.CommentBlock, "")
+	o.submitList(t, chen, o.openModal(t, chen, message, slack.ActionApproveBatch).ID, slack.CommentBlock, "")
 	require.Equal(t, []approvals.State{approvals.Approved, approvals.Approved}, o.states(t, ids...))
 }
 
 func TestListIsRefusedOnceItsRuleNeedsACode(t *testing.T) {
 	t.Parallel()
 	o := setupBatch(t)
-	ids := o.join(t, oneApproval, oneApproval)
+	ids := o.join(t, distinct(oneApproval, 2)...)
 	list := o.openModal(t, bo, o.postBatch(t), slack.ActionApproveBatch)
 	o.rewrite("name: one-person", "name: one-person\n    confirm: code")
 	o.submitModal(t, bo, list.ID, slack.CommentBlock, "")
@@ -158,13 +204,34 @@ func TestListIsRefusedOnceItsRuleNeedsACode(t *testing.T) {
 	require.Equal(t, []approvals.State{approvals.Pending, approvals.Pending}, o.states(t, ids...))
 }
 
-func TestE2EListWarnsOfDuplicatesAndDoesNotSelectThem(t *testing.T) {
+func TestE2EListApprovesOneOfEqualCalls(t *testing.T) {
 	t.Parallel()
-	o := setupBatch(t)
 	const call = `{"upstream":"billing","method":"POST","path":"/refunds","body":%q}`
-	ids := o.join(t, fmt.Sprintf(call, `{"a":1}`), fmt.Sprintf(call, `{"a": 1}`), fmt.Sprintf(call, `{"a":2}`))
-	list := o.openModal(t, bo, o.postBatch(t), slack.ActionApproveBatch)
-	require.Equal(t, 2, strings.Count(list.Text, describe.Duplicate))
-	o.mustSubmitModal(t, bo, list.ID, slack.CommentBlock, "checked")
-	require.Equal(t, []approvals.State{approvals.Pending, approvals.Pending, approvals.Approved}, o.states(t, ids...))
+	for _, tickRepeat := range []bool{false, true} {
+		o := setupBatch(t)
+		ids := o.join(t, fmt.Sprintf(call, `{"a":1}`), fmt.Sprintf(call, `{"a": 1.0}`), fmt.Sprintf(call, `{"a":2}`))
+		message := o.postBatch(t)
+		list := o.openModal(t, bo, message, slack.ActionApproveBatch)
+		require.Equal(t, 2, strings.Count(list.Text, briefing.DuplicateWaitsLine))
+		want := "counted for 2 selected calls"
+		if tickRepeat {
+			o.tick(t, bo, list, 1)
+			want = "counted for 2 of the 3 selected calls"
+		}
+		result := o.submitList(t, bo, list.ID, slack.CommentBlock, "checked")
+		require.Contains(t, result, want)
+		require.Equal(t, []approvals.State{approvals.Approved, approvals.Pending, approvals.Approved}, o.states(t, ids...))
+		require.Zero(t, o.ticket(t, ids[1]).Refusals)
+		if !tickRepeat {
+			list = o.openModal(t, bo, message, slack.ActionApproveBatch)
+		}
+
+		fresh := o.emu.OpenViews(bo)[0]
+		require.Contains(t, fresh.Text, briefing.DuplicateSentLine)
+		require.Contains(t, o.submitModal(t, bo, list.ID, slack.CommentBlock, "").Errors[slack.CommentBlock], "select at least one call")
+		seen, err := o.emu.Do(t.Context(), emulator.Action{User: bo, ViewID: list.ID, ActionID: slack.ActionView})
+		require.NoError(t, err)
+		o.submitModal(t, bo, seen.OpenedView.ID, slack.CommentBlock, "twice on purpose")
+		require.Equal(t, []approvals.State{approvals.Approved}, o.states(t, ids[1]))
+	}
 }

@@ -87,6 +87,9 @@ func (p *interaction) rendered() string {
 // user must have seen the whole call, on the card or in the full view.
 func (d *Desk) decide(p *interaction, t approvals.Ticket, text string) (approvals.Transition, error) {
 	vote := actions.Vote{Decision: p.decision(verdicts[p.action()], text)}
+	if p.Type == inbound.ViewSubmission || p.ActionID == render.ActionApprove { // a dialog is checked when it is submitted
+		vote.Screen = &actions.Screen{Drawn: p.Drawn, Current: p.briefing}
+	}
 	switch {
 	case p.review != nil:
 		vote.Code = new(p.Code())
@@ -218,13 +221,15 @@ func orPlaceholder(text string) string {
 }
 
 // handleApprove handles a card's Approve button. It records the approval, or opens the full view if the request must be
-// approved from there.
+// approved from there, or the card lacked a grave warning.
 func (d *Desk) handleApprove(ctx context.Context, p *interaction) error {
 	reading := false
 	t, err := d.advance(ctx, p, func(t approvals.Ticket, _ time.Time) (approvals.Transition, error) {
 		tr, err := d.evaluate(p, t, "")
 		v := d.view(p, t)
-		reading = actions.Permitted(err) && (p.ActionID == render.ActionSimilar || p.Unconfirmed || render.NeedsReview(v))
+		needsReview := p.ActionID == render.ActionSimilar || p.Unconfirmed || render.NeedsReview(v)
+		reading = actions.IsUnwarned(err) || actions.Permitted(err) && needsReview
+		p.unwarned = reading && !needsReview
 		if !reading {
 			return tr, err
 		}
@@ -253,8 +258,13 @@ func (d *Desk) handleOpenModal(ctx context.Context, p *interaction) error {
 		return err
 	}
 	v := d.view(p, t)
-	if p.ActionID == render.ActionStop { // its words depend on the user
+	switch {
+	case p.ActionID == render.ActionStop: // its words depend on the user
 		v.Reader = p.actor.Name
+	case p.ActionID == render.ActionBreakGlass:
+		v = d.briefedView(p, t)
+	case p.review != nil: // the card may be a personal one, which offers no decisions
+		v.Handle = p.review.Handle
 	}
 	modal, _ := render.Modal(v, p.ActionID)
 	return d.openModal(ctx, p, modal, nil)
@@ -267,6 +277,12 @@ func (d *Desk) handleSubmit(ctx context.Context, p *interaction) error {
 	_, err := d.advance(ctx, p, func(t approvals.Ticket, _ time.Time) (approvals.Transition, error) {
 		return d.evaluate(p, t, text)
 	})
+	switch {
+	case actions.IsUnwarned(err):
+		d.showAgain(p)
+	case err == nil && p.review != nil && p.View.Previous != "" && p.action() != render.CallbackApprove:
+		return d.outlastAck(ctx, p, d.closeReview)
+	}
 	return err
 }
 
@@ -280,7 +296,7 @@ func (d *Desk) handleRevoke(ctx context.Context, p *interaction) error {
 	return err
 }
 
-// view returns the input for rendering the card. It omits answered questions, which do not affect the buttons.
+// view returns the input for rendering the card. It omits what the store adds to a briefing, which does not affect the buttons.
 func (d *Desk) view(p *interaction, t approvals.Ticket) render.View {
 	return d.viewOf(p, d.subject(p, t))
 }

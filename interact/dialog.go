@@ -4,7 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
+	"countersign/internal/concurrency/sleep"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
@@ -52,10 +54,35 @@ func (d *Desk) showModal(ctx context.Context, p *interaction, modal render.Modal
 	switch {
 	case p.late: // the trigger has expired
 		return d.replacePlaceholder(ctx, p, modal)
-	case p.InList(), p.View.CallbackID == render.CallbackForms:
+	case p.InList(), p.review != nil, p.View.CallbackID == render.CallbackForms:
 		return d.c.Client.PushView(ctx, p.TriggerID, modal)
 	}
 	return d.c.Client.OpenView(ctx, p.TriggerID, modal)
+}
+
+// A dialog that follows an acknowledgement is tried nextAttempts times, nextEvery apart.
+const nextAttempts, nextEvery = 10, 300 * time.Millisecond
+
+// ackNext returns the acknowledgement that replaces a submitted modal by p.next. If a socket cannot carry that, it has only
+// p.userText, and p.next replaces that once Slack shows it.
+func (d *Desk) ackNext(ctx context.Context, p *interaction) []byte {
+	if ack := render.AckView(*p.next); p.transport != TransportSocket || webapi.FitsAck(ack) {
+		return ack
+	}
+	own := *p
+	go func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishWithin)
+		defer cancel()
+		for range nextAttempts {
+			sleep.For(ctx, nextEvery)
+			if d.replacePlaceholder(ctx, &own, *own.next) == nil {
+				return
+			}
+		}
+	}()
+	placeholder := render.Notice(p.userText)
+	placeholder.ExternalID = p.key
+	return render.AckView(placeholder)
 }
 
 // outlastAck runs a dialog call that may outlast the acknowledgement. If the call finishes before

@@ -64,7 +64,7 @@ func TestRowWhoseSummaryFailedStartsUnticked(t *testing.T) {
 		ids = append(ids, id)
 	}
 	message := o.postBatch(t)
-	o.mustSubmitModal(t, bo, o.openModal(t, bo, message, slack.ActionApproveBatch).ID, slack.CommentBlock, "")
+	o.submitList(t, bo, o.openModal(t, bo, message, slack.ActionApproveBatch).ID, slack.CommentBlock, "")
 	require.Equal(t, []approvals.State{approvals.Approved, approvals.Pending}, o.states(t, ids...))
 
 	list := o.openModal(t, bo, message, slack.ActionApproveBatch)
@@ -73,7 +73,7 @@ func TestRowWhoseSummaryFailedStartsUnticked(t *testing.T) {
 		User: bo, ViewID: list.ID, BlockID: row.BlockID, ActionID: slack.ActionSelect, Value: row.Elements[0].Options[0].Value,
 	})
 	require.NoError(t, err)
-	o.mustSubmitModal(t, bo, list.ID, slack.CommentBlock, "")
+	o.submitList(t, bo, list.ID, slack.CommentBlock, "")
 	require.Equal(t, approvals.Approved, o.ticket(t, ids[1]).State, "the approver can still tick it")
 }
 

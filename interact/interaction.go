@@ -11,6 +11,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/actions/ask"
+	"countersign/internal/actions/briefing"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"
 )
@@ -36,6 +37,11 @@ type interaction struct {
 	onCallUnknown bool
 	// filled is the result of a submitted form, or nil.
 	filled *ask.Result
+	// briefing is what the user must know of the ticket now. unwarned is true if their screen lacked a grave warning of it.
+	briefing briefing.Briefing
+	unwarned bool
+	// next replaces a submitted modal, or is nil.
+	next *render.ModalView
 	// markedDone is true if the ticket's transaction also marked the request as done.
 	markedDone bool
 	outcome    string
@@ -150,6 +156,9 @@ func (d *Desk) dispatch(ctx context.Context, p *interaction) error {
 	if batchVerdicts[p.action()] != "" {
 		return d.handleBatch(ctx, p)
 	}
+	if err := d.brief(ctx, p); err != nil {
+		return err
+	}
 	if p.card.Kind == db.CardAnswer {
 		if err := d.findQuestion(ctx, p); err != nil {
 			return err
@@ -189,15 +198,18 @@ func (d *Desk) findQuestion(ctx context.Context, p *interaction) error {
 	return nil
 }
 
+// reviewActions are the buttons of a full view.
+var reviewActions = []string{render.ActionNext, render.ActionPrev, render.ActionDeny, render.ActionAsk}
+
 // actionValid reports whether the handle's message or modal offers the action. A stage card offers decisions, a
-// question offers Answer, and a personal list offers the full view and Stop. The full view offers paging and approval.
+// question offers Answer, and a personal list offers the full view and Stop. The full view offers paging and decisions.
 func (p *interaction) actionValid() bool {
 	action := p.action()
 	switch {
 	case p.review != nil && p.Type == inbound.ViewSubmission:
-		return action == render.CallbackApprove
+		return action == render.CallbackApprove || action == render.CallbackDeny || action == render.CallbackAsk
 	case p.review != nil:
-		return p.Surface == inbound.SurfaceModal && (action == render.ActionNext || action == render.ActionPrev)
+		return p.Surface == inbound.SurfaceModal && slices.Contains(reviewActions, action)
 	case p.Type == inbound.ViewSubmission && (action == render.CallbackApprove || action == render.CallbackView):
 		return false // these need a review handle
 	case p.Type == inbound.ViewSubmission && (action == render.ActionSimilar || action == render.ActionRevoke):

@@ -32,7 +32,7 @@ func TestTwoApproversAtTheSameInstantBothCount(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	for range 5 {
-		c := o.ask(t, twoApprovals)
+		c := o.ask(t, unique(twoApprovals))
 		together(func(i int) {
 			seen, err := o.emu.Click(t.Context(), []string{bo, chen}[i], c.channel, c.ts, slack.ActionApprove, true)
 			if err != nil || seen.Warning != "" {

@@ -1,6 +1,7 @@
 package interact
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -93,6 +94,9 @@ func (d *Desk) ackModal(ctx context.Context, r request, p *interaction, err erro
 	if p.filled != nil {
 		return Ack{Status: http.StatusOK, Body: ackForm(*p.filled)}
 	}
+	if p.next != nil {
+		return Ack{Status: http.StatusOK, Body: d.ackNext(ctx, p)}
+	}
 	if err == nil || errors.Is(err, db.ErrTaken) {
 		return Ack{Status: http.StatusOK}
 	}
@@ -116,6 +120,8 @@ func (d *Desk) completeInteraction(ctx context.Context, r request, p *interactio
 		outcome = "taken"
 	case errors.Is(err, errDialogFailed):
 		outcome = "unopened"
+	case actions.IsUnwarned(err):
+		outcome = "shown again"
 	case err != nil:
 		outcome = "refused: " + string(code)
 	case outcome == "":
@@ -153,6 +159,9 @@ func (d *Desk) errorText(ctx context.Context, p *interaction, err error) string 
 		}
 		return text + " " + render.WhereToFind(d.c.PublicURL, p.ticket.ID)
 	}
+	if p.unwarned {
+		return unwarnedText
+	}
 	if errors.Is(err, errDialogFailed) {
 		return "Slack did not open the dialog in time. Please click " + buttonNames[p.action()] + " again."
 	}
@@ -167,7 +176,7 @@ func (d *Desk) reply(ctx context.Context, p *interaction, text string) bool {
 	case p.ResponseURL != "":
 		err = d.c.Client.Respond(ctx, p.ResponseURL, text)
 	case p.View.ID != "" && p.Surface == inbound.SurfaceModal:
-		err = d.c.Client.UpdateView(ctx, p.View.ID, "", render.Notice(text))
+		err = d.c.Client.UpdateView(ctx, p.View.ID, "", *cmp.Or(p.next, new(render.Notice(text))))
 		if err != nil && p.late { // the user may have closed the modal while they waited
 			err = d.replyDirectly(ctx, p, text)
 		}

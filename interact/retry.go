@@ -1,6 +1,7 @@
 package interact
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -140,7 +141,7 @@ func (d *Desk) finishInteraction(ctx context.Context, r request, last bool) erro
 	case p.filled != nil:
 		d.replyToForm(ctx, p)
 	case !p.showsResult():
-		d.reply(ctx, p, render.Done(d.view(p, p.ticket), p.action()))
+		d.reply(ctx, p, cmp.Or(p.userText, render.Done(d.view(p, p.ticket), p.action())))
 	}
 	return nil
 }

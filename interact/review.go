@@ -32,11 +32,27 @@ func (d *Desk) handleView(ctx context.Context, p *interaction) error {
 
 // offer returns what the user may do from the full view.
 func (d *Desk) offer(p *interaction, t approvals.Ticket) render.ReviewOffer {
-	_, err := d.user(p).Decide(actions.Vote{Decision: p.decision(approvals.Approve, placeholder)})(t, p.now)
-	if err != nil {
-		return render.ReviewOnly
+	if d.mayDecide(p, t, approvals.Approve) {
+		return render.ReviewApprove
 	}
-	return render.ReviewApprove
+	return render.ReviewOnly
+}
+
+// mayDecide tries a verdict without committing it.
+func (d *Desk) mayDecide(p *interaction, t approvals.Ticket, verdict approvals.Verdict) bool {
+	decision := p.decision(verdict, placeholder)
+	decision.Grant = nil
+	_, err := d.user(p).Decide(actions.Vote{Decision: decision})(t, p.now)
+	return err == nil
+}
+
+// closeReview replaces the full view on which the user has denied or asked, because that would still offer to do so.
+func (d *Desk) closeReview(ctx context.Context, p *interaction) error {
+	done := render.Notice(render.Done(d.view(p, p.ticket), p.action()))
+	if err := d.c.Client.UpdateView(ctx, p.View.Previous, "", done); err != nil {
+		d.c.Logger.WarnContext(ctx, "cannot update a full view after its decision", slog.Any("error", err))
+	}
+	return nil // the decision has counted
 }
 
 func (p *interaction) viewing(digest, rendered string, pages int) approvals.Viewing {
@@ -45,7 +61,7 @@ func (p *interaction) viewing(digest, rendered string, pages int) approvals.View
 
 // openReview stores the rendering of all pages and opens the first.
 func (d *Desk) openReview(ctx context.Context, p *interaction, t approvals.Ticket, offer render.ReviewOffer) error {
-	whole := render.NewReview(d.view(p, t))
+	whole := render.NewReview(d.briefedView(p, t))
 	rendered, err := d.store.KeepRendering(ctx, t.ID, whole.JSON())
 	if err != nil {
 		return fmt.Errorf("%w: %w", errDialogFailed, err)
@@ -115,7 +131,7 @@ func (d *Desk) turnPage(ctx context.Context, p *interaction) error {
 
 // rebuildReview lays out the current request, and reports whether it differs from the review that the user has open.
 func (d *Desk) rebuildReview(p *interaction, t approvals.Ticket) (whole render.Review, changed bool) {
-	whole = render.NewReview(d.view(p, t))
+	whole = render.NewReview(d.briefedView(p, t))
 	return whole, t.Digest != p.review.Digest || whole.Pages() != p.review.Pages || t.Call.Key.Commit(approvals.CommitRendering, whole.JSON()) != p.review.Rendered
 }
 

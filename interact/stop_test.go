@@ -15,7 +15,7 @@ import (
 // approvedCard returns the card of a call that bo has approved, and that no worker sends.
 func (o *fixture) approvedCard(t *testing.T) card {
 	t.Helper()
-	c := o.ask(t, oneApproval)
+	c := o.ask(t, unique(oneApproval))
 	o.mustClick(t, bo, c, slack.ActionApprove)
 	return o.show(t, c.ticket)
 }

@@ -6,7 +6,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/call/repeat"
+	"countersign/internal/actions"
 	"countersign/internal/inbox"
 	"countersign/policy"
 )
@@ -14,19 +14,17 @@ import (
 // store is the part of [db.Store] that a Desk uses.
 type store interface {
 	inbox.Store
+	actions.BriefingStore
 	AdoptCopy(ctx context.Context, handle, channel, ts string) error
 	Advance(ctx context.Context, ref db.Ref, decide db.Decide) (approvals.Ticket, error)
 	AdvanceCheck(ctx context.Context, handle string, progress db.SlackCheck) (running bool, err error)
 	AdvanceInbound(ctx context.Context, key string, ref db.Ref, decide db.Decide) (approvals.Ticket, error)
 	BatchCards(ctx context.Context, batch string) ([]db.Card, error)
-	CallHistory(ctx context.Context, t approvals.Ticket, preset string) (repeat.History, error)
-	Duplicates(ctx context.Context, config *policy.Config, tickets ...approvals.Ticket) (map[string][]repeat.Duplicate, error)
 	CardAt(ctx context.Context, channel, ts string) (handle string, err error)
 	CardByHandle(ctx context.Context, handle string) (db.Card, error)
 	CardsFor(ctx context.Context, tickets []string, user string) (map[string][]db.Card, error)
 	DueInbound(ctx context.Context, olderThan time.Duration, limit int) ([]db.Inbound, error)
 	EndGrant(ctx context.Context, ref db.Ref, actor approvals.Actor, end approvals.GrantEnd, dir approvals.Directory) (approvals.Ticket, error)
-	Events(ctx context.Context, ref db.Ref, after int64, limit int) ([]approvals.Event, error)
 	FinishInbound(ctx context.Context, key, outcome string) error
 	KeepRendering(ctx context.Context, ticketID string, body []byte) (hash string, err error)
 	Destination(t approvals.Ticket, current policy.Upstream) policy.Destination
@@ -40,9 +38,7 @@ type store interface {
 	ReportRefusedClick(ctx context.Context, why string) error
 	ReviewByHandle(ctx context.Context, handle string) (db.Review, error)
 	RunFailures(ctx context.Context, t approvals.Ticket) (map[approvals.State]int, error)
-	SetBack() time.Time
 	TakeInbound(ctx context.Context, in db.Inbound) (fresh bool, err error)
-	Ticket(ctx context.Context, ref db.Ref) (approvals.Ticket, error)
 	TicketsByID(ctx context.Context, ids []string) ([]approvals.Ticket, error)
 	WholeID(ctx context.Context, text string, sees func(approvals.Ticket) bool) (string, error)
 	TurnPage(ctx context.Context, handle string, from, to int) (db.Review, error)

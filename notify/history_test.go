@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/internal/call/describe"
+	"countersign/internal/actions/briefing"
 	"countersign/internal/testtools/settle"
 )
 
@@ -54,11 +54,11 @@ func TestE2ECardsFollowTheDuplicateOfAnotherCaller(t *testing.T) {
 		return string(card)
 	}
 	older := s.submit("#approvals").ID
-	require.NotContains(t, text(older), describe.Duplicate)
+	require.NotContains(t, text(older), briefing.DuplicateWaitsLine)
 	newer := s.submitAs("forms", "#approvals").ID
-	require.Contains(t, text(newer), describe.Duplicate)
+	require.Contains(t, text(newer), briefing.DuplicateWaitsLine)
 	require.NotContains(t, text(newer), older)
-	require.Contains(t, text(older), describe.Duplicate)
+	require.Contains(t, text(older), briefing.DuplicateWaitsLine)
 	s.deny(older)
-	require.NotContains(t, text(newer), describe.Duplicate)
+	require.NotContains(t, text(newer), briefing.DuplicateWaitsLine)
 }

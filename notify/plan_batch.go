@@ -6,11 +6,13 @@ import (
 	"encoding/hex"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"time"
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/actions/briefing"
 )
 
 // The tickets of a batch plan their messages one by one. They give a shared message the same name, so the outbox keeps
@@ -24,11 +26,11 @@ const (
 	outcomePeriod, outcomeDelay = 20 * time.Second, 3 * time.Second
 )
 
-// joinBatches creates the planned cards of batched tickets, each in its batch. A call that was just denied or sent gets
-// a card of its own, which says so.
+// joinBatches creates the planned cards of batched tickets, each in its batch. A call with a grave warning about other
+// tickets gets a card of its own, because a list cannot approve it.
 func (p *Planner) joinBatches(ctx context.Context, all []outboxUpdate) error {
 	var cards []db.BatchCard
-	var joined []approvals.Ticket
+	tickets := make(map[string]approvals.Ticket)
 	config := p.c.Policy()
 	for _, o := range all {
 		t := o.snapshot.ticket
@@ -36,15 +38,8 @@ func (p *Planner) joinBatches(ctx context.Context, all []outboxUpdate) error {
 			if w.kind != db.PostCard || w.card == nil || !config.Batches(t) {
 				continue
 			}
-			h, err := p.history(ctx, t)
-			if err != nil {
-				return err
-			}
-			if h.Settled() {
-				continue
-			}
-			if !h.SameCall() {
-				joined = append(joined, t)
+			if t.State.Open() {
+				tickets[t.ID] = t
 			}
 			key := sha256.Sum256(fmt.Appendf(nil, "%q %q %d %q", t.Caller, t.Plan.Rule, w.card.Stage, w.card.Channel))
 			cards = append(cards, db.BatchCard{Card: *w.card, Key: hex.EncodeToString(key[:]), Post: db.Post{
@@ -52,14 +47,19 @@ func (p *Planner) joinBatches(ctx context.Context, all []outboxUpdate) error {
 			}})
 		}
 	}
+	histories, err := p.store.Histories(ctx, config, slices.Collect(maps.Values(tickets))...)
+	if err != nil { // the list searches again
+		p.log.WarnContext(ctx, "cannot search for the same calls of a batch", slog.Any("error", err))
+	}
+	cards = slices.DeleteFunc(cards, func(c db.BatchCard) bool {
+		id := c.Post.TicketID
+		return briefing.OfHistory(tickets[id], histories[id]).Graves() != 0
+	})
 	if len(cards) == 0 {
 		return nil
 	}
 	defer p.c.Wake()
-	if err := p.store.JoinBatches(ctx, cards); err != nil {
-		return err
-	}
-	return p.refreshDuplicates(ctx, joined...)
+	return p.store.JoinBatches(ctx, cards)
 }
 
 // batchPost returns what to queue in place of the post of a batched card. That is nothing, because the batch has its

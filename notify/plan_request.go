@@ -71,7 +71,7 @@ func (p *Planner) requestMessage(ctx context.Context, s snapshot, card db.Card) 
 		}
 		v = render.WithForm(v, f)
 	}
-	if v.Answered, err = p.answered(ctx, s.ticket); err != nil {
+	if v.Answered, err = actions.ClosedQuestions(ctx, p.store, s.ticket); err != nil {
 		return Outgoing{}, err
 	}
 	if v.Delay, err = p.store.Delay(ctx, s.ticket); err != nil {

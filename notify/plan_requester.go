@@ -9,6 +9,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/account"
+	"countersign/internal/actions"
 	"countersign/internal/slack/render"
 )
 
@@ -100,7 +101,7 @@ func (p *Planner) answerCard(ctx context.Context, s snapshot, card db.Card) (Out
 	if e.Data.Question == nil {
 		return Outgoing{}, fmt.Errorf("event %d of %s asks no question", seq, card.TicketID)
 	}
-	answered, err := p.answered(ctx, s.ticket)
+	answered, err := actions.ClosedQuestions(ctx, p.store, s.ticket)
 	if err != nil {
 		return Outgoing{}, err
 	}

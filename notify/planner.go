@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"net/http"
 	"slices"
 	"time"
 
@@ -96,14 +97,17 @@ func (p *Planner) Notify(ctx context.Context, events ...approvals.Notify) error 
 		for _, e := range loaded {
 			s := snapshots[e.TicketID]
 			p.logUnreachable(ctx, s, e)
-			if s.ticket.State.Open() && (e.Type == approvals.EventCreated || e.Type == approvals.EventPreviewed) {
+			if s.ticket.State.Open() && slices.Contains(openingEvents, e.Type) {
 				opened = append(opened, s.ticket)
 			}
 		}
 		// The first card for a call names the second. After the posts are queued, because they may turn it into a batch.
-		return p.refreshSameCalls(ctx, opened, 1)
+		return p.refreshSameCalls(ctx, opened)
 	})
 }
+
+// openingEvents are the events with which a ticket begins to wait for its approvers.
+var openingEvents = []approvals.EventType{approvals.EventCreated, approvals.EventPreviewed, approvals.EventReopened, approvals.EventTightened}
 
 // Changed marks the cards and Home tabs of tickets as stale. It also queues the messages about an outcome, and the cards
 // of stages that ended before they were posted.
@@ -123,24 +127,21 @@ func (p *Planner) Changed(ctx context.Context, ticketIDs ...string) error {
 			return err
 		}
 		defer p.c.Wake()
-		var decided, unsent []approvals.Ticket
+		var decided []approvals.Ticket
 		var checked []string
 		for _, s := range snapshots {
 			if s.ticket.Finding != nil { // it changes no version
 				checked = append(checked, s.ticket.ID)
 			}
-			if s.ticket.Done() && len(s.ticket.Decisions) > 0 {
+			allowedRead := s.ticket.Call.Method == http.MethodGet && s.ticket.Plan.Action == approvals.ActionAllow // these are frequent
+			if !s.ticket.State.Open() && !allowedRead {
 				decided = append(decided, s.ticket)
-			}
-			if s.ticket.Done() && s.ticket.Result == nil {
-				unsent = append(unsent, s.ticket)
 			}
 		}
 		if len(checked) > 0 {
 			err = p.store.RefreshCards(ctx, checked)
 		}
-		return errors.Join(err, p.refreshSameCalls(ctx, decided, maxRefreshed), p.refreshDuplicates(ctx, unsent...),
-			p.refreshOvertaken(ctx, snapshots), p.refreshOlderWrites(ctx, snapshots))
+		return errors.Join(err, p.refreshSameCalls(ctx, decided), p.refreshOlderWrites(ctx, snapshots))
 	})
 }
 

@@ -116,27 +116,16 @@ func (p *Planner) Home(ctx context.Context, h db.Home) (render.HomeView, error) 
 
 // stageCard renders the card of a stage.
 func (p *Planner) stageCard(ctx context.Context, s snapshot, card db.Card) (Outgoing, error) {
-	answered, err := p.answered(ctx, s.ticket)
+	v := p.view(s, card)
+	reader := actions.Reader{Store: p.store, Config: p.c.Policy(), Log: p.log, Now: v.Now, Person: v.Reader, Card: true}
+	items, err := reader.Brief(ctx, s.ticket)
 	if err != nil {
 		return Outgoing{}, err
 	}
-	v := p.view(s, card)
-	v.Answered = answered
-	if v.History, err = actions.History(ctx, p.store, p.c.Policy(), v.Reader, s.ticket); err != nil {
-		return Outgoing{}, err
-	}
+	v = render.Briefed(v, items)
+	v.Ticket = reader.Shown(s.ticket) // no other message shows the preview
 	if v.Delay, err = p.store.Delay(ctx, s.ticket); err != nil {
 		return Outgoing{}, err
-	}
-	if s.ticket.Supersedes != "" && s.decidable(card) {
-		replaced, err := p.store.TicketsByID(ctx, []string{s.ticket.Supersedes})
-		if err != nil {
-			return Outgoing{}, err
-		}
-		v = render.WithReplaced(v, replaced[0])
-	}
-	if !s.ticket.PreviewInFullViewOnly() { // no other message shows the preview
-		v.Ticket = p.c.Policy().ForApprovers(v.Reader, s.ticket)
 	}
 	out := Outgoing{
 		Message: render.Card(v), Version: s.ticket.Version, Keep: s.decidable(card), Priority: updatePriority(s.ticket),
@@ -180,10 +169,6 @@ func (p *Planner) loneCardPost(ctx context.Context, s snapshot, card db.Card, po
 	asksInVain := card.SlackUser != "" && (!s.decidable(card) || !s.awaits(card.SlackUser))
 	if (asksInVain || s.postedByAnother(post, card)) && !replacesCopy(post) {
 		return Outgoing{}, ErrOver
-	}
-	// The search runs here and not when the ticket opens, so that Slack's rate limit also bounds it.
-	if err := p.refreshDuplicates(ctx, s.ticket); err != nil {
-		return Outgoing{}, err
 	}
 	out, err := p.stageCard(ctx, s, card)
 	out.Priority = post.Priority
@@ -229,6 +214,9 @@ func (s snapshot) card(handle string) (db.Card, bool) {
 	return db.Card{}, false
 }
 
+// eventPage is the page size for reading events.
+const eventPage = 500
+
 // event reads one event of a ticket.
 func (p *Planner) event(ctx context.Context, ticketID string, seq int64) (approvals.Event, error) {
 	events, err := p.store.Events(ctx, db.Ref{ID: ticketID}, seq-1, 1)
@@ -260,35 +248,6 @@ func (p *Planner) view(s snapshot, card db.Card) render.View {
 		v = render.WithResolvers(v, slices.DeleteFunc(operators, func(name string) bool { return config.Requester(name, s.ticket) }))
 	}
 	return v
-}
-
-// eventPage is the page size for reading events.
-const eventPage = 500
-
-// answered returns a ticket's closed questions, oldest first. One that a decision or the ticket's end closed has no answer.
-func (p *Planner) answered(ctx context.Context, t approvals.Ticket) (out []approvals.Question, err error) {
-	for after, answers, more := int64(0), 0, t.Questions > 0; more; {
-		events, err := p.store.Events(ctx, db.Ref{ID: t.ID}, after, eventPage)
-		if err != nil {
-			return nil, err
-		}
-		for _, e := range events {
-			after = e.Seq
-			switch {
-			case e.Data.Question == nil || e.Seq > t.Version:
-			case e.Type == approvals.EventQuestionAsked:
-				out = append(out, *e.Data.Question)
-			case e.Type == approvals.EventAnswered && len(out) > 0:
-				out[len(out)-1] = *e.Data.Question
-				answers++
-			}
-		}
-		more = len(events) == eventPage && answers < t.Questions // a run has an event for each of its calls
-	}
-	if t.Question != nil && len(out) > 0 { // the last one is open
-		out = out[:len(out)-1]
-	}
-	return out, nil
 }
 
 // checkChannel returns an [*Undeliverable] for a channel that is shared with another organisation. If the lookup fails,

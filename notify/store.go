@@ -6,24 +6,22 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/call/repeat"
+	"countersign/internal/actions"
 	"countersign/internal/incident"
 	"countersign/policy"
 )
 
 // plannerStore is the part of [db.Store] that a Planner uses. It cannot change a ticket.
 type plannerStore interface {
+	actions.BriefingStore
 	BatchCards(ctx context.Context, batch string) ([]db.Card, error)
-	CallHistory(ctx context.Context, t approvals.Ticket, preset string) (repeat.History, error)
 	OlderWrites(ctx context.Context, t approvals.Ticket) ([]string, error)
-	OpenAt(ctx context.Context, upstreams []string, n int) ([]string, error)
-	Duplicates(ctx context.Context, config *policy.Config, tickets ...approvals.Ticket) (map[string][]repeat.Duplicate, error)
+	OpenRepeats(ctx context.Context, config *policy.Config, tickets ...approvals.Ticket) (map[string][]string, error)
 	CardByHandle(ctx context.Context, handle string) (db.Card, error)
 	Checkpoint() string
 	CloseBatch(ctx context.Context, handle, failure string) error
 	Deliveries(ctx context.Context, f db.DeliveryFilter) ([]db.Delivery, error)
 	EndpointByID(ctx context.Context, id string) (db.Endpoint, error)
-	Events(ctx context.Context, ref db.Ref, after int64, limit int) ([]approvals.Event, error)
 	GrantUses(ctx context.Context, id string) ([]approvals.Ticket, error)
 	Happened(ctx context.Context, wanted []approvals.Notify) ([]approvals.Event, error)
 	JoinBatches(ctx context.Context, all []db.BatchCard) error
@@ -38,15 +36,12 @@ type plannerStore interface {
 	PrepareCards(ctx context.Context, all []db.NewCard) ([]db.Card, error)
 	QueuePosts(ctx context.Context, posts []db.Post) error
 	RefreshCards(ctx context.Context, ticketIDs []string) error
-	RejectedSince() map[string]time.Time
 	ReopenConversation(ctx context.Context, conversation string, reasons []string) (int64, error)
 	Result(ctx context.Context, ref db.Ref) (approvals.Result, error)
 	RunFailures(ctx context.Context, t approvals.Ticket) (map[approvals.State]int, error)
-	SetBack() time.Time
 	Delay(ctx context.Context, t approvals.Ticket) (approvals.Delay, error)
 	TicketsByID(ctx context.Context, ids []string) ([]approvals.Ticket, error)
 	TrackedIncident(ctx context.Context, id string) (incident.Tracked, error)
-	WaitingCalls(ctx context.Context, caller string, call approvals.Call, preset string) (map[[32]byte][]string, error)
 }
 
 // senderStore is the part of [db.Store] that a Sender uses.

@@ -153,11 +153,12 @@ showRelativeTimes(document);
 setInterval(() => showRelativeTimes(document), 30000);
 watchChanges();
 
-// A batch's list can be selected or cleared at once.
+// A batch's list can be selected or cleared at once. Select all skips the rows that need a tick of their own.
 for (const p of document.querySelectorAll("[data-select]")) {
   p.hidden = false;
   p.addEventListener("click", ({ target }) => {
-    if (target.value) for (const box of target.form.querySelectorAll('[name="row"]')) box.checked = target.value === "all";
+    const all = target.value === "all", rows = all ? '[name="row"]:not([data-own-tick])' : '[name="row"]';
+    if (target.value) for (const box of target.form.querySelectorAll(rows)) box.checked = all;
   });
 }
 

@@ -1,7 +1,6 @@
 package actions
 
 import (
-	"cmp"
 	"context"
 	"crypto/subtle"
 	"errors"
@@ -13,6 +12,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/account"
+	"countersign/internal/actions/briefing"
 	"countersign/internal/actions/checks"
 	"countersign/internal/call/describe"
 	"countersign/internal/slack/refusal"
@@ -28,6 +28,24 @@ type Vote struct {
 	Unseen func(t approvals.Ticket) *approvals.Error
 	// Code is what was typed for the last digits of the fingerprint. Nil: the form has no such input.
 	Code *string
+	// Screen is where the approver decided. Nil: the API, which draws none.
+	Screen *Screen
+}
+
+// Screen compares the warnings that an approver was shown with those that hold now.
+type Screen struct {
+	// Drawn are the grave kinds that the screen named. Current is the approver's briefing, read just before the decision.
+	Drawn   briefing.Graves
+	Current briefing.Briefing
+}
+
+var errUnwarned = &approvals.Error{Code: approvals.CodeConflict, Message: "this call has a warning that you must read before you approve it"}
+
+// IsUnwarned reports whether err says that [Vote.Screen] lacked a grave warning. No refusal was recorded, and the approver
+// should get a fresh screen.
+func IsUnwarned(err error) bool {
+	refused, _ := errors.AsType[*approvals.Error](err)
+	return refused == errUnwarned // errors.Is would compare only the codes
 }
 
 // Decide approves, denies or breaks the glass. Call [User.RefreshOnCall] first. Permission is checked before the call
@@ -59,6 +77,9 @@ func (u User) Decide(v Vote) db.Decide {
 			if why := v.Unseen(t); why != nil {
 				return t.Refuse(u.Actor, tried, why, now)
 			}
+		}
+		if v.Screen != nil && !v.Screen.Drawn.Covers(v.Screen.Current.Graves()) {
+			return approvals.Transition{}, errUnwarned
 		}
 		if err == nil {
 			err = u.checkInput(t, v)
@@ -157,56 +178,6 @@ func (u User) RefreshOnCall(ctx context.Context, check refusal.OnCallCheck, t ap
 	}
 	u.Config = fresh
 	return u, nil
-}
-
-// RowStore is the part of [db.Store] that [User.DecideRow] uses.
-type RowStore interface {
-	Advance(ctx context.Context, ref db.Ref, decide db.Decide) (approvals.Ticket, error)
-	KeepRendering(ctx context.Context, ticketID string, body []byte) (hash string, err error)
-}
-
-// InSubmitOrder decides on the tickets of a batch one after another, so that their calls are approved in the order of their
-// submits. It returns the refusals by ticket. Any other error ends it, so no ticket overtakes the one that failed.
-func InSubmitOrder(tickets []approvals.Ticket, decide func(approvals.Ticket) error) (map[string]error, error) {
-	refusals := make(map[string]error)
-	bySubmit := func(a, b approvals.Ticket) int {
-		return cmp.Or(a.CreatedAt.Compare(b.CreatedAt), cmp.Compare(a.ID, b.ID))
-	}
-	for _, t := range slices.SortedFunc(slices.Values(tickets), bySubmit) {
-		err := decide(t)
-		if approvals.ErrorCode(err) != "" {
-			refusals[t.ID] = err
-		} else if err != nil {
-			return nil, err
-		}
-	}
-	return refusals, nil
-}
-
-// DecideRow decides on one ticket of a batch's list, and stores the row as evidence of what the approver saw. proof is
-// the value of the row's checkbox. subject and layOut must be those that made the list. Repeating a decision changes nothing.
-func (u User) DecideRow(ctx context.Context, store RowStore, t approvals.Ticket, d approvals.Decision, proof string,
-	subject func(approvals.Ticket) describe.Subject, layOut func(describe.Subject) checks.Row,
-) (err error) {
-	d.Person, d.Rendered = u.Actor.Name, ""
-	if row := layOut(subject(t)); row.Proof == proof && t.State.Open() {
-		d.Rendered, err = store.KeepRendering(ctx, t.ID, row.Rendering)
-		if err != nil {
-			return err
-		}
-	}
-	_, err = store.Advance(ctx, db.Ref{ID: t.ID}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		locked := subject(t)
-		locked.Now, locked.Directory = now, u.Config.Directory()
-		tr, err := checks.DecideRow(locked, layOut(locked), u.Actor, d, proof)
-		repeated := err == nil && tr.Empty()
-		refusedForCertain := err != nil && !u.OnCallUnknown
-		if repeated || refusedForCertain {
-			return tr, err
-		}
-		return u.Decide(Vote{Decision: d})(t, now)
-	})
-	return err
 }
 
 // Subject returns what a ticket is described from for this user, at one of its stages.

@@ -78,6 +78,9 @@ type Config struct {
 	// OmitUntouched leaves a modal's checkboxes, radio buttons and menus out of its state until the user changes them.
 	// Zero: the state has their initial options.
 	OmitUntouched bool
+	// StaleState submits a modal that the app has updated with the state that it had before that update, as in
+	// slackapi/bolt-js#625. Zero: the state is current.
+	StaleState bool
 	// BaseURL is where the app reaches this server, for response_urls. Zero: set by
 	// [Server.Start], else learned from the Host header of the first request.
 	BaseURL string

@@ -50,6 +50,9 @@ func (s *Server) prepareSubmit(user, viewID string, values map[string]map[string
 	}
 	p = s.interaction("view_submission", u, v.id)
 	s.describeView(p.payload, u, v)
+	if wired, _ := p.payload["view"].(object); s.cfg.StaleState && v.former != nil {
+		wired["state"] = object{"values": v.former}
+	}
 	p.payload["response_urls"] = []any{}
 	p.place = Warning{User: user, ViewID: v.id}
 	return p.seal(), nil, nil

@@ -19,6 +19,7 @@ type view struct {
 	home                           bool
 	body                           object
 	values                         map[string]object  // block_id → action_id → what is entered
+	former                         map[string]object  // values before the last update, or nil
 	errors                         map[string]string  // block_id → error message
 	touched                        map[[2]string]bool // the block_id and action_id of each element that the user changed
 }
@@ -164,6 +165,9 @@ func (s *Server) push(user string, body object) *view {
 // fill replaces a view's content. An input keeps its value if its block_id and action_id are unchanged.
 func (s *Server) fill(v *view, body object) {
 	kept := v.values
+	if v.body != nil {
+		v.former = kept
+	}
 	v.body, v.errors, v.values = body, nil, map[string]object{}
 	v.hash = fmt.Sprintf("%d.%s", s.now().Unix(), s.nextID("")[:8])
 	for _, f := range v.fields() {

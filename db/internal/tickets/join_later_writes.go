@@ -75,7 +75,7 @@ func (s *Store) laterWrites(ctx context.Context, tx *Tx, p *submission, c *candi
 		}
 		return nil
 	})
-	found.bury = samePath >= historyLimit(call)
+	found.bury = samePath >= buriedAfter(call)
 	found.undo = found.undo || len(unread) > laterCalls
 	if err == nil && !found.undo && len(unread) > 0 {
 		found.undo, err = s.undoneByContent(ctx, tx, p, unread)
@@ -104,4 +104,10 @@ func (s *Store) undoneByContent(ctx context.Context, tx *Tx, p *submission, ids 
 		return nil
 	})
 	return undone, err
+}
+
+// buriedAfter is how many later calls to its path can hide a call from the card of an earlier release.
+func buriedAfter(call approvals.Call) int {
+	const bytes, slack = 8 << 20, 1024
+	return max(min(historyTickets, bytes/(len(call.Body)+slack)), 4)
 }

@@ -2,30 +2,39 @@ package repeat
 
 import (
 	"net/http"
+	"slices"
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/account"
 )
 
 // HistoryWindow is how long a card remembers a call that was denied or sent.
 const HistoryWindow = 24 * time.Hour
 
-// History is what a card says about its caller's other tickets. Each list is newest first.
+// History is what is known about the other tickets for a call, and for its path. Each list is newest first.
 type History struct {
-	// Denied, Sent and Waiting are tickets for the same call.
+	// Denied, Sent and Waiting are the caller's own tickets for the same call. Waiting ones are open.
 	Denied, Sent, Waiting []Past
-	// Restored are tickets for the same call whose attempt a restore may have lost.
+	// Approved are its tickets on which the same call waits to be sent, and Unsent those on which it failed before that.
+	Approved, Unsent []Past
+	// Restored are its tickets for the same call whose attempt a restore may have lost.
 	Restored []Past
-	// Nearby are waiting tickets for the same method and path, with another query, body or header.
+	// Nearby are its waiting tickets for the same method and path, with another call.
 	Nearby []Past
 	// SetsState is [SetsState] of the ticket's call. Only then do the other calls to its path matter.
 	SetsState bool
-	// Newer are the calls of any caller that were submitted later, and have set the state of the same path. Older are the
-	// ids of such calls that were submitted earlier, and still wait.
+	// Newer are the calls of any caller that were submitted later, and set the state of the same path before this one. Older
+	// are the ids of such calls that were submitted earlier, and still wait.
 	Newer []Past
 	Older []string
-	// Duplicate means that the lists have no ticket for the same call, but the call has a [Duplicate]. Only approvers get it.
+	// Duplicate means that the same call is approved or may have taken effect on a ticket that the lists do not name. That
+	// ticket is another caller's, or spells the call differently. Only approvers get it.
 	Duplicate bool
+	// DuplicatesWaiting are such tickets that are open. Only approvers get them.
+	DuplicatesWaiting []Past
+	// Approvals counts all tickets on which the same call is approved or may have taken effect.
+	Approvals int
 }
 
 // SetsState reports whether a call replaces what is at its path, so that the order of two such calls matters.
@@ -36,7 +45,7 @@ func SetsState(call approvals.Call) bool {
 // Past is another ticket.
 type Past struct {
 	ID string
-	// At is when the ticket was denied, sent or opened, depending on its list.
+	// At is when the ticket was denied, sent, approved or opened, depending on its list.
 	At time.Time
 	// DeniedBy are the people who denied it. It is empty if a rule did.
 	DeniedBy []string
@@ -44,26 +53,159 @@ type Past struct {
 	Failed, Unknown bool
 	// MayHaveTakenEffect is set for a failed call; see [approvals.Ticket.MayHaveTakenEffect].
 	MayHaveTakenEffect bool
+	// NoEffect is set for a failed call that certainly changed nothing.
+	NoEffect bool
+	// Unsent is set for a newer call that is approved, and waits to be sent.
+	Unsent bool
 	// Uncollected means that a held request left without the outcome, and that no client has got it since.
 	Uncollected bool
 }
 
-// Settled reports whether the same call was denied or sent, or a newer one was sent. Such a ticket is not approved from a
-// list.
+// WithoutDuplicates returns the history as a requester may know it.
+func (h History) WithoutDuplicates() History {
+	h.Duplicate, h.DuplicatesWaiting, h.Approvals = false, nil, 0
+	return h
+}
+
+// Settled reports whether the same call was denied or sent, or a newer one was sent.
+//
+// Deprecated: Countersign no longer calls this method. It does not tell which warnings are grave.
 func (h History) Settled() bool { return len(h.Denied)+len(h.Sent)+len(h.Restored)+len(h.Newer) > 0 }
 
-// SameCall reports whether the history has a ticket for the same call.
-func (h History) SameCall() bool { return len(h.Denied)+len(h.Sent)+len(h.Restored)+len(h.Waiting) > 0 }
+// SameCall reports whether the history names a ticket for the same call.
+//
+// Deprecated: Countersign no longer calls this method.
+func (h History) SameCall() bool {
+	return len(h.Denied)+len(h.Sent)+len(h.Restored)+len(h.Waiting)+len(h.Approved) > 0
+}
 
-// Shown returns the part of a ticket's history that people can still act on. That is all of it while they may decide, and
-// the newer calls while they may stop the call. It calls read only if there is such a part.
-func Shown(t approvals.Ticket, read func() (History, error)) (History, error) {
-	switch {
-	case t.State.Open():
-		return read()
-	case t.AwaitsSend() && SetsState(t.Call):
-		h, err := read()
-		return History{Newer: h.Newer}, err
+// Other is a ticket that a search has found.
+type Other struct {
+	// Ticket has no headers, body or decisions.
+	Ticket approvals.Ticket
+	// Exact is set if it has the same [Digests.Exact] as the ticket that was searched for.
+	Exact bool
+	// DeniedBy and Uncollected are as in [Past].
+	DeniedBy    []string
+	Uncollected bool
+}
+
+// Found is the result of a search for one ticket.
+type Found struct {
+	// Same are the other tickets with the same call, and Writes those that set the state of its path.
+	Same, Writes []Other
+	// Now is the time of the search. SetBack is when the database was last restored to an earlier state, or zero.
+	Now, SetBack time.Time
+}
+
+// NewHistory sorts what was found for a ticket.
+func NewHistory(t approvals.Ticket, f Found) History {
+	h := History{SetsState: SetsState(t.Call)}
+	same := make(map[string]bool)
+	for _, o := range f.Same {
+		same[o.Ticket.ID] = true
+		if !o.Ticket.Done() || f.Now.Sub(o.Ticket.FinishedAt) < HistoryWindow {
+			h.addSame(t, o, f.SetBack)
+		}
 	}
-	return History{}, nil
+	for _, o := range f.Writes {
+		h.addWrite(t, o.Ticket, same[o.Ticket.ID], f)
+	}
+	for _, list := range [][]Past{h.Denied, h.Sent, h.Waiting, h.Approved, h.Unsent, h.Restored, h.Nearby, h.Newer} {
+		slices.SortStableFunc(list, func(a, b Past) int { return b.At.Compare(a.At) })
+	}
+	return h
+}
+
+// addSame adds a ticket that has the same call as t.
+func (h *History) addSame(t approvals.Ticket, o Other, setBack time.Time) {
+	other := o.Ticket
+	p := Past{ID: other.ID, At: other.CreatedAt}
+	counts := approvedOrEffective(other, setBack)
+	if counts {
+		h.Approvals++
+	}
+	noAttempt := other.State != approvals.Executing && other.State != approvals.OutcomeUnknown && other.Result == nil
+	switch {
+	case other.State == approvals.Denied && !counts && other.Caller == t.Caller:
+		p.At, p.DeniedBy = other.FinishedAt, o.DeniedBy
+		h.Denied = append(h.Denied, p)
+	case !o.Exact && counts:
+		h.Duplicate = true
+	case !o.Exact && other.State.Open():
+		h.DuplicatesWaiting = append(h.DuplicatesWaiting, p)
+	case !o.Exact:
+	case noAttempt && other.Finding == nil && other.MayHaveBeenMade(setBack):
+		h.Restored = append(h.Restored, p)
+	case other.State.Open():
+		h.Waiting = append(h.Waiting, p)
+	case other.State == approvals.Approved:
+		p.At = other.ApprovedAt
+		h.Approved = append(h.Approved, p)
+	case other.SendState(setBack) != approvals.SendStateNotSent:
+		h.Sent = append(h.Sent, sentCall(o, setBack))
+	case other.State == approvals.Failed:
+		p.At = other.FinishedAt
+		h.Unsent = append(h.Unsent, p)
+	}
+}
+
+// sentCall describes a ticket whose call may have reached the upstream.
+func sentCall(o Other, setBack time.Time) Past {
+	t := o.Ticket
+	unknown := t.State == approvals.Executing || t.State == approvals.OutcomeUnknown
+	effect := account.EffectOf(t, setBack)
+	return Past{
+		ID: t.ID, At: sentAt(t), Unknown: unknown, Failed: !unknown && effect != account.TookEffect, Uncollected: o.Uncollected,
+		MayHaveTakenEffect: !unknown && effect == account.EffectUnknown, NoEffect: !approvedOrEffective(t, setBack),
+	}
+}
+
+func sentAt(t approvals.Ticket) time.Time {
+	if t.ExecutionStartedAt.IsZero() { // a restore lost the attempt
+		return t.FinishedAt
+	}
+	return t.ExecutionStartedAt
+}
+
+// approvedOrEffective reports whether a call is approved or may have taken effect. A failed call is harmless only if it was
+// not sent, got only 4xx, or was found to have had no effect.
+func approvedOrEffective(t approvals.Ticket, setBack time.Time) bool {
+	switch {
+	case t.State == approvals.Approved, t.State == approvals.Executing, account.EffectOf(t, setBack) != account.NoEffect:
+		return true
+	case t.Finding != nil:
+		return false
+	case t.Result != nil:
+		return t.Result.Status/100 != 4
+	}
+	return t.SendState(setBack) == approvals.SendStateSent // a run that has started
+}
+
+// addWrite adds a ticket that sets the state of the same path as t. same is set if it also has the same call.
+func (h *History) addWrite(t, other approvals.Ticket, same bool, f Found) {
+	newer := other.CreatedAt.After(t.CreatedAt)
+	unsent := other.State.Open() || other.State == approvals.Approved
+	if !newer && h.SetsState && (unsent || other.AwaitsRetry()) {
+		h.Older = append(h.Older, other.ID)
+	}
+	overwritten := newer && h.SetsState
+	switch {
+	case same:
+	case overwritten && goesFirst(other, t, f.Now):
+		h.Newer = append(h.Newer, Past{ID: other.ID, At: other.ApprovedAt, Unsent: true})
+	case unsent && other.Caller == t.Caller && other.Call.Method == t.Call.Method:
+		h.Nearby = append(h.Nearby, Past{ID: other.ID, At: other.CreatedAt})
+	case overwritten && !unsent && approvedOrEffective(other, f.SetBack):
+		unknown := account.EffectOf(other, f.SetBack) != account.TookEffect
+		h.Newer = append(h.Newer, Past{ID: other.ID, At: sentAt(other), Unknown: unknown})
+	}
+}
+
+// goesFirst reports whether other is approved, and would be sent before t.
+func goesFirst(other, t approvals.Ticket, now time.Time) bool {
+	if t.State.Open() {
+		t.ApprovedAt = now
+	}
+	return other.State == approvals.Approved && !other.ReadyAt().After(t.ReadyAt())
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
+	"countersign/internal/actions/briefing"
 	"countersign/internal/form"
 	"countersign/internal/slack/render"
 	"countersign/internal/text/boundedjson"
@@ -66,6 +67,8 @@ type Interaction struct {
 	View ModalState
 	// Form is set for a submitted form. For a button that opens one, it has only the form's name.
 	Form form.Opening
+	// Drawn are the grave kinds of warning that the clicked card or the submitted modal names.
+	Drawn briefing.Graves
 }
 
 // Surface is where in Slack a person did something.
@@ -90,6 +93,10 @@ type ModalState struct {
 	State map[string]map[string]string
 	// Omitted lists the blocks of the preselected checkboxes, or of a form's prefilled inputs, that Slack did not report.
 	Omitted []string
+	// Previous is the id of the modal on which this one was opened, or "".
+	Previous string
+	// Stale is set for a submitted list that has the state of another view.
+	Stale bool
 }
 
 // Typed returns the text of the modal's main input: a reason, comment, question or answer.
@@ -113,9 +120,13 @@ func (i Interaction) InList() bool {
 	return i.Surface == SurfaceModal && render.IsList(i.View.CallbackID)
 }
 
-// Selected returns the proof of each selected row of a list, by the handle of its card; see [Row.Proof].
+// Selected returns the proof of each row of a list that Slack reports as selected, by the handle of its card; see
+// [Row.Proof]. It returns none if the state names a block that the list lacks.
 func (i Interaction) Selected() map[string]string {
 	out := make(map[string]string)
+	if i.View.Stale {
+		return out
+	}
 	for _, block := range slices.Sorted(maps.Keys(i.View.State)) {
 		if handle, proof, ok := render.ParseHandle(i.View.State[block][render.ActionSelect]); ok && len(out) < render.MaxRows {
 			out[handle] = proof

@@ -5,8 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"io"
-	"maps"
-	"slices"
 	"strings"
 	"unicode/utf8"
 
@@ -14,7 +12,6 @@ import (
 
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/wire"
-	"countersign/internal/text/boundedjson"
 )
 
 // payload holds the fields that are read from an interaction. The message is left out on purpose: it proves nothing,
@@ -53,9 +50,10 @@ type payload struct {
 		Type            string          `json:"type"`
 		CallbackID      string          `json:"callback_id"`
 		Hash            string          `json:"hash"`
+		Previous        string          `json:"previous_view_id"`
 		PrivateMetadata string          `json:"private_metadata"`
 		InstalledIn     string          `json:"app_installed_team_id"`
-		Blocks          json.RawMessage `json:"blocks"` // decoded only for a list
+		Blocks          json.RawMessage `json:"blocks"` // decoded only for a submission
 		State           struct {
 			Values map[string]map[string]struct {
 				Value  *string `json:"value"`
@@ -156,6 +154,7 @@ func (p payload) click() (Interaction, error) {
 		action, value = render.ParseOption(p.Actions[0].Option.Value)
 	}
 	out.ActionID, out.Unconfirmed = action, p.Actions[0].BlockID == render.BlockUnconfirmed
+	out.Drawn = render.Drawn(p.Actions[0].BlockID)
 	if strings.HasPrefix(action, render.ActionOpenForm+":") {
 		out.ActionID, out.Form.Form = render.ActionOpenForm, value
 	} else if !out.setHandle(value) {
@@ -210,7 +209,7 @@ func (p payload) modal() (Interaction, error) {
 	if !out.setHandle(carried) {
 		return Interaction{}, malformed("no handle in the modal")
 	}
-	return out, nil
+	return p.withBlocks(out), nil
 }
 
 // state returns the modal's ids and the values of its inputs.
@@ -231,46 +230,7 @@ func (p payload) state() ModalState {
 			}
 		}
 	}
-	preselected, reportsUntouched := p.preselected(), false
-	for _, block := range slices.Sorted(maps.Keys(preselected)) {
-		if _, reported := p.View.State.Values[block][render.ActionSelect]; !reported {
-			out.Omitted = append(out.Omitted, block)
-		}
-		reportsUntouched = reportsUntouched || out.State[block][render.ActionSelect] != ""
-	}
-	if reportsUntouched { // so the user has cleared the rows that are missing
-		return out
-	}
-	for _, block := range out.Omitted {
-		out.State[block] = map[string]string{render.ActionSelect: preselected[block]}
-	}
-	return out
-}
-
-// preselected returns the values of a list's checkboxes that started selected, by block id. Slack may leave a checkbox
-// that no one touched out of the state. countersign slack check tests that it does report a cleared one.
-func (p payload) preselected() map[string]string {
-	var blocks []struct {
-		ID       string `json:"block_id"`
-		Elements []struct {
-			ActionID string `json:"action_id"`
-			Initial  []struct {
-				Value string `json:"value"`
-			} `json:"initial_options"`
-		} `json:"elements"`
-	}
-	hasRows := render.IsList(p.View.CallbackID) || p.View.CallbackID == render.ActionCheck
-	if !hasRows || boundedjson.Unmarshal(p.View.Blocks, &blocks) != nil {
-		return nil
-	}
-	out := make(map[string]string)
-	for _, block := range blocks {
-		for _, element := range block.Elements {
-			if element.ActionID == render.ActionSelect && len(element.Initial) == 1 {
-				out[block.ID] = element.Initial[0].Value
-			}
-		}
-	}
+	out.Previous = p.View.Previous
 	return out
 }
 

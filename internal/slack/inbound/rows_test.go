@@ -16,7 +16,7 @@ func TestARowThatSlackOmitsBesideASelectedOneIsCleared(t *testing.T) {
 	t.Parallel()
 	handles := []string{"h_" + strings.Repeat("0", 32), "h_" + strings.Repeat("1", 32)}
 	row := func(i int) string {
-		return fmt.Sprintf(`{"block_id":"row:%d","elements":[{"action_id":%q,"initial_options":[{"value":%q}]}]}`, i, render.ActionSelect, handles[i])
+		return fmt.Sprintf(`{"block_id":"row:%d","elements":[{"action_id":%q,"options":[{"value":%q}],"initial_options":[{"value":%[3]q}]}]}`, i, render.ActionSelect, handles[i])
 	}
 	submitted, err := inbound.ParseInteractionJSON(fmt.Appendf(nil, `{"type":"view_submission","team":{"id":"T0"},"api_app_id":"A0","user":{"id":"U0"},
 		"view":{"id":"V0","callback_id":%q,"private_metadata":"{\"h\":\"%s\"}","blocks":[%s,%s],

@@ -102,16 +102,16 @@ func TestCardSaysHowItDiffersFromTheOneThatItReplaces(t *testing.T) {
 		})
 	}
 	current := view("refund", `{"amount":42,"pin":"2222","to":"a"}`)
-	text := cardText(t, render.WithReplaced(current, view("refund", `{"amount":4200,"pin":"1111","to":"a"}`, "body.pin").Ticket))
+	text := cardText(t, replacing(current, view("refund", `{"amount":4200,"pin":"1111","to":"a"}`, "body.pin").Ticket))
 	require.Contains(t, text, "amount: 4200 → 42")
 	require.NotContains(t, text, "1111")
 	require.Equal(t, 2, strings.Count(text, "→"), "the heading and the amount")
 
-	text = cardText(t, render.WithReplaced(current, view("private", `{"amount":4200,"to":"a","name":"x"}`).Ticket))
+	text = cardText(t, replacing(current, view("private", `{"amount":4200,"to":"a","name":"x"}`).Ticket))
 	require.Contains(t, text, "amount: (under another rule) → 42")
 	require.NotContains(t, text, "4200")
 	require.NotContains(t, text, "name")
-	require.Contains(t, cardText(t, render.WithReplaced(current, current.Ticket)), "No visible value differs")
+	require.Contains(t, cardText(t, replacing(current, current.Ticket)), "No visible value differs")
 }
 
 func TestBrokenGlassIsSaidOnce(t *testing.T) {

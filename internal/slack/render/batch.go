@@ -11,6 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/account"
+	"countersign/internal/actions/briefing"
 	"countersign/internal/call/amounts"
 	"countersign/internal/call/describe"
 	"countersign/internal/mcp/toolcall"
@@ -74,11 +75,12 @@ func (b Batch) Message() Message {
 	return m
 }
 
-// warnings is [View.warnings] for the first of the tickets that has any.
+// warnings returns [briefing.Around] for the first of the tickets that has any.
 func (b Batch) warnings(waiting []approvals.Ticket) []slackgo.RichTextElement {
+	v := b.First
 	for _, t := range waiting {
-		if warning := b.viewOf(t).warnings(); warning != nil {
-			return warning
+		if around := briefing.Around(t, v.Directory.At(v.Now), v.rejecting); around != nil {
+			return v.plainWarnings(around)
 		}
 	}
 	return nil

@@ -8,9 +8,9 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/actions/briefing"
 	"countersign/internal/actions/checks"
 	"countersign/internal/call/describe"
-	"countersign/internal/call/repeat"
 	"countersign/internal/text/plural"
 )
 
@@ -53,10 +53,19 @@ func ClearedList(first View, action string, rows []Row, waiting int, hash string
 	return newList(first, action, rows, waiting, ":"+hashOf([]byte(hash))[:8])
 }
 
+// ListAfter is [ClearedList] for the rows whose approval did not count. It begins with the result, a plain text.
+func ListAfter(first View, rows []Row, hash, result string) ModalView {
+	m := ClearedList(first, ActionApproveBatch, rows, len(rows), hash)
+	heading, _ := m.Blocks.BlockSet[0].(*slackgo.SectionBlock)
+	m.Blocks.BlockSet[0] = section(blockWho, entities.Replace(describe.ShortText(result, roomPreview))+"\n\n"+heading.Text.Text)
+	return m
+}
+
 // listLayout is what the rows of one list have in common. cleared ends their block ids if none is selected.
 type listLayout struct {
 	verdict         approvals.Verdict
 	facts           []string
+	warnings        briefing.Briefing
 	notice, cleared string
 }
 
@@ -65,16 +74,16 @@ func newList(first View, action string, rows []Row, waiting int, cleared string)
 	if action == ActionDenyBatch {
 		verdict, word, input, prompt = approvals.Deny, "Deny", ReasonBlock, "Reason (sent to the requester and kept in the audit log)"
 	}
-	l := listLayout{verdict: verdict, facts: SharedFacts(rows), notice: commonNotice(rows), cleared: cleared}
+	l := listLayout{verdict: verdict, facts: SharedFacts(rows), warnings: sharedWarnings(rows), notice: commonNotice(rows), cleared: cleared}
 	listed, n := l.blocks(rows)
 	blocks := []slackgo.Block{section(blockWho, listHeading(rows[:n], verdict))}
-	if len(l.facts) > 0 {
-		blocks = append(blocks, rich(blockRequest, slackgo.NewRichTextSection(bold("Each call: "), literal(strings.Join(l.facts, factSeparator)))))
+	if shared := l.shared(first); shared != nil {
+		blocks = append(blocks, rich(blockRequest, shared...))
 	}
 	if l.notice != "" {
 		blocks = append(blocks, section(blockOutcome, l.notice))
 	}
-	if n > 1 {
+	if n > 1 && slices.ContainsFunc(rows[:n], l.selectable) {
 		blocks = append(blocks, slackgo.NewActionBlock(blockActions,
 			slackgo.NewButtonBlockElement(ActionSelectNone, first.carried(first.Handle), plainText("Select none"))))
 	}
@@ -88,6 +97,31 @@ func newList(first View, action string, rows []Row, waiting int, cleared string)
 		Title: plainText(word + " calls"), Submit: plainText(word + " selected"), Close: plainText("Cancel"),
 		Blocks: slackgo.Blocks{BlockSet: append(blocks, written(input, prompt, MaxReason, required))},
 	}
+}
+
+// shared returns the facts and the warnings that all rows have, or nil.
+func (l listLayout) shared(first View) []slackgo.RichTextElement {
+	if len(l.facts)+len(l.warnings) == 0 {
+		return nil
+	}
+	line := slackgo.NewRichTextSection(bold("Each call: "))
+	if len(l.facts) > 0 {
+		line.Elements = append(line.Elements, literal(strings.Join(l.facts, factSeparator)))
+	}
+	return append([]slackgo.RichTextElement{line}, first.plainWarnings(l.warnings)...)
+}
+
+func (l listLayout) selectable(r Row) bool { return r.Approvable || l.verdict == approvals.Deny }
+
+// preselected reports whether a row starts selected. A warning about other tickets is no reason to spare a call a denial.
+func (l listLayout) preselected(r Row) bool {
+	switch {
+	case l.cleared != "":
+		return false
+	case l.verdict == approvals.Deny:
+		return !r.view.items().Has(briefing.SummaryFailed)
+	}
+	return r.Preselected()
 }
 
 // listHeading says what is listed, and what submitting does.
@@ -104,7 +138,11 @@ func listHeading(rows []Row, verdict approvals.Verdict) string {
 	if verdict == approvals.Deny {
 		return text + "\nYou deny each selected call. The others keep waiting."
 	}
-	return text + "\nYou approve each selected call, and it is sent once it has all its approvals. The others keep waiting."
+	text += "\nYou approve each selected call, and it is sent once it has all its approvals. The others keep waiting."
+	if slices.ContainsFunc(rows, func(r Row) bool { return !r.Approvable }) {
+		text += " To approve a call that has no checkbox, click its Open… button."
+	}
+	return text
 }
 
 // commonNotice returns the notice that all rows have, or "".
@@ -136,7 +174,8 @@ func (l listLayout) row(r Row, i int) []slackgo.Block {
 	if line != "" && describe.Units(title+factSeparator+line) <= maxButtonText {
 		title, line = title+factSeparator+line, ""
 	}
-	detail, selectable := r.below(line), r.Approvable || l.verdict == approvals.Deny
+	detail := slices.Concat(r.below(line), r.besideElements(l.warnings))
+	selectable := l.selectable(r)
 	if !selectable || describe.Units(title) > maxButtonText {
 		detail = append([]slackgo.RichTextElement{label(title)}, detail...)
 	}
@@ -146,7 +185,7 @@ func (l listLayout) row(r Row, i int) []slackgo.Block {
 			title = title[:cutAt(title, len(title), maxButtonText-1)] + "…"
 		}
 		box := slackgo.NewCheckboxGroupsBlockElement(ActionSelect, slackgo.NewOptionBlockObject(v.Handle+"."+r.Proof(), plainText(title), nil))
-		if control = box; r.Preselected() && l.cleared == "" {
+		if control = box; l.preselected(r) {
 			box.InitialOptions = box.Options
 		}
 	}
@@ -157,10 +196,6 @@ func (l listLayout) row(r Row, i int) []slackgo.Block {
 	if r.notice != "" && l.notice == "" {
 		out = append(out, contextLine(fmt.Sprintf("note:%d", i), r.notice))
 	}
-	warned := repeat.History{Newer: v.History.Newer, Duplicate: v.History.Duplicate}
-	if lines := describe.HistoryLines(warned); len(lines) > 0 { // not part of the row's proof, because it changes while the list is open
-		out = append(out, section(fmt.Sprintf("newer:%d", i), v.historyText(lines)))
-	}
 	return out
 }
 
@@ -168,7 +203,7 @@ func (l listLayout) row(r Row, i int) []slackgo.Block {
 func (r Row) menu() slackgo.BlockElement {
 	v := r.view
 	menu, _ := v.menu(r.shown).(*slackgo.OverflowBlockElement)
-	if v.Ticket.State == approvals.Pending && v.Ticket.Questions < approvals.MaxQuestions && len(menu.Options) < maxOptions {
+	if v.takesQuestion() && len(menu.Options) < maxOptions {
 		menu.Options = append(menu.Options, v.option(ActionAsk, "Ask for details…"))
 	}
 	return menu

@@ -1,6 +1,8 @@
 package render
 
 import (
+	"cmp"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -8,9 +10,11 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/actions/briefing"
 	"countersign/internal/actions/checks"
 	"countersign/internal/call/describe"
 	"countersign/internal/mcp/toolcall"
+	"countersign/internal/text/extid"
 )
 
 // Row is one ticket in a list from which several are decided at once. It shows what the ticket's card would show.
@@ -28,6 +32,9 @@ type Row struct {
 	detail []slackgo.RichTextElement
 	// notice is mrkdwn, or "".
 	notice string
+	// beside are the items that detail and notice lack. They are not part of the row's proof, because they change while a
+	// list is open.
+	beside briefing.Briefing
 }
 
 // NewRow lays out v.Ticket for a list. The result does not depend on the progress of the ticket, so it can be compared
@@ -35,12 +42,18 @@ type Row struct {
 func NewRow(v View) Row {
 	v.Reader = ""
 	v = v.withObstacle().accounted()
-	shown, notes := v.face()
+	items := v.items()
+	v = Briefed(v, items)
+	shown, notes := Briefed(v, items.Without(briefing.Asked, briefing.Answer)).face()
 	if short, ok := v.inFields(); shown.Complete && ok && short.Complete {
 		shown = short
 	}
 	r := Row{view: v, shown: shown, Title: v.shortTitle()}
-	r.Approvable = shown.Complete && v.warnOfGap() == "" && checks.ApprovableInList(SubjectOf(v))
+	r.Approvable = shown.Complete && !items.Has(briefing.Whitespace) && items.Graves() == 0 && checks.ApprovableInList(SubjectOf(v))
+	r.beside = slices.DeleteFunc(items.BesideCall().Without(inNotices...), func(item briefing.Item) bool {
+		closedQuestion := item.Kind == briefing.Asked || item.Kind == briefing.Answer
+		return item.Kind.Remark() && item.Quote != "" && !closedQuestion // the notes have it
+	})
 	r.notice = strings.ReplaceAll(v.notices(shown), "Click Review…", "Open it")
 	for _, f := range v.Ticket.ShownSummary().Fields {
 		r.facts = append(r.facts, describe.ShortLine(f.Label, roomFieldLabel)+": "+orDash(describe.ShortInOrder(f.Value, roomField)))
@@ -106,10 +119,36 @@ func (r *Row) addContext() {
 	}
 }
 
-// Preselected reports whether the row's checkbox starts selected. A row whose summary failed does not, because the
-// list's total leaves it out. Nor does one that may overwrite a newer call, or that has a duplicate.
-func (r Row) Preselected() bool {
-	return r.view.Ticket.ShownSummary().Error == "" && len(r.view.History.Newer) == 0 && !r.view.History.Duplicate
+// Preselected reports whether the row's checkbox starts selected in a list that approves.
+func (r Row) Preselected() bool { return !r.view.items().NeedsOwnTick() }
+
+// Beside returns the items of a row's briefing that its lines and its notice lack.
+func Beside(r Row) briefing.Briefing { return r.beside }
+
+// besideElements lays out the items of [Beside], except for the warnings that all rows share.
+func (r Row) besideElements(shared briefing.Briefing) []slackgo.RichTextElement {
+	v := r.view
+	warnings, rest := r.beside.Split(briefing.Kind.Warning)
+	warnings = slices.DeleteFunc(warnings, func(item briefing.Item) bool { return hasItem(shared, item) })
+	remarks, others := rest.Split(briefing.Kind.Remark)
+	n := &noting{room: roomNotes, most: roomNotes / 2, bare: true}
+	v.noteRemarks(n, remarks)
+	return slices.Concat(v.plainWarnings(warnings), v.lists(others, maxCardChanges, roomCardObject), n.out)
+}
+
+// sharedWarnings returns the warnings that all of two or more rows have beside their lines.
+func sharedWarnings(rows []Row) briefing.Briefing {
+	if len(rows) < 2 {
+		return nil
+	}
+	warnings, _ := rows[0].beside.Split(briefing.Kind.Warning)
+	return slices.DeleteFunc(warnings, func(item briefing.Item) bool {
+		return slices.ContainsFunc(rows, func(r Row) bool { return !hasItem(r.beside, item) })
+	})
+}
+
+func hasItem(items briefing.Briefing, wanted briefing.Item) bool {
+	return slices.ContainsFunc(items, func(item briefing.Item) bool { return slices.Equal(item.Words, wanted.Words) })
 }
 
 // factSeparator stands between the facts on one line.
@@ -128,8 +167,33 @@ func SharedFacts(rows []Row) []string {
 // OwnFacts returns the other facts of a row as one line, and the paragraphs that do not fit on a line.
 func OwnFacts(r Row, shared []string) (line string, paragraphs []string) {
 	own := slices.DeleteFunc(slices.Clone(r.facts), func(fact string) bool { return slices.Contains(shared, fact) })
-	paragraphs, _ = describe.Transcript(Message{Blocks: []slackgo.Block{rich(blockRequest, r.detail...)}}.JSON()) // our own JSON always parses
+	paragraphs, _ = describe.Transcript(Message{Blocks: []slackgo.Block{rich(blockRequest, r.namedDetail()...)}}.JSON()) // our own JSON always parses
 	return strings.Join(own, factSeparator), paragraphs
+}
+
+// namedDetail returns the row's detail with names in place of its mentions.
+func (r Row) namedDetail() []slackgo.RichTextElement {
+	detail := slices.Clone(r.detail)
+	for i, e := range detail {
+		line, isLine := e.(*slackgo.RichTextSection)
+		if !isLine {
+			continue
+		}
+		parts := slices.Clone(line.Elements)
+		for j, part := range parts {
+			if user, mentions := part.(*slackgo.RichTextSectionUserElement); mentions {
+				parts[j] = literal(r.view.nameOf(user.UserID))
+			}
+		}
+		detail[i] = slackgo.NewRichTextSection(parts...)
+	}
+	return detail
+}
+
+// nameOf returns the name of the person with a Slack id, escaped.
+func (v View) nameOf(id string) string {
+	person, _ := v.Directory.BySlack(id)
+	return describe.ShortLine(v.Directory.DisplayName(cmp.Or(person.Name, extid.Person(id))), roomName)
 }
 
 // Message returns the row's content, to store as the evidence of what an approver saw.
@@ -157,8 +221,11 @@ func (r Row) Lines() (lines []string, notice string) {
 	if line != "" {
 		lines = append([]string{line}, lines...)
 	}
-	return lines, noticeMarkup.Replace(describe.WithoutMarkup(r.notice))
+	notice = mentionPattern.ReplaceAllStringFunc(r.notice, func(mention string) string { return r.view.nameOf(strings.Trim(mention, "<@>")) })
+	return lines, noticeMarkup.Replace(describe.WithoutMarkup(notice))
 }
+
+var mentionPattern = regexp.MustCompile(`<@[UW][A-Z0-9]+>`)
 
 var noticeMarkup = strings.NewReplacer(":warning: ", "", "*", "", "`", "")
 

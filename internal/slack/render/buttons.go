@@ -39,7 +39,8 @@ func Offers(v View, action string) bool {
 }
 
 // BlockUnconfirmed is the block id of the buttons of a card that was drawn with [View.Unconfirmed]. Such a card lacks the
-// address, so its Approve button only opens the full view, also in a process that could have drawn the whole card.
+// address, so its Approve button only opens the full view, also in a process that could have drawn the whole card. A card
+// without room for its whole briefing has it too.
 const BlockUnconfirmed = "unconfirmed"
 
 // buttons returns the buttons and the menu of an open card. Approve and Break glass are omitted if even the full view cannot show
@@ -49,7 +50,10 @@ func (v View) buttons(shown exhibit) slackgo.Block {
 		return nil
 	}
 	var out []slackgo.BlockElement
-	id := blockActions
+	id := naming(blockActions, v.items().Graves())
+	if v.crowded {
+		id = BlockUnconfirmed
+	}
 	switch shown.obstacle {
 	case "":
 		out = append(append(out, v.approveButton(shown)), v.similarButton()...)
@@ -57,7 +61,7 @@ func (v View) buttons(shown exhibit) slackgo.Block {
 		out, id = append(out, v.approveButton(shown)), BlockUnconfirmed
 	}
 	out = append(out, v.denyButton())
-	if v.Ticket.State == approvals.Pending && v.Ticket.Questions < approvals.MaxQuestions {
+	if v.takesQuestion() {
 		out = append(out, slackgo.NewButtonBlockElement(ActionAsk, v.carried(v.Handle), plainText("Ask for details…")))
 	}
 	if v.offersStop() {
@@ -66,12 +70,17 @@ func (v View) buttons(shown exhibit) slackgo.Block {
 	return slackgo.NewActionBlock(id, append(out, v.menu(shown))...)
 }
 
+// takesQuestion reports whether an approver can ask for details now.
+func (v View) takesQuestion() bool {
+	return v.Ticket.State == approvals.Pending && v.Ticket.Questions < approvals.MaxQuestions
+}
+
 // approveButton has a confirmation dialog, unless the rule turns that off or the button opens the full view.
 func (v View) approveButton(shown exhibit) slackgo.BlockElement {
 	if stage, ok := v.stage(); ok && stage.Assurance != approvals.AssuranceNone {
 		return v.signButton()
 	}
-	c, word, review := v.Ticket.Call, "Approve", checks.NeedsFullView(SubjectOf(v)) || !shown.Complete
+	c, word, review := v.Ticket.Call, "Approve", checks.NeedsFullView(SubjectOf(v)) || !shown.Complete || v.crowded
 	if review {
 		word = "Review"
 	}

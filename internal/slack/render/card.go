@@ -9,6 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/account"
+	"countersign/internal/actions/briefing"
 	"countersign/internal/actions/checks"
 	"countersign/internal/call/describe"
 	"countersign/internal/mcp/toolcall"
@@ -37,34 +38,35 @@ func addIfFits(blocks []slackgo.Block, id string, elements []slackgo.RichTextEle
 	}
 	at := slices.IndexFunc(blocks, func(b slackgo.Block) bool { return b.ID() == blockRequest })
 	longer := slices.Insert(slices.Clone(blocks), at+1, rich(id, elements...))
-	l := linter{ids: map[string]bool{}}
-	if l.blocks(longer); l.text > roomMessage {
+	if textOf(longer) > roomMessage {
 		return blocks
 	}
 	return longer
 }
 
-// askingBlocks returns the blocks of a card that is open for decisions.
-func (v View) askingBlocks() []slackgo.Block {
-	v = v.callFirst()
-	shown, notes := v.arrange()
-	blocks := addIfFits(v.layOut(shown, notes), blockWarnings, v.warnings()) // it must not change how much of the call is shown
-	return addIfFits(v.withHistory(blocks, blockVotes), blockReplaced, v.sinceReplaced())
+// textOf returns the text of blocks, in units as [Lint] counts them.
+func textOf(blocks []slackgo.Block) int {
+	l := linter{ids: map[string]bool{}}
+	l.blocks(blocks)
+	return l.text
 }
 
-const blockWarnings = "warnings"
-
-// warnings returns [describe.Warnings], or nil if there are none.
-func (v View) warnings() []slackgo.RichTextElement {
-	text := describe.Warnings(v.Ticket, v.Directory.At(v.Now), v.rejecting)
-	if text == "" {
-		return nil
+// askingBlocks returns the blocks of a card that is open for decisions.
+func (v View) askingBlocks() []slackgo.Block {
+	v = Briefed(v, v.items()).callFirst()
+	shown, notes := v.arrange()
+	blocks, whole := v.withRest(v.layOut(shown, notes), blockVotes)
+	if !whole {
+		v.crowded = true
+		blocks, _ = v.withRest(v.layOut(shown, notes), blockVotes)
 	}
-	return []slackgo.RichTextElement{slackgo.NewRichTextSection(bold("Warning: "), literal(text))}
+	return blocks
 }
 
 // face returns the request as the card shows it, and the notes.
-func (v View) face() (exhibit, []slackgo.RichTextElement) { return v.callFirst().arrange() }
+func (v View) face() (exhibit, []slackgo.RichTextElement) {
+	return Briefed(v, v.items()).callFirst().arrange()
+}
 
 // arrange is [View.face] for a view from [View.callFirst]. Room for answers is reserved from the first question on, so the
 // visible part of the request does not depend on whether the answers were loaded.
@@ -106,9 +108,7 @@ func (v View) plainCall(notes []slackgo.RichTextElement, reserved int) exhibit {
 
 // size returns the text of an open card, in units as [Lint] counts them.
 func (v View) size(shown exhibit, notes []slackgo.RichTextElement) int {
-	l := linter{ids: map[string]bool{}}
-	l.blocks(v.layOut(shown, notes))
-	return l.text
+	return textOf(v.layOut(shown, notes))
 }
 
 // layOut arranges an open card. What needs attention is in normal type, and what is routine is in small print.
@@ -443,10 +443,9 @@ func (v View) orPage() string {
 
 // notices returns what an approver should know beyond the routine, or "".
 func (v View) notices(shown exhibit) string {
-	text := v.stalled() + v.onRepeat() + v.overBudget() + v.grantNotice() + v.readerDecision() + v.previewFailure() + v.summaryFailure() + v.warnOfGap()
-	if v.account().Restored {
-		text += v.unsent() + " "
-	}
+	items := v.items().Only(inNotices...)
+	text := v.inline(items.Only(briefing.Stalled)) + v.onRepeat() + v.inline(items.Only(briefing.Budget)) + v.grantNotice() + v.readerDecision()
+	text += v.inline(items.Without(briefing.Stalled, briefing.Budget))
 	if shown.obstacle == checks.Unconfirmed {
 		return text + "*The upstream's configuration is changing*, so this card cannot show where the call goes. " +
 			"It is updated in a moment. To try again now, click Review…"
@@ -470,14 +469,6 @@ func (v View) unsent() string {
 		return restoreWarning
 	}
 	return restoreWarning + " Check the upstream before you approve."
-}
-
-// warnOfGap is the warning for [describe.HasGap], or "".
-func (v View) warnOfGap() string {
-	if !describe.HasGap(v.Ticket) {
-		return ""
-	}
-	return ":warning: *This request contains a long run of whitespace.* Scroll down and read what follows it. "
 }
 
 // consequence says what approving does.
@@ -518,6 +509,8 @@ func (v View) reviewing(shown exhibit) (text string) {
 		}
 	case checks.NeedsFullView(SubjectOf(v)):
 		text = " Click Review… to read the whole request and approve."
+	case v.crowded:
+		text = " *This card has no room for all you must know.* Click Review… to read it and approve."
 	}
 	if checks.ConfirmMode(v.Confirm) == approvals.ConfirmCode {
 		text += " You will need to type the last four digits of the fingerprint below."
@@ -551,13 +544,8 @@ func (v View) readerDecision() string {
 	return "*Your decision is needed.* "
 }
 
-// stalled warns that too few approvers remain to complete the ticket.
-func (v View) stalled() string {
-	if v.Ticket.Stalled == nil {
-		return ""
-	}
-	return ":warning: *Too few eligible approvers remain:* " + mentioning(mrkdwn(v.Ticket.Stalled.Reason, roomReason)) + ". " + v.askAgain()
-}
+// stalled warns that too few approvers remain to complete the ticket, or returns "".
+func (v View) stalled() string { return v.inline(briefing.Stall(v.Ticket)) }
 
 // askAgain says what to do if a lapse has left too few approvers, or returns "". It ends with a space.
 func (v View) askAgain() string {

@@ -19,7 +19,9 @@ func (v View) closedBlocks() []slackgo.Block {
 		[]slackgo.Block{contextLine(blockHash, v.requestedBy()+" · "+v.footer())},
 		v.stopBlocks(),
 	)
-	blocks = v.withHistory(blocks, blockRequest)
+	if !v.Ticket.State.Open() { // the card of its current stage has the warnings
+		blocks, _ = v.withRest(blocks, blockRequest)
+	}
 	if p := v.Ticket.ShownPreview(); p != nil && p.Compared {
 		changes, _ := v.cardPreview()
 		blocks = addIfFits(blocks, blockPreview, changes)

@@ -85,8 +85,8 @@ func (v View) grantInput(once bool) []slackgo.Block {
 	return []slackgo.Block{slackgo.NewInputBlock(SimilarBlock, plainText("Approve"), hint, choice)}
 }
 
-// SimilarModal is [Review.Modal] for an approver who chose "Approve similar calls…". It leads with the scope and the
-// terms, and does not offer this call alone. Its earlier pages have the callback id [ActionSimilar].
+// SimilarModal is [Review.Modal] for an approver who chose "Approve similar calls…". The scope and the terms follow the
+// warnings. It does not offer this call alone. Its earlier pages have the callback id [ActionSimilar].
 func SimilarModal(r Review, handle string, page int, offer ReviewOffer) ModalView {
 	m := r.Modal(handle, page, offer)
 	if offer != ReviewApprove || r.obstacle != "" || !r.view.offersGrant() {
@@ -99,9 +99,9 @@ func SimilarModal(r Review, handle string, page int, offer ReviewOffer) ModalVie
 	} else {
 		m.CallbackID = ActionSimilar
 	}
-	m.Blocks.BlockSet = slices.Concat(lead, slices.DeleteFunc(m.Blocks.BlockSet, func(b slackgo.Block) bool {
-		return b.ID() == blockGrantScope || b.ID() == SimilarBlock
-	}))
+	rest := slices.DeleteFunc(m.Blocks.BlockSet, func(b slackgo.Block) bool { return b.ID() == blockGrantScope || b.ID() == SimilarBlock })
+	afterWarnings := slices.IndexFunc(rest, func(b slackgo.Block) bool { return !strings.HasPrefix(b.ID(), blockWarning) })
+	m.Blocks.BlockSet = slices.Insert(rest, afterWarnings, lead...)
 	return m
 }
 

@@ -36,6 +36,7 @@ func TestCardRemembers(t *testing.T) {
 
 func TestHistoryTakesNoRoomFromTheRequest(t *testing.T) {
 	t.Parallel()
+	crowded := 0
 	for size := 7000; size < 9500; size += 50 {
 		v := pendingView(t, withBody(strings.Repeat("a", size)))
 		v.PublicURL = "https://" + strings.Repeat("h", 100)
@@ -44,7 +45,15 @@ func TestHistoryTakesNoRoomFromTheRequest(t *testing.T) {
 		v.History = repeat.History{Denied: all, Sent: all, Waiting: all, Nearby: all, Newer: all, SetsState: true}
 		with := render.Card(v)
 		require.NoError(t, render.Lint(with))
-		require.Len(t, with.Blocks, len(without.Blocks)+1)
-		require.Subset(t, with.Blocks, without.Blocks)
+		require.Equal(t, without.Blocks[1], with.Blocks[1], "the request")
+		buttons := with.Blocks[len(with.Blocks)-1].ID()
+		if strings.Contains(string(with.JSON()), "different call is waiting") { // the last warning
+			require.Contains(t, []string{"act:effect,denied,overwrite", render.BlockUnconfirmed}, buttons)
+			continue
+		}
+		crowded++
+		require.Equal(t, render.BlockUnconfirmed, buttons, "a card that lacks a warning only opens Review")
+		require.Contains(t, string(with.JSON()), "Click Review…")
 	}
+	require.Positive(t, crowded)
 }

@@ -2,6 +2,7 @@ package render
 
 import (
 	"encoding/json"
+	"slices"
 
 	slackgo "github.com/slack-go/slack"
 
@@ -64,11 +65,12 @@ func BreakGlassModal(v View) slackgo.ModalViewRequest {
 		text += ", and it is announced in " + list(where, " and ") + " with your name and comment"
 	}
 	text += "."
-	if v.account().Restored { // the card may not have the warning yet
-		text = restoreWarning + " Check the upstream first.\n" + text
-	}
-	return v.modal(CallbackBreakGlass, "Break glass", "Break glass", section(blockOutcome, text),
+	m := v.modal(CallbackBreakGlass, "Break glass", "Break glass", section(blockOutcome, text),
 		typing(CommentBlock, "Why it cannot wait (announced and kept in the audit log)", MaxReason, true))
+	v = Briefed(v, v.items())
+	m.Blocks.BlockSet = slices.Insert(m.Blocks.BlockSet, 1, slices.Concat(v.dialogPreview(), v.otherBlocks())...)
+	m.Blocks.BlockSet = append(v.warningBlocks(v.items()), m.Blocks.BlockSet...)
+	return m
 }
 
 // modal renders the request line, the effect of submitting, and one input.

@@ -8,6 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/account"
+	"countersign/internal/actions/briefing"
 	"countersign/internal/call/describe"
 	"countersign/internal/text/plural"
 )
@@ -15,10 +16,13 @@ import (
 // noting collects comments, questions and error details up to a size limit. They are untrusted, so they are never
 // rendered as mrkdwn.
 type noting struct {
-	room int
-	// inline puts a short text beside its heading.
-	inline bool
-	out    []slackgo.RichTextElement
+	// room is what is left for all texts, and most the limit for one.
+	room, most int
+	// inline puts a short text beside its heading. bare keeps a heading that has no text.
+	inline, bare bool
+	out          []slackgo.RichTextElement
+	// cut is set once a text was cut or omitted.
+	cut bool
 }
 
 // leastNote is the minimum room for a note. With less, the note is omitted.
@@ -26,10 +30,19 @@ const leastNote = 100
 
 func (n *noting) add(heading slackgo.RichTextElement, text string) {
 	used := sizeOf(heading)
-	if text == "" || n.room < used+leastNote {
+	switch {
+	case text == "" && !n.bare:
+		return
+	case n.room < used+leastNote:
+		n.cut = true
+		return
+	case text == "":
+		n.room -= used
+		n.out = append(n.out, heading)
 		return
 	}
-	shown := describe.ShortText(text, min(n.room-used, roomNotes/2))
+	shown := describe.ShortText(text, min(n.room-used, n.most))
+	n.cut = n.cut || shown != describe.Spelled(text)
 	n.room -= used + describe.Units(shown)
 	line, isLine := heading.(*slackgo.RichTextSection)
 	if n.inline && isLine && describe.Units(shown) <= roomItem && !strings.Contains(shown, "\n") {
@@ -47,36 +60,48 @@ func sizeOf(e slackgo.RichTextElement) int {
 	return l.text
 }
 
-// notes quotes the comments and questions on a ticket, most important first.
+// notes quotes the comments and questions on a ticket for a message. It leaves out a decision without a comment, which the
+// message's progress or outcome has.
 func (v View) notes() []slackgo.RichTextElement {
-	n, t, a := &noting{room: roomNotes, inline: !v.Ticket.State.Open()}, v.Ticket, v.account()
+	n := &noting{room: roomNotes, most: roomNotes / 2, inline: !v.Ticket.State.Open()}
 	v.noteEnding(n)
-	for _, d := range a.Votes {
-		switch {
-		case d.Verdict == approvals.GlassBroken && d.Counts:
-			n.add(v.byline("", d.Person, "", " could not wait: "), d.Comment)
-		case d.Verdict == approvals.GlassBroken:
-			n.add(v.byline("", d.Person, "", " broke the glass, which no longer counts: "), d.Comment)
-		}
+	remarks, _ := v.items().Split(briefing.Kind.Remark)
+	if v.form != nil {
+		remarks = remarks.Without(briefing.AddedRules)
 	}
-	if q := t.Question; q != nil {
-		n.add(v.byline("", q.Person, "", " asks: "), q.Text)
-	}
-	v.noteAnswers(n)
-	for _, d := range a.Votes {
-		switch {
-		case d.Verdict == approvals.Deny:
-			n.add(v.byline("", d.Person, d.For, " denied: "), d.Comment)
-		case d.Verdict == approvals.Approve && !d.Counts:
-			n.add(v.byline("", d.Person, d.For, " approved, which no longer counts: "), d.Comment)
-		case d.Verdict == approvals.Approve:
-			n.add(v.byline("", d.Person, d.For, " approved: "), d.Comment)
-		}
-	}
-	if t.Plan.Action != approvals.ActionDeny && v.form == nil {
-		n.add(label("More than one rule applies: "), t.Plan.Reason)
-	}
+	v.noteRemarks(n, remarks)
 	return n.out
+}
+
+// noteRemarks quotes remarks. The closed questions get a heading that counts them.
+func (v View) noteRemarks(n *noting, remarks briefing.Briefing) {
+	first := slices.IndexFunc(remarks, func(item briefing.Item) bool { return item.Kind == briefing.Asked })
+	for i, item := range remarks {
+		if i == first {
+			heading := countQuestions(remarks)
+			n.room -= sizeOf(heading)
+			n.out = append(n.out, heading)
+		}
+		var words []slackgo.RichTextSectionElement
+		for _, s := range item.Words {
+			if s.Style == briefing.Person {
+				words = append(words, v.named(s.Text))
+			} else {
+				words = append(words, bold(s.Text))
+			}
+		}
+		n.add(slackgo.NewRichTextSection(words...), item.Quote)
+	}
+}
+
+// countQuestions returns the heading of the closed questions.
+func countQuestions(remarks briefing.Briefing) slackgo.RichTextElement {
+	asked := len(remarks.Only(briefing.Asked))
+	state := ", answered"
+	if unanswered := asked - len(remarks.Only(briefing.Answer)); unanswered > 0 {
+		state = ", " + plural.Number(unanswered) + " not answered"
+	}
+	return label(plural.Count(asked, "question", "questions") + state)
 }
 
 // noteEnding quotes why the ticket ended, where the outcome does not say so.
@@ -101,29 +126,6 @@ func (v View) noteEnding(n *noting) {
 	case v.form != nil: // the detail names rules and addresses, and the ticket's page has it
 	case !byPerson, t.State == approvals.Failed, t.State == approvals.OutcomeUnknown:
 		n.add(label("Cause: "), v.Directory.WithNames(account.Cause(t)))
-	}
-}
-
-// noteAnswers shows the questions that are closed, the newest first.
-func (v View) noteAnswers(n *noting) {
-	count := len(v.Answered)
-	if count == 0 {
-		return
-	}
-	state := ", answered"
-	if unanswered := slices.DeleteFunc(slices.Clone(v.Answered), func(q approvals.Question) bool { return q.Answer != "" }); len(unanswered) > 0 {
-		state = ", " + plural.Number(len(unanswered)) + " not answered"
-	}
-	heading := label(plural.Count(count, "question", "questions") + state)
-	n.room -= sizeOf(heading)
-	n.out = append(n.out, heading)
-	for _, q := range slices.Backward(v.Answered) {
-		asked := " asked: "
-		if q.Answer == "" {
-			asked = " asked, and got no answer: "
-		}
-		n.add(v.byline("", q.Person, "", asked), q.Text)
-		n.add(label("Answer (the call is unchanged): "), q.Answer)
 	}
 }
 

@@ -132,6 +132,16 @@ func (v View) previewBlocks() (out []slackgo.Block) {
 	return out
 }
 
+// dialogPreview is [View.previewBlocks] for a dialog. Only one person reads that, so it also has a preview that cards lack.
+func (v View) dialogPreview() []slackgo.Block {
+	if v.Ticket.PreviewInFullViewOnly() {
+		request := *v.Ticket.Plan.Preview
+		request.FullViewOnly = false
+		v.Ticket.Plan.Preview = &request
+	}
+	return v.previewBlocks()
+}
+
 // previewPassages returns the whole preview for the full view.
 func (v View) previewPassages() (out []passage) {
 	p := v.Ticket.ShownPreview()
@@ -159,17 +169,4 @@ func (v View) previewPassages() (out []passage) {
 		out = append(out, passage{heading: "The preview failed: ", text: p.Error})
 	}
 	return out
-}
-
-// previewFailure says that the preview failed or could not be compared with the call, or returns "".
-func (v View) previewFailure() string {
-	switch p := v.Ticket.ShownPreview(); {
-	case p == nil, v.Ticket.CreatesObject():
-	case p.Error != "":
-		return ":warning: *The preview failed* (" + mrkdwn(p.Error, roomReason) + "), so this card does not show the object. "
-	}
-	if note := describe.NotCompared(v.Ticket); note != "" {
-		return ":warning: *" + note + "* "
-	}
-	return ""
 }

@@ -7,8 +7,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/internal/actions/briefing"
 	"countersign/internal/slack/render"
 )
+
+// replacing returns the view of a ticket that has superseded another.
+func replacing(v render.View, old approvals.Ticket) render.View {
+	return render.Briefed(v, briefing.Of(briefing.Facts{Ticket: v.Ticket, Directory: v.Directory, Replaced: &old}))
+}
 
 func TestReplacedRequestSaysThatHiddenValuesWereNotCompared(t *testing.T) {
 	t.Parallel()
@@ -23,7 +29,7 @@ func TestReplacedRequestSaysThatHiddenValuesWereNotCompared(t *testing.T) {
 	for rule, want := range map[string]bool{"body.account": true, "query.to": true, "headers.x-account": true, "body.absent": false} {
 		// The note must not reveal whether a hidden value has changed.
 		for _, current := range []render.View{view("2", "b", rule), view("2", "a", rule), view("1", "a", rule), view("2", "b")} {
-			v := render.WithReplaced(current, view("1", "a", rule).Ticket)
+			v := replacing(current, view("1", "a", rule).Ticket)
 			require.NoError(t, render.Lint(render.Card(v)))
 			require.Equal(t, want, strings.Contains(cardText(t, v), "Hidden values were not compared"), rule)
 		}

@@ -100,22 +100,24 @@ func (r Review) Hash() string { return hashOf(r.JSON()) }
 
 // Modal renders a page, counted from 1 and clamped to the last. Its buttons carry handle, which must satisfy
 // [ValidReview]; otherwise there are no buttons and no offer. Approval is offered only on the last page, and never if
-// there is an [Review.Obstacle].
+// there is an [Review.Obstacle]. Each page begins with the warnings.
 func (r Review) Modal(handle string, page int, offer ReviewOffer) slackgo.ModalViewRequest {
 	at := min(max(page, 1), len(r.pages)) - 1
 	if r.obstacle != "" || !ValidReview(handle) || !r.view.Ticket.State.Open() {
 		offer = ReviewOnly
 	}
 	last := at == len(r.pages)-1
+	r.view = Briefed(r.view, r.view.items())
+	blocks := slices.Concat(r.view.warningBlocks(r.view.items().BesideCall()), r.content(at), r.view.otherBlocks())
 	m := slackgo.ModalViewRequest{
 		Type: slackgo.VTModal, CallbackID: CallbackView, Title: plainText("Full request"), Close: plainText("Close"),
-		Blocks: slackgo.Blocks{BlockSet: append(r.content(at), section(blockOutcome, r.says(offer, last)))},
+		Blocks: slackgo.Blocks{BlockSet: append(blocks, section(blockOutcome, r.says(offer, last)))},
 	}
 	if ValidReview(handle) {
 		handle = r.view.carried(handle)
 		m.PrivateMetadata = pointer{handle}.encode()
-		if turn := r.turning(handle, at); turn != nil {
-			m.Blocks.BlockSet = append(m.Blocks.BlockSet, turn)
+		if buttons := r.buttons(handle, at); buttons != nil {
+			m.Blocks.BlockSet = append(m.Blocks.BlockSet, buttons)
 		}
 	}
 	if offer == ReviewApprove && last {
@@ -123,6 +125,12 @@ func (r Review) Modal(handle string, page int, offer ReviewOffer) slackgo.ModalV
 		m.Blocks.BlockSet = append(m.Blocks.BlockSet, r.inputs()...)
 	}
 	return m
+}
+
+// WithDenial returns a view whose review can deny the request, and ask for details.
+func WithDenial(v View) View {
+	v.mayDeny = true
+	return v
 }
 
 // content returns the blocks that show the request on one page. Their hash is stored when a review opens, so a change
@@ -150,27 +158,40 @@ func (r Review) content(at int) []slackgo.Block {
 // says explains what the user can do on a page.
 func (r Review) says(offer ReviewOffer, last bool) string {
 	v := r.view
+	unsent := "Nothing has been sent. "
+	if v.items().Graves() != 0 { // it would seem to contradict the warning
+		unsent = ""
+	}
 	switch {
 	case !v.Ticket.State.Open():
 		return "This request is no longer open for decisions."
+	case r.obstacle != "" && v.mayDeny:
+		return "*This request cannot be approved from here:* " + r.obstacle + ". You can deny it" + v.orPage() + "."
 	case r.obstacle != "":
 		return "*This request cannot be approved from here:* " + r.obstacle + ". You can deny it on its card" + v.orPage() + "."
 	case offer == ReviewOnly:
-		return "This is the whole request, on " + plural.Count(len(r.pages), "page", "pages") + ". " + v.warnOfGap() + v.unsent()
+		return strings.TrimSpace("This is the whole request, on " + plural.Count(len(r.pages), "page", "pages") + ". " + unsent)
 	case !last:
-		return v.warnOfGap() + v.unsent() + " Read every page. You can approve on the last one."
+		return unsent + "Read every page. You can approve on the last one."
 	default:
-		return v.stalled() + v.warnOfGap() + v.unsent() + " " + strings.TrimSpace(v.consequence()+" "+v.onRepeat()) + v.wanted()
+		return unsent + strings.TrimSpace(v.consequence()+" "+v.onRepeat()) + v.wanted()
 	}
 }
 
-func (r Review) turning(handle string, at int) slackgo.Block {
+// buttons returns the buttons that turn the page, deny and ask, or nil.
+func (r Review) buttons(handle string, at int) slackgo.Block {
 	var buttons []slackgo.BlockElement
 	if at > 0 {
 		buttons = append(buttons, slackgo.NewButtonBlockElement(ActionPrev, handle, plainText("← Previous page")))
 	}
 	if at < len(r.pages)-1 {
 		buttons = append(buttons, slackgo.NewButtonBlockElement(ActionNext, handle, plainText("Next page →")).WithStyle(slackgo.StylePrimary))
+	}
+	if r.view.mayDeny {
+		buttons = append(buttons, slackgo.NewButtonBlockElement(ActionDeny, handle, plainText("Deny…")).WithStyle(slackgo.StyleDanger))
+	}
+	if r.view.mayDeny && r.view.takesQuestion() {
+		buttons = append(buttons, slackgo.NewButtonBlockElement(ActionAsk, handle, plainText("Ask for details…")))
 	}
 	if len(buttons) == 0 {
 		return nil

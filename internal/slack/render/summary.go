@@ -86,15 +86,6 @@ func (v View) inBrief(room int) []slackgo.RichTextElement {
 	return v.titled(append(labelled(describe.LeadFields(v.Ticket)), preformatted(SubjectOf(v).Line(room)))...)
 }
 
-// summaryFailure says that the rule's summary is missing and why, or returns "".
-func (v View) summaryFailure() string {
-	why := v.Ticket.ShownSummary().Error
-	if why == "" {
-		return ""
-	}
-	return ":warning: *The summary could not be shown* (" + mrkdwn(why, roomReason) + "), so this is the plain call. "
-}
-
 // compact returns the request as a card shows it below a summary or a list of changes. It returns false if the card must
 // show the plain call instead.
 func (v View) compact() (exhibit, bool) {

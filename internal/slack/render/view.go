@@ -11,6 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/account"
+	"countersign/internal/actions/briefing"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/repeat"
 	"countersign/internal/text/extid"
@@ -80,9 +81,13 @@ type View struct {
 	cachedObstacle *string
 	// cached is the ticket's account; see [View.accounted].
 	cached *account.Account
-	// resolvers and replaced are set by [WithResolvers] and [WithReplaced].
+	// resolvers is set by [WithResolvers].
 	resolvers []string
-	replaced  *approvals.Ticket
+	// briefing, unwarned and mayDeny are set by [Briefed], [Unwarned] and [WithDenial].
+	briefing          *briefing.Briefing
+	unwarned, mayDeny bool
+	// crowded is set if the card has no room for its whole briefing.
+	crowded bool
 	// runFailures and rejecting are set by [WithRunFailures] and [WithRejecting].
 	runFailures string
 	rejecting   map[string]time.Time
@@ -92,7 +97,7 @@ type View struct {
 	form *FormView
 }
 
-// WithRejecting returns a view whose open card warns if its upstream is one of those that reject their credential.
+// WithRejecting returns a view whose message warns if its upstream is one of those that reject their credential.
 func WithRejecting(v View, upstreams map[string]time.Time) View {
 	v.rejecting = upstreams
 	return v

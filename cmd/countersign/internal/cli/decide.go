@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"countersign/approvals"
@@ -92,7 +93,7 @@ func (f decideFlags) decide(env environment, verdict client.Verdict, question st
 		question = "Approve this call, and " + scope + "?"
 	}
 	style := styleFor(env, env.stderr)
-	shown := formatWarnings(style, t)
+	shown := formatBriefing(style, t)
 	if !f.Yes {
 		shown = formatCall(style, t) + shown // a long body must not push the warnings off the screen
 	}
@@ -100,12 +101,8 @@ func (f decideFlags) decide(env environment, verdict client.Verdict, question st
 		return err
 	}
 	if !f.Yes {
-		yes, err := confirm(env, question)
-		if err != nil {
-			return withExitCode(err)
-		}
-		if !yes {
-			return errors.New("nothing was decided")
+		if err := confirmDecision(env, remote, t, verdict, question); err != nil {
+			return err
 		}
 	}
 	stage := f.Stage
@@ -122,6 +119,33 @@ func (f decideFlags) decide(env environment, verdict client.Verdict, question st
 		return withExitCode(err)
 	}
 	return f.printState(env, after)
+}
+
+// confirmDecision asks for confirmation. For an approval, it asks again if the ticket's warnings changed during the prompt.
+func confirmDecision(env environment, remote *client.Client, shown client.Ticket, verdict client.Verdict, question string) error {
+	for {
+		switch yes, err := confirm(env, question); {
+		case err != nil:
+			return withExitCode(err)
+		case !yes:
+			return errors.New("nothing was decided")
+		case verdict == client.Deny:
+			return nil
+		}
+		current, err := remote.Ticket(env.ctx, shown.ID)
+		if err != nil {
+			return withExitCode(err)
+		}
+		closed := !approvals.State(current.State).Open() // the decision gets the reason
+		if closed || slices.Equal(current.Warnings, shown.Warnings) {
+			return nil
+		}
+		shown = current
+		text := "\nThe warnings have changed, so nothing was decided yet.\n" + cmp.Or(formatBriefing(styleFor(env, env.stderr), shown), "There are none now.\n")
+		if _, err := io.WriteString(env.stderr, text); err != nil {
+			return err
+		}
+	}
 }
 
 func (f decideFlags) check(env environment) error {
@@ -157,6 +181,14 @@ func (f remoteFlags) printState(env environment, t client.Ticket) error {
 	}
 	_, err := fmt.Fprintln(env.stdout, line)
 	return err
+}
+
+// formatBriefing formats what an approver must know beside the call. The warnings come last, next to the prompt.
+func formatBriefing(p term.Style, t client.Ticket) (text string) {
+	for _, remark := range t.Remarks {
+		text += p.Dim("Note:") + " " + term.Line(remark) + "\n"
+	}
+	return text + formatWarnings(p, t)
 }
 
 // formatWarnings formats the warnings of a ticket's card, one on each line.

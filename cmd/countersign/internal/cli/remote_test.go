@@ -23,6 +23,7 @@ import (
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/db/dbtest"
+	"countersign/internal/actions/briefing"
 	"countersign/internal/call/describe"
 	"countersign/internal/concurrency/sleep"
 )
@@ -346,7 +347,7 @@ func TestE2EApproveShowsTheCardsWarnings(t *testing.T) {
 		require.Contains(t, shown, second)
 		require.NotContains(t, shown, "same call", who)
 	}
-	require.Equal(t, "Warning: "+describe.Duplicate+".\n", approve(second))
+	require.Equal(t, "Warning: "+briefing.DuplicateSentLine+"\n", approve(second))
 	require.Regexp(t, "Warning: The same call was already sent on .*"+first, approve(submit(`{"a":1,"b":2}`)))
 }
 

@@ -234,7 +234,8 @@ func formatTicket(p term.Style, t client.Ticket) string {
 	}
 	add("Sent", sendLine(t))
 	add("Finding", findingLine(t))
-	if t.MayHaveBeenMade && !t.Done { // a final ticket's error has the cause
+	warned := slices.ContainsFunc(t.Warnings, func(w string) bool { return strings.HasPrefix(w, "This call may already have been sent") })
+	if t.MayHaveBeenMade && !t.Done && !warned { // a final ticket's error has the cause
 		add("Warning", "the database was restored to an earlier state, so this call may already have been sent. Check the upstream first.")
 	}
 	add("On hold", approvals.Hold(t.OnHold).Why())

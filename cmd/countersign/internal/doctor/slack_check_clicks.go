@@ -93,9 +93,10 @@ func (c *slackCheck) awaitDialog(ctx context.Context) {
 		c.fail("the dialog arrived, but not with only its second row cleared", "run this again, and clear that row")
 	case !arrived:
 		c.fail("the dialog was not submitted within "+c.timeout.String(), "if you submitted it, another installation may be connected to this app; run this again")
-	case progress.Rows[1] == interact.RowOmitted:
-		c.fail("Slack left the cleared row out of the submitted dialog, so a list could approve a call that was cleared",
-			"remove batch: true from your rules, and please report this as a bug")
+	case progress.Rows[0] == interact.RowOmitted:
+		c.user = progress.User
+		c.warn("Slack left the untouched row out of the submitted dialog, so a list counts only the rows that an approver ticks",
+			"with batch: true, tell approvers to press Select none and tick each row, or to use the console; please report this as a bug")
 	default:
 		c.user = progress.User
 		c.ok("the dialog opened, and arrived with the second row cleared")

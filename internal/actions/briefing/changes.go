@@ -1,13 +1,13 @@
-package render
+package briefing
 
 import (
 	"cmp"
+	"crypto/sha256"
+	"fmt"
 	"maps"
 	"slices"
 	"strconv"
 	"time"
-
-	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
 	"countersign/internal/call/describe"
@@ -15,44 +15,41 @@ import (
 	"countersign/internal/text/plural"
 )
 
-const blockReplaced = "replaced"
-
-// WithReplaced returns the view with the ticket that its ticket superseded, so that an open card says what changed.
-func WithReplaced(v View, replaced approvals.Ticket) View {
-	v.replaced = &replaced
-	return v
-}
-
-// sinceReplaced lists how the call differs from the one that it replaces. It compares only what both cards may show.
-func (v View) sinceReplaced() []slackgo.RichTextElement {
-	if v.replaced == nil || v.isRun() || !v.replaced.ShreddedAt.IsZero() {
+// changes says how the call differs from the one that it replaces. It compares only what both tickets may show.
+func changes(f Facts) Briefing {
+	if f.Replaced == nil || f.Ticket.Plan.Run != nil || !f.Replaced.ShreddedAt.IsZero() {
 		return nil
 	}
-	old, current := *v.replaced, v.Ticket
-	old.Plan.Redact = appendNew(slices.Clone(old.Plan.Redact), current.Plan.Redact)
+	old, current := *f.Replaced, f.Ticket
+	old.Plan.Redact = slices.Compact(slices.Sorted(slices.Values(slices.Concat(old.Plan.Redact, current.Plan.Redact))))
 	current.Plan.Redact = old.Plan.Redact
-	out := visibleChanges(old, current)
+	b := Briefing{visibleChanges(old, current)}
 	if display.Mask(old).HidesAny() || display.Mask(current).HidesAny() {
-		out = append(out, label("Hidden values were not compared, and may differ."))
+		b = append(b, say(Changes, plain("Hidden values were not compared, and may differ.")))
 	}
-	return out
+	return b
 }
 
 // visibleChanges lists the differences between two requests that have the same redactions.
-func visibleChanges(old, current approvals.Ticket) []slackgo.RichTextElement {
-	changes := differences(shownFields(old), shownFields(current))
-	if len(changes) == 0 {
-		return []slackgo.RichTextElement{label("No visible value differs from the request that this one replaces.")}
+func visibleChanges(old, current approvals.Ticket) Item {
+	changed := differences(shownFields(old), shownFields(current))
+	if len(changed) == 0 {
+		return say(Changes, plain("No visible value differs from the request that this one replaces."))
 	}
 	if old.Plan.Rule != current.Plan.Rule { // its card may have had other readers
-		changes = slices.DeleteFunc(changes, func(c approvals.FieldChange) bool { return c.New == "" })
-		for i := range changes {
-			changes[i].Old = "(under another rule)"
+		changed = slices.DeleteFunc(changed, func(c approvals.FieldChange) bool { return c.New == "" })
+		for i := range changed {
+			changed[i].Old = "(under another rule)"
 		}
 	}
-	out, _ := previewList("Changed from the request that this one replaces (old → new)", changeLines(changes, roomChange), 0, maxCardChanges, roomCardObject)
-	return out
+	item := say(Changes, plain("Changed from the request that this one replaces (old → new)"))
+	item.Changes = changed[:min(len(changed), MaxChanges)]
+	item.MoreChanges = len(changed) - len(item.Changes)
+	return item
 }
+
+// MaxChanges is how many changes an item lists.
+const MaxChanges = 40
 
 // fieldKey names a value of a request. part orders the values, and keeps a field of the body from hiding the path.
 type fieldKey struct {
@@ -89,7 +86,7 @@ func shownFields(t approvals.Ticket) map[fieldKey]string {
 			add(fieldKey{body, f.Name}, strconv.Quote(f.Value))
 		}
 	} else if whole := shown.Body + shown.BodyBase64; whole != "" {
-		out[fieldKey{lineAndHeaders, "body"}] = plural.Count(len(whole), "character", "characters") + ", hash " + hashOf([]byte(whole))[:8]
+		out[fieldKey{lineAndHeaders, "body"}] = plural.Count(len(whole), "character", "characters") + fmt.Sprintf(", hash %.4x", sha256.Sum256([]byte(whole)))
 	}
 	return out
 }

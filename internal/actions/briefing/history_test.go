@@ -1,20 +1,21 @@
-package describe_test
+package briefing_test
 
 import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/internal/call/describe"
+	"countersign/approvals"
+	"countersign/internal/actions/briefing"
 	"countersign/internal/call/repeat"
 )
 
 func TestOtherCallsToAPathMatterOnlyIfTheCallSetsState(t *testing.T) {
 	t.Parallel()
 	h := repeat.History{Nearby: []repeat.Past{{ID: "tkt_1"}}}
-	require.Empty(t, describe.HistoryLines(h))
+	require.Empty(t, briefing.OfHistory(approvals.Ticket{}, h))
 	h.SetsState = true
-	require.Len(t, describe.HistoryLines(h), 1)
+	require.Len(t, briefing.OfHistory(approvals.Ticket{}, h), 1)
 }
 
 func TestHistoryNamesAtMostThreeDeniers(t *testing.T) {
@@ -22,7 +23,7 @@ func TestHistoryNamesAtMostThreeDeniers(t *testing.T) {
 	for want, names := range map[string][]string{
 		"a rule": nil, "ana": {"ana", "ana"}, "ana and bo": {"ana", "bo"}, "ana, bo and others": {"ana", "bo", "chen", "dan"},
 	} {
-		lines := describe.HistoryLines(repeat.History{Denied: []repeat.Past{{DeniedBy: names}}})
-		require.Equal(t, "The same call was denied by "+want, lines[0].Text)
+		lines := briefing.OfHistory(approvals.Ticket{}, repeat.History{Denied: []repeat.Past{{DeniedBy: names}}})
+		require.Equal(t, "The same call was denied by "+want, lines[0].Words[0].Text)
 	}
 }

@@ -1,0 +1,256 @@
+package tickets
+
+import (
+	"context"
+	"net/http"
+	"slices"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"countersign/approvals"
+	"countersign/db/internal/encryption"
+	"countersign/internal/call/repeat"
+)
+
+const (
+	// pathScan is how many of the latest calls to a method and path are searched.
+	pathScan = 10_000
+	// historyScan is how many of the latest unfinished tickets, and of a caller's latest denials, are searched beyond those.
+	historyScan = 2000
+	// historyTickets bounds the tickets that a history has of one call in one state, and the writes of one method.
+	historyTickets = 200
+)
+
+// target is the state of the search for the tickets that have one upstream, method and path.
+type target struct {
+	// call is that of the first ticket, and paths are the spellings of its path.
+	call   approvals.Call
+	paths  []string
+	preset string
+	// tickets are searched for, and digests has the digests of each.
+	tickets []approvals.Ticket
+	digests []repeat.Digests
+	// candidates are the tickets to compare, and matches those with the same call as another of the tickets.
+	candidates []string
+	matches    map[string]repeat.Digests
+	// writes are the tickets that set the state of the path.
+	writes []string
+}
+
+// newTargets groups tickets by their target. presetOf returns the preset of an upstream.
+func newTargets(tickets []approvals.Ticket, presetOf func(upstream string) string) (all []*target) {
+	known := make(map[[3]string]*target)
+	for _, t := range tickets {
+		key := [3]string{t.Call.Upstream, t.Call.Method, t.Call.Path}
+		g := known[key]
+		if g == nil {
+			g = &target{call: t.Call, paths: repeat.PathSpellings(t.Call.Path), preset: presetOf(t.Call.Upstream), matches: make(map[string]repeat.Digests)}
+			known[key] = g
+			all = append(all, g)
+		}
+		g.tickets = append(g.tickets, t)
+	}
+	return all
+}
+
+// compare records a candidate if it has the same call as another of the tickets.
+func (g *target) compare(id string, digests repeat.Digests) {
+	if g.firstMatch(id, digests) >= 0 {
+		g.matches[id] = digests
+	}
+}
+
+// firstMatch returns the index of the first other ticket that has the same call as a candidate, or -1.
+func (g *target) firstMatch(id string, digests repeat.Digests) int {
+	for i, own := range g.digests {
+		if own.Same(digests) && g.tickets[i].ID != id {
+			return i
+		}
+	}
+	return -1
+}
+
+// latestCalls selects the calls to a target, newest first. The range keeps the hash in the sort order, which only the
+// index calls_by_target has. With an equality, the planner may walk the primary key through the whole table.
+const latestCalls = `FROM calls WHERE ` + targetOfCall + ` BETWEEN target AND target ORDER BY ` + targetOfCall + ` DESC, ticket_id DESC`
+
+// targetOfCall is the expression of the index calls_by_target.
+const targetOfCall = `hashtextextended(upstream || ' ' || method || ' ' || path, 0)`
+
+// eachTarget selects the target of upstream $1 with each of the methods $2 and the paths $3.
+const eachTarget = `unnest($2::text[]) AS m (verb), unnest($3::text[]) AS p (spelling),
+	LATERAL (SELECT hashtextextended($1::text || ' ' || m.verb || ' ' || p.spelling, 0) AS target) x`
+
+// candidatesOfPathSQL lists the latest $4 tickets of each target. If there may be more, it adds those among the latest $5
+// unfinished tickets, and among the latest $5 denials of each of the callers $6.
+const candidatesOfPathSQL = `WITH latest AS (SELECT c.ticket_id FROM ` + eachTarget + `, LATERAL (SELECT ticket_id ` + latestCalls + ` LIMIT $4) c)
+	SELECT ARRAY(SELECT ticket_id FROM latest) || CASE WHEN (SELECT count(*) FROM latest) >= $4 THEN ARRAY(SELECT w.id
+		FROM ((SELECT id FROM (SELECT id FROM tickets WHERE finished_at IS NULL OFFSET 0) unfinished ORDER BY id DESC LIMIT $5)
+				UNION ALL SELECT d.id FROM unnest($6::text[]) AS own (name), LATERAL (SELECT id FROM tickets
+					WHERE state = 'denied' COLLATE "C" AND caller = own.name COLLATE "C" AND finished_at IS NOT NULL ORDER BY created_at DESC, id DESC LIMIT $5) d) w,
+			LATERAL (SELECT * FROM calls WHERE ticket_id = w.id LIMIT 1) c
+		WHERE c.upstream = $1 AND c.method = ANY ($2) AND c.path = ANY ($3)) END`
+
+// queueCandidates queues the query for the latest scan calls to the target.
+func (g *target) queueCandidates(b *pgx.Batch, scan int) {
+	var callers []string
+	for _, t := range g.tickets {
+		if !slices.Contains(callers, t.Caller) {
+			callers = append(callers, t.Caller)
+		}
+	}
+	b.Queue(candidatesOfPathSQL, g.call.Upstream, []string{g.call.Method}, g.paths, scan, historyScan, callers).
+		QueryRow(func(row pgx.Row) error { return row.Scan(&g.candidates) })
+}
+
+// writesSQL lists those of the latest $4 tickets of each target that are unfinished, or were approved and submitted after $5.
+const writesSQL = `SELECT ARRAY(SELECT t.id FROM ` + eachTarget + `,
+		LATERAL (SELECT ticket_id, upstream, path ` + latestCalls + ` LIMIT $4) c,
+		LATERAL (SELECT id, created_at, approved_at, finished_at FROM tickets t WHERE t.id = c.ticket_id LIMIT 1) t
+	WHERE (c.upstream, c.path) = ($1, p.spelling) AND (t.finished_at IS NULL OR t.created_at > $5 AND t.approved_at IS NOT NULL))`
+
+// queueWrites queues the query for the calls that set the state of the target's path, if its own call does.
+func (g *target) queueWrites(b *pgx.Batch) {
+	if repeat.SetsState(g.call) {
+		g.queueNeighbours(b, http.MethodPut, http.MethodPatch, http.MethodDelete)
+	}
+}
+
+func (g *target) queueNeighbours(b *pgx.Batch, methods ...string) {
+	oldest := slices.MinFunc(g.tickets, func(a, b approvals.Ticket) int { return a.CreatedAt.Compare(b.CreatedAt) })
+	b.Queue(writesSQL, g.call.Upstream, methods, g.paths, historyTickets, oldest.CreatedAt).QueryRow(func(row pgx.Row) error {
+		err := row.Scan(&g.writes)
+		if len(g.tickets) == 1 {
+			g.writes = slices.DeleteFunc(g.writes, func(id string) bool { return id == oldest.ID })
+		}
+		return err
+	})
+}
+
+// search finds the other tickets of each target's tickets, in at most three round trips. queue queues the queries that
+// fill a target's candidates and writes.
+func (s *Store) search(ctx context.Context, targets []*target, queue func(*pgx.Batch, *target)) (map[string]repeat.Found, error) {
+	if len(targets) == 0 {
+		return nil, nil
+	}
+	b := &pgx.Batch{}
+	b.Queue(`SELECT set_config('enable_bitmapscan', 'off', true)`) // such a scan would read and sort every call to the path
+	for _, g := range targets {
+		queue(b, g)
+	}
+	if err := s.pool.SendBatch(ctx, b).Close(); err != nil {
+		return nil, err
+	}
+	if err := s.findMatches(ctx, targets); err != nil {
+		return nil, err
+	}
+	found := make(map[string]repeat.Found)
+	b = &pgx.Batch{}
+	for _, g := range targets {
+		s.queueOthers(b, g, found)
+	}
+	return found, s.sendAny(ctx, b)
+}
+
+// findMatches compares the candidates of each target with its tickets.
+func (s *Store) findMatches(ctx context.Context, targets []*target) error {
+	b := &pgx.Batch{}
+	for _, g := range targets {
+		if len(g.candidates) == 0 {
+			continue
+		}
+		for _, t := range g.tickets {
+			g.digests = append(g.digests, repeat.DigestsOf(t, g.preset))
+		}
+		s.queueDigests(b, g)
+	}
+	return s.sendAny(ctx, b)
+}
+
+// sendAny sends a batch, unless it is empty.
+func (s *Store) sendAny(ctx context.Context, b *pgx.Batch) error {
+	if b.Len() == 0 {
+		return nil
+	}
+	return s.pool.SendBatch(ctx, b).Close()
+}
+
+// othersSQL reads the tickets $1, which are in the groups $2. It reads at most $3 of a group with one state and status, so
+// that many waiting or rejected calls cannot hide one that took effect. Those are the oldest unfinished ones, and the
+// newest finished ones. It adds the encrypted call if the plan has changed.
+const othersSQL = `SELECT` + Columns + `, ranked.part,
+		CASE WHEN t.state = 'denied' THEN ARRAY(SELECT x.person FROM decisions x WHERE x.ticket_id = t.id AND x.verdict = 'deny' ORDER BY x.seq) END,
+		` + sentAt + ` IS NOT NULL AND NOT ` + calledBack + ` AND EXISTS (SELECT FROM ticket_joins j WHERE j.ticket_id = t.id AND NOT j.by_key
+			AND ` + isNotDelivered + ` AND ` + isDisconnected + ` OFFSET 0),
+		CASE WHEN t.amended_plan IS NOT NULL THEN c.sealed END, CASE WHEN t.amended_plan IS NOT NULL THEN ` + encryption.KeyOf + ` END,
+		now(), (SELECT held_since FROM audit_status WHERE part = 'signer')
+	FROM (SELECT wanted.*, row_number() OVER (PARTITION BY wanted.part, t.state, t.result->>'status'
+				ORDER BY CASE WHEN t.finished_at IS NULL THEN t.id END, t.id DESC) AS n
+			FROM unnest($1::text[], $2::int[]) AS wanted (id, part), LATERAL (SELECT * FROM tickets WHERE id = wanted.id LIMIT 1) t) ranked,
+		LATERAL (SELECT * FROM tickets WHERE id = ranked.id AND ranked.n <= $3 LIMIT 1) t,
+		LATERAL (SELECT * FROM calls WHERE ticket_id = t.id LIMIT 1) c`
+
+// writesGroup is the group of a target's writes in othersSQL. Each ticket has two more: its exact and its loose matches.
+const writesGroup = -1
+
+// queueOthers queues the query that adds a target's matches and writes to found.
+func (s *Store) queueOthers(b *pgx.Batch, g *target, found map[string]repeat.Found) {
+	ids := slices.Clone(g.writes)
+	groups := slices.Repeat([]int{writesGroup}, len(ids))
+	for id, digests := range g.matches {
+		i := g.firstMatch(id, digests)
+		group := 2 * i
+		if g.digests[i].Exact == digests.Exact {
+			group++
+		}
+		ids = append(ids, id)
+		groups = append(groups, group)
+	}
+	if len(ids) == 0 {
+		return
+	}
+	b.Queue(othersSQL, ids, groups, historyTickets).Query(func(rows pgx.Rows) error {
+		for rows.Next() {
+			if err := s.addOther(rows, g, found); err != nil {
+				return err
+			}
+		}
+		return rows.Err()
+	})
+}
+
+// addOther scans a row of othersSQL, and adds it to what was found for each of the target's tickets.
+func (s *Store) addOther(row pgx.Row, g *target, found map[string]repeat.Found) error {
+	var (
+		x       Row
+		o       repeat.Other
+		group   int
+		sealed  []byte
+		key     encryption.KeptKey
+		now     time.Time
+		setBack *time.Time
+	)
+	if err := row.Scan(append(x.Targets(), &group, &o.DeniedBy, &o.Uncollected, &sealed, &key, &now, &setBack)...); err != nil {
+		return err
+	}
+	o.Ticket = x.Ticket()
+	digests := g.matches[o.Ticket.ID]
+	if group != writesGroup && (key != nil || !o.Ticket.ShreddedAt.IsZero()) { // it may hide more than when it was cached
+		digests = s.cacheDigests(o.Ticket, sealed, key, g.preset)
+	}
+	for i, t := range g.tickets {
+		f := found[t.ID]
+		f.Now, f.SetBack = now, orZero(setBack)
+		switch {
+		case t.ID == o.Ticket.ID:
+		case group == writesGroup:
+			f.Writes = append(f.Writes, o)
+		case g.digests[i].Same(digests):
+			o.Exact = g.digests[i].Exact == digests.Exact
+			f.Same = append(f.Same, o)
+		}
+		found[t.ID] = f
+	}
+	return nil
+}

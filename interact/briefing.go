@@ -1,0 +1,56 @@
+package interact
+
+import (
+	"context"
+	"slices"
+
+	"countersign/approvals"
+	"countersign/internal/actions"
+	"countersign/internal/slack/render"
+)
+
+// briefedActions are the buttons and modals that draw a ticket's briefing, or check it.
+var briefedActions = []string{
+	render.ActionApprove, render.ActionSimilar, render.ActionBreakGlass, render.ActionView, render.ActionNext, render.ActionPrev,
+}
+
+// reader returns the interaction's user as the reader of briefings.
+func (d *Desk) reader(p *interaction) actions.Reader {
+	return actions.Reader{Store: d.store, Config: p.config, Log: d.c.Logger, Now: d.c.Now(), Person: p.actor.Name}
+}
+
+// brief reads the ticket's briefing, if the action needs it. The decision and the screen that follows it share that.
+func (d *Desk) brief(ctx context.Context, p *interaction) (err error) {
+	if slices.Contains(briefedActions, p.action()) {
+		p.briefing, err = d.reader(p).Brief(ctx, p.ticket)
+	}
+	return err
+}
+
+// briefedView is [Desk.view] for a dialog from which the user can approve.
+func (d *Desk) briefedView(p *interaction, t approvals.Ticket) render.View {
+	v := render.Briefed(d.view(p, t), p.briefing)
+	if p.unwarned {
+		v = render.Unwarned(v)
+	}
+	if d.mayDecide(p, t, approvals.Deny) {
+		v = render.WithDenial(v)
+	}
+	return v
+}
+
+// unwarnedText stands for the fresh screen if Slack does not show that.
+const unwarnedText = "Your approval was not counted, because this request has a warning that you must read first. " +
+	"Choose View full request in the menu of its card."
+
+// showAgain replaces a submitted dialog that lacked a grave warning by one that has it.
+func (d *Desk) showAgain(p *interaction) {
+	p.unwarned = true
+	p.userText = unwarnedText
+	v := d.briefedView(p, p.ticket)
+	if p.review == nil {
+		p.next = new(render.BreakGlassModal(v))
+		return
+	}
+	p.next = new(p.page(render.NewReview(v), p.review.Handle, p.review.Pages, render.ReviewApprove))
+}

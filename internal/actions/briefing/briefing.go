@@ -1,0 +1,99 @@
+// Package briefing lists what an approver must know beside a call: each warning, the preview, the changes from a replaced
+// request, and what colleagues decided and asked. Every way to approve only lays that list out.
+//
+// The package is pure. actions.Reader reads the facts, and applies the rules on who may see what.
+package briefing
+
+import (
+	"slices"
+	"time"
+
+	"countersign/approvals"
+	"countersign/internal/account"
+	"countersign/internal/call/repeat"
+)
+
+// Facts are what a briefing is made from. They must hold only what its reader may see.
+type Facts struct {
+	// Ticket must include the call's headers and body.
+	Ticket approvals.Ticket
+	// Account is that of the ticket. Directory comes from [approvals.Directory.At].
+	Account   account.Account
+	Directory approvals.Directory
+	// History is empty if Unchecked is set, which means that the search for it did not end.
+	History   repeat.History
+	Unchecked bool
+	// Answered has the closed questions, oldest first.
+	Answered []approvals.Question
+	// Replaced is the ticket that this one superseded, or nil.
+	Replaced *approvals.Ticket
+	// Rejecting says since when some upstreams reject their credential.
+	Rejecting map[string]time.Time
+}
+
+// Briefing is a list of items. The warnings about other tickets come first, and the grave ones among them.
+type Briefing []Item
+
+// Of returns the briefing of a ticket. One that is no longer open keeps its remarks, and the warning [Overwrites] while
+// people can still stop it.
+func Of(f Facts) Briefing {
+	t := f.Ticket
+	switch {
+	case t.State.Open():
+		return slices.Concat(OfHistory(t, f.History), unchecked(f), Around(t, f.Directory, f.Rejecting), aboutCall(f), changes(f), remarks(f))
+	case t.AwaitsSend():
+		return slices.Concat(OfHistory(t, repeat.History{Newer: f.History.Newer}), remarks(f))
+	}
+	return remarks(f)
+}
+
+// Graves returns the grave kinds that the briefing has.
+func (b Briefing) Graves() (g Graves) {
+	for _, item := range b {
+		g |= graves[item.Kind]
+	}
+	return g
+}
+
+// Has reports whether the briefing has an item of a kind.
+func (b Briefing) Has(kind Kind) bool {
+	return slices.ContainsFunc(b, func(item Item) bool { return item.Kind == kind })
+}
+
+// Split returns the items whose kind is wanted, and the others.
+func (b Briefing) Split(wanted func(Kind) bool) (these, others Briefing) {
+	for _, item := range b {
+		if wanted(item.Kind) {
+			these = append(these, item)
+		} else {
+			others = append(others, item)
+		}
+	}
+	return these, others
+}
+
+// Only returns the items of some kinds.
+func (b Briefing) Only(kinds ...Kind) Briefing {
+	these, _ := b.Split(func(k Kind) bool { return slices.Contains(kinds, k) })
+	return these
+}
+
+// Without returns the items of all other kinds.
+func (b Briefing) Without(kinds ...Kind) Briefing {
+	_, others := b.Split(func(k Kind) bool { return slices.Contains(kinds, k) })
+	return others
+}
+
+// BesideCall returns the items that a screen adds to the whole call.
+func (b Briefing) BesideCall() Briefing {
+	_, others := b.Split(Kind.InCall)
+	return others
+}
+
+// NeedsOwnTick reports whether the ticket's row in a list starts cleared, and Select all skips it. A failed summary counts
+// because the list's total leaves the call out.
+func (b Briefing) NeedsOwnTick() bool {
+	return slices.ContainsFunc(b, func(item Item) bool {
+		return item.Kind.Grave() || item.Older || item.Kind == Question || item.Kind == SummaryFailed
+	})
+}

@@ -1,0 +1,94 @@
+package briefing
+
+import (
+	"strings"
+	"time"
+
+	"countersign/approvals"
+	"countersign/internal/call/describe"
+	"countersign/internal/text/plural"
+	"countersign/internal/text/shorten"
+)
+
+// Item is one thing that an approver must know.
+type Item struct {
+	Kind Kind
+	// Words are Countersign's own. They are sentences, or else the heading of Quote or Changes.
+	Words []Span
+	// Quote is a person's text, or "".
+	Quote string
+	// Changes are the values that differ, old and new. They can be long. MoreChanges counts those that are left out.
+	Changes     []approvals.FieldChange
+	MoreChanges int
+	// Older is set if the same call waits on a ticket that was submitted earlier.
+	Older bool
+}
+
+// Span is a part of an item's words. No text is escaped.
+type Span struct {
+	Style Style
+	Text  string
+	// At is the time of a span with the style [Time].
+	At time.Time
+}
+
+// Style says what a span holds.
+type Style string
+
+// The styles of a span.
+const (
+	Plain  Style = "plain"
+	Strong Style = "strong"
+	Code   Style = "code"
+	// Names is a plain text that can have people's names, and Person is one name.
+	Names  Style = "names"
+	Person Style = "person"
+	// Ticket is the id of another ticket.
+	Ticket Style = "ticket"
+	// Time says when something happened. Its layout includes what joins it to the words before it.
+	Time Style = "time"
+)
+
+func plain(text string) Span  { return Span{Style: Plain, Text: text} }
+func strong(text string) Span { return Span{Style: Strong, Text: text} }
+func names(text string) Span  { return Span{Style: Names, Text: text} }
+
+func say(kind Kind, words ...Span) Item { return Item{Kind: kind, Words: words} }
+
+// Heading returns an item's words as plain text.
+func (i Item) Heading(dir approvals.Directory) string {
+	var b strings.Builder
+	for _, s := range i.Words {
+		switch s.Style {
+		case Time:
+			b.WriteString(" on " + s.At.UTC().Format("2006-01-02 15:04 UTC"))
+		case Names, Person:
+			b.WriteString(dir.WithNames(s.Text))
+		case Plain, Strong, Code, Ticket:
+			b.WriteString(s.Text)
+		}
+	}
+	return b.String()
+}
+
+// Lines returns an item's changes as plain text, with long values cut around their differences.
+func (i Item) Lines() (lines []string) {
+	const roomName, roomValue = 80, 500
+	for _, c := range i.Changes {
+		c.Old, c.New = shorten.Pair(c.Old, c.New, roomValue)
+		before, after := describe.ChangeSides(c)
+		lines = append(lines, shorten.Middle(c.Name, roomName)+": "+before+" → "+after)
+	}
+	if i.MoreChanges > 0 {
+		lines = append(lines, "and "+plural.Number(i.MoreChanges)+" more")
+	}
+	return lines
+}
+
+// Sentence returns a whole item as plain text.
+func (i Item) Sentence(dir approvals.Directory) string {
+	if lines := i.Lines(); lines != nil {
+		return i.Heading(dir) + ": " + strings.Join(lines, "; ")
+	}
+	return i.Heading(dir) + i.Quote
+}

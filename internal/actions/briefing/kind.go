@@ -1,0 +1,111 @@
+package briefing
+
+import (
+	"slices"
+	"strings"
+)
+
+// Kind says what an item is about.
+type Kind int
+
+// The kinds of items. Those before [Preview] are warnings.
+const (
+	// Overwrites means that a newer call to the same path goes first.
+	Overwrites Kind = iota
+	// Restored means that this very call may have been sent before a restore, and RestoredRepeat that the same call may have.
+	Restored
+	RestoredRepeat
+	// Sent, Approved, Denied, Waiting and Failed are about the same call on the caller's own tickets. Failed ones had no effect.
+	Sent
+	Approved
+	Denied
+	Waiting
+	Failed
+	// DuplicateSent and DuplicateWaits are about the same call on tickets that the reader may not see.
+	DuplicateSent
+	DuplicateWaits
+	// Unchecked means that the search for other tickets failed, or was slow.
+	Unchecked
+	// OtherWrite means that a different call waits for the same method and path.
+	OtherWrite
+	Credential
+	Ownerless
+	Unattended
+	Stalled
+	Budget
+	PreviewFailed
+	SummaryFailed
+	Whitespace
+	// SharedName means that the query and the body have the same name. Disclosure is what a form tells its requester.
+	SharedName
+	Disclosure
+
+	Preview
+	// Changes are the differences from the request that this one replaces.
+	Changes
+	Decision
+	// Question is the open question. Asked is one that is closed, and its Answer follows it.
+	Question
+	Asked
+	Answer
+	// AddedRules says which rules apply besides the exact one.
+	AddedRules
+
+	// Kinds is the number of kinds.
+	Kinds
+)
+
+// Warning reports whether items of the kind are warnings.
+func (k Kind) Warning() bool { return k < Preview }
+
+// InCall reports whether a screen that lays out the whole call has such an item already.
+func (k Kind) InCall() bool { return k == Preview || k == SharedName || k == Disclosure }
+
+// Remark reports whether the kind quotes a colleague, the requester or the policy.
+func (k Kind) Remark() bool { return k >= Decision }
+
+// Graves is a set of the grave kinds of warning. An approval counts only if its screen had each one that holds.
+type Graves uint8
+
+// The grave kinds. graveNames has their names in the same order.
+const (
+	graveEffect Graves = 1 << iota
+	graveDenied
+	graveOverwrite
+	graveUnchecked
+)
+
+// graveNames are in block ids and hidden fields, so they must not change.
+var graveNames = []string{"effect", "denied", "overwrite", "unchecked"}
+
+var graves = map[Kind]Graves{
+	Restored: graveEffect, RestoredRepeat: graveEffect, Sent: graveEffect, Approved: graveEffect, DuplicateSent: graveEffect,
+	Denied: graveDenied, Overwrites: graveOverwrite, Unchecked: graveUnchecked,
+}
+
+// Grave reports whether items of the kind are grave warnings.
+func (k Kind) Grave() bool { return graves[k] != 0 }
+
+// Covers reports whether g has each kind of other.
+func (g Graves) Covers(other Graves) bool { return other&^g == 0 }
+
+// String lists the kinds, separated by commas.
+func (g Graves) String() string {
+	var listed []string
+	for i, name := range graveNames {
+		if g&(1<<i) != 0 {
+			listed = append(listed, name)
+		}
+	}
+	return strings.Join(listed, ",")
+}
+
+// ParseGraves reads what [Graves.String] wrote. It ignores names that it does not know.
+func ParseGraves(text string) (g Graves) {
+	for name := range strings.SplitSeq(text, ",") {
+		if i := slices.Index(graveNames, name); i >= 0 {
+			g |= 1 << i
+		}
+	}
+	return g
+}

@@ -1,0 +1,98 @@
+package briefing
+
+import (
+	"slices"
+	"time"
+
+	"countersign/approvals"
+	"countersign/internal/account"
+	"countersign/internal/call/describe"
+	"countersign/internal/call/display"
+)
+
+// Around returns the warnings about what surrounds an open ticket's call. They need neither its headers nor its body. dir
+// and rejecting are as in [Facts].
+func Around(t approvals.Ticket, dir approvals.Directory, rejecting map[string]time.Time) (b Briefing) {
+	upstreams := []string{t.Call.Upstream}
+	if t.Plan.Run != nil {
+		for _, cover := range t.Plan.Run.Covers {
+			upstreams = append(upstreams, cover.Upstreams...)
+		}
+	}
+	if i := slices.IndexFunc(upstreams, func(name string) bool { return !rejecting[name].IsZero() }); i >= 0 {
+		b = append(b, say(Credential, plain(upstreams[i]+" rejected Countersign's credential"),
+			Span{Style: Time, At: rejecting[upstreams[i]]}, plain(". No recovery has been seen since.")))
+	}
+	if describe.IsOwnerless(t, dir) {
+		b = append(b, say(Ownerless, plain(describe.Ownerless)))
+	}
+	if t.Attendance(dir).Unattended {
+		b = append(b, say(Unattended, plain(describe.Unattended)))
+	}
+	return b
+}
+
+// aboutCall returns the items that follow from an open ticket alone. The hash of a list's row covers the words of some.
+func aboutCall(f Facts) Briefing {
+	t := f.Ticket
+	b := Stall(t)
+	if over := t.Plan.OverBudget; over != nil {
+		b = append(b, budget(*over))
+	}
+	b = append(b, preview(t)...)
+	if why := t.ShownSummary().Error; why != "" {
+		b = append(b, say(SummaryFailed, strong("The summary could not be shown"), plain(" ("), plain(why), plain("), so this is the plain call.")))
+	}
+	if describe.HasGap(t) {
+		b = append(b, say(Whitespace, strong("This request contains a long run of whitespace."), plain(" Scroll down and read what follows it.")))
+	}
+	if f.Account.Restored {
+		b = append(b, say(Restored, strong("This call may already have been sent:"),
+			plain(" the database was restored to an earlier point in time. Check the upstream before you approve.")))
+	}
+	if display.Mask(t).SharedNames() > 0 {
+		b = append(b, say(SharedName, plain("A name is in both the query and the body, and the upstream may use either value.")))
+	}
+	if what := describe.Disclosure(t); what != "" {
+		b = append(b, say(Disclosure, plain(describe.HeadingDisclosure+what+".")))
+	}
+	return b
+}
+
+// Stall returns the warning that too few approvers remain, if that is so.
+func Stall(t approvals.Ticket) Briefing {
+	if t.Stalled == nil {
+		return nil
+	}
+	item := say(Stalled, strong("Too few eligible approvers remain:"), plain(" "), names(t.Stalled.Reason), plain("."))
+	if account.NeedsNewRequest(t) {
+		item.Words = append(item.Words, plain(" "), strong(describe.Capital(account.AskAgain)+"."))
+	}
+	return Briefing{item}
+}
+
+// budget says why a call that a rule would have allowed needs approval.
+func budget(over approvals.Budget) Item {
+	item := say(Budget, strong("This call would exceed a budget."), plain(" Without approval, rule "), Span{Style: Code, Text: over.Rule},
+		plain(" allows "), plain(describe.BudgetLimit(over)), plain("."))
+	if over.Sum != "" {
+		item.Words = append(item.Words, plain(" "+describe.BudgetUnit))
+	}
+	return item
+}
+
+// preview returns the items about the ticket's shown preview. A screen with room for the preview reads it from the ticket.
+func preview(t approvals.Ticket) Briefing {
+	p := t.ShownPreview()
+	switch {
+	case p == nil:
+		return nil
+	case p.Error != "" && !t.CreatesObject():
+		return Briefing{say(PreviewFailed, strong("The preview failed"), plain(" ("), plain(p.Error), plain("), so the object is not shown."))}
+	}
+	b := Briefing{say(Preview, plain("This call has a preview of the object that it changes."))}
+	if note := describe.NotCompared(t); note != "" {
+		b = append(b, say(PreviewFailed, strong(note)))
+	}
+	return b
+}
