@@ -15,7 +15,7 @@ func AnswerModal(v View) slackgo.ModalViewRequest {
 	m := v.modal(CallbackAnswer, "Answer a question", "Send answer", section(blockOutcome, describe.AnswerChangesNothing+" "+v.howToChange()),
 		typing(AnswerBlock, "Answer (shown to the approvers and kept in the audit log)", MaxAnswer, true))
 	if q := v.Ticket.Question; q != nil {
-		asked := rich(blockNotes, v.byline("", q.Person, "", " asks: "), quote(describe.ShortText(orDash(q.Text), roomThread)))
+		asked := rich(blockNotes, v.byline("", q.Person, " asks: "), quote(describe.ShortText(orDash(q.Text), roomThread)))
 		m.Blocks.BlockSet = append(m.Blocks.BlockSet[:1:1], append([]slackgo.Block{asked}, m.Blocks.BlockSet[1:]...)...)
 	}
 	return m
@@ -25,7 +25,7 @@ func AnswerModal(v View) slackgo.ModalViewRequest {
 // open, and shows the answer afterwards.
 func AnswerRequest(v View, q approvals.Question) Message {
 	title := "Question about your request"
-	said := []slackgo.RichTextElement{v.byline("", q.Person, "", " asks: "), quote(describe.ShortText(orDash(q.Text), roomThread))}
+	said := []slackgo.RichTextElement{v.byline("", q.Person, " asks: "), quote(describe.ShortText(orDash(q.Text), roomThread))}
 	if q.Answer != "" {
 		title = "Question answered"
 		said = append(said, label("Answer: "), quote(describe.ShortText(q.Answer, roomThread/2)))

@@ -111,7 +111,7 @@ func (v View) noteEnding(n *noting) {
 		return
 	}
 	if f := t.Finding; f != nil {
-		n.add(v.byline("Finding of ", f.By.Name, "", ": "), f.Reason)
+		n.add(v.byline("Finding of ", f.By.Name, ": "), f.Reason)
 	}
 	cancelled := t.State == approvals.Cancelled
 	byPerson := end.ByCaller || len(end.People) > 0
@@ -120,7 +120,7 @@ func (v View) noteEnding(n *noting) {
 	case cancelled && end.ByCaller:
 		n.add(label("The caller's reason: "), end.Reason)
 	case end.Resolved, cancelled && byPerson:
-		n.add(v.byline("Reason from ", end.People[0], "", ": "), end.Reason)
+		n.add(v.byline("Reason from ", end.People[0], ": "), end.Reason)
 	case end.Problem == nil, t.Finding != nil, t.State == approvals.Expired, v.upstreamChanged():
 	case t.State == approvals.OutcomeUnknown && len(t.Attempts) == 1 && end.Problem.Code == "no_answer": // the outcome says the same
 	case v.form != nil: // the detail names rules and addresses, and the ticket's page has it
@@ -132,18 +132,13 @@ func (v View) noteEnding(n *noting) {
 // roomAnswers is the most that notes take, the heading of the answered questions included.
 const roomAnswers = roomNotes + 100
 
-// byline returns the bold heading above a person's text. It mentions the person and, for a delegate, the one they stood
-// in for.
-func (v View) byline(before, person, place, after string) slackgo.RichTextElement {
+// byline returns the bold heading above a person's text.
+func (v View) byline(before, person, after string) slackgo.RichTextElement {
 	var elements []slackgo.RichTextSectionElement
 	if before != "" {
 		elements = append(elements, bold(before))
 	}
-	elements = append(elements, v.named(person))
-	if place != "" {
-		elements = append(elements, bold(" for "), v.named(place))
-	}
-	return slackgo.NewRichTextSection(append(elements, bold(after))...)
+	return slackgo.NewRichTextSection(append(elements, v.named(person), bold(after))...)
 }
 
 // named mentions a person in rich text, or shows their name if they have no Slack id.

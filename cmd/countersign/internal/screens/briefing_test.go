@@ -89,7 +89,7 @@ func (p *played) damage(statement, repair string) {
 	}
 	run(statement)
 	p.undo = func() { run(repair) }
-	p.await(ways[len(ways)-1], "bo00", p.id, p.c.want)
+	p.await(ways[len(ways)-1], p.id, p.c.want)
 	require.NoError(p.t, dbtest.Store(p.t, p.w.pool, &dbtest.Outbox{}).RefreshCards(p.t.Context(), []string{p.id}))
 }
 
@@ -264,7 +264,7 @@ func (b *briefingWorld) play(kind briefing.Kind, c briefingCase, list bool) {
 	}
 	old := make(map[string]drawn)
 	for _, w := range own {
-		old[w.name] = b.await(w, "bo00", p.id, map[bool]string{true: "2 calls|3 calls"}[list])
+		old[w.name] = b.await(w, p.id, map[bool]string{true: "2 calls|3 calls"}[list])
 	}
 	if c.then != nil {
 		c.then(p)
@@ -285,7 +285,7 @@ func (b *briefingWorld) play(kind briefing.Kind, c briefingCase, list bool) {
 		p.same("", fields{"path": p.path + "/third"})
 	}
 	for _, w := range own {
-		b.await(w, "bo00", p.id, c.want)
+		b.await(w, p.id, c.want)
 	}
 	p.undo()
 	for _, id := range p.openedSoFar {
@@ -316,7 +316,7 @@ func TestE2EDialogThatLackedAWarningIsReplacedAndThenCounts(t *testing.T) {
 		p := &played{briefingWorld: b, path: fmt.Sprint("/pay/card/", n)}
 		id, other := p.same("", nil), p.same("", nil)
 		b.decide("chen00", other, "approve", nil)
-		old := b.await(w, "bo00", id, "")
+		old := b.await(w, id, "")
 		b.decide("dev00", other, "approve", nil)
 		fresh := old.approve()
 		require.Regexp(t, `^Your approval was not counted[^\n]*\n[^\n]*The same call`, fresh, "the warnings come first in %s", w.name)

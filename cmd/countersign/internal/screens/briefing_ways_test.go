@@ -286,11 +286,11 @@ func (b *briefingWorld) prompt(_ require.TestingT, person, id string) drawn {
 	}}
 }
 
-// await opens a way until its screen matches a pattern, or any screen if that is "".
-func (b *briefingWorld) await(w way, person, id, pattern string) (s drawn) {
+// await has bo00 open a way until its screen matches a pattern, or any screen if that is "".
+func (b *briefingWorld) await(w way, id, pattern string) (s drawn) {
 	b.t.Helper()
 	b.eventually(func(c *assert.CollectT) {
-		s = w.open(b, c, person, id)
+		s = w.open(b, c, "bo00", id)
 		assert.Regexp(c, "(?s)"+pattern, s.text, w.name)
 	})
 	return s
