@@ -43,7 +43,7 @@ func TestDuplicatesWaitOrWereSent(t *testing.T) {
 	sendCall(t, f.store, sent.ID)
 	waiting := f.submitBody(t, "payroll-bot", body, redact("body.absent"))
 	for _, skipped := range []func(*db.SubmitRequest){
-		redact("body.charge"), redact("query.hard"), redact("headers.accept"),
+		redact("body.charge"), redact("query.hard"),
 		func(r *db.SubmitRequest) { r.Plan.Sensitive = true },
 		func(r *db.SubmitRequest) { r.Submission.Call.Query = "hard=false" },
 		func(r *db.SubmitRequest) { r.Submission.Call.Upstream = "other" },

@@ -202,7 +202,9 @@ func (p *interaction) listResult(refusals map[string]error, selected int) string
 	}
 	reasons := make(map[string]int)
 	for _, err := range refusals {
-		if refusal, ok := errors.AsType[*approvals.Error](err); ok {
+		if actions.IsUnwarned(err) { // its row follows, and has the warning
+			reasons["a warning must be read first"]++
+		} else if refusal, ok := errors.AsType[*approvals.Error](err); ok {
 			reasons[refusal.Message]++
 		}
 	}

@@ -228,7 +228,7 @@ func TestE2EListApprovesOneOfEqualCalls(t *testing.T) {
 
 		fresh := o.emu.OpenViews(bo)[0]
 		require.Contains(t, fresh.Text, briefing.DuplicateSentLine)
-		require.Contains(t, o.submitModal(t, bo, list.ID, slack.CommentBlock, "").Errors[slack.CommentBlock], "select at least one call")
+		require.Empty(t, fresh.Submit)
 		seen, err := o.emu.Do(t.Context(), emulator.Action{User: bo, ViewID: list.ID, ActionID: slack.ActionView})
 		require.NoError(t, err)
 		o.submitModal(t, bo, seen.OpenedView.ID, slack.CommentBlock, "twice on purpose")

@@ -39,14 +39,27 @@ type Screen struct {
 	Current briefing.Briefing
 }
 
-var errUnwarned = &approvals.Error{Code: approvals.CodeConflict, Message: "this call has a warning that you must read before you approve it"}
+// unwarnedError is the refusal of an approval whose screen lacked a grave warning.
+type unwarnedError struct{ error }
+
+func (e unwarnedError) Unwrap() error { return e.error }
+
+// check returns an error that quotes the first grave warning which the screen lacked, or nil. s may be nil.
+func (s *Screen) check(dir approvals.Directory) error {
+	if s == nil {
+		return nil
+	}
+	item, lacks := s.Current.Lacking(s.Drawn)
+	if !lacks {
+		return nil
+	}
+	text := "read this warning before you approve. " + strings.TrimSuffix(item.Sentence(dir), ".")
+	return unwarnedError{&approvals.Error{Code: approvals.CodeConflict, Message: text}}
+}
 
 // IsUnwarned reports whether err says that [Vote.Screen] lacked a grave warning. No refusal was recorded, and the approver
 // should get a fresh screen.
-func IsUnwarned(err error) bool {
-	refused, _ := errors.AsType[*approvals.Error](err)
-	return refused == errUnwarned // errors.Is would compare only the codes
-}
+func IsUnwarned(err error) bool { return errors.As(err, new(unwarnedError)) }
 
 // Decide approves, denies or breaks the glass. Call [User.RefreshOnCall] first. Permission is checked before the call
 // and the input, so only an approver learns what is wrong with those.
@@ -78,8 +91,8 @@ func (u User) Decide(v Vote) db.Decide {
 				return t.Refuse(u.Actor, tried, why, now)
 			}
 		}
-		if v.Screen != nil && !v.Screen.Drawn.Covers(v.Screen.Current.Graves()) {
-			return approvals.Transition{}, errUnwarned
+		if lacking := v.Screen.check(u.Config.Directory()); lacking != nil {
+			return approvals.Transition{}, lacking
 		}
 		if err == nil {
 			err = u.checkInput(t, v)

@@ -57,7 +57,7 @@ func (r Reader) NewSubmission(ctx context.Context, verdict approvals.Verdict, se
 // screen returns the screen of a row. A list names no grave kind, because it cannot approve a call that has one.
 func (s *Submission) screen(id string, call repeat.Digests) *Screen {
 	if slices.ContainsFunc(s.approved, call.Same) {
-		return &Screen{Current: briefing.Briefing{{Kind: briefing.Approved}}}
+		return &Screen{Current: briefing.ApprovedInList()}
 	}
 	return &Screen{Current: s.briefings[id]}
 }

@@ -55,6 +55,16 @@ func (b Briefing) Graves() (g Graves) {
 	return g
 }
 
+// Lacking returns the first grave warning whose kind a screen has not drawn.
+func (b Briefing) Lacking(drawn Graves) (_ Item, found bool) {
+	for _, item := range b {
+		if graves[item.Kind]&^drawn != 0 {
+			return item, true
+		}
+	}
+	return Item{}, false
+}
+
 // Has reports whether the briefing has an item of a kind.
 func (b Briefing) Has(kind Kind) bool {
 	return slices.ContainsFunc(b, func(item Item) bool { return item.Kind == kind })

@@ -27,7 +27,8 @@ func WithoutDuplicates(paragraphs []string) (out []string) {
 	hidden := []string{DuplicateSentLine, DuplicateWaitsLine, formerDuplicateLine}
 	for _, paragraph := range paragraphs {
 		lines := slices.DeleteFunc(strings.Split(paragraph, "\n"), func(line string) bool {
-			return slices.Contains(hidden, strings.TrimPrefix(line, ":warning: "))
+			icon, text, _ := strings.Cut(line, " ")
+			return strings.HasPrefix(icon, ":") && slices.Contains(hidden, text)
 		})
 		if len(lines) > 0 {
 			out = append(out, strings.Join(lines, "\n"))
@@ -67,12 +68,17 @@ func OfHistory(t approvals.Ticket, h repeat.History) (b Briefing) {
 	}
 	b = append(b, waiting(t, h)...)
 	if len(harmless) > 0 {
-		b = append(b, about(Failed, "The same call was already sent and failed, with no effect,", harmless))
+		b = append(b, about(Failed, "The same call had no effect. It was already sent and failed", harmless))
 	}
 	if len(h.Unsent) > 0 {
-		b = append(b, about(Failed, "The same call failed before it was sent,", h.Unsent))
+		b = append(b, about(Failed, "The same call was not sent. It failed", h.Unsent))
 	}
 	return b
+}
+
+// ApprovedInList returns the warning for a row whose call the same list has just approved.
+func ApprovedInList() Briefing {
+	return Briefing{say(Approved, plain("The same call was approved in this list."))}
 }
 
 // waiting returns the warnings about other tickets that wait.

@@ -86,9 +86,6 @@ var graves = map[Kind]Graves{
 // Grave reports whether items of the kind are grave warnings.
 func (k Kind) Grave() bool { return graves[k] != 0 }
 
-// Covers reports whether g has each kind of other.
-func (g Graves) Covers(other Graves) bool { return other&^g == 0 }
-
 // String lists the kinds, separated by commas.
 func (g Graves) String() string {
 	var listed []string

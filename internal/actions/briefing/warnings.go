@@ -20,8 +20,8 @@ func Around(t approvals.Ticket, dir approvals.Directory, rejecting map[string]ti
 		}
 	}
 	if i := slices.IndexFunc(upstreams, func(name string) bool { return !rejecting[name].IsZero() }); i >= 0 {
-		b = append(b, say(Credential, plain(upstreams[i]+" rejected Countersign's credential"),
-			Span{Style: Time, At: rejecting[upstreams[i]]}, plain(". No recovery has been seen since.")))
+		seen := rejecting[upstreams[i]].UTC().Format("2006-01-02 15:04 UTC")
+		b = append(b, say(Credential, plain(upstreams[i]+" rejected Countersign's credential on "+seen+". No recovery has been seen since.")))
 	}
 	if describe.IsOwnerless(t, dir) {
 		b = append(b, say(Ownerless, plain(describe.Ownerless)))

@@ -26,7 +26,7 @@ type Duplicate struct {
 type Digests struct {
 	// Exact covers the caller and the call's [Identity].
 	Exact [32]byte
-	// Loose is the call's [DuplicateDigest]. It is zero if the ticket hides a value, because a match would confirm a guess of it.
+	// Loose is the call's [DuplicateDigest]. It is zero if that covers a hidden value, because a match would confirm a guess of it.
 	Loose [32]byte
 }
 
@@ -34,8 +34,12 @@ type Digests struct {
 func DigestsOf(t approvals.Ticket, preset string) Digests {
 	identity := Identify(approvals.Submission{Call: t.Call}, preset).Digest
 	d := Digests{Exact: Hash(t.Caller, string(identity[:]))}
+	call := t.Call
+	t.Call.Headers = slices.DeleteFunc(slices.Clone(t.Call.Headers), func(h approvals.Header) bool {
+		return !callcheck.Selector(h.Name) && !strings.EqualFold(h.Name, "Content-Type") // an Idempotency-Key is hidden, but not compared
+	})
 	if t.Plan.Run == nil && !t.Plan.Sensitive && !display.Mask(t).HidesAny() {
-		d.Loose = DuplicateDigest(t.Call, preset)
+		d.Loose = DuplicateDigest(call, preset)
 	}
 	return d
 }

@@ -66,3 +66,16 @@ func TestPathSpellingsFindEachOther(t *testing.T) {
 	require.Equal(t, []string{"/refunds", "/refunds/"}, repeat.PathSpellings("/refunds"))
 	require.NotContains(t, repeat.PathSpellings("/a%2Fb"), "/a/b")
 }
+
+func TestHiddenHeaderThatIsNotComparedHidesNoDuplicate(t *testing.T) {
+	t.Parallel()
+	digests := func(caller string, redact []string, headers ...approvals.Header) repeat.Digests {
+		call := approvals.Call{Upstream: "api", Method: "POST", Path: "/", Body: []byte(`{"a":1}`), Headers: headers}
+		return repeat.DigestsOf(approvals.Ticket{Caller: caller, Call: call, Plan: approvals.Plan{Redact: redact}}, "")
+	}
+	key := func(value string) approvals.Header { return approvals.Header{Name: "Idempotency-Key", Value: value} }
+	require.True(t, digests("nightly", nil, key("1")).Same(digests("office", nil, key("2"))))
+	require.True(t, digests("nightly", nil, key("1")).Same(digests("office", nil)))
+	account := approvals.Header{Name: "Stripe-Account", Value: "acct_1"}
+	require.False(t, digests("nightly", []string{"headers.stripe-account"}, account).Same(digests("office", nil, account)), "it would confirm a guess")
+}

@@ -92,11 +92,15 @@ func newList(first View, action string, rows []Row, waiting int, cleared string)
 		blocks = append(blocks, section(blockNotes, "Not listed: "+plural.Count(waiting-n, "more call", "more calls")+". Decide these, then open the list again."))
 	}
 	required := verdict == approvals.Deny && slices.ContainsFunc(rows[:n], func(r Row) bool { return checks.CommentRequired(r.view.Ticket, r.view.Stage, verdict) })
-	return ModalView{
+	m := ModalView{
 		Type: slackgo.VTModal, CallbackID: action, PrivateMetadata: pointer{first.carried(first.Handle)}.encode(),
-		Title: plainText(word + " calls"), Submit: plainText(word + " selected"), Close: plainText("Cancel"),
-		Blocks: slackgo.Blocks{BlockSet: append(blocks, written(input, prompt, MaxReason, required))},
+		Title: plainText(word + " calls"), Close: plainText("Close"), Blocks: slackgo.Blocks{BlockSet: blocks},
 	}
+	if slices.ContainsFunc(rows[:n], l.selectable) {
+		m.Submit, m.Close = plainText(word+" selected"), plainText("Cancel")
+		m.Blocks.BlockSet = append(m.Blocks.BlockSet, written(input, prompt, MaxReason, required))
+	}
+	return m
 }
 
 // shared returns the facts and the warnings that all rows have, or nil.
@@ -138,9 +142,11 @@ func listHeading(rows []Row, verdict approvals.Verdict) string {
 	if verdict == approvals.Deny {
 		return text + "\nYou deny each selected call. The others keep waiting."
 	}
-	text += "\nYou approve each selected call, and it is sent once it has all its approvals. The others keep waiting."
+	if slices.ContainsFunc(rows, func(r Row) bool { return r.Approvable }) {
+		text += "\nYou approve each selected call, and it is sent once it has all its approvals. The others keep waiting."
+	}
 	if slices.ContainsFunc(rows, func(r Row) bool { return !r.Approvable }) {
-		text += " To approve a call that has no checkbox, click its Open… button."
+		text += "\nTo approve a call that has no checkbox, click Open… below it."
 	}
 	return text
 }
@@ -189,14 +195,18 @@ func (l listLayout) row(r Row, i int) []slackgo.Block {
 			box.InitialOptions = box.Options
 		}
 	}
-	out := []slackgo.Block{slackgo.NewActionBlock(fmt.Sprintf("row:%d%s", i, l.cleared), control, r.menu())}
+	var out []slackgo.Block
 	if len(detail) > 0 {
 		out = append(out, rich(fmt.Sprintf("req:%d", i), detail...))
 	}
 	if r.notice != "" && l.notice == "" {
 		out = append(out, contextLine(fmt.Sprintf("note:%d", i), r.notice))
 	}
-	return out
+	controls := slackgo.NewActionBlock(fmt.Sprintf("row:%d%s", i, l.cleared), control, r.menu())
+	if !selectable { // a button has no title, so it follows its call
+		return append(out, controls)
+	}
+	return slices.Insert(out, 0, slackgo.Block(controls))
 }
 
 // menu returns the card's menu, with Ask for details added.

@@ -56,8 +56,11 @@ func Drawn(blockID string) briefing.Graves {
 // warning lays out a warning as mrkdwn.
 func (v View) warning(item briefing.Item) string {
 	text := ":warning: "
-	if item.Kind == briefing.Budget || item.Kind == briefing.Restored { // the hash of a row covers them without the icon
+	switch {
+	case item.Kind == briefing.Budget, item.Kind == briefing.Restored: // the hash of a row covers them without an icon
 		text = ""
+	case item.Kind.Grave():
+		text = ":rotating_light: "
 	}
 	for _, s := range item.Words {
 		switch s.Style {
@@ -147,8 +150,12 @@ func (v View) lists(items briefing.Briefing, limit, room int) (out []slackgo.Ric
 // plainWarnings lays out warnings as rich text, for a block that they share with the call.
 func (v View) plainWarnings(warnings briefing.Briefing) (out []slackgo.RichTextElement) {
 	for _, item := range warnings {
+		style := literal
+		if item.Kind.Grave() {
+			style = bold
+		}
 		text := describe.ShortLine(item.Sentence(v.Directory), 2*roomReason)
-		out = append(out, slackgo.NewRichTextSection(bold("Warning: "), literal(text)))
+		out = append(out, slackgo.NewRichTextSection(bold("Warning: "), style(text)))
 	}
 	return out
 }

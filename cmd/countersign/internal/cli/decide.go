@@ -201,6 +201,9 @@ func formatWarnings(p term.Style, t client.Ticket) (text string) {
 
 // formatCall formats the ticket and the call exactly as it will be sent.
 func formatCall(p term.Style, t client.Ticket) string {
+	if len(t.Remarks) > 0 { // they follow the call, and have these
+		t.Decisions, t.Question = nil, nil
+	}
 	var b strings.Builder
 	b.WriteString(formatTicket(p, t))
 	if c := t.Call; c != nil {

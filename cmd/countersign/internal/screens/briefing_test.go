@@ -125,7 +125,7 @@ var briefingCases = map[briefing.Kind]briefingCase{
 		p.decide("chen00", p.same("", nil), "deny", nil)
 	}},
 	briefing.Waiting: {name: "waiting", want: "still waiting on 1 other ticket", then: func(p *played) { p.same("", nil) }},
-	briefing.Failed: {name: "failed", want: "sent and failed, with no effect", then: func(p *played) {
+	briefing.Failed: {name: "failed", want: "had no effect. It was already sent and failed", then: func(p *played) {
 		p.quorum(p.same("", nil), "failed")
 	}},
 	briefing.DuplicateSent: {name: "duplicate-sent", want: briefing.DuplicateSentLine, then: func(p *played) {
@@ -276,7 +276,7 @@ func (b *briefingWorld) play(kind briefing.Kind, c briefingCase, list bool) {
 				require.Empty(b.t, b.ticket(p.id)["decisions"], name)
 				require.NotContains(b.t, fmt.Sprint(b.eventTypes(p.id)), "refused", name)
 				if name != "the channel's card" { // whose trigger may have expired
-					require.Regexp(b.t, c.want+"|tkt_\\w+ : this call has a warning", next, name)
+					require.Regexp(b.t, c.want, next, name)
 				}
 			}
 		}

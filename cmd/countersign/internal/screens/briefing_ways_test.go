@@ -218,6 +218,9 @@ func (b *briefingWorld) slackList(c require.TestingT, person, id string) drawn {
 			}
 		}
 	}
+	if len(ticks) == 0 {
+		return drawn{text: view.Text}
+	}
 	return drawn{view.Text, func() string { return b.submitTop(person, ticks) }}
 }
 
