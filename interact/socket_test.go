@@ -1,16 +1,21 @@
 package interact_test
 
 import (
+	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
 	"testing"
 
+	"github.com/google/uuid"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
 	"countersign/interact"
+	"countersign/internal/slack/webapi"
 	"countersign/slack"
+	"countersign/slack/emulator"
 )
 
 // envelope returns the Socket Mode envelope of a click.
@@ -33,6 +38,27 @@ func TestRedeliveredEnvelopeDecidesOnce(t *testing.T) {
 	require.Empty(t, o.ephemerals(bo))
 	require.Equal(t, http.StatusOK, o.handler.Handle(t.Context(), o.envelope(t, "envelope-2", bo, c, slack.ActionApprove)).Status)
 	o.trail(t, c.ticket, approvals.EventDecided, approvals.EventRefused)
+}
+
+// An acknowledgement that loses its view closes the dialog, as if the approval had counted.
+func TestFreshDialogThatIsTooLongForASocketFollowsItsAcknowledgement(t *testing.T) {
+	t.Parallel()
+	o := setup(t)
+	call := fmt.Sprintf(`{"upstream":"billing","method":"POST","path":"/refunds","body":%q}`, strings.Repeat("<", 5000))
+	c := o.ask(t, call)
+	review := o.openModal(t, bo, c, slack.ActionView)
+	o.mustSubmitModal(t, chen, o.openModal(t, chen, o.ask(t, call), slack.ActionView).ID, slack.CommentBlock, "")
+	o.emu.SetInteractionsURL(serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		e := interact.Envelope{Kind: interact.KindInteraction, Transport: interact.TransportSocket, Key: uuid.NewString(), Body: []byte(r.PostFormValue("payload"))}
+		ack := o.handler.Handle(r.Context(), e)
+		assert.True(t, webapi.FitsAck(ack.Body))
+		w.Header().Set("Content-Type", "application/json")
+		_, _ = w.Write(ack.Body)
+	})))
+	require.Contains(t, o.submitModal(t, bo, review.ID, slack.CommentBlock, "").OpenedView.Text, "Your approval was not counted")
+	require.NoError(t, o.emu.Wait(t.Context(), func(s emulator.Snapshot) bool { return len(s.Views) == 1 && s.Views[0].Submit == "Approve" }))
+	o.mustSubmitModal(t, bo, review.ID, slack.CommentBlock, "")
+	require.Equal(t, approvals.Approved, o.ticket(t, c.ticket).State)
 }
 
 func TestMalformedEnvelopeIsRejected(t *testing.T) {

@@ -23,6 +23,12 @@ func (d demo) rebate(euros int) string {
 	return d.ask("/rebates", "autumn campaign", map[string]any{"customer": fmt.Sprintf("cus_%d", euros), "amount": euros * 100})
 }
 
+func submitList(tab *browsertest.Tab, button, result string) {
+	tab.Press(modal, button)
+	tab.Await(modal, result)
+	tab.Press(modal, "Close")
+}
+
 func batchInSlack(d demo) {
 	var ids []string
 	for i := range 30 {
@@ -49,7 +55,7 @@ func batchInSlack(d demo) {
 	tab.Await(shared, "31 calls")
 	tab.Click(`#modal [data-block="row:0"] input`)
 	tab.Screenshot("batch-list")
-	submitModal(tab, "Approve selected")
+	submitList(tab, "Approve selected", "counted for 29 selected calls")
 	tab.Await(shared, "Approval needed: 2 calls", "Succeeded: 29")
 	require.Equal(d.t, "succeeded", d.ticket(ids[0], "")["state"])
 	require.Equal(d.t, "pending", d.ticket(ids[29], "")["state"], "it was not selected")
@@ -57,7 +63,7 @@ func batchInSlack(d demo) {
 
 	tab.Press(shared, "Deny…")
 	tab.Type("#modal textarea", "too large")
-	submitModal(tab, "Deny selected")
+	submitList(tab, "Deny selected", "counted for 2 selected calls")
 	tab.Await(shared, "No longer waiting: 31 calls", "Denied: 2")
 	tab.Screenshot("batch-closed")
 }
@@ -97,4 +103,19 @@ func batchInConsole(d demo) {
 	tab.Type("#comment-0", "campaign is over")
 	tab.Press(`//section[@class="batch"]`, "Deny selected")
 	tab.Await("main", "Your denial is counted for 3 of 3 selected.", "Nothing is waiting for you")
+
+	again := func(euros int) string {
+		return d.ask("/rebates", "once more", map[string]any{"customer": fmt.Sprintf("cus_%d", euros), "amount": euros * 100})
+	}
+	repeated := again(100)
+	first := d.rebate(400)
+	again(400)
+	tab = d.be("bo", "/console/", desktopSize)
+	tab.Await("#row-"+repeated+" ~ div", "The same call", "approved only on its page")
+	tab.Press(`//section[@class="batch"]`, "Select none")
+	tab.Press(`//section[@class="batch"]`, "Select all")
+	tab.Screenshot("batch-inbox-warnings")
+	tab.Press(`//section[@class="batch"]`, "Approve selected")
+	tab.Await("main", "Your approval is counted for 1 of 1 selected.")
+	require.NotEqual(d.t, "pending", d.ticket(first, "")["state"])
 }

@@ -97,6 +97,7 @@ func TestE2ESlackCheckProvesTheConnection(t *testing.T) {
 			passCheck(t, c.slack, "row:1")
 			require.Zero(t, r.end(t, commandLimit), r.stdout)
 			require.Contains(t, r.stdout.String(), "the click of U02BO "+name)
+			require.Equal(t, config.OmitUntouched, strings.Contains(r.stdout.String(), "Slack left the untouched row out"), r.stdout)
 			require.Len(t, c.slack.Messages(c.slack.DM("U02BO")), 1)
 			require.Equal(t, config.SocketMode, strings.Contains(r.stdout.String(), "read the card back"), r.stdout)
 			require.Contains(t, doctor(), "the last click arrived at")
