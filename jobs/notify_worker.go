@@ -21,10 +21,10 @@ const (
 	batchLinger = time.Millisecond
 	// updatesAtOnce is the most tickets in one call of Notifier.Changed.
 	updatesAtOnce = 1024
-	// After a batch of card updates, the next waits cardPauseFactor times as long as it took, up to maxCardPause.
-	// That bounds their share of the CPU. Slack accepts only about one update per second and channel anyway.
-	cardPauseFactor = 4
-	maxCardPause    = 500 * time.Millisecond
+	// After a batch of either kind, the next waits pauseFactor times as long as it took, up to maxPause.
+	// That bounds their share of the CPU. Slack accepts only about one message per second and channel anyway.
+	pauseFactor = 4
+	maxPause    = 500 * time.Millisecond
 )
 
 // Notifier tells people about tickets. Both methods only store the messages to send, and are idempotent.
@@ -46,8 +46,8 @@ type notifyWorker struct {
 func newNotifyWorker(n Notifier) *notifyWorker {
 	return &notifyWorker{
 		notifier: n,
-		events:   newJobBatcher(0, func(ctx context.Context, events []approvals.Notify) error { return n.Notify(ctx, events...) }),
-		cards: newJobBatcher(cardPauseFactor, func(ctx context.Context, ids []string) (err error) {
+		events:   newJobBatcher(func(ctx context.Context, events []approvals.Notify) error { return n.Notify(ctx, events...) }),
+		cards: newJobBatcher(func(ctx context.Context, ids []string) (err error) {
 			for chunk := range slices.Chunk(ids, updatesAtOnce) {
 				err = errors.Join(err, n.Changed(ctx, chunk...))
 			}
@@ -60,7 +60,7 @@ func newNotifyWorker(n Notifier) *notifyWorker {
 // After each batch it pauses for pauseFactor times as long as the batch took.
 //
 //nolint:forbidigo // a scheduling delay, independent of the injected clock
-func newJobBatcher[T any](pauseFactor time.Duration, run func(context.Context, []T) error) *batch.Batcher[[]T] {
+func newJobBatcher[T any](run func(context.Context, []T) error) *batch.Batcher[[]T] {
 	var pauseEnd atomic.Pointer[time.Time]
 	pauseEnd.Store(&time.Time{})
 	return batch.New(batch.Config[[]T]{
@@ -70,7 +70,7 @@ func newJobBatcher[T any](pauseFactor time.Duration, run func(context.Context, [
 		Run: func(ctx context.Context, jobs [][]T) error {
 			began := time.Now()
 			err := run(ctx, slices.Concat(jobs...))
-			end := time.Now().Add(min(pauseFactor*time.Since(began), maxCardPause))
+			end := time.Now().Add(min(pauseFactor*time.Since(began), maxPause))
 			pauseEnd.Store(&end)
 			return err
 		},

@@ -19,7 +19,7 @@ func TestJobBatcherPausesAfterEachBatch(t *testing.T) {
 		var batches [][]int
 		var began []int64
 		start := time.Now() //nolint:forbidigo // synctest's clock
-		b := newJobBatcher(4, func(_ context.Context, items []int) error {
+		b := newJobBatcher(func(_ context.Context, items []int) error {
 			batches, began = append(batches, items), append(began, time.Since(start).Milliseconds()) //nolint:forbidigo // synctest's clock
 			idle(30 * time.Millisecond)
 			return nil
@@ -41,7 +41,7 @@ func TestJobsOfOneFetchShareABatch(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var batches [][]int
-		b := newJobBatcher(0, func(_ context.Context, items []int) error {
+		b := newJobBatcher(func(_ context.Context, items []int) error {
 			batches = append(batches, items)
 			return nil
 		})
