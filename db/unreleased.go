@@ -32,8 +32,8 @@ func (s wholeStore) RequestsOf(ctx context.Context, names, callers []string, unf
 	return tickets.RequestsOf(ctx, s.ticketStore, names, callers, unfinished, before, limit)
 }
 
-func (s wholeStore) OlderWrites(ctx context.Context, t approvals.Ticket) ([]string, error) {
-	return tickets.OlderWrites(ctx, s.ticketStore, t)
+func (s wholeStore) OlderWrites(ctx context.Context, of ...approvals.Ticket) ([]string, error) {
+	return tickets.OlderWrites(ctx, s.ticketStore, of...)
 }
 
 func (s wholeStore) OpenRepeats(ctx context.Context, config *policy.Config, of ...approvals.Ticket) (map[string][]string, error) {

@@ -2,6 +2,8 @@ package notify
 
 import (
 	"context"
+	"maps"
+	"slices"
 
 	"countersign/approvals"
 	"countersign/internal/call/repeat"
@@ -17,16 +19,9 @@ func (p *Planner) refreshOlderWrites(ctx context.Context, snapshots map[string]s
 			newest[target] = t
 		}
 	}
-	var stale []string
-	for _, t := range newest {
-		older, err := p.store.OlderWrites(ctx, t)
-		if err != nil {
-			return err
-		}
-		stale = append(stale, older...)
-	}
+	stale, err := p.store.OlderWrites(ctx, slices.Collect(maps.Values(newest))...)
 	if len(stale) == 0 {
-		return nil
+		return err
 	}
 	return p.store.RefreshCards(ctx, stale)
 }

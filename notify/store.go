@@ -15,7 +15,7 @@ import (
 type plannerStore interface {
 	actions.BriefingStore
 	BatchCards(ctx context.Context, batch string) ([]db.Card, error)
-	OlderWrites(ctx context.Context, t approvals.Ticket) ([]string, error)
+	OlderWrites(ctx context.Context, tickets ...approvals.Ticket) ([]string, error)
 	OpenRepeats(ctx context.Context, config *policy.Config, tickets ...approvals.Ticket) (map[string][]string, error)
 	CardByHandle(ctx context.Context, handle string) (db.Card, error)
 	Checkpoint() string

@@ -55,14 +55,17 @@ func (s *Store) CallHistory(ctx context.Context, t approvals.Ticket, preset stri
 	return repeat.NewHistory(t, found[t.ID]).WithoutDuplicates(), nil
 }
 
-// OlderWrites returns [repeat.History.Older] without the rest of the history, so it decrypts no call.
-func OlderWrites(ctx context.Context, s *Store, t approvals.Ticket) ([]string, error) {
-	targets := newTargets([]approvals.Ticket{t}, func(string) string { return "" })
+// OlderWrites returns [repeat.History.Older] of all the tickets, without the rest of their histories. It decrypts no call.
+func OlderWrites(ctx context.Context, s *Store, tickets ...approvals.Ticket) (ids []string, _ error) {
+	targets := newTargets(tickets, func(string) string { return "" })
 	found, err := s.search(ctx, targets, func(b *pgx.Batch, g *target) { g.queueWrites(b) })
 	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("list the writes before ticket %s: %w", t.ID, err))
+		return nil, pg.Classify(fmt.Errorf("list the writes before ticket %s: %w", tickets[0].ID, err))
 	}
-	return repeat.NewHistory(t, found[t.ID]).Older, nil
+	for _, t := range tickets {
+		ids = append(ids, repeat.NewHistory(t, found[t.ID]).Older...)
+	}
+	return ids, nil
 }
 
 // openCallsSQL lists those of the latest $3 open tickets that have one of the upstreams $1 and one of the paths $2.

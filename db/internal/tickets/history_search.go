@@ -119,27 +119,23 @@ func (g *target) queueWrites(b *pgx.Batch) {
 
 func (g *target) queueNeighbours(b *pgx.Batch, methods ...string) {
 	oldest := slices.MinFunc(g.tickets, func(a, b approvals.Ticket) int { return a.CreatedAt.Compare(b.CreatedAt) })
-	b.Queue(writesSQL, g.call.Upstream, methods, g.paths, historyTickets, oldest.CreatedAt).QueryRow(func(row pgx.Row) error {
-		err := row.Scan(&g.writes)
-		if len(g.tickets) == 1 {
-			g.writes = slices.DeleteFunc(g.writes, func(id string) bool { return id == oldest.ID })
-		}
-		return err
-	})
+	b.Queue(writesSQL, g.call.Upstream, methods, g.paths, historyTickets, oldest.CreatedAt).
+		QueryRow(func(row pgx.Row) error { return row.Scan(&g.writes) })
+}
+
+// withoutSelf removes the target's only ticket from some ids. That usually leaves none, and saves the queries for them.
+func (g *target) withoutSelf(ids []string) []string {
+	return slices.DeleteFunc(ids, func(id string) bool { return len(g.tickets) == 1 && id == g.tickets[0].ID })
 }
 
 // search finds the other tickets of each target's tickets, in at most three round trips. queue queues the queries that
 // fill a target's candidates and writes.
 func (s *Store) search(ctx context.Context, targets []*target, queue func(*pgx.Batch, *target)) (map[string]repeat.Found, error) {
-	if len(targets) == 0 {
-		return nil, nil
-	}
 	b := &pgx.Batch{}
-	b.Queue(`SELECT set_config('enable_bitmapscan', 'off', true)`) // such a scan would read and sort every call to the path
 	for _, g := range targets {
 		queue(b, g)
 	}
-	if err := s.pool.SendBatch(ctx, b).Close(); err != nil {
+	if err := s.sendSearch(ctx, b); err != nil {
 		return nil, err
 	}
 	if err := s.findMatches(ctx, targets); err != nil {
@@ -150,13 +146,14 @@ func (s *Store) search(ctx context.Context, targets []*target, queue func(*pgx.B
 	for _, g := range targets {
 		s.queueOthers(b, g, found)
 	}
-	return found, s.sendAny(ctx, b)
+	return found, s.sendSearch(ctx, b)
 }
 
 // findMatches compares the candidates of each target with its tickets.
 func (s *Store) findMatches(ctx context.Context, targets []*target) error {
 	b := &pgx.Batch{}
 	for _, g := range targets {
+		g.candidates = g.withoutSelf(g.candidates)
 		if len(g.candidates) == 0 {
 			continue
 		}
@@ -165,14 +162,19 @@ func (s *Store) findMatches(ctx context.Context, targets []*target) error {
 		}
 		s.queueDigests(b, g)
 	}
-	return s.sendAny(ctx, b)
+	return s.sendSearch(ctx, b)
 }
 
-// sendAny sends a batch, unless it is empty.
-func (s *Store) sendAny(ctx context.Context, b *pgx.Batch) error {
+// searchSettingsSQL applies to one batch. A bitmap scan would read and sort every call to a path. Postgres would plan each
+// query again for the lengths of its arrays, which takes longer than to run it.
+const searchSettingsSQL = `SELECT set_config('enable_bitmapscan', 'off', true), set_config('plan_cache_mode', 'force_generic_plan', true)`
+
+// sendSearch sends the queries of a search, if there are any.
+func (s *Store) sendSearch(ctx context.Context, b *pgx.Batch) error {
 	if b.Len() == 0 {
 		return nil
 	}
+	b.QueuedQueries = slices.Insert(b.QueuedQueries, 0, &pgx.QueuedQuery{SQL: searchSettingsSQL})
 	return s.pool.SendBatch(ctx, b).Close()
 }
 
@@ -196,7 +198,7 @@ const writesGroup = -1
 
 // queueOthers queues the query that adds a target's matches and writes to found.
 func (s *Store) queueOthers(b *pgx.Batch, g *target, found map[string]repeat.Found) {
-	ids := slices.Clone(g.writes)
+	ids := g.withoutSelf(g.writes)
 	groups := slices.Repeat([]int{writesGroup}, len(ids))
 	for id, digests := range g.matches {
 		i := g.firstMatch(id, digests)
