@@ -103,9 +103,11 @@ func (in *installation) useBudget(ctx context.Context) (func(context.Context) er
 // useBatch leaves two calls in one message. After the upgrade, a third joins them and one list approves all.
 func (in *installation) useBatch(ctx context.Context) (func(context.Context) error, error) {
 	var message emulator.Message
-	var ids []string
+	var ids, bodies []string
 	add := func(ctx context.Context) error {
-		t, err := in.open(ctx, "POST /batch", callBody, "pending")
+		body := fmt.Sprintf(`{"amount": %d}`, len(ids)) // a list approves only one of equal calls
+		bodies = append(bodies, body)
+		t, err := in.open(ctx, "POST /batch", body, "pending")
 		if ids = append(ids, t.ID); err != nil || len(ids) == 1 {
 			return err
 		}
@@ -140,7 +142,10 @@ func (in *installation) useBatch(ctx context.Context) (func(context.Context) err
 				return err
 			}
 		}
-		return in.requireSent("batch", len(ids))
+		if got := in.upstream.received("batch"); !slices.Equal(slices.Sorted(slices.Values(got)), bodies) {
+			return fmt.Errorf("the upstream received %q for the batch, want %q", got, bodies)
+		}
+		return nil
 	}, nil
 }
 
