@@ -93,7 +93,7 @@ func TestE2EBatchOffersStopAndWarnsOfANewerCall(t *testing.T) {
 
 	list := o.openModal(t, bo, message, slack.ActionApproveBatch)
 	require.Contains(t, list.Text, "A newer call to this path may have been sent")
-	require.Contains(t, o.submitModal(t, bo, list.ID, slack.CommentBlock, "").Errors[slack.CommentBlock], "select at least one")
+	require.Empty(t, list.Submit)
 }
 
 func TestCallUnderAStandingApprovalIsStoppedFromAList(t *testing.T) {

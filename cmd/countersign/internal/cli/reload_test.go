@@ -2,6 +2,7 @@ package cli
 
 import (
 	"cmp"
+	"crypto/rand"
 	"crypto/sha256"
 	"encoding/hex"
 	"encoding/json"
@@ -174,7 +175,7 @@ func all(map[string]any) bool { return true }
 func (h *hot) refund(t *testing.T, more map[string]any) string {
 	t.Helper()
 	call := map[string]any{
-		"upstream": "billing", "method": "POST", "path": "/refunds", "body": map[string]any{"amount": 42},
+		"upstream": "billing", "method": "POST", "path": "/refunds", "body": map[string]any{"amount": 42, "case": rand.Text()}, // an equal call would get a warning
 		"callback": map[string]any{"url": h.policy.origin + "/hook"},
 	}
 	for k, v := range more {

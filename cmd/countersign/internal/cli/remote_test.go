@@ -427,7 +427,7 @@ func TestE2ETerminalApproverIsWarnedOfARestore(t *testing.T) {
 	})
 	no := launchWith(t, o.as("bo"), typed{strings.NewReader("no\n")}, "approve", id)
 	require.Equal(t, exitFailed, no.end(t, commandLimit))
-	require.Contains(t, no.stderr.String(), "this call may already have been sent")
+	require.Contains(t, no.stderr.String(), "Warning: This call may already have been sent")
 }
 
 func TestTheNullDeviceIsNoTerminal(t *testing.T) {
