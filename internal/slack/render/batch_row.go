@@ -44,7 +44,8 @@ func NewRow(v View) Row {
 	v = v.withObstacle().accounted()
 	items := v.items()
 	v = Briefed(v, items)
-	shown, notes := Briefed(v, items.Without(briefing.Asked, briefing.Answer)).face()
+	inProof := Briefed(v, items.Without(briefing.Asked, briefing.Answer))
+	shown, notes := inProof.face()
 	if short, ok := v.inFields(); shown.Complete && ok && short.Complete {
 		shown = short
 	}
@@ -54,6 +55,9 @@ func NewRow(v View) Row {
 		closedQuestion := item.Kind == briefing.Asked || item.Kind == briefing.Answer
 		return item.Kind.Remark() && item.Quote != "" && !closedQuestion // the notes have it
 	})
+	if inProof.noted().cut || r.besideRemarks().cut {
+		r.Approvable = false
+	}
 	r.notice = strings.ReplaceAll(v.notices(shown), "Click Review…", "Open it")
 	for _, f := range v.Ticket.ShownSummary().Fields {
 		r.facts = append(r.facts, describe.ShortLine(f.Label, roomFieldLabel)+": "+orDash(describe.ShortInOrder(f.Value, roomField)))
@@ -130,10 +134,16 @@ func (r Row) besideElements(shared briefing.Briefing) []slackgo.RichTextElement 
 	v := r.view
 	warnings, rest := r.beside.Split(briefing.Kind.Warning)
 	warnings = slices.DeleteFunc(warnings, func(item briefing.Item) bool { return hasItem(shared, item) })
-	remarks, others := rest.Split(briefing.Kind.Remark)
+	_, others := rest.Split(briefing.Kind.Remark)
+	return slices.Concat(v.plainWarnings(warnings), v.lists(others, maxCardChanges, roomCardObject), r.besideRemarks().out)
+}
+
+// besideRemarks quotes the remarks among the items of [Beside].
+func (r Row) besideRemarks() *noting {
+	remarks, _ := r.beside.Split(briefing.Kind.Remark)
 	n := &noting{room: roomNotes, most: roomNotes / 2, bare: true}
-	v.noteRemarks(n, remarks)
-	return slices.Concat(v.plainWarnings(warnings), v.lists(others, maxCardChanges, roomCardObject), n.out)
+	r.view.noteRemarks(n, remarks)
+	return n
 }
 
 // sharedWarnings returns the warnings that all of two or more rows have beside their lines.

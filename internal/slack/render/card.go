@@ -56,7 +56,7 @@ func (v View) askingBlocks() []slackgo.Block {
 	v = Briefed(v, v.items()).callFirst()
 	shown, notes := v.arrange()
 	blocks, whole := v.withRest(v.layOut(shown, notes), blockVotes)
-	if !whole {
+	if !whole || v.noted().cut {
 		v.crowded = true
 		blocks, _ = v.withRest(v.layOut(shown, notes), blockVotes)
 	}

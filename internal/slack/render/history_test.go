@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"countersign/approvals"
 	"countersign/internal/call/repeat"
 	"countersign/internal/slack/render"
 )
@@ -56,4 +57,19 @@ func TestHistoryTakesNoRoomFromTheRequest(t *testing.T) {
 		require.Contains(t, string(with.JSON()), "Click Review…")
 	}
 	require.Positive(t, crowded)
+}
+
+func TestCardOrRowThatCutsARemarkCannotApprove(t *testing.T) {
+	t.Parallel()
+	for length, whole := range map[int]bool{700: true, 900: false} {
+		text := strings.Repeat("a", length)
+		withAnswer := pendingView(t, withBody("{}"))
+		withComment := viewOf(decided(t, withAnswer.Ticket, "bo", approvals.Approve, text), 0)
+		withAnswer.Ticket.Questions = 1
+		withAnswer.Answered = []approvals.Question{{Person: "bo", Text: "Why?", Answer: text}}
+		for _, v := range []render.View{withAnswer, withComment} {
+			require.Equal(t, whole, block(render.Card(v), render.BlockUnconfirmed) == nil, length)
+			require.Equal(t, whole, render.NewRow(v).Approvable, length)
+		}
+	}
 }

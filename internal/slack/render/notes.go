@@ -62,7 +62,10 @@ func sizeOf(e slackgo.RichTextElement) int {
 
 // notes quotes the comments and questions on a ticket for a message. It leaves out a decision without a comment, which the
 // message's progress or outcome has.
-func (v View) notes() []slackgo.RichTextElement {
+func (v View) notes() []slackgo.RichTextElement { return v.noted().out }
+
+// noted is [View.notes], and also says whether a text was cut.
+func (v View) noted() *noting {
 	n := &noting{room: roomNotes, most: roomNotes / 2, inline: !v.Ticket.State.Open()}
 	v.noteEnding(n)
 	remarks, _ := v.items().Split(briefing.Kind.Remark)
@@ -70,7 +73,7 @@ func (v View) notes() []slackgo.RichTextElement {
 		remarks = remarks.Without(briefing.AddedRules)
 	}
 	v.noteRemarks(n, remarks)
-	return n.out
+	return n
 }
 
 // noteRemarks quotes remarks. The closed questions get a heading that counts them.
