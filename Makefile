@@ -47,7 +47,7 @@ test: postgres ## Run the tests; needs only Go and Postgres
 test-long: postgres ## Run the slow tests, and those with a browser or Node.js
 	@scripts/ensure-chromium
 	@scripts/ensure-promtool
-	@scripts/ensure-tools pgbouncer nginx
+	@scripts/ensure-tools pgbouncer nginx git python3
 	@scripts/ensure-postgres-versions
 	@scripts/ensure-sdks
 	@GOGC=400 RAPID_SEED=1 $(GO_TEST) $(KEEP_BINARIES) -count 1 -parallel 4 -timeout 40m -run '$(LONG)' $(ARGS) $(TESTED)

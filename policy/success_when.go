@@ -16,8 +16,12 @@ import (
 // may still have taken effect. The text never quotes the response.
 func (u Upstream) CheckResponse(t approvals.Ticket, r approvals.Result) (failure string, inconclusive bool) {
 	path, _ := u.splitPath(t.Call.Path)
-	if failure := u.api().MutationFailure(u.asSent(t.Call), path, r); failure != "" {
-		return failure, true
+	api := u.api()
+	if u.Auth != nil && u.Auth.AWS != nil { // the signing name identifies S3 without the preset too
+		api.Service = strings.ToLower(u.Auth.AWS.Service)
+	}
+	if failure, inconclusive := api.MutationFailure(u.asSent(t.Call), path, r); failure != "" {
+		return failure, inconclusive
 	}
 	text := u.successCondition(t.Plan)
 	if text == "" {

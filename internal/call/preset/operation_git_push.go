@@ -1,9 +1,9 @@
 package preset
 
 import (
+	"bytes"
 	"fmt"
 	"regexp"
-	"strconv"
 	"strings"
 )
 
@@ -61,24 +61,15 @@ var pushCommand = regexp.MustCompile(`^([0-9a-f]{40}|[0-9a-f]{64}) ([0-9a-f]{40}
 
 // readRefChanges reads the pkt-lines before a push's pack (gitprotocol-pack). It returns nil if one is not understood.
 func readRefChanges(body []byte) (changes []refChange) {
-	const prefix = 4 // the line's length in hex, which includes these digits
-	for len(body) >= prefix && len(changes) <= maxPushedRefs {
-		length, err := strconv.ParseUint(string(body[:prefix]), 16, 16)
-		if err == nil && length == 0 {
-			return changes
+	understood := true
+	flushed := eachPacket(body, func(line []byte) {
+		if !understood || bytes.HasPrefix(line, []byte("shallow ")) { // a shallow clone lists its oldest commits
+			return
 		}
-		if err != nil || length < prefix || int(length) > len(body) {
-			return nil
-		}
-		line := string(body[prefix:length])
-		body = body[length:]
-		if strings.HasPrefix(line, "shallow ") { // a shallow clone lists its oldest commits
-			continue
-		}
-		m := pushCommand.FindStringSubmatch(line)
+		m := pushCommand.FindStringSubmatch(string(line))
 		switch {
-		case m == nil:
-			return nil
+		case m == nil, len(changes) == maxPushedRefs:
+			understood = false
 		case strings.Trim(m[2], "0") == "":
 			changes = append(changes, refChange{"Delete", m[3]})
 		case strings.Trim(m[1], "0") == "":
@@ -86,6 +77,9 @@ func readRefChanges(body []byte) (changes []refChange) {
 		default:
 			changes = append(changes, refChange{"Update", m[3]})
 		}
+	})
+	if !flushed || !understood {
+		return nil
 	}
-	return nil
+	return changes
 }
