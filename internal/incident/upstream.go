@@ -145,6 +145,7 @@ func (r Record) afterResponse(s Sign) Record {
 	if r.Open {
 		r.Open = false
 		r.Incident.RecoveredAt = s.At
+		r.Severe = r.Severe || r.Incident.Losses.total() > 0 // the success does not bring those calls back
 	}
 	return r
 }

@@ -13,6 +13,7 @@ var signs = map[string]Sign{
 	"OK":     {Approved: true, Ended: true, Success: true},
 	"404":    {Approved: true, Ended: true},
 	"R401":   {Approved: true, Cause: Rejected, Status: 401, Path: "write"},
+	"F401":   {Approved: true, Ended: true, Cause: Rejected, Status: 401, Path: "write"},
 	"F403":   {Approved: true, Ended: true, Cause: Forbidden, Status: 403, Path: "a"},
 	"LAST":   {Approved: true, Ended: true, Cause: RateLimited, WaitedSince: start},
 	"F502":   {Approved: true, Ended: true, InDoubt: true, Cause: ServerError, Status: 502},
@@ -128,4 +129,13 @@ func TestFurtherDoubtsAreToldOnceAMinute(t *testing.T) {
 	told := Track(tracked, []Incident{more}, "#alerts", start.Add(tellEvery))[0]
 	require.Equal(t, []any{"b", []string{"#alerts"}}, []any{told.NewDoubts(), told.Tell})
 	require.Empty(t, Track([]Tracked{told.Tracked}, []Incident{more}, "#alerts", start.Add(time.Hour)))
+}
+
+func TestSuccessKeepsTheLostCallsOfAnUnannouncedIncident(t *testing.T) {
+	t.Parallel()
+	r, now := after(Record{}, "F401 OK F401 F401 OK F401 OK F401 F401 OK")
+	require.True(t, r.Tracks(now))
+	require.Equal(t, Losses{Lost: 6}, r.Incident.Losses)
+	r.LastEnd = now
+	require.False(t, r.Tracks(now))
 }
