@@ -93,6 +93,7 @@ type Service struct {
 	// reported are the incidents in the last heartbeat.
 	reported []incident.Incident
 	faults   processFaults
+	keyset   keysetReload
 	cleanups []func()
 }
 
