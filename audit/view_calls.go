@@ -29,16 +29,14 @@ func callViewRow(t approvals.Ticket, events []approvals.Event) viewRow {
 	r := viewRow{
 		"query": t.Call.Query, "state": t.State, "send_state": send, "may_have_been_made": nil, "finding": nil, "reason": nil,
 		"requesters": t.Requesters(), "approvers": t.Approvers(), "report": t.Plan.Report,
-		"created_at": BundleTime(t.CreatedAt), "approved_at": timeOrNull(t.ApprovedAt), "sent_at": nil, "finished_at": timeOrNull(t.FinishedAt),
+		"created_at": BundleTime(t.CreatedAt), "approved_at": timeOrNull(t.ApprovedAt), "sent_at": timeOrNull(account.SentAt(t)), "finished_at": timeOrNull(t.FinishedAt),
 		"slack_channel": nil, "slack_message": nil, "own_break_glass": slices.ContainsFunc(t.Approvals(), t.OwnBypass),
 	}
 	r.setCall(t)
 	if mayRevealHidden(t.Call.Query, t.Plan.Redact) {
 		r["query"] = nil
 	}
-	if send != approvals.SendStateNotSent {
-		r["sent_at"] = timeOrNull(t.ExecutionStartedAt)
-	} else if !t.Done() { // a restore casts doubt on it without an event
+	if send == approvals.SendStateNotSent && !t.Done() { // a restore casts doubt on it without an event
 		r["send_state"] = nil
 	}
 	if end := account.EndOf(t); end != nil {

@@ -26,6 +26,13 @@ func (e *TicketError) Error() string {
 			out += ": " + p.Detail
 		}
 	}
+	switch f := e.Ticket.Finding; {
+	case f == nil:
+	case f.Outcome == Succeeded:
+		out += "; a later finding says that the call took effect"
+	default:
+		out += "; a later finding says that the call had no effect"
+	}
 	return oneLine(out)
 }
 
@@ -42,6 +49,7 @@ type (
 	CancelledError struct{ TicketError }
 	// FailedError means that the upstream responded with an unsuccessful status, or was provably never reached.
 	// Ticket.SendState tells which. If Ticket.MayHaveBeenMade is set, the call may still have taken effect.
+	// It is also the error of a success that Ticket.Finding has disproved.
 	FailedError struct{ TicketError }
 	// OutcomeUnknownError means that the call may have been sent, and no response was seen. Do not simply repeat the
 	// call: an operator will resolve the ticket.
@@ -98,12 +106,14 @@ func (e *NotDoneError) Error() string {
 }
 
 // Err returns nil if the ticket succeeded, a *NotDoneError if it has not ended, and otherwise the error for its
-// outcome. An unknown final state gives a plain *TicketError.
+// outcome. An unknown final state gives a plain *TicketError. A success that a finding has disproved gives a *FailedError.
 func (t Ticket) Err() error {
 	e := TicketError{t}
 	switch {
 	case !t.Done:
 		return &NotDoneError{e, errNotDone}
+	case t.State == Succeeded && t.Finding != nil && t.Finding.Outcome == Failed:
+		return &FailedError{e}
 	case t.State == Succeeded:
 		return nil
 	case t.State == Denied:

@@ -141,7 +141,7 @@ func (t *Transport) await(req *http.Request, r request, id string) (*http.Respon
 	}
 	result, err := t.client.Result(req.Context(), id)
 	switch {
-	case errors.Is(err, ErrNoResult) && ticket.State == Failed:
+	case errors.Is(err, ErrNoResult) && ticket.Err() != nil:
 		return nil, ticket.Err()
 	case errors.Is(err, ErrNoResult):
 		return nil, &NoAnswerError{TicketError{ticket}}

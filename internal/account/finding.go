@@ -1,6 +1,10 @@
 package account
 
-import "countersign/approvals"
+import (
+	"strings"
+
+	"countersign/approvals"
+)
 
 // Found says what became of a call. It follows the finder's name.
 func Found(f approvals.Finding) string {
@@ -26,3 +30,18 @@ func Resolved(t approvals.Ticket) bool {
 // Contradicted reports whether a late response has shown that an operator's resolution was wrong. The ticket's finding is
 // then that of the response.
 func Contradicted(t approvals.Ticket) bool { return t.Finding != nil && Resolved(t) }
+
+// withoutDoubt removes the fixed words with which a stored problem records a doubt.
+var withoutDoubt = strings.NewReplacer(
+	"the call may have taken effect, so check the upstream before you repeat it; ", "",
+	"the call may already have been sent, because ", "",
+)
+
+// Settled says how a ticket with a finding ended. The finding replaces the advice to check the upstream.
+func Settled(t approvals.Ticket) string {
+	cause := t.Finding.Reason
+	if p := t.ShownProblem(); p != nil && !Contradicted(t) {
+		cause = withoutDoubt.Replace(p.Detail)
+	}
+	return cause + "; " + Finder(*t.Finding) + " has since " + Found(*t.Finding)
+}

@@ -19,8 +19,10 @@ func Of(t approvals.Ticket, dir approvals.Directory, setBack time.Time) approval
 	}
 	switch end := account.EndOf(t); {
 	case end == nil:
-	case end.Reason != "":
+	case end.Reason != "" && !account.Contradicted(t):
 		out.Reason = end.Reason
+	case t.Finding != nil:
+		out.Reason = dir.WithNames(account.Settled(t))
 	case end.Problem != nil:
 		out.Reason = dir.WithNames(end.Problem.Detail)
 	}

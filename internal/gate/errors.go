@@ -176,7 +176,7 @@ func (h *Request) NoResponse() error {
 		code = problemCodes[t.Problem.Code]
 		detail = WhyEnded(t, h.Directory())
 	} else if t.Finding != nil {
-		detail += ", but " + t.Finding.Reason
+		detail = WhyEnded(t, h.Directory())
 	}
 	if notice := h.DenialNotice(); notice != "" {
 		detail = strings.TrimSuffix(detail, ".") + ". " + notice

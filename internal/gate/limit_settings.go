@@ -12,10 +12,10 @@ import (
 func WhyEnded(t approvals.Ticket, dir approvals.Directory) string {
 	end := account.OfFinal(t).End
 	switch {
+	case t.Finding != nil:
+		return dir.WithNames(account.Settled(t))
 	case end == nil || end.Problem == nil:
 		return ""
-	case t.Finding != nil:
-		return dir.WithNames(end.Problem.Detail) + "; " + account.Finder(*t.Finding) + " has since " + account.Found(*t.Finding)
 	case t.State == approvals.Denied && end.Reason != "":
 		return dir.WithNames(end.Problem.Detail) + ": " + end.Reason
 	}

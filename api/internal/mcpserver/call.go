@@ -14,6 +14,7 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/account"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/gate"
 	"countersign/internal/mcp/mcptool"
@@ -219,7 +220,7 @@ func (m *Server) collectOutcome(ctx context.Context, h *gate.Request, response *
 	}
 	how := gate.Handover{Unconfirmed: postOf(ctx).mayHaveGivenUp(m.Gate.Now()), WithResult: response != nil}
 	if response == nil {
-		result := textResult(noResponseText(t, h.Directory()), t.State != approvals.Succeeded)
+		result := textResult(noResponseText(t, h.Directory()), !account.Succeeded(t))
 		if notice := h.DenialNotice(); notice != "" {
 			result.Content = append(result.Content, &mcp.TextContent{Text: notice + "."})
 		}

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/modelcontextprotocol/go-sdk/mcp"
@@ -237,7 +238,10 @@ func (httpTools) result(upstream policy.Upstream, t approvals.Ticket, r approval
 	failed := t.State != approvals.Succeeded
 	var head strings.Builder
 	if failed {
-		fmt.Fprintf(&head, "The call was made, but it FAILED: the upstream responded with status %d. Read the response before you retry; a retry is a new call.", r.Status)
+		fmt.Fprintf(&head, "The call was made, but it FAILED: the upstream responded with status %d.", r.Status)
+		if account.EffectOf(t, time.Time{}) != account.TookEffect {
+			head.WriteString(" Read the response before you retry; a retry is a new call.")
+		}
 	} else {
 		fmt.Fprintf(&head, "The call was made. The upstream responded with status %d.", r.Status)
 	}

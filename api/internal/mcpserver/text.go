@@ -180,9 +180,13 @@ func withFailure(r *mcp.CallToolResult, t approvals.Ticket, dir approvals.Direct
 		return r
 	}
 	stopped := t.Problem.Code != "upstream_error"
-	unexplained := !r.IsError || strings.Contains(t.Problem.Detail, "success_when")
+	unexplained := !r.IsError || strings.Contains(t.Problem.Detail, ", but ") // the status alone is a success
+	text := "The call FAILED: "
+	if account.EffectOf(t, time.Time{}) == account.TookEffect {
+		text = "The call TOOK EFFECT, so do not retry it. Its ticket FAILED: "
+	}
 	if unexplained || stopped || t.InDoubt(time.Time{}) {
-		r.Content = slices.Insert(r.Content, 0, mcp.Content(&mcp.TextContent{Text: "The call FAILED: " + gate.WhyEnded(t, dir) + "."}))
+		r.Content = slices.Insert(r.Content, 0, mcp.Content(&mcp.TextContent{Text: text + gate.WhyEnded(t, dir) + "."}))
 	}
 	r.IsError = true
 	return r
@@ -195,17 +199,18 @@ func noResponseText(t approvals.Ticket, dir approvals.Directory) string {
 	switch {
 	case t.State == approvals.OutcomeUnknown:
 		what, advice = "The outcome is UNKNOWN: the call may or may not have been made.", "Do not retry it. Check the upstream, or ask an operator to resolve the ticket."
-	case account.Contradicted(t) && t.Finding.TookEffect():
-		what, advice = "The call was made and TOOK EFFECT, although its ticket is failed.", "Do not retry it."
-	case account.Contradicted(t):
-		what = "The call had NO effect: " + t.Finding.Reason + "."
+	case t.Finding != nil && t.Finding.TookEffect():
+		what, advice = "The call was made and TOOK EFFECT, although its ticket is "+string(t.State)+".", "Do not retry it."
+	case t.Finding != nil && t.State == approvals.Denied:
+		what, advice = "The call had NO effect. It was denied.", "Do not retry it; tell the user why it was denied."
+	case t.Finding != nil:
+		what = "The call had NO effect."
 	case a.Send == approvals.SendStateSent:
 		what, advice = "The call was made, but its response is not available.", "Do not retry it."
 	case a.Restored:
 		what, advice = "The call MAY have been made, although its ticket is "+string(t.State)+".", "Do not retry it. Check the upstream, and tell the user."
 	case a.Send == approvals.SendStateUnknown:
 		what = "The call FAILED. It may have been sent, and an operator found that it did not succeed."
-		advice = "Check the upstream before you retry it; a retry is a new call and may need a new approval."
 	case t.SupersededBy != "":
 		what = "The call was NOT made. Another call replaces it."
 		advice = fmt.Sprintf(`Do not retry it. To get the outcome of the new call, call wait_for_ticket with {"ticket": %q}.`, t.SupersededBy)

@@ -25,14 +25,15 @@ func queueRunCalls(tx *Tx, submits []*submission) {
 
 // RunFailures counts the calls of a started run that have ended without success, by state. It leaves out cancelled calls,
 // because the run may have replaced them. Once the run has ended, it also counts those that still wait, as pending. It
-// returns nil for any other ticket, without a query.
+// returns nil for any other ticket, without a query. A success that a finding has disproved counts as failed.
 func (s *Store) RunFailures(ctx context.Context, t approvals.Ticket) (map[approvals.State]int, error) {
 	if t.Plan.Run == nil || !t.OwnsGrant() {
 		return nil, nil
 	}
-	rows, _ := s.pool.Query(ctx, `SELECT CASE WHEN finished_at IS NULL THEN 'pending' ELSE state END, count(*) FROM tickets t
+	rows, _ := s.pool.Query(ctx, `SELECT CASE WHEN finished_at IS NULL THEN 'pending' WHEN state = 'succeeded' THEN 'failed' ELSE state END, count(*) FROM tickets t
 		WHERE id = ANY (ARRAY(`+grantUses+` UNION SELECT ticket_id COLLATE "default" FROM run_calls WHERE run_id = $1))
 		AND (`+pg.UnindexedState+` IN ('denied', 'failed', 'expired', 'outcome_unknown')
+			OR `+pg.UnindexedState+` = 'succeeded' AND `+findingOf+` IS NOT NULL
 			OR $2 AND `+pg.UnindexedState+` IN ('pending', 'needs_info', 'approved')) GROUP BY 1`, t.ID, t.Done()) // ForEachRow returns the error
 	counts := make(map[approvals.State]int)
 	var state approvals.State

@@ -155,8 +155,12 @@ func sentCall(o Other, setBack time.Time) Past {
 	t := o.Ticket
 	unknown := t.State == approvals.Executing || t.State == approvals.OutcomeUnknown
 	effect := account.EffectOf(t, setBack)
+	failed := effect != account.TookEffect
+	if t.Plan.Run != nil { // a command that failed has had an effect too
+		failed = t.State != approvals.Succeeded
+	}
 	return Past{
-		ID: t.ID, At: sentAt(t), Unknown: unknown, Failed: !unknown && effect != account.TookEffect, Uncollected: o.Uncollected,
+		ID: t.ID, At: sentAt(t), Unknown: unknown, Failed: !unknown && failed, Uncollected: o.Uncollected,
 		MayHaveTakenEffect: !unknown && effect == account.EffectUnknown, NoEffect: !approvedOrEffective(t, setBack),
 	}
 }

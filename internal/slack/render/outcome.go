@@ -66,6 +66,9 @@ func (v View) happened() string {
 	case approvals.Executing:
 		return ":hourglass_flowing_sand: " + v.approved() + " The call is being sent."
 	case approvals.Succeeded:
+		if !account.Succeeded(t) {
+			return ":x: " + v.approved()
+		}
 		if account.Truncated(t) {
 			return ":warning: " + v.approved() + v.answer() + " " + describe.Truncated
 		}

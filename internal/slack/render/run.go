@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	slackgo "github.com/slack-go/slack"
 
@@ -153,7 +154,7 @@ func runCallLines(calls []approvals.Ticket) string {
 }
 
 func succeeded(t approvals.Ticket) int {
-	if t.State == approvals.Succeeded && !account.Truncated(t) {
+	if account.Succeeded(t) && !account.Truncated(t) {
 		return 1
 	}
 	return 0
@@ -161,6 +162,8 @@ func succeeded(t approvals.Ticket) int {
 
 func callResult(t approvals.Ticket) string {
 	switch {
+	case t.Finding != nil:
+		return account.StatusOf(t, t.FinishedAt, time.Time{}).Text
 	case t.Result == nil || t.Result.Status == 0:
 	case account.Truncated(t):
 		return fmt.Sprintf("%d, %s", t.Result.Status, describe.TruncatedMark)

@@ -40,7 +40,7 @@ type Export struct {
 	Now     time.Time
 	// ReadTimeout and WriteTimeout bound the reading and the writing of one part.
 	ReadTimeout, WriteTimeout time.Duration
-	// Reports are the names in reports that get a column of their own, after all others.
+	// Reports are the names in reports that get a column of their own.
 	Reports []string
 }
 
@@ -52,7 +52,7 @@ func (e Export) WriteCSV(ctx context.Context, w http.ResponseWriter, authorize f
 	h.Set("Content-Disposition", `attachment; filename="countersign-tickets.csv"`)
 	h.Set("Connection", "close") // the write deadline must not carry over to another request
 	out, r := httpstream.NewWriter(w, e.WriteTimeout), e.Request
-	out.Add("\ufeff" + ticketsHead + reportHead(e.Reports) + "\r\n") // without the byte order mark, Excel does not read UTF-8
+	out.Add("\ufeff" + ticketsHead + reportHead(e.Reports) + effectHead + "\r\n") // without the byte order mark, Excel does not read UTF-8
 	r.Size = ticketsPerWrite
 	for {
 		if err := out.Flush(); err != nil {
@@ -68,7 +68,8 @@ func (e Export) WriteCSV(ctx context.Context, w http.ResponseWriter, authorize f
 			return err
 		}
 		for _, t := range page.Tickets {
-			out.Add(NewRow(t, r.Config, e.Now, e.Store.SetBack()).csv() + reportCells(t.Plan.Report, e.Reports) + "\r\n")
+			row := NewRow(t, r.Config, e.Now, e.Store.SetBack())
+			out.Add(row.csv() + reportCells(t.Plan.Report, e.Reports) + row.effectCells() + "\r\n")
 		}
 		if r.From = page.Next; r.From == (db.Cursor{}) {
 			return out.Flush()
@@ -117,6 +118,17 @@ func (r Row) csv() string {
 		text(string(r.Facts.SendState)), value(strconv.FormatBool(r.Facts.MayHaveBeenMade)), text(finding), text(r.Facts.Reason),
 		text(r.Facts.Query), text(r.Requesters), text(report), value(strconv.FormatBool(account.Truncated(r.Ticket))),
 	}, ",")
+}
+
+// effectHead names the values of [Row.effectCells]. They follow the reports, so that no released column moves.
+const effectHead = ",took_effect,sent_at"
+
+func (r Row) effectCells() string {
+	var sent string
+	if at := account.SentAt(r.Ticket); !at.IsZero() {
+		sent = iso(at)
+	}
+	return "," + text(string(r.Effect)) + "," + termtext.CSVField(sent)
 }
 
 // text returns the cell of a value that must stay text.

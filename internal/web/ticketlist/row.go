@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/account"
 	"countersign/internal/facts"
 	"countersign/internal/text/plural"
 	"countersign/policy"
@@ -17,6 +18,7 @@ type Row struct {
 	Facts approvals.Facts
 	// Finding is that of [facts.Finding].
 	Finding *approvals.Finding
+	Effect  account.Effect
 	Title   string
 	// Requester names the person on whose behalf the call is made.
 	Requester string
@@ -37,7 +39,7 @@ type Row struct {
 func NewRow(t approvals.Ticket, config *policy.Config, now, setBack time.Time) Row {
 	row := Row{
 		Ticket: t, Facts: facts.Of(t, config.Directory(), setBack), Finding: facts.Finding(t), Title: t.ShownSummary().Title,
-		Requester: config.DisplayName(t.OnBehalfOf), Asked: len(t.Plan.Stages) > 0 && !t.UsesGrant(),
+		Requester: config.DisplayName(t.OnBehalfOf), Asked: len(t.Plan.Stages) > 0 && !t.UsesGrant(), Effect: account.EffectOf(t, setBack),
 	}
 	var requesters, approved, denied []string
 	for _, person := range row.Facts.Requesters {
