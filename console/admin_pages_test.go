@@ -1,6 +1,7 @@
 package console_test
 
 import (
+	"fmt"
 	"html"
 	"net/http"
 	"net/url"
@@ -329,4 +330,30 @@ func TestUnicodeEscapesAreDecoded(t *testing.T) {
 		require.Contains(t, page, "<p>\"\u200eאנה\u200e\",</p><p>1,</p>", what)
 		require.Contains(t, page, body, "%s: byte for byte", what)
 	}
+}
+
+func TestOperatorResolvesTheTickedCalls(t *testing.T) {
+	t.Parallel()
+	h := setup(t)
+	first, second, left, settled := h.unknownOutcome(t), h.unknownOutcome(t), h.unknownOutcome(t), h.withResponse(t, "{}")
+	olga := h.as(t, "olga")
+	require.NotContains(t, olga.get("/console/operations").body, " checked>")
+	form := url.Values{"outcome": {"failed"}, "reason": {" "}, "row": {first, settled, second}}
+	got := olga.post("/console/operations", form)
+	require.Contains(t, got.body, "Nothing was recorded: the reason is empty.")
+	require.Equal(t, 2, strings.Count(got.body, " checked>"), "the selection is kept")
+
+	form.Set("reason", "not in the ledger")
+	got = olga.post("/console/operations", form)
+	require.Equal(t, http.StatusConflict, got.status)
+	require.Contains(t, got.body, "recorded for 2 of 3 selected")
+	require.Contains(t, got.body, settled+"</a>: the outcome is not unknown")
+	require.Equal(t, approvals.Failed, h.ticket(t, second).State)
+
+	form["row"] = []string{left}
+	for n := range 201 {
+		form.Add("row", fmt.Sprintf("%s%03d%s", left[:24], n, left[27:]))
+	}
+	require.Contains(t, olga.post("/console/operations", form).body, "Select from 1 to 200 calls.")
+	require.Equal(t, approvals.OutcomeUnknown, h.ticket(t, left).State)
 }

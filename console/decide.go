@@ -106,27 +106,6 @@ func (v *visit) offersCancel(t approvals.Ticket) bool {
 	return v.user().MayCancel(t)
 }
 
-// resolve records the real outcome of a call that is in doubt. Its route admits every person, so that an attempt
-// without the operator role is audited.
-func (v *visit) resolve() error {
-	t, err := v.ticketOf()
-	if err != nil {
-		return err
-	}
-	outcome := approvals.State(v.r.PostFormValue("outcome"))
-	if v.may(operator) && outcome != approvals.Succeeded && outcome != approvals.Failed {
-		return errForm
-	}
-	_, err = v.c.Store.Advance(v.ctx(), db.Ref{ID: t.ID}, v.user().Resolve(outcome == approvals.Succeeded, v.typed("reason")))
-	switch {
-	case approvals.ErrorCode(err) == approvals.CodeNotOperator:
-		return v.forbidden(operator)
-	case err != nil:
-		return err
-	}
-	return v.redirect("/console/t/" + t.ID)
-}
-
 // advance applies a change to the ticket that the URL names, and redirects to its page. A refusal is shown on that page,
 // with the typed text kept.
 func (v *visit) advance(done string, typed form, verb db.Decide) error {

@@ -23,9 +23,10 @@ type operationsPage struct {
 	Vitals    db.Vitals
 	Processes []db.Process
 	// Unknown and MoreUnknown list the calls in doubt. Stuck lists those that have been executing for too long.
-	Unknown, Stuck []item
-	MoreUnknown    []string
-	Endpoints      []db.Endpoint
+	Unknown     []doubtRow
+	Stuck       []item
+	MoreUnknown []string
+	Endpoints   []db.Endpoint
 	// Retried are the callbacks that have failed and will be tried again. DeadLetters were given up.
 	Retried, DeadLetters []deliveryRow
 	Lanes                []db.HeldUp
@@ -38,6 +39,8 @@ type operationsPage struct {
 	Switch, Halted bool
 	// Notice is the result of the action that was just taken.
 	Notice string
+	// Resolved is the result of a finding on several calls.
+	Resolved batchResult
 	// Operates is true for an operator. An auditor can only read.
 	Operates bool
 	Now      time.Time
@@ -56,8 +59,10 @@ var operationNotices = map[string]string{
 }
 
 // operations shows the incidents, the connection to Slack, queues, unknown outcomes, callback endpoints and undelivered callbacks.
-func (v *visit) operations() error {
-	page := operationsPage{Operates: v.may(operator), Now: v.now, Notice: operationNotices[v.r.URL.Query().Get("done")]}
+func (v *visit) operations() error { return v.showOperations(http.StatusOK, batchResult{}) }
+
+func (v *visit) showOperations(status int, resolved batchResult) error {
+	page := operationsPage{Resolved: resolved, Operates: v.may(operator), Now: v.now, Notice: operationNotices[v.r.URL.Query().Get("done")]}
 	var err error
 	if page.Incidents, err = v.c.Store.Incidents(v.ctx()); err != nil {
 		return err
@@ -68,7 +73,7 @@ func (v *visit) operations() error {
 	if page.Processes, err = v.c.Store.Processes(v.ctx()); err != nil {
 		return err
 	}
-	if page.Unknown, page.MoreUnknown, err = v.callsInDoubt(); err != nil {
+	if page.Unknown, page.MoreUnknown, err = v.callsInDoubt(resolved.Selected); err != nil {
 		return err
 	}
 	executing, err := v.c.Store.Tickets(v.ctx(), db.Filter{States: []approvals.State{approvals.Executing}, Limit: maxListed})
@@ -100,19 +105,7 @@ func (v *visit) operations() error {
 			return err
 		}
 	}
-	return v.render(http.StatusOK, "operations", page)
-}
-
-// callsInDoubt lists the calls that wait for an operator's resolution. Of those that follow the first, it has only the IDs.
-func (v *visit) callsInDoubt() (first []item, more []string, err error) {
-	ids, err := unreleased.Of(v.c.Store).CallsInDoubt(v.ctx())
-	if err != nil || len(ids) == 0 {
-		return nil, nil, err
-	}
-	n := min(len(ids), maxListed)
-	tickets, err := v.c.Store.TicketsByID(v.ctx(), ids[:n])
-	slices.SortFunc(tickets, func(a, b approvals.Ticket) int { return slices.Index(ids, a.ID) - slices.Index(ids, b.ID) })
-	return v.items(tickets), ids[n:], err
+	return v.render(status, "operations", page)
 }
 
 // openIncidents counts the open incidents for an operator. It returns 0 after an error, so that the page is still shown.

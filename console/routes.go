@@ -68,6 +68,7 @@ var routes = []route{
 	{http.MethodPost, "/console/policies/backtest", auditor, (*visit).backtest, false},
 	{http.MethodGet, "/console/in-force", auditor, (*visit).inForce, false},
 	{http.MethodGet, "/console/operations", auditor, (*visit).operations, false},
+	{http.MethodPost, "/console/operations", operator, (*visit).resolveSelected, false},
 	{http.MethodGet, "/console/river/", operator, (*visit).river, false},
 	{http.MethodPost, "/console/operations/calls", operator, (*visit).switchCalls, false},
 	{http.MethodPost, "/console/operations/receivers/{id}", operator, (*visit).switchEndpoint, false},

@@ -431,8 +431,7 @@ func (v *visit) form(t approvals.Ticket, story account.Account, s describe.Sheet
 		Own:    v.config.Requester(v.name, t),
 		Stops:  t.Plan.Run == nil && story.Stoppable || t.ApprovedBy(v.name, v.dir()),
 	}
-	inDoubt := t.State == approvals.OutcomeUnknown || t.EndedInDoubt() && t.Finding == nil
-	f.Resolve = inDoubt && v.may(operator) && !v.config.Requester(v.name, t)
+	f.Resolve = v.mayResolve(t)
 	if !t.State.Open() {
 		return f
 	}

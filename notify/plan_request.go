@@ -5,10 +5,12 @@ import (
 	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/actions"
+	"countersign/internal/deadline"
 	"countersign/internal/slack/render"
 	"countersign/internal/text/extid"
 )
@@ -78,4 +80,20 @@ func (p *Planner) requestMessage(ctx context.Context, s snapshot, card db.Card) 
 		return Outgoing{}, err
 	}
 	return Outgoing{Message: render.RequestNotice(v), Version: s.ticket.Version, Priority: updatePriority(s.ticket)}, nil
+}
+
+// permalinkTimeout bounds the wait for the address of a message.
+const permalinkTimeout = 2 * time.Second
+
+// lineView returns the view for a line that leads to the message which follows a person's request.
+func (p *Planner) lineView(ctx context.Context, s snapshot, to string) render.View {
+	v := p.requesterView(s, db.Card{TicketID: s.ticket.ID, Stage: lastStage(s.ticket)})
+	i := slices.IndexFunc(s.cards, func(c db.Card) bool { return followsRequest(c) && c.SlackUser == to && c.TS != "" })
+	if i < 0 || p.c.Permalink == nil {
+		return v
+	}
+	ctx, cancel := context.WithTimeout(ctx, deadline.Of(permalinkTimeout))
+	defer cancel()
+	v.Permalink, _ = p.c.Permalink(ctx, s.cards[i].PostedTo, s.cards[i].TS) // the line matters more than its link
+	return v
 }

@@ -225,31 +225,33 @@ func (p *Planner) outcomePost(ctx context.Context, s snapshot, post db.Post) (Ou
 		return p.requestMessage(ctx, s, card)
 	case strings.HasPrefix(post.Name, batchPrefix):
 		return p.batchOutcomePost(ctx, s, post)
+	case strings.HasPrefix(post.Name, findingPrefix):
+		return p.findingPost(ctx, s, post)
 	case strings.HasPrefix(post.Name, scheduledPrefix):
 		return Outgoing{Message: render.ScheduledFailure(p.view(s, db.Card{})), Version: s.ticket.Version, Priority: post.Priority}, nil
 	case strings.HasPrefix(post.Name, lateResponsePrefix) && s.ticket.Plan.Form() != "" && s.followed() && s.toRequester(post.Destination):
-		return p.requesterMessage(s, post.Destination), nil
+		return p.requesterMessage(ctx, s, post.Destination), nil
 	case strings.HasPrefix(post.Name, lateResponsePrefix) && account.Contradicted(s.ticket):
 		return Outgoing{Message: render.LateResponse(p.view(s, db.Card{})), Version: s.ticket.Version, Priority: post.Priority}, nil
 	case post.Name == s.outcomeName(post.Destination), s.needsRepeatNotice(post), replacesCopy(post):
-		return p.requesterMessage(s, post.Destination), nil
+		return p.requesterMessage(ctx, s, post.Destination), nil
 	case strings.HasPrefix(post.Name, stallPrefix) && s.ticket.State.Open() && s.ticket.Stalled != nil:
-		return p.requesterMessage(s, post.Destination), nil
+		return p.requesterMessage(ctx, s, post.Destination), nil
 	case strings.HasPrefix(post.Name, unattendedPrefix) && s.ticket.Attendance(s.dir).Unattended:
-		return p.requesterMessage(s, post.Destination), nil
+		return p.requesterMessage(ctx, s, post.Destination), nil
 	}
 	return Outgoing{}, ErrOver // the ticket has moved on, and its outcome has its own post
 }
 
 // requesterMessage renders the ticket's current state for a requester, given by their Slack id.
-func (p *Planner) requesterMessage(s snapshot, to string) Outgoing {
+func (p *Planner) requesterMessage(ctx context.Context, s snapshot, to string) Outgoing {
 	v := p.requesterView(s, db.Card{TicketID: s.ticket.ID, Stage: lastStage(s.ticket)})
 	message := render.OutcomeNotice
 	switch {
 	case s.ticket.AwaitsRequest():
 		message = render.RepeatNotice
 	case s.followed() && (s.ticket.Done() || s.ticket.Plan.Form() != "") && s.toRequester(to):
-		message = render.RequestLine
+		v, message = p.lineView(ctx, s, to), render.RequestLine
 	}
 	return Outgoing{Message: message(v), Version: s.ticket.Version, Priority: updatePriority(s.ticket)}
 }

@@ -34,6 +34,8 @@ type PlannerConfig struct {
 	// except [directory.ErrNoChannel], posts to the channel wait until a lookup succeeds. Nil: no channel counts as
 	// shared.
 	Channels func(ctx context.Context, name string) (external bool, err error)
+	// Permalink returns the address of a posted message. Nil: a requester's later messages link only to the ticket's page.
+	Permalink func(ctx context.Context, channel, ts string) (string, error)
 	// Wake is called after new work is queued. Nil: the sender finds the work by polling.
 	Wake func()
 	// Now is the clock that decides who is away. Required.
@@ -120,7 +122,7 @@ func (p *Planner) Changed(ctx context.Context, ticketIDs ...string) error {
 		var updates []outboxUpdate
 		for _, s := range snapshots {
 			closed, obsolete := s.planClosedCards()
-			posts := slices.Concat(closed, s.planOutcome(), s.planScheduledAlert(), s.planRepeatNotice(), s.planResolutionNotices(), s.planLateResponse())
+			posts := slices.Concat(closed, s.planOutcome(), s.planScheduledAlert(), s.planRepeatNotice(), s.planResolutionNotices(), s.planLateResponse(), s.planFinding())
 			updates = append(updates, outboxUpdate{snapshot: s, posts: posts, version: s.ticket.Version, obsolete: obsolete})
 		}
 		if err := p.enqueueAll(ctx, updates); err != nil {

@@ -88,7 +88,7 @@ func (p *Planner) currentCard(ctx context.Context, s snapshot, card db.Card) (Ou
 		return p.requestMessage(ctx, s, card)
 	}
 	if card.Kind == db.CardPersonal {
-		return p.requesterMessage(s, card.SlackUser), nil
+		return p.requesterMessage(ctx, s, card.SlackUser), nil
 	}
 	version := s.ticket.Version
 	if current, _ := s.card(card.Handle); current.Batch != "" {

@@ -142,7 +142,7 @@ func (p *Planner) batchOutcomePost(ctx context.Context, s snapshot, post db.Post
 	case len(b.Tickets) == 0:
 		return Outgoing{}, ErrOver
 	case len(b.Tickets) == 1 && b.Tickets[0].ID == s.ticket.ID:
-		return p.requesterMessage(s, post.Destination), nil
+		return p.requesterMessage(ctx, s, post.Destination), nil
 	}
 	return Outgoing{Message: b.Outcome(), Priority: priorityFinal}, nil
 }

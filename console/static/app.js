@@ -22,7 +22,7 @@ const search = location.search;
 const pageURL = () => (document.querySelector("[data-stream]")?.dataset.stream.replace(/\/live$/, "") || location.pathname) + search;
 if (new URLSearchParams(search).has("done")) history.replaceState(null, "", location.pathname + location.hash);
 
-// Elements with data-live are replaced when the server's version of them changes. Typed text, open details, the focus
+// Elements with data-live are replaced when the server's version of them changes. Typed text, ticks, open details, the focus
 // and a form's error message are kept. Those with data-follows are replaced too, but are no reason to fetch the page.
 const live = "[data-live][id]", replaced = live + ", [data-follows][id]", fields = "textarea[id], input[id], select[id]";
 const rendered = new Map([...document.querySelectorAll(replaced)].map((e) => [e.id, e.innerHTML]));
@@ -48,7 +48,9 @@ function swap(old, next) {
   [...next.querySelectorAll("details")].forEach((d, i) => { d.open = open.get(key(d, i)) ?? d.open; });
   for (const f of next.querySelectorAll(fields)) f.value = typed.get(f.id) || f.value;
   for (const p of next.querySelectorAll("[data-batch]")) p.hidden = !!document.querySelector(`[data-rows="${p.dataset.batch}"]`);
+  for (const box of next.querySelectorAll('[name="row"]')) box.checked = !!document.getElementById(box.id)?.checked;
   old.replaceWith(next);
+  offerSelectAll(next);
   showRelativeTimes(next);
   if (!focused) return;
   const same = (e) => e.tagName === focused.tagName && (e.id || e.href || e.textContent) === (focused.id || focused.href || focused.textContent);
@@ -153,14 +155,17 @@ showRelativeTimes(document);
 setInterval(() => showRelativeTimes(document), 30000);
 watchChanges();
 
-// A batch's list can be selected or cleared at once. Select all skips the rows that need a tick of their own.
-for (const p of document.querySelectorAll("[data-select]")) {
-  p.hidden = false;
-  p.addEventListener("click", ({ target }) => {
-    const all = target.value === "all", rows = all ? '[name="row"]:not([data-own-tick])' : '[name="row"]';
-    if (target.value) for (const box of target.form.querySelectorAll(rows)) box.checked = all;
-  });
+// A list can be selected or cleared at once. Select all skips the rows that need a tick of their own.
+function offerSelectAll(root) {
+  for (const p of root.querySelectorAll("[data-select]")) {
+    p.hidden = false;
+    p.addEventListener("click", ({ target }) => {
+      const all = target.value === "all", rows = all ? '[name="row"]:not([data-own-tick])' : '[name="row"]';
+      if (target.value) for (const box of target.form.querySelectorAll(rows)) box.checked = all;
+    });
+  }
 }
+offerSelectAll(document);
 
 // A file that is dropped on a field is read into it.
 for (const f of document.querySelectorAll("[data-drop]")) {

@@ -3,7 +3,6 @@ package render
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 
@@ -54,12 +53,13 @@ func (b Batch) viewOf(t approvals.Ticket) View {
 // decision is made on it, so it does not need to show whole requests.
 func (b Batch) Message() Message {
 	waiting := b.Waiting()
-	title, listed := "Approval needed", waiting
-	if len(waiting) == 0 {
-		title, listed = "No longer waiting", slices.Clone(b.Tickets)
-		amounts.Sort(listed)
+	var m Message
+	if len(waiting) > 0 {
+		m = b.heading("Approval needed", totals("Total", waiting), waiting, maxPreviewed)
+	} else {
+		listed, named := failuresFirst(b.Tickets)
+		m = b.heading("No longer waiting", totalsByOutcome(listed), listed, named)
 	}
-	m := b.heading(title, listed)
 	if outcomes := b.outcomes(); outcomes != "" {
 		m.Blocks = append(m.Blocks, section(blockOutcome, outcomes))
 	}
@@ -86,15 +86,15 @@ func (b Batch) warnings(waiting []approvals.Ticket) []slackgo.RichTextElement {
 	return nil
 }
 
-// heading begins a message with the count and the totals of sorted tickets, and names the first of them.
-func (b Batch) heading(title string, tickets []approvals.Ticket) Message {
+// heading begins a message with the count and the totals of sorted tickets, and has a line for the first named of them.
+func (b Batch) heading(title, sums string, tickets []approvals.Ticket, named int) Message {
 	title += ": " + plural.Count(len(tickets), "call", "calls") + " from " + describe.ShortLine(b.First.Ticket.Caller, roomName)
 	m := Message{Text: entities.Replace(title), Blocks: []slackgo.Block{header(title)}}
-	if sums := totals(tickets); sums != "" {
+	if sums != "" {
 		m.Blocks = append(m.Blocks, section(blockSummary, sums))
 	}
 	var lines []string
-	for _, t := range tickets[:min(len(tickets), maxPreviewed)] {
+	for _, t := range tickets[:min(len(tickets), named)] {
 		v := b.viewOf(t)
 		line := "• " + v.shortTitle()
 		if lead := describe.Lead(v.Ticket, roomInline); lead != "" {
@@ -119,7 +119,7 @@ func (v View) shortTitle() string {
 }
 
 // totals returns the totals of the tickets' amounts as mrkdwn, or "" if they name none.
-func totals(tickets []approvals.Ticket) string {
+func totals(name string, tickets []approvals.Ticket) string {
 	sums, without := amounts.Totals(tickets)
 	if len(sums) == 0 {
 		return ""
@@ -134,39 +134,7 @@ func totals(tickets []approvals.Ticket) string {
 	if without > 0 {
 		parts = append(parts, plural.Count(without, "call", "calls")+" without an amount")
 	}
-	return "Total: " + strings.Join(parts, " · ")
-}
-
-// outcomes counts the tickets that are past the stage by their state, and names who decided or ended them.
-func (b Batch) outcomes() string {
-	counts, people := make(map[string]int), make(map[string][]string)
-	for _, t := range b.Tickets {
-		v := b.viewOf(t).accounted()
-		if !v.asking() {
-			counts[v.title()]++
-		}
-		people["Approvals"] = appendNew(people["Approvals"], v.approversOf(v.Stage))
-		people["Denials"] = appendNew(people["Denials"], v.deniers(v.Stage))
-		switch end := v.account().End; {
-		case end == nil:
-		case end.Resolved:
-			people["Resolved"] = appendNew(people["Resolved"], v.people(end.People))
-		case t.State == approvals.Cancelled && slices.ContainsFunc(end.People, t.StopsIt):
-			people["Stopped"] = appendNew(people["Stopped"], v.people(end.People))
-		case t.State == approvals.Cancelled:
-			people["Cancelled"] = appendNew(people["Cancelled"], v.people(end.People))
-		}
-	}
-	var parts []string
-	for _, state := range slices.Sorted(maps.Keys(counts)) {
-		parts = append(parts, fmt.Sprintf("%s: *%s*", state, plural.Number(counts[state])))
-	}
-	for _, what := range []string{"Approvals", "Denials", "Stopped", "Cancelled", "Resolved"} {
-		if len(people[what]) > 0 {
-			parts = append(parts, what+" by "+list(people[what], " and "))
-		}
-	}
-	return strings.Join(parts, " · ")
+	return name + ": " + strings.Join(parts, " · ")
 }
 
 // appendNew appends those of more that all does not have yet.
@@ -259,18 +227,4 @@ func (b Batch) noteMentions(e approvals.Event, waiting []approvals.Ticket) []str
 		return b.mentions(waiting, func(v View) []string { return v.decidersBut(nil) })
 	}
 	return b.mentions(waiting, View.present)
-}
-
-// Outcome renders one direct message to a requester about tickets that have finished.
-func (b Batch) Outcome() Message {
-	tickets := slices.Clone(b.Tickets)
-	amounts.Sort(tickets)
-	m := b.heading("Finished", tickets)
-	m.Blocks = append(m.Blocks, section(blockOutcome, b.outcomes()))
-	var links []string
-	for _, t := range tickets[:min(len(tickets), maxPreviewed)] {
-		links = append(links, b.First.otherLink(t.ID))
-	}
-	m.Blocks = append(m.Blocks, contextLine(blockFacts, b.facts(nil)+" · "+strings.Join(links, " · ")))
-	return m
 }

@@ -136,7 +136,7 @@ func listHeading(rows []Row, verdict approvals.Verdict) string {
 	}
 	v := rows[0].view
 	text := "*" + plural.Count(len(rows), "call", "calls") + "* from *" + mrkdwn(v.Ticket.Caller, roomName) + "* · rule " + code(v.Ticket.Plan.Rule, roomName)
-	if sums := totals(tickets); sums != "" {
+	if sums := totals("Total", tickets); sums != "" {
 		text += "\n" + sums
 	}
 	if verdict == approvals.Deny {

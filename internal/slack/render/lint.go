@@ -189,6 +189,11 @@ func (l *linter) richText(e slackgo.RichTextElement) {
 		case *slackgo.RichTextSectionTextElement:
 			l.length("rich text", in.Text, 1, maxAllText)
 			l.text += describe.Units(in.Text)
+		case *slackgo.RichTextSectionLinkElement:
+			if !linkable(in.URL) {
+				l.fail("rich text links to %q, which is no web address", in.URL)
+			}
+			l.text += describe.Units(in.Text + in.URL)
 		case *slackgo.RichTextSectionUserElement:
 			if !personPattern.MatchString(in.UserID) {
 				l.fail("rich text mentions %q, which is no user id", in.UserID)

@@ -90,22 +90,41 @@ func (v View) waitsFor() string {
 // no one. It repeats no value of the call, so that no one takes it for a second call.
 func RequestLine(v View) Message {
 	v = v.accounted()
-	t := v.Ticket
-	text := "Your request " + approvals.ShortenID(t.ID)
-	if v.form != nil {
-		text = "Your request “" + describe.ShortInOrder(v.form.Title, roomTitle) + "” (" + approvals.ShortenID(t.ID) + ")"
-	}
-	switch {
+	switch t := v.Ticket; {
 	case t.Done():
-		text += " has ended: " + strings.ToLower(v.title()) + "."
+		return v.requestLine("has ended: " + strings.ToLower(v.title()))
 	case t.Stalled != nil:
-		text += " has too few approvers left."
+		return v.requestLine("has too few approvers left")
 	case v.account().Attendance.Unattended:
-		text += " may expire, because its approvers are not at work."
-	default:
-		text += " has not ended yet."
+		return v.requestLine("may expire, because its approvers are not at work")
 	}
-	text += " Its first message has the details."
+	return v.requestLine("has not ended yet")
+}
+
+// FindingLine is [RequestLine] for a ticket that has got a finding.
+func FindingLine(v View) Message {
+	f := *v.Ticket.Finding
+	return v.requestLine("was checked: " + account.Finder(f) + " " + account.Found(f))
+}
+
+// requestLine names a request, and links to its page and to its first message.
+func (v View) requestLine(news string) Message {
+	const first, end = "Its first message", " has the details."
+	before, after := "Your request ", " "+news+". "
+	if v.form != nil {
+		before += "“" + describe.ShortInOrder(v.form.Title, roomTitle) + "” ("
+		after = ")" + after
+	}
+	id := approvals.ShortenID(v.Ticket.ID)
+	line := slackgo.NewRichTextSection(literal(before), linked(id, v.pageOf(v.Ticket.ID)), literal(after), linked(first, v.Permalink), literal(end))
 	// Slack refuses an edit that removes the rich text of a message, and this line can replace a longer notice.
-	return Message{Text: entities.Replace(text), Blocks: []slackgo.Block{rich(blockOutcome, slackgo.NewRichTextSection(literal(text)))}}
+	return Message{Text: entities.Replace(before + id + after + first + end), Blocks: []slackgo.Block{rich(blockOutcome, line)}}
+}
+
+// linked returns a link in rich text, or only its label if the address cannot be a link.
+func linked(label, address string) slackgo.RichTextSectionElement {
+	if !linkable(address) {
+		return literal(label)
+	}
+	return slackgo.NewRichTextSectionLinkElement(address, label, nil)
 }

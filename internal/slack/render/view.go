@@ -320,11 +320,17 @@ func (v View) otherLink(id string) string { return v.linkTo(id, approvals.Shorte
 
 // permalink leads to the card in Slack; "" when there is no address that can be a link.
 func (v View) permalink(label string) string {
-	u, err := url.Parse(v.Permalink)
-	if err != nil || u.Host == "" || (u.Scheme != "https" && u.Scheme != "http") || len(v.Permalink) > 500 || strings.ContainsAny(v.Permalink, "<>|& \n") {
+	if !linkable(v.Permalink) {
 		return ""
 	}
 	return "<" + v.Permalink + "|" + mrkdwn(label, roomName) + ">"
+}
+
+// linkable reports whether an address is safe in a link.
+func linkable(address string) bool {
+	u, err := url.Parse(address)
+	isWeb := err == nil && u.Host != "" && (u.Scheme == "https" || u.Scheme == "http")
+	return isWeb && len(address) <= 500 && !strings.ContainsAny(address, "<>|& \n")
 }
 
 // date shows a moment in each reader's own time, and in UTC where that fails.

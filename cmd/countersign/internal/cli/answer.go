@@ -64,30 +64,6 @@ func (c cancelCmd) Run(env environment) error {
 	return c.act(env, func(remote *client.Client) (client.Ticket, error) { return remote.Cancel(env.ctx, c.ID, c.Reason) })
 }
 
-type resolveCmd struct {
-	remoteFlags
-	Reason  string `help:"How you confirmed the outcome." required:"" placeholder:"TEXT" short:"m" aliases:"why"`
-	ID      string `arg:"" help:"The ticket."`
-	Outcome string `arg:"" enum:"succeeded,failed" help:"The real outcome: succeeded or failed."`
-}
-
-// Help is shown below the flags.
-func (resolveCmd) Help() string {
-	return `Records the real result of a call whose outcome is unknown. It needs an operator's key.
-
-It also takes a call that failed but may have taken effect. That ticket keeps its state, and shows
-your finding.
-
-` + remoteHelp
-}
-
-// Run resolves a ticket.
-func (c resolveCmd) Run(env environment) error {
-	return c.act(env, func(remote *client.Client) (client.Ticket, error) {
-		return remote.Resolve(env.ctx, c.ID, client.State(c.Outcome), c.Reason)
-	})
-}
-
 // act applies one operation to a ticket and prints its new state.
 func (f remoteFlags) act(env environment, do func(*client.Client) (client.Ticket, error)) error {
 	remote, err := f.connect(env)

@@ -54,7 +54,7 @@ func placesOf(n *kong.Node, path string) []place {
 		below = append(below, placesOf(child, path+" "+child.Name)...)
 	}
 	for _, arg := range n.Positional {
-		for _, value := range arg.EnumSlice() {
+		for _, value := range append(arg.EnumSlice(), strings.Split(arg.Tag.Get("completes"), ",")...) {
 			if value != "" {
 				here.words = append(here.words, word{value, ""})
 			}

@@ -53,7 +53,7 @@ type commands struct {
 	Grants  grantsCmd  `cmd:"" section:"decide" help:"List and revoke standing approvals."`
 	Login   loginCmd   `cmd:"" section:"decide" help:"Print a single-use link that logs you in to the console."`
 
-	Resolve   resolveCmd   `cmd:"" section:"operate" help:"Record what became of a call that is in doubt."`
+	Resolve   resolveCmd   `cmd:"" section:"operate" help:"Record what became of calls that are in doubt."`
 	Halt      haltCmd      `cmd:"" section:"operate" help:"Halt all upstream calls."`
 	Resume    resumeCmd    `cmd:"" section:"operate" help:"Resume upstream calls after a halt."`
 	Callbacks callbacksCmd `cmd:"" section:"operate" help:"Manage callback endpoints and list their deliveries."`

@@ -61,6 +61,9 @@ func (s *Service) newSlackApp(ctx context.Context) (_ *slackApp, err error) {
 	c.planner, err = notify.NewPlanner(notify.PlannerConfig{
 		Store: s.Store, Policy: c.people.Policy, FingerprintKey: key, PublicURL: s.cfg.pageURL(), Channels: c.isExternal,
 		Home: c.home, Wake: func() { c.sender.Wake() }, Now: s.cfg.Now, Logger: s.cfg.Log,
+		Permalink: func(ctx context.Context, channel, ts string) (string, error) {
+			return c.client.Permalink(ctx, webapi.Ref{Channel: channel, TS: ts})
+		},
 	})
 	if err != nil {
 		return nil, err

@@ -1,0 +1,76 @@
+package cli
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"countersign/client"
+	"countersign/cmd/countersign/internal/term"
+)
+
+type resolveCmd struct {
+	remoteFlags
+	Reason string `help:"How you confirmed the outcome." required:"" placeholder:"TEXT" short:"m" aliases:"why"`
+	// Kong allows no argument after a list.
+	Args []string `arg:"" name:"ids-and-outcome" completes:"succeeded,failed" help:"One or more tickets, and then their real outcome: succeeded or failed."`
+}
+
+// Help is shown below the flags.
+func (resolveCmd) Help() string {
+	return `Records the real result of calls whose outcome is unknown. It needs an operator's key.
+
+  countersign resolve ID... succeeded --reason "they are in the ledger"
+  countersign resolve ID... failed --reason "they are not in the ledger"
+
+It also takes a call that failed but may have taken effect. That ticket keeps its state, and shows
+your finding.
+
+It prints one line for each ticket, goes on after a refusal, and exits with the first error's code.
+
+` + remoteHelp
+}
+
+// Validate checks the arguments for Kong.
+func (c resolveCmd) Validate() error {
+	isOutcome := func(arg string) bool { return arg == string(client.Succeeded) || arg == string(client.Failed) }
+	if last := len(c.Args) - 1; last < 1 || slices.IndexFunc(c.Args, isOutcome) != last {
+		return errors.New("name one or more tickets, and then one outcome: succeeded or failed")
+	}
+	return nil
+}
+
+// Run resolves the tickets.
+func (c resolveCmd) Run(env environment) error {
+	last := len(c.Args) - 1
+	ids, outcome := c.Args[:last], client.State(c.Args[last])
+	remote, err := c.connect(env)
+	if err != nil {
+		return err
+	}
+	var first error
+	stopped := false
+	for i, id := range ids {
+		if slices.Contains(ids[:i], id) {
+			continue
+		}
+		if stopped {
+			_, _ = fmt.Fprintf(env.stderr, "countersign: %s: not tried\n", term.Line(id))
+			continue
+		}
+		t, err := remote.Resolve(env.ctx, id, outcome, c.Reason)
+		if err != nil {
+			_, _ = fmt.Fprintf(env.stderr, "countersign: %s: %v\n", term.Line(id), withExitCode(err))
+			first = cmp.Or[error](first, codedError{reportedError{err}, codeOf(err)})
+			_, refused := errors.AsType[*client.ProblemError](err)
+			stopped = !refused || keyRejected(err) // every further request would fail too
+			continue
+		}
+		t.Grant = nil // it would take a second line
+		if err := c.printState(env, t); err != nil {
+			return err
+		}
+	}
+	return first
+}

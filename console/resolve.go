@@ -1,0 +1,94 @@
+package console
+
+import (
+	"errors"
+	"fmt"
+	"net/http"
+	"slices"
+
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/internal/account"
+	"countersign/internal/unreleased"
+)
+
+// maxResolved is how many calls in doubt Operations lists with a checkbox.
+const maxResolved = 200
+
+// doubtRow is a call in doubt.
+type doubtRow struct {
+	Item                 item
+	Resolvable, Selected bool
+}
+
+// mayResolve reports whether the visitor can record a finding on a ticket.
+func (v *visit) mayResolve(t approvals.Ticket) bool {
+	return account.AwaitsFinding(t) && v.may(operator) && !v.config.Requester(v.name, t)
+}
+
+// callsInDoubt lists the calls that wait for an operator's finding. Beyond maxResolved, it has only their IDs.
+func (v *visit) callsInDoubt(selected []string) (rows []doubtRow, more []string, err error) {
+	ids, err := unreleased.Of(v.c.Store).CallsInDoubt(v.ctx())
+	if err != nil || len(ids) == 0 {
+		return nil, nil, err
+	}
+	n := min(len(ids), maxResolved)
+	tickets, err := v.c.Store.Outlines(v.ctx(), ids[:n])
+	slices.SortFunc(tickets, func(a, b approvals.Ticket) int { return slices.Index(ids, a.ID) - slices.Index(ids, b.ID) })
+	for _, t := range tickets {
+		rows = append(rows, doubtRow{Item: v.item(t), Resolvable: v.mayResolve(t), Selected: slices.Contains(selected, t.ID)})
+	}
+	return rows, ids[n:], err
+}
+
+// resolve records the real outcome of a call that is in doubt. Its route admits every person, so that an attempt
+// without the operator role is audited.
+func (v *visit) resolve() error {
+	t, err := v.ticketOf()
+	if err != nil {
+		return err
+	}
+	outcome := approvals.State(v.r.PostFormValue("outcome"))
+	if v.may(operator) && outcome != approvals.Succeeded && outcome != approvals.Failed {
+		return errForm
+	}
+	_, err = v.c.Store.Advance(v.ctx(), db.Ref{ID: t.ID}, v.user().Resolve(outcome == approvals.Succeeded, v.typed("reason")))
+	switch {
+	case approvals.ErrorCode(err) == approvals.CodeNotOperator:
+		return v.forbidden(operator)
+	case err != nil:
+		return err
+	}
+	return v.redirect("/console/t/" + t.ID)
+}
+
+// resolveSelected records one finding for each ticked call, and shows Operations with the result.
+func (v *visit) resolveSelected() error {
+	ids := slices.Compact(slices.Sorted(slices.Values(v.r.PostForm["row"]))) //nolint:forbidigo // a field of the request, not a call
+	outcome, reason := approvals.State(v.r.PostFormValue("outcome")), v.typed("reason")
+	askAgain := func(trouble string) error {
+		return v.showOperations(http.StatusBadRequest, batchResult{Trouble: trouble, Comment: reason, Selected: ids})
+	}
+	switch {
+	case outcome != approvals.Succeeded && outcome != approvals.Failed,
+		slices.ContainsFunc(ids, func(id string) bool { return !approvals.ValidTicketID(id) }):
+		return errForm
+	case len(ids) == 0, len(ids) > maxResolved:
+		return askAgain(fmt.Sprintf("Select from 1 to %d calls.", maxResolved))
+	}
+	result, status := batchResult{Refused: make(map[string]string)}, http.StatusOK
+	for _, id := range ids {
+		_, err := v.c.Store.Advance(v.ctx(), db.Ref{ID: id}, v.user().Resolve(outcome == approvals.Succeeded, reason))
+		switch refusal, refused := errors.AsType[*approvals.Error](err); {
+		case refused && refusal.Code == approvals.CodeInvalid: // no ticket takes this reason
+			return askAgain("Nothing was recorded: " + refusal.Message + ".")
+		case refused:
+			result.Refused[id] = v.dir().WithNames(refusal.Message)
+			result.Trouble, status = "It was not recorded for these calls:", http.StatusConflict
+		case err != nil:
+			return err
+		}
+	}
+	result.Notice = fmt.Sprintf("Your finding is recorded for %d of %d selected.", len(ids)-len(result.Refused), len(ids))
+	return v.showOperations(status, result)
+}
