@@ -6,13 +6,12 @@ import (
 	"mime"
 	"net/http"
 	"strconv"
-	"strings"
-	"unicode/utf8"
 
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
+	"countersign/internal/call/resultbody"
 	"countersign/internal/text/extid"
 	"countersign/internal/unreleased"
 )
@@ -75,7 +74,8 @@ func (v *visit) result() error {
 	if err != nil {
 		return err
 	}
-	page := resultPage{ID: t.ID, Result: r.ResultSummary, Cut: len(r.Body) > maxShownResult, Binary: !utf8.Valid(r.Body)}
+	text, isText := resultbody.Text(r)
+	page := resultPage{ID: t.ID, Result: r.ResultSummary, Cut: len(text) > maxShownResult, Binary: !isText}
 	if !headers {
 		r.Headers = nil
 	}
@@ -83,9 +83,9 @@ func (v *visit) result() error {
 		page.Headers = append(page.Headers, approvals.Header{Name: describe.Spelled(h.Name), Value: describe.Data(h.Value)})
 	}
 	if !page.Binary {
-		page.Body = describe.Data(cut(string(r.Body), maxShownResult))
-		if !page.Cut && json.Valid(r.Body) {
-			page.Tree = treeOf([]describe.Piece{{Text: describe.Data(display.Letters(string(r.Body)))}}, len(r.Body))
+		page.Body = describe.Data(cut(string(text), maxShownResult))
+		if !page.Cut && json.Valid(text) {
+			page.Tree = treeOf([]describe.Piece{{Text: describe.Data(display.Letters(string(text)))}}, len(text))
 		}
 	}
 	return v.render(http.StatusOK, "result", page)
@@ -103,32 +103,8 @@ func (v *visit) download() error {
 	}
 	h := v.w.Header()
 	h.Set("Content-Type", "application/octet-stream")
-	h.Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name + extensionOf(r)}))
+	h.Set("Content-Disposition", mime.FormatMediaType("attachment", map[string]string{"filename": name + resultbody.Extension(r)}))
 	h.Set("Content-Length", strconv.Itoa(len(r.Body)))
 	_, _ = v.w.Write(r.Body) // the browser notices a short body by its length
 	return nil
-}
-
-// extensions has the media types whose files keep their usual extension. None of them runs a script when it is opened.
-var extensions = map[string]string{
-	"application/json": ".json", "application/x-ndjson": ".jsonl", "text/csv": ".csv", "text/tab-separated-values": ".tsv",
-	"application/pdf": ".pdf", "application/zip": ".zip", "application/gzip": ".gz", "image/png": ".png", "image/jpeg": ".jpg",
-	"application/vnd.openxmlformats-officedocument.spreadsheetml.sheet": ".xlsx",
-}
-
-// extensionOf returns the extension of a response's file. It is never one that the upstream has named.
-func extensionOf(r approvals.Result) string {
-	for _, h := range r.Headers {
-		media, _, _ := mime.ParseMediaType(h.Value)
-		if strings.EqualFold(h.Name, "Content-Type") && extensions[media] != "" {
-			return extensions[media]
-		}
-	}
-	switch {
-	case json.Valid(r.Body):
-		return ".json"
-	case utf8.Valid(r.Body):
-		return ".txt"
-	}
-	return ".bin"
 }

@@ -167,7 +167,7 @@ func CheckUpstream(up Upstream) error {
 		}
 	}
 	for _, name := range up.ResponseHeaders {
-		if withheld(http.CanonicalHeaderKey(name)) {
+		if callcheck.Withheld(http.CanonicalHeaderKey(name)) {
 			problems = append(problems, fmt.Errorf("response header %q is never kept", name))
 		}
 	}

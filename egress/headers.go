@@ -78,17 +78,6 @@ var responseHeaders = []string{
 	"X-Correlation-Id", "X-Request-Id",
 }
 
-// withheldHeaders are never kept, because they belong to our connection or our session with the upstream.
-var withheldHeaders = []string{
-	"Connection", "Content-Length", "Keep-Alive", "Set-Cookie", "Set-Cookie2", "Te", "Trailer", "Transfer-Encoding", "Upgrade",
-}
-
-// withheld reports whether a header is never kept. That includes those that would pass for Countersign's own.
-func withheld(canonical string) bool {
-	return slices.Contains(withheldHeaders, canonical) ||
-		strings.HasPrefix(canonical, "Countersign-") || strings.HasPrefix(canonical, "Proxy-")
-}
-
 // keptHeaders returns the allowed headers of a response, sorted by name, within the limits of request headers. A header
 // that does not fit or is malformed is left out, so that it cannot cost the whole response.
 func keptHeaders(resp *http.Response, allowed []string, scrub scrubber) (kept []Header, scrubbed bool) {
@@ -125,9 +114,9 @@ func keptNames(resp *http.Response, allowed []string) []string {
 	if allowed == nil {
 		allowed = responseHeaders
 	}
-	names := []string{"Content-Encoding", "Content-Range"}
+	names := callcheck.BodyHeaders()
 	for _, name := range allowed {
-		if name = http.CanonicalHeaderKey(name); !withheld(name) {
+		if name = http.CanonicalHeaderKey(name); !callcheck.Withheld(name) {
 			names = append(names, name)
 		}
 	}
@@ -140,7 +129,7 @@ func keptNames(resp *http.Response, allowed []string) []string {
 	all := len(patterns) < len(allowed)
 	for _, name := range slices.Sorted(maps.Keys(resp.Header)) {
 		passes := all && callcheck.SafeToPass(name) && !httpguts.HeaderValuesContainsToken(resp.Header["Connection"], name)
-		if (passes || callcheck.MatchesWildcard(patterns, name)) && !withheld(name) && !slices.Contains(names, name) {
+		if (passes || callcheck.MatchesWildcard(patterns, name)) && !callcheck.Withheld(name) && !slices.Contains(names, name) {
 			names = append(names, name)
 		}
 	}

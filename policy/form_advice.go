@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"countersign/internal/call/callcheck"
 	"countersign/internal/form"
 	"countersign/policy/internal/cel"
 	"countersign/policy/internal/yamlfile"
@@ -36,6 +37,7 @@ func (d *decoder) adviseOnForms(c *Config) (out Problems) {
 		}
 		a.checkCurrency()
 		a.checkRules(reach)
+		a.checkResultHeaders(c)
 		for _, r := range reach.asking {
 			a.checkSummary(r, reach.stripe)
 		}
@@ -113,6 +115,23 @@ func (a *formAdviser) checkRules(reach formReach) {
 	for _, r := range reach.asking {
 		if r.Sensitive && a.Result != (form.Result{}) {
 			a.advise(a.resultAt, "remove one of them", "result does not apply under rule %q, which is sensitive", r.Name)
+		}
+	}
+}
+
+// checkResultHeaders advises on a result that reads a header which is not stored.
+func (a *formAdviser) checkResultHeaders(c *Config) {
+	u, _ := c.Upstream(a.upstream.Text)
+	for _, e := range slices.Concat(a.success.expressions, a.failure.expressions) {
+		for _, name := range e.Headers {
+			if callcheck.KeepsResponseHeader(u.ResponseHeaders, name) {
+				continue
+			}
+			hint := "add it to the upstream's response_headers"
+			if !callcheck.KeepsResponseHeader([]string{name}, name) {
+				hint = "no setting stores it, so remove it from the text"
+			}
+			a.advise(a.resultAt, hint, "upstream %q does not store the header %q, so the result shows %s", u.Name, name, resultGap)
 		}
 	}
 }

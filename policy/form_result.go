@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
+	"countersign/internal/call/callcheck"
 	"countersign/internal/call/preset"
 	"countersign/internal/form"
 	"countersign/internal/text/shorten"
@@ -12,7 +13,10 @@ import (
 )
 
 // maxResultText bounds a text of a form's result, in characters.
-const maxResultText = 1000
+const maxResultText = 20_000
+
+// resultGap stands for an expression that fails or gives null.
+const resultGap = "[not available]"
 
 // FormRecord returns what a new ticket keeps of its form. It leaves out a result that does not apply under the plan, so
 // that the card does not announce it.
@@ -43,7 +47,8 @@ func (c wholeConfig) FormDisclosure(person string, t approvals.Ticket) form.Disc
 		text, was, is = f.failure, stored.Failure, f.Result.Failure
 	}
 	if was != "" && was == is && form.Answered(t) {
-		out.Text = func(r approvals.Result) (string, bool) { return text.fromResponse(r, c.operation(t.Call)) }
+		u, _ := c.Upstream(t.Call.Upstream)
+		out.Text = func(r approvals.Result) (string, bool) { return text.fromResponse(r, u, c.operation(t.Call)) }
 	}
 	return out
 }
@@ -54,16 +59,21 @@ func (c *Config) guardsResult(plan approvals.Plan, call approvals.Call) bool {
 	return plan.Sensitive || sensitiveNow || c.ResultIsSecret(call)
 }
 
-// fromResponse fills a text of a form's result. It returns false if an expression fails.
-func (t textTemplate) fromResponse(r approvals.Result, op preset.Operation) (string, bool) {
+// fromResponse fills a text of a form's result. whole is false if it has a gap.
+func (t textTemplate) fromResponse(r approvals.Result, u Upstream, op preset.Operation) (_ string, whole bool) {
 	input := cel.ResponseInput(r, op)
+	unknown := func(name string) bool { // not even has() can tell whether the upstream sent it
+		stored := slices.ContainsFunc(r.Headers, func(h approvals.Header) bool { return strings.EqualFold(h.Name, name) })
+		return !stored && !callcheck.KeepsResponseHeader(u.ResponseHeaders, name)
+	}
 	parts := []string{t.literals[0]}
+	whole = true
 	for i, e := range t.expressions {
 		text, ok := e.ResultText(input, maxResultText)
-		if !ok {
-			return "", false
+		if !ok || slices.ContainsFunc(e.Headers, unknown) {
+			text, whole = resultGap, false
 		}
 		parts = append(parts, text, t.literals[i+1])
 	}
-	return shorten.Runes(strings.TrimSpace(strings.Join(parts, "")), maxResultText), true
+	return shorten.Runes(strings.TrimSpace(strings.Join(parts, "")), maxResultText), whole
 }

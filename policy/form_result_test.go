@@ -41,23 +41,62 @@ func smallRefund() map[string]string { return map[string]string{"charge": "ch_1"
 
 func TestResultTextReadsTheResponse(t *testing.T) {
 	t.Parallel()
-	body := `{"id": 9007199254740993, "sum": 12.50, "cents": 1250, "none": null, "tags": ["a", "b"], "long": "` + strings.Repeat("é", 5000) + `"}`
+	body := `{"id": 9007199254740993, "sum": 12.50, "cents": 1250, "none": null, "tags": ["a", "b"], "long": "` + strings.Repeat("é", 25_000) + `"}`
 	for text, want := range map[string]string{
 		"{{ response.body.id }}, {{ response.body.sum }}":     "9007199254740993, 12.50",
 		"{{ money(response.body.cents, 'EUR') }}":             "12.50 EUR",
 		"{{ response.status }} {{ response.headers.etag }}":   "200 v1",
 		"{{ response.body.sum }} {{ response.body.sum > 9 }}": "12.50 true",
 		"{{ response.body.tags }}":                            "a, b",
-		"x{{ response.body.long }}":                           "x" + strings.Repeat("é", 998) + "…",
-		"as {{ response.body.none }}":                         "",
-		"as {{ response.body.missing }}":                      "",
+		"x{{ response.body.long }}":                           "x" + strings.Repeat("é", 19_998) + "…",
+		"as {{ response.body.none }} {{ response.status }}":   "as [not available] 200",
+		"as {{ response.body.missing }}":                      "as [not available]",
 	} {
 		config := loadText(t, formWithResult(`{success: "`+text+`"}`))
 		require.Empty(t, config.Warnings())
 		response := approvals.Result{ResultSummary: approvals.ResultSummary{Status: 200}, Headers: []approvals.Header{{Name: "Etag", Value: "v1"}}, Body: []byte(body)}
 		got, ok := unreleased.Of(config).FormDisclosure("ana", formTicket(t, config, smallRefund())).Text(response)
 		require.Equal(t, want, got)
-		require.Equal(t, want != "", ok)
+		require.Equal(t, !strings.Contains(want, "[not"), ok)
+	}
+}
+
+func TestResultTextReadsWhatWasStored(t *testing.T) {
+	t.Parallel()
+	const gap, latin = "[not available]", "application/json; charset=ISO-8859-1"
+	for _, c := range []struct{ expression, media, encoding, body, want string }{
+		{"response.body", "text/plain", "", "no such user\n", "no such user"},
+		{"response.body", "text/plain", "", "4821e07\n", "4821e07"},
+		{"response.body > 5", "text/plain", "", "7", "true"},
+		{"response.body", "text/plain", "", "007", "007"},
+		{"response.body", "text/plain", "", "404 page not found", "404 page not found"},
+		{"response.body", "text/plain", "", "123456789012345678901234", "123456789012345678901234"},
+		{"response.body", "text/plain; charset=windows-1252", "", "5 \x80", "5 €"},
+		{"response.body.name", latin, "", "{\"name\": \"M\xfcller\"}", "Müller"},
+		{"response.body.name", latin, "", `{"name": "Müller"}`, "Müller"},
+		{"response.body.name", latin, "gzip", `{"name": "only labelled"}`, "only labelled"},
+		{"response.body", latin, "br", "\x8b\x02\x80secret\x03", gap},
+		{"response.body", "text/plain; charset=shift_jis", "", "\x93\xfa", gap},
+		{"response.body", "text/plain", "", "", gap},
+		{"response.body.name", "text/plain", "", "no such user", gap},
+		{"response.headers.etag", "", "", "", gap},
+		{"has(response.headers.etag)", "", "", "", "false"},
+		{"response.headers['x-job-id']", "", "", "", gap},
+		{"'x-job-id' in response.headers", "", "", "", gap},
+	} {
+		config := loadText(t, formWithResult(`{success: "{{ `+c.expression+` }}"}`))
+		headers := []approvals.Header{{Name: "Content-Encoding", Value: c.encoding}, {Name: "Content-Type", Value: c.media}}
+		got, _ := unreleased.Of(config).FormDisclosure("ana", formTicket(t, config, smallRefund())).Text(approvals.Result{Headers: headers, Body: []byte(c.body)})
+		require.Equal(t, c.want, got, c)
+	}
+}
+
+func TestAdviceNamesAHeaderThatIsNotStored(t *testing.T) {
+	t.Parallel()
+	for listed, advised := range map[string]bool{"etag": true, "x-job-id": false, `"x-job-*"`: false, `"*"`: false} {
+		config := loadText(t, formWithResult(`{failure: "{{ response.headers['x-job-id'] }}"}`, `example.com"}]`, `example.com", response_headers: [`+listed+`]}]`))
+		require.Empty(t, config.Warnings())
+		require.Equal(t, advised, strings.Contains(fmt.Sprint(unreleased.Of(config).Advice()), `does not store the header "x-job-id"`), listed)
 	}
 }
 

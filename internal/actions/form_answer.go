@@ -33,6 +33,6 @@ func FormAnswer(ctx context.Context, store ResultStore, config *policy.Config, p
 		return form.Answer{}, err
 	}
 	text, ok := shown.Text(response)
-	out.Text, out.Unreadable = text, !ok
+	out.Text, out.HasGap = text, !ok
 	return out, nil
 }

@@ -132,7 +132,7 @@ func (f Field) Shown(text string) string {
 func (f Field) Read(entered string) (value any, text string, err error) {
 	text = trim(entered)
 	if f.Lines {
-		text = lineEnds.Replace(text)
+		text = trimLines(lineEnds.Replace(entered))
 	}
 	switch {
 	case text == "" && f.Optional:

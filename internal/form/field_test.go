@@ -42,6 +42,7 @@ func TestRead(t *testing.T) {
 		{form.Field{Type: form.Money, Currency: "EUR", Decimals: 2, Unit: form.Decimal}, map[string]any{"10,1": "10.10"}},
 		{form.Field{Type: form.Text, Pattern: `ch_\w+`, Help: "Such as ch_1."}, map[string]any{"\ufeffch_1 \u200b": "ch_1", "1": "!format. Such as ch_1.", "\u200b": "!required"}},
 		{form.Field{Type: form.Text, Lines: true, Pattern: ".{1,9}"}, map[string]any{"a\r\nb\rc\n": "a\nb\nc"}},
+		{form.Field{Type: form.Text, Lines: true}, map[string]any{" \r\n\u200b  a: 1\r\n  b: 2\n": "  a: 1\n  b: 2", "\ta\n\n\tb": "\ta\n\n\tb", " a\nb": "a\nb", " \n ": "!required"}},
 		{form.Field{Type: form.Boolean}, map[string]any{"TRUE": true, "False": false, "yes": true}},
 		{form.Field{Type: form.Choice, Options: []string{"a", "b"}, Labels: []string{"b", "Bee"}}, map[string]any{"b": "b", "Bee": "b"}},
 		{form.Field{Type: form.Date, Optional: true}, map[string]any{"2028-02-29": "2028-02-29", "2027-02-29": "!date", "": nil}},
@@ -69,4 +70,24 @@ func TestAmountIsNotReusedInAnotherCurrency(t *testing.T) {
 	require.Equal(t, map[string]string{"note": "now", "amount": "5.00"}, form.Reusable(ticket, fields))
 	fields[1].Currency = "USD"
 	require.Equal(t, map[string]string{"note": "now"}, form.Reusable(ticket, fields))
+}
+
+func TestRequestIsRepeatableWheneverItHadNoEffect(t *testing.T) {
+	t.Parallel()
+	restored := &approvals.Problem{Detail: "the call may already have been sent, because the database was restored to an earlier state; withdrawn"}
+	no, yes := &approvals.Finding{Outcome: approvals.Failed}, &approvals.Finding{Outcome: approvals.Succeeded}
+	for want, tickets := range map[bool][]approvals.Ticket{
+		true: {{State: approvals.Cancelled}, {State: approvals.Cancelled, Problem: restored, Finding: no}, {State: approvals.Succeeded, Finding: no}},
+		false: {
+			{State: approvals.Pending},
+			{State: approvals.Cancelled, SupersededBy: "tkt_2"},
+			{State: approvals.Cancelled, Problem: restored},
+			{State: approvals.Cancelled, Problem: restored, Finding: yes},
+		},
+	} {
+		for i, ticket := range tickets {
+			ticket.Plan.RequesterProof = approvals.OwnRequest("ana", "refund")
+			require.Equal(t, want, form.Repeatable(ticket), i)
+		}
+	}
 }

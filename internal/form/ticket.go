@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/facts"
+	"countersign/internal/account"
 	"countersign/internal/text/plural"
 	"countersign/internal/text/shorten"
 )
@@ -41,7 +41,7 @@ type Result struct {
 
 // Disclosure is the part of a [Result] that applies to one person and one ticket now.
 type Disclosure struct {
-	// Text returns the form's words about the response, which are not escaped. It returns false if an expression fails. It
+	// Text returns the form's words about the response, which are not escaped. It returns false if they have a gap. It
 	// is nil if there are no words for the ticket's outcome.
 	Text     func(approvals.Result) (string, bool)
 	Download bool
@@ -49,10 +49,10 @@ type Disclosure struct {
 
 // Answer is a [Disclosure] with its text filled in.
 type Answer struct {
-	// Text is not escaped, and may be "". Unreadable means that an expression failed.
-	Text       string
-	Unreadable bool
-	Download   bool
+	// Text is not escaped, and may be "". HasGap means that an expression failed or gave null.
+	Text     string
+	HasGap   bool
+	Download bool
 }
 
 // Values lists the fields that are not empty. texts come from [Field.Read].
@@ -119,12 +119,9 @@ func Changeable(t approvals.Ticket) bool {
 	return t.Plan.Form() != "" && (t.State.Open() || t.State == approvals.Approved)
 }
 
-// Repeatable reports whether a form's ticket has its values, and if its ending or a finding proves that its call had no effect.
+// Repeatable reports whether a form's ticket has ended without an effect, and still has its values. A replaced request is
+// not repeatable, because it goes on as another ticket.
 func Repeatable(t approvals.Ticket) bool {
-	unsuccessful := t.State == approvals.Denied || t.State == approvals.Expired || t.State == approvals.Failed
-	noEffect := !t.InDoubt(time.Time{})
-	if f := facts.Finding(t); f != nil {
-		noEffect = !f.TookEffect()
-	}
-	return t.Plan.Form() != "" && unsuccessful && noEffect && t.ShreddedAt.IsZero()
+	noEffect := t.Done() && account.EffectOf(t, time.Time{}) == account.NoEffect
+	return t.Plan.Form() != "" && noEffect && t.SupersededBy == "" && t.ShreddedAt.IsZero()
 }

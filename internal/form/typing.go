@@ -19,6 +19,17 @@ func trim(text string) string {
 	return strings.TrimFunc(text, func(r rune) bool { return unicode.IsSpace(r) || invisible(r) })
 }
 
+// trimLines is trim for several lines. If a later line is indented, the first keeps its indentation, so they stay aligned.
+func trimLines(text string) string {
+	trimmed := trim(text)
+	if !strings.Contains(trimmed, "\n ") && !strings.Contains(trimmed, "\n\t") && !strings.Contains(trimmed, "\n\u00a0") {
+		return trimmed
+	}
+	before, _, _ := strings.Cut(text, trimmed)
+	indentation := before[strings.LastIndexByte(before, '\n')+1:]
+	return strings.TrimFunc(indentation, invisible) + trimmed
+}
+
 // plainDigits spells a number or a date in ASCII, whichever keyboard it was typed on.
 func plainDigits(text string) string {
 	return strings.Map(func(r rune) rune {

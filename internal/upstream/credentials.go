@@ -11,6 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/egress"
+	"countersign/internal/call/callcheck"
 	"countersign/internal/upstream/credexec"
 	"countersign/internal/upstream/upstreamauth"
 	"countersign/policy"
@@ -44,11 +45,8 @@ func CheckSignIn(ctx context.Context, executor *egress.Executor, u policy.Upstre
 func target(u policy.Upstream, keys TLS) egress.Upstream {
 	out := egress.Upstream{
 		Name: u.Name, BaseURL: u.BaseURL, Timeout: u.Timeout, IdleTimeout: u.IdleTimeout, MaxResponseBytes: u.MaxResponseBytes,
-		RequestHeaders: u.RequestHeaders, ResponseHeaders: u.ResponseHeaders, NameDropped: u.Preset != "", Paths: u.Paths, SetHeaders: u.SetHeaders,
+		RequestHeaders: u.RequestHeaders, ResponseHeaders: callcheck.WithImplied(u.ResponseHeaders), NameDropped: u.Preset != "", Paths: u.Paths, SetHeaders: u.SetHeaders,
 		RootCAs: keys.Authorities, ClientCertificates: keys.Certificates, Proxy: u.Proxy, ObjectStore: upstreamauth.ObjectStore(u.Auth),
-	}
-	if slices.Contains(u.ResponseHeaders, "location") { // some APIs use these instead; in the list, they would change its digest
-		out.ResponseHeaders = append(slices.Clip(u.ResponseHeaders), "azure-asyncoperation", "operation-location")
 	}
 	if u.BaseURL != nil && u.BaseURL.RawQuery != "" { // package mcpclient sends it with each request
 		out.BaseURL = new(*u.BaseURL)

@@ -7,6 +7,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/account"
 	"countersign/internal/form"
 	"countersign/policy"
 )
@@ -57,9 +58,11 @@ func progress(t approvals.Ticket) string {
 	}
 	text := "this request has already ended as " + strings.ReplaceAll(string(t.State), "_", " ")
 	switch {
+	case t.SupersededBy != "":
+		return "this request was already replaced by " + t.SupersededBy
 	case t.Finding != nil && t.Finding.TookEffect():
 		return text + ", but its call took effect"
-	case t.Finding == nil && (t.State == approvals.OutcomeUnknown || t.EndedInDoubt()):
+	case account.AwaitsFinding(t):
 		return text + ", and its call may have taken effect. Do not ask again until an operator has checked it"
 	}
 	return text
@@ -70,8 +73,6 @@ func (s *Service) mayChange(config *policy.Config, person string, t approvals.Ti
 	switch {
 	case !submitted(config, person, t):
 		return refusal(approvals.CodeNotRequester, "only the person who submitted a form can change its request")
-	case t.SupersededBy != "":
-		return refusal(approvals.CodeConflict, "this request was already replaced by "+t.SupersededBy)
 	case t.Done():
 		return refusal(approvals.CodeConflict, progress(t))
 	case !form.Changeable(t) || t.MayHaveBeenMade(s.store.SetBack()):

@@ -1,6 +1,7 @@
 package callcheck
 
 import (
+	"net/textproto"
 	"slices"
 	"strings"
 )
@@ -45,4 +46,38 @@ func JoinNames(names []string) string {
 		}
 	}
 	return strings.Join(names, ", ")
+}
+
+// withheldHeaders are never kept, because they belong to our connection or our session with the upstream.
+var withheldHeaders = []string{
+	"Connection", "Content-Length", "Keep-Alive", "Set-Cookie", "Set-Cookie2", "Te", "Trailer", "Transfer-Encoding", "Upgrade",
+}
+
+// Withheld reports whether a header is never kept. That includes those that would pass for Countersign's own.
+func Withheld(canonical string) bool {
+	return slices.Contains(withheldHeaders, canonical) ||
+		strings.HasPrefix(canonical, "Countersign-") || strings.HasPrefix(canonical, "Proxy-")
+}
+
+// BodyHeaders say how to read a body, so they are always kept.
+func BodyHeaders() []string { return []string{"Content-Encoding", "Content-Range"} }
+
+// WithImplied adds to an upstream's response_headers those that some APIs use in place of Location. In the configured list,
+// they would change the upstream's digest.
+func WithImplied(listed []string) []string {
+	if !slices.Contains(listed, "location") {
+		return listed
+	}
+	return append(slices.Clip(listed), "azure-asyncoperation", "operation-location")
+}
+
+// KeepsResponseHeader reports whether an upstream with these response_headers stores a header.
+func KeepsResponseHeader(listed []string, name string) bool {
+	matches := func(entry string) bool {
+		if entry == AllHeaders {
+			return SafeToPass(name)
+		}
+		return strings.EqualFold(entry, name) || MatchesWildcard([]string{entry}, name)
+	}
+	return !Withheld(textproto.CanonicalMIMEHeaderKey(name)) && slices.ContainsFunc(append(BodyHeaders(), WithImplied(listed)...), matches)
 }

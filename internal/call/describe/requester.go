@@ -31,6 +31,3 @@ func Disclosure(t approvals.Ticket) string {
 	}
 	return ""
 }
-
-// UnreadableAnswer stands for a text of a form's result whose expression has failed.
-const UnreadableAnswer = "The answer could not be read."

@@ -107,11 +107,11 @@ func (v View) formValues() slackgo.Block {
 func (v View) formAdvice() string {
 	t, answer := v.Ticket, v.form.Answer
 	var sentences []string
-	if t.Finding == nil && (t.State == approvals.OutcomeUnknown || t.EndedInDoubt()) {
+	if account.AwaitsFinding(t) {
 		sentences = append(sentences, "*Do not ask again* until an operator has checked "+v.upstream()+".")
 	}
-	if answer.Unreadable {
-		sentences = append(sentences, describe.UnreadableAnswer)
+	if describe.ShortText(answer.Text, roomAnswer) != describe.Spelled(answer.Text) {
+		sentences = append(sentences, "The answer is cut here. Read it on "+v.link("the ticket's page")+". To log in, type `/approvals login`.")
 	}
 	switch {
 	case t.Result == nil || !t.ShreddedAt.IsZero():
@@ -121,7 +121,7 @@ func (v View) formAdvice() string {
 		sentences = append(sentences, "<"+v.consolePage("/t/"+t.ID+"/result")+"|View or download the response>")
 	case answer.Download:
 		sentences = append(sentences, "You can download the response in the console. To log in, type `/approvals login`.")
-	case answer.Text != "":
+	case answer.Text != "" && !answer.HasGap:
 	case v.form.Secret:
 		sentences = append(sentences, "No person can read the response, because it can hold secrets.")
 	default:

@@ -146,7 +146,7 @@ func (k *checker) lookup(in celast.Expr, name string, named bool) {
 // contains notes the test "key in container".
 func (k *checker) contains(container, key celast.Expr) {
 	name, literal := literalText(key)
-	if literal && container.Kind() == celast.IdentKind && container.AsIdent() == "headers" {
+	if literal && container.Kind() == celast.IdentKind && strings.TrimPrefix(container.AsIdent(), "response.") == "headers" {
 		k.looked[container.ID()] = true
 		k.readsHeader(name, true)
 		return

@@ -13,6 +13,7 @@ import (
 	"countersign/approvals"
 	"countersign/internal/call/preset"
 	"countersign/internal/call/request"
+	"countersign/internal/call/resultbody"
 )
 
 const (
@@ -65,7 +66,10 @@ func CompileResult(text string) (*Expression, []Fault) {
 
 // ResponseInput returns the input of expressions from [CompileResult]. op is that of the call.
 func ResponseInput(r approvals.Result, op preset.Operation) *Input {
-	return &Input{response: &response{Result: r}, Operation: op}
+	text, isText := resultbody.Text(r)
+	r.Body = text
+	r.Truncated = r.Truncated || !isText
+	return &Input{response: &response{Result: r, stored: true}, Operation: op}
 }
 
 // ResultText evaluates an expression from [CompileResult] to at most limit characters. It returns false if the expression
@@ -84,6 +88,8 @@ func (e *Expression) ResultText(q *Input, limit int) (string, bool) {
 type response struct {
 	approvals.Result
 	parsed any
+	// stored is set for a form's result. Its body can be plain text, and a missing header may only not have been kept.
+	stored bool
 }
 
 // EvalResponse evaluates a condition from [CompileSuccess]. Show its error only through [Condition.Describe].
@@ -98,7 +104,11 @@ func (q *Input) resolveResponse(name string) (any, bool) {
 	case "response.headers":
 		// Different values of one header are ambiguous. Joined, they would pass a test such as != "failed".
 		distinct := slices.Compact(slices.Clone(q.response.Headers))
-		return q.texts(request.Read(approvals.Call{Headers: distinct}).Headers()), true
+		headers := request.Read(approvals.Call{Headers: distinct}).Headers()
+		if q.response.stored {
+			return q.convert(headers), true
+		}
+		return q.texts(headers), true
 	case "response.body":
 		return once(&q.response.parsed, q.responseBody), true
 	}
@@ -110,8 +120,13 @@ func (q *Input) responseBody() any {
 		return types.WrapErr(errResponseCut)
 	}
 	body := request.ParseJSON(bytes.TrimPrefix(q.response.Body, []byte("\uFEFF")))
-	if body.Err() != nil {
-		return types.WrapErr(errResponseJSON)
+	text := bytes.TrimSpace(q.response.Body)
+	verbatim := q.numberTexts && bytes.IndexAny(text, "-0123456789") == 0 // 4821e07 may be a commit, and no number
+	if body.Err() == nil && !verbatim {
+		return q.convert(body)
 	}
-	return q.convert(body)
+	if q.response.stored && len(text) > 0 {
+		return types.String(text)
+	}
+	return types.WrapErr(errResponseJSON)
 }

@@ -17,6 +17,8 @@ import (
 	"countersign/slack/emulator"
 )
 
+var signedLink = "https://files.example.com/?signature=" + strings.Repeat("s", 2000)
+
 // serveRefund responds to a refund as its charge says.
 func serveRefund(w http.ResponseWriter, body []byte) {
 	w.Header().Set("Content-Type", "application/json")
@@ -30,6 +32,8 @@ func serveRefund(w http.ResponseWriter, body []byte) {
 		_, _ = io.WriteString(w, `{"error": {"message": "try again"}}`)
 	case "ch_long":
 		_, _ = io.WriteString(w, `{"id": "re_81", "lines": "`+strings.Repeat("x", 2<<20)+`"}`)
+	case "ch_link":
+		_, _ = io.WriteString(w, `{"id": "`+signedLink+`"}`)
 	default:
 		_, _ = io.WriteString(w, `{"id": "re_81"}`)
 	}
@@ -93,13 +97,14 @@ func TestE2EFormsRequesterGetsTheAnswer(t *testing.T) {
 	require.Empty(t, done.Buttons)
 	require.Contains(t, fmt.Sprint(done.Parts), f.w.url+"/console/t/"+id+"/result")
 	f.awaitMessage(f.dm(sam), "has ended: succeeded", 1)
+	require.Contains(t, fmt.Sprint(f.w.slack.Messages(f.dm(sam))[3].Parts), done.Permalink)
 	require.Len(t, f.said(f.dm(sam)), 4)
 	require.NotContains(t, fmt.Sprint(f.said(f.team.channel(0))), "re_81")
 
 	doubt := f.following(sam, f.sent(sam, "ch_doubt"), "^Failed, may have taken effect.*Do not ask again")
 	require.Empty(t, doubt.Buttons)
 	require.NotContains(t, doubt.Text, "try again")
-	f.following(sam, f.sent(sam, "ch_long"), "^Succeeded, response truncated.*The answer could not be read")
+	f.following(sam, f.sent(sam, "ch_long"), `^Succeeded, response truncated.*Refunded as \[not available\]`)
 
 	f.post(keyOf(operator), "/v1/tickets/"+id+"/shred", fields{"reason": "erasure"})
 	require.NotRegexp(t, "re_81|ch_1|download", f.following(sam, id, "^Succeeded: Refund a charge.*erased").Text)
@@ -118,6 +123,8 @@ func TestE2EOnlyTheRequesterReadsAFormsResult(t *testing.T) {
 			require.Equal(t, "attachment; filename=refund-"+f.id+"-truncated.json", header.Get("Content-Disposition"))
 		}
 	}
+	f.following(eve, f.sent(eve, "ch_link"), "The answer is cut here")
+	f.awaitPage("eve", "/console/t/"+f.id, signedLink)
 	f.sent(eve, "ch_1")
 	for person, want := range map[string]bool{"eve": true, operator: false, "bo00": false} {
 		_, page := f.openPage(person)
@@ -175,7 +182,10 @@ func TestE2EFormSaysWhyItCannotBeOpenedAgain(t *testing.T) {
 	require.Contains(t, open("again"), "may have taken effect")
 	report, code := f.cli("resolve", f.id, "failed", "--reason", "not in the ledger")
 	require.Zero(t, code, report)
-	f.following(eve, f.id, "Ask again")
+	request := f.following(eve, f.id, "Ask again")
+	f.awaitMessage(f.dm(eve), "was checked: an operator found that the call had no effect", 1)
+	messages := f.w.slack.Messages(f.dm(eve))
+	require.Contains(t, fmt.Sprint(messages[len(messages)-1].Parts), request.Permalink)
 	f.sent(eve, "ch_1")
 	require.Contains(t, open("again"), "ended as succeeded")
 	f.id = f.askFor(eve, "ch_2", "5")
