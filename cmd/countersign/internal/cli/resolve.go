@@ -34,6 +34,9 @@ It prints one line for each ticket, goes on after a refusal, and exits with the 
 
 // Validate checks the arguments for Kong.
 func (c resolveCmd) Validate() error {
+	if len(c.Args) == 0 { // Kong names what is missing
+		return nil
+	}
 	isOutcome := func(arg string) bool { return arg == string(client.Succeeded) || arg == string(client.Failed) }
 	if last := len(c.Args) - 1; last < 1 || slices.IndexFunc(c.Args, isOutcome) != last {
 		return errors.New("name one or more tickets, and then one outcome: succeeded or failed")
