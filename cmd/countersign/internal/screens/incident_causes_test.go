@@ -111,7 +111,7 @@ func TestE2EEachFurtherCallInDoubtIsAnnounced(t *testing.T) {
 	page := i.awaitPage(operator, "/console/operations", "2 calls to upstream extra")
 	require.Contains(t, pageText(page), "4 unknown outcomes")
 	for _, id := range []string{read, query, first, second} {
-		require.Contains(t, page, "/console/t/"+id+"/resolve")
+		require.Contains(t, page, `id="row-`+id)
 	}
 
 	// The count is the same again, but the call is new.
@@ -155,7 +155,7 @@ func TestE2ECancelAfterARestoreIsInDoubtUntilItIsResolved(t *testing.T) {
 	i.awaitTicket(id, `"may_have_been_made":true`)
 	i.requireCommand("", "cancel", id)
 	i.awaitIncidents(incident.CallsInDoubt)
-	require.Contains(t, i.awaitPage(operator, "/console/operations", "1 call to upstream billing"), "/console/t/"+id+"/resolve")
+	require.Contains(t, i.awaitPage(operator, "/console/operations", "1 call to upstream billing"), `id="row-`+id)
 
 	i.requireCommand("", "resolve", id, "succeeded", "--reason", "it is in the ledger")
 	i.awaitIncidents()

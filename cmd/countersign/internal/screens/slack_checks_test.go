@@ -30,7 +30,7 @@ func (h *history) checkSlack(c *assert.CollectT) {
 		if h.onBehalf || h.managed() || h.state != "succeeded" || h.resolved {
 			want++
 		}
-		if h.resolved { // an edit notifies no one
+		if h.finding != "" { // an edit notifies no one
 			want++
 		}
 		const stallNotices = `SELECT name FROM slack_outbox WHERE ticket_id = $1 AND name LIKE 'stalled/%' AND state = 'sent'`
