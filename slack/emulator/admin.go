@@ -64,7 +64,22 @@ func (s *Server) platform(mux *http.ServeMux) {
 		s.SetInteractivity(in.On)
 	})))
 	mux.HandleFunc("POST /_emulator/uninstall", posted(done(func(struct{}) { s.Uninstall() })))
-	mux.HandleFunc("POST /_emulator/revoke", posted(done(func(struct{}) { s.RevokeTokens() })))
+	mux.HandleFunc("POST /_emulator/revoke", posted(done(func(in struct {
+		User string `json:"user"`
+	},
+	) {
+		if in.User == "" {
+			s.RevokeTokens()
+		} else {
+			s.RevokeUserToken(in.User)
+		}
+	})))
+	mux.HandleFunc("POST /_emulator/other_app", posted(done(func(in struct {
+		Commands []string `json:"commands"`
+	},
+	) {
+		s.InstallOtherApp(in.Commands...)
+	})))
 	mux.HandleFunc("POST /_emulator/channels/{id}/rename", s.serveRename)
 	mux.HandleFunc("POST /_emulator/usergroups/{id}/members", s.serveMembers)
 	s.eventEndpoints(mux)

@@ -14,8 +14,8 @@
 //
 // The workspace: config.go, server.go, clock.go. A Web API call: call.go, tokens.go, limits.go. The methods: chat.go,
 // history.go, conversations.go, directory.go, view.go, home.go. Block Kit: check.go, blocks.go, richtext.go. Requests
-// to the app: deliver.go, interact.go, submit.go, slash.go, events.go, change_events.go, socket.go. What users see:
-// render.go, mrkdwn.go, notify.go, snapshot.go. The JSON endpoints: driver.go, admin.go.
+// to the app: deliver.go, interact.go, submit.go, slash.go, events.go, change_events.go, socket.go, frames.go. What users
+// see: render.go, mrkdwn.go, notify.go, snapshot.go. The JSON endpoints: driver.go, admin.go.
 //
 // # The page
 //

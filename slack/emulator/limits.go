@@ -25,6 +25,8 @@ type Limits struct {
 	WorkspacePerMinute float64 `json:"workspace_per_minute,omitempty"`
 	// Methods overrides calls per minute by method. Nil: the documented tiers.
 	Methods map[string]float64 `json:"methods,omitempty"`
+	// AckBytes is the size from which an acknowledgement on a socket is dropped. It applies also without On. Zero: 20,000.
+	AckBytes int `json:"ack_bytes,omitempty"`
 }
 
 // Calls per minute of Slack's tiers. hundreds is for methods whose documented limit is "hundreds".

@@ -40,7 +40,7 @@ func (c *call) wireProfile(u *User) object {
 	profile := object{
 		"real_name": u.RealName, "real_name_normalized": u.RealName, "first_name": first, "last_name": last,
 		"display_name": u.Name, "display_name_normalized": u.Name, "title": u.Title, "team": u.TeamID, "phone": "", "skype": "", "fields": nil,
-		"status_text": "", "status_text_canonical": "", "status_emoji": "", "status_emoji_display_info": []any{}, "status_expiration": 0,
+		"status_text": u.Status, "status_text_canonical": "", "status_emoji": "", "status_emoji_display_info": []any{}, "status_expiration": 0,
 		"huddle_state": "default_unset", "huddle_state_expiration_ts": 0, "avatar_hash": fmt.Sprintf("%x", hash[:6]),
 	}
 	for _, size := range []int{24, 32, 48, 72, 192, 512} {

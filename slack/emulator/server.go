@@ -56,6 +56,7 @@ type Server struct {
 	eventsURL      string
 	eventsVerified bool
 	commandsURL    string
+	otherCommands  []string             // those of an app that was installed later
 	events         []*event             // not yet attempted
 	aside          []*event             // kept back by OutOfOrder
 	retries        map[*event]time.Time // when each is due

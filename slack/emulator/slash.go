@@ -17,12 +17,23 @@ func (s *Server) SetCommandsURL(url string) {
 	s.touch()
 }
 
+// InstallOtherApp stands for an app that is installed later, with these slash commands. Slack gives a command to the app
+// that was installed last, so this app no longer gets them. Without commands, the other app is removed.
+func (s *Server) InstallOtherApp(commands ...string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.otherCommands = slices.Clone(commands)
+}
+
 // Slash types a command, such as "/approvals", with its text in a channel. It returns after the app's acknowledgement
 // or its deadline. Seen.Message is the body of the response.
 func (s *Server) Slash(ctx context.Context, user, channel, command, text string) (Seen, error) {
 	p, err := s.prepareSlash(user, channel, command, text)
 	if err != nil {
 		return Seen{}, err
+	}
+	if s.ofOtherApp(command) {
+		return Seen{}, nil
 	}
 	a := s.deliver(ctx, p.request())
 	s.mu.Lock()
@@ -39,6 +50,12 @@ func (s *Server) Slash(ctx context.Context, user, channel, command, text string)
 		seen.OpenedView = s.viewByID(t.opened)
 	}
 	return seen, nil
+}
+
+func (s *Server) ofOtherApp(command string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.Contains(s.otherCommands, command)
 }
 
 func (s *Server) prepareSlash(user, channel, command, text string) (pressed, error) {

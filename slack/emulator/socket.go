@@ -1,6 +1,7 @@
 package emulator
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -85,7 +86,7 @@ func (s *Server) serveSocket(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	upgrader := websocket.Upgrader{}
-	conn, err := upgrader.Upgrade(w, r, nil)
+	conn, err := upgrader.Upgrade(wholeFrames{w}, r, nil)
 	if err != nil {
 		return // Upgrade has written the response
 	}
@@ -185,7 +186,7 @@ func (s *Server) listen(k *socket) {
 			return
 		}
 		var a envelopeAck
-		if json.Unmarshal(raw, &a) != nil || len(a.Payload) >= maxAckBytes {
+		if json.Unmarshal(raw, &a) != nil || len(a.Payload) >= s.ackLimit() {
 			continue
 		}
 		s.mu.Lock()
@@ -196,6 +197,12 @@ func (s *Server) listen(k *socket) {
 			waiting <- a
 		}
 	}
+}
+
+func (s *Server) ackLimit() int {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return cmp.Or(s.limits.AckBytes, maxAckBytes)
 }
 
 var (

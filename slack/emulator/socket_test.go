@@ -373,3 +373,26 @@ func TestForgedEnvelopesCanBeSent(t *testing.T) {
 	l.ack("e1", object{"text": "no"})
 	require.JSONEq(t, `{"text":"no"}`, <-done)
 }
+
+func TestFragmentedAcknowledgementIsDropped(t *testing.T) {
+	t.Parallel()
+	b := setup(t, socketMode, impatient)
+	l := b.connect()
+	ts := b.post("text", "t", "blocks", fixture(t, "pending"))
+	seen := b.clicked(ts)
+	l.ack(l.next()["envelope_id"], object{"text": strings.Repeat("x", 5_000)}) // the library's default frame has 4,096 bytes
+	require.NotEmpty(t, (<-seen).Warning)
+	require.Equal(t, 1, b.slack.Sockets(), "the connection stays open")
+}
+
+func TestCommandGoesToTheAppThatWasInstalledLast(t *testing.T) {
+	t.Parallel()
+	b := setup(t, socketMode)
+	b.slack.InstallOtherApp("/approvals")
+	seen, err := b.slack.Slash(t.Context(), bo, channel, "/approvals", "")
+	require.NoError(t, err)
+	require.False(t, seen.Sent)
+	seen, err = b.slack.Slash(t.Context(), bo, channel, "/approvals-test", "")
+	require.NoError(t, err)
+	require.True(t, seen.Sent)
+}

@@ -21,6 +21,8 @@ type User struct {
 	RealName string `json:"real_name"`
 	Email    string `json:"email,omitempty"`
 	Title    string `json:"title,omitempty"`
+	// Status is the text of the person's status. Like any other change, a new one sends user_change.
+	Status string `json:"status,omitempty"`
 	// TeamID is the person's home workspace. Zero: this one.
 	TeamID            string `json:"team_id"`
 	Deleted           bool   `json:"deleted,omitempty"`
@@ -250,6 +252,13 @@ func (s *Server) RevokeTokens() {
 	s.authError = "token_revoked"
 	s.fire("tokens_revoked", object{"type": "tokens_revoked", "tokens": object{"oauth": []string{}, "bot": []string{s.cfg.BotUserID}}})
 	s.touch()
+}
+
+// RevokeUserToken sends tokens_revoked for the token that a user gave the app. The bot's token stays valid.
+func (s *Server) RevokeUserToken(user string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.fire("tokens_revoked", object{"type": "tokens_revoked", "tokens": object{"oauth": []string{user}}})
 }
 
 // openIM returns the direct message channel between the bot and a user, and creates it if needed.
