@@ -270,7 +270,8 @@ func TestSocketDropsSilentConnection(t *testing.T) {
 func TestSocketStopsWhenOnlyAnOperatorCanHelp(t *testing.T) {
 	t.Parallel()
 	for _, code := range []string{
-		"invalid_auth", "account_inactive", "not_authed", "token_revoked", "missing_scope", "not_allowed_token_type",
+		"invalid_auth", "account_inactive", "not_authed", "token_revoked", "missing_scope", "not_allowed_token_type", "team_disabled",
+		"user_removed_from_team",
 	} {
 		t.Run(code, func(t *testing.T) {
 			t.Parallel()
@@ -296,6 +297,29 @@ func TestSocketStopsWhenOnlyAnOperatorCanHelp(t *testing.T) {
 		require.ErrorIs(t, soonErr(t, s), slack.ErrSocketOff, "Slack's warning")
 		require.ErrorIs(t, s.Problem(), slack.ErrSocketOff)
 	})
+}
+
+func TestSocketRetriesAnUnknownErrorAndKeepsItsOtherConnection(t *testing.T) {
+	t.Parallel()
+	for _, code := range []string{"from_the_future", "org_login_required"} {
+		emu, api := socketMode(t)
+		emu.AddFault(emulator.Fault{Method: "apps.connections.open", Kind: emulator.ErrorReply, Error: code})
+		s, _ := socketTo(t, api, acked)
+		running(t, s)
+		until(t, "both connections", func() bool { return s.Open() == 2 })
+	}
+}
+
+func TestLargeAcknowledgementArrives(t *testing.T) {
+	t.Parallel()
+	emu, api := socketMode(t)
+	large := `{"text":"` + strings.Repeat("x", 19_700) + `"}`
+	s, _ := socketTo(t, api, func(context.Context, slack.Envelope) slack.Ack { return slack.Ack{Done: true, Payload: []byte(large)} })
+	running(t, s)
+	until(t, "both connections", func() bool { return s.Open() == 2 })
+	got, err := emu.SendEnvelope(t.Context(), map[string]any{"envelope_id": "e1", "type": "slash_commands", "accepts_response_payload": true})
+	require.NoError(t, err)
+	require.JSONEq(t, large, string(got))
 }
 
 func soonErr(t *testing.T, s *slack.Socket) error {

@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"net"
 	"net/url"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -159,7 +160,7 @@ func (s *Socket) Problem() error {
 }
 
 // Run receives until ctx ends, and returns nil once the requests in flight are acknowledged. It reconnects after a
-// failure. It returns an error only if an operator must act: the token is invalid (an [*Error] of class [App]), or
+// failure. It returns an error only if an operator must act: Slack refuses the token (an [*Error]), or
 // Socket Mode is off ([ErrSocketOff]). It may then be called again.
 func (s *Socket) Run(ctx context.Context) error {
 	ctx, stop := context.WithCancelCause(ctx)
@@ -218,9 +219,18 @@ func (s *Socket) keepOne(ctx context.Context) error {
 	}
 }
 
+// fatalCodes are the errors of apps.connections.open that close all connections. After any other, only the failed one is
+// tried again. slack-go and Slack's Node SDK list the first six. The last two mean that the token is of the wrong kind.
+var fatalCodes = []string{
+	"invalid_auth", "not_authed", "account_inactive", "token_revoked", "user_removed_from_team", "team_disabled",
+	"missing_scope", "not_allowed_token_type",
+}
+
 func isFinal(err error) bool {
-	var said *Error
-	return errors.Is(err, ErrSocketOff) || errors.As(err, &said) && (said.Class == App || said.Class == Permanent)
+	if said, ok := errors.AsType[*Error](err); ok {
+		return slices.Contains(fatalCodes, said.Code)
+	}
+	return errors.Is(err, ErrSocketOff)
 }
 
 // delay returns the reconnect delay: exponential backoff with jitter.
