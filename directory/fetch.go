@@ -28,6 +28,7 @@ func (s *Source) fetchUser(ctx context.Context, id string) error {
 	return s.shared(ctx, userFlight(id), func(ctx context.Context) error {
 		fetchedAt := s.c.Now()
 		got, err := s.c.Client.UserInfo(ctx, id)
+		s.notePause(methodUserInfo, err)
 		switch {
 		case isUnknown(err): // treat an unknown user as deactivated
 			got = webapi.UserFacts{ID: id, Deleted: true}

@@ -11,7 +11,6 @@ import (
 
 	lru "github.com/hashicorp/golang-lru/v2"
 
-	"countersign/db"
 	"countersign/internal/deadline"
 	"countersign/internal/slack/webapi"
 	"countersign/policy"
@@ -79,6 +78,7 @@ type refreshState struct {
 	cleanupAt time.Time                     // when old facts are next deleted
 	tried     *lru.Cache[string, time.Time] // when each user id or email address was last looked up
 	scan      memberScan
+	postponed map[string]bool // the changed users whose lookup has to wait
 	// named and grouped are what recordNames and recordGroups have recorded in full.
 	named, grouped *joined
 }
@@ -175,6 +175,9 @@ func (s *Source) watched() []string {
 
 // nextUser returns a watched user who was never fetched, or else the most overdue one. It returns "" if none is due.
 func (s *Source) nextUser() string {
+	if s.pausedFor(methodUserInfo) > 0 {
+		return ""
+	}
 	next, oldest := "", s.c.UsersEvery
 	for _, id := range s.watched() {
 		age, known := s.cache.age(key{ofUser, id})
@@ -221,62 +224,4 @@ func (s *Source) fetchByEmail(ctx context.Context, email string) error {
 	}
 	s.save(ctx, fetchedAt, []policy.SlackUser{userOf(got)}, nil)
 	return nil
-}
-
-// notice is a change that a Slack event reported.
-type notice struct{ key key }
-
-// UserChanged invalidates a user's facts. If the user is watched, Run fetches them again soon. UserChanged does not
-// wait for that.
-func (s *Source) UserChanged(ctx context.Context, id string) {
-	if _, known := s.cache.facts().Users[id]; !known && !slices.Contains(s.watched(), id) {
-		return // most workspace members are irrelevant here, and their status changes often
-	}
-	s.changed(ctx, key{ofUser, id}, userFlight(id)) // even if the first fetch is still in flight
-}
-
-// GroupChanged is [Source.UserChanged] for a user group.
-func (s *Source) GroupChanged(ctx context.Context, id string) {
-	if slices.Contains(s.c.Policy().UserGroups(), id) {
-		s.changed(ctx, key{ofGroup, id}, groupFlight)
-	}
-}
-
-func (s *Source) changed(ctx context.Context, k key, flight string) {
-	s.cache.invalidate(k)
-	s.lookups.Forget(flight) // a lookup in flight may predate the change
-	select {
-	case s.notices <- notice{k}:
-	default: // the fact is fetched when it is next needed
-		s.c.Logger.DebugContext(ctx, "the queue of Slack changes is full; the entry is refreshed when it is next needed", slog.String("id", k.id))
-	}
-}
-
-// refreshQueued handles the changes that wait. Otherwise each would wait for a tick of its own while ticks are slow. It
-// stops in time for the lease to be renewed.
-func (s *Source) refreshQueued(ctx context.Context) {
-	start := s.c.Now()
-	for len(s.notices) > 0 && s.c.Now().Sub(start) < leaseTTL/4 {
-		s.refreshChanged(ctx, <-s.notices)
-	}
-}
-
-// refreshChanged fetches a changed fact. If that fails, it marks the stored fact as stale for other processes.
-func (s *Source) refreshChanged(ctx context.Context, n notice) {
-	kind := db.SlackUsers
-	if n.key.kind == ofGroup {
-		kind = db.SlackGroups
-	} else if !slices.Contains(s.watched(), n.key.id) {
-		return
-	}
-	if s.cache.fresh(n.key, MaxAge) {
-		return // it was fetched in the meantime
-	}
-	err := s.fetchOne(ctx, n.key)
-	if err != nil {
-		err = errors.Join(err, s.store.OutdateSlackFact(ctx, kind, n.key.id))
-	}
-	if err != nil && ctx.Err() == nil {
-		s.c.Logger.WarnContext(ctx, "cannot refresh a changed Slack user or group", slog.String("id", n.key.id), slog.Any("error", err))
-	}
 }

@@ -79,7 +79,9 @@ type Source struct {
 	channels *lru.Cache[string, cachedChannel] // by the id or name that was looked up
 	scan     channelScan
 
-	requesters requesterLimits
+	limits lookupLimits
+
+	unreleasedMethods
 }
 
 // joined is a configuration combined with a snapshot of facts.
@@ -112,8 +114,8 @@ func New(c Config) (*Source, error) {
 	channels, _ := lru.New[string, cachedChannel](maxChannels) // fails only for a size below 1
 	tried, _ := lru.New[string, time.Time](maxUsers)
 	return &Source{
-		c: c, store: c.Store, holder: "directory_" + hex.EncodeToString(id[:]), state: refreshState{tried: tried},
-		channels: channels, requesters: newRequesterLimits(), cache: newFactCache(c.Now), notices: make(chan notice, 256), reloads: make(chan struct{}, 1),
+		c: c, store: c.Store, holder: "directory_" + hex.EncodeToString(id[:]), state: refreshState{tried: tried, postponed: map[string]bool{}},
+		channels: channels, limits: newLookupLimits(), cache: newFactCache(c.Now), notices: make(chan notice, 256), reloads: make(chan struct{}, 1),
 	}, nil
 }
 

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 
 	"countersign/internal/slack/inbound"
+	"countersign/internal/slack/webapi"
 	"countersign/internal/text/extid"
 )
 
@@ -13,7 +14,8 @@ import (
 const outcomeIgnored = "ignored"
 
 // event handles an event. It is idempotent. An error means that the event should be retried.
-func (d *Desk) event(ctx context.Context, e inbound.Event) (outcome string, err error) {
+func (d *Desk) event(ctx context.Context, r request) (outcome string, err error) {
+	e := r.event
 	ours, err := d.isOurApp(ctx, e.AppID, e.TeamID, e.EnterpriseID)
 	if err != nil {
 		return "", err
@@ -27,9 +29,7 @@ func (d *Desk) event(ctx context.Context, e inbound.Event) (outcome string, err 
 	case inbound.EventHomeOpened:
 		return d.homeOpened(ctx, e)
 	case inbound.EventUserChange, inbound.EventTeamJoin:
-		if d.c.Facts != nil {
-			d.c.Facts.UserChanged(ctx, e.User)
-		}
+		d.userChanged(ctx, r)
 		return outcomeTold, nil
 	case inbound.EventGroupMembers, inbound.EventGroupUpdated:
 		if d.c.Facts != nil {
@@ -40,6 +40,9 @@ func (d *Desk) event(ctx context.Context, e inbound.Event) (outcome string, err 
 		inbound.EventChannelUnarchive, inbound.EventPrivateUnarchive, inbound.EventChannelIDChanged, inbound.EventChannelShared:
 		return d.channelChanged(ctx, e)
 	case inbound.EventAppUninstalled, inbound.EventTokensRevoked:
+		if inbound.DetailsOf(r.Body).OnlyUserTokens() { // Countersign uses only the bot's token
+			return outcomeIgnored, nil
+		}
 		d.c.Logger.ErrorContext(ctx, "the Slack app was uninstalled or its tokens were revoked; reinstall it", slog.String("event", string(e.Kind)))
 		if d.c.Alarm != nil {
 			d.c.Alarm(ctx, string(e.Kind))
@@ -51,6 +54,22 @@ func (d *Desk) event(ctx context.Context, e inbound.Event) (outcome string, err 
 	case inbound.EventURLVerification:
 	}
 	return outcomeIgnored, nil
+}
+
+// userComparer is a [FactKeeper] that can tell from an event's data whether a user has to be looked up.
+type userComparer interface {
+	UserReported(ctx context.Context, user webapi.UserFacts)
+}
+
+func (d *Desk) userChanged(ctx context.Context, r request) {
+	user, complete := webapi.ParseUser(inbound.DetailsOf(r.Body).User)
+	comparer, compares := d.c.Facts.(userComparer)
+	switch {
+	case complete && compares:
+		comparer.UserReported(ctx, user)
+	case d.c.Facts != nil:
+		d.c.Facts.UserChanged(ctx, r.event.User)
+	}
 }
 
 // homeOpened records that a user opened the Home tab, which the sender then publishes. It stores the person's name, so

@@ -173,6 +173,15 @@ func TestAnAppThatIsUninstalledRaisesAnAlarm(t *testing.T) {
 	require.Contains(t, o.logs.String(), `"level":"ERROR","msg":"the Slack app was uninstalled or its tokens were revoked; reinstall it"`)
 }
 
+func TestRevokedTokenOfAUserRaisesNoAlarm(t *testing.T) {
+	t.Parallel()
+	o, h := setupEvents(t)
+	o.emu.RevokeUserToken(bo)
+	o.delivered(t)
+	require.Contains(t, o.newest(t).Body, "tokens_revoked")
+	require.Empty(t, h.all())
+}
+
 func TestAnEventOfAnotherWorkspaceOrAppChangesNothing(t *testing.T) {
 	t.Parallel()
 	o, h := setupEvents(t)

@@ -156,7 +156,7 @@ func (d *Desk) process(ctx, working context.Context, r request) Ack {
 		}
 		return Ack{Status: http.StatusOK, Body: ephemeralMessage(message)}
 	case KindEvent:
-		outcome, err := d.event(working, r.event)
+		outcome, err := d.event(working, r)
 		if err != nil {
 			d.logUnfinished(ctx, r, err)
 			return Ack{Status: http.StatusOK}

@@ -82,7 +82,7 @@ func (d *Desk) Finish(ctx context.Context, in db.Inbound) error {
 		err = d.finishCommand(ctx, r)
 	case KindEvent:
 		var outcome string
-		if outcome, err = d.event(ctx, r.event); err == nil {
+		if outcome, err = d.event(ctx, r); err == nil {
 			d.markDone(ctx, r, outcome)
 		}
 	case KindInteraction:

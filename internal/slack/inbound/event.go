@@ -173,3 +173,30 @@ func idOf(raw json.RawMessage) (string, bool) {
 	}
 	return object.ID, true
 }
+
+// EventDetails has the fields of an event that [Event], a released type, lacks.
+type EventDetails struct {
+	// User is the user object of a user_change or a team_join.
+	User json.RawMessage `json:"user"`
+	// Tokens has the IDs of the users and bots whose tokens a tokens_revoked names.
+	Tokens struct {
+		Users []string `json:"oauth"`
+		Bots  []string `json:"bot"`
+	} `json:"tokens"`
+}
+
+// DetailsOf reads the body of an event that [ParseEvent] has accepted. It leaves out what it cannot read.
+func DetailsOf(raw []byte) EventDetails {
+	var body struct {
+		Event EventDetails `json:"event"`
+	}
+	if boundedjson.Unmarshal(raw, &body) != nil {
+		return EventDetails{}
+	}
+	return body.Event
+}
+
+// OnlyUserTokens reports whether a tokens_revoked names tokens of users, and none of a bot.
+func (d EventDetails) OnlyUserTokens() bool {
+	return len(d.Tokens.Users) > 0 && len(d.Tokens.Bots) == 0
+}

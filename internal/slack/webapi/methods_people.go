@@ -8,6 +8,7 @@ import (
 	"strings"
 
 	"countersign/internal/slack/wire"
+	"countersign/internal/text/boundedjson"
 )
 
 // UserFacts describes a Slack user.
@@ -69,6 +70,15 @@ func (u wireUser) facts(id string) UserFacts {
 		Deleted: u.Deleted, Bot: u.Bot || u.ConnectorBot || u.WorkflowBot || id == slackbot,
 		Guest: u.Restricted || u.UltraRestrict, Stranger: u.Stranger, Invited: u.Invited,
 	}
+}
+
+// ParseUser reads the user object of an event. It returns false for anything else.
+func ParseUser(raw []byte) (UserFacts, bool) {
+	var u wireUser
+	if boundedjson.Unmarshal(raw, &u) != nil || !wire.ValidID(u.ID) {
+		return UserFacts{}, false
+	}
+	return u.facts(u.ID), true
 }
 
 // UserInfo looks up a user (users.info; scope users:read, and users:read.email for the address). An unknown user is a

@@ -9,6 +9,7 @@ import (
 	"net/netip"
 	"net/url"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"countersign/db"
@@ -20,6 +21,7 @@ import (
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
 	"countersign/internal/slack/wire"
+	"countersign/internal/unreleased"
 	"countersign/notify"
 	"countersign/policy"
 )
@@ -40,7 +42,9 @@ type slackApp struct {
 	socket   *webapi.Socket // nil in HTTP mode
 	// socketChanged has the state of the socket reported soon.
 	socketChanged func()
-	log           *slog.Logger
+	// connected is set if a connection has opened since the socket last failed.
+	connected atomic.Bool
+	log       *slog.Logger
 }
 
 // newSlackApp builds the Slack components. It starts nothing.
@@ -80,8 +84,8 @@ func (s *Service) newSlackApp(ctx context.Context) (_ *slackApp, err error) {
 	}
 	c.handler, err = interact.New(interact.Config{
 		Store: s.Store, Policy: c.people.Known, Fresh: c.fresh, OnCall: s.onCallCheck(), Verifier: c.verifier, Client: c.client, FingerprintKey: key,
-		PublicURL: s.cfg.pageURL(), LoginURL: s.cfg.loginURL(), Console: s.consoleLoginEnabled, Facts: c.people, Channels: c, Alarm: func(_ context.Context, what string) { c.sender.Trip(what) },
-		Now: s.cfg.Now, Logger: s.cfg.Log,
+		PublicURL: s.cfg.pageURL(), LoginURL: s.cfg.loginURL(), Console: s.consoleLoginEnabled, Facts: unreleased.Of(c.people), Channels: c,
+		Alarm: func(_ context.Context, what string) { c.sender.Trip(what) }, Now: s.cfg.Now, Logger: s.cfg.Log,
 	})
 	return c, err
 }
@@ -125,6 +129,7 @@ func (c *slackApp) connect(s *Service) (err error) {
 		return err
 	}
 	webapi.OnGreeting(c.socket, func(ctx context.Context, others int) {
+		c.connected.Store(true)
 		s.checkAppShared(ctx, others)
 		c.socketChanged()
 	})
@@ -238,18 +243,28 @@ func (c *slackApp) run(ctx context.Context, workers bool) {
 	}
 }
 
-// The pause before Socket Mode is tried again after an error that an operator must fix. It doubles each time.
+// The pause before Socket Mode is tried again after an error that an operator must fix. It doubles each time, until a
+// connection opens.
 const firstSocketPause, longestSocketPause = 2 * time.Second, 30 * time.Second
 
 // listen runs Socket Mode until ctx ends. An operator fixes its errors in Slack's settings, so it keeps trying.
 func (c *slackApp) listen(ctx context.Context) {
-	for pause := firstSocketPause; ctx.Err() == nil; pause = min(2*pause, longestSocketPause) {
+	var pause time.Duration
+	for ctx.Err() == nil {
 		if err := c.socket.Run(ctx); err != nil {
-			c.log.ErrorContext(ctx, "Socket Mode failed, and no clicks arrive; trying again", slog.Any("error", err))
+			pause = nextSocketPause(pause, c.connected.Swap(false))
+			c.log.ErrorContext(ctx, "Socket Mode failed, and no clicks arrive; trying again", slog.Duration("pause", pause), slog.Any("error", err))
 			c.socketChanged()
 			sleep.For(ctx, pause)
 		}
 	}
+}
+
+func nextSocketPause(last time.Duration, connected bool) time.Duration {
+	if connected {
+		return firstSocketPause
+	}
+	return min(max(2*last, firstSocketPause), longestSocketPause)
 }
 
 // NoSlackEffect describes the effect of running without a slack section.
