@@ -30,6 +30,16 @@ func BeginSlackCheck(ctx context.Context, pool *pgxpool.Pool, handle string, val
 	return slackstate.BeginCheck(ctx, pool, handle, valid)
 }
 
+// BeginFullSlackCheck calls [slackstate.BeginFullCheck].
+func BeginFullSlackCheck(ctx context.Context, pool *pgxpool.Pool, handle string, valid time.Duration) error {
+	return slackstate.BeginFullCheck(ctx, pool, handle, valid)
+}
+
+// SlackCheckers calls [slackstate.Checkers].
+func SlackCheckers(ctx context.Context, pool *pgxpool.Pool) ([]string, error) {
+	return slackstate.Checkers(ctx, pool)
+}
+
 // ReadSlackCheck calls [slackstate.ReadCheck].
 func ReadSlackCheck(ctx context.Context, pool *pgxpool.Pool, handle string) (SlackCheck, error) {
 	return slackstate.ReadCheck(ctx, pool, handle)

@@ -2,6 +2,7 @@ package db
 
 import (
 	"context"
+	"time"
 
 	"countersign/approvals"
 	"countersign/db/internal/callbacks"
@@ -56,6 +57,18 @@ func (s wholeStore) RetriedDeliveries(ctx context.Context, limit int) ([]Deliver
 
 func (s wholeStore) PlaceUpdated(ctx context.Context, p Place, at Shown) error {
 	return slackstate.PlaceUpdated(ctx, s.slackStore, p, at)
+}
+
+func (s wholeStore) SlackCheck(ctx context.Context, handle string) (SlackCheck, error) {
+	return slackstate.CheckOf(ctx, s.slackStore, handle)
+}
+
+func (s wholeStore) AdvanceFullChecks(ctx context.Context, user string, progress SlackCheck) error {
+	return slackstate.AdvanceFullChecks(ctx, s.slackStore, user, progress)
+}
+
+func (s wholeStore) ReportChecker(ctx context.Context, process string, valid time.Duration) error {
+	return slackstate.ReportChecker(ctx, s.slackStore, process, valid)
 }
 
 func (s wholeStore) CallsInDoubt(ctx context.Context) ([]string, error) {

@@ -6,19 +6,22 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"strings"
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/call/describe"
 	"countersign/internal/slack/inbound"
+	"countersign/internal/slack/refusal"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
 )
 
 // The states of a row in [db.SlackCheck].
 const (
-	RowSelected = "selected"
-	RowCleared  = "cleared"
-	RowOmitted  = "omitted"
+	RowSelected = render.CheckSelected
+	RowCleared  = render.CheckCleared
+	RowOmitted  = render.CheckOmitted
 )
 
 // ForeignClick begins the report of a click that came from another app or workspace.
@@ -26,28 +29,78 @@ const ForeignClick = "it came from the app"
 
 const checkOver = "This test has ended, or another installation started it. Run countersign slack check again."
 
-// handleCheck handles the button and the dialog of countersign slack check. It only records what arrived, and opens the
-// dialog.
+// handleCheck handles the button and the dialogs of countersign slack check. It only records what arrived, and shows the
+// next dialog.
 func (d *Desk) handleCheck(ctx context.Context, p *interaction) error {
 	p.outcome = "checked"
-	progress := db.SlackCheck{Click: p.key, User: p.User.ID, Transport: string(p.transport)}
-	switch {
-	case p.Type == inbound.ViewSubmission:
-		progress = db.SlackCheck{User: p.User.ID, Rows: checkRows(p.View)}
-	case p.late:
-		progress.DialogError = "the service needed more than 3 s for the click"
+	check, err := d.store.SlackCheck(ctx, p.Handle)
+	if err != nil {
+		return err
 	}
-	running, err := d.store.AdvanceCheck(ctx, p.Handle, progress)
+	running, err := d.store.AdvanceCheck(ctx, p.Handle, d.checkStep(ctx, p, check))
 	switch {
 	case err != nil:
 		return err
 	case !running:
+		p.next = nil
 		p.userText = checkOver
 		return &approvals.Error{Code: approvals.CodeNotFound, Message: checkOver}
 	case p.Type == inbound.ViewSubmission || p.late:
 		return nil
 	}
-	return d.outlastAck(ctx, p, d.openCheckDialog)
+	return d.outlastAck(ctx, p, func(ctx context.Context, p *interaction) error {
+		err := d.openCheckDialog(ctx, p)
+		if err == nil && check.Full {
+			d.respondForCheck(ctx, p)
+		}
+		return err
+	})
+}
+
+// checkStep returns what an interaction adds to a check. It sets the dialog that replaces a submitted one.
+func (d *Desk) checkStep(ctx context.Context, p *interaction, check db.SlackCheck) db.SlackCheck {
+	switch {
+	case p.action() == render.CallbackCheckForm:
+		p.userText = render.CheckLastSteps
+		p.next = new(render.Notice(p.userText))
+		return db.SlackCheck{Inputs: checkInputs(p.Interaction)}
+	case p.Type == inbound.ViewSubmission:
+		step := db.SlackCheck{User: p.User.ID, Rows: checkRows(p.View), Refusal: d.checkRefusal(ctx, p)}
+		if check.Full && !p.late && render.CheckFollowed(step.Rows, check.Toggled) {
+			step.LargeView = p.key
+			p.next = new(render.CheckLargeView(p.key))
+		}
+		return step
+	}
+	step := db.SlackCheck{Click: p.key, User: p.User.ID, Transport: string(p.transport)}
+	if p.late {
+		step.DialogError = "the service needed more than 3 s for the click"
+	}
+	return step
+}
+
+// checkRefusal says why the user's click on a real card would not count, or returns "".
+func (d *Desk) checkRefusal(ctx context.Context, p *interaction) string {
+	trial := *p // the check itself refuses no one
+	if err := d.resolveUser(ctx, &trial, FreshNeed{Groups: p.config.UserGroups()}); err != nil {
+		return "Slack did not describe the account in time. A real click is tried again for five minutes."
+	}
+	if trial.refusal != nil {
+		return strings.TrimSpace(describe.Capital(trial.refusal.Message) + ". " + trial.advice)
+	}
+	if why := trial.dir.Inactive[trial.actor.Name]; why != "" {
+		return describe.Capital(why) + "."
+	}
+	return refusal.NeverAsked(trial.config, trial.actor.Name)
+}
+
+func (d *Desk) respondForCheck(ctx context.Context, p *interaction) {
+	err := d.c.Client.Respond(ctx, p.ResponseURL, "This is a test reply that only you see. The reason for a refused click appears like this.")
+	step := db.SlackCheck{Responded: err == nil}
+	if err != nil {
+		step.ResponseError = err.Error()
+	}
+	d.advanceCheck(ctx, p.Handle, step)
 }
 
 func (d *Desk) openCheckDialog(ctx context.Context, p *interaction) error {
@@ -70,6 +123,31 @@ func (d *Desk) advanceCheck(ctx context.Context, handle string, progress db.Slac
 	if _, err := d.store.AdvanceCheck(ctx, handle, progress); err != nil {
 		d.c.Logger.WarnContext(ctx, "cannot record a step of slack check", slog.Any("error", err))
 	}
+}
+
+// advanceFullChecks is advanceCheck for a request that has no handle.
+func (d *Desk) advanceFullChecks(ctx context.Context, user string, progress db.SlackCheck) {
+	if err := d.store.AdvanceFullChecks(ctx, user, progress); err != nil {
+		d.c.Logger.WarnContext(ctx, "cannot record a step of slack check", slog.Any("error", err))
+	}
+}
+
+// checkInputs returns the state of each of [render.CheckFields]. It keeps nothing that was typed.
+func checkInputs(submitted inbound.Interaction) (states []string) {
+	values, lost := submitted.Entered()
+	for _, f := range render.CheckFields {
+		switch value := values[f.Name]; {
+		case slices.Contains(lost, f.Name):
+			states = append(states, render.CheckOmitted)
+		case value == "":
+			states = append(states, render.CheckCleared)
+		case f.Default != "" && value != f.Default:
+			states = append(states, render.CheckAltered)
+		default:
+			states = append(states, render.CheckSelected)
+		}
+	}
+	return states
 }
 
 func checkRows(view inbound.ModalState) (rows []string) {

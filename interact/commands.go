@@ -47,6 +47,7 @@ func (d *Desk) command(ctx context.Context, r request) (m render.Message, outcom
 			slog.String("app", c.AppID), slog.String("user", c.User.ID))
 		return render.Saying(otherWorkspace), outcomeRefused, nil
 	}
+	d.advanceFullChecks(ctx, c.User.ID, db.SlackCheck{Command: c.Name})
 	words := strings.Fields(c.Text)
 	verb := ""
 	if len(words) > 0 {

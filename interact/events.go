@@ -5,6 +5,7 @@ import (
 	"context"
 	"log/slog"
 
+	"countersign/db"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/webapi"
 	"countersign/internal/text/extid"
@@ -85,6 +86,7 @@ func (d *Desk) homeOpened(ctx context.Context, e inbound.Event) (string, error) 
 	if err := d.store.OpenedHome(ctx, cmp.Or(e.TeamID, e.EnterpriseID), e.User, person.Name); err != nil {
 		return "", err
 	}
+	d.advanceFullChecks(ctx, e.User, db.SlackCheck{HomeOpened: true})
 	return "opened", nil
 }
 

@@ -65,7 +65,7 @@ func (d *Desk) handleInteraction(ctx context.Context, p *interaction) error {
 		_ = d.store.ReportRefusedClick(ctx, fmt.Sprintf("%s %s in the workspace %s", ForeignClick, p.AppID, p.TeamID)) // the log has it
 		return errForeignButton
 	}
-	if p.action() == render.ActionCheck {
+	if p.action() == render.ActionCheck || p.action() == render.CallbackCheckForm {
 		return d.handleCheck(ctx, p)
 	}
 	if p.action() == render.ActionOpenForm || p.action() == render.CallbackForm {

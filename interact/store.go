@@ -18,6 +18,7 @@ type store interface {
 	AdoptCopy(ctx context.Context, handle, channel, ts string) error
 	Advance(ctx context.Context, ref db.Ref, decide db.Decide) (approvals.Ticket, error)
 	AdvanceCheck(ctx context.Context, handle string, progress db.SlackCheck) (running bool, err error)
+	AdvanceFullChecks(ctx context.Context, user string, progress db.SlackCheck) error
 	AdvanceInbound(ctx context.Context, key string, ref db.Ref, decide db.Decide) (approvals.Ticket, error)
 	BatchCards(ctx context.Context, batch string) ([]db.Card, error)
 	CardAt(ctx context.Context, channel, ts string) (handle string, err error)
@@ -38,6 +39,7 @@ type store interface {
 	ReportRefusedClick(ctx context.Context, why string) error
 	ReviewByHandle(ctx context.Context, handle string) (db.Review, error)
 	RunFailures(ctx context.Context, t approvals.Ticket) (map[approvals.State]int, error)
+	SlackCheck(ctx context.Context, handle string) (db.SlackCheck, error)
 	TakeInbound(ctx context.Context, in db.Inbound) (fresh bool, err error)
 	TicketsByID(ctx context.Context, ids []string) ([]approvals.Ticket, error)
 	WholeID(ctx context.Context, text string, sees func(approvals.Ticket) bool) (string, error)

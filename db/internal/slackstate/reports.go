@@ -3,11 +3,9 @@ package slackstate
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/db/internal/pg"
@@ -21,6 +19,7 @@ const (
 	refusedReport   = reportPrefix + "unsigned"
 	socketReports   = reportPrefix + "socket/"
 	checkReports    = reportPrefix + "check/"
+	checkerReports  = reportPrefix + "checker/"
 	incidentKeptFor = time.Hour
 )
 
@@ -93,45 +92,4 @@ func ReadReports(ctx context.Context, pool *pgxpool.Pool) (r Reports, err error)
 		r.LastClick = *lastClick
 	}
 	return r, nil
-}
-
-// Check is how far the service has got with a run of slack check. A click starts it again.
-type Check struct {
-	// User has pressed the button or submitted the dialog, and the click arrived by Transport.
-	User      string `json:"user,omitempty"`
-	Transport string `json:"transport,omitempty"`
-	// Opened is set once the dialog is open. Otherwise DialogError may say why it is not.
-	Opened      bool   `json:"opened,omitempty"`
-	DialogError string `json:"dialog_error,omitempty"`
-	// Toggled is set once a checkbox was changed. Rows has the state of each one in the submitted dialog.
-	Toggled bool     `json:"toggled,omitempty"`
-	Rows    []string `json:"rows,omitempty"`
-	// Click identifies the click.
-	Click string `json:"click,omitempty"`
-}
-
-// BeginCheck makes the service accept the button of a check for the given time. Zero ends that.
-func BeginCheck(ctx context.Context, pool *pgxpool.Pool, handle string, valid time.Duration) error {
-	return putReport(ctx, pool, checkReports+handle, Check{}, valid)
-}
-
-// AdvanceCheck sets the fields of a check that are not zero in progress. If progress has a Click, it clears the others. It
-// returns false if no such check is running.
-func (s *Store) AdvanceCheck(ctx context.Context, handle string, progress Check) (running bool, err error) {
-	text, err := json.Marshal(progress)
-	if err != nil {
-		return false, err
-	}
-	tag, err := s.pool.Exec(ctx, `UPDATE slack_state SET value = CASE WHEN $2::jsonb ? 'click' THEN $2 ELSE value || $2 END
-		WHERE name = $1 AND lease_until > now()`, checkReports+handle, text)
-	return tag.RowsAffected() == 1, pg.Classify(err)
-}
-
-// ReadCheck reads the progress of a check.
-func ReadCheck(ctx context.Context, pool *pgxpool.Pool, handle string) (c Check, err error) {
-	err = pool.QueryRow(ctx, `SELECT value FROM slack_state WHERE name = $1`, checkReports+handle).Scan(&c)
-	if errors.Is(err, pgx.ErrNoRows) {
-		return c, nil
-	}
-	return c, pg.Classify(err)
 }

@@ -7,6 +7,15 @@ import (
 
 // filledForm completes the interaction of a submitted form.
 func (p payload) filledForm(out Interaction) (Interaction, error) {
+	var ok bool
+	if out.Form, ok = render.ParseOpening(p.View.PrivateMetadata); !ok {
+		return Interaction{}, malformed("no form in the modal")
+	}
+	return p.withInputs(out)
+}
+
+// withInputs adds the prefilled inputs that the state of a submitted form lacks.
+func (p payload) withInputs(out Interaction) (Interaction, error) {
 	var blocks []struct {
 		ID      string `json:"block_id"`
 		Element struct {
@@ -15,8 +24,7 @@ func (p payload) filledForm(out Interaction) (Interaction, error) {
 			Option *struct{} `json:"initial_option"`
 		} `json:"element"`
 	}
-	var ok bool
-	if out.Form, ok = render.ParseOpening(p.View.PrivateMetadata); !ok || boundedjson.Unmarshal(p.View.Blocks, &blocks) != nil {
+	if boundedjson.Unmarshal(p.View.Blocks, &blocks) != nil {
 		return Interaction{}, malformed("no form in the modal")
 	}
 	for _, b := range blocks {

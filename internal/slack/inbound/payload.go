@@ -209,6 +209,9 @@ func (p payload) modal() (Interaction, error) {
 	if !out.setHandle(carried) {
 		return Interaction{}, malformed("no handle in the modal")
 	}
+	if p.View.CallbackID == render.CallbackCheckForm {
+		return p.withInputs(out)
+	}
 	return p.withBlocks(out), nil
 }
 

@@ -84,6 +84,11 @@ func Advice(c *policy.Config, t approvals.Ticket, person string, breakGlass bool
 	if later, ok := laterStage(t, t.Directory(dir), person); ok && !breakGlass {
 		return fmt.Sprintf("You can decide in stage %d (%s), when the earlier stages are complete.", later+1, t.Plan.Stages[later].Name)
 	}
+	return notInAny(c, asked, person)
+}
+
+// notInAny is [notIn] for the first few names.
+func notInAny(c *policy.Config, asked []string, person string) string {
 	var reasons []string
 	for _, name := range asked {
 		if reason := notIn(c, name, person); !slices.Contains(reasons, reason) && len(reasons) < maxNamed {
@@ -91,6 +96,22 @@ func Advice(c *policy.Config, t approvals.Ticket, person string, breakGlass bool
 		}
 	}
 	return strings.Join(reasons, " ")
+}
+
+// NeverAsked says why no rule asks a person for a decision. It returns "" if one may.
+func NeverAsked(c *policy.Config, person string) string {
+	var asked []string
+	rules := slices.Clone(c.Rules)
+	for _, run := range c.Runs {
+		rules = append(rules, run.Rule)
+	}
+	for _, r := range rules {
+		asked = append(asked, approvals.Plan{Stages: r.Stages, BreakGlass: r.BreakGlass}.Asks()...)
+	}
+	if slices.Contains(asked, approvals.RequestersManager) || c.Directory().Members(asked)[person] {
+		return ""
+	}
+	return strings.TrimSpace("No rule asks you for a decision. " + notInAny(c, asked, person))
 }
 
 // laterStage returns the first stage after the current one that names a person.

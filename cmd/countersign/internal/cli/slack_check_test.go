@@ -35,6 +35,8 @@ func serveForCheck(t *testing.T, config emulator.Config, edits ...string) checke
 	base := serve(t, c.database, write(t, "countersign.yaml", text)).base
 	c.path = write(t, "countersign.yaml", strings.Replace(text, publicURL, base, 1)) // the address was not known before
 	c.slack.SetInteractionsURL(base + "/slack/interactions")
+	c.slack.SetEventsURL(base + "/slack/events")
+	c.slack.SetCommandsURL(base + "/slack/commands")
 	return c
 }
 

@@ -36,6 +36,7 @@ type slackCheck struct {
 	// handle is the value of the card's button. The service records the check's progress under it.
 	handle, channel string
 	timeout         time.Duration
+	full            bool
 	card            webapi.Ref
 	postID          uuid.UUID
 	// posted is the database's time before the card was posted.
@@ -46,9 +47,39 @@ type slackCheck struct {
 	user string
 }
 
-// CheckSlack posts a test card in a channel, and follows a click and a dialog through the running service. channel may be "".
-// timeout bounds each wait for the operator. It returns an error if a step failed.
-func CheckSlack(ctx context.Context, o Options, channel string, timeout time.Duration) error {
+// SlackCheck has the flags of countersign slack check.
+type SlackCheck struct {
+	// Channel may be "".
+	Channel string
+	// Timeout bounds each wait for the operator.
+	Timeout time.Duration
+	Full    bool
+}
+
+// checkStep is one step of a check. Its name begins each of its lines.
+type checkStep struct {
+	name string
+	run  func(context.Context)
+}
+
+func (c *slackCheck) steps() []checkStep {
+	steps := []checkStep{
+		{"token", c.checkTokens},
+		{"service", c.checkService},
+		{"card", c.postCard},
+		{"card", c.readBack},
+		{"click", c.awaitClick},
+		{"dialog", c.awaitDialog},
+	}
+	if c.full {
+		steps = append(steps, c.fullSteps()...)
+	}
+	return append(steps, checkStep{"update", c.updateCard}, checkStep{"thread", c.reply}, checkStep{"message", c.sendDirect})
+}
+
+// CheckSlack posts a test card in a channel, and follows a click and a dialog through the running service. It returns an
+// error if a step failed.
+func CheckSlack(ctx context.Context, o Options, flags SlackCheck) error {
 	d, _ := newDoctor(o)
 	switch {
 	case d.config == nil:
@@ -59,22 +90,12 @@ func CheckSlack(ctx context.Context, o Options, channel string, timeout time.Dur
 	defer d.close()
 	var id [16]byte
 	rand.Read(id[:])
-	c := &slackCheck{slackChecker: &slackChecker{doctor: d}, handle: "h_" + hex.EncodeToString(id[:]), channel: channel, timeout: timeout, postID: id}
+	c := &slackCheck{
+		slackChecker: &slackChecker{doctor: d}, handle: "h_" + hex.EncodeToString(id[:]), postID: id,
+		channel: flags.Channel, timeout: flags.Timeout, full: flags.Full,
+	}
 	defer c.cleanUp(ctx)
-	for _, step := range []struct {
-		name string
-		run  func(context.Context)
-	}{
-		{"token", c.checkTokens},
-		{"service", c.checkService},
-		{"card", c.postCard},
-		{"card", c.readBack},
-		{"click", c.awaitClick},
-		{"dialog", c.awaitDialog},
-		{"update", c.updateCard},
-		{"thread", c.reply},
-		{"message", c.sendDirect},
-	} {
+	for _, step := range c.steps() {
 		d.area = step.name
 		if step.run(ctx); ctx.Err() != nil {
 			return errors.New("slack check was interrupted")
@@ -140,6 +161,9 @@ func (c *slackCheck) checkService(ctx context.Context) {
 		c.posted, c.workers = state.Now, state.workers
 		c.checkProcesses(ctx, c.pool)
 		c.reportConnections(state)
+		if c.full {
+			c.refuseOlderProcesses(ctx)
+		}
 	}
 }
 
@@ -192,7 +216,11 @@ func (c *slackCheck) postCard(ctx context.Context) {
 	if channel == "" {
 		return
 	}
-	if err := db.BeginSlackCheck(ctx, c.pool, c.handle, 2*c.timeout+time.Minute); err != nil {
+	begin := db.BeginSlackCheck
+	if c.full {
+		begin = db.BeginFullSlackCheck
+	}
+	if err := begin(ctx, c.pool, c.handle, time.Duration(len(c.steps()))*c.timeout+time.Minute); err != nil {
 		c.fail("cannot tell the service about the test: "+oneLine(err), "run countersign doctor --only database")
 		return
 	}

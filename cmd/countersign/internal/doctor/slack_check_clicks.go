@@ -4,29 +4,35 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"countersign/cmd/countersign/internal/service"
 	"countersign/db"
 	"countersign/interact"
+	"countersign/internal/slack/render"
 )
 
 // await polls the check's progress until done returns true. It returns false after a timeout or a reported error.
-func (c *slackCheck) await(ctx context.Context, done func(db.SlackCheck) bool) (progress db.SlackCheck, arrived bool) {
+func (c *slackCheck) await(ctx context.Context, within time.Duration, done func(db.SlackCheck) bool) (progress db.SlackCheck, arrived bool) {
 	var err error
-	arrived = c.poll(ctx, c.timeout, func() bool {
+	arrived = c.poll(ctx, within, func() bool {
 		progress, err = db.ReadSlackCheck(ctx, c.pool, c.handle)
 		return err == nil && done(progress)
 	})
 	if err != nil && ctx.Err() == nil {
-		c.fail("cannot read the service's database: "+oneLine(err), "run countersign doctor --only database")
+		c.failRead(err)
 	}
 	return progress, arrived
+}
+
+func (c *slackCheck) failRead(err error) {
+	c.fail("cannot read the service's database: "+oneLine(err), "run countersign doctor --only database")
 }
 
 func (c *slackCheck) awaitClick(ctx context.Context) {
 	c.progress(fmt.Sprintf("In %s, press the button on the test card. In the dialog, clear the second row, and submit.", c.channel))
 	var refused string
-	progress, _ := c.await(ctx, func(p db.SlackCheck) bool {
+	progress, _ := c.await(ctx, c.timeout, func(p db.SlackCheck) bool {
 		if reports, err := db.ReadSlackReports(ctx, c.pool); err == nil && reports.Refused.At.After(c.posted) {
 			refused = reports.Refused.What
 		}
@@ -78,7 +84,7 @@ func (c *slackCheck) explainNoClick(ctx context.Context) {
 
 func (c *slackCheck) awaitDialog(ctx context.Context) {
 	var repeated string // the click whose dialog must be submitted again
-	progress, arrived := c.await(ctx, func(p db.SlackCheck) bool {
+	progress, arrived := c.await(ctx, c.timeout, func(p db.SlackCheck) bool {
 		if p.Rows != nil && !followed(p) && p.Click != repeated {
 			repeated = p.Click
 			c.progress("Clear the second row, and leave the first selected. Press the button again.")
@@ -101,16 +107,12 @@ func (c *slackCheck) awaitDialog(ctx context.Context) {
 		c.user = progress.User
 		c.ok("the dialog opened, and arrived with the second row cleared")
 	}
+	if c.user != "" && progress.Refusal != "" {
+		c.warn(fmt.Sprintf("on a real card, the click of %s would be refused: %q", c.user, progress.Refusal), "if they are to approve, correct that; countersign doctor checks all approvers")
+	}
 }
 
-// followed reports whether the operator has submitted the dialog with only the second row cleared. A row that Slack left out
-// was either cleared or not touched.
-func followed(p db.SlackCheck) bool {
-	if len(p.Rows) != 2 || p.Rows[0] == interact.RowCleared || p.Rows[1] == interact.RowSelected {
-		return false
-	}
-	return p.Rows[1] == interact.RowCleared || p.Toggled || p.Rows[0] == interact.RowSelected
-}
+func followed(p db.SlackCheck) bool { return render.CheckFollowed(p.Rows, p.Toggled) }
 
 func dialogAdvice(code string) string {
 	if advice, known := remedies[code]; known {

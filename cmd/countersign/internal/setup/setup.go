@@ -380,7 +380,8 @@ Then make a call that needs approval. Replace PATH with a path of the API:
 		in.printKubernetesSteps()
 	}
 	if in.Slack != nil {
-		in.printf("\nBefore the first call, prove the connection to Slack while the service runs:\n\n  countersign slack check\n")
+		in.printf("\nBefore the first call, prove the connection to Slack while the service runs:\n\n  countersign slack check --full\n")
+		in.printf("\nSlack gives /approvals to the app that was installed last. If this is a second installation, rename its command under Slash Commands in the app's settings.\n")
 	}
 }
 

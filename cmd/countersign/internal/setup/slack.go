@@ -45,7 +45,7 @@ func (in *installation) chooseSlack(ctx context.Context) error {
 		}
 		in.printf("\nTo approve in Slack, open this link. It creates an app from %s.\n\n%s\n\n"+
 			"If Slack's editor opens empty, paste that file into it.\n"+
-			"Install the app, and /invite @countersign to a channel. Each installation needs its own app.\n\n", in.path(manifestFile), link)
+			"Install the app, and /invite @countersign to a channel. Each installation needs its own app.\n%s.\n\n", in.path(manifestFile), link, slackapp.RenameCommand)
 	}
 	w := &workspace{APIURL: in.Getenv("SLACK_API_URL"), progress: func(line string) { in.printf("%s.\n", line) }}
 	if err := in.questions.repeat(ctx, func() error { return in.chooseBotToken(ctx, w) }); err != nil || w.client == nil {

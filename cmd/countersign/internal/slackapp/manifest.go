@@ -174,9 +174,12 @@ func Starter() Options { return Options{Name: "Countersign", Groups: true, Email
 // cannot run before it has the app's secrets.
 const VerifyURL = "Then open Event Subscriptions in the app's settings, and click Retry to verify the request URL: Slack sends no events before that"
 
+// RenameCommand is the step for a second installation in one workspace.
+const RenameCommand = "If another app in the workspace has /approvals, rename the command in this manifest first: Slack gives it to the app that was installed last"
+
 // NextSteps lists the setup steps that remain after the manifest is printed.
 func (w Options) NextSteps() string {
-	steps := []string{"create the app from it at https://api.slack.com/apps (Create New App, From a manifest) and install it to the workspace"}
+	steps := []string{"create the app from it at https://api.slack.com/apps (Create New App, From a manifest) and install it to the workspace. " + RenameCommand}
 	if w.Socket {
 		steps = append(steps, "Basic Information, App-Level Tokens: create a token with the scope connections:write, for slack.app_token")
 	}
@@ -189,7 +192,7 @@ func (w Options) NextSteps() string {
 	if !w.Socket {
 		steps = append(steps, "start the service. "+VerifyURL)
 	}
-	steps = append(steps, "while the service runs, prove the connection with countersign slack check")
+	steps = append(steps, "while the service runs, prove the connection with countersign slack check --full")
 	var b strings.Builder
 	for i, s := range steps {
 		fmt.Fprintf(&b, "%d. %s\n", i+1, s)
