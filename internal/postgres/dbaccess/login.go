@@ -7,10 +7,12 @@ import (
 	"crypto/rand"
 	"crypto/sha256"
 	"encoding/base64"
+	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"golang.org/x/text/secure/precis"
 )
 
@@ -39,6 +41,33 @@ func Verifier(password string) (string, error) {
 	}
 	stored, text := sha256.Sum256(key("Client Key")), base64.StdEncoding.EncodeToString
 	return fmt.Sprintf("SCRAM-SHA-256$%d:%s$%s:%s", scramIterations, text(salt), text(stored[:]), text(key("Server Key"))), nil
+}
+
+// CreateLogin returns the statement that creates a login. It has the password's [Verifier], except on Neon, which accepts
+// only plain passwords.
+func CreateLogin(ctx context.Context, conn Conn, name, password string) (sql string, err error) {
+	verifier, err := Verifier(password)
+	if err != nil {
+		return "", err
+	}
+	var neon bool
+	if err := conn.QueryRow(ctx, `SELECT to_regrole('neon_superuser') IS NOT NULL`).Scan(&neon); err != nil {
+		return "", err
+	}
+	if !neon {
+		password = verifier
+	}
+	err = conn.QueryRow(ctx, `SELECT format('CREATE ROLE %I LOGIN PASSWORD %L', $1::text, nullif($2, ''))`, name, password).Scan(&sql)
+	return sql, err
+}
+
+// Needs adds advice to an error that Postgres returned for a missing privilege. attribute is that of the administrator's
+// role, such as CREATEDB.
+func Needs(attribute string, err error) error {
+	if refusal, ok := errors.AsType[*pgconn.PgError](err); ok && refusal.Code == "42501" {
+		return fmt.Errorf("%w. The administrator needs %s", err, attribute)
+	}
+	return err
 }
 
 // LoginSuffix returns what a pooler has removed from the connection's login, or "". Supabase's pooler takes

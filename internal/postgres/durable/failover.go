@@ -37,6 +37,9 @@ type Replication struct {
 	Receivers                 []Receiver
 	// Hosted is set on a service whose standby has replicated storage, and so is not among the receivers.
 	Hosted bool
+	// Neon and Supabase are set where that provider's administrator role exists. Neon turns fsync off, and stores the WAL
+	// on other machines. Supabase sets cluster_name without a cluster manager.
+	Neon, Supabase bool
 }
 
 // Receiver is a client that streams WAL from the server.
@@ -56,8 +59,11 @@ func ReadFailover(ctx context.Context, pool *pgxpool.Pool) (Failover, error) {
 	var r Replication
 	b := &pgx.Batch{}
 	b.Queue(`SELECT current_setting('synchronous_standby_names'), current_setting('cluster_name'), current_setting('fsync')::bool,
-		EXISTS (SELECT FROM pg_roles WHERE rolname IN ('rds_superuser', 'cloudsqlsuperuser'))`).
-		QueryRow(func(row pgx.Row) error { return row.Scan(&r.StandbyNames, &r.ClusterName, &r.Fsync, &r.Hosted) })
+		EXISTS (SELECT FROM pg_roles WHERE rolname IN ('rds_superuser', 'cloudsqlsuperuser')),
+		to_regrole('neon_superuser') IS NOT NULL, to_regrole('supabase_admin') IS NOT NULL`).
+		QueryRow(func(row pgx.Row) error {
+			return row.Scan(&r.StandbyNames, &r.ClusterName, &r.Fsync, &r.Hosted, &r.Neon, &r.Supabase)
+		})
 	b.Queue(receiversSQL).Query(func(rows pgx.Rows) (err error) {
 		r.Receivers, err = pgx.CollectRows(rows, pgx.RowToStructByPos[Receiver])
 		return err
@@ -76,6 +82,9 @@ const (
 
 // Assess decides whether a failover can lose commits.
 func (r Replication) Assess() Failover {
+	if r.Neon && !r.Fsync {
+		return Failover{Unknown, "cannot tell whether a failover can lose commits: Neon turns fsync off, and its storage is not visible from here", adviceProvider}
+	}
 	names := standbyNames(r.StandbyNames)
 	var synchronous, others []string
 	for _, receiver := range r.Receivers {
@@ -122,7 +131,7 @@ var debianCluster = regexp.MustCompile(`^[\d.]+/`)
 
 // managed reports whether a cluster manager seems to run the server. Patroni and CloudNativePG set cluster_name.
 func (r Replication) managed() bool {
-	return r.ClusterName != "" && !debianCluster.MatchString(r.ClusterName)
+	return r.ClusterName != "" && !r.Supabase && !debianCluster.MatchString(r.ClusterName)
 }
 
 var (

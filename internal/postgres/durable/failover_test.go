@@ -33,6 +33,10 @@ func TestAssessFailover(t *testing.T) {
 		require.Contains(t, got.What, c.says)
 	}
 	require.Equal(t, durable.Unsafe, durable.Replication{StandbyNames: "two"}.Assess().Safety, "fsync is off")
+	neon := durable.Replication{Neon: true, StandbyNames: "walproposer", Receivers: []durable.Receiver{{Name: "walproposer"}}}
+	require.Equal(t, durable.Unknown, neon.Assess().Safety)
+	require.Equal(t, durable.Unknown, durable.Replication{Supabase: true, ClusterName: "main", Fsync: true}.Assess().Safety)
+	require.Equal(t, durable.Unsafe, durable.Replication{Supabase: true, ClusterName: "main"}.Assess().Safety, "fsync is off")
 	withReadReplica := durable.Replication{Hosted: true, Fsync: true, Receivers: []durable.Receiver{two}}
 	require.Equal(t, durable.Unknown, withReadReplica.Assess().Safety)
 }

@@ -131,15 +131,15 @@ func (d Database) create(ctx context.Context, server *pgx.Conn, encoding string)
 	if err := checkEncoding(ctx, server, admin, encoding); err != nil {
 		return admin, err
 	}
-	verifier, err := dbaccess.Verifier(service.Password)
+	createLogin, err := dbaccess.CreateLogin(ctx, server, d.role, service.Password)
 	if err != nil {
 		return admin, err
 	}
 	rows, err := server.Query(ctx, `
 		SELECT format('CREATE DATABASE %I', $1::text) || coalesce((SELECT format($$ TEMPLATE template0 ENCODING %L LOCALE 'C'$$, $4::text) FROM pg_database
 			WHERE datname = 'template1' AND encoding <> pg_char_to_encoding($4::text::name)), '') WHERE NOT EXISTS (SELECT FROM pg_database WHERE datname = $1) UNION ALL
-		SELECT format('CREATE ROLE %I LOGIN PASSWORD %L', $2::text, nullif($3, '')) WHERE NOT EXISTS (SELECT FROM pg_roles WHERE rolname = $2)`,
-		service.Database, d.role, verifier, encoding)
+		SELECT $3::text WHERE NOT EXISTS (SELECT FROM pg_roles WHERE rolname = $2)`,
+		service.Database, d.role, createLogin, encoding)
 	if err != nil {
 		return admin, err
 	}
@@ -207,11 +207,12 @@ func (d Database) prepare(ctx context.Context, conn *pgx.Conn, roles []string) (
 }
 
 // grant gives the service's login its roles. It also lets an administrator who is no superuser create objects for their
-// owners, which needs the owners' roles, and CREATE for them in each schema.
+// owners, which needs the owners' roles, and CREATE for them in each schema. It names the administrator, because a grant to
+// CURRENT_USER crashes some Supabase servers (supabase/supautils#205).
 func (d Database) grant(ctx context.Context, conn *pgx.Conn) error {
 	var missing []string
 	if err := conn.QueryRow(ctx, `SELECT ARRAY(
-		SELECT format('GRANT %s TO CURRENT_USER', r) FROM unnest('{countersign_owner,countersign_views}'::text[]) r WHERE NOT pg_has_role(r, 'USAGE') UNION ALL
+		SELECT format('GRANT %s TO %I', r, current_user) FROM unnest('{countersign_owner,countersign_views}'::text[]) r WHERE NOT pg_has_role(r, 'USAGE') UNION ALL
 		SELECT format('GRANT %s TO %I', r, $1::text) FROM unnest($2::text::text[]) r WHERE NOT pg_has_role($1, r, 'MEMBER'))`,
 		d.role, serviceRoles).Scan(&missing); err != nil {
 		return err

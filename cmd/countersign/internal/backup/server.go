@@ -141,7 +141,29 @@ func (a Address) environ() []string {
 		}
 		env = append(env, "PG"+strings.ToUpper(strings.ReplaceAll(m[1], "_", ""))+"="+value)
 	}
+	if a.trustsSystemRoots() {
+		env = append(env, "PGSSLMODE=verify-full", "PGSSLROOTCERT="+systemRoots()) // the last value of a variable counts
+	}
 	return env
+}
+
+// trustsSystemRoots reports whether pgx verifies the server with the system's CAs. libpq does not do that by default.
+func (a Address) trustsSystemRoots() bool {
+	secure := a.config.TLSConfig
+	if secure == nil || secure.InsecureSkipVerify {
+		return false
+	}
+	return secure.RootCAs == nil || strings.Contains(a.raw, "sslrootcert=system")
+}
+
+// systemRoots returns the file with the system's CAs. Only libpq 16 and newer know the word "system" for it.
+func systemRoots() string {
+	for _, file := range []string{os.Getenv("SSL_CERT_FILE"), "/etc/ssl/certs/ca-certificates.crt", "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/cert.pem"} {
+		if _, err := os.Stat(file); err == nil { //nolint:gosec // the operator's own setting
+			return file
+		}
+	}
+	return "system"
 }
 
 // tools is a directory with pg_dump and pg_restore.

@@ -18,9 +18,9 @@ import (
 	"countersign/db/dbtest"
 )
 
-// tenantPooler takes only logins that end in .project, and removes that suffix, as Supabase's pooler does. It records all
-// that clients send.
-func tenantPooler(t *testing.T, target string) (address string, sent *buffer) {
+// tenantPooler takes only logins that end in a suffix, and removes that, as Supabase's pooler does. It records all that
+// clients send.
+func tenantPooler(t *testing.T, target, suffix string) (address string, sent *buffer) {
 	t.Helper()
 	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -31,10 +31,10 @@ func tenantPooler(t *testing.T, target string) (address string, sent *buffer) {
 		defer client.Close() //nolint:errcheck // a test's
 		first, _ := pgproto3.NewBackend(client, client).ReceiveStartupMessage()
 		startup, ok := first.(*pgproto3.StartupMessage)
-		if !ok || !strings.HasSuffix(startup.Parameters["user"], ".project") {
+		if !ok || !strings.HasSuffix(startup.Parameters["user"], suffix) {
 			return
 		}
-		startup.Parameters["user"] = strings.TrimSuffix(startup.Parameters["user"], ".project")
+		startup.Parameters["user"] = strings.TrimSuffix(startup.Parameters["user"], suffix)
 		message, _ := startup.Encode(nil)
 		server, err := new(net.Dialer).DialContext(t.Context(), "tcp", target)
 		if err != nil {
@@ -61,7 +61,7 @@ func TestE2EInitAndRestoreBehindATenantPoolerSendNoPassword(t *testing.T) {
 	server, dir := newPrivateServer(t, `CREATE ROLE admin LOGIN CREATEROLE CREATEDB PASSWORD 'secret'`), t.TempDir()
 	u, err := url.Parse(string(server))
 	require.NoError(t, err)
-	pooler, sent := tenantPooler(t, u.Host)
+	pooler, sent := tenantPooler(t, u.Host, ".project")
 	through := func(login, database string) string {
 		return "postgres://" + login + "@" + pooler + "/" + database + "?sslmode=disable"
 	}

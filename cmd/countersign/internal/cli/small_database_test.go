@@ -55,7 +55,7 @@ func pgBouncer(t *testing.T, server privateServer, settings string) string {
 	require.NoError(t, err)
 	through := url.URL{Scheme: "postgres", User: url.UserPassword("gate", "secret"), Host: ports.Reserve(t), Path: "/gate", RawQuery: "sslmode=disable"}
 	ini := filepath.Join(readableDir(t), "pgbouncer.ini")
-	require.NoError(t, os.WriteFile(ini, fmt.Appendf(nil, "[databases]\ngate = host=%s port=%d user=gate password=secret\n"+ //nolint:gosec // another account reads it
+	require.NoError(t, os.WriteFile(ini, fmt.Appendf(nil, "[databases]\n* = host=%s port=%d user=gate password=secret\n"+ //nolint:gosec // another account reads it
 		"[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = %s\nunix_socket_dir =\nauth_type = any\n%s\n",
 		behind.Host, behind.Port, through.Port(), settings), 0o644))
 	program, err := exec.LookPath("pgbouncer")

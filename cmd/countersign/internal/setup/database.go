@@ -25,6 +25,8 @@ type database struct {
 	name, login, password string
 	suffix                string // what a pooler needs after the login's name
 	exists                bool   // an empty database has this name already
+	// Pool is the size of a pooler's pool that is too small for the default limit, or 0.
+	Pool int
 }
 
 var databaseName = regexp.MustCompile(`^[a-z][a-z0-9_]{0,49}$`)
@@ -82,9 +84,43 @@ func (in *installation) useDatabase(ctx context.Context, admin *url.URL) error {
 			return err
 		}
 	}
+	if err := d.checkPooler(ctx); err != nil {
+		return err
+	}
 	in.Database, in.env["DATABASE_URL"] = d, d.url(url.UserPassword(d.login+d.suffix, d.password))
 	return nil
 }
+
+const (
+	// usualPool is the pool for which the default limit is made. supabasePool is that of a small Supabase project.
+	usualPool, supabasePool = 20, 15
+	// spareConnections stay free for a command, or for a check of dead connections.
+	spareConnections = 5
+)
+
+// checkPooler refuses a pooler in the wrong mode, and measures its pool. It assumes the pool of Supabase's pooler, which
+// the login's suffix identifies.
+func (d *database) checkPooler(ctx context.Context) error {
+	config, err := dbconns.ParseURL(d.admin.String())
+	if err != nil {
+		return err
+	}
+	supply, err := dbconns.Query(ctx, config)
+	if err != nil {
+		return fmt.Errorf("check the administrator's connection: %s", pgurl.Explain(err))
+	}
+	if d.suffix != "" {
+		d.Pool = supabasePool
+	} else if supply.Pooled {
+		if served := dbconns.Reserve(ctx, config, usualPool); served < usualPool {
+			d.Pool = served
+		}
+	}
+	return nil
+}
+
+// MaxConnections returns the limit that fits the pool.
+func (d *database) MaxConnections() int { return max(d.Pool-spareConnections, dbconns.Min) }
 
 func (d *database) checkPrivileges(ctx context.Context) error {
 	return connect(ctx, d.admin.String(), func(conn *pgx.Conn) error {
@@ -149,21 +185,21 @@ func (d *database) checkUnused(ctx context.Context) error {
 // create makes the login and the database, and migrates. A failure drops what this call created, so init can run again.
 func (d *database) create(ctx context.Context, out io.Writer) error {
 	name, login := pgx.Identifier{d.name}.Sanitize(), pgx.Identifier{d.login}.Sanitize()
-	verifier, err := dbaccess.Verifier(d.password)
-	if err != nil {
-		return err
-	}
 	var undo []string
-	err = connect(ctx, d.admin.String(), func(conn *pgx.Conn) error {
-		if _, err := conn.Exec(ctx, `CREATE ROLE `+login+` LOGIN PASSWORD '`+verifier+`'`); err != nil {
-			return fmt.Errorf("create the login: %w. The administrator needs CREATEROLE", err)
+	err := connect(ctx, d.admin.String(), func(conn *pgx.Conn) error {
+		createLogin, err := dbaccess.CreateLogin(ctx, conn, d.login, d.password)
+		if err == nil {
+			_, err = conn.Exec(ctx, createLogin)
+		}
+		if err != nil {
+			return fmt.Errorf("create the login: %w", dbaccess.Needs("CREATEROLE", err))
 		}
 		undo = []string{`DROP ROLE ` + login}
 		if d.exists {
 			return nil
 		}
 		if _, err := conn.Exec(ctx, `CREATE DATABASE `+name); err != nil {
-			return fmt.Errorf("create the database: %w. The administrator needs CREATEDB", err)
+			return fmt.Errorf("create the database: %w", dbaccess.Needs("CREATEDB", err))
 		}
 		undo = []string{`DROP DATABASE ` + name, `DROP ROLE ` + login}
 		return nil

@@ -1,0 +1,162 @@
+package cli
+
+import (
+	"context"
+	"crypto/x509"
+	"encoding/pem"
+	"log/slog"
+	"net/http/httptest"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"countersign/db/dbtest"
+	"countersign/db/embedded"
+)
+
+// hostedServer starts a Postgres with the settings and roles that setup gives it. Its administrator is no superuser.
+func hostedServer(t *testing.T, setup ...string) privateServer {
+	t.Helper()
+	config := embedded.Config{
+		Dir: readableDir(t), Logger: slog.New(slog.DiscardHandler),
+		Getenv: func(name string) string { return map[bool]string{true: os.Getenv(name)}[name != "DATABASE_URL"] },
+	}
+	pg, err := embedded.Start(t.Context(), config)
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, pg.Stop(context.WithoutCancel(t.Context()))) })
+	for _, sql := range append([]string{`CREATE ROLE admin LOGIN CREATEROLE CREATEDB PASSWORD 'secret'`}, setup...) {
+		runSQL(t, pg.URL.Reveal(), sql)
+	}
+	require.NoError(t, pg.Stop(t.Context())) // cluster_name needs a restart
+	pg, err = embedded.Start(t.Context(), config)
+	require.NoError(t, err)
+	return privateServer(pg.URL.Reveal())
+}
+
+// initAndMove runs init and backup on one server, and restores on another. It returns init's folder and output, and all
+// that was sent to each server.
+func initAndMove(t *testing.T, suffix string, setup ...string) (dir, output, toFirst, toSecond string) {
+	t.Helper()
+	connect := func() (func(login, password, database string) string, *buffer) {
+		u, err := url.Parse(string(hostedServer(t, setup...)))
+		require.NoError(t, err)
+		address, sent := tenantPooler(t, u.Host, suffix)
+		return func(login, password, database string) string {
+			return "postgres://" + url.UserPassword(login+suffix, password).String() + "@" + address + "/" + database + "?sslmode=disable"
+		}, sent
+	}
+	first, sentFirst := connect()
+	second, sentSecond := connect()
+	dir = t.TempDir()
+	env := map[string]string{"MIGRATE_DATABASE_URL": first("admin", "secret", "postgres"), "PATH": os.Getenv("PATH")}
+	r := command(t, env, "init", "--dir", dir, "--upstream", "shop=http://127.0.0.1:9", "--database-name", "shop")
+	require.Zero(t, r.code, "%s%s", r.stdout, r.stderr)
+	env["COUNTERSIGN_CONFIG"] = filepath.Join(dir, "countersign.yaml")
+	succeeds(t, env, "backup", "--out", dir+"/b.dump")
+	env["MIGRATE_DATABASE_URL"] = second("admin", "secret", "postgres")
+	env["DATABASE_URL"] = second("moved_gate", `it's a \ password`, "moved")
+	succeeds(t, env, "restore", "--latest", dir+"/b.dump")
+	succeeds(t, env, "doctor", "--only", "database")
+	return dir, r.stdout.String(), sentFirst.String(), sentSecond.String()
+}
+
+func TestE2ENeonGetsPlainPasswords(t *testing.T) {
+	t.Parallel()
+	_, output, toFirst, toSecond := initAndMove(t, "",
+		`CREATE ROLE neon_superuser CREATEDB CREATEROLE BYPASSRLS IN ROLE pg_read_all_data, pg_write_all_data, pg_monitor`,
+		`GRANT neon_superuser TO admin`, `ALTER SYSTEM SET fsync = off`)
+	require.Regexp(t, `CREATE ROLE shop_gate LOGIN PASSWORD '[A-Z2-7]{26}'`, toFirst)
+	require.Contains(t, toSecond, `CREATE ROLE moved_gate LOGIN PASSWORD E'it''s a \\ password'`)
+	require.NotContains(t, toFirst+toSecond, "SCRAM-SHA-256$")
+	require.Contains(t, output, "cannot tell whether a failover can lose commits: Neon")
+}
+
+func TestE2ESupabaseGetsNoGrantToCurrentUser(t *testing.T) {
+	t.Parallel()
+	dir, output, toFirst, toSecond := initAndMove(t, ".project", `CREATE ROLE supabase_admin SUPERUSER`, `ALTER SYSTEM SET cluster_name = 'main'`)
+	require.Contains(t, toSecond, "GRANT countersign_owner TO admin")
+	require.Empty(t, regexp.MustCompile(`(?i)(TO|FROM|ROLE) (CURRENT_USER|SESSION_USER|CURRENT_ROLE)`).FindString(toFirst+toSecond))
+	require.Contains(t, toFirst, "PASSWORD 'SCRAM-SHA-256$")
+	require.Contains(t, output, "cannot tell whether a failover can lose commits")
+	config, err := os.ReadFile(filepath.Join(dir, "countersign.yaml")) //nolint:gosec // of this test
+	require.NoError(t, err)
+	require.Contains(t, string(config), "database: {max_connections: 10}")
+}
+
+func TestE2EOtherServersWithThoseSettingsStayUnsafe(t *testing.T) {
+	t.Parallel()
+	for setting, want := range map[string]string{"fsync = off": "fsync is off", "cluster_name = 'main'": `the cluster "main" has no synchronous standby`} {
+		server := hostedServer(t, "ALTER SYSTEM SET "+setting)
+		r := command(t, map[string]string{"MIGRATE_DATABASE_URL": server.url(t, "admin", "postgres")},
+			"init", "--dir", t.TempDir(), "--upstream", "shop=http://127.0.0.1:9", "--database-name", "shop")
+		require.Contains(t, r.stdout.String(), want)
+	}
+}
+
+func TestE2EInitAdvisesCreateRoleOnlyForAMissingPrivilege(t *testing.T) {
+	t.Parallel()
+	server := newPrivateServer(t, `CREATE ROLE weak LOGIN CREATEDB PASSWORD 'secret'`,
+		`CREATE ROLE frozen LOGIN CREATEDB CREATEROLE PASSWORD 'secret'`, `ALTER ROLE frozen SET default_transaction_read_only = on`)
+	for login, advised := range map[string]bool{"weak": true, "frozen": false} {
+		r := command(t, map[string]string{"MIGRATE_DATABASE_URL": server.url(t, login, "postgres")},
+			"init", "--dir", t.TempDir(), "--upstream", "shop=http://127.0.0.1:9", "--database-name", "shop")
+		require.Contains(t, r.stderr.String(), "create the login")
+		require.Equal(t, advised, strings.Contains(r.stderr.String(), "CREATEROLE"), r.stderr)
+	}
+}
+
+func TestE2EInitFitsThePoolOfAPooler(t *testing.T) {
+	t.Parallel()
+	server := smallServer(t, 100)
+	runSQL(t, string(server), `ALTER ROLE gate SUPERUSER`) // the pooler logs in as gate for each client
+	dir := t.TempDir()
+	r := command(t, map[string]string{"MIGRATE_DATABASE_URL": pgBouncer(t, server, "default_pool_size = 17\nquery_wait_timeout = 2")},
+		"init", "--dir", dir, "--upstream", "shop=http://127.0.0.1:9", "--database-name", "shop")
+	require.Zero(t, r.code, "%s%s", r.stdout, r.stderr)
+	require.Contains(t, r.stdout.String(), "the service may open 12 connections, and the pooler serves that many")
+}
+
+// libpq, unlike pgx, does not read the system's CAs by default.
+func TestE2EBackupVerifiesTheServerWithTheSystemsCAs(t *testing.T) {
+	t.Parallel()
+	source := httptest.NewTLSServer(nil) // its certificate names 127.0.0.1
+	source.Close()
+	key, err := x509.MarshalPKCS8PrivateKey(source.TLS.Certificates[0].PrivateKey)
+	require.NoError(t, err)
+	certificate := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: source.Certificate().Raw}))
+	save := func(name, text string) string {
+		return `COPY (SELECT unnest(string_to_array(rtrim('` + text + `', chr(10)), chr(10)))) TO PROGRAM 'umask 077; cat > ` + name + `'`
+	}
+	server := hostedServer(t, save("server.crt", certificate), save("server.key", string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}))),
+		`ALTER SYSTEM SET ssl = on`)
+	admin := strings.Replace(server.url(t, "admin", "postgres"), "sslmode=disable", "sslmode=verify-full", 1)
+	dbtest.Eventually(t, "the server has TLS", func() bool {
+		on, _ := queryText(t, string(server), `SHOW ssl`)
+		return on == "on"
+	})
+	self, err := os.Executable()
+	require.NoError(t, err)
+	dir := t.TempDir()
+	run := func(roots string, args ...string) (string, error) {
+		cmd := exec.CommandContext(t.Context(), self, args...) //nolint:gosec // the test binary
+		cmd.Dir = dir
+		cmd.Env = []string{asCountersign + "=1", "PATH=" + os.Getenv("PATH"), "MIGRATE_DATABASE_URL=" + admin, "SSL_CERT_FILE=" + roots}
+		out, err := cmd.CombinedOutput()
+		return string(out), err
+	}
+	setup := []string{"init", "--upstream", "shop=http://127.0.0.1:9", "--database-name", "shop"}
+	out, err := run("", setup...)
+	require.Error(t, err)
+	require.Contains(t, out, "certificate")
+	roots := write(t, "roots.pem", certificate)
+	out, err = run(roots, setup...)
+	require.NoError(t, err, out)
+	out, err = run(roots, "backup", "--out", "b.dump")
+	require.NoError(t, err, out)
+}
