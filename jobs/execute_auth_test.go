@@ -70,3 +70,30 @@ func TestE2EUpstreamAuth(t *testing.T) {
 	require.Equal(t, "credential_unavailable", w.ticket(id).Problem.Code)
 	require.Len(t, w.upstream.requests(), 3)
 }
+
+func TestE2ETokenThatAWSRejectsWith400IsDropped(t *testing.T) {
+	t.Parallel()
+	keys := serve(t)
+	var fetched atomic.Int32
+	keys.answers(func(rw http.ResponseWriter, _ *http.Request) {
+		_, _ = fmt.Fprintf(rw, `{"AccessKeyId": "KEY%d", "SecretAccessKey": "made-up-secret", "Token": "made-up-token", "Expiration": "2999-01-01T00:00:00Z"}`, fetched.Add(1))
+	})
+	w := setup(t, func(s *shape) {
+		s.swap = []string{
+			`credentials: {header: Authorization, value: "env:BILLING_TOKEN"}`,
+			fmt.Sprintf(`auth: {aws: {region: eu-west-1, service: dynamodb, metadata_url: %q, container_path: /keys}}`, keys.url()),
+		}
+	})
+	w.run()
+	for _, step := range []struct {
+		code    string
+		fetched int32
+	}{{"ValidationException", 1}, {"ExpiredTokenException", 1}, {"ValidationException", 2}} {
+		w.upstream.answers(func(rw http.ResponseWriter, _ *http.Request) {
+			rw.WriteHeader(http.StatusBadRequest)
+			_, _ = fmt.Fprintf(rw, `{"__type": "com.amazon.coral.service#%s"}`, step.code)
+		})
+		w.awaitState(w.submit(call{method: http.MethodGet, quiet: true}).ID, approvals.Failed)
+		require.Equal(t, step.fetched, fetched.Load(), step.code)
+	}
+}

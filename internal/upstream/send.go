@@ -148,8 +148,12 @@ func (s *Sender) attempt(ctx context.Context, c *Call) Result {
 	}
 	request := c.request()
 	request.Sized = c.Sized // not for a tool, whose call may take several exchanges
-	got := s.cfg.Executor.Do(ctx, up, request, c.beforeSend)
-	return Result{Outcome: got, Health: healthOf(got)}
+	got := Result{Outcome: s.cfg.Executor.Do(ctx, up, request, c.beforeSend)}
+	got.Health = healthOf(got.Outcome)
+	if up.Auth != nil && rejectsCredential(ctx, c, got) {
+		up.Auth.Responded(http.StatusUnauthorized) // the status alone did not say so
+	}
+	return got
 }
 
 // mayRetry reports whether nothing was sent and another attempt may help. A connection that fails before BeforeSend is

@@ -60,7 +60,11 @@ func causeOf(status int) incident.Cause {
 
 // rejectsCredential reports whether a response has an API's own sign of a bad credential.
 func rejectsCredential(ctx context.Context, c *Call, got Result) bool {
-	if !preset.MayRejectCredential(c.Upstream.Preset, got.Status) {
+	api := c.Upstream.Preset
+	if c.Upstream.Auth != nil && c.Upstream.Auth.AWS != nil { // an upstream that no SDK calls needs no preset
+		api = "aws"
+	}
+	if !preset.MayRejectCredential(api, got.Status) {
 		return false
 	}
 	body, _ := got.DecodedBody(ctx, preset.MaxThrottledBody)
