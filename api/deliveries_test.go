@@ -12,6 +12,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/call/callcheck"
 	"countersign/internal/concurrency/sleep"
 )
 
@@ -251,6 +252,18 @@ func TestSubmitNeedsAVerifiedCallbackEndpoint(t *testing.T) {
 	r = submit()
 	require.Equal(t, http.StatusAccepted, r.status, "it need not be asked: %s", r.raw)
 	require.Equal(t, approvals.PayloadThin, b.stored(t, r.id(t)).Callback.Payload, "how much it is told is fixed with the submit")
+}
+
+func TestRefusalNamesAnIgnoredChallenge(t *testing.T) {
+	t.Parallel()
+	b := setup(t)
+	b.config = parseConfig(t, replaceOnce(t, b.text(t, "", ""), `{verification: waived, origins: ["https://hooks.example.com"]`, `{origins: ["https://hooks.example.com"]`))
+	answered := b.answerChallenge(t, db.VerificationResult{Err: callcheck.IgnoredChallenge})
+	r := b.do(t, call{method: "POST", path: "/v1/tickets", body: told, header: headers("Idempotency-Key", freshKey())})
+	<-answered
+	requireProblem(t, r, http.StatusUnprocessableEntity, "callback_unverified")
+	require.Contains(t, string(r.raw), "data.challenge as the body")
+	require.NotContains(t, string(r.raw), "callbacks.secret")
 }
 
 func TestEndpointIsVerifiedAtItsConfiguredPath(t *testing.T) {

@@ -123,6 +123,7 @@ func (d *Deliverer) challenge(ctx context.Context, c ChallengeRequest, at time.T
 		if len(responses) > 0 {
 			posted = withoutConsent(posted)
 			posted.Err = wrongKeyText
+			posted.Cause = errors.New("the header " + standardwebhooks.HeaderWebhookChallengeResponse + " has a wrong signature")
 			return ChallengeResult{AttemptResult: posted}
 		}
 	}

@@ -345,6 +345,8 @@ func (r AttemptResult) message() string {
 		return "the receiver asked not to be sent this message again"
 	case r.Status >= 300 && r.Status <= 399:
 		return "the receiver answered with a redirect, which is not followed"
+	case r.ErrorClass == ErrorTLS:
+		return failureText[ErrorTLS] + tlsFault(r.Cause)
 	}
 	return failureText[r.ErrorClass]
 }

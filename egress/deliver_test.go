@@ -263,6 +263,30 @@ func TestDeliverOverTLSUsesHTTP2(t *testing.T) {
 	require.Positive(t, result.Timing.TLS)
 }
 
+func TestFailedHandshakeNamesItsKind(t *testing.T) {
+	t.Parallel()
+	secure, plain := httptest.NewTLSServer(http.NotFoundHandler()), httptest.NewServer(http.NotFoundHandler())
+	secure.Config.ErrorLog = quiet()
+	t.Cleanup(secure.Close)
+	t.Cleanup(plain.Close)
+	trusted := x509.NewCertPool()
+	trusted.AddCert(secure.Certificate())
+	for want, c := range map[string]struct {
+		url   string
+		roots *x509.CertPool
+	}{
+		"for a private CA, set the origin's ca": {url: secure.URL},
+		"the certificate is for another host":   {url: strings.Replace(secure.URL, "127.0.0.1", "localhost", 1), roots: trusted},
+		"does not speak TLS":                    {url: strings.Replace(plain.URL, "http:", "https:", 1)},
+	} {
+		policy := loopback()
+		policy.RootCAs = c.roots
+		result := newDeliverer(t, egress.DelivererConfig{Policy: policy}).Do(t.Context(), attempt(t, c.url))
+		require.Equal(t, egress.ErrorTLS, result.ErrorClass, "%v", result.Cause)
+		require.Contains(t, result.Err, want)
+	}
+}
+
 func TestClassifyInterpretsTheResponse(t *testing.T) {
 	t.Parallel()
 	now := time.Unix(vectorTime, 0).UTC()

@@ -3,6 +3,7 @@ package egress
 import (
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"errors"
 	"fmt"
 	"io"
@@ -74,6 +75,24 @@ func isDial(err error) bool {
 
 func isTLS(err error) bool {
 	return is[*handshakeError](err) || is[*tls.CertificateVerificationError](err) || is[tls.RecordHeaderError](err) || isCertificateRefused(err)
+}
+
+// tlsFault names the kind of a TLS error after a colon, or returns "". It repeats nothing that the server sent.
+func tlsFault(err error) string {
+	invalid, isInvalid := errors.AsType[x509.CertificateInvalidError](err)
+	switch {
+	case is[x509.UnknownAuthorityError](err):
+		return ": the certificate's authority is not trusted; for a private CA, set the origin's ca"
+	case is[x509.HostnameError](err):
+		return ": the certificate is for another host"
+	case isInvalid && invalid.Reason == x509.Expired:
+		return ": the certificate has expired, or is not valid yet"
+	case is[tls.RecordHeaderError](err):
+		return ": the receiver does not speak TLS on this port"
+	case isCertificateRefused(err):
+		return ": the receiver wants another client certificate; set the origin's certificate"
+	}
+	return ""
 }
 
 // certificateAlerts are the alerts for a rejected or missing client certificate (RFC 8446 section 6.2).

@@ -17,6 +17,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/egress"
+	"countersign/internal/call/callcheck"
 	"countersign/policy"
 )
 
@@ -135,6 +136,8 @@ func (r *Runner) verify(ctx context.Context, e db.Endpoint, by approvals.Actor) 
 	switch {
 	case got.ErrorClass == egress.ErrorStatus:
 		got.Err = fmt.Sprintf("the receiver answered %d", got.Status)
+	case got.ErrorClass == egress.ErrorConsent && got.Cause == nil:
+		got.Err = callcheck.IgnoredChallenge
 	case got.Err == egress.ErrBlocked.Error():
 		got.Err += "; to reach a private address, add it to egress.callbacks.allow_prefixes and restart"
 	}

@@ -26,6 +26,7 @@ import (
 	"countersign/db/dbtest"
 	"countersign/egress"
 	"countersign/egress/egresstest"
+	"countersign/internal/call/callcheck"
 	"countersign/internal/testtools/settle"
 	"countersign/jobs"
 )
@@ -273,6 +274,17 @@ func TestE2EFailedVerificationLogsItsReason(t *testing.T) {
 	w.run(func(c *jobs.Config) { c.Logger = log.logger() })
 	dbtest.Eventually(t, "asked in vain", func() bool { return w.endpoint(w.receiver.url()).VerifyTries > 0 })
 	require.Contains(t, log.text(), `"verified":false,"class":"http_status","reason":"the receiver answered with a redirect, which is not followed","status":302`)
+}
+
+func TestE2EReceiverThatIgnoresItsChallengeIsToldSo(t *testing.T) {
+	t.Parallel()
+	w := setup(t)
+	w.reload(func(s *shape) { s.swap = append(s.swap, "verification: waived, ", "") })
+	w.receiver.status(http.StatusOK)
+	w.origins(fmt.Sprintf(`{origin: %q, verify: /verify}`, w.receiver.url()))
+	w.run()
+	dbtest.Eventually(t, "asked in vain", func() bool { return w.endpoint(w.receiver.url()).VerifyTries > 0 })
+	require.Equal(t, callcheck.IgnoredChallenge, w.endpoint(w.receiver.url()).VerifyError)
 }
 
 func TestAnEndpointMayHaveWholeRequestsSigned(t *testing.T) {

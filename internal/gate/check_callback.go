@@ -9,6 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/call/callcheck"
 	"countersign/internal/text/shorten"
 	"countersign/internal/web/problem"
 	"countersign/policy"
@@ -140,8 +141,10 @@ func unverified(e policy.Endpoint, found db.Endpoint, due time.Duration) error {
 	if found.VerifyError != "" {
 		detail = "this callback endpoint failed its challenge: " + found.VerifyError + ". "
 	}
-	detail += "The receiver must run, have the caller's callbacks.secret, and answer at " + cmp.Or(e.Verify, "the first URL that was submitted") +
-		" without a redirect. The origin's verify sets that path. "
+	if found.VerifyError != callcheck.IgnoredChallenge { // that receiver has met these conditions
+		detail += "The receiver must run, have the caller's callbacks.secret, and answer at " + cmp.Or(e.Verify, "the first URL that was submitted") +
+			" without a redirect. The origin's verify sets that path. "
+	}
 	detail += fmt.Sprintf("Submit again in %d s", again/time.Second)
 	f := problem.List(problem.CallbackUnverified, []problem.Item{{Pointer: "#/callback/url", Detail: shorten.Bytes(detail, problem.MaxEcho)}})
 	f.Detail = e.Origin + ": " + detail
