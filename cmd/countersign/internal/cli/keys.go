@@ -76,6 +76,9 @@ func (f keyFlags) read(env environment) (string, error) {
 		if name == "" {
 			name = "-"
 		}
+		if file, ok := env.stdin.(*os.File); ok && name == "-" && term.IsTerminal(file) {
+			_, _ = fmt.Fprintln(env.stderr, "Paste the key, then press Enter and Ctrl-D. Or give --key-file FILE.")
+		}
 		var err error
 		if text, err = readSmall(env, name); err != nil {
 			return "", usageError{fmt.Errorf("read the key: %w", err)}

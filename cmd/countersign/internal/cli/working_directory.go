@@ -30,12 +30,14 @@ func withEnvFile(command *kong.Context, getenv func(string) string) (func(string
 	if path == "" && isFile(envfile.Name) {
 		path = setup.ConfigFile
 	}
-	if _, err := os.Stat(path); err != nil { //nolint:gosec // the operator's own path
+	if _, err := os.Stat(path); err != nil || flags["schema"] == "true" { //nolint:gosec // the operator's own path
 		return getenv, keys, nil //nolint:nilerr // a command that needs the configuration reports this
 	}
 	defaults, lookup := map[string]string{}, getenv
-	if _, calls := flags["key-file"]; calls && flags["offline"] != "true" {
-		name := strings.Fields(command.Command())[0]
+	name := strings.Fields(command.Command())[0]
+	_, takesKey := flags["key-file"]
+	callsServer := takesKey && name != "keys" && flags["offline"] != "true" // keys hash and keys check are about the key that they are given
+	if callsServer {
 		if flags["mine"] == "true" { // the tickets that approve can decide
 			name = "approve"
 		}
