@@ -76,6 +76,8 @@ type Directory struct {
 	Hours map[string]WorkingHours
 	// SlackNames maps the Slack accounts of people who are not listed to their names. It may be nil.
 	SlackNames map[string]string
+	// Uncounted has, for a group in Live, the reasons why members of its user group do not count. It may be nil.
+	Uncounted map[string][]string
 
 	// requester is set by [Directory.For].
 	requester string

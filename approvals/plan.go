@@ -361,7 +361,10 @@ func (p Plan) checkStages(dir Directory) error {
 	return nil
 }
 
-// emptyGroups describes the plan's user groups and schedules that have no members.
+// maxUncounted bounds the members of one group that a refusal explains.
+const maxUncounted = 5
+
+// emptyGroups describes the plan's user groups and schedules that have no members, or members who do not count.
 func (p Plan) emptyGroups(dir Directory) string {
 	var out []string
 	for _, name := range p.Asks() {
@@ -370,7 +373,12 @@ func (p Plan) emptyGroups(dir Directory) string {
 		if schedule, ok := strings.CutPrefix(id, "pagerduty:"); ok {
 			text = fmt.Sprintf("; no approver is known to be on call in the PagerDuty schedule %s of %q", schedule, name)
 		}
-		if live && !slices.Contains(out, text) && len(dir.Members([]string{name})) == 0 {
+		uncounted := dir.Uncounted[name]
+		if len(uncounted) > 0 {
+			text = fmt.Sprintf("; some members of the Slack user group %s of %q do not count: %s", id, name, strings.Join(uncounted[:min(len(uncounted), maxUncounted)], "; "))
+		}
+		short := len(uncounted) > 0 || len(dir.Members([]string{name})) == 0
+		if live && short && !slices.Contains(out, text) {
 			out = append(out, text)
 		}
 	}

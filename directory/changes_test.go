@@ -86,6 +86,7 @@ func TestDeactivationCountsDuringRetryAfter(t *testing.T) {
 	}
 	require.Equal(t, before, w.called("users.info"))
 
+	w.age() // the stored facts too
 	w.clock.ahead.Add(int64(time.Hour))
 	dbtest.Eventually(t, "the lookup corrects the event", func() bool { return s.Policy().Directory().Inactive["dora"] == "" })
 }

@@ -152,7 +152,8 @@ func (s *Source) join() *joined {
 // sameApprovers reports whether two directories of one configuration agree on who may decide, and on the names of people.
 func sameApprovers(a, b approvals.Directory) bool {
 	return reflect.DeepEqual(a.People, b.People) && reflect.DeepEqual(a.Groups, b.Groups) && maps.Equal(a.Inactive, b.Inactive) &&
-		maps.Equal(a.RevokedPasskeys, b.RevokedPasskeys) && reflect.DeepEqual(a.Managers, b.Managers) && maps.Equal(a.SlackNames, b.SlackNames)
+		maps.Equal(a.RevokedPasskeys, b.RevokedPasskeys) && reflect.DeepEqual(a.Managers, b.Managers) && maps.Equal(a.SlackNames, b.SlackNames) &&
+		reflect.DeepEqual(a.Uncounted, b.Uncounted)
 }
 
 func (s *Source) current() *joined {

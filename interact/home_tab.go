@@ -57,7 +57,7 @@ func (d *Desk) loadViewer(config *policy.Config, team, user string) (v viewer, r
 			return v, "Countersign cannot show you any requests. " + advice
 		}
 		if config.Enrolls() {
-			return v, "Countersign cannot show you any requests. " + refusals.Unlisted(config, user)
+			return v, "Countersign cannot show you any requests. " + refusals.Unlisted(config, user, approvals.Ticket{})
 		}
 		return v, d.unlinked(team, user)
 	case v.dir.Inactive[person.Name] != "":

@@ -56,7 +56,7 @@ func (d *Desk) resolveUser(ctx context.Context, p *interaction, need FreshNeed) 
 		config = d.c.Policy()
 	}
 	p.identity = identity{config: config, dir: config.Directory()}
-	p.identify(user)
+	p.identify(user, p.ticket)
 	p.admitRequester()
 	// A denial counts on the last known data, because an approval could overtake it while it waits. Its user was checked
 	// when the dialog opened, and a denial sends nothing.
@@ -81,8 +81,8 @@ func mayRecover(err error) bool {
 	return !fromSlack || (failure.Class != webapi.App && failure.Class != webapi.Permanent)
 }
 
-// identify sets the actor for a Slack user, and sets a refusal unless the user is a known person.
-func (w *identity) identify(user inbound.User) {
+// identify sets the actor for a Slack user, and sets a refusal unless the user is a known person. t may be zero.
+func (w *identity) identify(user inbound.User, t approvals.Ticket) {
 	w.actor = approvals.Actor{Kind: approvals.ActorStranger, Name: user.ID, Via: "slack", Ref: user.TeamID + "/" + user.ID}
 	facts, known := w.config.SlackUser(user.ID)
 	if !known {
@@ -100,7 +100,7 @@ func (w *identity) identify(user inbound.User) {
 	person, known := w.dir.BySlack(user.ID)
 	if !known {
 		w.refuse("the Slack account is not linked to a person in Countersign", "")
-		w.advice = cmp.Or(unconfirmedAdvice(w.config, facts), refusal.Unlisted(w.config, user.ID))
+		w.advice = cmp.Or(unconfirmedAdvice(w.config, facts), refusal.Unlisted(w.config, user.ID, t))
 		return
 	}
 	w.actor.Kind, w.actor.Name = approvals.ActorPerson, person.Name

@@ -74,6 +74,9 @@ func (c *Config) enroll(f Facts) {
 		case address == "" && needAddress:
 			c.notEnrolled[u.ID] = "Countersign cannot read this account's e-mail address, so it cannot rule out a second vote by one person. " +
 				"An operator must give the Slack app the scope users:read.email"
+		case taken && c.People[holder].Slack == "":
+			c.notEnrolled[u.ID] = "This account has the same e-mail address or mailbox as " + c.People[holder].Name + ", whose entry under people has no member ID. " +
+				"If it is their account, an operator must add slack: " + u.ID + " to that entry"
 		case taken:
 			c.notEnrolled[u.ID] = "This account has the same e-mail address or mailbox as " + c.People[holder].Name + ", and one person has one vote. " +
 				"Use that account, or have an operator add " + u.ID + " to the person's slack accounts under people"

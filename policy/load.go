@@ -183,7 +183,7 @@ func (d *decoder) finish(order map[string]int) (*Config, error) {
 	}
 	c := d.build()
 	c.warnings = yamlfile.SortProblems(d.Warnings, order)
-	c.advice = yamlfile.SortProblems(d.adviseOnForms(c), order)
+	c.advice = yamlfile.SortProblems(append(d.adviseOnForms(c), d.adviseOnMemberIDs(c)...), order)
 	return c, nil
 }
 

@@ -155,6 +155,7 @@ func (c *Config) With(f Facts) *Config {
 		out.knownGroups[id] = f.Groups[id].ID == id
 	}
 	dir.SlackNames = out.slackNames(f)
+	dir.Uncounted = out.uncounted(f)
 	out.directory = dir
 	out.directory.Managers = out.managers()
 	return &out

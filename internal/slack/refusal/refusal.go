@@ -14,6 +14,7 @@ import (
 	"countersign/approvals"
 	"countersign/internal/account"
 	"countersign/internal/text/extid"
+	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -171,11 +172,14 @@ func notInUserGroup(c *policy.Config, g policy.Group, p approvals.Person) string
 	if facts.Handle != "" {
 		label = "@" + facts.Handle
 	}
+	own := slices.IndexFunc(facts.Members, func(id string) bool { return p.Slack == "" && unreleased.Of(c).ListedByAddress(id) == p.Name })
 	switch {
 	case facts.ID == "":
 		return fmt.Sprintf("Slack has not listed the members of the user group %s yet; try again, or tell %s.", label, Operator(c))
 	case facts.Disabled:
 		return fmt.Sprintf("The Slack user group %s is disabled or does not exist; a Slack admin can enable it.", label)
+	case own >= 0:
+		return fmt.Sprintf("Your entry under people has no member ID, so you do not count in the user group %s; %s can add slack: %s to it.", label, Operator(c), facts.Members[own])
 	case p.Slack == "":
 		return fmt.Sprintf("Countersign knows no Slack account of yours, so it cannot find you in the user group %s; %s can add it under people.", label, Operator(c))
 	case slices.Contains(facts.Members, p.Slack) && g.Enroll:
@@ -186,14 +190,19 @@ func notInUserGroup(c *policy.Config, g policy.Group, p approvals.Person) string
 	return fmt.Sprintf("You are not in the Slack user group %s; a Slack admin or a manager of that group can add you.", label)
 }
 
-// Unlisted says why a full member of the workspace is not a person in Countersign.
-func Unlisted(c *policy.Config, id string) string {
+// Unlisted says why a full member of the workspace is not a person in Countersign. t is the ticket that they acted on, or
+// the zero value. Only the groups that it asks are named.
+func Unlisted(c *policy.Config, id string, t approvals.Ticket) string {
+	if person := unreleased.Of(c).ListedByAddress(id); person != "" {
+		return fmt.Sprintf("The entry of %s under people has your e-mail address, but no member ID. If it is yours, %s can add slack: %s to it.", person, Operator(c), id)
+	}
 	if why := c.EnrollRefusal(id); why != "" {
 		return why + "."
 	}
 	var groups []string
 	for _, g := range c.Groups {
-		if g.Enroll && len(groups) < maxNamed {
+		relevant := t.ID == "" || slices.Contains(t.Plan.Asks(), g.Name)
+		if g.Enroll && relevant && len(groups) < maxNamed {
 			groups = append(groups, notInUserGroup(c, g, approvals.Person{Slack: id}))
 		}
 	}
