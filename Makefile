@@ -118,8 +118,8 @@ check-generated: generate
 generate: ## Generate the API code from openapi.yaml
 	go generate .
 
-reference: postgres ## Generate the reference pages on commands, error codes and presets
-	UPDATE_REFERENCE=1 $(GO_TEST) -count 1 -run TestReferencePage ./api ./cmd/countersign/internal/cli ./internal/call/preset
+reference: postgres ## Generate the reference pages on commands, error codes and presets, and the configuration's JSON Schema
+	UPDATE_REFERENCE=1 $(GO_TEST) -count 1 -run TestReferencePage ./api ./cmd/countersign/internal/cli ./internal/call/preset ./policy
 
 schema: postgres ## Generate db/schema.sql from the migrations
 	@scripts/ensure-postgres-versions

@@ -39,7 +39,7 @@ func originProblem(p EgressPolicy, u *url.URL, text string) string {
 		return "must be https"
 	case u.User != nil:
 		return "must not have user information"
-	case u.Path != "" || strings.ContainsAny(text, "?#"):
+	case strings.TrimPrefix(u.EscapedPath(), "/") != "" || strings.ContainsAny(text, "?#"):
 		return "must not have a path, query or fragment"
 	case !config.PlainHost(strings.ToLower(u.Hostname())):
 		return "must name one host in ASCII letters, digits, - and ."

@@ -4,7 +4,6 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
-	"maps"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -83,39 +82,58 @@ func TestTheReferenceExplainsEveryField(t *testing.T) {
 	}
 }
 
-// fieldNames are all that a configuration can have, as the decoder's sources list them.
-// Files of fixtures are another language.
-func fieldNames(t *testing.T) []string {
+// fieldLiteral is a literal of type Fields. from and to are the lines of the function that has it.
+type fieldLiteral struct {
+	file     string
+	from, to int
+	keys     []string
+}
+
+// fieldLiterals reads the decoder's sources. Files of fixtures are another language.
+func fieldLiterals(t *testing.T) (literals []fieldLiteral) {
 	t.Helper()
 	sources, err := filepath.Glob("*.go")
 	require.NoError(t, err)
 	service, err := filepath.Glob("internal/config/*.go")
 	require.NoError(t, err)
-	names := make(map[string]bool)
 	for _, path := range append(sources, service...) {
 		if strings.HasSuffix(path, "_test.go") {
 			continue
 		}
-		file, err := parser.ParseFile(token.NewFileSet(), path, nil, 0)
+		positions := token.NewFileSet()
+		file, err := parser.ParseFile(positions, path, nil, 0)
 		require.NoError(t, err)
-		ast.Inspect(file, func(n ast.Node) bool {
-			known, ok := n.(*ast.CompositeLit)
-			if !ok {
-				return true
+		for _, function := range file.Decls {
+			for n := range ast.Preorder(function) {
+				known, ok := n.(*ast.CompositeLit)
+				if !ok {
+					continue
+				}
+				if kind, ok := known.Type.(*ast.SelectorExpr); !ok || kind.Sel.Name != "Fields" {
+					continue
+				}
+				literal := fieldLiteral{file: path, from: positions.Position(function.Pos()).Line, to: positions.Position(function.End()).Line}
+				for _, entry := range known.Elts {
+					name, err := strconv.Unquote(entry.(*ast.KeyValueExpr).Key.(*ast.BasicLit).Value)
+					require.NoError(t, err)
+					literal.keys = append(literal.keys, name)
+				}
+				literals = append(literals, literal)
 			}
-			if kind, ok := known.Type.(*ast.SelectorExpr); !ok || kind.Sel.Name != "Fields" {
-				return true
-			}
-			for _, entry := range known.Elts {
-				name, err := strconv.Unquote(entry.(*ast.KeyValueExpr).Key.(*ast.BasicLit).Value)
-				require.NoError(t, err)
-				names[name] = true
-			}
-			return true
-		})
+		}
 	}
-	require.Greater(t, len(names), 80)
-	return slices.Sorted(maps.Keys(names))
+	require.Greater(t, len(literals), 50)
+	return literals
+}
+
+// fieldNames are all that a configuration can have.
+func fieldNames(t *testing.T) (names []string) {
+	t.Helper()
+	for _, literal := range fieldLiterals(t) {
+		names = append(names, literal.keys...)
+	}
+	slices.Sort(names)
+	return slices.Compact(names)
 }
 
 // What docs/reference/conditions.md says of conditions is so.

@@ -89,10 +89,12 @@ func (d *decoder) oneKey(dst *[]keyDraft) yamlfile.Field {
 	}
 }
 
+const severalKeysHint = "for several keys, replace key_sha256 with keys: [{name: old, sha256: …}, {name: new, sha256: …}]"
+
 // checkOneWay reports an object that has both key_sha256 and keys.
 func (d *decoder) checkOneWay(n ast.Node) {
 	if m, ok := n.(*ast.MappingNode); ok && yamlfile.HasField(m, "key_sha256") && yamlfile.HasField(m, "keys") {
-		d.Problem(d.At(n), "keep keys", "key_sha256 and keys are both set")
+		d.Problem(d.At(n), severalKeysHint, "key_sha256 and keys are both set")
 	}
 }
 

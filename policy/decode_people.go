@@ -139,7 +139,7 @@ func (d *decoder) keyHash(dst *[32]byte, at *yamlfile.Pos) yamlfile.Field {
 	return func(n ast.Node) {
 		scalar, ok := n.(ast.ScalarNode)
 		if !ok {
-			d.WrongType(n, d.Label+" must be text")
+			d.Problem(d.At(n), severalKeysHint, "%s must be text, not %s", d.Label, yamlfile.Kind(n))
 			return
 		}
 		text := scalar.GetToken().Value

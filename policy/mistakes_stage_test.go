@@ -80,6 +80,6 @@ func mistakesOfBypass() []mistake {
 		of("bypass by somebody unknown", "break_glass: {from: [➤boo]}, "+ask, `unknown person or group "boo" (did you mean "bo"?)`),
 		of("bypass by owners", "break_glass: ➤{from: [ana]}, "+ask, `no one can break the glass for caller "bot", whose owners do not count: only these may: ana`),
 		of("bypass announced nowhere", "break_glass: {from: [bo], announce: ➤everybody}, "+ask, `a channel is "#name" in lower case, quoted, or an id such as C0123ABCD`),
-		of("bypass with a comment", "break_glass: {from: [bo], ➤comment: never}, "+ask, `unknown field "comment" in break_glass`),
+		of("bypass with a comment", "break_glass: {from: [bo], ➤comment: never}, "+ask, `unknown field "comment" in break_glass (the valid fields are announce, from, own_calls)`),
 	}
 }

@@ -22,7 +22,7 @@ func mistakesOfCallers() []mistake {
 	}
 	return []mistake{
 		{
-			promise: "keys in two ways", section: "callers", message: "key_sha256 and keys are both set (keep keys)",
+			promise: "keys in two ways", section: "callers", message: "key_sha256 and keys are both set (for several keys, replace key_sha256 with keys: [{name: old, sha256: …}, {name: new, sha256: …}])",
 			text: "callers:\n  - ➤{name: bot, upstreams: [billing], key_sha256: " + otherHash + ", keys: [{name: a, " + sha + "}]}\n",
 		},
 		of("key without a hash", "keys: [➤{name: a}]", `a key needs the field "sha256"`),
@@ -52,7 +52,7 @@ func mistakesOfCallers() []mistake {
 		of("rate without a time", sha256Of+", limits: {submit: ➤'100'}", `submit is not a rate (write 10/s, 100/m or 1000/h)`),
 		of("rate of nothing", sha256Of+", limits: {read: ➤0/m}", `read is not a rate (write 10/s, 100/m or 1000/h)`),
 		of("limit of nothing", sha256Of+", limits: {open: ➤0}", `open must be between 1 and 1000000`),
-		{promise: "personal key with scopes", section: "people", text: people("{name: dee, keys: [{name: a, sha256: " + otherHash + ", ➤scopes: [read]}]}"), message: `unknown field "scopes" in a key`},
+		{promise: "personal key with scopes", section: "people", text: people("{name: dee, keys: [{name: a, sha256: " + otherHash + ", ➤scopes: [read]}]}"), message: `unknown field "scopes" in a key (the valid fields are expires, name, sha256)`},
 		{promise: "operations without an address", section: "operations", text: "operations: {listen: ➤nowhere}\n", message: `listen is not an address (write host:port, such as 127.0.0.1:9090)`},
 		{promise: "operations open to everybody", section: "operations", text: "operations: {listen: ➤\"0.0.0.0:9090\"}\n", message: `anyone who can reach this address could read metrics and profiles (set token, or listen on 127.0.0.1)`},
 		{promise: "operations with a short token", section: "operations", text: "operations: {listen: \"127.0.0.1:9090\", token: ➤env:BILLING_TENANT}\n", message: `what env:BILLING_TENANT holds is shorter than 24 characters`},

@@ -1,5 +1,5 @@
 # A configuration that uses every field. Most fields are optional.
-# docs/configuration.md and docs/policy.md explain them.
+# docs/reference/configuration.md explains them.
 revision: 4f2a9c1                             # the commit that it came from; also env: or file:
 
 server:
@@ -63,7 +63,7 @@ slack:
   client_id: "1234567890.1234567890123"       # with the next two: the bot token expires
   client_secret: env:SLACK_CLIENT_SECRET
   refresh_token: env:SLACK_REFRESH_TOKEN
-  match_email: true                           # read docs/configuration.md first
+  match_email: true                           # read the reference first
   email_domains: [example.com]
   allow_external: false
   tell_requesters: outcomes

@@ -146,7 +146,7 @@ func compile(environment func() (*cel.Env, error), text string, boolean bool, ch
 	}
 	tree, issues := compileWithAnySpaces(env, text)
 	if issues.Err() != nil {
-		return nil, issuesOf(issues)
+		return nil, issuesOf(issues, text)
 	}
 	c = &Condition{Text: text, tree: tree.NativeRep(), loopTests: loopTests(tree.NativeRep().Expr())}
 	if faults := c.check(); len(faults) > 0 {
@@ -197,11 +197,11 @@ func compileWithAnySpaces(env *cel.Env, text string) (*cel.Ast, *cel.Issues) {
 }
 
 // issuesOf converts the compiler's errors to faults.
-func issuesOf(issues *cel.Issues) []Fault {
+func issuesOf(issues *cel.Issues, source string) []Fault {
 	var out []Fault
 	for _, e := range issues.Errors() {
 		f := Fault{Line: max(e.Location.Line(), 1), Col: max(e.Location.Column(), 0)}
-		f.Message, f.Hint = reword(e.Message)
+		f.Message, f.Hint = reword(e.Message, source)
 		out = append(out, f)
 		if len(out) == maxFaults {
 			break
@@ -211,7 +211,7 @@ func issuesOf(issues *cel.Issues) []Fault {
 }
 
 // reword shortens a compiler message and adds a hint.
-func reword(message string) (text, hint string) {
+func reword(message, source string) (text, hint string) {
 	message = phrase.OneLine(strings.ReplaceAll(message, " (in container '')", ""))
 	name, undeclared := strings.CutPrefix(message, "undeclared reference to '")
 	name, _, _ = strings.Cut(name, "'")
@@ -221,10 +221,23 @@ func reword(message string) (text, hint string) {
 	case undeclared && name == "graphql":
 		return "a condition can read only the operation and fields of GraphQL", "write graphql.operation or graphql.fields"
 	case undeclared:
-		return fmt.Sprintf("unknown name %q in the condition", phrase.Shorten(name)), phrase.DidYouMean(name, conditionNames)
+		return fmt.Sprintf("unknown name %q in the condition", phrase.Shorten(name)), unknownNameHint(name, source)
 	}
 	message, _, _ = strings.Cut(message, " expecting {") // dozens of tokens follow
 	return "the condition is not valid: " + message, ""
+}
+
+// unknownNameHint suggests a known name, and for anything but a function the body's field of that name.
+func unknownNameHint(name, source string) string {
+	near := phrase.DidYouMean(name, conditionNames)
+	hasParts := strings.Contains(source, name+".") || strings.Contains(source, name+"[") || strings.Contains(name, ".")
+	switch {
+	case strings.Contains(source, name+"("), near != "" && hasParts:
+		return near
+	case near != "":
+		return near + " For a field of the body, write body." + phrase.Shorten(name)
+	}
+	return "for a field of the body, write body." + phrase.Shorten(name)
 }
 
 // readsHeader records that the condition reads a header. named is false when the name is not a literal.

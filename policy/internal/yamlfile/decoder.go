@@ -1,6 +1,7 @@
 package yamlfile
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -21,6 +22,10 @@ type Decoder struct {
 	// Fixture is set when the file is a fixture, not a configuration.
 	Fixture bool
 	Late    LateDocuments
+	// Observe, if set, gets the fields that each object may have, and nil for each list. path has the names of the fields
+	// that lead there. make reference builds the configuration's JSON Schema from that.
+	Observe func(path []string, known Fields)
+	path    []string
 	// variables are the placeholders found in values; see warnVariable.
 	variables map[Pos]string
 }
@@ -69,6 +74,7 @@ func (d *Decoder) At(n ast.Node) Pos {
 // Object decodes a mapping that may have only the known fields. what names it in messages, with its article. Empty
 // optional fields are removed from the mapping, as if they were absent.
 func (d *Decoder) Object(n ast.Node, what string, known Fields, required ...string) {
+	d.observe(known)
 	m, ok := n.(*ast.MappingNode)
 	if !ok {
 		d.Problem(d.At(n), examples[what], "%s must be a mapping of fields, not %s", what, Kind(n))
@@ -100,6 +106,12 @@ func (d *Decoder) Object(n ast.Node, what string, known Fields, required ...stri
 	m.Values = kept
 }
 
+func (d *Decoder) observe(known Fields) {
+	if d.Observe != nil {
+		d.Observe(d.path, known)
+	}
+}
+
 // Key returns the name and position of a field. It reports a name that is not a scalar.
 func (d *Decoder) Key(entry *ast.MappingValueNode) (string, Pos, bool) {
 	at := d.At(entry.Key)
@@ -125,9 +137,13 @@ func (d *Decoder) value(key string, at Pos, n ast.Node, what string, known Field
 	case ok:
 		d.Label = key
 		d.warnVariable(n)
+		d.path = append(d.path, key)
 		decode(n)
+		d.path = d.path[:len(d.path)-1]
 	default:
-		d.Problem(at, phrase.DidYouMean(key, phrase.SortedKeys(known)), "unknown field %q in %s", phrase.Shorten(key), what)
+		names := phrase.SortedKeys(known)
+		hint := cmp.Or(phrase.DidYouMean(key, names), "the valid fields are "+strings.Join(names, ", "))
+		d.Problem(at, hint, "unknown field %q in %s", phrase.Shorten(key), what)
 	}
 }
 
@@ -159,6 +175,7 @@ func Kind(n ast.Node) string {
 // List decodes each item of a sequence of at least one. A single value counts as a list of one.
 func (d *Decoder) List(what string, item Field) Field {
 	return func(n ast.Node) {
+		d.observe(nil)
 		seq, ok := n.(*ast.SequenceNode)
 		switch {
 		case !ok && isCommaList(n):
@@ -194,6 +211,7 @@ func (d *Decoder) CappedList(what string, most int, item Field) Field {
 // OneOrMore decodes one item, or a list of at most so many.
 func (d *Decoder) OneOrMore(what string, most int, item Field) Field {
 	return func(n ast.Node) {
+		d.observe(nil)
 		if _, many := n.(*ast.SequenceNode); many {
 			d.CappedList(what, most, item)(n)
 			return
@@ -230,6 +248,7 @@ func Texts(words []Word) []string {
 
 // Each decodes a value, or every value of a list.
 func (d *Decoder) Each(n ast.Node, item Field) {
+	d.observe(nil)
 	seq, ok := n.(*ast.SequenceNode)
 	if !ok {
 		item(n)

@@ -72,6 +72,8 @@ func syntaxHint(at Pos) string {
 		return "the line has a no-break space or another Unicode space: replace it with an ordinary one"
 	case strings.Contains(line, "{{") && (strings.Contains(line, "fields.") || strings.Contains(line, "requester.")):
 		return `put the value in quotes: amount: "{{ fields.amount }}"`
+	case strings.Contains(line, "{{") && strings.Contains(line, "response."):
+		return `put the text in quotes: success: "{{ response.body.id }}"`
 	case titleLine.MatchString(line) && strings.Contains(line, "{{"):
 		return `put the title in quotes: title: "{{ body.customer }} gets a refund"`
 	case summaryField.MatchString(line):

@@ -36,6 +36,7 @@ type commands struct {
 	Dev    devCmd    `cmd:"" section:"start" help:"Try everything on this machine, with nothing to configure."`
 	Init   initCmd   `cmd:"" section:"start" help:"Set up a directory for serve."`
 	Serve  serveCmd  `cmd:"" section:"start" help:"Run the service."`
+	Check  checkCmd  `cmd:"" section:"start" help:"Check the configuration, or print its JSON Schema."`
 	Doctor doctorCmd `cmd:"" section:"start" help:"Check the database, configuration, Slack and upstreams."`
 
 	Submit  submitCmd  `cmd:"" section:"call" help:"Submit a call for approval."`
@@ -110,7 +111,7 @@ func (env environment) run(args []string) int {
 		return code
 	}
 	if err != nil {
-		_, _ = fmt.Fprintf(env.stderr, "countersign: %v\nSee %s --help.\n", err, parsedCommand(err))
+		_, _ = fmt.Fprintf(env.stderr, "countersign: %s\nSee %s --help.\n", cmp.Or(adviceOnGuess(args), err.Error()), parsedCommand(err))
 		return exitUsage
 	}
 	extended, keys, err := withEnvFile(command, env.getenv)

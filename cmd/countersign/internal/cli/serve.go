@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net"
 	"os"
@@ -13,7 +12,6 @@ import (
 	"syscall"
 
 	"countersign/cmd/countersign/internal/service"
-	"countersign/internal/postgres/pgurl"
 	"countersign/policy"
 )
 
@@ -24,7 +22,7 @@ type serveCmd struct {
 	Listen     string `help:"Address to listen on, instead of server.listen." placeholder:"HOST:PORT"`
 	Workers    bool   `help:"Run jobs in this process. With --no-workers it only serves HTTP, and other processes on the same database run the jobs." default:"true" negatable:""`
 	CPUProfile string `help:"Write a CPU profile of the whole run to this file, for go tool pprof." placeholder:"FILE" name:"cpu-profile"`
-	Check      bool   `help:"Check the configuration and exit."`
+	Check      bool   `help:"Check the configuration and exit, as countersign check does."`
 }
 
 // Help is shown below the flags.
@@ -91,19 +89,7 @@ func (c serveCmd) Run(env environment) (err error) {
 	}
 	start := *config // before command-line overrides
 	if c.Check {
-		for _, w := range from.Warnings(config) {
-			_, _ = fmt.Fprintln(env.stderr, "warning:", w)
-		}
-		if err := checkDatabaseURLs(env, config); err != nil {
-			return err
-		}
-		if err := service.CheckKeys(env.ctx, config, env.getenv); err != nil {
-			return err
-		}
-		if err := service.CheckLogKey(env.ctx, config); err != nil {
-			return err
-		}
-		return printSummary(env.stdout, c.Config, config)
+		return checkConfig(env, &from, config)
 	}
 	if env.hangup == nil { // a reload during the start must not end the process
 		env.hangup = make(chan os.Signal, 1)
@@ -159,28 +145,6 @@ func publicURLOf(s policy.Server, bound net.Addr) string {
 		host = configured
 	}
 	return s.Scheme() + "://" + net.JoinHostPort(host, port)
-}
-
-// checkDatabaseURLs checks the form of the URLs that serve would connect to.
-func checkDatabaseURLs(env environment, config *policy.Config) error {
-	check := func(configured policy.Secret, variable string) error {
-		if _, err := pgurl.Clean(cmp.Or(configured.Reveal(), env.getenv(variable))); err != nil {
-			return usageError{fmt.Errorf("%s is %w", cmp.Or(configured.Ref(), variable), err)}
-		}
-		return nil
-	}
-	return errors.Join(check(config.Database.URL, "DATABASE_URL"), check(config.Database.ReadURL, "READ_DATABASE_URL"))
-}
-
-// printSummary describes a valid configuration.
-func printSummary(w io.Writer, name string, config *policy.Config) error {
-	text := fmt.Sprintf("%s is valid: rules %d, callers %d, upstreams %d, people %d\n",
-		name, len(config.Rules), len(config.Callers), len(config.Upstreams), len(config.People))
-	if !config.Slack.Configured() && !config.SMTP.Configured() {
-		text += "it has no slack section: " + service.NoSlackEffect + "\n"
-	}
-	_, err := io.WriteString(w, text)
-	return err
 }
 
 // profile writes a CPU profile until stop is called. It does nothing if file is empty.

@@ -11,6 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/internal/testtools/manual"
+	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -48,6 +50,10 @@ func TestTheDemoWaivesVerificationForThisMachineOnly(t *testing.T) {
 	require.NoError(t, p.writePolicy())
 	config, err := policy.Load(p.configPath(), secrets.getenv)
 	require.NoError(t, err)
+	text, err := os.ReadFile(p.configPath())
+	require.NoError(t, err)
+	require.NoError(t, manual.CheckSchema(t, string(text)))
+	require.Empty(t, unreleased.Of(config).Advice())
 	endpoints := 0
 	for _, c := range config.Callers {
 		for _, e := range c.Endpoints {

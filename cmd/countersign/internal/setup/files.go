@@ -20,6 +20,7 @@ import (
 	"countersign/cmd/countersign/internal/envfile"
 	"countersign/cmd/countersign/internal/service"
 	"countersign/envelope"
+	"countersign/internal/configschema"
 	"countersign/internal/openapi/openapirule"
 	"countersign/policy"
 )
@@ -88,6 +89,9 @@ func (in *installation) render() (map[string]string, error) {
 		"keys/metrics.token": rand.Text() + rand.Text() + "\n",
 		envfile.Name:         "# Secrets for " + ConfigFile + ". Countersign, systemd and shells can read this file.\n",
 		".gitignore":         "/" + envfile.Name + "\n/keys/\n/data/\n" + ignoredCopies,
+	}
+	if _, err := os.Lstat(in.path(configschema.FileName)); err != nil { // check --schema may have written it
+		files[configschema.FileName] = configschema.JSON
 	}
 	if in.Receiver != nil {
 		files[callbackSecretFile] = NewCallbackSecret() + "\n"

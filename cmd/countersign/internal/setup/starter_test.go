@@ -9,6 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/internal/call/preset"
+	"countersign/internal/configschema"
+	"countersign/internal/testtools/manual"
 	"countersign/policy"
 )
 
@@ -42,6 +44,9 @@ func TestStarterPoliciesPassTheirOwnTests(t *testing.T) {
 		config, err := policy.ParseUnresolved(ConfigFile, []byte(files[ConfigFile]))
 		require.NoError(t, err, files[ConfigFile])
 		require.Empty(t, config.Warnings())
+		require.NoError(t, manual.CheckSchema(t, files[ConfigFile]))
+		require.Contains(t, files[ConfigFile], "# yaml-language-server: $schema=./"+configschema.FileName+"\n")
+		require.Equal(t, configschema.JSON, files[configschema.FileName])
 		upstream := config.Upstreams[0]
 		require.Equal(t, "on_repeat", upstream.LateApproval)
 		for _, rule := range config.Rules {
