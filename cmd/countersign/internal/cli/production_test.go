@@ -79,6 +79,7 @@ func newSite(t *testing.T, postgres17 string) *site {
 	billing, s.billingCalls = recorder(t, http.StatusOK)
 	replacements := []string{
 		"https://api.github.com", github, "https://billing.example.com", billing, "127.0.0.1:8080", unusedAddress(t), "bil_…", "bil_token_of_the_test",
+		"sslmode=verify-full", "sslmode=disable", // the test's server has no certificate
 		"admin:…", "admin:secret", "postgres:…", first.User.String(), "db.example.com", first.Host, "/usr/lib/postgresql/17/bin", postgres17,
 	}
 	platform := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
@@ -171,7 +172,7 @@ func requireOnlyPublicFilesInGit(t *testing.T, dir string) {
 	out, err := exec.CommandContext(t.Context(), "git", "--git-dir", repository, "--work-tree", dir, "ls-files", "--others", "--exclude-standard").Output() //nolint:gosec // likewise
 	require.NoError(t, err)
 	for name := range strings.FieldsSeq(string(out)) {
-		require.Regexp(t, `^(\.gitignore|[\w-]+\.yaml|auditor\.txt|published\.txt|tickets\.json|checkpoints/.*)$`, name)
+		require.Regexp(t, `^(\.gitignore|\.countersign\.schema\.json|[\w-]+\.yaml|auditor\.txt|published\.txt|tickets\.json|checkpoints/.*)$`, name)
 	}
 }
 

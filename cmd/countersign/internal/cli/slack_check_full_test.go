@@ -33,7 +33,7 @@ func followFullCheck(t *testing.T, slack *emulator.Server, r *running) {
 	require.NoError(t, err)
 	require.Empty(t, seen.Warning)
 	require.Contains(t, slack.OpenViews("U02BO")[0].Text, "Home tab")
-	if !asks("Home tab") {
+	if !asks("open the app's Home tab") {
 		return
 	}
 	_, err = slack.OpenHome(t.Context(), "U02BO")

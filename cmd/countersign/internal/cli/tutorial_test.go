@@ -29,7 +29,7 @@ func TestE2ETutorial(t *testing.T) {
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, pg.Stop(context.WithoutCancel(t.Context()))) })
 	local := strings.NewReplacer("https://api.github.com", github, "127.0.0.1:8080", unusedAddress(t), "github_pat_…", "github_pat_test",
-		"xoxb-…", "xoxb-test", "xapp-…", "xapp-test", "postgres://postgres:…@localhost/postgres", pg.URL.Reveal())
+		"xoxb-…", "xoxb-test", "xapp-…", "xapp-test", "postgres://admin:…@db.example.com/postgres?sslmode=verify-full", pg.URL.Reveal())
 	code := local.Replace(runnable(t, "tutorial.md"))
 	require.NotContains(t, code, ":8080/")
 	questions, answers := tutorialDialog(t)
@@ -41,7 +41,7 @@ func TestE2ETutorial(t *testing.T) {
 	require.NoError(t, shell.Start())
 	t.Cleanup(func() { t.Log(out) })
 	require.Eventually(t, func() bool { return slack.Sockets() == 2 }, 2*startLimit, 10*time.Millisecond, "the service connects to Slack")
-	passCheck(t, slack, "row:1")
+	followFullCheck(t, slack, &running{stdout: out, stderr: out})
 	asking := anyMessage(t, slack, hasButtons)
 	require.Empty(t, calls, "nothing is sent before the approval")
 	(&hot{slack: slack}).approve(t, "U02BO", asking)
