@@ -43,8 +43,12 @@ func TestFormsAndListsMatchTheirGoldenFiles(t *testing.T) {
 		require.NoError(t, render.LintModal(view), name)
 		golden(t, name, view)
 	}
-	golden(t, "listing_forms", render.FormList("Choose a form.", links))
-	golden(t, "batch", render.Batch{First: first, Tickets: []approvals.Ticket{first.Ticket, first.Ticket}}.Message())
+	for name, m := range map[string]render.Message{
+		"listing_forms": render.FormList("Choose a form.", links),
+		"batch":         render.Batch{First: first, Tickets: []approvals.Ticket{first.Ticket, first.Ticket}}.Message(),
+	} {
+		golden(t, name, map[string]any{"text": m.Text, "blocks": m.Blocks})
+	}
 }
 
 func TestLargeViewNearlyFillsAnAcknowledgement(t *testing.T) {
