@@ -99,20 +99,38 @@ func notInAny(c *policy.Config, asked []string, person string) string {
 	return strings.Join(reasons, " ")
 }
 
-// NeverAsked says why no rule asks a person for a decision. It returns "" if one may.
+// NeverAsked says why a person can decide on no call. It returns "" if they may decide on some.
 func NeverAsked(c *policy.Config, person string) string {
-	var asked []string
 	rules := slices.Clone(c.Rules)
 	for _, run := range c.Runs {
 		rules = append(rules, run.Rule)
 	}
+	var asked []string
+	ownsAll := false
 	for _, r := range rules {
-		asked = append(asked, approvals.Plan{Stages: r.Stages, BreakGlass: r.BreakGlass}.Asks()...)
+		names := approvals.Plan{Stages: r.Stages, BreakGlass: r.BreakGlass}.Asks()
+		asked = append(asked, names...)
+		if slices.Contains(names, approvals.RequestersManager) || c.Directory().Members(names)[person] {
+			if hasOtherCaller(c, r, person) {
+				return ""
+			}
+			ownsAll = true
+		}
 	}
-	if slices.Contains(asked, approvals.RequestersManager) || c.Directory().Members(asked)[person] {
-		return ""
+	if ownsAll {
+		return "You own each caller whose calls you are asked about, so you count as the requester of those calls."
 	}
 	return strings.TrimSpace("No rule asks you for a decision. " + notInAny(c, asked, person))
+}
+
+// hasOtherCaller reports whether a rule can match a caller for whom a person does not count as the requester.
+func hasOtherCaller(c *policy.Config, r policy.Rule, person string) bool {
+	return slices.ContainsFunc(c.Callers, func(caller policy.Caller) bool {
+		named := len(r.Match.Callers) == 0 || slices.Contains(r.Match.Callers, caller.Name)
+		allowed := r.Match.Upstream == "" || slices.Contains(caller.Upstreams, r.Match.Upstream)
+		own := caller.Person == person || slices.Contains(c.Directory().Owners[caller.Name], person)
+		return named && allowed && !own
+	})
 }
 
 // laterStage returns the first stage after the current one that names a person.

@@ -124,6 +124,7 @@ func TestE2ESlackCheckWarnsIfTheClickerWouldBeRefused(t *testing.T) {
 	}{
 		"U02BO is not listed under people": {edits: []string{"slack: U02BO", "slack: U02OTHER"}},
 		"guest":                            {guest: true},
+		"You own each caller":              {edits: []string{"owners: [ana]", "owners: [bo]"}},
 		"No rule asks you":                 {edits: []string{"members: [bo, ", "members: ["}},
 	} {
 		t.Run(want, func(t *testing.T) {
