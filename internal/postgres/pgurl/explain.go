@@ -1,6 +1,7 @@
 package pgurl
 
 import (
+	"crypto/x509"
 	"errors"
 	"strings"
 
@@ -21,5 +22,16 @@ func Explain(err error) string {
 	if refusal, ok := errors.AsType[*pgconn.PgError](connect); ok {
 		text = strings.Replace(text, connect.Error(), "the server at "+connect.Config.Host+" refused: "+refusal.Error(), 1)
 	}
+	if UnknownCA(connect) && !strings.Contains(text, adviceCA) {
+		text += ". " + adviceCA
+	}
 	return strings.Join(strings.Fields(text), " ")
+}
+
+const adviceCA = "If the provider has its own CA, add sslrootcert=/path/to/ca.pem to the database's URL"
+
+// UnknownCA reports whether a server's certificate was refused because its CA is not trusted. [Explain] then has advice.
+func UnknownCA(err error) bool {
+	_, unknown := errors.AsType[x509.UnknownAuthorityError](err)
+	return unknown
 }

@@ -50,6 +50,9 @@ func checkSyntax(text, advice string) error {
 	if _, missingFile := errors.AsType[*fs.PathError](err); !ok || missingFile { // the file may exist where the service runs
 		return nil
 	}
+	if strings.Contains(withoutInput(invalid), "sslmode") {
+		advice = "Write sslmode=verify-full"
+	}
 	return fmt.Errorf("not valid: %s. %s", withoutInput(invalid), advice)
 }
 

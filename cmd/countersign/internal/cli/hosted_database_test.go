@@ -153,10 +153,21 @@ func TestE2EBackupVerifiesTheServerWithTheSystemsCAs(t *testing.T) {
 	setup := []string{"init", "--upstream", "shop=http://127.0.0.1:9", "--database-name", "shop"}
 	out, err := run("", setup...)
 	require.Error(t, err)
-	require.Contains(t, out, "certificate")
+	require.Contains(t, out, "add sslrootcert=")
 	roots := write(t, "roots.pem", certificate)
 	out, err = run(roots, setup...)
 	require.NoError(t, err, out)
 	out, err = run(roots, "backup", "--out", "b.dump")
 	require.NoError(t, err, out)
+	out, _ = run("", "doctor", "--only", "database")
+	require.Contains(t, out, "add sslrootcert=")
+	require.NotContains(t, out, "no Postgres server responded")
+
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "ca.pem"), []byte(certificate), 0o600))
+	admin += "&sslrootcert=ca.pem"
+	out, err = run("", "init", "--dir", "second", "--upstream", "shop=http://127.0.0.1:9", "--database-name", "second")
+	require.NoError(t, err, out)
+	dir = filepath.Join(dir, "second")
+	out, err = run("", "doctor", "--only", "database")
+	require.NoError(t, err, "the CA is found from another directory: %s", out)
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/url"
+	"path/filepath"
 	"regexp"
 	"time"
 
@@ -138,6 +139,11 @@ func (d *database) url(login *url.Userinfo) string {
 	u := *d.admin
 	query := u.Query()
 	query.Del("dbname")
+	if ca := query.Get("sslrootcert"); ca != "" && ca != "system" {
+		if absolute, err := filepath.Abs(ca); err == nil { // the service may start in another directory
+			query.Set("sslrootcert", absolute)
+		}
+	}
 	u.Path, u.RawPath = "/"+d.name, ""
 	if login != nil {
 		u.User = login
