@@ -120,6 +120,19 @@ func (c *Config) describeBudgets(steps []Step, budgeted []approvals.Plan) {
 	}
 }
 
+const whyBudgetSkipped = "its budget covers neither a call with not_before nor an ambiguous path"
+
+// formSteps returns the rules that are evaluated for a form's call. No budget covers it, as for a scheduled call.
+func (c *Config) formSteps(caller Caller, requester string, call approvals.Call, now time.Time) []Step {
+	steps := c.ExplainSubmit(caller, requester, call, now, now.Add(time.Nanosecond)).Steps
+	for i := range steps {
+		if steps[i].Why == whyBudgetSkipped {
+			steps[i].Why = "a budget never covers a form's call"
+		}
+	}
+	return steps
+}
+
 // whyNoMatch explains a rule whose match and condition hold, but which does not decide the call.
 func (c *Config) whyNoMatch(i int, q *cel.Input, path []string) (why, condition string) {
 	b := c.Rules[i].Budget
@@ -130,5 +143,5 @@ func (c *Config) whyNoMatch(i int, q *cel.Input, path []string) (why, condition 
 		_, words := b.sum.SplitError(err)
 		return "the budget cannot count this call (" + words + ")", phrase.OneLine(b.Sum)
 	}
-	return "its budget covers neither a call with not_before nor an ambiguous path", ""
+	return whyBudgetSkipped, ""
 }

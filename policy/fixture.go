@@ -137,6 +137,9 @@ func (f Fixture) run(c *Config, one Case) CaseResult {
 	if out.OK = len(out.Differences) == 0; !out.OK && o.CallerKnown && one.Caller != "" {
 		caller, _ := c.Caller(one.Caller)
 		out.Walk = c.ExplainSubmit(caller, o.OnBehalfOf, one.Call, one.At, time.Time{}).Steps
+		if one.Form != "" {
+			out.Walk = c.formSteps(caller, o.OnBehalfOf, one.Call, one.At)
+		}
 	}
 	return out
 }

@@ -54,6 +54,7 @@ func TestAGuessedSettingGetsTheRightOne(t *testing.T) {
 		{match, match + ", when: amount > 1000", "write body.amount"},
 		{match, match + ", when: total > 1000", "write body.total"},
 		{match, match + ", when: customer.id == 1", "write body.customer"},
+		{match, match + ", when: request.body.amount > 1", `leave out "request."`},
 		{"success: Done", "success: {{ response.body.id }}", "put the text in quotes"},
 		{"success: Done", "success: {{ money(response.body.amount, 'EUR') }} refunded", "put the text in quotes"},
 		{"env:PAYROLL_KEY_SHA256", "[env:PAYROLL_KEY_SHA256, env:BO_KEY_SHA256]", "keys: [{name: old, sha256:"},
@@ -88,6 +89,17 @@ func TestPolicyTestSaysWhyAFormRefusedItsFields(t *testing.T) {
 	differences := fixture.Run(config)[0].Differences
 	require.Len(t, differences, 1)
 	require.Regexp(t, `refused: amount: .*5`, differences[0].Got)
+}
+
+func TestPolicyTestSaysThatABudgetSkipsAForm(t *testing.T) {
+	t.Parallel()
+	config, err := parseGuess("rules:\n", "rules:\n  - {name: small, match: {upstream: billing}, action: allow, budget: {calls: 5, per: 1h}}\n")
+	require.NoError(t, err)
+	fixture := parseFixtureText(t, `cases: [{name: small, form: refund, requester: ana, fields: {amount: 1}, expect: {rule: small}}]`)
+	walk := fixture.Run(config)[0].Walk
+	require.False(t, walk[0].Matched)
+	require.Equal(t, "a budget never covers a form's call", walk[0].Why)
+	require.True(t, walk[1].Matched)
 }
 
 func TestMemberWhoIsListedByAddressIsNamedWithTheirID(t *testing.T) {

@@ -3,6 +3,7 @@ package cel
 import (
 	"fmt"
 	"math"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -232,6 +233,8 @@ func unknownNameHint(name, source string) string {
 	near := phrase.DidYouMean(name, conditionNames)
 	hasParts := strings.Contains(source, name+".") || strings.Contains(source, name+"[") || strings.Contains(name, ".")
 	switch {
+	case slices.ContainsFunc(conditionNames, func(known string) bool { return strings.Contains(source, name+"."+known+".") }):
+		return fmt.Sprintf("leave out %q", phrase.Shorten(name)+".")
 	case strings.Contains(source, name+"("), near != "" && hasParts:
 		return near
 	case near != "":
