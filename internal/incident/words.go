@@ -80,7 +80,7 @@ func (i Incident) rejectedWords() (what, do, ended string) {
 	processes := fmt.Sprintf("%s, the first on %s, rejected ", plural.Count(i.Count, "process", "processes"), i.Detail)
 	if i.Subject == "" {
 		return processes + "a new configuration, so the old rules still apply",
-			"run countersign serve --check there, and correct the file; until then, a restart fails",
+			"run countersign check there, and correct the file; until then, a restart fails",
 			"no running process rejects its configuration"
 	}
 	return processes + "a new value of " + i.Subject + ", so the old one still applies",

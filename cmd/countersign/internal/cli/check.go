@@ -5,9 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"io/fs"
 
 	"countersign/cmd/countersign/internal/service"
+	"countersign/cmd/countersign/internal/term"
 	"countersign/internal/configschema"
+	"countersign/internal/postgres/dbconns"
 	"countersign/internal/postgres/pgurl"
 	"countersign/policy"
 )
@@ -20,7 +23,7 @@ type checkCmd struct {
 // Help is shown below the flags.
 func (checkCmd) Help() string {
 	return `Loads the configuration and its secrets as serve would, and prints each problem and warning. The exit
-code is 2 if serve would refuse it. countersign doctor also checks the database, Slack and upstreams.
+code is 2 if it is invalid. countersign doctor also checks the database, Slack and upstreams.
 
 An editor with the YAML language server completes and explains a file that begins with this line:
 
@@ -69,8 +72,14 @@ func checkConfig(env environment, from *service.ConfigSource, config *policy.Con
 // checkDatabaseURLs checks the form of the URLs that serve would connect to.
 func checkDatabaseURLs(env environment, config *policy.Config) error {
 	check := func(configured policy.Secret, variable string) error {
-		if _, err := pgurl.Clean(cmp.Or(configured.Reveal(), env.getenv(variable))); err != nil {
-			return usageError{fmt.Errorf("%s is %w", cmp.Or(configured.Ref(), variable), err)}
+		name := cmp.Or(configured.Ref(), variable)
+		address, err := pgurl.Clean(cmp.Or(configured.Reveal(), env.getenv(variable)))
+		if err != nil {
+			return usageError{fmt.Errorf("%s is %w", name, err)}
+		}
+		_, err = dbconns.ParseURL(address)
+		if missing, ok := errors.AsType[*fs.PathError](err); ok { // it may exist where the service runs
+			_, _ = fmt.Fprintf(env.stderr, "warning: %s names a file that cannot be read here, so serve would not start: %s\n", name, term.Line(missing.Error()))
 		}
 		return nil
 	}

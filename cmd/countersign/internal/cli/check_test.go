@@ -29,9 +29,29 @@ func TestCheckDoesWhatServeCheckDoes(t *testing.T) {
 	}
 }
 
+func TestCheckWarnsOfADatabaseCAThatItCannotRead(t *testing.T) {
+	t.Parallel()
+	path := write(t, "countersign.yaml", written{upstream: nowhere, origin: nowhere, slack: nowhere}.yaml())
+	r := command(t, servingEnv("postgres://gate:secret@db/gate?sslmode=verify-full&sslrootcert=/nowhere/ca.pem"), "check", "--config", path)
+	require.Zero(t, r.code, r.stderr)
+	require.Contains(t, r.stderr.String(), "warning: DATABASE_URL names a file that cannot be read here")
+	r = command(t, servingEnv("postgres://gate:secret@db/gate?sslmode=verify_full"), "check", "--config", path)
+	require.Contains(t, r.stderr.String(), "sslmode=verify-full")
+	require.NotContains(t, r.stderr.String(), "Percent-encode")
+}
+
 func TestCheckPrintsTheSchemaWithoutAConfiguration(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, configschema.JSON, succeeds(t, nil, "check", "--schema"))
+}
+
+func TestRestoreWritesTheSchemaThatAConfigurationNames(t *testing.T) {
+	t.Parallel()
+	for text, want := range map[string]bool{"# yaml-language-server: $schema=./" + configschema.FileName: true, "rules: []": false} {
+		path := write(t, "countersign.yaml", text)
+		writeNamedSchema(path)
+		require.Equal(t, want, isFile(filepath.Join(filepath.Dir(path), configschema.FileName)))
+	}
 }
 
 func TestGuessedCommandNamesTheRightOne(t *testing.T) {
@@ -39,6 +59,7 @@ func TestGuessedCommandNamesTheRightOne(t *testing.T) {
 	for guess, want := range map[string]string{
 		"validate countersign.yaml": "countersign check", "config check": "countersign check", "status": "countersign doctor",
 		"whoami": "countersign keys check", "reload": "SIGHUP", "keys rotate --all": "countersign keys new",
+		"check other.yaml": "--config other.yaml", "keys hash new.key": "--key-file FILE",
 	} {
 		r := command(t, nil, strings.Fields(guess)...)
 		require.Equal(t, exitUsage, r.code)
@@ -68,6 +89,13 @@ func TestE2EKeysCommandsNeverUseTheFoldersKey(t *testing.T) {
 	require.Contains(t, piped(string(key), "", "keys", "check").stdout.String(), "shop-bot")
 	require.Contains(t, piped("garbage", string(key), "keys", "check").stdout.String(), "shop-bot")
 	require.Equal(t, piped("garbage", "", "keys", "hash", "--key-file", caller).stdout.String(), piped(string(key), "", "keys", "hash").stdout.String())
+
+	redirected, err := os.Open(caller) //nolint:gosec // of this test
+	require.NoError(t, err)
+	defer redirected.Close() //nolint:errcheck // only read
+	r := launchWith(t, map[string]string{"COUNTERSIGN_KEY": "csk_other"}, redirected, "keys", "hash")
+	require.Zero(t, r.end(t, commandLimit))
+	require.Contains(t, r.stderr.String(), "the key in $COUNTERSIGN_KEY")
 
 	t.Run("the schema is no configuration", func(t *testing.T) {
 		t.Parallel()

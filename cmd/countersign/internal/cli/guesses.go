@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"countersign/cmd/countersign/internal/term"
 )
 
 // guesses are the commands that users expect from other programs, and what to do instead.
@@ -31,6 +33,8 @@ var guesses = []struct {
 	},
 	{[]string{"keys create", "keys generate", "keys add"}, "To make an API key, run countersign keys new"},
 	{[]string{"keys revoke", "keys delete", "keys remove"}, "To revoke a key, remove its hash from the configuration. countersign keys check shows whose it is"},
+	{[]string{"keys list", "keys ls"}, "The configuration has the keys' hashes. To see whose a key is, run countersign keys check --key-file FILE"},
+	{[]string{"slack test", "slack status"}, "To test the connection to Slack, run countersign slack check"},
 	{[]string{"start", "server", "up"}, "To start the service, run countersign serve"},
 	{[]string{"setup", "install"}, "To set up a directory, run countersign init"},
 	{[]string{"list", "ls", "show", "pending"}, "To list tickets or show one, run countersign tickets"},
@@ -40,6 +44,12 @@ var guesses = []struct {
 
 // adviceOnGuess names the right command for a command line that does not parse, or returns "".
 func adviceOnGuess(args []string) string {
+	switch {
+	case len(args) == 2 && (args[0] == "check" || args[0] == "serve") && !strings.HasPrefix(args[1], "-"):
+		return fmt.Sprintf("%s takes no argument. Write --config %s.", args[0], term.Line(args[1]))
+	case len(args) == 3 && args[0] == "keys" && (args[1] == "hash" || args[1] == "check") && !strings.HasPrefix(args[2], "-"):
+		return "keys " + args[1] + " takes no argument. Write --key-file FILE, or pass the key on standard input." // the argument may be the key
+	}
 	for words := min(len(args), 2); words > 0; words-- {
 		command := strings.Join(args[:words], " ")
 		for _, guess := range guesses {

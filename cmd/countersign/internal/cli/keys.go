@@ -10,6 +10,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -71,6 +72,9 @@ type keyFlags struct {
 
 func (f keyFlags) read(env environment) (string, error) {
 	text := env.getenv("COUNTERSIGN_KEY")
+	if f.KeyFile == "" && text != "" && isRedirected(env.stdin) {
+		_, _ = fmt.Fprintln(env.stderr, "warning: this is about the key in $COUNTERSIGN_KEY. To read standard input instead, add --key-file -")
+	}
 	if f.KeyFile != "" || text == "" {
 		name := f.KeyFile
 		if name == "" {
@@ -90,6 +94,22 @@ func (f keyFlags) read(env environment) (string, error) {
 	return text, nil
 }
 
+// isRedirected reports whether standard input is a pipe or a file.
+func isRedirected(stdin io.Reader) bool {
+	file, ok := stdin.(*os.File)
+	if !ok {
+		return false
+	}
+	info, err := file.Stat()
+	return err == nil && info.Mode()&os.ModeCharDevice == 0
+}
+
+func looksLikeKey(text string) bool {
+	return strings.HasPrefix(text, "csk_") || strings.HasPrefix(text, "csp_")
+}
+
+var errNotAKey = errors.New("this is not a key: keys begin with csk_ or csp_")
+
 type hashKeyCmd struct {
 	keyFlags
 }
@@ -100,8 +120,8 @@ func (c hashKeyCmd) Run(env environment) error {
 	if err != nil {
 		return err
 	}
-	if !strings.HasPrefix(key, "csk_") && !strings.HasPrefix(key, "csp_") {
-		return usageError{errors.New("this is not a key: keys begin with csk_ or csp_")}
+	if !looksLikeKey(key) {
+		return usageError{errNotAKey}
 	}
 	sum := sha256.Sum256([]byte(key))
 	_, err = fmt.Fprintln(env.stdout, hex.EncodeToString(sum[:]))
@@ -143,6 +163,9 @@ func (c checkKeyCmd) Run(env environment) error {
 	found, ok := checkKey(env, config, key)
 	if !ok && len(unread) > 0 {
 		return usageError{fmt.Errorf("cannot identify the key: the hashes in %s cannot be read here", strings.Join(unread, ", "))}
+	}
+	if !ok && !looksLikeKey(key) {
+		return codedError{errNotAKey, exitNotAllowed}
 	}
 	if !ok {
 		return codedError{errors.New("the key is not in this configuration, or has expired"), exitNotAllowed}

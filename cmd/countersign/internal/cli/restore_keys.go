@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"strings"
 
 	"countersign/cmd/countersign/internal/backup"
 	"countersign/cmd/countersign/internal/doctor"
@@ -12,6 +13,7 @@ import (
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/setup"
 	"countersign/cmd/countersign/internal/term"
+	"countersign/internal/configschema"
 	"countersign/migrations"
 )
 
@@ -36,6 +38,7 @@ func (c restoreCmd) unpackKeys(env environment) (environment, error) {
 	if _, err := os.Stat(path); err != nil {
 		return env, usageError{fmt.Errorf("%s has no %s. Run this again, and name the configuration with --config", c.Keys, path)}
 	}
+	writeNamedSchema(path)
 	file, err := envfile.Open(envfile.PathFor(path), env.getenv)
 	if err != nil {
 		return env, err
@@ -47,6 +50,18 @@ func (c restoreCmd) unpackKeys(env environment) (environment, error) {
 		return file.Getenv(name)
 	}
 	return env, nil
+}
+
+// writeNamedSchema writes the schema that a configuration's comment names. An archive lacks it.
+func writeNamedSchema(path string) {
+	if !isFile(path) {
+		path = filepath.Join(path, setup.ConfigFile)
+	}
+	text, _ := readUpTo(environment{}, path, 1<<20) // loading it reports an error
+	schema := filepath.Join(filepath.Dir(path), configschema.FileName)
+	if strings.Contains(text, configschema.FileName) && !isFile(schema) {
+		_ = os.WriteFile(schema, []byte(configschema.JSON), 0o644) //nolint:gosec // it has no secret, and only editors miss it
+	}
 }
 
 // verify checks every restored ticket and the audit log with the unpacked keys.
