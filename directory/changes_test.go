@@ -1,7 +1,6 @@
 package directory_test
 
 import (
-	"context"
 	"testing"
 	"time"
 
@@ -56,6 +55,7 @@ func TestChangesLeaveMostLookupsToClicks(t *testing.T) {
 		c.Every = time.Hour
 	})
 	w.run(s)
+	dbtest.Eventually(t, "the first tick has read the clock", func() bool { return w.called("users.info") > 0 })
 	for range 60 {
 		w.clock.ahead.Add(int64(time.Millisecond))
 		s.UserChanged(t.Context(), "U0ANA")
@@ -75,8 +75,7 @@ func TestDeactivationCountsDuringRetryAfter(t *testing.T) {
 	lateEvent.Deleted = true
 
 	w.emu.AddFault(emulator.Fault{Method: "users.info", Kind: emulator.RateLimited, RetryAfter: 3600})
-	w.age()
-	_, err := s.Fresh(context.WithoutCancel(t.Context()), []string{"U0BO"}, nobody)
+	_, err := s.Fresh(t.Context(), []string{"U0GIL"}, nobody) // a click of an unknown user gets that response
 	require.ErrorIs(t, err, directory.ErrStale)
 	before := w.called("users.info")
 	s.UserChanged(t.Context(), "U0ANA")

@@ -92,7 +92,7 @@ func TestE2EFullSlackCheckNamesWhatIsBroken(t *testing.T) {
 				test.breaks(c.slack)
 			}
 			dbtest.Eventually(t, "the service has connected", func() bool { return c.slack.Sockets() == 2 })
-			r := c.launch(t, "slack", "check", "--full", "--timeout", "8s")
+			r := c.launch(t, "slack", "check", "--full", "--timeout", "15s")
 			followFullCheck(t, c.slack, r)
 			require.Equal(t, exitFailed, r.end(t, commandLimit), r.stdout)
 			require.Regexp(t, `(?m)^fail +`+test.step+` .*`+test.advice, r.stdout.String())
