@@ -83,7 +83,7 @@ func (d *Desk) checkStep(ctx context.Context, p *interaction, check db.SlackChec
 func (d *Desk) checkRefusal(ctx context.Context, p *interaction) string {
 	trial := *p // the check itself refuses no one
 	if err := d.resolveUser(ctx, &trial, FreshNeed{Groups: p.config.UserGroups()}); err != nil {
-		return "Slack did not describe the account in time. A real click is tried again for five minutes."
+		return "Slack did not describe the account in time, so this is not certain. Run the check again."
 	}
 	if trial.refusal != nil {
 		return strings.TrimSpace(describe.Capital(trial.refusal.Message) + ". " + trial.advice)

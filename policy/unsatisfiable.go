@@ -41,20 +41,26 @@ func (c *Config) satisfiable(r Rule, dir approvals.Directory) bool {
 	if plan.Check(dir) != nil {
 		return false
 	}
-	matched := false
-	for _, caller := range c.Callers {
-		named := len(r.Match.Callers) == 0 || slices.Contains(r.Match.Callers, caller.Name)
-		allowed := r.Match.Upstream == "" || slices.Contains(caller.Upstreams, r.Match.Upstream)
-		if !named || !allowed {
-			continue
-		}
-		matched = true
+	callers := wholeConfig{c}.CallersOf(r)
+	for _, caller := range callers {
 		plan.Excluded = dir.Owners[caller.Name]
 		if plan.Check(dir) == nil {
 			return true
 		}
 	}
-	return !matched
+	return len(callers) == 0
+}
+
+// CallersOf returns the callers whose calls a rule can match.
+func (c wholeConfig) CallersOf(r Rule) (callers []Caller) {
+	for _, caller := range c.Callers {
+		named := len(r.Match.Callers) == 0 || slices.Contains(r.Match.Callers, caller.Name)
+		allowed := r.Match.Upstream == "" || slices.Contains(caller.Upstreams, r.Match.Upstream)
+		if named && allowed {
+			callers = append(callers, caller)
+		}
+	}
+	return callers
 }
 
 // membersUnknown reports whether a name is a live group that may have more members than the directory has yet.

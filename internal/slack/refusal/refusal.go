@@ -125,11 +125,8 @@ func NeverAsked(c *policy.Config, person string) string {
 
 // hasOtherCaller reports whether a rule can match a caller for whom a person does not count as the requester.
 func hasOtherCaller(c *policy.Config, r policy.Rule, person string) bool {
-	return slices.ContainsFunc(c.Callers, func(caller policy.Caller) bool {
-		named := len(r.Match.Callers) == 0 || slices.Contains(r.Match.Callers, caller.Name)
-		allowed := r.Match.Upstream == "" || slices.Contains(caller.Upstreams, r.Match.Upstream)
-		own := caller.Person == person || slices.Contains(c.Directory().Owners[caller.Name], person)
-		return named && allowed && !own
+	return slices.ContainsFunc(unreleased.Of(c).CallersOf(r), func(caller policy.Caller) bool {
+		return caller.Person != person && !slices.Contains(c.Directory().Owners[caller.Name], person)
 	})
 }
 
