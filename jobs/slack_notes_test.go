@@ -148,7 +148,12 @@ func TestE2EBrokenGlassIsAnnouncedWhereThereIsNoCardYet(t *testing.T) {
 	space.openLoud()
 	id := w.submit(call{}).ID
 	w.breakGlass(id, "Production is down")
+	space.SetOutage(true) // otherwise the card can be posted before the announcement is planned, which then goes below it
 	w.run(w.withSlack(space.client()))
+	dbtest.Eventually(t, "both announcements are planned", func() bool {
+		return w.number(`SELECT count(*) FROM slack_outbox WHERE ticket_id = $1 AND kind = 'announcement'`, id) == 2
+	})
+	space.SetOutage(false)
 	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 	settle.Wait(w.tb, w.url)
 	all := space.awaitTitles("@chen approved this call alone", "@chen approved this call alone")

@@ -142,6 +142,12 @@ func TestE2EDevHasKeysThatApproveAndResolve(t *testing.T) {
 	} {
 		method, path, _ := strings.Cut(call, " ")
 		id := as("api_key", "submit", "billing", method, path, "-d", `{"amount": 20000, "customer": "cus_1"}`)["id"].(string)
+		if method == http.MethodPatch { // no one can approve until its preview is read
+			dbtest.Eventually(t, "the preview is read", func() bool {
+				return strings.Contains(command(t, map[string]string{"COUNTERSIGN_URL": at["api"], "COUNTERSIGN_KEY": at["operator_key"]},
+					"audit", "query", "--ticket", id).stdout.String(), "ticket.previewed")
+			})
+		}
 		for _, key := range keys {
 			as(key, "approve", id, "--yes", "--digest", as(key, "tickets", id)["digest"].(string))
 		}
