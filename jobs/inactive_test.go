@@ -97,7 +97,7 @@ func TestE2ETheNextTierFiresAtOnceWhenAnApproverIsDeactivatedInSlack(t *testing.
 	space.leaves(people, "U0BO")
 	all := space.await("the escalation", func(all []emulator.Message) bool { return len(all) == 2 })
 	require.Contains(t, all[1].Text, "Out of reach")
-	require.Contains(t, all[1].Text, "@gil was asked")
+	require.Contains(t, all[1].Text, "@gil, please decide")
 	require.False(t, strings.Contains(all[1].Text, "@bo"), all[1].Text)
 	w.decide(id, "ana", approvals.Approve)
 	w.decide(id, "gil", approvals.Approve)

@@ -81,8 +81,8 @@ func TestE2ESlackMessagesOfATwoStageRequest(t *testing.T) {
 	require.ElementsMatch(t, []string{"Approval needed", "Question", "Answer", "Reminder 1", "Escalation 1 of 1"}, firstWords(all))
 	require.Contains(t, saying(t, all, "asked @dora").Text, "@bo asked @dora and @fay for details")
 	require.Contains(t, saying(t, all, "Answer ·").Text, "@bo, your question has an answer from payroll-bot")
-	require.Contains(t, saying(t, all, "Reminder 1").Text, "@ana and @bo were asked")
-	require.Contains(t, saying(t, all, "Escalation 1").Text, "@gil was asked")
+	require.Contains(t, saying(t, all, "Reminder 1").Text, "@ana and @bo, please decide")
+	require.Contains(t, saying(t, all, "Escalation 1").Text, "@gil, please decide")
 	for _, m := range all[1:] {
 		require.Equal(t, card.TS, m.ThreadTS)
 	}

@@ -208,7 +208,7 @@ func TestAnEscalationSaysWhyAndMentionsThoseItAsks(t *testing.T) {
 	dir := w.config.Load().Directory()
 	delete(dir.People, "bo") // bo has left: ana alone cannot complete it
 	w.advance(id, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) { return t.Reassess(dir, now) })
-	all := space.awaitTitles("Approval needed", "Out of reach: of 2 needed approvals only 1 can be given by the current approvers. @chen was asked")
+	all := space.awaitTitles("Approval needed", "Out of reach: of 2 needed approvals only 1 can be given by the current approvers. @chen, please decide")
 	require.True(t, all[1].Broadcast)
 }
 
@@ -278,7 +278,7 @@ func TestE2EInvalidApprovalIsNotedInTheThread(t *testing.T) {
 	w.skipTo(w.ticket(id).NotBefore)
 	all := space.awaitTitles("Approval needed", "an approval is no longer valid (from ana)")
 	require.Equal(t, []any{first.TS, true}, []any{all[1].ThreadTS, all[1].Broadcast})
-	require.Contains(t, all[1].Text, "@bo and @chen were asked", "edits notify nobody")
+	require.Contains(t, all[1].Text, "@bo and @chen, please decide", "edits notify nobody")
 	require.NotEmpty(t, all[0].Buttons, "the card is open again")
 	w.decide(id, "bo", approvals.Approve)
 	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)

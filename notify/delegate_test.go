@@ -40,7 +40,7 @@ func TestE2ENewDelegateIsToldOfAWaitingTicket(t *testing.T) {
 
 	messages, err := json.Marshal(s.channel("approvals"))
 	require.NoError(t, err)
-	require.Contains(t, string(messages), "chen decides for ana. @chen was asked to decide")
+	require.Contains(t, string(messages), "chen decides for ana. @chen, please decide")
 	cards, err := s.store.Cards(t.Context(), direct)
 	require.NoError(t, err)
 	posted := make(map[string]bool)

@@ -108,7 +108,7 @@ func TestE2ECardFollowsItsApproversWithoutAnEvent(t *testing.T) {
 			s.pass() // as by a second process
 			require.Contains(t, s.cardOf(id).Text, "waiting for @ana, @bo ·")
 			require.Len(t, s.notes(), 1)
-			require.Contains(t, s.notes()[0], "@ana was asked to decide")
+			require.Contains(t, s.notes()[0], "@ana, please decide")
 			require.Contains(t, s.posts(direct), "card U0ANA sent")
 
 			s.calls.forget()

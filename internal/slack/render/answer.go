@@ -73,7 +73,7 @@ func (v View) answering(q approvals.Question) string {
 	case q.Answer != "":
 		return "The question was answered."
 	case v.answerable(q):
-		text := v.unsent() + " Reminders and escalation pause until the question is answered. The request still expires " + date(v.Ticket.ExpiresAt) + "."
+		text := "To reply, click *Answer…*. Countersign does not read messages that you type here. " + v.unsent() + " Reminders and escalation pause until the question is answered. The request still expires " + date(v.Ticket.ExpiresAt) + "."
 		if v.Ticket.Plan.Form() != "" {
 			return text
 		}

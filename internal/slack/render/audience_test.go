@@ -22,11 +22,11 @@ func TestAUserGroupIsMentionedAsOneAndNotPersonByPerson(t *testing.T) {
 	ticket := asksUserGroup(t)
 	require.Equal(t, map[string]string{"oncall": "S0ONCALL"}, ticket.Plan.Live)
 	require.Equal(t, "<!subteam^S0ONCALL>, <@U02BO>", waitingFor(render.Card(viewIn(ticket, live()))))
-	require.Contains(t, said(render.Reminder(viewIn(ticket, live()), 1)), ". <!subteam^S0ONCALL> and <@U02BO> were asked")
+	require.Contains(t, said(render.Reminder(viewIn(ticket, live()), 1)), ". <!subteam^S0ONCALL> and <@U02BO>, please decide")
 	e := approvals.Data{Number: 1, Asked: []string{"dev", "dan", "eve"}}
-	require.Contains(t, said(render.Escalation(viewIn(ticket, live()), e)), "<!subteam^S0ONCALL> was asked")
+	require.Contains(t, said(render.Escalation(viewIn(ticket, live()), e)), "<!subteam^S0ONCALL>, please decide")
 	e.Asked = []string{"dan"}
-	require.Contains(t, said(render.Escalation(viewIn(ticket, live()), e)), "<@U02DAN> was asked", "the others of the group are not called")
+	require.Contains(t, said(render.Escalation(viewIn(ticket, live()), e)), "<@U02DAN>, please decide", "the others of the group are not called")
 }
 
 func TestAUserGroupCountsOnlyWhileTheConfigurationSaysSoToo(t *testing.T) {

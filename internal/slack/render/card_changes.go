@@ -86,6 +86,6 @@ func NowAwaited(v View, ids []string) Message {
 	for _, id := range ids {
 		who = append(who, mention(id))
 	}
-	text := ":bell: The approvers changed." + v.wereAsked(who)
+	text := ":bell: The approvers changed." + v.pleaseDecide(who)
 	return v.threadMessage("awaited", text, "Approvers changed")
 }

@@ -11,30 +11,27 @@ import (
 	"countersign/approvals"
 	"countersign/internal/call/describe"
 	"countersign/internal/text/duration"
-	"countersign/internal/text/plural"
 )
 
-// Thread notes are never updated. So they say what happened, and leave the current state to the card.
+// Thread notes are never updated. So they say what happened and what to do, and leave the current state to the card.
 
-// wereAsked says whom a note asks for a decision, or returns "". It begins with a space.
-func (v View) wereAsked(who []string) string {
+// pleaseDecide asks approvers for a decision, or returns "". It begins with a space.
+func (v View) pleaseDecide(who []string) string {
 	if len(who) == 0 {
 		return ""
 	}
-	were := " were"
-	if len(who) == 1 {
-		were = " was"
-	}
-	return " " + list(who, " and ") + were + " asked to decide by " + date(v.Ticket.ExpiresAt) + "."
+	return " " + list(who, " and ") + ", please decide by " + date(v.Ticket.ExpiresAt) + " if the request is still open."
 }
 
 // Reminder renders a reminder for a card's thread. number counts from 1. It mentions the pending approvers, because
 // editing a card notifies no one.
 func Reminder(v View, number int) Message {
-	tally := v.tally()
-	missing := plural.Count(max(tally.Needed-tally.Have, 0), "approval was", "approvals were")
-	text := fmt.Sprintf(":bell: Reminder %d: %s missing at %s.", number, missing, clock(v.Now))
-	return v.threadMessage("rem", text+v.wereAsked(v.reminded()), fmt.Sprintf("Reminder %d", number))
+	heading := fmt.Sprintf("Reminder %d", number)
+	text := ":bell: " + heading + "." + v.pleaseDecide(v.reminded())
+	if tally := v.tally(); tally.Needed > 1 {
+		text += fmt.Sprintf(" It had %d of %d approvals at %s.", tally.Have, tally.Needed, clock(v.Now))
+	}
+	return v.threadMessage("rem", text, heading)
 }
 
 func (v View) reminded() []string { return v.decidersBut(v.account().Attendance.Unreminded) }
@@ -47,7 +44,7 @@ func Escalation(v View, e approvals.Data) Message {
 	if e.Number >= 1 && e.Number <= len(stage.Escalate) {
 		heading += fmt.Sprintf(" of %d", len(stage.Escalate))
 	}
-	text := ":rotating_light: " + why(e) + "." + v.wereAsked(v.mentionAsked(e.Asked))
+	text := ":rotating_light: " + why(e) + "." + v.pleaseDecide(v.mentionAsked(e.Asked))
 	if e.Tier != nil && e.Tier.Mode == approvals.ModeReplace {
 		text += " The previous approvers were replaced."
 	}
@@ -109,7 +106,7 @@ func Answered(v View, q approvals.Question, by approvals.Actor) Message {
 // HoursBegan renders the thread note for approvers whose working hours have begun. It stands for all tickets of a batch.
 func HoursBegan(v View, people []string) Message {
 	who := v.waiting(func(name string) bool { return slices.Contains(people, name) })
-	return v.threadMessage("hours", ":bell: Working hours began."+v.wereAsked(who), "Approval needed")
+	return v.threadMessage("hours", ":bell: Working hours began."+v.pleaseDecide(who), "Approval needed")
 }
 
 // Stalled renders the thread note that too few approvers remain to complete the ticket.
@@ -131,7 +128,7 @@ func ApproversChanged(v View, e approvals.Event) Message {
 	who := v.waiting(func(name string) bool {
 		return !resting[name] && (e.Type != approvals.EventDelegated || slices.Contains(e.Data.Asked, name))
 	})
-	return v.threadMessage("changed", text+v.wereAsked(who), heading)
+	return v.threadMessage("changed", text+v.pleaseDecide(who), heading)
 }
 
 // approverChange puts the event of [ApproversChanged] into words.
@@ -152,7 +149,7 @@ func AskedAgain(v View, reason string) Message {
 		if channel := v.Ticket.Plan.Stages[now].Channel; now != v.Stage && channel != "" {
 			text += " in " + channelMention(channel)
 		}
-		text += "." + v.wereAsked(v.present())
+		text += "." + v.pleaseDecide(v.present())
 	}
 	return v.threadMessage("again", text, "Reopened")
 }

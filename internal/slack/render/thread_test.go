@@ -20,8 +20,8 @@ func TestReminderMentionsPendingApprovers(t *testing.T) {
 	ticket := approved(t, submitted(t, submission(), plan()), "bo")
 	m := render.Reminder(viewOf(ticket, 0), 2)
 	require.NoError(t, render.Lint(m))
-	require.Equal(t, ":bell: Reminder 2: 1 approval was missing at <!date^1795447200^{time}|15:20 UTC>. <@U02CHEN> and *eve* were asked "+
-		"to decide by <!date^1795532400^{date_short_pretty} {time}|2026-11-24 15:00 UTC>.", said(m))
+	require.Equal(t, ":bell: Reminder 2. <@U02CHEN> and *eve*, please decide by <!date^1795532400^{date_short_pretty} {time}|2026-11-24 15:00 UTC> "+
+		"if the request is still open. It had 1 of 2 approvals at <!date^1795447200^{time}|15:20 UTC>.", said(m))
 	golden(t, "reminder", map[string]any{"text": m.Text, "blocks": m.Blocks})
 }
 
@@ -49,8 +49,8 @@ func TestEscalationMentionsThePeopleOfItsTier(t *testing.T) {
 	t.Parallel()
 	m := render.Escalation(viewOf(escalated(t, plan()), 0), escalationOf(viewOf(escalated(t, plan()), 0), 1))
 	require.NoError(t, render.Lint(m))
-	require.Equal(t, ":rotating_light: No decision after 15 min. <@U02DEV> was asked "+
-		"to decide by <!date^1795532400^{date_short_pretty} {time}|2026-11-24 15:00 UTC>.", said(m))
+	require.Equal(t, ":rotating_light: No decision after 15 min. <@U02DEV>, please decide "+
+		"by <!date^1795532400^{date_short_pretty} {time}|2026-11-24 15:00 UTC> if the request is still open.", said(m))
 	golden(t, "escalation", map[string]any{"text": m.Text, "blocks": m.Blocks})
 }
 
@@ -59,7 +59,7 @@ func TestEscalationNeverMentionsTheRequesterOrWhoHasDecided(t *testing.T) {
 	p := plan()
 	p.Stages[0].Escalate[0].To = []string{"ana", "bo", "chen"}
 	v := viewOf(approved(t, escalated(t, p), "bo"), 0)
-	require.Contains(t, said(render.Escalation(v, escalationOf(v, 1))), "No decision after 15 min. <@U02CHEN> was asked")
+	require.Contains(t, said(render.Escalation(v, escalationOf(v, 1))), "No decision after 15 min. <@U02CHEN>, please decide")
 	require.NotContains(t, said(render.Escalation(v, escalationOf(v, 1))), "U02ANA")
 }
 
@@ -68,7 +68,7 @@ func TestEscalationOfAnUnknownTierStillAsks(t *testing.T) {
 	for _, tier := range []int{-1, 0, 2, 99} {
 		m := render.Escalation(pendingView(t, nil), escalationOf(pendingView(t, nil), tier))
 		require.NoError(t, render.Lint(m))
-		require.Contains(t, said(m), "No decision. <@U02BO>, <@U02CHEN> and *eve* were asked")
+		require.Contains(t, said(m), "No decision. <@U02BO>, <@U02CHEN> and *eve*, please decide")
 	}
 }
 
@@ -90,7 +90,7 @@ func TestAtMostTwentyPeopleAreMentioned(t *testing.T) {
 		require.Contains(t, said(m), "30 more")
 	}
 	v.Mention = []string{"S0SECURITY"}
-	require.Contains(t, said(render.Reminder(v, 1)), ". <!subteam^S0SECURITY> was asked")
+	require.Contains(t, said(render.Reminder(v, 1)), ". <!subteam^S0SECURITY>, please decide")
 }
 
 func TestAReminderReachesThoseItMentions(t *testing.T) {
@@ -105,7 +105,7 @@ func TestAReminderReachesThoseItMentions(t *testing.T) {
 	require.Greater(t, len(emu.Notifications("U02CHEN")), before)
 	messages := emu.Messages(channel)
 	require.Equal(t, ref.TS, messages[len(messages)-1].ThreadTS)
-	require.Contains(t, messages[len(messages)-1].Text, "Reminder 1: 1 approval was missing at 15:20 UTC. @chen and eve were asked")
+	require.Contains(t, messages[len(messages)-1].Text, "Reminder 1. @chen and eve, please decide by")
 }
 
 func TestEscalationFormatsDelay(t *testing.T) {
@@ -173,7 +173,7 @@ func TestAnEscalationSaysWhyAndWhomItAsksInstead(t *testing.T) {
 	p := plan()
 	p.Stages[0].Escalate[0].Mode, p.Stages[0].Escalate[0].To = approvals.ModeReplace, []string{"dev", "dan"}
 	v := viewOf(escalated(t, p), 0)
-	require.Contains(t, said(render.Escalation(v, escalationOf(v, 1))), "<@U02DAN> and <@U02DEV> were asked")
+	require.Contains(t, said(render.Escalation(v, escalationOf(v, 1))), "<@U02DAN> and <@U02DEV>, please decide")
 	require.Contains(t, said(render.Escalation(v, escalationOf(v, 1))), "The previous approvers were replaced.")
 }
 

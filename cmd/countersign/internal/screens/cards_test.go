@@ -163,13 +163,13 @@ func TestE2EApproversAreToldWhenTheirHoursBegin(t *testing.T) {
 	}
 
 	time.Sleep(morning.Sub(now())) //nolint:forbidigo // hours begin at a whole minute
-	f.awaitMessage(channel, "Working hours began. @late was asked", 2)
+	f.awaitMessage(channel, "Working hours began. @late, please decide", 2)
 	f.awaitMessage(channel, "/plain.*waiting for @late, @bo00 · expires", 1)
 	f.card(f.dm(chen), "Your decision is needed")
 	f.reconfigure("max: 500", "max: 400") // another pass
 	f.call("POST", "/plain", "justification", "a later one")
 	f.card(channel, "a later one")
-	f.awaitMessage(channel, "were asked|was asked", 2)
+	f.awaitMessage(channel, "please decide", 2)
 }
 
 func TestE2EWorkingHoursSpareAndWarn(t *testing.T) {
@@ -194,11 +194,11 @@ func TestE2EWorkingHoursSpareAndWarn(t *testing.T) {
 	ticket = f.call("POST", "/split")
 	f.awaitMessage(f.team.channel(1), "/split.*2 more outside", 1)
 	f.post(keyOf("bo00"), "/v1/tickets/"+ticket["id"].(string)+"/decisions", fields{"verdict": "deny", "digest": ticket["digest"], "comment": "no"})
-	f.awaitMessage(f.team.channel(1), "@chen00 and @dev00 were asked", 1)
+	f.awaitMessage(f.team.channel(1), "@chen00 and @dev00, please decide", 1)
 	f.card(f.dm(slackID("chen00")), "/split")
 
 	f.call("POST", "/up")
-	f.awaitMessage(channel, "@chen00 and @dev00 were asked.*Escalation", 1)
+	f.awaitMessage(channel, "@chen00 and @dev00, please decide.*Escalation", 1)
 	f.card(f.dm(slackID("dev00")), "/up")
 }
 
@@ -243,7 +243,7 @@ func TestE2EAFreezesNoteNamesItsOwnGroup(t *testing.T) {
 	f.card(f.team.channel(0), "/it")
 	f.reconfigure("rules:\n", "rules:\n  - {name: freeze, continue: true, match: {path: /it}, stages: [{name: b, need: [{from: [chen00], approvals: 1}]}]}\n")
 	f.approve(ticket)
-	f.awaitMessage(f.team.channel(0), "needed approval again.*@chen00 was asked", 1)
+	f.awaitMessage(f.team.channel(0), "needed approval again.*@chen00, please decide", 1)
 }
 
 func TestE2EAShortIDShowsATicketAndChangesNone(t *testing.T) {
@@ -320,5 +320,5 @@ func TestE2EDenialBeforeItsCardIsRecordedTellsThoseNowNeeded(t *testing.T) {
 	ticket := f.call("POST", "/split")
 	f.card(f.team.channel(0), "1 more outside")
 	f.post(keyOf("bo00"), "/v1/tickets/"+ticket["id"].(string)+"/decisions", fields{"verdict": "deny", "digest": ticket["digest"], "comment": "no"})
-	f.card(f.team.channel(0), "@chen00 was asked")
+	f.card(f.team.channel(0), "@chen00, please decide")
 }
