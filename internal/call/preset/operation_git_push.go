@@ -5,6 +5,9 @@ import (
 	"fmt"
 	"regexp"
 	"strings"
+
+	"countersign/approvals"
+	"countersign/internal/call/request"
 )
 
 // maxPushedRefs bounds the refs that are read from one push. A larger push gets the general title.
@@ -43,6 +46,19 @@ func describePush(repository string, body []byte) Operation {
 	}
 	op.Action = fmt.Sprintf("Change %d refs (%s)", len(changes), strings.Join(counts, ", "))
 	return op
+}
+
+// PushedRefs says what a git push does to each ref, such as "Update branch main". It returns nil for another call, or if
+// the push cannot be read.
+func PushedRefs(call approvals.Call) (out []string) {
+	if r := request.Read(call); r.MediaType() != "application/x-git-receive-pack-request" || r.Encoded() {
+		return nil
+	}
+	for _, c := range readRefChanges(call.Body) {
+		noun, name := refName(c.ref)
+		out = append(out, c.verb+" "+noun+" "+name)
+	}
+	return out
 }
 
 // refName returns the kind of a ref and its short name.

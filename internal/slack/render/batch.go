@@ -58,7 +58,11 @@ func (b Batch) Message() Message {
 		m = b.heading("Approval needed", totals("Total", waiting), waiting, maxPreviewed)
 	} else {
 		listed, named := failuresFirst(b.Tickets)
-		m = b.heading("No longer waiting", totalsByOutcome(listed), listed, named)
+		title := "No longer waiting"
+		if slices.ContainsFunc(listed, func(t approvals.Ticket) bool { return t.State == approvals.Executing }) { // it may wait for a retry
+			title = "Decided, not finished"
+		}
+		m = b.heading(title, totalsByOutcome(listed), listed, named)
 	}
 	if outcomes := b.outcomes(); outcomes != "" {
 		m.Blocks = append(m.Blocks, section(blockOutcome, outcomes))

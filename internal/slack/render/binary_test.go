@@ -56,3 +56,24 @@ func TestACardShowsTheHeadersThatTheUpstreamSets(t *testing.T) {
 	require.Contains(t, slack.NewSheet(v).Headers, describe.SheetHeader{Name: "X-Mode", Value: describe.Piece{Text: "live"}})
 	require.True(t, render.Offers(v, render.ActionApprove))
 }
+
+func TestFinishedCardOfAPushNamesItsRefs(t *testing.T) {
+	t.Parallel()
+	s, p := submission(), plan()
+	command := strings.Repeat("a", 40) + " " + strings.Repeat("b", 40) + " refs/heads/main\x00 report-status side-band-64k"
+	s.Call = approvals.Call{
+		Upstream: s.Call.Upstream, Method: "POST", Path: "/acme/site.git/git-receive-pack", Body: fmt.Appendf(nil, "%04x%s0000PACK\x00\x01", len(command)+4, command),
+		Headers: []approvals.Header{{Name: "Content-Type", Value: "application/x-git-receive-pack-request"}},
+	}
+	closed := func() string {
+		m := render.Card(viewOf(decided(t, submitted(t, s, p), "bo", approvals.Deny, "no"), 0))
+		require.NoError(t, render.Lint(m))
+		return textsOf(t, m.Blocks).all()
+	}
+	require.Contains(t, closed(), "Update branch main")
+	require.Contains(t, closed(), "site.git")
+	require.NotContains(t, closed(), "side-band")
+
+	p.Redact = []string{"body.secret"}
+	require.NotContains(t, closed(), "main", "the rule hides the body")
+}

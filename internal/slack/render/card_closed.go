@@ -6,7 +6,11 @@ import (
 
 	slackgo "github.com/slack-go/slack"
 
+	"countersign/approvals"
 	"countersign/internal/call/describe"
+	"countersign/internal/call/display"
+	"countersign/internal/call/preset"
+	"countersign/internal/text/plural"
 )
 
 // closedBlocks returns the blocks of a card that is not open for decisions. It is no taller than the open card, because it
@@ -63,6 +67,9 @@ func (v View) closedCall() (request []slackgo.RichTextElement, small []string) {
 	if v.isRun() || v.obstacle() != "" {
 		return append(request, inlineCode(line)), nil
 	}
+	if refs := v.pushedRefs(); refs != nil {
+		return v.closedPush(request, refs, line)
+	}
 	shown, compact := v.compact()
 	if !compact {
 		shown = v.exhibit(roomLine, maxCardLines)
@@ -81,6 +88,41 @@ func (v View) closedCall() (request []slackgo.RichTextElement, small []string) {
 		return request, nil // the summary names the call
 	}
 	return request, []string{line}
+}
+
+// maxPushedRefs is how many refs a closed card names.
+const maxPushedRefs = 5
+
+// pushedRefs says what a git push does to each ref. It returns nil for another call, or if a rule hides part of the body.
+func (v View) pushedRefs() []string {
+	refs := preset.PushedRefs(v.Ticket.Call)
+	if refs == nil {
+		return nil
+	}
+	parts, _ := display.Mask(v.Ticket).Body()
+	if len(parts) == 0 || slices.ContainsFunc(parts, func(p display.Part) bool { return p.Hidden }) {
+		return nil
+	}
+	return refs
+}
+
+// closedPush is closedCall for a git push. It has the refs in place of git's wire format.
+func (v View) closedPush(fields []slackgo.RichTextElement, refs []string, line string) (request []slackgo.RichTextElement, small []string) {
+	if v.Ticket.ShownSummary().Title == "" || !v.Ticket.Done() {
+		small = []string{line}
+	}
+	listsRefs := func(f approvals.SummaryField) bool { return strings.HasPrefix(refs[0], f.Label+" ") }
+	if slices.ContainsFunc(v.Ticket.ShownSummary().Fields, listsRefs) { // the preset's summary has a field for each verb
+		return fields, small
+	}
+	var lines []string
+	for _, ref := range refs[:min(len(refs), maxPushedRefs)] {
+		lines = append(lines, describe.ShortASCII(ref, roomItem))
+	}
+	if rest := len(refs) - len(lines); rest > 0 {
+		lines = append(lines, "and "+plural.Number(rest)+" more")
+	}
+	return append(fields, inlineCode(strings.Join(lines, "\n"))), small
 }
 
 func inlineCode(text string) slackgo.RichTextElement {
