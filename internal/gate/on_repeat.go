@@ -12,6 +12,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/call/repeat"
+	"countersign/internal/text/duration"
 )
 
 const (
@@ -142,7 +143,7 @@ func (h *Request) RequestSend(ctx context.Context) {
 // onRepeatStatus describes an unsent call that is sent only while a request waits.
 func onRepeatStatus(t approvals.Ticket) string {
 	status := "the call is still waiting for approval and has not been sent"
-	when := fmt.Sprintf("within %s after the approval", t.Plan.ExecuteWithin)
+	when := "within " + duration.InWords(t.Plan.ExecuteWithin) + " after the approval"
 	if t.AwaitsRequest() {
 		status, when = "the call is approved but has not been sent", "before "+t.ExecuteBy.UTC().Format(time.RFC3339)
 	}

@@ -16,6 +16,7 @@ import (
 	"countersign/approvals"
 	"countersign/internal/account"
 	"countersign/internal/gate"
+	"countersign/internal/text/duration"
 	"countersign/internal/text/shorten"
 	"countersign/internal/web/problem"
 	"countersign/policy"
@@ -157,7 +158,7 @@ func (m *Server) unfinishedText(ctx context.Context, x *exchange.Exchange, h *ga
 		text += " A call with identical arguments also joins this ticket " + terms + ". Any other call is a new one."
 	}
 	if t.SentOnRepeat() && t.State != approvals.Executing {
-		text += " It is sent only while you wait for it, within " + t.Plan.ExecuteWithin.String() + " after its approval."
+		text += " It is sent only while you wait for it, within " + duration.InWords(t.Plan.ExecuteWithin) + " after its approval."
 	} else if t.State.Open() {
 		text += " If it is approved before " + t.ExpiresAt.UTC().Format(time.RFC3339) + ", it is sent even if you stop waiting; cancel_ticket withdraws it."
 	}
