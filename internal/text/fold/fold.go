@@ -10,11 +10,15 @@ import (
 	"golang.org/x/text/unicode/norm"
 )
 
-// Text removes the differences of case, and those between the encodings of an accent.
+// typographic replaces the apostrophes, hyphens and spaces that phones and word processors type.
+var typographic = strings.NewReplacer("\u2018", "'", "\u2019", "'", "\u02bc", "'", "\u2010", "-", "\u2011", "-", "\u00a0", " ")
+
+// Text removes the differences of case, those between the encodings of an accent, and those of typography.
 func Text(text string) string {
 	if IsASCII(text) {
 		return strings.ToLower(text)
 	}
+	text = typographic.Replace(text)
 	return norm.NFC.String(cases.Fold().String(strings.ToLower(norm.NFC.String(text)))) // ToLower makes İ a plain i
 }
 

@@ -34,8 +34,10 @@ func terms(search string) iter.Seq[term] {
 	}
 }
 
-// in reports whether a text has the term. A quoted term counts only where no letter, digit or underscore adjoins it.
+// in reports whether a text has the term. A quoted term counts only where it is not part of a longer word.
 func (t term) in(text string) bool {
+	first, _ := utf8.DecodeRuneInString(t.text)
+	last, _ := utf8.DecodeLastRuneInString(t.text)
 	for from := 0; ; from++ {
 		at := strings.Index(text[from:], t.text)
 		if at < 0 {
@@ -44,12 +46,22 @@ func (t term) in(text string) bool {
 		from += at
 		before, _ := utf8.DecodeLastRuneInString(text[:from])
 		after, _ := utf8.DecodeRuneInString(text[from+len(t.text):])
-		if !t.quoted || !continuesWord(before) && !continuesWord(after) {
+		if !t.quoted || !continuesWord(first, before) && !continuesWord(last, after) {
 			return true
 		}
 	}
 }
 
-func continuesWord(r rune) bool {
-	return r == '_' || unicode.In(r, unicode.Letter, unicode.Digit, unicode.Mark)
+// continuesWord reports whether the neighbour of a term's edge belongs to the same word.
+func continuesWord(edge, neighbour rune) bool {
+	if unspaced(edge) || unspaced(neighbour) {
+		return false
+	}
+	return neighbour == '_' || unicode.In(neighbour, unicode.Letter, unicode.Digit, unicode.Mark)
+}
+
+// unspaced reports whether a character is of a script in which a word can adjoin the next one. The Japanese mark for a long
+// vowel belongs to no script.
+func unspaced(r rune) bool {
+	return r == 'ー' || unicode.In(r, unicode.Han, unicode.Hiragana, unicode.Katakana, unicode.Hangul, unicode.Thai, unicode.Lao, unicode.Khmer, unicode.Myanmar)
 }
