@@ -94,8 +94,9 @@ func TestStreamFailsWithAnErrorEvent(t *testing.T) {
 		"data: {}\n\ndata: {\ndata: \"error\": \"x\"}\n\n":  fails,
 		`data: {"error": null, "text": "\nevent: error\n"}`: succeeds,
 		`data: {"response": {"error": {"code": "x"}}}`:      succeeds,
-		`data: ["error"]`:    succeeds,
-		": event: error\n\n": succeeds,
+		"event: response.failed\ndata: {}\n\n":              fails,
+		`data: ["error"]`:                                   succeeds,
+		": event: error\n\n":                                succeeds,
 	} {
 		require.Equal(t, want, verdictOn(API{Preset: "openai"}, call, "text/event-stream; charset=utf-8", body), body)
 		require.Equal(t, want, verdictOn(API{Preset: "openai"}, call, "", body), body)

@@ -2,6 +2,7 @@ package preset
 
 import (
 	"bytes"
+	"slices"
 	"strings"
 
 	"countersign/approvals"
@@ -9,7 +10,7 @@ import (
 )
 
 // streamFailed reports whether a model's server-sent events include an error. Both vendors name such an event "error".
-// OpenAI's chat stream has no names, and puts a field "error" in the data.
+// OpenAI's chat stream has no names, and puts a field "error" in the data. Its Responses API ends with "response.failed".
 func (a API) streamFailed(r approvals.Result) bool {
 	isModel := a.Preset == "openai" || a.Preset == "anthropic"
 	media := strings.ToLower(responseHeader(r, "Content-Type"))
@@ -22,7 +23,7 @@ func (a API) streamFailed(r approvals.Result) bool {
 		line = bytes.TrimSpace(line)
 		field, value, _ := bytes.Cut(line, []byte(":"))
 		switch {
-		case string(field) == "event" && string(bytes.TrimSpace(value)) == "error":
+		case string(field) == "event" && slices.Contains([]string{"error", "response.failed"}, string(bytes.TrimSpace(value))):
 			return true
 		case string(field) == "data" && a.Preset == "openai":
 			data = append(data, value...)
