@@ -168,6 +168,6 @@ func (t Ticket) retryUnlisted(today Plan) bool {
 }
 
 func (t Ticket) stopUnlisted(actor Actor, now time.Time) (Transition, error) {
-	const why = "its retry_on no longer allows another attempt"
+	const why = "its retry_on no longer allows another attempt" // incidents match this text
 	return t.stopRetries(actor, "upstream_error", why, now), refuse(CodeStalePolicy, why)
 }

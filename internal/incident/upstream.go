@@ -227,7 +227,7 @@ func (r Record) With(w Waits, now time.Time) Record {
 	return r
 }
 
-// Lose returns the record after an approved call has run out of time while it waited for the upstream.
+// Lose returns the record after an approved call has ended while it waited for the upstream.
 func (r Record) Lose(ticket string, inDoubt bool) Record {
 	if !r.Failing() {
 		return r

@@ -42,14 +42,15 @@ const waitsSQL = `SELECT upstream, count(*), min(ticket_id) COLLATE "default",
 		WHERE w.until > statement_timestamp() - $3::interval) waiting
 	GROUP BY upstream`
 
-// takeEndedSQL deletes the rows of calls that no longer wait, and selects those that ran out of time. While calls are
-// stopped, the upstream is not the reason for that.
+// takeEndedSQL deletes the rows of calls that no longer wait, and selects those that ran out of time or lost their
+// entry in retry_on. While calls are stopped, the upstream is not the reason for that.
 const takeEndedSQL = `WITH ended AS (DELETE FROM call_failures WHERE ctid = ANY (ARRAY(SELECT f.ctid FROM call_failures f WHERE NOT coalesce((
 		SELECT t.approved_at = f.approved_at AND t.finished_at IS NULL FROM tickets t WHERE t.id = f.ticket_id), false) FOR UPDATE SKIP LOCKED)) RETURNING *)
 	SELECT w.upstream, f.ticket_id, f.last_at, w.in_doubt FROM ended f, LATERAL (
 		SELECT c.upstream, ended_in_doubt(t.state, send_state(t.state, t.result, t.problem, t.grant_state, t.id), c.method, t.result, t.problem) AS in_doubt
 		FROM tickets t JOIN calls c ON c.ticket_id = t.id
-		WHERE t.id = f.ticket_id AND t.approved_at = f.approved_at AND t.problem->>'code' = 'approval_stale'
+		WHERE t.id = f.ticket_id AND t.approved_at = f.approved_at
+		AND (t.problem->>'code' = 'approval_stale' OR strpos(t.problem->>'detail', 'its retry_on no longer allows another attempt') > 0)
 		AND (NOT c.plan ? 'on_repeat' OR f.last_at > t.finished_at - $1::interval) OFFSET 0) w
 	WHERE NOT ` + riversql.ExecutePaused + ` AND NOT EXISTS (SELECT FROM audit_status WHERE held) ORDER BY f.ticket_id`
 

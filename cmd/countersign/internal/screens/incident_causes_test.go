@@ -208,6 +208,20 @@ func TestE2ECallsThatExpireBehindAPauseAreLost(t *testing.T) {
 	i.awaitIncidents()
 }
 
+func TestE2ECallsThatLoseTheirRetryOnAreLost(t *testing.T) {
+	t.Parallel()
+	i := newIncidentWorld(t)
+	i.withUpstream("retry_on: [429]", func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Retry-After", "300")
+		w.WriteHeader(http.StatusTooManyRequests)
+	})
+	id := i.approved("extra", "limited", nil)
+	i.awaitRows(`SELECT FROM upstream_faults WHERE data->'waiting' = '1'`)
+	i.reconfigure(strings.Replace(i.config, "retry_on: [429]", "retry_on: [401]", 1))
+	i.awaitTicket(id, "no longer allows another attempt")
+	i.awaitMessage(alertChannel, "Upstream extra fails.*1 approved call was lost", 1)
+}
+
 func TestE2EBacklogAfterAShortOutageIsNoIncident(t *testing.T) {
 	t.Parallel()
 	i := newIncidentWorld(t)
