@@ -14,6 +14,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/web/problem"
+	"countersign/internal/web/ticketlist"
 )
 
 // ListAuditEvents searches or exports the events of all tickets and of the service.
@@ -27,8 +28,10 @@ func (o operations) ListAuditEvents(ctx context.Context, r ListAuditEventsReques
 		return nil, err
 	}
 	f, err := auditFilter(r.Params, x.Export != "")
-	f.PersonAliases = x.Config.SearchNames(f.Person)
 	if err != nil {
+		return nil, err
+	}
+	if f.PersonAliases, err = ticketlist.StoredNames(ctx, o.store, x.Config, f.Person); err != nil {
 		return nil, err
 	}
 	if r.Params.Cursor != "" {

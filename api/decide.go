@@ -17,11 +17,11 @@ import (
 	"countersign/internal/web/problem"
 )
 
-// approver returns the client with current PagerDuty data for a ticket.
+// approver returns the client with current PagerDuty data and absences for a ticket.
 func (o operations) approver(ctx context.Context, x *exchange.Exchange, id string) (actions.User, error) {
 	u := x.User()
 	u.Status = o.store
-	if o.onCall == nil || len(x.Config.Schedules()) == 0 || !approvals.ValidTicketID(id) {
+	if o.onCall == nil || !actions.NeedsRefresh(x.Config) || !approvals.ValidTicketID(id) {
 		return u, nil
 	}
 	t, err := o.store.Ticket(ctx, db.Ref{ID: id})

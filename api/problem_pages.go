@@ -39,7 +39,7 @@ var problemTexts = map[string]problemHelp{
 	problem.CallerNotOpen:        {"Only a caller, its owners and operators can explain its calls.", "Name a caller that you own."},
 	problem.SelfApproval:         {"You count as the requester of this call, so you cannot decide on it.", "Ask another person to decide."},
 	problem.NotApprover:          {"You are not an approver of the ticket's current stage.", "The ticket's waiting_for field lists the approvers."},
-	problem.Away:                 {"You are marked as away, so your delegate decides.", "Ask the delegate, or end the absence in the configuration."},
+	problem.Away:                 {"You are marked as away, so your delegate decides.", "Ask the delegate, or end the absence with /approvals away or in the configuration."},
 	problem.Denied:               {"An approver or a rule denied the call. It was not sent" + unlessRestored, "Read the ticket's decisions. To ask again, submit a new ticket."},
 	problem.NotFound:             {"The resource does not exist, or you may not see it.", "Check the URL, and that the ticket is yours."},
 	problem.Gone:                 {"The ticket is past its retention period. The state field says how it ended.", "Read results before the period ends. Auditors can still read the events."},

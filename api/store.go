@@ -94,6 +94,7 @@ var _ store = (*db.Store)(nil)
 type laterStore interface {
 	gate.JoinStore
 	ticketlist.Store
+	ticketlist.People
 	Histories(ctx context.Context, config *policy.Config, tickets ...approvals.Ticket) (map[string]repeat.History, error)
 	RejectedSince() map[string]time.Time
 	Destination(t approvals.Ticket, current policy.Upstream) policy.Destination
@@ -136,6 +137,9 @@ func (s releasedStore) Delay(_ context.Context, t approvals.Ticket) (approvals.D
 func (s releasedStore) Destination(t approvals.Ticket, current policy.Upstream) policy.Destination {
 	return policy.Destination{Unconfirmed: s.Moved(t, current.Digest)}
 }
+
+// PersonHistories knows no former names.
+func (releasedStore) PersonHistories(context.Context) ([]db.PersonHistory, error) { return nil, nil }
 
 // NoteKeyUse does nothing, so that keys still work.
 func (releasedStore) NoteKeyUse([32]byte, time.Time) {}

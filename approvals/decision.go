@@ -59,6 +59,14 @@ func (d Decision) principal() string {
 	return d.Person
 }
 
+// spends lists the people whose vote the decision uses up.
+func (d Decision) spends() []string {
+	if d.For != "" {
+		return []string{d.Person, d.For}
+	}
+	return []string{d.Person}
+}
+
 // Decide records a verdict. d.Stage and d.Digest say what the person was shown.
 //
 // Errors: CodeExpired if the deadline has passed, which also expires the ticket; CodeAlreadyFinal or CodeConflict if
@@ -290,12 +298,12 @@ func (t Ticket) refuseNoSeat(person string, dir Directory) *Error {
 	restricted := t.restrict(dir)
 	switch {
 	case len(t.setsWith(person, restricted)) > 0:
-		return refuse(CodeAway, "you are marked as away until %s and cannot decide before then", restricted.Away[person].Until.UTC().Format(time.RFC3339))
+		return refuse(CodeAway, "you are marked as away until %s and cannot decide before then", restricted.absence(person).Until.UTC().Format(time.RFC3339))
 	case len(t.setsWith(person, dir.For(t.OnBehalfOf))) > 0:
 		return refuse(CodeNotApprover, "you became an approver after this request was submitted; you can decide only on newer requests")
 	}
-	for absent := range dir.Away {
-		if dir.delegate(absent) == person && t.spent(absent, dir) && len(t.setsWith(absent, restricted)) > 0 {
+	for _, absent := range dir.StandsInFor(person) {
+		if t.spent(absent, dir) && len(t.setsWith(absent, restricted)) > 0 {
 			return refuse(CodeNotApprover, "you are the delegate of an approver whose vote is already used; one place counts once")
 		}
 	}
@@ -331,7 +339,7 @@ func (t Ticket) blocksLaterStages(vote Decision, dir Directory) bool {
 // mayBlockLaterStages reports whether any vote could block later stages. In the last stage that is possible only if
 // people are away, because a delegate has just one vote.
 func (t Ticket) mayBlockLaterStages(dir Directory) bool {
-	return t.Stage+1 < len(t.Plan.Stages) || len(dir.Away) > 0
+	return t.Stage+1 < len(t.Plan.Stages) || len(dir.Away)+len(dir.Entered) > 0
 }
 
 // expireLate expires a ticket whose deadline passed before its timer fired, and returns CodeExpired.

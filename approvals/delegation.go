@@ -2,7 +2,6 @@ package approvals
 
 import (
 	"maps"
-	"slices"
 	"strings"
 )
 
@@ -11,13 +10,14 @@ import (
 // their decisions.
 func (c *change) recordDelegates(dir Directory) {
 	t := c.ticket
-	if len(dir.Away) == 0 || !t.State.Open() || !t.Plan.frozen() {
+	away := dir.absent()
+	if len(away) == 0 || !t.State.Open() || !t.Plan.frozen() {
 		return
 	}
 	self, restricted := t.requesters(dir), t.restrict(dir)
 	added := make(map[string]string)
 	var texts []string
-	for _, absent := range slices.Sorted(maps.Keys(dir.Away)) {
+	for _, absent := range away {
 		to := dir.delegate(absent)
 		isNew := to != "" && t.Plan.Delegates[absent] != to
 		if !isNew || self[absent] || self[to] || t.spent(absent, dir) || len(t.setsWith(absent, restricted)) == 0 {

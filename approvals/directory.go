@@ -37,16 +37,6 @@ func Address(text string) string {
 	}, text)
 }
 
-// Absence says that a person is away.
-type Absence struct {
-	// From is when they leave. Zero means that they have left.
-	From time.Time `json:",omitzero"`
-	// Until is when they are back.
-	Until time.Time
-	// Delegate decides in their place. It may be empty.
-	Delegate string
-}
-
 // Directory is a snapshot of people and group membership. Every verb that checks a person takes one, so the check uses
 // current membership.
 type Directory struct {
@@ -56,8 +46,12 @@ type Directory struct {
 	Groups map[string][]string
 	// Owners holds, per caller, the people who count as that caller.
 	Owners map[string][]string
-	// Away holds the people who are absent. It may be nil.
+	// Away holds the absences in the configuration. It may be nil.
 	Away map[string]Absence
+	// Entered holds the absences that people have entered themselves. Their delegates come from Delegates, and one without
+	// a delegate has no effect. Both may be nil.
+	Entered   map[string]Absence
+	Delegates map[string]string
 	// Live maps each group that is backed by a Slack user group to that user group's ID. These groups are also in
 	// Groups, where they are empty until their members are known.
 	Live map[string]string
@@ -78,6 +72,8 @@ type Directory struct {
 	SlackNames map[string]string
 	// Uncounted has, for a group in Live, the reasons why members of its user group do not count. It may be nil.
 	Uncounted map[string][]string
+	// ListedAccounts maps each name that is or was under people to the stored names of its Slack accounts. It may be nil.
+	ListedAccounts map[string][]string
 
 	// requester is set by [Directory.For].
 	requester string
@@ -96,82 +92,6 @@ type Directory struct {
 func (d Directory) cacheResolved(who string) Directory {
 	d.resolved = map[string][]string{who: d.resolve(who)}
 	return d
-}
-
-// At returns the directory as of a given time, which determines who is away and who acts for them. Verbs call it
-// themselves.
-func (d Directory) At(now time.Time) Directory {
-	d.now = dbTime(now)
-	return d
-}
-
-// returningWithin counts the people who return within a duration as present.
-func (d Directory) returningWithin(within time.Duration) Directory {
-	if !d.now.IsZero() {
-		d.backBy = d.now.Add(within)
-	}
-	return d
-}
-
-// away reports whether a person is absent now.
-func (d Directory) away(person string) bool {
-	absent, ok := d.Away[person]
-	return ok && !d.now.IsZero() && !d.now.Before(absent.From) && d.now.Before(absent.Until)
-}
-
-// NextReturn returns when the next absence begins or ends, or zero if none does. Until then [Directory.At] gives the same
-// result.
-func (d Directory) NextReturn(after time.Time) (next time.Time) {
-	for _, absent := range d.Away {
-		for _, at := range []time.Time{absent.From, absent.Until} {
-			if at.After(after) && (next.IsZero() || at.Before(next)) {
-				next = at
-			}
-		}
-	}
-	return next
-}
-
-// maxDelegates bounds a chain of absent delegates.
-const maxDelegates = 10
-
-// delegate returns the first present person on an absent person's chain of delegates. It returns "" if the person is
-// present or no delegate is.
-func (d Directory) delegate(person string) string {
-	to := person
-	for range maxDelegates {
-		if !d.away(to) {
-			break
-		}
-		to = d.Away[to].Delegate
-	}
-	if to == person || !d.active(to) || d.away(to) {
-		return ""
-	}
-	return to
-}
-
-// delegationHolds reports whether a delegate's vote still counts: the absent person has returned, or still has that
-// delegate.
-func (d Directory) delegationHolds(person, absent string) bool {
-	absent = d.CurrentName(absent)
-	to := absent
-	for range maxDelegates {
-		if to == person || !d.away(to) {
-			break
-		}
-		to = d.Away[to].Delegate
-	}
-	return to == person || !d.away(absent)
-}
-
-// ActingFor returns who fills a person's place in an approver set: the person, if present or back in time, or else
-// their delegate, who may also have a place of their own. It returns "" if no one does.
-func (d Directory) ActingFor(person string) string {
-	if !d.away(person) || d.Away[person].Until.Before(d.backBy) {
-		return person
-	}
-	return d.delegate(person)
 }
 
 // voters yields who can fill the places of the members of from. It skips a place if its member or their delegate is in

@@ -112,10 +112,8 @@ func (t Ticket) individuals(dir Directory) []string {
 	for _, d := range t.Decisions {
 		out = append(out, dir.CurrentName(d.Person), dir.CurrentName(d.For))
 	}
-	for person, absence := range dir.Away {
-		if dir.away(person) {
-			out = append(out, person, absence.Delegate)
-		}
+	for _, person := range dir.absent() {
+		out = append(out, person, dir.absence(person).Delegate)
 	}
 	return out
 }

@@ -112,8 +112,10 @@ func (t Ticket) whyLapsed(d Decision, dir Directory) string {
 		return d.Person + " may no longer break the glass for this request"
 	case d.Verdict == GlassBroken:
 		return "the request needs approval again"
-	case d.For != "" && !dir.delegationHolds(d.Person, d.For):
+	case d.For != "" && !dir.delegationHolds(d):
 		return d.Person + " is no longer the delegate of " + d.For
+	case t.secondVote(d, dir) && t.placeShared(d, dir):
+		return "the place of " + d.principal() + " had already been used, under another name"
 	case t.secondVote(d, dir):
 		return d.Person + " had already decided with another Slack account"
 	case slices.Equal(d.Groups, []string{RequestersManager}) && !t.restrict(dir).has(RequestersManager, d.principal()):

@@ -77,7 +77,7 @@ func (t Ticket) AskedInPerson(dir Directory) []string {
 		}
 	}
 	asked := restricted.Members(append(names, t.escalatedTo()...))
-	for absent := range dir.Away {
+	for _, absent := range dir.absent() {
 		to := dir.delegate(absent)
 		if to != "" && len(t.setsWith(absent, restricted)) > 0 && len(t.setsWith(to, restricted)) == 0 {
 			asked[to] = true

@@ -81,15 +81,22 @@ func (t Ticket) DecidedBy(person string, dir Directory) bool {
 	return slices.ContainsFunc(t.Decisions, func(d Decision) bool { return dir.Same(d.Person, person) })
 }
 
-// secondVote reports whether the person of a decision had used that vote before, under another name. That happens if two
-// Slack accounts turn out to be one person's.
+// secondVote reports whether a decision uses a vote that had been used before, under another name. That happens if two
+// Slack accounts turn out to be one person's, or if a person's entry is removed and added again.
 func (t Ticket) secondVote(d Decision, dir Directory) bool {
 	return slices.ContainsFunc(t.Decisions, func(earlier Decision) bool {
 		if !earlier.At.Before(d.At) || earlier.Verdict == GlassBroken || !t.Plan.sameVote(earlier.Stage, d.Stage) {
 			return false
 		}
-		return earlier.Person != d.Person && dir.Same(earlier.Person, d.Person)
+		return slices.ContainsFunc(earlier.spends(), func(used string) bool {
+			return slices.ContainsFunc(d.spends(), func(name string) bool { return name != used && dir.Same(name, used) })
+		})
 	})
+}
+
+// placeShared reports whether a delegate decided for the person whose place a decision takes.
+func (t Ticket) placeShared(d Decision, dir Directory) bool {
+	return slices.ContainsFunc(t.Decisions, func(other Decision) bool { return other.For != "" && dir.Same(other.For, d.principal()) })
 }
 
 // Named returns the event for people to read: with [Directory.WithNames] in the texts that Countersign wrote.

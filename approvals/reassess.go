@@ -43,17 +43,19 @@ func (t Ticket) reopenIfUnmet(dir Directory, now time.Time) Transition {
 }
 
 // reassess fires the tiers of an open ticket until its approvers can complete the stage, and then updates the stall.
-// It also records lapsed approvals and new delegates.
+// It also records lapsed approvals and new delegates. An entered absence fires no tier, or a person could lower their
+// own quorum.
 func (c *change) reassess(dir Directory) {
 	for c.ticket.State.Open() {
 		c.recordLapses(dir)
 		c.recordDelegates(dir)
-		missing := c.ticket.remaining(dir, true).shortfall(1)
+		ticket, present := c.ticket.asIfPresent(dir)
+		missing := ticket.remaining(present, true).shortfall(1)
 		if missing == nil || c.ticket.tiersOf(c.ticket.Stage) >= len(c.ticket.Plan.Stages[c.ticket.Stage].Escalate) {
 			c.updateStall(dir)
 			return
 		}
-		c.escalate(dir, "out of reach: "+missing.String()+" by the current approvers"+c.ticket.whyNoManager(dir))
+		c.escalate(dir, "out of reach: "+missing.String()+" by the current approvers"+c.ticket.whyNoManager(present))
 		c.settle(dir)
 		c.resetTimer()
 	}

@@ -1,9 +1,6 @@
 package approvals
 
-import (
-	"maps"
-	"slices"
-)
+import "slices"
 
 // restrict limits a directory to the people that were frozen into the ticket's plan, so an open ticket gains no places
 // for approvers. A delegate only takes the place of one of those people.
@@ -36,8 +33,8 @@ func (t Ticket) seats(person string, dir Directory) []seat {
 		}
 	}
 	self := t.requesters(dir)
-	for _, absent := range slices.Sorted(maps.Keys(dir.Away)) {
-		if dir.delegate(absent) != person || self[absent] || t.spent(absent, dir) {
+	for _, absent := range dir.StandsInFor(person) {
+		if self[absent] || t.spent(absent, dir) {
 			continue
 		}
 		if sets := t.setsWith(absent, dir); len(sets) > 0 {

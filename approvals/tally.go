@@ -67,7 +67,7 @@ func (a *assignment) applyDelegation(d Decision, dir Directory) {
 		return
 	}
 	for i := range a.fits {
-		a.fits[i][d.Person] = dir.active(d.Person) && dir.delegationHolds(d.Person, d.For) && a.fits[i][d.For]
+		a.fits[i][d.Person] = dir.active(d.Person) && dir.delegationHolds(d) && a.fits[i][d.For]
 	}
 }
 
@@ -247,10 +247,18 @@ func (t Ticket) requesters(dir Directory) map[string]bool {
 	out := t.Plan.excluded(dir.Owners[t.Caller], dir.resolve(t.OnBehalfOf))
 	for _, name := range t.Plan.Excluded {
 		out[dir.CurrentName(name)] = true
+		if _, listed := dir.People[name]; listed {
+			continue
+		}
+		for _, account := range dir.ListedAccounts[name] { // a requester whose entry was removed may be enrolled now
+			out[dir.CurrentName(account)] = true
+		}
 	}
 	for _, d := range t.Decisions {
-		if out[dir.CurrentName(d.Person)] {
-			out[d.Person] = true
+		for _, name := range d.spends() {
+			if out[dir.CurrentName(name)] {
+				out[name] = true
+			}
 		}
 	}
 	return out

@@ -78,6 +78,18 @@ func (h *fixture) send(t *testing.T, id string) {
 	})
 }
 
+func TestAuditPageDoesNotSayThatAnAllowedCallNeedsApproval(t *testing.T) {
+	t.Parallel()
+	h := setup(t)
+	h.reload(t, strings.Replace(configuration, "rules:\n", "rules:\n  - {name: free, match: {path: /notes}, action: allow}\n", 1))
+	const badge = `<span class="stamp wait">approval needed</span>`
+	vera := h.as(t, "vera")
+	require.Contains(t, vera.get("/console/audit?ticket="+h.submit(t, "/refunds", "").ID).body, badge)
+	page := vera.get("/console/audit?ticket=" + h.submit(t, "/notes", "").ID).body
+	require.Contains(t, page, "<b>ticket.created</b>")
+	require.NotContains(t, page, badge)
+}
+
 func TestAuditSearch(t *testing.T) {
 	t.Parallel()
 	h := setup(t)

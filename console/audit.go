@@ -14,7 +14,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/absence"
 	"countersign/internal/call/describe"
+	"countersign/internal/web/ticketlist"
 )
 
 // auditPage is a search of the audit trail.
@@ -38,6 +40,8 @@ type auditRow struct {
 	db.AuditEvent
 	Text string
 	Hash string
+	// Stamp is the state that the row shows, or "".
+	Stamp approvals.State
 	// Title is that of the summary of the event's ticket, or "".
 	Title string
 	// Place is its position in the Merkle log, or nil if it has none yet.
@@ -65,6 +69,9 @@ func (v *visit) searchAudit() error {
 	if page.Mistake = mistake; mistake != "" {
 		return v.render(http.StatusBadRequest, "audit", page)
 	}
+	if err := v.addAliases(&filter); err != nil {
+		return err
+	}
 	found, next, err := v.c.Store.AuditEvents(v.ctx(), filter)
 	if err != nil {
 		return err
@@ -78,7 +85,7 @@ func (v *visit) searchAudit() error {
 		return err
 	}
 	for i, e := range found {
-		page.Events = append(page.Events, auditRow{AuditEvent: e, Text: v.dir().WithNames(eventText(e)), Hash: hex.EncodeToString(e.Hash), Place: places[i], Title: summaries[e.Stream].Title})
+		page.Events = append(page.Events, auditRow{AuditEvent: e, Stamp: stampOf(e), Text: v.dir().WithNames(eventText(e)), Hash: hex.EncodeToString(e.Hash), Place: places[i], Title: summaries[e.Stream].Title})
 	}
 	if next != nil {
 		older := maps.Clone(kept)
@@ -88,6 +95,15 @@ func (v *visit) searchAudit() error {
 		page.Older = "?" + older.Encode()
 	}
 	return v.render(http.StatusOK, "audit", page)
+}
+
+// stampOf returns the state after an event. Every ticket begins as pending, but one whose rule asks no one never needs approval.
+func stampOf(e db.AuditEvent) approvals.State {
+	var d approvals.Data
+	if e.Type == string(approvals.EventCreated) && json.Unmarshal(e.Data, &d) == nil && d.Created != nil && len(d.Created.Plan.Stages) == 0 {
+		return ""
+	}
+	return e.State
 }
 
 // searchValues returns the search fields that are not empty.
@@ -111,6 +127,9 @@ func (v *visit) exportAudit() error {
 	if mistake != "" {
 		return errForm
 	}
+	if err := v.addAliases(&filter); err != nil {
+		return err
+	}
 	filter.OldestFirst = true
 	asked := make(map[string]string)
 	for name := range kept {
@@ -122,6 +141,11 @@ func (v *visit) exportAudit() error {
 	})
 }
 
+func (v *visit) addAliases(f *db.AuditFilter) (err error) {
+	f.PersonAliases, err = ticketlist.StoredNames(v.ctx(), v.c.Store, v.config, f.Person)
+	return err
+}
+
 const eventsPerPage = 50
 
 // auditFilter parses the search fields and the page cursor.
@@ -130,7 +154,6 @@ func (v *visit) auditFilter(kept, q url.Values) (f db.AuditFilter, mistake strin
 		Caller: kept.Get("caller"), Person: kept.Get("person"), Upstream: kept.Get("upstream"), Text: kept.Get("text"),
 		Type: kept.Get("type"), State: approvals.State(kept.Get("state")), Limit: eventsPerPage,
 	}
-	f.PersonAliases = v.config.SearchNames(f.Person)
 	if id := kept.Get("ticket"); id != "" {
 		id, err := v.c.Store.WholeID(v.ctx(), id, v.sees)
 		if err != nil {
@@ -179,6 +202,13 @@ func formTime(text string) (time.Time, bool) {
 
 // eventText returns an event's comments, reasons and results, the most important first.
 func eventText(e db.AuditEvent) string {
+	if e.Type == absence.TypeEntered || e.Type == absence.TypeEnded {
+		var change absence.Change
+		if json.Unmarshal(e.Data, &change) != nil {
+			return ""
+		}
+		return change.Span() + ", delegate: " + cmp.Or(change.Delegate, "none")
+	}
 	if !e.OfTicket() {
 		var facts struct{ Reason, Error string }
 		if json.Unmarshal(e.Data, &facts) != nil {

@@ -22,7 +22,7 @@ func (v *visit) reader() actions.Reader {
 	return actions.Reader{Store: v.c.Store, Config: v.config, Log: v.c.Logger, Now: v.now, Person: v.name}
 }
 
-// approver is user with current PagerDuty data for a ticket.
+// approver is user with current PagerDuty data and absences for a ticket.
 func (v *visit) approver(t approvals.Ticket) actions.User {
 	u, _ := v.user().RefreshOnCall(v.ctx(), v.c.OnCall, t, v.c.Logger) // after a failure, u refuses to decide
 	return u

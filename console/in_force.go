@@ -59,11 +59,18 @@ type personRow struct {
 	Shown        string
 	Roles        policy.Roles
 	Groups, Owns []string
-	// Inactive is why the person cannot decide, or "". AwayUntil is zero unless they are away, or will be. In that case, AwayFrom is set.
-	Inactive            string
-	AwayFrom, AwayUntil time.Time
+	// Inactive is why the person cannot decide, or "".
+	Inactive string
+	// Absences are those that have not ended, the configured one first.
+	Absences []absenceRow
 	// Manager is their manager, or "".
 	Manager string
+}
+
+// absenceRow is an absence. Entered means that the person entered it in Slack.
+type absenceRow struct {
+	approvals.Absence
+	Begun, Entered bool
 }
 
 // inForce shows the open grants and runs, the budgets, the upstreams, the callers and the people.
@@ -161,17 +168,25 @@ func (v *visit) personRows() (rows []personRow) {
 			Person: p, Shown: v.config.DisplayName(name), Roles: policy.Roles{Operator: operators[name], Auditor: auditors[name]},
 			Groups: groups[name], Owns: owns[name], Inactive: dir.Inactive[name],
 		}
-		if away := dir.Away[name]; away.From.After(v.now) {
-			row.AwayFrom, row.AwayUntil = away.From, away.Until
-		} else if away.Until.After(v.now) {
-			row.AwayUntil = away.Until
-		}
+		row.Absences = absenceRows(dir, name, v.now)
 		if named := dir.Managers[name]; len(named) == 1 {
 			row.Manager = named[0]
 		}
 		rows = append(rows, row)
 	}
 	slices.SortFunc(rows, func(a, b personRow) int { return cmp.Or(cmp.Compare(a.Shown, b.Shown), cmp.Compare(a.Name, b.Name)) })
+	return rows
+}
+
+func absenceRows(dir approvals.Directory, person string, now time.Time) (rows []absenceRow) {
+	if configured := dir.Away[person]; configured.Until.After(now) {
+		rows = append(rows, absenceRow{Absence: configured, Begun: !configured.From.After(now)})
+	}
+	entered := dir.Entered[person]
+	entered.Delegate = dir.Delegates[person]
+	if entered.Until.After(now) && entered.Delegate != "" {
+		rows = append(rows, absenceRow{Absence: entered, Begun: !entered.From.After(now), Entered: true})
+	}
 	return rows
 }
 

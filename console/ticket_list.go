@@ -134,7 +134,7 @@ func (v *visit) doubts(q ticketlist.Query, names map[string][]string) (out []str
 			out = append(out, "The current configuration has no "+filter+` "`+name+`".`)
 		}
 	}
-	if q.Person != "" && v.config.SearchNames(q.Person) == nil {
+	if known, err := ticketlist.StoredNames(v.ctx(), v.c.Store, v.config, q.Person); q.Person != "" && known == nil && err == nil {
 		out = append(out, `The current configuration has no person "`+q.Person+`".`)
 	}
 	return out

@@ -21,6 +21,8 @@ type (
 	AuditPlace = auditlog.AuditPlace
 	// AuditEvent is [auditlog.AuditEvent].
 	AuditEvent = auditlog.AuditEvent
+	// PersonHistory is [auditlog.PersonHistory].
+	PersonHistory = auditlog.PersonHistory
 	// Log is [auditlog.Log].
 	Log = auditlog.Log
 	// LogPosition is [auditlog.Position].

@@ -15,7 +15,7 @@
 //   - [auditlog]: the Merkle log, checkpoints and service events.
 //   - [feed]: change notifications and the event stream.
 //   - [retention]: shredding and deletion.
-//   - [sessions]: console sessions, passkeys and Slack links.
+//   - [sessions]: console sessions, passkeys, Slack links and absences.
 //   - [keys]: keys in use and re-encryption.
 //   - [reports]: the audit export, figures and recorded calls.
 //   - [encryption]: the encryption of a ticket's data.

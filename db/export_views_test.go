@@ -16,6 +16,7 @@ import (
 	"countersign/audit"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/health"
 )
 
 // auditorLogin creates a login that is only a member of the auditor role, and returns its name and URL.
@@ -156,4 +157,33 @@ func TestE2EErrorClassOfAnAttemptWithoutRefIsChecked(t *testing.T) {
 	require.EqualValues(t, 1, r.UnsignedMessages)
 	edit(`UPDATE delivery_attempts SET class = 'dns'`)
 	requireFinding(t, verify(t, exported(t, f, db.Selection{})), `last_error is "dns", but the signed events say "timeout"`, "another class")
+}
+
+func TestCallbackStaysDeliveredAfterAFailedRepeat(t *testing.T) {
+	t.Parallel()
+	f := setup(t)
+	owed := f.owed(t)
+	f.claimDelivery(t, owed, "w1", terms(1, health.Rate{})) // it creates the endpoint
+	f.advance(t, owed.TicketID, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		return x.Delivered("w1", approvals.DeliveryAttempt{Seq: owed.Seq, Number: 1, Status: 200}, now)
+	})
+	const row = `SELECT message, state || ' ' || delivered_after FROM audit.deliveries`
+	var message, before, after string
+	super := superuser(t, f.url)
+	require.NoError(t, super.QueryRow(t.Context(), row).Scan(&message, &before))
+	_, err := f.store.Redeliver(t.Context(), message, caller())
+	require.NoError(t, err)
+	f.advance(t, owed.TicketID, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		return x.DeliveryFailed("w1", approvals.DeliveryAttempt{Seq: owed.Seq, Number: 2, Status: 400}, now)
+	})
+
+	require.NoError(t, super.QueryRow(t.Context(), row).Scan(&message, &after))
+	require.Equal(t, before, after)
+	incidents, err := f.store.Incidents(t.Context())
+	require.NoError(t, err)
+	require.Empty(t, incidents)
+	var deadLetters int
+	require.NoError(t, super.QueryRow(t.Context(), `SELECT count(dead_letter_at) FROM callback_endpoints`).Scan(&deadLetters))
+	require.Zero(t, deadLetters)
+	requireViewsMatch(t, f, owed.TicketID) // the verifier has the released rule for this view
 }

@@ -14,6 +14,8 @@ import (
 )
 
 type (
+	// EnteredAbsence is [reports.EnteredAbsence].
+	EnteredAbsence = reports.EnteredAbsence
 	// RecordedCall is [reports.RecordedCall].
 	RecordedCall = reports.RecordedCall
 	// Selection is [reports.Selection].

@@ -35,11 +35,39 @@ CREATE FUNCTION audit.person(stored text) RETURNS text
     LANGUAGE sql STABLE STRICT SECURITY DEFINER PARALLEL SAFE
     SET search_path TO 'pg_catalog', 'pg_temp'
     AS $$
-    SELECT coalesce((SELECT coalesce(s.data->>'listed_as', (s.data->>'name') || ' (' || stored || ')') FROM public.service_events s
-        WHERE s.stream = ('name/' || stored) COLLATE "default" AND s.type = 'person.named' AND s.seq IS NOT NULL ORDER BY s.seq DESC LIMIT 1), stored)
+    SELECT coalesce((SELECT coalesce(s.data->>'listed_as', (s.data->>'name') || ' (' || substr(s.stream, length('name/') + 1) || ')') FROM public.service_events s
+        WHERE s.stream = (SELECT 'name/' || coalesce(public.account_of(stored), stored)) COLLATE "default" AND s.type = 'person.named' AND s.seq IS NOT NULL
+        ORDER BY s.seq DESC LIMIT 1), stored)
 $$;
 
-COMMENT ON FUNCTION audit.person(stored text) IS 'The one name of the person with a stored name: their name under people, or else their name in Slack with the stored name after it.';
+COMMENT ON FUNCTION audit.person(stored text) IS 'The one name of the person with a stored name, also a former one: their name under people, or else their name in Slack with their stored name after it.';
+
+CREATE FUNCTION public.account_of(listed text) RETURNS text
+    LANGUAGE plpgsql STABLE STRICT PARALLEL SAFE
+    AS $$
+DECLARE
+    account text;
+    last_listed bigint;
+    unlisted_at timestamptz;
+BEGIN
+    SELECT substr(min(s.stream), length('name/') + 1), max(s.seq) INTO account, last_listed FROM public.service_events s
+    WHERE s.type = 'person.named' AND s.data->>'listed_as' = listed COLLATE "default" AND s.seq IS NOT NULL HAVING min(s.stream) = max(s.stream);
+    IF account IS NULL THEN
+        RETURN NULL;
+    END IF;
+    SELECT s.at INTO unlisted_at FROM public.service_events s WHERE s.stream = 'name/' || account AND s.seq = last_listed + 1;
+    -- A person without a Slack account has no event, so only the configuration shows that they got the name.
+    IF unlisted_at IS NOT NULL AND EXISTS (
+        SELECT FROM (SELECT h.version, lead(h.since, 1, 'infinity') OVER (ORDER BY h.sequence) AS until FROM audit.config_history h) h
+        JOIN audit.config_versions v USING (version), jsonb_array_elements(v.settings->'people') person
+        WHERE h.until > unlisted_at AND person->>'name' = listed AND strpos(person::text, '"' || substr(account, length('slack:') + 1) || '"') = 0
+    ) THEN
+        RETURN NULL;
+    END IF;
+    RETURN account;
+END $$;
+
+COMMENT ON FUNCTION public.account_of(listed text) IS 'The stored name of the one Slack account that has had a name under people. It is null if the name has also been another person''s.';
 
 CREATE FUNCTION public.advance_sequences() RETURNS trigger
     LANGUAGE plpgsql SECURITY DEFINER
@@ -1493,10 +1521,14 @@ CREATE VIEW audit.deliveries WITH (security_barrier='true') AS
     last.at AS last_attempt_at,
     NULLIF(last.status, 0) AS last_status,
     NULLIF(last.class, ''::text) AS last_error,
+    (
         CASE
-            WHEN (d.state = 'delivered'::text) THEN (last.at - d.created_at)
-            ELSE NULL::interval
-        END AS delivered_after
+            WHEN (d.state <> 'delivered'::text) THEN NULL::timestamp with time zone
+            WHEN ((last.status >= 200) AND (last.status <= 299)) THEN last.at
+            ELSE ( SELECT max(e.at) AS max
+               FROM public.audit_events e
+              WHERE ((e.ticket_id = d.ticket_id) AND (e.type = 'ticket.callback_delivered'::text) AND (((e.data -> 'delivery'::text) -> 'seq'::text) = to_jsonb(d.seq))))
+        END - d.created_at) AS delivered_after
    FROM ((public.deliveries d
      JOIN public.tickets t ON ((t.id = d.ticket_id)))
      LEFT JOIN LATERAL ( SELECT a.at,
@@ -2204,6 +2236,22 @@ CREATE VIEW audit_export.tickets WITH (security_barrier='true') AS
   WHERE (NOT (EXISTS ( SELECT
            FROM public.auditor_limits
           WHERE (auditor_limits.login = SESSION_USER))));
+
+CREATE TABLE public.absences (
+    id text NOT NULL,
+    first_day date NOT NULL,
+    last_day date NOT NULL,
+    starts_at timestamp with time zone NOT NULL,
+    ends_at timestamp with time zone NOT NULL,
+    seal bytea,
+    CONSTRAINT absences_id_check CHECK ((id ~~ 'slack:_%'::text))
+);
+
+COMMENT ON TABLE public.absences IS 'The absence that each person has entered in Slack. The configuration names the delegate.';
+
+COMMENT ON COLUMN public.absences.id IS 'The stored name of the person''s Slack account.';
+
+COMMENT ON COLUMN public.absences.seal IS 'Made with the keyset. It binds the row to the latest event of the stream absence/<id>.';
 
 CREATE TABLE public.access_slots (
     id uuid NOT NULL,
@@ -3130,6 +3178,9 @@ ALTER TABLE ONLY public.river_job ALTER COLUMN id SET DEFAULT nextval('public.ri
 
 ALTER TABLE ONLY public.river_notification ALTER COLUMN id SET DEFAULT nextval('public.river_notification_id_seq'::regclass);
 
+ALTER TABLE ONLY public.absences
+    ADD CONSTRAINT absences_pkey PRIMARY KEY (id);
+
 ALTER TABLE ONLY public.access_batches
     ADD CONSTRAINT access_batches_pkey PRIMARY KEY (stream, seq);
 
@@ -3481,6 +3532,8 @@ CREATE INDEX service_events_at ON public.service_events USING btree (at);
 CREATE INDEX service_events_findings ON public.service_events USING btree (stream) WHERE (type = 'call.checked'::text);
 
 CREATE INDEX service_events_groups ON public.service_events USING btree (stream, seq DESC) WHERE (type = 'group.changed'::text);
+
+CREATE INDEX service_events_listings ON public.service_events USING btree (((data ->> 'listed_as'::text))) WHERE ((type = 'person.named'::text) AND ((data ->> 'listed_as'::text) IS NOT NULL));
 
 CREATE INDEX service_events_names ON public.service_events USING btree (stream, seq DESC) WHERE (type = 'person.named'::text);
 

@@ -232,6 +232,7 @@ func TestOldKeyCanBeRemovedAfterReencryption(t *testing.T) {
 	require.NoError(t, f.store.CheckKeys(t.Context()))
 	id, all := blobs(t, f)
 	f.confirmed(t)
+	f.updateAbsence(t, "enter", 3)
 	keyset, err := envelope.Rotate(dbtest.Keyset)
 	require.NoError(t, err)
 	both, err := envelope.New(keyset)
@@ -271,6 +272,7 @@ func TestOldKeyCanBeRemovedAfterReencryption(t *testing.T) {
 	}
 	late := with(next)
 	require.NoError(t, late.CheckKeys(t.Context()))
+	require.Len(t, absencesIn(t, late), 1)
 	x, err := late.Ticket(t.Context(), db.Ref{ID: id})
 	require.NoError(t, err)
 	require.NotEmpty(t, x.Call.Body)

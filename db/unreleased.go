@@ -5,11 +5,14 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/db/internal/auditlog"
 	"countersign/db/internal/callbacks"
 	"countersign/db/internal/execution"
 	"countersign/db/internal/incidents"
+	"countersign/db/internal/sessions"
 	"countersign/db/internal/slackstate"
 	"countersign/db/internal/tickets"
+	"countersign/internal/absence"
 	"countersign/internal/incident"
 	"countersign/internal/unreleased"
 	"countersign/policy"
@@ -77,4 +80,20 @@ func (s wholeStore) CallsInDoubt(ctx context.Context) ([]string, error) {
 
 func (s wholeStore) OpenIncidents(ctx context.Context) (int, error) {
 	return incidents.OpenIncidents(ctx, s.incidentStore)
+}
+
+func (s wholeStore) Absences(ctx context.Context) (map[string]absence.Dates, error) {
+	return sessions.Absences(ctx, s.sessionStore)
+}
+
+func (s wholeStore) UpdateAbsence(ctx context.Context, u absence.Update) (changed bool, err error) {
+	return sessions.UpdateAbsence(ctx, s.sessionStore, u)
+}
+
+func (s wholeStore) AbsenceEvent(ctx context.Context, account string, seq int64) (absence.Event, error) {
+	return sessions.AbsenceEvent(ctx, s.sessionStore, account, seq)
+}
+
+func (s wholeStore) ListedAccounts(ctx context.Context) (map[string][]string, error) {
+	return auditlog.ListedAccounts(ctx, s.auditStore)
 }

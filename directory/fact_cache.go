@@ -9,6 +9,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"countersign/approvals"
 	"countersign/policy"
 )
 
@@ -25,6 +26,10 @@ type factCache struct {
 	fetchedAt     map[key]time.Time
 	invalidatedAt map[key]time.Time // a fact fetched before this time is stale
 	current       atomic.Pointer[policy.Facts]
+
+	// absenceReads numbers the reads of absences as they begin. absencesRead is the number of the one that is cached.
+	absenceReads atomic.Int64
+	absencesRead int64
 }
 
 // key identifies a user or a user group.
@@ -135,6 +140,36 @@ func (m *factCache) setNames(names map[string]string) {
 		next.Names = names
 		m.current.Store(&next)
 	}
+}
+
+// setListedAccounts replaces the accounts of the names that are or were listed, and reports whether they changed.
+func (m *factCache) setListedAccounts(accounts map[string][]string) (changed bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	next := *m.current.Load()
+	if maps.EqualFunc(next.ListedAccounts, accounts, slices.Equal) {
+		return false
+	}
+	next.ListedAccounts = accounts
+	m.current.Store(&next)
+	return true
+}
+
+// setAbsences replaces the absences, and reports whether they changed. It ignores a read that a later one has overtaken.
+func (m *factCache) setAbsences(absences map[string]approvals.Absence, read int64) (changed bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if read < m.absencesRead {
+		return false
+	}
+	m.absencesRead = read
+	next := *m.current.Load()
+	if maps.Equal(next.Absences, absences) {
+		return false
+	}
+	next.Absences = absences
+	m.current.Store(&next)
+	return true
 }
 
 // addRevoked adds revoked passkeys and reports whether any is new. It never removes one, because an older read may end

@@ -148,7 +148,7 @@ func (s *Source) loadStored(ctx context.Context, within time.Duration) error {
 		return nil
 	}
 	s.cacheRows(before, users, groups)
-	return s.loadLinks(ctx)
+	return errors.Join(s.loadLinks(ctx), s.loadAbsences(ctx), s.loadListedAccounts(facts))
 }
 
 // loadLinks loads the Slack accounts that people have linked. Another process may remove a link, so every click loads

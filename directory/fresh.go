@@ -2,6 +2,7 @@ package directory
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -23,12 +24,12 @@ const (
 )
 
 // Fresh returns the current configuration with facts at most [MaxAge] old for the given user and group ids. It fetches
-// older facts from Slack within Config.ClickBudget, and returns [ErrStale] if that fails. Account links are always read
-// from the database.
+// older facts from Slack within Config.ClickBudget, and returns [ErrStale] if that fails. Account links and absences
+// are always read from the database.
 func (s *Source) Fresh(ctx context.Context, users, groups []string) (*policy.Config, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.c.ClickBudget)
 	defer cancel()
-	if err := s.loadLinks(ctx); err != nil {
+	if err := errors.Join(s.loadLinks(ctx), s.freshAbsences(ctx)); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrStale, err)
 	}
 	return s.freshWithin(ctx, s.c.ClickBudget, users, groups)

@@ -27,6 +27,22 @@ func (s *Source) loadNames(ctx context.Context) error {
 	return nil
 }
 
+// loadListedAccounts loads the accounts that listed names have had. They matter only if such an account can be enrolled.
+func (s *Source) loadListedAccounts(ctx context.Context) error {
+	if !s.c.Policy().Enrolls() {
+		return nil
+	}
+	accounts, err := s.store.ListedAccounts(ctx)
+	if err != nil {
+		return err
+	}
+	before := s.Policy()
+	if s.cache.setListedAccounts(accounts) && s.Policy() != before {
+		s.c.Changed()
+	}
+	return nil
+}
+
 // recordNames records in the audit log who the known accounts are, if that has changed. Tickets have only their IDs.
 func (s *Source) recordNames(ctx context.Context) error {
 	j := s.join()

@@ -18,12 +18,17 @@ import (
 const onCallAge = time.Second
 
 // FreshOnCall fetches the PagerDuty schedules that a ticket asks, and returns the configuration with the result. person
-// is about to decide, or is "".
+// is about to decide, or is "". For a person, it also reads the entered absences from the database.
 //
 // If PagerDuty fails, it returns an error, unless neither that person nor an earlier approver depends on the schedule.
 // An outage therefore does not block the approvers of other groups.
 func (s *Source) FreshOnCall(ctx context.Context, t approvals.Ticket, person string) (*policy.Config, error) {
-	config := s.Policy()
+	if person != "" {
+		if err := s.freshAbsences(ctx); err != nil {
+			return nil, err
+		}
+	}
+	config := s.Known()
 	if len(config.Schedules()) == 0 || person == "" && len(approvalsOf(t)) == 0 {
 		return config, nil
 	}
@@ -48,7 +53,7 @@ func (s *Source) FreshOnCall(ctx context.Context, t approvals.Ticket, person str
 			failed = append(failed, name)
 		}
 	}
-	if config = s.Policy(); len(failed) > 0 && dependsOn(config.Directory(), t, person, failed, checked) {
+	if config = s.Known(); len(failed) > 0 && dependsOn(config.Directory(), t, person, failed, checked) {
 		return nil, errors.Join(errs...)
 	}
 	return config, nil

@@ -18,9 +18,11 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/absence"
 	"countersign/internal/deadline"
 	"countersign/internal/postgres/durable"
 	"countersign/internal/slack/webapi"
+	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -72,6 +74,7 @@ type Source struct {
 	revoked    durable.Poller[map[string]bool]
 	links      durable.Poller[[]db.SlackLink]
 	everLinked durable.Poller[map[string]string]
+	absences   durable.Poller[map[string]absence.Dates]
 
 	joining sync.Mutex // serialises rebuilding joined
 	joined  atomic.Pointer[joined]
@@ -114,7 +117,7 @@ func New(c Config) (*Source, error) {
 	channels, _ := lru.New[string, cachedChannel](maxChannels) // fails only for a size below 1
 	tried, _ := lru.New[string, time.Time](maxUsers)
 	return &Source{
-		c: c, store: c.Store, holder: "directory_" + hex.EncodeToString(id[:]), state: refreshState{tried: tried, postponed: map[string]bool{}},
+		c: c, store: unreleased.Of(c.Store), holder: "directory_" + hex.EncodeToString(id[:]), state: refreshState{tried: tried, postponed: map[string]bool{}},
 		channels: channels, limits: newLookupLimits(), cache: newFactCache(c.Now), notices: make(chan notice, 256), reloads: make(chan struct{}, 1),
 	}, nil
 }
@@ -153,7 +156,8 @@ func (s *Source) join() *joined {
 func sameApprovers(a, b approvals.Directory) bool {
 	return reflect.DeepEqual(a.People, b.People) && reflect.DeepEqual(a.Groups, b.Groups) && maps.Equal(a.Inactive, b.Inactive) &&
 		maps.Equal(a.RevokedPasskeys, b.RevokedPasskeys) && reflect.DeepEqual(a.Managers, b.Managers) && maps.Equal(a.SlackNames, b.SlackNames) &&
-		reflect.DeepEqual(a.Uncounted, b.Uncounted)
+		reflect.DeepEqual(a.Uncounted, b.Uncounted) && reflect.DeepEqual(a.ListedAccounts, b.ListedAccounts) &&
+		maps.Equal(a.Entered, b.Entered) && maps.Equal(a.Delegates, b.Delegates)
 }
 
 func (s *Source) current() *joined {

@@ -6,15 +6,18 @@ import (
 
 	"countersign/audit"
 	"countersign/db"
+	"countersign/internal/absence"
 )
 
 // factStore is the part of [db.Store] that a Source uses.
 type factStore interface {
+	Absences(ctx context.Context) (map[string]absence.Dates, error)
 	ConfigHistory() db.ConfigHistory
 	EverLinked(ctx context.Context) (map[string]string, error)
 	ForgetSlackFacts(ctx context.Context, age time.Duration) error
 	HoldLease(ctx context.Context, task, holder string, lease time.Duration) (mine bool, err error)
 	LeaveLease(ctx context.Context, task, holder string) error
+	ListedAccounts(ctx context.Context) (map[string][]string, error)
 	NamePerson(ctx context.Context, person string, name audit.PersonName) error
 	NoteGroupMembers(ctx context.Context, group string, members audit.GroupMembers) error
 	PersonNames(ctx context.Context) (map[string]audit.PersonName, error)

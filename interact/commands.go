@@ -80,6 +80,8 @@ func (d *Desk) command(ctx context.Context, r request) (m render.Message, outcom
 		return render.Saying(refusal), outcomeRefused, nil
 	case verb == "new":
 		return d.newRequest(ctx, v, c, r.key, strings.Join(words[1:], " "))
+	case verb == "away":
+		return d.offerAway(ctx, v, c)
 	case verb == "login":
 		return d.offerLogin(ctx, v, c)
 	case len(words) == 0:

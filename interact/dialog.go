@@ -20,7 +20,8 @@ const stillOpening = "Countersign is checking your account. The dialog appears h
 
 // opensDialog reports whether an interaction is a click that opens a modal.
 func (d *Desk) opensDialog(p *interaction) bool {
-	return p.Type == inbound.BlockActions && p.ActionID != render.ActionRevoke && !p.updatesModal() && !d.recordsVerdict(p)
+	actsAtOnce := p.ActionID == render.ActionRevoke || p.ActionID == render.ActionBack
+	return p.Type == inbound.BlockActions && !actsAtOnce && !p.updatesModal() && !d.recordsVerdict(p)
 }
 
 // openPlaceholder uses a click's trigger, which expires after 3 s, before the user has been checked. The placeholder

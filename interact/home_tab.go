@@ -81,12 +81,9 @@ func (d *Desk) unlinked(team, user string) string {
 // them, their open questions and their own requests. An unknown user gets linking instructions. The tab grants no
 // permissions: every click is checked against fresh data.
 func (d *Desk) Home(ctx context.Context, h db.Home) (render.HomeView, error) {
-	config := d.c.Policy()
-	if _, known := config.SlackUser(h.SlackUser); !known {
-		var err error
-		if config, err = d.c.Fresh(ctx, FreshNeed{Users: []string{h.SlackUser}}); err != nil {
-			return render.HomeView{}, fmt.Errorf("look up the user of a Home tab: %w", err)
-		}
+	config, err := d.homeConfig(ctx, h.SlackUser)
+	if err != nil {
+		return render.HomeView{}, fmt.Errorf("look up the user of a Home tab: %w", err)
 	}
 	v, refusal := d.loadViewer(config, h.SlackTeam, h.SlackUser)
 	tab := render.HomeTab{Notice: refusal, Now: v.now}
@@ -94,6 +91,13 @@ func (d *Desk) Home(ctx context.Context, h db.Home) (render.HomeView, error) {
 		return render.Home(tab), nil
 	}
 	tab.Forms = formLinks(config, v.person.Name)
+	if refusal == "" && len(config.Delegates) > 0 {
+		away, _, err := d.readAway(ctx, config, v.person.Name)
+		if err != nil {
+			return render.HomeView{}, err
+		}
+		tab.Away = &away
+	}
 	in := d.inbox(v)
 	waiting, err := in.Waiting(ctx)
 	if err != nil {
@@ -131,6 +135,19 @@ func (d *Desk) Home(ctx context.Context, h db.Home) (render.HomeView, error) {
 		}
 	}
 	return render.Home(tab), nil
+}
+
+// homeConfig returns the configuration for a user's Home tab. It has the current absences, because another process may
+// have stored the change for which the tab is published.
+func (d *Desk) homeConfig(ctx context.Context, user string) (*policy.Config, error) {
+	config := d.c.Policy()
+	if _, known := config.SlackUser(user); !known {
+		return d.c.Fresh(ctx, FreshNeed{Users: []string{user}})
+	}
+	if len(config.Delegates) > 0 {
+		return d.c.Fresh(ctx, FreshNeed{})
+	}
+	return config, nil
 }
 
 func (d *Desk) inbox(v viewer) inbox.Inbox {

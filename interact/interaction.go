@@ -71,6 +71,9 @@ func (d *Desk) handleInteraction(ctx context.Context, p *interaction) error {
 	if p.action() == render.ActionOpenForm || p.action() == render.CallbackForm {
 		return d.handleForm(ctx, p)
 	}
+	if p.OfAbsence() {
+		return d.handleAway(ctx, p)
+	}
 	if p.auditAction() == "" {
 		return errForeignButton
 	}
@@ -120,6 +123,7 @@ var auditActions = map[string]string{
 	render.ActionSimilar: "approve", render.ActionRevoke: "revoke", render.ActionStop: "cancel",
 	render.ActionApproveBatch: "approve", render.ActionDenyBatch: "deny",
 	render.ActionChange: "supersede", render.ActionAgain: "form", render.ActionOpenForm: "form", render.CallbackForm: "form",
+	render.ActionAway: "away", render.ActionBack: "back",
 }
 
 // clearsList reports whether the user clicked Select none in a list.

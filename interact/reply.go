@@ -25,7 +25,7 @@ var buttonNames = map[string]string{
 	render.ActionView: "View full request", render.ActionAnswer: "Answer", render.ActionNext: "Next page", render.ActionPrev: "Previous page",
 	render.ActionSimilar: "Approve similar calls", render.ActionApproveBatch: "Review and approve", render.ActionDenyBatch: "Deny",
 	render.ActionStop: "Stop", render.ActionCheck: "Open the test dialog", render.ActionOpenForm: "the form's button", render.ActionChange: "Change",
-	render.ActionAgain: "Ask again",
+	render.ActionAgain: "Ask again", render.ActionAway: "Away",
 }
 
 // isFinal reports whether err is a final result of an interaction. Any other error is retried.

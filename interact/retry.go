@@ -140,6 +140,8 @@ func (d *Desk) finishInteraction(ctx context.Context, r request, last bool) erro
 		d.reportFailure(ctx, p, d.lateErrorText(ctx, p, err)+p.ticketReference())
 	case p.filled != nil:
 		d.replyToForm(ctx, p)
+	case p.OfAbsence() && !p.showsResult():
+		d.reply(ctx, p, p.userText)
 	case !p.showsResult():
 		d.reply(ctx, p, cmp.Or(p.userText, render.Done(d.view(p, p.ticket), p.action())))
 	}
@@ -169,7 +171,7 @@ func (d *Desk) reportFailure(ctx context.Context, p *interaction, text string) {
 
 // lateErrorText is errorText for a user whose modal is gone, so that they cannot correct their input in it.
 func (d *Desk) lateErrorText(ctx context.Context, p *interaction, err error) string {
-	if refusal, ok := errors.AsType[*approvals.Error](err); ok && actions.Correctable(err) {
+	if refusal, ok := errors.AsType[*approvals.Error](err); ok && actions.Correctable(err) && !p.OfAbsence() {
 		return render.Refusal(refusal.Code, refusal.Message)
 	}
 	return d.errorText(ctx, p, err)

@@ -6,6 +6,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/absence"
 	"countersign/internal/actions"
 	"countersign/internal/inbox"
 	"countersign/policy"
@@ -15,6 +16,7 @@ import (
 type store interface {
 	inbox.Store
 	actions.BriefingStore
+	Absences(ctx context.Context) (map[string]absence.Dates, error)
 	AdoptCopy(ctx context.Context, handle, channel, ts string) error
 	Advance(ctx context.Context, ref db.Ref, decide db.Decide) (approvals.Ticket, error)
 	AdvanceCheck(ctx context.Context, handle string, progress db.SlackCheck) (running bool, err error)
@@ -42,6 +44,7 @@ type store interface {
 	SlackCheck(ctx context.Context, handle string) (db.SlackCheck, error)
 	TakeInbound(ctx context.Context, in db.Inbound) (fresh bool, err error)
 	TicketsByID(ctx context.Context, ids []string) ([]approvals.Ticket, error)
+	UpdateAbsence(ctx context.Context, u absence.Update) (changed bool, err error)
 	WholeID(ctx context.Context, text string, sees func(approvals.Ticket) bool) (string, error)
 	TurnPage(ctx context.Context, handle string, from, to int) (db.Review, error)
 }

@@ -12,6 +12,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/absence"
 )
 
 // Undeliverable is the error for a message that must never be sent to its destination.
@@ -42,6 +43,10 @@ func (p *Planner) Dead(ctx context.Context, post db.Post, reason string) error {
 	defer p.failed.Unlock()
 	if strings.HasPrefix(post.Name, endpointPrefix) {
 		p.log.WarnContext(ctx, "cannot post an alert about a callback endpoint", slog.String("name", post.Name), slog.String("reason", reason))
+		return nil
+	}
+	if _, _, ofAbsence := absence.OfPost(post.Name); ofAbsence {
+		p.log.WarnContext(ctx, "cannot tell a person of an absence", slog.String("name", post.Name), slog.String("reason", reason))
 		return nil
 	}
 	if post.TicketID == "" {

@@ -10,6 +10,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/directory"
+	"countersign/internal/absence"
 	"countersign/internal/actions"
 	"countersign/internal/call/describe"
 	"countersign/internal/incident"
@@ -28,6 +29,9 @@ func (p *Planner) Post(ctx context.Context, post db.Post) (Outgoing, error) {
 	}
 	if strings.HasPrefix(post.Name, logPrefix) {
 		return p.logPost(ctx, post)
+	}
+	if account, seq, ok := absence.OfPost(post.Name); ok {
+		return p.absencePost(ctx, post, account, seq)
 	}
 	if id, ended := incident.OfPost(post.Name); id != "" {
 		return p.incidentPost(ctx, id, ended)

@@ -6,6 +6,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/absence"
 	"countersign/internal/actions"
 	"countersign/internal/incident"
 	"countersign/policy"
@@ -14,6 +15,7 @@ import (
 // plannerStore is the part of [db.Store] that a Planner uses. It cannot change a ticket.
 type plannerStore interface {
 	actions.BriefingStore
+	AbsenceEvent(ctx context.Context, account string, seq int64) (absence.Event, error)
 	BatchCards(ctx context.Context, batch string) ([]db.Card, error)
 	OlderWrites(ctx context.Context, tickets ...approvals.Ticket) ([]string, error)
 	OpenRepeats(ctx context.Context, config *policy.Config, tickets ...approvals.Ticket) (map[string][]string, error)

@@ -18,6 +18,7 @@ func (d *decoder) check() {
 	d.checkPeople()
 	d.checkLogins()
 	d.checkAway()
+	d.checkDelegates()
 	d.checkGroups()
 	d.checkEnroll()
 	d.checkRequesters()

@@ -43,6 +43,8 @@ type Config struct {
 	Runs []Run `json:",omitempty"`
 	// Forms let people ask for calls.
 	Forms []Form `json:",omitempty"`
+	// Delegates maps a name or a Slack member ID to the person who stands in during an absence that they enter themselves.
+	Delegates map[string]string `json:",omitempty"`
 	// Revision says where the configuration came from, such as a commit, or is "". It is not part of the digest.
 	Revision string `json:",omitempty"`
 

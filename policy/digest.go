@@ -93,7 +93,8 @@ type canonicalConfig struct {
 	// Outcomes has retry_on and success_when by upstream. In an upstream's digest, a change would end grants and runs.
 	Outcomes map[string][]any `json:",omitempty"`
 	// Stated says which times each rule with continue states, unless it states none.
-	Stated map[string][2]bool `json:",omitempty"`
+	Stated    map[string][2]bool `json:",omitempty"`
+	Delegates map[string]string  `json:",omitempty"`
 }
 
 // canonicalPerson omits API keys, as canonicalCaller does.
@@ -220,6 +221,7 @@ func (c *Config) digest() string {
 		People: c.canonicalPeople(), Rules: c.Rules, Egress: c.Egress, Logins: slices.Clone(c.logins), Operators: sorted(c.Operators),
 		Slack: canonicalSlackOf(c.Slack), Auditors: sorted(c.Auditors), Signing: refs(c.Signing.Keys), PagerDuty: canonicalPagerDuty(c.PagerDuty),
 		Runs: c.Runs, Forms: c.Forms, Outcomes: make(map[string][]any), Stated: make(map[string][2]bool),
+		Delegates: c.Delegates,
 	}
 	for _, r := range c.Rules {
 		if stated := [2]bool{!r.yieldsExpiresIn, !r.yieldsExecuteWithin}; r.Continue && stated != [2]bool{} {

@@ -25,8 +25,9 @@ type draft struct {
 	runs      []runDraft
 	forms     []formDraft
 	logins    []loginDraft
-	operators []yamlfile.Word           // people and groups
-	auditors  []yamlfile.Word           // people and groups
+	operators []yamlfile.Word // people and groups
+	auditors  []yamlfile.Word // people and groups
+	delegates []delegateDraft
 	compiled  map[string]*cel.Condition // by text
 }
 
@@ -195,6 +196,7 @@ func (d *decoder) top(n ast.Node) {
 		"egress":     d.once("egress", d.Egress),
 		"callers":    d.List("callers", d.caller),
 		"people":     d.List("people", d.person),
+		"delegates":  d.delegates,
 		"groups":     d.List("groups", d.group),
 		"upstreams":  d.List("upstreams", d.upstream),
 		"rules":      d.List("rules", d.rule),

@@ -262,5 +262,8 @@ func (d *decoder) approversAndOwners() (names []string) {
 			names = append(names, p.away.delegate.Text)
 		}
 	}
+	for _, pair := range d.draft.delegates {
+		names = append(names, pair.delegate.Text)
+	}
 	return names
 }

@@ -69,6 +69,33 @@ func TestAGuessedSettingGetsTheRightOne(t *testing.T) {
 	}
 }
 
+func TestDelegatesAreListedPeople(t *testing.T) {
+	t.Parallel()
+	const people = "people: [{name: ana, slack: U0ANA}"
+	with := func(delegates string) (*policy.Config, error) {
+		return parseGuess(people, "delegates: "+delegates+"\ngroups: [{name: team, members: [ana]}]\n"+people+", {name: bo, slack: U0BO}")
+	}
+	for delegates, want := range map[string]string{
+		"{ana: ana}": "their own delegate", "{U0ANA: ana}": "their own delegate", "{ana: bo, U0ANA: bo}": "already has a delegate",
+		"{ana: U0BO}": "not a member ID", "{ana: zed}": `unknown person "zed"`, "{Nia Long: bo}": "a Slack member ID",
+		"{ana: team}": "a delegate is one person", "{team: bo}": "give each member a delegate", "[ana]": "must be a mapping", "{ana: [bo]}": "the delegate of ana",
+	} {
+		_, err := with(delegates)
+		require.ErrorContains(t, err, want, delegates)
+	}
+
+	c, err := with("{ana: bo, U0BO: ana, 'slack:U03NIA': bo}")
+	require.NoError(t, err)
+	require.Equal(t, map[string]string{"ana": "bo", "bo": "ana", "slack:U03NIA": "bo"}, c.Directory().Delegates)
+	require.ErrorContains(t, unreleased.Of(c).Advice(), "no effect without Slack")
+	away := c.With(policy.Facts{Absences: map[string]approvals.Absence{"slack:U0ANA": {}}})
+	require.Contains(t, away.Directory().Entered, "ana")
+	require.Equal(t, c.Digest, away.Digest)
+	other, err := with("{ana: bo}")
+	require.NoError(t, err)
+	require.NotEqual(t, c.Digest, other.Digest)
+}
+
 func TestOriginMayEndInASlash(t *testing.T) {
 	t.Parallel()
 	plain, err := parseGuess("", "")

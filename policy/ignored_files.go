@@ -15,7 +15,7 @@ var (
 	// documentation are not among them.
 	configExtensions = []string{"", ".json", ".jsonc", ".json5", ".txt", ".conf", ".cfg", ".yaml", ".yml"}
 	// sectionStart finds a section of the configuration in YAML or JSON.
-	sectionStart = regexp.MustCompile(`(?m)(^|")(rules|callers|people|groups|upstreams|logins|operators|auditors|server|slack|egress|database|encryption|audit|operations|signing)"?\s*:`)
+	sectionStart = regexp.MustCompile(`(?m)(^|")(rules|callers|people|delegates|groups|upstreams|logins|operators|auditors|server|slack|egress|database|encryption|audit|operations|signing)"?\s*:`)
 	// companionStart finds the key that marks a policy test or a Slack manifest, and companionKey any of their keys.
 	companionStart = regexp.MustCompile(`(?m)^(cases|display_information):`)
 	companionKey   = regexp.MustCompile(`^(cases|usergroups|x-[\w-]+|_metadata|display_information|features|oauth_config|settings):`)

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"countersign/internal/absence"
 	"countersign/policy/internal/config"
 	"countersign/policy/internal/yamlfile"
 )
@@ -183,7 +184,7 @@ func (d *decoder) finish(order map[string]int) (*Config, error) {
 	}
 	c := d.build()
 	c.warnings = yamlfile.SortProblems(d.Warnings, order)
-	c.advice = yamlfile.SortProblems(append(d.adviseOnForms(c), d.adviseOnMemberIDs(c)...), order)
+	c.advice = yamlfile.SortProblems(slices.Concat(d.adviseOnForms(c), d.adviseOnMemberIDs(c), d.adviseOnDelegates(c)), order)
 	return c, nil
 }
 
@@ -232,6 +233,8 @@ func (d *decoder) build() *Config {
 		c.Forms = append(c.Forms, f.build())
 	}
 	c.directory.Managers = c.managers()
+	c.Delegates = d.delegatesByKey()
+	c.directory.Delegates = absence.Delegates(c.directory, c.Delegates)
 	c.Digest, c.oldPolicyDigest = c.digest(), c.oldDigest()
 	return c
 }

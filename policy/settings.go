@@ -21,7 +21,7 @@ const FingerprintField = "fingerprint"
 func (c *Config) Settings(key []byte) []byte {
 	e := settingsEncoder{key: key, fields: make(map[reflect.Type][]settingField)}
 	text, err := json.Marshal(e.value(reflect.ValueOf(settings{
-		Revision: c.Revision, Rules: c.Rules, Runs: c.Runs, Forms: c.Forms,
+		Revision: c.Revision, Rules: c.Rules, Runs: c.Runs, Forms: c.Forms, Delegates: c.Delegates,
 		People:    sortedBy(c.personSettings(), func(p personSettings) string { return p.Name }),
 		Groups:    sortedBy(c.Groups, func(g Group) string { return g.Name }),
 		Callers:   sortedBy(c.Callers, func(c Caller) string { return c.Name }),
@@ -42,6 +42,7 @@ type settings struct {
 	Runs                []Run
 	Forms               []Form
 	People              []personSettings
+	Delegates           map[string]string
 	Groups              []Group
 	Callers             []Caller
 	Upstreams           []Upstream

@@ -8,6 +8,7 @@ import (
 	"unicode"
 
 	"countersign/approvals"
+	"countersign/internal/absence"
 	"countersign/internal/text/extid"
 	"countersign/internal/text/shorten"
 )
@@ -26,6 +27,10 @@ type Facts struct {
 	Names map[string]string `json:"-"`
 	// RevokedPasskeys becomes [approvals.Directory.RevokedPasskeys].
 	RevokedPasskeys map[string]bool `json:"-"`
+	// ListedAccounts becomes [approvals.Directory.ListedAccounts].
+	ListedAccounts map[string][]string `json:"-"`
+	// Absences are those that people have entered, by the stored name of their Slack account.
+	Absences map[string]approvals.Absence `json:"-"`
 }
 
 // SlackUser is Slack's data about one account.
@@ -156,6 +161,9 @@ func (c *Config) With(f Facts) *Config {
 	}
 	dir.SlackNames = out.slackNames(f)
 	dir.Uncounted = out.uncounted(f)
+	dir.ListedAccounts = f.ListedAccounts
+	dir.Delegates = absence.Delegates(dir, c.Delegates)
+	dir.Entered = absence.ByPerson(dir, f.Absences)
 	out.directory = dir
 	out.directory.Managers = out.managers()
 	return &out

@@ -68,7 +68,7 @@ func (u User) Decide(v Vote) db.Decide {
 	return func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		tried := string(v.Verdict)
 		if u.OnCallUnknown {
-			return u.refuse(t, tried, approvals.CodeUnchecked, refusal.OnCallUnknown, now)
+			return u.refuse(t, tried, approvals.CodeUnchecked, refusal.Unchecked(u.Config), now)
 		}
 		tr, err := t.Decide(u.Actor, v.Decision, u.Config.Directory(), now)
 		lacksPasskey := approvals.ErrorCode(err) == approvals.CodeAssuranceRequired
@@ -177,16 +177,19 @@ func (u User) checkInput(t approvals.Ticket, v Vote) error {
 	return nil
 }
 
-// RefreshOnCall returns the user with current PagerDuty data for the ticket. If PagerDuty fails, it logs and returns
-// the cause, and the user has OnCallUnknown set. check may be nil.
+// NeedsRefresh reports whether [User.RefreshOnCall] has anything to read under a configuration.
+func NeedsRefresh(c *policy.Config) bool { return len(c.Schedules()) > 0 || len(c.Delegates) > 0 }
+
+// RefreshOnCall returns the user with current PagerDuty data for the ticket, and the current absences. If that fails, it
+// logs and returns the cause, and the user has OnCallUnknown set. check may be nil.
 func (u User) RefreshOnCall(ctx context.Context, check refusal.OnCallCheck, t approvals.Ticket, log *slog.Logger) (User, error) {
-	if check == nil || !t.State.Open() || len(u.Config.Schedules()) == 0 {
+	if check == nil || !t.State.Open() || !NeedsRefresh(u.Config) {
 		return u, nil
 	}
 	fresh, err := check(ctx, t, u.Actor.Name)
 	u.OnCallUnknown = err != nil
 	if u.OnCallUnknown {
-		log.WarnContext(ctx, "cannot look up who is on call", slog.String("ticket_id", t.ID), slog.Any("error", err))
+		log.WarnContext(ctx, "cannot look up who is on call or away", slog.String("ticket_id", t.ID), slog.Any("error", err))
 		return u, err
 	}
 	u.Config = fresh

@@ -8,6 +8,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/audit"
+	"countersign/db"
+	"countersign/internal/absence"
+	"countersign/internal/text/extid"
 )
 
 // Approver is one way in which a person could approve under a rule.
@@ -35,10 +38,12 @@ const BreakGlass = "(break glass)"
 type version struct {
 	Rules, Runs []rule
 	People      []struct {
-		Name string
-		Away approvals.Absence
+		Name, Slack string
+		Accounts    []string
+		Away        approvals.Absence
 	}
-	Groups []group
+	Delegates map[string]string
+	Groups    []group
 }
 
 type group struct {
@@ -68,13 +73,14 @@ type rule struct {
 }
 
 // Approvers lists who could approve under the settings of a version at a time, in the order of the rules. recorded has the
-// members of Slack user groups at that time.
-func Approvers(settings []byte, recorded map[string]audit.GroupMembers, at time.Time) ([]Approver, error) {
+// members of Slack user groups at that time, and entered has the absences that people had entered.
+func Approvers(settings []byte, recorded map[string]audit.GroupMembers, at time.Time, entered ...db.EnteredAbsence) ([]Approver, error) {
 	var v version
 	if err := json.Unmarshal(settings, &v); err != nil {
 		return nil, fmt.Errorf("read a version of the configuration: %w", err)
 	}
 	l := newListing(v, recorded, at)
+	l.addAbsences(v.Delegates, entered)
 	for _, r := range v.Rules {
 		l.addRule(Approver{Rule: r.Name, Adds: r.Continue}, r)
 	}
@@ -98,7 +104,7 @@ func newListing(v version, recorded map[string]audit.GroupMembers, at time.Time)
 	}
 	sources := map[string]string{approvals.RequestersManager: "the requester's manager"}
 	for _, p := range v.People {
-		dir.People[p.Name], dir.Away[p.Name] = approvals.Person{Name: p.Name}, p.Away
+		dir.People[p.Name], dir.Away[p.Name] = approvals.Person{Name: p.Name, Slack: p.Slack, Accounts: p.Accounts}, p.Away
 	}
 	for _, person := range recorded[audit.InactiveGroup].People {
 		dir.Inactive[person] = "inactive"
@@ -124,6 +130,21 @@ func newListing(v version, recorded map[string]audit.GroupMembers, at time.Time)
 		}
 	}
 	return &listing{dir: dir.At(at), sources: sources}
+}
+
+// addAbsences applies the absences that people had entered.
+func (l *listing) addAbsences(delegates map[string]string, entered []db.EnteredAbsence) {
+	byAccount := make(map[string]approvals.Absence, len(entered))
+	for _, e := range entered {
+		byAccount[e.Account] = approvals.Absence{From: e.From, Until: e.Until}
+		// The settings lack an account that was matched by its address, or linked.
+		if p, listed := l.dir.People[e.Person]; listed && p.Slack == "" && e.Person != e.Account {
+			p.Slack, _ = extid.Account(e.Account)
+			l.dir.People[e.Person] = p
+		}
+	}
+	l.dir.Delegates = absence.Delegates(l.dir, delegates)
+	l.dir.Entered = absence.ByPerson(l.dir, byAccount)
 }
 
 func (l *listing) addRule(row Approver, r rule) {

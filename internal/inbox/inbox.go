@@ -66,7 +66,7 @@ func (in Inbox) awaited(t approvals.Ticket) bool {
 // places returns the stored names and the Slack user groups of the person, and of those for whom they stand in.
 func (in Inbox) places() (names, userGroups []string) {
 	dir := in.Directory
-	people := append(in.standsInFor(), in.Person.Name)
+	people := append(dir.StandsInFor(in.Person.Name), in.Person.Name)
 	for _, person := range people {
 		names = append(names, dir.StoredNames(person)...)
 	}
@@ -76,15 +76,6 @@ func (in Inbox) places() (names, userGroups []string) {
 		}
 	}
 	return names, userGroups
-}
-
-func (in Inbox) standsInFor() (people []string) {
-	for absent := range in.Directory.Away {
-		if absent != in.Person.Name && in.Directory.ActingFor(absent) == in.Person.Name {
-			people = append(people, absent)
-		}
-	}
-	return people
 }
 
 // Asked lists up to limit tickets with an unanswered question from the person, the oldest first.

@@ -31,7 +31,7 @@ func (in Inbox) Note(t approvals.Ticket) string {
 
 // place says for whom the person would decide, or returns "" if that is for themselves.
 func (in Inbox) place(t approvals.Ticket) string {
-	if len(in.standsInFor()) == 0 {
+	if len(in.Directory.StandsInFor(in.Person.Name)) == 0 {
 		return ""
 	}
 	for _, e := range t.Eligible(in.Directory) {

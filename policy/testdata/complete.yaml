@@ -87,6 +87,8 @@ logins:
     roles: {claim: groups, scope: groups, operators: [platform-oncall], auditors: [audit]}    # from the token's groups
   - {issuer: "https://id.vendor.example/", audience: "api://countersign"}
 
+delegates: {ana: bo, U03NIA: ana}             # who stands in after /approvals away
+
 people:
   - name: ana
     slack: U02ANA

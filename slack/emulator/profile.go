@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"strings"
+	"time"
 )
 
 // wireUser returns a person as users.info shows them. It has all of Slack's fields, because their size decides
@@ -22,6 +23,10 @@ func (c *call) wireUser(u *User) object {
 			"is_admin": false, "is_owner": false, "is_primary_owner": false, "has_2fa": false, "who_can_share_contact_card": "EVERYONE",
 			"tz": "Etc/UTC", "tz_label": "Coordinated Universal Time", "tz_offset": 0,
 		})
+		if zone, err := time.LoadLocation(u.TimeZone); err == nil && u.TimeZone != "" {
+			o["tz"] = u.TimeZone
+			o["tz_label"], o["tz_offset"] = c.now.In(zone).Zone()
+		}
 	}
 	inOwnGrid := c.cfg.EnterpriseID != "" && u.TeamID == c.cfg.TeamID
 	if u.EnterpriseUserID != "" || inOwnGrid {

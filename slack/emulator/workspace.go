@@ -23,6 +23,8 @@ type User struct {
 	Title    string `json:"title,omitempty"`
 	// Status is the text of the person's status. Like any other change, a new one sends user_change.
 	Status string `json:"status,omitempty"`
+	// TimeZone is a name such as Asia/Tokyo. Zero: Etc/UTC.
+	TimeZone string `json:"tz,omitempty"`
 	// TeamID is the person's home workspace. Zero: this one.
 	TeamID            string `json:"team_id"`
 	Deleted           bool   `json:"deleted,omitempty"`

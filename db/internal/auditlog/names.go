@@ -32,3 +32,39 @@ func (s *Store) PersonNames(ctx context.Context) (map[string]audit.PersonName, e
 	}
 	return out, nil
 }
+
+// listings selects each name that is or was under people, with the stored name of a Slack account that had it.
+const listings = `SELECT DISTINCT data->>'listed_as' AS listed, substr(stream, length('name/') + 1) AS account FROM service_events
+	WHERE type = 'person.named' AND data->>'listed_as' IS NOT NULL AND seq IS NOT NULL`
+
+// ListedAccounts returns [approvals.Directory.ListedAccounts].
+func ListedAccounts(ctx context.Context, s *Store) (map[string][]string, error) {
+	var out map[string][]string
+	err := s.pool.QueryRow(ctx, `SELECT coalesce(jsonb_object_agg(listed, accounts), '{}')
+		FROM (SELECT listed, array_agg(account ORDER BY account) AS accounts FROM (`+listings+`) l GROUP BY listed) names`).Scan(&out)
+	if err != nil {
+		return nil, pg.Classify(fmt.Errorf("list the accounts of listed people: %w", err))
+	}
+	return out, nil
+}
+
+// PersonHistory is what the audit log knows of a Slack account.
+type PersonHistory struct {
+	// Account is its stored name, and SlackName its latest name in Slack.
+	Account, SlackName string
+	// Listed are the names that it has had under people, except those that another person has had too.
+	Listed []string
+}
+
+// PersonHistories returns the history of each account that has been listed under people.
+func (s *Store) PersonHistories(ctx context.Context) ([]PersonHistory, error) {
+	rows, _ := s.pool.Query(ctx, `SELECT account, coalesce((SELECT data->>'name' FROM service_events
+			WHERE stream = 'name/' || account AND type = 'person.named' ORDER BY seq DESC LIMIT 1), ''),
+		coalesce(array_agg(listed ORDER BY listed) FILTER (WHERE account_of(listed) = account), '{}')
+		FROM (`+listings+`) l GROUP BY account ORDER BY account`) // CollectRows returns the error
+	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[PersonHistory])
+	if err != nil {
+		return nil, pg.Classify(fmt.Errorf("list the former names of people: %w", err))
+	}
+	return out, nil
+}

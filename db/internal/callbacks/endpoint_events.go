@@ -217,7 +217,8 @@ func (s *Store) ToldOfEndpoint(ctx context.Context, id string) error {
 func (s *Store) noteDeadLetter(ctx context.Context, tx pgx.Tx, e approvals.Event) error {
 	var endpoint, message string
 	err := tx.QueryRow(ctx, `UPDATE callback_endpoints x SET dead_letter_at = $3 FROM deliveries d
-		WHERE d.ticket_id = $1 AND d.seq = $2 AND x.id = d.endpoint_id AND x.dead_letter_at IS NULL RETURNING x.id, d.message_id`,
+		WHERE d.ticket_id = $1 AND d.seq = $2 AND x.id = d.endpoint_id AND x.dead_letter_at IS NULL AND NOT `+wasDelivered+`
+		RETURNING x.id, d.message_id`,
 		e.TicketID, e.Data.Delivery.Seq, e.At).Scan(&endpoint, &message)
 	if errors.Is(err, pgx.ErrNoRows) {
 		return nil

@@ -15,6 +15,9 @@ import (
 	"countersign/internal/facts"
 )
 
+// wasDelivered holds if the receiver has accepted the delivery d before. A failed repeat does not undo that.
+const wasDelivered = `EXISTS (SELECT FROM delivery_attempts a WHERE a.ticket_id = d.ticket_id AND a.seq = d.seq AND a.status BETWEEN 200 AND 299)`
+
 var (
 	insertDeliveries = pg.NewBulk(`INSERT INTO deliveries ($names, next_attempt_at, payload, state, attempts)
 		SELECT *, created_at, '', 'pending', 0 FROM $rows`,
@@ -22,7 +25,8 @@ var (
 	requestAttempts = pg.NewBulk(`UPDATE deliveries d SET state = 'pending', next_attempt_at = u.at, trigger = 'manual'
 		FROM $rows WHERE d.ticket_id = u.ticket_id AND d.seq = u.seq`,
 		`ticket_id text, seq bigint, at timestamptz`).Guard("deliveries")
-	endAttempts = pg.NewBulk(`UPDATE deliveries d SET state = u.state, attempts = u.number, next_attempt_at = u.next_at, claimed_by = NULL, claimed_until = NULL
+	endAttempts = pg.NewBulk(`UPDATE deliveries d SET state = CASE WHEN u.state = 'exhausted' AND `+wasDelivered+` THEN 'delivered' ELSE u.state END,
+		attempts = u.number, next_attempt_at = u.next_at, claimed_by = NULL, claimed_until = NULL
 		FROM $rows WHERE d.ticket_id = u.ticket_id AND d.seq = u.seq AND d.attempts = u.number - 1`,
 		`ticket_id text, seq bigint, state text, number int, next_at timestamptz`).Guard("deliveries")
 	// RecordAttempt adds its detailed row first. The row that callbackHook derives from the event is then ignored.

@@ -12,6 +12,7 @@ import (
 
 	"countersign/audit"
 	"countersign/db/internal/pg"
+	"countersign/internal/absence"
 )
 
 // ConfigHistory reads the history of the configuration and of Slack user groups. It also works for [AuditorRole].
@@ -70,6 +71,31 @@ func (h ConfigHistory) GroupMembers(ctx context.Context, at time.Time) (map[stri
 		return nil
 	})
 	return out, historyError("read the history of groups", err)
+}
+
+// EnteredAbsence is an absence that a person has entered in Slack.
+type EnteredAbsence struct {
+	// Account is the stored name of their Slack account. Person is the name that they had when they entered it.
+	Account, Person string
+	From, Until     time.Time
+}
+
+// Absences returns the absences that people had entered and not ended at a time. The zero time means now.
+func (h ConfigHistory) Absences(ctx context.Context, at time.Time) ([]EnteredAbsence, error) {
+	var auditor bool
+	if err := h.pool.QueryRow(ctx, `SELECT current_user = $1`, AuditorRole).Scan(&auditor); err != nil {
+		return nil, historyError("read the history of absences", err)
+	}
+	schema := "public"
+	if auditor {
+		schema = "audit_export"
+	}
+	rows, _ := h.pool.Query(ctx, `SELECT substr(stream, length($1) + 1), actor_name, (data->>'from')::timestamptz, (data->>'until')::timestamptz
+		FROM (SELECT DISTINCT ON (stream) stream, type, actor_name, data FROM `+schema+`.service_events
+			WHERE starts_with(stream, $1) AND seq IS NOT NULL AND ($2 OR at <= $3) ORDER BY stream, seq DESC) latest
+		WHERE type = $4`, absence.StreamPrefix, at.IsZero(), at, absence.TypeEntered) // CollectRows returns the error
+	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[EnteredAbsence])
+	return out, historyError("read the history of absences", err)
 }
 
 // SlackNames returns the latest names of the people who are stored as slack:U0123ABCD, by their Slack accounts.

@@ -39,12 +39,18 @@ var exportedViews = []exportedView{
 // wholeLogViews cannot be checked against a selection, so only a full export has their rows.
 var wholeLogViews = []string{"approver_load", "people", "config_history", "config_versions", "group_history"}
 
-// releasedRows are the rows of two views as bundles hold them. Released verifiers expect the send intent of a call that
-// never left in both, and would report tampering without it. Every other row is what the view shows.
+// releasedRows are the rows of three views as bundles hold them. Released verifiers expect the send intent of a call that
+// never left in the first two, and the state of a callback's last attempt in the third. They would report tampering
+// otherwise. Every other row is what the view shows.
 var releasedRows = map[string]string{
 	"tickets":   `(SELECT v.*, coalesce(v.sent_at, ` + unsentAttempt + `) AS sent_at FROM audit.tickets v)`, // the later column wins
 	"approvals": `(SELECT * FROM audit.approvals UNION ALL SELECT * FROM audit.attempted_approvals v WHERE ` + notInApprovals + `)`,
+	"deliveries": `(SELECT v.*, CASE WHEN ` + failedRepeat + ` THEN 'exhausted' ELSE v.state END AS state,
+		CASE WHEN ` + failedRepeat + ` THEN NULL ELSE v.delivered_after END AS delivered_after FROM audit.deliveries v)`,
 }
+
+// failedRepeat holds for a callback whose last attempt failed, although a signed event shows an earlier delivery.
+const failedRepeat = `v.delivered_after IS NOT NULL AND coalesce(v.last_status, 0) NOT BETWEEN 200 AND 299`
 
 // notInApprovals holds if audit.approvals leaves v.ticket out, for any reason. Every row of audit.attempted_approvals is
 // thus exported and verified.

@@ -103,11 +103,12 @@ func figures(ctx context.Context, pool *pgxpool.Pool, since time.Time) (Figures,
 	collect(b, &f.Stages, `SELECT rule || ' · ' || stage_name, count(*), percentile_cont(0.5) WITHIN GROUP (ORDER BY after), percentile_cont(0.9) WITHIN GROUP (ORDER BY after)
 		FROM audit.decisions WHERE ticket >= audit.first_ticket($1) AND stage_name IS NOT NULL AND after IS NOT NULL
 		GROUP BY 1 ORDER BY 2 DESC, 1 LIMIT $2`, since, maxFigures)
-	collect(b, &f.People, `SELECT coalesce(listed_as, person), count(*) FILTER (WHERE verdict = 'approve'), count(*) FILTER (WHERE verdict = 'deny'),
+	collect(b, &f.People, `WITH d AS (SELECT person, verdict, after, at FROM audit.decisions WHERE ticket >= audit.first_ticket($1)),
+		who AS MATERIALIZED (SELECT person, coalesce(account_of(person), person) AS account FROM (SELECT DISTINCT person FROM d) names)
+		SELECT coalesce(listed_as, account), count(*) FILTER (WHERE verdict = 'approve'), count(*) FILTER (WHERE verdict = 'deny'),
 		count(*) FILTER (WHERE verdict = 'approve' AND after < interval '5 seconds'), count(*) FILTER (WHERE verdict = 'break_glass'),
 		coalesce(percentile_cont(0.5) WITHIN GROUP (ORDER BY after), '0'), max(at)
-		FROM audit.decisions LEFT JOIN audit.people USING (person)
-		WHERE ticket >= audit.first_ticket($1) GROUP BY 1 ORDER BY count(*) DESC, 1 LIMIT $2`, since, maxFigures)
+		FROM d JOIN who USING (person) LEFT JOIN audit.people p ON p.person = account GROUP BY 1 ORDER BY count(*) DESC, 1 LIMIT $2`, since, maxFigures)
 	collect(b, &f.Problems, `SELECT upstream, coalesce(problem, state), count(*) FROM audit.tickets
 		WHERE ticket >= audit.first_ticket($1) AND state IN ('failed', 'outcome_unknown') GROUP BY 1, 2 ORDER BY 3 DESC, 1, 2 LIMIT $2`, since, maxFigures)
 	if err := pool.SendBatch(ctx, b).Close(); err != nil {

@@ -9,7 +9,7 @@ import (
 	"countersign/envelope"
 )
 
-// Store reads and writes sessions, passkeys and Slack links.
+// Store reads and writes sessions, passkeys, Slack links and absences.
 type Store struct {
 	pool     *pgxpool.Pool
 	box      *envelope.Box

@@ -97,6 +97,18 @@ func (s *Store) AdvanceInbound(ctx context.Context, key string, ref tickets.Ref,
 	}}})
 }
 
+// FinishIn finishes a Slack request in the transaction of another store, and enqueues its posts and Home tabs. It returns
+// ErrTaken if the request was already finished.
+func FinishIn(ctx context.Context, tx pgx.Tx, key string, owed Owed) error {
+	b := &pgx.Batch{}
+	b.Queue(finishInbound, key, "counted").Exec(requireOne(ErrTaken))
+	if err := QueuePostsIn(b, owed.Posts); err != nil {
+		return err
+	}
+	queueHomes(b, owed.Homes)
+	return tx.SendBatch(ctx, b).Close()
+}
+
 // outcomeOf returns the outcome to store for a request that was applied to a ticket.
 func outcomeOf(tr approvals.Transition, refusal error) string {
 	switch {

@@ -51,3 +51,11 @@ func (i Interaction) Entered() (values map[string]string, lost []string) {
 	}
 	return values, lost
 }
+
+// OfAbsence reports whether an interaction opens or submits the form for an absence, or ends one. These have no handle.
+func (i Interaction) OfAbsence() bool {
+	if i.Type == BlockActions {
+		return i.ActionID == render.ActionAway || i.ActionID == render.ActionBack
+	}
+	return i.View.CallbackID == render.ActionAway
+}

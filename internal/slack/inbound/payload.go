@@ -157,7 +157,7 @@ func (p payload) click() (Interaction, error) {
 	out.Drawn = render.Drawn(p.Actions[0].BlockID)
 	if strings.HasPrefix(action, render.ActionOpenForm+":") {
 		out.ActionID, out.Form.Form = render.ActionOpenForm, value
-	} else if !out.setHandle(value) {
+	} else if !out.OfAbsence() && !out.setHandle(value) {
 		return Interaction{}, malformed("no handle in the button")
 	}
 	if p.Container.Type == "view" {
@@ -183,7 +183,7 @@ func (p payload) clickInView(out Interaction) (Interaction, error) {
 	if out.Surface = Surface(p.View.Type); out.Surface != SurfaceModal && out.Surface != SurfaceHome {
 		return Interaction{}, malformed("an unknown view type")
 	}
-	if out.Surface == SurfaceModal && out.ActionID != render.ActionOpenForm {
+	if out.Surface == SurfaceModal && out.ActionID != render.ActionOpenForm && !out.OfAbsence() {
 		carried, ok := render.ParseMetadata(p.View.PrivateMetadata)
 		if !ok {
 			return Interaction{}, malformed("no handle in the modal")
@@ -205,6 +205,9 @@ func (p payload) modal() (Interaction, error) {
 	out.Surface, out.View = SurfaceModal, p.state()
 	if p.View.CallbackID == render.CallbackForm {
 		return p.filledForm(out)
+	}
+	if out.OfAbsence() {
+		return p.withInputs(out)
 	}
 	if !out.setHandle(carried) {
 		return Interaction{}, malformed("no handle in the modal")

@@ -25,9 +25,14 @@ const maxNamed = 3
 // configuration with the result. After an error, the decision must not be counted.
 type OnCallCheck = func(ctx context.Context, t approvals.Ticket, person string) (*policy.Config, error)
 
-// OnCallUnknown is the message for a failed [OnCallCheck].
-const OnCallUnknown = "PagerDuty did not say who is on call, so the decision was not counted; " +
-	"try again, and if it keeps failing ask an operator to run countersign doctor"
+// Unchecked returns the message for a failed [OnCallCheck].
+func Unchecked(c *policy.Config) string {
+	cause := "PagerDuty did not say who is on call"
+	if len(c.Schedules()) == 0 {
+		cause = "the database did not say who is away"
+	}
+	return cause + ", so the decision was not counted; try again, and if it keeps failing ask an operator to run countersign doctor"
+}
 
 // MayTakeBack reports whether a person has approved a call that they can still stop.
 func MayTakeBack(c *policy.Config, t approvals.Ticket, person string) bool {
@@ -78,7 +83,8 @@ func Advice(c *policy.Config, t approvals.Ticket, person string, breakGlass bool
 		return "You became an approver after this request was submitted. The requester can submit it again."
 	}
 	for member := range t.Directory(dir).Members(asked) {
-		if dir.Away[member].Delegate == person && t.ApprovedBy(member, dir) && !breakGlass {
+		isDelegate := dir.Away[member].Delegate == person || dir.Delegates[member] == person
+		if isDelegate && t.ApprovedBy(member, dir) && !breakGlass {
 			return "You can decide as a delegate only where that approver's vote is unused."
 		}
 	}

@@ -49,6 +49,8 @@ func InputOf(callbackID string) string {
 		return QuestionBlock
 	case CallbackAnswer:
 		return AnswerBlock
+	case ActionAway:
+		return formInputPrefix + LastDay
 	}
 	return ""
 }

@@ -41,6 +41,8 @@ type HomeTab struct {
 	Notice string
 	// Forms are the forms that the person may use.
 	Forms []FormLink
+	// Away is the person's absence. Nil: the tab does not offer to enter one.
+	Away *Away
 	// Now is when it is rendered.
 	Now time.Time
 }
@@ -66,6 +68,9 @@ func Home(h HomeTab) slackgo.HomeTabViewRequest {
 	var blocks []slackgo.Block
 	if h.Notice != "" {
 		blocks = append(blocks, newSection("notice", plainText(describe.ShortText(h.Notice, 2900))))
+	}
+	if h.Away != nil {
+		blocks = append(blocks, h.Away.row())
 	}
 	if len(h.Forms) > 0 {
 		blocks = append(append(blocks, header("New request")), formButtons(h.Forms, maxListedForms)...)

@@ -180,7 +180,7 @@ func TestE2EAnyTicketRendersWithinTheLimitsAndSlackTakesIt(t *testing.T) {
 			}
 		}
 		items := times(21, render.HomeItem{View: v, Handle: handle, Permalink: v.Permalink, Note: anyText(r, "note")})
-		if err := render.LintHome(render.Home(render.HomeTab{Waiting: items, Asked: items, Requests: items[:render.MaxHomeRequests], OlderRequests: true, Forms: []render.FormLink{{Name: "f", Title: "F"}}, Now: start})); err != nil {
+		if err := render.LintHome(render.Home(render.HomeTab{Waiting: items, Asked: items, Requests: items[:render.MaxHomeRequests], OlderRequests: true, Away: &render.Away{}, Forms: []render.FormLink{{Name: "f", Title: "F"}}, Now: start})); err != nil {
 			r.Fatalf("home: %v", err)
 		}
 		if err := render.Lint(render.Listing(anyText(r, "title"), items, start)); err != nil {

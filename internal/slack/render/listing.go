@@ -74,6 +74,7 @@ func Help() Message {
 			"`/approvals new` lists the forms with which you can ask for a call, and `/approvals new NAME` opens one.\n"+
 			"`/approvals mine` lists your requests and their status.\n"+
 			"`/approvals show tkt_…` shows one request.\n"+
+			"`/approvals away` enters or ends your absence, during which your delegate decides.\n"+
 			"`/approvals login` gives you a link that logs you in to the console.\n"+
 			"`/approvals link` links your Slack account to Countersign, or shows the current link.\n"+
 			"`/approvals help` shows this help.\n\n"+

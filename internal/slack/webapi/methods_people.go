@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"countersign/internal/slack/wire"
 	"countersign/internal/text/boundedjson"
@@ -34,6 +35,8 @@ type wireUser struct {
 	TeamID         string `json:"team_id"`
 	Name           string `json:"name"`
 	RealName       string `json:"real_name"`
+	Zone           string `json:"tz"`
+	ZoneOffset     int    `json:"tz_offset"`
 	Deleted        bool   `json:"deleted"`
 	Bot            bool   `json:"is_bot"`
 	ConnectorBot   bool   `json:"is_connector_bot"`
@@ -84,20 +87,42 @@ func ParseUser(raw []byte) (UserFacts, bool) {
 // UserInfo looks up a user (users.info; scope users:read, and users:read.email for the address). An unknown user is a
 // [Permanent] error with the code user_not_found.
 func (c *Client) UserInfo(ctx context.Context, id string) (UserFacts, error) {
+	user, err := c.user(ctx, id)
+	if err != nil {
+		return UserFacts{}, err
+	}
+	return user.facts(id), nil
+}
+
+// TimeZone looks up the time zone in a user's profile (users.info). For a zone that this build does not know, it uses the
+// current offset.
+func TimeZone(ctx context.Context, c *Client, id string) (*time.Location, error) {
+	user, err := c.user(ctx, id)
+	if err != nil {
+		return nil, err
+	}
+	if zone, err := time.LoadLocation(user.Zone); err == nil && user.Zone != "" {
+		return zone, nil
+	}
+	name := time.Unix(0, 0).In(time.FixedZone("", user.ZoneOffset)).Format("UTC-07:00")
+	return time.FixedZone(name, user.ZoneOffset), nil
+}
+
+func (c *Client) user(ctx context.Context, id string) (wireUser, error) {
 	const method = "users.info"
 	if err := c.checkID(ctx, method, id); err != nil {
-		return UserFacts{}, err
+		return wireUser{}, err
 	}
 	var got struct {
 		User wireUser `json:"user"`
 	}
 	if _, err := c.call(ctx, method, url.Values{"user": {id}}, &got); err != nil {
-		return UserFacts{}, err
+		return wireUser{}, err
 	}
 	if got.User.ID != id && got.User.Enterprise.ID != id {
-		return UserFacts{}, c.missingData(ctx, method) // the response is about another user, or none
+		return wireUser{}, c.missingData(ctx, method) // the response is about another user, or none
 	}
-	return got.User.facts(id), nil
+	return got.User, nil
 }
 
 // UserByEmail looks up a user by email address (users.lookupByEmail; scope users:read.email). An unknown address is a

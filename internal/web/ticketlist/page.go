@@ -17,7 +17,7 @@ const (
 	maxChunk = 2_000
 )
 
-// Store is the part of [db.Store] that a list reads.
+// Store is the part of [db.Store] that a list reads. If it is also a [People], a filter by person finds former names.
 type Store interface {
 	ScanTickets(ctx context.Context, f db.Filter, n db.Narrowing) (db.Scanned, error)
 	SetBack() time.Time
@@ -60,8 +60,11 @@ type Page struct {
 }
 
 // Read reads one page. Where the page ends never depends on whether a hidden ticket matches an unindexed filter.
-func Read(ctx context.Context, store Store, r Request) (page Page, _ error) {
-	r.Query.aliases = r.Config.SearchNames(r.Query.Person)
+func Read(ctx context.Context, store Store, r Request) (page Page, err error) {
+	people, _ := store.(People)
+	if r.Query.aliases, err = StoredNames(ctx, people, r.Config, r.Query.Person); err != nil {
+		return Page{}, err
+	}
 	f, narrowing := r.Filter(), r.narrowing()
 	f.Limit++ // the extra ticket shows whether there is a next page
 	for left := MaxScan; left > 0; f.Limit = min(4*f.Limit, maxChunk, left) {

@@ -35,7 +35,7 @@ type Query struct {
 	After, Before time.Time
 	Unindexed
 
-	// aliases are the stored names that Person stands for. A person who was removed has none, but still has tickets.
+	// aliases are the stored names that Person stands for. An unknown person has none, but may still have tickets.
 	aliases []string
 }
 

@@ -11,7 +11,6 @@ import (
 
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
-	"countersign/internal/text/termtext"
 )
 
 // auditFlags filter audit events.
@@ -63,14 +62,17 @@ func (c auditQueryCmd) Run(env environment) error {
 		return err
 	}
 	if c.CSV {
-		out := termtext.NewWriter(env.stdout) // an older server does not escape
-		err := remote.ExportAudit(env.ctx, filter, out)
-		return cmp.Or(withExitCode(err), out.Flush())
+		found, err := printCSV(env, func(w io.Writer) error { return remote.ExportAudit(env.ctx, filter, w) })
+		if err == nil && !found {
+			warnOfNames(env, "events", c.Caller, c.Upstream, c.Person)
+		}
+		return err
 	}
-	limit := cmp.Or(c.Limit, defaultLimit)
+	limit, found := cmp.Or(c.Limit, defaultLimit), false
 	filter.PageSize = pageSizeFor(limit)
 	rows := [][]string{{"TIME", "WHO", "WHAT", "OF"}}
 	for e, err := range upTo(env, limit, remote.AuditEvents(env.ctx, filter)) {
+		found = true
 		switch {
 		case err != nil:
 			return withExitCode(err)
@@ -81,6 +83,9 @@ func (c auditQueryCmd) Run(env environment) error {
 		default:
 			rows = append(rows, auditRow(e))
 		}
+	}
+	if !found {
+		warnOfNames(env, "events", c.Caller, c.Upstream, c.Person)
 	}
 	if c.JSON {
 		return nil

@@ -118,8 +118,12 @@ func readApprovers(env environment, from db.ConfigHistory, timeline history.Time
 	if r.names.SlackNames, err = from.SlackNames(env.ctx); err != nil {
 		return r, err
 	}
+	absences, err := from.Absences(env.ctx, at)
+	if err != nil {
+		return r, err
+	}
 	r.revision = history.Revision(settings)
-	r.rows, err = history.Approvers(settings, groups, r.at)
+	r.rows, err = history.Approvers(settings, groups, r.at, absences...)
 	return r, err
 }
 

@@ -18,7 +18,6 @@ import (
 	"countersign/internal/call/describe"
 	"countersign/internal/text/duration"
 	"countersign/internal/text/plural"
-	"countersign/internal/text/termtext"
 )
 
 type ticketsCmd struct {
@@ -139,8 +138,11 @@ func (c ticketsCmd) list(env environment, remote *client.Client) error {
 		return usageError{err}
 	}
 	if c.CSV {
-		out := termtext.NewWriter(env.stdout)
-		return cmp.Or(withExitCode(remote.ExportTickets(env.ctx, filter, out)), out.Flush())
+		found, err := printCSV(env, func(w io.Writer) error { return remote.ExportTickets(env.ctx, filter, w) })
+		if err == nil && !found {
+			warnOfNames(env, "tickets", c.Caller, c.Rule, c.Upstream, c.Person)
+		}
+		return err
 	}
 	limit := cmp.Or(c.Limit, defaultLimit)
 	filter.PageSize = pageSizeFor(limit)
@@ -161,8 +163,8 @@ func (c ticketsCmd) list(env environment, remote *client.Client) error {
 			states = append(states, t.State)
 		}
 	}
-	if !found && cmp.Or(c.Caller, c.Rule, c.Upstream, c.Person) != "" {
-		_, _ = fmt.Fprintln(env.stderr, "No tickets match. Check the spelling: an unknown name also matches nothing.")
+	if !found {
+		warnOfNames(env, "tickets", c.Caller, c.Rule, c.Upstream, c.Person)
 	}
 	if c.JSON {
 		return nil

@@ -56,6 +56,12 @@ func TestE2EScreensAgreeWhenPeopleLeaveAndReturn(t *testing.T) {
 				random := rand.New(rand.NewPCG(uint64(seed), uint64(n))) //nolint:gosec // histories must be repeatable
 				newHistory(t, w, team, n*len(endings), random).playReturn(how, when)
 			})
+			if when == soon && n < 2*len(comebacks) { // these teams are done early
+				t.Run("holidays from both sources, listing and unlisting", func(t *testing.T) {
+					random := rand.New(rand.NewPCG(uint64(seed), uint64(n))) //nolint:gosec // histories must be repeatable
+					newHistory(t, w, team, (n+teamCount)*len(endings), random).playHolidays()
+				})
+			}
 		})
 	}
 	playing.Wait()

@@ -78,6 +78,8 @@ type team struct {
 	moves int
 	// delegate is set while the manager of its first department is away.
 	delegate string
+	// delegates are its entries of that key, and away is a field of the listed staff.
+	delegates, away string
 }
 
 func (x *team) upstream() string { return "ledger" + x.suffix }
@@ -308,7 +310,10 @@ func (w *world) write(t *testing.T, path string) {
 		}
 		rules += fmt.Sprintf("---\nupstreams: [{name: %s, base_url: %q, mcp: true}]\n", x.upstream(), w.upstream+basePath(x.moves))
 		for _, name := range x.listed {
-			rules += "---\npeople:\n" + entry(name)
+			rules += "---\npeople:\n" + strings.Replace(entry(name), "{", "{"+x.away, 1)
+		}
+		if x.delegates != "" {
+			rules += "---\ndelegates: " + x.delegates + "\n"
 		}
 	}
 	require.NoError(t, os.WriteFile(path+".new", []byte(base+groups+rules), 0o600))

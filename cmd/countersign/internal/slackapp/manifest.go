@@ -83,7 +83,7 @@ func NewManifest(w Options) Manifest {
 	m.Features.BotUser.DisplayName, m.Features.BotUser.AlwaysOnline = "countersign", true
 	m.Features.SlashCommands = []manifestCommand{{
 		Command: "/approvals", URL: w.address("/slack/commands"), Description: "Your pending approvals",
-		UsageHint: "[new | mine | show TICKET | login | link | help]",
+		UsageHint: "[new | mine | show TICKET | away | login | link | help]",
 	}}
 	m.OAuthConfig.Scopes.Bot = w.ScopeNames()
 	if w.Rotation {

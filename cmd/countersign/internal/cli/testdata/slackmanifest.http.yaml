@@ -16,7 +16,7 @@ features:
   - command: /approvals
     url: https://countersign.example.com/slack/commands
     description: Your pending approvals
-    usage_hint: "[new | mine | show TICKET | login | link | help]"
+    usage_hint: "[new | mine | show TICKET | away | login | link | help]"
     should_escape: false
 oauth_config:
   scopes:

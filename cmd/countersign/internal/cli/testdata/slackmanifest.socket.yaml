@@ -15,7 +15,7 @@ features:
   slash_commands:
   - command: /approvals
     description: Your pending approvals
-    usage_hint: "[new | mine | show TICKET | login | link | help]"
+    usage_hint: "[new | mine | show TICKET | away | login | link | help]"
     should_escape: false
 oauth_config:
   scopes:

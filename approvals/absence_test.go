@@ -1,0 +1,178 @@
+package approvals_test
+
+import (
+	"maps"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+
+	"countersign/approvals"
+)
+
+// entering returns a directory in which a person has entered an absence from a time on.
+func entering(dir approvals.Directory, who, delegate string, from time.Duration) approvals.Directory {
+	entered := map[string]approvals.Absence{}
+	maps.Copy(entered, dir.Entered)
+	entered[who] = approvals.Absence{From: after(from), Until: after(100 * time.Hour)}
+	delegates := map[string]string{}
+	maps.Copy(delegates, dir.Delegates)
+	delegates[who] = delegate
+	dir.Entered, dir.Delegates = entered, delegates
+	return dir
+}
+
+func configuredAway(dir approvals.Directory, who, delegate string, until time.Duration) approvals.Directory {
+	dir.Away = map[string]approvals.Absence{who: {Until: after(until), Delegate: delegate}}
+	return dir
+}
+
+func withTier(s approvals.Stage) approvals.Stage {
+	s.Escalate = []approvals.Tier{{After: 10 * time.Hour, Mode: approvals.ModeReplace, Need: []approvals.ApproverSet{set(1, "fay")}}}
+	return s
+}
+
+func TestEnteredAbsenceHandsOverOnlyOwnPlaces(t *testing.T) {
+	t.Parallel()
+	dir := entering(configuredAway(office(), "ana", "bo", 100*time.Hour), "bo", "gus", 0)
+	now := after(time.Minute)
+	require.Equal(t, []string{"bo"}, dir.At(now).StandsInFor("gus"))
+	require.Empty(t, dir.At(now).ActingFor("ana"))
+
+	ticket := submit(t, planOf(stage("one", set(2, "ana", "bo", "chen"))), dir)
+	_, err := vote(ticket, "bo", approvals.Approve, dir, now)
+	requireCode(t, approvals.CodeAway, err)
+	ticket = must(t)(vote(ticket, "gus", approvals.Approve, dir, now))
+	require.Equal(t, "bo", ticket.Decisions[0].For)
+	require.Equal(t, []string{"chen"}, ticket.WaitingFor(dir.At(now)))
+}
+
+func TestConfiguredAbsenceWinsWhileItLasts(t *testing.T) {
+	t.Parallel()
+	dir := entering(office(), "ana", "gus", 0)
+	dir.Away = map[string]approvals.Absence{"ana": {From: after(time.Hour), Until: after(2 * time.Hour), Delegate: "fay"}}
+	for at, want := range map[time.Duration]string{0: "gus", time.Hour: "fay", 2 * time.Hour: "gus", 100 * time.Hour: "ana"} {
+		require.Equal(t, want, dir.At(after(at)).ActingFor("ana"), at)
+	}
+	require.Equal(t, after(100*time.Hour), dir.NextReturn(after(2*time.Hour)))
+
+	ticket := submit(t, planOf(stage("one", set(2, "ana", "bo"))), dir)
+	ticket = must(t)(vote(ticket, "fay", approvals.Approve, dir, after(time.Hour)))
+	require.Equal(t, 1, ticket.Tally(0, dir.At(after(3*time.Hour))).Have, "the entered absence follows, with another delegate")
+}
+
+func TestEnteredAbsenceStartsNoTier(t *testing.T) {
+	t.Parallel()
+	plan := planOf(withTier(stage("one", set(2, "ana", "bo"))))
+	dir := entering(office(), "ana", "bo", 0)
+	require.Equal(t, []int{1}, submit(t, plan, configuredAway(office(), "ana", "bo", 100*time.Hour)).Tiers, "a configured one does")
+	ticket := submit(t, plan, dir)
+	require.Equal(t, []int{0}, ticket.Tiers)
+	require.Equal(t, []int{1}, must(t)(ticket.Escalate(0, 1, dir, after(10*time.Hour))).Tiers, "its time starts it")
+
+	// The delegate spends the vote that a later stage needs.
+	ticket = submit(t, planOf(stage("one", set(1, "ana")), withTier(stage("two", set(1, "bo")))), dir)
+	ticket = must(t)(vote(ticket, "bo", approvals.Approve, dir, after(time.Minute)))
+	dir.Entered = nil
+	require.Equal(t, []int{0, 0}, must(t)(ticket.Reassess(dir, after(2*time.Minute))).Tiers)
+}
+
+func TestChangeOfDelegateDuringAnEnteredAbsenceLapsesTheirApproval(t *testing.T) {
+	t.Parallel()
+	dir := entering(office(), "ana", "gus", 0)
+	ticket := submit(t, planOf(stage("one", set(2, "ana", "bo", "chen"))), dir)
+	ticket = must(t)(vote(ticket, "gus", approvals.Approve, dir, after(time.Minute)))
+	now := after(time.Hour)
+	require.Zero(t, ticket.Tally(0, entering(dir, "ana", "fay", 0).At(now)).Have)
+	require.Zero(t, ticket.Tally(0, entering(dir, "ana", "", 0).At(now)).Have)
+	require.Equal(t, "ana", entering(dir, "ana", "", 0).At(now).ActingFor("ana"), "without a delegate, no one is away")
+	require.Equal(t, 1, ticket.Tally(0, entering(dir, "ana", "fay", 30*time.Minute).At(now)).Have, "a later absence")
+}
+
+func TestEnteringOrEndingAnAbsenceStartsNoTierAndLapsesNothing(t *testing.T) {
+	t.Parallel()
+	people := []string{"ana", "bo", "chen", "dee", "eve", "gus"}
+	rapid.Check(t, func(r *rapid.T) {
+		anyone := func() string { return rapid.SampledFrom(people).Draw(r, "person") }
+		dir := office()
+		dir.Delegates, dir.Entered, dir.Away = map[string]string{}, map[string]approvals.Absence{}, map[string]approvals.Absence{}
+		for _, who := range people {
+			if to := anyone(); to != who {
+				dir.Delegates[who] = to
+			}
+		}
+		ticket := submit(t, planOf(withTier(stage("one", set(2, "team"))), withTier(stage("two", set(1, "security")))), dir)
+		for step := 1; step < 20 && ticket.State.Open(); step++ {
+			now, who := after(time.Duration(step)*time.Second), anyone()
+			kind := rapid.SampledFrom([]string{"vote", "enter", "enter", "back", "configure", "remove"}).Draw(r, "step")
+			switch kind {
+			case "vote":
+				if tr, err := vote(ticket, who, approvals.Approve, dir, now); err == nil {
+					ticket = tr.Ticket
+				}
+			case "enter":
+				if _, has := dir.Entered[who]; !has {
+					dir.Entered[who] = approvals.Absence{From: now, Until: after(100 * time.Hour)}
+				}
+			case "back":
+				delete(dir.Entered, who)
+			case "configure":
+				dir.Away[who] = approvals.Absence{Until: after(100 * time.Hour), Delegate: anyone()}
+			case "remove":
+				delete(dir.Away, who)
+			}
+			tr, _ := ticket.Reassess(dir, now) // an approved ticket is refused
+			if kind == "enter" || kind == "back" {
+				require.NotContains(r, types(tr.Events), approvals.EventEscalated)
+				require.NotContains(r, types(tr.Events), approvals.EventApprovalLapsed)
+			}
+			if !tr.Empty() {
+				ticket = tr.Ticket
+			}
+		}
+		spent := []string{"dee"}
+		for _, d := range ticket.Decisions {
+			require.NotContains(r, spent, d.Person)
+			require.NotContains(r, spent, d.For)
+			spent = slices.DeleteFunc(append(spent, d.Person, d.For), func(name string) bool { return name == "" })
+		}
+	})
+}
+
+// withNia returns the office with a user group that has ana, bo and a member who is listed as nia, or else enrolled.
+func withNia(listed bool) approvals.Directory {
+	dir, name := office(), "slack:U03NIA"
+	if listed {
+		name = "nia"
+	}
+	dir.People[name] = approvals.Person{Name: name, Slack: "U03NIA"}
+	dir.Groups["crew"], dir.Live = []string{"ana", "bo", name}, map[string]string{"crew": "S0CREW"}
+	dir.ListedAccounts = map[string][]string{"nia": {"slack:U03NIA"}}
+	return dir
+}
+
+func TestPlaceCountsOnceAfterItsPersonIsListedAgain(t *testing.T) {
+	t.Parallel()
+	away := configuredAway(withNia(true), "nia", "gus", 100*time.Hour)
+	ticket := submit(t, planOf(stage("one", set(2, "crew"))), away)
+	ticket = must(t)(vote(ticket, "gus", approvals.Approve, away, after(time.Second)))
+	ticket = must(t)(vote(ticket, "slack:U03NIA", approvals.Approve, withNia(false), after(2*time.Second)))
+
+	ticket = must(t)(ticket.Reassess(withNia(true), after(3*time.Second)))
+	require.Equal(t, approvals.Pending, ticket.State)
+	require.Equal(t, 1, ticket.Tally(0, withNia(true)).Have)
+}
+
+func TestOwnerWhoseEntryIsRemovedStaysARequester(t *testing.T) {
+	t.Parallel()
+	owning := withNia(true)
+	owning.Owners[caller] = []string{"nia"}
+	ticket := submit(t, planOf(stage("one", set(1, "crew"))), owning)
+
+	_, err := vote(ticket, "slack:U03NIA", approvals.Approve, withNia(false), after(time.Second))
+	requireCode(t, approvals.CodeSelfApproval, err)
+	_, err = vote(ticket, "gus", approvals.Approve, entering(withNia(false), "slack:U03NIA", "gus", 0), after(time.Second))
+	requireCode(t, approvals.CodeNotApprover, err)
+}

@@ -1,0 +1,146 @@
+package interact
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"strings"
+	"time"
+
+	"countersign/approvals"
+	"countersign/internal/absence"
+	"countersign/internal/slack/inbound"
+	"countersign/internal/slack/refusal"
+	"countersign/internal/slack/render"
+	"countersign/internal/slack/webapi"
+	"countersign/internal/text/extid"
+	"countersign/policy"
+)
+
+// readAway reads a person's entered absence. account is the stored name under which it is kept.
+func (d *Desk) readAway(ctx context.Context, config *policy.Config, person string) (a render.Away, account string, _ error) {
+	stored, err := d.store.Absences(ctx)
+	if err != nil {
+		return a, "", err
+	}
+	dir := config.Directory()
+	account = absence.AccountOf(dir, person, stored)
+	a = render.Away{Person: person, Directory: dir, Now: d.c.Now()}
+	if stored[account].Ahead(a.Now) {
+		a.Dates = stored[account]
+	}
+	if dir.Delegates[person] == "" {
+		key := strings.TrimPrefix(person, extid.Person(""))
+		a.NoDelegate = "To enter an absence, you need a delegate. Ask " + refusal.Operator(config) + " to add “" + key +
+			": NAME” under delegates in the configuration. NAME stands in for you, and must be listed under people."
+	}
+	return a, account, nil
+}
+
+// offerAway handles /approvals away.
+func (d *Desk) offerAway(ctx context.Context, v viewer, c inbound.Command) (render.Message, string, error) {
+	a, _, err := d.readAway(ctx, v.config, v.person.Name)
+	if err != nil {
+		return render.Message{}, "", err
+	}
+	if a.NoDelegate != "" && !a.Ahead(a.Now) {
+		return render.Saying(a.Status()), outcomeRefused, nil
+	}
+	if err := d.c.Client.OpenView(ctx, c.TriggerID, render.AwayModal(a)); err != nil { // the trigger lasts only 3 s
+		d.c.Logger.WarnContext(ctx, "cannot open a form for a command", slog.Any("error", err))
+		return render.AwayOffer(a), outcomeListed, nil
+	}
+	return render.Message{}, outcomeOpened, nil
+}
+
+// handleAway opens or submits the form for an absence, or ends the absence. A user can change only their own.
+func (d *Desk) handleAway(ctx context.Context, p *interaction) error {
+	if err := d.resolveUser(ctx, p, FreshNeed{}); err != nil {
+		return err
+	}
+	if why := p.dir.Inactive[p.actor.Name]; p.refusal == nil && why != "" {
+		p.refuse(why, "")
+	}
+	if p.refusal != nil {
+		p.userText = "Your absence was not changed, because " + p.refusal.Message + "."
+		return p.refusal
+	}
+	a, account, err := d.readAway(ctx, p.config, p.actor.Name)
+	switch {
+	case err != nil:
+		return err
+	case p.ActionID == render.ActionAway:
+		return d.openModal(ctx, p, render.AwayModal(a), nil)
+	case p.ActionID == render.ActionBack:
+		return d.endAbsence(ctx, p, a, account)
+	}
+	return d.enterAbsence(ctx, p, a, account)
+}
+
+// enterAbsence applies a submitted form.
+func (d *Desk) enterAbsence(ctx context.Context, p *interaction, a render.Away, account string) error {
+	if a.NoDelegate != "" {
+		p.refuse("the person has no delegate", "Your absence was not changed. "+a.NoDelegate)
+		return p.refusal
+	}
+	zone, err := webapi.TimeZone(ctx, d.c.Client, p.User.ID)
+	if err != nil {
+		return fmt.Errorf("look up the user's time zone: %w", err)
+	}
+	days, lost := p.Entered()
+	for _, name := range lost { // Slack can omit a day that the person left as it was
+		days[name] = map[string]string{render.FirstDay: a.First, render.LastDay: a.Last}[name]
+	}
+	err = d.updateAbsence(ctx, p, account, func(current absence.Dates, now time.Time) (absence.Dates, error) {
+		next, mistake := absence.Enter(current, days[render.FirstDay], days[render.LastDay], zone, now)
+		if mistake != nil {
+			p.userText = "Not saved: " + mistake.Error() + "."
+			return next, &approvals.Error{Code: approvals.CodeInvalid, Message: mistake.Error()}
+		}
+		a.Dates = next
+		return next, nil
+	})
+	if err != nil {
+		return err
+	}
+	p.userText = "Saved, for the time zone " + zone.String() + ". " + a.Status()
+	if delegate := p.dir.Delegates[a.Person]; p.dir.SlackID(delegate) == "" {
+		p.userText += "\nCountersign knows no Slack account of " + delegate + ", so tell them yourself."
+	}
+	p.next = new(render.Notice(p.userText))
+	return nil
+}
+
+// endAbsence handles I'm back, and shows the result in place of the form.
+func (d *Desk) endAbsence(ctx context.Context, p *interaction, a render.Away, account string) error {
+	none := func(absence.Dates, time.Time) (absence.Dates, error) { return absence.Dates{}, nil }
+	if err := d.updateAbsence(ctx, p, account, none); err != nil {
+		return err
+	}
+	a.Dates = absence.Dates{}
+	p.userText = strings.Join(append([]string{"The absence that you entered has ended."}, a.Caveats(a.Directory, a.Person, a.Now)...), "\n")
+	if p.late { // finishInteraction replies
+		return nil
+	}
+	return d.outlastAck(ctx, p, func(ctx context.Context, p *interaction) error {
+		d.reply(ctx, p, p.userText)
+		return nil
+	})
+}
+
+// updateAbsence stores a change. This process applies it at once, and the others with their next tick or vote.
+func (d *Desk) updateAbsence(ctx context.Context, p *interaction, account string, decide func(absence.Dates, time.Time) (absence.Dates, error)) (err error) {
+	own, _ := extid.Account(account)
+	update := absence.Update{Account: account, Inbound: p.key, By: p.actor, Delegate: p.dir.Delegates[p.actor.Name], Told: []string{own}, Decide: decide}
+	if id := p.dir.SlackID(update.Delegate); id != "" {
+		update.Told = append(update.Told, id)
+	}
+	if p.markedDone, err = d.store.UpdateAbsence(ctx, update); err != nil {
+		p.markedDone = false
+		return err
+	}
+	if _, err := d.c.Fresh(ctx, FreshNeed{}); err != nil {
+		d.c.Logger.WarnContext(ctx, "cannot load a changed absence; the next refresh loads it", slog.Any("error", err))
+	}
+	return nil
+}
