@@ -158,7 +158,7 @@ func orNull(s string) *string {
 }
 
 func callback(t approvals.Ticket) Callback {
-	out := Callback{Events: []CallbackEventType{}, State: t.CallbackState}
+	out := Callback{Events: []CallbackEventType{}, State: account.CallbackOf(t)}
 	if t.Callback != nil {
 		out.URL = &t.Callback.URL
 		out.Events = append(out.Events, t.Callback.Events...)

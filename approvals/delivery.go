@@ -73,7 +73,7 @@ func (t Ticket) applyDelivery(e Event) Ticket {
 	}
 	switch e.Type { //nolint:exhaustive // only the three delivery events come here
 	case EventCallbackDelivered:
-		t.CallbackState = CallbackDelivered
+		t.CallbackState, t.CallbackRepeated = CallbackDelivered, false
 	case EventCallbackExhausted:
 		t.CallbackState = CallbackExhausted
 	default:

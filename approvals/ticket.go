@@ -91,7 +91,9 @@ type Ticket struct {
 	CallbackState CallbackState
 	// CallbackSeq is the event that CallbackState refers to.
 	CallbackSeq int64
-	Refusals    int
+	// CallbackRepeated means that this event was delivered, and that a repeat of it has not succeeded.
+	CallbackRepeated bool
+	Refusals         int
 	// Viewers are the people who were shown the whole call, in order, up to [MaxViewers].
 	Viewers []string
 	// Grant is the standing approval that was approved on this ticket or that it used, or nil.
@@ -184,6 +186,7 @@ func (t Ticket) apply(e Event) Ticket {
 	t.Version, t.State, t.UpdatedAt = e.Seq, e.State, e.At
 	if e.Type.final() && t.Callback != nil {
 		t.CallbackState, t.CallbackSeq = CallbackPending, e.Seq
+		t.CallbackRepeated = false
 	}
 	if e.State.Final() && t.FinishedAt.IsZero() {
 		t.FinishedAt = e.At
@@ -254,6 +257,7 @@ func (t Ticket) apply(e Event) Ticket {
 		t = t.applyDelivery(e)
 	case EventRedeliveryRequested:
 		if e.Data.Delivery.Seq == t.CallbackSeq {
+			t.CallbackRepeated = t.CallbackRepeated || t.CallbackState == CallbackDelivered
 			t.CallbackState = CallbackPending
 		}
 	case EventViewed:

@@ -17,6 +17,7 @@ import (
 	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/health"
+	"countersign/internal/account"
 )
 
 // auditorLogin creates a login that is only a member of the auditor role, and returns its name and URL.
@@ -167,18 +168,22 @@ func TestCallbackStaysDeliveredAfterAFailedRepeat(t *testing.T) {
 	f.advance(t, owed.TicketID, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Delivered("w1", approvals.DeliveryAttempt{Seq: owed.Seq, Number: 1, Status: 200}, now)
 	})
-	const row = `SELECT message, state || ' ' || delivered_after FROM audit.deliveries`
+	const row = `SELECT message, d.state || ' ' || delivered_after || ' ' || callback FROM audit.deliveries d JOIN audit.tickets USING (ticket)`
 	var message, before, after string
 	super := superuser(t, f.url)
 	require.NoError(t, super.QueryRow(t.Context(), row).Scan(&message, &before))
 	_, err := f.store.Redeliver(t.Context(), message, caller())
 	require.NoError(t, err)
-	f.advance(t, owed.TicketID, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	failed := f.advance(t, owed.TicketID, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.DeliveryFailed("w1", approvals.DeliveryAttempt{Seq: owed.Seq, Number: 2, Status: 400}, now)
 	})
 
 	require.NoError(t, super.QueryRow(t.Context(), row).Scan(&message, &after))
 	require.Equal(t, before, after)
+	listed, err := f.store.Tickets(t.Context(), db.Filter{Limit: 1})
+	require.NoError(t, err)
+	require.Equal(t, approvals.CallbackDelivered, account.CallbackOf(failed))
+	require.Equal(t, approvals.CallbackDelivered, account.CallbackOf(listed[0]))
 	incidents, err := f.store.Incidents(t.Context())
 	require.NoError(t, err)
 	require.Empty(t, incidents)

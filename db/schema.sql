@@ -1794,7 +1794,13 @@ CREATE VIEW audit.tickets WITH (security_barrier='true') AS
     t.superseded_by,
     (t.problem ->> 'code'::text) AS problem,
     (t.problem ->> 'detail'::text) AS problem_detail,
-    t.callback_state AS callback,
+        CASE
+            WHEN ((t.callback_state = 'exhausted'::text) AND (EXISTS ( SELECT
+               FROM public.deliveries d
+              WHERE ((d.ticket_id = t.id) AND (d.seq = t.callback_seq) AND (d.state = 'delivered'::text))
+             OFFSET 0))) THEN 'delivered'::text
+            ELSE t.callback_state
+        END AS callback,
     c.digest,
     (p.plan ->> 'policy_digest'::text) AS policy_digest
    FROM (public.tickets t

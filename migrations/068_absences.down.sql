@@ -22,6 +22,21 @@ FROM public.deliveries d JOIN public.tickets t ON t.id = d.ticket_id
 LEFT JOIN LATERAL (
     SELECT a.at, a.status, a.class, a.next_at FROM public.delivery_attempts a WHERE a.ticket_id = d.ticket_id AND a.seq = d.seq ORDER BY a.number DESC LIMIT 1
 ) last ON true;
+CREATE OR REPLACE VIEW audit.tickets WITH (security_barrier) AS
+SELECT t.id AS ticket, t.caller, t.state, c.upstream, c.method, c.path, p.plan->>'rule' AS rule,
+    c.justification, nullif(c.on_behalf_of, '') AS on_behalf_of, c.metadata,
+    CASE WHEN t.finished_at IS NULL AND t.approved_at IS NULL AND p.stages > 0 THEN t.stage + 1 END AS stage, p.stages,
+    t.created_at, t.expires_at, t.approved_at,
+    CASE WHEN public.send_state(t.state, t.result, t.problem, t.grant_state, t.id) <> 'not_sent' THEN t.execution_started_at END AS sent_at,
+    t.finished_at,
+    t.approved_at - t.created_at AS approved_after, t.finished_at - t.created_at AS finished_after,
+    EXISTS (SELECT FROM public.decisions d WHERE d.ticket_id = t.id AND d.verdict = 'break_glass') AS glass_broken,
+    t.refusals, t.question->>'text' AS question, t.stalled->>'reason' AS stalled, t.superseded_by,
+    t.problem->>'code' AS problem, t.problem->>'detail' AS problem_detail, t.callback_state AS callback,
+    c.digest, p.plan->>'policy_digest' AS policy_digest
+FROM public.tickets t JOIN public.calls c ON c.ticket_id = t.id,
+    LATERAL (SELECT coalesce(t.amended_plan, c.plan) AS plan, coalesce(jsonb_array_length(coalesce(t.amended_plan, c.plan)->'stages'), 0) AS stages) p;
+REVOKE SELECT (callback_seq) ON tickets FROM countersign_views;
 
 DROP FUNCTION IF EXISTS account_of(text);
 DROP INDEX IF EXISTS service_events_listings;

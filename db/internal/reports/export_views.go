@@ -40,17 +40,21 @@ var exportedViews = []exportedView{
 var wholeLogViews = []string{"approver_load", "people", "config_history", "config_versions", "group_history"}
 
 // releasedRows are the rows of three views as bundles hold them. Released verifiers expect the send intent of a call that
-// never left in the first two, and the state of a callback's last attempt in the third. They would report tampering
+// never left in the first two, and the state of a callback's last attempt in the first and the third. They would report tampering
 // otherwise. Every other row is what the view shows.
 var releasedRows = map[string]string{
-	"tickets":   `(SELECT v.*, coalesce(v.sent_at, ` + unsentAttempt + `) AS sent_at FROM audit.tickets v)`, // the later column wins
+	"tickets":   `(SELECT v.*, coalesce(v.sent_at, ` + unsentAttempt + `) AS sent_at, ` + storedCallback + ` AS callback FROM audit.tickets v)`, // the later column wins
 	"approvals": `(SELECT * FROM audit.approvals UNION ALL SELECT * FROM audit.attempted_approvals v WHERE ` + notInApprovals + `)`,
-	"deliveries": `(SELECT v.*, CASE WHEN ` + failedRepeat + ` THEN 'exhausted' ELSE v.state END AS state,
-		CASE WHEN ` + failedRepeat + ` THEN NULL ELSE v.delivered_after END AS delivered_after FROM audit.deliveries v)`,
+	"deliveries": `(SELECT d.*, CASE WHEN ` + failedRepeat + ` THEN 'exhausted' ELSE d.state END AS state,
+		CASE WHEN ` + failedRepeat + ` THEN NULL ELSE d.delivered_after END AS delivered_after FROM audit.deliveries d)`,
 }
 
-// failedRepeat holds for a callback whose last attempt failed, although a signed event shows an earlier delivery.
-const failedRepeat = `v.delivered_after IS NOT NULL AND coalesce(v.last_status, 0) NOT BETWEEN 200 AND 299`
+// failedRepeat holds for a callback d whose last attempt failed, although a signed event shows an earlier delivery.
+const failedRepeat = `d.delivered_after IS NOT NULL AND coalesce(d.last_status, 0) NOT BETWEEN 200 AND 299`
+
+// storedCallback is the stored state of the callback of v.ticket if a repeat has failed, and otherwise that of the view.
+const storedCallback = `CASE WHEN v.callback = 'delivered' AND EXISTS (SELECT FROM audit.deliveries d WHERE d.ticket = v.ticket AND ` + failedRepeat + ` OFFSET 0)
+	THEN (SELECT callback_state FROM tickets WHERE id = v.ticket) ELSE v.callback END`
 
 // notInApprovals holds if audit.approvals leaves v.ticket out, for any reason. Every row of audit.attempted_approvals is
 // thus exported and verified.

@@ -25,7 +25,12 @@ const Columns = `
 	CASE WHEN t.state IN ('executing', 'outcome_unknown') AND NOT c.plan ? 'run' THEN attempt_events(t.id) END,
 	` + findingOf + `,
 	CASE WHEN t.amended_plan IS NOT NULL THEN
-		(SELECT jsonb_agg(name) FROM jsonb_array_elements(t.amended_plan->'excluded') name WHERE (c.plan->'excluded' @> name) IS NOT true) END`
+		(SELECT jsonb_agg(name) FROM jsonb_array_elements(t.amended_plan->'excluded') name WHERE (c.plan->'excluded' @> name) IS NOT true) END,
+	` + callbackRepeated
+
+// callbackRepeated selects [approvals.Ticket.CallbackRepeated]. That takes two events after the callback's own.
+const callbackRepeated = `CASE WHEN t.callback_state IN ('pending', 'exhausted') AND t.callback_seq > 0 AND t.version > t.callback_seq + 1
+	THEN EXISTS (SELECT FROM delivery_attempts a WHERE a.ticket_id = t.id AND a.seq = t.callback_seq AND a.status BETWEEN 200 AND 299 OFFSET 0) ELSE false END`
 
 // findingOf selects the finding of a ticket t, if it can have one.
 const findingOf = `CASE WHEN t.state IN ('failed', 'denied', 'expired', 'cancelled') OR t.state = 'succeeded' AND t.result IS NULL THEN ticket_finding(t.id) END`
@@ -74,6 +79,7 @@ func (r *Row) Targets() []any {
 		&t.Call.Upstream, &t.Call.Method, &t.Call.Path, &t.Call.Query, &t.Digest, &t.OnBehalfOf, &t.Justification,
 		&t.Metadata, &r.callbackURL, &r.events, &r.callbackPayload, &r.times[7], &r.texts[2], &t.Plan,
 		&r.texts[3], &r.summary, &r.texts[4], &r.preview, &r.lapses, &t.Ending, &r.attemptEvents, &t.Finding, &t.ExcludedLater,
+		&t.CallbackRepeated,
 	}
 }
 

@@ -105,7 +105,7 @@ func (v View) elsewhere() string {
 		case account.NeedsNewRequest(t):
 			return ":warning: " + lapseOf(v.lapsed()) + "Too few approvers are left. *Withdraw the request and ask again.* `/approvals mine` lists it. " + v.unsent()
 		case t.Stalled != nil:
-			return v.stalled() + "To ask again, withdraw it with `/approvals mine`, and make a new request."
+			return v.stalled() + "It goes on if they return in time. To ask again, withdraw it with `/approvals mine`, and make a new request."
 		case t.Plan.Reopened+t.Plan.Round == 0 && !slices.ContainsFunc(t.Decisions, approvals.Decision.Lapsed):
 			return ":hourglass_flowing_sand: The request waits for approval."
 		}
@@ -351,8 +351,11 @@ func (v View) callback() string {
 	if !v.Ticket.Done() {
 		return ""
 	}
-	switch v.Ticket.CallbackState {
+	switch account.CallbackOf(v.Ticket) {
 	case approvals.CallbackPending:
+		if v.Ticket.CallbackRepeated {
+			return " Callback delivered, and being sent again."
+		}
 		return " Callback not delivered yet."
 	case approvals.CallbackDelivered:
 		return " Callback delivered."
