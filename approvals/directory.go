@@ -72,8 +72,9 @@ type Directory struct {
 	SlackNames map[string]string
 	// Uncounted has, for a group in Live, the reasons why members of its user group do not count. It may be nil.
 	Uncounted map[string][]string
-	// ListedAccounts maps each name that is or was under people to the stored names of its Slack accounts. It may be nil.
-	ListedAccounts map[string][]string
+	// ListedAccounts maps each name that is or was under people to the stored names of its Slack accounts. Each has the time
+	// until which it had that name, or zero if it still does. It may be nil.
+	ListedAccounts map[string]map[string]time.Time
 
 	// requester is set by [Directory.For].
 	requester string

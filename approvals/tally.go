@@ -247,11 +247,10 @@ func (t Ticket) requesters(dir Directory) map[string]bool {
 	out := t.Plan.excluded(dir.Owners[t.Caller], dir.resolve(t.OnBehalfOf))
 	for _, name := range t.Plan.Excluded {
 		out[dir.CurrentName(name)] = true
-		if _, listed := dir.People[name]; listed {
-			continue
-		}
-		for _, account := range dir.ListedAccounts[name] { // a requester whose entry was removed may be enrolled now
-			out[dir.CurrentName(account)] = true
+		for account, until := range dir.ListedAccounts[name] { // the requester may have lost that name since the submit
+			if until.IsZero() || until.After(t.CreatedAt) {
+				out[dir.CurrentName(account)] = true
+			}
 		}
 	}
 	for _, d := range t.Decisions {

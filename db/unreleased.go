@@ -94,6 +94,6 @@ func (s wholeStore) AbsenceEvent(ctx context.Context, account string, seq int64)
 	return sessions.AbsenceEvent(ctx, s.sessionStore, account, seq)
 }
 
-func (s wholeStore) ListedAccounts(ctx context.Context) (map[string][]string, error) {
+func (s wholeStore) ListedAccounts(ctx context.Context) (map[string]map[string]time.Time, error) {
 	return auditlog.ListedAccounts(ctx, s.auditStore)
 }

@@ -143,11 +143,11 @@ func (m *factCache) setNames(names map[string]string) {
 }
 
 // setListedAccounts replaces the accounts of the names that are or were listed, and reports whether they changed.
-func (m *factCache) setListedAccounts(accounts map[string][]string) (changed bool) {
+func (m *factCache) setListedAccounts(accounts map[string]map[string]time.Time) (changed bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	next := *m.current.Load()
-	if maps.EqualFunc(next.ListedAccounts, accounts, slices.Equal) {
+	if maps.EqualFunc(next.ListedAccounts, accounts, maps.Equal) {
 		return false
 	}
 	next.ListedAccounts = accounts

@@ -17,7 +17,7 @@ type factStore interface {
 	ForgetSlackFacts(ctx context.Context, age time.Duration) error
 	HoldLease(ctx context.Context, task, holder string, lease time.Duration) (mine bool, err error)
 	LeaveLease(ctx context.Context, task, holder string) error
-	ListedAccounts(ctx context.Context) (map[string][]string, error)
+	ListedAccounts(ctx context.Context) (map[string]map[string]time.Time, error)
 	NamePerson(ctx context.Context, person string, name audit.PersonName) error
 	NoteGroupMembers(ctx context.Context, group string, members audit.GroupMembers) error
 	PersonNames(ctx context.Context) (map[string]audit.PersonName, error)

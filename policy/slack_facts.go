@@ -28,7 +28,7 @@ type Facts struct {
 	// RevokedPasskeys becomes [approvals.Directory.RevokedPasskeys].
 	RevokedPasskeys map[string]bool `json:"-"`
 	// ListedAccounts becomes [approvals.Directory.ListedAccounts].
-	ListedAccounts map[string][]string `json:"-"`
+	ListedAccounts map[string]map[string]time.Time `json:"-"`
 	// Absences are those that people have entered, by the stored name of their Slack account.
 	Absences map[string]approvals.Absence `json:"-"`
 }

@@ -3,6 +3,7 @@ package auditlog
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -33,15 +34,25 @@ func (s *Store) PersonNames(ctx context.Context) (map[string]audit.PersonName, e
 	return out, nil
 }
 
-// listings selects each name that is or was under people, with the stored name of a Slack account that had it.
-const listings = `SELECT DISTINCT data->>'listed_as' AS listed, substr(stream, length('name/') + 1) AS account FROM service_events
-	WHERE type = 'person.named' AND data->>'listed_as' IS NOT NULL AND seq IS NOT NULL`
+// listings selects each name that is or was under people, with the stored name of a Slack account that had it, and the
+// last event that says so.
+const listings = `SELECT data->>'listed_as' AS listed, substr(stream, length('name/') + 1) AS account, max(seq) AS seq FROM service_events
+	WHERE type = 'person.named' AND data->>'listed_as' IS NOT NULL AND seq IS NOT NULL GROUP BY 1, 2`
 
 // ListedAccounts returns [approvals.Directory.ListedAccounts].
-func ListedAccounts(ctx context.Context, s *Store) (map[string][]string, error) {
-	var out map[string][]string
-	err := s.pool.QueryRow(ctx, `SELECT coalesce(jsonb_object_agg(listed, accounts), '{}')
-		FROM (SELECT listed, array_agg(account ORDER BY account) AS accounts FROM (`+listings+`) l GROUP BY listed) names`).Scan(&out)
+func ListedAccounts(ctx context.Context, s *Store) (map[string]map[string]time.Time, error) {
+	var listed, account string
+	var until *time.Time
+	out := make(map[string]map[string]time.Time)
+	rows, _ := s.pool.Query(ctx, `SELECT listed, account, (SELECT at FROM service_events WHERE stream = 'name/' || account AND seq = l.seq + 1)
+		FROM (`+listings+`) l`) // ForEachRow returns the error
+	_, err := pgx.ForEachRow(rows, []any{&listed, &account, &until}, func() error {
+		if out[listed] == nil {
+			out[listed] = make(map[string]time.Time)
+		}
+		out[listed][account] = pg.UTC(until)
+		return nil
+	})
 	if err != nil {
 		return nil, pg.Classify(fmt.Errorf("list the accounts of listed people: %w", err))
 	}
