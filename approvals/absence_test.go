@@ -47,6 +47,9 @@ func TestEnteredAbsenceHandsOverOnlyOwnPlaces(t *testing.T) {
 	ticket = must(t)(vote(ticket, "gus", approvals.Approve, dir, now))
 	require.Equal(t, "bo", ticket.Decisions[0].For)
 	require.Equal(t, []string{"chen"}, ticket.WaitingFor(dir.At(now)))
+
+	_, err = vote(submit(t, planOf(stage("one", set(1, "ana", "chen"))), dir), "bo", approvals.Approve, dir, now)
+	requireCode(t, approvals.CodeAway, err) // bo has only the place of ana
 }
 
 func TestConfiguredAbsenceWinsWhileItLasts(t *testing.T) {
@@ -149,7 +152,7 @@ func withNia(listed bool) approvals.Directory {
 	}
 	dir.People[name] = approvals.Person{Name: name, Slack: "U03NIA"}
 	dir.Groups["crew"], dir.Live = []string{"ana", "bo", name}, map[string]string{"crew": "S0CREW"}
-	dir.ListedAccounts = map[string][]string{"nia": {"slack:U03NIA"}}
+	dir.ListedAccounts = map[string]map[string]time.Time{"nia": {"slack:U03NIA": {}}}
 	return dir
 }
 
@@ -175,4 +178,21 @@ func TestOwnerWhoseEntryIsRemovedStaysARequester(t *testing.T) {
 	requireCode(t, approvals.CodeSelfApproval, err)
 	_, err = vote(ticket, "gus", approvals.Approve, entering(withNia(false), "slack:U03NIA", "gus", 0), after(time.Second))
 	requireCode(t, approvals.CodeNotApprover, err)
+}
+
+func TestRequesterWhoseNamePassesOnStaysOne(t *testing.T) {
+	t.Parallel()
+	owning := withNia(true)
+	owning.Owners[caller] = []string{"nia"}
+	ticket := submit(t, planOf(stage("one", set(1, "crew"))), owning)
+	passed := withNia(false)
+	passed.People["nia"] = approvals.Person{Name: "nia", Slack: "U03KIM"}
+
+	passed.ListedAccounts["nia"]["slack:U03NIA"] = after(time.Second)
+	_, err := vote(ticket, "slack:U03NIA", approvals.Approve, passed, after(time.Minute))
+	requireCode(t, approvals.CodeSelfApproval, err)
+
+	passed.ListedAccounts["nia"]["slack:U03NIA"] = after(-time.Second)
+	_, err = vote(ticket, "slack:U03NIA", approvals.Approve, passed, after(time.Minute))
+	require.NoError(t, err, "the request is the new person's")
 }

@@ -202,12 +202,8 @@ func formTime(text string) (time.Time, bool) {
 
 // eventText returns an event's comments, reasons and results, the most important first.
 func eventText(e db.AuditEvent) string {
-	if e.Type == absence.TypeEntered || e.Type == absence.TypeEnded {
-		var change absence.Change
-		if json.Unmarshal(e.Data, &change) != nil {
-			return ""
-		}
-		return change.Span() + ", delegate: " + cmp.Or(change.Delegate, "none")
+	if days := absence.Describe(e.Type, e.Data); days != "" {
+		return days
 	}
 	if !e.OfTicket() {
 		var facts struct{ Reason, Error string }

@@ -118,7 +118,7 @@ func (d *Desk) endAbsence(ctx context.Context, p *interaction, a render.Away, ac
 		return err
 	}
 	a.Dates = absence.Dates{}
-	p.userText = strings.Join(append([]string{"The absence that you entered has ended."}, a.Caveats(a.Directory, a.Person, a.Now)...), "\n")
+	p.userText = a.WithCaveats("The absence that you entered has ended.", a.Person)
 	if p.late { // finishInteraction replies
 		return nil
 	}

@@ -103,7 +103,9 @@ func (d *Desk) decide(p *interaction, t approvals.Ticket, text string) (approval
 	secondVote := code == approvals.CodeAlreadyDecided && !refusal.NoOneCanDecide(t, code)
 	if doubleClick || secondVote {
 		p.userText = render.Refusal(approvals.CodeAlreadyDecided, "")
-		if refusal.MayTakeBack(p.config, t, p.actor.Name) {
+		if !t.DecidedBy(p.actor.Name, p.dir) {
+			p.userText = "Your delegate has already decided in your place, and a place counts once. Your click was not counted."
+		} else if refusal.MayTakeBack(p.config, t, p.actor.Name) {
 			p.userText = "You have already decided on this request, and each person counts once. To take your approval back, click Stop… on its card."
 		}
 	}

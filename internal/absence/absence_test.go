@@ -76,13 +76,16 @@ func TestCaveatsSayWhyNoOneMayDecide(t *testing.T) {
 	dates := absence.Dates{From: now, Until: now.Add(48 * time.Hour)}
 	dir := approvals.Directory{
 		Delegates: map[string]string{"max": "eve", "eve": "max", "bo": "max"},
+		Managers:  map[string][]string{"eve": {"max"}},
 		Entered:   map[string]approvals.Absence{"eve": dates.Absence(), "bo": dates.Absence()},
 		Away:      map[string]approvals.Absence{"max": {Until: now.Add(time.Hour), Delegate: "fay"}},
 	}
-	got := dates.Caveats(dir, "max", now)
-	require.Len(t, got, 3)
-	require.Contains(t, got[0], "marks max as away until 1 March 2027, 21:00 UTC, with fay")
-	require.Contains(t, got[1], "eve is away on some of those days too")
-	require.Contains(t, got[2], "max stands in for bo")
-	require.Equal(t, got[:1], absence.Dates{}.Caveats(dir, "max", now), "after I'm back")
+	got := dates.Caveats(dir, "max", "max", now)
+	require.Len(t, got, 4)
+	require.Contains(t, got[0], "You have an absence in the configuration, until 1 March 2027, 21:00 UTC, with fay")
+	require.Contains(t, got[1], "eve is away for some of that time too")
+	require.Contains(t, got[2], "eve cannot approve their own requests")
+	require.Contains(t, got[3], "You stand in for bo")
+	require.Contains(t, dates.Caveats(dir, "max", "eve", now)[1], "You are away")
+	require.Equal(t, got[:1], absence.Dates{}.Caveats(dir, "max", "max", now), "after I'm back")
 }

@@ -84,8 +84,12 @@ func Advice(c *policy.Config, t approvals.Ticket, person string, breakGlass bool
 	}
 	for member := range t.Directory(dir).Members(asked) {
 		isDelegate := dir.Away[member].Delegate == person || dir.Delegates[member] == person
-		if isDelegate && t.ApprovedBy(member, dir) && !breakGlass {
+		switch {
+		case !isDelegate || breakGlass:
+		case t.ApprovedBy(member, dir):
 			return "You can decide as a delegate only where that approver's vote is unused."
+		case c.Requester(member, t):
+			return "You are the delegate of " + dir.DisplayName(member) + ", who counts as the requester and so has no vote."
 		}
 	}
 	if later, ok := laterStage(t, t.Directory(dir), person); ok && !breakGlass {

@@ -43,16 +43,19 @@ func (a Away) Status() string {
 		text = "Your absence " + a.Span() + " has no effect. " + a.NoDelegate
 	case a.NoDelegate != "":
 		text = a.NoDelegate
+	case a.Begun(a.Now):
+		text = "You are away " + a.Span() + ". Meanwhile, " + delegate + " decides in your place."
 	case a.Ahead(a.Now):
-		text = "You are away " + a.Span() + ". On those days, " + delegate + " decides in your place."
+		text = "You will be away " + a.Span() + ". Meanwhile, " + delegate + " decides in your place."
 	default:
 		text = "You have entered no absence. During one, " + delegate + " decides in your place."
 	}
-	return a.withCaveats(text)
+	return a.WithCaveats(text, a.Person)
 }
 
-func (a Away) withCaveats(text string) string {
-	return strings.Join(append([]string{text}, a.Caveats(a.Directory, a.Person, a.Now)...), "\n")
+// WithCaveats adds [absence.Dates.Caveats] for a reader to a text.
+func (a Away) WithCaveats(text, reader string) string {
+	return strings.Join(append([]string{text}, a.Caveats(a.Directory, a.Person, reader, a.Now)...), "\n")
 }
 
 // AwayModal renders the form for an absence. Without a delegate, it has no inputs.
@@ -61,7 +64,8 @@ func AwayModal(a Away) ModalView {
 	m.CallbackID, m.Title = ActionAway, plainText("Away")
 	if a.Ahead(a.Now) {
 		back := slackgo.NewButtonBlockElement(ActionBack, "back", plainText("I'm back"))
-		m.Blocks.BlockSet = append(m.Blocks.BlockSet, slackgo.NewActionBlock("back", back))
+		note := contextLine("one", "You can have one absence. *I'm back* ends or cancels it, and other days replace it.")
+		m.Blocks.BlockSet = append(m.Blocks.BlockSet, slackgo.NewActionBlock("back", back), note)
 	}
 	if a.NoDelegate != "" {
 		return m
@@ -88,7 +92,7 @@ func AwayOffer(a Away) Message {
 func (a Away) row() slackgo.Block {
 	status := a.Status()
 	if a.NoDelegate != "" && !a.Ahead(a.Now) { // the form has the advice
-		status = a.withCaveats("You have no delegate for an absence.")
+		status = a.WithCaveats("You have no delegate for an absence.", a.Person)
 	}
 	row := newSection("away", plainText(describe.ShortText(status, 2900)))
 	row.Accessory = slackgo.NewAccessory(slackgo.NewButtonBlockElement(ActionAway, "away", plainText("Away…")))
@@ -99,8 +103,10 @@ func (a Away) row() slackgo.Block {
 // because it is never updated.
 func AbsenceChanged(e absence.Event, person string, dir approvals.Directory, forPerson bool) Message {
 	who, whose, delegate := dir.DisplayName(person), "their", "you decide"
+	reader := e.Delegate
 	if forPerson {
 		who, whose, delegate = "You", "your", e.Delegate+" decides"
+		reader = person
 	}
 	a := Away{Person: person, Directory: dir, Now: e.At}
 	var text string
@@ -111,7 +117,7 @@ func AbsenceChanged(e absence.Event, person string, dir approvals.Directory, for
 		text = who + " cancelled " + whose + " absence " + e.Span() + "."
 	default:
 		a.Dates = e.Dates
-		text = who + " entered an absence " + e.Span() + ". On those days, " + delegate + " in " + whose + " place."
+		text = who + " entered an absence " + e.Span() + ". Meanwhile, " + delegate + " in " + whose + " place."
 	}
 	if e.Replaces != nil {
 		text += " It replaces the absence " + e.Replaces.Span() + "."
@@ -119,5 +125,5 @@ func AbsenceChanged(e absence.Event, person string, dir approvals.Directory, for
 	if forPerson {
 		text += " If that was not you, tell an operator."
 	}
-	return Saying(a.withCaveats(text))
+	return Saying(a.WithCaveats(text, reader))
 }

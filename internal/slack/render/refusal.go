@@ -18,7 +18,7 @@ var refusals = map[approvals.Code]string{
 	approvals.CodeNotFound: "This button no longer leads to a request, so nothing was counted. Type /approvals to list the requests waiting for you. " +
 		"If the card is still open, tell an operator: a restore of the database may have lost the request, or another installation shares this Slack app.",
 	approvals.CodeAway: "You are marked as away, so your click was not counted. Until you are back, your delegate decides in your place. " +
-		"If you are back, type /approvals away, or ask a Countersign operator to end your absence.",
+		"If you are back, type /approvals away. It says whether you or an operator can end your absence.",
 	approvals.CodeCommentRequired: "This rule requires a comment, so your decision was not counted yet. " +
 		"Click the button again and add a comment.",
 	approvals.CodeAssuranceRequired: "This request needs a passkey. Approve it on its page in Countersign, which the button opens in your browser. " +

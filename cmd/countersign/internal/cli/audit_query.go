@@ -11,6 +11,7 @@ import (
 
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
+	"countersign/internal/absence"
 )
 
 // auditFlags filter audit events.
@@ -122,6 +123,8 @@ func auditRow(e client.AuditEvent) []string {
 		if json.Unmarshal(e.Data, &of.Data) == nil {
 			what = cmp.Or(describeEvent(of), what)
 		}
+	} else if days := absence.Describe(e.Type, e.Data); days != "" {
+		what += " " + days
 	} else if data := string(e.Data); data != "" && data != "{}" {
 		what += " " + data
 	}

@@ -133,6 +133,10 @@ func (h *history) playHolidays() {
 	configure("", una)
 	h.comeBack(una, h.chance(2))
 	h.approveInVain(una)
+	h.click(action{person: una, button: "cs.approve"})
+	h.eventually(func(c *assert.CollectT) {
+		assert.Contains(c, fmt.Sprint(h.w.slack.Ephemerals(slackID(una))), "Your delegate has already decided")
+	})
 	configure("")
 	h.awaitAsked(1, vic, wes)
 
@@ -174,7 +178,8 @@ func (h *history) playHolidays() {
 	require.Equal(h.t, http.StatusAccepted, status, body)
 	h.id, h.digest = own.ID, own.Digest
 	h.awaitAsked(0, crew[1:]...)
-	h.approveInVain(eli)
+	_, body = h.request(eli, http.MethodPost, h.ticketPath("decisions"), fields{"verdict": "approve", "digest": h.digest}, nil)
+	require.Contains(h.t, body, "who counts as the requester")
 }
 
 // awaitNamed waits until the audit log has recorded under which name a person is listed. That is "" if they are not.
@@ -206,20 +211,25 @@ func TestE2EEveryScreenShowsAnEnteredAbsence(t *testing.T) {
 
 	days := "through " + last.Format("Monday, 2 January 2006")
 	i.awaitDialog("bo00", days)
-	i.history.awaitMessage("bo00", days+". On those days, olga decides in your place.")
-	i.history.awaitMessage(operator, days+". On those days, you decide in their place.")
+	i.history.awaitMessage("bo00", days+". Meanwhile, olga decides in your place.")
+	i.history.awaitMessage(operator, days+". Meanwhile, you decide in their place.")
 	i.eventually(func(c *assert.CollectT) {
 		home, _ := i.w.slack.PublishedHome(slackID("bo00"))
 		assert.Contains(c, home.Text, days)
 	})
 	require.Contains(t, i.awaitPage(operator, "/console/in-force", "delegate: olga (entered in Slack)"), last.Format(time.DateOnly)+"T10:00")
 	i.awaitTicket(i.id, `"waiting_for":["olga"]`)
-	i.awaitPage(operator, "/console/audit?type=absence.entered", days)
+	i.awaitPage(operator, "/console/audit?type=absence.entered", "through "+last.Format(time.DateOnly))
 	during := now()
 
 	i.comeBack("bo00", false)
 	i.awaitMessage(i.w.slack.DM(slackID(operator)), "bo00 came back", 1)
 	i.awaitMessage(i.w.slack.DM(slackID("bo00")), "You came back", 1)
+	i.awaitMessage(i.team.channel(0), "waiting for @bo00", 1)
+	i.enterAbsence("bo00", true) // a second absence adds no event to the ticket
+	i.awaitMessage(i.team.channel(0), "waiting for @olga", 1)
+	i.comeBack("bo00", true)
+	i.awaitMessage(i.team.channel(0), "waiting for @bo00", 1)
 	for at, away := range map[time.Time]bool{before: false, during: true, now(): false} {
 		out, code := i.cli("policy", "approvers", "--at", at.UTC().Format(time.RFC3339Nano))
 		require.Zero(t, code, out)
