@@ -145,7 +145,7 @@ func TestE2EDevHasKeysThatApproveAndResolve(t *testing.T) {
 		if method == http.MethodPatch { // no one can approve until its preview is read
 			dbtest.Eventually(t, "the preview is read", func() bool {
 				return strings.Contains(command(t, map[string]string{"COUNTERSIGN_URL": at["api"], "COUNTERSIGN_KEY": at["operator_key"]},
-					"audit", "query", "--ticket", id).stdout.String(), "ticket.previewed")
+					"audit", "query", "--json", "--ticket", id).stdout.String(), "ticket.previewed")
 			})
 		}
 		for _, key := range keys {
