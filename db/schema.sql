@@ -1525,7 +1525,7 @@ CREATE VIEW audit.deliveries WITH (security_barrier='true') AS
         CASE
             WHEN (d.state <> 'delivered'::text) THEN NULL::timestamp with time zone
             WHEN ((last.status >= 200) AND (last.status <= 299)) THEN last.at
-            ELSE ( SELECT max(e.at) AS max
+            ELSE ( SELECT COALESCE(max(e.at), last.at) AS "coalesce"
                FROM public.audit_events e
               WHERE ((e.ticket_id = d.ticket_id) AND (e.type = 'ticket.callback_delivered'::text) AND (((e.data -> 'delivery'::text) -> 'seq'::text) = to_jsonb(d.seq))))
         END - d.created_at) AS delivered_after

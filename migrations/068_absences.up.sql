@@ -63,7 +63,7 @@ SELECT d.message_id AS message, d.ticket_id AS ticket, t.caller, d.event_type AS
         ORDER BY e.seq DESC LIMIT 1), d.created_at) END AS next_attempt_at,
     last.at AS last_attempt_at, nullif(last.status, 0) AS last_status, nullif(last.class, '') AS last_error,
     CASE WHEN d.state <> 'delivered' THEN NULL WHEN last.status BETWEEN 200 AND 299 THEN last.at ELSE (
-        SELECT max(e.at) FROM public.audit_events e
+        SELECT coalesce(max(e.at), last.at) FROM public.audit_events e
         WHERE e.ticket_id = d.ticket_id AND e.type = 'ticket.callback_delivered' AND e.data->'delivery'->'seq' = to_jsonb(d.seq)) END - d.created_at AS delivered_after
 FROM public.deliveries d JOIN public.tickets t ON t.id = d.ticket_id
 LEFT JOIN LATERAL (

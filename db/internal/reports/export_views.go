@@ -40,8 +40,8 @@ var exportedViews = []exportedView{
 var wholeLogViews = []string{"approver_load", "people", "config_history", "config_versions", "group_history"}
 
 // releasedRows are the rows of three views as bundles hold them. Released verifiers expect the send intent of a call that
-// never left in the first two, and the state of a callback's last attempt in the first and the third. They would report tampering
-// otherwise. Every other row is what the view shows.
+// never left in the first two, and the state of a callback's last attempt in the first and the third. They would
+// report tampering otherwise. Every other row is what the view shows.
 var releasedRows = map[string]string{
 	"tickets":   `(SELECT v.*, coalesce(v.sent_at, ` + unsentAttempt + `) AS sent_at, ` + storedCallback + ` AS callback FROM audit.tickets v)`, // the later column wins
 	"approvals": `(SELECT * FROM audit.approvals UNION ALL SELECT * FROM audit.attempted_approvals v WHERE ` + notInApprovals + `)`,
@@ -50,11 +50,13 @@ var releasedRows = map[string]string{
 }
 
 // failedRepeat holds for a callback d whose last attempt failed, although a signed event shows an earlier delivery.
-const failedRepeat = `d.delivered_after IS NOT NULL AND coalesce(d.last_status, 0) NOT BETWEEN 200 AND 299`
+const failedRepeat = `d.delivered_after < d.last_attempt_at - d.created_at`
 
-// storedCallback is the stored state of the callback of v.ticket if a repeat has failed, and otherwise that of the view.
-const storedCallback = `CASE WHEN v.callback = 'delivered' AND EXISTS (SELECT FROM audit.deliveries d WHERE d.ticket = v.ticket AND ` + failedRepeat + ` OFFSET 0)
-	THEN (SELECT callback_state FROM tickets WHERE id = v.ticket) ELSE v.callback END`
+// storedCallback is the callback of v.ticket as released verifiers replay it. It describes the callback of the last
+// final event.
+const storedCallback = `CASE WHEN v.callback = 'delivered' AND (SELECT ` + failedRepeat + ` FROM audit.deliveries d WHERE d.ticket = v.ticket
+	AND d.event IN ('ticket.succeeded', 'ticket.failed', 'ticket.outcome_unknown', 'ticket.resolved', 'ticket.denied', 'ticket.expired', 'ticket.cancelled')
+	ORDER BY d.created_at DESC LIMIT 1) THEN 'exhausted' ELSE v.callback END`
 
 // notInApprovals holds if audit.approvals leaves v.ticket out, for any reason. Every row of audit.attempted_approvals is
 // thus exported and verified.
