@@ -49,7 +49,7 @@ func TestEnteredAbsenceHandsOverOnlyOwnPlaces(t *testing.T) {
 	require.Equal(t, []string{"chen"}, ticket.WaitingFor(dir.At(now)))
 
 	_, err = vote(submit(t, planOf(stage("one", set(1, "ana", "chen"))), dir), "bo", approvals.Approve, dir, now)
-	requireCode(t, approvals.CodeAway, err) // bo has only the place of ana
+	requireCode(t, approvals.CodeNotApprover, err) // bo has only the place of ana
 }
 
 func TestConfiguredAbsenceWinsWhileItLasts(t *testing.T) {

@@ -296,11 +296,8 @@ func (t Ticket) refuseSpent(person string, dir Directory) *Error {
 // refuseNoSeat returns the refusal for a person who has no seat in the current stage.
 func (t Ticket) refuseNoSeat(person string, dir Directory) *Error {
 	restricted := t.restrict(dir)
-	wouldStandIn := slices.ContainsFunc(dir.absent(), func(absent string) bool {
-		return dir.absence(absent).Delegate == person && len(t.setsWith(absent, restricted)) > 0
-	})
 	switch {
-	case len(t.setsWith(person, restricted)) > 0, wouldStandIn && dir.away(person):
+	case len(t.setsWith(person, restricted)) > 0:
 		return refuse(CodeAway, "you are marked as away until %s and cannot decide before then", restricted.absence(person).Until.UTC().Format(time.RFC3339))
 	case len(t.setsWith(person, dir.For(t.OnBehalfOf))) > 0:
 		return refuse(CodeNotApprover, "you became an approver after this request was submitted; you can decide only on newer requests")

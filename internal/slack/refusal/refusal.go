@@ -82,7 +82,8 @@ func Advice(c *policy.Config, t approvals.Ticket, person string, breakGlass bool
 	case dir.For(t.OnBehalfOf).Members(asked)[person]:
 		return "You became an approver after this request was submitted. The requester can submit it again."
 	}
-	for member := range t.Directory(dir).Members(asked) {
+	var asDelegate string
+	for _, member := range approvals.Names(t.Directory(dir).Members(asked)) {
 		isDelegate := dir.Away[member].Delegate == person || dir.Delegates[member] == person
 		switch {
 		case !isDelegate || breakGlass:
@@ -90,12 +91,14 @@ func Advice(c *policy.Config, t approvals.Ticket, person string, breakGlass bool
 			return "You can decide as a delegate only where that approver's vote is unused."
 		case c.Requester(member, t):
 			return "You are the delegate of " + dir.DisplayName(member) + ", who counts as the requester and so has no vote."
+		case dir.Delegates[member] == person:
+			asDelegate = "You decide for " + dir.DisplayName(member) + " only while they are away and you are not. "
 		}
 	}
 	if later, ok := laterStage(t, t.Directory(dir), person); ok && !breakGlass {
 		return fmt.Sprintf("You can decide in stage %d (%s), when the earlier stages are complete.", later+1, t.Plan.Stages[later].Name)
 	}
-	return notInAny(c, asked, person)
+	return asDelegate + notInAny(c, asked, person)
 }
 
 // notInAny is [notIn] for the first few names.

@@ -255,6 +255,7 @@ func TestE2EOtherProcessReadsAnAbsenceBeforeEachVote(t *testing.T) {
 		i.comeBack("bo00", false)
 		status, body = i.request(operator, http.MethodPost, i.ticketPath("decisions"), vote, nil)
 		require.Equal(t, http.StatusForbidden, status, body)
+		require.Contains(t, body, "You decide for bo00 only while they are away")
 		i.approve(ticket)
 	}
 }
