@@ -168,6 +168,27 @@ func TestPlaceCountsOnceAfterItsPersonIsListedAgain(t *testing.T) {
 	require.Equal(t, 1, ticket.Tally(0, withNia(true)).Have)
 }
 
+func TestDenialUsesUpAVoteAfterItsPersonsEntryIsRemoved(t *testing.T) {
+	t.Parallel()
+	twoDenials := stage("one", set(1, "crew"))
+	twoDenials.Denials = 2
+	for denier, listed := range map[string]approvals.Directory{
+		"nia": withNia(true),
+		"gus": configuredAway(withNia(true), "nia", "gus", 100*time.Hour),
+	} {
+		ticket := must(t)(vote(submit(t, planOf(twoDenials), listed), denier, approvals.Deny, listed, after(time.Second)))
+		unlisted := withNia(false)
+		unlisted.ListedAccounts["nia"]["slack:U03NIA"] = after(2 * time.Second)
+
+		for _, verdict := range []approvals.Verdict{approvals.Deny, approvals.Approve} {
+			_, err := vote(ticket, "slack:U03NIA", verdict, unlisted, after(time.Minute))
+			requireCode(t, approvals.CodeAlreadyDecided, err)
+		}
+		require.Equal(t, denier == "nia", ticket.DecidedBy("slack:U03NIA", unlisted))
+		require.Equal(t, []string{"ana", "bo"}, ticket.WaitingFor(unlisted.At(after(time.Minute))))
+	}
+}
+
 func TestOwnerWhoseEntryIsRemovedStaysARequester(t *testing.T) {
 	t.Parallel()
 	owning := withNia(true)

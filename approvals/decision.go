@@ -287,7 +287,7 @@ func inactive(person string, dir Directory) *Error {
 
 // refuseSpent returns the refusal for a person who has no vote left.
 func (t Ticket) refuseSpent(person string, dir Directory) *Error {
-	if slices.ContainsFunc(t.Decisions, func(d Decision) bool { return dir.Same(d.Person, person) }) {
+	if t.DecidedBy(person, dir) {
 		return refuse(CodeAlreadyDecided, "you have already decided on this request; one person counts once")
 	}
 	return refuse(CodeAlreadyDecided, "a delegate has already decided in your place; one place counts once")

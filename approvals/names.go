@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 )
 
 // A person who is not listed in the configuration is stored under their Slack account, as slack:U0123ABCD. Stored names
@@ -29,6 +30,27 @@ func (d Directory) CurrentName(stored string) string {
 
 // Same reports whether two stored names belong to one person.
 func (d Directory) Same(a, b string) bool { return a == b || d.CurrentName(a) == d.CurrentName(b) }
+
+// holders returns the current names of the people who have had a stored name since a time. It includes a Slack account
+// whose entry has been removed, or whose name has passed on.
+func (d Directory) holders(stored string, since time.Time) []string {
+	out := []string{d.CurrentName(stored)}
+	for account, until := range d.ListedAccounts[stored] {
+		if until.IsZero() || until.After(since) {
+			out = append(out, d.CurrentName(account))
+		}
+	}
+	return out
+}
+
+// boundBy returns the current names of the people behind one of a decision's names. An approval lapses when its person's
+// entry is removed. A denial still counts, so it stays with their Slack account.
+func (d Directory) boundBy(vote Decision, stored string) []string {
+	if vote.Verdict == Deny {
+		return d.holders(stored, vote.At)
+	}
+	return []string{d.CurrentName(stored)}
+}
 
 // StoredNames lists the names under which tickets can have a person, the given one first.
 func (d Directory) StoredNames(person string) []string {
@@ -78,7 +100,8 @@ func (p *Problem) Named(dir Directory) *Problem {
 
 // DecidedBy reports whether a person has decided on the ticket, under any of their names.
 func (t Ticket) DecidedBy(person string, dir Directory) bool {
-	return slices.ContainsFunc(t.Decisions, func(d Decision) bool { return dir.Same(d.Person, person) })
+	person = dir.CurrentName(person)
+	return slices.ContainsFunc(t.Decisions, func(d Decision) bool { return slices.Contains(dir.boundBy(d, d.Person), person) })
 }
 
 // secondVote reports whether a decision uses a vote that had been used before, under another name. That happens if two

@@ -90,8 +90,13 @@ func (t Ticket) spent(person string, dir Directory) bool {
 func (p Plan) spent(votes []Decision, stage int, dir Directory) map[string]bool {
 	out := make(map[string]bool)
 	for _, d := range votes {
-		if d.Verdict != GlassBroken && p.sameVote(d.Stage, stage) {
-			out[dir.CurrentName(d.Person)], out[dir.CurrentName(d.For)] = true, true
+		if d.Verdict == GlassBroken || !p.sameVote(d.Stage, stage) {
+			continue
+		}
+		for _, stored := range []string{d.Person, d.For} {
+			for _, person := range dir.boundBy(d, stored) {
+				out[person] = true
+			}
 		}
 	}
 	return out

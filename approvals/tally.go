@@ -246,11 +246,8 @@ func (t Ticket) setsOf(stage int) []ApproverSet {
 func (t Ticket) requesters(dir Directory) map[string]bool {
 	out := t.Plan.excluded(dir.Owners[t.Caller], dir.resolve(t.OnBehalfOf))
 	for _, name := range t.Plan.Excluded {
-		out[dir.CurrentName(name)] = true
-		for account, until := range dir.ListedAccounts[name] { // the requester may have lost that name since the submit
-			if until.IsZero() || until.After(t.CreatedAt) {
-				out[dir.CurrentName(account)] = true
-			}
+		for _, person := range dir.holders(name, t.CreatedAt) {
+			out[person] = true
 		}
 	}
 	for _, d := range t.Decisions {
