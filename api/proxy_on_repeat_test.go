@@ -94,7 +94,7 @@ func TestLateApprovalOnRepeat(t *testing.T) {
 			}
 			first := a.send(t, "POST", url, "amount=5", "Prefer", "wait=0")
 			id := requireOurs(t, first, approvals.Pending)
-			require.Contains(t, string(first.raw), "Run the same command again")
+			require.Contains(t, string(first.raw), "Run the same command again within 15 minutes after the approval")
 			require.Contains(t, string(first.raw), "also repeats any calls that it made before")
 			require.NotContains(t, string(first.raw), "will be sent if approved")
 			approveLate(t, id, c.path)

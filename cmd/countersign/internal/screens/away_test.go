@@ -237,6 +237,29 @@ func TestE2EEveryScreenShowsAnEnteredAbsence(t *testing.T) {
 	}
 }
 
+func TestE2EAbsenceIsSavedOnceIfSlackIsSlowOrFails(t *testing.T) {
+	t.Parallel()
+	i := newIncidentWorld(t)
+	i.reconfigure(i.config + "delegates: {bo00: olga}\n")
+	today := now().UTC()
+	for n, fault := range []emulator.Fault{
+		{Method: "users.info", Kind: emulator.Slow, DelayMS: 4000, Times: 2},
+		{Method: "users.info", Kind: emulator.RateLimited, RetryAfter: 1},
+		{Method: "users.info", Kind: emulator.ErrorReply},
+	} {
+		form := i.openAway("bo00", false)
+		last := today.AddDate(0, 0, n+1)
+		i.w.slack.AddFault(fault)
+		require.Empty(t, i.submitAway("bo00", form, today, last).Errors)
+
+		days := "through " + last.Format("Monday, 2 January 2006")
+		for _, person := range []string{operator, "bo00"} {
+			i.history.awaitMessage(person, days)
+		}
+		i.awaitMessage(i.w.slack.DM(slackID(operator)), days, 1)
+	}
+}
+
 func TestE2EOtherProcessReadsAnAbsenceBeforeEachVote(t *testing.T) {
 	t.Parallel()
 	i := newIncidentWorld(t)

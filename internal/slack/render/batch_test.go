@@ -1,0 +1,20 @@
+package render_test
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"countersign/approvals"
+	"countersign/internal/slack/render"
+)
+
+func TestBatchSaysWhetherItsCallsHaveFinished(t *testing.T) {
+	t.Parallel()
+	views := states(t)
+	done := views["succeeded"]
+	for state, title := range map[string]string{"executing": "Decided, not finished", "succeeded": "No longer waiting"} {
+		batch := render.Batch{First: done, Tickets: []approvals.Ticket{done.Ticket, views[state].Ticket}}
+		require.Contains(t, string(batch.Message().JSON()), title)
+	}
+}
