@@ -24,8 +24,8 @@ func entering(dir approvals.Directory, who, delegate string, from time.Duration)
 	return dir
 }
 
-func configuredAway(dir approvals.Directory, who, delegate string, until time.Duration) approvals.Directory {
-	dir.Away = map[string]approvals.Absence{who: {Until: after(until), Delegate: delegate}}
+func configuredAway(dir approvals.Directory, who, delegate string) approvals.Directory {
+	dir.Away = map[string]approvals.Absence{who: {Until: after(100 * time.Hour), Delegate: delegate}}
 	return dir
 }
 
@@ -36,7 +36,7 @@ func withTier(s approvals.Stage) approvals.Stage {
 
 func TestEnteredAbsenceHandsOverOnlyOwnPlaces(t *testing.T) {
 	t.Parallel()
-	dir := entering(configuredAway(office(), "ana", "bo", 100*time.Hour), "bo", "gus", 0)
+	dir := entering(configuredAway(office(), "ana", "bo"), "bo", "gus", 0)
 	now := after(time.Minute)
 	require.Equal(t, []string{"bo"}, dir.At(now).StandsInFor("gus"))
 	require.Empty(t, dir.At(now).ActingFor("ana"))
@@ -70,7 +70,7 @@ func TestEnteredAbsenceStartsNoTier(t *testing.T) {
 	t.Parallel()
 	plan := planOf(withTier(stage("one", set(2, "ana", "bo"))))
 	dir := entering(office(), "ana", "bo", 0)
-	require.Equal(t, []int{1}, submit(t, plan, configuredAway(office(), "ana", "bo", 100*time.Hour)).Tiers, "a configured one does")
+	require.Equal(t, []int{1}, submit(t, plan, configuredAway(office(), "ana", "bo")).Tiers, "a configured one does")
 	ticket := submit(t, plan, dir)
 	require.Equal(t, []int{0}, ticket.Tiers)
 	require.Equal(t, []int{1}, must(t)(ticket.Escalate(0, 1, dir, after(10*time.Hour))).Tiers, "its time starts it")
@@ -158,7 +158,7 @@ func withNia(listed bool) approvals.Directory {
 
 func TestPlaceCountsOnceAfterItsPersonIsListedAgain(t *testing.T) {
 	t.Parallel()
-	away := configuredAway(withNia(true), "nia", "gus", 100*time.Hour)
+	away := configuredAway(withNia(true), "nia", "gus")
 	ticket := submit(t, planOf(stage("one", set(2, "crew"))), away)
 	ticket = must(t)(vote(ticket, "gus", approvals.Approve, away, after(time.Second)))
 	ticket = must(t)(vote(ticket, "slack:U03NIA", approvals.Approve, withNia(false), after(2*time.Second)))
@@ -174,7 +174,7 @@ func TestDenialUsesUpAVoteAfterItsPersonsEntryIsRemoved(t *testing.T) {
 	twoDenials.Denials = 2
 	for denier, listed := range map[string]approvals.Directory{
 		"nia": withNia(true),
-		"gus": configuredAway(withNia(true), "nia", "gus", 100*time.Hour),
+		"gus": configuredAway(withNia(true), "nia", "gus"),
 	} {
 		ticket := must(t)(vote(submit(t, planOf(twoDenials), listed), denier, approvals.Deny, listed, after(time.Second)))
 		unlisted := withNia(false)
