@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"strings"
 )
 
 // The files that an auditor kept from the release.
@@ -53,7 +54,8 @@ func (u *upgrade) checkExport(ctx context.Context) error {
 }
 
 // checkReleasedVerifier has the release verify a new bundle, as an auditor does who has not upgraded yet. The bundle has
-// a call that never left, which the current views show differently. Releases before the fourth reject its new events.
+// a call that never left and a callback whose repeat failed, which the current views show differently. Releases before
+// the fourth reject its new events.
 func (u *upgrade) checkReleasedVerifier(ctx context.Context) error {
 	if !u.release.hasLapses() {
 		return nil
@@ -70,6 +72,9 @@ func (u *upgrade) checkReleasedVerifier(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := u.failRepeatOfCallback(ctx); err != nil {
+		return err
+	}
 	if err := u.waitForCheckpoint(ctx, "after-unsent"); err != nil {
 		return err
 	}
@@ -82,6 +87,26 @@ func (u *upgrade) checkReleasedVerifier(ctx context.Context) error {
 	}
 	_, err = u.builds.released.run(ctx, nil, "audit", "verify", u.file(bundle), "--key", u.secrets.LogKey)
 	return err
+}
+
+// failRepeatOfCallback has a callback delivered, and then repeats it in vain.
+func (u *upgrade) failRepeatOfCallback(ctx context.Context) error {
+	id, err := u.finish(ctx, finishedCall{call: call{acceptedOnce, "GET"}, state: "succeeded"})
+	if err != nil {
+		return err
+	}
+	_, message := u.receiver.webhookIDs(acceptedOnce)
+	if _, err := u.request(ctx, http.MethodPost, "/v1/deliveries/"+message+"/redeliver", "", "", http.StatusAccepted); err != nil {
+		return err
+	}
+	err = waitFor(ctx, "the repeat of a callback to fail", func() (bool, error) {
+		events, err := u.request(ctx, http.MethodGet, "/v1/tickets/"+id+"/events", "", "", http.StatusOK)
+		return strings.Contains(events, "ticket.callback_exhausted"), err
+	})
+	if err != nil {
+		return err
+	}
+	return u.waitForEnd(ctx, id, "succeeded")
 }
 
 // waitForCheckpoint makes a call and waits until a checkpoint covers it, so that an export has the earlier events.

@@ -64,6 +64,9 @@ func (u *upstream) received(name string) []string {
 	return u.bodies[name]
 }
 
+// acceptedOnce names the call whose callback the receiver refuses for good when it comes again.
+const acceptedOnce = "accepted-once"
+
 // receiver takes signed callbacks. While it is down, it responds with 503.
 type receiver struct {
 	*httptest.Server
@@ -86,12 +89,17 @@ func newReceiver(secret string) (*receiver, error) {
 func (r *receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	name := path.Base(req.URL.Path)
+	repeated := name == acceptedOnce && r.accepted[name] != ""
+	if repeated {
+		w.Header().Set("Webhook-Delivery", "abort-message")
+	}
 	record := r.accepted
-	if r.down {
+	if r.down || repeated {
 		record = r.rejected
 		w.WriteHeader(http.StatusServiceUnavailable)
 	}
-	record[path.Base(req.URL.Path)] = req.Header.Get("Webhook-Id")
+	record[name] = req.Header.Get("Webhook-Id")
 }
 
 func (r *receiver) setDown(down bool) {
