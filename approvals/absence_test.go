@@ -217,3 +217,35 @@ func TestRequesterWhoseNamePassesOnStaysOne(t *testing.T) {
 	_, err = vote(ticket, "slack:U03NIA", approvals.Approve, passed, after(time.Minute))
 	require.NoError(t, err, "the request is the new person's")
 }
+
+func TestApproverWhoseNamePassesOnCountsOnce(t *testing.T) {
+	t.Parallel()
+	ticket := submit(t, planOf(stage("one", set(2, "crew"))), withNia(true))
+	ticket = must(t)(vote(ticket, "nia", approvals.Approve, withNia(true), after(time.Second)))
+	passedAt := func(at time.Duration) approvals.Directory {
+		dir := withNia(false)
+		dir.People["nia"] = approvals.Person{Name: "nia", Slack: "U03KIM"}
+		dir.Groups["crew"] = append(dir.Groups["crew"], "nia")
+		dir.ListedAccounts["nia"] = map[string]time.Time{"slack:U03NIA": after(at), "slack:U03KIM": {}}
+		return dir
+	}
+	passed := passedAt(2 * time.Second)
+
+	t.Run("SecondApprovalIsRefused", func(t *testing.T) {
+		t.Parallel()
+		_, err := vote(ticket, "slack:U03NIA", approvals.Approve, passed, after(3*time.Second))
+		requireCode(t, approvals.CodeAlreadyDecided, err)
+	})
+	t.Run("LapsedApprovalAddsNothing", func(t *testing.T) {
+		t.Parallel()
+		again := must(t)(vote(ticket, "slack:U03NIA", approvals.Approve, withNia(false), after(3*time.Second)))
+		again = must(t)(again.Reassess(passed, after(4*time.Second)))
+		require.Equal(t, approvals.Pending, again.State)
+		require.Equal(t, 1, again.Tally(0, passed).Have)
+	})
+	t.Run("NewHoldersApprovalIsTheirOwn", func(t *testing.T) {
+		t.Parallel()
+		both := must(t)(vote(ticket, "slack:U03NIA", approvals.Approve, passedAt(0), after(3*time.Second)))
+		require.Equal(t, approvals.Approved, both.State)
+	})
+}

@@ -117,7 +117,7 @@ func (t Ticket) whyLapsed(d Decision, dir Directory) string {
 	case t.secondVote(d, dir) && t.placeShared(d, dir):
 		return "the place of " + d.principal() + " had already been used, under another name"
 	case t.secondVote(d, dir):
-		return d.Person + " had already decided with another Slack account"
+		return d.Person + " had already decided with another Slack account or name"
 	case slices.Equal(d.Groups, []string{RequestersManager}) && !t.restrict(dir).has(RequestersManager, d.principal()):
 		return d.principal() + " is no longer the requester's manager"
 	case len(inStage.setsWith(d.principal(), t.restrict(dir))) == 0:

@@ -43,10 +43,11 @@ func (d Directory) holders(stored string, since time.Time) []string {
 	return out
 }
 
-// boundBy returns the current names of the people behind one of a decision's names. An approval lapses when its person's
-// entry is removed. A denial still counts, so it stays with their Slack account.
+// boundBy returns the current names of the people behind one of a decision's names. A decision stays with its
+// person's Slack account while it can count: a denial always, and an approval while its name is listed, for anyone.
 func (d Directory) boundBy(vote Decision, stored string) []string {
-	if vote.Verdict == Deny {
+	_, listed := d.People[stored]
+	if listed || vote.Verdict == Deny {
 		return d.holders(stored, vote.At)
 	}
 	return []string{d.CurrentName(stored)}
@@ -105,14 +106,15 @@ func (t Ticket) DecidedBy(person string, dir Directory) bool {
 }
 
 // secondVote reports whether a decision uses a vote that had been used before, under another name. That happens if two
-// Slack accounts turn out to be one person's, or if a person's entry is removed and added again.
+// Slack accounts turn out to be one person's, if a person's entry is removed and added again, or if their name passes on.
 func (t Ticket) secondVote(d Decision, dir Directory) bool {
 	return slices.ContainsFunc(t.Decisions, func(earlier Decision) bool {
 		if !earlier.At.Before(d.At) || earlier.Verdict == GlassBroken || !t.Plan.sameVote(earlier.Stage, d.Stage) {
 			return false
 		}
 		return slices.ContainsFunc(earlier.spends(), func(used string) bool {
-			return slices.ContainsFunc(d.spends(), func(name string) bool { return name != used && dir.Same(name, used) })
+			bound := dir.boundBy(earlier, used)
+			return slices.ContainsFunc(d.spends(), func(name string) bool { return name != used && slices.Contains(bound, dir.CurrentName(name)) })
 		})
 	})
 }
