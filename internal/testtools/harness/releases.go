@@ -22,6 +22,7 @@ var Releases = []Release{
 	{"0.6.0", "684adecc", 62},
 	{"0.7.0", "04d1590d", 64},
 	{"0.8.0", "858443b3", 67},
+	{"0.9.0", "f875b92d", 68},
 }
 
 // LastRelease returns the newest release.
