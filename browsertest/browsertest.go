@@ -145,19 +145,22 @@ func (t *Tab) Click(selector string) {
 func (t *Tab) Reach(selector, until string) {
 	t.tb.Helper()
 	const step = `(sel, until) => { if (document.querySelector(until)) return true; document.querySelector(sel)?.click(); return false; }`
-	t.do("reach "+until, poll(step, selector, until))
+	t.watch("reach "+until, poll(step, selector, until))
 }
 
 // Press clicks the button with a label, below an element given as XPath. It repeats a click that missed because the
 // page changed under the pointer. It never repeats a click that arrived.
 func (t *Tab) Press(within, label string) {
 	t.tb.Helper()
-	const watch = `(label) => { window.pressArrived = false; document.addEventListener("click", (e) => {
+	const watch = `(label, path) => {
+		if (document.readyState !== "complete" || !document.evaluate(path, document, null, 9, null).singleNodeValue) return false;
+		window.pressArrived = false; document.addEventListener("click", (e) => {
 		const b = e.target.closest("button"); if (b && b.innerText.trim().replace(/\s+/g, " ") === label) window.pressArrived = true;
 	}, {capture: true, once: true}); return true; }`
-	path := chromedp.Search(fmt.Sprintf(`%s//button[normalize-space(.)=%q]`, within, label))
+	button := fmt.Sprintf(`%s//button[normalize-space(.)=%q]`, within, label)
+	path := chromedp.Search(button)
 	for try := 1; ; try++ {
-		t.do("watch for a press of "+label, poll(watch, label))
+		t.watch("watch for a press of "+label, poll(watch, label, button)) // on the page that has the button
 		t.do("press "+label, chromedp.ScrollIntoView(path), chromedp.Click(path, chromedp.NodeVisible))
 		if t.arrived() {
 			return
@@ -173,7 +176,11 @@ func (t *Tab) arrived() bool {
 	ctx, cancel := context.WithTimeout(t.ctx, timeout)
 	defer cancel()
 	got, err := chromedp.Run(ctx, chromedp.Evaluate[bool](`window.pressArrived !== false`))
-	return err == nil && got
+	if err != nil && left(err) {
+		return true
+	}
+	t.require("check the press", err)
+	return got
 }
 
 // Type types into the first visible element of a selector.
