@@ -18,6 +18,16 @@ GO_TEST := go run ./db/dbtest/testcluster -- go test -vet=off
 GO_TEST_LIVE = $(if $(filter -v -json,$(ARGS)),$(GO_TEST),go run ./db/dbtest/testcluster -- go run $(GOTESTSUM) --format standard-quiet --hide-summary skipped -- -vet=off)
 # A test that is slow, or needs more than Go and Postgres, is named TestE2E….
 LONG := ^TestE2E
+# These long tests repeat a check in volume, or for other systems and versions of Postgres. make release-check runs them.
+HEAVY := BrowserEveryPageFitsEveryWidth AlertsMatchTheLogsOfRandomUpstreams \
+	TamperingWithEveryColumnBehindAView AnyTicketRendersWithinTheLimitsAndSlackTakesIt CallOf400PagesCanBeApproved \
+	TenThousandReplaysDoNothing BatchOf500TakesOnePost LargeWorkspace ViewingTheCallChangesNothingElse \
+	ProgramTypeChecksForEveryReleasedSystem ProductionPage RecoveryPageUndoesAnUpgrade CheckedBackupRestoresElsewhere
+HEAVY_PATTERN := $(LONG)($(subst $() ,|,$(HEAVY)))$$
+LONG_light := -skip '$(HEAVY_PATTERN)'
+LONG_heavy := -run '$(HEAVY_PATTERN)'
+# The tests of jobs and notify mostly wait for timers. They start first, beside the busy ones of cli.
+WAITING_FIRST := sed -E 's,^countersign/(jobs|cmd/countersign/internal/cli|notify)$$, &,' | LC_ALL=C sort
 # Go links every test binary again in each run, unless -o keeps it. Packages with tests therefore need different names.
 KEEP_BINARIES := -o bin/tests/ -ldflags '-s -w'
 TESTED = $$(go list -e -f '{{if or .TestGoFiles .XTestGoFiles .Error}}{{.ImportPath}}{{end}}' $(PKGS))
@@ -44,13 +54,14 @@ test: postgres ## Run the tests; needs only Go and Postgres
 	@GOGC=400 RAPID_SEED=1 $(GO_TEST_LIVE) $(KEEP_BINARIES) $(if $(TEST_DATABASE_URL),-count 1) \
 		-p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) -timeout 15m -skip '$(LONG)' $(ARGS) $(TESTED)
 
-test-long: postgres ## Run the slow tests, and those with a browser or Node.js
+test-long: postgres ## Run the slow tests, and those with a browser or Node.js; ONLY=light or ONLY=heavy runs a part
 	@scripts/ensure-chromium
 	@scripts/ensure-promtool
 	@scripts/ensure-tools pgbouncer nginx git python3
 	@scripts/ensure-postgres-versions
 	@scripts/ensure-sdks
-	@GOGC=400 RAPID_SEED=1 $(GO_TEST) $(KEEP_BINARIES) -count 1 -parallel 4 -timeout 40m -run '$(LONG)' $(ARGS) $(TESTED)
+	@GOGC=400 RAPID_SEED=1 $(GO_TEST) $(KEEP_BINARIES) -count 1 -parallel 4 -timeout 40m -run '$(LONG)' $(LONG_$(ONLY)) $(ARGS) \
+		$$(echo "$(TESTED)" | $(WAITING_FIRST))
 
 # The packages that send, store and serve calls.
 RACE_PKGS := ./api/... ./db ./egress ./jobs/... ./internal/execute ./internal/gate ./internal/concurrency/... ./internal/upstream/...
@@ -178,6 +189,7 @@ release: ## Build archives, Debian packages, images and SBOMs in out/release
 
 release-check: ## Run the slower checks that a release needs besides .ci/run; needs root on Debian, and micromamba
 	@scripts/steps --keep-going \
+		'test-long ONLY=heavy' \
 		compat \
 		test-upgrade-page \
 		test-install \
