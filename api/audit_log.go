@@ -34,6 +34,7 @@ func (o operations) ListAuditEvents(ctx context.Context, r ListAuditEventsReques
 	if f.PersonAliases, err = ticketlist.StoredNames(ctx, o.store, x.Config, f.Person); err != nil {
 		return nil, err
 	}
+	f.Register = ticketlist.RegisterFor(x.Config, f.Person)
 	if r.Params.Cursor != "" {
 		return o.followAudit(ctx, x, f, r.Params)
 	}

@@ -19,6 +19,7 @@ import (
 	"countersign/identity"
 	"countersign/internal/call/preset"
 	"countersign/internal/text/shorten"
+	"countersign/internal/unreleased"
 	"countersign/internal/web/problem"
 	"countersign/policy"
 )
@@ -46,8 +47,21 @@ func (s *Server) authenticate(next echo.HandlerFunc) echo.HandlerFunc {
 			}
 			return s.authFailure(c.RealIP(), key)
 		}
+		if x.Person.Name != "" && c.Request().Method != http.MethodPost { // a change reads the register under the ticket's lock
+			if err := s.refreshRegister(c.Request().Context(), x); err != nil {
+				return err
+			}
+		}
 		return next(c)
 	}
+}
+
+// refreshRegister gives a request the current register of accounts.
+func (s *Server) refreshRegister(ctx context.Context, x *exchange.Exchange) (err error) {
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	defer cancel()
+	x.Config, err = unreleased.Of(x.Config).Refreshed(ctx)
+	return err
 }
 
 // clientAddress returns the client's IP address. It trusts X-Forwarded-For only from configured proxies.
@@ -84,8 +98,9 @@ func (s *Server) resolveHolder(ctx context.Context, x *exchange.Exchange, key, i
 	case strings.HasPrefix(key, personPrefix):
 		if person, known := x.Config.PersonByKey(key, s.now()); known {
 			x.Person, x.Ref = person, "key"
+			return nil
 		}
-		return nil
+		return unreleased.Of(x.Config).CheckUnknown(key)
 	}
 	if caller, k, known := x.Config.CallerByKey(key, s.now()); known {
 		s.acceptCallerKey(ctx, x, caller, k, ip)
@@ -171,6 +186,7 @@ func (s *Server) resolveToken(ctx context.Context, x *exchange.Exchange, token s
 		if who.Email == "" {
 			x.TokenError += "; it has no verified e-mail address (email_verified)"
 		}
+		return cmp.Or(unreleased.Of(x.Config).CheckUnknown(who.Issuer+" "+who.Subject), unreleased.Of(x.Config).CheckUnknown(who.Email))
 	}
 	return nil
 }

@@ -126,7 +126,7 @@ func namesOn(t approvals.Ticket, dir approvals.Directory, more ...string) (names
 		people = append(people, t.Question.Person)
 	}
 	for _, stored := range people {
-		if shown := dir.DisplayName(stored); shown != stored {
+		if shown := account.NameOn(t, dir, stored); shown != stored {
 			if names == nil {
 				names = make(map[string]string)
 			}

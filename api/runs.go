@@ -21,6 +21,7 @@ import (
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/gate"
 	"countersign/internal/postgres/notready"
+	"countersign/internal/unreleased"
 	"countersign/internal/web/problem"
 )
 
@@ -172,7 +173,7 @@ func (o laterOperations) StartRun(c echo.Context, id string, _ routes.StartRunPa
 	if err != nil {
 		return err
 	}
-	if r := x.Requester; r != nil && (r.Refusal != "" || !x.Config.Directory().Same(r.Person, t.OnBehalfOf)) {
+	if r := x.Requester; r != nil && (r.Refusal != "" || !x.Config.Directory().Was(r.Person, t.OnBehalfOf, t.CreatedAt)) {
 		return problem.New(problem.Conflict, "this token does not name the person for whom the run was approved; ask for a new run")
 	}
 	if err := o.prepareStart(ctx, t); err != nil {
@@ -185,7 +186,11 @@ func (o laterOperations) StartRun(c echo.Context, id string, _ routes.StartRunPa
 		if errors.Is(unproven, notready.ErrEventKeyMissing) { // the ticket is usable again once the key is configured
 			return approvals.Transition{}, unproven
 		}
-		config, start := o.policy(), start
+		config, err := unreleased.Of(o.policy()).Agreed(t)
+		if err != nil {
+			return approvals.Transition{}, err
+		}
+		start := start
 		start.Unproven = unproven != nil
 		return t.StartRun(x.Actor(), start, config.Directory(), config.Today(t), now)
 	})

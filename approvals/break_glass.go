@@ -82,7 +82,7 @@ func (t Ticket) OwnBypassRefusal(person string, today Plan, dir Directory) *Erro
 // refuseBypass returns why a person may not bypass the stages, or nil. A person who denied the call may not.
 func (t Ticket) refuseBypass(person string, dir Directory) *Error {
 	switch {
-	case t.requesters(dir)[person] && !t.ownCall(person, t.Plan.BreakGlass):
+	case t.Barred(dir)[person] && !t.ownCall(person, t.Plan.BreakGlass):
 		return t.refuseOwnBypass(t.Plan.BreakGlass)
 	case !t.mayBypass(person, t.Plan, dir):
 		return refuse(CodeNotApprover, "you may not break the glass for this request")
@@ -94,7 +94,7 @@ func (t Ticket) refuseBypass(person string, dir Directory) *Error {
 
 func (t Ticket) denied(person string, dir Directory) bool {
 	for _, d := range t.Decisions {
-		if d.Verdict == Deny && dir.Same(d.Person, person) {
+		if d.Verdict == Deny && slices.Contains(dir.boundBy(d, d.Person), dir.CurrentName(person)) {
 			return true
 		}
 	}
@@ -108,8 +108,13 @@ func (t Ticket) mayBypass(person string, plan Plan, dir Directory) bool {
 	}
 	own := t.ownCall(person, plan.BreakGlass)
 	dir, person = t.restrict(dir), dir.CurrentName(person)
-	excluded := t.requesters(dir)[person] || plan.excluded()[person]
+	excluded := t.Barred(dir)[person] || plan.excluded()[person]
 	return dir.Members(plan.BreakGlass.From)[person] && (own || !excluded)
+}
+
+// bypassHolds reports whether a break-glass decision still counts under a plan.
+func (t Ticket) bypassHolds(d Decision, plan Plan, dir Directory) bool {
+	return !dir.void(d) && t.mayBypass(d.Person, plan, dir) && !t.denied(d.Person, dir)
 }
 
 // bypass returns the break-glass decision that approved the ticket. It is always the last decision, and no longer

@@ -226,7 +226,7 @@ func (c *change) returnTo(stage int, dir Directory) {
 func (c *change) deny(stage int, dir Directory) {
 	var names []string
 	var reason string
-	self := c.ticket.requesters(dir)
+	self := c.ticket.Barred(dir)
 	for _, d := range c.ticket.Decisions {
 		if d.Stage == stage && d.Verdict == Deny && !self[d.Person] && !self[d.For] {
 			names = append(names, d.Person)
@@ -268,7 +268,7 @@ func (t Ticket) mayDecide(d Decision, dir Directory) (seat, *Error) {
 		return seat{}, t.refuseSpent(d.Person, dir)
 	case d.Stage != t.Stage:
 		return seat{}, refuse(CodeStale, "the request is in stage %d of %d; you can only decide on that stage", t.Stage+1, len(t.Plan.Stages))
-	case t.requesters(dir)[d.Person]:
+	case t.Barred(dir)[d.Person]:
 		return seat{}, refuse(CodeSelfApproval, "you count as the requester of this call and so cannot decide on it")
 	}
 	return t.chooseSeat(d.Person, d.Verdict, dir)
@@ -289,6 +289,14 @@ func inactive(person string, dir Directory) *Error {
 func (t Ticket) refuseSpent(person string, dir Directory) *Error {
 	if t.DecidedBy(person, dir) {
 		return refuse(CodeAlreadyDecided, "you have already decided on this request; one person counts once")
+	}
+	for _, d := range t.Decisions {
+		switch {
+		case d.Person == person:
+			return refuse(CodeAlreadyDecided, "an earlier holder of your name has already decided on this request; one name counts once")
+		case slices.Contains(dir.boundBy(d, d.Person), person):
+			return refuse(CodeAlreadyDecided, "one of your accounts belonged to %s, who has already decided on this request; one person counts once", d.Person)
+		}
 	}
 	return refuse(CodeAlreadyDecided, "a delegate has already decided in your place; one place counts once")
 }

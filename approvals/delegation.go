@@ -14,7 +14,7 @@ func (c *change) recordDelegates(dir Directory) {
 	if len(away) == 0 || !t.State.Open() || !t.Plan.frozen() {
 		return
 	}
-	self, restricted := t.requesters(dir), t.restrict(dir)
+	self, restricted := t.Barred(dir), t.restrict(dir)
 	added := make(map[string]string)
 	var texts []string
 	for _, absent := range away {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"countersign/internal/register"
 )
 
 // Person is one human and their known identities. Approvals are counted per person, never per identity.
@@ -73,8 +75,10 @@ type Directory struct {
 	// Uncounted has, for a group in Live, the reasons why members of its user group do not count. It may be nil.
 	Uncounted map[string][]string
 	// ListedAccounts maps each name that is or was under people to the stored names of its Slack accounts. Each has the time
-	// until which it had that name, or zero if it still does. It may be nil.
+	// until which it had that name, or zero if it still does. It may be nil. It applies only to acts from before Register began.
 	ListedAccounts map[string]map[string]time.Time
+	// Register says which accounts each name has had. Only the service sets it, and it only takes rights away. It may be nil.
+	Register *register.View `json:"-"`
 
 	// requester is set by [Directory.For].
 	requester string
@@ -85,6 +89,8 @@ type Directory struct {
 	frozen bool
 	roster map[string][]string
 	live   map[string]string
+	// submitted is when the ticket of the roster was submitted.
+	submitted time.Time
 	// resolved caches the result of resolve for one name.
 	resolved map[string][]string
 }
@@ -155,7 +161,10 @@ func (d Directory) belongs(name, person string) bool {
 	if !d.active(person) {
 		return false
 	}
-	return !bounded || inRoster(frozen, person) || slices.ContainsFunc(d.StoredNames(person)[1:], func(former string) bool { return inRoster(frozen, former) })
+	if !bounded || (inRoster(frozen, person) && d.Register.Had(person, d.submitted)) {
+		return true
+	}
+	return slices.ContainsFunc(d.StoredNames(person)[1:], func(former string) bool { return inRoster(frozen, former) })
 }
 
 // inRoster is slices.Contains with a fast path for sorted rosters. It does not rely on their order.

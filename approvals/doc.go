@@ -1,5 +1,5 @@
 // Package approvals is Countersign's domain model: who must approve a privileged call, who has
-// approved it, and what may happen next. It is pure: it imports only the standard library, and
+// approved it, and what may happen next. It is pure: it needs no other module, and
 // uses no clock, network or database.
 //
 // # The life of a ticket

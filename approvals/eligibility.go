@@ -33,7 +33,7 @@ func (t Ticket) WaitingFor(dir Directory) []string {
 		from = append(from, set.From...)
 	}
 	dir = dir.cacheResolved(t.OnBehalfOf)
-	self, spent := t.requesters(dir), t.Plan.spent(t.Decisions, t.Stage, dir)
+	self, spent := t.Barred(dir), t.Plan.spent(t.Decisions, t.Stage, dir)
 	people := sortedUnion(make([]string, 0, dir.maxMembers(from)), t.restrict(dir).voters(from, self, spent))
 	if len(sets) == 1 && !t.mayBlockLaterStages(dir) { // every vote helps, so a large group costs no more
 		return people
@@ -108,9 +108,16 @@ func (t Ticket) classes(dir Directory) map[string]string {
 
 // individuals lists the people whose eligibility depends on more than their groups. It may repeat names.
 func (t Ticket) individuals(dir Directory) []string {
-	out := slices.AppendSeq(Names(t.requesters(dir)), maps.Keys(dir.Inactive))
+	out := slices.AppendSeq(Names(t.Barred(dir)), maps.Keys(dir.Inactive))
 	for _, d := range t.Decisions {
-		out = append(out, dir.CurrentName(d.Person), dir.CurrentName(d.For))
+		out = slices.Concat(out, dir.boundBy(d, d.Person), dir.boundBy(d, d.For))
+	}
+	for _, roster := range t.Plan.Roster {
+		for _, person := range roster {
+			if !dir.Register.Had(person, t.CreatedAt) {
+				out = append(out, person)
+			}
+		}
 	}
 	for _, person := range dir.absent() {
 		out = append(out, person, dir.absence(person).Delegate)

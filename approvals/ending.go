@@ -60,7 +60,7 @@ func (t Ticket) ShownProblem() *Problem {
 // ApprovedBy reports whether a person has approved the ticket, also through a delegate or if the approval has lapsed.
 func (t Ticket) ApprovedBy(person string, dir Directory) bool {
 	return person != "" && slices.ContainsFunc(t.Decisions, func(d Decision) bool {
-		return d.Verdict != Deny && (dir.Same(d.Person, person) || dir.Same(d.For, person))
+		return d.Verdict != Deny && (dir.Was(person, d.Person, d.At) || dir.Was(person, d.For, d.At))
 	})
 }
 

@@ -148,7 +148,7 @@ func (r feasibility) candidates(set ApproverSet, stage, places int, dir Director
 		}
 	}
 	for _, d := range r.votes {
-		known := dir.active(d.Person) && !dir.revoked(d) && (d.For == "" || dir.delegationHolds(d))
+		known := dir.active(d.Person) && !dir.void(d) && (d.For == "" || dir.delegationHolds(d))
 		if d.Verdict == Approve && d.Stage == stage && known && dir.among(set.From, d.principal()) && !r.self[d.Person] && !r.self[d.For] {
 			out[dir.CurrentName(d.Person)] = true
 		}

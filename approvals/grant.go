@@ -192,7 +192,7 @@ func (g Grant) fails(t Ticket, dir Directory, today Plan) string {
 		return "it has no stages"
 	}
 	approved := Ticket{
-		Caller: t.Caller, OnBehalfOf: t.OnBehalfOf, Decisions: g.Approvals, Tiers: g.Tiers,
+		Caller: t.Caller, OnBehalfOf: t.OnBehalfOf, CreatedAt: t.CreatedAt, Decisions: g.Approvals, Tiers: g.Tiers,
 		Plan: Plan{Stages: g.Stages, Distinct: g.Distinct, Round: g.Stages[len(g.Stages)-1].Round, Excluded: t.Plan.Excluded},
 	}
 	if stage, unmet := approved.firstUnmetStage(dir); unmet {

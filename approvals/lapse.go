@@ -89,7 +89,10 @@ func (d Decision) describe() string {
 
 // whyLapsed says why an approval does not count.
 func (t Ticket) whyLapsed(d Decision, dir Directory) string {
-	self := t.requesters(dir)
+	if why := dir.whyVoid(d); why != "" {
+		return why
+	}
+	self := t.Barred(dir)
 	for _, person := range []string{d.Person, d.principal()} {
 		switch why := dir.Inactive[dir.CurrentName(person)]; {
 		case why != "":

@@ -4,7 +4,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"time"
 )
 
 // A person who is not listed in the configuration is stored under their Slack account, as slack:U0123ABCD. Stored names
@@ -30,28 +29,6 @@ func (d Directory) CurrentName(stored string) string {
 
 // Same reports whether two stored names belong to one person.
 func (d Directory) Same(a, b string) bool { return a == b || d.CurrentName(a) == d.CurrentName(b) }
-
-// holders returns the current names of the people who have had a stored name since a time. It includes a Slack account
-// whose entry has been removed, or whose name has passed on.
-func (d Directory) holders(stored string, since time.Time) []string {
-	out := []string{d.CurrentName(stored)}
-	for account, until := range d.ListedAccounts[stored] {
-		if until.IsZero() || until.After(since) {
-			out = append(out, d.CurrentName(account))
-		}
-	}
-	return out
-}
-
-// boundBy returns the current names of the people behind one of a decision's names. A decision stays with its
-// person's Slack account while it can count: a denial always, and an approval while its name is listed, for anyone.
-func (d Directory) boundBy(vote Decision, stored string) []string {
-	_, listed := d.People[stored]
-	if listed || vote.Verdict == Deny {
-		return d.holders(stored, vote.At)
-	}
-	return []string{d.CurrentName(stored)}
-}
 
 // StoredNames lists the names under which tickets can have a person, the given one first.
 func (d Directory) StoredNames(person string) []string {
@@ -97,26 +74,6 @@ func (p *Problem) Named(dir Directory) *Problem {
 		return nil
 	}
 	return &Problem{Code: p.Code, Detail: dir.WithNames(p.Detail)}
-}
-
-// DecidedBy reports whether a person has decided on the ticket, under any of their names.
-func (t Ticket) DecidedBy(person string, dir Directory) bool {
-	person = dir.CurrentName(person)
-	return slices.ContainsFunc(t.Decisions, func(d Decision) bool { return slices.Contains(dir.boundBy(d, d.Person), person) })
-}
-
-// secondVote reports whether a decision uses a vote that had been used before, under another name. That happens if two
-// Slack accounts turn out to be one person's, if a person's entry is removed and added again, or if their name passes on.
-func (t Ticket) secondVote(d Decision, dir Directory) bool {
-	return slices.ContainsFunc(t.Decisions, func(earlier Decision) bool {
-		if !earlier.At.Before(d.At) || earlier.Verdict == GlassBroken || !t.Plan.sameVote(earlier.Stage, d.Stage) {
-			return false
-		}
-		return slices.ContainsFunc(earlier.spends(), func(used string) bool {
-			bound := dir.boundBy(earlier, used)
-			return slices.ContainsFunc(d.spends(), func(name string) bool { return name != used && slices.Contains(bound, dir.CurrentName(name)) })
-		})
-	})
 }
 
 // placeShared reports whether a delegate decided for the person whose place a decision takes.

@@ -73,7 +73,8 @@ func (c *change) updateStall(dir Directory) {
 	missing := rest.shortfall(maxScenarios)
 	switch {
 	case missing != nil && t.Stalled == nil:
-		c.record(EventStalled, t.State, Data{Stage: &t.Stage, Reason: missing.String() + " by the remaining approvers" + t.whyNoManager(dir)})
+		reason := missing.String() + " by the remaining approvers" + t.whyNoManager(dir) + t.whyRenamed(dir)
+		c.record(EventStalled, t.State, Data{Stage: &t.Stage, Reason: reason})
 		c.notify()
 		c.updateCard()
 	case missing == nil && t.Stalled != nil:
@@ -86,6 +87,6 @@ func (c *change) updateStall(dir Directory) {
 // approvers.
 func (t Ticket) remaining(dir Directory, currentOnly bool) feasibility {
 	return feasibility{
-		plan: t.Plan, stage: t.Stage, tiers: t.Tiers, votes: t.Decisions, self: t.requesters(dir), dir: t.restrict(dir), currentOnly: currentOnly,
+		plan: t.Plan, stage: t.Stage, tiers: t.Tiers, votes: t.Decisions, self: t.Barred(dir), dir: t.restrict(dir), currentOnly: currentOnly,
 	}
 }

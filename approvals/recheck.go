@@ -17,7 +17,7 @@ const MaxRounds = 5
 // firstUnmetStage returns the first stage whose quorum is no longer valid. Break glass meets all stages, as long as its
 // person may still bypass them.
 func (t Ticket) firstUnmetStage(dir Directory) (int, bool) {
-	if d, ok := t.bypass(); ok && !dir.revoked(d) && t.mayBypass(d.Person, t.Plan, dir) {
+	if d, ok := t.bypass(); ok && t.bypassHolds(d, t.Plan, dir) {
 		return 0, false
 	}
 	for i := range t.Plan.Stages {
@@ -93,7 +93,7 @@ func (t Ticket) demandsMore(today Plan, dir Directory) string {
 	}
 	if d, ok := t.bypass(); ok { // checked even if the round already has today's digest
 		unsigned := today.BreakGlass != nil && today.BreakGlass.Assurance != AssuranceNone && d.Assertion == nil
-		if (unsigned || dir.revoked(d) || !t.mayBypass(d.Person, today, dir)) && !t.meetsPooled(today, dir) {
+		if (unsigned || !t.bypassHolds(d, today, dir)) && !t.meetsPooled(today, dir) {
 			return "the current policy does not let " + d.Person + " bypass its stages"
 		}
 		return ""
@@ -151,7 +151,7 @@ func (t Ticket) meetsSameStages(today Plan, dir Directory) bool {
 	if !t.Plan.beginsWith(today) {
 		return false
 	}
-	first, self := t.Plan.latestRound(), today.excluded(Names(t.requesters(dir)))
+	first, self := t.Plan.latestRound(), today.excluded(Names(t.Barred(dir)))
 	for i := range today.Stages {
 		if !t.tally(first+i, dir, self).passes() {
 			return false
@@ -175,7 +175,7 @@ func sameSets(a, b []ApproverSet) bool {
 // meetsPooled reports whether all approvals so far, from any stage, would meet today's plan. Each person counts once,
 // whatever that plan says, because one approval cannot count for two of its stages.
 func (t Ticket) meetsPooled(today Plan, dir Directory) bool {
-	self := today.excluded(Names(t.requesters(dir)))
+	self := today.excluded(Names(t.Barred(dir)))
 	dir = t.restrict(dir)
 	a := &assignment{}
 	for _, s := range today.Stages {
@@ -191,15 +191,18 @@ func (t Ticket) placeAll(a *assignment, today Plan, self map[string]bool, dir Di
 	comment := slices.ContainsFunc(today.Stages, func(s Stage) bool { return s.Comment.Demands(Approve) })
 	signed := slices.ContainsFunc(today.Stages, func(s Stage) bool { return s.Assurance != AssuranceNone })
 	seated := make(map[string]bool)
+	var placed []Decision
 	for _, d := range t.Decisions {
 		person, principal := dir.CurrentName(d.Person), dir.CurrentName(d.principal())
-		mayCount := d.Verdict == Approve && !dir.revoked(d) && !self[d.Person] && !self[d.For]
+		mayCount := d.Verdict == Approve && !dir.void(d) && !self[d.Person] && !self[d.For]
 		lacksComment := comment && strings.TrimSpace(d.Comment) == ""
 		lacksSignature := signed && d.Assertion == nil
-		if !mayCount || seated[person] || seated[principal] || lacksComment || lacksSignature {
+		repeated := slices.ContainsFunc(placed, func(earlier Decision) bool { return dir.shareVote(earlier, d) })
+		if !mayCount || seated[person] || seated[principal] || repeated || lacksComment || lacksSignature {
 			continue
 		}
 		seated[person], seated[principal] = true, true
+		placed = append(placed, d)
 		a.applyDelegation(d, dir)
 		a.place(d.Person)
 	}
@@ -330,7 +333,7 @@ func (t Ticket) amendment(today Plan, dir Directory) (Amendment, bool) {
 		return Amendment{}, false
 	}
 	merged := t.Plan
-	merged.Excluded = Names(today.excluded(Names(t.requesters(dir))))
+	merged.Excluded = Names(today.excluded(t.Plan.Excluded, Names(t.requesters(dir)))) // not the bars, because these people may answer
 	merged.Live = t.Plan.liveGroups(dir, today.Asks())
 	merged.Roster, merged.Delegates = t.Plan.extendRoster(dir.For(t.OnBehalfOf), today.asked(), merged.Live)
 	stages := slices.Clone(today.Stages)
@@ -341,8 +344,9 @@ func (t Ticket) amendment(today Plan, dir Directory) (Amendment, bool) {
 	if today.Distinct == DistinctTicket {
 		distinct = DistinctTicket
 	}
-	asked := Plan{Rule: today.Rule, Action: ActionApprove, Stages: stages, Excluded: merged.Excluded, ExpiresIn: t.ExpiresAt.Sub(dir.now), Distinct: distinct}
-	if asked.Check((Ticket{Plan: merged, OnBehalfOf: t.OnBehalfOf}).restrict(dir)) != nil {
+	asked := Plan{Rule: today.Rule, Action: ActionApprove, Stages: stages, ExpiresIn: t.ExpiresAt.Sub(dir.now), Distinct: distinct}
+	asked.Excluded = slices.Concat(merged.Excluded, Names(t.Barred(dir)))
+	if asked.Check((Ticket{Plan: merged, OnBehalfOf: t.OnBehalfOf, CreatedAt: t.CreatedAt}).restrict(dir)) != nil {
 		return Amendment{}, false
 	}
 	redact := slices.Clone(t.Plan.Redact)

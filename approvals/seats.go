@@ -10,6 +10,7 @@ func (t Ticket) restrict(dir Directory) Directory {
 		return dir
 	}
 	dir.frozen, dir.roster, dir.live = true, t.Plan.Roster, t.Plan.Live
+	dir.submitted = t.CreatedAt
 	return dir
 }
 
@@ -32,7 +33,7 @@ func (t Ticket) seats(person string, dir Directory) []seat {
 			out = append(out, seat{"", sets})
 		}
 	}
-	self := t.requesters(dir)
+	self := t.Barred(dir)
 	for _, absent := range dir.StandsInFor(person) {
 		if self[absent] || t.spent(absent, dir) {
 			continue

@@ -136,9 +136,9 @@ func (a *assignment) fill() *shortage {
 }
 
 // Tally counts a stage's decisions using the current membership in dir. An approval stops counting when the approver
-// leaves the group, or its passkey is revoked. No decision counts from a person who has become an owner of the caller.
-// A denial still counts after the person leaves.
-func (t Ticket) Tally(stage int, dir Directory) Tally { return t.tally(stage, dir, t.requesters(dir)) }
+// leaves the group, its passkey is revoked, or its name or accounts pass to another person. No decision counts from a
+// person who is [Ticket.Barred]. A denial still counts after the person leaves.
+func (t Ticket) Tally(stage int, dir Directory) Tally { return t.tally(stage, dir, t.Barred(dir)) }
 
 // tally is Tally with the given people counting as the requester.
 func (t Ticket) tally(stage int, dir Directory, self map[string]bool) Tally {
@@ -156,7 +156,7 @@ func (t Ticket) tally(stage int, dir Directory, self map[string]bool) Tally {
 		switch d.Verdict {
 		case Approve:
 			unsigned := s.Assurance != AssuranceNone && d.Assertion == nil
-			if unsigned || dir.revoked(d) {
+			if unsigned || dir.void(d) {
 				continue
 			}
 			a.applyDelegation(d, dir)
@@ -239,23 +239,4 @@ func lapsedLast(decisions []Decision) []Decision {
 // setsOf returns the approver sets of a stage with the tiers that have fired in it.
 func (t Ticket) setsOf(stage int) []ApproverSet {
 	return t.Plan.Stages[stage].sets(t.tiersOf(stage))
-}
-
-// requesters returns everyone who counts as the requester: those excluded at submit, the caller's current owners, and
-// the person it acts for. It has each under their current name, and under the name of any decision that they made.
-func (t Ticket) requesters(dir Directory) map[string]bool {
-	out := t.Plan.excluded(dir.Owners[t.Caller], dir.resolve(t.OnBehalfOf))
-	for _, name := range t.Plan.Excluded {
-		for _, person := range dir.holders(name, t.CreatedAt) {
-			out[person] = true
-		}
-	}
-	for _, d := range t.Decisions {
-		for _, name := range d.spends() {
-			if out[dir.CurrentName(name)] {
-				out[name] = true
-			}
-		}
-	}
-	return out
 }

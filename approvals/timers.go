@@ -199,7 +199,7 @@ func (c *change) escalate(dir Directory, reason string) {
 		data.Roster, data.Delegates = asks.Plan.extendRoster(dir.For(asks.OnBehalfOf), fired.names(), asks.Plan.Live)
 		asks.Plan.Roster, asks.Plan.Delegates = data.Roster, data.Delegates
 	}
-	data.Asked = sortedUnion([]string{}, asks.restrict(dir).voters(fired.names(), asks.requesters(dir), nil))
+	data.Asked = sortedUnion([]string{}, asks.restrict(dir).voters(fired.names(), asks.Barred(dir), nil))
 	c.record(EventEscalated, c.ticket.State, data)
 	c.notify()
 	c.updateCard()

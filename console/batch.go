@@ -16,6 +16,7 @@ import (
 	"countersign/internal/actions/checks"
 	"countersign/internal/call/amounts"
 	"countersign/internal/call/describe"
+	"countersign/internal/register"
 	"countersign/internal/slack/render" //nolint:depguard // see shownRow
 )
 
@@ -178,7 +179,11 @@ func (v *visit) decideBatch() error {
 		row := selected[t.ID]
 		d := approvals.Decision{Verdict: verdict, Comment: v.typed("comment"), Stage: row.stage, Digest: row.digest}
 		selected := actions.Row{Ticket: t, Decision: d, Proof: row.proof, Subject: v.subject, LayOut: shownRow}
-		return v.approver(t).DecideRow(v.ctx(), v.c.Store, submission, selected)
+		err := v.approver(t).DecideRow(v.ctx(), v.c.Store, submission, selected)
+		if errors.Is(err, register.ErrDiffers) { // other rows may have counted
+			return &approvals.Error{Code: approvals.CodeUnchecked, Message: register.ErrDiffers.Error() + "; try again"}
+		}
+		return err
 	})
 	if err != nil {
 		return err

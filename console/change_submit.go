@@ -17,6 +17,7 @@ import (
 	"countersign/db"
 	"countersign/internal/call/callcheck"
 	"countersign/internal/call/describe"
+	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -73,7 +74,7 @@ func (v *visit) changeRequest(t approvals.Ticket, typed draft) (db.SubmitRequest
 	if err := checkRedactions(t, plan, v.newSheet(t)); err != nil {
 		return db.SubmitRequest{}, err
 	}
-	for _, name := range t.Plan.Excluded {
+	for _, name := range unreleased.Of(v.config).CarriedOver(t) {
 		if !slices.Contains(plan.Excluded, name) {
 			plan.Excluded = append(slices.Clone(plan.Excluded), name)
 		}

@@ -16,6 +16,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/envelope"
+	"countersign/internal/register"
 )
 
 // failure is an error page: what went wrong, and what to do about it.
@@ -177,6 +178,8 @@ func (v *visit) fail(err error) {
 		f = &failure{http.StatusConflict, "The receiver is switched off", "Nothing was sent. Switch the receiver on, and try again."}
 	case errors.Is(err, db.ErrUnavailable):
 		f = &failure{http.StatusServiceUnavailable, "The database cannot be reached", "Nothing was changed. Try again in a minute; Slack and the API are affected as well."}
+	case errors.Is(err, register.ErrDiffers):
+		f = &failure{http.StatusServiceUnavailable, "The list of people is being changed", "Nothing was changed. This server does not agree with the others yet. Try again in a minute."}
 	case errors.Is(err, envelope.ErrOtherKey):
 		f = &failure{http.StatusServiceUnavailable, "This server lacks a key", "Nothing was changed. The keyset is being replaced. Try again in a minute."}
 	case errors.Is(err, db.ErrOverloaded):

@@ -3,6 +3,7 @@ package console
 import (
 	"errors"
 	"net/http"
+	"slices"
 	"strconv"
 	"sync"
 	"time"
@@ -80,6 +81,7 @@ func (v *visit) showInbox(status int, result batchResult) error {
 		func() (err error) { requests, err = v.lists().Requests(v.ctx(), behind); return err },
 		func() error {
 			tickets, err := v.c.Store.DecidedUnder(v.ctx(), v.storedNames(), behind+1)
+			tickets = slices.DeleteFunc(tickets, func(t approvals.Ticket) bool { return !t.DecidedBy(v.name, v.dir()) })
 			decided = inbox.First(tickets, behind)
 			return err
 		},
@@ -182,13 +184,13 @@ func (v *visit) item(t approvals.Ticket) item {
 		Agent: toolcall.ByAgent(t), Status: account.StatusOf(t, v.now, v.c.Store.SetBack()), At: t.CreatedAt, Note: v.lists().Note(t),
 		Title: shown.ShownSummary().Title, Fields: describe.LeadFields(shown),
 	}
-	i.Requester = v.config.DisplayName(t.OnBehalfOf)
+	i.Requester = account.NameOn(t, v.dir(), t.OnBehalfOf)
 	story := v.story(t)
 	if stage, staged := story.Current(); staged && t.State.Open() {
 		i.Stage, i.Stages, i.Have, i.Needed, i.Due = t.Stage+1, len(story.Stages), stage.Have, stage.Needed, t.ExpiresAt
 	}
 	for _, vote := range story.Votes {
-		if v.dir().Same(vote.Person, v.name) {
+		if v.dir().Was(v.name, vote.Person, vote.At) {
 			i.At, i.Verdict = vote.At, verdictNote(vote)
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
+	"countersign/internal/account"
 	"countersign/internal/text/extid"
 	"countersign/policy"
 )
@@ -67,10 +68,16 @@ type frame struct {
 	Page any
 
 	config *policy.Config
+	// ticket is set on the page of a ticket.
+	ticket *approvals.Ticket
 }
 
-// Who replaces the ids of enrolled people in a name or a sentence with their names in Slack.
+// Who replaces the ids of enrolled people in a name or a sentence with their names in Slack. On a ticket's page, it marks
+// a name that has changed hands since.
 func (f frame) Who(text string) string {
+	if _, enrolled := extid.Account(text); f.ticket != nil && !enrolled {
+		text = account.NameOn(*f.ticket, f.config.Directory(), text)
+	}
 	text = strings.ReplaceAll(text, approvals.RequestersManager, "the requester's manager")
 	return extid.ReplacePeople(text, func(name string) string { return short(60, f.config.DisplayName(name)) })
 }
@@ -83,6 +90,7 @@ func (v *visit) render(status int, name string, model any) error {
 		f.Name, f.Menu, f.Auditor = f.Who(v.name), v.menuOf(), v.may(auditor)
 		f.Incidents = v.openIncidents()
 	}
+	f.ticket = v.shown
 	if err := v.pages[name].Execute(&b, f); err != nil {
 		return fmt.Errorf("render page %s: %w", name, err)
 	}

@@ -27,6 +27,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/account"
 	"countersign/internal/call/describe"
 )
 
@@ -77,6 +78,7 @@ func (h passkeyUser) WebAuthnCredentials() []webauthn.Credential {
 // passkeyUser returns the visitor with all their passkeys, or only the confirmed ones.
 func (v *visit) passkeyUser(counting bool) (passkeyUser, error) {
 	keys, err := v.c.Store.Passkeys(v.ctx(), v.name)
+	keys = slices.DeleteFunc(keys, func(k db.Passkey) bool { return !v.owns(k.Person, k.CreatedAt) })
 	if counting {
 		keys = slices.DeleteFunc(keys, func(k db.Passkey) bool { return k.ConfirmedAt.IsZero() })
 	}
@@ -126,23 +128,30 @@ type passkeysPage struct {
 	Operator      bool
 	// FromKey is set if the visitor logged in with a personal key, and so can change nothing here.
 	FromKey bool
+	// FormerName is set if the visitor was renamed.
+	FormerName string
 }
 
 func (v *visit) passkeys() error {
 	page := passkeysPage{Possible: v.relyingParty != nil, Operator: v.roles.Operator && !v.session.FromKey(), FromKey: v.session.FromKey()}
-	var err error
-	if page.Keys, err = v.c.Store.Passkeys(v.ctx(), v.name); err != nil {
+	user, err := v.passkeyUser(false)
+	if err != nil {
 		return err
 	}
+	page.Keys = user.keys
+	page.FormerName = v.dir().Register.FormerName(v.name)
 	if page.Operator {
 		if page.Waiting, err = v.c.Store.Passkeys(v.ctx(), ""); err != nil {
 			return err
 		}
-		page.Waiting = slices.DeleteFunc(page.Waiting, func(k db.Passkey) bool { return k.Person == v.name })
+		page.Waiting = slices.DeleteFunc(page.Waiting, func(k db.Passkey) bool { return k.Person == v.name || !v.dir().Register.Had(k.Person, k.CreatedAt) })
 		if page.Others, err = v.c.Store.ConfirmedPasskeys(v.ctx()); err != nil {
 			return err
 		}
-		page.Others = slices.DeleteFunc(page.Others, func(k db.PasskeyEntry) bool { return k.Person == v.name })
+		page.Others = slices.DeleteFunc(page.Others, func(k db.PasskeyEntry) bool { return v.owns(k.Person, k.CreatedAt) })
+		for i, k := range page.Others {
+			page.Others[i].Person = account.NameAt(v.dir(), k.Person, k.CreatedAt)
+		}
 	}
 	return v.render(http.StatusOK, "passkeys", page)
 }
@@ -173,6 +182,9 @@ func (v *visit) beginPasskey() error {
 func (v *visit) addPasskey() error {
 	if v.relyingParty == nil {
 		return errNoPasskeys
+	}
+	if err := v.dir().Register.Check(v.name); err != nil {
+		return err
 	}
 	c, err := v.takeCeremony()
 	if err != nil {

@@ -17,6 +17,8 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/call/describe"
+	"countersign/internal/register"
+	"countersign/internal/unreleased"
 )
 
 const (
@@ -80,13 +82,17 @@ func (v *visit) loadSession() error {
 		v.setCookie("session", "", -time.Second)
 		return nil
 	}
+	if v.config, err = unreleased.Of(v.config).Refreshed(v.ctx()); err != nil {
+		return err
+	}
 	if x.FromSlack() {
 		if err := v.loadSlackFacts(x); err != nil {
 			return err
 		}
 	}
 	if why := v.sessionRefusal(x); why != "" {
-		if newer, err := v.c.Store.NewerConfigs(v.ctx(), v.config.Digest); err != nil || len(newer) > 0 {
+		differs := v.dir().Register.Check(x.Person) != nil
+		if newer, err := v.c.Store.NewerConfigs(v.ctx(), v.config.Digest); err != nil || len(newer) > 0 || differs {
 			return err // a newer configuration may list the person, so the session stays for other processes
 		}
 		v.setCookie("session", "", -time.Second)
@@ -127,6 +133,9 @@ func (v *visit) sessionRefusal(x db.Session) string {
 	if _, known := dir.People[x.Person]; !known {
 		return "the person is no longer in the configuration"
 	}
+	if !dir.Register.Had(x.Person, x.CreatedAt) {
+		return "the name has passed to another person"
+	}
 	if why := dir.Inactive[x.Person]; why != "" {
 		return "the person is inactive: " + why
 	}
@@ -155,6 +164,9 @@ func (v *visit) openSession(x db.Session, to string) error {
 
 // openSessionWith is openSession with another way to store the session.
 func (v *visit) openSessionWith(x db.Session, to string, store func(context.Context, db.Session, []byte, time.Duration) (db.Session, error)) error {
+	if v.dir().Register.PassedOn(x.Person, v.now) { // the register would take the session for another person's
+		return register.ErrDiffers
+	}
 	if v.name != "" {
 		if _, err := v.c.Store.EndSessions(v.ctx(), v.name, v.session.ID, v.actor(), "they logged in again"); err != nil {
 			return err
@@ -296,6 +308,7 @@ func (v *visit) endSession() error {
 // sessions lists the sessions that the visitor may see and end. A Slack session sees only Slack sessions.
 func (v *visit) sessions() ([]db.Session, error) {
 	all, err := v.c.Store.Sessions(v.ctx(), v.name, sessionIdle)
+	all = slices.DeleteFunc(all, func(x db.Session) bool { return !v.owns(x.Person, x.CreatedAt) })
 	return slices.DeleteFunc(all, func(x db.Session) bool { return v.session.FromSlack() && !x.FromSlack() }), err
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/account"
 )
 
 // slackPage shows the visitor's Slack account. For an operator, it also lists the accounts that others have linked.
@@ -27,9 +28,10 @@ func (v *visit) slack() error {
 	page := slackPage{Configured: v.dir().People[v.name].Slack, Operator: v.roles.Operator}
 	for _, l := range links {
 		switch {
-		case l.Person == v.name:
+		case v.owns(l.Person, l.CreatedAt):
 			page.Own = &l
 		case page.Operator:
+			l.Person = account.NameAt(v.dir(), l.Person, l.CreatedAt)
 			page.Others = append(page.Others, l)
 		}
 	}
@@ -64,16 +66,16 @@ func (v *visit) showLink() error {
 }
 
 // linkable refuses a link if the visitor already has an account, or the account belongs to another person.
-func (v *visit) linkable(account string) error {
+func (v *visit) linkable(id string) error {
 	if v.dir().People[v.name].Slack != "" {
 		return errLinked
 	}
 	for _, p := range v.dir().People {
-		if p.Slack == account || slices.Contains(p.Accounts, account) {
+		if p.Slack == id || slices.Contains(p.Accounts, id) {
 			return errLinked
 		}
 	}
-	return nil
+	return v.dir().Register.Check(v.name)
 }
 
 // link links the account of a one-time link to the visitor.
@@ -114,7 +116,7 @@ func (v *visit) unlink() error {
 		return err
 	}
 	id := v.r.PostFormValue("link")
-	if !slices.ContainsFunc(links, func(l db.SlackLink) bool { return l.ID == id && (l.Person == v.name || v.roles.Operator) }) {
+	if !slices.ContainsFunc(links, func(l db.SlackLink) bool { return l.ID == id && (v.owns(l.Person, l.CreatedAt) || v.roles.Operator) }) {
 		return errNoLink
 	}
 	if err := v.c.Store.EndSlackLink(v.ctx(), id, v.actor()); err != nil {

@@ -213,6 +213,7 @@ func (v *visit) showTicket(status int, t approvals.Ticket, typed form, notice, t
 		page.Form.HasKey = len(h.keys) > 0
 	}
 	page.Form.Comment, page.Form.Text, page.Form.Similar = typed.Comment, typed.Text, typed.Similar
+	v.shown = &t
 	if err := v.render(status, "ticket", page); err != nil {
 		return err
 	}

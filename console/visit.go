@@ -28,6 +28,8 @@ type visit struct {
 	roles, claimedRoles policy.Roles
 	// streaming is set when a response that has already begun checks its session again.
 	streaming bool
+	// shown is the ticket whose page is being rendered, or nil.
+	shown *approvals.Ticket
 }
 
 func (v *visit) ctx() context.Context { return v.r.Context() }
@@ -154,4 +156,9 @@ func (v *visit) ticketOf() (approvals.Ticket, error) {
 		return approvals.Ticket{}, errNoTicket
 	}
 	return t, nil
+}
+
+// owns reports whether a session, a passkey or a Slack link is the visitor's, and not that of an earlier holder of their name.
+func (v *visit) owns(person string, created time.Time) bool {
+	return person == v.name && v.dir().Register.Had(person, created)
 }

@@ -15,6 +15,7 @@
 //   - [auditlog]: the Merkle log, checkpoints and service events.
 //   - [feed]: change notifications and the event stream.
 //   - [retention]: shredding and deletion.
+//   - [accounts]: the register of accounts.
 //   - [sessions]: console sessions, passkeys, Slack links and absences.
 //   - [keys]: keys in use and re-encryption.
 //   - [reports]: the audit export, figures and recorded calls.

@@ -452,6 +452,7 @@ var privileges = []string{
 	"countersign_app: DELETE INSERT SELECT UPDATE on call_delays",
 	"countersign_app: DELETE INSERT SELECT UPDATE on call_order",
 	"countersign_app: DELETE INSERT SELECT UPDATE on absences",
+	"countersign_app: INSERT SELECT UPDATE on account_register",
 	"countersign_app: EXECUTE on account_of",
 	"countersign_app: EXECUTE on attempt_events",
 	"countersign_app: DELETE INSERT SELECT UPDATE on processes",

@@ -2269,6 +2269,16 @@ WITH (autovacuum_vacuum_scale_factor='0', autovacuum_vacuum_threshold='1000');
 
 COMMENT ON TABLE public.access_slots IS 'Running calls without a ticket that count against a concurrency limit. The slots of a dead worker are deleted with it.';
 
+CREATE TABLE public.account_register (
+    one boolean DEFAULT true NOT NULL,
+    sealed bytea NOT NULL,
+    CONSTRAINT account_register_one_check CHECK (one)
+);
+
+COMMENT ON TABLE public.account_register IS 'Which accounts have stood under which name, and since when. It has one row.';
+
+COMMENT ON COLUMN public.account_register.sealed IS 'JSON, encrypted with the keyset and bound to the latest event of the stream register.';
+
 ALTER TABLE public.audit_pending ALTER COLUMN id ADD GENERATED ALWAYS AS IDENTITY (
     SEQUENCE NAME public.audit_pending_id_seq
     START WITH 1
@@ -2670,6 +2680,8 @@ CREATE TABLE public.processes (
     started_at timestamp with time zone DEFAULT clock_timestamp() NOT NULL,
     seen_at timestamp with time zone DEFAULT clock_timestamp() NOT NULL,
     incidents jsonb DEFAULT '[]'::jsonb NOT NULL,
+    accounts text,
+    accounts_at timestamp with time zone,
     CONSTRAINT processes_id_check CHECK ((id ~ '^prc_[0-9a-f]{32}$'::text))
 );
 
@@ -2678,6 +2690,10 @@ COMMENT ON TABLE public.processes IS 'Each process''s report, written every few 
 COMMENT ON COLUMN public.processes.config IS 'The digest of the configuration in force there, since config_at.';
 
 COMMENT ON COLUMN public.processes.incidents IS 'The incidents that only this process knows of, such as a configuration that it has rejected.';
+
+COMMENT ON COLUMN public.processes.accounts IS 'A digest of its configuration that also covers keys. It is null for a release without a register.';
+
+COMMENT ON COLUMN public.processes.accounts_at IS 'When it first reported that digest. The newest configuration writes the register.';
 
 CREATE TABLE public.recoveries (
     id text NOT NULL COLLATE pg_catalog."C",
@@ -3192,6 +3208,9 @@ ALTER TABLE ONLY public.access_batches
 
 ALTER TABLE ONLY public.access_slots
     ADD CONSTRAINT access_slots_pkey PRIMARY KEY (id);
+
+ALTER TABLE ONLY public.account_register
+    ADD CONSTRAINT account_register_pkey PRIMARY KEY (one);
 
 ALTER TABLE ONLY public.audit_checkpoints
     ADD CONSTRAINT audit_checkpoints_pkey PRIMARY KEY (size);

@@ -14,6 +14,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/audit"
+	"countersign/db/internal/accounts"
 	"countersign/db/internal/auditlog"
 	"countersign/db/internal/budgets"
 	"countersign/db/internal/callbacks"
@@ -93,12 +94,13 @@ type Store struct {
 	*incidentStore
 	unreleasedMethods
 
-	pool    *pgxpool.Pool
-	shared  *pgxpool.Pool
-	own     *Own
-	keyUses keyUses
-	stop    context.CancelFunc
-	running sync.WaitGroup
+	pool     *pgxpool.Pool
+	shared   *pgxpool.Pool
+	own      *Own
+	accounts *accounts.Store
+	keyUses  keyUses
+	stop     context.CancelFunc
+	running  sync.WaitGroup
 }
 
 // These aliases give the embedded fields of Store distinct, unexported names. Every exported method
@@ -151,10 +153,11 @@ func compose(c Config, standby *pg.Standby, trusted audit.Keyring) *Store {
 	shared := cmp.Or(c.Shared, c.Pool)
 	s := &Store{pool: c.Pool, shared: shared, own: auditlog.NewOwn(auditlog.OwnEvents)}
 	s.auditStore = auditlog.New(c.Pool, standby, c.Signer, s.own)
+	s.accounts = accounts.New(c.Pool, c.Box, s.auditStore)
 	s.feedStore = feed.New(c.Pool, shared, c.Logger)
 	s.ticketStore = tickets.New(tickets.Config{
 		Pool: c.Pool, Shared: shared, Standby: standby, Outbox: c.Outbox, Box: c.Box, Signer: c.Signer, Signatures: s.own,
-		AuditLog: s.auditStore, Feed: s.feedStore, Committed: c.Committed, Logger: c.Logger,
+		AuditLog: s.auditStore, Accounts: s.accounts, Feed: s.feedStore, Committed: c.Committed, Logger: c.Logger,
 		Committers: cmp.Or(c.Committers, 2), Queue: cmp.Or(c.Queue, 1024),
 	})
 	s.executionStore = execution.New(execution.Config{

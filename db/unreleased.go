@@ -4,16 +4,20 @@ import (
 	"context"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"countersign/approvals"
 	"countersign/db/internal/auditlog"
 	"countersign/db/internal/callbacks"
 	"countersign/db/internal/execution"
 	"countersign/db/internal/incidents"
+	"countersign/db/internal/keys"
 	"countersign/db/internal/sessions"
 	"countersign/db/internal/slackstate"
 	"countersign/db/internal/tickets"
 	"countersign/internal/absence"
 	"countersign/internal/incident"
+	"countersign/internal/register"
 	"countersign/internal/unreleased"
 	"countersign/policy"
 )
@@ -96,4 +100,22 @@ func (s wholeStore) AbsenceEvent(ctx context.Context, account string, seq int64)
 
 func (s wholeStore) ListedAccounts(ctx context.Context) (map[string]map[string]time.Time, error) {
 	return auditlog.ListedAccounts(ctx, s.auditStore)
+}
+
+func (s wholeStore) ConfirmedLinks(ctx context.Context) (map[string]SlackLink, error) {
+	return sessions.ConfirmedLinks(ctx, s.sessionStore)
+}
+
+func (s wholeStore) Register() *register.Cache { return &s.accounts.Cache }
+
+func (s wholeStore) LoadRegister(ctx context.Context) error { return s.accounts.Load(ctx) }
+
+func (s wholeStore) RefreshRegister(ctx context.Context) error { return s.accounts.Refresh(ctx) }
+
+func (s wholeStore) ReportAccounts(ctx context.Context, w *register.Writer) (outdated bool, err error) {
+	return s.accounts.Report(ctx, w, ProcessSeen)
+}
+
+func (s wholeStore) RecordAccounts(ctx context.Context, w register.Writer, view *register.View) error {
+	return s.accounts.Record(ctx, w, ProcessSeen, view, func(tx pgx.Tx) error { return keys.CheckIn(ctx, s.keyStore, tx) })
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/db"
 	"countersign/policy"
 )
 
@@ -115,19 +116,22 @@ func (m *factCache) add(users []fact[policy.SlackUser], groups []fact[policy.Sla
 }
 
 // setLinks replaces the current and the former links, and reports whether they changed.
-func (m *factCache) setLinks(links, everLinked map[string]string) (changed bool) {
+func (m *factCache) setLinks(links map[string]string, confirmed map[string]db.SlackLink) (changed bool) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	next := *m.current.Load()
-	for account, person := range next.EverLinked { // a slow, older read must not forget a link
-		if _, read := everLinked[account]; !read {
-			everLinked[account] = person
-		}
+	everLinked, linkedAt := make(map[string]string), make(map[string]time.Time)
+	maps.Copy(everLinked, next.EverLinked) // a slow, older read must not forget a link
+	maps.Copy(linkedAt, next.LinkedAt)
+	for account, l := range confirmed {
+		everLinked[account] = l.Person
+		linkedAt[account] = l.CreatedAt
 	}
-	if maps.Equal(next.Links, links) && maps.Equal(next.EverLinked, everLinked) {
+	if maps.Equal(next.Links, links) && maps.Equal(next.EverLinked, everLinked) && maps.EqualFunc(next.LinkedAt, linkedAt, time.Time.Equal) {
 		return false
 	}
 	next.Links, next.EverLinked = links, everLinked
+	next.LinkedAt = linkedAt
 	m.current.Store(&next)
 	return true
 }

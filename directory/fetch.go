@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -165,12 +164,12 @@ func (s *Source) loadLinks(ctx context.Context) error {
 		}
 	}
 	// Read this second, so that it has every link that has just ended.
-	everLinked, err := s.everLinked.Read(ctx, s.store.EverLinked)
+	everLinked, err := s.everLinked.Read(ctx, s.store.ConfirmedLinks)
 	if err != nil {
 		return err
 	}
 	before := s.Policy()
-	if s.cache.setLinks(links, maps.Clone(everLinked)) && s.Policy() != before {
+	if s.cache.setLinks(links, everLinked) && s.Policy() != before {
 		s.c.Changed()
 	}
 	return nil

@@ -27,7 +27,8 @@ func (s *Source) loadNames(ctx context.Context) error {
 	return nil
 }
 
-// loadListedAccounts loads the accounts that listed names have had. They matter only if such an account can be enrolled.
+// loadListedAccounts loads the accounts that listed names have had. They matter only for acts from before the register
+// began, and only if such an account can be enrolled.
 func (s *Source) loadListedAccounts(ctx context.Context) error {
 	if !s.c.Policy().Enrolls() {
 		return nil

@@ -73,7 +73,7 @@ type Source struct {
 
 	revoked    durable.Poller[map[string]bool]
 	links      durable.Poller[[]db.SlackLink]
-	everLinked durable.Poller[map[string]string]
+	everLinked durable.Poller[map[string]db.SlackLink]
 	absences   durable.Poller[map[string]absence.Dates]
 
 	joining sync.Mutex // serialises rebuilding joined
@@ -130,6 +130,11 @@ func (s *Source) Policy() *policy.Config { return s.join().stable }
 // whenever any fact does.
 func (s *Source) Known() *policy.Config { return s.join().exact }
 
+// WithFacts returns what [Source.Known] would under another configuration.
+func (s wholeSource) WithFacts(config *policy.Config) *policy.Config {
+	return unreleased.Of(config).WithRegister(*s.cache.facts(), s.store.Register())
+}
+
 // join combines the current configuration with the last known facts, and caches the result.
 func (s *Source) join() *joined {
 	if j := s.current(); j != nil {
@@ -143,7 +148,7 @@ func (s *Source) join() *joined {
 	before := s.joined.Load()
 	// Read the facts after the configuration, so that they include what Fresh has just added.
 	j := &joined{base: s.c.Policy(), facts: s.cache.facts()}
-	j.exact = j.base.With(*j.facts)
+	j.exact = unreleased.Of(j.base).WithRegister(*j.facts, s.store.Register())
 	j.stable = j.exact
 	if before != nil && before.base == j.base && sameApprovers(before.stable.Directory(), j.stable.Directory()) {
 		j.stable = before.stable // a new pointer would make every open ticket be evaluated again
@@ -157,12 +162,12 @@ func sameApprovers(a, b approvals.Directory) bool {
 	return reflect.DeepEqual(a.People, b.People) && reflect.DeepEqual(a.Groups, b.Groups) && maps.Equal(a.Inactive, b.Inactive) &&
 		maps.Equal(a.RevokedPasskeys, b.RevokedPasskeys) && reflect.DeepEqual(a.Managers, b.Managers) && maps.Equal(a.SlackNames, b.SlackNames) &&
 		reflect.DeepEqual(a.Uncounted, b.Uncounted) && reflect.DeepEqual(a.ListedAccounts, b.ListedAccounts) &&
-		maps.Equal(a.Entered, b.Entered) && maps.Equal(a.Delegates, b.Delegates)
+		maps.Equal(a.Entered, b.Entered) && maps.Equal(a.Delegates, b.Delegates) && a.Register.Equal(b.Register)
 }
 
 func (s *Source) current() *joined {
 	j := s.joined.Load()
-	if j == nil || j.base != s.c.Policy() || j.facts != s.cache.facts() {
+	if j == nil || j.base != s.c.Policy() || j.facts != s.cache.facts() || j.exact.Directory().Register.Stored() != s.store.Register().Load() {
 		return nil
 	}
 	return j

@@ -194,10 +194,12 @@ func involves(config *policy.Config, dir approvals.Directory, t approvals.Ticket
 	if config.Operator(person) || config.Own(person, t) || waitsFor(t, dir, person) {
 		return true
 	}
-	if t.Question != nil && dir.Same(t.Question.Person, person) {
+	if t.Question != nil && dir.Was(person, t.Question.Person, t.Question.AskedAt) {
 		return true
 	}
-	if slices.ContainsFunc(t.Decisions, func(d approvals.Decision) bool { return dir.Same(d.Person, person) || d.For == person }) {
+	if slices.ContainsFunc(t.Decisions, func(d approvals.Decision) bool {
+		return dir.Was(person, d.Person, d.At) || dir.Was(person, d.For, d.At)
+	}) {
 		return true
 	}
 	return t.Directory(dir).Members(approverNames(t))[person]

@@ -104,12 +104,21 @@ func (d *Desk) decide(p *interaction, t approvals.Ticket, text string) (approval
 	if doubleClick || secondVote {
 		p.userText = render.Refusal(approvals.CodeAlreadyDecided, "")
 		if !t.DecidedBy(p.actor.Name, p.dir) {
-			p.userText = "Your delegate has already decided in your place, and a place counts once. Your click was not counted."
+			p.userText = p.whoUsedTheVote(t, err) + ". Your click was not counted."
 		} else if refusal.MayTakeBack(p.config, t, p.actor.Name) {
 			p.userText = "You have already decided on this request, and each person counts once. To take your approval back, click Stop… on its card."
 		}
 	}
 	return tr, err
+}
+
+// whoUsedTheVote words the refusal of a user who has no vote left, although they have not decided under their name.
+func (p *interaction) whoUsedTheVote(t approvals.Ticket, err error) string {
+	delegated := slices.ContainsFunc(t.Decisions, func(d approvals.Decision) bool { return p.dir.Was(p.actor.Name, d.For, d.At) })
+	if refused, ok := errors.AsType[*approvals.Error](err); ok && !delegated {
+		return describe.Capital(refused.Message)
+	}
+	return "Your delegate has already decided in your place, and a place counts once"
 }
 
 // isClosed reports whether err means that the ticket is no longer open for decisions.

@@ -58,6 +58,9 @@ func (d *Desk) resolveUser(ctx context.Context, p *interaction, need FreshNeed) 
 	p.identity = identity{config: config, dir: config.Directory()}
 	p.identify(user, p.ticket)
 	p.admitRequester()
+	if err := p.dir.Register.Check(p.actor.Name, extid.Person(user.ID)); err != nil {
+		return errors.Join(errLookupPending, err)
+	}
 	// A denial counts on the last known data, because an approval could overtake it while it waits. Its user was checked
 	// when the dialog opened, and a denial sends nothing.
 	if err == nil || (p.denies() && p.refusal == nil) {

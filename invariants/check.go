@@ -61,6 +61,9 @@ type Report struct {
 	Findings        []Finding
 	// Counts counts all findings by invariant.
 	Counts map[Promise]int64
+	// Warnings has the tickets on which one Slack account counted twice. They have no Promise, because earlier releases
+	// allowed that.
+	Warnings []Finding
 }
 
 // checker is one run of [Check].
@@ -142,6 +145,7 @@ func (x *checker) tickets(ctx context.Context) (err error) {
 		x.report.Tickets += part.Tickets
 		x.report.Events += part.Events
 		x.report.Findings = append(x.report.Findings, part.Findings[:min(len(part.Findings), x.c.MaxFindings-len(x.report.Findings))]...)
+		x.report.Warnings = append(x.report.Warnings, part.Warnings...)
 		for promise, n := range part.Counts {
 			x.report.Counts[promise] += n
 		}

@@ -43,6 +43,9 @@ func (x *checker) trail(t db.Trail) {
 	if genuine == len(t.Entries) { // events after an invalid one cannot be replayed
 		x.compareRows(t, approvals.Replay(events))
 	}
+	if why := t.Ticket.CountedTwice(); why != "" {
+		x.report.Warnings = append(x.report.Warnings, Finding{Ticket: id, Detail: why})
+	}
 	x.contents(t)
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -73,6 +74,12 @@ func (w *grantWatch) endIfOver(ctx context.Context, id string) error {
 		return nil
 	}
 	if end.State == approvals.GrantInvalid {
+		if err := unreleased.Of(store).RefreshRegister(ctx); err != nil {
+			return err
+		}
+		if dir.Register.Stored() != unreleased.Of(store).Register().Load() || !dir.Register.Current() {
+			return nil // the grant is checked again when this process agrees with the register
+		}
 		newer, err := store.NewerConfigs(ctx, w.r.cfg.Policy().Digest)
 		if err != nil || slices.Contains(newer, t.Plan.PolicyDigest) { // this process's configuration is out of date
 			return err

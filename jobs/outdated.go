@@ -7,16 +7,18 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
 // errOutdated means that a change is left to a process with the newest configuration.
 var errOutdated = errors.New("other processes have a newer configuration")
 
-// outdated reports whether a running process has a newer configuration than config.
+// outdated reports whether a running process has a newer configuration than config, or config differs from the register of
+// accounts.
 func (r *Runner) outdated(ctx context.Context, config *policy.Config) (bool, error) {
 	newer, err := r.cfg.Store.NewerConfigs(ctx, config.Digest)
-	return len(newer) > 0, err
+	return len(newer) > 0 || unreleased.Of(config).Latest().Directory().Register.Differs(), err
 }
 
 // timerVerb is a timer that also reassesses its ticket.
@@ -30,6 +32,10 @@ func (r *Runner) fireTimer(ctx context.Context, id string, verb timerVerb) error
 		return err
 	}
 	_, err = advance(ctx, r.cfg.Store, id, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		config, err := unreleased.Of(config).Agreed(t)
+		if err != nil && now.Before(t.ExpiresAt) {
+			return approvals.Transition{}, errOutdated
+		}
 		tr, err := verb(t, config.Directory(), now)
 		if outdated && slices.ContainsFunc(tr.Events, recountsApproval) {
 			return approvals.Transition{}, errOutdated

@@ -47,10 +47,7 @@ func (r *Runner) preview(ctx context.Context, args previewArgs) error {
 		return fmt.Errorf("preview ticket %s: %w", t.ID, unproven)
 	}
 	if !r.cfg.Store.Now().Before(t.WakeAt) {
-		_, err := advance(ctx, r.cfg.Store, t.ID, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-			return t.Wake(r.cfg.Policy().Directory(), now)
-		})
-		return err
+		return r.fireTimer(ctx, t.ID, approvals.Ticket.Wake)
 	}
 	p, err := r.readPreview(ctx, t)
 	if err != nil {

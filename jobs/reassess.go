@@ -9,6 +9,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/concurrency/sleep"
+	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -180,12 +181,14 @@ func (r *Runner) databaseTime(ctx context.Context, id string) (now time.Time, er
 	return now, err
 }
 
-// reassessed returns what the current people mean for a waiting ticket.
+// reassessed returns what the current people mean for a waiting ticket. A process that differs from the register changes
+// nothing. A new pass starts when it agrees again.
 func reassessed(config *policy.Config, t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-	if why := config.Leaver(t); why != "" {
-		return t.EndForLeaver(why, now)
+	config = unreleased.Of(config).Latest()
+	if !config.Directory().Register.Current() {
+		return approvals.Transition{}, nil
 	}
-	return t.Reassess(config.Directory(), now)
+	return unreleased.Of(config).Reassess(t, now)
 }
 
 // reassessOne tries the transition on the ticket as it was read, and locks the ticket only if that would change it.

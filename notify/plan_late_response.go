@@ -19,7 +19,7 @@ func (s snapshot) planLateResponse() (out []plannedPost) {
 		return nil
 	}
 	destinations := slices.Concat(s.outcomeRecipients(), s.toldUnknown())
-	if operators := cmp.Or(s.slack.AlertChannel, s.dir.SlackID(t.Ending.By.Name)); operators != "" {
+	if operators := cmp.Or(s.slack.AlertChannel, account.MentionOn(t, s.dir, t.Ending.By.Name)); operators != "" {
 		destinations = append(destinations, operators)
 	}
 	slices.Sort(destinations)

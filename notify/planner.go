@@ -200,6 +200,12 @@ func (p *Planner) loadSnapshots(ctx context.Context, ticketIDs []string) (map[st
 	if err != nil {
 		return nil, err
 	}
+	// Another process may have just given a requester's name to a new person.
+	if slices.ContainsFunc(tickets, func(t approvals.Ticket) bool { return t.OnBehalfOf != "" }) {
+		if err := p.store.RefreshRegister(ctx); err != nil {
+			return nil, err
+		}
+	}
 	config := p.c.Policy()
 	dir := config.Directory().At(p.c.Now())
 	out := make(map[string]snapshot, len(tickets))

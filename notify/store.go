@@ -32,6 +32,7 @@ type plannerStore interface {
 	MoveConversation(ctx context.Context, before, after string) error
 	Destination(t approvals.Ticket, current policy.Upstream) policy.Destination
 	Outdated(config string) bool
+	RefreshRegister(ctx context.Context) error
 	OpenCardsIn(ctx context.Context, conversation string, limit int) ([]db.Card, error)
 	Outlines(ctx context.Context, ids []string) ([]approvals.Ticket, error)
 	Owe(ctx context.Context, all ...db.Owed) error

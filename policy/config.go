@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/register"
 	"countersign/policy/internal/cel"
 )
 
@@ -67,6 +68,9 @@ type Config struct {
 	budgetsUsed map[string]string // by rule; what explanations assume
 	notEnrolled map[string]string // by Slack ID; see EnrollRefusal
 	holders     map[string]int    // by mailbox: the index of its person; nil without HasUnlistedPeople
+
+	listed    register.Config // the accounts in the file
+	registers *register.Cache // nil outside the service
 
 	oldPolicyDigest string      // see oldDigest
 	otherTimes      []time.Time // see alsoAt

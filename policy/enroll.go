@@ -55,7 +55,7 @@ func (c *Config) secondAccounts(person string) (names []string) {
 //
 // An account that shares a [mailbox] with another person is refused, so that one human has one vote. It is not
 // merged into that person, because a changed address would then give it that person's name and rights. An account
-// that was linked to a person is refused in the same way.
+// that was linked to a listed person, or has ever shared their mailbox, is refused in the same way.
 func (c *Config) enroll(f Facts) {
 	if !c.HasUnlistedPeople() {
 		return
@@ -67,6 +67,7 @@ func (c *Config) enroll(f Facts) {
 		address := mailbox(u.Email)
 		holder, taken := holders[address]
 		owner, wasLinked := formerOwners[u.ID]
+		tiedTo := c.directory.Register.TiedTo(u.ID)
 		switch {
 		case wasLinked:
 			c.notEnrolled[u.ID] = "This account was linked to " + c.People[owner].Name + ", and one person has one vote. " +
@@ -80,6 +81,9 @@ func (c *Config) enroll(f Facts) {
 		case taken:
 			c.notEnrolled[u.ID] = "This account has the same e-mail address or mailbox as " + c.People[holder].Name + ", and one person has one vote. " +
 				"Use that account, or have an operator add " + u.ID + " to the person's slack accounts under people"
+		case tiedTo != "":
+			c.notEnrolled[u.ID] = "This account was linked to " + tiedTo + " or shared their mailbox, and one person has one vote. " +
+				"If it is their account, an operator must add " + u.ID + " to their slack accounts under people. Otherwise it needs an entry of its own"
 		default:
 			if address != "" {
 				holders[address] = len(c.People)

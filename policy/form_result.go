@@ -34,7 +34,7 @@ func (c wholeConfig) FormRecord(f Form, plan approvals.Plan, call approvals.Call
 func (c wholeConfig) FormDisclosure(person string, t approvals.Ticket) form.Disclosure {
 	record, _ := form.RecordOf(t)
 	stored := record.Result
-	if stored == (form.Result{}) || person == "" || !c.directory.Same(person, t.OnBehalfOf) {
+	if stored == (form.Result{}) || person == "" || !c.directory.Was(person, t.OnBehalfOf, t.CreatedAt) {
 		return form.Disclosure{}
 	}
 	if c.guardsResult(t.Plan, t.Call) || c.today(t).Sensitive {

@@ -25,11 +25,11 @@ func (c *Config) MayCancel(person string, t approvals.Ticket) bool {
 	if approved := t.ApprovedBy(person, c.directory); approved || t.State.Open() {
 		return approved
 	}
-	return t.DecidedBy(person, c.directory) || c.gaveGrant(person, t) || c.enrolled(person, t) || c.Requester(person, t)
+	return t.DecidedBy(person, c.directory) || c.gaveGrant(person, t) || c.enrolled(person, t) || t.MayAnswer(person, c.directory)
 }
 
 func (c *Config) gaveGrant(person string, t approvals.Ticket) bool {
-	return t.Grant != nil && slices.ContainsFunc(t.Grant.Approvers(), func(name string) bool { return c.directory.Same(name, person) })
+	return t.Grant != nil && slices.ContainsFunc(t.Grant.Approvals, func(d approvals.Decision) bool { return c.directory.Was(person, d.Person, d.At) })
 }
 
 // GrantScope returns a ticket's pinned values, and what its next approver may choose or nil. Both are nil if its rule

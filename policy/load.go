@@ -232,6 +232,7 @@ func (d *decoder) build() *Config {
 	for _, f := range draft.forms {
 		c.Forms = append(c.Forms, f.build())
 	}
+	c.listed = c.registerConfig(draft.people)
 	c.directory.Managers = c.managers()
 	c.Delegates = d.delegatesByKey()
 	c.directory.Delegates = absence.Delegates(c.directory, c.Delegates)

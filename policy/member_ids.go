@@ -23,7 +23,8 @@ func (c wholeConfig) ListedByAddress(account string) string {
 
 // uncounted returns [approvals.Directory.Uncounted]. It names the members who count once an operator has acted.
 func (c *Config) uncounted(f Facts) (out map[string][]string) {
-	if !slices.ContainsFunc(c.People, func(p approvals.Person) bool { return p.Slack == "" && p.Email != "" }) {
+	listedByAddress := slices.ContainsFunc(c.People, func(p approvals.Person) bool { return p.Slack == "" && p.Email != "" })
+	if !listedByAddress && len(c.notEnrolled) == 0 {
 		return nil
 	}
 	out, accounts := make(map[string][]string), c.accounts()
@@ -34,7 +35,9 @@ func (c *Config) uncounted(f Facts) (out map[string][]string) {
 			}
 			if person := (wholeConfig{c}).ListedByAddress(id); person != "" {
 				out[g.Name] = append(out[g.Name], fmt.Sprintf("the entry of %s under people needs slack: %s, if that is their account", person, id))
-			} else if g.Enroll && f.Users[id].Email == "" {
+			} else if person := c.directory.Register.TiedTo(id); g.Enroll && person != "" {
+				out[g.Name] = append(out[g.Name], fmt.Sprintf("%s was linked to %s or shared their mailbox, so it must be listed under people", id, person))
+			} else if g.Enroll && listedByAddress && f.Users[id].Email == "" {
 				out[g.Name] = append(out[g.Name], id+" cannot be enrolled until the Slack app has the scope users:read.email, or each listed person has a member ID")
 			}
 		}

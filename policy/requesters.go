@@ -137,7 +137,7 @@ func (c *Config) actorOf(proof approvals.RequesterProof) *TokenRequester {
 	}
 	i := slices.IndexFunc(c.People, func(p approvals.Person) bool { return slices.Contains(p.Actors, proof.Issuer+" "+proof.ID) })
 	if i < 0 {
-		return &TokenRequester{Refusal: fmt.Sprintf("the token's %s is %q, and no person has that id; an operator must add it to a person's actors",
+		return &TokenRequester{Proof: proof, Refusal: fmt.Sprintf("the token's %s is %q, and no person has that id; an operator must add it to a person's actors",
 			proof.Claim, phrase.Shorten(proof.ID))}
 	}
 	return &TokenRequester{Person: c.People[i].Name, Proof: proof}

@@ -9,6 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/absence"
+	"countersign/internal/register"
 	"countersign/internal/text/extid"
 	"countersign/internal/text/shorten"
 )
@@ -23,6 +24,8 @@ type Facts struct {
 	Links map[string]string `json:"links,omitempty"`
 	// EverLinked maps each Slack account that is or was linked to the person of its latest link.
 	EverLinked map[string]string `json:"ever_linked,omitempty"`
+	// LinkedAt has the time at which each link of EverLinked was made.
+	LinkedAt map[string]time.Time `json:"-"`
 	// Names maps accounts to their recorded names, which outlast their entries in Users.
 	Names map[string]string `json:"-"`
 	// RevokedPasskeys becomes [approvals.Directory.RevokedPasskeys].
@@ -127,17 +130,22 @@ func inWorkspace(s Slack, u SlackUser) bool {
 //
 // A person is inactive if their primary Slack account may not act, because that is how a company marks someone who has
 // left. A refused secondary account does not affect their other accounts.
-func (c *Config) With(f Facts) *Config {
+func (c *Config) With(f Facts) *Config { return c.with(f, c.registers) }
+
+func (c *Config) with(f Facts, registers *register.Cache) *Config {
 	if c.base != nil {
 		c = c.base
 	}
 	out := *c
 	out.base, out.facts = c, f
+	out.registers = registers
 	out.match(f)
+	out.directory.Register = out.registerView(f)
+	f = f.withOwnLinks(out.directory.Register)
 	accounts := out.accounts()
 	out.link(f, accounts)
 	out.enroll(f)
-	dir := c.directory
+	dir := out.directory
 	dir.People = make(map[string]approvals.Person, len(out.People))
 	for _, p := range out.People {
 		dir.People[p.Name] = p

@@ -23,37 +23,44 @@ func (c *Config) Sees(person string, t approvals.Ticket) bool {
 func (c *Config) Oversees(person string) bool { return c.Operator(person) || c.Auditor(person) }
 
 // Requester reports whether a person counts as a ticket's requester: they were excluded at submit, own the caller now,
-// or are the person it acts for.
+// are the person it acts for, or have an account of such a person.
 func (c *Config) Requester(person string, t approvals.Ticket) bool {
-	excluded := slices.ContainsFunc(t.Plan.Excluded, func(name string) bool { return c.directory.Same(name, person) })
-	return person != "" && (excluded || c.Own(person, t))
+	return person != "" && (t.Barred(c.directory)[c.directory.CurrentName(person)] || c.Own(person, t))
 }
 
 // Own reports whether a person currently owns a ticket's caller or is the person it acts for. Such a person may see,
 // change and cancel the call, and read its result. [Config.Requester] is wider, but only bars people from deciding and
 // grants nothing.
 func (c *Config) Own(person string, t approvals.Ticket) bool {
-	if person == "" {
+	accounts := c.directory.Register
+	tookTheName := slices.Contains(t.Plan.Excluded, person) && !accounts.Had(person, t.CreatedAt)
+	if person == "" || tookTheName {
 		return false
 	}
-	behalf, known := PersonOf(c.directory, t.OnBehalfOf)
-	return slices.Contains(c.directory.Owners[t.Caller], person) || (known && behalf == person)
+	behalf, _ := PersonOf(c.directory, t.OnBehalfOf)
+	actsFor := behalf == person && accounts.Had(t.OnBehalfOf, t.CreatedAt)
+	return actsFor || slices.Contains(c.directory.Owners[t.Caller], person)
 }
 
 // enrolled reports whether a ticket's plan names a person as an approver, in an escalation, as a delegate or for break
 // glass. Groups count with the members they had when they were asked.
 func (c *Config) enrolled(person string, t approvals.Ticket) bool {
+	hadName := c.directory.Register.Had(person, t.CreatedAt)
 	for _, members := range t.Plan.Roster {
-		if slices.Contains(members, person) {
+		if hadName && slices.Contains(members, person) {
 			return true
 		}
 	}
 	for _, delegate := range t.Plan.Delegates {
-		if delegate == person {
+		if hadName && delegate == person {
 			return true
 		}
 	}
-	return t.Directory(c.directory).Members(t.Plan.Asks())[person]
+	asked := t.Plan.Asks()
+	if !hadName { // an escalation that has not fired has no roster yet
+		asked = slices.Collect(maps.Keys(t.Plan.Live))
+	}
+	return t.Directory(c.directory).Members(asked)[person]
 }
 
 // PersonOf finds a person by name or by any account, ignoring case. Callers must refuse an unknown name: it would

@@ -14,6 +14,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/slack/refusal"
+	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -46,22 +47,39 @@ func (u User) refuse(t approvals.Ticket, tried string, code approvals.Code, mess
 	return t.Refuse(u.Actor, tried, &approvals.Error{Code: code, Message: message}, now)
 }
 
+// agreed returns a change that runs with the register of accounts as it is under the ticket's lock. The change fails with
+// register.ErrDiffers if this process differs from the register about the person, or about the ticket's people.
+func (u User) agreed(change func(User, approvals.Ticket, time.Time) (approvals.Transition, error)) db.Decide {
+	return func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		if u.isCaller() {
+			return change(u, t, now)
+		}
+		config, err := unreleased.Of(u.Config).Agreed(t, u.Actor.Name)
+		if err != nil {
+			return approvals.Transition{}, err
+		}
+		latest := u
+		latest.Config = config
+		return change(latest, t, now)
+	}
+}
+
 // Ask puts an approver's question to the requester.
 func (u User) Ask(text string) db.Decide {
-	return func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	return u.agreed(func(u User, t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		tr, err := t.Ask(u.Actor, approvals.Question{Person: u.Actor.Name, Text: text}, u.Config.Directory(), now)
 		return tr, refusal.Explain(err, u.Config, t, approvals.Decision{Person: u.Actor.Name})
-	}
+	})
 }
 
 // Answer answers the open question.
 func (u User) Answer(text string) db.Decide {
-	return func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	return u.agreed(func(u User, t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		if !u.isCaller() && !t.MayAnswer(u.Actor.Name, u.Config.Directory().At(now)) {
 			return u.refuse(t, "answer", approvals.CodeNotRequester, "only the caller, its owners or the person it acts for can answer", now)
 		}
 		return t.Answer(u.Actor, text, now)
-	}
+	})
 }
 
 // AnswerTo is [User.Answer] for the question with a number, counted from 1. Zero means the open question.
@@ -100,7 +118,7 @@ func (u User) whoCancels(t approvals.Ticket, now time.Time) string {
 
 // MayCancel reports whether this person has the permission for [User.Cancel].
 func (u User) MayCancel(t approvals.Ticket) bool {
-	return u.Operator || u.Config.MayCancel(u.Actor.Name, t)
+	return u.Operator || unreleased.Of(u.Config).Latest().MayCancel(u.Actor.Name, t)
 }
 
 // Resolve records the real outcome of a call, as an operator found it. That ends an outcome_unknown ticket. A ticket that has
@@ -123,7 +141,7 @@ func (u User) Shred(reason string) db.Decide {
 
 // asOperator allows a change only to an operator who did not request the call.
 func (u User) asOperator(verb string, change db.Decide) db.Decide {
-	return func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	return u.agreed(func(u User, t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		switch {
 		case !u.Operator:
 			return u.refuse(t, verb, approvals.CodeNotOperator, "only operators can "+verb+" a ticket", now)
@@ -131,7 +149,7 @@ func (u User) asOperator(verb string, change db.Decide) db.Decide {
 			return u.refuse(t, verb, approvals.CodeSelfApproval, "you count as the requester of this call; another operator must "+verb+" it", now)
 		}
 		return change(t, now)
-	}
+	})
 }
 
 // GrantStore is the part of [db.Store] that [User.Revoke] uses.

@@ -65,7 +65,7 @@ func IsUnwarned(err error) bool { return errors.As(err, new(unwarnedError)) }
 // and the input, so only an approver learns what is wrong with those.
 func (u User) Decide(v Vote) db.Decide {
 	v.Person = u.Actor.Name
-	return func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	return u.agreed(func(u User, t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		tried := string(v.Verdict)
 		if u.OnCallUnknown {
 			return u.refuse(t, tried, approvals.CodeUnchecked, refusal.Unchecked(u.Config), now)
@@ -101,7 +101,7 @@ func (u User) Decide(v Vote) db.Decide {
 			return approvals.Transition{}, err
 		}
 		return tr, nil
-	}
+	})
 }
 
 // outdatedCount is the obstacle for an approval that would also bring back one which a newer configuration has taken away.

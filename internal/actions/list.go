@@ -85,7 +85,7 @@ func (u User) DecideRow(ctx context.Context, store RowStore, s *Submission, r Ro
 	}
 	upstream, _ := u.Config.Upstream(t.Call.Upstream)
 	call := repeat.DigestsOf(t, upstream.Preset)
-	after, err := store.Advance(ctx, db.Ref{ID: t.ID}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	after, err := store.Advance(ctx, db.Ref{ID: t.ID}, u.agreed(func(u User, t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		locked := r.Subject(t)
 		locked.Now, locked.Directory = now, u.Config.Directory()
 		tr, err := checks.DecideRow(locked, r.LayOut(locked), u.Actor, d, r.Proof)
@@ -95,7 +95,7 @@ func (u User) DecideRow(ctx context.Context, store RowStore, s *Submission, r Ro
 			return tr, err
 		}
 		return u.Decide(Vote{Decision: d, Screen: s.screen(t.ID, call)})(t, now)
-	})
+	}))
 	if err == nil && after.State == approvals.Approved {
 		s.approved = append(s.approved, call)
 	}

@@ -11,6 +11,7 @@ import (
 	"countersign/db"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/postgres/notready"
+	"countersign/internal/unreleased"
 	"countersign/internal/upstream"
 	"countersign/jobs/crashpoint"
 	"countersign/policy"
@@ -109,7 +110,8 @@ func (x *execution) decide(ctx context.Context, previous decision, t approvals.T
 		return decision{claim: previous.claim, intent: true}, errLateIntent
 	}
 
-	// 2. With late_approval: on_repeat, a request must be waiting. The data on the approvers must be fresh.
+	// 2. With late_approval: on_repeat, a request must be waiting. The data on the approvers must be fresh, and agree
+	// with the register of accounts.
 	clientGaveUp := x.stage == begun && t.AwaitsRequest() && !x.client.waits(now)
 	if clientGaveUp || !x.client.mayStart(t, now) {
 		return decision{}, errNoRequest
@@ -117,20 +119,24 @@ func (x *execution) decide(ctx context.Context, previous decision, t approvals.T
 	if (x.stage == begun || due(t, now)) && !x.freshness.covers(t) {
 		return decision{}, x.freshness.postponement()
 	}
+	config, differs := unreleased.Of(x.e.Policy()).Agreed(t)
+	if differs != nil && !t.Done() && now.Before(t.ExecuteBy) {
+		return decision{}, &postponement{reason: approvals.DelayConfig, cause: differs, limit: minPostpone, offer: true}
+	}
 
 	// 3. Claim the ticket, unless the first commit has.
 	locked, first := t, x.stage == unclaimed
 	d := decision{claim: x.claim}
 	if first {
 		var err error
-		if d, err = x.decideClaim(t, now); err != nil {
+		if d, err = x.decideClaim(config, t, now); err != nil {
 			return x.refuse(locked, d, err, now)
 		}
 		t = d.transition.Ticket
 	}
 
 	// 4. Verify the ticket's signed events, its digest, and its approvals under the current policy.
-	intent, err := x.authorize(d.claim, t, verify(), now)
+	intent, err := x.authorize(config, d.claim, t, verify(), now)
 	if errors.Is(err, notready.ErrEventKeyMissing) { // the ticket is usable again once the key is configured
 		return decision{}, err
 	} else if err != nil {
@@ -153,8 +159,7 @@ func (x *execution) decide(ctx context.Context, previous decision, t approvals.T
 }
 
 // decideClaim returns the claim, with the call as the current configuration has it.
-func (x *execution) decideClaim(t approvals.Ticket, now time.Time) (decision, error) {
-	config := x.e.Policy()
+func (x *execution) decideClaim(config *policy.Config, t approvals.Ticket, now time.Time) (decision, error) {
 	tr, err := t.Claim(x.e.Worker, config.Directory(), config.AtSend(t, now), now)
 	call := callOf(config, t)
 	call.Conn = x.call.Conn
@@ -180,8 +185,8 @@ func (x *execution) connectionOutdated(c claim) bool {
 }
 
 // authorize returns the transition to executing. unproven is set if the ticket does not match its signed events.
-func (x *execution) authorize(c claim, t approvals.Ticket, unproven error, now time.Time) (approvals.Transition, error) {
-	config, digest := x.e.Policy(), "" // an empty digest matches no ticket
+func (x *execution) authorize(config *policy.Config, c claim, t approvals.Ticket, unproven error, now time.Time) (approvals.Transition, error) {
+	digest := "" // an empty digest matches no ticket
 	switch {
 	case errors.Is(unproven, notready.ErrEventKeyMissing):
 		return approvals.Transition{}, unproven

@@ -13,6 +13,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/call/repeat"
+	"countersign/internal/unreleased"
 	"countersign/internal/web/problem"
 	"countersign/policy"
 )
@@ -87,7 +88,7 @@ func allowedRead(c *Client, plan approvals.Plan, call approvals.Call) bool {
 // excludeRunRequesters makes the requesters of a run count as requesters of each call with its key, whomever the call names.
 func excludeRunRequesters(c *Client, plan approvals.Plan) approvals.Plan {
 	if c.Run != nil {
-		plan.Excluded = slices.Compact(slices.Sorted(slices.Values(slices.Concat(plan.Excluded, c.Run.Plan.Excluded))))
+		plan.Excluded = slices.Compact(slices.Sorted(slices.Values(slices.Concat(plan.Excluded, unreleased.Of(c.Config).CarriedOver(*c.Run)))))
 	}
 	return plan
 }

@@ -40,11 +40,22 @@ func (g *Gate) FindTicket(ctx context.Context, c *Client, id string) (db.Ref, er
 	case err != nil:
 		return db.Ref{}, fmt.Errorf("read ticket %s: %w", id, err)
 	case !g.personSees(c, t):
-		return db.Ref{}, problem.NoTicket()
+		return db.Ref{}, hiddenTicket(c, t)
 	case c.SeesAll():
 		return db.Ref{ID: id}, nil
 	}
 	return db.Ref{ID: id}, g.CheckRetention(ctx, c, db.Ref{ID: id})
+}
+
+// hiddenTicket returns the error for a ticket that a person may not see.
+func hiddenTicket(c *Client, t approvals.Ticket) error {
+	if err := c.Config.Directory().Register.Check(c.Person.Name); err != nil {
+		return err
+	}
+	if why := account.LostByRename(t, c.Config.Directory(), c.Person.Name); why != "" {
+		return problem.New(problem.NotFound, "%s", why)
+	}
+	return problem.NoTicket()
 }
 
 func (g *Gate) personSees(c *Client, t approvals.Ticket) bool {

@@ -81,6 +81,9 @@ func (in Inbox) places() (names, userGroups []string) {
 // Asked lists up to limit tickets with an unanswered question from the person, the oldest first.
 func (in Inbox) Asked(ctx context.Context, limit int) (List, error) {
 	tickets, err := in.Store.OpenAskedUnder(ctx, in.Directory.StoredNames(in.Person.Name), limit+1)
+	tickets = slices.DeleteFunc(tickets, func(t approvals.Ticket) bool {
+		return !in.Directory.Register.Had(t.Question.Person, t.Question.AskedAt)
+	})
 	return First(tickets, limit), err
 }
 

@@ -19,7 +19,7 @@ func (in Inbox) Note(t approvals.Ticket) string {
 		return "too few approvers remain"
 	case t.Question == nil:
 		return in.place(t)
-	case in.Directory.Same(t.Question.Person, in.Person.Name):
+	case in.Directory.Was(in.Person.Name, t.Question.Person, t.Question.AskedAt):
 		return "your question: " + quoted(t.Question.Text)
 	case t.MayAnswer(in.Person.Name, in.Directory):
 		return "needs your answer: " + quoted(t.Question.Text)

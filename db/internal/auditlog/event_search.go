@@ -15,6 +15,7 @@ import (
 	"countersign/db/internal/pg"
 	"countersign/internal/call/display"
 	"countersign/internal/deadline"
+	"countersign/internal/register"
 	"countersign/internal/text/fold"
 )
 
@@ -26,6 +27,8 @@ type AuditFilter struct {
 	Caller, Person string
 	// PersonAliases are further stored names of Person.
 	PersonAliases []string
+	// Register, if set, leaves out the events of those who had one of these names before its present holder.
+	Register *register.View `json:"-"`
 	// Upstream, Text and State match only ticket events. Text is a case-insensitive substring of the justification, and
 	// State is the ticket's state after the event.
 	Upstream, Text string
@@ -200,7 +203,7 @@ func scanEvents(ctx context.Context, pool *pgxpool.Pool, f AuditFilter, limit, s
 		last = e.AuditPlace
 		hasText := text == "" || strings.Contains(fold.Text(e.Justification), text)
 		byPerson := person == "" || slices.Contains(people, fold.Text(e.Actor.Name))
-		if matches && hasText && byPerson {
+		if matches && hasText && byPerson && !f.Register.PassedOn(e.Actor.Name, e.At) {
 			e.Query = display.NewRedaction(redact).Query(e.Query) // old releases recorded some hidden values
 			out = append(out, e)
 		}

@@ -59,6 +59,9 @@ func UseKeys(ctx context.Context, pool *pgxpool.Pool, box *envelope.Box) error {
 	return refusal
 }
 
+// CheckIn returns ErrKeys unless this process can decrypt all stored data. It writes nothing.
+func CheckIn(ctx context.Context, s *Store, tx pgx.Tx) error { return checkDecryptsAll(ctx, tx, s.box) }
+
 func ignoreErrKeys(err error) error {
 	if errors.Is(err, ErrKeys) {
 		return nil

@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"countersign/db/internal/accounts"
 	"countersign/db/internal/encryption"
 	"countersign/db/internal/pg"
 	"countersign/db/internal/sessions"
@@ -102,6 +103,9 @@ func finishRotation(ctx context.Context, tx pgx.Tx, box *envelope.Box, settled t
 	out.Over = true
 	if err := sessions.Reseal(ctx, tx, box); err != nil {
 		return fmt.Errorf("reseal passkeys and Slack links: %w", err)
+	}
+	if err := accounts.Reseal(ctx, tx, box); err != nil {
+		return fmt.Errorf("encrypt the register of accounts again: %w", err)
 	}
 	if _, err := sealSettingsKey(ctx, tx, box); err != nil {
 		return fmt.Errorf("encrypt the key of the configuration's fingerprints again: %w", err)

@@ -37,11 +37,21 @@ func (s *Store) RevokedPasskeys(ctx context.Context) (map[string]bool, error) {
 // EverLinked maps each Slack account that has had a confirmed link to the person of its latest one. The links have no
 // seal once they end, so the result may only restrict an account.
 func (s *Store) EverLinked(ctx context.Context) (map[string]string, error) {
-	const sql = `SELECT slack_user, person FROM slack_links WHERE confirmed_at IS NOT NULL ORDER BY confirmed_at, id`
-	var account, person string
-	people := make(map[string]string)
-	err := s.each(ctx, "former Slack links", sql, []any{&account, &person}, func() { people[account] = person })
+	links, err := ConfirmedLinks(ctx, s)
+	people := make(map[string]string, len(links))
+	for account, l := range links {
+		people[account] = l.Person
+	}
 	return people, err
+}
+
+// ConfirmedLinks is [Store.EverLinked] with the time of each link. Only User, Person and CreatedAt are set.
+func ConfirmedLinks(ctx context.Context, s *Store) (map[string]SlackLink, error) {
+	const sql = `SELECT slack_user, person, created_at FROM slack_links WHERE confirmed_at IS NOT NULL ORDER BY confirmed_at, id`
+	var l SlackLink
+	links := make(map[string]SlackLink)
+	err := s.each(ctx, "former Slack links", sql, []any{&l.User, &l.Person, &l.CreatedAt}, func() { links[l.User] = l })
+	return links, err
 }
 
 // PasskeyEntry describes a passkey to an operator.

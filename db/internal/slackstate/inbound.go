@@ -13,6 +13,7 @@ import (
 	"countersign/approvals"
 	"countersign/db/internal/pg"
 	"countersign/db/internal/tickets"
+	"countersign/internal/register"
 )
 
 // ErrTaken means that a Slack request was already handled. Nothing was written.
@@ -92,6 +93,9 @@ const finishInbound = `UPDATE slack_inbound SET state = 'done', body = NULL, lea
 // finished. An empty Transition also finishes the request.
 func (s *Store) AdvanceInbound(ctx context.Context, key string, ref tickets.Ref, decide tickets.Decide) (approvals.Ticket, error) {
 	return tickets.Commit(ctx, s.tickets, &tickets.Change{Ref: ref, Decide: decide, Hook: tickets.Hook{Write: func(_ context.Context, tx *tickets.Tx, c *tickets.Change) error {
+		if errors.Is(c.Refusal, register.ErrDiffers) { // the request is tried again
+			return nil
+		}
 		tx.Queue(finishInbound, key, outcomeOf(c.Transition, c.Refusal)).Exec(requireOne(ErrTaken))
 		return nil
 	}}})

@@ -135,7 +135,8 @@ func (s *Store) commitChanges(ctx context.Context, pool *pgxpool.Pool, exclusive
 
 // apply is the only function that changes tickets. It locks them, and decides and writes each change.
 func (s *Store) apply(ctx context.Context, tx *Tx, changes []*Change) error {
-	locked, at, err := s.lockTickets(ctx, tx, changes)
+	withRegister := tx.Exclusive || slices.ContainsFunc(changes, s.mayNeedRegister)
+	locked, at, err := s.lockTickets(ctx, tx, changes, withRegister)
 	if err != nil {
 		return err
 	}
@@ -148,6 +149,8 @@ func (s *Store) apply(ctx context.Context, tx *Tx, changes []*Change) error {
 			c.Discard(pg.NotFound())
 		case !ok:
 			c.Block()
+		case needsRegister(t) && !withRegister: // a stricter policy has added stages since the ticket was cached
+			c.Block()
 		case hasInvalidStage(t):
 			c.Discard(fmt.Errorf("%w: ticket %s is open at stage %d of %d", ErrUnproven, t.ID, t.Stage+1, len(t.Plan.Stages)))
 		default:
@@ -157,6 +160,17 @@ func (s *Store) apply(ctx context.Context, tx *Tx, changes []*Change) error {
 		}
 	}
 	return nil
+}
+
+// needsRegister reports whether a change of a ticket can depend on who a person is.
+func needsRegister(t approvals.Ticket) bool {
+	return !t.Done() && (len(t.Plan.Stages) > 0 || t.OnBehalfOf != "")
+}
+
+// mayNeedRegister is needsRegister before the ticket is read.
+func (s *Store) mayNeedRegister(c *Change) bool {
+	t, cached := s.cache.Peek(c.Ref.ID)
+	return !cached || needsRegister(t)
 }
 
 // hasInvalidStage reports whether a ticket is open at a stage that its plan does not have.
@@ -218,11 +232,12 @@ type lockTimes struct {
 }
 
 // lockTickets locks and reads tickets, and runs the reads of their hooks, usually in one round trip. The
-// result leaves out tickets that are missing or, unless tx is exclusive, locked elsewhere.
+// result leaves out tickets that are missing or, unless tx is exclusive, locked elsewhere. withRegister also makes the
+// cached register of accounts current.
 //
 // The lock has its own statement, so that the later ones see the state and the clock after the
 // wait. FOR NO KEY UPDATE does not block the foreign keys of new rows.
-func (s *Store) lockTickets(ctx context.Context, tx *Tx, changes []*Change) (map[string]approvals.Ticket, lockTimes, error) {
+func (s *Store) lockTickets(ctx context.Context, tx *Tx, changes []*Change, withRegister bool) (map[string]approvals.Ticket, lockTimes, error) {
 	var ids, callers, cacheable []string
 	for _, c := range changes {
 		if slices.Contains(ids, c.Ref.ID) {
@@ -240,6 +255,7 @@ func (s *Store) lockTickets(ctx context.Context, tx *Tx, changes []*Change) (map
 	}
 	read := s.newCachedRead(ids, cacheable)
 	read.queue(&tx.queued, lock, ids, callers)
+	readRegister := s.accounts.Pin(tx, &tx.queued, withRegister)
 	var now time.Time
 	var firstKept string
 	var restoredAt *time.Time
@@ -255,6 +271,9 @@ func (s *Store) lockTickets(ctx context.Context, tx *Tx, changes []*Change) (map
 	}
 	if err := tx.Flush(ctx); err != nil {
 		return nil, lockTimes{}, fmt.Errorf("lock tickets: %w", err)
+	}
+	if err := readRegister(ctx); err != nil {
+		return nil, lockTimes{}, err
 	}
 	locked, err := read.finish(ctx, tx)
 	if err != nil {

@@ -1,6 +1,7 @@
 package tickets
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -76,7 +77,12 @@ func (s *Store) choosePlans(ctx context.Context, tx *Tx, submits []*submission, 
 	for _, p := range submits {
 		now, ok := fresh[p.req.Submission.ID]
 		p.opening = Opening{Request: &p.req, Candidates: p.candidates, Chosen: p.accepted, Now: now}
-		if ok && p.conditional() {
+		if people := p.people(); len(people) > 0 {
+			p.err = p.req.Directory.Register.On(s.accounts.Cache.Load()).Check(people...)
+		}
+		if p.err != nil {
+			p.opening.Chosen = approvals.Accepted{}
+		} else if ok && p.conditional() {
 			conditional = append(conditional, &p.opening)
 		}
 	}
@@ -93,6 +99,6 @@ func (s *Store) choosePlans(ctx context.Context, tx *Tx, submits []*submission, 
 
 // refuseUnmet refuses a submit for which no plan was chosen, and frees its idempotency key.
 func refuseUnmet(tx *Tx, p *submission) {
-	p.err = p.unmet
+	p.err = cmp.Or(p.err, p.unmet)
 	tx.Queue(`DELETE FROM idempotency_keys WHERE caller = $1 AND route = $2 AND key = $3`, p.req.Submission.Caller, p.req.Key.Route, p.req.Key.Key)
 }

@@ -8,6 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/audit"
+	"countersign/db/internal/accounts"
 	"countersign/db/internal/auditlog"
 	"countersign/db/internal/feed"
 	"countersign/db/internal/pg"
@@ -25,6 +26,7 @@ type Config struct {
 	Signer     *audit.Signer
 	Signatures *auditlog.Own
 	AuditLog   *auditlog.Store
+	Accounts   *accounts.Store
 	Feed       *feed.Store
 	Committed  func(approvals.Transition) // called for every transition after its commit
 	Logger     *slog.Logger
@@ -42,6 +44,7 @@ type Store struct {
 	signer     *audit.Signer
 	signatures *auditlog.Own
 	auditlog   *auditlog.Store
+	accounts   *accounts.Store
 	feed       *feed.Store
 	committed  func(approvals.Transition)
 	log        *slog.Logger
@@ -61,7 +64,7 @@ func New(c Config) *Store {
 	s := &Store{
 		pool: c.Pool, shared: c.Shared, standby: c.Standby, outbox: c.Outbox, box: c.Box, signer: c.Signer, signatures: c.Signatures,
 		auditlog: c.AuditLog, feed: c.Feed, committed: c.Committed, log: c.Logger, quotas: newQuotas(), cache: newTicketCache(),
-		digests: newDigestCache(),
+		digests: newDigestCache(), accounts: c.Accounts,
 	}
 	s.submits = newSubmitQueue(c.Committers, c.Queue, pg.BatchLog(s.log, "submits"), s.commitSubmits)
 	s.changes = s.newChangeBatcher()

@@ -92,6 +92,18 @@ type submission struct {
 	err error
 }
 
+// people lists the requesters whose names must mean what the register says. Owners matter only if approvers may be asked.
+func (p *submission) people() []string {
+	var people []string
+	if p.req.Submission.OnBehalfOf != "" {
+		people = append(people, p.req.Submission.OnBehalfOf)
+	}
+	if len(p.req.Plan.Stages) > 0 {
+		people = append(people, p.req.Plan.Excluded...)
+	}
+	return people
+}
+
 // open returns the first transition of the ticket.
 func (p *submission) open(now time.Time) approvals.Transition {
 	tr := p.opening.Chosen.Open(now)
@@ -180,8 +192,13 @@ func (s *Store) openTickets(ctx context.Context, tx *Tx, submits []*submission) 
 	if err != nil || len(admitted) == 0 {
 		return err
 	}
+	hasPeople := slices.ContainsFunc(admitted, func(p *submission) bool { return len(p.people()) > 0 })
+	readRegister := s.accounts.Pin(tx, &tx.queued, hasPeople)
 	fresh, err := claimKeys(ctx, tx, admitted)
 	if err != nil {
+		return err
+	}
+	if err := readRegister(ctx); err != nil {
 		return err
 	}
 	if err := s.choosePlans(ctx, tx, admitted, fresh); err != nil {

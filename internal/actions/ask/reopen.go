@@ -44,7 +44,7 @@ func reopen(config *policy.Config, person string, t approvals.Ticket, id string)
 }
 
 func submitted(config *policy.Config, person string, t approvals.Ticket) bool {
-	return t.Plan.Form() != "" && config.Directory().Same(t.OnBehalfOf, person)
+	return t.Plan.Form() != "" && config.Directory().Was(person, t.OnBehalfOf, t.CreatedAt)
 }
 
 func refusal(code approvals.Code, why string) error {

@@ -36,7 +36,7 @@ func DecideRow(s describe.Subject, row Row, actor approvals.Actor, d approvals.D
 	why := &approvals.Error{Code: approvals.CodeDigestMismatch}
 	switch {
 	case err != nil && slices.ContainsFunc(s.Ticket.Decisions, func(made approvals.Decision) bool {
-		return made.Person == d.Person && made.Stage == d.Stage && made.Verdict == d.Verdict
+		return made.Person == d.Person && s.Directory.Register.Had(made.Person, made.At) && made.Stage == d.Stage && made.Verdict == d.Verdict
 	}):
 		return approvals.Transition{}, nil
 	case err != nil:

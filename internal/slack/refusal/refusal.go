@@ -13,6 +13,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/account"
+	"countersign/internal/call/describe"
 	"countersign/internal/text/extid"
 	"countersign/internal/unreleased"
 	"countersign/policy"
@@ -73,12 +74,15 @@ func Explain(err error, c *policy.Config, t approvals.Ticket, d approvals.Decisi
 // Advice says why a person is not an approver of the current stage, or may not break the glass.
 func Advice(c *policy.Config, t approvals.Ticket, person string, breakGlass bool) string {
 	dir, asked := c.Directory(), askedNames(c, t, breakGlass)
+	renamed := account.LostByRename(t, dir, person)
 	switch {
 	case dir.Inactive[person] != "":
 		return "You are inactive, because " + dir.Inactive[person] + ". Ask a Slack admin to restore your main account, or ask " +
 			Operator(c) + " to configure another one."
 	case t.Directory(dir).Members(asked)[person]:
 		return ""
+	case renamed != "":
+		return describe.Capital(renamed) + ". The requester can submit it again."
 	case dir.For(t.OnBehalfOf).Members(asked)[person]:
 		return "You became an approver after this request was submitted. The requester can submit it again."
 	}

@@ -79,9 +79,10 @@ func (v View) missingApprovals(from int) (n int) {
 // bypassedApprovers mentions the approvers who had not decided when the glass was broken.
 func (v View) bypassedApprovers(d approvals.Decision) []string {
 	t, asked := v.Ticket, make(map[string]bool)
+	barred := t.Barred(v.Directory)
 	for _, set := range v.account().Stage(d.Stage).Sets {
 		for name := range v.dir().Members(set.From) {
-			asked[name] = !v.requester(name)
+			asked[name] = !barred[name]
 		}
 	}
 	for _, x := range t.Decisions {
@@ -94,11 +95,6 @@ func (v View) bypassedApprovers(d approvals.Decision) []string {
 		}
 	}
 	return out
-}
-
-// requester reports whether a person counts as the requester of the call.
-func (v View) requester(name string) bool {
-	return slices.Contains(v.Ticket.Plan.Excluded, name) || slices.Contains(v.Directory.Owners[v.Ticket.Caller], name)
 }
 
 // hour returns a "not before" clause if the call is scheduled for later.

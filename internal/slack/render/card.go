@@ -281,12 +281,12 @@ func (v View) inSmallPrint(w describe.Writing) bool {
 // already did.
 func (v View) quorum() string {
 	a, needed := v.account(), v.tally().Needed
-	people := make(map[string]bool)
+	people, barred := make(map[string]bool), v.Ticket.Barred(v.Directory)
 	for _, name := range a.WaitingFor {
 		people[name] = true
 	}
 	for _, vote := range a.Votes {
-		if vote.Stage == v.Stage && vote.Counts && !v.requester(vote.Person) {
+		if vote.Stage == v.Stage && vote.Counts && !barred[vote.Person] {
 			people[v.Directory.CurrentName(vote.Person)] = true
 		}
 	}
@@ -465,7 +465,7 @@ func (v View) unsent() string {
 	switch {
 	case !v.account().Restored:
 		return "Nothing has been sent."
-	case v.Reader != "" && v.Directory.Same(v.Reader, v.Ticket.OnBehalfOf):
+	case v.Reader != "" && v.Directory.Was(v.Reader, v.Ticket.OnBehalfOf, v.Ticket.CreatedAt):
 		return restoreWarning
 	}
 	return restoreWarning + " Check the upstream before you approve."
@@ -524,7 +524,7 @@ func (v View) readerDecision() string {
 		return ""
 	}
 	for _, d := range v.account().Votes {
-		if !v.Directory.Same(d.Person, v.Reader) || d.Stage != v.Stage {
+		if !v.Directory.Was(v.Reader, d.Person, d.At) || d.Stage != v.Stage {
 			continue
 		}
 		switch d.Verdict {

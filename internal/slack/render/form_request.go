@@ -147,7 +147,7 @@ func (v View) upstream() string { return "*" + mrkdwn(v.Ticket.Call.Upstream, ro
 
 // changeButton returns the button that opens the form of a ticket, or nil unless the reader can change it that way.
 func (v View) changeButton() []slackgo.BlockElement {
-	if !form.Changeable(v.Ticket) || v.account().Restored || !v.Directory.Same(v.Reader, v.Ticket.OnBehalfOf) {
+	if !form.Changeable(v.Ticket) || v.account().Restored || !v.Directory.Was(v.Reader, v.Ticket.OnBehalfOf, v.Ticket.CreatedAt) {
 		return nil
 	}
 	return []slackgo.BlockElement{v.reopenButton(ActionChange, "Change…")}

@@ -146,11 +146,11 @@ func (v View) byline(before, person, after string) slackgo.RichTextElement {
 
 // named mentions a person in rich text, or shows their name if they have no Slack id.
 func (v View) named(name string) slackgo.RichTextSectionElement {
-	if id := v.Directory.SlackID(name); personPattern.MatchString(id) {
+	if id := account.MentionOn(v.Ticket, v.Directory, name); personPattern.MatchString(id) {
 		return slackgo.NewRichTextSectionUserElement(id, nil)
 	}
 	if name == "" {
 		name = "unknown"
 	}
-	return bold(describe.ShortLine(name, roomName))
+	return bold(describe.ShortLine(account.NameOn(v.Ticket, v.Directory, name), roomName))
 }

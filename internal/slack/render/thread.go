@@ -9,6 +9,7 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/account"
 	"countersign/internal/call/describe"
 	"countersign/internal/text/duration"
 )
@@ -166,7 +167,7 @@ func (v View) requesters() []string {
 	slices.Sort(names)
 	var out []string
 	for _, name := range slices.Compact(names) {
-		if personPattern.MatchString(v.Directory.SlackID(name)) {
+		if personPattern.MatchString(account.MentionOn(v.Ticket, v.Directory, name)) {
 			out = append(out, v.person(name))
 		}
 	}

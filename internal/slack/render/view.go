@@ -168,10 +168,10 @@ func mention(id string) string {
 
 // person mentions a person, or shows their name if they have no Slack id.
 func (v View) person(name string) string {
-	if id := v.Directory.SlackID(name); personPattern.MatchString(id) {
+	if id := account.MentionOn(v.Ticket, v.Directory, name); personPattern.MatchString(id) {
 		return mention(id)
 	}
-	return "*" + mrkdwn(name, roomName) + "*"
+	return "*" + mrkdwn(account.NameOn(v.Ticket, v.Directory, name), roomName) + "*"
 }
 
 // mentioning replaces each name like slack:U0123ABCD with a mention. The text is escaped, and Countersign wrote it.

@@ -14,6 +14,7 @@ import (
 	"countersign/db"
 	"countersign/envelope"
 	"countersign/internal/postgres/durable"
+	"countersign/internal/register"
 )
 
 // Error is an error that becomes a problem document. Every field is shown to the client except Cause, which is only
@@ -149,6 +150,8 @@ func storeFailure(err error) *Error {
 		return New(KeyInProgress, "the first request with this Idempotency-Key is still running").RetryAfter(time.Second)
 	case errors.Is(err, db.ErrOverloaded):
 		return New(Overloaded, "too many submits are waiting; nothing was done, try again").RetryAfter(time.Second)
+	case errors.Is(err, register.ErrDiffers):
+		return New(Unavailable, "%v; nothing was done, try again", register.ErrDiffers).RetryAfter(2 * time.Second)
 	case durable.Cause(err) != nil:
 		return New(Unavailable, "%s", durable.Cause(err).What).RetryAfter(5 * time.Second).Because(err)
 	case errors.Is(err, durable.ErrCommitUnknown):

@@ -65,6 +65,7 @@ func Read(ctx context.Context, store Store, r Request) (page Page, err error) {
 	if r.Query.aliases, err = StoredNames(ctx, people, r.Config, r.Query.Person); err != nil {
 		return Page{}, err
 	}
+	r.Query.register = RegisterFor(r.Config, r.Query.Person)
 	f, narrowing := r.Filter(), r.narrowing()
 	f.Limit++ // the extra ticket shows whether there is a next page
 	for left := MaxScan; left > 0; f.Limit = min(4*f.Limit, maxChunk, left) {

@@ -15,6 +15,7 @@ import (
 	"countersign/approvals"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
+	"countersign/internal/register"
 	"countersign/internal/text/fold"
 	"countersign/internal/text/lenient"
 	"countersign/internal/web/problem"
@@ -37,6 +38,8 @@ type Query struct {
 
 	// aliases are the stored names that Person stands for. An unknown person has none, but may still have tickets.
 	aliases []string
+	// register is that of [RegisterFor].
+	register *register.View
 }
 
 // Unindexed are the filters that no index serves.
@@ -120,8 +123,12 @@ func Decisions(t approvals.Ticket) []approvals.Decision {
 
 func (q Query) involves(t approvals.Ticket, dir approvals.Directory) bool {
 	person := fold.Text(q.Person)
-	is := func(name string) bool { return fold.Text(name) == person || slices.Contains(q.aliases, name) }
-	decided := slices.ContainsFunc(Decisions(t), func(d approvals.Decision) bool { return is(d.Person) || is(d.For) })
+	was := func(name string, at time.Time) bool {
+		named := fold.Text(name) == person || slices.Contains(q.aliases, name)
+		return named && !q.register.PassedOn(name, at)
+	}
+	is := func(name string) bool { return was(name, t.CreatedAt) }
+	decided := slices.ContainsFunc(Decisions(t), func(d approvals.Decision) bool { return was(d.Person, d.At) || was(d.For, d.At) })
 	if decided || is(t.OnBehalfOf) || slices.ContainsFunc(t.Requesters(), is) {
 		return true
 	}

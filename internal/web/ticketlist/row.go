@@ -39,11 +39,11 @@ type Row struct {
 func NewRow(t approvals.Ticket, config *policy.Config, now, setBack time.Time) Row {
 	row := Row{
 		Ticket: t, Facts: facts.Of(t, config.Directory(), setBack), Finding: facts.Finding(t), Title: t.ShownSummary().Title,
-		Requester: config.DisplayName(t.OnBehalfOf), Asked: len(t.Plan.Stages) > 0 && !t.UsesGrant(), Effect: account.EffectOf(t, setBack),
+		Requester: account.NameOn(t, config.Directory(), t.OnBehalfOf), Asked: len(t.Plan.Stages) > 0 && !t.UsesGrant(), Effect: account.EffectOf(t, setBack),
 	}
 	var requesters, approved, denied []string
 	for _, person := range row.Facts.Requesters {
-		requesters = append(requesters, config.DisplayName(person))
+		requesters = append(requesters, account.NameOn(t, config.Directory(), person))
 	}
 	for _, d := range t.Approvals() {
 		approved = appendNew(approved, decider(d, config))
@@ -77,8 +77,9 @@ func appendNew(names []string, name string) []string {
 
 // decider names the person of a decision, and the person for whom a delegate stood in.
 func decider(d approvals.Decision, config *policy.Config) string {
+	shown := func(stored string) string { return config.DisplayName(account.NameAt(config.Directory(), stored, d.At)) }
 	if d.For == "" {
-		return config.DisplayName(d.Person)
+		return shown(d.Person)
 	}
-	return config.DisplayName(d.Person) + " for " + config.DisplayName(d.For)
+	return shown(d.Person) + " for " + shown(d.For)
 }

@@ -45,6 +45,9 @@ func (d *doctor) checkInvariants(ctx context.Context, where string, since time.T
 		d.reportHeld(report)
 	}
 	d.reportViolations(report)
+	for _, f := range report.Warnings {
+		d.put(Finding{Level: LevelWarn, What: f.Ticket + ": " + f.Detail, Do: "have a second person review it: countersign tickets " + f.Ticket, Ticket: f.Ticket})
+	}
 	if err != nil {
 		d.fail(fmt.Sprintf("the check stopped after %s: %v", plural.Count(int(report.Tickets), "ticket", "tickets"), err), "use --since 7d to check recent tickets only")
 	}

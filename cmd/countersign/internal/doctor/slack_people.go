@@ -41,6 +41,7 @@ func (x *slackChecker) checkPeople(ctx context.Context) {
 				}
 			}
 			if bad == 0 {
+				x.checkSameOwner(ctx, p, accounts)
 				fine++
 			}
 		case x.config.Slack.MatchEmail && p.Email != "":
@@ -73,6 +74,20 @@ func (x *slackChecker) checkAccount(ctx context.Context, p approvals.Person, id 
 		return false
 	}
 	return x.reportAccount(what, x.remember(got))
+}
+
+// checkSameOwner warns if a person's address is that of another Slack user than their member IDs. Without the scope to read
+// addresses, it checks nothing.
+func (x *slackChecker) checkSameOwner(ctx context.Context, p approvals.Person, accounts []string) {
+	agrees := func(id string) bool { return x.users[id].Email == "" || strings.EqualFold(x.users[id].Email, p.Email) }
+	if p.Email == "" || slices.ContainsFunc(accounts, agrees) {
+		return
+	}
+	other, err := webapi.Await(ctx, x.progress, func() (webapi.UserFacts, error) { return x.client.UserByEmail(ctx, p.Email) })
+	if err == nil && !slices.Contains(accounts, other.ID) {
+		x.warn(fmt.Sprintf("the member ID and the address of %s belong to different people in Slack: %s is %s, and %s is %s (%s)",
+			p.Name, p.Slack, x.users[p.Slack].Name, p.Email, other.Name, other.ID), "correct the entry, or list both member IDs if they are one human's")
+	}
 }
 
 // checkEmail reports whether a person can be matched to a Slack account by e-mail address.

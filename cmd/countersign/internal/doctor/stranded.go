@@ -20,7 +20,7 @@ func (d *doctor) checkWaitingTickets(ctx context.Context, pool *pgxpool.Pool) {
 		d.fail("cannot count the waiting tickets that this configuration would end: "+err.Error(), "")
 		return
 	}
-	if len(counts) == 0 {
+	if d.checkEditCost(ctx, pool) && len(counts) == 0 {
 		d.ok("this configuration would end no waiting ticket")
 	}
 	for _, name := range slices.Sorted(maps.Keys(counts)) {

@@ -47,7 +47,7 @@ func (s *Service) slackFacts() func(context.Context, ...string) (*policy.Config,
 		return nil
 	}
 	return func(ctx context.Context, users ...string) (*policy.Config, error) {
-		config, err := s.slack.people.Fresh(ctx, users, nil)
+		config, err := s.freshPeople(ctx, users, nil)
 		if err != nil {
 			return s.slack.people.Known(), err
 		}

@@ -110,6 +110,7 @@ func (s *Service) heartbeat(ctx context.Context, starting bool) {
 	}
 	err := s.reportProcess(ctx, starting)
 	if err == nil {
+		s.syncRegister(ctx, true)
 		err = s.Store.ReportIncidents(ctx, s.id, s.reported)
 	}
 	if err == nil && s.slack != nil && s.slack.socket != nil && s.cfg.Workers {

@@ -7,15 +7,19 @@ import (
 	"countersign/directory"
 	"countersign/internal/slack/refusal"
 	"countersign/internal/slack/webapi"
+	"countersign/internal/unreleased"
 )
 
 // openDirectory builds and fills the cache of users, user groups and on-call schedules. client is nil without Slack.
 func (s *Service) openDirectory(ctx context.Context, client *webapi.Client) (err error) {
 	schedules := &onCallLookup{config: s.config.snapshot, now: s.cfg.Now}
 	s.people, err = directory.New(directory.Config{
-		Store: s.Store, Client: client, OnCall: schedules.onCall, Policy: s.config.snapshot, Now: s.cfg.Now, Logger: s.cfg.Log, Changed: s.recheckTickets,
+		Store: s.Store, Client: client, OnCall: schedules.onCall, Policy: s.config.snapshot, Now: s.cfg.Now, Logger: s.cfg.Log, Changed: s.peopleChanged,
 	})
 	if err != nil {
+		return err
+	}
+	if err := unreleased.Of(s.Store).LoadRegister(ctx); err != nil {
 		return err
 	}
 	if err := s.people.Load(ctx); err != nil {

@@ -34,6 +34,8 @@ type reloader struct {
 	hangup   chan os.Signal
 	// prepare is called before a new configuration takes effect.
 	prepare func(ctx context.Context, next *policy.Config)
+	// applied is called as soon as it has taken effect.
+	applied func(ctx context.Context)
 	// changed is called after each change.
 	changed func(after *policy.Config, changes history.Summary)
 	// record writes a refused reload to the audit log, and versions a successful one.
@@ -109,6 +111,7 @@ func (r *reloader) reload(ctx context.Context, why string) {
 	r.prepare(ctx, next)
 	r.current.Store(next)
 	r.rejected.Store(false)
+	r.applied(ctx)
 	r.log.LogAttrs(ctx, slog.LevelInfo, "configuration reloaded", append([]slog.Attr{
 		slog.String("prompted_by", why),
 		slog.String("old_policy", before.Digest), slog.String("new_policy", next.Digest),

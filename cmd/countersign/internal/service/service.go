@@ -80,6 +80,7 @@ type Service struct {
 	Store      *db.Store
 	slack      *slackApp // nil without a slack section
 	people     *directory.Source
+	register   *registerWriter
 	runner     *jobs.Runner
 	auditLog   *logWorkers // nil without workers
 	api        *api.Server
@@ -100,7 +101,7 @@ type Service struct {
 // New connects to the database and builds the outbox, the store, the workers and the HTTP handlers, in that order. Run
 // starts them.
 func New(ctx context.Context, c Config) (_ *Service, err error) {
-	s := &Service{cfg: c, config: newReloader(c), id: db.NewProcessID(), heartbeatDue: make(chan struct{}, 1)}
+	s := &Service{cfg: c, config: newReloader(c), id: db.NewProcessID(), heartbeatDue: make(chan struct{}, 1), register: newRegisterWriter()}
 	s.cleanups = append(s.cleanups, s.config.close)
 	defer func() {
 		if err != nil {
@@ -166,7 +167,8 @@ func New(ctx context.Context, c Config) (_ *Service, err error) {
 		return nil, err
 	}
 	s.config.versions = &versionRecorder{store: s.Store, process: s.id, key: settingsKey, log: c.Log}
-	s.config.prepare, s.config.changed, s.config.record = s.recordUpstreams, s.reloaded, s.recordEvent
+	s.config.prepare, s.config.changed, s.config.record = s.prepareReload, s.reloaded, s.recordEvent
+	s.config.applied = func(ctx context.Context) { s.syncRegister(ctx, true) }
 	return s, s.buildHandlers(ctx, current)
 }
 
@@ -288,6 +290,7 @@ func (s *Service) Run(ctx context.Context) error {
 	s.heartbeat(ctx, true)                // it records the version before the first ticket
 	background.Go(func() { s.config.watch(listening) })
 	background.Go(func() { s.runHeartbeat(listening) })
+	background.Go(func() { s.keepRegister(listening) })
 	background.Go(func() { s.watchKeys(listening) })
 	if s.slack != nil {
 		background.Go(func() { s.slack.run(listening, s.cfg.Workers) })

@@ -83,7 +83,7 @@ func (s *Service) newSlackApp(ctx context.Context) (_ *slackApp, err error) {
 		return nil, err
 	}
 	c.handler, err = interact.New(interact.Config{
-		Store: s.Store, Policy: c.people.Known, Fresh: c.fresh, OnCall: s.onCallCheck(), Verifier: c.verifier, Client: c.client, FingerprintKey: key,
+		Store: s.Store, Policy: c.people.Known, Fresh: s.freshForClick, OnCall: s.onCallCheck(), Verifier: c.verifier, Client: c.client, FingerprintKey: key,
 		PublicURL: s.cfg.pageURL(), LoginURL: s.cfg.loginURL(), Console: s.consoleLoginEnabled, Facts: unreleased.Of(c.people), Channels: c,
 		Alarm: func(_ context.Context, what string) { c.sender.Trip(what) }, Now: s.cfg.Now, Logger: s.cfg.Log,
 	})
@@ -177,8 +177,8 @@ func (c *slackApp) home(ctx context.Context, h db.Home) (render.HomeView, error)
 	return c.handler.Home(ctx, h)
 }
 
-func (c *slackApp) fresh(ctx context.Context, need interact.FreshNeed) (*policy.Config, error) {
-	return c.people.Fresh(ctx, need.Users, need.Groups)
+func (s *Service) freshForClick(ctx context.Context, need interact.FreshNeed) (*policy.Config, error) {
+	return s.freshPeople(ctx, need.Users, need.Groups)
 }
 
 // isExternal reports whether a channel is shared with another organisation. A missing channel is not an error here: the

@@ -1,0 +1,155 @@
+// Package editcost says what an edit of the configuration costs people, callers and their waiting tickets. doctor and the
+// log of a reload both use it.
+package editcost
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/internal/register"
+	"countersign/internal/unreleased"
+	"countersign/policy"
+)
+
+// Warning says what an edit costs a person or a caller, and what the operator can do.
+type Warning struct{ What, Do string }
+
+// Renames returns a warning for each name that an edit takes from its person or caller.
+func Renames(c register.Changes) (out []Warning) {
+	for _, name := range slices.Sorted(maps.Keys(c.Renamed)) {
+		out = append(out, Warning{
+			fmt.Sprintf("the person %s is renamed to %s, and loses their results, passkeys, Slack link and approvals of unsent calls", name, c.Renamed[name]),
+			"keep the old name if you can",
+		})
+	}
+	for _, name := range c.Afresh {
+		out = append(out, Warning{
+			fmt.Sprintf("the name %s passes to a new person, who gets none of its earlier tickets, results or passkeys", name),
+			"if it is the same human, keep one of the entry's member IDs, logins or keys",
+		})
+	}
+	const finishFirst = "let its requests and their retries finish first"
+	for _, name := range slices.Sorted(maps.Keys(c.RenamedCallers)) {
+		out = append(out, Warning{
+			fmt.Sprintf("the caller %s is renamed to %s, and loses its tickets and idempotency keys, so its retries are sent again", name, c.RenamedCallers[name]),
+			finishFirst,
+		})
+	}
+	for _, name := range c.RemovedCallers {
+		out = append(out, Warning{fmt.Sprintf("the caller %s is removed; under another name, its retries would be sent again", name), finishFirst})
+	}
+	return out
+}
+
+// Tickets counts what a configuration does to the waiting tickets. Each ticket counts once.
+type Tickets struct {
+	// Stranded end because of their upstream, and Ended because of a person or their caller.
+	Stranded, Ended int
+	// Stalled have too few approvers left. Lapsed lose an approval that another person can give.
+	Stalled, Lapsed int
+	// Grants are the standing approvals and runs that end.
+	Grants int
+}
+
+const pageSize = 50
+
+// counter is one run of [Count].
+type counter struct {
+	Tickets
+
+	store    *db.Store
+	config   *policy.Config
+	now      time.Time
+	stranded map[string]bool
+}
+
+// Count tries a configuration on each waiting ticket, and writes nothing. config needs Slack's data and the register. After
+// an error, the result has the tickets that were counted so far.
+func Count(ctx context.Context, store *db.Store, config *policy.Config) (Tickets, error) {
+	c := &counter{store: store, config: config, now: store.Now(), stranded: make(map[string]bool)}
+	for _, part := range []func(context.Context) error{c.countStranded, c.countOpen, c.countApproved, c.countGrants} {
+		if err := part(ctx); err != nil {
+			return c.Tickets, err
+		}
+	}
+	return c.Tickets, nil
+}
+
+func (c *counter) countStranded(ctx context.Context) error {
+	for after := ""; ; {
+		ids, err := c.store.Stranded(ctx, c.config.Upstreams, after, pageSize)
+		if err != nil || len(ids) == 0 {
+			return err
+		}
+		for _, after = range ids {
+			c.stranded[after] = true
+			c.Stranded++
+		}
+	}
+}
+
+func (c *counter) countOpen(ctx context.Context) error {
+	for after := ""; ; {
+		page, last, err := c.store.Open(ctx, after, pageSize)
+		if err != nil || last == "" {
+			return err
+		}
+		c.add(page)
+		after = last
+	}
+}
+
+func (c *counter) countApproved(ctx context.Context) error {
+	for after := ""; ; {
+		ids, err := c.store.ApprovedWaiting(ctx, after, pageSize)
+		if err != nil || len(ids) == 0 {
+			return err
+		}
+		page, err := c.store.TicketsByID(ctx, ids)
+		if err != nil {
+			return err
+		}
+		c.add(page)
+		after = ids[len(ids)-1]
+	}
+}
+
+func (c *counter) countGrants(ctx context.Context) error {
+	owners, err := c.store.Grants(ctx, "")
+	if err != nil {
+		return err
+	}
+	for _, outline := range owners {
+		t, err := c.store.Ticket(ctx, db.Ref{ID: outline.ID})
+		if err != nil {
+			return err
+		}
+		if end := t.GrantOver(c.config.Directory(), c.config.Today(t), c.now); end != nil && end.State == approvals.GrantInvalid {
+			c.Grants++
+		}
+	}
+	return nil
+}
+
+func (c *counter) add(tickets []approvals.Ticket) {
+	for _, t := range tickets {
+		tr, _ := unreleased.Of(c.config).Reassess(t, c.now) // a refusal changes nothing
+		has := func(typ approvals.EventType) bool {
+			return slices.ContainsFunc(tr.Events, func(e approvals.Event) bool { return e.Type == typ })
+		}
+		switch {
+		case tr.Empty(), c.stranded[t.ID], has(approvals.EventExpired):
+		case tr.Ticket.Done():
+			c.Ended++
+		case has(approvals.EventStalled):
+			c.Stalled++
+		case has(approvals.EventApprovalLapsed):
+			c.Lapsed++
+		}
+	}
+}

@@ -1,0 +1,124 @@
+package service
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"countersign/internal/register"
+	"countersign/internal/unreleased"
+	"countersign/policy"
+)
+
+// takeoverDelay is how long an outdated process waits before it writes the register. A process with the newer
+// configuration may only be restarting, or have missed its heartbeats in an outage.
+const takeoverDelay = HeartbeatInterval * 3 / 2
+
+// registerWriter is this process's part in keeping the register of accounts.
+type registerWriter struct {
+	// due triggers a sync. busy is a lock whose wait a context can end; it guards the other fields.
+	due, busy chan struct{}
+	writer    register.Writer
+	// notBefore is when the process may write again, after it was outdated.
+	notBefore time.Time
+	// seen is the register for which the open tickets were last checked.
+	seen *register.Register
+}
+
+func newRegisterWriter() *registerWriter {
+	return &registerWriter{due: make(chan struct{}, 1), busy: make(chan struct{}, 1)}
+}
+
+// keepRegister follows and writes the register until ctx ends.
+func (s *Service) keepRegister(ctx context.Context) {
+	tick := time.NewTicker(pollInterval)
+	defer tick.Stop()
+	for {
+		select {
+		case <-ctx.Done():
+			return
+		case <-tick.C:
+		case <-s.register.due:
+		}
+		s.syncRegister(ctx, false)
+	}
+}
+
+// peopleChanged is called when Slack's data or a link has changed who may decide. It does not block.
+func (s *Service) peopleChanged() {
+	select {
+	case s.register.due <- struct{}{}:
+	default: // a sync is already due
+	}
+	s.recheckTickets()
+}
+
+// freshPeople is [directory.Source.Fresh] with the current register. It first records an account that it has just found.
+func (s *Service) freshPeople(ctx context.Context, users, groups []string) (*policy.Config, error) {
+	if _, err := s.people.Fresh(ctx, users, groups); err != nil {
+		return nil, err
+	}
+	if err := unreleased.Of(s.Store).RefreshRegister(ctx); err != nil {
+		return nil, err
+	}
+	if s.people.Known().Directory().Register.Differs() {
+		s.syncRegister(ctx, false)
+	}
+	return s.people.Known(), nil
+}
+
+// syncRegister reads the register, and writes what it lacks if this process has the newest configuration. report has the
+// configuration reported in any case. After an error, the next call tries again.
+func (s *Service) syncRegister(ctx context.Context, report bool) {
+	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
+	defer cancel()
+	select {
+	case s.register.busy <- struct{}{}:
+		defer func() { <-s.register.busy }()
+	case <-ctx.Done():
+		return
+	}
+	store := unreleased.Of(s.Store)
+	err := store.RefreshRegister(ctx)
+	config := s.people.Known()
+	pending := !config.Directory().Register.Recorded()
+	if digest := unreleased.Of(config).AccountsDigest(); digest != s.register.writer.Digest {
+		s.register.writer = register.Writer{Process: s.id, Digest: digest}
+		s.register.notBefore = time.Time{}
+		store.Register().Outdated.Store(false)
+	}
+	if err == nil && (report || pending || s.register.writer.Since.IsZero()) {
+		err = s.writeRegister(ctx, config.Directory().Register)
+	}
+	if store.Register().Outdated.Load() {
+		s.register.notBefore = s.cfg.Now().Add(takeoverDelay)
+	}
+	if err != nil && pending && report {
+		s.cfg.Log.WarnContext(ctx, "cannot record the accounts of people; their submits and votes wait for that", slog.Any("error", err))
+	}
+	if stored := store.Register().Load(); stored != s.register.seen {
+		s.register.seen = stored
+		s.recheckTickets()
+	}
+}
+
+func (s *Service) writeRegister(ctx context.Context, view *register.View) error {
+	store := unreleased.Of(s.Store)
+	outdated, err := store.ReportAccounts(ctx, &s.register.writer)
+	if err != nil {
+		return err
+	}
+	if before := store.Register().Outdated.Swap(outdated); outdated && !before && view.Differs() {
+		s.cfg.Log.WarnContext(ctx, "another process has a newer configuration of people; this one cannot act for those people until it has that file")
+	}
+	if outdated || view.Recorded() || s.cfg.Now().Before(s.register.notBefore) {
+		return nil
+	}
+	if err := store.RecordAccounts(ctx, s.register.writer, view); err != nil {
+		return err
+	}
+	if view.Stored().Unreadable && !store.Register().Load().Unreadable {
+		s.cfg.Log.ErrorContext(ctx, "the register of accounts could not be read, so every name starts afresh; find out who changed the table account_register")
+	}
+	return nil
+}

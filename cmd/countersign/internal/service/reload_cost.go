@@ -1,0 +1,42 @@
+package service
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"countersign/cmd/countersign/internal/editcost"
+	"countersign/internal/deadline"
+	"countersign/internal/unreleased"
+	"countersign/policy"
+)
+
+// countTimeout bounds how long a reload waits for the count of the tickets that it affects.
+const countTimeout = time.Second
+
+// prepareReload runs before a configuration takes effect. Afterwards, the tickets that it ends could not be counted.
+func (s *Service) prepareReload(ctx context.Context, next *policy.Config) {
+	s.recordUpstreams(ctx, next)
+	before := s.people.Known()
+	if unreleased.Of(before).AccountsDigest() == unreleased.Of(next).AccountsDigest() {
+		return
+	}
+	next = unreleased.Of(s.people).WithFacts(next)
+
+	// Another process may have recorded the edit already, so it is compared with this process's own configuration.
+	own := before.Directory().Register.Record(s.Store.Now())
+	for _, w := range editcost.Renames(next.Directory().Register.On(&own).Changes()) {
+		s.cfg.Log.WarnContext(ctx, "the new configuration changes a name", slog.String("change", w.What))
+	}
+
+	bounded, cancel := context.WithTimeout(ctx, deadline.Of(countTimeout))
+	defer cancel()
+	cost, err := editcost.Count(bounded, s.Store, next)
+	if cost != (editcost.Tickets{}) {
+		s.cfg.Log.WarnContext(ctx, "the new configuration affects waiting tickets", slog.Int("ended", cost.Ended+cost.Stranded),
+			slog.Int("stalled", cost.Stalled), slog.Int("lose_an_approval", cost.Lapsed), slog.Int("standing_approvals_and_runs_ended", cost.Grants))
+	}
+	if err != nil {
+		s.cfg.Log.WarnContext(ctx, "cannot count all the tickets that the new configuration affects", slog.Any("error", err))
+	}
+}

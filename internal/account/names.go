@@ -1,0 +1,62 @@
+package account
+
+import (
+	"slices"
+	"time"
+
+	"countersign/approvals"
+)
+
+// NameOn returns a stored name as a ticket's screens show it. It marks the name of an approver or a requester who no longer
+// has it, so that no one takes their act for that of its new holder.
+func NameOn(t approvals.Ticket, dir approvals.Directory, stored string) string {
+	if at, acted := actedAt(t, stored); acted {
+		stored = NameAt(dir, stored, at)
+	}
+	return dir.DisplayName(stored)
+}
+
+// NameAt returns a stored name, with a mark if it has passed to another person since a time.
+func NameAt(dir approvals.Directory, stored string, at time.Time) string {
+	if !dir.Register.PassedOn(stored, at) {
+		return stored
+	}
+	if to := dir.Register.RenamedTo(stored, at); to != "" {
+		return stored + " (now " + to + ")"
+	}
+	return stored + " (former)"
+}
+
+// MentionOn returns the member ID by which a ticket's messages mention a stored name. It returns "" if the name or one of
+// its accounts has changed hands since.
+func MentionOn(t approvals.Ticket, dir approvals.Directory, stored string) string {
+	at, acted := actedAt(t, stored)
+	if !dir.Register.Had(stored, at) || (acted && dir.Register.WhyVoid(stored, at) != "") {
+		return ""
+	}
+	return dir.SlackID(stored)
+}
+
+// actedAt returns when a name first decided on a ticket, or requested it. If it did neither, the time is that of the submit.
+func actedAt(t approvals.Ticket, stored string) (_ time.Time, acted bool) {
+	for _, d := range slices.Concat(t.Decisions, t.Approvals()) {
+		if d.Person == stored || d.For == stored {
+			return d.At, true
+		}
+	}
+	return t.CreatedAt, t.OnBehalfOf == stored || slices.Contains(t.Plan.Excluded, stored)
+}
+
+// LostByRename tells a person that a ticket has them under a former name. It returns "" if it does not.
+func LostByRename(t approvals.Ticket, dir approvals.Directory, person string) string {
+	names := slices.Clone(t.Plan.Excluded)
+	for _, members := range t.Plan.Roster {
+		names = append(names, members...)
+	}
+	for _, name := range names {
+		if dir.Register.RenamedTo(name, t.CreatedAt) == person {
+			return "you were renamed from " + name + " after this request was submitted, so you have no access to it"
+		}
+	}
+	return ""
+}
