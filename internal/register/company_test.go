@@ -20,10 +20,13 @@ import (
 
 const issuer = "https://login.example.com"
 
+// deputy is the one listed person who is not in the group staff.
+const deputy = "deputy"
+
 // entry is a line under people.
 type entry struct{ name, slack, email, key, login, actor, delegate string }
 
-// file is a configuration. Everyone who is listed is in the group staff, and everyone in Slack is in the user group of crew.
+// file is a configuration. The listed people are in the group staff, and everyone in Slack is in the user group of crew.
 type file struct {
 	people        []entry
 	owner         string
@@ -53,7 +56,9 @@ func (f file) load() (*policy.Config, error) {
 	var people, names []string
 	for _, e := range f.people {
 		people = append(people, e.yaml())
-		names = append(names, e.name)
+		if e.name != deputy {
+			names = append(names, e.name)
+		}
 	}
 	match := ""
 	if f.match {
@@ -68,10 +73,10 @@ groups: [{name: staff, members: [%s]}, {name: crew, slack_usergroup: S0CREW, enr
 callers: [{name: bot, key_sha256: '%064d', upstreams: [billing], owners: [%s]}]
 rules:
 `, match, issuer, strings.Join(people, ", "), strings.Join(names, ", "), f.enroll, 1, f.owner)
-	for _, group := range []string{"staff", "crew"} {
-		text += fmt.Sprintf(`  - {name: %s, match: {upstream: billing, methods: [POST], path: /%[1]s}, execute_within: 1h, break_glass: {from: [%[1]s]},
-    grants: {max_duration: 1h, max_calls: 50}, stages: [{name: one, denials: 2, need: [{from: [%[1]s], approvals: 2}]}]}
-`, group)
+	for _, rule := range [][2]string{{"staff", "staff"}, {"crew", "crew"}, {"both", "staff, crew"}} {
+		text += fmt.Sprintf(`  - {name: %s, match: {upstream: billing, methods: [POST], path: /%[1]s}, execute_within: 1h, break_glass: {from: [%[2]s]},
+    grants: {max_duration: 1h, max_calls: 50}, stages: [{name: one, denials: 2, need: [{from: [%[2]s], approvals: 2}]}]}
+`, rule[0], rule[1])
 	}
 	return policy.Parse("countersign.yaml", []byte(text), func(string) string { return "xoxb-0123456789abcdef0123456789abcdef" })
 }
@@ -141,10 +146,10 @@ func (c *company) record() {
 
 func (c *company) view() *register.View { return c.config.Directory().Register }
 
-// accept checks a call that asks a group.
-func (c *company) accept(config *policy.Config, group, onBehalfOf string) (approvals.Accepted, error) {
+// accept checks a call under the rule staff, crew or both.
+func (c *company) accept(config *policy.Config, rule, onBehalfOf string) (approvals.Accepted, error) {
 	caller, _ := config.Caller("bot")
-	call := approvals.Call{Upstream: "billing", Method: "POST", Path: "/" + group, Key: approvals.NewKey([32]byte{1}, false)}
+	call := approvals.Call{Upstream: "billing", Method: "POST", Path: "/" + rule, Key: approvals.NewKey([32]byte{1}, false)}
 	plan := config.Plan(caller, onBehalfOf, call, c.tick())
 	if err := config.Directory().Register.Check(append(plan.Excluded, onBehalfOf)...); err != nil {
 		return approvals.Accepted{}, err

@@ -42,7 +42,10 @@ type story struct {
 	*company
 
 	random *rand.Rand
-	humans []*human
+	// kinds are the few edits of this story, and byAddress leaves out most member IDs. Rare combinations then meet often.
+	kinds     []string
+	byAddress bool
+	humans    []*human
 	// owners is the oracle: it has the human of every account that was ever used.
 	owners   map[string]*human
 	requests []*request
@@ -109,7 +112,11 @@ func (s *story) list(h *human, name string) entry {
 	e := h.entry
 	e.name = name
 	if h.slack != "" {
-		*pick(s, &e.slack, &e.email, &e.actor) = ""
+		omitted := pick(s, &e.slack, &e.email, &e.actor)
+		if s.byAddress {
+			omitted = &e.slack
+		}
+		*omitted = ""
 		*pick(s, &e.key, &e.login, &e.actor) = ""
 		*pick(s, &e.key, &e.login, &e.login) = ""
 	}
@@ -136,18 +143,29 @@ func (s *story) wrong(e entry) bool { return e.slack != "" && s.owners[e.slack] 
 func (s *story) mixedUp(f file) bool { return slices.ContainsFunc(f.people, s.wrong) }
 
 func (s *story) play() {
-	f := file{enroll: s.random.IntN(2) == 0, match: s.random.IntN(2) == 0}
+	for range pick(s, 2, 3, 4, 30) {
+		s.kinds = append(s.kinds, pick(s, slices.Sorted(maps.Keys(edits))...))
+	}
+	s.byAddress = s.random.IntN(3) == 0
+	s.kinds = append(s.kinds, "mix up")
+	f := file{enroll: s.byAddress || s.random.IntN(2) == 0, match: s.random.IntN(2) == 0}
 	for range 5 {
 		f.people = append(f.people, s.list(s.hire(f.enroll || s.random.IntN(5) > 0), s.newName()))
 	}
+	f.people[4].name = deputy
+	f.people[1].delegate = pick(s, "", deputy)
 	s.hire(true)
 	f.owner = pick(s, "", f.people[0].name)
 	s.note("start %+v", f)
 	require.NoError(s.t, s.deploy(f))
 	s.oldFile = s.file
 	s.oldConfig = s.config
-	for range 90 {
-		pick(s, s.submit, s.edit, s.vote, s.vote, s.vote, s.vote)()
+	for range 10 {
+		for range 6 {
+			pick(s, s.submit, s.vote, s.vote, s.vote)()
+		}
+		s.checkSends(s.file, s.config)
+		s.edit()
 		s.checkSends(s.file, s.config)
 		s.checkSends(s.oldFile, s.oldConfig)
 	}
@@ -165,7 +183,7 @@ func (s *story) submit() {
 	f, config := s.process()
 	h := pick(s, s.humans...)
 	name := s.identify(config, pick(s, h.slack, h.key)).Name
-	accepted, err := s.accept(config, pick(s, "staff", "crew", "crew"), name)
+	accepted, err := s.accept(config, pick(s, "staff", "crew", "both"), name)
 	if err != nil {
 		return
 	}
@@ -319,6 +337,11 @@ func (f *file) rename(i int, to string) {
 	if f.owner == f.people[i].name {
 		f.owner = to
 	}
+	for j := range f.people {
+		if f.people[j].delegate == f.people[i].name {
+			f.people[j].delegate = to
+		}
+	}
 	f.people[i].name = to
 }
 
@@ -376,13 +399,13 @@ var edits = map[string]func(s *story, f *file, i int, h *human){
 			other.slack, f.people[i].slack = f.people[i].slack, other.slack
 		}
 	},
-	"away":   func(s *story, f *file, i int, _ *human) { f.people[i].delegate = pick(s, f.people...).name },
+	"away":   func(s *story, f *file, i int, _ *human) { f.people[i].delegate = pick(s, deputy, pick(s, f.people...).name) },
 	"enroll": func(_ *story, f *file, _ int, _ *human) { f.enroll = !f.enroll },
 	"undo":   func(s *story, f *file, _ int, _ *human) { *f = s.oldFile },
 }
 
 func (s *story) edit() {
-	kind := pick(s, slices.Sorted(maps.Keys(edits))...)
+	kind := pick(s, s.kinds...)
 	before, config, rights := s.file, s.config, s.rights()
 	f := before
 	f.people = slices.Clone(f.people)

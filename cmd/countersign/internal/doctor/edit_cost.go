@@ -19,7 +19,7 @@ import (
 )
 
 // checkEditCost reports what this configuration would cost people and callers. It returns true if no waiting ticket would
-// end because of them.
+// end because of them, or of the rules.
 func (d *doctor) checkEditCost(ctx context.Context, pool *pgxpool.Pool) (endsNone bool) {
 	ctx, cancel := context.WithTimeout(ctx, databaseTimeout/2)
 	defer cancel()
@@ -30,6 +30,7 @@ func (d *doctor) checkEditCost(ctx context.Context, pool *pgxpool.Pool) (endsNon
 		what, do string
 	}{
 		{cost.Ended, "waiting tickets that this configuration would end, because of a change of their people or caller", wait},
+		{cost.Denied, "waiting tickets whose calls this configuration denies", "they fail when they are approved, so cancel them"},
 		{cost.Stalled, "waiting tickets that this configuration would stall, because too few approvers are left", wait},
 		{cost.Lapsed, "waiting tickets that would lose an approval under this configuration", "their other approvers are asked again"},
 		{cost.Grants, "standing approvals and runs that this configuration would end", "have them approved again"},
@@ -41,7 +42,7 @@ func (d *doctor) checkEditCost(ctx context.Context, pool *pgxpool.Pool) (endsNon
 	if err != nil {
 		d.warn("cannot try this configuration's people on all waiting tickets: "+oneLine(err), "")
 	}
-	return err == nil && cost.Ended == 0
+	return err == nil && cost.Ended+cost.Denied == 0
 }
 
 // tryOnTickets reports the renames, and counts the tickets. It uses the data from Slack that the service has stored.

@@ -52,6 +52,8 @@ type Tickets struct {
 	Stranded, Ended int
 	// Stalled have too few approvers left. Lapsed lose an approval that another person can give.
 	Stalled, Lapsed int
+	// Denied go on waiting, but fail when they are approved, because the rules deny their calls.
+	Denied int
 	// Grants are the standing approvals and runs that end.
 	Grants int
 }
@@ -70,7 +72,12 @@ type counter struct {
 
 // Count tries a configuration on each waiting ticket, and writes nothing. config needs Slack's data and the register. After
 // an error, the result has the tickets that were counted so far.
-func Count(ctx context.Context, store *db.Store, config *policy.Config) (Tickets, error) {
+func Count(ctx context.Context, store *db.Store, config *policy.Config) (_ Tickets, err error) {
+	defer func() { // the domain may panic on rows that were edited outside the service, and a reload must survive that
+		if p := recover(); p != nil {
+			err = fmt.Errorf("a stored ticket is inconsistent: %v", p)
+		}
+	}()
 	c := &counter{store: store, config: config, now: store.Now(), stranded: make(map[string]bool)}
 	for _, part := range []func(context.Context) error{c.countStranded, c.countOpen, c.countApproved, c.countGrants} {
 		if err := part(ctx); err != nil {
@@ -143,9 +150,11 @@ func (c *counter) add(tickets []approvals.Ticket) {
 			return slices.ContainsFunc(tr.Events, func(e approvals.Event) bool { return e.Type == typ })
 		}
 		switch {
-		case tr.Empty(), c.stranded[t.ID], has(approvals.EventExpired):
-		case tr.Ticket.Done():
+		case c.stranded[t.ID], has(approvals.EventExpired):
+		case !tr.Empty() && tr.Ticket.Done():
 			c.Ended++
+		case c.config.Today(t).Action == approvals.ActionDeny:
+			c.Denied++
 		case has(approvals.EventStalled):
 			c.Stalled++
 		case has(approvals.EventApprovalLapsed):

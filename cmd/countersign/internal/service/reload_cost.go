@@ -34,7 +34,8 @@ func (s *Service) prepareReload(ctx context.Context, next *policy.Config) {
 	cost, err := editcost.Count(bounded, s.Store, next)
 	if cost != (editcost.Tickets{}) {
 		s.cfg.Log.WarnContext(ctx, "the new configuration affects waiting tickets", slog.Int("ended", cost.Ended+cost.Stranded),
-			slog.Int("stalled", cost.Stalled), slog.Int("lose_an_approval", cost.Lapsed), slog.Int("standing_approvals_and_runs_ended", cost.Grants))
+			slog.Int("stalled", cost.Stalled), slog.Int("lose_an_approval", cost.Lapsed), slog.Int("denied_by_the_rules", cost.Denied),
+			slog.Int("standing_approvals_and_runs_ended", cost.Grants))
 	}
 	if err != nil {
 		s.cfg.Log.WarnContext(ctx, "cannot count all the tickets that the new configuration affects", slog.Any("error", err))
