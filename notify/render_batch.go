@@ -113,7 +113,8 @@ func (p *Planner) batchNotePost(ctx context.Context, s snapshot, card db.Card, e
 		return Outgoing{}, err
 	}
 	relevant := slices.ContainsFunc(b.Waiting(), func(t approvals.Ticket) bool {
-		return snapshot{ticket: t, dir: s.dir}.concerns(card, e)
+		inVain := e.Type == approvals.EventReminded && t.Stalled != nil
+		return !inVain && snapshot{ticket: t, dir: s.dir}.concerns(card, e)
 	})
 	if first.TS == "" || !relevant {
 		return Outgoing{}, ErrOver

@@ -11,13 +11,14 @@ import (
 
 // eventObsolete reports whether an event no longer needs a note: its stage or stall has ended, its approval
 // counts again, its question was answered (the answer's note repeats the question), or a later reminder or escalation followed it.
+// A stalled ticket needs no reminder, because no approval could complete it.
 func eventObsolete(t approvals.Ticket, e approvals.Event) bool {
 	if e.Data.Stage != nil && *e.Data.Stage != t.Stage {
 		return true
 	}
 	switch e.Type { //nolint:exhaustive // the others stay true
 	case approvals.EventReminded:
-		return t.State != approvals.Pending || t.Reminders > e.Data.Number
+		return t.State != approvals.Pending || t.Stalled != nil || t.Reminders > e.Data.Number
 	case approvals.EventEscalated:
 		return t.Stage < len(t.Tiers) && t.Tiers[t.Stage] > e.Data.Number
 	case approvals.EventStalled:

@@ -98,6 +98,21 @@ func TestE2EWithoutHistoryANoteIsNotPostedTwice(t *testing.T) {
 	require.Equal(t, []string{"card #approvals sent", "note C0APPROVALS dropped"}, s.posts(x.ID))
 }
 
+func TestStalledTicketGetsNoReminder(t *testing.T) {
+	t.Parallel()
+	s := newStation(t)
+	s.send()
+	x := s.submit("#approvals")
+	s.advance(x.ID, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		return x.Reassess(approvals.Directory{}, now)
+	})
+	settle.Wait(s.tb, s.url)
+	before := len(s.channel("approvals"))
+	s.remind(x.ID)
+	settle.Wait(s.tb, s.url)
+	require.Len(t, s.channel("approvals"), before)
+}
+
 // remind has the reminder of a ticket fall due.
 func (s *station) remind(id string) {
 	s.tb.Helper()

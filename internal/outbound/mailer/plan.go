@@ -35,7 +35,7 @@ func Plan(c *policy.Config, t approvals.Ticket, e approvals.Event, later []appro
 		return Route{}, false
 	case !slices.Contains(nudgeEvents, e.Type) && !slices.Contains(requestEvents, e.Type):
 		return Route{}, false
-	case reminder && t.State != approvals.Pending:
+	case reminder && (t.State != approvals.Pending || t.Stalled != nil):
 		return Route{}, false
 	}
 	var delay time.Duration
