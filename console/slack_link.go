@@ -83,9 +83,13 @@ func (v *visit) link() error {
 	hash := sha256.Sum256([]byte(v.r.PathValue("token")))
 	a, err := v.c.Store.OfferedSlackLink(v.ctx(), hash[:])
 	if err == nil {
-		if err = v.linkable(a.User); err == nil {
-			_, err = v.c.Store.LinkSlack(v.ctx(), hash[:], v.name, v.dir().People[v.name].Email, v.actor())
-		}
+		err = v.linkable(a.User)
+	}
+	if err == nil {
+		err = v.endFormerLinks(a.User)
+	}
+	if err == nil {
+		_, err = v.c.Store.LinkSlack(v.ctx(), hash[:], v.name, v.dir().People[v.name].Email, v.actor())
 	}
 	switch {
 	case errors.Is(err, &approvals.Error{Code: approvals.CodeNotFound}):
@@ -100,6 +104,27 @@ func (v *visit) link() error {
 		return err
 	}
 	return v.redirect("/console/slack")
+}
+
+// endFormerLinks ends the links that would block the visitor's new one, if their people no longer have those names.
+func (v *visit) endFormerLinks(id string) error {
+	links, err := v.c.Store.SlackLinks(v.ctx())
+	if err != nil {
+		return err
+	}
+	for _, l := range links {
+		blocks := l.Person == v.name || l.User == id
+		if !blocks || v.dir().Register.Had(l.Person, l.CreatedAt) {
+			continue
+		}
+		if err := v.dir().Register.Check(l.Person); err != nil {
+			return err
+		}
+		if err := v.c.Store.EndSlackLink(v.ctx(), l.ID, approvals.Actor{Kind: approvals.ActorPolicy, Name: "console", Via: "console"}); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (v *visit) confirmLink() error {
