@@ -287,14 +287,16 @@ func inactive(person string, dir Directory) *Error {
 
 // refuseSpent returns the refusal for a person who has no vote left.
 func (t Ticket) refuseSpent(person string, dir Directory) *Error {
+	for _, d := range t.Decisions {
+		if why := dir.whyVoid(d); why != "" && d.Person == person {
+			return refuse(CodeAlreadyDecided, "a decision was made under your name, and since then %s; one name counts once", why)
+		}
+	}
 	if t.DecidedBy(person, dir) {
 		return refuse(CodeAlreadyDecided, "you have already decided on this request; one person counts once")
 	}
 	for _, d := range t.Decisions {
-		switch {
-		case d.Person == person:
-			return refuse(CodeAlreadyDecided, "an earlier holder of your name has already decided on this request; one name counts once")
-		case slices.Contains(dir.boundBy(d, d.Person), person):
+		if slices.Contains(dir.boundBy(d, d.Person), person) {
 			return refuse(CodeAlreadyDecided, "one of your accounts belonged to %s, who has already decided on this request; one person counts once", d.Person)
 		}
 	}

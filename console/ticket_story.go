@@ -45,6 +45,8 @@ func (v *visit) sendText(t approvals.Ticket, story account.Account, delay approv
 		return "Check the records of " + upstream + " before the call is submitted again."
 	case t.State == approvals.Expired && t.Plan.Form() == "":
 		return "Nothing was sent. If the call is still needed, " + t.Caller + " must submit it again."
+	case t.State == approvals.Cancelled && t.Ending != nil && t.Ending.By.Kind == approvals.ActorTimer: // its problem says so
+		return ""
 	case story.End != nil && story.Send == approvals.SendStateNotSent && t.State != approvals.Failed: // a failure's problem says so
 		return "Nothing was sent."
 	case story.Stoppable && v.now.Before(t.NotBefore):

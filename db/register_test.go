@@ -31,7 +31,7 @@ func newWriter() *register.Writer { return &register.Writer{Process: db.NewProce
 // registerAtStart returns the register as a new process reads it.
 func registerAtStart(t *testing.T, f fixture, change ...func(*db.Config)) *register.Register {
 	t.Helper()
-	s := unreleased.Of(dbtest.Store(t, f.pool, &dbtest.Outbox{}, change...))
+	s := unreleased.Of(dbtest.Store(t, dbtest.PoolOf(t, f.url), &dbtest.Outbox{}, change...))
 	require.NoError(t, s.LoadRegister(t.Context()))
 	return s.Register().Load()
 }
@@ -61,7 +61,7 @@ func TestForgedRegisterIsNotRead(t *testing.T) {
 		exec(t, super, edit)
 		require.True(t, registerAtStart(t, f).Unreadable, edit)
 	}
-	require.True(t, recordChen(t, dbtest.Store(t, f.pool, &dbtest.Outbox{}), newWriter(), "second"))
+	require.True(t, recordChen(t, dbtest.Store(t, dbtest.PoolOf(t, f.url), &dbtest.Outbox{}), newWriter(), "second"))
 	require.True(t, registerAtStart(t, f).Replaced)
 }
 
@@ -79,7 +79,7 @@ func TestRegisterSurvivesARotationOfTheKeyset(t *testing.T) {
 	_, err = f.store.Reencrypt(t.Context(), 0, 10)
 	require.NoError(t, err)
 
-	lacking := unreleased.Of(dbtest.Store(t, f.pool, &dbtest.Outbox{}))
+	lacking := unreleased.Of(dbtest.Store(t, dbtest.PoolOf(t, f.url), &dbtest.Outbox{}))
 	require.NoError(t, lacking.LoadRegister(t.Context()))
 	view := register.NewView(lacking.Register().Load(), register.Config{})
 	require.ErrorIs(t, lacking.RecordAccounts(t.Context(), register.Writer{Digest: "first"}, view), db.ErrKeys, "a process that lacks the key replaces nothing")

@@ -56,6 +56,10 @@ func (s wholeStore) EndAttempt(ctx context.Context, id string, lanes []Lane, hea
 	return execution.EndAttempt(ctx, s.executionStore, id, lanes, health, e, decide)
 }
 
+func (s wholeStore) AwaitingAttempt(ctx context.Context, after string, limit int) ([]string, error) {
+	return execution.AwaitingAttempt(ctx, s.executionStore, after, limit)
+}
+
 func (s wholeStore) NoteSign(sign incident.Sign) { execution.NoteSign(s.executionStore, sign) }
 
 func (s wholeStore) RetriedDeliveries(ctx context.Context, limit int) ([]Delivery, error) {

@@ -158,7 +158,7 @@ func (s *Source) watched() []string {
 	config := s.Policy()
 	out := s.enrollmentUsers()
 	for _, p := range config.People {
-		for _, id := range append([]string{p.Slack}, p.Accounts...) {
+		for _, id := range append([]string{p.Slack, config.Directory().Register.LastMatch(p.Name)}, p.Accounts...) {
 			if accountID.MatchString(id) {
 				out = append(out, id)
 			}

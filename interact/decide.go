@@ -103,7 +103,7 @@ func (d *Desk) decide(p *interaction, t approvals.Ticket, text string) (approval
 	secondVote := code == approvals.CodeAlreadyDecided && !refusal.NoOneCanDecide(t, code)
 	if doubleClick || secondVote {
 		p.userText = render.Refusal(approvals.CodeAlreadyDecided, "")
-		if !t.DecidedBy(p.actor.Name, p.dir) {
+		if !p.decidedIn(t) {
 			p.userText = p.whoUsedTheVote(t, err) + ". Your click was not counted."
 		} else if refusal.MayTakeBack(p.config, t, p.actor.Name) {
 			p.userText = "You have already decided on this request, and each person counts once. To take your approval back, click Stop… on its card."
@@ -127,9 +127,13 @@ func isClosed(err error) bool {
 	return code == approvals.CodeConflict || code == approvals.CodeAlreadyFinal
 }
 
-// decidedIn reports whether the user has already decided on the ticket.
+// decidedIn reports whether the user has already decided on the ticket. If accounts of their name have moved since, it may
+// have been another human.
 func (p *interaction) decidedIn(t approvals.Ticket) bool {
-	return t.DecidedBy(p.actor.Name, p.dir)
+	moved := func(d approvals.Decision) bool {
+		return d.Person == p.actor.Name && p.dir.Register.WhyVoid(d.Person, d.At) != ""
+	}
+	return t.DecidedBy(p.actor.Name, p.dir) && !slices.ContainsFunc(t.Decisions, moved)
 }
 
 // checkSeenAll returns a refusal unless the user has viewed the whole call, or the card shows all of it. A card of any

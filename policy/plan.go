@@ -16,7 +16,7 @@ import (
 // Reasons for denials that come from no rule. The caller sees them.
 const (
 	noRule         = "no rule matches this call"
-	noCaller       = "the caller has been removed from the configuration"
+	noCaller       = "the caller has been renamed or removed from the configuration"
 	noPerson       = "the person in on_behalf_of has been renamed or removed from the configuration"
 	noAccess       = "this caller may not use this upstream"
 	noMethod       = "this upstream does not allow this method"

@@ -31,6 +31,7 @@ func (c *Config) registerConfig(people []personDraft) register.Config {
 		slices.Sort(accounts)
 		out.Callers[caller.Name] = accounts
 	}
+	out.Digest = fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, out.People, out.Callers)))
 	return out
 }
 
@@ -56,10 +57,7 @@ func (p personDraft) registerAccounts() (out []string) {
 func keyAccount(hash [32]byte) string { return register.Key.Account(hex.EncodeToString(hash[:])) }
 
 // AccountsDigest is like [Config.Digest], but also covers keys.
-func (c wholeConfig) AccountsDigest() string {
-	sum := sha256.Sum256(fmt.Appendf(nil, "%s %v", c.Digest, c.listed))
-	return hex.EncodeToString(sum[:])
-}
+func (c wholeConfig) AccountsDigest() string { return c.Digest + c.listed.Digest }
 
 // WithRegister is [Config.With] for a process that keeps a register of accounts.
 func (c wholeConfig) WithRegister(f Facts, cache *register.Cache) *Config { return c.with(f, cache) }
@@ -82,7 +80,11 @@ func (c *Config) registerView(f Facts) *register.View {
 		}
 	}
 	config.Mailboxes = make(map[string]string, len(f.Users))
+	config.Deactivated = make(map[string]bool)
 	for id, u := range f.Users {
+		if u.Deleted {
+			config.Deactivated[register.MemberID.Account(id)] = true
+		}
 		if u.Email != "" {
 			config.Mailboxes[register.MemberID.Account(id)] = register.Mailbox.Account(mailbox(u.Email))
 		}

@@ -258,7 +258,11 @@ func (c *Config) accounts() map[string]string {
 func (c *Config) inactive(f Facts) map[string]string {
 	out := make(map[string]string)
 	for _, p := range c.People {
-		if u, known := f.Users[p.Slack]; known && p.Slack != "" {
+		id := p.Slack
+		if id == "" && c.Slack.MatchEmail { // an admin may have changed a leaver's address, to free it
+			id = c.directory.Register.LastMatch(p.Name)
+		}
+		if u, known := f.Users[id]; known && id != "" {
 			if why := c.SlackRefusal(u); why != "" {
 				out[p.Name] = why
 			}

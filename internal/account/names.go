@@ -2,6 +2,7 @@ package account
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"countersign/approvals"
@@ -33,6 +34,13 @@ func MentionOn(t approvals.Ticket, dir approvals.Directory, stored string) strin
 	at, acted := actedAt(t, stored)
 	if !dir.Register.Had(stored, at) || (acted && dir.Register.WhyVoid(stored, at) != "") {
 		return ""
+	}
+	for _, d := range t.Decisions { // the account may also have been replaced, or have moved before the register began
+		_, id, _ := strings.Cut(d.Ref, "/")
+		clicked := d.Person == stored && d.Via == "slack" && dir.Register != nil
+		if clicked && !slices.Contains(dir.StoredNames(stored), "slack:"+id) {
+			return ""
+		}
 	}
 	return dir.SlackID(stored)
 }

@@ -35,6 +35,11 @@ func kindOf(account string) Kind {
 	return Kind(kind)
 }
 
+func idOf(account string) string {
+	_, id, _ := strings.Cut(account, ":")
+	return id
+}
+
 // only returns the accounts of some kinds.
 func only(accounts []string, kinds ...Kind) []string {
 	return filter(accounts, func(account string) bool { return slices.Contains(kinds, kindOf(account)) })

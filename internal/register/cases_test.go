@@ -39,8 +39,8 @@ func (c *company) list(people ...entry) {
 	require.NoError(c.t, c.deploy(f))
 }
 
-func (c *company) open(group, onBehalfOf string) *approvals.Ticket {
-	accepted, err := c.accept(c.config, group, onBehalfOf)
+func (c *company) open(rule, onBehalfOf string) *approvals.Ticket {
+	accepted, err := c.accept(c.config, rule, onBehalfOf)
 	require.NoError(c.t, err)
 	return new(accepted.Open(c.now).Ticket)
 }
@@ -249,4 +249,40 @@ func TestLostRegisterTrustsNoEarlierAct(t *testing.T) {
 	require.Equal(t, approvals.Cancelled, ticket.State)
 	require.False(t, c.config.Own("chen", *ticket))
 	c.votes(c.open("crew", "chen"), "U0ANA", approvals.Approve, "")
+}
+
+// leave deactivates chen's Slack account, and frees its address.
+func (c *company) leave() {
+	c.facts.Users["U0CHEN"] = policy.SlackUser{ID: "U0CHEN", TeamID: "T0ACME", Email: "chen.old@example.com", Deleted: true}
+	c.record()
+}
+
+func TestLeaverStaysGone(t *testing.T) {
+	t.Parallel()
+	byAddress := entry{name: "chen", email: "chen@example.com"}
+	c := office(t, file{match: true}, byAddress)
+	own, approved := c.open("staff", "chen"), c.open("staff", "")
+	c.votes(approved, "U0CHEN", approvals.Approve, "")
+	c.leave()
+	require.NotEmpty(t, c.config.Directory().Inactive["chen"])
+
+	c.list()
+	c.list(byAddress) // before the hire's account is known
+	require.Zero(t, c.have(approved))
+	c.inSlack("U0NEW", byAddress.email)
+	c.record()
+	require.Zero(t, c.have(approved))
+	require.False(t, c.config.Own("chen", *own))
+	c.votes(c.open("staff", ""), "U0NEW", approvals.Approve, "")
+}
+
+func TestReplacedSlackAccountRevivesNoLeaversApproval(t *testing.T) {
+	t.Parallel()
+	c := office(t, file{}, chen)
+	ticket := c.open("staff", "")
+	c.votes(ticket, "U0CHEN", approvals.Approve, "")
+	c.list(entry{name: "chen", slack: "U0NEW", key: chen.key})
+	require.Equal(t, 1, c.have(ticket), "an account that drops out stays with its person")
+	c.leave()
+	require.Zero(t, c.have(ticket))
 }

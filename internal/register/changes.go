@@ -20,8 +20,11 @@ type Changes struct {
 	// Renamed maps old names to new ones. Removed has the other names that are no longer listed.
 	Renamed map[string]string `json:"renamed,omitempty"`
 	Removed []string          `json:"removed,omitempty"`
-	// Afresh has the names that pass to a new person.
-	Afresh []string `json:"afresh,omitempty"`
+	// Afresh has the names that pass to a new person, and Restored those that return to an earlier one.
+	Afresh   []string `json:"afresh,omitempty"`
+	Restored []string `json:"restored,omitempty"`
+	// OtherSlack has the people who stay the same, although their Slack account is replaced.
+	OtherSlack []string `json:"other_slack,omitempty"`
 
 	RenamedCallers map[string]string `json:"renamed_callers,omitempty"`
 	RemovedCallers []string          `json:"removed_callers,omitempty"`
@@ -43,10 +46,15 @@ type Changed struct {
 func (v *View) Changes() Changes {
 	out := Changes{Renamed: make(map[string]string), RenamedCallers: make(map[string]string), Replaced: v.stored.Unreadable}
 	for _, l := range v.pending() {
-		out.People = append(out.People, changeOf(v.previous(v.current(l.Name)), l))
-		isNew := l.Person > len(v.stored.Listings)
-		if isNew && len(v.byName[l.Name]) > 1 {
+		before := v.previous(v.current(l.Name))
+		out.People = append(out.People, changeOf(before, l))
+		switch isNew := l.Person > len(v.stored.Listings); {
+		case isNew && len(v.byName[l.Name]) > 1:
 			out.Afresh = append(out.Afresh, l.Name)
+		case !isNew && before.Person == 0:
+			out.Restored = append(out.Restored, l.Name)
+		case hasOtherSlack(l, before):
+			out.OtherSlack = append(out.OtherSlack, l.Name)
 		}
 	}
 	for _, l := range v.Listings {

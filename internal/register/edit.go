@@ -9,13 +9,20 @@ import (
 // maxFormer bounds a person's former accounts, because a script may rotate their key every day.
 const maxFormer = 32
 
+// maxFiles bounds [Register.Files].
+const maxFiles = 20
+
 // Config is what a process knows of accounts, from its configuration and from Slack. Missing data from Slack changes nothing.
 type Config struct {
+	// Digest identifies the accounts in the file.
+	Digest string
 	People []Entry
 	// Callers has the sorted keys and logins of each caller.
 	Callers map[string][]string
 	// Mailboxes has the mailbox of each known Slack account.
 	Mailboxes map[string]string
+	// Deactivated has the known Slack accounts that are deactivated.
+	Deactivated map[string]bool
 	// Enrolls means that a Slack account can become a person without an entry.
 	Enrolls bool
 }
@@ -53,6 +60,8 @@ type edit struct {
 // Apply returns the register after a configuration has taken effect at a time.
 func (r Register) Apply(c Config, at time.Time) Register {
 	next := Register{Began: r.Began, Replaced: r.Replaced, Listings: slices.Clone(r.Listings), Callers: c.Callers}
+	files := append([]string{c.Digest}, without(r.Files, []string{c.Digest})...)
+	next.Files = files[:min(len(files), maxFiles)]
 	for _, l := range r.Listings { // the clock may have gone back in a failover
 		if last := cmp.Or(l.Until, l.Since); !at.After(last) {
 			at = last.Add(time.Microsecond)
@@ -207,8 +216,8 @@ func (e *edit) madeBy(l Listing, link Link) bool {
 // keepAccounts gives a listing the earlier accounts of its person, and of the people whose accounts it takes.
 func (e *edit) keepAccounts(l *Listing, before Listing, staying map[int]bool) {
 	free := func(account string) bool { return e.freeFor(l.Name, account) }
-	keepsStandIn := len(only(l.own(), MemberID)) == 0 && e.listed(&before)
-	if keepsStandIn && free(cmp.Or(before.Matched, before.Linked)) {
+	lacksSlack := len(only(l.own(), MemberID)) == 0
+	if lacksSlack && free(cmp.Or(before.Matched, before.Linked)) {
 		l.Matched = before.Matched
 		l.Linked = before.Linked
 	}

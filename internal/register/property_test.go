@@ -399,7 +399,9 @@ var edits = map[string]func(s *story, f *file, i int, h *human){
 			other.slack, f.people[i].slack = f.people[i].slack, other.slack
 		}
 	},
-	"away":   func(s *story, f *file, i int, _ *human) { f.people[i].delegate = pick(s, deputy, pick(s, f.people...).name) },
+	"away": func(s *story, f *file, i int, _ *human) {
+		f.people[i].delegate = pick(s, deputy, pick(s, f.people...).name)
+	},
 	"enroll": func(_ *story, f *file, _ int, _ *human) { f.enroll = !f.enroll },
 	"undo":   func(s *story, f *file, _ int, _ *human) { *f = s.oldFile },
 }

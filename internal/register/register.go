@@ -21,6 +21,8 @@ type Register struct {
 	Listings []Listing `json:"listings"`
 	// Callers has the current keys and logins of each caller. They only serve to report a rename.
 	Callers map[string][]string `json:"callers"`
+	// Files has the digests of the last configurations that were recorded, newest first.
+	Files []string `json:"files"`
 }
 
 // Listing is an entry under people, for a time in which its accounts did not change.

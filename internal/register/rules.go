@@ -60,6 +60,12 @@ func (v *View) WhyVoid(stored string, at time.Time) string {
 			return "an account of " + stored + " has passed to " + v.lastOwner[account].Name
 		}
 	}
+	// A leaver's approval must not return when their entry gets another Slack account.
+	ids := only(then.own(), MemberID)
+	inUse := func(id string) bool { return !v.config.Deactivated[id] || slices.Contains(v.current(stored).own(), id) }
+	if len(ids) > 0 && !slices.ContainsFunc(ids, inUse) {
+		return "the Slack account that " + stored + " had then is deactivated"
+	}
 	return ""
 }
 
@@ -105,7 +111,7 @@ func (v *View) RenamedTo(stored string, at time.Time) string {
 		if then == nil || last.Person != then.Person {
 			continue
 		}
-		for _, account := range slices.Concat(last.anchors(), then.anchors()) {
+		for _, account := range slices.Concat(last.anchors(), then.anchors(), only(last.own(), MemberID)) {
 			if owner := v.lastOwner[account]; owner.Name != stored && v.listed(owner) {
 				return owner.Name
 			}
@@ -133,6 +139,14 @@ func (v *View) SlackAccounts(stored string, at time.Time) []string {
 		return nil
 	}
 	return only(v.at(stored, at).own(), MemberID)
+}
+
+// LastMatch returns the member ID that a listed person's address has matched last, or "".
+func (v *View) LastMatch(name string) string {
+	if v == nil || v.current(name) == nil {
+		return ""
+	}
+	return idOf(v.current(name).Matched)
 }
 
 // NameOf returns the name of the entry that has an account now, or else the account itself.

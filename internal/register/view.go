@@ -88,6 +88,9 @@ func (v *View) Recorded() bool {
 	return v == nil || (v.Current() && len(v.pending()) == 0 && !v.stored.Began.IsZero())
 }
 
+// Superseded reports whether the process's configuration was recorded before, and a later one has replaced it.
+func (v *View) Superseded() bool { return slices.Index(v.stored.Files, v.config.Digest) > 0 }
+
 // Stored returns the register on which the view rests.
 func (v *View) Stored() *Register {
 	if v == nil {
@@ -112,7 +115,7 @@ func (v *View) Equal(other *View) bool {
 	if v == nil || other == nil {
 		return v == other
 	}
-	return v.stored == other.stored && slices.EqualFunc(v.pending(), other.pending(), Listing.same)
+	return v.stored == other.stored && maps.Equal(v.config.Deactivated, other.config.Deactivated) && slices.EqualFunc(v.pending(), other.pending(), Listing.same)
 }
 
 // Record returns the register to store, with the process's configuration in effect from a time.

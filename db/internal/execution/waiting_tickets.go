@@ -21,6 +21,11 @@ func (s *Store) ApprovedWaiting(ctx context.Context, after string, limit int) ([
 	return s.ticketIDs(ctx, "approved tickets", `state = 'approved' AND claimed_by IS NULL AND (cardinality(tiers) > 0 OR `+personal+`)`, after, limit)
 }
 
+// AwaitingAttempt returns a page of the ids of the approved calls that wait for their first attempt, or for another.
+func AwaitingAttempt(ctx context.Context, s *Store, after string, limit int) ([]string, error) {
+	return s.ticketIDs(ctx, "calls that wait", `finished_at IS NULL AND state IN ('approved', 'executing') AND claimed_by IS NULL`, after, limit)
+}
+
 // ticketIDs returns a page of the tickets that meet a condition. args start with the id before the page, and its size.
 // The || keeps the plan off the index of all tickets.
 func (s *Store) ticketIDs(ctx context.Context, what, condition string, args ...any) ([]string, error) {

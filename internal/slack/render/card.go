@@ -268,7 +268,8 @@ func (v View) place() string {
 // knowsRequester reports whether on_behalf_of is a person. Any other value is shown as the caller's own text.
 func (v View) knowsRequester() bool {
 	_, known := v.Directory.People[v.Ticket.OnBehalfOf]
-	return known || personPattern.MatchString(v.Directory.SlackID(v.Ticket.OnBehalfOf))
+	wasListed := !v.Directory.Register.Had(v.Ticket.OnBehalfOf, v.Ticket.CreatedAt)
+	return known || wasListed || personPattern.MatchString(v.Directory.SlackID(v.Ticket.OnBehalfOf))
 }
 
 // inSmallPrint reports whether [View.requestedBy] already says what a writing says.

@@ -77,7 +77,9 @@ func appendNew(names []string, name string) []string {
 
 // decider names the person of a decision, and the person for whom a delegate stood in.
 func decider(d approvals.Decision, config *policy.Config) string {
-	shown := func(stored string) string { return config.DisplayName(account.NameAt(config.Directory(), stored, d.At)) }
+	shown := func(stored string) string {
+		return config.DisplayName(account.NameAt(config.Directory(), stored, d.At))
+	}
 	if d.For == "" {
 		return shown(d.Person)
 	}

@@ -30,7 +30,7 @@ func (d *doctor) checkEditCost(ctx context.Context, pool *pgxpool.Pool) (endsNon
 		what, do string
 	}{
 		{cost.Ended, "waiting tickets that this configuration would end, because of a change of their people or caller", wait},
-		{cost.Denied, "waiting tickets whose calls this configuration denies", "they fail when they are approved, so cancel them"},
+		{cost.Denied, "waiting tickets whose calls this configuration denies", "they will fail unsent, so cancel them"},
 		{cost.Stalled, "waiting tickets that this configuration would stall, because too few approvers are left", wait},
 		{cost.Lapsed, "waiting tickets that would lose an approval under this configuration", "their other approvers are asked again"},
 		{cost.Grants, "standing approvals and runs that this configuration would end", "have them approved again"},

@@ -22,9 +22,17 @@ type Warning struct{ What, Do string }
 // Renames returns a warning for each name that an edit takes from its person or caller.
 func Renames(c register.Changes) (out []Warning) {
 	for _, name := range slices.Sorted(maps.Keys(c.Renamed)) {
+		to := c.Renamed[name]
+		what := fmt.Sprintf("the person %s is renamed to %s, and loses their results, passkeys, Slack link and approvals of unsent calls", name, to)
+		if slices.Contains(c.Restored, to) {
+			what = fmt.Sprintf("the person %s is renamed back to %s, so they regain what they had as %[2]s, and lose what they had as %[1]s", name, to)
+		}
+		out = append(out, Warning{what, "tell them, because they get no further message about their earlier requests"})
+	}
+	for _, name := range c.OtherSlack {
 		out = append(out, Warning{
-			fmt.Sprintf("the person %s is renamed to %s, and loses their results, passkeys, Slack link and approvals of unsent calls", name, c.Renamed[name]),
-			"keep the old name if you can",
+			fmt.Sprintf("%s gets another Slack account, but keeps a key or a login, so that account gets their earlier tickets and results", name),
+			"if it is another human's, replace the keys and logins in the same edit",
 		})
 	}
 	for _, name := range c.Afresh {
@@ -36,7 +44,7 @@ func Renames(c register.Changes) (out []Warning) {
 	const finishFirst = "let its requests and their retries finish first"
 	for _, name := range slices.Sorted(maps.Keys(c.RenamedCallers)) {
 		out = append(out, Warning{
-			fmt.Sprintf("the caller %s is renamed to %s, and loses its tickets and idempotency keys, so its retries are sent again", name, c.RenamedCallers[name]),
+			fmt.Sprintf("the caller %s is renamed to %s, and loses its tickets and idempotency keys, so its retries are sent again; its budgets start at zero", name, c.RenamedCallers[name]),
 			finishFirst,
 		})
 	}
@@ -52,7 +60,7 @@ type Tickets struct {
 	Stranded, Ended int
 	// Stalled have too few approvers left. Lapsed lose an approval that another person can give.
 	Stalled, Lapsed int
-	// Denied go on waiting, but fail when they are approved, because the rules deny their calls.
+	// Denied go on waiting, but fail when they are due, because the rules deny their calls.
 	Denied int
 	// Grants are the standing approvals and runs that end.
 	Grants int
@@ -113,7 +121,7 @@ func (c *counter) countOpen(ctx context.Context) error {
 
 func (c *counter) countApproved(ctx context.Context) error {
 	for after := ""; ; {
-		ids, err := c.store.ApprovedWaiting(ctx, after, pageSize)
+		ids, err := unreleased.Of(c.store).AwaitingAttempt(ctx, after, pageSize)
 		if err != nil || len(ids) == 0 {
 			return err
 		}
@@ -152,6 +160,8 @@ func (c *counter) add(tickets []approvals.Ticket) {
 		switch {
 		case c.stranded[t.ID], has(approvals.EventExpired):
 		case !tr.Empty() && tr.Ticket.Done():
+			c.Ended++
+		case t.AwaitsRetry() && !t.ApprovalsHold(c.config.Directory(), c.config.Today(t), c.now): // it cannot ask approvers again
 			c.Ended++
 		case c.config.Today(t).Action == approvals.ActionDeny:
 			c.Denied++

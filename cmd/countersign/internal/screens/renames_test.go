@@ -1,16 +1,20 @@
 package screens
 
 import (
+	"crypto/sha256"
 	"fmt"
 	"net/http"
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"countersign/cmd/countersign/internal/service"
+	"countersign/db"
+	"countersign/db/dbtest"
 	"countersign/internal/testtools/settle"
 )
 
@@ -157,4 +161,43 @@ func TestE2ECorrectedMemberIDsCountOnce(t *testing.T) {
 	settle.Wait(t, i.w.database)
 	i.awaitTicket(i.id, `"state":"pending"`)
 	i.awaitPage(operator, "/console/t/"+i.id, "an account of chen has passed to bo00")
+}
+
+func TestE2ERestartWithAnEarlierFileUndoesNoRename(t *testing.T) {
+	t.Parallel()
+	i := newIncidentWorld(t)
+	i.reconfigure(i.beforeNamesake())
+	i.reconfigure(i.afterNamesake())
+	i.openWrite("waiting", fields{"on_behalf_of": "chen.w"})
+	i.writeFile("old.yaml", i.beforeNamesake())
+	listener, err := service.Listen(t.Context(), "127.0.0.1:0", "")
+	require.NoError(t, err)
+	t.Cleanup(i.w.serve(t, filepath.Join(filepath.Dir(i.w.path), "old.yaml"), listener, true))
+
+	i.url = "http://" + listener.Addr().String()
+	i.requireVote(secondChen, http.StatusServiceUnavailable, "try again")
+	require.Contains(t, i.lines.String(), "chen.w is renamed back to chen")
+	i.url = i.w.url
+	i.requireVote(secondChen, http.StatusOK, "")
+	i.requireVote("bo00", http.StatusOK, "")
+	i.awaitTicket(i.id, `"state":"succeeded"`)
+}
+
+func TestE2ERenamedPersonLinksTheirAccountAgain(t *testing.T) {
+	t.Parallel()
+	i := newIncidentWorld(t)
+	store := dbtest.Store(t, i.w.pool, &dbtest.Outbox{})
+	own := db.SlackAccount{User: slackID(firstChen), Team: "T0EMULATOR", Email: firstChen + "@example.com"}
+	for _, name := range []string{"chen", "cw"} {
+		i.reconfigure(i.withPair(name, "  - {name: "+name+", email: "+own.Email+"}\n"))
+		i.openWrite(name, nil)
+		hash := sha256.Sum256([]byte(name))
+		require.NoError(t, store.OfferSlackLink(t.Context(), own, hash[:], time.Hour))
+		browser, _ := i.openPage(name)
+		_, page := i.send(browser, http.MethodGet, "/console/slack/link/"+name, http.Header{}, nil)
+		status, page := i.postForm(browser, "/console/slack/link/"+name, hiddenFields(page))
+		require.Equal(t, http.StatusOK, status, pageText(page))
+		i.click(action{person: firstChen, button: "cs.approve"})
+		i.awaitTicket(i.id, `"person":"`+name+`"`)
+	}
 }

@@ -29,6 +29,20 @@ func newRegisterWriter() *registerWriter {
 	return &registerWriter{due: make(chan struct{}, 1), busy: make(chan struct{}, 1)}
 }
 
+// startRegister prepares the first sync. A process that restarts with a file which an edit has replaced does not count as
+// the newest. It writes the register only when no process has a later file.
+func (s *Service) startRegister(ctx context.Context) {
+	config := s.people.Known()
+	view := config.Directory().Register
+	if view.Superseded() {
+		longAgo := time.Unix(-int64(len(view.Listings)), 0) // also before a process that has started like this, and written since
+		s.register.writer = register.Writer{Process: s.id, Digest: unreleased.Of(config).AccountsDigest(), Since: longAgo}
+	}
+	if !view.Current() && !view.Stored().Began.IsZero() {
+		s.logCost(ctx, config, view.Changes())
+	}
+}
+
 // keepRegister follows and writes the register until ctx ends.
 func (s *Service) keepRegister(ctx context.Context) {
 	tick := time.NewTicker(pollInterval)

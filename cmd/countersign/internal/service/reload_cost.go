@@ -7,6 +7,7 @@ import (
 
 	"countersign/cmd/countersign/internal/editcost"
 	"countersign/internal/deadline"
+	"countersign/internal/register"
 	"countersign/internal/unreleased"
 	"countersign/policy"
 )
@@ -25,8 +26,12 @@ func (s *Service) prepareReload(ctx context.Context, next *policy.Config) {
 
 	// Another process may have recorded the edit already, so it is compared with this process's own configuration.
 	own := before.Directory().Register.Record(s.Store.Now())
-	for _, w := range editcost.Renames(next.Directory().Register.On(&own).Changes()) {
-		s.cfg.Log.WarnContext(ctx, "the new configuration changes a name", slog.String("change", w.What))
+	s.logCost(ctx, next, next.Directory().Register.On(&own).Changes())
+}
+
+func (s *Service) logCost(ctx context.Context, next *policy.Config, changes register.Changes) {
+	for _, w := range editcost.Renames(changes) {
+		s.cfg.Log.WarnContext(ctx, "the new configuration changes who has a name", slog.String("change", w.What))
 	}
 
 	bounded, cancel := context.WithTimeout(ctx, deadline.Of(countTimeout))

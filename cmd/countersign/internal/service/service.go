@@ -285,6 +285,7 @@ func (s *Service) Run(ctx context.Context) error {
 	defer background.Wait()
 	defer stopListening()
 	background.Go(func() { s.Store.Listen(listening) })
+	s.startRegister(ctx)
 	s.config.versions.loaded(ctx, s.config.snapshot(), configFiles(s.cfg.Source.Path))
 	defer s.config.versions.unloaded(ctx) // before the last checkpoint
 	s.heartbeat(ctx, true)                // it records the version before the first ticket
