@@ -48,6 +48,7 @@ func startReferenceServer(t *testing.T) *referenceServer {
 	})
 	s := &referenceServer{}
 	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: address})
+	proxy.Transport = &http.Transport{DisableKeepAlives: true} // Node.js closes an idle connection after 5 s, also as a call reuses it
 	front := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) { s.serve(w, r, proxy) }))
 	t.Cleanup(front.Close)
 	s.url = front.URL + "/mcp"
