@@ -2,7 +2,6 @@ package console
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"net/http"
@@ -16,7 +15,6 @@ import (
 	"countersign/internal/actions/checks"
 	"countersign/internal/call/amounts"
 	"countersign/internal/call/describe"
-	"countersign/internal/register"
 	"countersign/internal/slack/render" //nolint:depguard // see shownRow
 )
 
@@ -44,24 +42,6 @@ type batchRow struct {
 	Value string
 	// Preselected is false if the row needs a tick of its own.
 	Approvable, Preselected bool
-}
-
-// batchResult is the outcome of a decision on a list.
-type batchResult struct {
-	Notice, Trouble string
-	// Refused says for each ticket why the decision did not count.
-	Refused map[string]string
-	// Comment and Selected restore a form that must be corrected. Selected is nil otherwise.
-	Comment  string
-	Selected []string
-}
-
-// Checked reports whether a row's checkbox starts selected. After a decision, none does: the visitor left those out.
-func (r batchResult) Checked(row batchRow) bool {
-	if r.Notice != "" || r.Trouble != "" {
-		return slices.Contains(r.Selected, row.Value)
-	}
-	return row.Approvable && row.Preselected
 }
 
 // splitBatches takes the batches out of the waiting tickets, and returns the other tickets too.
@@ -175,23 +155,26 @@ func (v *visit) decideBatch() error {
 	if err != nil {
 		return err
 	}
-	refusals, err := actions.InSubmitOrder(tickets, func(t approvals.Ticket) error {
+	tried := make(map[string]error)
+	for _, id := range missing {
+		tried[id] = &approvals.Error{Code: approvals.CodeNotFound, Message: "there is no such ticket"}
+	}
+	_, err = actions.InSubmitOrder(tickets, func(t approvals.Ticket) error {
 		row := selected[t.ID]
 		d := approvals.Decision{Verdict: verdict, Comment: v.typed("comment"), Stage: row.stage, Digest: row.digest}
 		selected := actions.Row{Ticket: t, Decision: d, Proof: row.proof, Subject: v.subject, LayOut: shownRow}
-		err := v.approver(t).DecideRow(v.ctx(), v.c.Store, submission, selected)
-		if errors.Is(err, register.ErrDiffers) { // other rows may have counted
-			return &approvals.Error{Code: approvals.CodeUnchecked, Message: register.ErrDiffers.Error() + "; try again"}
-		}
-		return err
+		tried[t.ID] = rowRefusal(v.approver(t).DecideRow(v.ctx(), v.c.Store, submission, selected))
+		return tried[t.ID]
 	})
+	word := map[approvals.Verdict]string{approvals.Approve: "approval", approvals.Deny: "denial"}[verdict]
+	v.list = v.listResult("Your "+word+" is counted", slices.Sorted(maps.Keys(selected)), tried)
 	if err != nil {
 		return err
 	}
-	for _, id := range missing {
-		refusals[id] = &approvals.Error{Code: approvals.CodeNotFound, Message: "there is no such ticket"}
+	if v.list.Selected != nil {
+		v.list.Comment = v.typed("comment")
 	}
-	return v.showDecided(verdict, len(selected), refusals)
+	return v.showInbox(v.list.status(), v.list)
 }
 
 // selectedTickets reads the selected tickets. missing has the ids of those that the visitor cannot see.
@@ -207,30 +190,4 @@ func (v *visit) selectedTickets(selected map[string]selection) (tickets []approv
 		}
 	}
 	return tickets, missing, nil
-}
-
-// showDecided shows the inbox with the results of the decisions on the selected tickets.
-func (v *visit) showDecided(verdict approvals.Verdict, selected int, refusals map[string]error) error {
-	result, status := batchResult{Refused: make(map[string]string)}, http.StatusOK
-	for _, id := range slices.Sorted(maps.Keys(refusals)) {
-		err := refusals[id]
-		refusal, ok := errors.AsType[*approvals.Error](err)
-		switch {
-		case ok && actions.Correctable(err):
-			result.Trouble, status = "Not counted: "+refusal.Message+".", http.StatusBadRequest
-			result.Comment, result.Selected = v.typed("comment"), v.r.PostForm["row"] //nolint:forbidigo // a field of the request, not a call
-		case ok:
-			result.Refused[id], status = v.dir().WithNames(refusal.Message), http.StatusConflict
-		}
-	}
-	if len(result.Refused) > 0 {
-		result.Trouble = strings.TrimSpace(result.Trouble + " Your decision was not counted for these calls:")
-	}
-	if counted := selected - len(refusals); counted > 0 {
-		word := map[approvals.Verdict]string{approvals.Approve: "approval", approvals.Deny: "denial"}[verdict]
-		result.Notice = fmt.Sprintf("Your %s is counted for %d of %d selected.", word, counted, selected)
-	} else if len(result.Refused) > 0 {
-		result.Trouble = fmt.Sprintf("0 of %d selected are counted. %s", selected, result.Trouble)
-	}
-	return v.showInbox(status, result)
 }

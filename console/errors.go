@@ -33,11 +33,12 @@ type failurePage struct {
 	To, LinkText string
 	// Typed holds the texts of the form that failed, so that the visitor can copy them.
 	Typed []string
+	List  batchResult
 }
 
 // failurePage links a failed form back to its page, through a login if one is needed.
 func (v *visit) failurePage(f *failure) failurePage {
-	out := failurePage{failure: f, To: home, LinkText: "Go to the inbox"}
+	out := failurePage{failure: f, To: home, LinkText: "Go to the inbox", List: v.list}
 	if v.r.Method != http.MethodPost {
 		return out
 	}
@@ -170,23 +171,26 @@ func (v *visit) fail(err error) {
 	}
 	var f *failure
 	var refusal *approvals.Error
+	again := "Try again in a minute."
+	if v.r.Method == http.MethodPost { // the error can follow a commit, or hide one
+		again = "Your change may have been saved. Go back in a minute, and check before you repeat it."
+	}
 	switch {
 	case errors.As(err, &f):
 	case errors.As(err, &refusal):
-		f = &failure{statusOf(refusal.Code), "That was not possible", "Nothing was changed: " + refusal.Message + "."}
+		f = &failure{statusOf(refusal.Code), "That was not possible", "Not done: " + refusal.Message + "."}
 	case errors.Is(err, db.ErrEndpointDisabled):
 		f = &failure{http.StatusConflict, "The receiver is switched off", "Nothing was sent. Switch the receiver on, and try again."}
 	case errors.Is(err, db.ErrUnavailable):
-		f = &failure{http.StatusServiceUnavailable, "The database cannot be reached", "Nothing was changed. Try again in a minute; Slack and the API are affected as well."}
+		f = &failure{http.StatusServiceUnavailable, "The database cannot be reached", again + " Slack and the API are affected as well."}
 	case errors.Is(err, register.ErrDiffers):
-		f = &failure{http.StatusServiceUnavailable, "The list of people is being changed", "Nothing was changed. This server does not agree with the others yet. Try again in a minute."}
+		f = &failure{http.StatusServiceUnavailable, "The list of people is being changed", "This server does not agree with the others yet. Try again in a minute."}
 	case errors.Is(err, envelope.ErrOtherKey):
-		f = &failure{http.StatusServiceUnavailable, "This server lacks a key", "Nothing was changed. The keyset is being replaced. Try again in a minute."}
+		f = &failure{http.StatusServiceUnavailable, "This server lacks a key", "The keyset is being replaced. " + again}
 	case errors.Is(err, db.ErrOverloaded):
-		f = &failure{http.StatusServiceUnavailable, "The service is overloaded", "Nothing was changed. Try again in a minute."}
+		f = &failure{http.StatusServiceUnavailable, "The service is overloaded", again}
 	default:
-		f = &failure{http.StatusInternalServerError, "Internal error", "The error was logged. Try again. If it keeps failing, tell " +
-			"an operator when it happened."}
+		f = &failure{http.StatusInternalServerError, "Internal error", "The error was logged. " + again + " If it keeps failing, tell an operator when it happened."}
 	}
 	if f.status >= http.StatusInternalServerError {
 		v.c.Logger.ErrorContext(v.ctx(), "a page failed", slog.String("path", v.r.URL.Path), slog.String("person", v.name), slog.Any("error", err))

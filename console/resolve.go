@@ -1,7 +1,6 @@
 package console
 
 import (
-	"errors"
 	"fmt"
 	"net/http"
 	"slices"
@@ -76,19 +75,22 @@ func (v *visit) resolveSelected() error {
 	case len(ids) == 0, len(ids) > maxResolved:
 		return askAgain(fmt.Sprintf("Select from 1 to %d calls.", maxResolved))
 	}
-	result, status := batchResult{Refused: make(map[string]string)}, http.StatusOK
+	tried := make(map[string]error)
+	var failure error
 	for _, id := range ids {
 		_, err := v.c.Store.Advance(v.ctx(), db.Ref{ID: id}, v.user().Resolve(outcome == approvals.Succeeded, reason))
-		switch refusal, refused := errors.AsType[*approvals.Error](err); {
-		case refused && refusal.Code == approvals.CodeInvalid: // no ticket takes this reason
-			return askAgain("Nothing was recorded: " + refusal.Message + ".")
-		case refused:
-			result.Refused[id] = v.dir().WithNames(refusal.Message)
-			result.Trouble, status = "It was not recorded for these calls:", http.StatusConflict
-		case err != nil:
-			return err
+		tried[id] = rowRefusal(err)
+		if err != nil && approvals.ErrorCode(tried[id]) == "" {
+			failure = err
+			break
 		}
 	}
-	result.Notice = fmt.Sprintf("Your finding is recorded for %d of %d selected.", len(ids)-len(result.Refused), len(ids))
-	return v.showOperations(status, result)
+	v.list = v.listResult("Your finding is recorded", ids, tried)
+	if failure != nil {
+		return failure
+	}
+	if v.list.Selected != nil {
+		v.list.Comment = reason
+	}
+	return v.showOperations(v.list.status(), v.list)
 }

@@ -30,6 +30,8 @@ type visit struct {
 	streaming bool
 	// shown is the ticket whose page is being rendered, or nil.
 	shown *approvals.Ticket
+	// list is the result of a submitted list. An error page shows it, because those rows have counted.
+	list batchResult
 }
 
 func (v *visit) ctx() context.Context { return v.r.Context() }

@@ -123,6 +123,12 @@ function showError(form, why) {
   if (!p) { p = document.createElement("p"); p.className = "trouble"; p.setAttribute("role", "alert"); form.append(p); }
   p.textContent = why;
 }
+addEventListener("submit", (e) => { // Enter in a form that decides; see parts.html
+  if (e.submitter?.getAttribute("formmethod") !== "dialog") return;
+  e.preventDefault();
+  e.stopImmediatePropagation();
+  showError(e.target, "Enter does nothing here. Press the button that you mean.");
+}, true);
 addEventListener("submit", async (e) => {
   const form = e.target, verdict = e.submitter && e.submitter.name === "verdict" ? e.submitter.value : "";
   const signs = form.dataset.sign && verdict !== "deny";

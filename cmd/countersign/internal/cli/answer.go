@@ -5,7 +5,7 @@ import "countersign/client"
 type answerCmd struct {
 	remoteFlags
 	Question int    `help:"The number of the question. The answer is refused if another is open by now. Default: the open one." placeholder:"N"`
-	ID       string `arg:"" help:"The ticket."`
+	ID       string `arg:"" type:"id" help:"The ticket."`
 	Text     string `arg:"" help:"The answer."`
 }
 
@@ -29,7 +29,7 @@ func (c answerCmd) Run(env environment) error {
 
 type askCmd struct {
 	remoteFlags
-	ID   string `arg:"" help:"The ticket."`
+	ID   string `arg:"" type:"id" help:"The ticket."`
 	Text string `arg:"" help:"The question."`
 }
 
@@ -48,7 +48,7 @@ func (c askCmd) Run(env environment) error {
 type cancelCmd struct {
 	remoteFlags
 	Reason string `help:"The reason." placeholder:"TEXT" short:"m" aliases:"why"`
-	ID     string `arg:"" help:"The ticket."`
+	ID     string `arg:"" type:"id" help:"The ticket."`
 }
 
 // Help is shown below the flags.

@@ -14,7 +14,7 @@ import (
 
 type auditShredCmd struct {
 	databaseFlags
-	Ticket string `arg:"" optional:"" help:"Ticket whose data is destroyed."`
+	Ticket string `arg:"" type:"id" optional:"" help:"Ticket whose data is destroyed."`
 	Before string `help:"Instead of one ticket, all tickets created before this: a time, a date, or an age (365d)." placeholder:"TIME"`
 	Reason string `help:"The reason. It stays in the audit log, so do not repeat the data in it." required:"" placeholder:"TEXT"`
 	DryRun bool   `help:"Only report what would be destroyed."`

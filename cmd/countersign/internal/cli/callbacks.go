@@ -72,7 +72,7 @@ func table(env environment, rows [][]string) error {
 // endpointArg holds the arguments of the commands that act on one endpoint.
 type endpointArg struct {
 	remoteFlags
-	ID string `arg:"" help:"The endpoint, end_…"`
+	ID string `arg:"" type:"id" help:"The endpoint, end_…"`
 }
 
 // act applies one operation to an endpoint and prints its new state.
@@ -257,7 +257,7 @@ type callbacksDeliveriesCmd struct {
 	remoteFlags
 	deliveryFlags
 	Limit int    `help:"Maximum number of rows (default 50)." placeholder:"N"`
-	ID    string `arg:"" optional:"" help:"One delivery, msg_…, with its attempts."`
+	ID    string `arg:"" type:"id" optional:"" help:"One delivery, msg_…, with its attempts."`
 }
 
 // deliveryFlags filter deliveries.

@@ -21,7 +21,7 @@ type decideFlags struct {
 	Stage   int    `help:"Stage to decide on, starting at 1. Default: the current stage." placeholder:"N"`
 	Digest  string `help:"Digest of the call that you reviewed. The decision is refused if the ticket's differs." placeholder:"HEX"`
 	Yes     bool   `help:"Skip the confirmation. Needs --digest."`
-	ID      string `arg:"" help:"The ticket."`
+	ID      string `arg:"" type:"id" help:"The ticket."`
 }
 
 type approveCmd struct {

@@ -57,7 +57,7 @@ func (c grantsListCmd) Run(env environment) error {
 type grantsRevokeCmd struct {
 	remoteFlags
 	Reason string `help:"The reason, for the audit log." placeholder:"TEXT" short:"m"`
-	ID     string `arg:"" help:"The standing approval: the ticket on which it was approved."`
+	ID     string `arg:"" type:"id" help:"The standing approval: the ticket on which it was approved."`
 }
 
 // Help is shown below the flags.

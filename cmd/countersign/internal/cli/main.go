@@ -149,7 +149,7 @@ func newParser(stdout, stderr io.Writer, exit func(int)) (*kong.Kong, error) {
 	var c commands
 	return kong.New(&c, kong.Name("countersign"), kong.UsageOnError(), kong.Help(printHelp),
 		kong.Writers(stdout, stderr), kong.ConfigureHelp(kong.HelpOptions{Compact: true, WrapUpperBound: 100}),
-		kong.Exit(exit))
+		kong.NamedMapper("id", kong.MapperFunc(decodeID)), kong.Exit(exit))
 }
 
 func exitCode(err error, stderr io.Writer) int {

@@ -15,7 +15,7 @@ import (
 type redeliverCmd struct {
 	remoteFlags
 	deliveryFlags
-	ID string `arg:"" optional:"" help:"A delivery, msg_…, or a ticket, tkt_…, for all its deliveries."`
+	ID string `arg:"" type:"id" optional:"" help:"A delivery, msg_…, or a ticket, tkt_…, for all its deliveries."`
 }
 
 // Help is shown below the flags.

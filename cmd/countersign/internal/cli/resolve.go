@@ -5,7 +5,9 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
+	"countersign/approvals"
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
 )
@@ -37,17 +39,32 @@ func (c resolveCmd) Validate() error {
 	if len(c.Args) == 0 { // Kong names what is missing
 		return nil
 	}
-	isOutcome := func(arg string) bool { return arg == string(client.Succeeded) || arg == string(client.Failed) }
-	if last := len(c.Args) - 1; last < 1 || slices.IndexFunc(c.Args, isOutcome) != last {
-		return errors.New("name one or more tickets, and then one outcome: succeeded or failed")
+	_, _, err := c.parse()
+	return err
+}
+
+// parse checks every argument, so that a slip in one records nothing.
+func (c resolveCmd) parse() (ids []string, outcome client.State, err error) {
+	words := pastedWords(strings.Join(c.Args, " "))
+	isOutcome := func(word string) bool { return word == string(client.Succeeded) || word == string(client.Failed) }
+	last := len(words) - 1
+	if last < 1 || slices.IndexFunc(words, isOutcome) != last {
+		return nil, "", errors.New("name one or more tickets, and then one outcome: succeeded or failed. Nothing was recorded")
 	}
-	return nil
+	for _, id := range words[:last] {
+		if !approvals.ValidTicketID(id) {
+			return nil, "", fmt.Errorf("%q is not a ticket's whole ID. Nothing was recorded", term.Truncate(id, 60))
+		}
+	}
+	return words[:last], client.State(words[last]), nil
 }
 
 // Run resolves the tickets.
 func (c resolveCmd) Run(env environment) error {
-	last := len(c.Args) - 1
-	ids, outcome := c.Args[:last], client.State(c.Args[last])
+	ids, outcome, err := c.parse()
+	if err != nil {
+		return err
+	}
 	remote, err := c.connect(env)
 	if err != nil {
 		return err

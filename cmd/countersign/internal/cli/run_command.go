@@ -83,7 +83,7 @@ type gatedCommand struct {
 type stopCmd struct {
 	remoteFlags
 	Reason string `help:"The reason, for the caller and the audit log." placeholder:"TEXT" short:"m" aliases:"why"`
-	ID     string `arg:"" help:"The run's ticket."`
+	ID     string `arg:"" type:"id" help:"The run's ticket."`
 }
 
 // Help is shown below the flags.

@@ -38,10 +38,10 @@ type ticketsCmd struct {
 
 	List struct{} `cmd:"" aliases:"ls" help:"List tickets, newest first. This is the default."`
 	Show struct {
-		ID string `arg:"" help:"The ticket."`
+		ID string `arg:"" type:"id" help:"The ticket."`
 	} `cmd:"" aliases:"view,get" help:"Show one ticket in full. The word show is optional."`
 	Bare struct {
-		ID string `arg:"" optional:"" help:"The ticket."`
+		ID string `arg:"" type:"id" optional:"" help:"The ticket."`
 	} `cmd:"" default:"withargs" hidden:""`
 }
 

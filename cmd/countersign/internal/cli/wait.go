@@ -19,7 +19,7 @@ type waitCmd struct {
 	waitFlags
 	interruptFlags
 	Result bool   `help:"Print the upstream's response body at the end. Events then go to standard error."`
-	ID     string `arg:"" help:"The ticket."`
+	ID     string `arg:"" type:"id" help:"The ticket."`
 }
 
 // Help is shown below the flags.
