@@ -9,7 +9,8 @@ linters:
     depguard:
       rules:               # strict: only what is allowed; a pkg is a prefix unless it ends in $
         approvals-is-pure:
-          {list-mode: strict, files: ["**/approvals/*.go", "**/internal/register/*.go", "!$test"], allow: [$gostd, countersign/internal/register], deny: [
+          {list-mode: strict, files: ["**/approvals/*.go", "**/internal/register/*.go", "**/internal/problemtext/*.go", "!$test"],
+            allow: [$gostd, countersign/internal/register, countersign/internal/problemtext], deny: [
             {pkg: net/http, desc: the domain knows nothing of transport}, {pkg: log/slog, desc: it returns and does not log},
             {pkg: database/sql, desc: the domain knows nothing of storage}]}
         audit-is-pure:

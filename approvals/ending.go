@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"countersign/internal/problemtext"
 )
 
 // Ending says who cancelled a ticket, or which operator resolved its unknown outcome.
@@ -15,12 +17,6 @@ type Ending struct {
 	// Late means that the cancel came after the call or the run had started. It only prevented further attempts.
 	Late bool `json:"late"`
 }
-
-// Releases up to 0.4.0 recorded these details for every cancel and every expiry, also where they were false.
-const (
-	callerWithdrew = "withdrawn by the caller"
-	nobodyDecided  = "nobody decided in time"
-)
 
 // maxUndecidedNames is how many people the problem of an expired ticket names.
 const maxUndecidedNames = 8
@@ -40,21 +36,26 @@ func (t Ticket) ShownProblem() *Problem {
 	if t.Problem == nil {
 		return nil
 	}
-	detail, restored := strings.CutPrefix(t.Problem.Detail, restoreWarning)
+	text := t.problemText()
 	switch {
-	case t.State == Expired && detail == nobodyDecided:
-		detail = t.expiryDetail()
-	case t.Ending != nil && t.Ending.By.Kind == ActorPerson && strings.HasPrefix(detail, callerWithdrew):
-		detail = t.cancelDetail(t.Ending.By, t.Ending.Reason)
-	case t.MayHaveTakenEffect() && !strings.HasPrefix(detail, mayHaveActed):
-		detail = mayHaveActed + detail
+	case t.State == Expired && text.NobodyDecided:
+		text.Cause = t.expiryDetail()
+	case t.Ending != nil && t.Ending.By.Kind == ActorPerson && text.CallerWithdrew:
+		text.Cause = t.cancelDetail(t.Ending.By, t.Ending.Reason)
+	case t.MayHaveTakenEffect() && !text.MayHaveActed:
+		text.MayHaveActed = true
 	default:
 		return t.Problem
 	}
-	if restored {
-		detail = restoreWarning + detail
+	return &Problem{Code: t.Problem.Code, Detail: text.Detail()}
+}
+
+// problemText returns what the text of the ticket's problem says, if it has one.
+func (t Ticket) problemText() problemtext.Facts {
+	if t.Problem == nil {
+		return problemtext.Facts{}
 	}
-	return &Problem{Code: t.Problem.Code, Detail: detail}
+	return problemtext.Read(t.Problem.Detail)
 }
 
 // ApprovedBy reports whether a person has approved the ticket, also through a delegate or if the approval has lapsed.
@@ -73,7 +74,7 @@ func (t Ticket) StopsIt(person string) bool {
 
 // cancelDetail says who cancelled the call, and why.
 func (t Ticket) cancelDetail(by Actor, reason string) string {
-	detail := callerWithdrew
+	detail := problemtext.CallerWithdrew
 	switch {
 	case by.Kind != ActorPerson:
 	case t.StopsIt(by.Name):
@@ -98,7 +99,7 @@ func (t Ticket) lateCancel() Ending {
 // expiryDetail says how far an open ticket got before its deadline.
 func (t Ticket) expiryDetail() string {
 	if len(t.Decisions) == 0 || t.Stage >= len(t.Plan.Stages) {
-		return nobodyDecided
+		return problemtext.NobodyDecided
 	}
 	tally := t.RecordedTally(t.Stage)
 	detail := fmt.Sprintf("the deadline passed with %d of %d approvals", tally.Have, tally.Needed)

@@ -5,18 +5,14 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"countersign/internal/problemtext"
 )
 
-const (
-	// traceLost is the problem code of a call that [Ticket.Doubt] has ended.
-	traceLost = "trace_lost"
-	// restoreWarning starts the problem detail of a ticket that ended without success, although its call may have been
-	// sent after the backup. Released verifiers reject new event fields, so this stored text is the only record of that.
-	// It must not change. A caller's text never starts a detail, so a caller cannot imitate it.
-	restoreWarning = "the call may already have been sent, because the database was restored to an earlier state; "
-)
+// traceLost is the problem code of a call that [Ticket.Doubt] has ended.
+const traceLost = "trace_lost"
 
-// dropUnsentClaims removes the parts of a detail that contradict restoreWarning.
+// dropUnsentClaims removes the parts of a detail that contradict problemtext.Restored.
 var dropUnsentClaims = strings.NewReplacer(
 	"; nothing was sent", "", "; the call was not sent", "", "; submit the call again", "", "the run was not started", "the run was withdrawn",
 	askAgain, "",
@@ -77,7 +73,7 @@ func (t Ticket) MayHaveBeenMade(setBack time.Time) bool {
 	case OutcomeUnknown:
 		return t.Problem != nil && t.Problem.Code == traceLost
 	case Denied, Expired, Cancelled, Failed:
-		return t.Problem != nil && strings.HasPrefix(t.Problem.Detail, restoreWarning)
+		return t.problemText().Restored
 	case Succeeded:
 	}
 	return false
@@ -109,7 +105,7 @@ func (t Ticket) AfterRestore(tr Transition, refusal error, setBack, now time.Tim
 		if e.Data.Reason == p.Detail {
 			e.Data.Reason = dropUnsentClaims.Replace(p.Detail)
 		}
-		p.Detail = cleanDetail(restoreWarning + dropUnsentClaims.Replace(p.Detail))
+		p.Detail = cleanDetail(problemtext.Restored + dropUnsentClaims.Replace(p.Detail))
 		e.Data.Problem, tr.Ticket.Problem = &p, &p
 		tr.Ticket = tr.Ticket.applyEnding(*e)
 	}

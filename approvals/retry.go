@@ -3,16 +3,13 @@ package approvals
 import (
 	"fmt"
 	"slices"
-	"strings"
 	"time"
+
+	"countersign/internal/problemtext"
 )
 
 // A ticket stays executing between its attempts, but holds no claim. Whatever would stop or reopen an approved call ends
 // such a ticket, in the state that its attempts give.
-
-// mayHaveActed starts the problem detail of a failed call that may have taken effect. Like restoreWarning, it is the only
-// record of that, and must not change.
-const mayHaveActed = "the call may have taken effect, so check the upstream before you repeat it; "
 
 // AwaitsRetry reports whether the call is between two attempts.
 func (t Ticket) AwaitsRetry() bool {
@@ -48,8 +45,7 @@ func (t Ticket) MayHaveTakenEffect() bool {
 	if t.State != Failed || t.Result == nil {
 		return false
 	}
-	recorded := t.Problem != nil && strings.HasPrefix(strings.TrimPrefix(t.Problem.Detail, restoreWarning), mayHaveActed)
-	return recorded || t.failedWrite(t.Result.Status) // releases up to 0.5.0 did not record it
+	return t.problemText().MayHaveActed || t.failedWrite(t.Result.Status) // releases up to 0.5.0 did not record it
 }
 
 // AttemptInDoubt reports whether the call is between two attempts, and an earlier one may have taken effect.
@@ -107,7 +103,7 @@ func (as Attempts) Summary() string {
 	case as.lastSent().Throttled:
 		return fmt.Sprintf("the upstream reported a rate limit or an exhausted quota, with status %d", response.Status)
 	}
-	return fmt.Sprintf("the upstream answered %d", response.Status)
+	return problemtext.Answered(response.Status)
 }
 
 // ending returns the state and the event data with which attempts end the ticket. p says why there is no success.
@@ -126,7 +122,7 @@ func (t Ticket) ending(as Attempts, p *Problem, inconclusive bool) (State, Data)
 	if first >= 0 && !isServerError(as.lastSent().Status()) {
 		detail = fmt.Sprintf("an earlier attempt got %d; %s", as[first].Status(), detail)
 	}
-	data.Problem = &Problem{Code: p.Code, Detail: cleanDetail(mayHaveActed + detail)}
+	data.Problem = &Problem{Code: p.Code, Detail: cleanDetail(problemtext.MayHaveActed + detail)}
 	return state, data
 }
 
@@ -168,6 +164,6 @@ func (t Ticket) retryUnlisted(today Plan) bool {
 }
 
 func (t Ticket) stopUnlisted(actor Actor, now time.Time) (Transition, error) {
-	const why = "its retry_on no longer allows another attempt" // incidents match this text
+	const why = problemtext.RetryUnlisted
 	return t.stopRetries(actor, "upstream_error", why, now), refuse(CodeStalePolicy, why)
 }

@@ -1,9 +1,8 @@
 package account
 
 import (
-	"strings"
-
 	"countersign/approvals"
+	"countersign/internal/problemtext"
 )
 
 // Found says what became of a call. It follows the finder's name.
@@ -31,17 +30,11 @@ func Resolved(t approvals.Ticket) bool {
 // then that of the response.
 func Contradicted(t approvals.Ticket) bool { return t.Finding != nil && Resolved(t) }
 
-// withoutDoubt removes the fixed words with which a stored problem records a doubt.
-var withoutDoubt = strings.NewReplacer(
-	"the call may have taken effect, so check the upstream before you repeat it; ", "",
-	"the call may already have been sent, because ", "",
-)
-
 // Settled says how a ticket with a finding ended. The finding replaces the advice to check the upstream.
 func Settled(t approvals.Ticket) string {
 	cause := t.Finding.Reason
 	if p := t.ShownProblem(); p != nil && !Contradicted(t) {
-		cause = withoutDoubt.Replace(p.Detail)
+		cause = problemtext.Read(p.Detail).WithoutDoubt()
 	}
 	return cause + "; " + Finder(*t.Finding) + " has since " + Found(*t.Finding)
 }

@@ -1,11 +1,10 @@
 package account
 
 import (
-	"fmt"
-	"strings"
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/problemtext"
 )
 
 // words has the states whose word differs from their name.
@@ -97,12 +96,5 @@ func Cause(t approvals.Ticket) string {
 	case t.Result == nil:
 		return p.Detail
 	}
-	status := fmt.Sprintf("the upstream answered %d", t.Result.Status)
-	if strings.HasSuffix(p.Detail, status) {
-		return ""
-	}
-	if _, cause, found := strings.Cut(p.Detail, status+", but "); found {
-		return cause
-	}
-	return p.Detail
+	return problemtext.Read(p.Detail).Beyond(t.Result.Status)
 }

@@ -13,6 +13,7 @@ import (
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/deadline"
 	"countersign/internal/postgres/notready"
+	"countersign/internal/problemtext"
 	"countersign/internal/unreleased"
 )
 
@@ -144,7 +145,7 @@ func (x *execution) refusedOutcome(ctx context.Context) approvals.Outcome {
 		problem.Code = cmp.Or(refusalProblems[refusal.Code], problem.Code)
 		why = refusal.Message
 	}
-	problem.Detail = fmt.Sprintf("the start of the call was delayed, and then a check stopped it (%s); nothing was sent", why)
+	problem.Detail = fmt.Sprintf("%s, and then a check stopped it (%s); nothing was sent", problemtext.Delayed, why)
 	if problem.Code == "approval_stale" {
 		problem.Detail += "; submit the call again"
 	}

@@ -16,6 +16,7 @@ import (
 	"countersign/approvals"
 	"countersign/egress"
 	"countersign/internal/call/preset"
+	"countersign/internal/problemtext"
 	"countersign/internal/upstream"
 )
 
@@ -59,7 +60,7 @@ func (x *execution) outcomeOf(ctx context.Context, got upstream.Result) approval
 	}}
 	response := x.fullResponse(ctx, got)
 	out = x.withRetryAdvice(out, got, response)
-	detail := cmp.Or(got.ToolFailure, fmt.Sprintf("the upstream answered %d", got.Status))
+	detail := cmp.Or(got.ToolFailure, problemtext.Answered(got.Status))
 	switch {
 	case out.Throttled:
 		out.Success = false
@@ -67,7 +68,7 @@ func (x *execution) outcomeOf(ctx context.Context, got upstream.Result) approval
 	case got.Success:
 		failure, inconclusive := x.call.Upstream.CheckResponse(x.ticket, response)
 		out.Success, out.Inconclusive = failure == "", inconclusive
-		detail += ", but " + failure
+		detail += problemtext.But + failure
 	case redirectsAfterWrite(x.ticket.Call.Method, got.Status):
 		out.Inconclusive = true
 	}

@@ -1,10 +1,9 @@
 package gate
 
 import (
-	"strings"
-
 	"countersign/approvals"
 	"countersign/internal/account"
+	"countersign/internal/problemtext"
 	"countersign/internal/web/problem"
 )
 
@@ -24,13 +23,13 @@ func WhyEnded(t approvals.Ticket, dir approvals.Directory) string {
 
 // withSetting returns the detail of a problem. If a time limit ended the ticket, it adds the name of the setting.
 func withSetting(p approvals.Problem) string {
-	delayed := strings.HasPrefix(p.Detail, "the database") || strings.HasPrefix(p.Detail, "the start of the call")
+	text := problemtext.Read(p.Detail)
 	switch {
 	case p.Code == "expired":
 		return p.Detail + " (the rule's expires_in)"
-	case p.Code == "approval_stale" && !delayed: // an outage is no time limit
+	case p.Code == "approval_stale" && !text.Outage: // an outage is no time limit
 		return p.Detail + " (the rule's execute_within)"
-	case p.Code == "no_answer" && strings.HasSuffix(p.Detail, "(timeout)"):
+	case p.Code == "no_answer" && text.TimedOut:
 		return p.Detail + "; an operator can raise the upstream's timeout"
 	}
 	return p.Detail

@@ -16,6 +16,7 @@ import (
 	"countersign/approvals"
 	"countersign/internal/account"
 	"countersign/internal/gate"
+	"countersign/internal/problemtext"
 	"countersign/internal/text/duration"
 	"countersign/internal/text/shorten"
 	"countersign/internal/web/problem"
@@ -181,7 +182,7 @@ func withFailure(r *mcp.CallToolResult, t approvals.Ticket, dir approvals.Direct
 		return r
 	}
 	stopped := t.Problem.Code != "upstream_error"
-	unexplained := !r.IsError || strings.Contains(t.Problem.Detail, ", but ") // the status alone is a success
+	unexplained := !r.IsError || problemtext.Read(t.Problem.Detail).DespiteStatus
 	text := "The call FAILED: "
 	if account.EffectOf(t, time.Time{}) == account.TookEffect {
 		text = "The call TOOK EFFECT, so do not retry it. Its ticket FAILED: "

@@ -7,6 +7,7 @@ import (
 
 	"countersign/db/internal/pg"
 	"countersign/internal/incident"
+	"countersign/internal/problemtext"
 )
 
 // inDoubt selects the unknown outcomes, and the unresolved calls of the last week that may have taken effect: approved ones
@@ -19,7 +20,7 @@ const inDoubt = `(SELECT t.id, t.finished_at, c.upstream, c.allowed AND (c.metho
 		WHERE state = 'failed' AND cardinality(tiers) > 0 AND finished_at > statement_timestamp() - interval '7 days'
 		UNION ALL SELECT id, state, finished_at, result, problem, grant_state, tiers FROM tickets
 		WHERE state IN ('denied', 'expired', 'cancelled') AND finished_at > statement_timestamp() - interval '7 days'
-		AND starts_with(problem->>'detail', 'the call may already have been sent, because the database was restored to an earlier state; ')
+		AND starts_with(problem->>'detail', '` + problemtext.Restored + `')
 	) t, LATERAL (SELECT upstream, method, plan->>'action' = 'allow' AND cardinality(t.tiers) = 0 AS allowed FROM calls WHERE ticket_id = t.id OFFSET 0) c
 	WHERE CASE WHEN t.state = 'outcome_unknown' THEN true
 		WHEN t.problem->>'code' = 'resolved_as_failed' THEN false
