@@ -69,7 +69,10 @@ func (x *execution) outcomeOf(ctx context.Context, got upstream.Result) approval
 		failure, inconclusive := x.call.Upstream.CheckResponse(x.ticket, response)
 		out.Success, out.Inconclusive = failure == "", inconclusive
 		detail += problemtext.But + failure
-	case redirectsAfterWrite(x.ticket.Call.Method, got.Status):
+		if out.Success && preset.StreamBrokeOff(x.call.Upstream.Preset, x.ticket.Call, response) {
+			out.Result.Truncated = true
+		}
+	case got.ToolFailure == "" && mayConfirmWrite(x.ticket.Call.Method, got.Status):
 		out.Inconclusive = true
 	}
 	if x.ownRejection(got) {
@@ -85,10 +88,11 @@ func (x *execution) outcomeOf(ctx context.Context, got upstream.Result) approval
 	return out
 }
 
-// redirectsAfterWrite reports whether a response may point to the result of a write. Many servers confirm a write that way.
-func redirectsAfterWrite(method string, status int) bool {
+// mayConfirmWrite reports whether a status that is not listed under success may still mean that a write was done. Many
+// servers confirm one with a redirect to its result.
+func mayConfirmWrite(method string, status int) bool {
 	reads := slices.Contains([]string{http.MethodGet, http.MethodHead, http.MethodOptions}, method)
-	return !reads && (status == http.StatusFound || status == http.StatusSeeOther)
+	return !reads && (status/100 == 2 || status == http.StatusFound || status == http.StatusSeeOther)
 }
 
 // fullResponse returns a response as conditions and presets read it, with every header and a decoded body. It is never

@@ -2,6 +2,7 @@ package briefing
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -16,15 +17,16 @@ const maxDeniers, roomDenier = 3, 30
 
 // The lines about duplicates name no one and no ticket, because their reader may not see them.
 const (
-	DuplicateSentLine  = "The same call is approved or may have taken effect on another ticket."
-	DuplicateWaitsLine = "The same call is waiting for approval on another ticket."
+	DuplicateSentLine     = "The same call is approved or may have taken effect on another ticket."
+	DuplicateWaitsLine    = "The same call is waiting for approval on another ticket."
+	duplicateAnsweredLine = "The same call counts as failed on another ticket, although the upstream answered 2xx."
 	// formerDuplicateLine is in the stored cards of releases up to 0.8.0.
 	formerDuplicateLine = "The same call waits or was sent on another ticket."
 )
 
 // WithoutDuplicates removes the lines about duplicates from the [describe.Transcript] of a card.
 func WithoutDuplicates(paragraphs []string) (out []string) {
-	hidden := []string{DuplicateSentLine, DuplicateWaitsLine, formerDuplicateLine}
+	hidden := []string{DuplicateSentLine, DuplicateWaitsLine, duplicateAnsweredLine, formerDuplicateLine}
 	for _, paragraph := range paragraphs {
 		lines := slices.DeleteFunc(strings.Split(paragraph, "\n"), func(line string) bool {
 			icon, text, _ := strings.Cut(line, " ")
@@ -58,6 +60,8 @@ func OfHistory(t approvals.Ticket, h repeat.History) (b Briefing) {
 	}
 	if h.Duplicate {
 		b = append(b, say(DuplicateSent, plain(DuplicateSentLine)))
+	} else if h.DuplicateAnswered {
+		b = append(b, say(DuplicateSent, plain(duplicateAnsweredLine)))
 	}
 	if len(h.Restored) > 0 {
 		const text = "The same call may already have been sent, because the database was restored to an earlier state. Check the upstream before you approve"
@@ -134,8 +138,12 @@ func sentState(sent []repeat.Past) string {
 		return ""
 	case slices.ContainsFunc(sent, func(p repeat.Past) bool { return p.Unknown }):
 		return ", with no known outcome,"
+	case slices.ContainsFunc(sent, func(p repeat.Past) bool { return p.MayHaveTakenEffect || p.Status == 0 }):
+		return " and failed, but may have taken effect,"
+	case sent[0].Status/100 == 2:
+		return fmt.Sprintf(" and counts as failed, although the upstream answered %d,", sent[0].Status)
 	}
-	return " and failed, but may have taken effect,"
+	return fmt.Sprintf(" and failed with %d,", sent[0].Status)
 }
 
 func deniers(denied []repeat.Past) string {

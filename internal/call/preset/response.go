@@ -1,8 +1,6 @@
 package preset
 
 import (
-	"net/http"
-
 	"countersign/approvals"
 )
 
@@ -12,12 +10,12 @@ func (a API) MutationFailure(call approvals.Call, path []string, r approvals.Res
 	switch {
 	case a.mayMutate(call, path):
 		failure = a.graphQLFailure(r)
-	case r.Status != http.StatusOK || isGetOrHead(call.Method):
+	case r.Status/100 != 2 || isGetOrHead(call.Method):
 	case a.isPush(call, path):
 		return pushFailure(call, r)
 	case IsS3(a.Service):
 		failure = s3Failure(call, r)
-	case a.streamFailed(r):
+	case readStream(a.Preset, r).failed:
 		return "the model's stream has an error event", false
 	}
 	return failure, failure != ""

@@ -17,6 +17,9 @@ const succeeds, fails, doubtful = "succeeds", "fails", "may have taken effect"
 func verdictOn(a API, call approvals.Call, media, body string) string {
 	r := approvals.Result{Headers: []approvals.Header{{Name: "Content-Type", Value: media}}, Body: []byte(body)}
 	r.Status = 200
+	if strings.HasPrefix(body, "<html>") { // as Azure DevOps sends its sign-in page
+		r.Status = 203
+	}
 	switch failure, inconclusive := a.MutationFailure(call, strings.Split(call.Path[1:], "/"), r); {
 	case inconclusive:
 		return doubtful
@@ -79,6 +82,8 @@ func TestS3FailsAsItsReportSays(t *testing.T) {
 		{"POST", "delete", "", succeeds},
 		{"POST", "restore", "", succeeds},
 		{"PUT", "partNumber=1&uploadId=1", "", succeeds},
+		{"PUT", "tagging", failure, doubtful},
+		{"POST", "uploads", "<Result>" + failure + "</Result>", succeeds},
 		{"GET", "", failure, succeeds},
 	} {
 		call := approvals.Call{Method: c.method, Path: "/bucket/key", Query: c.query}
@@ -101,5 +106,35 @@ func TestStreamFailsWithAnErrorEvent(t *testing.T) {
 		require.Equal(t, want, verdictOn(API{Preset: "openai"}, call, "text/event-stream; charset=utf-8", body), body)
 		require.Equal(t, want, verdictOn(API{Preset: "openai"}, call, "", body), body)
 		require.Equal(t, succeeds, verdictOn(API{Preset: "generic"}, call, "text/event-stream", body), body)
+	}
+}
+
+func TestStreamEndsAsItsLastEventSays(t *testing.T) {
+	t.Parallel()
+	const cut = "breaks off"
+	const begin = "data: {\"choices\": [{\"finish_reason\": null, \"text\": \"message_stop\"}]}\n\n"
+	call := approvals.Call{Method: "POST", Path: "/v1/messages"}
+	for end, want := range map[string]string{
+		"":                                             cut,
+		"event: message_delta\ndata: {}\n\n":           cut,
+		`data: {"type": "response.completed"`:          cut,
+		"event: message_stop\ndata: {}\n\n":            succeeds,
+		`data: {"type":"message_stop"}`:                succeeds,
+		`data: {"type":"response.incomplete"}`:         succeeds,
+		"data: [DONE]\r\n\r\n: ping\n\n":               succeeds,
+		`data: {"choices":[{"finish_reason":"stop"}]}`: succeeds,
+		`data: {"type":"response.failed"}`:             fails,
+		`data: {"type":"error","code":"x"}`:            fails,
+		"{\n\"error\": {\"code\": 502}\n}":             fails,
+	} {
+		for _, name := range []string{"openai", "anthropic"} {
+			got, r := verdictOn(API{Preset: name}, call, "", begin+end), approvals.Result{Body: []byte(begin + end)}
+			if got == succeeds && StreamBrokeOff(name, call, r) {
+				got = cut
+			}
+			require.Equal(t, want, got, end)
+			require.False(t, StreamBrokeOff(name, approvals.Call{Method: "POST", Path: "/v1/audio/speech"}, r))
+			require.False(t, StreamBrokeOff(name, call, approvals.Result{Body: []byte(`{"data": []}`)}))
+		}
 	}
 }

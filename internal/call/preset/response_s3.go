@@ -9,8 +9,9 @@ import (
 	"countersign/internal/call/request"
 )
 
-// s3Failure reads the response to CopyObject, UploadPartCopy, CompleteMultipartUpload or DeleteObjects. S3 sends their
-// status before it has done the work. The operation's name is not used, because one unknown parameter leaves a call unnamed.
+// s3Failure reads the response to a write. CopyObject, UploadPartCopy, CompleteMultipartUpload and DeleteObjects need a
+// whole report, because S3 sends their status before it has done the work. The operation's name is not used, because one
+// unknown parameter leaves a call unnamed.
 func s3Failure(call approvals.Call, r approvals.Result) string {
 	read := request.Read(call)
 	posts := func(parameter string) bool {
@@ -18,9 +19,7 @@ func s3Failure(call approvals.Call, r approvals.Result) string {
 	}
 	copies := call.Method == http.MethodPut && present(read.Headers().Get("x-amz-copy-source"))
 	deletes := posts("delete")
-	if !copies && !deletes && !posts("uploadId") {
-		return ""
-	}
+	needsReport := copies || deletes || posts("uploadId")
 	if deletes && !r.Truncated && len(bytes.TrimSpace(r.Body)) == 0 { // the quiet mode has nothing to report
 		return ""
 	}
@@ -32,6 +31,7 @@ func s3Failure(call approvals.Call, r approvals.Result) string {
 	switch {
 	case document.XMLName.Local == "Error":
 		return "S3 reported an error"
+	case !needsReport:
 	case document.Refused != nil:
 		return "S3 refused at least one key"
 	case err != nil:

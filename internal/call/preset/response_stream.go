@@ -2,6 +2,9 @@ package preset
 
 import (
 	"bytes"
+	"net/http"
+	"path"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -9,38 +12,82 @@ import (
 	"countersign/internal/call/request"
 )
 
-// streamFailed reports whether a model's server-sent events include an error. Both vendors name such an event "error".
-// OpenAI's chat stream has no names, and puts a field "error" in the data. Its Responses API ends with "response.failed".
-func (a API) streamFailed(r approvals.Result) bool {
-	isModel := a.Preset == "openai" || a.Preset == "anthropic"
-	media := strings.ToLower(responseHeader(r, "Content-Type"))
-	mayStream := media == "" || strings.HasPrefix(media, "text/event-stream")
-	if !isModel || !mayStream {
+// StreamBrokeOff reports whether a model's answer lacks its last event, although the response ended properly. A relay that
+// loses its own connection does that. Other endpoints have other last events, and are not checked.
+func StreamBrokeOff(preset string, call approvals.Call, r approvals.Result) bool {
+	answers := slices.Contains([]string{"messages", "completions", "responses"}, path.Base(call.Path))
+	if !answers || call.Method != http.MethodPost || r.Truncated {
 		return false
 	}
+	s := readStream(preset, r)
+	return s.begun && !s.finished
+}
+
+// modelStream is what the server-sent events of a model have shown.
+type modelStream struct{ begun, finished, failed bool }
+
+func readStream(preset string, r approvals.Result) (s modelStream) {
+	isModel := preset == "openai" || preset == "anthropic"
+	media := strings.ToLower(responseHeader(r, "Content-Type"))
+	declared := strings.HasPrefix(media, "text/event-stream")
+	if !isModel || media != "" && !declared {
+		return s
+	}
+	s.begun = declared
 	var data []byte
 	for line := range bytes.Lines(bytes.TrimPrefix(r.Body, []byte("\uFEFF"))) {
 		line = bytes.TrimSpace(line)
-		field, value, _ := bytes.Cut(line, []byte(":"))
-		switch {
-		case string(field) == "event" && slices.Contains([]string{"error", "response.failed"}, string(bytes.TrimSpace(value))):
-			return true
-		case string(field) == "data" && a.Preset == "openai":
-			data = append(data, value...)
-		case len(line) > 0:
-		case hasErrorField(data):
-			return true
-		default:
+		if len(line) == 0 {
+			s.addData(data)
 			data = data[:0]
+			continue
+		}
+		switch field, value, _ := bytes.Cut(line, []byte(":")); string(field) {
+		case "event":
+			s.begun = true
+			s.addName(string(bytes.TrimSpace(value)))
+		case "data":
+			s.begun = true
+			data = append(data, value...)
+		case "", "id", "retry":
+		default: // a relay can append its error as plain JSON
+			if s.begun {
+				data = append(data, line...)
+			}
 		}
 	}
-	return hasErrorField(data)
+	s.addData(data)
+	return s
 }
 
-func hasErrorField(data []byte) bool {
-	if !bytes.Contains(data, []byte(`"error"`)) { // most events need no parsing
-		return false
+// addName reads the name of an event. Some gateways leave out the line "event:", so the type in the data counts too.
+func (s *modelStream) addName(name string) {
+	switch name {
+	case "error", "response.failed":
+		s.failed = true
+	case "message_stop", "response.completed", "response.incomplete":
+		s.finished = true
 	}
-	field := request.ParseJSON(data).At("error")
-	return field.Kind() == request.Object || text(field) != ""
+}
+
+// mayEnd matches the data that is worth parsing. Most events are not.
+var mayEnd = regexp.MustCompile(`"(?:error"|message_stop"|response\.(?:failed|completed|incomplete)"|finish_reason"\s*:\s*")`)
+
+// addData reads the data of an event. OpenAI's chat stream has no names. It has a field "error", or else a finish_reason and
+// then [DONE], which some compatible servers leave out.
+func (s *modelStream) addData(data []byte) {
+	if string(bytes.TrimSpace(data)) == "[DONE]" {
+		s.finished = true
+	}
+	if !mayEnd.Match(data) {
+		return
+	}
+	event := request.ParseJSON(data)
+	s.addName(text(event.At("type")))
+	if field := event.At("error"); field.Kind() == request.Object || text(field) != "" {
+		s.failed = true
+	}
+	if choices := event.At("choices"); choices.Kind() == request.List && choices.Len() > 0 {
+		s.finished = s.finished || text(choices.Index(0).At("finish_reason")) != ""
+	}
 }

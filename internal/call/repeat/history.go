@@ -1,6 +1,7 @@
 package repeat
 
 import (
+	"cmp"
 	"net/http"
 	"slices"
 	"time"
@@ -31,6 +32,8 @@ type History struct {
 	// Duplicate means that the same call is approved or may have taken effect on a ticket that the lists do not name. That
 	// ticket is another caller's, or spells the call differently. Only approvers get it.
 	Duplicate bool
+	// DuplicateAnswered means that such a ticket counts as failed without effect, although it got a 2xx.
+	DuplicateAnswered bool
 	// DuplicatesWaiting are such tickets that are open. Only approvers get them.
 	DuplicatesWaiting []Past
 	// Approvals counts all tickets on which the same call is approved or may have taken effect.
@@ -55,6 +58,8 @@ type Past struct {
 	MayHaveTakenEffect bool
 	// NoEffect is set for a failed call that certainly changed nothing.
 	NoEffect bool
+	// Status is that of the response, or zero.
+	Status int
 	// Unsent is set for a newer call that is approved, and waits to be sent.
 	Unsent bool
 	// Uncollected means that a held request left without the outcome, and that no client has got it since.
@@ -64,6 +69,7 @@ type Past struct {
 // WithoutDuplicates returns the history as a requester may know it.
 func (h History) WithoutDuplicates() History {
 	h.Duplicate, h.DuplicatesWaiting, h.Approvals = false, nil, 0
+	h.DuplicateAnswered = false
 	return h
 }
 
@@ -130,6 +136,8 @@ func (h *History) addSame(t approvals.Ticket, o Other, setBack time.Time) {
 	case other.State == approvals.Denied && !counts && other.Caller == t.Caller:
 		p.At, p.DeniedBy = other.FinishedAt, o.DeniedBy
 		h.Denied = append(h.Denied, p)
+	case !o.Exact && counts && failedDespiteStatus(other):
+		h.DuplicateAnswered = true
 	case !o.Exact && counts:
 		h.Duplicate = true
 	case !o.Exact && other.State.Open():
@@ -150,6 +158,10 @@ func (h *History) addSame(t approvals.Ticket, o Other, setBack time.Time) {
 	}
 }
 
+func failedDespiteStatus(t approvals.Ticket) bool {
+	return t.Result != nil && t.Result.Status/100 == 2 && account.EffectOf(t, time.Time{}) == account.NoEffect
+}
+
 // sentCall describes a ticket whose call may have reached the upstream.
 func sentCall(o Other, setBack time.Time) Past {
 	t := o.Ticket
@@ -160,7 +172,8 @@ func sentCall(o Other, setBack time.Time) Past {
 		failed = t.State != approvals.Succeeded
 	}
 	return Past{
-		ID: t.ID, At: sentAt(t), Unknown: unknown, Failed: !unknown && failed, Uncollected: o.Uncollected,
+		Status: cmp.Or(t.Result, &approvals.ResultSummary{}).Status,
+		ID:     t.ID, At: sentAt(t), Unknown: unknown, Failed: !unknown && failed, Uncollected: o.Uncollected,
 		MayHaveTakenEffect: !unknown && effect == account.EffectUnknown, NoEffect: !approvedOrEffective(t, setBack),
 	}
 }

@@ -221,6 +221,8 @@ func reword(message, source string) (text, hint string) {
 		return "a condition can read only the caller's name and owners", "write caller.name or caller.owners"
 	case undeclared && name == "graphql":
 		return "a condition can read only the operation and fields of GraphQL", "write graphql.operation or graphql.fields"
+	case undeclared && name == "response":
+		return "a report, a summary or a match cannot read the response, because it is evaluated before the call is sent", "only success_when and a form's result can"
 	case undeclared:
 		return fmt.Sprintf("unknown name %q in the condition", phrase.Shorten(name)), unknownNameHint(name, source)
 	}
