@@ -240,7 +240,7 @@ var theContract = []section{
 		{says: "one extra try at once when a connection failed in under 1 s", proof: "egress: TestAStaleConnectionCostsOneExtraTryAndNoAttempt TestNothingIsSentTwiceThroughAProxyOrOverTLS"},
 	}},
 	{"13 Retry schedule", "", []row{
-		{says: "ten attempts over 75 h 35 min, 20 % jitter", proof: "egress: TestDefaultScheduleFollowsStandardWebhooks"},
+		{says: "twelve attempts over 75 h 37 min, 20 % jitter", proof: "egress: TestDefaultScheduleFollowsStandardWebhooks"},
 		{says: "an endpoint may have its own", proof: "policy: TestEndpointsAreAsWrittenOrByDefault jobs: TestE2EEachReceiverResponseHasItsEffect"},
 		{says: "no retry before its row is committed", proof: "jobs: TestATransactionThatRollsBackLeavesNoJob TestSecondJobDoesNotHurryTheSchedule db: TestE2EEveryTransitionIsAtomic"},
 	}},

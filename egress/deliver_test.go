@@ -353,10 +353,11 @@ func TestDefaultScheduleFollowsStandardWebhooks(t *testing.T) {
 	for _, wait := range schedule {
 		total += wait
 	}
-	require.Len(t, schedule, 10)
-	require.Equal(t, 75*time.Hour+35*time.Minute+5*time.Second, total)
+	require.Len(t, schedule, 12)
+	require.Equal(t, []time.Duration{0, 5 * time.Second, 30 * time.Second, 2 * time.Minute, 5 * time.Minute}, schedule[:5])
+	require.Equal(t, 75*time.Hour+37*time.Minute+35*time.Second, total)
 	retry := egress.Verdict{Class: egress.Failed, Retry: true}
-	for n := range 10 {
+	for n := range 12 {
 		wait, more := egress.NextAttempt(schedule, n, retry, nil)
 		require.True(t, more)
 		require.Equal(t, schedule[n], wait)
@@ -364,8 +365,8 @@ func TestDefaultScheduleFollowsStandardWebhooks(t *testing.T) {
 		high, _ := egress.NextAttempt(schedule, n, retry, func() float64 { return 1 })
 		require.Equal(t, []time.Duration{schedule[n] * 8 / 10, schedule[n] * 12 / 10}, []time.Duration{low, high})
 	}
-	_, more := egress.NextAttempt(schedule, 10, retry, nil)
-	require.False(t, more, "ten attempts and no more")
+	_, more := egress.NextAttempt(schedule, 12, retry, nil)
+	require.False(t, more, "twelve attempts and no more")
 	_, more = egress.NextAttempt(schedule, -1, retry, nil)
 	require.False(t, more)
 }
@@ -384,9 +385,9 @@ func TestNextAttemptFollowsTheVerdict(t *testing.T) {
 		{1, egress.Verdict{Class: egress.Blocked}, 0, false},
 		{1, egress.Verdict{Retry: true}, 4 * time.Second, true},
 		{1, egress.Verdict{Retry: true, SlowDown: true}, time.Minute, true},
-		{2, egress.Verdict{Retry: true, SlowDown: true}, 4 * time.Minute, true},
+		{4, egress.Verdict{Retry: true, SlowDown: true}, 4 * time.Minute, true},
 		{1, egress.Verdict{Retry: true, RetryAfter: 10 * time.Minute}, 10 * time.Minute, true},
-		{4, egress.Verdict{Retry: true, RetryAfter: 10 * time.Minute}, 96 * time.Minute, true},
+		{6, egress.Verdict{Retry: true, RetryAfter: 10 * time.Minute}, 96 * time.Minute, true},
 		{1, egress.Verdict{Retry: true, SlowDown: true, RetryAfter: time.Second}, time.Minute, true},
 	} {
 		wait, more := egress.NextAttempt(schedule, c.attempt, c.verdict, least)

@@ -98,12 +98,12 @@ func retryAfter(value string, now time.Time) time.Duration {
 }
 
 var defaultSchedule = []time.Duration{
-	0, 5 * time.Second, 5 * time.Minute, 30 * time.Minute, 2 * time.Hour, 5 * time.Hour, 10 * time.Hour, 14 * time.Hour,
-	20 * time.Hour, 24 * time.Hour,
+	0, 5 * time.Second, 30 * time.Second, 2 * time.Minute, 5 * time.Minute, 30 * time.Minute,
+	2 * time.Hour, 5 * time.Hour, 10 * time.Hour, 14 * time.Hour, 20 * time.Hour, 24 * time.Hour,
 }
 
-// DefaultSchedule returns the waits before each of 10 attempts, as Standard Webhooks suggests. They add up to 75 h 35
-// min.
+// DefaultSchedule returns the waits before each of 12 attempts, which take about three days. It is the schedule that
+// Standard Webhooks suggests, with 30 s and 2 minutes added for a receiver that only restarts.
 func DefaultSchedule() []time.Duration { return slices.Clone(defaultSchedule) }
 
 // NextAttempt returns the wait after an attempt, counted from 1, and whether another attempt follows. Each wait varies

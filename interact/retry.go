@@ -64,9 +64,7 @@ func (d *Desk) processDue(ctx context.Context) {
 // may have changed their mind.
 const maxClickAge = 10 * time.Minute
 
-// tooLate does not say that nothing counted, because an earlier attempt may have decided a part of a list.
-const tooLate = "Countersign could not finish your click within 10 minutes, and has stopped trying. " +
-	"Type /approvals to see what was not counted, and click again if you still want to."
+const tooLate = "Countersign could not process your click within 10 minutes, so it was not counted. Please click again if you still want to."
 
 // Finish processes a stored request and tells the user the result. It does nothing if the request is already done. An
 // error means that the request should be retried. On the last attempt it gives up and returns nil.

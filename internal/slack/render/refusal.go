@@ -42,10 +42,7 @@ func Refusal(code approvals.Code, message string) string {
 	if domain[code] && message != "" {
 		return "Your click was not counted. " + describe.Capital(describe.ShortLine(message, 300)) + "."
 	}
-	if code != "" {
-		return "Something went wrong on our side and your click was not counted. Please try again in a moment."
-	}
-	return "Something went wrong on our side, but your click may have counted. Check with /approvals before you try again."
+	return "Something went wrong on our side and your click was not counted. Please try again in a moment."
 }
 
 // RefusalToBypass is [Refusal] for an attempt to break the glass. The user may still be an ordinary approver.
