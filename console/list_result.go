@@ -42,7 +42,7 @@ func rowRefusal(err error) error {
 // the sentence about the rows that counted.
 func (v *visit) listResult(done string, selected []string, tried map[string]error) batchResult {
 	r := batchResult{Refused: make(map[string]string)}
-	stopped := false
+	stopped, mistake := false, ""
 	for _, id := range selected {
 		err, wasTried := tried[id]
 		refusal, refused := errors.AsType[*approvals.Error](err)
@@ -55,11 +55,18 @@ func (v *visit) listResult(done string, selected []string, tried map[string]erro
 			stopped = true
 			r.Refused[id] = "it may have counted, so check this ticket"
 		case actions.Correctable(err):
-			r.Trouble = "Not counted: " + refusal.Message + ". "
+			mistake = refusal.Message
 			r.Selected = v.r.PostForm["row"] //nolint:forbidigo // a field of the request, not a call
 		default:
 			r.Refused[id] = v.dir().WithNames(refusal.Message)
 		}
+	}
+	switch {
+	case mistake == "":
+	case len(r.Counted) == 0 && !stopped:
+		r.Trouble = "Nothing was recorded: " + mistake + ". "
+	default:
+		r.Trouble = "Not counted: " + mistake + ". "
 	}
 	switch {
 	case stopped:

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
@@ -234,4 +235,17 @@ func TestE2EListApprovesOneOfEqualCalls(t *testing.T) {
 		o.submitModal(t, bo, seen.OpenedView.ID, slack.CommentBlock, "twice on purpose")
 		require.Equal(t, []approvals.State{approvals.Approved}, o.states(t, ids[1]))
 	}
+}
+
+func TestListThatIsGivenUpDoesNotSayThatNothingCounted(t *testing.T) {
+	t.Parallel()
+	o := setupBatch(t)
+	o.join(t, distinct(oneApproval, 2)...)
+	list := o.openModal(t, bo, o.postBatch(t), slack.ActionApproveBatch)
+	in := o.storeUnfinished(t, "a", form(fmt.Sprintf(`{"type":"view_submission","team":{"id":"T0EMULATOR"},"user":{"id":%q,"team_id":"T0EMULATOR"},`+
+		`"api_app_id":"A0EMULATOR","view":{"id":%q,"type":"modal","callback_id":%q,"private_metadata":%q,"state":{"values":{}}}}`,
+		bo, list.ID, slack.ActionApproveBatch, list.PrivateMetadata)))
+	in.At = o.clock.now().Add(-11 * time.Minute)
+	require.NoError(t, o.handler.Finish(t.Context(), in))
+	require.Contains(t, o.emu.OpenViews(bo)[0].Text, "Some of its rows may have counted")
 }

@@ -87,7 +87,7 @@ func (d *Desk) Finish(ctx context.Context, in db.Inbound) error {
 		}
 	case KindInteraction:
 		if d.c.Now().Sub(in.At) > maxClickAge {
-			d.reportFailure(ctx, &interaction{Interaction: r.interaction, key: r.key, late: true}, tooLate)
+			d.reportGivenUp(ctx, &interaction{Interaction: r.interaction, key: r.key, late: true}, tooLate)
 			d.markDone(ctx, r, "too late")
 			return nil
 		}
@@ -131,7 +131,7 @@ func (d *Desk) finishInteraction(ctx context.Context, r request, last bool) erro
 	if !isFinal(err) {
 		d.c.Logger.ErrorContext(ctx, "gave up on a Slack request", slog.String("kind", string(r.Kind)), slog.Any("error", err))
 		d.markDone(ctx, r, "given up")
-		d.reportFailure(ctx, p, render.Refusal("", ""))
+		d.reportGivenUp(ctx, p, render.Refusal("", ""))
 		return nil
 	}
 	d.completeInteraction(ctx, r, p, err)
@@ -160,6 +160,14 @@ func (p *interaction) ticketReference() string {
 // showsResult reports whether the user can see the result of a successful interaction without a reply.
 func (p *interaction) showsResult() bool {
 	return p.outcome == outcomeOpened || p.updatesModal() || p.Type == inbound.ViewClosed
+}
+
+// reportGivenUp is [Desk.reportFailure] for a request that is no longer retried. Each row of a list commits by itself.
+func (d *Desk) reportGivenUp(ctx context.Context, p *interaction, text string) {
+	if p.Type == inbound.ViewSubmission && batchVerdicts[p.action()] != "" {
+		text = "Countersign could not finish your list. Some of its rows may have counted. Open the list again to see the calls that still wait."
+	}
+	d.reportFailure(ctx, p, text)
 }
 
 // reportFailure tells a user who has waited why nothing was done. The text replaces their placeholder, if they have one.
