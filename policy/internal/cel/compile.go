@@ -221,8 +221,6 @@ func reword(message, source string) (text, hint string) {
 		return "a condition can read only the caller's name and owners", "write caller.name or caller.owners"
 	case undeclared && name == "graphql":
 		return "a condition can read only the operation and fields of GraphQL", "write graphql.operation or graphql.fields"
-	case undeclared && name == "response":
-		return "a report, a summary or a match cannot read the response, because it is evaluated before the call is sent", "only success_when and a form's result can"
 	case undeclared:
 		return fmt.Sprintf("unknown name %q in the condition", phrase.Shorten(name)), unknownNameHint(name, source)
 	}
@@ -235,6 +233,8 @@ func unknownNameHint(name, source string) string {
 	near := phrase.DidYouMean(name, conditionNames)
 	hasParts := strings.Contains(source, name+".") || strings.Contains(source, name+"[") || strings.Contains(name, ".")
 	switch {
+	case name == "response" && hasParts:
+		return "a report cannot read the response, and neither can a summary or a match: they are evaluated before the call is sent"
 	case slices.ContainsFunc(conditionNames, func(known string) bool { return strings.Contains(source, name+"."+known+".") }):
 		return fmt.Sprintf("leave out %q", phrase.Shorten(name)+".")
 	case strings.Contains(source, name+"("), near != "" && hasParts:
