@@ -58,10 +58,10 @@ func OfHistory(t approvals.Ticket, h repeat.History) (b Briefing) {
 	if len(h.Approved) > 0 {
 		b = append(b, about(Approved, "The same call waits to be sent. It was already approved", h.Approved))
 	}
-	if h.Duplicate {
-		b = append(b, say(DuplicateSent, plain(DuplicateSentLine)))
-	} else if h.DuplicateAnswered {
+	if h.DuplicateAnswered {
 		b = append(b, say(DuplicateSent, plain(duplicateAnsweredLine)))
+	} else if h.Duplicate {
+		b = append(b, say(DuplicateSent, plain(DuplicateSentLine)))
 	}
 	if len(h.Restored) > 0 {
 		const text = "The same call may already have been sent, because the database was restored to an earlier state. Check the upstream before you approve"

@@ -32,7 +32,7 @@ type History struct {
 	// Duplicate means that the same call is approved or may have taken effect on a ticket that the lists do not name. That
 	// ticket is another caller's, or spells the call differently. Only approvers get it.
 	Duplicate bool
-	// DuplicateAnswered means that such a ticket counts as failed without effect, although it got a 2xx.
+	// DuplicateAnswered means that each such ticket counts as failed without effect, although it got a 2xx.
 	DuplicateAnswered bool
 	// DuplicatesWaiting are such tickets that are open. Only approvers get them.
 	DuplicatesWaiting []Past
@@ -136,9 +136,8 @@ func (h *History) addSame(t approvals.Ticket, o Other, setBack time.Time) {
 	case other.State == approvals.Denied && !counts && other.Caller == t.Caller:
 		p.At, p.DeniedBy = other.FinishedAt, o.DeniedBy
 		h.Denied = append(h.Denied, p)
-	case !o.Exact && counts && failedDespiteStatus(other):
-		h.DuplicateAnswered = true
 	case !o.Exact && counts:
+		h.DuplicateAnswered = failedDespiteStatus(other) && (h.DuplicateAnswered || !h.Duplicate)
 		h.Duplicate = true
 	case !o.Exact && other.State.Open():
 		h.DuplicatesWaiting = append(h.DuplicatesWaiting, p)
