@@ -327,6 +327,7 @@ paths:
                 notification: {status: queued, detail: ""}
                 evidence: {sequence: 1, leaf: 5d41c1f4b8a9f2f6f4c9c3b2a190807060504030201ffeeddccbbaa998877665, checkpoint: ""}
                 may_have_been_made: false
+                took_effect: null
                 on_hold: ""
                 error: null
                 created_at: "2026-03-02T09:00:00.000Z"
@@ -362,6 +363,7 @@ paths:
               description: |
                 The events of final states, `ticket.resolved` and `ticket.stalled` are always sent. `callback.events` adds
                 others. `ticket.question_asked` carries the question; answer it at `/v1/tickets/{id}/answers`.
+                If the caller has `callbacks.findings`, `ticket.checked` brings each finding. It has no `result`.
 
                 Callbacks are signed according to Standard Webhooks. Verify the signature over the raw body before you parse
                 it. An endpoint with `message_signature: rfc9421` also gets `Signature-Input` and `Signature`. The submit's
@@ -1063,7 +1065,8 @@ paths:
       summary: Record the real outcome of a call
       description: |
         Changes `outcome_unknown` to `succeeded` or `failed` after an operator has checked the upstream. A ticket that has ended
-        in another state with `may_have_been_made` gets a `finding` instead. Its state and result stay, and no callback is sent.
+        in another state with `may_have_been_made` gets a `finding` instead. With `correct`, so does any other finished call that
+        was sent, or that has a finding. Its state and result stay. If its caller has `callbacks.findings`, it gets `ticket.checked`.
         Only operators may do this (403 `not_operator`), and not if they count as the requester (403 `self_approval`).
       security:
         - person: []
@@ -2726,7 +2729,7 @@ components:
       description: Seconds to wait before you ask again. Present while the ticket is not done.
       schema: {type: integer, minimum: 1}
     ETag:
-      description: The ticket's version, as a strong entity tag.
+      description: The ticket's version, as a strong entity tag. After a finding, a ticket's tag also counts those, as in `"7.1"`.
       schema: {type: string, examples: ['"1"']}
     CacheControl:
       description: Tickets are private and must always be revalidated.
@@ -3295,6 +3298,11 @@ components:
       properties:
         outcome: {type: string, enum: [succeeded, failed]}
         reason: {type: string, minLength: 1, maxLength: 1000, description: "How the operator verified the outcome. At most 1,000 characters."}
+        correct:
+          type: boolean
+          description: |
+            Confirms a finding on a call that is not in doubt, or that has a finding. Without it, those get 409. If the newest
+            finding has the same outcome, nothing changes.
     ShredRequest:
       type: object
       additionalProperties: false
@@ -3595,8 +3603,14 @@ components:
           description: |
             True if you must check the upstream before you submit the call again. Either `send_state` is `unknown`, other than
             because of attempts that are still going on, or the call has failed and may have taken effect, as after a 502.
+        took_effect:
+          type: [string, "null"]
+          enum: ["yes", "no", "unknown", null]
+          description: |
+            Whether the call took effect; null until the ticket is `done`. Submit the call again only after `no`. `yes` can
+            mean only that the upstream accepted the call. A `finding` can change each value later.
         finding:
-          description: What an operator recorded with `resolve`, or a late response that contradicts it. If that did not change the state, it appears without a new `version`.
+          description: The newest of what operators recorded with `resolve`, or a late response that contradicts them. It can change without a new `version`.
           allOf: [{$ref: "#/components/schemas/Finding"}]
         reason:
           type: string
@@ -4174,7 +4188,7 @@ components:
         ticket_id: {type: string}
         sequence: {type: integer, format: int64, minimum: 1, description: "The ticket's version after the event."}
         type: {$ref: "#/components/schemas/EventType"}
-        subtype: {type: string, description: "The event's name in the audit log if `type` has no value for it: `ticket.grant_used`, `ticket.grant_ended`, `ticket.previewed`, `ticket.delegated`, `ticket.approval_lapsed` or `ticket.approval_restored`. `type` is then `ticket.notified`."}
+        subtype: {type: string, description: "The event's name in the audit log if `type` has no value for it: `ticket.grant_used`, `ticket.grant_ended`, `ticket.previewed`, `ticket.delegated`, `ticket.approval_lapsed`, `ticket.approval_restored` or `ticket.checked`. `type` is then `ticket.notified`."}
         at: {$ref: "#/components/schemas/Time"}
         state: {$ref: "#/components/schemas/State"}
         done: {type: boolean}
@@ -4263,7 +4277,29 @@ components:
       description: The body of a callback.
       required: [type, timestamp, data]
       properties:
-        type: {$ref: "#/components/schemas/CallbackEventType"}
+        type:
+          type: string
+          description: A `CallbackEventType`, or `ticket.checked`, which only the configuration turns on.
+          enum:
+            - ticket.created
+            - ticket.question_asked
+            - ticket.answered
+            - ticket.glass_broken
+            - ticket.approved
+            - ticket.denied
+            - ticket.expired
+            - ticket.cancelled
+            - ticket.escalated
+            - ticket.stalled
+            - ticket.unstalled
+            - ticket.reopened
+            - ticket.tightened
+            - ticket.executing
+            - ticket.succeeded
+            - ticket.failed
+            - ticket.outcome_unknown
+            - ticket.resolved
+            - ticket.checked
         timestamp: {type: string, format: date-time}
         data:
           type: object
@@ -4305,9 +4341,11 @@ components:
               description: Present and true in a final event whose `send_state` is `unknown`, or whose failed call may have taken effect.
             finding:
               $ref: "#/components/schemas/Finding"
-              description: |
-                Only in `ticket.resolved`, when an operator resolved the outcome. It settles `may_have_been_made`. No callback
-                is sent for any other finding: poll the ticket.
+              description: In `ticket.checked`, and in `ticket.resolved` if an operator resolved the outcome.
+            took_effect:
+              type: string
+              enum: ["yes", "no", "unknown"]
+              description: As in the ticket. Only an event with `done` has it, unless a release before 0.10.0 prepared it.
             result:
               oneOf:
                 - {$ref: "#/components/schemas/Result"}

@@ -45,7 +45,7 @@ func (o operations) CancelTicket(ctx context.Context, r CancelTicketRequestObjec
 // ifMatch applies a change only to a version that the client expects.
 func ifMatch(expected etags, change db.Decide) db.Decide {
 	return func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		if expected.given && !expected.strong(t.Version) {
+		if expected.given && !expected.strong(t) {
 			return approvals.Transition{}, versionMismatch(t)
 		}
 		return change(t, now)
@@ -55,7 +55,7 @@ func ifMatch(expected etags, change db.Decide) db.Decide {
 func versionMismatch(t approvals.Ticket) error {
 	f := problem.New(problem.PreconditionFailed, "the ticket is at version %d", t.Version)
 	f.State = t.State
-	f.Header = http.Header{"ETag": {etag(t.Version)}}
+	f.Header = http.Header{"ETag": {ticketTag(t)}}
 	return f
 }
 

@@ -93,7 +93,7 @@ func keepIfMatch(next echo.HandlerFunc) echo.HandlerFunc {
 	}
 }
 
-// ResolveTicket records the real outcome of a call that is in doubt, as an operator found it.
+// ResolveTicket records the real outcome of a call, as an operator found it.
 func (o operations) ResolveTicket(ctx context.Context, r ResolveTicketRequestObject) (ResolveTicketResponseObject, error) {
 	x := exchange.Of(ctx)
 	outcome := approvals.State(r.Body.Outcome)
@@ -102,7 +102,11 @@ func (o operations) ResolveTicket(ctx context.Context, r ResolveTicketRequestObj
 			Pointer: "#/outcome", Detail: "must be succeeded or failed, not " + problem.Quote(r.Body.Outcome),
 		}})
 	}
-	return o.advance(ctx, x, r.ID, "resolve", x.User().Resolve(outcome == approvals.Succeeded, r.Body.Reason))
+	record := x.User().Resolve
+	if r.Body.Correct {
+		record = x.User().Correct
+	}
+	return o.advance(ctx, x, r.ID, "resolve", record(outcome == approvals.Succeeded, r.Body.Reason))
 }
 
 // ShredTicket destroys a ticket's data at an operator's request.

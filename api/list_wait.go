@@ -12,6 +12,7 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/account"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/web/problem"
 	"countersign/internal/web/ticketlist"
@@ -25,7 +26,7 @@ const (
 )
 
 // tag returns the ETag of a page. It covers everything that determines the content: the client, the configuration, the
-// filters, the tickets' versions and the end of the page.
+// filters, the tickets' versions and findings, and the end of the page.
 func (l listing) tag(x *exchange.Exchange, tickets []db.Seen, next db.Cursor) string {
 	h := sha256.New()
 	_, _ = fmt.Fprintf(h, "%q %s %d ", x.Principal(), x.Config.Digest, l.Size)
@@ -33,7 +34,7 @@ func (l listing) tag(x *exchange.Exchange, tickets []db.Seen, next db.Cursor) st
 	var version [8]byte
 	for _, t := range tickets {
 		_, _ = h.Write([]byte(t.ID))
-		binary.BigEndian.PutUint64(version[:], uint64(t.Version)) //nolint:gosec // never negative
+		binary.BigEndian.PutUint64(version[:], uint64(t.Version+int64(t.Findings))) //nolint:gosec // never negative
 		_, _ = h.Write(version[:])
 	}
 	_, _ = h.Write([]byte(next.ID))
@@ -43,7 +44,7 @@ func (l listing) tag(x *exchange.Exchange, tickets []db.Seen, next db.Cursor) st
 func versionsOf(tickets []approvals.Ticket) []db.Seen {
 	out := make([]db.Seen, 0, len(tickets))
 	for _, t := range tickets {
-		out = append(out, db.Seen{Cursor: db.Cursor{CreatedAt: t.CreatedAt, ID: t.ID}, Version: t.Version})
+		out = append(out, db.Seen{Cursor: db.Cursor{CreatedAt: t.CreatedAt, ID: t.ID}, Version: t.Version, Findings: account.Findings(t)})
 	}
 	return out
 }

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"fmt"
 	"mime"
 	"net/http"
 	"slices"
@@ -9,6 +10,8 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"countersign/approvals"
+	"countersign/internal/account"
 	"countersign/internal/web/problem"
 )
 
@@ -79,6 +82,14 @@ func quality(q string) float64 {
 // etag is the strong entity tag of a version.
 func etag(version int64) string { return `"` + strconv.FormatInt(version, 10) + `"` }
 
+// ticketTag is the entity tag of a ticket: its version, and the number of its findings if it has any.
+func ticketTag(t approvals.Ticket) string {
+	if n := account.Findings(t); n > 0 {
+		return fmt.Sprintf(`"%d.%d"`, t.Version, n)
+	}
+	return etag(t.Version)
+}
+
 // etags is a parsed If-Match or If-None-Match. The zero value is an absent header.
 type etags struct {
 	given bool
@@ -114,23 +125,9 @@ func (e etags) has(tag string) bool {
 	return e.any || slices.ContainsFunc(e.tags, func(t string) bool { return strings.TrimPrefix(t, "W/") == tag })
 }
 
-// weak compares as If-None-Match does.
-func (e etags) weak(version int64) bool { return e.match(version, "W/") }
-
-// strong compares as If-Match does.
-func (e etags) strong(version int64) bool { return e.match(version, "") }
-
-func (e etags) match(version int64, ignored string) bool {
-	if e.any {
-		return true
-	}
-	want := etag(version)
-	for _, tag := range e.tags {
-		if strings.TrimPrefix(tag, ignored) == want {
-			return true
-		}
-	}
-	return false
+// strong compares as If-Match does. A client may have made its tag from the version.
+func (e etags) strong(t approvals.Ticket) bool {
+	return e.any || slices.Contains(e.tags, ticketTag(t)) || slices.Contains(e.tags, etag(t.Version))
 }
 
 func badHeader(name, detail string) *problem.Error {

@@ -38,6 +38,7 @@ actions:
   - {target: "$.components.schemas.Decision.properties.verdict", update: {x-go-type: approvals.Verdict, x-go-type-import: {path: countersign/approvals}}}
   - {target: "$.components.schemas.Decision.properties['grant','counts','lapsed_at']", update: {x-go-type-skip-optional-pointer: false}}
   - {target: "$.components.schemas.TicketSummary.properties.send_state", update: {x-go-type: approvals.SendState, x-go-type-import: {path: countersign/approvals}}}
+  - {target: "$.components.schemas.TicketSummary.properties.took_effect", update: {x-go-type: "*string", x-go-type-skip-optional-pointer: true, x-omitempty: false}}
   - {target: "$.components.schemas.TicketSummary.properties.finding", update: {x-go-type: "*Finding"}}
   - {target: "$.components.schemas.TicketSummary.properties.summary", update: {x-go-type: "*CallSummary"}}
   - {target: "$.components.schemas.TicketSummary.properties.run", update: {x-go-type: "*Run"}}

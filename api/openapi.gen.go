@@ -691,7 +691,7 @@ type Event struct {
 	// State The state of a ticket. See the table in the introduction.
 	State State `json:"state"`
 
-	// Subtype The event's name in the audit log if `type` has no value for it: `ticket.grant_used`, `ticket.grant_ended`, `ticket.previewed`, `ticket.delegated`, `ticket.approval_lapsed` or `ticket.approval_restored`. `type` is then `ticket.notified`.
+	// Subtype The event's name in the audit log if `type` has no value for it: `ticket.grant_used`, `ticket.grant_ended`, `ticket.previewed`, `ticket.delegated`, `ticket.approval_lapsed`, `ticket.approval_restored` or `ticket.checked`. `type` is then `ticket.notified`.
 	Subtype  string `json:"subtype,omitempty"`
 	TicketID string `json:"ticket_id"`
 
@@ -1314,6 +1314,9 @@ type Refusal struct {
 
 // ResolveRequest defines model for ResolveRequest.
 type ResolveRequest struct {
+	// Correct Confirms a finding on a call that is not in doubt, or that has a finding. Without it, those get 409. If the newest
+	// finding has the same outcome, nothing changes.
+	Correct bool   `json:"correct,omitempty"`
 	Outcome string `json:"outcome"`
 
 	// Reason How the operator verified the outcome. At most 1,000 characters.
@@ -1660,7 +1663,7 @@ type TicketSummary struct {
 	// Examples: 2026-03-02T09:00:00.000Z
 	ExpiresAt Time `json:"expires_at"`
 
-	// Finding What an operator recorded with `resolve`, or a late response that contradicts it. If that did not change the state, it appears without a new `version`.
+	// Finding The newest of what operators recorded with `resolve`, or a late response that contradicts them. It can change without a new `version`.
 	Finding *Finding `json:"finding,omitempty"`
 
 	// Fingerprint The short form of the digest that approvers see.
@@ -1742,6 +1745,10 @@ type TicketSummary struct {
 
 	// Supersedes The ticket that this one replaced.
 	Supersedes *string `json:"supersedes"`
+
+	// TookEffect Whether the call took effect; null until the ticket is `done`. Submit the call again only after `no`. `yes` can
+	// mean only that the upstream accepted the call. A `finding` can change each value later.
+	TookEffect *string `json:"took_effect"`
 
 	// UpdatedAt RFC 3339 in UTC with milliseconds.
 	//

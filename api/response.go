@@ -126,15 +126,9 @@ func (s *Server) ticketResponse(ctx context.Context, x *exchange.Exchange, statu
 
 func (s *Server) withTicketHeaders(t approvals.Ticket, status int, body any) response {
 	a := response{status: status, header: make(http.Header), body: body}
-	a.setVersion(t.Version)
+	a.setETag(ticketTag(t))
 	a.setRetryAfter(retryAfter(t, s.now()))
 	return a
-}
-
-// setVersion sets the ETag to the ticket's version and marks the response as private.
-func (a response) setVersion(version int64) {
-	a.header.Set("Cache-Control", "private, no-cache")
-	a.header["ETag"] = []string{etag(version)}
 }
 
 func (a response) setRetryAfter(seconds int) {

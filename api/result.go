@@ -64,7 +64,7 @@ func (o operations) GetTicketResult(ctx context.Context, r GetTicketResultReques
 		return rawResult(result, tag), nil
 	}
 	a := privateResponse(renderResult(result))
-	a.setVersion(version)
+	a.setETag(tag)
 	a.header["AsyncResult"] = []string{strconv.Itoa(result.Status)}
 	return a, nil
 }

@@ -4,10 +4,11 @@ import (
 	"context"
 	"fmt"
 	"net/http"
+	"time"
 
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
-	"countersign/internal/gate"
+	"countersign/db"
 )
 
 // GetTicket returns a ticket, after a long poll if the client asks for one.
@@ -26,18 +27,13 @@ func (o operations) GetTicket(ctx context.Context, r GetTicketRequestObject) (Ge
 		return nil, err
 	}
 	if known.given || wait.Length > 0 {
-		// The version is enough for a 304, so the ticket is read only if it has changed.
-		until := gate.UntilDone
-		if known.given {
-			until = untilChanged(known)
-		}
-		version, state, err := o.gate.Await(ctx, x.Client, ref, wait.Length, until)
+		tag, state, err := o.awaitTag(ctx, x, ref, wait.Length, known)
 		if err != nil {
 			return nil, fmt.Errorf("wait for ticket %s: %w", ref.ID, err)
 		}
-		if known.weak(version) {
+		if known.has(tag) {
 			a := response{status: http.StatusNotModified, header: make(http.Header)}
-			a.setVersion(version)
+			a.setETag(tag)
 			a.setRetryAfter(o.retryAfterOf(ctx, ref, state))
 			a.setWaitApplied(wait)
 			return a, nil
@@ -60,7 +56,17 @@ func (o operations) GetTicket(ctx context.Context, r GetTicketRequestObject) (Ge
 	return a, nil
 }
 
-// untilChanged is the condition with If-None-Match.
-func untilChanged(known etags) gate.WaitCondition {
-	return func(version int64, _ approvals.State) bool { return !known.weak(version) }
+// awaitTag waits until a ticket's tag is not among the known ones, or without any until it is done. The version is enough
+// for a ticket that has not ended, so only a finished one is read.
+func (o operations) awaitTag(ctx context.Context, x *exchange.Exchange, ref db.Ref, length time.Duration, known etags) (string, approvals.State, error) {
+	end := o.now().Add(length)
+	version, state, err := o.gate.Await(ctx, x.Client, ref, length, func(version int64, state approvals.State) bool {
+		changed := known.given && !known.has(etag(version))
+		return changed || state.Final()
+	})
+	if err != nil || !known.given || !state.Final() {
+		return etag(version), state, err
+	}
+	t, err := o.gate.AwaitFinished(ctx, x.Client, ref, end.Sub(o.now()), func(t approvals.Ticket) bool { return !known.has(ticketTag(t)) })
+	return ticketTag(t), t.State, err
 }

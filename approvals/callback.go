@@ -61,7 +61,8 @@ type callbackData struct {
 	SupersededBy string            `json:"superseded_by,omitempty"`
 	// MayHaveBeenMade is set in a final event; see [Ticket.InDoubt].
 	MayHaveBeenMade bool `json:"may_have_been_made,omitempty"`
-	// Only a final event has Query, Requesters and Approvers; see [Facts].
+	// Only a final event has TookEffect, Query, Requesters and Approvers; see [Facts].
+	TookEffect    string      `json:"took_effect,omitempty"`
 	Query         string      `json:"query,omitempty"`
 	Requesters    []string    `json:"requesters,omitzero"`
 	Approvers     []string    `json:"approvers,omitzero"`
@@ -69,7 +70,7 @@ type callbackData struct {
 	Result        *ResultBody `json:"result"`
 	ResultOmitted *string     `json:"result_omitted"`
 	Evidence      Evidence    `json:"evidence"`
-	// Finding is set in the event of an operator's resolution.
+	// Finding is set in ticket.checked, and in the event of an operator's resolution.
 	Finding *findingBody `json:"finding,omitempty"`
 }
 
@@ -189,9 +190,12 @@ func (t Ticket) CallbackWithFacts(e Event, r *Result, base string, evidence Evid
 	if data.Done {
 		data.MayHaveBeenMade, data.Reason = facts.MayHaveBeenMade, cmp.Or(facts.Reason, data.Reason)
 		data.Requesters, data.Approvers = facts.Requesters, facts.Approvers
-		data.Query = facts.Query
+		data.Query, data.TookEffect = facts.Query, facts.TookEffect
 	}
-	if f := facts.Finding; f != nil && e.Type == EventResolved {
+	if e.Type == EventChecked {
+		data.Error = t.ShownProblem()
+	}
+	if f := facts.Finding; f != nil && data.Done {
 		data.Finding = &findingBody{Outcome: f.Outcome, Reason: f.Reason, Person: f.By.Name, At: f.At.UTC()}
 	}
 	if q := e.Data.Question; q != nil {

@@ -47,6 +47,7 @@ const (
 	EventDelegated           EventType = "ticket.delegated"
 	EventApprovalLapsed      EventType = "ticket.approval_lapsed"
 	EventApprovalRestored    EventType = "ticket.approval_restored"
+	EventChecked             EventType = "ticket.checked"
 )
 
 // EventTypes lists every type of event.
@@ -58,7 +59,7 @@ func EventTypes() []EventType {
 		EventReopened, EventTightened, EventExecuting,
 		EventSucceeded, EventFailed, EventOutcomeUnknown, EventResolved, EventRefused,
 		EventCallbackDelivered, EventCallbackFailed, EventCallbackExhausted, EventRedeliveryRequested, EventShredded,
-		EventGrantUsed, EventGrantEnded, EventPreviewed, EventDelegated, EventApprovalLapsed, EventApprovalRestored,
+		EventGrantUsed, EventGrantEnded, EventPreviewed, EventDelegated, EventApprovalLapsed, EventApprovalRestored, EventChecked,
 	}
 }
 
@@ -72,10 +73,10 @@ func CallbackEvents() []EventType {
 	}
 }
 
-// final reports whether the event ends a ticket or resolves its outcome.
+// final reports whether the event ends a ticket, resolves its outcome or reports a finding.
 func (e EventType) final() bool {
 	switch e { //nolint:exhaustive // the others do not end a ticket
-	case EventSucceeded, EventFailed, EventOutcomeUnknown, EventResolved,
+	case EventSucceeded, EventFailed, EventOutcomeUnknown, EventResolved, EventChecked,
 		EventDenied, EventExpired, EventCancelled:
 		return true
 	default:
@@ -189,6 +190,8 @@ type Data struct {
 	ExitStatus *int `json:"exit_status,omitempty"`
 	// ticket.previewed: the [Preview.Digest]. It does not reveal whether the preview succeeded.
 	PreviewDigest string `json:"preview_hmac,omitempty"`
+	// ticket.checked: the outcome of the [Finding]
+	Outcome State `json:"outcome,omitempty"`
 	// free text where a person or rule gave one
 	Reason string `json:"reason,omitempty"`
 }

@@ -9,6 +9,8 @@ type Facts struct {
 	SendState SendState
 	// MayHaveBeenMade is [Ticket.InDoubt].
 	MayHaveBeenMade bool
+	// TookEffect is yes, no or unknown. It is "" until the ticket has ended.
+	TookEffect string
 	// Reason says why the ticket ended: in the words of the person or caller who ended it, or else in Countersign's.
 	Reason string
 	// Query is the call's query, without its hidden values.

@@ -2,9 +2,9 @@ package approvals
 
 import "time"
 
-// Finding is what an operator found at the upstream, about a call that ended in doubt. If By is a worker, it is a late
-// response that contradicts an operator's resolution. A finding changes neither the ticket's state nor its result, because
-// the caller may have acted on them.
+// Finding is what an operator found at the upstream, about a call that has ended. If By is a worker, it is a late response
+// that contradicts an operator. A finding changes neither the ticket's state nor its result, because the caller may have
+// acted on them. The newest finding counts.
 type Finding struct {
 	// Outcome is Succeeded if the call took effect, and Failed if it did not.
 	Outcome State `json:"outcome"`
@@ -12,6 +12,8 @@ type Finding struct {
 	Reason string    `json:"reason"`
 	By     Actor     `json:"by"`
 	At     time.Time `json:"at"`
+	// Earlier counts the ticket's findings before this one. The store sets it.
+	Earlier int `json:"earlier,omitempty"`
 }
 
 // TookEffect reports whether the operator found that the call took effect.
@@ -30,17 +32,64 @@ func (t Ticket) RecordFinding(actor Actor, tookEffect bool, reason string, now t
 	if err := checkResolution(reason); err != nil {
 		return Transition{}, err
 	}
+	const confirm = "; to correct the record, use --correct, correct: true, or the ticket's page"
 	switch {
 	case t.Finding != nil:
-		return Transition{}, refuse(CodeConflict, "%s has already recorded what became of this call", t.Finding.By.Name)
+		return Transition{}, refuse(CodeConflict, "%s has already recorded what became of this call"+confirm, t.Finding.By.Name)
+	case !t.EndedInDoubt() && t.TakesFinding():
+		return Transition{}, refuse(CodeConflict, "the outcome is not unknown: the ticket is %s"+confirm, t.State)
 	case !t.EndedInDoubt():
-		return Transition{}, refuse(CodeConflict, "the outcome is not in doubt: the ticket is %s", t.State)
+		return Transition{}, refuse(CodeConflict, "the outcome is not unknown: the ticket is %s", t.State)
+	}
+	return t.Correct(actor, tookEffect, reason, now)
+}
+
+// TakesFinding reports whether the ticket has ended in a state that will not change, and its call was or may have been sent.
+func (t Ticket) TakesFinding() bool {
+	return t.Done() && t.State != OutcomeUnknown && t.SendState(time.Time{}) != SendStateNotSent
+}
+
+// Correct records a finding on a ticket that [Ticket.TakesFinding], whatever its record says so far. It returns
+// CodeConflict for any other ticket. It changes nothing if the [Ticket.NewestFinding] has the same outcome.
+func (t Ticket) Correct(actor Actor, tookEffect bool, reason string, now time.Time) (Transition, error) {
+	if err := checkResolution(reason); err != nil {
+		return Transition{}, err
+	}
+	if !t.TakesFinding() {
+		return Transition{}, refuse(CodeConflict, "only a call that was sent and has ended can have a finding: the ticket is %s", t.State)
+	}
+	if newest := t.NewestFinding(); newest != nil && newest.TookEffect() == tookEffect {
+		return Transition{}, nil
 	}
 	f := Finding{Outcome: Failed, Reason: reason, By: actor, At: dbTime(now)}
 	if tookEffect {
 		f.Outcome = Succeeded
 	}
 	return Transition{Ticket: t, Finding: &f, Effects: []Effect{UpdateCard{TicketID: t.ID}}}, nil
+}
+
+// NewestFinding returns the finding that counts, or nil. An operator's resolution of an unknown outcome is one too.
+func (t Ticket) NewestFinding() *Finding {
+	end := t.Ending
+	resolved := end != nil && end.By.Kind == ActorPerson && !end.Late && (t.State == Succeeded || t.State == Failed)
+	if t.Finding == nil && resolved {
+		return &Finding{Outcome: t.State, Reason: end.Reason, By: end.By, At: end.At}
+	}
+	return t.Finding
+}
+
+// WithFindingCallback adds the event ticket.checked and its callback to a transition with a finding. Releases before
+// 0.10.0 refuse that event, so a caller's configuration must ask for it. A shredded ticket has no key to store a callback with.
+func (tr Transition) WithFindingCallback() Transition {
+	t, f := tr.Ticket, tr.Finding
+	if f == nil || t.Callback == nil || !t.ShreddedAt.IsZero() {
+		return tr
+	}
+	c := t.change(f.By, f.At)
+	c.record(EventChecked, t.State, Data{Outcome: f.Outcome, Reason: f.Reason})
+	out := tr.Then(c.done())
+	out.Finding = f
+	return out
 }
 
 // checkResolution checks an operator's statement of how they know an outcome.

@@ -184,6 +184,10 @@ func actions() []action {
 		{"Refuse", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			return t.Refuse(person("bo"), "resolve", &approvals.Error{Code: approvals.CodeNotOperator, Message: "no"}, now)
 		}},
+		{"Correct", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+			tr, err := t.Correct(person("bo"), false, "it bounced", now)
+			return tr.WithFindingCallback(), err
+		}},
 		{"View (bo)", look("bo", "")},
 		{"View, answers for it (dee)", look("dee", "")},
 		{"View, stranger (gus)", look("gus", "")},

@@ -44,13 +44,13 @@ type Callback struct {
 }
 
 func (c *Callback) wants(typ EventType) bool {
-	if c == nil || !slices.Contains(CallbackEvents(), typ) {
-		return false // callbacks about callbacks would never end
+	if c == nil {
+		return false
 	}
 	if typ.final() || typ == EventStalled {
 		return true
 	}
-	return slices.Contains(c.Events, typ)
+	return slices.Contains(c.Events, typ) && slices.Contains(CallbackEvents(), typ) // callbacks about callbacks would never end
 }
 
 func (c *Callback) check() error {

@@ -82,7 +82,8 @@ type Ticket struct {
 	Problem *Problem
 	// Ending is set if the ticket was cancelled, also too late, or resolved by an operator.
 	Ending *Ending
-	// Finding is what was found out about the call after the ticket had ended. The store sets it from a service event.
+	// Finding is what was found out about the call after the ticket had ended. The store sets it from the newest
+	// such service event.
 	Finding *Finding
 	// Uncounted holds the positions in Decisions, from 1, of approvals that stopped counting without a recorded lapse.
 	// The store sets it for final tickets of releases before 0.4.0, from the tallies in their events.
@@ -109,7 +110,8 @@ type Transition struct {
 	// Result is the upstream's response, to store with the ticket. It is nil if the ticket ends with the stored response of
 	// an earlier attempt.
 	Result *Result
-	// Finding is the result of [Ticket.RecordFinding], to store as a service event. Such a transition has no events.
+	// Finding is the result of [Ticket.RecordFinding] or [Ticket.Correct], to store as a service event. Such a transition
+	// has no events, except that of [Transition.WithFindingCallback].
 	Finding *Finding
 }
 
@@ -264,7 +266,7 @@ func (t Ticket) apply(e Event) Ticket {
 		t.Viewers = append(slices.Clone(t.Viewers), e.Data.Viewing.Person)
 	case EventShredded:
 		t = t.applyShredded(e)
-	case EventNotified:
+	case EventNotified, EventChecked:
 	}
 	t.WakeAt = t.wakeAt()
 	return t.applyAttempt(e)

@@ -86,6 +86,8 @@ type Manifest struct {
 	HistoryViews bool `json:"history_views,omitempty"`
 	// CallsView is set if they include audit.calls.
 	CallsView bool `json:"calls_view,omitempty"`
+	// EffectsView is set if they include audit.effects.
+	EffectsView bool `json:"effects_view,omitempty"`
 	// Allowances is set if the bundle holds the stored state of grants and budgets.
 	Allowances bool `json:"allowances,omitempty"`
 }

@@ -15,6 +15,7 @@ const viewsVersion = 1
 const (
 	ticketsView    = "tickets"
 	callsView      = "calls"
+	effectsView    = "effects"
 	outcomesView   = "outcomes"
 	decisionsView  = "decisions"
 	approvalsView  = "approvals"
@@ -32,7 +33,7 @@ const (
 
 var viewNames = []string{
 	ticketsView, outcomesView, decisionsView, approvalsView, executionsView, deliveriesView, timelineView, loadView, accessView, peopleView,
-	configHistoryView, configVersionsView, groupHistoryView, callsView,
+	configHistoryView, configVersionsView, groupHistoryView, callsView, effectsView,
 }
 
 // viewPart is the directory of a bundle that holds the rows of a view.
@@ -61,7 +62,7 @@ type BundleViewRow struct {
 func (w *BundleWriter) BeginViews() {
 	w.written.Views = viewsVersion
 	w.written.ApprovalsView, w.written.OutcomesView, w.written.PeopleView, w.written.HistoryViews = true, true, true, true
-	w.written.CallsView = true
+	w.written.CallsView, w.written.EffectsView = true, true
 }
 
 // ViewRow adds a row of a view, which is named without its schema. Rows must be sorted like events:

@@ -130,6 +130,7 @@ func events() map[string]approvals.Event {
 		"created_by_form":     event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &asked}),
 		"created_mailed":      event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &mailed}),
 		"previewed":           event(2, approvals.EventPreviewed, approvals.Pending, approvals.Data{PreviewDigest: "p"}),
+		"checked":             event(7, approvals.EventChecked, approvals.Succeeded, approvals.Data{Outcome: approvals.Failed, Reason: "it bounced"}),
 		"granted": event(3, approvals.EventApproved, approvals.Approved, approvals.Data{Grant: &approvals.Grant{
 			ID: ticketID, Same: []string{"body.customer"}, Scope: "scope", Terms: terms, ExpiresAt: at.Add(time.Hour),
 			Approvals: []approvals.Decision{{Person: "ana", Verdict: approvals.Approve, Digest: "d", At: at, Via: "slack", Grant: &terms}},

@@ -402,6 +402,10 @@ func TestEveryKindOfEventVerifies(t *testing.T) {
 				return x.Delivered("w1", approvals.DeliveryAttempt{Seq: x.CallbackSeq, Number: 3, Status: 204}, at)
 			},
 			func(x ticket) (transition, error) { return x.RequestRedelivery(ana, x.CallbackSeq, 4, at) },
+			func(x ticket) (transition, error) {
+				tr, err := x.Correct(ana, false, "it bounced", at)
+				return tr.WithFindingCallback(), err
+			},
 			func(x ticket) (transition, error) { return x.Shred(ana, "they asked for it", at) },
 		},
 		append(slices.Clone(approved), claim, execute, finish(approvals.Outcome{Kind: approvals.Answered, Success: true, Result: &approvals.Result{}})),

@@ -21,6 +21,7 @@ type viewCheck struct {
 	loads    approverLoads
 	people   peopleRows
 	findings findings
+	effects  *effectsCheck
 	history  *historyCheck
 	// incomplete means that a ticket could not be replayed, so totals over all tickets are unknown.
 	incomplete bool
@@ -37,6 +38,9 @@ func newViewCheck(v *verification) *viewCheck {
 	c := &viewCheck{v: v, readers: make(map[string]*viewReader), loads: make(approverLoads), people: make(peopleRows), findings: make(findings)}
 	for _, name := range viewNames {
 		c.readers[name] = &viewReader{v: v, view: name, rows: newParsedLines[BundleViewRow](v, viewPart(name))}
+	}
+	if v.b.Manifest.EffectsView {
+		c.effects = newEffectsCheck(c.readers[effectsView])
 	}
 	if m := v.b.Manifest; m.HistoryViews && m.Selection == "" {
 		c.history = &historyCheck{readers: c.readers, stored: make(map[string]bool)}
@@ -57,6 +61,7 @@ func (c *viewCheck) event(x *parsedEvent, t *trail, faulty bool) {
 	}
 	c.people.add(x, faulty)
 	c.findings.add(x, faulty)
+	c.effects.event(x, faulty)
 	c.history.event(x, faulty)
 	key, timeline := rowKey{x.row.Stream, x.row.Seq}, c.readers[timelineView]
 	ofTicket := isTicket(x.row.Stream)
@@ -86,7 +91,7 @@ func (c *viewCheck) ticket(t *trail) {
 	c.events = nil
 	if t.unreplayable || t.badHead {
 		c.incomplete = true
-		for _, name := range []string{ticketsView, callsView, outcomesView, decisionsView, approvalsView, executionsView, deliveriesView} {
+		for _, name := range []string{ticketsView, callsView, effectsView, outcomesView, decisionsView, approvalsView, executionsView, deliveriesView} {
 			c.readers[name].skip(key)
 		}
 		return
@@ -109,6 +114,7 @@ func (c *viewCheck) ticket(t *trail) {
 		}
 		c.readers[callsView].expect(key, row)
 	}
+	c.effects.ticket(t.ticket)
 	c.readers[executionsView].expect(key, executionViewRows(t.ticket, events)...)
 	var rows []viewRow
 	for _, d := range replayDeliveries(t.ticket, events) {
@@ -135,6 +141,7 @@ func (c *viewCheck) finish() {
 		c.checkPeople()
 	}
 	c.findings.check(c.readers[callsView], c.v.b.Manifest.Selection != "")
+	c.effects.finish()
 	c.history.finish()
 	for _, name := range viewNames {
 		r := c.readers[name]

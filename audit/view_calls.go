@@ -16,7 +16,10 @@ import (
 // stream is "ticket/" and the ticket's id.
 const TypeChecked = "call.checked"
 
-// Checked is the data of a [TypeChecked] event; see [approvals.Finding].
+// TypeCorrected is like [TypeChecked], for a call that was not in doubt or has a finding already.
+const TypeCorrected = "call.corrected"
+
+// Checked is the data of a [TypeChecked] or [TypeCorrected] event; see [approvals.Finding].
 type Checked struct {
 	TicketID string          `json:"ticket_id"`
 	Outcome  approvals.State `json:"outcome"`

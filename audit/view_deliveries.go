@@ -43,8 +43,8 @@ func replayDeliveries(t approvals.Ticket, events []approvals.Event) (out []*deli
 // enqueuesCallback reports whether an event is sent to the callback. Final events and
 // ticket.stalled always are; the others only if the caller subscribed to them.
 func enqueuesCallback(c *approvals.Callback, e approvals.Event) bool {
-	return c != nil && slices.Contains(approvals.CallbackEvents(), e.Type) &&
-		(e.State.Final() || e.Type == approvals.EventStalled || slices.Contains(c.Events, e.Type))
+	sendable := e.Type == approvals.EventChecked || slices.Contains(approvals.CallbackEvents(), e.Type)
+	return c != nil && sendable && (e.State.Final() || e.Type == approvals.EventStalled || slices.Contains(c.Events, e.Type))
 }
 
 func (d *delivery) apply(e approvals.Event) {

@@ -62,9 +62,14 @@ func (c *Client) Ask(ctx context.Context, id, question string) (Ticket, error) {
 	return c.post(ctx, ticketPath(id)+"/questions", map[string]any{"question": question}, false)
 }
 
-// Resolve records the outcome, Succeeded or Failed, of an outcome_unknown ticket. It is for operators.
+// Resolve records the outcome, Succeeded or Failed, of a call whose effect is unknown. It is for operators.
 func (c *Client) Resolve(ctx context.Context, id string, outcome State, reason string) (Ticket, error) {
 	return c.post(ctx, ticketPath(id)+"/resolve", map[string]any{"outcome": outcome, "reason": reason}, false)
+}
+
+// Correct is [Client.Resolve] for any finished call that was sent, also one that has a finding. Repeating it changes nothing.
+func (c *Client) Correct(ctx context.Context, id string, outcome State, reason string) (Ticket, error) {
+	return c.post(ctx, ticketPath(id)+"/resolve", map[string]any{"outcome": outcome, "reason": reason, "correct": true}, false)
 }
 
 // Shred permanently destroys the data of a final ticket. It is for operators.

@@ -33,12 +33,24 @@ const (
 	SendStateUnknown SendState = "unknown"
 )
 
+// Effect says whether a call took effect. Submit a call again only after EffectNo.
+type Effect string
+
+// The effects. EffectYes can mean only that the upstream accepted the call. A [Finding] can change each of them later.
+const (
+	EffectYes     Effect = "yes"
+	EffectNo      Effect = "no"
+	EffectUnknown Effect = "unknown"
+)
+
 // Ticket is one privileged call and its state. A time is nil until its event happens.
 type Ticket struct {
 	ID    string `json:"id"`
 	State State  `json:"state"`
 	// Done says that the state is final.
 	Done bool `json:"done"`
+	// TookEffect is empty until the ticket is done. A server before 0.10.0 leaves it empty.
+	TookEffect Effect `json:"took_effect,omitempty"`
 	// SendState says whether the call reached the upstream. A server before 0.5.0 leaves it empty.
 	SendState SendState `json:"send_state"`
 	// MayHaveBeenMade is set if you must check the upstream before you submit the call again: its outcome is unknown, or
@@ -48,7 +60,7 @@ type Ticket struct {
 	// is known to change nothing. Lists omit Reads.
 	ResultTruncated bool `json:"result_truncated,omitempty"`
 	Reads           bool `json:"reads,omitempty"`
-	// Finding is what an operator found about a call that ended in doubt, or a late response that contradicts them, or nil.
+	// Finding is the newest of what operators found about the call, or a late response that contradicts them, or nil.
 	Finding *Finding `json:"finding"`
 	// Reason says why the ticket ended. Query is RawQuery without its hidden values. A server before 0.7.0 leaves them empty.
 	Reason string `json:"reason"`

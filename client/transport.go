@@ -136,7 +136,9 @@ func (t *Transport) await(req *http.Request, r request, id string) (*http.Respon
 	if err != nil {
 		return nil, err
 	}
-	if ticket.State != Succeeded && ticket.State != Failed {
+	// The response would mislead if a finding says the opposite.
+	overruled := ticket.Finding != nil && ticket.Finding.Outcome != ticket.State && !ticket.MayHaveBeenMade
+	if overruled || ticket.State != Succeeded && ticket.State != Failed {
 		return nil, ticket.Err()
 	}
 	result, err := t.client.Result(req.Context(), id)

@@ -2,7 +2,6 @@ package console
 
 import (
 	"context"
-	"errors"
 	"net/http"
 	"strconv"
 	"sync"
@@ -95,20 +94,26 @@ func (v *visit) streamChanges(ctx context.Context, sub *db.Subscription, id stri
 	if err != nil || version > seen && !sendChanged(out, version) {
 		return nil //nolint:nilerr // the client has disconnected
 	}
+	tick := time.NewTicker(heartbeat)
+	defer tick.Stop()
 	for {
-		wait, stop := context.WithTimeout(ctx, heartbeat)
-		change, err := sub.Next(wait, version)
-		stop()
-		switch {
-		case ctx.Err() != nil || errors.Is(err, db.ErrUnavailable):
-			return nil //nolint:nilerr // the client has disconnected, or the service stops
-		case err == nil && change.Version > version:
-			version = change.Version
-			if !sendChanged(out, version) {
+		sub.Past(version) // a resync then signals only a change
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-v.c.Store.Closed():
+			return nil
+		case <-tick.C:
+			if !v.stillSees(id) || out.Heartbeat() != nil { //nolint:contextcheck // the visit's request holds the context
+				return nil //nolint:nilerr // the client has disconnected or lost access
+			}
+		case <-sub.C:
+			change, past := sub.Past(version)
+			version = max(version, change.Version)
+			changed := past || change.State.Final() // a finding need not raise the version
+			if change.Gone || changed && !sendChanged(out, version) {
 				return nil
 			}
-		case !v.stillSees(id) || out.Heartbeat() != nil: //nolint:contextcheck // the visit's request holds the context
-			return nil //nolint:nilerr // the client has disconnected or lost access
 		}
 	}
 }

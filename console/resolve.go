@@ -25,6 +25,11 @@ func (v *visit) mayResolve(t approvals.Ticket) bool {
 	return account.AwaitsFinding(t) && v.may(operator) && !v.config.Requester(v.name, t)
 }
 
+// mayCorrect reports whether the visitor can record a finding that needs a confirmation.
+func (v *visit) mayCorrect(t approvals.Ticket) bool {
+	return t.TakesFinding() && !account.AwaitsFinding(t) && v.may(operator) && !v.config.Requester(v.name, t)
+}
+
 // callsInDoubt lists the calls that wait for an operator's finding. Beyond maxResolved, it has only their IDs.
 func (v *visit) callsInDoubt(selected []string) (rows []doubtRow, more []string, err error) {
 	ids, err := unreleased.Of(v.c.Store).CallsInDoubt(v.ctx())
@@ -40,7 +45,7 @@ func (v *visit) callsInDoubt(selected []string) (rows []doubtRow, more []string,
 	return rows, ids[n:], err
 }
 
-// resolve records the real outcome of a call that is in doubt. Its route admits every person, so that an attempt
+// resolve records the real outcome of a call. Its route admits every person, so that an attempt
 // without the operator role is audited.
 func (v *visit) resolve() error {
 	t, err := v.ticketOf()
@@ -51,7 +56,11 @@ func (v *visit) resolve() error {
 	if v.may(operator) && outcome != approvals.Succeeded && outcome != approvals.Failed {
 		return errForm
 	}
-	_, err = v.c.Store.Advance(v.ctx(), db.Ref{ID: t.ID}, v.user().Resolve(outcome == approvals.Succeeded, v.typed("reason")))
+	record := v.user().Resolve
+	if v.r.PostFormValue("correct") == "true" {
+		record = v.user().Correct
+	}
+	_, err = v.c.Store.Advance(v.ctx(), db.Ref{ID: t.ID}, record(outcome == approvals.Succeeded, v.typed("reason")))
 	switch {
 	case approvals.ErrorCode(err) == approvals.CodeNotOperator:
 		return v.forbidden(operator)

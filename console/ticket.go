@@ -89,7 +89,7 @@ type ticketPage struct {
 
 // form is the actions that the visitor may take, and what they have typed.
 type form struct {
-	Decide, Ask, Answer, Cancel, Glass, Resolve bool
+	Decide, Ask, Answer, Cancel, Glass, Resolve, Correct bool
 	// Own is set if the visitor counts as the requester.
 	Own bool
 	// Stops means that Cancel stops the call, and does not withdraw it.
@@ -432,7 +432,7 @@ func (v *visit) form(t approvals.Ticket, story account.Account, s describe.Sheet
 		Own:    v.config.Requester(v.name, t),
 		Stops:  t.Plan.Run == nil && story.Stoppable || t.ApprovedBy(v.name, v.dir()),
 	}
-	f.Resolve = v.mayResolve(t)
+	f.Resolve, f.Correct = v.mayResolve(t), v.mayCorrect(t)
 	if !t.State.Open() {
 		return f
 	}

@@ -37,7 +37,7 @@ func pathAndQuery(t approvals.Ticket) string {
 func (v *visit) sendText(t approvals.Ticket, story account.Account, delay approvals.Delay) string {
 	upstream := t.Call.Upstream
 	switch {
-	case t.Plan.Run != nil, facts.Finding(t) != nil:
+	case t.Plan.Run != nil, t.NewestFinding() != nil:
 		return ""
 	case t.State == approvals.OutcomeUnknown:
 		return "It is not retried automatically. An operator must check the records of " + upstream + " and record the outcome here."

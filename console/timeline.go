@@ -12,6 +12,7 @@ import (
 	"countersign/internal/call/describe"
 	"countersign/internal/text/duration"
 	"countersign/internal/text/plural"
+	"countersign/internal/unreleased"
 )
 
 // maxTimeline bounds how many events of a ticket its page shows.
@@ -42,6 +43,9 @@ func (v *visit) timeline(t approvals.Ticket, story account.Account) ([]timelineE
 		if i > 0 && e.Type == approvals.EventNotified && events[i-1].Type == e.Type {
 			continue // another copy of the same card
 		}
+		if e.Type == approvals.EventChecked {
+			continue // its finding is added below
+		}
 		m := entryOf(e.Shown().Named(v.dir())).inRun(t, e)
 		if e.Type == approvals.EventExpired && story.End != nil {
 			m.Quote = describe.Spelled(v.dir().WithNames(story.End.Problem.Detail))
@@ -54,8 +58,14 @@ func (v *visit) timeline(t approvals.Ticket, story account.Account) ([]timelineE
 		}
 		out = append(out, m)
 	}
-	if f := t.Finding; f != nil {
-		out = append(out, timelineEntry{At: f.At, Who: describe.Spelled(f.By.Name), Via: f.By.Via, Text: account.Found(*f), Quote: describe.Spelled(f.Reason)})
+	findings, err := unreleased.Of(v.c.Store).Findings(v.ctx(), t, maxTimeline)
+	if err != nil {
+		return nil, err
+	}
+	for _, f := range findings {
+		out = append(out, timelineEntry{At: f.At, Who: describe.Spelled(f.By.Name), Via: f.By.Via, Text: account.Found(f), Quote: describe.Spelled(f.Reason)})
+	}
+	if len(findings) > 0 {
 		slices.SortStableFunc(out, func(a, b timelineEntry) int { return a.At.Compare(b.At) })
 	}
 	slices.Reverse(out)
@@ -168,6 +178,8 @@ func entryOf(e approvals.Event) timelineEntry {
 		}
 	case approvals.EventSucceeded, approvals.EventFailed, approvals.EventOutcomeUnknown, approvals.EventResolved:
 		m.outcome(e)
+	case approvals.EventChecked:
+		m.Text, m.Quote = account.Found(approvals.Finding{Outcome: d.Outcome}), d.Reason
 	case approvals.EventRefused:
 		m.Text, m.Tone = "was refused", "bad"
 		if d.Refusal != nil {

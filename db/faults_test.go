@@ -337,8 +337,8 @@ func TestEveryTransitionIsTested(t *testing.T) {
 			want = append(want, typ.Method(i).Name)
 		}
 	}
-	const withoutTicketEvent = "RecordFinding" // see TestFindingIsRecordedOnce
-	require.ElementsMatch(t, want, append(slices.Collect(maps.Keys(verbs)), withoutTicketEvent))
+	withoutTicketEvent := []string{"RecordFinding", "Correct"} // see TestFindingIsRecordedOnce
+	require.ElementsMatch(t, want, append(slices.Collect(maps.Keys(verbs)), withoutTicketEvent...))
 }
 
 // TestE2EEveryTransitionIsAtomic fails each statement of each verb in turn, the audit

@@ -350,6 +350,17 @@ $_$;
 
 COMMENT ON FUNCTION public.may_reveal_hidden(query text, redact jsonb) IS 'Whether a recorded query may have a value that these redactions hide. Releases before 0.5.0 recorded such values.';
 
+CREATE FUNCTION public.newest_finding(ticket text) RETURNS jsonb
+    LANGUAGE plpgsql STABLE PARALLEL SAFE
+    AS $$
+BEGIN
+    RETURN (SELECT jsonb_build_object('outcome', f.outcome, 'reason', f.reason, 'at', f.at, 'earlier', count(*) OVER () - 1,
+            'by', jsonb_build_object('kind', f.actor_kind, 'name', f.actor_name, 'via', f.actor_via, 'ref', f.actor_ref))
+        FROM public.findings f WHERE f.stream = ('ticket/' || ticket) COLLATE "default" ORDER BY f.seq DESC LIMIT 1);
+END $$;
+
+COMMENT ON FUNCTION public.newest_finding(ticket text) IS 'The newest finding on a ticket, with the number of earlier ones; null if there is none.';
+
 CREATE FUNCTION public.prepare_months(ahead integer) RETURNS integer
     LANGUAGE plpgsql SECURITY DEFINER
     SET search_path TO 'pg_catalog', 'public', 'pg_temp'
@@ -695,8 +706,7 @@ CREATE TABLE public.audit_events (
     signature bytea,
     CONSTRAINT audit_events_hash_check CHECK ((octet_length(hash) = 32)),
     CONSTRAINT audit_events_prev_hash_check CHECK ((octet_length(prev_hash) = 32)),
-    CONSTRAINT audit_events_seq_check CHECK ((seq >= 1)),
-    CONSTRAINT audit_events_type_check CHECK ((type = ANY (ARRAY['ticket.created'::text, 'ticket.notified'::text, 'ticket.viewed'::text, 'ticket.decided'::text, 'ticket.glass_broken'::text, 'ticket.stage_completed'::text, 'ticket.approved'::text, 'ticket.denied'::text, 'ticket.question_asked'::text, 'ticket.answered'::text, 'ticket.reminded'::text, 'ticket.escalated'::text, 'ticket.stalled'::text, 'ticket.unstalled'::text, 'ticket.expired'::text, 'ticket.cancelled'::text, 'ticket.cancel_requested'::text, 'ticket.claimed'::text, 'ticket.claim_released'::text, 'ticket.released'::text, 'ticket.reopened'::text, 'ticket.tightened'::text, 'ticket.executing'::text, 'ticket.succeeded'::text, 'ticket.failed'::text, 'ticket.outcome_unknown'::text, 'ticket.resolved'::text, 'ticket.refused'::text, 'ticket.callback_delivered'::text, 'ticket.callback_failed'::text, 'ticket.callback_exhausted'::text, 'ticket.redelivery_requested'::text, 'ticket.shredded'::text, 'ticket.grant_used'::text, 'ticket.grant_ended'::text, 'ticket.previewed'::text, 'ticket.delegated'::text, 'ticket.approval_lapsed'::text, 'ticket.approval_restored'::text])))
+    CONSTRAINT audit_events_seq_check CHECK ((seq >= 1))
 )
 PARTITION BY RANGE (ticket_id);
 
@@ -1567,6 +1577,71 @@ COMMENT ON COLUMN audit.deliveries.last_status IS 'The HTTP status of the last a
 COMMENT ON COLUMN audit.deliveries.last_error IS 'The class of the last failure, such as dns, tls, timeout or status; null if there was none.';
 
 COMMENT ON COLUMN audit.deliveries.delivered_after IS 'The time until it was delivered; null if it is pending or exhausted.';
+
+CREATE VIEW public.findings AS
+ SELECT s.stream,
+    s.seq,
+    (s.data ->> 'outcome'::text) AS outcome,
+    (s.data ->> 'reason'::text) AS reason,
+    s.at,
+    s.actor_kind,
+    s.actor_name,
+    s.actor_via,
+    s.actor_ref
+   FROM public.service_events s
+  WHERE ((s.type = ANY (ARRAY['call.checked'::text, 'call.corrected'::text])) AND (s.seq IS NOT NULL));
+
+COMMENT ON VIEW public.findings IS 'The service events that say what became of a call. The stream is ticket/ and the ticket''s id.';
+
+CREATE VIEW audit.effects WITH (security_barrier='true') AS
+ SELECT t.id AS ticket,
+        CASE
+            WHEN (t.finished_at IS NULL) THEN NULL::text
+            WHEN (f.outcome = 'failed'::text) THEN 'no'::text
+            WHEN ((f.outcome = 'succeeded'::text) OR (t.state = 'succeeded'::text)) THEN 'yes'::text
+            WHEN ((t.problem ->> 'code'::text) = 'resolved_as_failed'::text) THEN 'no'::text
+            WHEN ((t.state = 'outcome_unknown'::text) OR public.ended_in_doubt(t.state, p.send_state, c.method, t.result, t.problem)) THEN 'unknown'::text
+            WHEN ((c.plan ? 'run'::text) AND (p.send_state = 'sent'::text)) THEN 'yes'::text
+            ELSE 'no'::text
+        END AS took_effect,
+    f.outcome AS finding,
+    f.reason AS finding_reason,
+    f.actor_name AS found_by,
+    f.at AS found_at
+   FROM (((public.tickets t
+     JOIN public.calls c ON ((c.ticket_id = t.id)))
+     CROSS JOIN LATERAL ( SELECT public.send_state(t.state, t.result, t.problem, t.grant_state, t.id) AS send_state) p)
+     LEFT JOIN LATERAL ( SELECT s.seq,
+            s.outcome,
+            s.reason,
+            s.actor_name,
+            s.at
+           FROM public.findings s
+          WHERE (s.stream = (('ticket/'::text || t.id) COLLATE "default"))
+        UNION ALL
+         SELECT 0,
+            t.state,
+            (e.data ->> 'reason'::text),
+            e.actor_name,
+            e.at
+           FROM public.audit_events e
+          WHERE ((t.result IS NULL) AND (t.state = ANY (ARRAY['succeeded'::text, 'failed'::text])) AND (e.ticket_id = t.id) AND (e.type = 'ticket.resolved'::text) AND (e.actor_kind = 'person'::text))
+  ORDER BY 1 DESC
+ LIMIT 1) f ON (true));
+
+COMMENT ON VIEW audit.effects IS 'One row per ticket: whether its call took effect, and its newest finding.';
+
+COMMENT ON COLUMN audit.effects.ticket IS 'The ticket''s id.';
+
+COMMENT ON COLUMN audit.effects.took_effect IS 'yes, no or unknown, as in the API; null until the ticket has ended.';
+
+COMMENT ON COLUMN audit.effects.finding IS 'succeeded or failed, by the newest finding or by the resolution of an unknown outcome; otherwise null.';
+
+COMMENT ON COLUMN audit.effects.finding_reason IS 'How the operator knows, or what the late response was.';
+
+COMMENT ON COLUMN audit.effects.found_by IS 'The operator''s stored name, or Countersign for a late response.';
+
+COMMENT ON COLUMN audit.effects.found_at IS 'When the finding was recorded.';
 
 CREATE VIEW audit.executions WITH (security_barrier='true') AS
  SELECT e.ticket_id AS ticket,
@@ -3224,6 +3299,9 @@ ALTER TABLE ONLY public.audit_continuations
 ALTER TABLE ONLY public.audit_events
     ADD CONSTRAINT audit_events_pkey PRIMARY KEY (ticket_id, seq);
 
+ALTER TABLE public.audit_events
+    ADD CONSTRAINT audit_events_type_check CHECK ((type = ANY (ARRAY['ticket.created'::text, 'ticket.notified'::text, 'ticket.viewed'::text, 'ticket.decided'::text, 'ticket.glass_broken'::text, 'ticket.stage_completed'::text, 'ticket.approved'::text, 'ticket.denied'::text, 'ticket.question_asked'::text, 'ticket.answered'::text, 'ticket.reminded'::text, 'ticket.escalated'::text, 'ticket.stalled'::text, 'ticket.unstalled'::text, 'ticket.expired'::text, 'ticket.cancelled'::text, 'ticket.cancel_requested'::text, 'ticket.claimed'::text, 'ticket.claim_released'::text, 'ticket.released'::text, 'ticket.reopened'::text, 'ticket.tightened'::text, 'ticket.executing'::text, 'ticket.succeeded'::text, 'ticket.failed'::text, 'ticket.outcome_unknown'::text, 'ticket.resolved'::text, 'ticket.refused'::text, 'ticket.callback_delivered'::text, 'ticket.callback_failed'::text, 'ticket.callback_exhausted'::text, 'ticket.redelivery_requested'::text, 'ticket.shredded'::text, 'ticket.grant_used'::text, 'ticket.grant_ended'::text, 'ticket.previewed'::text, 'ticket.delegated'::text, 'ticket.approval_lapsed'::text, 'ticket.approval_restored'::text, 'ticket.checked'::text]))) NOT VALID;
+
 ALTER TABLE ONLY public.audit_keys
     ADD CONSTRAINT audit_keys_pkey PRIMARY KEY (key_id);
 
@@ -3551,6 +3629,8 @@ CREATE INDEX river_notification_created_at_idx ON public.river_notification USIN
 CREATE INDEX river_notification_topic_id_idx ON public.river_notification USING btree (topic, id);
 
 CREATE INDEX run_calls_unshown ON public.run_calls USING btree (ticket_id) WHERE (NOT shown);
+
+CREATE INDEX service_events_all_findings ON public.service_events USING btree (stream, seq) WHERE (type = ANY (ARRAY['call.checked'::text, 'call.corrected'::text]));
 
 CREATE INDEX service_events_at ON public.service_events USING btree (at);
 

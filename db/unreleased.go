@@ -123,3 +123,7 @@ func (s wholeStore) ReportAccounts(ctx context.Context, w *register.Writer) (out
 func (s wholeStore) RecordAccounts(ctx context.Context, w register.Writer, view *register.View) error {
 	return s.accounts.Record(ctx, w, ProcessSeen, view, func(tx pgx.Tx) error { return keys.CheckIn(ctx, s.keyStore, tx) })
 }
+
+func (s wholeStore) Findings(ctx context.Context, t approvals.Ticket, limit int) ([]approvals.Finding, error) {
+	return tickets.Findings(ctx, s.ticketStore, t, limit)
+}

@@ -94,7 +94,7 @@ func auditViews(t *testing.T, conn *pgx.Conn) (out []string) {
 	for _, row := range rowsOf(t, conn, `SELECT 'audit.' || viewname AS name FROM pg_views WHERE schemaname = 'audit' ORDER BY 1`) {
 		out = append(out, row["name"].(string)) //nolint:forcetypeassert // text
 	}
-	require.Len(t, out, 15)
+	require.Len(t, out, 16)
 	return out
 }
 

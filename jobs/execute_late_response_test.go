@@ -10,7 +10,6 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
-	"countersign/internal/facts"
 	"countersign/internal/testtools/settle"
 )
 
@@ -86,7 +85,7 @@ func TestE2EResponseAfterAResolutionIsAFindingIfItContradicts(t *testing.T) {
 				require.Empty(t, told)
 				return
 			}
-			require.Equal(t, test.found, facts.Finding(got).Outcome)
+			require.Equal(t, test.found, got.NewestFinding().Outcome)
 			require.Equal(t, []string{"U0DORA", "U0HAL"}, told)
 			for _, m := range space.Messages(space.DM("U0DORA")) {
 				require.NotContains(t, m.Text, "No response was recorded")

@@ -14,13 +14,17 @@ import (
 // findingPrefix begins the name of a message about an operator's finding on a ticket that keeps its state.
 const findingPrefix = "finding/"
 
-// findingRecipients returns the Slack users who were told that the call was in doubt, once it has an operator's finding.
+// findingRecipients returns the Slack users who are told of an operator's finding: those who were told the outcome, and
+// all requesters if the finding reverses it.
 func (s snapshot) findingRecipients() []string {
 	t := s.ticket
 	if t.Finding == nil || account.Contradicted(t) || t.ShreddedAt.After(t.Finding.At) { // shredding plans an old ticket again
 		return nil
 	}
 	ids := slices.Concat(s.outcomeRecipients(), s.toldUnknown())
+	if account.Reversed(t) && s.tellsOutcomes() {
+		ids = append(ids, s.requesterIDs()...)
+	}
 	if s.followed() { // their first message says so, also if they withdrew the request
 		ids = append(ids, s.slackIDs(s.onBehalfOf())...)
 	}
@@ -43,17 +47,22 @@ func (s snapshot) planFinding() (out []plannedPost) {
 }
 
 func (s snapshot) findingName(slackUser string) string {
-	return findingPrefix + s.ticket.ID + "/" + slackUser
+	name := findingPrefix + s.ticket.ID + "/" + slackUser
+	if n := account.Findings(s.ticket); n > 1 {
+		name += fmt.Sprint("/", n)
+	}
+	return name
 }
 
 // sharedFinding plans the direct message about all tickets of a batch that got their finding in the same period. It is not
-// needed if the ticket also finished in that period, because the message about its outcome then has the finding.
+// needed if the ticket also finished in that period, because the message about its outcome then has the finding. But a
+// reversal has more recipients.
 func sharedFinding(card db.Card, t approvals.Ticket, slackUser string) (_ plannedPost, needed bool) {
 	period := t.Finding.At.Truncate(outcomePeriod)
 	return plannedPost{
 		name: fmt.Sprintf("%s%s/%s/%d", findingPrefix, card.Batch, slackUser, period.Unix()), kind: db.PostOutcome,
 		destination: slackUser, seq: t.Version, priority: priorityFinal, due: period.Add(outcomePeriod + outcomeDelay),
-	}, period.After(t.FinishedAt)
+	}, period.After(t.FinishedAt) || account.Reversed(t)
 }
 
 // findingPost renders a message of [snapshot.planFinding].
@@ -65,6 +74,8 @@ func (p *Planner) findingPost(ctx context.Context, s snapshot, post db.Post) (Ou
 		return Outgoing{}, ErrOver
 	case batched && post.Name != s.findingName(to):
 		return p.batchFindingPost(ctx, s, card, post)
+	case post.Name != s.findingName(to): // a newer finding has its own message
+		return Outgoing{}, ErrOver
 	case s.followed() && s.toRequester(to):
 		return Outgoing{Message: render.FindingLine(p.lineView(ctx, s, to)), Version: s.ticket.Version, Priority: post.Priority}, nil
 	}

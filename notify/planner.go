@@ -132,8 +132,11 @@ func (p *Planner) Changed(ctx context.Context, ticketIDs ...string) error {
 		var decided []approvals.Ticket
 		var checked []string
 		for _, s := range snapshots {
-			if s.ticket.Finding != nil { // it changes no version
+			if s.ticket.Finding != nil { // it need not change the version
 				checked = append(checked, s.ticket.ID)
+				if s.ticket.UsesGrant() { // a run's card lists its calls
+					checked = append(checked, s.ticket.Grant.ID)
+				}
 			}
 			allowedRead := s.ticket.Call.Method == http.MethodGet && s.ticket.Plan.Action == approvals.ActionAllow // these are frequent
 			if !s.ticket.State.Open() && !allowedRead {

@@ -53,6 +53,7 @@ func (d *decoder) callbacks(c *callerDraft) yamlfile.Field {
 			"secret":       d.Secret(&one, signingKey),
 			"secrets":      d.callbackSecrets(c),
 			"verification": d.Choice(&verification, verificationRequired, verificationWaived),
+			"findings":     d.Boolean(&c.findings),
 			"alert":        d.Channel(&c.alert),
 		}, "origins")
 		for i := range c.endpoints {

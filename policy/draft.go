@@ -42,6 +42,7 @@ type callerDraft struct {
 	endpoints  []endpointDraft
 	secrets    []CallbackSecret
 	alert      yamlfile.Word
+	findings   bool
 	requesters yamlfile.Word
 	person     yamlfile.Word
 	// keyless is set if the caller has neither a key nor a login.

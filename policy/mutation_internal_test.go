@@ -104,7 +104,7 @@ var harmless = map[string][]string{
 		"Caller.Logins.Requester", "Caller.Requesters",
 	},
 	"callbacks come after the call, and use the configuration at that time": {
-		"Caller.AlertChannel", "Caller.Origins", "Caller.CallbackSecrets[]", "Caller.CallbackSecrets.Secret", "Caller.CallbackSecrets.Until",
+		"Caller.AlertChannel", "Caller.CallbackFindings", "Caller.Origins", "Caller.CallbackSecrets[]", "Caller.CallbackSecrets.Secret", "Caller.CallbackSecrets.Until",
 		"Caller.Endpoints[]", "Caller.Endpoints.Origin", "Caller.Endpoints.Verify", "Caller.Endpoints.Waived", "Caller.Endpoints.Payload", "Caller.Endpoints.Ed25519",
 		"Caller.Endpoints.MessageSignature", "Caller.Endpoints.Schedule", "Caller.Endpoints.Concurrency", "Caller.Endpoints.Rate.N", "Caller.Endpoints.Rate.Per",
 		"Caller.Endpoints.Timeout", "Caller.Endpoints.Headers[]", "Caller.Endpoints.Headers.Header", "Caller.Endpoints.Headers.Prefix",

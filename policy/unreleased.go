@@ -1,6 +1,9 @@
 package policy
 
-import "countersign/internal/unreleased"
+import (
+	"countersign/approvals"
+	"countersign/internal/unreleased"
+)
 
 type unreleasedMethods = unreleased.Methods[wholeConfig]
 
@@ -10,3 +13,11 @@ var _ = Config{}.unreleasedMethods // only other packages use the field, which t
 type wholeConfig struct{ *Config }
 
 func (wholeConfig) Wrap(c *Config) wholeConfig { return wholeConfig{c} }
+
+// ReportFinding adds a callback to a transition with a finding, if the ticket's caller has callbacks.findings.
+func (c wholeConfig) ReportFinding(tr approvals.Transition) approvals.Transition {
+	if caller, _ := c.Caller(tr.Ticket.Caller); caller.CallbackFindings {
+		return tr.WithFindingCallback()
+	}
+	return tr
+}

@@ -7,7 +7,8 @@ from http.server import BaseHTTPRequestHandler, HTTPServer
 from standardwebhooks import Webhook, WebhookVerificationError
 
 webhook = Webhook(os.environ["CALLBACK_SECRET"])
-handled: set[str] = set()  # keep these in your database
+versions: dict[str, int] = {}  # keep these in your database
+ADVICE = {"yes": "refunded", "no": "not refunded", "unknown": "check the billing system"}
 
 
 class Receiver(BaseHTTPRequestHandler):
@@ -21,11 +22,12 @@ class Receiver(BaseHTTPRequestHandler):
             return self.reply(401)
         if challenge := self.headers.get("Webhook-Challenge"):
             return self.reply(204, webhook.endpoint_verification_response(challenge))
-        if self.headers["Webhook-Id"] not in handled:  # a callback can arrive twice
-            handled.add(self.headers["Webhook-Id"])
-            print(event["type"], event["data"].get("ticket_id"), event["data"].get("result"), flush=True)
-            if finding := event["data"].get("finding"):  # an operator has resolved an unknown outcome
-                print("refunded" if finding["outcome"] == "succeeded" else "not refunded", flush=True)
+        data = event["data"]
+        # Callbacks can arrive twice, and out of order. A later one can correct the outcome.
+        if data.get("done") and data["version"] > versions.get(data["ticket_id"], 0):
+            versions[data["ticket_id"]] = data["version"]
+            print(event["type"], data["ticket_id"], data["result"], flush=True)
+            print(ADVICE[data["took_effect"]], flush=True)
         self.reply(204)
 
     def reply(self, status: int, challenge_response: str = "") -> None:

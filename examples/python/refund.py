@@ -39,19 +39,14 @@ def wait(ticket_id: str) -> dict[str, Any]:
 
 
 def advice(ticket: dict[str, Any]) -> str:
-    """Say what to tell the user. A call that did not succeed may still have taken effect."""
-    # An operator's finding settles a doubt. It can come days later, so poll again until there is one.
-    if finding := ticket.get("finding"):
-        return "refunded" if finding["outcome"] == "succeeded" else "not refunded"
-    if ticket["state"] == "succeeded":
-        return "refunded"
-    return "check the billing system" if ticket["may_have_been_made"] else "not refunded"
+    """Say what to tell the user. Submit again only after "no". An operator's finding can change the answer later."""
+    return {"yes": "refunded", "no": "not refunded", "unknown": "check the billing system"}[ticket["took_effect"]]
 
 
 def result(ticket_id: str) -> str:
     """Wait, and return the upstream's response. Raise an error unless the call succeeded."""
     ticket = wait(ticket_id)
-    if ticket["state"] != "succeeded":
+    if ticket["state"] != "succeeded" or ticket["took_effect"] != "yes":
         raise RuntimeError(f"ticket {ticket_id} ended as {ticket['state']}: {advice(ticket)}")
     return gate.get(f"/v1/tickets/{ticket_id}/result", params={"raw": "true"}).raise_for_status().text
 

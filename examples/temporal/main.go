@@ -25,9 +25,9 @@ const queue, outcomeSignal = "refunds", "outcome"
 
 // Outcome is how a ticket ended.
 type Outcome struct {
-	State           client.State
-	MayHaveBeenMade bool
-	Finding         *client.Finding
+	State      client.State
+	TookEffect client.Effect
+	Finding    *client.Finding
 }
 
 // Refund returns the upstream's response. It can wait for days, and across restarts of its worker.
@@ -41,12 +41,10 @@ func Refund(ctx workflow.Context, charge string) (response string, err error) {
 	var end Outcome
 	workflow.GetSignalChannel(ctx, outcomeSignal).Receive(ctx, &end)
 	switch {
-	case end.Finding != nil && end.Finding.Outcome == client.Succeeded:
-		return "refunded, as an operator found: " + end.Finding.Reason, nil // there is no response
-	case end.Finding == nil && end.MayHaveBeenMade:
-		return "", fmt.Errorf("ticket %s may have taken effect: check the billing system, or poll for its finding", ticketID)
-	case end.State != client.Succeeded:
+	case end.TookEffect == client.EffectNo:
 		return "", fmt.Errorf("ticket %s ended as %s: not refunded", ticketID, end.State)
+	case end.Finding != nil:
+		return "refunded, as an operator found: " + end.Finding.Reason, nil // there may be no response
 	}
 	err = workflow.ExecuteActivity(ctx, a.Result, ticketID).Get(ctx, &response)
 	return response, err
@@ -81,10 +79,10 @@ func (a *Activities) Result(ctx context.Context, ticketID string) (string, error
 func signalOutcome(workflows temporal.Client) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		event, _ := client.EventFrom(r.Context())
-		if !event.Data.Done || event.Data.State == client.OutcomeUnknown { // ticket.resolved follows an unknown outcome
+		if !event.Data.Done || event.Data.TookEffect == client.EffectUnknown { // with callbacks.findings, its finding follows
 			return
 		}
-		end := Outcome{State: event.Data.State, MayHaveBeenMade: event.Data.MayHaveBeenMade, Finding: event.Data.Finding}
+		end := Outcome{State: event.Data.State, TookEffect: event.Data.TookEffect, Finding: event.Data.Finding}
 		err := workflows.SignalWorkflow(r.Context(), event.Data.Metadata["workflow"], "", outcomeSignal, end)
 		if _, ended := errors.AsType[*serviceerror.NotFound](err); err != nil && !ended {
 			http.Error(w, "cannot signal the workflow", http.StatusServiceUnavailable)

@@ -3,14 +3,16 @@ import { createServer } from "node:http";
 import { text } from "node:stream/consumers";
 import { Webhook, WebhookAsymmetric } from "standardwebhooks";
 
+const advice = { yes: "refunded", no: "not refunded", unknown: "check the billing system" };
+
 interface Callback {
   type: string;
-  data: { ticket_id?: string; result?: unknown; finding?: { outcome: "succeeded" | "failed" } };
+  data: { ticket_id: string; done?: boolean; version: number; took_effect: keyof typeof advice; result: unknown };
 }
 
 const { CALLBACK_SECRET = "", ENDPOINT_ID = "", PUBLIC_KEY } = process.env;
 const webhook = PUBLIC_KEY ? new WebhookAsymmetric(ENDPOINT_ID, [PUBLIC_KEY]) : new Webhook(CALLBACK_SECRET);
-const handled = new Set<string>(); // keep these in your database
+const versions = new Map<string, number>(); // keep these in your database
 
 createServer(async (request, response) => {
   const headers = request.headers as Record<string, string>;
@@ -26,12 +28,12 @@ createServer(async (request, response) => {
   if (challenge) {
     return response.writeHead(204, { "webhook-challenge-response": webhook.endpointVerificationResponse(challenge) }).end();
   }
-  // A callback can arrive twice.
-  if (!handled.has(headers["webhook-id"])) {
-    handled.add(headers["webhook-id"]);
-    console.log(event.type, event.data.ticket_id, JSON.stringify(event.data.result));
-    // An operator has resolved an unknown outcome.
-    if (event.data.finding) console.log(event.data.finding.outcome === "succeeded" ? "refunded" : "not refunded");
+  const { data } = event;
+  // Callbacks can arrive twice, and out of order. A later one can correct the outcome.
+  if (data.done && data.version > (versions.get(data.ticket_id) ?? 0)) {
+    versions.set(data.ticket_id, data.version);
+    console.log(event.type, data.ticket_id, JSON.stringify(data.result));
+    console.log(advice[data.took_effect]);
   }
   response.end();
 }).listen(Number(process.argv[2]), "127.0.0.1");

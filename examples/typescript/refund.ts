@@ -35,19 +35,16 @@ export async function wait(id: string): Promise<Schemas["Ticket"]> {
   }
 }
 
-/** Waits, and says what to tell the user. A call that did not succeed may still have taken effect. */
+/** Waits, and says what to tell the user. Submit again only after "no". A finding can change the answer later. */
 export async function advice(id: string): Promise<string> {
-  const ticket = await wait(id);
-  // An operator's finding settles a doubt. It can come days later, so ask again until there is one.
-  if (ticket.finding) return ticket.finding.outcome === "succeeded" ? "refunded" : "not refunded";
-  if (ticket.state === "succeeded") return "refunded";
-  return ticket.may_have_been_made ? "check the billing system" : "not refunded";
+  const { took_effect } = await wait(id);
+  return { yes: "refunded", no: "not refunded", unknown: "check the billing system" }[took_effect ?? "unknown"];
 }
 
 /** Waits, and returns the upstream's response. Throws unless the call succeeded. */
 export async function result(id: string): Promise<Schemas["Result"]["body"]> {
-  const { state } = await wait(id);
-  if (state !== "succeeded") throw new Error(`ticket ${id} ended as ${state}: ${await advice(id)}`);
+  const { state, took_effect } = await wait(id);
+  if (state !== "succeeded" || took_effect !== "yes") throw new Error(`ticket ${id} ended as ${state}: ${await advice(id)}`);
   const { data, error } = await gate.GET("/v1/tickets/{id}/result", { params: { path: { id } } });
   // The type of data also covers an open ticket, and the string that raw=true returns.
   if (typeof data !== "object" || !("status" in data)) throw new Error(error?.detail);

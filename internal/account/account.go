@@ -81,7 +81,7 @@ func Of(t approvals.Ticket, dir approvals.Directory, setBack time.Time) Account 
 	a := Account{
 		Stages: stages(t, dir), WaitingFor: t.WaitingFor(dir), Attendance: t.Attendance(dir), End: EndOf(t), current: t.Stage,
 		Send: t.SendState(setBack), Restored: t.MayHaveBeenMade(setBack), Stoppable: t.AwaitsSend(),
-		MayHaveTakenEffect: t.MayHaveTakenEffect(), Accepted: accepted(t),
+		MayHaveTakenEffect: t.MayHaveTakenEffect(), Accepted: accepted(t) && t.Finding == nil,
 	}
 	for _, d := range t.Decisions {
 		vote := Vote{Decision: d, Counts: a.counts(t, d)}

@@ -35,6 +35,14 @@ func EffectOf(t approvals.Ticket, setBack time.Time) Effect {
 	return NoEffect
 }
 
+// FinalEffect is the field took_effect. It is "" until the ticket has ended, because a program submits again after a no.
+func FinalEffect(t approvals.Ticket) Effect {
+	if !t.Done() {
+		return ""
+	}
+	return EffectOf(t, time.Time{})
+}
+
 // Succeeded reports whether a ticket has succeeded, and no finding has disproved that.
 func Succeeded(t approvals.Ticket) bool {
 	return t.State == approvals.Succeeded && EffectOf(t, time.Time{}) == TookEffect

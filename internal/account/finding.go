@@ -26,14 +26,35 @@ func Resolved(t approvals.Ticket) bool {
 	return t.Ending != nil && t.Done() && EndOf(t).Resolved
 }
 
-// Contradicted reports whether a late response has shown that an operator's resolution was wrong. The ticket's finding is
-// then that of the response.
-func Contradicted(t approvals.Ticket) bool { return t.Finding != nil && Resolved(t) }
+// Contradicted reports whether the ticket's finding is a late response, which has shown that an operator was wrong.
+func Contradicted(t approvals.Ticket) bool {
+	return t.Finding != nil && t.Finding.By.Kind == approvals.ActorWorker
+}
+
+// Overruled reports whether a finding says the opposite of the ticket's state and response.
+func Overruled(t approvals.Ticket) bool {
+	found := FinalEffect(t)
+	t.Finding = nil
+	stated := FinalEffect(t)
+	return stated != EffectUnknown && stated != found
+}
+
+// Reversed reports whether the ticket's finding has turned a yes into a no, or a no into a yes.
+func Reversed(t approvals.Ticket) bool { return Findings(t) > 1 || Overruled(t) }
+
+// Findings counts the service events with a finding on a ticket. A finding need not raise the ticket's version, so only
+// both numbers show that a ticket is unchanged.
+func Findings(t approvals.Ticket) int {
+	if t.Finding == nil {
+		return 0
+	}
+	return t.Finding.Earlier + 1
+}
 
 // Settled says how a ticket with a finding ended. The finding replaces the advice to check the upstream.
 func Settled(t approvals.Ticket) string {
 	cause := t.Finding.Reason
-	if p := t.ShownProblem(); p != nil && !Contradicted(t) {
+	if p := t.ShownProblem(); p != nil && !Resolved(t) {
 		cause = problemtext.Read(p.Detail).WithoutDoubt()
 	}
 	return cause + "; " + Finder(*t.Finding) + " has since " + Found(*t.Finding)

@@ -36,17 +36,22 @@ type Status struct {
 func StatusOf(t approvals.Ticket, now, setBack time.Time) Status {
 	s := Status{State: t.State, Text: stateOf(t, now), Caveat: true}
 	switch {
+	case Truncated(t) && Succeeded(t):
+		s.Text += ", response truncated"
+	case t.Finding != nil && Succeeded(t):
+		s.Text += ", and took effect"
+		s.Caveat = false
 	case t.Finding != nil && t.Finding.TookEffect():
 		s.Text += ", but took effect"
-	case Contradicted(t):
+	case t.Finding != nil && t.State == approvals.Succeeded && Resolved(t):
 		s.Text = "resolved as succeeded, but had no effect"
+	case t.Finding != nil && t.State == approvals.Succeeded:
+		s.Text += ", but had no effect"
 	case t.Finding != nil:
 		s.Text += ", and had no effect"
 		s.Caveat = false
 	case t.State != approvals.OutcomeUnknown && !Resolved(t) && t.InDoubt(setBack):
 		s.Text += ", may have taken effect"
-	case Truncated(t):
-		s.Text += ", response truncated"
 	default:
 		s.Caveat = false
 	}

@@ -124,11 +124,23 @@ func (u User) MayCancel(t approvals.Ticket) bool {
 // Resolve records the real outcome of a call, as an operator found it. That ends an outcome_unknown ticket. A ticket that has
 // ended in doubt keeps its state, and gets a finding.
 func (u User) Resolve(succeeded bool, reason string) db.Decide {
+	return u.find(approvals.Ticket.RecordFinding, succeeded, reason)
+}
+
+// Correct is [User.Resolve] for an operator who has confirmed that the finding may overrule the record.
+func (u User) Correct(succeeded bool, reason string) db.Decide {
+	return u.find(approvals.Ticket.Correct, succeeded, reason)
+}
+
+type findingVerb func(t approvals.Ticket, by approvals.Actor, tookEffect bool, reason string, now time.Time) (approvals.Transition, error)
+
+func (u User) find(record findingVerb, succeeded bool, reason string) db.Decide {
 	return u.asOperator("resolve", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		if t.EndedInDoubt() {
-			return t.RecordFinding(u.Actor, succeeded, reason, now)
+		if t.State == approvals.OutcomeUnknown {
+			return t.Resolve(u.Actor, succeeded, reason, now)
 		}
-		return t.Resolve(u.Actor, succeeded, reason, now)
+		tr, err := record(t, u.Actor, succeeded, reason, now)
+		return unreleased.Of(u.Config).ReportFinding(tr), err
 	})
 }
 

@@ -7,27 +7,28 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/unreleased"
 )
 
 // contradiction returns the finding for a response that clearly contradicts an operator's resolution of t. For any other
 // outcome it returns an empty transition. The state and the result stay, because the caller may have acted on them.
 func (x *execution) contradiction(t approvals.Ticket, o approvals.Outcome, now time.Time) approvals.Transition {
-	found := x.provenBy(t, o)
-	if found == "" || found == t.State || t.Finding != nil {
+	found, recorded := x.provenBy(t, o), t.NewestFinding().Outcome
+	if found == "" || found == recorded {
 		return approvals.Transition{}
 	}
 	counts := "a failure"
 	if o.Success {
 		counts = "a success"
 	}
-	return approvals.Transition{
+	return unreleased.Of(x.e.Policy()).ReportFinding(approvals.Transition{
 		Ticket: t, Effects: []approvals.Effect{approvals.UpdateCard{TicketID: t.ID}},
 		Finding: &approvals.Finding{
 			Outcome: found, At: now,
 			By:     approvals.Actor{Kind: approvals.ActorWorker, Name: "Countersign", Via: "job", Ref: x.e.Worker},
-			Reason: fmt.Sprintf("the upstream answered %d, which is %s, after an operator had resolved the call as %s", o.Result.Status, counts, t.State),
+			Reason: fmt.Sprintf("the upstream answered %d, which is %s, after an operator had resolved the call as %s", o.Result.Status, counts, recorded),
 		},
-	}
+	})
 }
 
 // provenBy returns the state that a response proves, or "". A success proves that the call took effect. A refusal proves

@@ -15,11 +15,12 @@ import (
 func Of(t approvals.Ticket, dir approvals.Directory, setBack time.Time) approvals.Facts {
 	out := approvals.Facts{
 		State: t.State, SendState: t.SendState(setBack), MayHaveBeenMade: t.InDoubt(setBack),
-		Query: Query(t), Requesters: t.Requesters(), Approvers: t.Approvers(), Finding: Finding(t),
+		Query: Query(t), Requesters: t.Requesters(), Approvers: t.Approvers(), Finding: t.NewestFinding(),
+		TookEffect: string(account.FinalEffect(t)),
 	}
 	switch end := account.EndOf(t); {
 	case end == nil:
-	case end.Reason != "" && !account.Contradicted(t):
+	case end.Reason != "" && (!end.Resolved || t.Finding == nil):
 		out.Reason = end.Reason
 	case t.Finding != nil:
 		out.Reason = dir.WithNames(account.Settled(t))
@@ -32,12 +33,3 @@ func Of(t approvals.Ticket, dir approvals.Directory, setBack time.Time) approval
 // Query returns the query of a ticket's call without its hidden values. It starts from the recorded query, so it is the
 // same with and without the ticket's key. It masks that again, because old releases recorded some hidden values.
 func Query(t approvals.Ticket) string { return display.Mask(t.Folded()).QueryText() }
-
-// Finding returns what an operator has recorded with resolve, or nil. That is also the resolution of an unknown outcome,
-// which became the ticket's state. A late response that contradicts the resolution takes its place.
-func Finding(t approvals.Ticket) *approvals.Finding {
-	if end := account.EndOf(t); end != nil && end.Resolved && t.Finding == nil {
-		return &approvals.Finding{Outcome: t.State, Reason: end.Reason, By: t.Ending.By, At: end.At}
-	}
-	return t.Finding
-}

@@ -111,7 +111,7 @@ func Hidden(plan approvals.Plan) bool { return len(plan.Redact) > 0 }
 // Answered reports whether a ticket has ended with a response that leaves no doubt about the outcome.
 func Answered(t approvals.Ticket) bool {
 	sent := t.State == approvals.Succeeded || t.State == approvals.Failed
-	return sent && t.Result != nil && !t.InDoubt(time.Time{})
+	return sent && t.Result != nil && !t.InDoubt(time.Time{}) && !account.Overruled(t)
 }
 
 // Changeable reports whether a ticket comes from a form, and has a state in which the form can replace it.

@@ -52,6 +52,9 @@ func (g *Gate) callbackOf(caller policy.Caller, c *Callback) (*approvals.Callbac
 	}
 	out := &approvals.Callback{URL: c.URL, Payload: endpoint.Payload}
 	for i, e := range c.Events {
+		if e == approvals.EventChecked && caller.CallbackFindings { // it comes unasked
+			continue
+		}
 		if !slices.Contains(approvals.CallbackEvents(), e) {
 			return nil, policy.Endpoint{}, problem.List(problem.ValidationFailed, []problem.Item{{
 				Pointer: fmt.Sprintf("#/callback/events/%d", i), Detail: unknownEvent(e),
@@ -66,6 +69,9 @@ func (g *Gate) callbackOf(caller policy.Caller, c *Callback) (*approvals.Callbac
 
 func unknownEvent(e approvals.EventType) string {
 	detail := "there is no event " + problem.Quote(string(e))
+	if e == approvals.EventChecked {
+		return "a submit cannot ask for ticket.checked; set callbacks.findings: true on the caller"
+	}
 	known := make([]string, 0, len(approvals.CallbackEvents()))
 	for _, k := range approvals.CallbackEvents() {
 		known = append(known, string(k))

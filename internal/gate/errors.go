@@ -9,6 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/account"
 	"countersign/internal/call/repeat"
 	"countersign/internal/web/problem"
 	"countersign/policy"
@@ -203,9 +204,13 @@ func (h *Request) NoResponse() error {
 }
 
 // Misleading returns the error that replaces a stored response which would make the client retry, or nil. The call may have
-// been stopped after that response, or an earlier attempt may have taken effect.
+// been stopped after that response, or an earlier attempt may have taken effect. A response that a finding has overruled is
+// replaced too.
 func (h *Request) Misleading() error {
 	t := h.Ticket
+	if account.Overruled(t) {
+		return h.endedError(problem.NoResult, WhyEnded(t, h.Directory())+". The response is at "+TicketPath(t.ID)+"/result")
+	}
 	if t.State != approvals.Failed || t.Result == nil || t.Problem == nil || !t.Plan.HasRetryOn() {
 		return nil
 	}

@@ -52,6 +52,34 @@ func (g *Gate) Await(ctx context.Context, c *Client, ref db.Ref, length time.Dur
 	return version, state, nil
 }
 
+// AwaitFinished is [Gate.Await] for a ticket that has ended. It reads the ticket after each signal, because a finding need
+// not raise the version.
+func (g *Gate) AwaitFinished(ctx context.Context, c *Client, ref db.Ref, length time.Duration, ok func(approvals.Ticket) bool) (approvals.Ticket, error) {
+	sub := g.Store.Subscribe(db.Topic{Ticket: ref.ID})
+	defer sub.Close()
+	t, err := g.Store.Ticket(ctx, ref)
+	if err != nil || ok(t) || length <= 0 {
+		return t, err
+	}
+	short, cancel := context.WithTimeout(ctx, length)
+	defer cancel()
+	leave, err := g.BeginWait(c, cancel)
+	if err != nil {
+		return t, err
+	}
+	defer leave()
+	for err == nil && !ok(t) {
+		sub.Past(t.Version) // a resync then signals only a change
+		select {
+		case <-sub.C:
+			t, err = g.Store.Ticket(ctx, ref)
+		case <-short.Done():
+			return t, nil
+		}
+	}
+	return t, err
+}
+
 // AwaitTicket waits up to length until ok is true, and returns the ticket as it is then. If the wait fails, it returns t
 // with the error: the client must still learn which ticket it has.
 func (g *Gate) AwaitTicket(ctx context.Context, c *Client, t approvals.Ticket, length time.Duration, ok WaitCondition) (approvals.Ticket, error) {

@@ -168,6 +168,7 @@ callers:
     callbacks:
       verification: required
       alert: "#jobs-alerts"
+      findings: true
       origins:
         - https://jobs.example.com:8443
         - origin: https://hooks.example.com

@@ -39,6 +39,9 @@ func withTicket(r *mcp.CallToolResult, t approvals.Ticket) *mcp.CallToolResult {
 		r.Meta = mcp.Meta{}
 	}
 	r.Meta["countersign/ticket"], r.Meta["countersign/state"] = t.ID, t.State
+	if t.Done() {
+		r.Meta["countersign/took_effect"] = account.FinalEffect(t)
+	}
 	return r
 }
 
@@ -176,8 +179,12 @@ func uncollectedText(ctx context.Context, h *gate.Request) string {
 		"What follows is about a second call, which cancel_ticket withdraws.\n", past.At.UTC().Format(time.RFC3339), past.ID)
 }
 
-// withFailure makes the result of a failed ticket an error, and says first what the response does not say by itself.
+// withFailure makes the result of a failed or disproved call an error, and says first what the response does not say by itself.
 func withFailure(r *mcp.CallToolResult, t approvals.Ticket, dir approvals.Directory) *mcp.CallToolResult {
+	if t.State == approvals.Succeeded && !account.Succeeded(t) {
+		text := "The call had NO effect, despite the response below: " + gate.WhyEnded(t, dir) + "."
+		r.Content, r.IsError = slices.Insert(r.Content, 0, mcp.Content(&mcp.TextContent{Text: text})), true
+	}
 	if t.State != approvals.Failed || t.Problem == nil {
 		return r
 	}
@@ -187,7 +194,7 @@ func withFailure(r *mcp.CallToolResult, t approvals.Ticket, dir approvals.Direct
 	if account.EffectOf(t, time.Time{}) == account.TookEffect {
 		text = "The call TOOK EFFECT, so do not retry it. Its ticket FAILED: "
 	}
-	if unexplained || stopped || t.InDoubt(time.Time{}) {
+	if unexplained || stopped || t.Finding != nil || t.InDoubt(time.Time{}) {
 		r.Content = slices.Insert(r.Content, 0, mcp.Content(&mcp.TextContent{Text: text + gate.WhyEnded(t, dir) + "."}))
 	}
 	r.IsError = true
@@ -201,6 +208,8 @@ func noResponseText(t approvals.Ticket, dir approvals.Directory) string {
 	switch {
 	case t.State == approvals.OutcomeUnknown:
 		what, advice = "The outcome is UNKNOWN: the call may or may not have been made.", "Do not retry it. Check the upstream, or ask an operator to resolve the ticket."
+	case t.Finding != nil && account.Succeeded(t):
+		what, advice = "The call was made and took effect, but its response is not available.", "Do not retry it."
 	case t.Finding != nil && t.Finding.TookEffect():
 		what, advice = "The call was made and TOOK EFFECT, although its ticket is "+string(t.State)+".", "Do not retry it."
 	case t.Finding != nil && t.State == approvals.Denied:

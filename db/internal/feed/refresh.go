@@ -104,13 +104,13 @@ func (h *hub) watched() (ids []string, multiTicket bool, horizon int64) {
 func (s *Store) readBatch(ctx context.Context, ids []string, resync bool) error {
 	ctx, cancel := context.WithTimeout(ctx, refreshTimeout)
 	defer cancel()
-	rows, err := s.pool.Query(ctx, `SELECT id, version, state, caller FROM tickets WHERE id = ANY($1)`, ids)
+	rows, err := s.pool.Query(ctx, `SELECT id, version, state, caller, `+pg.Findings+` FROM tickets t WHERE id = ANY($1)`, ids)
 	if err != nil {
 		return fmt.Errorf("read changed tickets: %w", err)
 	}
 	found := 0
 	var c Change
-	_, err = pgx.ForEachRow(rows, []any{&c.ID, &c.Version, &c.State, &c.Caller}, func() error {
+	_, err = pgx.ForEachRow(rows, []any{&c.ID, &c.Version, &c.State, &c.Caller, &c.findings}, func() error {
 		found++
 		if resync {
 			s.notifier.hub.publishToWaiters(c)

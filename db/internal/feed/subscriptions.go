@@ -7,6 +7,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/internal/pg"
+	"countersign/internal/account"
 )
 
 // Change says that a ticket has reached a version.
@@ -17,10 +18,12 @@ type Change struct {
 	Caller  string
 	// Gone means that the ticket no longer exists. Only ID is set then.
 	Gone bool
+
+	findings int
 }
 
 func changeOf(t approvals.Ticket) Change {
-	return Change{ID: t.ID, Version: t.Version, State: t.State, Caller: t.Caller}
+	return Change{ID: t.ID, Version: t.Version, State: t.State, Caller: t.Caller, findings: account.Findings(t)}
 }
 
 // Topic selects one ticket, all tickets of a caller, or all tickets if both fields are empty.
@@ -32,17 +35,19 @@ const maxUnread = 1024
 // Subscription is signalled when its topic changes. Subscribe first and then read, so that no change is missed. It is
 // not safe for concurrent use. Close it when done.
 type Subscription struct {
-	// C buffers one signal, so a slow subscriber is woken once for many changes.
+	// C buffers one signal, so a slow subscriber is woken once for many changes. A finding signals it too, also if the
+	// ticket keeps its version.
 	C     chan struct{}
 	topic Topic
 	hub   *hub
 
 	// hub.mu guards the fields below.
-	known   int64  // the version that the subscriber has seen
-	latest  Change // the newest change of a single-ticket topic
-	ids     map[string]struct{}
-	lost    bool
-	horizon int64
+	known    int64  // the version that the subscriber has seen
+	latest   Change // the newest change of a single-ticket topic
+	findings int    // the most findings that a change has had
+	ids      map[string]struct{}
+	lost     bool
+	horizon  int64
 }
 
 // News is what changed on a multi-ticket topic since the last Take.
@@ -207,7 +212,9 @@ func (h *hub) wakeWaiters(c Change) {
 		if c.Gone || c.Version > sub.latest.Version {
 			sub.latest = c
 		}
-		if c.Gone || c.Version > sub.known {
+		newFinding := c.findings > sub.findings
+		sub.findings = max(sub.findings, c.findings)
+		if c.Gone || c.Version > sub.known || newFinding {
 			sub.signal()
 		}
 	}

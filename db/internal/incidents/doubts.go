@@ -25,7 +25,7 @@ const inDoubt = `(SELECT t.id, t.finished_at, c.upstream, c.allowed AND (c.metho
 	WHERE CASE WHEN t.state = 'outcome_unknown' THEN true
 		WHEN t.problem->>'code' = 'resolved_as_failed' THEN false
 		WHEN ended_in_doubt(t.state, send_state(t.state, t.result, t.problem, t.grant_state, t.id), c.method, t.result, t.problem)
-		THEN ticket_finding(t.id) IS NULL END) d`
+		THEN newest_finding(t.id) IS NULL END) d`
 
 // callsInDoubt selects one incident for each upstream, with its latest $1 calls.
 const callsInDoubt = `SELECT upstream, min(finished_at), count(*), min(id) COLLATE "default", max(finished_at),

@@ -22,6 +22,7 @@ type exportedView struct{ name, key, seq string }
 var exportedViews = []exportedView{
 	{"tickets", "v.ticket", "NULL"},
 	{"calls", "v.ticket", "NULL"},
+	{"effects", "v.ticket", "NULL"},
 	{"outcomes", "v.ticket", "NULL"},
 	{"decisions", "v.ticket", "NULL"},
 	{"approvals", "v.ticket", "NULL"},
@@ -39,15 +40,24 @@ var exportedViews = []exportedView{
 // wholeLogViews cannot be checked against a selection, so only a full export has their rows.
 var wholeLogViews = []string{"approver_load", "people", "config_history", "config_versions", "group_history"}
 
-// releasedRows are the rows of three views as bundles hold them. Released verifiers expect the send intent of a call that
-// never left in the first two, and the state of a callback's last attempt in the first and the third. They would
-// report tampering otherwise. Every other row is what the view shows.
+// releasedRows are the rows of four views as bundles hold them. Released verifiers expect the send intent of a call that
+// never left in the first two, and the state of a callback's last attempt in the first and the third. For the fourth,
+// see doubtedLate. They would report tampering otherwise. Every other row is what the view shows.
 var releasedRows = map[string]string{
 	"tickets":   `(SELECT v.*, coalesce(v.sent_at, ` + unsentAttempt + `) AS sent_at, ` + storedCallback + ` AS callback FROM audit.tickets v)`, // the later column wins
 	"approvals": `(SELECT * FROM audit.approvals UNION ALL SELECT * FROM audit.attempted_approvals v WHERE ` + notInApprovals + `)`,
 	"deliveries": `(SELECT d.*, CASE WHEN ` + failedRepeat + ` THEN 'exhausted' ELSE d.state END AS state,
 		CASE WHEN ` + failedRepeat + ` THEN NULL ELSE d.delivered_after END AS delivered_after FROM audit.deliveries d)`,
+	"calls": `(SELECT v.*, CASE WHEN ` + doubtedLate + ` THEN ` + firstFinding + ` ELSE v.finding END AS finding FROM audit.calls v)`,
 }
+
+// doubtedLate holds if a late response has ended the unknown outcome of v.ticket, but left its effect in doubt. audit.calls
+// then has the state as its finding, where verifiers expect firstFinding.
+const doubtedLate = `v.may_have_been_made AND v.send_state = 'sent' AND v.finding = 'failed'
+	AND EXISTS (SELECT FROM audit_events e WHERE e.ticket_id = v.ticket AND e.type = 'ticket.resolved' OFFSET 0)`
+
+const firstFinding = `(SELECT e.data->>'outcome' FROM service_events e
+	WHERE e.stream = ('ticket/' || v.ticket) COLLATE "default" AND e.type = 'call.checked' AND e.seq IS NOT NULL ORDER BY e.seq LIMIT 1)`
 
 // failedRepeat holds for a callback d whose last attempt failed, although a signed event shows an earlier delivery.
 const failedRepeat = `d.delivered_after < d.last_attempt_at - d.created_at`
@@ -55,7 +65,8 @@ const failedRepeat = `d.delivered_after < d.last_attempt_at - d.created_at`
 // storedCallback is the callback of v.ticket as released verifiers replay it. It describes the callback of the last
 // final event.
 const storedCallback = `CASE WHEN v.callback = 'delivered' AND (SELECT ` + failedRepeat + ` FROM audit.deliveries d WHERE d.ticket = v.ticket
-	AND d.event IN ('ticket.succeeded', 'ticket.failed', 'ticket.outcome_unknown', 'ticket.resolved', 'ticket.denied', 'ticket.expired', 'ticket.cancelled')
+	AND d.event IN ('ticket.succeeded', 'ticket.failed', 'ticket.outcome_unknown', 'ticket.resolved', 'ticket.checked',
+		'ticket.denied', 'ticket.expired', 'ticket.cancelled')
 	ORDER BY d.created_at DESC LIMIT 1) THEN 'exhausted' ELSE v.callback END`
 
 // notInApprovals holds if audit.approvals leaves v.ticket out, for any reason. Every row of audit.attempted_approvals is

@@ -198,7 +198,9 @@ func (s *Store) applyOne(ctx context.Context, tx *Tx, c *Change, t approvals.Tic
 		}
 	}
 	if c.Transition.Finding != nil {
-		return s.recordFinding(ctx, tx, c)
+		if err := s.recordFinding(ctx, tx, c); err != nil {
+			return err
+		}
 	}
 	if c.Transition.Empty() {
 		return nil
@@ -244,7 +246,10 @@ func (s *Store) lockTickets(ctx context.Context, tx *Tx, changes []*Change, with
 			continue
 		}
 		ids, callers = append(ids, c.Ref.ID), append(callers, c.Ref.Caller)
-		if !c.Uncached {
+		// The statement that waits for the lock does not see a finding that commits meanwhile.
+		cached, _ := s.cache.Peek(c.Ref.ID)
+		mayMissFinding := tx.Exclusive && cached.Done()
+		if !c.Uncached && !mayMissFinding {
 			cacheable = append(cacheable, c.Ref.ID)
 		}
 	}

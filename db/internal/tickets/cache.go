@@ -8,7 +8,6 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/internal/pg"
-	"countersign/internal/account"
 )
 
 const (
@@ -21,7 +20,7 @@ const (
 )
 
 // ticketCache holds the tickets that this process read or wrote last. It saves decoding and
-// decrypting them. Every read but CachedTicket compares the version and the head hash with the row.
+// decrypting them. Every read but CachedTicket compares the version, the head hash and the number of findings.
 //
 // Readers share the cached values, so they must not modify what a ticket points to.
 type ticketCache struct {
@@ -33,15 +32,13 @@ func newTicketCache() ticketCache {
 	return ticketCache{c}
 }
 
-// add caches a committed ticket, unless it is large or shredded. Nor does it cache one that can get a finding, because that
-// changes no version.
+// add caches a committed ticket, unless it is large or shredded.
 func (c ticketCache) add(t approvals.Ticket) {
 	names := 0
 	for _, members := range t.Plan.Roster {
 		names += len(members)
 	}
-	mayGetFinding := t.EndedInDoubt() || account.Resolved(t)
-	if t.ShreddedAt.IsZero() && !mayGetFinding && len(t.Call.Body) <= maxCachedBody && names <= maxCachedNames {
+	if t.ShreddedAt.IsZero() && len(t.Call.Body) <= maxCachedBody && names <= maxCachedNames {
 		c.Add(t.ID, t)
 	} else {
 		c.Remove(t.ID)

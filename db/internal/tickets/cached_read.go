@@ -8,10 +8,12 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"countersign/approvals"
+	"countersign/db/internal/pg"
+	"countersign/internal/account"
 )
 
 // selectVersions is the start of the query that a cachedRead compares the cache with.
-const selectVersions = `SELECT t.id, t.version, t.head_hash FROM tickets t `
+const selectVersions = `SELECT t.id, t.version, t.head_hash, ` + pg.Findings + ` FROM tickets t `
 
 // batchSender is a pool or a transaction.
 type batchSender interface {
@@ -56,9 +58,10 @@ func (r *cachedRead) compareVersions(rows pgx.Rows) error {
 	var id string
 	var version int64
 	var head []byte
-	_, err := pgx.ForEachRow(rows, []any{&id, &version, &head}, func() error {
+	var findings int
+	_, err := pgx.ForEachRow(rows, []any{&id, &version, &head, &findings}, func() error {
 		r.selected = append(r.selected, id)
-		if t, ok := r.tickets[id]; ok && (t.Version != version || !bytes.Equal(t.Head[:], head)) {
+		if t, ok := r.tickets[id]; ok && (t.Version != version || !bytes.Equal(t.Head[:], head) || account.Findings(t) != findings) {
 			delete(r.tickets, id)
 			r.stale = append(r.stale, id)
 		}

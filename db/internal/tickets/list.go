@@ -130,15 +130,17 @@ func (s *Store) Tickets(ctx context.Context, f Filter) (out []approvals.Ticket, 
 type Seen struct {
 	Cursor
 	Version int64
+	// Findings counts its findings, which need not raise the version.
+	Findings int
 }
 
 // Validators lists the positions and versions of the tickets that [Store.Tickets] would return. It is cheaper, and
 // serves conditional requests.
 func (s *Store) Validators(ctx context.Context, f Filter) ([]Seen, error) {
 	page, order, args := pageSQL(f)
-	out, err := collectRows(ctx, s.pool, `SELECT p.created_at, p.id, t.version FROM `+page+` JOIN tickets t ON t.id = p.id`+order, args,
+	out, err := collectRows(ctx, s.pool, `SELECT p.created_at, p.id, t.version, `+pg.Findings+` FROM `+page+` JOIN tickets t ON t.id = p.id`+order, args,
 		func(r pgx.CollectableRow) (x Seen, err error) {
-			err = r.Scan(&x.CreatedAt, &x.ID, &x.Version)
+			err = r.Scan(&x.CreatedAt, &x.ID, &x.Version, &x.Findings)
 			x.CreatedAt = x.CreatedAt.UTC()
 			return x, err
 		})

@@ -33,7 +33,7 @@ func (s *Store) RunFailures(ctx context.Context, t approvals.Ticket) (map[approv
 	rows, _ := s.pool.Query(ctx, `SELECT CASE WHEN finished_at IS NULL THEN 'pending' WHEN state = 'succeeded' THEN 'failed' ELSE state END, count(*) FROM tickets t
 		WHERE id = ANY (ARRAY(`+grantUses+` UNION SELECT ticket_id COLLATE "default" FROM run_calls WHERE run_id = $1))
 		AND (`+pg.UnindexedState+` IN ('denied', 'failed', 'expired', 'outcome_unknown')
-			OR `+pg.UnindexedState+` = 'succeeded' AND `+findingOf+` IS NOT NULL
+			OR `+pg.UnindexedState+` = 'succeeded' AND `+pg.Finding+`->>'outcome' = 'failed'
 			OR $2 AND `+pg.UnindexedState+` IN ('pending', 'needs_info', 'approved')) GROUP BY 1`, t.ID, t.Done()) // ForEachRow returns the error
 	counts := make(map[approvals.State]int)
 	var state approvals.State

@@ -8,6 +8,7 @@ import (
 	"countersign/approvals"
 	"countersign/audit"
 	"countersign/db/internal/encryption"
+	"countersign/db/internal/pg"
 	"countersign/envelope"
 )
 
@@ -23,7 +24,7 @@ const Columns = `
 	CASE WHEN t.state = 'cancelled' OR t.cancel_requested_at IS NOT NULL OR t.state IN ('succeeded', 'failed') AND t.result IS NULL
 		THEN ticket_ending(t.id) END,
 	CASE WHEN t.state IN ('executing', 'outcome_unknown') AND NOT c.plan ? 'run' THEN attempt_events(t.id) END,
-	` + findingOf + `,
+	` + pg.Finding + `,
 	CASE WHEN t.amended_plan IS NOT NULL THEN
 		(SELECT jsonb_agg(name) FROM jsonb_array_elements(t.amended_plan->'excluded') name WHERE (c.plan->'excluded' @> name) IS NOT true) END,
 	` + callbackRepeated
@@ -31,9 +32,6 @@ const Columns = `
 // callbackRepeated selects [approvals.Ticket.CallbackRepeated]. That takes two events after the callback's own.
 const callbackRepeated = `CASE WHEN t.callback_state IN ('pending', 'exhausted') AND t.callback_seq > 0 AND t.version > t.callback_seq + 1
 	THEN EXISTS (SELECT FROM delivery_attempts a WHERE a.ticket_id = t.id AND a.seq = t.callback_seq AND a.status BETWEEN 200 AND 299 OFFSET 0) ELSE false END`
-
-// findingOf selects the finding of a ticket t, if it can have one.
-const findingOf = `CASE WHEN t.state IN ('failed', 'denied', 'expired', 'cancelled') OR t.state = 'succeeded' AND t.result IS NULL THEN ticket_finding(t.id) END`
 
 // listColumns add the key of a ticket that has a summary or a preview to Columns. scanListed reads them.
 const listColumns = Columns + `, CASE WHEN t.summary IS NOT NULL OR t.preview IS NOT NULL THEN ` + encryption.KeyOf + ` END`

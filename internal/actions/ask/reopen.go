@@ -60,7 +60,7 @@ func progress(t approvals.Ticket) string {
 	switch {
 	case t.SupersededBy != "":
 		return "this request was already replaced by " + t.SupersededBy
-	case t.Finding != nil && t.Finding.TookEffect():
+	case t.Finding != nil && t.Finding.TookEffect() && !account.Succeeded(t):
 		return text + ", but its call took effect"
 	case account.AwaitsFinding(t):
 		return text + ", and its call may have taken effect. Do not ask again until an operator has checked it"

@@ -119,6 +119,7 @@ func (v View) noteEnding(n *noting) {
 	cancelled := t.State == approvals.Cancelled
 	byPerson := end.ByCaller || len(end.People) > 0
 	switch {
+	case end.Resolved && t.Finding != nil && !account.Contradicted(t): // a correction replaces it
 	case cancelled && byPerson && t.SupersededBy != "":
 	case cancelled && end.ByCaller:
 		n.add(label("The caller's reason: "), end.Reason)

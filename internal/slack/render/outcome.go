@@ -26,14 +26,14 @@ func (v View) outcome() string {
 func (v View) resolution() string {
 	end := v.account().End
 	switch f := v.Ticket.Finding; {
+	case f != nil && !account.Contradicted(v.Ticket):
+		return fmt.Sprintf(" %s checked the upstream %s, and *%s*.", v.person(f.By.Name), date(f.At), account.Found(*f))
 	case end != nil && end.Resolved:
 		text := fmt.Sprintf(" %s resolved the outcome as *%s* %s.", list(v.people(end.People), " and "), v.Ticket.State, date(end.At))
 		if f != nil {
 			text += fmt.Sprintf(" :warning: The response arrived later, and Countersign *%s*.", account.Found(*f))
 		}
 		return text
-	case f != nil:
-		return fmt.Sprintf(" %s checked the upstream %s, and *%s*.", v.person(f.By.Name), date(f.At), account.Found(*f))
 	case v.Ticket.State != approvals.OutcomeUnknown:
 		return ""
 	case len(v.resolvers) == 0:
@@ -196,7 +196,7 @@ func (v View) approvedBy() string {
 func (v View) answer() string {
 	a, r := v.account(), v.Ticket.Result
 	switch {
-	case account.Contradicted(v.Ticket):
+	case a.End.Resolved && v.Ticket.Finding != nil:
 		return ""
 	case a.End.Resolved && a.Send == approvals.SendStateUnknown:
 		return " No response was recorded, so the call may have reached the upstream."

@@ -53,7 +53,7 @@ func (v View) runOutcome() string {
 		icon = ":hourglass_flowing_sand: "
 	case approvals.Succeeded:
 		icon = ":white_check_mark: "
-		if v.runFailures != "" {
+		if v.runFailures != "" || !account.Succeeded(t) {
 			icon = ":warning: "
 		}
 	case approvals.OutcomeUnknown:

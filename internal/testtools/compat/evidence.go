@@ -54,8 +54,8 @@ func (u *upgrade) checkExport(ctx context.Context) error {
 }
 
 // checkReleasedVerifier has the release verify a new bundle, as an auditor does who has not upgraded yet. The bundle has
-// a call that never left and a callback whose repeat failed, which the current views show differently. Releases before
-// the fourth reject its new events.
+// a call that never left and a callback whose repeat failed, which the current views show differently. It also has
+// corrections. Releases before the fourth reject its new events.
 func (u *upgrade) checkReleasedVerifier(ctx context.Context) error {
 	if !u.release.hasLapses() {
 		return nil
@@ -74,6 +74,12 @@ func (u *upgrade) checkReleasedVerifier(ctx context.Context) error {
 	}
 	if err := u.failRepeatOfCallback(ctx); err != nil {
 		return err
+	}
+	for _, outcome := range []string{"failed", "succeeded"} {
+		correction := `{"outcome": "` + outcome + `", "reason": "by the ledger", "correct": true}`
+		if err := u.postAs(ctx, u.secrets.personKey, "/v1/tickets/"+u.ids["approved"]+"/resolve", correction, http.StatusOK, new(ticket)); err != nil {
+			return err
+		}
 	}
 	if err := u.waitForCheckpoint(ctx, "after-unsent"); err != nil {
 		return err

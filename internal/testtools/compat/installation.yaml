@@ -18,6 +18,9 @@ people:
   - {name: dev, slack: U02DEV}
   - {name: eve, email: eve@example.com{{if .Reorganized}}, away: {until: 2999-01-01, delegate: bo}{{end}}}
 {{- end}}
+{{- if .Lapses}}
+operators: [bo]
+{{- end}}
 groups:
 {{- if .Lapses}}
   - {name: reviewers, members: [chen, eve{{if not .Reorganized}}, dev{{end}}]}

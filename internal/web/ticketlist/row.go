@@ -16,7 +16,7 @@ import (
 type Row struct {
 	approvals.Ticket
 	Facts approvals.Facts
-	// Finding is that of [facts.Finding].
+	// Finding is that of [approvals.Ticket.NewestFinding].
 	Finding *approvals.Finding
 	Effect  account.Effect
 	Title   string
@@ -38,7 +38,7 @@ type Row struct {
 // NewRow returns the row of a ticket. config names its people. setBack is when the database was last restored, or zero.
 func NewRow(t approvals.Ticket, config *policy.Config, now, setBack time.Time) Row {
 	row := Row{
-		Ticket: t, Facts: facts.Of(t, config.Directory(), setBack), Finding: facts.Finding(t), Title: t.ShownSummary().Title,
+		Ticket: t, Facts: facts.Of(t, config.Directory(), setBack), Finding: t.NewestFinding(), Title: t.ShownSummary().Title,
 		Requester: account.NameOn(t, config.Directory(), t.OnBehalfOf), Asked: len(t.Plan.Stages) > 0 && !t.UsesGrant(), Effect: account.EffectOf(t, setBack),
 	}
 	var requesters, approved, denied []string

@@ -167,7 +167,7 @@ func (f remoteFlags) printState(env environment, t client.Ticket) error {
 		return printJSON(env, t.Raw)
 	}
 	p := stdoutStyle(env)
-	line := p.Bold(term.Line(t.ID)) + "  " + styledState(p, t.State) + truncatedMark(t)
+	line := p.Bold(term.Line(t.ID)) + "  " + styledState(p, t.State) + stateRemark(t)
 	if s := t.Stage; s != nil && !t.Done && t.ApprovedAt == nil {
 		line += fmt.Sprintf(", stage %d of %d: %d of %d approvals", s.Index, s.Of, s.Have, s.Needed)
 	}

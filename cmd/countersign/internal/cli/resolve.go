@@ -14,7 +14,8 @@ import (
 
 type resolveCmd struct {
 	remoteFlags
-	Reason string `help:"How you confirmed the outcome." required:"" placeholder:"TEXT" short:"m" aliases:"why"`
+	Reason  string `help:"How you confirmed the outcome." required:"" placeholder:"TEXT" short:"m" aliases:"why"`
+	Correct bool   `help:"Also record it for a call that is not in doubt, or that has a finding."`
 	// Kong allows no argument after a list.
 	Args []string `arg:"" name:"ids-and-outcome" completes:"succeeded,failed" help:"One or more tickets, and then their real outcome: succeeded or failed."`
 }
@@ -27,7 +28,9 @@ func (resolveCmd) Help() string {
   countersign resolve ID... failed --reason "they are not in the ledger"
 
 It also takes a call that failed but may have taken effect. That ticket keeps its state, and shows
-your finding.
+your finding. With --correct, so does any finished call that was sent. The newest finding counts.
+
+  countersign resolve ID failed --correct --reason "the bank returned it"
 
 It prints one line for each ticket, goes on after a refusal, and exits with the first error's code.
 
@@ -69,6 +72,10 @@ func (c resolveCmd) Run(env environment) error {
 	if err != nil {
 		return err
 	}
+	record := remote.Resolve
+	if c.Correct {
+		record = remote.Correct
+	}
 	var first error
 	stopped := false
 	for i, id := range ids {
@@ -79,7 +86,7 @@ func (c resolveCmd) Run(env environment) error {
 			_, _ = fmt.Fprintf(env.stderr, "countersign: %s: not tried\n", term.Line(id))
 			continue
 		}
-		t, err := remote.Resolve(env.ctx, id, outcome, c.Reason)
+		t, err := record(env.ctx, id, outcome, c.Reason)
 		if err != nil {
 			_, _ = fmt.Fprintf(env.stderr, "countersign: %s: %v\n", term.Line(id), withExitCode(err))
 			first = cmp.Or[error](first, codedError{reportedError{err}, codeOf(err)})

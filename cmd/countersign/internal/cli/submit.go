@@ -105,7 +105,7 @@ func (c submitCmd) repeatable(err error, key string) error {
 // printSubmitted prints the new ticket and how to follow it.
 func printSubmitted(env environment, t client.Ticket) error {
 	p := stdoutStyle(env)
-	lines := p.Bold(t.ID) + "  " + styledState(p, t.State) + truncatedMark(t) + "\n" + term.Line(t.Target()) + "\n"
+	lines := p.Bold(t.ID) + "  " + styledState(p, t.State) + stateRemark(t) + "\n" + term.Line(t.Target()) + "\n"
 	if len(t.WaitingFor) > 0 {
 		lines += "waits for " + term.Line(listPeople(t.WaitingFor, t.Names)) + "\n"
 	}

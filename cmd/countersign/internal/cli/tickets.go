@@ -196,7 +196,7 @@ func ticketRow(t client.Ticket, now time.Time) []string {
 		reason = t.Finding.Reason
 	}
 	return []string{
-		term.Line(t.ID), term.Line(string(t.State)) + truncatedMark(t), duration.OneUnit(now.Sub(t.CreatedAt)), term.Truncate(askedBy(t), 48), term.Truncate(call, 60), term.Truncate(t.Justification, 50),
+		term.Line(t.ID), term.Line(string(t.State)) + stateRemark(t), duration.OneUnit(now.Sub(t.CreatedAt)), term.Truncate(askedBy(t), 48), term.Truncate(call, 60), term.Truncate(t.Justification, 50),
 		sendWord(t), term.Truncate(listPeople(t.Requesters, t.Names), 40), term.Truncate(listPeople(t.Approvers, t.Names), 40), term.Truncate(reason, 60),
 	}
 }
@@ -235,6 +235,7 @@ func formatTicket(p term.Style, t client.Ticket) string {
 		add("No summary", s.Error)
 	}
 	add("Sent", sendLine(t))
+	add("Took effect", string(t.TookEffect))
 	add("Finding", findingLine(t))
 	warned := slices.ContainsFunc(t.Warnings, func(w string) bool { return strings.HasPrefix(w, "This call may already have been sent") })
 	if t.MayHaveBeenMade && !t.Done && !warned { // a final ticket's error has the cause
@@ -317,19 +318,22 @@ func formatTicket(p term.Style, t client.Ticket) string {
 }
 
 func stateLine(t client.Ticket) string {
-	out := term.Line(string(t.State)) + truncatedMark(t)
+	out := term.Line(string(t.State)) + stateRemark(t)
 	if t.CancelRequestedAt != nil && !t.Done {
 		out += ", cancel requested"
 	}
 	return out
 }
 
-// truncatedMark returns the remark after the state of a success whose response was cut, or "".
-func truncatedMark(t client.Ticket) string {
-	if !t.ResultTruncated {
-		return ""
+// stateRemark returns what the state alone would hide: a finding against a success, or a cut response. It can be "".
+func stateRemark(t client.Ticket) string {
+	switch {
+	case t.State == client.Succeeded && t.TookEffect == client.EffectNo:
+		return ", but had no effect"
+	case t.ResultTruncated:
+		return ", " + describe.TruncatedMark
 	}
-	return ", " + describe.TruncatedMark
+	return ""
 }
 
 func formatLocal(at time.Time) string { return at.Local().Format("2006-01-02 15:04:05 MST") }

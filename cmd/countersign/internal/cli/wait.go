@@ -118,7 +118,7 @@ func (to follower) end(ctx context.Context, env environment, remote *client.Clie
 			if err := printBody(env, result); err != nil {
 				return err
 			}
-			if result.Truncated && t.State == client.Succeeded && to.safeToRepeat(t) {
+			if result.Truncated && t.Err() == nil && to.safeToRepeat(t) {
 				return errTruncated
 			}
 		case keyRejected(err):

@@ -28,6 +28,8 @@ type refundWorld struct {
 	maintenance atomic.Bool
 	// paid has the amounts that took effect. mu guards it.
 	paid []int
+	// byKey has each call by its Idempotency-Key. mu guards it.
+	byKey map[string]refund
 	// arrived hears of each late call, and late is closed to let their responses leave.
 	arrived, late chan struct{}
 }
@@ -46,11 +48,12 @@ func (n *refundWorld) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusServiceUnavailable)
 		return
 	}
+	n.mu.Lock()
+	n.byKey[r.Header.Get("Idempotency-Key")] = call
 	if call.Pays {
-		n.mu.Lock()
 		n.paid = append(n.paid, call.Amount)
-		n.mu.Unlock()
 	}
+	n.mu.Unlock()
 	if call.Late {
 		n.arrived <- struct{}{}
 		select {
@@ -75,7 +78,7 @@ func newRefundWorld(t *testing.T, pairs ...string) *refundWorld {
 	t.Helper()
 	x := &team{suffix: "00"}
 	w := &world{steps: map[string]int{}, teams: []*team{x}}
-	n := &refundWorld{arrived: make(chan struct{}, 1), late: make(chan struct{})}
+	n := &refundWorld{byKey: map[string]refund{}, arrived: make(chan struct{}, 1), late: make(chan struct{})}
 	n.incidentWorld = &incidentWorld{history: &history{t: t, w: w, team: x}}
 	api := httptest.NewServer(n)
 	t.Cleanup(api.Close)

@@ -132,6 +132,8 @@ func TestE2EEveryOutputSaysWhetherACallTookEffect(t *testing.T) {
 		result, err := session.CallTool(t.Context(), &mcp.CallToolParams{Name: "wait_for_ticket", Arguments: fields{"ticket": e.id}})
 		require.NoError(t, err)
 		require.Equal(t, e.exit != 0, result.IsError, e)
+		require.Equal(t, row["took_effect"], result.Meta["countersign/took_effect"])
+		require.Equal(t, row["took_effect"], n.ticket(e.id)["took_effect"])
 		texts, err := json.Marshal(result.Content)
 		require.NoError(t, err)
 		require.Equal(t, e.Pays && result.IsError, strings.Contains(string(texts), "TOOK EFFECT"), "%s", texts)

@@ -1,0 +1,273 @@
+package screens
+
+import (
+	"encoding/json"
+	"fmt"
+	"io"
+	"maps"
+	"net/http"
+	"net/http/httptest"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/modelcontextprotocol/go-sdk/mcp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"countersign/browsertest"
+	"countersign/client"
+	"countersign/cmd/countersign/internal/service"
+	"countersign/internal/testtools/settle"
+)
+
+// bookkeeper is a program that never polls. It refuses the callbacks about a ticket's end until it is told to take them.
+type bookkeeper struct {
+	mu        sync.Mutex
+	takesEnds bool
+	newest    map[string]client.CallbackData
+	types     map[string]int
+	outdated  int
+}
+
+func (b *bookkeeper) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	var e client.CallbackEvent
+	err := json.NewDecoder(r.Body).Decode(&e)
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	held := e.Data.Finding == nil && e.Data.Metadata["late"] == "true" && !b.takesEnds
+	if err != nil || held {
+		w.Header().Set("Webhook-Delivery", "abort-message")
+		w.WriteHeader(http.StatusInternalServerError)
+		return
+	}
+	b.types[e.Type]++
+	if e.Data.Version > b.newest[e.Data.TicketID].Version {
+		b.newest[e.Data.TicketID] = e.Data
+	} else {
+		b.outdated++
+	}
+}
+
+// secondProcess starts another process, and returns a world that talks to it.
+func (n *refundWorld) secondProcess() *history {
+	listener, err := service.Listen(n.t.Context(), "127.0.0.1:0", "")
+	require.NoError(n.t, err)
+	n.t.Cleanup(n.w.serve(n.t, n.w.path, listener, true))
+	return &history{t: n.t, w: n.w, url: "http://" + listener.Addr().String()}
+}
+
+func TestE2ECallbacksSpreadsheetAndSQLEqualTheLedger(t *testing.T) {
+	t.Parallel()
+	books := &bookkeeper{newest: map[string]client.CallbackData{}, types: map[string]int{}}
+	receiver := httptest.NewServer(books)
+	t.Cleanup(receiver.Close)
+	n := newRefundWorld(t, "    limits: {submit: 120/m}",
+		fmt.Sprintf("    callbacks: {verification: waived, origins: [%q], secret: env:CALLBACK_SECRET, findings: true}", receiver.URL),
+		"\nrules:", "\negress: {callbacks: {allow_loopback: true, allow_http: true}}\nrules:")
+	second := n.secondProcess()
+
+	calls, _ := refunds(34)
+	for i := range calls {
+		calls[i].Status = http.StatusAccepted
+	}
+	calls[0].Pays, calls[1].Pays = false, false // they fail later
+	calls[30].Status, calls[31].Status = http.StatusBadGateway, http.StatusBadGateway
+	calls[32] = refund{Amount: calls[32].Amount, Status: http.StatusBadGateway}
+	calls[33].Status = 0
+	var ids, late []string
+	for i, call := range calls {
+		isLate := i < 2 || i >= 30
+		id := n.approve(n.ticket(n.open("bot00", fields{
+			"upstream": "billing", "method": "POST", "path": "/refunds", "body": call, "on_behalf_of": "ana00@example.com",
+			"callback": fields{"url": receiver.URL}, "metadata": fields{"late": fmt.Sprint(isLate)},
+		})))
+		ids = append(ids, id)
+		if isLate {
+			late = append(late, id)
+		}
+	}
+	n.awaitAll(ids, `"done":true`)
+	n.awaitAll(late, `"state":"exhausted"`)
+
+	n.requireCommand("took effect", "resolve", ids[32], "succeeded", "--reason", "I misread the ledger")
+	report, code := n.cli("resolve", ids[32], "failed", "--reason", "it is not there")
+	require.NotZero(t, code)
+	require.Contains(t, report, "--correct")
+	n.mu.Lock()
+	ledger := maps.Clone(n.byKey)
+	n.mu.Unlock()
+	for _, process := range []*history{second, n.history} { // the repeat changes nothing
+		for key, call := range ledger {
+			outcome := map[bool]string{true: "succeeded", false: "failed"}[call.Pays]
+			status, body := process.request(operator, http.MethodPost, "/v1/tickets/"+key+"/resolve", fields{"outcome": outcome, "reason": "by the ledger", "correct": true}, nil)
+			require.Equal(t, http.StatusOK, status, body)
+		}
+	}
+	settle.Wait(t, n.w.database)
+	n.awaitAll(ids, `"state":"delivered"`)
+	books.mu.Lock()
+	books.takesEnds = true
+	books.mu.Unlock()
+	for _, message := range n.column(`SELECT message_id FROM deliveries WHERE state = $1`, "exhausted") {
+		n.requireCommand("", "redeliver", message)
+	}
+	n.eventually(func(c *assert.CollectT) {
+		books.mu.Lock()
+		defer books.mu.Unlock()
+		assert.Equal(c, map[string]int{"ticket.succeeded": 30, "ticket.failed": 3, "ticket.outcome_unknown": 1, "ticket.resolved": 1, "ticket.checked": 34}, books.types)
+	})
+
+	require.GreaterOrEqual(t, books.outdated, len(late))
+	sum := 0
+	for id, call := range ledger {
+		var polled client.Ticket
+		n.request("bot00", http.MethodGet, "/v1/tickets/"+id, nil, &polled)
+		require.Equal(t, map[bool]client.Effect{true: client.EffectYes, false: client.EffectNo}[call.Pays], books.newest[id].TookEffect, call)
+		require.Equal(t, polled.TookEffect, books.newest[id].TookEffect)
+		require.Equal(t, polled.Finding.Outcome, books.newest[id].Finding.Outcome)
+		if call.Pays {
+			sum += call.Amount
+		}
+	}
+	n.id = ids[0]
+	out, err := n.closeMonth()
+	require.NoError(t, err, out)
+	require.Equal(t, fmt.Sprintln(sum, "eur"), out)
+	query := strings.NewReplacer("'month'", "'century'", ";", "").Replace(guideBlock(t, "SELECT report->>'currency'"))
+	require.Equal(t, []string{fmt.Sprintf("(eur,f,%d,0)", sum)}, n.column(`SELECT q::text FROM (`+query+`) q`))
+}
+
+// poll reads a path as the caller. It can run in any goroutine.
+func (h *history) poll(path string, header http.Header) (status int, tag, text string) {
+	req, err := http.NewRequestWithContext(h.t.Context(), http.MethodGet, h.url+path, nil)
+	if !assert.NoError(h.t, err) {
+		return 0, "", ""
+	}
+	req.Header.Set("Authorization", "Bearer "+keyOf("bot00"))
+	maps.Copy(req.Header, header)
+	resp, err := apiClient.Do(req)
+	if !assert.NoError(h.t, err) {
+		return 0, "", ""
+	}
+	defer func() { _ = resp.Body.Close() }()
+	raw, _ := io.ReadAll(resp.Body)
+	return resp.StatusCode, resp.Header.Get("ETag"), string(raw)
+}
+
+func TestE2ECorrectionReachesEveryOutputWithoutANewVersion(t *testing.T) {
+	t.Parallel()
+	n := newRefundWorld(t, "    late_approval:", "    mcp: true\n    late_approval:")
+	second := n.secondProcess()
+	call := refund{Amount: 700, Status: http.StatusOK}
+	n.id = n.approve(n.ticket(n.ask(call)))
+	n.awaitTicket(n.id, `"took_effect":"yes"`)
+	settle.Wait(t, n.w.database)
+	version := n.ticket(n.id)["version"]
+
+	polled := make(chan string, 2)
+	for _, path := range []string{"/v1/tickets/" + n.id, "/v1/tickets"} {
+		_, tag, _ := second.poll(path, nil)
+		go func() {
+			_, tag, body := second.poll(path+"?wait=50s", http.Header{"If-None-Match": {tag}})
+			status, _, _ := second.poll(path, http.Header{"If-None-Match": {tag}})
+			polled <- fmt.Sprint(status, " ", body)
+		}()
+	}
+	tab := browsertest.Open(t, n.w.url+"/console/t/"+n.id, browsertest.Size{Width: 390, Height: 1800})
+	tab.Click(`button[value="` + operator + `"]`)
+	tab.Click("#act summary")
+	tab.Type(`[name="reason"]`, "the bank returned it")
+	tab.Click(`[name="correct"]`)
+	tab.RequireAccessible("a correction")
+	tab.Screenshot("correction")
+	tab.Press(`//div[@id="act"]`, "It failed")
+	tab.Await("main", "but had no effect", "the bank returned it")
+	tab.Screenshot("corrected")
+	for range 2 {
+		require.Regexp(t, `^304 .*"took_effect":"no"`, <-polled)
+	}
+	require.Equal(t, version, n.ticket(n.id)["version"])
+	n.awaitMessage(n.team.channel(0), "Succeeded, but had no effect", 1)
+	n.awaitMessage(n.w.slack.DM(slackID("ana00")), "but had no effect.*the bank returned it", 1)
+	report, code := n.cli("wait", n.id)
+	require.Equal(t, 5, code, report)
+	session, err := mcp.NewClient(&mcp.Implementation{Name: "test", Version: "1"}, nil).Connect(t.Context(), &mcp.StreamableClientTransport{
+		Endpoint: second.url + "/mcp", HTTPClient: &http.Client{Transport: bearer(keyOf("bot00"))}, DisableStandaloneSSE: true,
+	}, nil)
+	require.NoError(t, err)
+	defer func() { _ = session.Close() }()
+	result, err := session.CallTool(t.Context(), &mcp.CallToolParams{Name: "wait_for_ticket", Arguments: fields{"ticket": n.id}})
+	require.NoError(t, err)
+	require.True(t, result.IsError)
+	require.Equal(t, "no", result.Meta["countersign/took_effect"])
+	repeat := n.ask(call)
+	require.Nil(t, n.ticket(repeat)["took_effect"])
+	require.Contains(t, fmt.Sprint(n.ticket(repeat)["warnings"]), "had no effect")
+
+	n.requireCommand("took effect", "resolve", n.id, "succeeded", "--correct", "--reason", "the bank paid it after all")
+	tab.Await("main", "and took effect", "the bank paid it after all", "the bank returned it")
+	n.awaitMessage(n.w.slack.DM(slackID("ana00")), "and took effect.*the bank paid it", 1)
+	require.NotContains(t, fmt.Sprint(n.ticket(repeat)["warnings"]), "had no effect")
+}
+
+func TestE2EUnlistedSuccessIsInDoubtAndAFalseConditionWarns(t *testing.T) {
+	t.Parallel()
+	n := newRefundWorld(t, "    late_approval:", "    success: [200, 202]\n    success_when: response.status == 200\n    late_approval:")
+	for _, c := range []struct {
+		status          int
+		effect, warning string
+	}{{201, "unknown", "may have taken effect"}, {202, "no", "although the upstream answered 202"}} {
+		call := refund{Amount: c.status, Status: c.status}
+		n.awaitTicket(n.approve(n.ticket(n.ask(call))), `"took_effect":"`+c.effect)
+		require.Contains(t, fmt.Sprint(n.ticket(n.ask(call))["warnings"]), c.warning)
+	}
+}
+
+func TestE2ENoSlipOfTheHandDecides(t *testing.T) {
+	t.Parallel()
+	n := newRefundWorld(t)
+	n.maintenance.Store(true)
+	calls, _ := refunds(4)
+	var ids []string
+	for _, call := range calls {
+		ids = append(ids, n.ask(call))
+	}
+	const hint = "Enter does nothing here"
+	inbox := browsertest.Open(t, n.w.url+"/console/", browsertest.Size{})
+	inbox.Click(`button[value="bo00"]`)
+	inbox.Await("[data-select]:not([hidden])", "Select all")
+	inbox.Type("#row-"+ids[0], "\r")
+	inbox.Await(".batch", hint)
+	require.Zero(t, n.count(`SELECT count(*) FROM decisions`))
+
+	root, err := pgx.Connect(t.Context(), n.w.database)
+	require.NoError(t, err)
+	defer func() { _ = root.Close(t.Context()) }()
+	_, err = root.Exec(t.Context(), `ALTER TABLE decisions ADD CONSTRAINT broken CHECK (ticket_id <> '`+ids[2]+`')`)
+	require.NoError(t, err)
+	inbox.Press(`//section[@class="batch"]`, "Approve selected")
+	page := inbox.Await("main", "counted for 2 of 4", ids[0], ids[1], ids[2]+": it may have counted", ids[3]+": not tried")
+	require.NotContains(t, page, "Nothing was changed")
+	inbox.Screenshot("list-stopped")
+	ids = ids[:2]
+	n.awaitAll(ids, `"took_effect":"unknown"`)
+
+	operations := browsertest.Open(t, n.w.url+"/console/operations", browsertest.Size{})
+	operations.Click(`button[value="` + operator + `"]`)
+	operations.Press(`//form[@class="doubts"]`, "Select all")
+	operations.Type("#finding", "not in the ledger")
+	operations.Type("#row-"+ids[0], "\r")
+	operations.Await(".doubts", hint)
+	for _, slip := range [][]string{{ids[0], "succeeded,", ids[1], "failed"}, {ids[0], "suceeded", ids[1], "failed"}, {ids[0], ids[1][1:], "failed"}} {
+		report, code := n.cli(slices.Concat([]string{"resolve", "--reason", "x"}, slip)...)
+		require.Equal(t, 2, code, report)
+	}
+	require.Zero(t, n.count(`SELECT count(*) FROM findings`))
+
+	n.requireCommand("", "resolve", "\uFEFF"+ids[0]+"\r\n"+ids[0]+",", ids[1]+".", "failed", "--reason", "not in the ledger")
+	n.awaitAll(ids, `"took_effect":"no"`)
+	n.requireCommand("no effect", "tickets", ids[0]+",\r")
+}
