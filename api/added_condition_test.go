@@ -16,7 +16,7 @@ func TestE2EConditionOfAnAddedRuleMustHold(t *testing.T) {
 		body, want string
 	}{
 		"/refunds/":     {http.StatusOK, `{"ok":false}`, "failed"},
-		"/Refunds":      {http.StatusAccepted, `{"ok":true}`, "failed"},
+		"/Refunds":      {http.StatusAccepted, `{"ok":true}`, "in doubt"},
 		"/refunds.json": {http.StatusOK, `{"ok":true}`, "succeeded"},
 	} {
 		w.handle(path, func(rw http.ResponseWriter, r *http.Request) {

@@ -4,13 +4,15 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
-	"countersign/approvals"
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
 )
+
+var wholeID = regexp.MustCompile(`^tkt_[0-9a-z]{26}$`)
 
 type resolveCmd struct {
 	remoteFlags
@@ -55,7 +57,7 @@ func (c resolveCmd) parse() (ids []string, outcome client.State, err error) {
 		return nil, "", errors.New("name one or more tickets, and then one outcome: succeeded or failed. Nothing was recorded")
 	}
 	for _, id := range words[:last] {
-		if !approvals.ValidTicketID(id) {
+		if !wholeID.MatchString(id) {
 			return nil, "", fmt.Errorf("%q is not a ticket's whole ID. Nothing was recorded", term.Truncate(id, 60))
 		}
 	}
