@@ -2976,6 +2976,29 @@ components:
         - ticket.failed
         - ticket.outcome_unknown
         - ticket.resolved
+    SentEventType:
+      type: string
+      description: A `CallbackEventType`, or `ticket.checked`, which only the configuration turns on.
+      enum:
+        - ticket.created
+        - ticket.question_asked
+        - ticket.answered
+        - ticket.glass_broken
+        - ticket.approved
+        - ticket.denied
+        - ticket.expired
+        - ticket.cancelled
+        - ticket.escalated
+        - ticket.stalled
+        - ticket.unstalled
+        - ticket.reopened
+        - ticket.tightened
+        - ticket.executing
+        - ticket.succeeded
+        - ticket.failed
+        - ticket.outcome_unknown
+        - ticket.resolved
+        - ticket.checked
     EventType:
       type: string
       description: What happened.
@@ -4277,29 +4300,7 @@ components:
       description: The body of a callback.
       required: [type, timestamp, data]
       properties:
-        type:
-          type: string
-          description: A `CallbackEventType`, or `ticket.checked`, which only the configuration turns on.
-          enum:
-            - ticket.created
-            - ticket.question_asked
-            - ticket.answered
-            - ticket.glass_broken
-            - ticket.approved
-            - ticket.denied
-            - ticket.expired
-            - ticket.cancelled
-            - ticket.escalated
-            - ticket.stalled
-            - ticket.unstalled
-            - ticket.reopened
-            - ticket.tightened
-            - ticket.executing
-            - ticket.succeeded
-            - ticket.failed
-            - ticket.outcome_unknown
-            - ticket.resolved
-            - ticket.checked
+        type: {$ref: "#/components/schemas/SentEventType"}
         timestamp: {type: string, format: date-time}
         data:
           type: object

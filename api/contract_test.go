@@ -275,6 +275,7 @@ func TestEnumsMatchTheDomain(t *testing.T) {
 		"CallbackState":     words(approvals.CallbackStates()),
 		"EventType":         words(slices.DeleteFunc(approvals.EventTypes(), func(e approvals.EventType) bool { return stream.EventName(e) != e })),
 		"CallbackEventType": words(approvals.CallbackEvents()),
+		"SentEventType":     words(append(approvals.CallbackEvents(), approvals.EventChecked)),
 	} {
 		require.ElementsMatch(t, want, words(spec.doc.Components.Schemas[name].Value.Enum), "enum %s", name)
 	}
