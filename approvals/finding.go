@@ -1,6 +1,9 @@
 package approvals
 
-import "time"
+import (
+	"strings"
+	"time"
+)
 
 // Finding is what an operator found at the upstream, about a call that has ended. If By is a worker, it is a late response
 // that contradicts an operator. A finding changes neither the ticket's state nor its result, because the caller may have
@@ -94,7 +97,7 @@ func (tr Transition) WithFindingCallback() Transition {
 
 // checkResolution checks an operator's statement of how they know an outcome.
 func checkResolution(reason string) error {
-	if reason == "" {
+	if strings.TrimSpace(reason) == "" {
 		return refuse(CodeInvalid, "the reason is empty")
 	}
 	return checkChars("the reason", reason, MaxComment)

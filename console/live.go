@@ -92,7 +92,7 @@ func (v *visit) live() error {
 func (v *visit) streamChanges(ctx context.Context, sub *db.Subscription, id string, seen, version int64) error {
 	out, err := httpstream.OpenEvents(v.w, writeTimeout)
 	if err != nil || version > seen && !sendChanged(out, version) {
-		return nil //nolint:nilerr // the client has disconnected
+		return nil // the client has disconnected
 	}
 	tick := time.NewTicker(heartbeat)
 	defer tick.Stop()
@@ -105,7 +105,7 @@ func (v *visit) streamChanges(ctx context.Context, sub *db.Subscription, id stri
 			return nil
 		case <-tick.C:
 			if !v.stillSees(id) || out.Heartbeat() != nil { //nolint:contextcheck // the visit's request holds the context
-				return nil //nolint:nilerr // the client has disconnected or lost access
+				return nil // the client has disconnected or lost access
 			}
 		case <-sub.C:
 			change, past := sub.Past(version)

@@ -39,15 +39,6 @@ It prints one line for each ticket, goes on after a refusal, and exits with the 
 ` + remoteHelp
 }
 
-// Validate checks the arguments for Kong.
-func (c resolveCmd) Validate() error {
-	if len(c.Args) == 0 { // Kong names what is missing
-		return nil
-	}
-	_, _, err := c.parse()
-	return err
-}
-
 // parse checks every argument, so that a slip in one records nothing.
 func (c resolveCmd) parse() (ids []string, outcome client.State, err error) {
 	words := pastedWords(strings.Join(c.Args, " "))
@@ -68,7 +59,7 @@ func (c resolveCmd) parse() (ids []string, outcome client.State, err error) {
 func (c resolveCmd) Run(env environment) error {
 	ids, outcome, err := c.parse()
 	if err != nil {
-		return err
+		return usageError{err}
 	}
 	remote, err := c.connect(env)
 	if err != nil {

@@ -261,10 +261,12 @@ func TestE2ENoSlipOfTheHandDecides(t *testing.T) {
 	operations.Type("#finding", "not in the ledger")
 	operations.Type("#row-"+ids[0], "\r")
 	operations.Await(".doubts", hint)
-	for _, slip := range [][]string{{ids[0], "succeeded,", ids[1], "failed"}, {ids[0], "suceeded", ids[1], "failed"}, {ids[0], ids[1][1:], "failed"}} {
+	for _, slip := range [][]string{{ids[0], "succeeded,", ids[1], "failed"}, {ids[0], "paid", ids[1], "failed"}, {ids[0], ids[1][1:], "failed"}} {
 		report, code := n.cli(slices.Concat([]string{"resolve", "--reason", "x"}, slip)...)
 		require.Equal(t, 2, code, report)
 	}
+	report, _ := n.cli("resolve", ids[0], "failed", "--reason", " ")
+	require.Contains(t, report, "the reason is empty")
 	require.Zero(t, n.count(`SELECT count(*) FROM findings`))
 
 	n.requireCommand("", "resolve", "\uFEFF"+ids[0]+"\r\n"+ids[0]+",", ids[1]+".", "failed", "--reason", "not in the ledger")
