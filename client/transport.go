@@ -136,9 +136,7 @@ func (t *Transport) await(req *http.Request, r request, id string) (*http.Respon
 	if err != nil {
 		return nil, err
 	}
-	// The response would mislead if a finding says the opposite.
-	overruled := ticket.Finding != nil && ticket.Finding.Outcome != ticket.State && !ticket.MayHaveBeenMade
-	if overruled || ticket.State != Succeeded && ticket.State != Failed {
+	if ticket.State != Succeeded && ticket.State != Failed {
 		return nil, ticket.Err()
 	}
 	result, err := t.client.Result(req.Context(), id)
@@ -149,6 +147,8 @@ func (t *Transport) await(req *http.Request, r request, id string) (*http.Respon
 		return nil, &NoAnswerError{TicketError{ticket}}
 	case err != nil:
 		return nil, fmt.Errorf("ticket %s is %s: %w", id, ticket.State, err)
+	case ticket.contradicts(result.Status):
+		return nil, ticket.Err()
 	case result.Truncated && req.Method != http.MethodHead:
 		return nil, &TruncatedError{TicketError{ticket}}
 	}
@@ -161,6 +161,12 @@ func (t *Transport) await(req *http.Request, r request, id string) (*http.Respon
 		return nil, fmt.Errorf("ticket %s is %s: %w", id, ticket.State, err)
 	}
 	return t.relocate(req, res), nil
+}
+
+// contradicts reports whether the ticket's finding says the opposite of its response, which has this status.
+func (t Ticket) contradicts(status int) bool {
+	looksEffective := t.State == Succeeded || (t.MayHaveBeenMade && status < http.StatusBadRequest)
+	return t.Finding != nil && looksEffective != (t.Finding.Outcome == Succeeded)
 }
 
 // proxyRequest rewrites the request for the proxy.

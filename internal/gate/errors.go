@@ -208,7 +208,9 @@ func (h *Request) NoResponse() error {
 // replaced too.
 func (h *Request) Misleading() error {
 	t := h.Ticket
-	if account.Overruled(t) {
+	statusMisleads := t.Finding != nil && t.State == approvals.Failed && t.Result != nil &&
+		t.Finding.TookEffect() == (t.Result.Status >= http.StatusBadRequest)
+	if account.Overruled(t) || statusMisleads {
 		return h.endedError(problem.NoResult, WhyEnded(t, h.Directory())+". The response is at "+TicketPath(t.ID)+"/result")
 	}
 	if t.State != approvals.Failed || t.Result == nil || t.Problem == nil || !t.Plan.HasRetryOn() {

@@ -152,6 +152,7 @@ type candidate struct {
 	state       approvals.State
 	result      *approvals.ResultSummary
 	problem     *approvals.Problem
+	finding     *approvals.Finding
 	opened      time.Time
 	sent, ended *time.Time
 	delayed     bool
@@ -173,7 +174,7 @@ func (c *candidate) earlier(p *submission) repeat.Earlier {
 		Opened: c.opened, Sent: orZero(c.sent), Ended: orZero(c.ended),
 		Connected: c.join.connected(c.now), Keyed: c.join.keyed(),
 		Delivered: delivery == delivered || calledBack, Incomplete: delivery == provisional,
-		Overwritten: c.later.undo, Buried: c.later.bury, Retries: c.retries,
+		Overwritten: c.later.undo, Buried: c.later.bury, Retries: c.retries, FoundEffective: orZero(c.finding).TookEffect(),
 	}
 	e.InDoubt = approvals.Ticket{State: c.state, Call: p.req.Submission.Call, Result: c.result, Problem: c.problem}.InDoubt(time.Time{})
 	isWaiter := orZero(c.join.waiter) == p.waiterName(c.key)
@@ -206,7 +207,7 @@ const calledBack = `(t.finished_at IS NOT NULL AND t.callback_state = 'delivered
 // A call needed approval if its ticket is open or has decisions. An older release did not record that it told a client
 // to repeat; it did so when a call had not started after ten seconds.
 const candidatesSQL = `SELECT f.found, t.id, f.fingerprint, ` + encryption.KeyOf + `, f.told_waiting IS NULL, clock_timestamp(),
-		t.state, t.result, t.problem, t.created_at, d.sent, t.finished_at, d.delayed,
+		t.state, t.result, t.problem, ` + pg.Finding + `, t.created_at, d.sent, t.finished_at, d.delayed,
 		(SELECT plan ?| '{retry_on,retry_throttled}' FROM calls WHERE ticket_id = t.id), ` + calledBack + `, f.waiter, f.waiting_until, f.expires_at
 	FROM (SELECT 0 AS found, ticket_id, fingerprint, false AS told_waiting, NULL AS waiter, NULL::timestamptz AS waiting_until, NULL::timestamptz AS expires_at
 			FROM idempotency_keys WHERE caller = $1 AND route = $2 AND key = $3
@@ -283,7 +284,7 @@ func (p *submission) buckets() [][]byte {
 
 func scanCandidate(row pgx.CollectableRow) (*candidate, error) {
 	c := &candidate{}
-	ticket := []any{&c.found, &c.id, &c.fingerprint, &c.storedKey, &c.former, &c.now, &c.state, &c.result, &c.problem, &c.opened, &c.sent, &c.ended, &c.delayed, &c.retries, &c.calledBack}
+	ticket := []any{&c.found, &c.id, &c.fingerprint, &c.storedKey, &c.former, &c.now, &c.state, &c.result, &c.problem, &c.finding, &c.opened, &c.sent, &c.ended, &c.delayed, &c.retries, &c.calledBack}
 	return c, row.Scan(append(ticket, c.join.targets()...)...)
 }
 

@@ -103,6 +103,8 @@ type Earlier struct {
 	Status int
 	// Retries means that the ticket has retry_on. InDoubt is [approvals.Ticket.InDoubt].
 	Retries, InDoubt bool
+	// FoundEffective means that a finding says that the call took effect, whatever its status was.
+	FoundEffective bool
 	// SameKey means that the request's key opened or joined the ticket.
 	SameKey bool
 	// Delayed means that the call needed people's approval, or that a client was told that it was still waiting.
@@ -165,7 +167,7 @@ func decide(r Request, e Earlier, now time.Time) Match {
 		return NewCall // its ticket records the denial
 	case ended && e.Sent.IsZero() && e.State != approvals.Denied:
 		return NewCall // nothing was sent, so there is no outcome to protect
-	case e.Retries && e.State == approvals.Failed && e.Status == http.StatusTooManyRequests && !e.InDoubt:
+	case e.Retries && e.State == approvals.Failed && e.Status == http.StatusTooManyRequests && !e.InDoubt && !e.FoundEffective:
 		return NewCall // the upstream has refused every attempt
 	case e.SameKey && SendsAgain(r, e):
 		return NewCall
@@ -205,7 +207,7 @@ func decideDenied(r Request, e Earlier, now time.Time) Match {
 // SendsAgain reports whether a retry with the key of an earlier ticket is a new call, because the upstream refused that
 // one with an error that SDKs retry. An approval is for one call, so a delayed call is never sent again.
 func SendsAgain(r Request, e Earlier) bool {
-	return r.ForwardsKey && !e.Delayed && e.State == approvals.Failed && Retryable(e.Status)
+	return r.ForwardsKey && !e.Delayed && e.State == approvals.Failed && Retryable(e.Status) && !e.FoundEffective
 }
 
 // Retryable reports whether SDKs retry a response with this status by themselves.

@@ -273,3 +273,25 @@ func TestE2ENoSlipOfTheHandDecides(t *testing.T) {
 	n.awaitAll(ids, `"took_effect":"no"`)
 	n.requireCommand("no effect", "tickets", ids[0]+",\r")
 }
+
+func TestE2EProxiedRepeatFollowsTheFinding(t *testing.T) {
+	t.Parallel()
+	n := newRefundWorld(t, "    late_approval:", "    success: [200]\n    late_approval:",
+		"\nrules:", "\nrules:\n  - {name: small, match: {path: /small}, action: allow}")
+	for status, outcome := range map[int]string{200: "failed", 202: "failed", 429: "succeeded", 502: "succeeded"} {
+		key := fmt.Sprint("invoice-", status)
+		send := func() (int, string) {
+			header := http.Header{"Authorization": {"Bearer " + keyOf("bot00")}, "Content-Type": {"application/json"}, "Idempotency-Key": {key}}
+			return n.send(apiClient, http.MethodPost, "/proxy/billing/small", header, fmt.Appendf(nil, `{"status": %d, "pays": true}`, status))
+		}
+		got, body := send()
+		require.Equal(t, status, got, body)
+		id := n.column(`SELECT ticket_id FROM idempotency_keys WHERE key = $1`, key)[0]
+		n.awaitTicket(id, `"done":true`)
+		n.requireCommand("", "resolve", id, outcome, "--correct", "--reason", "by the ledger")
+		got, body = send()
+		require.Equal(t, http.StatusFailedDependency, got, body)
+		require.Contains(t, body, "an operator has since found")
+	}
+	require.Len(t, n.payments(), 4)
+}
