@@ -3738,6 +3738,7 @@ components:
               type: array
               items: {type: string}
               description: The decisions, questions and answers on an open ticket, as sentences. They come with `warnings`.
+            upstream_key: {type: string, description: "The `Idempotency-Key` of a finished call that has its own instead of the ticket's ID. Only operators get it."}
             reads: {type: boolean, description: "Set with `result_truncated` if the call is known to change nothing."}
             grant: {$ref: "#/components/schemas/Grant"}
             grant_offer: {$ref: "#/components/schemas/GrantOffer"}

@@ -32,6 +32,8 @@ type TicketDetails struct {
 	Remarks  []string `json:"remarks,omitempty"`
 	// Reads is set with ResultTruncated if the call is known to change nothing.
 	Reads bool `json:"reads,omitempty"`
+	// UpstreamKey is the call's own Idempotency-Key. Only operators get it.
+	UpstreamKey string `json:"upstream_key,omitempty"`
 	// OnHold is why an approved call is not being sent.
 	OnHold approvals.Hold `json:"on_hold"`
 	// Waiting says why an approved call waits.

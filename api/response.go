@@ -13,6 +13,7 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/call/display"
 	"countersign/internal/gate"
 )
 
@@ -120,6 +121,9 @@ func (s *Server) ticketResponse(ctx context.Context, x *exchange.Exchange, statu
 	if x.Person.Name != "" {
 		redact(&details.TicketSummary, t)
 		details.Call = shownCall(t)
+		if x.User().Operator {
+			details.UpstreamKey = display.OwnKey(t)
+		}
 	}
 	return s.withTicketHeaders(t, status, details), nil
 }

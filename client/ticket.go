@@ -120,6 +120,8 @@ type Ticket struct {
 	Evidence *Evidence `json:"evidence"`
 	// Call is the rest of the call, as approvers see it.
 	Call *ShownCall `json:"call"`
+	// UpstreamKey is the Idempotency-Key of a finished call that has its own. Only an operator gets it.
+	UpstreamKey string `json:"upstream_key,omitempty"`
 	// Warnings are those of an open ticket's card. Only a person gets them, from [Client.Ticket]. They are not escaped.
 	Warnings []string `json:"warnings,omitempty"`
 	// Remarks are the decisions, questions and answers on an open ticket, as sentences. They come with Warnings.

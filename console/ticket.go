@@ -37,6 +37,8 @@ type ticketPage struct {
 	Send  string
 	// Finding is what an operator found about a call that ended in doubt, or nil.
 	Finding *approvals.Finding
+	// OwnKey is set only for operators.
+	OwnKey string
 	// Requesters are the people who counted as the requesters at the submit.
 	Requesters []string
 	// OnHold is why an approved call is not being sent.
@@ -236,6 +238,9 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 		Metadata: t.Metadata, Question: t.Question, Result: t.Result, Title: v.withPreview(t).ShownSummary().Title,
 		Agent:  toolcall.ByAgent(t),
 		Stages: stages(t, story), People: v.people(t), Form: v.form(t, story, sheet),
+	}
+	if v.may(operator) {
+		page.OwnKey = display.OwnKey(t)
 	}
 	if page.Status, err = v.status(t); err != nil {
 		return page, nil, err

@@ -60,8 +60,12 @@ var sensitive = []string{"authorization", "cookie", "token", "secret", "key", "p
 
 func (r Redaction) hidesHeader(name string) bool {
 	low := strings.ToLower(name)
-	return r.Unclear || slices.ContainsFunc(sensitive, func(word string) bool { return strings.Contains(low, word) }) ||
-		slices.ContainsFunc(r.headers, func(rule string) bool { return rule == "" || rule == "*" || rule == canonical(name) })
+	return r.namesHeader(name) || slices.ContainsFunc(sensitive, func(word string) bool { return strings.Contains(low, word) })
+}
+
+// namesHeader reports whether the plan itself hides a header.
+func (r Redaction) namesHeader(name string) bool {
+	return r.Unclear || slices.ContainsFunc(r.headers, func(rule string) bool { return rule == "" || rule == "*" || rule == canonical(name) })
 }
 
 // Hides reports whether the value of a field is hidden. The field is written as in a condition, such as

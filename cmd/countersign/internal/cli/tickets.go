@@ -235,6 +235,7 @@ func formatTicket(p term.Style, t client.Ticket) string {
 		add("No summary", s.Error)
 	}
 	add("Sent", sendLine(t))
+	add("Own key", t.UpstreamKey)
 	add("Took effect", string(t.TookEffect))
 	add("Finding", findingLine(t))
 	warned := slices.ContainsFunc(t.Warnings, func(w string) bool { return strings.HasPrefix(w, "This call may already have been sent") })

@@ -288,10 +288,29 @@ func TestE2EProxiedRepeatFollowsTheFinding(t *testing.T) {
 		require.Equal(t, status, got, body)
 		id := n.column(`SELECT ticket_id FROM idempotency_keys WHERE key = $1`, key)[0]
 		n.awaitTicket(id, `"done":true`)
+		n.requireCommand(key, "tickets", id)
 		n.requireCommand("", "resolve", id, outcome, "--correct", "--reason", "by the ledger")
 		got, body = send()
 		require.Equal(t, http.StatusFailedDependency, got, body)
 		require.Contains(t, body, "an operator has since found")
 	}
 	require.Len(t, n.payments(), 4)
+}
+
+func TestE2EOnlyOperatorsSeeACallsOwnKey(t *testing.T) {
+	t.Parallel()
+	n := newRefundWorld(t, "\nrules:", "\nrules:\n  - {name: hide, match: {path: /hidden}, continue: true, redact: [headers.idempotency-key]}")
+	for _, path := range []string{"/refunds", "/hidden"} {
+		n.id = n.approve(n.ticket(n.open("bot00", fields{
+			"upstream": "billing", "method": "POST", "path": path, "body": refund{Status: 502}, "headers": fields{"idempotency-key": "invoice-77"},
+		})))
+		n.awaitTicket(n.id, `"done":true`)
+		for _, person := range []string{operator, "bo00"} {
+			_, page := n.openPage(person)
+			_, body := n.request(person, http.MethodGet, "/v1/tickets/"+n.id, nil, nil)
+			for _, text := range []string{page, body} {
+				require.Equal(t, person == operator && path == "/refunds", strings.Contains(text, "invoice-77"), "%s %s", person, path)
+			}
+		}
+	}
 }
