@@ -1,6 +1,7 @@
 package approvals
 
 import (
+	"cmp"
 	"strings"
 	"time"
 )
@@ -17,6 +18,8 @@ type Finding struct {
 	At     time.Time `json:"at"`
 	// Earlier counts the ticket's findings before this one. The store sets it.
 	Earlier int `json:"earlier,omitempty"`
+	// HasCallback means that the latest ticket.checked has this outcome. The store sets it.
+	HasCallback bool `json:"has_callback,omitempty"`
 }
 
 // TookEffect reports whether the operator found that the call took effect.
@@ -81,17 +84,22 @@ func (t Ticket) NewestFinding() *Finding {
 	return t.Finding
 }
 
-// WithFindingCallback adds the event ticket.checked and its callback to a transition with a finding. Releases before
-// 0.10.0 refuse that event, so a caller's configuration must ask for it. A shredded ticket has no key to store a callback with.
-func (tr Transition) WithFindingCallback() Transition {
-	t, f := tr.Ticket, tr.Finding
-	if f == nil || t.Callback == nil || !t.ShreddedAt.IsZero() {
+// WithFindingCallback adds the event ticket.checked and its callback to the result of a finding on t. If that was a repeat,
+// it adds them only if the finding has had none. Releases before 0.10.0 refuse that event, so a caller's configuration must
+// ask for it. A shredded ticket has no key to store a callback with.
+func (tr Transition) WithFindingCallback(t Ticket, actor Actor, now time.Time) Transition {
+	newest := cmp.Or(tr.Finding, t.Finding)
+	if newest == nil || newest.HasCallback || t.Callback == nil || !t.ShreddedAt.IsZero() {
 		return tr
 	}
-	c := t.change(f.By, f.At)
+	f := *newest
+	f.HasCallback = true
+	t.Finding = &f
+	c := t.change(actor, now)
 	c.record(EventChecked, t.State, Data{Outcome: f.Outcome, Reason: f.Reason})
-	out := tr.Then(c.done())
-	out.Finding = f
+	c.updateCard()
+	out := c.done()
+	out.Finding = tr.Finding
 	return out
 }
 

@@ -186,7 +186,7 @@ func actions() []action {
 		}},
 		{"Correct", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			tr, err := t.Correct(person("bo"), false, "it bounced", now)
-			return tr.WithFindingCallback(), err
+			return tr.WithFindingCallback(t, person("bo"), now), err
 		}},
 		{"View (bo)", look("bo", "")},
 		{"View, answers for it (dee)", look("dee", "")},

@@ -20,7 +20,7 @@ func corrects(tookEffect bool) db.Decide {
 func withCallback(find db.Decide) db.Decide {
 	return func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		tr, err := find(x, now)
-		return tr.WithFindingCallback(), err
+		return tr.WithFindingCallback(x, person("dora"), now), err
 	}
 }
 
@@ -108,4 +108,17 @@ func TestConcurrentRepeatsOfACorrectionRecordItOnce(t *testing.T) {
 	for _, unsent := range []verb{{}, {after: []string{"Cancel"}}} {
 		f.turned(t, prepare(t, f.store, unsent), approvals.CodeConflict, corrects(true))
 	}
+}
+
+func TestRepeatOfAFindingAddsOnlyAMissingCallback(t *testing.T) {
+	t.Parallel()
+	f := setup(t)
+	id := f.refund(t, "ana", "1", 200)
+	for _, tookEffect := range []bool{false, true} {
+		f.advance(t, id, corrects(tookEffect), withCallback(corrects(tookEffect)), withCallback(corrects(tookEffect)))
+		_, err := dbtest.Store(t, dbtest.PoolOf(t, f.url), &dbtest.Outbox{}).Advance(t.Context(), db.Ref{ID: id}, withCallback(corrects(tookEffect)))
+		require.NoError(t, err)
+	}
+	require.Equal(t, []string{"(2,2)"}, queryTexts(t, superuser(t, f.url),
+		`SELECT (count(*), (SELECT count(*) FROM findings))::text FROM deliveries WHERE event_type = 'ticket.checked'`))
 }

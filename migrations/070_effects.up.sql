@@ -28,6 +28,8 @@ GRANT SELECT ON findings TO countersign_app, countersign_views;
 CREATE OR REPLACE FUNCTION newest_finding(ticket text) RETURNS jsonb LANGUAGE plpgsql STABLE PARALLEL SAFE AS $$
 BEGIN
     RETURN (SELECT jsonb_build_object('outcome', f.outcome, 'reason', f.reason, 'at', f.at, 'earlier', count(*) OVER () - 1,
+            'has_callback', f.outcome = (SELECT e.data->>'outcome' FROM public.audit_events e
+                WHERE e.ticket_id = ticket AND e.type = 'ticket.checked' ORDER BY e.seq DESC LIMIT 1),
             'by', jsonb_build_object('kind', f.actor_kind, 'name', f.actor_name, 'via', f.actor_via, 'ref', f.actor_ref))
         FROM public.findings f WHERE f.stream = ('ticket/' || ticket) COLLATE "default" ORDER BY f.seq DESC LIMIT 1);
 END $$;

@@ -1,6 +1,8 @@
 package policy
 
 import (
+	"time"
+
 	"countersign/approvals"
 	"countersign/internal/unreleased"
 )
@@ -15,9 +17,9 @@ type wholeConfig struct{ *Config }
 func (wholeConfig) Wrap(c *Config) wholeConfig { return wholeConfig{c} }
 
 // ReportFinding adds a callback to a transition with a finding, if the ticket's caller has callbacks.findings.
-func (c wholeConfig) ReportFinding(tr approvals.Transition) approvals.Transition {
-	if caller, _ := c.Caller(tr.Ticket.Caller); caller.CallbackFindings {
-		return tr.WithFindingCallback()
+func (c wholeConfig) ReportFinding(t approvals.Ticket, tr approvals.Transition, by approvals.Actor, now time.Time) approvals.Transition {
+	if caller, _ := c.Caller(t.Caller); caller.CallbackFindings {
+		return tr.WithFindingCallback(t, by, now)
 	}
 	return tr
 }

@@ -140,7 +140,10 @@ func (u User) find(record findingVerb, succeeded bool, reason string) db.Decide 
 			return t.Resolve(u.Actor, succeeded, reason, now)
 		}
 		tr, err := record(t, u.Actor, succeeded, reason, now)
-		return unreleased.Of(u.Config).ReportFinding(tr), err
+		if err != nil {
+			return tr, err
+		}
+		return unreleased.Of(u.Config).ReportFinding(t, tr, u.Actor, now), nil
 	})
 }
 

@@ -21,14 +21,15 @@ func (x *execution) contradiction(t approvals.Ticket, o approvals.Outcome, now t
 	if o.Success {
 		counts = "a success"
 	}
-	return unreleased.Of(x.e.Policy()).ReportFinding(approvals.Transition{
+	tr := approvals.Transition{
 		Ticket: t, Effects: []approvals.Effect{approvals.UpdateCard{TicketID: t.ID}},
 		Finding: &approvals.Finding{
 			Outcome: found, At: now,
 			By:     approvals.Actor{Kind: approvals.ActorWorker, Name: "Countersign", Via: "job", Ref: x.e.Worker},
 			Reason: fmt.Sprintf("the upstream answered %d, which is %s, after an operator had resolved the call as %s", o.Result.Status, counts, recorded),
 		},
-	})
+	}
+	return unreleased.Of(x.e.Policy()).ReportFinding(t, tr, tr.Finding.By, now)
 }
 
 // provenBy returns the state that a response proves, or "". A success proves that the call took effect. A refusal proves

@@ -28,6 +28,7 @@ func (s *Store) recordFinding(ctx context.Context, tx *Tx, c *Change) error {
 		return err
 	}
 	stored.At = stored.At.UTC()
+	stored.HasCallback = stored.HasCallback || !c.Transition.Empty() // its event is not written yet
 	c.Before.Finding, c.Transition.Ticket.Finding = &stored, &stored
 	if c.Transition.Empty() { // it still has jobs
 		tx.recorded = append(tx.recorded, c)

@@ -358,6 +358,9 @@ func (v View) callback() string {
 		}
 		return " Callback not delivered yet."
 	case approvals.CallbackDelivered:
+		if f := v.Ticket.Finding; f != nil && !f.HasCallback {
+			return " Callback delivered, but without this finding."
+		}
 		return " Callback delivered."
 	case approvals.CallbackExhausted:
 		return " Callback could not be delivered."
