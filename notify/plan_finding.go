@@ -21,6 +21,9 @@ func (s snapshot) findingRecipients() []string {
 	if t.Finding == nil || account.Contradicted(t) || t.ShreddedAt.After(t.Finding.At) { // shredding plans an old ticket again
 		return nil
 	}
+	if !t.EndedInDoubt() && !account.Reversed(t) { // it only confirms what they know
+		return nil
+	}
 	ids := slices.Concat(s.outcomeRecipients(), s.toldUnknown())
 	if account.Reversed(t) && s.tellsOutcomes() {
 		ids = append(ids, s.requesterIDs()...)

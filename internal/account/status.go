@@ -60,7 +60,7 @@ func StatusOf(t approvals.Ticket, now, setBack time.Time) Status {
 
 // WithFailedCalls returns the status of a run in which some calls did not succeed.
 func (s Status) WithFailedCalls() Status {
-	if s.State == approvals.Succeeded {
+	if s.State == approvals.Succeeded && !s.Caveat {
 		s.Text += ", but not all calls succeeded"
 		s.Caveat = true
 	}

@@ -74,6 +74,9 @@ func (v View) happened() string {
 		}
 		return ":white_check_mark: " + v.approved() + v.answer()
 	case approvals.Failed:
+		if account.FinalEffect(t) == account.TookEffect {
+			return ":warning: " + v.approved() + v.answer()
+		}
 		return ":x: " + v.approved() + v.answer()
 	case approvals.OutcomeUnknown:
 		return ":warning: " + v.approved() + " The call may have been sent, but no response was recorded. It will not be retried."

@@ -19,7 +19,7 @@ func TestReferencePageOfCommands(t *testing.T) {
 		exitUsage:      "The command line or a file is invalid.",
 		exitDenied:     "The call was denied.",
 		exitEnded:      "The ticket expired or was cancelled.",
-		exitUpstream:   "The upstream failed or was unreachable, or a finding has disproved a success.",
+		exitUpstream:   "The upstream failed or was unreachable, or a finding has disproved a success. Read took_effect before you repeat the call.",
 		exitUnknown:    "The outcome is unknown. Check before you repeat the call.",
 		exitNotDone:    "`--timeout` or a signal ended the wait. The ticket continues. With `--cancel-on-interrupt`, the cancel failed, or the call is still being sent.",
 		exitNotAllowed: "Not allowed, or not found.",

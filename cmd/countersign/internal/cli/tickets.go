@@ -287,7 +287,7 @@ func formatTicket(p term.Style, t client.Ticket) string {
 	if t.Stalled != nil {
 		add("Stalled", t.Stalled.Reason)
 	}
-	if t.Error != nil {
+	if t.Error != nil && (t.Error.Code != "resolved_as_failed" || t.TookEffect != client.EffectYes) { // a correction replaces it
 		add("Error", withReason(t.Error.Code, t.Error.Detail))
 	}
 	if t.Error == nil || !strings.Contains(t.Error.Detail, t.Reason) {
@@ -326,11 +326,13 @@ func stateLine(t client.Ticket) string {
 	return out
 }
 
-// stateRemark returns what the state alone would hide: a finding against a success, or a cut response. It can be "".
+// stateRemark returns what the state alone would hide: a finding that says the opposite, or a cut response. It can be "".
 func stateRemark(t client.Ticket) string {
 	switch {
 	case t.State == client.Succeeded && t.TookEffect == client.EffectNo:
 		return ", but had no effect"
+	case t.State != client.Succeeded && t.TookEffect == client.EffectYes && t.Finding != nil:
+		return ", but took effect"
 	case t.ResultTruncated:
 		return ", " + describe.TruncatedMark
 	}
