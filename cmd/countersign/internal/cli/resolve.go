@@ -39,27 +39,30 @@ It prints one line for each ticket, goes on after a refusal, and exits with the 
 ` + remoteHelp
 }
 
-// parse checks every argument, so that a slip in one records nothing.
-func (c resolveCmd) parse() (ids []string, outcome client.State, err error) {
-	words := pastedWords(strings.Join(c.Args, " "))
+// Validate checks for Kong that the one outcome comes last.
+func (c resolveCmd) Validate() error {
+	if len(c.Args) == 0 { // Kong names what is missing
+		return nil
+	}
+	words := c.words()
 	isOutcome := func(word string) bool { return word == string(client.Succeeded) || word == string(client.Failed) }
-	last := len(words) - 1
-	if last < 1 || slices.IndexFunc(words, isOutcome) != last {
-		return nil, "", errors.New("name one or more tickets, and then one outcome: succeeded or failed. Nothing was recorded")
+	if last := len(words) - 1; last < 1 || slices.IndexFunc(words, isOutcome) != last {
+		return errors.New("name one or more tickets, and then one outcome: succeeded or failed. Nothing was recorded")
 	}
-	for _, id := range words[:last] {
-		if !wholeID.MatchString(id) {
-			return nil, "", fmt.Errorf("%q is not a ticket's whole ID. Nothing was recorded", term.Truncate(id, 60))
-		}
-	}
-	return words[:last], client.State(words[last]), nil
+	return nil
 }
 
-// Run resolves the tickets.
+func (c resolveCmd) words() []string { return pastedWords(strings.Join(c.Args, " ")) }
+
+// Run resolves the tickets. It checks every ID first, so that a slip in one records nothing.
 func (c resolveCmd) Run(env environment) error {
-	ids, outcome, err := c.parse()
-	if err != nil {
-		return usageError{err}
+	words := c.words()
+	last := len(words) - 1
+	ids, outcome := words[:last], client.State(words[last])
+	for _, id := range ids {
+		if !wholeID.MatchString(id) {
+			return usageError{fmt.Errorf("%q is not a ticket's whole ID. Nothing was recorded", term.Truncate(id, 60))}
+		}
 	}
 	remote, err := c.connect(env)
 	if err != nil {
