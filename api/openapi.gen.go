@@ -123,6 +123,75 @@ func (e KeySetKeysUse) Valid() bool {
 	}
 }
 
+// Defines values for SentEventType.
+const (
+	TicketAnswered       SentEventType = "ticket.answered"
+	TicketApproved       SentEventType = "ticket.approved"
+	TicketCancelled      SentEventType = "ticket.cancelled"
+	TicketChecked        SentEventType = "ticket.checked"
+	TicketCreated        SentEventType = "ticket.created"
+	TicketDenied         SentEventType = "ticket.denied"
+	TicketEscalated      SentEventType = "ticket.escalated"
+	TicketExecuting      SentEventType = "ticket.executing"
+	TicketExpired        SentEventType = "ticket.expired"
+	TicketFailed         SentEventType = "ticket.failed"
+	TicketGlassBroken    SentEventType = "ticket.glass_broken"
+	TicketOutcomeUnknown SentEventType = "ticket.outcome_unknown"
+	TicketQuestionAsked  SentEventType = "ticket.question_asked"
+	TicketReopened       SentEventType = "ticket.reopened"
+	TicketResolved       SentEventType = "ticket.resolved"
+	TicketStalled        SentEventType = "ticket.stalled"
+	TicketSucceeded      SentEventType = "ticket.succeeded"
+	TicketTightened      SentEventType = "ticket.tightened"
+	TicketUnstalled      SentEventType = "ticket.unstalled"
+)
+
+// Valid indicates whether the value is a known member of the SentEventType enum.
+func (e SentEventType) Valid() bool {
+	switch e {
+	case TicketAnswered:
+		return true
+	case TicketApproved:
+		return true
+	case TicketCancelled:
+		return true
+	case TicketChecked:
+		return true
+	case TicketCreated:
+		return true
+	case TicketDenied:
+		return true
+	case TicketEscalated:
+		return true
+	case TicketExecuting:
+		return true
+	case TicketExpired:
+		return true
+	case TicketFailed:
+		return true
+	case TicketGlassBroken:
+		return true
+	case TicketOutcomeUnknown:
+		return true
+	case TicketQuestionAsked:
+		return true
+	case TicketReopened:
+		return true
+	case TicketResolved:
+		return true
+	case TicketStalled:
+		return true
+	case TicketSucceeded:
+		return true
+	case TicketTightened:
+		return true
+	case TicketUnstalled:
+		return true
+	default:
+		return false
+	}
+}
+
 // Actor Who caused the event.
 type Actor struct {
 	Kind approvals.ActorKind `json:"kind"`
@@ -1446,6 +1515,9 @@ type RunStartRequest struct {
 	Command []string  `json:"command,omitempty"`
 	Files   []RunFile `json:"files,omitempty"`
 }
+
+// SentEventType A `CallbackEventType`, or `ticket.checked`, which only the configuration turns on.
+type SentEventType string
 
 // ShownCall The rest of the call as it will be sent, with `[redacted]` for the parts that its rule hides. Only people get this
 // field. If `complete` is false, part of the call cannot be shown; do not approve based on it.

@@ -355,6 +355,8 @@ CREATE FUNCTION public.newest_finding(ticket text) RETURNS jsonb
     AS $$
 BEGIN
     RETURN (SELECT jsonb_build_object('outcome', f.outcome, 'reason', f.reason, 'at', f.at, 'earlier', count(*) OVER () - 1,
+            'has_callback', f.outcome = (SELECT e.data->>'outcome' FROM public.audit_events e
+                WHERE e.ticket_id = ticket AND e.type = 'ticket.checked' ORDER BY e.seq DESC LIMIT 1),
             'by', jsonb_build_object('kind', f.actor_kind, 'name', f.actor_name, 'via', f.actor_via, 'ref', f.actor_ref))
         FROM public.findings f WHERE f.stream = ('ticket/' || ticket) COLLATE "default" ORDER BY f.seq DESC LIMIT 1);
 END $$;

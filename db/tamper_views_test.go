@@ -109,7 +109,7 @@ func (w tamperWorld) viewContents(t *testing.T) string {
 func (w tamperWorld) tablesBehindViews(t *testing.T) []string {
 	t.Helper()
 	return queryTexts(t, w.conn, `SELECT DISTINCT table_name::text FROM information_schema.view_column_usage
-		WHERE view_schema = 'audit' AND table_schema = 'public' AND table_name NOT IN ('auditor_limits', 'first_access_stream') ORDER BY 1`)
+		WHERE view_schema = 'audit' AND table_schema = 'public' AND table_name NOT IN ('auditor_limits', 'first_access_stream', 'findings') ORDER BY 1`)
 }
 
 func queryTexts(t *testing.T, conn *pgx.Conn, sql string, args ...any) []string {

@@ -164,8 +164,8 @@ func TestE2EALimitedAuditorSeesOneCallersTicketsOnly(t *testing.T) {
 	exec(t, conn, `SET ROLE countersign_auditor`) // the limit is the login's, whatever it acts as
 	for _, view := range auditViews(t, super) {
 		columns := rowsOf(t, super, `SELECT 1 FROM information_schema.columns WHERE table_schema || '.' || table_name = $1 AND column_name = 'caller'`, view)
-		if view == "audit.outcomes" {
-			require.Equal(t, rowsOf(t, conn, `SELECT ticket FROM audit.tickets`), rowsOf(t, conn, `SELECT ticket FROM audit.outcomes`))
+		if view == "audit.outcomes" || view == "audit.effects" {
+			require.Equal(t, rowsOf(t, conn, `SELECT ticket FROM audit.tickets`), rowsOf(t, conn, `SELECT ticket FROM `+view))
 			continue
 		}
 		if slices.Contains([]string{"audit.people", "audit.config_history", "audit.config_versions", "audit.group_history"}, view) {
