@@ -204,7 +204,7 @@ func TestExampleReceiverOfTheManual(t *testing.T) {
 	require.NoError(t, err)
 	_, code, _ := strings.Cut(string(page), "```js\n")
 	code, _, _ = strings.Cut(code, "```")
-	code = strings.NewReplacer("9000", "process.argv[2]", "event.data.ticket_id", "JSON.stringify(event.data)").Replace(code)
+	code = strings.NewReplacer("9000", "process.argv[2]", "data.took_effect", "JSON.stringify(data)").Replace(code)
 	dir := t.TempDir()
 	require.NoError(t, os.Symlink(examplePath(t, "examples/typescript/node_modules"), filepath.Join(dir, "node_modules")))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "receiver.mjs"), []byte(code), 0o600)) //nolint:gosec // a temporary directory
