@@ -200,6 +200,7 @@ info:
     | `callback_refused` | 422 | the callback URL is malformed or outside the caller's origins |
     | `comment_required` | 422 | the rule requires a comment with that decision |
     | `plan_unsatisfiable` | 422 | no set of people can satisfy the rule |
+    | `duplicate_call` | 422 | only under a rule with `unique`: another ticket has the same values; see `duplicate` |
     | `idempotency_key_reused` | 422 | the key belongs to another submit |
     | `quota_exceeded` | 429 | a quota is exceeded |
     | `internal` | 500 | an internal error |
@@ -3477,7 +3478,7 @@ components:
         title: {type: string}
         code:
           type: string
-          description: Such as `denied`, `denied_by_policy`, `expired`, `approval_stale`, `approval_withdrawn`, `policy_tightened`, `cancelled`, `superseded`. More may come.
+          description: Such as `denied`, `denied_by_policy`, `expired`, `approval_stale`, `approval_withdrawn`, `policy_tightened`, `duplicate_call`, `cancelled`, `superseded`. More may come.
         detail: {type: string}
     StageProgress:
       type: object
@@ -3743,6 +3744,7 @@ components:
             grant: {$ref: "#/components/schemas/Grant"}
             grant_offer: {$ref: "#/components/schemas/GrantOffer"}
             may_have_been_made: {type: boolean, description: "As in the summary."}
+            duplicate: {$ref: "#/components/schemas/Duplicate"}
             waiting: {$ref: "#/components/schemas/CallWait"}
             on_hold:
               type: string
@@ -3763,6 +3765,17 @@ components:
         reason: {type: string, description: "How the operator knows, or what the late response was."}
         person: {type: string, description: "The operator, or `Countersign` for a late response."}
         at: {$ref: "#/components/schemas/Time"}
+    Duplicate:
+      type: object
+      description: |
+        Another ticket that reserves the same values under a rule with `unique`. A refused submit has it, and has its `status` in
+        the header `Countersign-Duplicate`. A ticket has it if a correction or a late response has made the two collide. It can then
+        change without a new `version`, and a caller gets it only once the ticket is done.
+      required: [kind, status]
+      properties:
+        kind: {type: string, description: "The rule's `kind`.", examples: [payout]}
+        status: {type: string, description: "`waiting` until the other ticket is done, and then `in_doubt` or `took_effect`."}
+        ticket: {type: string, description: "The other ticket's ID, if you may read it."}
     CallWait:
       type: object
       description: Why an approved call waits for its first or its next attempt. It can change without a new `version`.
@@ -4433,6 +4446,7 @@ components:
         - callback_unverified
         - comment_required
         - plan_unsatisfiable
+        - duplicate_call
         - idempotency_key_reused
         - quota_exceeded
         - internal
@@ -4465,6 +4479,7 @@ components:
           items: {type: string}
         state:
           $ref: "#/components/schemas/State"
+        duplicate: {$ref: "#/components/schemas/Duplicate"}
         violated-policies:
           type: array
           description: The quotas that were exceeded.

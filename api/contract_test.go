@@ -314,6 +314,7 @@ func TestTicketHasExactlyTheDocumentedFields(t *testing.T) {
 	delete(want, "result_truncated")
 	delete(want, "reads")
 	delete(want, "upstream_key")
+	delete(want, "duplicate")
 	id := b.submit(t, deletion).id(t)
 	fields := func(r reply) map[string]bool {
 		got := make(map[string]bool)

@@ -72,6 +72,7 @@ actions:
   - {target: "$.components.schemas.Actor.properties.kind", update: {x-go-type: approvals.ActorKind, x-go-type-import: {path: countersign/approvals}}}
   - {target: "$.components.schemas.EventData.properties['decision','progress','question','execute_by','result','error','refusal','delivery']", update: {x-go-type-skip-optional-pointer: false}}
   - {target: "$.components.schemas.DeliveryAttempt.properties.next_at", update: {x-go-type-skip-optional-pointer: false}}
+  - {target: "$.components.schemas.Problem.properties.duplicate", update: {x-go-type-skip-optional-pointer: false}}
   - {target: "$.components.schemas.ProblemCode", update: {x-go-type: string}}
   # Problems are rendered in one place, and package approvals renders callbacks.
   - {target: "$.webhooks", remove: true}

@@ -569,6 +569,22 @@ type DisableRequest struct {
 	Reason string `json:"reason"`
 }
 
+// Duplicate Another ticket that reserves the same values under a rule with `unique`. A refused submit has it, and has its `status` in
+// the header `Countersign-Duplicate`. A ticket has it if a correction or a late response has made the two collide. It can then
+// change without a new `version`, and a caller gets it only once the ticket is done.
+type Duplicate struct {
+	// Kind The rule's `kind`.
+	//
+	// Examples: payout
+	Kind string `json:"kind"`
+
+	// Status `waiting` until the other ticket is done, and then `in_doubt` or `took_effect`.
+	Status string `json:"status"`
+
+	// Ticket The other ticket's ID, if you may read it.
+	Ticket string `json:"ticket,omitempty"`
+}
+
 // Eligibility defines model for Eligibility.
 type Eligibility struct {
 	// Can Whether they could approve now.
@@ -1195,6 +1211,11 @@ type Problem struct {
 	// Detail The details of this occurrence.
 	Detail string `json:"detail"`
 
+	// Duplicate Another ticket that reserves the same values under a rule with `unique`. A refused submit has it, and has its `status` in
+	// the header `Countersign-Duplicate`. A ticket has it if a correction or a late response has made the two collide. It can then
+	// change without a new `version`, and a caller gets it only once the ticket is done.
+	Duplicate *Duplicate `json:"duplicate,omitempty"`
+
 	// Errors The location of each problem in the request.
 	Errors []ProblemItem `json:"errors,omitempty"`
 
@@ -1667,7 +1688,7 @@ type Ticket = TicketDetails
 
 // TicketError Why a ticket ended without success, as a problem object (RFC 9457).
 type TicketError struct {
-	// Code Such as `denied`, `denied_by_policy`, `expired`, `approval_stale`, `approval_withdrawn`, `policy_tightened`, `cancelled`, `superseded`. More may come.
+	// Code Such as `denied`, `denied_by_policy`, `expired`, `approval_stale`, `approval_withdrawn`, `policy_tightened`, `duplicate_call`, `cancelled`, `superseded`. More may come.
 	Code   string `json:"code"`
 	Detail string `json:"detail"`
 	Title  string `json:"title"`

@@ -34,6 +34,8 @@ type TicketDetails struct {
 	Reads bool `json:"reads,omitempty"`
 	// UpstreamKey is the call's own Idempotency-Key. Only operators get it.
 	UpstreamKey string `json:"upstream_key,omitempty"`
+	// Duplicate is the ticket with which this one collides under a rule with unique.
+	Duplicate *Duplicate `json:"duplicate,omitempty"`
 	// OnHold is why an approved call is not being sent.
 	OnHold approvals.Hold `json:"on_hold"`
 	// Waiting says why an approved call waits.
@@ -198,6 +200,7 @@ var errorTitles = map[string]string{
 	"approval_withdrawn": "An approval is no longer valid",
 	"policy_tightened":   "The current policy does not allow the call as it was approved",
 	"binding_violation":  "The call or its upstream changed after it was submitted",
+	"duplicate_call":     "The call is a duplicate",
 	"run_failed":         "The command failed",
 	"run_incomplete":     "Calls of the run did not finish",
 	"run_ended":          "The run ended before its command",

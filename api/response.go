@@ -109,6 +109,9 @@ func (s *Server) ticketResponse(ctx context.Context, x *exchange.Exchange, statu
 	s.addGrant(x, t, details)
 	details.Reads = details.ResultTruncated && x.Config.Reads(t.Call)
 	details.Waiting = s.renderWaiting(ctx, t)
+	if details.Duplicate, err = s.duplicateOf(ctx, x, t); err != nil {
+		return response{}, err
+	}
 	if t.Question == nil && t.Questions > 0 {
 		last, err := s.lastAnsweredQuestion(ctx, t.ID)
 		if err != nil {
@@ -126,6 +129,18 @@ func (s *Server) ticketResponse(ctx context.Context, x *exchange.Exchange, statu
 		}
 	}
 	return s.withTicketHeaders(t, status, details), nil
+}
+
+// duplicateOf returns the ticket with which t collides, or nil.
+func (s *Server) duplicateOf(ctx context.Context, x *exchange.Exchange, t approvals.Ticket) (out *Duplicate, _ error) {
+	if !t.Done() && x.Person.Name == "" { // a caller's submits and polls need no query
+		return out, nil
+	}
+	r, err := s.store.Collision(ctx, t, func(other approvals.Ticket) bool { return x.ReadsTicketsOf(other.Caller) || x.Sees(other) })
+	if r.Status != "" {
+		out = &Duplicate{Kind: r.Kind, Status: string(r.Status), Ticket: r.Ticket}
+	}
+	return out, err
 }
 
 func (s *Server) withTicketHeaders(t approvals.Ticket, status int, body any) response {

@@ -10,6 +10,7 @@ import (
 	"countersign/audit"
 	"countersign/db"
 	"countersign/internal/call/repeat"
+	"countersign/internal/call/unique"
 	"countersign/internal/gate"
 	"countersign/internal/web/ticketlist"
 	"countersign/policy"
@@ -100,6 +101,7 @@ type laterStore interface {
 	Destination(t approvals.Ticket, current policy.Upstream) policy.Destination
 	Outdated(config string) bool
 	Delay(ctx context.Context, t approvals.Ticket) (approvals.Delay, error)
+	Collision(ctx context.Context, t approvals.Ticket, maySee func(approvals.Ticket) bool) (unique.Reservation, error)
 	NoteKeyUse(hash [32]byte, at time.Time)
 	BudgetsUsed(ctx context.Context, caller string, plans []approvals.Plan) (map[string]string, error)
 	Grants(ctx context.Context, caller string) ([]approvals.Ticket, error)
@@ -140,6 +142,11 @@ func (s releasedStore) Destination(t approvals.Ticket, current policy.Upstream) 
 
 // PersonHistories knows no former names.
 func (releasedStore) PersonHistories(context.Context) ([]db.PersonHistory, error) { return nil, nil }
+
+// Collision knows of no other tickets.
+func (releasedStore) Collision(context.Context, approvals.Ticket, func(approvals.Ticket) bool) (unique.Reservation, error) {
+	return unique.Reservation{}, nil
+}
 
 // NoteKeyUse does nothing, so that keys still work.
 func (releasedStore) NoteKeyUse([32]byte, time.Time) {}

@@ -27,7 +27,7 @@ func (o operations) SubmitTicket(ctx context.Context, r SubmitTicketRequestObjec
 	}
 	result, err := o.store.Submit(ctx, request)
 	if err != nil {
-		return o.replayOrRefuse(ctx, x, fmt.Errorf("submit a ticket: %w", gate.RefusedSubmit(err, late)))
+		return o.replayOrRefuse(ctx, x, fmt.Errorf("submit a ticket: %w", gate.RefusedSubmit(x.Client, err, late)))
 	}
 	t := result.Ticket
 	x.Ticket, x.Replayed = t.ID, result.Replayed

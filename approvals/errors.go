@@ -43,6 +43,8 @@ const (
 	CodeAssuranceRequired Code = "assurance_required"
 	// CodeStalePolicy means that the current policy requires more than was approved.
 	CodeStalePolicy Code = "policy_tightened"
+	// CodeDuplicate means that another ticket reserves one of the call's unique values.
+	CodeDuplicate Code = "duplicate_call"
 	// CodeExpired means that a deadline has passed by the database's clock.
 	CodeExpired Code = "expired"
 	// CodeNotDue means that a timer came early; see [Error.DueAt].

@@ -261,6 +261,9 @@ func actions() []action {
 			return t.RecordPreview(client(), approvals.Preview{}, now)
 		}},
 		{"EndStranded", approvals.Ticket.EndStranded},
+		{"StopDuplicate", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+			return t.StopDuplicate(approvals.Actor{Kind: approvals.ActorWorker, Name: "w1", Via: "job"}, "the same payout took effect", now)
+		}},
 		{"EndForLeaver", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			return t.EndForLeaver("its requester is inactive", now)
 		}},

@@ -104,6 +104,8 @@ type Plan struct {
 	References []Reference `json:"references,omitempty"`
 	// Report has the values that the rule copies from the call into the record, by name. Each is a string, a bool or nil.
 	Report map[string]any `json:"report,omitempty"`
+	// Unique has a value for each rule with unique that matches the call.
+	Unique []Unique `json:"unique,omitempty"`
 	// Refusal is why no ticket may be opened under this plan, or "". It is never stored.
 	Refusal string `json:"-"`
 }
@@ -474,6 +476,7 @@ func (p Plan) freeze(dir Directory, excluded ...[]string) Plan {
 	live := p.liveGroups(dir, p.Asks())
 	p.Roster, p.Delegates = p.extendRoster(dir, p.asked(), live)
 	p.Live, p.Rules, p.Addition = live, nil, nil
+	p.Unique = p.storedUnique()
 	return p
 }
 

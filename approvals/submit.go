@@ -133,6 +133,9 @@ func Accept(s Submission, plan Plan, dir Directory) (Accepted, error) {
 	if plan.Refusal != "" {
 		return Accepted{}, &Error{Code: CodeInvalid, Message: plan.Refusal}
 	}
+	if err := plan.checkUnique(); err != nil {
+		return Accepted{}, err
+	}
 	if s.Callback != nil && len(s.Callback.Events) == 0 {
 		s.Callback = &Callback{URL: s.Callback.URL, Payload: s.Callback.Payload} // an empty list becomes nil, as it does in storage
 	}

@@ -79,6 +79,8 @@ func events() map[string]approvals.Event {
 	retried.Plan.RetryOn, retried.Plan.SuccessWhen = []approvals.StatusRange{{From: 429, To: 429}}, "response.body.ok == true"
 	reported := *created
 	reported.Plan.Report = map[string]any{"amount": "12.50", "live": true, "reason": nil}
+	once := *created
+	once.Plan.Unique = []approvals.Unique{{Kind: "payout", For: time.Hour}}
 	throttled := *created
 	throttled.Plan.RetryThrottled = true
 	proved := *created
@@ -125,6 +127,7 @@ func events() map[string]approvals.Event {
 		"created_capped":      event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &capped}),
 		"created_linked":      event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &linked}),
 		"created_throttled":   event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &throttled}),
+		"created_unique":      event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &once}),
 		"created_reported":    event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &reported}),
 		"created_proved":      event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &proved}),
 		"created_by_form":     event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &asked}),

@@ -42,6 +42,7 @@ const (
 	ErrCallbackRefused       Code = "callback_refused"
 	ErrCallbackUnverified    Code = "callback_unverified"
 	ErrPlanUnsatisfiable     Code = "plan_unsatisfiable"
+	ErrDuplicateCall         Code = "duplicate_call"
 	ErrQuotaExceeded         Code = "quota_exceeded"
 	ErrUnavailable           Code = "unavailable"
 	ErrOverloaded            Code = "overloaded"
@@ -69,10 +70,21 @@ type ProblemError struct {
 	Allowed []string `json:"allowed"`
 	// State is the ticket's, where the problem depends on it.
 	State State `json:"state"`
+	// Duplicate is the ticket for which a submit got [ErrDuplicateCall]. Otherwise it is nil.
+	Duplicate *Duplicate `json:"duplicate,omitempty"`
 	// ViolatedPolicies are the quotas that are used up.
 	ViolatedPolicies []string `json:"violated-policies"`
 	// RetryAfter is how long to wait before retrying, or zero if the server did not say.
 	RetryAfter time.Duration `json:"-"`
+}
+
+// Duplicate is another ticket that reserves the same values under a rule with unique.
+type Duplicate struct {
+	Kind string `json:"kind"`
+	// Status is "waiting" until that ticket is done, and then "in_doubt" or "took_effect".
+	Status string `json:"status"`
+	// Ticket is its ID, or "" if you may not read it.
+	Ticket string `json:"ticket,omitempty"`
 }
 
 // ProblemItem is the place of a problem: a JSON pointer into the body, a query parameter or a header.

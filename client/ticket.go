@@ -122,6 +122,8 @@ type Ticket struct {
 	Call *ShownCall `json:"call"`
 	// UpstreamKey is the Idempotency-Key of a finished call that has its own. Only an operator gets it.
 	UpstreamKey string `json:"upstream_key,omitempty"`
+	// Duplicate is set if a correction or a late response has made this ticket collide with another.
+	Duplicate *Duplicate `json:"duplicate,omitempty"`
 	// Warnings are those of an open ticket's card. Only a person gets them, from [Client.Ticket]. They are not escaped.
 	Warnings []string `json:"warnings,omitempty"`
 	// Remarks are the decisions, questions and answers on an open ticket, as sentences. They come with Warnings.

@@ -69,6 +69,7 @@ func (v *visit) change() error {
 	var done db.SubmitResult
 	if err == nil {
 		done, err = v.c.Store.Submit(v.ctx(), request)
+		err = v.asking.Refusal(v.ctx(), v.config, v.name, err)
 	}
 	if errors.Is(err, db.ErrKeyInProgress) {
 		err = &approvals.Error{Code: approvals.CodeConflict, Message: "the same change is already being submitted"}

@@ -22,6 +22,7 @@ import (
 	"countersign/internal/actions/checks"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
+	"countersign/internal/call/unique"
 	askform "countersign/internal/form"
 	"countersign/internal/mcp/toolcall"
 	"countersign/internal/text/plural"
@@ -37,6 +38,8 @@ type ticketPage struct {
 	Send  string
 	// Finding is what an operator found about a call that ended in doubt, or nil.
 	Finding *approvals.Finding
+	// Duplicate is the ticket with which this one collides, or zero.
+	Duplicate unique.Reservation
 	// OwnKey is set only for operators.
 	OwnKey string
 	// Requesters are the people who counted as the requesters at the submit.
@@ -195,6 +198,9 @@ func (v *visit) showTicket(status int, t approvals.Ticket, typed form, notice, t
 		return err
 	}
 	page.Notice, page.Trouble = notice, trouble
+	if page.Duplicate, err = v.c.Store.Collision(v.ctx(), t, v.sees); err != nil {
+		return err
+	}
 	items, err := v.reader().Brief(v.ctx(), t)
 	if err != nil {
 		return err

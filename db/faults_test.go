@@ -216,6 +216,10 @@ var verbs = map[string]verb{
 		return x.FinishRunWith(runCaller, 0, approvals.UnfinishedCalls{Attempted: 1}, now)
 	}},
 	"EndStranded": {do: approvals.Ticket.EndStranded},
+	"StopDuplicate": {after: []string{"Decide"}, do: func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		tr, _ := x.StopDuplicate(approvals.Actor{Kind: approvals.ActorWorker, Name: "w1", Via: "job"}, "the same payout took effect", now)
+		return tr, nil // recorded, and not an error to these tests
+	}},
 	"EndForLeaver": {do: func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.EndForLeaver("its requester is inactive", now)
 	}},

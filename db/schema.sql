@@ -2808,6 +2808,55 @@ COMMENT ON COLUMN public.recoveries.refused IS 'How many were skipped because th
 
 COMMENT ON COLUMN public.recoveries.stopped IS 'Why it stopped early; empty if it did not.';
 
+CREATE TABLE public.unique_values (
+    digest bytea NOT NULL,
+    ticket_id text NOT NULL COLLATE pg_catalog."C",
+    kind text NOT NULL,
+    kept_for interval NOT NULL,
+    settled boolean DEFAULT false NOT NULL,
+    CONSTRAINT unique_values_digest_check CHECK ((length(digest) = 32))
+);
+
+COMMENT ON TABLE public.unique_values IS 'The values of each ticket under a rule with unique. The view reservations says which of them count.';
+
+COMMENT ON COLUMN public.unique_values.digest IS 'An HMAC-SHA256 of the kind and the values.';
+
+COMMENT ON COLUMN public.unique_values.kept_for IS 'The rule''s for, as it was at the submit.';
+
+COMMENT ON COLUMN public.unique_values.settled IS 'The ticket has ended and is not in doubt. It is set late, and only shortens the search for calls in doubt.';
+
+CREATE VIEW public.reservations AS
+ SELECT u.digest,
+    u.ticket_id,
+    u.kind,
+    t.caller,
+    r.status,
+    r.until
+   FROM (((public.unique_values u
+     CROSS JOIN LATERAL ( SELECT tickets.caller,
+            tickets.finished_at
+           FROM public.tickets
+          WHERE (tickets.id = u.ticket_id)
+         OFFSET 0) t)
+     LEFT JOIN LATERAL ( SELECT effects.took_effect,
+            effects.found_at
+           FROM audit.effects
+          WHERE (effects.ticket = u.ticket_id)
+         OFFSET 0) e ON (true))
+     CROSS JOIN LATERAL ( SELECT
+                CASE e.took_effect
+                    WHEN 'yes'::text THEN 'took_effect'::text
+                    WHEN 'unknown'::text THEN 'in_doubt'::text
+                    ELSE 'waiting'::text
+                END AS status,
+                CASE
+                    WHEN (e.took_effect = 'yes'::text) THEN (GREATEST(t.finished_at, e.found_at) + u.kept_for)
+                    ELSE NULL::timestamp with time zone
+                END AS until) r)
+  WHERE ((e.took_effect IS DISTINCT FROM 'no'::text) AND ((r.until > statement_timestamp()) IS NOT FALSE));
+
+COMMENT ON VIEW public.reservations IS 'The rows of unique_values that refuse another call now. until is null unless the call took effect.';
+
 CREATE TABLE public.results (
     ticket_id text NOT NULL COLLATE pg_catalog."C",
     seq bigint NOT NULL,
@@ -3201,6 +3250,14 @@ CREATE TABLE public.unanswered_reads (
 
 COMMENT ON TABLE public.unanswered_reads IS 'The allowed calls with an unknown outcome that are known to change nothing. They raise no incident.';
 
+CREATE TABLE public.unique_key (
+    one boolean DEFAULT true NOT NULL,
+    sealed bytea NOT NULL,
+    CONSTRAINT unique_key_one_check CHECK (one)
+);
+
+COMMENT ON TABLE public.unique_key IS 'The key of the digests in unique_values, encrypted with the keyset. It has at most one row. Another key would free every value.';
+
 CREATE TABLE public.upstream_addresses (
     digest text NOT NULL,
     base_url text NOT NULL,
@@ -3529,6 +3586,12 @@ ALTER TABLE ONLY public.traces
 ALTER TABLE ONLY public.unanswered_reads
     ADD CONSTRAINT unanswered_reads_pkey PRIMARY KEY (ticket_id);
 
+ALTER TABLE ONLY public.unique_key
+    ADD CONSTRAINT unique_key_pkey PRIMARY KEY (one);
+
+ALTER TABLE ONLY public.unique_values
+    ADD CONSTRAINT unique_values_pkey PRIMARY KEY (digest, ticket_id);
+
 ALTER TABLE ONLY public.upstream_addresses
     ADD CONSTRAINT upstream_addresses_pkey PRIMARY KEY (digest);
 
@@ -3698,6 +3761,10 @@ CREATE INDEX tickets_unfinished ON public.tickets USING btree (caller) WHERE (fi
 
 CREATE INDEX tickets_wake_idx ON public.tickets USING btree (wake_at) WHERE (wake_at IS NOT NULL);
 
+CREATE INDEX unique_values_by_ticket ON public.unique_values USING btree (ticket_id);
+
+CREATE INDEX unique_values_unsettled ON public.unique_values USING btree (ticket_id) WHERE (NOT settled);
+
 CREATE TRIGGER audit_status_sequences AFTER INSERT OR UPDATE ON public.audit_status FOR EACH ROW WHEN (new.held) EXECUTE FUNCTION public.advance_sequences();
 
 CREATE TRIGGER guard BEFORE UPDATE ON public.audit_tiles FOR EACH ROW EXECUTE FUNCTION public.guard_tile();
@@ -3842,6 +3909,9 @@ ALTER TABLE ONLY public.ticket_joins
 
 ALTER TABLE ONLY public.tickets
     ADD CONSTRAINT tickets_superseded_by_fkey FOREIGN KEY (superseded_by) REFERENCES public.tickets(id);
+
+ALTER TABLE ONLY public.unique_values
+    ADD CONSTRAINT unique_values_ticket_id_fkey FOREIGN KEY (ticket_id) REFERENCES public.tickets(id) ON DELETE CASCADE;
 
 ALTER TABLE ONLY public.tickets
     ADD CONSTRAINT version_has_its_event FOREIGN KEY (id, version) REFERENCES public.audit_events(ticket_id, seq) DEFERRABLE INITIALLY DEFERRED;

@@ -36,6 +36,7 @@ func (d *decoder) check() {
 	d.checkQuorums()
 	d.checkReach()
 	d.checkOrder()
+	d.checkUnique()
 	d.checkEffects()
 	d.hideBudgets()
 }

@@ -90,6 +90,9 @@ func (d *decoder) warnOfVariables(r *ruleDraft, t targets) {
 	if r.Budget != nil && r.Budget.sum != nil {
 		check(r.at, "the budget", r.Budget.sum.Condition)
 	}
+	for _, e := range cmp.Or(r.Unique, &Unique{}).by {
+		check(r.uniqueAt, "unique", e.Condition)
+	}
 	if r.Summary != nil {
 		var expressions []*cel.Condition
 		for _, e := range slices.Concat(r.Summary.title, r.Summary.fields) {

@@ -246,6 +246,8 @@ type Rule struct {
 	LateApproval string `json:",omitempty"`
 	// Continue means that the rule never decides. It adds its restrictions to those of the later rule that does.
 	Continue bool `json:",omitempty"`
+	// Unique refuses the duplicates of a call. It needs Continue. Nil means that none are refused.
+	Unique *Unique `json:",omitempty"`
 
 	// yieldsExpiresIn and yieldsExecuteWithin are set if a rule with Continue leaves that time to the other rules.
 	yieldsExpiresIn, yieldsExecuteWithin bool

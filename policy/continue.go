@@ -41,8 +41,8 @@ func (d *decoder) checkContinue(r ruleDraft, n ast.Node) {
 			d.Problem(r.continueAt, "", "%s applies only to rules with stages", field)
 		}
 	}
-	if r.action.Text == "" && len(r.Redact) == 0 && r.Justification == nil && !r.Sensitive && !r.KeyRequired {
-		d.Problem(r.continueAt, "add stages, redact, justification, sensitive or idempotency_key", "the rule adds nothing")
+	if r.action.Text == "" && len(r.Redact) == 0 && r.Justification == nil && !r.Sensitive && !r.KeyRequired && r.Unique == nil {
+		d.Problem(r.continueAt, "add stages, redact, justification, sensitive, idempotency_key or unique", "the rule adds nothing")
 	}
 }
 

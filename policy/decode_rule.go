@@ -41,6 +41,7 @@ func (d *decoder) rule(n ast.Node) {
 		"reason":         d.reason(&r.Reason),
 		"summary":        summary.decode,
 		"report":         summary.report(&r),
+		"unique":         summary.unique(&r),
 		"preview":        preview.decode,
 		"redact":         d.redact(&r),
 		"expires_in":     d.Duration(&r.ExpiresIn, time.Second, maxExpires),

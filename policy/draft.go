@@ -113,8 +113,8 @@ type ruleDraft struct {
 	glass    []yamlfile.Word
 	glassAt  yamlfile.Pos // zero when the rule has no break_glass
 	// Zero when the rule does not have the field.
-	successAt, keyAt, sensitiveAt, toolAt, readsAt, reportAt yamlfile.Pos
-	operations                                               []yamlfile.Word
+	successAt, keyAt, sensitiveAt, toolAt, readsAt, reportAt, uniqueAt yamlfile.Pos
+	operations                                                         []yamlfile.Word
 	// broken is set once the rule has a problem, to suppress follow-on problems.
 	broken          bool
 	route           urlpath.Template

@@ -64,6 +64,7 @@ func (c *Config) plan(caller Caller, q *cel.Input) approvals.Plan {
 		m.added = append(m.added, c.addedAtOtherTimes(q, upstream, path)...)
 		c.applyRules(&plan, m, q)
 		c.addSuccess(&plan, m, upstream)
+		plan.Unique = c.uniqueValues(m, q)
 	}
 	c.redact(&plan, c.rulesIn(m), &q.Operation, call.Upstream)
 	if plan.Action == approvals.ActionApprove {

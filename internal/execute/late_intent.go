@@ -118,6 +118,7 @@ func (x *execution) recheck(ctx context.Context) error {
 // refusalProblems has the problem code with which each refusal ends a call that has no send intent yet.
 var refusalProblems = map[approvals.Code]string{
 	approvals.CodeStalePolicy:    string(approvals.CodeStalePolicy),
+	approvals.CodeDuplicate:      string(approvals.CodeDuplicate),
 	approvals.CodeConflict:       "approval_withdrawn",
 	approvals.CodeDigestMismatch: "binding_violation",
 }

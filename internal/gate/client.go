@@ -77,6 +77,11 @@ func (c *Client) SeesAll() bool { return c.IsOperator() || c.IsAuditor() }
 // Sees reports whether a person may see a ticket. It is false for callers, whose tickets are looked up by caller name.
 func (c *Client) Sees(t approvals.Ticket) bool { return c.Config.Sees(c.Person.Name, t) }
 
+// ReadsTicketsOf reports whether the client is this caller, with a key that may read its tickets.
+func (c *Client) ReadsTicketsOf(caller string) bool {
+	return c.Caller.Name == caller && c.APIKey.May(policy.ScopeRead)
+}
+
 // Owns reports whether the client is an owner of the caller.
 func (c *Client) Owns(caller string) bool {
 	return c.Person.Name != "" && slices.Contains(c.Config.Directory().Owners[caller], c.Person.Name)

@@ -162,7 +162,7 @@ var problemCodes = map[string]string{
 	"denied": problem.Denied, "denied_by_policy": problem.Denied,
 	"expired": problem.Expired, "approval_stale": problem.Expired,
 	"binding_violation": problem.BindingViolation, "upstream_unreachable": problem.UpstreamUnreachable,
-	"resolved_as_failed": problem.NoResult,
+	"resolved_as_failed": problem.NoResult, "duplicate_call": problem.DuplicateCall,
 }
 
 // Directory returns the people as the call's request knows them.

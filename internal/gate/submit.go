@@ -13,6 +13,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/call/repeat"
+	"countersign/internal/call/unique"
 	"countersign/internal/unreleased"
 	"countersign/internal/web/problem"
 	"countersign/policy"
@@ -102,7 +103,10 @@ func ReplayOnly(r db.SubmitRequest) db.SubmitRequest {
 }
 
 // RefusedSubmit translates the store's refusal. late means that not_before has passed, so that the submit was [ReplayOnly].
-func RefusedSubmit(err error, late bool) error {
+func RefusedSubmit(c *Client, err error, late bool) error {
+	if duplicate, ok := errors.AsType[*unique.DuplicateError](err); ok {
+		return problem.Duplicate(duplicate.First.Named(c.ReadsTicketsOf(duplicate.First.Caller)))
+	}
 	switch code := approvals.ErrorCode(err); {
 	case late && code == approvals.CodeInvalid:
 		return tooLate()
@@ -255,7 +259,7 @@ func (g *Gate) submit(ctx context.Context, c *Client, r SubmitParams) (*Request,
 	case retryIsNewWrite(h.submit) && mayLeaveCall(h.submit, err):
 		return nil, g.unconfirmedError(h.submit.Submission.ID, err)
 	case err != nil:
-		return nil, fmt.Errorf("submit a ticket: %w", RefusedSubmit(err, false))
+		return nil, fmt.Errorf("submit a ticket: %w", RefusedSubmit(c, err, false))
 	}
 	t := result.Ticket
 	h.Ticket, h.Joined, h.arrivedLate = t, result.Replayed, result.Replayed && t.Done()
@@ -285,8 +289,8 @@ func (g *Gate) submitOrFind(ctx context.Context, c *Client, request db.SubmitReq
 		submit = g.Executor.SubmitDirect
 	}
 	result, err := submit(bounded, request)
-	if err == nil {
-		return result, nil
+	if _, duplicate := errors.AsType[*unique.DuplicateError](err); err == nil || duplicate {
+		return result, err
 	}
 	look, cancel := context.WithTimeout(ctx, g.Timeout/3)
 	defer cancel()

@@ -338,6 +338,14 @@ rules:
     continue: true
     redact: [body.number]
 
+  - name: one-payout-per-invoice
+    match: {upstream: billing, methods: [POST], path: /payouts}
+    continue: true
+    unique: {kind: payout, by: [body.invoice], for: 400d}
+    stages: [{name: payout, need: [{from: [security], approvals: 1}]}]
+    expires_in: 48h
+    execute_within: 1h
+
   - name: read-only
     match: {upstream: billing, methods: [GET, HEAD]}
     action: allow

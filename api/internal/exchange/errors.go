@@ -9,6 +9,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"countersign/approvals"
+	"countersign/internal/call/unique"
 	"countersign/internal/text/shorten"
 	"countersign/internal/web/problem"
 )
@@ -21,19 +22,20 @@ func SetErrorHeaders(h http.Header, f *problem.Error) {
 
 // problemDocument is the schema Problem of openapi.yaml (RFC 9457).
 type problemDocument struct {
-	Allowed          []string        `json:"allowed,omitempty"`
-	Code             string          `json:"code"`
-	Detail           string          `json:"detail"`
-	Error            string          `json:"error,omitempty"`
-	Errors           []problem.Item  `json:"errors,omitempty"`
-	Instance         string          `json:"instance"`
-	Message          string          `json:"message,omitempty"`
-	RequestID        string          `json:"request_id"`
-	State            approvals.State `json:"state,omitempty"`
-	Status           int             `json:"status"`
-	Title            string          `json:"title"`
-	Type             string          `json:"type"`
-	ViolatedPolicies []string        `json:"violated-policies,omitempty"`
+	Allowed          []string           `json:"allowed,omitempty"`
+	Code             string             `json:"code"`
+	Detail           string             `json:"detail"`
+	Duplicate        unique.Reservation `json:"duplicate,omitzero"`
+	Error            string             `json:"error,omitempty"`
+	Errors           []problem.Item     `json:"errors,omitempty"`
+	Instance         string             `json:"instance"`
+	Message          string             `json:"message,omitempty"`
+	RequestID        string             `json:"request_id"`
+	State            approvals.State    `json:"state,omitempty"`
+	Status           int                `json:"status"`
+	Title            string             `json:"title"`
+	Type             string             `json:"type"`
+	ViolatedPolicies []string           `json:"violated-policies,omitempty"`
 }
 
 // WriteProblem writes an error as a problem document. A message goes into the fields that the clients of other APIs show,
@@ -46,7 +48,7 @@ func WriteProblem(c echo.Context, f *problem.Error, status int, message string) 
 	body, err := json.Marshal(problemDocument{
 		Type: problem.TypeURI(f.Code), Title: f.Title(), Status: status, Code: f.Code, Detail: f.Detail,
 		Instance: instance, RequestID: RequestID(c), Message: message, Error: message,
-		Errors: f.Items, Allowed: f.Allowed, State: f.State, ViolatedPolicies: f.Violated,
+		Errors: f.Items, Allowed: f.Allowed, State: f.State, ViolatedPolicies: f.Violated, Duplicate: f.Duplicate,
 	})
 	if err != nil {
 		return err

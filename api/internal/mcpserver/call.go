@@ -64,7 +64,12 @@ func (m *Server) refusal(ctx context.Context, x *exchange.Exchange, err error, t
 	if _, malformed := errors.AsType[*jsonrpc.Error](err); malformed {
 		return nil, err
 	}
-	return textResult(text(m.noteFailure(ctx, x, err)), true), nil
+	f := m.noteFailure(ctx, x, err)
+	result := textResult(text(f), true)
+	if f.Duplicate.Status != "" {
+		result.Meta = mcp.Meta{"countersign/duplicate": f.Duplicate}
+	}
+	return result, nil
 }
 
 // submitTool opens the ticket of a tool call, or joins the ticket of the same call.

@@ -20,16 +20,20 @@ type DecideClaim func(t approvals.Ticket, unproven func() error, now time.Time) 
 // claim may also return the send intent, alone or with the claim: unproven returns what AdvanceProven would pass to it.
 // If claim returns an empty transition, Claim only reads the ticket under its lock.
 //
-// A ticket that was approved before the database was restored is ended instead.
+// A ticket that was approved before the database was restored is ended instead. So is one whose unique value another
+// ticket reserves.
 //
 // Errors as for Advance, a *NoRoomError, ErrHalted, ErrLogHeld and notready.ErrLogUnchecked.
 func (s *Store) Claim(ctx context.Context, id string, lanes func(approvals.Ticket) []Lane, claim DecideClaim) (approvals.Ticket, error) {
+	var duplicate uniqueCheck
+	claim = duplicate.before(claim)
 	c := s.provenChange(tickets.Ref{ID: id}, func(t approvals.Ticket, unproven func() error, stops *stopState, now time.Time) (approvals.Transition, error) {
 		if tr, err := stops.endIfRestored(t, now); err != nil {
 			return tr, err
 		}
 		return claim(t, unproven, now)
 	})
+	duplicate.guard(s, c)
 	var place placeInOrder
 	readProof := c.Hook.Read
 	c.Hook.Read = func(tx *tickets.Tx) {
@@ -53,6 +57,8 @@ func (s *Store) Claim(ctx context.Context, id string, lanes func(approvals.Ticke
 // It returns the stored ticket, also with a refusal. A ticket that was approved before a restore gets ErrLogHeld, even
 // after the restore stop has ended.
 func RecheckIntent(ctx context.Context, s *Store, id string, claim DecideClaim) (approvals.Ticket, error) {
+	var duplicate uniqueCheck
+	claim = duplicate.before(claim)
 	c := s.provenChange(tickets.Ref{ID: id}, func(t approvals.Ticket, unproven func() error, stops *stopState, now time.Time) (approvals.Transition, error) {
 		t = beforeIntent(t)
 		if _, err := stops.endIfRestored(t, now); err != nil {
@@ -64,6 +70,7 @@ func RecheckIntent(ctx context.Context, s *Store, id string, claim DecideClaim) 
 		_, err := claim(t, unproven, now)
 		return approvals.Transition{}, err
 	})
+	duplicate.guard(s, c)
 	return tickets.Commit(ctx, s.tickets, c)
 }
 

@@ -6,13 +6,15 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"countersign/db/internal/pg"
+	"countersign/db/internal/reservations"
 	"countersign/internal/incident"
 	"countersign/internal/problemtext"
 )
 
 // inDoubt selects the unknown outcomes, and the unresolved calls of the last week that may have taken effect: approved ones
 // that failed, and those that ended unsent after a restore. An allowed read is harmless: it changed nothing, whatever
-// became of it. Each part of the union repeats the condition of an index.
+// became of it. A call that reserves a unique value is listed whatever its age and its rule are.
+// Each part of the union repeats the condition of an index.
 const inDoubt = `(SELECT t.id, t.finished_at, c.upstream, c.allowed AND (c.method IN ('GET', 'HEAD', 'OPTIONS')
 		OR EXISTS (SELECT FROM unanswered_reads WHERE ticket_id = t.id)) AS harmless FROM (
 		(SELECT id, state, finished_at, result, problem, grant_state, tiers FROM tickets WHERE state = 'outcome_unknown' ORDER BY finished_at DESC LIMIT 50000)
@@ -21,7 +23,10 @@ const inDoubt = `(SELECT t.id, t.finished_at, c.upstream, c.allowed AND (c.metho
 		UNION ALL SELECT id, state, finished_at, result, problem, grant_state, tiers FROM tickets
 		WHERE state IN ('denied', 'expired', 'cancelled') AND finished_at > statement_timestamp() - interval '7 days'
 		AND starts_with(problem->>'detail', '` + problemtext.Restored + `')
-	) t, LATERAL (SELECT upstream, method, plan->>'action' = 'allow' AND cardinality(t.tiers) = 0 AS allowed FROM calls WHERE ticket_id = t.id OFFSET 0) c
+		UNION SELECT id, state, finished_at, result, problem, grant_state, tiers FROM tickets t
+		WHERE id = ANY (ARRAY(` + reservations.Unsettled + `)) AND ` + pg.UnindexedState + ` IN ('failed', 'denied', 'expired', 'cancelled')
+	) t, LATERAL (SELECT upstream, method, plan->>'action' = 'allow' AND cardinality(t.tiers) = 0 AND NOT plan ? 'unique' AS allowed
+		FROM calls WHERE ticket_id = t.id OFFSET 0) c
 	WHERE CASE WHEN t.state = 'outcome_unknown' THEN true
 		WHEN t.problem->>'code' = 'resolved_as_failed' THEN false
 		WHEN ended_in_doubt(t.state, send_state(t.state, t.result, t.problem, t.grant_state, t.id), c.method, t.result, t.problem)

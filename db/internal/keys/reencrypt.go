@@ -11,6 +11,7 @@ import (
 	"countersign/db/internal/accounts"
 	"countersign/db/internal/encryption"
 	"countersign/db/internal/pg"
+	"countersign/db/internal/reservations"
 	"countersign/db/internal/sessions"
 	"countersign/envelope"
 )
@@ -107,6 +108,9 @@ func finishRotation(ctx context.Context, tx pgx.Tx, box *envelope.Box, settled t
 	if err := accounts.Reseal(ctx, tx, box); err != nil {
 		return fmt.Errorf("encrypt the register of accounts again: %w", err)
 	}
+	if err := reservations.Reseal(ctx, tx, box); err != nil {
+		return fmt.Errorf("encrypt the key of unique values again: %w", err)
+	}
 	if _, err := sealSettingsKey(ctx, tx, box); err != nil {
 		return fmt.Errorf("encrypt the key of the configuration's fingerprints again: %w", err)
 	}
@@ -126,10 +130,10 @@ const legacyCountSQL = `(SELECT count(*) FROM results WHERE get_byte(sealed, 0) 
 	(SELECT count(*) FROM deliveries WHERE get_byte(sealed, 0) = 1 AND substring(sealed FOR 5) <> $1) +
 	(SELECT count(*) FROM delivery_attempts WHERE get_byte(snippet, 0) = 1 AND substring(snippet FOR 5) <> $1)`
 
-// StillUnder counts what is encrypted with a key other than the primary. keys counts ticket keys. older counts the
-// results and callbacks that predate ticket keys, which are never re-encrypted.
+// StillUnder counts what is encrypted with a key other than the primary. keys counts ticket keys and the key of unique
+// values. older counts the results and callbacks that predate ticket keys, which are never re-encrypted.
 func StillUnder(ctx context.Context, pool *pgxpool.Pool, box *envelope.Box) (keys, older int64, err error) {
-	err = pool.QueryRow(ctx, `SELECT (SELECT count(*) FROM ticket_keys WHERE substring(key FOR 5) <> $1), `+legacyCountSQL,
-		box.Primary()).Scan(&keys, &older)
+	err = pool.QueryRow(ctx, `SELECT (SELECT count(*) FROM ticket_keys WHERE substring(key FOR 5) <> $1)
+		+ (SELECT count(*) FROM unique_key WHERE substring(sealed FOR 5) <> $1), `+legacyCountSQL, box.Primary()).Scan(&keys, &older)
 	return keys, older, pg.Classify(err)
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"countersign/db/internal/pg"
+	"countersign/db/internal/reservations"
 	"countersign/db/internal/tickets"
 )
 
@@ -16,9 +17,10 @@ const KeysKept = 24 * time.Hour
 // Forget deletes expired rows: Slack replay records older than replay, the idempotency keys and joins of tickets that
 // ended more than key ago, held requests of dead processes, budget uses a day after their window,
 // recoveries that finished 30 days ago, and trace contexts that
-// no callback needs.
+// no callback needs. It also marks the unique values whose tickets are no longer in doubt.
 func (s *Store) Forget(ctx context.Context, replay, key time.Duration) error {
 	return errors.Join(
+		reservations.Settle(ctx, s.pool),
 		s.deleteExpired(ctx, "slack_inbound", `WHERE x.at < clock_timestamp() - $2::interval`, replay),
 		s.deleteExpired(ctx, "idempotency_keys", `JOIN tickets t ON t.id = x.ticket_id
 			WHERE x.created_at < clock_timestamp() - $2::interval AND t.finished_at < clock_timestamp() - $2::interval`, key),

@@ -15,6 +15,7 @@ import (
 	"countersign/audit"
 	"countersign/db/internal/auditlog"
 	"countersign/db/internal/pg"
+	"countersign/db/internal/reservations"
 	"countersign/db/internal/tickets"
 )
 
@@ -38,8 +39,8 @@ func Retaining(ctx context.Context, pool *pgxpool.Pool, f func(context.Context) 
 // Retain marks all tickets from before a month for deletion, and records that in the audit log. month is the start of
 // that month in UTC. [DeleteRetained] then deletes the tickets. Retain itself deletes old versions of the configuration.
 //
-// Retain refuses if one of them is open, has an unknown outcome or a pending callback, or has an event that no checkpoint covers. It returns
-// false if they were already marked.
+// Retain refuses if one of them is open, has an unknown outcome or a pending callback, reserves a unique value, or has an
+// event that no checkpoint covers. It returns false if they were already marked.
 func Retain(ctx context.Context, pool *pgxpool.Pool, signer *audit.Signer, month time.Time, by approvals.Actor) (audit.Retained, bool, error) {
 	if what, due, err := WouldRetain(ctx, pool, signer, month); err != nil || !due { // check first, without blocking writers
 		return what, due, err
@@ -76,11 +77,10 @@ func retain(ctx context.Context, pool *pgxpool.Pool, signer *audit.Signer, month
 		if done = tickets != nil; !done {
 			return nil
 		}
-		if err := checkKeysExpired(ctx, tx, what.FirstKept); err != nil {
-			return err
-		}
-		if err := checkOutcomesKnown(ctx, tx, what.FirstKept); err != nil {
-			return err
+		for _, check := range []func(context.Context, pgx.Tx, string) error{checkKeysExpired, checkOutcomesKnown, reservations.CheckFree} {
+			if err := check(ctx, tx, what.FirstKept); err != nil {
+				return err
+			}
 		}
 		if err := deleteConfigVersions(ctx, recorder, tx, what, by); err != nil {
 			return err

@@ -37,7 +37,13 @@ type Opening struct {
 // chosen instead.
 func accept(req SubmitRequest) (*submission, error) {
 	req.Submission.Call.RecordedQuery = recordedQuery(req)
-	p := &submission{req: req}
+	p := &submission{req: req, values: uniqueValues(req)}
+	for _, u := range p.values {
+		if u.Unreadable != "" { // it may still replay or join a ticket from before the rule
+			req.Plan.Grants, req.Plan.InRun = nil, nil
+			return &submission{req: req, unmet: &approvals.Error{Code: approvals.CodeInvalid, Message: u.Unreadable}}, nil
+		}
+	}
 	p.accepted, p.unmet = approvals.Accept(req.Submission, req.Plan, req.Directory)
 	replayOnly := req.Plan.Action == "" && req.Plan.Refusal != "" // it is refused only if its key is new
 	if p.unmet != nil && len(req.Candidates) == 0 && !replayOnly {
@@ -77,7 +83,7 @@ func (s *Store) choosePlans(ctx context.Context, tx *Tx, submits []*submission, 
 	for _, p := range submits {
 		now, ok := fresh[p.req.Submission.ID]
 		p.opening = Opening{Request: &p.req, Candidates: p.candidates, Chosen: p.accepted, Now: now}
-		if people := p.people(); len(people) > 0 {
+		if people := p.people(); len(people) > 0 && p.err == nil {
 			p.err = p.req.Directory.Register.On(s.accounts.Cache.Load()).Check(people...)
 		}
 		if p.err != nil {

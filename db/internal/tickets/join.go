@@ -2,7 +2,6 @@ package tickets
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
@@ -304,6 +303,7 @@ func (s *Store) joinOne(ctx context.Context, tx *Tx, p *submission, found []*can
 	case p.repeat.Denied: // the key stays with its ticket, in case the rules change back
 		p.req.Key = IdempotencyKey{Route: unkeyedRoute, Key: p.req.Submission.ID, Fingerprint: p.req.Key.Fingerprint}
 	default:
+		p.tookKeyOf = found[0]
 		tx.Queue(`DELETE FROM idempotency_keys WHERE caller = $1 AND route = $2 AND key = $3 AND ticket_id = $4`,
 			p.req.Submission.Caller, p.req.Key.Route, p.req.Key.Key, found[0].id)
 	}
@@ -490,24 +490,12 @@ type joinedData struct {
 	TookOver       bool            `json:"took_over,omitempty"`
 }
 
-// recordJoins writes an event for each submit that joined a ticket. It locks streams, so it is the last step of its
-// transaction.
-func (s *Store) recordJoins(ctx context.Context, tx *Tx, submits []*submission) error {
-	joined := slices.DeleteFunc(slices.Clone(submits), func(p *submission) bool { return p.req.Join == nil || !p.res.Replayed })
-	slices.SortStableFunc(joined, func(a, b *submission) int { return cmp.Compare(a.res.Ticket.ID, b.res.Ticket.ID) })
-	for _, p := range joined {
-		if err := tx.Flush(ctx); err != nil {
-			return err
-		}
-		t, by := p.res.Ticket, p.req.Submission
-		data := joinedData{TicketID: t.ID, State: t.State, Justification: by.Justification, TookOver: p.match == repeat.TakeOver}
-		if p.req.Join.Keyed {
-			data.IdempotencyKey = p.req.Key.Key
-		}
-		actor := approvals.Actor{Kind: approvals.ActorCaller, Name: by.Caller, Via: "api", Ref: by.Ref}
-		if err := auditlog.AppendEvent(ctx, s.auditlog, tx.Tx, TicketStream(t.ID), RequestJoined, actor, data); err != nil {
-			return err
-		}
+// recordJoin writes the event of a submit that joined a ticket.
+func (s *Store) recordJoin(ctx context.Context, tx *Tx, p *submission) error {
+	t := p.res.Ticket
+	data := joinedData{TicketID: t.ID, State: t.State, Justification: p.req.Submission.Justification, TookOver: p.match == repeat.TakeOver}
+	if p.req.Join.Keyed {
+		data.IdempotencyKey = p.req.Key.Key
 	}
-	return nil
+	return auditlog.AppendEvent(ctx, s.auditlog, tx.Tx, TicketStream(t.ID), RequestJoined, p.actor(), data)
 }

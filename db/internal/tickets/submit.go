@@ -87,6 +87,11 @@ type submission struct {
 	// repeat describes a submit that has a Join, and match says how it got an earlier ticket.
 	repeat repeat.Request
 	match  repeat.Match
+	// tookKeyOf is the ticket from which this retry has taken the idempotency key, or nil.
+	tookKeyOf *candidate
+	// values are its unique values. digests has the digest of each, once its key has turned out to be new.
+	values  []approvals.Unique
+	digests [][]byte
 
 	res SubmitResult
 	err error
@@ -131,7 +136,7 @@ func (p *submission) open(now time.Time) approvals.Transition {
 // nothing is opened and the key stays unused.
 //
 // Errors: an *approvals.Error if the domain refuses, with CodeNotFound if this caller has no such ticket to supersede;
-// a *QuotaError; ErrKeyReused, ErrKeyInProgress, ErrOverloaded and ErrUnavailable.
+// a *QuotaError; a *unique.DuplicateError; ErrKeyReused, ErrKeyInProgress, ErrOverloaded and ErrUnavailable.
 func (s *Store) Submit(ctx context.Context, req SubmitRequest) (SubmitResult, error) {
 	req.Submission.Call.Key = encryption.NewKey(req.Submission.Caller)
 	// Accept does not depend on the time, so a refusal costs no round trip and leaves the key unused.
@@ -174,6 +179,7 @@ func (s *Store) commitSubmits(ctx context.Context, submits []*submission) error 
 func (s *Store) writeSubmits(ctx context.Context, tx *Tx, submits []*submission) error {
 	for _, p := range submits {
 		p.res, p.err = SubmitResult{}, nil
+		p.tookKeyOf, p.digests = nil, nil
 	}
 	opening, err := s.joinEarlier(ctx, tx, submits)
 	if err != nil {
@@ -183,7 +189,8 @@ func (s *Store) writeSubmits(ctx context.Context, tx *Tx, submits []*submission)
 		return err
 	}
 	queueRunCalls(tx, submits)
-	return s.recordJoins(ctx, tx, submits)
+	returnKeys(tx, opening)
+	return s.recordRepeats(ctx, tx, submits)
 }
 
 // openTickets opens a ticket for each submit whose key is new.
@@ -201,10 +208,28 @@ func (s *Store) openTickets(ctx context.Context, tx *Tx, submits []*submission) 
 	if err := readRegister(ctx); err != nil {
 		return err
 	}
-	if err := s.choosePlans(ctx, tx, admitted, fresh); err != nil {
+	if err := s.lockValues(ctx, tx, admitted, fresh); err != nil {
 		return err
 	}
-	for _, p := range admitted {
+	for len(admitted) > 0 {
+		now, later, err := refuseDuplicates(ctx, tx, admitted)
+		if err != nil {
+			return err
+		}
+		if err := s.openChecked(ctx, tx, now, fresh); err != nil {
+			return err
+		}
+		admitted = later
+	}
+	return nil
+}
+
+// openChecked gives each submit its new ticket, its replay or its refusal. fresh is the result of claimKeys.
+func (s *Store) openChecked(ctx context.Context, tx *Tx, submits []*submission, fresh map[string]time.Time) (err error) {
+	if err := s.choosePlans(ctx, tx, submits, fresh); err != nil {
+		return err
+	}
+	for _, p := range submits {
 		switch _, ok := fresh[p.req.Submission.ID]; {
 		case !ok:
 			p.res, p.err = s.replayed(ctx, tx, p.req)
@@ -239,6 +264,7 @@ func (s *Store) insertTicket(ctx context.Context, tx *Tx, p *submission, opened 
 	}
 	queueTrace(tx, p.res.Ticket, p.req.Traceparent)
 	queueJoin(tx, p)
+	queueValues(tx, p)
 	return s.record(ctx, tx, c)
 }
 

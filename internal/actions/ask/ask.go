@@ -14,6 +14,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/call/describe"
+	"countersign/internal/call/unique"
 	"countersign/internal/concurrency/ratelimit"
 	"countersign/internal/form"
 	"countersign/internal/gate"
@@ -156,8 +157,22 @@ func (s *Service) open(ctx context.Context, config *policy.Config, r db.SubmitRe
 	if quota, full := errors.AsType[*db.QuotaError](err); full {
 		return refused(fmt.Sprintf("%s already has its limit of %d open requests. Try again later.", caller.Name, quota.Open))
 	}
-	if why, ok := errors.AsType[*approvals.Error](err); ok {
+	if why, ok := errors.AsType[*approvals.Error](s.Refusal(ctx, config, r.Submission.Author.Name, err)); ok {
 		return refused(describe.Capital(config.Directory().WithNames(why.Message)) + ".")
 	}
 	return Result{Sheet: sheet, Ticket: done.Ticket}, err
+}
+
+// Refusal turns what a rule with unique made of a person's submit into an *approvals.Error, so that their form keeps its
+// inputs. It returns any other error as it is.
+func (s *Service) Refusal(ctx context.Context, config *policy.Config, person string, err error) error {
+	if errors.Is(err, unique.ErrKey) {
+		return &approvals.Error{Code: approvals.CodeUnchecked, Message: unique.ErrKey.Error() + ", so nothing was submitted. Tell an operator"}
+	}
+	duplicate, ok := errors.AsType[*unique.DuplicateError](err)
+	if !ok {
+		return err
+	}
+	first, err := s.store.Ticket(ctx, db.Ref{ID: duplicate.First.Ticket})
+	return &approvals.Error{Code: approvals.CodeInvalid, Message: duplicate.First.Named(err == nil && config.Sees(person, first)).Refusal()}
 }

@@ -162,6 +162,10 @@ func (r *Rule) addSending(p policy.Rule) {
 		r.add("Justification", "Required."+words(j.Pattern != "", " It must contain a match for "+j.Pattern+".")+words(j.Link != "", " The card links to "+j.Link+"."))
 	}
 	r.add("Idempotency key", words(p.KeyRequired, "Required."))
+	if u := p.Unique; u != nil {
+		r.addCode("Unique", "A second "+u.Kind+" is refused while the first waits or is in doubt, and for "+duration.AllUnits(u.For)+
+			" after it took effect. Calls are compared by", strings.Join(u.By, ", "))
+	}
 	var statuses []string
 	for _, s := range p.Success {
 		statuses = append(statuses, strconv.Itoa(s.From)+words(s.To != s.From, " to "+strconv.Itoa(s.To)))

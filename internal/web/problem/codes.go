@@ -60,6 +60,7 @@ const (
 	EndpointDisabled     = "endpoint_disabled"
 	CommentRequired      = "comment_required"
 	PlanUnsatisfiable    = "plan_unsatisfiable"
+	DuplicateCall        = "duplicate_call"
 	KeyReused            = "idempotency_key_reused"
 	QuotaExceeded        = "quota_exceeded"
 	Internal             = "internal"
@@ -132,6 +133,7 @@ var Kinds = map[string]Kind{
 	EndpointDisabled:     {http.StatusConflict, "The callback endpoint is disabled", ""},
 	CommentRequired:      {http.StatusUnprocessableEntity, "A comment is needed", ""},
 	PlanUnsatisfiable:    {http.StatusUnprocessableEntity, "No one can approve this call", ""},
+	DuplicateCall:        {http.StatusUnprocessableEntity, "The call is a duplicate", ""},
 	KeyReused:            {http.StatusUnprocessableEntity, "The Idempotency-Key belongs to another request", ""},
 	QuotaExceeded:        {http.StatusTooManyRequests, "A quota is exceeded", typeQuota},
 	Internal:             {http.StatusInternalServerError, "Internal error", ""},

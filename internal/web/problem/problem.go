@@ -13,6 +13,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/envelope"
+	"countersign/internal/call/unique"
 	"countersign/internal/postgres/durable"
 	"countersign/internal/register"
 )
@@ -29,6 +30,8 @@ type Error struct {
 	Violated []string
 	Header   http.Header
 	Cause    error
+	// Duplicate is the ticket for which a submit got [DuplicateCall], or zero.
+	Duplicate unique.Reservation
 	// Final gives a proxy client a status that it does not retry, instead of the code's own.
 	Final bool
 }
@@ -150,6 +153,8 @@ func storeFailure(err error) *Error {
 		return New(KeyInProgress, "the first request with this Idempotency-Key is still running").RetryAfter(time.Second)
 	case errors.Is(err, db.ErrOverloaded):
 		return New(Overloaded, "too many submits are waiting; nothing was done, try again").RetryAfter(time.Second)
+	case errors.Is(err, unique.ErrKey):
+		return New(Unavailable, "%v; nothing was done. If this lasts, ask an operator to read the log", unique.ErrKey).RetryAfter(5 * time.Second).Because(err)
 	case errors.Is(err, register.ErrDiffers):
 		return New(Unavailable, "%v; nothing was done, try again", register.ErrDiffers).RetryAfter(2 * time.Second)
 	case durable.Cause(err) != nil:
@@ -169,6 +174,14 @@ func storeFailure(err error) *Error {
 // Unexpected returns the problem for a fault of the server. The cause is only logged.
 func Unexpected(err error) *Error {
 	return New(Internal, "the request could not be handled; quote the request id when you report it").Because(err)
+}
+
+// Duplicate returns the problem for a submit that collides with a ticket. Its header serves the clients of a preset, whose
+// error format has no field for the status.
+func Duplicate(first unique.Reservation) *Error {
+	f := New(DuplicateCall, "%s", first.Refusal())
+	f.Duplicate = first
+	return f.With("Countersign-Duplicate", string(first.Status))
 }
 
 // NoTicket returns the problem for a ticket that does not exist or that the client may not see.

@@ -36,6 +36,8 @@ type Input struct {
 	ExactNumbers bool
 	// numberTexts makes a decimal JSON number read as its text, so that it keeps all its digits.
 	numberTexts bool
+	// wholeNumbers makes a JSON number such as 7.0 read as an integer, so that string() never gives it an exponent.
+	wholeNumbers bool
 	// route is the template of the rule whose condition is being evaluated, and segments the
 	// path that it matched.
 	route    *urlpath.Template

@@ -2,6 +2,7 @@ package cel
 
 import (
 	"errors"
+	"math"
 	"reflect"
 	"slices"
 
@@ -28,6 +29,9 @@ func (q *Input) convert(v request.Value) ref.Val {
 		}
 		if q.ExactNumbers && !v.Exact() {
 			return types.WrapErr(errNumberRange)
+		}
+		if f := v.Float(); q.wholeNumbers && f == math.Trunc(f) && math.Abs(f) < maxExactInteger {
+			return types.Int(f)
 		}
 		return types.Double(v.Float())
 	case request.String:

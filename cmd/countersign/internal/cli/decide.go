@@ -176,6 +176,9 @@ func (f remoteFlags) printState(env environment, t client.Ticket) error {
 	} else if t.Error != nil && (t.State == client.Failed || t.State == client.OutcomeUnknown) {
 		line += "; " + term.Line(t.Error.Detail)
 	}
+	if t.Duplicate != nil {
+		line += "; " + p.Bad("duplicate:") + " " + term.Line(duplicateLine(t))
+	}
 	if t.Grant != nil {
 		line += "\nstanding approval: " + formatGrant(*t.Grant)
 	}

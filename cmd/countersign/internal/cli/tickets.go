@@ -16,6 +16,7 @@ import (
 	"countersign/cmd/countersign/internal/term"
 	"countersign/internal/account"
 	"countersign/internal/call/describe"
+	"countersign/internal/call/unique"
 	"countersign/internal/text/duration"
 	"countersign/internal/text/plural"
 )
@@ -238,6 +239,7 @@ func formatTicket(p term.Style, t client.Ticket) string {
 	add("Own key", t.UpstreamKey)
 	add("Took effect", string(t.TookEffect))
 	add("Finding", findingLine(t))
+	add("Duplicate", duplicateLine(t))
 	warned := slices.ContainsFunc(t.Warnings, func(w string) bool { return strings.HasPrefix(w, "This call may already have been sent") })
 	if t.MayHaveBeenMade && !t.Done && !warned { // a final ticket's error has the cause
 		add("Warning", "the database was restored to an earlier state, so this call may already have been sent. Check the upstream first.")
@@ -399,4 +401,12 @@ func lapseMark(counts bool) string {
 		return ""
 	}
 	return " (lapsed: it does not count)"
+}
+
+// duplicateLine describes the ticket with which t collides, or returns "".
+func duplicateLine(t client.Ticket) string {
+	if d := t.Duplicate; d != nil {
+		return unique.Reservation{Kind: d.Kind, Status: unique.Status(d.Status), Ticket: d.Ticket}.Fact()
+	}
+	return ""
 }

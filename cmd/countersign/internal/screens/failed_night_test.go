@@ -30,6 +30,8 @@ type refundWorld struct {
 	paid []int
 	// byKey has each call by its Idempotency-Key. mu guards it.
 	byKey map[string]refund
+	// decides replaces what a call tells the upstream to do, unless it is nil. mu guards it.
+	decides func(refund) refund
 	// arrived hears of each late call, and late is closed to let their responses leave.
 	arrived, late chan struct{}
 }
@@ -49,6 +51,9 @@ func (n *refundWorld) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	n.mu.Lock()
+	if n.decides != nil {
+		call = n.decides(call)
+	}
 	n.byKey[r.Header.Get("Idempotency-Key")] = call
 	if call.Pays {
 		n.paid = append(n.paid, call.Amount)

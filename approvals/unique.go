@@ -1,0 +1,51 @@
+package approvals
+
+import (
+	"slices"
+	"time"
+)
+
+// Unique is a value that a call must not share with another ticket. The store enforces that.
+type Unique struct {
+	// Kind names what the value identifies, such as "payout".
+	Kind string `json:"kind"`
+	// For is how long the ticket keeps the value after its call took effect.
+	For time.Duration `json:"for"`
+	// Hash covers the kind and the value. It has no key, so it is zero on a ticket.
+	Hash [32]byte `json:"-"`
+	// Unreadable says why the call has no such value, or is "". No ticket is opened for that call, unless it is denied.
+	Unreadable string `json:"-"`
+}
+
+// checkUnique refuses a call whose unique values cannot be read.
+func (p Plan) checkUnique() error {
+	for _, u := range p.Unique {
+		if u.Unreadable != "" && p.Action != ActionDeny {
+			return refuse(CodeInvalid, "%s", u.Unreadable)
+		}
+	}
+	return nil
+}
+
+// storedUnique returns what a ticket records of its plan's unique values.
+func (p Plan) storedUnique() (out []Unique) {
+	for _, u := range p.Unique {
+		if stored := (Unique{Kind: u.Kind, For: u.For}); p.Action != ActionDeny && !slices.Contains(out, stored) {
+			out = append(out, stored)
+		}
+	}
+	return out
+}
+
+// StopDuplicate ends a ticket instead of its next attempt, because another ticket reserves one of its unique values. why
+// says so. It returns that transition with CodeDuplicate, or CodeConflict if the ticket can have no attempt.
+func (t Ticket) StopDuplicate(actor Actor, why string, now time.Time) (Transition, error) {
+	refusal := refuse(CodeDuplicate, "%s", why)
+	switch {
+	case !t.mayAttempt():
+		return Transition{}, refuse(CodeConflict, "nothing to execute: the ticket is %s", t.State)
+	case t.State == Executing:
+		return t.stopRetries(actor, string(CodeDuplicate), "the call is not retried because "+why, now), refusal
+	}
+	return t.failUnsent(actor, string(CodeDuplicate), why+"; nothing was sent", now), refusal
+}

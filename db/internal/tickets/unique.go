@@ -1,0 +1,183 @@
+package tickets
+
+import (
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"countersign/approvals"
+	"countersign/db/internal/auditlog"
+	"countersign/db/internal/pg"
+	"countersign/db/internal/reservations"
+	"countersign/internal/call/unique"
+)
+
+// This file refuses a submit whose unique values another ticket reserves. A batch without such values makes no query here.
+
+// uniqueValues returns the distinct values of the plans that a submit may be sent under. Of two times, the longer counts.
+func uniqueValues(req SubmitRequest) (out []approvals.Unique) {
+	add := func(plan *approvals.Plan) {
+		for _, u := range plan.Unique {
+			switch i := slices.IndexFunc(out, func(known approvals.Unique) bool { return known.Hash == u.Hash }); {
+			case plan.Action == approvals.ActionDeny:
+			case i < 0:
+				out = append(out, u)
+			default:
+				out[i].For = max(out[i].For, u.For)
+			}
+		}
+	}
+	add(&req.Plan)
+	for i := range req.Candidates {
+		add(&req.Candidates[i])
+	}
+	return out
+}
+
+// lockValues sets the digests of the submits in fresh, and queues their locks. Every transaction takes these in order, after
+// its idempotency keys and before any budget or ticket.
+func (s *Store) lockValues(ctx context.Context, tx *Tx, submits []*submission, fresh map[string]time.Time) error {
+	var guarded []*submission
+	for _, p := range submits {
+		if _, ok := fresh[p.req.Submission.ID]; ok && len(p.values) > 0 {
+			guarded = append(guarded, p)
+		}
+	}
+	if guarded == nil {
+		return nil
+	}
+	open := reservations.QueueKey(tx.Queue, s.box)
+	if err := tx.Flush(ctx); err != nil {
+		return fmt.Errorf("read the key of unique values: %w", err)
+	}
+	key, unreadable := open()
+	var locks []int64
+	for _, p := range guarded {
+		if p.err = unreadable; p.err != nil {
+			continue
+		}
+		for _, u := range p.values {
+			digest := key.Digest(u)
+			p.digests = append(p.digests, digest)
+			locks = append(locks, int64(binary.BigEndian.Uint64(digest))) //nolint:gosec // any 64 bits will do
+		}
+	}
+	slices.Sort(locks)
+	tx.Queue(`SELECT pg_advisory_xact_lock(l) FROM unnest($1::bigint[]) AS u(l)`, locks)
+	return nil
+}
+
+// refuseDuplicates sets the error of each submit that collides with a stored ticket. It returns in later those that collide
+// with one in now. Whether that one opens a ticket is not known yet, so they must be checked again after it.
+func refuseDuplicates(ctx context.Context, tx *Tx, submits []*submission) (now, later []*submission, err error) {
+	if !slices.ContainsFunc(submits, func(p *submission) bool { return p.digests != nil }) {
+		return submits, nil, nil
+	}
+	if err := tx.Flush(ctx); err != nil { // the locks, or the tickets of the earlier submits
+		return nil, nil, fmt.Errorf("reserve unique values: %w", err)
+	}
+	first := make([]unique.Reservation, len(submits))
+	for i, p := range submits {
+		if p.digests != nil {
+			reservations.QueueOfDigests(tx.Queue, p.digests, p.req.Submission.Supersedes, &first[i])
+		}
+	}
+	if err := tx.Flush(ctx); err != nil {
+		return nil, nil, fmt.Errorf("look for duplicates: %w", err)
+	}
+	taken := make(map[string]bool)
+	for i, p := range submits {
+		switch {
+		case first[i].Ticket != "":
+			p.err = &unique.DuplicateError{First: first[i]}
+		case slices.ContainsFunc(p.digests, func(digest []byte) bool { return taken[string(digest)] }):
+			later = append(later, p)
+			continue
+		default:
+			for _, digest := range p.digests {
+				taken[string(digest)] = true
+			}
+		}
+		now = append(now, p)
+	}
+	return now, later, nil
+}
+
+var insertValues = pg.NewBulk(`INSERT INTO unique_values ($names) SELECT * FROM $rows`, `digest bytea, ticket_id text, kind text, kept_for interval`)
+
+// queueValues stores the values of the ticket that a submit has opened. A denied call has none.
+func queueValues(tx *Tx, p *submission) {
+	if len(p.res.Ticket.Plan.Unique) == 0 {
+		return
+	}
+	for i, u := range p.values {
+		tx.AddRow(insertValues, p.digests[i], p.res.Ticket.ID, u.Kind, u.For)
+	}
+}
+
+// returnKeys gives an idempotency key back to its first ticket, if the retry that took it was refused.
+func returnKeys(tx *Tx, submits []*submission) {
+	for _, p := range submits {
+		if first := p.tookKeyOf; first != nil && p.err != nil && len(p.values) > 0 {
+			tx.Queue(`INSERT INTO idempotency_keys (caller, route, key, fingerprint, ticket_id, created_at) VALUES ($1, $2, $3, $4, $5, $6) ON CONFLICT DO NOTHING`,
+				p.req.Submission.Caller, p.req.Key.Route, p.req.Key.Key, first.fingerprint, first.id, first.opened)
+		}
+	}
+}
+
+const (
+	// duplicateRefused is the type of the service event that records a refused duplicate, in the first ticket's stream.
+	duplicateRefused = "request.duplicate_refused"
+	// refusalPause is how long the same refusal is not recorded again, so that a loop of retries cannot flood the log.
+	refusalPause = time.Hour
+)
+
+// refusedData is the data of a duplicateRefused event.
+type refusedData struct {
+	TicketID   string        `json:"ticket_id"`
+	Kind       string        `json:"kind"`
+	Status     unique.Status `json:"status"`
+	Caller     string        `json:"caller"`
+	OnBehalfOf string        `json:"on_behalf_of,omitempty"`
+}
+
+// collidesWith returns the ticket for which a submit was refused, or zero.
+func (p *submission) collidesWith() unique.Reservation {
+	if duplicate, ok := errors.AsType[*unique.DuplicateError](p.err); ok {
+		return duplicate.First
+	}
+	return unique.Reservation{}
+}
+
+// recordDuplicate writes the event of a refused submit, unless its actor just got the same refusal.
+func (s *Store) recordDuplicate(ctx context.Context, tx *Tx, p *submission) error {
+	first, by, actor := p.collidesWith(), p.req.Submission, p.actor()
+	var recent bool
+	err := tx.QueryRow(ctx, `SELECT (SELECT at > clock_timestamp() - $5::interval AND data->>'status' = $6 FROM service_events
+		WHERE stream = $1 AND seq IS NOT NULL AND (type, actor_kind, actor_name) = ($2, $3, $4) ORDER BY seq DESC LIMIT 1) IS true`,
+		TicketStream(first.Ticket), duplicateRefused, actor.Kind, actor.Name, refusalPause, first.Status).Scan(&recent)
+	if err != nil || recent {
+		return err
+	}
+	data := refusedData{TicketID: first.Ticket, Kind: first.Kind, Status: first.Status, Caller: by.Caller, OnBehalfOf: by.OnBehalfOf}
+	return auditlog.AppendEvent(ctx, s.auditlog, tx.Tx, TicketStream(first.Ticket), duplicateRefused, actor, data)
+}
+
+// Collision returns another ticket that reserves the same unique value as t, which a correction or a late response can
+// cause. It also returns the one for which t was stopped. The result is zero if there is none, and names the other ticket
+// only if maySee allows that. For a ticket without unique values, it makes no query.
+func (s *Store) Collision(ctx context.Context, t approvals.Ticket, maySee func(approvals.Ticket) bool) (unique.Reservation, error) {
+	if len(t.Plan.Unique) == 0 {
+		return unique.Reservation{}, nil
+	}
+	stopped := t.Problem != nil && t.Problem.Code == string(approvals.CodeDuplicate)
+	r, err := reservations.Collision(ctx, s.pool, t.ID, stopped)
+	if err != nil || r.Ticket == "" {
+		return r, err
+	}
+	other, err := s.Ticket(ctx, Ref{ID: r.Ticket})
+	return r.Named(err == nil && maySee(other)), err
+}

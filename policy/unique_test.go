@@ -1,0 +1,104 @@
+package policy_test
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"countersign/approvals"
+	"countersign/policy"
+)
+
+func uniqueRule(by string) string {
+	return `{name: once, match: {upstream: billing, methods: [POST], path: "/customers/{id}"}, continue: true, redact: [body.a], unique: {kind: payout, by: [` + by + `], for: 400d}}`
+}
+
+func explainPost(c *policy.Config, body string) policy.Explanation {
+	contentType := "application/json"
+	if body[0] != '{' {
+		contentType = "application/x-www-form-urlencoded"
+	}
+	bot, _ := c.Caller("bot")
+	return c.Explain(bot, "", postCall(contentType, "", body), noon)
+}
+
+// TestUniqueValues also pins the format of the hash, on which stored digests depend.
+func TestUniqueValues(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct{ by, body, want string }{
+		{`body.a`, `{"a":7}`, "7"},
+		{`body.a`, `{"a":7.0}`, "7"},
+		{`body.a`, `{"a":0.7e1}`, "7"},
+		{`body.a`, `{"a":"\u00a0 7\n"}`, "7"},
+		{`form.a`, `a=+7`, "7"},
+		{`body.a`, `{"a":"07.0"}`, "07.0"},
+		{`body.a`, `{"a":9007199254740993}`, "9007199254740993"},
+		{`body.a`, `{"a":123456789012345678901234567890}`, ""},
+		{`string(body.a).upperAscii()`, `{"a":"inv-1"}`, "INV-1"},
+		{`string(body.a).upperAscii()`, `{"a":20270001}`, "20270001"},
+		{`string(body.a).upperAscii()`, `{"a":20270001.0}`, "20270001"},
+		{`has(body.b) ? body.b : 1`, `{"a":7}`, "1"},
+		{`vars.id`, `{}`, "1"},
+		{`body.a`, `{"a":7.5}`, ""},
+		{`body.a`, `{"a":" "}`, ""},
+		{`body.a`, `{"a":null}`, ""},
+		{`string(body.a)`, `{"a":null}`, ""},
+		{`body.a`, `{"a":true}`, ""},
+		{`body.a`, `{"a":[7]}`, ""},
+		{`body.a`, `{"a":7,"a":8}`, ""},
+		{`body.a`, `{"a":7,"A":8}`, ""},
+		{`form.a`, `a=7&a=8`, ""},
+		{`body.a`, `{}`, ""},
+		{`query.a`, `{}`, ""},
+	} {
+		e := explainPost(parse(t, ruledSections([]string{uniqueRule(fmt.Sprintf("%q", tt.by)), `{name: rest, match: {}, action: allow}`})), tt.body)
+		if tt.want == "" {
+			require.Contains(t, e.Problem, `rule "once" needs `+tt.by, tt)
+			continue
+		}
+		require.Empty(t, e.Problem, tt)
+		require.Equal(t, sha256.Sum256(fmt.Appendf(nil, "payout\n%d:%s", len(tt.want), tt.want)), e.Plan.Unique[0].Hash, tt)
+	}
+}
+
+func TestUniqueHoldsForEverySpellingAndBudget(t *testing.T) {
+	t.Parallel()
+	c := parse(t, ruledSections([]string{uniqueRule("vars.id"), budgetRule("small", dailySum), `{name: rest, match: {}, action: allow}`}))
+	bot, _ := c.Caller("bot")
+	call := amountCall("5")
+	want := budgetPlans(c, call)[0].Unique
+	require.Len(t, want, 1)
+	for _, call.Path = range []string{"/customers/1", "/Customers/1/", "/customers/%31"} {
+		require.Equal(t, want, c.Plan(bot, "", call, noon).Unique, call.Path)
+	}
+}
+
+func TestDenialComesBeforeUnique(t *testing.T) {
+	t.Parallel()
+	c := parse(t, ruledSections([]string{uniqueRule("body.a"), `{name: rest, match: {}, action: deny}`}))
+	tr, err := approvals.Submit(approvals.Submission{Caller: "bot"}, explainPost(c, `{}`).Plan, c.Directory(), noon)
+	require.NoError(t, err)
+	require.Equal(t, approvals.Denied, tr.Ticket.State)
+	require.Empty(t, tr.Ticket.Plan.Unique)
+}
+
+func TestUniqueThatACallCouldGetPastDoesNotLoad(t *testing.T) {
+	t.Parallel()
+	const unique = `unique: {kind: payout, by: [body.a, body.b], for: 1d}}`
+	for want, rules := range map[string][]string{
+		"unique needs continue":    {`{name: a, match: {upstream: billing}, action: allow, ` + unique},
+		"must name its upstream":   {`{name: a, match: {}, continue: true, ` + unique},
+		`rule "small" comes first`: {budgetRule("small", dailySum), uniqueRule("body.a")},
+		`rule "a" comes first`:     {`{name: a, match: {path: /Customers/7/}, action: allow}`, uniqueRule("body.a")},
+		"with record: access":      {`{name: a, match: {upstream: billing}, continue: true, ` + unique, `{name: b, match: {methods: [GET]}, action: allow, record: access}`},
+		"would never collide":      {uniqueRule("body.a"), `{name: a, match: {upstream: files}, continue: true, ` + unique},
+		"a text or a whole number": {uniqueRule("has(body.a)")},
+		"cannot read the preview":  {uniqueRule("preview.a")},
+		`no variable "invoice"`:    {uniqueRule("vars.invoice")},
+	} {
+		require.ErrorContains(t, problems(t, sections(ruledSections(rules))), want)
+	}
+	parse(t, ruledSections([]string{`{name: a, match: {caller: job}, action: deny}`, `{name: b, match: {methods: [GET]}, action: allow, record: access}`, uniqueRule("body.a"), askRule}))
+}
