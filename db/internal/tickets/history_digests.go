@@ -1,6 +1,8 @@
 package tickets
 
 import (
+	"time"
+
 	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/jackc/pgx/v5"
 
@@ -16,38 +18,47 @@ const (
 	cachedDigests = 3 * pathScan
 )
 
-// digestCache has the digests of stored calls, so that a search need not decrypt a busy path again. They are zero for a
-// ticket that no history will have again.
-type digestCache = lru.Cache[digestKey, repeat.Digests]
+// digestCache has the digests of stored calls, so that a search need not decrypt a busy path again.
+type digestCache = lru.Cache[digestKey, cachedCall]
+
+// cachedCall has zero digests for a call that was not decrypted. If that was only because of its age, skipped is when it
+// ended: the search for an older ticket may still need it.
+type cachedCall struct {
+	digests repeat.Digests
+	skipped time.Time
+}
 
 type digestKey struct{ ticketID, preset string }
 
 func newDigestCache() *digestCache {
-	cache, _ := lru.New[digestKey, repeat.Digests](cachedDigests) // fails only for a size below 1
+	cache, _ := lru.New[digestKey, cachedCall](cachedDigests) // fails only for a size below 1
 	return cache
 }
 
-// digestsSQL reads the tickets $1. It returns the encrypted calls of those that wait, or were denied, failed or sent within
-// $2, up to $4 bytes in all. Calls of about the size $3 come first, so that large ones cannot hide them.
-const digestsSQL = `SELECT id, caller, upstream, method, path, query, redact, hidden,
+// digestsSQL reads the tickets $1. It returns the encrypted calls of those that wait, that were denied, failed or sent after
+// $2, or that can have been in doubt, up to $4 bytes in all. Recent calls of about the size $3 come first, so that others
+// cannot hide them.
+const digestsSQL = `SELECT id, caller, upstream, method, path, query, redact, hidden, CASE WHEN NOT counts AND NOT recent THEN finished_at END,
 		CASE WHEN counts THEN sealed END, CASE WHEN counts THEN ` + encryption.KeyOf + ` END
-	FROM (SELECT t.id, t.caller, c.upstream, c.method, c.path, c.query, c.sealed, d.counts,
+	FROM (SELECT t.id, t.caller, c.upstream, c.method, c.path, c.query, c.sealed, t.finished_at, r.recent, d.counts,
 			p.plan->'redact' AS redact, p.plan @> '{"sensitive": true}' OR p.plan ? 'run' AS hidden,
-			sum(octet_length(c.sealed)) FILTER (WHERE d.counts) OVER (ORDER BY abs(octet_length(c.sealed) - $3), t.id DESC) AS bytes
+			sum(octet_length(c.sealed)) FILTER (WHERE d.counts) OVER (ORDER BY NOT r.recent, abs(octet_length(c.sealed) - $3), t.id DESC) AS bytes
 		FROM unnest($1::text[]) AS wanted (id),
 			LATERAL (SELECT * FROM tickets WHERE id = wanted.id LIMIT 1) t,
 			LATERAL (SELECT * FROM calls WHERE ticket_id = t.id LIMIT 1) c,
 			LATERAL (SELECT coalesce(t.amended_plan, c.plan) AS plan) p,
-			LATERAL (SELECT t.finished_at IS NULL OR t.state = 'outcome_unknown' OR t.finished_at > now() - $2::interval
-				AND (t.state IN ('succeeded', 'failed', 'denied') OR ` + sentAt + ` IS NOT NULL) AS counts) d) t
+			LATERAL (SELECT t.finished_at IS NULL OR t.state = 'outcome_unknown' OR t.finished_at > $2 AS recent) r,
+			LATERAL (SELECT CASE WHEN t.state = 'succeeded' THEN r.recent OR t.result IS NULL
+				ELSE r.recent AND t.state NOT IN ('expired', 'cancelled') OR ` + sentAt + ` IS NOT NULL END AS counts) d) t
 	WHERE NOT counts OR bytes <= $4`
 
 // queueDigests finds the digests of a target's candidates. It queues a query for those that the cache lacks.
 func (s *Store) queueDigests(b *pgx.Batch, g *target) {
 	var missing []string
+	since := g.firstSubmit().Add(-repeat.HistoryWindow)
 	for _, id := range g.candidates {
-		if digests, known := s.digests.Get(digestKey{id, g.preset}); known {
-			g.compare(id, digests)
+		if c, known := s.digests.Get(digestKey{id, g.preset}); known && (c.skipped.IsZero() || !c.skipped.After(since)) {
+			g.compare(id, c.digests)
 		} else {
 			missing = append(missing, id)
 		}
@@ -55,15 +66,20 @@ func (s *Store) queueDigests(b *pgx.Batch, g *target) {
 	if missing == nil {
 		return
 	}
-	b.Queue(digestsSQL, missing, repeat.HistoryWindow, len(g.call.Body), digestBytes).Query(func(rows pgx.Rows) error {
+	b.Queue(digestsSQL, missing, since, len(g.call.Body), digestBytes).Query(func(rows pgx.Rows) error {
 		var (
-			t      approvals.Ticket
-			sealed []byte
-			key    encryption.KeptKey
+			t       approvals.Ticket
+			skipped *time.Time
+			sealed  []byte
+			key     encryption.KeptKey
 		)
-		columns := []any{&t.ID, &t.Caller, &t.Call.Upstream, &t.Call.Method, &t.Call.Path, &t.Call.Query, &t.Plan.Redact, &t.Plan.Sensitive, &sealed, &key}
+		columns := []any{&t.ID, &t.Caller, &t.Call.Upstream, &t.Call.Method, &t.Call.Path, &t.Call.Query, &t.Plan.Redact, &t.Plan.Sensitive, &skipped, &sealed, &key}
 		_, err := pgx.ForEachRow(rows, columns, func() error {
-			g.compare(t.ID, s.cacheDigests(t, sealed, key, g.preset))
+			if skipped != nil {
+				s.digests.Add(digestKey{t.ID, g.preset}, cachedCall{skipped: *skipped})
+			} else {
+				g.compare(t.ID, s.cacheDigests(t, sealed, key, g.preset))
+			}
 			return nil
 		})
 		return err
@@ -79,6 +95,6 @@ func (s *Store) cacheDigests(t approvals.Ticket, sealed []byte, key encryption.K
 		}
 		digests = repeat.DigestsOf(t, preset)
 	}
-	s.digests.Add(digestKey{t.ID, preset}, digests)
+	s.digests.Add(digestKey{t.ID, preset}, cachedCall{digests: digests})
 	return digests
 }

@@ -31,11 +31,12 @@ type target struct {
 	// tickets are searched for, and digests has the digests of each.
 	tickets []approvals.Ticket
 	digests []repeat.Digests
-	// candidates are the tickets to compare, and matches those with the same call as another of the tickets.
+	// candidates are the tickets to compare, and matches those that may have the same call as another of the tickets.
 	candidates []string
 	matches    map[string]repeat.Digests
-	// writes are the tickets that set the state of the path.
-	writes []string
+	// writes are the tickets that set the state of the path. writeDigests has their digests, if calls are compared.
+	writes       []string
+	writeDigests map[string]repeat.Digests
 }
 
 // newTargets groups tickets by their target. presetOf returns the preset of an upstream.
@@ -54,21 +55,47 @@ func newTargets(tickets []approvals.Ticket, presetOf func(upstream string) strin
 	return all
 }
 
-// compare records a candidate if it has the same call as another of the tickets.
+// compare records a candidate if it is a write, or may have the same call as another of the tickets.
 func (g *target) compare(id string, digests repeat.Digests) {
-	if g.firstMatch(id, digests) >= 0 {
+	if _, isWrite := g.writeDigests[id]; isWrite {
+		g.writeDigests[id] = digests
+	}
+	if _, matches := g.groupOf(id, digests); matches {
 		g.matches[id] = digests
 	}
 }
 
-// firstMatch returns the index of the first other ticket that has the same call as a candidate, or -1.
-func (g *target) firstMatch(id string, digests repeat.Digests) int {
-	for i, own := range g.digests {
-		if own.Same(digests) && g.tickets[i].ID != id {
-			return i
+// The groups of othersSQL. Each ticket has two more: its exact and its loose matches.
+const writesGroup, uncomparedGroup = -1, -2
+
+// groupOf returns the group of a candidate, if it matches another of the tickets or cannot be compared with one.
+func (g *target) groupOf(id string, digests repeat.Digests) (group int, found bool) {
+	for i := range g.digests {
+		switch own := &g.digests[i]; {
+		case g.tickets[i].ID == id:
+		case own.Exact == digests.Exact:
+			return 2*i + 1, true
+		case own.Same(digests):
+			return 2 * i, true
+		case own.Uncompared(digests):
+			found = true
 		}
 	}
-	return -1
+	return uncomparedGroup, found
+}
+
+// firstSubmit returns when the oldest of the tickets was submitted.
+func (g *target) firstSubmit() time.Time {
+	return slices.MinFunc(g.tickets, func(a, b approvals.Ticket) int { return a.CreatedAt.Compare(b.CreatedAt) }).CreatedAt
+}
+
+// addWrites makes the writes candidates, because only their encrypted headers have their accounts.
+func (g *target) addWrites() {
+	g.writeDigests = make(map[string]repeat.Digests)
+	for _, id := range g.writes {
+		g.writeDigests[id] = repeat.Digests{}
+	}
+	g.candidates = append(slices.DeleteFunc(g.candidates, func(id string) bool { _, isWrite := g.writeDigests[id]; return isWrite }), g.writes...)
 }
 
 // latestCalls selects the calls to a target, newest first. The range keeps the hash in the sort order, which only the
@@ -118,8 +145,7 @@ func (g *target) queueWrites(b *pgx.Batch) {
 }
 
 func (g *target) queueNeighbours(b *pgx.Batch, methods ...string) {
-	oldest := slices.MinFunc(g.tickets, func(a, b approvals.Ticket) int { return a.CreatedAt.Compare(b.CreatedAt) })
-	b.Queue(writesSQL, g.call.Upstream, methods, g.paths, historyTickets, oldest.CreatedAt).
+	b.Queue(writesSQL, g.call.Upstream, methods, g.paths, historyTickets, g.firstSubmit()).
 		QueryRow(func(row pgx.Row) error { return row.Scan(&g.writes) })
 }
 
@@ -153,6 +179,9 @@ func (s *Store) search(ctx context.Context, targets []*target, queue func(*pgx.B
 func (s *Store) findMatches(ctx context.Context, targets []*target) error {
 	b := &pgx.Batch{}
 	for _, g := range targets {
+		if len(g.candidates) > 0 && repeat.SetsState(g.call) {
+			g.addWrites()
+		}
 		g.candidates = g.withoutSelf(g.candidates)
 		if len(g.candidates) == 0 {
 			continue
@@ -193,19 +222,12 @@ const othersSQL = `SELECT` + Columns + `, ranked.part,
 		LATERAL (SELECT * FROM tickets WHERE id = ranked.id AND ranked.n <= $3 LIMIT 1) t,
 		LATERAL (SELECT * FROM calls WHERE ticket_id = t.id LIMIT 1) c`
 
-// writesGroup is the group of a target's writes in othersSQL. Each ticket has two more: its exact and its loose matches.
-const writesGroup = -1
-
 // queueOthers queues the query that adds a target's matches and writes to found.
 func (s *Store) queueOthers(b *pgx.Batch, g *target, found map[string]repeat.Found) {
 	ids := g.withoutSelf(g.writes)
 	groups := slices.Repeat([]int{writesGroup}, len(ids))
 	for id, digests := range g.matches {
-		i := g.firstMatch(id, digests)
-		group := 2 * i
-		if g.digests[i].Exact == digests.Exact {
-			group++
-		}
+		group, _ := g.groupOf(id, digests)
 		ids = append(ids, id)
 		groups = append(groups, group)
 	}
@@ -247,10 +269,13 @@ func (s *Store) addOther(row pgx.Row, g *target, found map[string]repeat.Found) 
 		switch {
 		case t.ID == o.Ticket.ID:
 		case group == writesGroup:
+			o.OtherAccount = g.digests != nil && g.digests[i].OtherAccount(g.writeDigests[o.Ticket.ID])
 			f.Writes = append(f.Writes, o)
 		case g.digests[i].Same(digests):
 			o.Exact = g.digests[i].Exact == digests.Exact
 			f.Same = append(f.Same, o)
+		case g.digests[i].Uncompared(digests):
+			f.Uncompared = append(f.Uncompared, o)
 		}
 		found[t.ID] = f
 	}

@@ -50,7 +50,7 @@ func Of(f Facts) Briefing {
 // Graves returns the grave kinds that the briefing has.
 func (b Briefing) Graves() (g Graves) {
 	for _, item := range b {
-		g |= graves[item.Kind]
+		g |= graves[item.Kind].grave
 	}
 	return g
 }
@@ -58,7 +58,7 @@ func (b Briefing) Graves() (g Graves) {
 // Lacking returns the first grave warning whose kind a screen has not drawn.
 func (b Briefing) Lacking(drawn Graves) (_ Item, found bool) {
 	for _, item := range b {
-		if graves[item.Kind]&^drawn != 0 {
+		if graves[item.Kind].grave&^drawn != 0 {
 			return item, true
 		}
 	}

@@ -20,13 +20,14 @@ const (
 	DuplicateSentLine     = "The same call is approved or may have taken effect on another ticket."
 	DuplicateWaitsLine    = "The same call is waiting for approval on another ticket."
 	duplicateAnsweredLine = "The same call counts as failed on another ticket, although the upstream answered 2xx."
+	uncomparedLine        = "Another call to this path may be the same. A hidden value prevents the comparison."
 	// formerDuplicateLine is in the stored cards of releases up to 0.8.0.
 	formerDuplicateLine = "The same call waits or was sent on another ticket."
 )
 
 // WithoutDuplicates removes the lines about duplicates from the [describe.Transcript] of a card.
 func WithoutDuplicates(paragraphs []string) (out []string) {
-	hidden := []string{DuplicateSentLine, DuplicateWaitsLine, duplicateAnsweredLine, formerDuplicateLine}
+	hidden := []string{DuplicateSentLine, DuplicateWaitsLine, duplicateAnsweredLine, uncomparedLine, formerDuplicateLine}
 	for _, paragraph := range paragraphs {
 		lines := slices.DeleteFunc(strings.Split(paragraph, "\n"), func(line string) bool {
 			icon, text, _ := strings.Cut(line, " ")
@@ -41,16 +42,14 @@ func WithoutDuplicates(paragraphs []string) (out []string) {
 
 // OfHistory returns the warnings about other tickets, the grave ones first.
 func OfHistory(t approvals.Ticket, h repeat.History) (b Briefing) {
-	var sent, harmless []repeat.Past
-	for _, p := range h.Sent {
-		if p.NoEffect {
-			harmless = append(harmless, p)
-		} else {
-			sent = append(sent, p)
-		}
-	}
+	harmless, sent := split(h.Sent, func(p repeat.Past) bool { return p.NoEffect })
+	sent, effective := split(sent, func(p repeat.Past) bool { return p.Failed || p.Unknown })
+	byPeople, byRules := split(h.Denied, func(p repeat.Past) bool { return len(p.DeniedBy) > 0 })
 	if len(h.Newer) > 0 {
 		b = append(b, about(Overwrites, "This call may overwrite a newer one. A newer call to this path "+newerState(h.Newer[0]), h.Newer[:1]))
+	}
+	if len(effective) > 0 {
+		b = append(b, about(TookEffect, "The same call already took effect", effective))
 	}
 	if len(sent) > 0 {
 		b = append(b, about(Sent, "The same call was already sent"+sentState(sent), sent))
@@ -67,17 +66,35 @@ func OfHistory(t approvals.Ticket, h repeat.History) (b Briefing) {
 		const text = "The same call may already have been sent, because the database was restored to an earlier state. Check the upstream before you approve"
 		b = append(b, pointingAt(RestoredRepeat, h.Restored[0], plain(text)))
 	}
-	if len(h.Denied) > 0 {
-		b = append(b, about(Denied, "The same call was denied by "+deniers(h.Denied), h.Denied))
+	if len(byPeople) > 0 {
+		b = append(b, about(Denied, "The same call was denied by "+deniers(byPeople), byPeople))
 	}
 	b = append(b, waiting(t, h)...)
+	if h.Uncompared {
+		b = append(b, say(Uncompared, plain(uncomparedLine)))
+	}
+	if len(byRules) > 0 {
+		b = append(b, about(DeniedByRule, "A rule denied the same call", byRules))
+	}
 	if len(harmless) > 0 {
-		b = append(b, about(Failed, "The same call had no effect. It was already sent and failed", harmless))
+		b = append(b, about(Failed, "The same call had no effect", harmless))
 	}
 	if len(h.Unsent) > 0 {
 		b = append(b, about(Failed, "The same call was not sent. It failed", h.Unsent))
 	}
 	return b
+}
+
+// split returns the tickets that pass a test, and the others.
+func split(tickets []repeat.Past, test func(repeat.Past) bool) (these, others []repeat.Past) {
+	for _, p := range tickets {
+		if test(p) {
+			these = append(these, p)
+		} else {
+			others = append(others, p)
+		}
+	}
+	return these, others
 }
 
 // ApprovedInList returns the warning for a row whose call the same list has just approved.
@@ -131,11 +148,9 @@ func newerState(newer repeat.Past) string {
 	return "was sent"
 }
 
-// sentState describes the most serious outcome of some calls, unless that is a success.
+// sentState describes the most serious outcome of some calls without a success.
 func sentState(sent []repeat.Past) string {
 	switch {
-	case slices.ContainsFunc(sent, func(p repeat.Past) bool { return !p.Failed && !p.Unknown }):
-		return ""
 	case slices.ContainsFunc(sent, func(p repeat.Past) bool { return p.Unknown }):
 		return ", with no known outcome,"
 	case slices.ContainsFunc(sent, func(p repeat.Past) bool { return p.MayHaveTakenEffect || p.Status == 0 }):
@@ -149,11 +164,8 @@ func sentState(sent []repeat.Past) string {
 func deniers(denied []repeat.Past) string {
 	var names []string
 	for _, p := range denied {
-		if len(p.DeniedBy) == 0 {
-			p.DeniedBy = []string{""}
-		}
 		for _, name := range p.DeniedBy {
-			if name = cmp.Or(describe.ShortLine(name, roomDenier), "a rule"); !slices.Contains(names, name) {
+			if name = describe.ShortLine(name, roomDenier); !slices.Contains(names, name) {
 				names = append(names, name)
 			}
 		}

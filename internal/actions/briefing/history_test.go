@@ -21,9 +21,19 @@ func TestOtherCallsToAPathMatterOnlyIfTheCallSetsState(t *testing.T) {
 func TestHistoryNamesAtMostThreeDeniers(t *testing.T) {
 	t.Parallel()
 	for want, names := range map[string][]string{
-		"a rule": nil, "ana": {"ana", "ana"}, "ana and bo": {"ana", "bo"}, "ana, bo and others": {"ana", "bo", "chen", "dan"},
+		"ana": {"ana", "ana"}, "ana and bo": {"ana", "bo"}, "ana, bo and others": {"ana", "bo", "chen", "dan"},
 	} {
 		lines := briefing.OfHistory(approvals.Ticket{}, repeat.History{Denied: []repeat.Past{{DeniedBy: names}}})
 		require.Equal(t, "The same call was denied by "+want, lines[0].Words[0].Text)
+	}
+}
+
+func TestDenialByARuleAndACallWithoutEffectAreNotGrave(t *testing.T) {
+	t.Parallel()
+	b := briefing.OfHistory(approvals.Ticket{}, repeat.History{Denied: []repeat.Past{{}}, Sent: []repeat.Past{{Failed: true, NoEffect: true}}, Uncompared: true})
+	require.Len(t, b, 3)
+	require.False(t, b.NeedsOwnTick())
+	for _, item := range b {
+		require.NotContains(t, item.Sentence(approvals.Directory{}), "sent")
 	}
 }

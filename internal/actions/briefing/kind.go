@@ -15,15 +15,20 @@ const (
 	// Restored means that this very call may have been sent before a restore, and RestoredRepeat that the same call may have.
 	Restored
 	RestoredRepeat
-	// Sent, Approved, Denied, Waiting and Failed are about the same call on the caller's own tickets. Failed ones had no effect.
+	// The kinds up to Failed are about the same call on the caller's own tickets. Sent ones may have taken effect, and Failed
+	// ones had none. Denied means by a person.
+	TookEffect
 	Sent
 	Approved
 	Denied
+	DeniedByRule
 	Waiting
 	Failed
 	// DuplicateSent and DuplicateWaits are about the same call on tickets that the reader may not see.
 	DuplicateSent
 	DuplicateWaits
+	// Uncompared means that a hidden value prevents the comparison with another call.
+	Uncompared
 	// Unchecked means that the search for other tickets failed, or was slow.
 	Unchecked
 	// OtherWrite means that a different call waits for the same method and path.
@@ -78,13 +83,27 @@ const (
 // graveNames are in block ids and hidden fields, so they must not change.
 var graveNames = []string{"effect", "denied", "overwrite", "unchecked"}
 
-var graves = map[Kind]Graves{
-	Restored: graveEffect, RestoredRepeat: graveEffect, Sent: graveEffect, Approved: graveEffect, DuplicateSent: graveEffect,
-	Denied: graveDenied, Overwrites: graveOverwrite, Unchecked: graveUnchecked,
+// graves has each grave kind of item, with its gist.
+var graves = map[Kind]struct {
+	grave Graves
+	gist  string
+}{
+	Restored:       {graveEffect, "This call may already have been sent."},
+	RestoredRepeat: {graveEffect, "The same call may already have been sent."},
+	TookEffect:     {graveEffect, "The same call already took effect."},
+	Sent:           {graveEffect, "The same call was already sent."},
+	Approved:       {graveEffect, "The same call is already approved."},
+	DuplicateSent:  {graveEffect, "The same call is approved or may have taken effect."},
+	Denied:         {graveDenied, "The same call was denied."},
+	Overwrites:     {graveOverwrite, "This call may overwrite a newer one."},
+	Unchecked:      {graveUnchecked, "Countersign could not check other tickets."},
 }
 
 // Grave reports whether items of the kind are grave warnings.
-func (k Kind) Grave() bool { return graves[k] != 0 }
+func (k Kind) Grave() bool { return graves[k].grave != 0 }
+
+// Gist returns a short sentence for a grave kind, for a screen without room for the item.
+func (k Kind) Gist() string { return graves[k].gist }
 
 // String lists the kinds, separated by commas.
 func (g Graves) String() string {

@@ -19,12 +19,16 @@ var selectorNames = []string{
 	"fastly-soft-purge", "overwrite", "paypal-mock-response", "x-delete-after", "x-delete-at", "x-force", "x-mode", "x-preview",
 }
 
-// selectorEndings end the names of selectors of any vendor, with or without "-id" after them.
-var selectorEndings = []string{
-	"-account", "-accountid", "-database", "-merchant", "-namespace", "-on-behalf-of", "-org", "-organisation", "-organization",
-	"-orgid", "-project", "-projectid", "-subaccount", "-tenant", "-tenantid", "-workspace",
-	"-check-only", "-dry-run", "-dryrun", "-live-mode", "-livemode", "-sandbox", "-simulate", "-test-mode", "-validate-only",
-}
+// accountEndings and selectorEndings end the names of selectors of any vendor, with or without "-id" after them.
+var (
+	accountEndings = []string{
+		"-account", "-accountid", "-database", "-merchant", "-namespace", "-org", "-organisation", "-organization",
+		"-orgid", "-project", "-projectid", "-subaccount", "-tenant", "-tenantid", "-workspace",
+	}
+	selectorEndings = append([]string{
+		"-on-behalf-of", "-check-only", "-dry-run", "-dryrun", "-live-mode", "-livemode", "-sandbox", "-simulate", "-test-mode", "-validate-only",
+	}, accountEndings...)
+)
 
 // vendorPrefixes belong to APIs that take parameters in headers. Every header under them is a selector, except vendorNoise.
 var vendorPrefixes = []string{
@@ -47,13 +51,20 @@ func Selector(name string) bool {
 		if rest, ok := strings.CutPrefix(name, prefix); ok {
 			return !slices.ContainsFunc(vendorNoise, func(noise string) bool {
 				return rest == noise || strings.HasSuffix(noise, "-") && strings.HasPrefix(rest, noise)
-			}) || hasSelectorEnding(name)
+			}) || hasEnding(name, selectorEndings)
 		}
 	}
-	return slices.Contains(selectorNames, name) || hasSelectorEnding(name)
+	return slices.Contains(selectorNames, name) || hasEnding(name, selectorEndings)
 }
 
-func hasSelectorEnding(name string) bool {
+// SelectsAccount reports whether a header selects the account to which a URL belongs. One that selects a user, names the
+// project that pays, or sets an object's metadata does not.
+func SelectsAccount(name string) bool {
+	name = Normalize(name)
+	return hasEnding(name, accountEndings) && name != "x-goog-user-project" && !strings.Contains(name, "-meta-")
+}
+
+func hasEnding(name string, endings []string) bool {
 	name = "-" + strings.TrimSuffix(name, "-id")
-	return slices.ContainsFunc(selectorEndings, func(ending string) bool { return strings.HasSuffix(name, ending) })
+	return slices.ContainsFunc(endings, func(ending string) bool { return strings.HasSuffix(name, ending) })
 }

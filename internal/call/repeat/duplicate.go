@@ -28,6 +28,11 @@ type Digests struct {
 	Exact [32]byte
 	// Loose is the call's [DuplicateDigest]. It is zero if that covers a hidden value, because a match would confirm a guess of it.
 	Loose [32]byte
+	// Shown is that digest without the hidden values, and Hiding covers the redactions if they hide any. Both are zero for a
+	// run and under a sensitive rule.
+	Shown, Hiding [32]byte
+	// Account covers the headers that select an account, as people see them.
+	Account [32]byte
 }
 
 // DigestsOf returns the digests of a ticket, which must include its call's headers and body.
@@ -38,10 +43,41 @@ func DigestsOf(t approvals.Ticket, preset string) Digests {
 	t.Call.Headers = slices.DeleteFunc(slices.Clone(t.Call.Headers), func(h approvals.Header) bool {
 		return !callcheck.Selector(h.Name) && !strings.EqualFold(h.Name, "Content-Type") // an Idempotency-Key is hidden, but not compared
 	})
-	if t.Plan.Run == nil && !t.Plan.Sensitive && !display.Mask(t).HidesAny() {
+	masked := display.Mask(t)
+	d.Account = accountDigest(masked.HeaderTexts())
+	switch {
+	case t.Plan.Run != nil, t.Plan.Sensitive:
+	case masked.HidesAny():
+		shown, _ := display.NewRedaction(t.Plan.Redact).Call(call)
+		d.Shown, d.Hiding = DuplicateDigest(shown, preset), Hash(slices.Sorted(slices.Values(t.Plan.Redact))...)
+	default:
 		d.Loose = DuplicateDigest(call, preset)
+		d.Shown = d.Loose
 	}
 	return d
+}
+
+func accountDigest(headers []approvals.Header) [32]byte {
+	var parts []string
+	for _, h := range headers {
+		if callcheck.SelectsAccount(h.Name) {
+			parts = append(parts, callcheck.Normalize(h.Name)+":"+strings.ToLower(h.Value))
+		}
+	}
+	slices.Sort(parts)
+	return Hash(parts...)
+}
+
+// Uncompared reports whether hidden values leave open if two tickets have the same call. They do not if the same redactions
+// show a difference.
+func (d Digests) Uncompared(other Digests) bool {
+	known := d.Shown != [32]byte{} && other.Shown != [32]byte{}
+	return known && !d.Same(other) && (d.Hiding != other.Hiding || d.Shown == other.Shown)
+}
+
+// OtherAccount reports whether two calls are known to select different accounts.
+func (d Digests) OtherAccount(other Digests) bool {
+	return d.Account != other.Account && d.Account != [32]byte{} && other.Account != [32]byte{}
 }
 
 // Same reports whether two tickets have the same call.

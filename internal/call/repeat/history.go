@@ -10,7 +10,7 @@ import (
 	"countersign/internal/account"
 )
 
-// HistoryWindow is how long a card remembers a call that was denied or sent.
+// HistoryWindow is how far before its ticket's submit a card looks for a call that was denied or sent.
 const HistoryWindow = 24 * time.Hour
 
 // History is what is known about the other tickets for a call, and for its path. Each list is newest first.
@@ -25,7 +25,7 @@ type History struct {
 	Nearby []Past
 	// SetsState is [SetsState] of the ticket's call. Only then do the other calls to its path matter.
 	SetsState bool
-	// Newer are the calls of any caller that were submitted later, and set the state of the same path before this one. Older
+	// Newer are the calls of any caller that were submitted later, and set the state of the same object before this one. Older
 	// are the ids of such calls that were submitted earlier, and still wait.
 	Newer []Past
 	Older []string
@@ -36,6 +36,9 @@ type History struct {
 	DuplicateAnswered bool
 	// DuplicatesWaiting are such tickets that are open. Only approvers get them.
 	DuplicatesWaiting []Past
+	// Uncompared means that a hidden value prevents the comparison with a call that waits or may have taken effect. Only
+	// approvers get it.
+	Uncompared bool
 	// Approvals counts all tickets on which the same call is approved or may have taken effect.
 	Approvals int
 }
@@ -69,7 +72,7 @@ type Past struct {
 // WithoutDuplicates returns the history as a requester may know it.
 func (h History) WithoutDuplicates() History {
 	h.Duplicate, h.DuplicatesWaiting, h.Approvals = false, nil, 0
-	h.DuplicateAnswered = false
+	h.DuplicateAnswered, h.Uncompared = false, false
 	return h
 }
 
@@ -91,6 +94,8 @@ type Other struct {
 	Ticket approvals.Ticket
 	// Exact is set if it has the same [Digests.Exact] as the ticket that was searched for.
 	Exact bool
+	// OtherAccount is [Digests.OtherAccount].
+	OtherAccount bool
 	// DeniedBy and Uncollected are as in [Past].
 	DeniedBy    []string
 	Uncollected bool
@@ -100,6 +105,8 @@ type Other struct {
 type Found struct {
 	// Same are the other tickets with the same call, and Writes those that set the state of its path.
 	Same, Writes []Other
+	// Uncompared are those for which [Digests.Uncompared] holds.
+	Uncompared []Other
 	// Now is the time of the search. SetBack is when the database was last restored to an earlier state, or zero.
 	Now, SetBack time.Time
 }
@@ -110,17 +117,40 @@ func NewHistory(t approvals.Ticket, f Found) History {
 	same := make(map[string]bool)
 	for _, o := range f.Same {
 		same[o.Ticket.ID] = true
-		if !o.Ticket.Done() || f.Now.Sub(o.Ticket.FinishedAt) < HistoryWindow {
+		if remembers(t, o.Ticket) {
 			h.addSame(t, o, f.SetBack)
 		}
 	}
 	for _, o := range f.Writes {
-		h.addWrite(t, o.Ticket, same[o.Ticket.ID], f)
+		h.addWrite(t, o, same[o.Ticket.ID], f)
 	}
+	h.Uncompared = slices.ContainsFunc(f.Uncompared, func(o Other) bool {
+		other := o.Ticket
+		counts := remembers(t, other) && (other.State.Open() || approvedOrEffective(other, f.SetBack))
+		return counts && other.Call.Method == t.Call.Method && !shareKind(t, other)
+	})
 	for _, list := range [][]Past{h.Denied, h.Sent, h.Waiting, h.Approved, h.Unsent, h.Restored, h.Nearby, h.Newer} {
 		slices.SortStableFunc(list, func(a, b Past) int { return b.At.Compare(a.At) })
 	}
 	return h
+}
+
+// remembers reports whether the history of t has another ticket. That does not depend on how long t has waited. A call in
+// doubt stays, and counts from its finding once it has one.
+func remembers(t, other approvals.Ticket) bool {
+	known := other.FinishedAt
+	plainSuccess := other.State == approvals.Succeeded && other.Result != nil
+	if f := other.NewestFinding(); f != nil && !plainSuccess && f.At.After(known) {
+		known = f.At
+	}
+	return !other.Done() || account.AwaitsFinding(other) || t.CreatedAt.Sub(known) < HistoryWindow
+}
+
+// shareKind reports whether a rule with unique has compared two tickets.
+func shareKind(a, b approvals.Ticket) bool {
+	return slices.ContainsFunc(a.Plan.Unique, func(x approvals.Unique) bool {
+		return slices.ContainsFunc(b.Plan.Unique, func(y approvals.Unique) bool { return x.Kind == y.Kind })
+	})
 }
 
 // addSame adds a ticket that has the same call as t.
@@ -199,13 +229,15 @@ func approvedOrEffective(t approvals.Ticket, setBack time.Time) bool {
 }
 
 // addWrite adds a ticket that sets the state of the same path as t. same is set if it also has the same call.
-func (h *History) addWrite(t, other approvals.Ticket, same bool, f Found) {
+func (h *History) addWrite(t approvals.Ticket, o Other, same bool, f Found) {
+	other := o.Ticket
+	sameObject := h.SetsState && other.Target() == t.Target() && !o.OtherAccount
 	newer := other.CreatedAt.After(t.CreatedAt)
 	unsent := other.State.Open() || other.State == approvals.Approved
-	if !newer && h.SetsState && (unsent || other.AwaitsRetry()) {
+	if !newer && sameObject && (unsent || other.AwaitsRetry()) {
 		h.Older = append(h.Older, other.ID)
 	}
-	overwritten := newer && h.SetsState
+	overwritten := newer && sameObject
 	switch {
 	case same:
 	case overwritten && goesFirst(other, t, f.Now):

@@ -7,6 +7,7 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/internal/actions/briefing"
 	"countersign/internal/actions/checks"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
@@ -108,15 +109,29 @@ func (v View) viewButton() slackgo.BlockElement {
 	return slackgo.NewButtonBlockElement(ActionView, v.carried(v.Handle), plainText("View full request"))
 }
 
-// confirmation is the text of the confirmation dialog. Its parts may be cut, because the card shows all of them. The
-// fingerprint tells apart two calls that differ only in a hidden value.
+// confirmation is the text of the confirmation dialog. It has no room for both a grave warning and the time of the send.
 func (v View) confirmation() string {
+	grave, _ := v.items().Split(briefing.Kind.Grave)
+	if grave == nil {
+		end := "\n" + v.whenSent()
+		return v.confirmedCall(roomConfirm-describe.Units(end)) + end
+	}
+	warning := "WARNING: " + grave[0].Kind.Gist()
+	if len(grave) > 1 {
+		warning += " The card has more."
+	}
+	return warning + "\n" + v.confirmedCall(roomConfirm-describe.Units(warning)-1)
+}
+
+// confirmedCall describes the call in at most room units. Its parts may be cut, because the card shows all of them. The
+// fingerprint tells apart two calls that differ only in a hidden value.
+func (v View) confirmedCall(room int) string {
 	end := "\nRequested by " + describe.ShortLine(v.Ticket.Caller, roomRequester)
 	if v.Ticket.OnBehalfOf != "" {
 		end += " for " + describe.ShortInOrder(v.Directory.DisplayName(v.Ticket.OnBehalfOf), roomRequester)
 	}
-	end += "\nfingerprint " + describe.ShortASCII(v.shownFingerprint(), roomFingerprint) + "\n" + v.whenSent()
-	room := roomConfirm - describe.Units(end)
+	end += "\nfingerprint " + describe.ShortASCII(v.shownFingerprint(), roomFingerprint)
+	room -= describe.Units(end)
 	title := v.summaryTitle(room)
 	switch {
 	case v.isRun():

@@ -19,9 +19,9 @@ func TestCardRemembers(t *testing.T) {
 	past := func(deniedBy ...string) repeat.Past { return repeat.Past{ID: v.Ticket.ID, At: at, DeniedBy: deniedBy} }
 	for want, h := range map[string]repeat.History{
 		"The same call was denied by bo <!date^":                         {Denied: []repeat.Past{past("bo")}},
-		"denied by bo and a rule 3 times, most recently <!date^":         {Denied: []repeat.Past{past("bo"), past(), past("bo")}},
+		"denied by bo 2 times, most recently <!date^":                    {Denied: []repeat.Past{past("bo"), past(), past("bo")}},
 		"denied by &lt;!channel&gt; ":                                    {Denied: []repeat.Past{past("<!channel>")}},
-		"The same call was already sent <!date^":                         {Sent: []repeat.Past{past()}},
+		"The same call already took effect <!date^":                      {Sent: []repeat.Past{past()}},
 		"already sent and failed":                                        {Sent: []repeat.Past{{Failed: true}}},
 		"already sent, with no known outcome, 2 times":                   {Sent: []repeat.Past{{Failed: true}, {Unknown: true}}},
 		"The same call is still waiting on 1 other ticket (<":            {Waiting: []repeat.Past{past()}},
@@ -33,6 +33,16 @@ func TestCardRemembers(t *testing.T) {
 		require.Contains(t, strings.NewReplacer(`\u003c`, "<", `\u0026`, "&").Replace(string(card.JSON())), want)
 		require.NoError(t, render.Lint(card))
 	}
+}
+
+func TestConfirmationDialogHasTheGraveWarning(t *testing.T) {
+	t.Parallel()
+	v := pendingView(t, withBody("{}"))
+	require.NotContains(t, string(render.Card(v).JSON()), "WARNING")
+	v.History = repeat.History{Duplicate: true, Denied: []repeat.Past{{DeniedBy: []string{"bo"}}}}
+	card := render.Card(v)
+	require.Regexp(t, `"confirm":.*"WARNING: The same call is approved or may have taken effect. The card has more.\\nDELETE`, string(card.JSON()))
+	require.NoError(t, render.Lint(card))
 }
 
 func TestHistoryTakesNoRoomFromTheRequest(t *testing.T) {

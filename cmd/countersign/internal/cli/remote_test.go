@@ -348,7 +348,7 @@ func TestE2EApproveShowsTheCardsWarnings(t *testing.T) {
 		require.NotContains(t, shown, "same call", who)
 	}
 	require.Equal(t, "Warning: "+briefing.DuplicateSentLine+"\n", approve(second))
-	require.Regexp(t, "Warning: The same call was already sent on .*"+first, approve(submit(`{"a":1,"b":2}`)))
+	require.Regexp(t, "Warning: The same call already took effect on .*"+first, approve(submit(`{"a":1,"b":2}`)))
 }
 
 func TestE2EWhatIsNotAllowedIsExitCode8(t *testing.T) {

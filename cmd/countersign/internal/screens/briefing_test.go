@@ -112,7 +112,19 @@ var briefingCases = map[briefing.Kind]briefingCase{
 		p.same("", nil)
 		p.restore()
 	}},
-	briefing.Sent: {name: "sent", want: "The same call was already sent", then: func(p *played) {
+	briefing.Sent: {name: "doubt", want: "failed, but may have taken effect", then: func(p *played) { p.quorum(p.same("", nil), "failed") }},
+	briefing.DeniedByRule: {
+		name: "refused", want: "A rule denied the same call", before: `{name: bar, match: {path: "/refused/{rest...}", when: "on_behalf_of == 'fay00'"}, action: deny}`,
+		open: func(p *played) string {
+			p.same("", fields{"on_behalf_of": "fay00"})
+			return p.same("", nil)
+		},
+	},
+	briefing.Uncompared: {name: "uncompared", want: "A hidden value prevents the comparison", rule: "redact: [body.amount]", open: func(p *played) string {
+		p.same("bot01", nil)
+		return p.same("", nil)
+	}},
+	briefing.TookEffect: {name: "sent", want: "The same call already took effect", then: func(p *played) {
 		for range 4 { // more than are updated at every change
 			p.same("", nil)
 		}
@@ -125,7 +137,7 @@ var briefingCases = map[briefing.Kind]briefingCase{
 		p.decide("chen00", p.same("", nil), "deny", nil)
 	}},
 	briefing.Waiting: {name: "waiting", want: "still waiting on 1 other ticket", then: func(p *played) { p.same("", nil) }},
-	briefing.Failed: {name: "failed", want: "had no effect. It was already sent and failed", then: func(p *played) {
+	briefing.Failed: {name: "failed", want: "The same call had no effect", then: func(p *played) {
 		p.quorum(p.same("", nil), "failed")
 	}},
 	briefing.DuplicateSent: {name: "duplicate-sent", want: briefing.DuplicateSentLine, then: func(p *played) {
@@ -354,7 +366,7 @@ func TestE2EReviewOnTheHomeTabAsksAndDenies(t *testing.T) {
 	}
 }
 
-var graveWarning = regexp.MustCompile(`already sent|already approved|is approved or may have taken effect|was denied|could not check`)
+var graveWarning = regexp.MustCompile(`already took effect|already sent|already approved|is approved or may have taken effect|was denied|could not check`)
 
 // TestE2ERetriedJobsTakeEffectOnce has jobs retry their calls with new keys. The approvers approve whatever has no grave
 // warning, on screens that they opened some steps ago.

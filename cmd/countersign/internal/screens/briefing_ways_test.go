@@ -67,6 +67,8 @@ func (b *briefingWorld) serveLedger(w http.ResponseWriter, r *http.Request) {
 	switch {
 	case strings.HasPrefix(r.URL.Path, "/rejects"):
 		w.WriteHeader(http.StatusUnauthorized)
+	case strings.HasPrefix(r.URL.Path, "/doubt"):
+		w.WriteHeader(http.StatusBadGateway)
 	case strings.Contains(r.URL.Path, "failed"):
 		w.WriteHeader(http.StatusPaymentRequired)
 	case r.Method == http.MethodGet:
