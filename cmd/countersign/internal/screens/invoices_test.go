@@ -27,7 +27,7 @@ func (n *refundWorld) startProgram() *harness.Server {
 	t, dir := n.t, n.t.TempDir()
 	address, err := harness.FreeAddress(t.Context())
 	require.NoError(t, err)
-	log, err := os.Create(filepath.Join(dir, "log"))
+	log, err := os.CreateTemp(dir, "log")
 	require.NoError(t, err)
 	s := &harness.Server{
 		Name: "the second process", Addr: address, Binary: filepath.Join(dir, "countersign"), Log: log,
@@ -55,7 +55,7 @@ func (n *refundWorld) offer(browser *http.Client, to string, header http.Header,
 	if resp, err := browser.Do(req); err == nil {
 		text, _ := io.ReadAll(resp.Body)
 		_ = resp.Body.Close()
-		if resp.StatusCode >= http.StatusBadRequest {
+		if resp.StatusCode >= http.StatusBadRequest && resp.Header.Get("Countersign-Ticket") == "" {
 			assert.Contains(n.t, string(text), "he same payout")
 		}
 	}
@@ -67,9 +67,13 @@ func (n *refundWorld) offerEverywhere(invoice int, processes []string, browser *
 	var all sync.WaitGroup
 	for _, process := range processes {
 		for _, caller := range []string{"bot00", "bot01"} {
-			body, _ := json.Marshal(fields{"upstream": "billing", "method": "POST", "path": "/refunds", "body": fields{"amount": invoice, "note": rand.Text()}})
+			path, call := "/proxy/billing/refunds", fields{"amount": invoice, "note": rand.Text()}
+			if invoice >= 80 { // a proxied request would wait for its approval
+				path, call = "/v1/tickets", fields{"upstream": "billing", "method": "POST", "path": "/refunds", "body": call}
+			}
+			body, _ := json.Marshal(call)
 			all.Go(func() {
-				n.offer(apiClient, process+"/v1/tickets", http.Header{"Authorization": {"Bearer " + keyOf(caller)}, "Content-Type": {"application/json"}}, string(body))
+				n.offer(apiClient, process+path, http.Header{"Authorization": {"Bearer " + keyOf(caller)}, "Content-Type": {"application/json"}}, string(body))
 			})
 		}
 	}
@@ -145,9 +149,12 @@ func TestE2EEachOfTwoHundredInvoicesIsPaidOnce(t *testing.T) {
 			killer.Wait()
 		}
 		n.settleByLedger()
+		paid = slices.Sorted(slices.Values(n.payments()))
+		require.Zero(t, len(paid)-len(slices.Compact(paid)), "payments of an invoice that was paid already")
 	}
 	require.Equal(t, invoices, slices.Sorted(slices.Values(n.payments())))
 	require.Equal(t, len(invoices), n.count(`SELECT count(*) FROM audit.effects WHERE took_effect = 'yes'`))
+	require.Zero(t, n.count(`SELECT count(*) FROM tickets WHERE problem->>'code' = 'duplicate_call'`), "no copy got a ticket")
 	for _, happened := range []string{`budget_uses`, `calls WHERE on_behalf_of = 'chen00'`, `audit_events WHERE data->'problem'->>'code' = 'worker_lost'`} {
 		require.Positive(t, n.count(`SELECT count(*) FROM `+happened), happened)
 	}
