@@ -30,7 +30,10 @@ func (o *fixture) outage(t *testing.T) (restore func()) {
 	allow("false")
 	_, err := admin.Exec(t.Context(), `SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE datname = $1`, name)
 	require.NoError(t, err, "end all sessions")
-	return func() { allow("true") }
+	return func() {
+		allow("true")
+		o.pool.Reset() // on an ended session, the search for the same call would fail, and a click would only open a fresh screen
+	}
 }
 
 func TestE2EDatabaseOutageFailsClickCleanly(t *testing.T) {
