@@ -76,7 +76,7 @@ func TestStopThatComesTooLateSaysSo(t *testing.T) {
 func TestE2EBatchOffersStopAndWarnsOfANewerCall(t *testing.T) {
 	t.Parallel()
 	o := setupBatch(t)
-	const patch = `{"upstream":"billing","method":"DELETE","path":"/flags","query":"v=`
+	const patch = `{"upstream":"billing","method":"DELETE","path":"/flags","body":"v=`
 	ids := o.join(t, patch+`1"}`, patch+`2"}`, patch+`3"}`)
 	for _, id := range ids[1:] {
 		_, err := o.store.Advance(t.Context(), db.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {

@@ -161,7 +161,7 @@ func TestE2ECancelAfterARestoreIsInDoubtUntilItIsResolved(t *testing.T) {
 	i.awaitIncidents()
 	again := i.submit(caller, http.MethodPost, "billing", "paid", fields{"justification": "once more"})["id"].(string)
 	_, forApprover := i.request("bo00", http.MethodGet, "/v1/tickets/"+again, nil, nil)
-	require.Contains(t, forApprover, "The same call was already sent")
+	require.Contains(t, forApprover, "The same call already took effect")
 	require.NotContains(t, forApprover, "may already have been sent")
 }
 
