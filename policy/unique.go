@@ -3,6 +3,7 @@ package policy
 import (
 	"crypto/sha256"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -94,14 +95,29 @@ func (d *decoder) checkUnique() {
 			d.Problem(r.uniqueAt, "move unique to an earlier rule with continue: true", "unique needs continue, so that it holds whichever rule decides a call")
 		case r.Match.Upstream == "":
 			d.Problem(r.uniqueAt, "set match.upstream", "a rule with unique must name its upstream")
-		case first != nil && len(first.Unique.By) != len(r.Unique.By):
+		case first != nil && !aligned(first.Unique.By, r.Unique.By):
 			d.Problem(r.uniqueAt, "list the same values in the same order, or choose another kind",
-				"rule %q has the same kind with another number of values, so their calls would never collide", first.Name)
+				"rule %q has the same kind with another number or order of values, so their calls would never collide", first.Name)
 		default:
 			kinds[r.Unique.Kind] = r
 			d.checkUniqueOrder(i)
 		}
 	}
+}
+
+// aligned reports whether two lists of expressions have one length, and no field of the same name in different places.
+func aligned(a, b []string) bool {
+	if len(a) != len(b) {
+		return false
+	}
+	for i := range a {
+		_, field, _ := strings.Cut(a[i], ".")
+		same := func(other string) bool { _, name, found := strings.Cut(other, "."); return found && name == field }
+		if !same(b[i]) && slices.ContainsFunc(b, same) {
+			return false
+		}
+	}
+	return true
 }
 
 func (d *decoder) checkUniqueOrder(i int) {

@@ -3,8 +3,10 @@ package cel
 import (
 	"slices"
 	"strings"
+	"unicode"
 
 	"cel.dev/cel-go/common/types"
+	"golang.org/x/text/unicode/norm"
 
 	"countersign/policy/internal/urlpath"
 )
@@ -45,7 +47,7 @@ func (e *Expression) Identifier(q *Input, route *urlpath.Template, path []string
 		return "", errNoIdentifier
 	}
 	text, err := scalarText(out)
-	switch text = strings.TrimSpace(text); {
+	switch text = asSeen(text); {
 	case err != nil:
 		return "", err
 	case isNumber(out) && strings.Contains(text, "."):
@@ -54,4 +56,10 @@ func (e *Expression) Identifier(q *Input, route *urlpath.Template, path []string
 		return "", errEmptyIdentifier
 	}
 	return text, nil
+}
+
+// asSeen returns one spelling for texts that look alike. A byte order mark from a CSV file must not make a second invoice.
+func asSeen(text string) string {
+	visible := strings.FieldsFunc(text, func(r rune) bool { return unicode.Is(unicode.Cf, r) })
+	return norm.NFC.String(strings.TrimSpace(strings.Join(visible, "")))
 }
