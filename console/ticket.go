@@ -209,6 +209,9 @@ func (v *visit) showTicket(status int, t approvals.Ticket, typed form, notice, t
 	if !t.State.Open() {                                          // the timeline has them, and no one decides
 		page.Briefing = page.Briefing.Without(briefing.Decision, briefing.Asked, briefing.Answer)
 	}
+	if page.Briefing.Has(briefing.Collides) {
+		page.Form.Consequence = "This call is a duplicate, so your approval will not send it."
+	}
 	page.Drawn = page.Briefing.Graves().String()
 	if err := v.addNext(&page); err != nil {
 		return err

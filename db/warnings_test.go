@@ -67,7 +67,7 @@ func TestHiddenValueLeavesANoteThatConfirmsNoGuess(t *testing.T) {
 	for body, want := range map[string]bool{`{"amount":5,"iban":"DE1"}`: true, `{"amount":5,"iban":"DE22"}`: true, `{"amount":6,"iban":"DE1"}`: false} {
 		x := f.submitBody(t, "forms", body, hide)
 		h := f.historyOf(t, x)
-		require.Equal(t, []bool{want, false, false}, []bool{h.Uncompared, h.Duplicate, h.WithoutDuplicates().Uncompared}, body)
+		require.Equal(t, []bool{want, want, false, false}, []bool{h.Uncompared, h.LooksAlike, h.Duplicate, h.WithoutDuplicates().Uncompared}, body)
 		f.advance(t, x.ID, verbs["Cancel"].do)
 	}
 	require.True(t, f.historyOf(t, f.submitBody(t, "forms", `{"iban":"DE1","amount":5}`)).Uncompared)

@@ -60,3 +60,8 @@ func SentAt(t approvals.Ticket) time.Time {
 	}
 	return t.ExecutionStartedAt
 }
+
+// StoppedAsDuplicate reports whether a ticket has ended because another one reserves its unique value.
+func StoppedAsDuplicate(t approvals.Ticket) bool {
+	return t.Problem != nil && t.Problem.Code == string(approvals.CodeDuplicate)
+}

@@ -61,6 +61,12 @@ func Collision(ctx context.Context, pool *pgxpool.Pool, id string, freed bool) (
 	return r, pg.Classify(err)
 }
 
+// WaitingBeside lists the unfinished tickets that have a value of the finished ticket id.
+func WaitingBeside(ctx context.Context, pool *pgxpool.Pool, id string) ([]string, error) {
+	return pg.QueryIDs(ctx, pool, `SELECT ticket_id FROM reservations
+		WHERE digest = ANY (ARRAY(SELECT digest FROM unique_values WHERE ticket_id = $1)) AND status = 'waiting'`, id)
+}
+
 // Unsettled selects the tickets with unique values that are in doubt, among some that are not.
 const Unsettled = `SELECT ticket_id FROM unique_values WHERE NOT settled`
 

@@ -9,7 +9,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/internal/pg"
+	"countersign/db/internal/reservations"
 	"countersign/internal/call/repeat"
+	"countersign/internal/call/unique"
 	"countersign/policy"
 )
 
@@ -23,16 +25,25 @@ func presetsOf(config *policy.Config) func(upstream string) string {
 // Histories returns the history of each ticket by its id, from one search. The tickets must include their calls' headers
 // and bodies. The result tells of other callers' calls, so it must never reach a caller.
 func (s *Store) Histories(ctx context.Context, config *policy.Config, tickets ...approvals.Ticket) (map[string]repeat.History, error) {
+	collisions := make(map[string]*unique.Reservation)
 	found, err := s.search(ctx, newTargets(tickets, presetsOf(config)), func(b *pgx.Batch, g *target) {
 		g.queueCandidates(b, pathScan)
 		g.queueWrites(b)
+		for _, t := range g.tickets {
+			if len(t.Plan.Unique) > 0 {
+				collisions[t.ID] = &unique.Reservation{}
+				reservations.QueueOfTicket(b.Queue, t.ID, collisions[t.ID])
+			}
+		}
 	})
 	if err != nil {
 		return nil, pg.Classify(fmt.Errorf("read the history of ticket %s: %w", tickets[0].ID, err))
 	}
 	out := make(map[string]repeat.History, len(tickets))
 	for _, t := range tickets {
-		out[t.ID] = repeat.NewHistory(t, found[t.ID])
+		h := repeat.NewHistory(t, found[t.ID])
+		h.Collision = orZero(collisions[t.ID]).Named(false)
+		out[t.ID] = h
 	}
 	return out, nil
 }
@@ -74,8 +85,8 @@ const openCallsSQL = `SELECT t.id, c.upstream, c.method, c.path
 		LATERAL (SELECT * FROM calls WHERE ticket_id = t.id LIMIT 1) c
 	WHERE c.upstream = ANY ($1) AND c.path = ANY ($2)`
 
-// OpenRepeats returns the ids of the open tickets that have the same call as each of the tickets. It starts from the open
-// tickets, so the finished ones of a busy path cost nothing.
+// OpenRepeats returns the ids of the open tickets that have the same call or unique value as each of the tickets. It starts
+// from the open tickets, so the finished ones of a busy path cost nothing.
 func OpenRepeats(ctx context.Context, s *Store, config *policy.Config, tickets ...approvals.Ticket) (map[string][]string, error) {
 	targets := newTargets(tickets, presetsOf(config))
 	var upstreams, paths []string
@@ -109,5 +120,20 @@ func OpenRepeats(ctx context.Context, s *Store, config *policy.Config, tickets .
 			}
 		}
 	}
-	return out, nil
+	return out, s.addOpenCollisions(ctx, tickets, out)
+}
+
+// addOpenCollisions adds the unfinished tickets that have a unique value of each ticket. Only a finding makes those matter.
+func (s *Store) addOpenCollisions(ctx context.Context, tickets []approvals.Ticket, open map[string][]string) error {
+	for _, t := range tickets {
+		if len(t.Plan.Unique) == 0 || t.Finding == nil {
+			continue
+		}
+		ids, err := reservations.WaitingBeside(ctx, s.pool, t.ID)
+		if err != nil {
+			return fmt.Errorf("list the tickets with the unique values of ticket %s: %w", t.ID, err)
+		}
+		open[t.ID] = slices.Compact(slices.Sorted(slices.Values(append(ids, open[t.ID]...))))
+	}
+	return nil
 }

@@ -275,6 +275,7 @@ func (s *Store) addOther(row pgx.Row, g *target, found map[string]repeat.Found) 
 			o.Exact = g.digests[i].Exact == digests.Exact
 			f.Same = append(f.Same, o)
 		case g.digests[i].Uncompared(digests):
+			o.SameShown = g.digests[i].Shown == digests.Shown
 			f.Uncompared = append(f.Uncompared, o)
 		}
 		found[t.ID] = f

@@ -12,6 +12,7 @@ import (
 	"countersign/db/internal/auditlog"
 	"countersign/db/internal/pg"
 	"countersign/db/internal/reservations"
+	"countersign/internal/account"
 	"countersign/internal/call/unique"
 )
 
@@ -173,8 +174,7 @@ func (s *Store) Collision(ctx context.Context, t approvals.Ticket, maySee func(a
 	if len(t.Plan.Unique) == 0 {
 		return unique.Reservation{}, nil
 	}
-	stopped := t.Problem != nil && t.Problem.Code == string(approvals.CodeDuplicate)
-	r, err := reservations.Collision(ctx, s.pool, t.ID, stopped)
+	r, err := reservations.Collision(ctx, s.pool, t.ID, account.StoppedAsDuplicate(t))
 	if err != nil || r.Ticket == "" {
 		return r, err
 	}

@@ -104,6 +104,6 @@ func (b Briefing) BesideCall() Briefing {
 // because the list's total leaves the call out.
 func (b Briefing) NeedsOwnTick() bool {
 	return slices.ContainsFunc(b, func(item Item) bool {
-		return item.Kind.Grave() || item.Older || item.Kind == Question || item.Kind == SummaryFailed
+		return item.Kind.Grave() || item.Copy || item.Kind == Question || item.Kind == SummaryFailed
 	})
 }

@@ -45,6 +45,9 @@ func OfHistory(t approvals.Ticket, h repeat.History) (b Briefing) {
 	harmless, sent := split(h.Sent, func(p repeat.Past) bool { return p.NoEffect })
 	sent, effective := split(sent, func(p repeat.Past) bool { return p.Failed || p.Unknown })
 	byPeople, byRules := split(h.Denied, func(p repeat.Past) bool { return len(p.DeniedBy) > 0 })
+	if h.Collision.Status != "" {
+		b = append(b, say(Collides, plain(describe.Capital(h.Collision.Fact())+". If you approve this call, it fails instead of being sent.")))
+	}
 	if len(h.Newer) > 0 {
 		b = append(b, about(Overwrites, "This call may overwrite a newer one. A newer call to this path "+newerState(h.Newer[0]), h.Newer[:1]))
 	}
@@ -71,7 +74,9 @@ func OfHistory(t approvals.Ticket, h repeat.History) (b Briefing) {
 	}
 	b = append(b, waiting(t, h)...)
 	if h.Uncompared {
-		b = append(b, say(Uncompared, plain(uncomparedLine)))
+		item := say(Uncompared, plain(uncomparedLine))
+		item.Copy = h.LooksAlike
+		b = append(b, item)
 	}
 	if len(byRules) > 0 {
 		b = append(b, about(DeniedByRule, "A rule denied the same call", byRules))
@@ -107,12 +112,12 @@ func waiting(t approvals.Ticket, h repeat.History) (b Briefing) {
 	older := func(p repeat.Past) bool { return cmp.Or(p.At.Compare(t.CreatedAt), cmp.Compare(p.ID, t.ID)) < 0 }
 	if n := len(h.Waiting); n > 0 {
 		item := pointingAt(Waiting, h.Waiting[0], plain("The same call is still waiting on "+plural.Count(n, "other ticket", "other tickets")))
-		item.Older = slices.ContainsFunc(h.Waiting, older)
+		item.Copy = slices.ContainsFunc(h.Waiting, older)
 		b = append(b, item)
 	}
 	if len(h.DuplicatesWaiting) > 0 {
 		item := say(DuplicateWaits, plain(DuplicateWaitsLine))
-		item.Older = slices.ContainsFunc(h.DuplicatesWaiting, older)
+		item.Copy = slices.ContainsFunc(h.DuplicatesWaiting, older)
 		b = append(b, item)
 	}
 	if n := len(h.Nearby); n > 0 && h.SetsState {

@@ -33,6 +33,7 @@ func TestDenialByARuleAndACallWithoutEffectAreNotGrave(t *testing.T) {
 	b := briefing.OfHistory(approvals.Ticket{}, repeat.History{Denied: []repeat.Past{{}}, Sent: []repeat.Past{{Failed: true, NoEffect: true}}, Uncompared: true})
 	require.Len(t, b, 3)
 	require.False(t, b.NeedsOwnTick())
+	require.True(t, briefing.OfHistory(approvals.Ticket{}, repeat.History{Uncompared: true, LooksAlike: true}).NeedsOwnTick())
 	for _, item := range b {
 		require.NotContains(t, item.Sentence(approvals.Directory{}), "sent")
 	}

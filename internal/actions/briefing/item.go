@@ -20,8 +20,8 @@ type Item struct {
 	// Changes are the values that differ, old and new. They can be long. MoreChanges counts those that are left out.
 	Changes     []approvals.FieldChange
 	MoreChanges int
-	// Older is set if the same call waits on a ticket that was submitted earlier.
-	Older bool
+	// Copy is set if the same call waits on an earlier ticket, or if another caller's can differ only in a hidden value.
+	Copy bool
 }
 
 // Span is a part of an item's words. No text is escaped.

@@ -27,6 +27,8 @@ const (
 	// DuplicateSent and DuplicateWaits are about the same call on tickets that the reader may not see.
 	DuplicateSent
 	DuplicateWaits
+	// Collides means that another ticket reserves one of the call's unique values.
+	Collides
 	// Uncompared means that a hidden value prevents the comparison with another call.
 	Uncompared
 	// Unchecked means that the search for other tickets failed, or was slow.
@@ -94,6 +96,7 @@ var graves = map[Kind]struct {
 	Sent:           {graveEffect, "The same call was already sent."},
 	Approved:       {graveEffect, "The same call is already approved."},
 	DuplicateSent:  {graveEffect, "The same call is approved or may have taken effect."},
+	Collides:       {graveEffect, "This call is a duplicate, and will not be sent."},
 	Denied:         {graveDenied, "The same call was denied."},
 	Overwrites:     {graveOverwrite, "This call may overwrite a newer one."},
 	Unchecked:      {graveUnchecked, "Countersign could not check other tickets."},

@@ -28,7 +28,7 @@ type Digests struct {
 	Exact [32]byte
 	// Loose is the call's [DuplicateDigest]. It is zero if that covers a hidden value, because a match would confirm a guess of it.
 	Loose [32]byte
-	// Shown is that digest without the hidden values, and Hiding covers the redactions if they hide any. Both are zero for a
+	// Shown is that digest without the hidden values, and Hiding covers the redactions. Shown is zero for a
 	// run and under a sensitive rule.
 	Shown, Hiding [32]byte
 	// Account covers the headers that select an account, as people see them.
@@ -44,12 +44,13 @@ func DigestsOf(t approvals.Ticket, preset string) Digests {
 		return !callcheck.Selector(h.Name) && !strings.EqualFold(h.Name, "Content-Type") // an Idempotency-Key is hidden, but not compared
 	})
 	masked := display.Mask(t)
+	d.Hiding = Hash(slices.Sorted(slices.Values(t.Plan.Redact))...)
 	d.Account = accountDigest(masked.HeaderTexts())
 	switch {
 	case t.Plan.Run != nil, t.Plan.Sensitive:
 	case masked.HidesAny():
 		shown, _ := display.NewRedaction(t.Plan.Redact).Call(call)
-		d.Shown, d.Hiding = DuplicateDigest(shown, preset), Hash(slices.Sorted(slices.Values(t.Plan.Redact))...)
+		d.Shown = DuplicateDigest(shown, preset)
 	default:
 		d.Loose = DuplicateDigest(call, preset)
 		d.Shown = d.Loose
@@ -72,7 +73,8 @@ func accountDigest(headers []approvals.Header) [32]byte {
 // show a difference.
 func (d Digests) Uncompared(other Digests) bool {
 	known := d.Shown != [32]byte{} && other.Shown != [32]byte{}
-	return known && !d.Same(other) && (d.Hiding != other.Hiding || d.Shown == other.Shown)
+	hides := d.Loose == [32]byte{} || other.Loose == [32]byte{}
+	return known && hides && !d.Same(other) && (d.Hiding != other.Hiding || d.Shown == other.Shown)
 }
 
 // OtherAccount reports whether two calls are known to select different accounts.

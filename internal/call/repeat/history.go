@@ -8,6 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/account"
+	"countersign/internal/call/unique"
 )
 
 // HistoryWindow is how far before its ticket's submit a card looks for a call that was denied or sent.
@@ -37,8 +38,10 @@ type History struct {
 	// DuplicatesWaiting are such tickets that are open. Only approvers get them.
 	DuplicatesWaiting []Past
 	// Uncompared means that a hidden value prevents the comparison with a call that waits or may have taken effect. Only
-	// approvers get it.
-	Uncompared bool
+	// approvers get it. LooksAlike means that it is another caller's, and that all visible values are equal.
+	Uncompared, LooksAlike bool
+	// Collision is the ticket that reserves one of the call's unique values, without its id. It is usually zero.
+	Collision unique.Reservation
 	// Approvals counts all tickets on which the same call is approved or may have taken effect.
 	Approvals int
 }
@@ -72,7 +75,7 @@ type Past struct {
 // WithoutDuplicates returns the history as a requester may know it.
 func (h History) WithoutDuplicates() History {
 	h.Duplicate, h.DuplicatesWaiting, h.Approvals = false, nil, 0
-	h.DuplicateAnswered, h.Uncompared = false, false
+	h.DuplicateAnswered, h.Uncompared, h.LooksAlike = false, false, false
 	return h
 }
 
@@ -94,8 +97,8 @@ type Other struct {
 	Ticket approvals.Ticket
 	// Exact is set if it has the same [Digests.Exact] as the ticket that was searched for.
 	Exact bool
-	// OtherAccount is [Digests.OtherAccount].
-	OtherAccount bool
+	// OtherAccount is [Digests.OtherAccount], and SameShown is set if it has the same [Digests.Shown].
+	OtherAccount, SameShown bool
 	// DeniedBy and Uncollected are as in [Past].
 	DeniedBy    []string
 	Uncollected bool
@@ -124,11 +127,14 @@ func NewHistory(t approvals.Ticket, f Found) History {
 	for _, o := range f.Writes {
 		h.addWrite(t, o, same[o.Ticket.ID], f)
 	}
-	h.Uncompared = slices.ContainsFunc(f.Uncompared, func(o Other) bool {
+	for _, o := range f.Uncompared {
 		other := o.Ticket
 		counts := remembers(t, other) && (other.State.Open() || approvedOrEffective(other, f.SetBack))
-		return counts && other.Call.Method == t.Call.Method && !shareKind(t, other)
-	})
+		if counts && other.Call.Method == t.Call.Method && !shareKind(t, other) {
+			h.Uncompared = true
+			h.LooksAlike = h.LooksAlike || o.SameShown && other.Caller != t.Caller
+		}
+	}
 	for _, list := range [][]Past{h.Denied, h.Sent, h.Waiting, h.Approved, h.Unsent, h.Restored, h.Nearby, h.Newer} {
 		slices.SortStableFunc(list, func(a, b Past) int { return b.At.Compare(a.At) })
 	}

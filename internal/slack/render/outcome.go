@@ -207,6 +207,8 @@ func (v View) answer() string {
 		return " No response was recorded."
 	case r == nil && (a.Restored || v.isRun()):
 		return " The ticket failed" + v.problemCode() + ". " + v.nothingSent()
+	case a.Send == approvals.SendStateNotSent && account.StoppedAsDuplicate(v.Ticket):
+		return " *" + mrkdwn(describe.Capital(v.Ticket.Problem.Detail), roomReason) + ".*"
 	case a.Send == approvals.SendStateNotSent:
 		return " *Nothing was sent*" + v.problemCode() + "."
 	case r == nil:

@@ -120,6 +120,19 @@ var briefingCases = map[briefing.Kind]briefingCase{
 			return p.same("", nil)
 		},
 	},
+	briefing.Collides: {
+		name: "collides", want: "The same payout took effect on another ticket",
+		before: `{name: once, match: {upstream: billing, path: "/collides/{rest...}"}, continue: true, unique: {kind: payout, by: [path], for: 1d}}`,
+		open: func(p *played) string {
+			first := p.same("bot01", fields{"body": fields{"amount": 1}})
+			p.quorum(first, "succeeded")
+			p.requireCommand("", "resolve", first, "failed", "--correct", "--reason", "it bounced")
+			return p.same("", nil)
+		},
+		then: func(p *played) {
+			p.requireCommand("", "resolve", p.openedSoFar[len(p.openedSoFar)-2], "succeeded", "--correct", "--reason", "it did not")
+		},
+	},
 	briefing.Uncompared: {name: "uncompared", want: "A hidden value prevents the comparison", rule: "redact: [body.amount]", open: func(p *played) string {
 		p.same("bot01", nil)
 		return p.same("", nil)

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"countersign/browsertest"
@@ -118,11 +119,16 @@ func TestE2ECorrectionStopsTheReplacementAndNamesIt(t *testing.T) {
 	first := n.approve(n.ticket(n.ask(call)))
 	n.awaitTicket(first, `"took_effect":"yes"`)
 	n.requireCommand("had no effect", "resolve", first, "failed", "--correct", "--reason", "it bounced")
-	second := n.ask(call)
+	user := slackID("chen00")
+	n.slash(user, "new refund")
+	n.fill(user, "amount", "7", "_why", "it bounced")
+	second := n.confirmed(user)
 	n.requireCommand("still waiting on ticket "+second, "resolve", first, "succeeded", "--correct", "--reason", "that was another invoice")
 	n.awaitTicket(n.approve(n.ticket(second)), `"code":"duplicate_call"`)
 	n.requireCommand("took effect on ticket "+first, "tickets", second)
-	n.awaitMessage(n.w.slack.DM(slackID("ana00")), "he same payout took effect on another ticket", 1)
+	n.eventually(func(c *assert.CollectT) {
+		assert.Contains(c, fmt.Sprint(n.said(n.w.slack.DM(user))), "The same payout took effect on another ticket; nothing was sent")
+	})
 	tab := browsertest.Open(t, n.w.url+"/console/t/"+second, browsertest.Size{Width: 390, Height: 900})
 	tab.Click(`button[value="` + operator + `"]`)
 	tab.Await("#duplicate", "View that ticket")
