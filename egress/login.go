@@ -29,6 +29,10 @@ type LoginConfig struct {
 	MaxResponseBytes int64
 	// RootCAs replaces the system's certificate authorities. Nil: the system's.
 	RootCAs *x509.CertPool
+	// Proxy is the HTTP proxy for all requests, and ProxyAuthorization the value of its Proxy-Authorization header. The
+	// proxy resolves the names, so it decides which addresses they may have. Nil: connect directly.
+	Proxy              *url.URL
+	ProxyAuthorization Secret
 }
 
 // LoginClient returns a client for the metadata and keys of identity providers. It makes GET requests over https, and
@@ -36,12 +40,15 @@ type LoginConfig struct {
 // other URL in a provider's metadata must have a public address and port 443 or 8443.
 func LoginClient(config LoginConfig) *http.Client {
 	limit := cmp.Or(config.MaxResponseBytes, defaultLoginResponse)
+	strict := Policy{RootCAs: config.RootCAs, Proxy: config.Proxy, ProxyAuthorization: config.ProxyAuthorization}
+	local := strict
+	local.AllowLoopback, local.AllowHTTP = true, true
 	return &http.Client{
 		Transport: &loginTransport{
 			config: config,
 			limit:  limit,
-			strict: newLoginRoutes(Policy{RootCAs: config.RootCAs}, limit),
-			local:  newLoginRoutes(Policy{AllowLoopback: true, AllowHTTP: true, RootCAs: config.RootCAs}, limit),
+			strict: newLoginRoutes(strict, limit),
+			local:  newLoginRoutes(local, limit),
 		},
 		Timeout:       cmp.Or(config.Timeout, defaultClientTimeout),
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -58,7 +65,11 @@ type loginRoutes struct {
 func newLoginRoutes(policy Policy, limit int64) loginRoutes {
 	issuers := NewTransport(policy)
 	issuers.DialContext = newUpstreamGuard(policy).dial
-	return loginRoutes{issuers: issuers, others: &guardedTransport{base: NewTransport(policy), policy: policy, limit: limit}}
+	others := NewTransport(policy)
+	if policy.Proxy != nil { // this machine may not be able to resolve public names
+		others = issuers
+	}
+	return loginRoutes{issuers: issuers, others: &guardedTransport{base: others, policy: policy, limit: limit}}
 }
 
 // loginTransport chooses the transport by whether the host is a configured issuer.

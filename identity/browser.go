@@ -103,7 +103,7 @@ func (v *Verifier) Finish(ctx context.Context, c Client, a Attempt, code string)
 func (p *provider) verifiedEmail(ctx context.Context, endpoint, accessToken, subject string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, deadline.Of(fetchTimeout))
 	defer cancel()
-	raw, err := p.get(ctx, endpoint, accessToken)
+	raw, err := p.get(ctx, endpoint, acceptJSON, accessToken)
 	if err != nil {
 		return "", err
 	}
@@ -156,11 +156,11 @@ func (v *Verifier) exchange(ctx context.Context, endpoint string, c Client, a At
 		return got, fmt.Errorf("%w: %w", ErrUnavailable, err)
 	}
 	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	req.Header.Set("Accept", "application/json")
+	req.Header.Set("Accept", acceptJSON)
 	if c.Secret != "" { // RFC 6749 section 2.3.1
 		req.SetBasicAuth(url.QueryEscape(c.ID), url.QueryEscape(c.Secret))
 	}
-	resp, err := v.c.HTTP.Do(req)
+	resp, err := v.c.HTTPFor(c.Issuer).Do(req)
 	if err != nil {
 		return got, fmt.Errorf("%w: exchange a code: %w", ErrUnavailable, err)
 	}

@@ -29,12 +29,16 @@ const (
 	fetchTimeout = 5 * time.Second
 	// maxResponse bounds a provider's response, in bytes.
 	maxResponse = 1 << 20
+
+	acceptJSON = "application/json"
+	// acceptKeys adds the type of RFC 7517, without which kube-apiserver responds with 406.
+	acceptKeys = acceptJSON + ", application/jwk-set+json"
 )
 
 // provider is an issuer and the keys it has published.
 type provider struct {
 	issuer string
-	http   Doer
+	http   func(issuer string) Doer
 	now    func() time.Time
 
 	fetching sync.Mutex // held during a fetch
@@ -163,7 +167,7 @@ func (p *provider) throttled() (bool, error) {
 
 // fetch reads the provider's metadata (OpenID Connect Discovery 1.0 section 4) and then its keys.
 func (p *provider) fetch(ctx context.Context) ([]publicKey, endpoints, error) {
-	raw, err := p.get(ctx, strings.TrimSuffix(p.issuer, "/")+"/.well-known/openid-configuration", "")
+	raw, err := p.get(ctx, strings.TrimSuffix(p.issuer, "/")+"/.well-known/openid-configuration", acceptJSON, "")
 	if err != nil {
 		return nil, endpoints{}, fmt.Errorf("read its metadata: %w", err)
 	}
@@ -178,7 +182,7 @@ func (p *provider) fetch(ctx context.Context) ([]publicKey, endpoints, error) {
 	if metadata.Issuer != p.issuer {
 		return nil, endpoints{}, errors.New("its metadata names another issuer")
 	}
-	raw, err = p.get(ctx, metadata.JWKSURI, "")
+	raw, err = p.get(ctx, metadata.JWKSURI, acceptKeys, "")
 	if err != nil {
 		return nil, endpoints{}, fmt.Errorf("read its keys: %w", err)
 	}
@@ -190,16 +194,16 @@ func (p *provider) fetch(ctx context.Context) ([]publicKey, endpoints, error) {
 }
 
 // get reads a JSON document, with a bearer token unless that is "".
-func (p *provider) get(ctx context.Context, url, bearer string) ([]byte, error) {
+func (p *provider) get(ctx context.Context, url, accept, bearer string) ([]byte, error) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
 	if err != nil {
 		return nil, err
 	}
-	req.Header.Set("Accept", "application/json")
+	req.Header.Set("Accept", accept)
 	if bearer != "" {
 		req.Header.Set("Authorization", "Bearer "+bearer)
 	}
-	resp, err := p.http.Do(req)
+	resp, err := p.http(p.issuer).Do(req)
 	if err != nil {
 		return nil, err
 	}

@@ -85,7 +85,7 @@ func TestAProviderThatHangsIsGivenUpAfterFiveSeconds(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		now := time.Now //nolint:forbidigo // the clock of the bubble
 		v, err := identity.New(identity.Config{Logins: noLogins, Now: now, HTTP: doer(func(r *http.Request) (*http.Response, error) {
-			require.Equal(t, "application/json", r.Header.Get("Accept"))
+			require.Contains(t, r.Header.Get("Accept"), "application/json")
 			<-r.Context().Done()
 			return nil, r.Context().Err()
 		})})

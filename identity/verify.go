@@ -61,8 +61,10 @@ type Doer interface {
 
 // Config holds the dependencies of a [Verifier].
 type Config struct {
-	// HTTP sends the requests to providers. Required.
+	// HTTP sends the requests to providers. Required, unless HTTPFor is set.
 	HTTP Doer
+	// HTTPFor, if set, takes the place of HTTP. It is called for every request, with the issuer that the request is for.
+	HTTPFor func(issuer string) Doer
 	// Logins returns the providers that are configured now. Required.
 	Logins func() []Login
 	// Now is the clock. Required.
@@ -80,8 +82,11 @@ type Verifier struct {
 
 // New returns a verifier. It makes no request yet.
 func New(c Config) (*Verifier, error) {
-	if c.HTTP == nil || c.Logins == nil || c.Now == nil {
+	if c.HTTP == nil && c.HTTPFor == nil || c.Logins == nil || c.Now == nil {
 		return nil, errors.New("identity.New: every field is required")
+	}
+	if c.HTTPFor == nil {
+		c.HTTPFor = func(string) Doer { return c.HTTP }
 	}
 	c.Logger = cmp.Or(c.Logger, slog.Default())
 	return &Verifier{c: c, providers: make(map[string]*provider)}, nil
@@ -142,7 +147,7 @@ func (v *Verifier) provider(issuer string, logins []Login) *provider {
 	}
 	p, known := v.providers[issuer]
 	if !known {
-		p = &provider{issuer: issuer, http: v.c.HTTP, now: v.c.Now}
+		p = &provider{issuer: issuer, http: v.c.HTTPFor, now: v.c.Now}
 		v.providers[issuer] = p
 	}
 	return p

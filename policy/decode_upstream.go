@@ -103,9 +103,7 @@ func (d *decoder) upstream(n ast.Node) {
 		"proxy":               d.Proxy(&u.Proxy),
 		"proxy_authorization": d.WithPos(&u.proxyAuthAt, d.Secret(&u.ProxyAuthorization, config.HeaderSafe)),
 	}, "name", "base_url")
-	if m, ok := n.(*ast.MappingNode); ok && u.proxyAuthAt.Src != nil && !yamlfile.HasField(m, "proxy") {
-		d.Problem(u.proxyAuthAt, "set proxy", "proxy_authorization is set, but there is no proxy")
-	}
+	d.NeedProxy(n, u.proxyAuthAt, "set proxy")
 	u.Methods, u.LateApproval = d.methods(methods), late.Text
 	d.applyPreset(n, &u)
 	query := d.cutQuery(&u, protocol)

@@ -26,6 +26,10 @@ type Login struct {
 	ClientSecret Secret `json:"-"`
 	// Roles maps the provider's claims to console roles. It may be nil.
 	Roles *LoginRoles `json:",omitempty"`
+	// CA, Proxy and ProxyAuthorization are as in [Upstream]. They apply to every request for this provider.
+	CA                 Secret   `json:",omitzero"`
+	Proxy              *url.URL `json:",omitempty"`
+	ProxyAuthorization Secret   `json:",omitzero"`
 }
 
 // account identifies a person at an identity provider.
@@ -37,6 +41,7 @@ const maxLogins = 5
 func (d *decoder) login(n ast.Node) {
 	var l loginDraft
 	var audience, client yamlfile.Word
+	var authorizationAt yamlfile.Pos
 	d.Object(n, "a login", yamlfile.Fields{
 		"issuer":   d.Word(&l.issuer),
 		"audience": d.Word(&audience),
@@ -45,6 +50,10 @@ func (d *decoder) login(n ast.Node) {
 		"client_id":     d.Word(&client),
 		"client_secret": d.Secret(&l.ClientSecret, nil),
 		"roles":         d.loginRoles(&l.Roles),
+
+		"ca":                  d.Secret(&l.CA, config.Authorities),
+		"proxy":               d.Proxy(&l.Proxy),
+		"proxy_authorization": d.WithPos(&authorizationAt, d.Secret(&l.ProxyAuthorization, config.HeaderSafe)),
 	}, "issuer", "audience")
 	l.Issuer, l.Audience, l.ClientID = l.issuer.Text, audience.Text, client.Text
 	if l.ClientID == "" && !l.ClientSecret.IsZero() {
@@ -53,6 +62,7 @@ func (d *decoder) login(n ast.Node) {
 	if l.ClientID == "" && l.Roles != nil {
 		d.Problem(d.At(n), "", "roles apply only to console logins, which need client_id")
 	}
+	d.NeedProxy(n, authorizationAt, "set proxy")
 	if l.Issuer != "" {
 		d.checkIssuer(l.issuer)
 	}

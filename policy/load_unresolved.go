@@ -173,6 +173,9 @@ func (u *unresolved) restore() {
 			credentials(e.Headers)
 		}
 	}
+	for i := range draft.logins {
+		all = append(all, &draft.logins[i].CA, &draft.logins[i].ProxyAuthorization)
+	}
 	for i := range draft.upstreams {
 		up := &draft.upstreams[i]
 		all = append(all, &up.CA, &up.Certificate, &up.CertificateKey, &up.ProxyAuthorization)

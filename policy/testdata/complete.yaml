@@ -85,6 +85,9 @@ logins:
     client_id: countersign-console                  # people log in to the console there
     client_secret: env:CONSOLE_CLIENT_SECRET
     roles: {claim: groups, scope: groups, operators: [platform-oncall], auditors: [audit]}    # from the token's groups
+    ca: env:PRIVATE_CA
+    proxy: http://egress.internal:3128
+    proxy_authorization: env:PROXY_AUTHORIZATION
   - {issuer: "https://id.vendor.example/", audience: "api://countersign"}
 
 delegates: {ana: bo, U03NIA: ana}             # who stands in after /approvals away

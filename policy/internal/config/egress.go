@@ -48,9 +48,7 @@ func (d *Decoder) egressPolicy(dst *EgressPolicy) yamlfile.Field {
 
 			"proxy_authorization": d.WithPos(&authorizationAt, d.Secret(&dst.ProxyAuthorization, HeaderSafe)),
 		})
-		if m, ok := n.(*ast.MappingNode); ok && authorizationAt.Src != nil && !yamlfile.HasField(m, "proxy") {
-			d.Problem(authorizationAt, "set proxy", "proxy_authorization is set, but there is no proxy")
-		}
+		d.NeedProxy(n, authorizationAt, "set proxy")
 		for _, w := range prefixes {
 			if prefix, ok := d.prefix(w); ok {
 				dst.AllowPrefixes = append(dst.AllowPrefixes, prefix)
@@ -68,6 +66,13 @@ func (d *Decoder) ports(dst *[]uint16) yamlfile.Field {
 			*dst = append(*dst, uint16(port))
 		}
 	})
+}
+
+// NeedProxy reports an object that has proxy_authorization at a position, and no proxy. The position is zero without that key.
+func (d *Decoder) NeedProxy(object ast.Node, at yamlfile.Pos, hint string) {
+	if m, ok := object.(*ast.MappingNode); ok && at.Src != nil && !yamlfile.HasField(m, "proxy") {
+		d.Problem(at, hint, "proxy_authorization is set, but there is no proxy")
+	}
 }
 
 // Proxy decodes the address of a proxy. The address never holds credentials.

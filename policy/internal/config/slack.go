@@ -134,9 +134,7 @@ func (d *Decoder) Slack(n ast.Node) {
 		"proxy":               d.Proxy(&s.Proxy),
 		"proxy_authorization": d.WithPos(&authorizationAt, d.Secret(&s.ProxyAuthorization, HeaderSafe)),
 	}, required...)
-	if m, ok := n.(*ast.MappingNode); ok && authorizationAt.Src != nil && !yamlfile.HasField(m, "proxy") {
-		d.Problem(authorizationAt, "set slack.proxy, or remove it", "proxy_authorization is set, but there is no proxy")
-	}
+	d.NeedProxy(n, authorizationAt, "set slack.proxy, or remove it")
 }
 
 // rotating records the position of one of the three token rotation fields.

@@ -2,12 +2,15 @@ package service
 
 import (
 	"context"
+	"errors"
 	"log/slog"
+	"net/http"
 	"slices"
 	"time"
 
 	"countersign/egress"
 	"countersign/identity"
+	"countersign/internal/upstream"
 	"countersign/policy"
 )
 
@@ -31,16 +34,40 @@ func NewLoginVerifier(current func() *policy.Config, now func() time.Time) (*ide
 
 func verifierConfig(current func() *policy.Config, now func() time.Time, log *slog.Logger) identity.Config {
 	return identity.Config{
-		HTTP: egress.LoginClient(egress.LoginConfig{
-			Issuers: func() []string { return issuers(current()) },
-			// An issuer on this machine is allowed, for local testing.
-			AllowLoopback: func() bool { return slices.ContainsFunc(issuers(current()), IsLoopbackURL) },
-			Tokens:        true,
-		}),
-		Logins: func() []identity.Login { return logins(current()) },
-		Now:    now,
-		Logger: log,
+		HTTPFor: func(issuer string) identity.Doer { return providerClient{config: current(), issuer: issuer} },
+		Logins:  func() []identity.Login { return logins(current()) },
+		Now:     now,
+		Logger:  log,
 	}
+}
+
+// providerClient sends the requests for one provider, with its proxy and its CA. Those requests are rare, so each gets
+// its own connection, and a reload applies at once.
+type providerClient struct {
+	config *policy.Config
+	issuer string
+}
+
+// Do implements [identity.Doer].
+func (c providerClient) Do(req *http.Request) (*http.Response, error) {
+	all := issuers(c.config)
+	at := slices.Index(all, c.issuer)
+	if at < 0 {
+		return nil, errors.New("the issuer is no longer configured")
+	}
+	login := c.config.Logins()[at]
+	trusted, err := upstream.ParseTLS(policy.Upstream{CA: login.CA})
+	if err != nil {
+		return nil, err
+	}
+	req.Close = true
+	return egress.LoginClient(egress.LoginConfig{
+		Issuers: func() []string { return all },
+		// An issuer on this machine is allowed, for local testing.
+		AllowLoopback: func() bool { return slices.ContainsFunc(all, IsLoopbackURL) },
+		Tokens:        true, RootCAs: trusted.Authorities,
+		Proxy: login.Proxy, ProxyAuthorization: egress.NewSecret(login.ProxyAuthorization.Reveal()),
+	}).Do(req) //nolint:gosec // this client checks the destination
 }
 
 // consoleLoginEnabled reports whether people can log in to the console without Slack.
