@@ -3,6 +3,7 @@ package pgurl
 import (
 	"crypto/x509"
 	"errors"
+	"fmt"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -22,16 +23,24 @@ func Explain(err error) string {
 	if refusal, ok := errors.AsType[*pgconn.PgError](connect); ok {
 		text = strings.Replace(text, connect.Error(), "the server at "+connect.Config.Host+" refused: "+refusal.Error(), 1)
 	}
-	if UnknownCA(connect) && !strings.Contains(text, adviceCA) {
-		text += ". " + adviceCA
+	if advice := CertificateAdvice(connect); !strings.Contains(text, advice) {
+		text += ". " + advice
 	}
 	return strings.Join(strings.Fields(text), " ")
 }
 
-const adviceCA = "If the provider has its own CA, add sslrootcert=/path/to/ca.pem to the database's URL"
-
-// UnknownCA reports whether a server's certificate was refused because its CA is not trusted. [Explain] then has advice.
-func UnknownCA(err error) bool {
-	_, unknown := errors.AsType[x509.UnknownAuthorityError](err)
-	return unknown
+// CertificateAdvice says what to do about a server's certificate that was refused, or returns "". [Explain] includes it.
+func CertificateAdvice(err error) string {
+	if _, unknown := errors.AsType[x509.UnknownAuthorityError](err); unknown {
+		return "If the provider has its own CA, add sslrootcert=FILE to the database's URL. init keeps a copy of that file as keys/database-ca.pem"
+	}
+	mismatch, ok := errors.AsType[x509.HostnameError](err)
+	if !ok {
+		return ""
+	}
+	const ownCA = "the CA in sslrootcert signs for this instance alone, as on Cloud SQL by default, write sslmode=verify-ca in the database's URL"
+	if names := mismatch.Certificate.DNSNames; len(names) > 0 {
+		return fmt.Sprintf("Connect to the certificate's name, %q. Or, if %s", names[0], ownCA)
+	}
+	return "If " + ownCA
 }

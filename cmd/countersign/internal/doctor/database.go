@@ -86,7 +86,7 @@ func oneLine(err error) string { return strings.Join(strings.Fields(pgurl.Explai
 
 // connectAdvice returns advice for a connection error, based on its SQLSTATE.
 func connectAdvice(err error) string {
-	if errors.Is(err, dbconns.ErrTransactionMode) || errors.Is(err, dbconns.ErrPoolerFull) || pgurl.UnknownCA(err) {
+	if errors.Is(err, dbconns.ErrTransactionMode) || errors.Is(err, dbconns.ErrPoolerFull) || pgurl.CertificateAdvice(err) != "" {
 		return "" // the error says what to do
 	}
 	if outage := durable.Cause(err); outage != nil {

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"countersign/internal/postgres/pgurl"
 	"countersign/policy"
 )
 
@@ -75,7 +76,7 @@ func (e *Env) Reread() (*Env, error) {
 		if v.replaces > 0 {
 			next.Notes = append(next.Notes, next.At(name, fmt.Sprintf("this line replaces the value of line %d", v.replaces), "remove one of them"))
 		}
-		more, same := strings.CutPrefix(set, v.value)
+		more, same := strings.CutPrefix(e.locate(set), e.locate(v.value))
 		switch {
 		case set == "" || next.inherited[name]:
 		case same && (more == "" || more == "\r" || v.comment != "" && strings.TrimSpace(more) == v.comment):
@@ -90,10 +91,13 @@ func (e *Env) Reread() (*Env, error) {
 // Getenv returns a variable's value, or "".
 func (e *Env) Getenv(name string) string {
 	if e.inherited[name] {
-		return e.variables[name].value
+		return e.locate(e.variables[name].value)
 	}
-	return cmp.Or(e.process(name), e.variables[name].value)
+	return e.locate(cmp.Or(e.process(name), e.variables[name].value))
 }
+
+// locate finds the certificates of a database URL beside the file, so that they move with the folder.
+func (e *Env) locate(value string) string { return pgurl.Locate(value, filepath.Dir(e.path)) }
 
 // At returns a problem at the line that assigns a variable. Its Line is 0 if there is none.
 func (e *Env) At(name, message, hint string) policy.Problem {
