@@ -12,6 +12,7 @@ import (
 	"sync"
 
 	"countersign/audit"
+	"countersign/internal/fileowner"
 )
 
 // tailBytes is how much of the file's end is read back. It holds hundreds of checkpoints.
@@ -40,13 +41,16 @@ func (f *File) Publish(_ context.Context, note string) (err error) {
 	defer f.mu.Unlock()
 	_, missing := os.Stat(f.path)
 	if missing != nil {
-		_ = os.MkdirAll(filepath.Dir(f.path), 0o755) //nolint:gosec // checkpoints are public; OpenFile reports a failure
+		_ = fileowner.MkdirAll(filepath.Dir(f.path), 0o755, "") // checkpoints are public; OpenFile reports a failure
 	}
 	file, err := os.OpenFile(f.path, os.O_APPEND|os.O_CREATE|os.O_RDWR, 0o644) //nolint:gosec // checkpoints are public
 	if err != nil {
 		return fmt.Errorf("publish a checkpoint: %w", err)
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
+	if missing != nil {
+		fileowner.Inherit(f.path)
+	}
 	if torn(file) {
 		note = "\n" + note
 	}

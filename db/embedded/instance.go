@@ -8,6 +8,8 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+
+	"countersign/internal/fileowner"
 )
 
 const completeMark = ".complete" // written beside binaries that were extracted to the last file
@@ -83,6 +85,7 @@ func makeBase(base string) error {
 	err := os.Mkdir(base, mode)
 	if err == nil {
 		err = os.Chmod(base, mode) // whatever the umask says
+		fileowner.Inherit(base)
 	}
 	if err != nil && !errors.Is(err, fs.ErrExist) {
 		return fmt.Errorf("create database directory: %w", err)

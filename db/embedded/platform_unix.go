@@ -8,10 +8,14 @@ import (
 	"io/fs"
 	"os"
 	"os/user"
+	"path/filepath"
+	"slices"
 	"strconv"
 	"syscall"
 
 	"golang.org/x/sys/unix"
+
+	"countersign/internal/fileowner"
 )
 
 var errLocked = errors.New("locked by another process")
@@ -51,7 +55,7 @@ func prepare(dir string) (*account, error) {
 			return owner, err
 		}
 	}
-	owner, err := lookupAccount()
+	owner, err := lookupAccount(filepath.Dir(dir))
 	if err != nil {
 		return nil, err
 	}
@@ -76,8 +80,13 @@ func makePrivate(dir string) error {
 	return nil
 }
 
-func lookupAccount() (*account, error) {
-	for _, name := range []string{"postgres", "nobody"} {
+// lookupAccount prefers the owner of the base directory, who can then run the service. initdb needs a user with a name.
+func lookupAccount(base string) (*account, error) {
+	names := []string{"postgres", "nobody"}
+	if owner, ok := fileowner.Other(base); ok {
+		names = slices.Insert(names, 0, owner.String())
+	}
+	for _, name := range names {
 		u, err := user.Lookup(name)
 		if err != nil {
 			continue
@@ -122,6 +131,7 @@ func lockFile(path string) (*os.File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("open lock: %w", err)
 	}
+	fileowner.Inherit(path)
 	err = unix.Flock(int(file.Fd()), unix.LOCK_EX|unix.LOCK_NB)
 	if err == nil {
 		return file, nil

@@ -10,6 +10,8 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+
+	"countersign/internal/fileowner"
 )
 
 // WriteKeys writes a tar archive of files that only its owner can read. A file in the folder root gets a relative name, and
@@ -91,7 +93,7 @@ func UnpackKeys(path, root string) (notes []string, err error) {
 		if filepath.IsAbs(h.Name) {
 			notes = append(notes, "put back "+target)
 		}
-		return create(target, h.FileInfo().Mode(), content)
+		return create(target, root, h.FileInfo().Mode(), content)
 	})
 }
 
@@ -143,17 +145,19 @@ func differs(path string, content io.Reader) bool {
 	return !bytes.Equal(want.Sum(nil), have.Sum(nil))
 }
 
-func create(path string, mode fs.FileMode, content io.Reader) error {
-	if err := os.MkdirAll(filepath.Dir(path), 0o711); err != nil { //nolint:gosec // Postgres may run as another user
+// create makes a file or a directory for the owner of the folder root.
+func create(path, root string, mode fs.FileMode, content io.Reader) error {
+	if err := fileowner.MkdirAll(filepath.Dir(path), 0o711, root); err != nil { // Postgres may run as another user
 		return err
 	}
 	if mode.IsDir() {
-		return errors.Join(os.Mkdir(path, 0o700), os.Chmod(path, mode.Perm()|0o700))
+		return errors.Join(fileowner.MkdirAll(path, 0o700, root), os.Chmod(path, mode.Perm()|0o700))
 	}
 	file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, mode.Perm()) //nolint:gosec // the operator's archive names the file
 	if err != nil {
 		return err
 	}
+	fileowner.Give(path, root)
 	_, err = io.Copy(file, content)
 	if err = errors.Join(err, file.Sync(), file.Close()); err != nil {
 		_ = os.Remove(path) // a second try would take it for another version

@@ -246,6 +246,7 @@ func (c auditExportCmd) create(env environment) (b *audit.BundleWriter, end func
 	if err != nil {
 		return nil, nil, err
 	}
+	giveOutput(c.Out)
 	end = func(complete bool) error {
 		if !complete {
 			return errors.Join(file.Close(), os.Remove(c.Out))

@@ -10,6 +10,7 @@ import (
 
 	"countersign/client"
 	"countersign/internal/concurrency/sleep"
+	"countersign/internal/fileowner"
 )
 
 // follow prints the events after the cursor file's position, in the order of the log. It moves the cursor only after it
@@ -73,5 +74,6 @@ func saveCursor(path, cursor string) error {
 	if err := os.WriteFile(path+".new", []byte(cursor+"\n"), 0o600); err != nil {
 		return err
 	}
+	fileowner.Inherit(path + ".new")
 	return os.Rename(path+".new", path)
 }

@@ -71,6 +71,7 @@ func (c backupCmd) Run(env environment) error {
 	if err != nil {
 		return err
 	}
+	giveOutput(c.Out)
 	kept := storage.ToKeep(in.dir)
 	if err := c.writeKeys(env, kept); err != nil {
 		return fmt.Errorf("wrote and checked %s, but not the archive of keys: %w", c.Out, err)
@@ -94,7 +95,11 @@ func (c backupCmd) writeKeys(env environment, kept []service.Kept) error {
 			files = append(files, k.Where)
 		}
 	}
-	return backup.WriteKeys(c.Keys, root, files)
+	if err := backup.WriteKeys(c.Keys, root, files); err != nil {
+		return err
+	}
+	giveOutput(c.Keys)
+	return nil
 }
 
 // loadStorage reads what the configuration says about the database and its keys, even if the rest has a mistake.

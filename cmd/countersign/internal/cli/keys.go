@@ -20,6 +20,7 @@ import (
 	"countersign/cmd/countersign/internal/setup"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/envelope"
+	"countersign/internal/fileowner"
 	"countersign/policy"
 )
 
@@ -356,6 +357,7 @@ func writeNew(path, text string) error {
 	if err != nil {
 		return fmt.Errorf("write a key: %w", err)
 	}
+	fileowner.Inherit(path)
 	_, err = f.WriteString(text)
 	return errors.Join(err, f.Sync(), f.Close())
 }

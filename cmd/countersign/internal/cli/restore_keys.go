@@ -14,6 +14,7 @@ import (
 	"countersign/cmd/countersign/internal/setup"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/internal/configschema"
+	"countersign/internal/fileowner"
 	"countersign/migrations"
 )
 
@@ -61,6 +62,7 @@ func writeNamedSchema(path string) {
 	schema := filepath.Join(filepath.Dir(path), configschema.FileName)
 	if strings.Contains(text, configschema.FileName) && !isFile(schema) {
 		_ = os.WriteFile(schema, []byte(configschema.JSON), 0o644) //nolint:gosec // it has no secret, and only editors miss it
+		fileowner.Inherit(schema)
 	}
 }
 

@@ -14,7 +14,9 @@ import (
 	"github.com/goccy/go-yaml"
 
 	"countersign/cmd/countersign/internal/envfile"
+	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/setup"
+	"countersign/internal/fileowner"
 )
 
 // withEnvFile extends a command's environment with what the installation's directory says. A command with --config
@@ -133,4 +135,11 @@ func serverAddresses(path string) (addresses []string, cert string, err error) {
 func isFile(path string) bool {
 	info, err := os.Stat(path) //nolint:gosec // the operator's own path
 	return err == nil && info.Mode().IsRegular()
+}
+
+// giveOutput gives a backup or an export in init's folder to the folder's owner. Elsewhere, only root may read root's.
+func giveOutput(path string) {
+	if service.IsInitFolder(filepath.Dir(path)) {
+		fileowner.Inherit(path)
+	}
 }

@@ -16,6 +16,7 @@ import (
 
 	"countersign/cmd/countersign/internal/envfile"
 	"countersign/db/embedded"
+	"countersign/internal/fileowner"
 	"countersign/internal/postgres/dbaccess"
 	"countersign/policy"
 )
@@ -89,6 +90,7 @@ func hasEmbedded(dir string) bool {
 func MarkStarted(configPath string) {
 	if path := filepath.Join(ConfigDir(configPath), startedMark); IsInitFolder(configPath) && missing(path) {
 		_ = os.WriteFile(path, []byte("These keys belong to a database. While this file exists, serve does not create an empty one.\n"), 0o600)
+		fileowner.Inherit(path)
 	}
 }
 

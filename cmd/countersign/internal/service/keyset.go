@@ -9,6 +9,7 @@ import (
 
 	"countersign/credential"
 	"countersign/envelope"
+	"countersign/internal/fileowner"
 	"countersign/policy"
 )
 
@@ -111,5 +112,6 @@ func writeAtomic(path string, content []byte) error {
 	if err != nil {
 		return err
 	}
+	fileowner.Inherit(temporary.Name())
 	return os.Rename(temporary.Name(), path)
 }
