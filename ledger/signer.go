@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"sync/atomic"
 	"time"
 
 	"countersign/audit"
@@ -50,12 +51,14 @@ type SignerConfig struct {
 
 // Signer signs checkpoints of the log. Any number of signers may run; one works at a time.
 type Signer struct {
+	unreleasedMethods
 	comparer
 	c         SignerConfig
 	witness   *witness
 	latest    signedCheckpoint // the last checkpoint that callers may see
 	sinkSizes map[string]int64 // the last size sent to each sink
 	reported  string
+	failing   atomic.Bool
 	// comparedAt is when this signer last found its file in agreement with the database, by the database's clock.
 	comparedAt time.Time
 	clean      *cleanRound // may be nil
@@ -143,6 +146,7 @@ func (s *Signer) report(ctx context.Context, err error) error {
 		s.c.Logger.InfoContext(ctx, "the audit log is signed again")
 	}
 	s.reported = reason
+	s.failing.Store(err != nil && !stop && !errors.Is(err, errCannotVouch))
 	if err = s.c.Log.Report(ctx, db.Signer, reason, stop); err != nil && stop {
 		s.c.Logger.ErrorContext(ctx, "the hold cannot be recorded; calls stay blocked while this process retries", slog.Any("error", err))
 	}

@@ -46,6 +46,10 @@ groups:
         expr: max(countersign_incidents{kind="calls_halted"}) > 0
         labels: {severity: ticket}
         annotations: {summary: "All upstream calls are halted", runbook: "docs/runbook.md#no-calls"}
+      - alert: CountersignLogStopped
+        expr: max(countersign_incidents{kind="log_stopped"}) > 0
+        labels: {severity: page}
+        annotations: {summary: "The audit log has stopped, so a restored snapshot could send calls twice", runbook: "docs/runbook.md#audit-log"}
       # CountersignNoCalls is the alert for calls_stopped. An alert below stays silent if an incident gives its cause.
       - alert: CountersignExecutionsStuck
         expr: max(countersign_executions_stuck) > 0

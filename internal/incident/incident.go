@@ -20,13 +20,14 @@ const (
 	CallsStopped       Kind = "calls_stopped"
 	CallsHalted        Kind = "calls_halted"
 	RuleUnsatisfiable  Kind = "rule_unsatisfiable"
+	LogStopped         Kind = "log_stopped"
 )
 
 // Kinds lists every kind.
 func Kinds() []Kind {
 	return []Kind{
 		ConfigRejected, SlackToken, CredentialRejected, UpstreamFailing, ReceiverFailing, CallbacksGivenUp, CallsInDoubt,
-		CallsStopped, CallsHalted, RuleUnsatisfiable,
+		CallsStopped, CallsHalted, RuleUnsatisfiable, LogStopped,
 	}
 }
 

@@ -1,6 +1,7 @@
 package incident
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -49,6 +50,11 @@ func (i Incident) Words() Words {
 			return words("restore-stop", what, do, ended)
 		}
 		return words("no-calls", what, do, ended)
+	case LogStopped:
+		return words("audit-log", "the audit log has stopped, which by itself stops no call. No checkpoint protects the newer events, "+
+			"so tampering or a restored snapshot can go unnoticed, and calls could then be sent twice",
+			"run countersign doctor on "+cmp.Or(i.Detail, "each machine")+" for the cause; countersign halt stops calls meanwhile",
+			"no running process finds the audit log stopped")
 	case CallsHalted:
 		return words("no-calls", "all calls are halted, so approved calls wait and can expire",
 			"run countersign resume when it is safe; countersign doctor says who halted them", "the halt has ended")

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"countersign/db/internal/auditlog"
 	"countersign/db/internal/execution"
 	"countersign/db/internal/faults"
 	"countersign/db/internal/pg"
@@ -33,6 +34,10 @@ const (
 	restoreStop = `SELECT '` + string(incident.CallsStopped) + `', '` + incident.RestoreStop + `', coalesce(held_since, red_since), 0, '' FROM audit_status WHERE held`
 	halted      = `SELECT '` + string(incident.CallsHalted) + `', '', paused_at, 0, '' FROM (` + riversql.ExecutePausedAt + `) q`
 
+	// A signer that stops calls has another incident.
+	logStopped = `SELECT '` + string(incident.LogStopped) + `', '', red_since, 0, '' FROM audit_status
+		WHERE red_since IS NOT NULL AND NOT held AND (part = 'integrator' OR NOT ` + auditlog.NotCompared + `)`
+
 	// A person who has disabled an endpoint knows of it.
 	receiverFailing = `SELECT '` + string(incident.ReceiverFailing) + `', e.id COLLATE "default", e.failing_since, d.pending, e.caller
 		FROM callback_endpoints e, LATERAL (
@@ -49,7 +54,7 @@ const (
 		GROUP BY 2`
 
 	listSQL = ofProcesses + ` UNION ALL ` + restoreStop + ` UNION ALL ` + halted + ` UNION ALL ` + receiverFailing +
-		` UNION ALL ` + callbacksGivenUp + ` ORDER BY 3`
+		` UNION ALL ` + callbacksGivenUp + ` UNION ALL ` + logStopped + ` ORDER BY 3`
 )
 
 // Incidents lists what needs an operator now, oldest first. It reads only the database, so every process gets the same list.
@@ -74,8 +79,10 @@ func queueList(b *pgx.Batch) *sources {
 	b.Queue(listSQL, execution.ProcessSeen).Query(func(rows pgx.Rows) error {
 		var i incident.Incident
 		_, err := pgx.ForEachRow(rows, []any{&i.Kind, &i.Subject, &i.Since, &i.Count, &i.Detail}, func() error {
-			if !slices.ContainsFunc(found.others, i.Same) {
+			if at := slices.IndexFunc(found.others, i.Same); at < 0 {
 				found.others = append(found.others, i)
+			} else if found.others[at].Detail == "" { // only a process's report has its host
+				found.others[at].Detail = i.Detail
 			}
 			return nil
 		})

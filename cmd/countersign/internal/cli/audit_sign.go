@@ -58,6 +58,9 @@ func (c auditSignCmd) Run(env environment) error {
 	if url == "" {
 		return usageError{errors.New("give --database-url URL, or set DATABASE_URL")}
 	}
+	if err := service.OpenCheckpointFile(env.ctx, c.File); err != nil {
+		return err
+	}
 	pool, err := db.Open(env.ctx, db.PoolConfig{URL: url, Role: db.SignerRole, MaxConns: 3, Logger: log})
 	if err != nil {
 		return err

@@ -54,7 +54,7 @@ func (c checkCmd) Run(env environment) error {
 
 // checkConfig prints the warnings of a loaded configuration, and makes the checks of a start that need no database.
 func checkConfig(env environment, from *service.ConfigSource, config *policy.Config) error {
-	for _, w := range from.Warnings(config) {
+	for _, w := range append(from.Warnings(config), from.AccessWarnings(env.ctx, config)...) {
 		_, _ = fmt.Fprintln(env.stderr, "warning:", w)
 	}
 	if err := checkDatabaseURLs(env, config); err != nil {

@@ -18,8 +18,10 @@ import (
 	"countersign/cmd/countersign/internal/term"
 	"countersign/db"
 	"countersign/db/embedded"
+	"countersign/internal/fileowner"
 	"countersign/internal/text/termtext"
 	"countersign/ledger"
+	"countersign/policy"
 )
 
 type restoreCmd struct {
@@ -114,6 +116,9 @@ func (c restoreCmd) load(env environment) error {
 	}
 	created = "" // it has the restored data now
 	warnings, otherKey := in.auditWarnings(env, restored.Contents)
+	for _, w := range storage.AccessWarnings(env.ctx) {
+		warnings = append(warnings, "warning: "+w.String())
+	}
 	for _, note := range append(restored.Notes, warnings...) {
 		_, _ = fmt.Fprintln(env.stderr, term.Line(note))
 	}
@@ -242,6 +247,10 @@ func (c restoreCmd) destination(env environment, storage service.Storage) (_ *in
 		return nil, "", fmt.Errorf("nothing was restored, because a key is missing: %w. Put back what countersign backup said to keep", storage.MissingKeys)
 	}
 	config := storage.Config
+	path, _ := c.path(env) // it was loaded
+	if err := makeDataDirs(config, service.ConfigDir(path)); err != nil {
+		return nil, "", fmt.Errorf("nothing was restored: %w", err)
+	}
 	in := &installation{config: config, url: service.DatabaseURL(config, env.getenv)}
 	if in.url != "" {
 		return in, "", service.CheckKeys(env.ctx, config, env.getenv)
@@ -259,11 +268,18 @@ func (c restoreCmd) destination(env environment, storage service.Storage) (_ *in
 	if err != nil {
 		return nil, "", err
 	}
-	path, _ := c.path(env) // it was loaded
 	service.MarkStarted(path)
 	in.url, in.cleanups = pg.URL.Reveal(), []func(){func() { _ = pg.Stop(context.WithoutCancel(env.ctx)) }} // the next start recovers it
 	if pg.FirstStart {
 		created = filepath.Join(pg.Dir, "pg"+strconv.Itoa(pg.Major))
 	}
 	return in, created, nil
+}
+
+// makeDataDirs has root create the service's directories for the folder's owner. The files in them then inherit that owner.
+func makeDataDirs(config *policy.Config, folder string) error {
+	if _, ok := fileowner.Other(folder); !ok {
+		return nil
+	}
+	return errors.Join(fileowner.MkdirAll(config.Server.DataDir, 0o711, folder), fileowner.MkdirAll(filepath.Dir(config.Audit.Publish.File), 0o755, folder))
 }

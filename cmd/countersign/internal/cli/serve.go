@@ -12,6 +12,7 @@ import (
 	"syscall"
 
 	"countersign/cmd/countersign/internal/service"
+	"countersign/cmd/countersign/internal/systemd"
 	"countersign/policy"
 )
 
@@ -66,11 +67,18 @@ A minimal configuration:
 
 // Run serves until the process is stopped.
 func (c serveCmd) Run(env environment) (err error) {
+	if env.hangup == nil { // a reload during the start or the stop must not end the process
+		env.hangup = make(chan os.Signal, 1)
+		signal.Notify(env.hangup, syscall.SIGHUP)
+		defer signal.Stop(env.hangup)
+	}
+	notifySocket := env.getenv(systemd.SocketVariable)
 	log, err := c.logger(env)
 	if err != nil {
 		return err
 	}
 	if !env.sharesProcess {
+		_ = os.Unsetenv(systemd.SocketVariable) // Postgres would report its own start and stop there
 		setDefaultLogger(log)
 		defer service.TuneGC(env.ctx, env.getenv)()
 	}
@@ -90,11 +98,6 @@ func (c serveCmd) Run(env environment) (err error) {
 	start := *config // before command-line overrides
 	if c.Check {
 		return checkConfig(env, &from, config)
-	}
-	if env.hangup == nil { // a reload during the start must not end the process
-		env.hangup = make(chan os.Signal, 1)
-		signal.Notify(env.hangup, syscall.SIGHUP)
-		defer signal.Stop(env.hangup)
 	}
 	from.LogWarnings(env.ctx, log, config)
 	if c.Listen != "" {
@@ -123,7 +126,7 @@ func (c serveCmd) Run(env environment) (err error) {
 		Policy: config, Loaded: &start, Source: from, DatabaseURL: data.URL, DatabaseDone: data.Done,
 		ReadURL: cmp.Or(config.Database.ReadURL.Reveal(), env.getenv("READ_DATABASE_URL")),
 		Box:     box, DataDir: data.Dir, AuditKeys: auditKeys, Listener: listener, Now: env.now, Getenv: env.getenv, Log: log,
-		Workers: c.Workers, Version: env.version, SlackHTTP: service.SlackHTTPClient(config.Slack), Hangup: env.hangup,
+		Workers: c.Workers, Version: env.version, SlackHTTP: service.SlackHTTPClient(config.Slack), Hangup: env.hangup, NotifySocket: notifySocket,
 	})
 	if err != nil {
 		return err

@@ -17,10 +17,13 @@ import (
 )
 
 // checkConfig summarises a valid configuration and warns about risky settings.
-func (d *doctor) checkConfig(context.Context) {
+func (d *doctor) checkConfig(ctx context.Context) {
 	c := d.config
 	d.ok(fmt.Sprintf("valid: rules %d, callers %d, upstreams %d, people %d, digest %s",
 		len(c.Rules), len(c.Callers), len(c.Upstreams), len(c.People), c.Digest[:12]))
+	for _, w := range d.source.AccessWarnings(ctx, c) {
+		d.warn(w.Message, w.Hint)
+	}
 	d.checkPublicURL()
 	d.checkDrain()
 	d.checkLateApproval()
@@ -82,7 +85,7 @@ func (d *doctor) checkLogins(ctx context.Context) {
 	}
 	for _, l := range d.config.Logins() {
 		if err := verifier.Reach(ctx, l.Issuer); err != nil {
-			d.fail(l.Issuer+": "+err.Error(), "requests with its tokens get 503; check that issuer matches the tokens' iss claim, and that this machine can reach it and its jwks_uri")
+			d.fail(l.Issuer+": "+err.Error(), "requests with its tokens get 503; check that issuer matches the tokens' iss claim, and that this machine can reach it and its jwks_uri; the login may need proxy or ca")
 			continue
 		}
 		d.ok(l.Issuer + " publishes its signing keys")

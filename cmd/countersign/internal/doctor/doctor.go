@@ -88,6 +88,7 @@ func Run(ctx context.Context, o Options) error {
 
 // doctor holds the state of one run.
 type doctor struct {
+	source *service.ConfigSource // of config, if that is valid
 	opts   Options
 	config *policy.Config
 	// data is the database, once checkDatabase has found it.
@@ -112,7 +113,7 @@ func newDoctor(o Options) (*doctor, policy.Problems) {
 		d.reportLoadError(err)
 		return d, nil
 	}
-	d.config = config
+	d.config, d.source = config, &from
 	return d, from.Warnings(config)
 }
 

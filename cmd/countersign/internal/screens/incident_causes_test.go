@@ -238,3 +238,19 @@ func TestE2EBacklogAfterAShortOutageIsNoIncident(t *testing.T) {
 	i.awaitIncidents()
 	require.Empty(t, i.said(alertChannel))
 }
+
+func TestE2EStoppedLogIsAnIncident(t *testing.T) {
+	t.Parallel()
+	i := newIncidentWorld(t)
+	owner, err := pgx.Connect(t.Context(), i.w.database)
+	require.NoError(t, err)
+	_, err = owner.Exec(t.Context(), `ALTER TABLE audit_checkpoints ADD CONSTRAINT broken CHECK (false) NOT VALID`)
+	require.NoError(t, err)
+	i.submit(keyOf(i.team.caller()), http.MethodGet, "billing", "any", nil)
+	i.awaitMessage(alertChannel, "(?i)^🚨 Incident\nthe audit log has stopped.*sent twice", 1)
+	i.requireAlerts("LogStopped")
+	i.awaitIncidents(incident.LogStopped)
+	_, err = owner.Exec(t.Context(), `ALTER TABLE audit_checkpoints DROP CONSTRAINT broken`)
+	require.NoError(t, errors.Join(err, owner.Close(t.Context())))
+	i.awaitIncidents()
+}

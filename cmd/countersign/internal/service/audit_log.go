@@ -31,17 +31,18 @@ type logWorkers struct {
 	integrator *ledger.Integrator
 	signer     *ledger.Signer // nil if another process signs
 	store      *db.Store
+	status     *db.Log // acts as the service
 	log        *slog.Logger
 }
 
 // newLogWorkers builds the workers without starting them.
-func (s *Service) newLogWorkers(ctx context.Context) (*logWorkers, error) {
+func (s *Service) newLogWorkers(ctx context.Context, status *db.Log) (*logWorkers, error) {
 	c := s.cfg
 	entries, err := s.openLog(ctx, db.IntegratorRole, s.conns.Integrator, s.Store.Own())
 	if err != nil {
 		return nil, err
 	}
-	k := &logWorkers{store: s.Store, log: c.Log}
+	k := &logWorkers{store: s.Store, status: status, log: c.Log}
 	k.integrator, err = ledger.NewIntegrator(ledger.IntegratorConfig{
 		Log: entries, Known: c.AuditKeys.EventKeys, LogKey: c.AuditKeys.LogKey, Beat: s.Store.BeatLog, Now: c.Now, Logger: c.Log,
 		Grew: func(ctx context.Context) {
@@ -52,6 +53,9 @@ func (s *Service) newLogWorkers(ctx context.Context) (*logWorkers, error) {
 	})
 	if err != nil || c.AuditKeys.Checkpoint == nil {
 		return k, err
+	}
+	if err := OpenCheckpointFile(ctx, c.AuditKeys.File); err != nil {
+		return nil, err
 	}
 	checkpoints, err := s.openLog(ctx, db.SignerRole, s.conns.Signer, nil)
 	if err != nil {

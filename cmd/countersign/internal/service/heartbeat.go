@@ -104,6 +104,7 @@ func (s *Service) heartbeat(ctx context.Context, starting bool) {
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
 	s.checkSwitch(ctx)
+	s.checkLog(ctx)
 	s.reported = s.ownIncidents()
 	if s.slack != nil { // first, so that slack check never takes a running process for an older one
 		_ = unreleased.Of(s.Store).ReportChecker(ctx, s.id, 2*db.ProcessSeen) // the next write reports a failure of the database

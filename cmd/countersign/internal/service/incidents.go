@@ -24,6 +24,8 @@ const (
 const (
 	// signerPatience is how long calls may wait for the signer's first check. That normally takes seconds.
 	signerPatience = 30 * time.Second
+	// maxUnsigned is how long an event may wait for its checkpoint. That normally takes two seconds.
+	maxUnsigned = 20 * time.Second
 	// rulesInterval is how often the rules are checked while the directory is unchanged, because absences begin and end.
 	rulesInterval = 10 * time.Second
 )
@@ -35,6 +37,9 @@ type processFaults struct {
 	// switchChanged means that the kill switch stops calls although their queue is not paused, which the list cannot see.
 	switchChanged bool
 	unseenSince   time.Time
+	// logLate means that checkpoints are overdue, as they have been at each heartbeat since lateSince.
+	logLate   bool
+	lateSince time.Time
 	// rules were unsatisfiable under checked at checkedAt.
 	rules     []string
 	checked   *policy.Config
@@ -67,6 +72,30 @@ func (s *Service) checkSwitch(ctx context.Context) {
 	}
 }
 
+// checkLog finds a log that has stopped without saying why, as when a separate signer has died. It waits for a second
+// heartbeat, because the log needs a moment after a start or an outage.
+func (s *Service) checkLog(ctx context.Context) {
+	if s.auditLog == nil {
+		return
+	}
+	lag, err := s.auditLog.status.Lag(ctx)
+	late := err == nil && lag.Unsigned > maxUnsigned
+	if late {
+		troubles, err := s.auditLog.status.Troubles(ctx)
+		late = err == nil && len(troubles) == 0 // those have their own incidents
+	}
+	f, now := &s.faults, s.Store.Now()
+	if f.lateSince = cmp.Or(f.lateSince, now); !late {
+		f.lateSince = time.Time{}
+	}
+	f.logLate = late && now.Sub(f.lateSince) >= HeartbeatInterval/2
+}
+
+// signerFails reports whether this process cannot keep its checkpoint file up to date.
+func (s *Service) signerFails() bool {
+	return s.auditLog != nil && s.auditLog.signer != nil && unreleased.Of(s.auditLog.signer).Failing() && s.Store.Hold() != approvals.HoldUnseen
+}
+
 // ownIncidents returns the incidents that only this process knows of. Those that it has reported keep their time.
 func (s *Service) ownIncidents() (own []incident.Incident) {
 	add := func(holds bool, kind incident.Kind, subject string) {
@@ -84,6 +113,7 @@ func (s *Service) ownIncidents() (own []incident.Incident) {
 	add(s.faults.secretsRejected.Load(), incident.ConfigRejected, incident.SigningSecrets)
 	add(s.faults.signerLate(s.Store.Hold(), s.Store.Now()), incident.CallsStopped, incident.LogUnseen)
 	add(s.faults.switchChanged, incident.CallsStopped, incident.KillSwitch)
+	add(s.faults.logLate || s.signerFails(), incident.LogStopped, "")
 	for _, rule := range s.faults.unsatisfiable(s.people.Known(), s.Store.Now()) {
 		add(true, incident.RuleUnsatisfiable, rule)
 	}

@@ -32,6 +32,8 @@ type reloader struct {
 	// rejected means that the last reload has failed.
 	rejected atomic.Bool
 	hangup   chan os.Signal
+	// close ends the subscription to SIGHUP, if the reloader made it.
+	close func()
 	// prepare is called before a new configuration takes effect.
 	prepare func(ctx context.Context, next *policy.Config)
 	// applied is called as soon as it has taken effect.
@@ -46,16 +48,15 @@ type reloader struct {
 
 // newReloader starts with c.Policy. From here on SIGHUP no longer ends the process.
 func newReloader(c Config) *reloader {
-	r := &reloader{source: c.Source, start: c.Loaded, startEnv: c.Source.env, hangup: c.Hangup, log: c.Log}
+	r := &reloader{source: c.Source, start: c.Loaded, startEnv: c.Source.env, hangup: c.Hangup, log: c.Log, close: func() {}}
 	r.current.Store(c.Policy)
 	if r.hangup == nil {
 		r.hangup = make(chan os.Signal, 1)
 		signal.Notify(r.hangup, syscall.SIGHUP)
+		r.close = func() { signal.Stop(r.hangup) }
 	}
 	return r
 }
-
-func (r *reloader) close() { signal.Stop(r.hangup) }
 
 func (r *reloader) snapshot() *policy.Config { return r.current.Load() }
 

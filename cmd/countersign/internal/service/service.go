@@ -17,6 +17,7 @@ import (
 
 	"countersign/api"
 	"countersign/approvals"
+	"countersign/cmd/countersign/internal/systemd"
 	"countersign/console"
 	"countersign/db"
 	"countersign/directory"
@@ -40,6 +41,8 @@ type Config struct {
 	Source         ConfigSource
 	// Hangup receives the requests to reload. If it is nil, the service subscribes to SIGHUP itself.
 	Hangup chan os.Signal
+	// NotifySocket is where systemd waits to hear that the service listens, or "".
+	NotifySocket string
 	// Reloaded, if set, is called after each successful reload.
 	Reloaded    func(history.Summary)
 	DatabaseURL string
@@ -158,7 +161,7 @@ func New(ctx context.Context, c Config) (_ *Service, err error) {
 		return nil, err
 	}
 	if c.Workers {
-		if s.auditLog, err = s.newLogWorkers(ctx); err != nil {
+		if s.auditLog, err = s.newLogWorkers(ctx, db.NewLog(pool, nil)); err != nil {
 			return nil, err
 		}
 	}
@@ -315,6 +318,9 @@ func (s *Service) Run(ctx context.Context) error {
 		return errors.Join(err, s.drain(ctx))
 	}
 	s.recordStart(ctx)
+	if err := systemd.Ready(ctx, s.cfg.NotifySocket); err != nil {
+		s.cfg.Log.WarnContext(ctx, "cannot tell systemd that the service is ready", slog.Any("error", err))
+	}
 	var cause error
 	select {
 	case <-ctx.Done():

@@ -77,6 +77,9 @@ func (st Storage) ToKeep(dir string) []Kept {
 		list.addFile("configuration", name)
 	}
 	list.addFile("variables", envfile.PathFor(st.source.Path))
+	for _, file := range st.source.databaseFiles(st.Config) {
+		list.addFile("database TLS", file)
+	}
 	for _, file := range policy.SecretFiles(st.source.Path) {
 		list.addFile("file", file)
 	}
