@@ -167,7 +167,25 @@ func TestE2EBackupVerifiesTheServerWithTheSystemsCAs(t *testing.T) {
 	admin += "&sslrootcert=ca.pem"
 	out, err = run("", "init", "--dir", "second", "--upstream", "shop=http://127.0.0.1:9", "--database-name", "second")
 	require.NoError(t, err, out)
-	dir = filepath.Join(dir, "second")
-	out, err = run("", "doctor", "--only", "database")
-	require.NoError(t, err, "the CA is found from another directory: %s", out)
+	require.NoError(t, os.Remove(filepath.Join(dir, "ca.pem")))
+	require.NoError(t, os.Rename(filepath.Join(dir, "second"), filepath.Join(dir, "moved folder")))
+	admin = strings.Replace(admin, "ca.pem", "keys/database-ca.pem", 1)
+	out, err = run("", "backup", "--config", "moved folder/countersign.yaml", "--out", "second.dump", "--keys", "second.tar")
+	require.NoError(t, err, "the CA moves with the folder: %s", out)
+	require.Regexp(t, `database TLS +.*keys/database-ca.pem`, out)
+	require.NoError(t, os.RemoveAll(filepath.Join(dir, "moved folder")))
+	runSQL(t, string(server), `DROP DATABASE second WITH (FORCE)`)
+	out, err = run("", "restore", "second.dump", "--keys", "second.tar", "--config", "restored/countersign.yaml")
+	require.NoError(t, err, "the CA is in the archive: %s", out)
+	out, err = run("", "check", "--config", "restored/countersign.yaml")
+	require.NoError(t, err, out)
+	require.NotContains(t, out, "DATABASE_URL")
+
+	dir, admin = filepath.Join(dir, "restored"), strings.Replace(admin, "127.0.0.1", "localhost", 1) // which the certificate does not name
+	out, err = run("", "backup", "--out", "third.dump")
+	require.Error(t, err)
+	require.Regexp(t, `the certificate's name, "example.com".*sslmode=verify-ca`, out)
+	admin = strings.Replace(admin, "verify-full", "verify-ca", 1)
+	out, err = run("", "backup", "--out", "third.dump")
+	require.NoError(t, err, out)
 }

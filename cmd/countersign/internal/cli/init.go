@@ -20,7 +20,7 @@ type initCmd struct {
 	Socket       bool     `help:"Use Socket Mode even with --public-url, for a service that Slack cannot reach."`
 	Listen       string   `help:"Address for the service to listen on." default:"127.0.0.1:8080" placeholder:"HOST:PORT"`
 	Dir          string   `help:"Directory to write. Default: the current one." default:"." placeholder:"DIR"`
-	DataDir      string   `help:"Directory that the service writes to. Default: data, inside --dir." placeholder:"DIR"`
+	DataDir      string   `help:"Directory that the service writes to. Default: data, inside --dir, or /var/lib/countersign with the Debian package." placeholder:"DIR"`
 	DatabaseName string   `help:"Name of the database to create. Default: countersign." default:"countersign" placeholder:"NAME"`
 }
 

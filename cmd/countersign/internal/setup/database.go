@@ -8,8 +8,8 @@ import (
 	"fmt"
 	"io"
 	"net/url"
-	"path/filepath"
 	"regexp"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -25,6 +25,7 @@ type database struct {
 	admin                 *url.URL
 	name, login, password string
 	suffix                string // what a pooler needs after the login's name
+	ca                    string // the server's own CA in PEM, or ""
 	exists                bool   // an empty database has this name already
 	// Pool is the size of a pooler's pool that is too small for the default limit, or 0.
 	Pool int
@@ -88,8 +89,11 @@ func (in *installation) useDatabase(ctx context.Context, admin *url.URL) error {
 	if err := d.checkPooler(ctx); err != nil {
 		return err
 	}
-	in.Database, in.env["DATABASE_URL"] = d, d.url(url.UserPassword(d.login+d.suffix, d.password))
-	return nil
+	address, err := d.serviceURL(in.Getenv)
+	if err == nil {
+		in.Database, in.env["DATABASE_URL"] = d, address
+	}
+	return err
 }
 
 const (
@@ -134,16 +138,14 @@ func (d *database) checkPrivileges(ctx context.Context) error {
 	})
 }
 
-// url returns the new database's URL for a login, or for the administrator if login is nil.
-func (d *database) url(login *url.Userinfo) string {
+// adminURL returns the new database's URL for the administrator.
+func (d *database) adminURL() string { return d.address(nil).String() }
+
+// address returns the new database's URL for a login, or for the administrator if login is nil.
+func (d *database) address(login *url.Userinfo) *url.URL {
 	u := *d.admin
 	query := u.Query()
 	query.Del("dbname")
-	if ca := query.Get("sslrootcert"); ca != "" && ca != "system" {
-		if absolute, err := filepath.Abs(ca); err == nil { // the service may start in another directory
-			query.Set("sslrootcert", absolute)
-		}
-	}
 	u.Path, u.RawPath = "/"+d.name, ""
 	if login != nil {
 		u.User = login
@@ -151,9 +153,12 @@ func (d *database) url(login *url.Userinfo) string {
 			query.Del(key)
 		}
 	}
-	u.RawQuery = query.Encode()
-	return u.String()
+	u.RawQuery = encodeQuery(query)
+	return &u
 }
+
+// encodeQuery writes a space as %20, because Postgres takes a + as it is.
+func encodeQuery(query url.Values) string { return strings.ReplaceAll(query.Encode(), "+", "%20") }
 
 func connect(ctx context.Context, address string, use func(*pgx.Conn) error) error {
 	limited, cancel := context.WithTimeout(ctx, 30*time.Second)
@@ -178,7 +183,7 @@ func (d *database) checkUnused(ctx context.Context) error {
 			d.name, d.login).Scan(&d.exists, &used)
 	})
 	if err == nil && d.exists && !used {
-		err = connect(ctx, d.url(nil), func(conn *pgx.Conn) error {
+		err = connect(ctx, d.adminURL(), func(conn *pgx.Conn) error {
 			return conn.QueryRow(ctx, `SELECT EXISTS (SELECT FROM pg_stat_user_tables)`).Scan(&used)
 		})
 	}
@@ -226,10 +231,10 @@ func (d *database) create(ctx context.Context, out io.Writer) error {
 }
 
 func (d *database) migrate(ctx context.Context, quotedLogin string, out io.Writer) error {
-	if _, _, err := db.Migrate(ctx, d.url(nil)); err != nil {
+	if _, _, err := db.Migrate(ctx, d.adminURL()); err != nil {
 		return err
 	}
-	return connect(ctx, d.url(nil), func(conn *pgx.Conn) error {
+	return connect(ctx, d.adminURL(), func(conn *pgx.Conn) error {
 		if _, err := conn.Exec(ctx, dbconns.DurableCommits); err != nil {
 			return err
 		}

@@ -19,8 +19,10 @@ import (
 	"countersign/audit"
 	"countersign/cmd/countersign/internal/envfile"
 	"countersign/cmd/countersign/internal/service"
+	"countersign/cmd/countersign/internal/systemd"
 	"countersign/envelope"
 	"countersign/internal/configschema"
+	"countersign/internal/fileowner"
 	"countersign/internal/openapi/openapirule"
 	"countersign/policy"
 )
@@ -43,9 +45,12 @@ const (
 var templateFiles embed.FS
 
 // checkDir makes the directories absolute, and refuses those that hold an installation.
-func (in *installation) checkDir(context.Context) (err error) {
+func (in *installation) checkDir(ctx context.Context) (err error) {
 	if in.Dir, err = filepath.Abs(in.Dir); err != nil {
 		return err
+	}
+	if in.packaged = systemd.UnitOf(ctx, in.Dir) != nil; in.packaged {
+		in.DataDir = cmp.Or(in.DataDir, systemd.DataDir)
 	}
 	if in.DataDir, err = filepath.Abs(cmp.Or(in.DataDir, in.path("data"))); err != nil {
 		return err
@@ -96,6 +101,9 @@ func (in *installation) render() (map[string]string, error) {
 	if in.Receiver != nil {
 		files[callbackSecretFile] = NewCallbackSecret() + "\n"
 	}
+	if in.Database != nil && in.Database.ca != "" {
+		files[databaseCAFile] = in.Database.ca
+	}
 	if in.Slack == nil {
 		files[approverKeyFile] = approver + "\n"
 	}
@@ -121,7 +129,8 @@ func (in *installation) write(files map[string]string, created *createdPaths) er
 		return err
 	}
 	*created = append(*created, in.path(keysDir))
-	if err := os.MkdirAll(in.DataDir, 0o711); err != nil { //nolint:gosec // the embedded Postgres may run under another account
+	fileowner.Inherit(in.path(keysDir))
+	if err := fileowner.MkdirAll(in.DataDir, 0o711, in.Dir); err != nil { // the embedded Postgres may run under another account
 		return fmt.Errorf("create the data directory: %w. Choose another with --data-dir", err)
 	}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
@@ -152,6 +161,7 @@ func (c *createdPaths) writeFile(path, text string, mode fs.FileMode) error {
 		return err
 	}
 	*c = append(*c, path)
+	fileowner.Inherit(path)
 	_, err = f.WriteString(text)
 	return errors.Join(err, f.Sync(), f.Close())
 }

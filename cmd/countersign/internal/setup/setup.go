@@ -23,6 +23,7 @@ import (
 	"countersign/internal/call/preset"
 	"countersign/internal/openapi/openapidoc"
 	"countersign/internal/openapi/openapirule"
+	"countersign/internal/postgres/pgurl"
 	"countersign/policy"
 )
 
@@ -56,6 +57,7 @@ type installation struct {
 
 	env       map[string]string // the variables for the env file
 	asked     map[string]bool   // the variables whose value from the environment has been tried
+	packaged  bool              // the Debian package's unit runs this folder
 	questions *prompter         // nil if init asks nothing
 }
 
@@ -130,7 +132,7 @@ func (in *installation) checkSettings() error {
 }
 
 func (in *installation) path(name string) string   { return filepath.Join(in.Dir, name) }
-func (in *installation) lookup(name string) string { return in.env[name] }
+func (in *installation) lookup(name string) string { return pgurl.Locate(in.env[name], in.Dir) }
 func (in *installation) printf(format string, args ...any) {
 	_, _ = fmt.Fprintf(in.Stdout, format, args...)
 }
@@ -359,7 +361,11 @@ func (in *installation) printNextSteps() {
 			in.printf("\nWarning: this shell sets %s, which overrides %s. Unset it before you start the service.\n", name, envfile.Name)
 		}
 	}
-	in.printf("\nIn %s, start the service:\n\n  countersign serve\n", in.Dir)
+	if in.packaged {
+		in.printf("\nStart the service, and run the other commands as root in %s:\n\n  sudo systemctl enable --now countersign\n", in.Dir)
+	} else {
+		in.printf("\nIn %s, start the service:\n\n  countersign serve\n", in.Dir)
+	}
 	if in.Receiver != nil {
 		in.printReceiverSteps()
 	} else {
