@@ -8,7 +8,7 @@ replicas: 2
 config:
   # The Secret that holds the files below, each under its base name.
   secret: countersign
-  # Where the files go in the configuration's folder.
+  # Where the files go in the configuration's folder. If the Secret has database-ca.pem, that goes into keys/.
   files:
     - countersign.yaml
     - countersign.env
@@ -25,6 +25,8 @@ migration:
   enabled: true
   # The Secret with MIGRATE_DATABASE_URL. The service's pods do not get it.
   secret: countersign-owner
+  # For example, to keep out a service mesh's proxy that would never let the job end.
+  podAnnotations: {}
 
 # Each pod's volume, mounted as data/ in the configuration's folder. Its checkpoint file reveals a restored database.
 storage:
@@ -37,6 +39,9 @@ resources:
 
 # Keep this 15 s above server.drain.
 terminationGracePeriodSeconds: 75
+
+# These start first, in the service's pods and in the migration's. With restartPolicy: Always, one is a sidecar.
+initContainers: []
 
 serviceAccountName: ""
 env: []

@@ -28,17 +28,22 @@ type workload struct {
 			Spec struct {
 				InitContainers, Containers []container
 				Volumes                    []struct {
-					Name   string
-					Secret struct {
-						SecretName  string
+					Name      string
+					Projected struct {
 						DefaultMode os.FileMode
-						Items       []struct{ Key, Path string }
+						Sources     []struct{ Secret secretFiles }
 					}
 				}
 			}
 		}
 		VolumeClaimTemplates []struct{ Metadata struct{ Name string } }
 	}
+}
+
+type secretFiles struct {
+	Name     string
+	Optional bool
+	Items    []struct{ Key, Path string }
 }
 
 type container struct {
@@ -68,7 +73,24 @@ func (n node) secret(t *testing.T, name string) map[string][]byte {
 	return secret.Data
 }
 
-// process mounts a container's volumes below a new root. As in a pod, a Secret's files are behind symbolic links.
+// mount puts a Secret's files behind symbolic links, as in a pod.
+func (n node) mount(t *testing.T, dir string, secret secretFiles, mode os.FileMode) {
+	t.Helper()
+	data := n.secret(t, secret.Name)
+	for _, item := range secret.Items {
+		if data[item.Key] == nil {
+			require.True(t, secret.Optional, "the pod would not start without %s", item.Key)
+			continue
+		}
+		path := filepath.Join(dir, "..data", item.Path)
+		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o750))
+		require.NoError(t, os.WriteFile(path, data[item.Key], mode))
+		top, _, _ := strings.Cut(item.Path, "/")
+		_ = os.Symlink("..data/"+top, filepath.Join(dir, top)) // the files of a directory share its link
+	}
+}
+
+// process mounts a container's volumes below a new root.
 func (n node) process(t *testing.T, w workload, c container) *harness.Server {
 	t.Helper()
 	root := t.TempDir()
@@ -78,17 +100,10 @@ func (n node) process(t *testing.T, w workload, c container) *harness.Server {
 			require.NoError(t, os.Symlink(n.claim, dir))
 		}
 		for _, v := range w.Spec.Template.Spec.Volumes {
-			if v.Name != mount.Name || v.Secret.SecretName == "" {
-				continue
-			}
-			data := n.secret(t, v.Secret.SecretName)
-			for _, item := range v.Secret.Items {
-				require.Contains(t, data, item.Key, "the pod would not start")
-				path := filepath.Join(dir, "..data", item.Path)
-				require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o750))
-				require.NoError(t, os.WriteFile(path, data[item.Key], v.Secret.DefaultMode))
-				top, _, _ := strings.Cut(item.Path, "/")
-				_ = os.Symlink("..data/"+top, filepath.Join(dir, top)) // the files of a directory share its link
+			for _, source := range v.Projected.Sources {
+				if v.Name == mount.Name {
+					n.mount(t, dir, source.Secret, v.Projected.DefaultMode)
+				}
 			}
 		}
 	}

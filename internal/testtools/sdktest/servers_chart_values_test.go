@@ -12,7 +12,7 @@ import (
 func TestChartRefusesUnknownValuesServer(t *testing.T) {
 	t.Parallel()
 	for value, refusal := range map[string]string{
-		"replicas=3": "", "resources.limits.cpu=2": "",
+		"replicas=3": "", "resources.limits.cpu=2": "", "migration.podAnnotations.mesh=off": "", "initContainers[0].name=proxy": "initContainers",
 		"replicaCount=3": "replicaCount", "image.repository=countersign": "image", "storage.class=fast": "class", "config.tls=yes": "tls",
 	} {
 		args := []string{"template", "../../../deploy/helm/countersign", "--kube-version", "1.34.0", "--set", value}

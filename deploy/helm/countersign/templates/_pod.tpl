@@ -23,13 +23,20 @@ securityContext: {runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGro
 volumes:
   - {name: tmp, emptyDir: {sizeLimit: 64Mi}}
   - name: config
-    secret:
-      secretName: {{ .Values.config.secret | quote }}
+    projected:
       defaultMode: 288 # 0440
-      items:
-        {{- range .Values.config.files }}
-        - {key: {{ base . | quote }}, path: {{ quote . }}}
-        {{- end }}
+      sources:
+        - secret:
+            name: {{ .Values.config.secret | quote }}
+            items:
+              {{- range without .Values.config.files "keys/database-ca.pem" }}
+              - {key: {{ base . | quote }}, path: {{ quote . }}}
+              {{- end }}
+        # init writes this file if the database has its own CA.
+        - secret:
+            name: {{ .Values.config.secret | quote }}
+            optional: true
+            items: [{key: database-ca.pem, path: keys/database-ca.pem}]
 {{- end }}
 
 {{/* The settings of every container. They end with the list of mounts, so that a container can add one. */}}

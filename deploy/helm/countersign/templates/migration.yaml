@@ -13,13 +13,19 @@ spec:
   template:
     metadata:
       labels: {{- include "countersign.labels" . | nindent 8 }}
+      annotations: {{ toJson .Values.migration.podAnnotations }}
     spec:
       {{- include "countersign.pod" . | nindent 6 }}
       restartPolicy: Never
       initContainers:
+        {{- range .Values.initContainers }}
+        - {{ toJson . }}
+        {{- end }}
         - name: check
           args: [serve, --check, --config, /etc/countersign]
           {{- include "countersign.container" . | nindent 10 }}
+            # In place of the service's volume, so that the check can tell if the checkpoint file is elsewhere.
+            - {name: tmp, mountPath: /etc/countersign/data}
       containers:
         - name: migrate
           args: [migrate, --config, /etc/countersign]

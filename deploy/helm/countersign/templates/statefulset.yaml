@@ -25,6 +25,9 @@ spec:
           whenUnsatisfiable: ScheduleAnyway
           labelSelector:
             matchLabels: {{- include "countersign.selector" . | nindent 14 }}
+      {{- with .Values.initContainers }}
+      initContainers: {{ toJson . }}
+      {{- end }}
       containers:
         - name: countersign
           args: [serve, --config, /etc/countersign, --listen, "0.0.0.0:8080"]
