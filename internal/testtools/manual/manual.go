@@ -4,6 +4,8 @@ package manual
 import (
 	"os"
 	"path/filepath"
+	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -27,6 +29,24 @@ func RequireCurrent(t *testing.T, name, text string) {
 	page, err := os.ReadFile(path) //nolint:gosec // a page of ours
 	require.NoError(t, err)
 	require.Equal(t, text, string(page), "%s is stale. Run make reference", name)
+}
+
+// Block is shell code that a page has marked to be run. Kind names the one kind of installation that it is for, or is "".
+type Block struct{ Kind, Code string }
+
+var markedBlock = regexp.MustCompile("(?s)<!-- run(?:: ([\\w.]+))? -->\n```sh\n(.*?\n)```\n")
+
+// Blocks returns the blocks of a page in docs that have one of kinds.
+func Blocks(t *testing.T, name string, kinds ...string) (blocks []Block) {
+	t.Helper()
+	page, err := os.ReadFile(filepath.Join(root(t), "docs", name)) //nolint:gosec // a page of ours
+	require.NoError(t, err)
+	for _, match := range markedBlock.FindAllStringSubmatch(string(page), -1) {
+		if slices.Contains(kinds, match[1]) {
+			blocks = append(blocks, Block{Kind: match[1], Code: match[2]})
+		}
+	}
+	return blocks
 }
 
 // Row returns one line of a Markdown table.

@@ -11,7 +11,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -21,11 +20,9 @@ import (
 
 	"countersign/db/dbtest"
 	"countersign/internal/testtools/harness"
+	"countersign/internal/testtools/manual"
 	"countersign/migrations"
 )
-
-// markedBlock is shell code to run. Its mark can name the one kind of installation that it is for.
-var markedBlock = regexp.MustCompile("(?s)<!-- run(?:: ([\\w.]+))? -->\n```sh\n(.*?\n)```\n")
 
 // tutorialFolder leaves what the tutorial does: a stopped service that has sent a read. One ticket still waits for approval.
 const tutorialFolder = `GITHUB_TOKEN=github_pat_test SLACK_BOT_TOKEN=xoxb-test SLACK_APP_TOKEN=xapp-test $FIRST init \
@@ -40,15 +37,11 @@ unset MIGRATE_DATABASE_URL
 // pageCode returns the shell code of a page that is marked with one of kinds. The empty kind selects the plain mark.
 func pageCode(t *testing.T, name string, kinds ...string) (code string) {
 	t.Helper()
-	page, err := os.ReadFile("../../../../docs/" + name) //nolint:gosec // a page of ours
-	require.NoError(t, err)
-	for _, block := range markedBlock.FindAllStringSubmatch(string(page), -1) {
-		if block[1] == "promote" && slices.Contains(kinds, block[1]) {
+	for _, block := range manual.Blocks(t, name, kinds...) {
+		if block.Kind == "promote" {
 			code += "curl -fsS $STOP_PRIMARY\n" // the page leaves this to the reader's platform
 		}
-		if slices.Contains(kinds, block[1]) {
-			code += block[2]
-		}
+		code += block.Code
 	}
 	return code
 }
@@ -190,7 +183,7 @@ countersign migrate
 	const calls = `until ready | grep '"calls":"made"'; do sleep 1; done
 export COUNTERSIGN_KEY=$(cat keys/caller.key)
 `
-	out, states := s.run(t, upgrade+pageCode(t, "recovery.md", "always")+pageCode(t, "../UPGRADING.md", "rollback")+calls)
+	out, states := s.run(t, upgrade+pageCode(t, "production.md", "always")+pageCode(t, "recovery.md", "always")+pageCode(t, "../UPGRADING.md", "rollback")+calls)
 	if release.Schema < migrations.Latest {
 		require.Contains(t, out, "still run countersign audit continue with this build")
 	}
