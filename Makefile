@@ -32,7 +32,7 @@ WAITING_FIRST := sed -E 's,^countersign/(jobs|cmd/countersign/internal/cli|notif
 KEEP_BINARIES := -o bin/tests/ -ldflags '-s -w'
 TESTED = $$(go list -e -f '{{if or .TestGoFiles .XTestGoFiles .Error}}{{.ImportPath}}{{end}}' $(PKGS))
 
-.PHONY: help postgres dev test test-long test-race test-seeds test-contract test-install test-upgrade-page test-servers test-examples \
+.PHONY: help postgres dev test test-long test-race test-seeds test-contract test-install test-deploy test-upgrade-page test-servers test-examples \
 	test-screens test-conformance test-openapi smoke recording lint lint-tagged lint-contract lint-examples check-generated generate reference schema compat \
 	races faults histories crashpoints crash tamper upgrade bench bench-drift overload install release release-check publish
 
@@ -81,6 +81,9 @@ test-install: ## Build a release for this system, and try each way to install it
 	@$(MAKE) --no-print-directory release ONLY=host
 	@scripts/check-install
 
+test-deploy: postgres ## Run the package under systemd in QEMU, or with ONLY=chart the chart on a kubelet; needs root on Debian
+	@scripts/test-deploy $(or $(ONLY),package) $(ARGS)
+
 test-upgrade-page: postgres ## Run the commands of UPGRADING.md in a folder of the release FROM=0.2.0
 	@scripts/ensure-tools
 	@scripts/ensure-postgres-versions
@@ -113,6 +116,7 @@ lint: ## Run the linters
 # The files that lint does not see.
 lint-tagged:
 	go vet -tags faultinject,servers,conformance,examples ./jobs/... ./notify ./internal/testtools/sdktest
+	go run $(GOLANGCI) run --build-tags deploy ./internal/testtools/deploytest
 
 lint-contract:
 	cd scripts/contract/go && go run $(GOLANGCI) run --no-config .
@@ -193,6 +197,7 @@ release-check: ## Run the slower checks that a release needs besides .ci/run; ne
 		compat \
 		test-upgrade-page \
 		test-install \
+		test-deploy \
 		test-examples \
 		'test-servers ARGS=short' \
 		test-screens \
