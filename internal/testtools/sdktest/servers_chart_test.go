@@ -193,7 +193,7 @@ func TestChartServer(t *testing.T) { //nolint:paralleltest // the chart's port i
 	require.NoError(t, err)
 	page, err := os.ReadFile("../../../docs/reference/kubernetes.md")
 	require.NoError(t, err)
-	blocks := strings.Split(strings.NewReplacer("deploy/helm/countersign", chart, "postgres://admin:…@db/countersign", owner.String()).Replace(string(page)), "<!-- run -->\n```sh\n")
+	blocks := strings.Split(strings.NewReplacer("deploy/helm/countersign", chart, "postgres://admin:…@db/countersign?sslmode=verify-full", owner.String()).Replace(string(page)), "<!-- run -->\n```sh\n")
 	install, _, _ := strings.Cut(blocks[1], "```")
 	upgrade, _, _ := strings.Cut(blocks[2], "```")
 
