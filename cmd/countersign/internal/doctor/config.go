@@ -85,11 +85,19 @@ func (d *doctor) checkLogins(ctx context.Context) {
 	}
 	for _, l := range d.config.Logins() {
 		if err := verifier.Reach(ctx, l.Issuer); err != nil {
-			d.fail(l.Issuer+": "+err.Error(), "requests with its tokens get 503; check that issuer matches the tokens' iss claim, and that this machine can reach it and its jwks_uri; the login may need proxy or ca")
+			d.fail(l.Issuer+": "+err.Error(), "requests with its tokens get 503; "+loginAdvice(err))
 			continue
 		}
 		d.ok(l.Issuer + " publishes its signing keys")
 	}
+}
+
+func loginAdvice(err error) string {
+	if text := err.Error(); strings.HasSuffix(text, "status 401") || strings.HasSuffix(text, "status 403") {
+		return "the issuer must serve its metadata and keys without a login. In Kubernetes, bind the ClusterRole " +
+			"system:service-account-issuer-discovery to the group system:unauthenticated"
+	}
+	return "check that issuer matches the tokens' iss claim, that this machine can reach it and its jwks_uri, and the login's proxy, proxy_authorization and ca"
 }
 
 // lookupTimeout bounds one DNS lookup.
