@@ -36,6 +36,9 @@ func (o operations) Readyz(ctx context.Context, _ ReadyzRequestObject) (ReadyzRe
 	if err != nil {
 		return nil, databaseNotReady(err)
 	}
+	if o.logStopped != nil && o.logStopped() {
+		troubles = append(troubles, db.Trouble{Part: db.Signer})
+	}
 	return Readyz200JSONResponse{Status: "ready", Version: o.version, AuditLog: logHealth(troubles), Calls: callHealth(o.store.Hold())}, nil
 }
 

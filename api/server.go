@@ -101,6 +101,8 @@ type Config struct {
 	// become 409. Nil: this process makes no outbound calls and responds with 503.
 	VerifyEndpoint func(ctx context.Context, id string) error
 	TestEndpoint   func(ctx context.Context, id, address string) (EndpointTest, error)
+	// LogStopped reports a stop of the audit log that the store does not know of, for /readyz. It may be nil.
+	LogStopped func() bool
 	// Halt and Resume turn the kill switch on and off. Nil: those operations respond with 503.
 	Halt, Resume func(ctx context.Context, by approvals.Actor, why string) error
 	// LoginLink returns a link to the console for the holder of the personal key with this SHA-256 in hex. Nil: that
@@ -153,6 +155,7 @@ type Server struct {
 	halt, resume   func(ctx context.Context, by approvals.Actor, why string) error
 	loginLink      func(ctx context.Context, by approvals.Actor, keyHash string) (string, time.Time, error)
 	authFailures   *ratelimit.Limiter[netip.Prefix]
+	logStopped     func() bool
 	failedLogins   authFailureLog
 	limiter        *ratelimit.Limiter[bucket]
 	submitting     admission.Limiter
@@ -176,7 +179,7 @@ func New(c Config) (*Server, error) {
 		publicURL: strings.TrimSuffix(c.PublicURL, "/"), maxBody: c.MaxBody, maxWait: c.MaxWait, timeout: c.RequestTimeout,
 		now: c.Now, log: c.Logger, observe: c.Observe, version: c.Version, fingerprint: c.FingerprintKey, identify: c.Identify,
 		keySet: c.KeySet, verifyEndpoint: c.VerifyEndpoint, testEndpoint: c.TestEndpoint,
-		halt: c.Halt, resume: c.Resume, loginLink: c.LoginLink,
+		halt: c.Halt, resume: c.Resume, loginLink: c.LoginLink, logStopped: c.LogStopped,
 		authFailures: ratelimit.New[netip.Prefix](maxFailingNetworks), limiter: ratelimit.New[bucket](maxBuckets),
 		bodies:    exchange.NewBodies(c.RequestTimeout),
 		heartbeat: c.Heartbeat, streamWrite: c.StreamWriteTimeout,

@@ -40,6 +40,7 @@ const (
 // The subjects of [ConfigRejected], besides "" for the whole configuration.
 const (
 	Keyset         = "keyset"
+	EnvFile        = "countersign.env"
 	SigningSecrets = "slack.signing_secrets" //nolint:gosec // no secret
 )
 

@@ -51,9 +51,9 @@ func (i Incident) Words() Words {
 		}
 		return words("no-calls", what, do, ended)
 	case LogStopped:
-		return words("audit-log", "the audit log has stopped, which by itself stops no call. No checkpoint protects the newer events, "+
+		return words("audit-log", "the audit log has stopped, which by itself stops no call. A checkpoint file lacks the newer events, "+
 			"so tampering or a restored snapshot can go unnoticed, and calls could then be sent twice",
-			"run countersign doctor on "+cmp.Or(i.Detail, "each machine")+" for the cause; countersign halt stops calls meanwhile",
+			"countersign doctor on "+cmp.Or(i.Detail, "each machine")+" lists the cause under database or configuration; countersign halt stops calls meanwhile",
 			"no running process finds the audit log stopped")
 	case CallsHalted:
 		return words("no-calls", "all calls are halted, so approved calls wait and can expire",
@@ -89,8 +89,11 @@ func (i Incident) rejectedWords() (what, do, ended string) {
 			"run countersign check there, and correct the file; until then, a restart fails",
 			"no running process rejects its configuration"
 	}
-	return processes + "a new value of " + i.Subject + ", so the old one still applies",
-		"read the reason in that process's log, correct the value and send the process SIGHUP; until then, a restart can fail",
+	do = "read the reason in that process's log, correct the value and send the process SIGHUP; until then, a restart can fail"
+	if i.Subject == EnvFile {
+		do = "let the service's user read that file, and restart the service"
+	}
+	return processes + "a new value of " + i.Subject + ", so the old one still applies", do,
 		"no running process has a rejected " + i.Subject + " any longer"
 }
 

@@ -63,10 +63,13 @@ func describeStopped(all []backup.Stopped) string {
 }
 
 // startStep tells the operator to start the service, after removing what would prevent that.
-func startStep(otherKey, invalidConfig bool) string {
+func startStep(otherKey, invalidConfig, inaccessible bool) string {
 	var first []string
 	if invalidConfig {
 		first = append(first, "Correct the configuration.")
+	}
+	if inaccessible {
+		first = append(first, "Let the service use its files, as countersign check advises.")
 	}
 	if otherKey {
 		first = append(first, "Run countersign audit replace-key again, or put back the checkpoint key of the backup.")

@@ -17,7 +17,7 @@ func TestSignerRefusesToStartWithoutItsCheckpointFile(t *testing.T) {
 	env, dangling := servingEnv(dbtest.Database(t)), filepath.Join(t.TempDir(), "link")
 	env["COUNTERSIGN_CHECKPOINT_KEY"] = dbtest.CheckpointKey
 	require.NoError(t, os.Symlink("unmounted/checkpoints.txt", dangling))
-	for _, file := range []string{write(t, "file", "") + "/checkpoints.txt", t.TempDir(), dangling} {
+	for _, file := range []string{write(t, "file", "") + "/checkpoints.txt", t.TempDir(), dangling, os.DevNull} {
 		env["COUNTERSIGN_CONFIG"] = publishing(t, settings{upstream: nowhere}, file)
 		refusal := "cannot append to the checkpoint file " + file
 		fails(t, env, refusal, "serve", "--listen", "127.0.0.1:0")
@@ -58,7 +58,7 @@ func TestE2EOneBrokenCheckpointFileOfTwoIsAnIncident(t *testing.T) {
 	s.submit(t, allowedRead)
 	host, err := os.Hostname()
 	require.NoError(t, err)
-	awaitIncidentText(t, database, config, "run countersign doctor on "+host)
+	awaitIncidentText(t, database, config, "countersign doctor on "+host)
 	require.NoError(t, os.Remove(filepath.Dir(file)))
 	awaitIncidentText(t, database, config, "nothing needs an operator")
 }
@@ -75,6 +75,8 @@ func TestE2EDeadSignerIsAnIncident(t *testing.T) {
 	succeeds(t, signer, append(sign, "--once")...)
 	s.submit(t, allowedRead)
 	awaitIncidentText(t, database, config, unprotected)
+	require.Contains(t, string(s.get(t, "/readyz").body), `"audit_log":"stopped"`)
+	require.Contains(t, command(t, servingEnv(database), "doctor", "--config", config, "--only", "database").stdout.String(), "audit sign")
 	launch(t, signer, sign...)
 	awaitIncidentText(t, database, config, "nothing needs an operator")
 }

@@ -50,13 +50,29 @@ func TestE2ERootGivesItsFilesToTheFoldersOwner(t *testing.T) {
 	succeeds(t, env, "restore", dump, "--keys", archive)
 	succeeds(t, env, "backup", "--out", folder+"/b.dump", "--keys", folder+"/keys.tar")
 	requireOneOwner()
-	require.NotContains(t, command(t, env, "check").stderr.String(), "would not start")
+	require.NotContains(t, command(t, env, "check").stderr.String(), "belongs to")
 
 	if _, isRoot := fileowner.Other(folder); isRoot {
-		for _, file := range []string{folder + "/keys/metrics.token", data + "/checkpoints.txt"} {
+		for _, file := range []string{folder + "/keys/metrics.token", folder + "/keys/keyset.json", folder + "/countersign.env", data + "/checkpoints.txt"} {
 			require.NoError(t, os.Chown(file, 0, 0))
 			require.Contains(t, command(t, env, "check").stderr.String(), file+" belongs to root")
 			require.Contains(t, command(t, env, "doctor", "--only", "configuration").stdout.String(), file+" belongs to root")
 		}
 	}
+}
+
+// systemd reads the env file as root, so the service can start with one that it may not read.
+func TestE2EChangeOfAnUnreadableEnvFileIsAnIncident(t *testing.T) {
+	t.Parallel()
+	out, err := unprivilegedShell(t, `export SHOP_TOKEN=the-first-token-of-the-shop
+countersign init --upstream shop=http://127.0.0.1:9 --listen `+unusedAddress(t)+`
+await() { for _ in {1..90}; do "${@:2}" | grep "$1" && return; sleep 1; done; false; }
+chmod 200 countersign.env
+countersign serve >serve.log 2>&1 &
+await serving cat serve.log
+await 'nothing needs an operator' countersign doctor --only incidents
+echo 'SHOP_TOKEN="the-second-token-of-the-shop"' >countersign.env
+await 'a new value of countersign.env' countersign doctor --only incidents
+kill $!; wait $!`).CombinedOutput()
+	require.NoError(t, err, "%s", out)
 }

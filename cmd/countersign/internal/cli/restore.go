@@ -116,7 +116,8 @@ func (c restoreCmd) load(env environment) error {
 	}
 	created = "" // it has the restored data now
 	warnings, otherKey := in.auditWarnings(env, restored.Contents)
-	for _, w := range storage.AccessWarnings(env.ctx) {
+	inaccessible := storage.AccessWarnings(env.ctx)
+	for _, w := range inaccessible {
 		warnings = append(warnings, "warning: "+w.String())
 	}
 	for _, note := range append(restored.Notes, warnings...) {
@@ -129,7 +130,7 @@ func (c restoreCmd) load(env environment) error {
 	if err := c.verify(env, in, restored); err != nil {
 		return err
 	}
-	_, err = fmt.Fprint(env.stdout, nextAfterRestore(in, restored, startStep(otherKey, storage.Invalid != nil)))
+	_, err = fmt.Fprint(env.stdout, nextAfterRestore(in, restored, startStep(otherKey, storage.Invalid != nil, len(inaccessible) > 0)))
 	return err
 }
 

@@ -155,9 +155,6 @@ func (d *doctor) checkProcesses(ctx context.Context, pool *pgxpool.Pool) {
 	}
 }
 
-// maxLogLag is how long an event may wait for a signed checkpoint before the doctor warns.
-const maxLogLag = time.Minute
-
 // checkLog checks that the audit log is being integrated, signed and published.
 func (d *doctor) checkLog(ctx context.Context, pool *pgxpool.Pool) {
 	log := db.NewLog(pool, nil)
@@ -184,7 +181,7 @@ func (d *doctor) checkLog(ctx context.Context, pool *pgxpool.Pool) {
 	switch {
 	case err != nil:
 		d.fail("cannot read the state of the audit log: "+err.Error(), "")
-	case lag.Unsigned > maxLogLag:
+	case lag.Unsigned > service.MaxUnsigned:
 		d.warn(fmt.Sprintf("events from %s ago are not in a signed checkpoint", lag.Unsigned.Round(time.Second)),
 			"check that a worker process is running, and a process that has the checkpoint key (countersign audit sign)")
 	case len(troubles) == 0:

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"time"
 
 	"countersign/internal/postgres/pgurl"
 	"countersign/policy"
@@ -41,10 +42,13 @@ type Env struct {
 	Problems policy.Problems
 	// Notes lists the reasons why the file, or a line of it, is not in effect.
 	Notes policy.Problems
+	// Stale means that the file has changed while this user could not read it, and that the change is not in effect.
+	Stale bool
 
 	path      string
 	process   func(string) string
 	variables map[string]variable
+	modified  time.Time // the file's time when the variables were taken
 	// inherited has the variables that the process got from the file, through systemd or a shell.
 	inherited map[string]bool
 }
@@ -52,16 +56,17 @@ type Env struct {
 // Open reads the file. A missing file has no variables. A variable of the process wins, unless it has the file's value:
 // then it came from the file, and follows the file in [Env.Reread].
 func Open(path string, process func(string) string) (*Env, error) {
-	return (&Env{path: path, process: process}).Reread()
+	return (&Env{path: path, process: process, modified: Modified(path)}).Reread()
 }
 
 // Reread returns the environment with the file's current content.
 func (e *Env) Reread() (*Env, error) {
-	next := &Env{path: e.path, process: e.process, inherited: map[string]bool{}}
+	next := &Env{path: e.path, process: e.process, inherited: map[string]bool{}, modified: Modified(e.path)}
 	text, err := read(e.path)
 	switch {
 	case errors.Is(err, fs.ErrPermission): // systemd may have read it as root
-		next.variables, next.inherited = e.variables, e.inherited
+		next.Stale = !next.modified.Equal(e.modified)
+		next.variables, next.inherited, next.modified = e.variables, e.inherited, e.modified
 		next.Notes = policy.Problems{{File: e.path, Message: "this user may not read the file, so changes to it are not in effect", Hint: "make it readable, or restart the service"}}
 		return next, nil
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
@@ -82,6 +87,7 @@ func (e *Env) Reread() (*Env, error) {
 		case same && (more == "" || more == "\r" || v.comment != "" && strings.TrimSpace(more) == v.comment):
 			next.inherited[name] = true
 		default:
+			next.Stale = e.Stale // the process may have the value from before the change
 			next.Notes = append(next.Notes, next.At(name, "the process's environment has another value, so this line is not in effect", "unset the variable, and restart"))
 		}
 	}
@@ -109,6 +115,14 @@ func (e *Env) ChangedSince(before *Env) []string {
 	names := slices.AppendSeq(slices.Collect(maps.Keys(e.variables)), maps.Keys(before.variables))
 	slices.Sort(names)
 	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return e.Getenv(name) == before.Getenv(name) })
+}
+
+// Modified returns when a file was last written, or the zero time. That needs no permission to read it.
+func Modified(path string) time.Time {
+	if info, err := os.Stat(path); err == nil { //nolint:gosec // the operator's own path
+		return info.ModTime()
+	}
+	return time.Time{}
 }
 
 func read(path string) (string, error) {

@@ -7,6 +7,8 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"countersign/cmd/countersign/internal/envfile"
 )
 
 // fingerprint is a digest of the contents of a configuration's files.
@@ -35,11 +37,14 @@ func fingerprintOf(path string, secrets ...string) fingerprint {
 	return fingerprint(h.Sum(nil))
 }
 
-// digestFile writes a file's name, length, read error and content.
+// digestFile writes a file's name, length, read error and content. Of a file that it may not read, it writes the time.
 func digestFile(w io.Writer, path string) {
 	content, err := readWatched(path)
 	_, _ = fmt.Fprintf(w, "%q %d %v\n", path, len(content), err)
 	_, _ = w.Write(content)
+	if os.IsPermission(err) {
+		_, _ = fmt.Fprintln(w, envfile.Modified(path))
+	}
 }
 
 func readWatched(path string) ([]byte, error) {

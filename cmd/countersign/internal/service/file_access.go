@@ -12,6 +12,7 @@ import (
 	"strings"
 	"syscall"
 
+	"countersign/cmd/countersign/internal/envfile"
 	"countersign/cmd/countersign/internal/systemd"
 	"countersign/internal/fileowner"
 	"countersign/internal/postgres/pgurl"
@@ -37,6 +38,9 @@ func OpenCheckpointFile(ctx context.Context, path string) error {
 func tryAppend(path string) error {
 	if existing := nearestExisting(path); existing != path {
 		return tryCreate(existing)
+	}
+	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
+		return errors.New("it is not a regular file, so it cannot be read back")
 	}
 	file, err := os.OpenFile(path, os.O_RDWR|os.O_APPEND, 0) //nolint:gosec // named by the configuration
 	if err != nil {
@@ -79,7 +83,7 @@ func cannotAppend(path string, user fileowner.Account, err error) (what, advice 
 	case isHome(path) && (errors.Is(err, errProtected) || os.Getenv("INVOCATION_ID") != ""): // systemd sets that
 		return what, "move it out of the home directories, which the package's unit hides, and name its new directory in ReadWritePaths= (docs/production.md)"
 	case errors.Is(err, syscall.EROFS), errors.Is(err, errProtected):
-		return what, "make " + dir + " writable. Under systemd, the directory must exist. Then run systemctl edit countersign, and add ReadWritePaths=" + dir + " below [Service]"
+		return what, "make " + dir + " writable. Under systemd, the directory must exist. Then run systemctl edit countersign, and add ReadWritePaths=" + dir + " below [Service] (docs/production.md)"
 	case !errors.Is(err, fs.ErrPermission):
 		return what, "check its disk, or correct audit.publish.file"
 	case existing != path:
@@ -106,12 +110,13 @@ var errProtected = errors.New("the systemd unit does not let the service write t
 func (s *ConfigSource) AccessWarnings(ctx context.Context, config *policy.Config) (out policy.Problems) {
 	folder := ConfigDir(s.Path)
 	unit, checkpoints := systemd.UnitOf(ctx, folder), s.ownCheckpointFile(config)
+	needed := s.neededFiles(config)
 	fileowner.AsOwner(folder, func(user fileowner.Account) {
-		for _, path := range slices.Concat([]string{s.Path}, s.secrets, s.databaseFiles(config)) {
+		for _, path := range needed {
 			if _, err := readWatched(path); errors.Is(err, fs.ErrPermission) {
 				closed := nearestExisting(path)
 				out = append(out, policy.Problem{
-					File: s.Path, Message: fmt.Sprintf("serve would not start as %s, who cannot read %s%s", user, path, belongsTo(closed)),
+					File: s.Path, Message: fmt.Sprintf("the service needs %s, which the user %s cannot read%s", path, user, belongsTo(closed)),
 					Hint: fmt.Sprintf("give the file to %s, or let that user read it", user),
 				})
 			}
@@ -129,6 +134,27 @@ func (s *ConfigSource) AccessWarnings(ctx context.Context, config *policy.Config
 		}
 	})
 	return out
+}
+
+// neededFiles lists the files that the service reads.
+func (s *ConfigSource) neededFiles(config *policy.Config) []string {
+	files, _ := filepath.Glob(filepath.Join(s.Path, "[^.]*.yaml")) // of a directory
+	files = slices.Concat(files, []string{s.Path}, s.secrets, s.databaseFiles(config))
+	if _, isRoot := fileowner.Other(ConfigDir(s.Path)); isRoot { // another user gets a note from the file itself
+		files = append(files, envfile.PathFor(s.Path))
+	}
+	if keyset, ok := s.fileOf(config.Encryption.Keyset.Ref()); ok { // it is not watched, so secrets lacks it
+		files = append(files, keyset)
+	}
+	return files
+}
+
+// fileOf returns the path of a file: reference.
+func (s *ConfigSource) fileOf(ref string) (path string, ok bool) {
+	if path, ok = strings.CutPrefix(ref, "file:"); ok && !filepath.IsAbs(path) {
+		path = filepath.Join(ConfigDir(s.Path), path)
+	}
+	return path, ok
 }
 
 // ownCheckpointFile returns the file to which a worker with this configuration appends, or "".

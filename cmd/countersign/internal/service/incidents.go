@@ -24,13 +24,13 @@ const (
 const (
 	// signerPatience is how long calls may wait for the signer's first check. That normally takes seconds.
 	signerPatience = 30 * time.Second
-	// maxUnsigned is how long an event may wait for its checkpoint. That normally takes two seconds.
-	maxUnsigned = 20 * time.Second
+	// MaxUnsigned is how long an event may wait for its checkpoint. That normally takes two seconds.
+	MaxUnsigned = 20 * time.Second
 	// rulesInterval is how often the rules are checked while the directory is unchanged, because absences begin and end.
 	rulesInterval = 10 * time.Second
 )
 
-// processFaults is the state behind [Service.ownIncidents]. A reload sets the atomic fields, and the heartbeat the others.
+// processFaults is the state behind [Service.ownIncidents]. Only the heartbeat uses the fields that are not atomic.
 type processFaults struct {
 	keysetRejected, secretsRejected atomic.Bool
 
@@ -38,7 +38,7 @@ type processFaults struct {
 	switchChanged bool
 	unseenSince   time.Time
 	// logLate means that checkpoints are overdue, as they have been at each heartbeat since lateSince.
-	logLate   bool
+	logLate   atomic.Bool
 	lateSince time.Time
 	// rules were unsatisfiable under checked at checkedAt.
 	rules     []string
@@ -79,7 +79,7 @@ func (s *Service) checkLog(ctx context.Context) {
 		return
 	}
 	lag, err := s.auditLog.status.Lag(ctx)
-	late := err == nil && lag.Unsigned > maxUnsigned
+	late := err == nil && lag.Unsigned > MaxUnsigned
 	if late {
 		troubles, err := s.auditLog.status.Troubles(ctx)
 		late = err == nil && len(troubles) == 0 // those have their own incidents
@@ -88,12 +88,13 @@ func (s *Service) checkLog(ctx context.Context) {
 	if f.lateSince = cmp.Or(f.lateSince, now); !late {
 		f.lateSince = time.Time{}
 	}
-	f.logLate = late && now.Sub(f.lateSince) >= HeartbeatInterval/2
+	f.logLate.Store(late && now.Sub(f.lateSince) >= HeartbeatInterval/2)
 }
 
-// signerFails reports whether this process cannot keep its checkpoint file up to date.
-func (s *Service) signerFails() bool {
-	return s.auditLog != nil && s.auditLog.signer != nil && unreleased.Of(s.auditLog.signer).Failing() && s.Store.Hold() != approvals.HoldUnseen
+// logStopped reports whether checkpoints are overdue, or this process cannot keep its checkpoint file up to date.
+func (s *Service) logStopped() bool {
+	failing := s.auditLog != nil && s.auditLog.signer != nil && unreleased.Of(s.auditLog.signer).Failing()
+	return s.faults.logLate.Load() || failing && s.Store.Hold() != approvals.HoldUnseen
 }
 
 // ownIncidents returns the incidents that only this process knows of. Those that it has reported keep their time.
@@ -109,11 +110,12 @@ func (s *Service) ownIncidents() (own []incident.Incident) {
 		own = append(own, i)
 	}
 	add(s.config.rejected.Load(), incident.ConfigRejected, "")
+	add(s.config.staleEnv.Load(), incident.ConfigRejected, incident.EnvFile)
 	add(s.faults.keysetRejected.Load(), incident.ConfigRejected, incident.Keyset)
 	add(s.faults.secretsRejected.Load(), incident.ConfigRejected, incident.SigningSecrets)
 	add(s.faults.signerLate(s.Store.Hold(), s.Store.Now()), incident.CallsStopped, incident.LogUnseen)
 	add(s.faults.switchChanged, incident.CallsStopped, incident.KillSwitch)
-	add(s.faults.logLate || s.signerFails(), incident.LogStopped, "")
+	add(s.logStopped(), incident.LogStopped, "")
 	for _, rule := range s.faults.unsatisfiable(s.people.Known(), s.Store.Now()) {
 		add(true, incident.RuleUnsatisfiable, rule)
 	}

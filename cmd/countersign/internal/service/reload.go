@@ -29,9 +29,9 @@ type reloader struct {
 	start    *policy.Config
 	startEnv *envfile.Env
 	current  atomic.Pointer[policy.Config]
-	// rejected means that the last reload has failed.
-	rejected atomic.Bool
-	hangup   chan os.Signal
+	// rejected means that the last reload has failed, and staleEnv that it could not read a change of the env file.
+	rejected, staleEnv atomic.Bool
+	hangup             chan os.Signal
 	// close ends the subscription to SIGHUP, if the reloader made it.
 	close func()
 	// prepare is called before a new configuration takes effect.
@@ -112,6 +112,7 @@ func (r *reloader) reload(ctx context.Context, why string) {
 	r.prepare(ctx, next)
 	r.current.Store(next)
 	r.rejected.Store(false)
+	r.staleEnv.Store(r.source.env.Stale)
 	r.applied(ctx)
 	r.log.LogAttrs(ctx, slog.LevelInfo, "configuration reloaded", append([]slog.Attr{
 		slog.String("prompted_by", why),

@@ -239,7 +239,7 @@ func (s *Service) buildHandlers(ctx context.Context, current func() *policy.Conf
 		ListTools: s.runner.ListTools, ToolInstructions: s.runner.ToolInstructions, SubmitDirect: s.runner.SubmitDirect,
 		RequestSend: s.runner.RequestSend, OnCall: s.onCallCheck(), Fresh: s.freshFor, WithRequester: s.people.WithRequester,
 		Slack: clicks, Console: s.console, FingerprintKey: key, Identify: providers.verifier.Verify,
-		Halt: s.runner.Halt, Resume: s.runner.Resume, LoginLink: s.loginLink,
+		Halt: s.runner.Halt, Resume: s.runner.Resume, LoginLink: s.loginLink, LogStopped: s.logStopped,
 		Observe: s.telemetry.Request, Direct: s.direct(), BeginAccess: s.beginAccess(), VerifyEndpoint: s.verifyEndpoint(), TestEndpoint: s.testEndpoint(), KeySet: s.keySet(current),
 	})
 	if err != nil {

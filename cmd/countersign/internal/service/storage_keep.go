@@ -122,10 +122,7 @@ func (l *keptList) addFile(what, path string) {
 
 // addReference adds the place of a secret. Without a setting, it skips a variable that the env file has.
 func (l *keptList) addReference(setting, ref string) {
-	if path, ok := strings.CutPrefix(ref, "file:"); ok {
-		if !filepath.IsAbs(path) {
-			path = filepath.Join(ConfigDir(l.source.Path), path)
-		}
+	if path, ok := l.source.fileOf(ref); ok {
 		l.addFile(cmp.Or(setting, "file"), path)
 		return
 	}
