@@ -67,7 +67,10 @@ func TestE2EFreshStartsOverUnlessDevIsRunning(t *testing.T) {
 	second.requireRefused(t, exitFailed, "in use", dir, "--dir", "--port 0")
 	require.Equal(t, http.StatusOK, listed(t, at["api"], at["api_key"]), "the running one has not lost its database")
 	require.FileExists(t, filepath.Join(dir, "keys.json"))
-	require.Eventually(t, func() bool { _, err := os.Stat(filepath.Join(dir, "audit-checkpoints.txt")); return err == nil }, startLimit, 10*time.Millisecond, "a checkpoint")
+	require.Eventually(t, func() bool {
+		info, err := os.Stat(filepath.Join(dir, "audit-checkpoints.txt"))
+		return err == nil && info.Size() > 0
+	}, startLimit, 10*time.Millisecond, "a checkpoint")
 	bundle := filepath.Join(t.TempDir(), "evidence.tar")
 	require.Equal(t, 0, command(t, nil, "audit", "export", "--unrecorded", "--database", at["database_url"], "--out", bundle).code)
 	verified := command(t, nil, "audit", "verify", bundle, "--key", at["log_key"])

@@ -204,7 +204,9 @@ func TestE2ESeparateSignerWorksWithAMinimalLogin(t *testing.T) {
 	require.NoError(t, os.Remove(file))
 	once = command(t, env, append(sign, "--once")...)
 	require.Equal(t, 0, once.code, once.stderr)
-	require.FileExists(t, file)
+	replaced, err := os.Stat(file)
+	require.NoError(t, err)
+	require.NotZero(t, replaced.Size())
 }
 
 // Changing the event key, or restoring an older backup, does not change a ticket. Approved calls must not be lost.
