@@ -39,7 +39,6 @@ func TestE2EOutcomeRecipients(t *testing.T) {
 		"whom it was for, by their Slack id":             {behalf: "U0FAY", state: approvals.Failed, told: []string{"U0FAY"}},
 		"the caller's people, of failure":                {state: approvals.Failed, told: []string{"U0DORA"}},
 		"the caller's people, of a refusal":              {state: approvals.Denied, told: []string{"U0DORA"}},
-		"the caller's people, where nobody knows whom":   {behalf: "somebody else", state: approvals.Denied, told: []string{"U0DORA"}},
 		"nobody, of success that was for nobody":         {state: approvals.Succeeded},
 		"nobody, where only questions are told":          {behalf: "fay", slack: ", tell_requesters: questions", state: approvals.Denied},
 		"nobody, where requesters are not to be written": {behalf: "fay", slack: ", tell_requesters: none", state: approvals.Denied},
@@ -68,6 +67,21 @@ func TestE2EOutcomeRecipients(t *testing.T) {
 			require.Equal(t, c.told, told)
 		})
 	}
+}
+
+// The denial comes before the workers start, because they cancel an open ticket whose requester is gone.
+func TestE2EOwnersAreToldIfTheRequesterIsGone(t *testing.T) {
+	t.Parallel()
+	w, space := setup(t), newWorkspace(t)
+	id := w.decide(w.submit(call{behalf: "leaver"}).ID, "ana", approvals.Deny).ID
+	w.run(w.withSlack(space.client()))
+	w.awaitTold(id, approvals.Denied, approvals.CallbackDelivered)
+	settle.Wait(t, w.url)
+	told := space.direct("U0DORA")
+	require.Len(t, told, 1)
+	require.Contains(t, told[0].Text, "Your request, made by payroll-bot under rule ask")
+	require.Empty(t, space.direct("U0ANA"))
+	require.Empty(t, space.direct("U0FAY"))
 }
 
 func TestE2EResolvedOutcomeIsSentAgain(t *testing.T) {
