@@ -22,7 +22,7 @@ const (
 )
 
 // TestChart installs the last release with its own chart. It then upgrades and restores by docs/reference/kubernetes.md.
-func TestChart(t *testing.T) { //nolint:paralleltest // a guest needs a whole core, and its ports are fixed
+func TestChart(t *testing.T) { //nolint:paralleltest // a guest needs two whole cores, and its ports are fixed
 	s := newSite(t)
 	s.createPostgres(t)
 	startCluster(t, s)

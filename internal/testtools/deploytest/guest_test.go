@@ -17,7 +17,7 @@ type guest struct {
 }
 
 // The kernel's flags save time under emulation.
-const qemu = `qemu-system-x86_64 -accel tcg -cpu qemu64 -smp 1 -m 3072 -nodefaults -display none -serial file:console
+const qemu = `qemu-system-x86_64 -accel tcg,thread=multi -cpu qemu64 -smp 2 -m 3072 -nodefaults -display none -serial file:console
 -kernel "$CHECKOUT/bin/guest/kernel" -initrd "$CHECKOUT/bin/guest/initrd"
 -append 'root=/dev/vda rw console=ttyS0 net.ifnames=0 quiet mitigations=off norandmaps tsc=reliable clocksource=tsc
 cryptomgr.notests init_on_alloc=0 apparmor=0 audit=0'

@@ -19,7 +19,7 @@ type installation struct {
 	shell string
 }
 
-func TestPackage(t *testing.T) { //nolint:paralleltest // a guest needs a whole core, and its ports are fixed
+func TestPackage(t *testing.T) { //nolint:paralleltest // a guest needs two whole cores, and its ports are fixed
 	for _, database := range []string{"postgres", "embedded"} { //nolint:paralleltest // likewise
 		t.Run(database, func(t *testing.T) {
 			in := install(t, database)
@@ -35,6 +35,12 @@ func TestPackage(t *testing.T) { //nolint:paralleltest // a guest needs a whole 
 	}
 }
 
+// withoutSCRAM makes the embedded Postgres trust its logins. Under emulation, the SCRAM logins of one start can take
+// longer than River waits for its first connection.
+const withoutSCRAM = `cd /usr/lib/postgresql/15/bin
+mv initdb initdb.real
+printf '#!/bin/sh\nexec "$0.real" "$@" --auth trust\n' | install /dev/stdin initdb`
+
 func install(t *testing.T, database string) *installation {
 	t.Helper()
 	s, variables := newSite(t), "SHOP_TOKEN=the-token-of-the-shop"
@@ -44,6 +50,7 @@ func install(t *testing.T, database string) *installation {
 		variables += " 'MIGRATE_DATABASE_URL=" + server + "/postgres?sslmode=verify-full&sslrootcert=ca.pem'"
 	}
 	in := &installation{guest: newGuest(t, s), database: database, shell: strings.Join(blocks(t, "production.md", "always", "package")[:2], "")}
+	in.run(t, withoutSCRAM)
 	answered := strings.Replace(blocks(t, "reference/install.md", "")[0], "countersign init", variables+" countersign init --upstream shop="+shopURL, 1)
 	output := in.run(t, "cd /mnt\n"+answered+in.shell+`curl -fsS "$URL/readyz"
 # The credential comes from a program, which runs inside the unit's sandbox.
