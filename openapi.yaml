@@ -599,6 +599,11 @@ paths:
           description: "`true` for the body alone, as the upstream sent it."
           schema: {type: string, enum: ["true", "false"]}
         - {$ref: "#/components/parameters/IfNoneMatch"}
+        - name: wait
+          in: query
+          description: How long to wait for the ticket to be done, in seconds, such as `30` or `30s`. More than 60 means 60.
+          schema: {type: string, pattern: "^[0-9]{1,9}s?$", examples: [30s]}
+        - {$ref: "#/components/parameters/Prefer"}
       responses:
         "200":
           description: The upstream's response, also for a `failed` ticket.

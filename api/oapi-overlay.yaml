@@ -74,6 +74,10 @@ actions:
   - {target: "$.components.schemas.DeliveryAttempt.properties.next_at", update: {x-go-type-skip-optional-pointer: false}}
   - {target: "$.components.schemas.Problem.properties.duplicate", update: {x-go-type-skip-optional-pointer: false}}
   - {target: "$.components.schemas.ProblemCode", update: {x-go-type: string}}
+  # A ticket's JSON starts with what a reader looks for first.
+  - {target: "$.components.schemas.TicketSummary.properties.id", update: {x-order: 1}}
+  - {target: "$.components.schemas.TicketSummary.properties.state", update: {x-order: 2}}
+  - {target: "$.components.schemas.TicketSummary.properties.done", update: {x-order: 3}}
   # Problems are rendered in one place, and package approvals renders callbacks.
   - {target: "$.webhooks", remove: true}
   - {target: "$.paths['/v1/tickets'].post.callbacks", remove: true}

@@ -1710,6 +1710,15 @@ type TicketList struct {
 
 // TicketSummary defines model for TicketSummary.
 type TicketSummary struct {
+	// ID Sorts by time; otherwise opaque.
+	ID string `json:"id"`
+
+	// State The state of a ticket. See the table in the introduction.
+	State State `json:"state"`
+
+	// Done Whether the state is final.
+	Done bool `json:"done"`
+
 	// ApprovedAt RFC 3339 in UTC with milliseconds, or null if it has not happened.
 	//
 	// Examples: 2026-03-02T09:00:00.000Z
@@ -1734,9 +1743,6 @@ type TicketSummary struct {
 
 	// Digest An HMAC-SHA256, in hex, over everything that an approval is bound to. Each ticket has its own key.
 	Digest string `json:"digest"`
-
-	// Done Whether the state is final.
-	Done bool `json:"done"`
 
 	// Error Null unless the ticket ended without success.
 	Error *TicketError `json:"error"`
@@ -1766,9 +1772,6 @@ type TicketSummary struct {
 	//
 	// Examples: 2026-03-02T09:00:00.000Z
 	FinishedAt NullableTime `json:"finished_at"`
-
-	// ID Sorts by time; otherwise opaque.
-	ID string `json:"id"`
 
 	// InRun Set if a run covers this call.
 	InRun         *InRun `json:"in_run,omitempty"`
@@ -1826,9 +1829,6 @@ type TicketSummary struct {
 
 	// Stalled Set while the remaining approvers cannot complete the ticket.
 	Stalled *Stall `json:"stalled"`
-
-	// State The state of a ticket. See the table in the introduction.
-	State State `json:"state"`
 
 	// Summary What the call does, in the words of its rule. Absent if the rule has no summary, or the ticket was shredded.
 	Summary *CallSummary `json:"summary,omitempty"`
@@ -2122,8 +2122,14 @@ type GetTicketResultParams struct {
 	// Raw `true` for the body alone, as the upstream sent it.
 	Raw string `form:"raw,omitempty" json:"raw,omitempty"`
 
+	// Wait How long to wait for the ticket to be done, in seconds, such as `30` or `30s`. More than 60 means 60.
+	Wait string `form:"wait,omitempty" json:"wait,omitempty"`
+
 	// IfNoneMatch The ETag that you already have.
 	IfNoneMatch IfNoneMatch `json:"If-None-Match,omitempty"`
+
+	// Prefer `wait=N` (RFC 7240) delays the response for up to N seconds, at most 60. `respond-async` is accepted and has no effect.
+	Prefer Prefer `json:"Prefer,omitempty"`
 }
 
 // DisableCallbackEndpointJSONRequestBody defines body for DisableCallbackEndpoint for application/json ContentType.
@@ -3225,6 +3231,13 @@ func (w *ServerInterfaceWrapper) GetTicketResult(ctx echo.Context) error {
 		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter raw: %s", err))
 	}
 
+	// ------------- Optional query parameter "wait" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "wait", ctx.QueryParams(), &params.Wait, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter wait: %s", err))
+	}
+
 	headers := ctx.Request().Header
 	// ------------- Optional header parameter "If-None-Match" -------------
 	if valueList, found := headers[http.CanonicalHeaderKey("If-None-Match")]; found {
@@ -3240,6 +3253,21 @@ func (w *ServerInterfaceWrapper) GetTicketResult(ctx echo.Context) error {
 		}
 
 		params.IfNoneMatch = IfNoneMatch
+	}
+	// ------------- Optional header parameter "Prefer" -------------
+	if valueList, found := headers[http.CanonicalHeaderKey("Prefer")]; found {
+		var Prefer Prefer
+		n := len(valueList)
+		if n != 1 {
+			return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Expected one value for Prefer, got %d", n))
+		}
+
+		err = runtime.BindStyledParameterWithOptions("simple", "Prefer", valueList[0], &Prefer, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "string", Format: ""})
+		if err != nil {
+			return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter Prefer: %s", err))
+		}
+
+		params.Prefer = Prefer
 	}
 
 	// Invoke the callback with all the unmarshaled arguments

@@ -12,10 +12,14 @@ import (
 	"countersign/internal/web/problem"
 )
 
-// GetTicketResult returns the upstream's response, wrapped in JSON or raw.
+// GetTicketResult returns the upstream's response, wrapped in JSON or raw, after a long poll if the client asks for one.
 func (o operations) GetTicketResult(ctx context.Context, r GetTicketResultRequestObject) (GetTicketResultResponseObject, error) {
 	x := exchange.Of(ctx)
 	raw, known, err := resultForm(r.Params)
+	if err != nil {
+		return nil, err
+	}
+	wait, err := exchange.ParseWait(r.Params.Wait, r.Params.Prefer, o.maxWait)
 	if err != nil {
 		return nil, err
 	}
@@ -29,13 +33,24 @@ func (o operations) GetTicketResult(ctx context.Context, r GetTicketResultReques
 	if err := o.gate.CheckRetention(ctx, x.Client, ref); err != nil { // results expire for operators too
 		return nil, err
 	}
-	version, state, err := o.store.Version(ctx, ref)
+	version, state, err := o.gate.Await(ctx, x.Client, ref, wait.Length, func(_ int64, state approvals.State) bool { return state.Final() })
 	if err != nil {
 		return nil, fmt.Errorf("read ticket %s: %w", ref.ID, err)
+	}
+	if wait.Length > 0 {
+		if err := o.checkStillRunning(ctx, x); err != nil {
+			return nil, err
+		}
 	}
 	if !state.Final() {
 		return o.notDone(ctx, x, ref)
 	}
+	return o.storedResult(ctx, ref, version, state, raw, known)
+}
+
+// storedResult responds with the result of a ticket that is done.
+func (o operations) storedResult(ctx context.Context, ref db.Ref, version int64, state approvals.State, raw bool, known etags) (GetTicketResultResponseObject, error) {
+	x := exchange.Of(ctx)
 	tag := etag(version)
 	if raw {
 		tag = rawTag(version)

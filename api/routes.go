@@ -11,6 +11,7 @@ import (
 	"countersign/api/internal/mcpserver"
 	"countersign/api/internal/proxy"
 	"countersign/api/internal/routes"
+	"countersign/internal/web/problem"
 	"countersign/policy"
 )
 
@@ -47,7 +48,10 @@ func (s *Server) routes(c Config) *echo.Echo {
 	s.routeProxy(e, c)
 	s.routeMCP(e, c)
 	e.GET("/problems/:code", s.problemPage, noStore)
+	e.RouteNotFound("/docs", nameContract)
+	e.RouteNotFound("/docs/*", nameContract)
 	if c.Console != nil {
+		e.RouteNotFound("/", browserToConsole, noStore)
 		e.Any("/console", echo.WrapHandler(c.Console))
 		e.Any("/console/*", echo.WrapHandler(c.Console))
 	}
@@ -59,12 +63,28 @@ func (s *Server) routes(c Config) *echo.Echo {
 	return e
 }
 
+// browserToConsole redirects a browser to the console. A program with a wrong base URL keeps its 404, because it would take
+// the login page for a success.
+func browserToConsole(c echo.Context) error {
+	r := c.Request()
+	isBrowser := strings.Contains(r.Header.Get("Accept"), "text/html") && r.Header.Get("Authorization") == ""
+	if r.Method != http.MethodGet || !isBrowser {
+		return echo.ErrNotFound
+	}
+	return c.Redirect(http.StatusFound, "/console/")
+}
+
+func nameContract(echo.Context) error {
+	return problem.New(problem.NotFound, "this server has no pages of documentation; /openapi.yaml describes the whole API").
+		With("Link", `</openapi.yaml>; rel="service-desc"`)
+}
+
 // queryParameters lists the query parameters of each operation. An operation that is missing takes none. A test
 // compares it with openapi.yaml.
 var queryParameters = map[string][]string{
 	"listTickets":      {"state", "created_after", "created_before", "caller", "rule", "upstream", "person", "path", "q", "waiting_for", "page_size", "page_token", "wait"},
 	"getTicket":        {"wait"},
-	"getTicketResult":  {"raw"},
+	"getTicketResult":  {"raw", "wait"},
 	"listTicketEvents": {"after", "page_size"},
 	"listEvents":       {"after", "page_size"},
 	"listGrants":       {"page_size", "page_token"},

@@ -148,7 +148,7 @@ func Accept(s Submission, plan Plan, dir Directory) (Accepted, error) {
 	s.NotBefore = dbTime(s.NotBefore)
 	if s.OnBehalfOf == "" && plan.AsksManager() {
 		return Accepted{}, refuse(CodeInvalid, "rule %q asks the requester's manager, but the call has no requester; name one in on_behalf_of, "+
-			"with --on-behalf-of, or in the proxy's header Countersign-On-Behalf-Of", plan.Rule)
+			"with --on-behalf-of, or in the header Countersign-On-Behalf-Of of the proxy and of MCP", plan.Rule)
 	}
 	dir, plan.RequesterProof = dir.For(s.OnBehalfOf), s.RequesterProof
 	plan = plan.freeze(dir, dir.Owners[s.Caller], dir.resolve(s.OnBehalfOf))

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net/http"
 	"sync"
 	"time"
 
@@ -93,7 +94,7 @@ func (m *Server) submitTool(ctx context.Context, r *post, params *mcp.CallToolPa
 	if err != nil {
 		return nil, err
 	}
-	submission, err := m.Gate.Prepare(ctx, x.Client, c.call, gate.Options{Justification: c.justification, Metadata: toolcall.AgentMetadata()})
+	submission, err := m.prepare(ctx, r, c)
 	if err != nil {
 		return nil, err
 	}
@@ -118,6 +119,23 @@ func (m *Server) submitTool(ctx context.Context, r *post, params *mcp.CallToolPa
 	return m.Gate.Submit(ctx, x.Client, gate.SubmitParams{
 		Submit: request, Upstream: c.upstream, Held: true, Streams: true, Effect: c.effect, ToolReads: c.toolReads, FormerHeaders: c.formerHeaders,
 	})
+}
+
+// prepare checks a tool call. Its requester comes from the host's header, because the model writes the arguments.
+func (m *Server) prepare(ctx context.Context, r *post, c toolCall) (approvals.Submission, error) {
+	header := http.Header{}
+	if values := r.header.Values(exchange.OnBehalfOf); len(values) > 0 {
+		header[exchange.OnBehalfOf] = values
+	}
+	options, err := exchange.ReadOptions(header)
+	if err != nil {
+		return approvals.Submission{}, err
+	}
+	options.Justification = c.justification
+	options.Metadata = toolcall.AgentMetadata()
+	ctx, cancel := context.WithTimeout(ctx, m.Gate.Timeout) // Slack may be asked about the requester
+	defer cancel()
+	return m.Gate.Prepare(ctx, r.x.Client, c.call, options)
 }
 
 // holdTool waits up to hold for a decision or a question, and then for an approved call to end. It returns the

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"strings"
 
+	"countersign/api/internal/exchange"
 	"countersign/internal/web/problem"
 )
 
@@ -24,7 +25,7 @@ var locations = map[string]problem.Item{
 	"#/justification": {Header: "Countersign-Justification"},
 	"#/callback":      {Header: "Countersign-Callback-Url"},
 	"#/metadata":      {Header: "Countersign-Metadata"},
-	"#/on_behalf_of":  {Header: "Countersign-On-Behalf-Of"},
+	"#/on_behalf_of":  {Header: exchange.OnBehalfOf},
 	"#/supersedes":    {Header: "Countersign-Supersedes"},
 }
 

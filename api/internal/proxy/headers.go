@@ -9,6 +9,7 @@ import (
 	"sort"
 	"strings"
 
+	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/internal/call/callcheck"
 	"countersign/internal/call/preset"
@@ -34,12 +35,6 @@ var (
 	// consumedHeaders are addressed to Countersign or frame the request. They are not reported as dropped.
 	consumedHeaders = []string{"authorization", "connection", "content-length", "expect", "keep-alive"}
 )
-
-// IsOwn reports whether a header is in Countersign's namespace. Such headers are never forwarded in either direction.
-// An underscore counts as a hyphen, because some servers treat them alike.
-func IsOwn(name string) bool {
-	return strings.HasPrefix(strings.ToLower(strings.ReplaceAll(name, "_", "-")), "countersign-")
-}
 
 // RefusedNames lists the headers that are refused unless the upstream accepts them, in lower case. A final star marks a prefix.
 func RefusedNames() []string {
@@ -118,7 +113,7 @@ func callHeader(name string, lines []string) (h approvals.Header, consumed bool)
 		h.Value = WithoutWait(h.Value)
 		return h, h.Value == ""
 	}
-	return h, IsOwn(name) || slices.Contains(consumedHeaders, strings.ToLower(name))
+	return h, exchange.IsOwn(name) || slices.Contains(consumedHeaders, strings.ToLower(name))
 }
 
 // refusal says why a header that the upstream does not accept cannot be dropped. It returns nil if it can.

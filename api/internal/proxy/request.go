@@ -32,7 +32,7 @@ func (p *Handler) readRequest(c echo.Context, x *exchange.Exchange) (plannedCall
 	if err != nil {
 		return plannedCall{}, err
 	}
-	options, err := readOptions(r.Header)
+	options, err := exchange.ReadOptions(r.Header)
 	if err != nil {
 		return plannedCall{}, err
 	}

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 
+	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/internal/call/callcheck"
 )
@@ -33,7 +34,7 @@ func Forwardable(name string) bool {
 	case "connection", "content-length", "keep-alive", "te", "trailer", "transfer-encoding", "upgrade":
 		return false
 	}
-	return !IsOwn(name)
+	return !exchange.IsOwn(name)
 }
 
 // Bodiless reports whether a response has no body, whatever the upstream sent (RFC 9110 section 6.4.1).

@@ -1,4 +1,4 @@
-package proxy
+package exchange
 
 import (
 	"errors"
@@ -18,6 +18,15 @@ import (
 	"countersign/internal/web/problem"
 )
 
+// OnBehalfOf is the header that names the requester.
+const OnBehalfOf = "Countersign-On-Behalf-Of"
+
+// IsOwn reports whether a header is in Countersign's namespace. Such headers are never forwarded in either direction.
+// An underscore counts as a hyphen, because some servers treat them alike.
+func IsOwn(name string) bool {
+	return strings.HasPrefix(strings.ToLower(strings.ReplaceAll(name, "_", "-")), "countersign-")
+}
+
 // optionHeaders parse the Countersign-* request headers into the fields of a submit. Text is UTF-8 or Latin-1. UTF-8 may be
 // percent-encoded, because many clients cannot send bytes above 0x7E. A percent sign is always written %25.
 var optionHeaders = map[string]func(options *gate.Options, value string) error{
@@ -25,7 +34,7 @@ var optionHeaders = map[string]func(options *gate.Options, value string) error{
 		w.Justification, err = percentDecode(v)
 		return err
 	},
-	"Countersign-On-Behalf-Of": func(w *gate.Options, v string) (err error) {
+	OnBehalfOf: func(w *gate.Options, v string) (err error) {
 		w.OnBehalfOf, err = percentDecode(v)
 		return err
 	},
@@ -59,9 +68,9 @@ func ensureCallback(w *gate.Options) *gate.Callback {
 	return w.Callback
 }
 
-// readOptions reads the Countersign-* headers. One that is unknown, repeated, empty or malformed is refused, because
+// ReadOptions reads the Countersign-* headers. One that is unknown, repeated, empty or malformed is refused, because
 // the client relies on it.
-func readOptions(h http.Header) (gate.Options, error) {
+func ReadOptions(h http.Header) (gate.Options, error) {
 	var options gate.Options
 	var items []problem.Item
 	for name, values := range h {
