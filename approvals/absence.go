@@ -3,6 +3,7 @@ package approvals
 import (
 	"maps"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -153,4 +154,34 @@ func (t Ticket) asIfPresent(dir Directory) (Ticket, Directory) {
 		}
 	}
 	return t, dir.withoutEntered()
+}
+
+// whoIsAway names the absences that cause a shortfall, or returns "" if it has another cause. It begins with a semicolon.
+func (f feasibility) whoIsAway() (text string) {
+	dir := f.dir
+	f.dir.Away, f.dir.Entered = nil, nil
+	if len(dir.absent()) == 0 || f.shortfall(maxScenarios) != nil {
+		return ""
+	}
+	asked := dir.Members(f.plan.Asks())
+	for _, person := range dir.absent() {
+		to := dir.ActingFor(person)
+		var why string
+		switch {
+		case !asked[person] || f.self[person] || to == person:
+			continue
+		case to == "":
+			why = "no delegate is available"
+		case f.self[to]:
+			why = "the delegate " + to + " counts as a requester"
+		case asked[to] || len(dir.StandsInFor(to)) > 1:
+			why = "the delegate " + to + " has only one vote"
+		default:
+			continue
+		}
+		if strings.Count(text, ";") < maxUncounted {
+			text += "; " + person + " is away until " + dir.absence(person).Until.UTC().Format("2006-01-02 15:04 UTC") + ", and " + why
+		}
+	}
+	return text
 }

@@ -355,12 +355,18 @@ func (p Plan) checkStages(dir Directory) error {
 			return err
 		}
 	}
-	if missing := (feasibility{plan: p, self: p.excluded(), dir: dir.returningWithin(p.ExpiresIn)}).shortfall(maxScenarios); missing != nil {
-		return refuse(CodeUnsatisfiable, "rule %q cannot be satisfied: it needs %d distinct approvals and the eligible approvers "+
-			"can give %d (people who count as the requester are excluded)%s",
-			p.Rule, missing.needed, missing.have, p.whyNoManager(dir)+p.emptyGroups(dir))
+	f := feasibility{plan: p, self: p.excluded(), dir: dir.returningWithin(p.ExpiresIn)}
+	missing := f.shortfall(maxScenarios)
+	if missing == nil {
+		return nil
 	}
-	return nil
+	why := f.whoIsAway()
+	asked := dir.Members(p.Asks())
+	if why == "" || slices.ContainsFunc(p.Excluded, func(name string) bool { return asked[name] }) {
+		why = " (people who count as the requester are excluded)" + why
+	}
+	return refuse(CodeUnsatisfiable, "rule %q cannot be satisfied: it needs %d distinct approvals and the eligible approvers can give %d%s",
+		p.Rule, missing.needed, missing.have, why+p.whyNoManager(dir)+p.emptyGroups(dir))
 }
 
 // maxUncounted bounds the members of one group that a refusal explains.

@@ -1,6 +1,9 @@
 package approvals
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
 // Reassess re-evaluates an open ticket after membership changed. If the existing votes now meet the stage, the ticket
 // advances, because there may be no one left to vote. If the current approvers can no longer complete the stage, the
@@ -73,7 +76,7 @@ func (c *change) updateStall(dir Directory) {
 	missing := rest.shortfall(maxScenarios)
 	switch {
 	case missing != nil && t.Stalled == nil:
-		reason := missing.String() + " by the remaining approvers" + t.whyNoManager(dir) + t.whyRenamed(dir)
+		reason := cleanDetail(missing.String() + " by the remaining approvers" + cmp.Or(t.whyNoManager(dir), rest.whoIsAway()) + t.whyRenamed(dir))
 		c.record(EventStalled, t.State, Data{Stage: &t.Stage, Reason: reason})
 		c.notify()
 		c.updateCard()

@@ -14,6 +14,8 @@ import (
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
 	"countersign/internal/text/extid"
+	"countersign/internal/text/plural"
+	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -33,6 +35,8 @@ func (d *Desk) readAway(ctx context.Context, config *policy.Config, person strin
 		key := strings.TrimPrefix(person, extid.Person(""))
 		a.NoDelegate = "To enter an absence, you need a delegate. Ask " + refusal.Operator(config) + " to add “" + key +
 			": NAME” under delegates in the configuration. NAME stands in for you, and must be listed under people."
+	} else {
+		a.Short = unreleased.Of(config).ShortWhileAway(person, a.Remaining(a.Now))
 	}
 	return a, account, nil
 }
@@ -103,12 +107,30 @@ func (d *Desk) enterAbsence(ctx context.Context, p *interaction, a render.Away, 
 	if err != nil {
 		return err
 	}
-	p.userText = "Saved, for the time zone " + zone.String() + ". " + a.Status()
+	a.Short = unreleased.Of(p.config).ShortWhileAway(a.Person, a.Remaining(a.Now))
+	p.userText = "Saved, for the time zone " + zone.String() + ". " + a.Status() + d.stalledBy(ctx, a)
 	if delegate := p.dir.Delegates[a.Person]; p.dir.SlackID(delegate) == "" {
 		p.userText += "\nCountersign knows no Slack account of " + delegate + ", so tell them yourself."
 	}
 	p.next = new(render.Notice(p.userText))
 	return nil
+}
+
+// stalledBy tells of the waiting requests that an absence stalls, or returns "".
+func (d *Desk) stalledBy(ctx context.Context, a render.Away) string {
+	in := d.inbox(viewer{dir: a.Directory.At(a.Now), person: a.Directory.People[a.Person]})
+	list, err := in.StalledBy(ctx, a.Remaining(a.Now))
+	if err != nil { // the absence is saved, and each card shows its stall
+		d.c.Logger.WarnContext(ctx, "cannot count the tickets that an absence stalls", slog.Any("error", err))
+	}
+	if len(list.Tickets) == 0 {
+		return ""
+	}
+	count := plural.Count(len(list.Tickets), "waiting request", "waiting requests")
+	if list.Cut {
+		count = "At least " + count
+	}
+	return "\n" + count + " cannot be approved without you. Decide before your absence begins, or end it with /approvals away."
 }
 
 // endAbsence handles I'm back, and shows the result in place of the form.
@@ -117,7 +139,7 @@ func (d *Desk) endAbsence(ctx context.Context, p *interaction, a render.Away, ac
 	if err := d.updateAbsence(ctx, p, account, none); err != nil {
 		return err
 	}
-	a.Dates = absence.Dates{}
+	a.Dates, a.Short = absence.Dates{}, nil
 	p.userText = a.WithCaveats("The absence that you entered has ended.", a.Person)
 	if p.late { // finishInteraction replies
 		return nil

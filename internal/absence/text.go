@@ -55,14 +55,14 @@ func (d Dates) Caveats(dir approvals.Directory, person, reader string, now time.
 		out = append(out, delegate+" is inactive and cannot decide. Ask an operator for another delegate.")
 	}
 	if dir.Delegates[delegate] != "" && d.overlaps(dir.Entered[delegate]) || d.overlaps(dir.Away[delegate]) {
-		out = append(out, say(delegate, "are", "is")+" away for some of that time too, so requests may have to wait.")
+		out = append(out, say(delegate, "are", "is")+" away for some of that time too, so requests that cannot wait for that vote are refused.")
 	}
 	if slices.Contains(dir.Managers[delegate], person) {
 		out = append(out, say(delegate, "cannot approve your", "cannot approve their")+" own requests as the manager's delegate, so those may be refused meanwhile.")
 	}
 	for _, other := range d.placesHeldBy(dir, person) {
 		if other != delegate {
-			out = append(out, say(person, "stand", "stands")+" in for "+dir.DisplayName(other)+" for some of that time. That place is not handed on, so requests may have to wait.")
+			out = append(out, say(person, "stand", "stands")+" in for "+dir.DisplayName(other)+" for some of that time. That place is not handed on, so requests that cannot wait for that vote are refused.")
 		}
 	}
 	return out
@@ -86,4 +86,15 @@ func (d Dates) placesHeldBy(dir approvals.Directory, person string) (out []strin
 
 func (d Dates) overlaps(other approvals.Absence) bool {
 	return other.From.Before(d.Until) && d.From.Before(other.Until)
+}
+
+// Remaining returns the part of the days that is still ahead, or zero.
+func (d Dates) Remaining(now time.Time) approvals.Absence {
+	switch {
+	case !d.Ahead(now):
+		return approvals.Absence{}
+	case d.Begun(now):
+		return approvals.Absence{From: now, Until: d.Until}
+	}
+	return approvals.Absence{From: d.From, Until: d.Until}
 }

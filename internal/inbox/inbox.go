@@ -7,6 +7,7 @@ package inbox
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"strings"
 
@@ -54,6 +55,26 @@ func (in Inbox) Waiting(ctx context.Context) (List, error) {
 	names, userGroups := in.places()
 	var list List
 	err := list.fill(MaxOpen, in.awaited, func(last approvals.Ticket, n int) ([]approvals.Ticket, error) {
+		return in.Store.OpenFor(ctx, names, userGroups, last, n)
+	})
+	return list, err
+}
+
+// StalledBy lists up to [MaxOpen] tickets that could not be completed during an absence that the person enters.
+func (in Inbox) StalledBy(ctx context.Context, away approvals.Absence) (List, error) {
+	stalls := func(t approvals.Ticket, absence approvals.Absence) bool {
+		dir := in.Directory
+		dir.Entered = make(map[string]approvals.Absence)
+		maps.Copy(dir.Entered, in.Directory.Entered)
+		dir.Entered[in.Person.Name] = absence
+		t.Stalled = nil
+		tr, _ := t.Reassess(dir, away.From)
+		return tr.Ticket.Stalled != nil
+	}
+	belongs := func(t approvals.Ticket) bool { return stalls(t, away) && !stalls(t, approvals.Absence{}) }
+	names, userGroups := in.places()
+	var list List
+	err := list.fill(MaxOpen, belongs, func(last approvals.Ticket, n int) ([]approvals.Ticket, error) {
 		return in.Store.OpenFor(ctx, names, userGroups, last, n)
 	})
 	return list, err

@@ -59,7 +59,7 @@ type Incident struct {
 	Since   time.Time `json:"since"`
 	// Count is how many calls, callbacks or processes it affects.
 	Count int `json:"count,omitempty"`
-	// Detail is the host of a process, the caller of an endpoint, or the oldest ticket.
+	// Detail is the host of a process, the caller of an endpoint, the oldest ticket, or a rule's absent approvers.
 	Detail string `json:"detail,omitempty"`
 	// LastAt is the time of the latest failure, or of the latest call in doubt.
 	LastAt time.Time `json:"last_at,omitzero"`

@@ -59,8 +59,12 @@ func (i Incident) Words() Words {
 		return words("no-calls", "all calls are halted, so approved calls wait and can expire",
 			"run countersign resume when it is safe; countersign doctor says who halted them", "the halt has ended")
 	case RuleUnsatisfiable:
-		return words("a-rule-has-too-few-approvers", i.Subject+" has too few active approvers, so its new requests are refused",
-			"add an approver or a delegate, or change the rule", "no running process finds too few approvers for "+i.Subject)
+		what := i.Subject + " has too few active approvers"
+		if i.Detail != "" {
+			what += " during the absence of " + i.Detail
+		}
+		return words("a-rule-has-too-few-approvers", what+", so its new requests are refused",
+			"add an approver, name a delegate who is not one already, or change the rule", "no running process finds too few approvers for "+i.Subject)
 	case ReceiverFailing:
 		return words("callbacks", fmt.Sprintf("%s fails, and has %s", receiver, plural.Count(i.Count, "pending callback", "pending callbacks")),
 			"repair the receiver, then run countersign callbacks enable "+i.Subject,

@@ -9,6 +9,7 @@ import (
 	"countersign/approvals"
 	"countersign/internal/absence"
 	"countersign/internal/call/describe"
+	"countersign/internal/text/plural"
 )
 
 const (
@@ -32,6 +33,8 @@ type Away struct {
 	Now       time.Time
 	// NoDelegate tells the person what to ask an operator for. It is "" if they have a delegate.
 	NoDelegate string
+	// Short names the rules that the absence leaves with too few approvers.
+	Short []string
 }
 
 // Status says in plain text whether the person is away, and who decides in their place.
@@ -55,6 +58,10 @@ func (a Away) Status() string {
 
 // WithCaveats adds [absence.Dates.Caveats] for a reader to a text.
 func (a Away) WithCaveats(text, reader string) string {
+	if len(a.Short) > 0 {
+		text += "\nThe absence leaves too few approvers for " + plural.Names(a.Short, 10) + ", so those requests are refused meanwhile. " +
+			"Ask an operator for another delegate, or for a further approver."
+	}
 	return strings.Join(append([]string{text}, a.Caveats(a.Directory, a.Person, reader, a.Now)...), "\n")
 }
 
@@ -90,6 +97,9 @@ func AwayOffer(a Away) Message {
 
 // row renders the status with the button that opens the form.
 func (a Away) row() slackgo.Block {
+	if !a.Ahead(a.Now) { // the form names them
+		a.Short = nil
+	}
 	status := a.Status()
 	if a.NoDelegate != "" && !a.Ahead(a.Now) { // the form has the advice
 		status = a.WithCaveats("You have no delegate for an absence.", a.Person)
@@ -100,8 +110,8 @@ func (a Away) row() slackgo.Block {
 }
 
 // AbsenceChanged renders the message about a change, for the person or else for their delegate. It says what happened,
-// because it is never updated.
-func AbsenceChanged(e absence.Event, person string, dir approvals.Directory, forPerson bool) Message {
+// because it is never updated. short is as in [Away].
+func AbsenceChanged(e absence.Event, person string, dir approvals.Directory, forPerson bool, short ...string) Message {
 	who, whose, delegate := dir.DisplayName(person), "their", "you decide"
 	reader := e.Delegate
 	if forPerson {
@@ -116,7 +126,7 @@ func AbsenceChanged(e absence.Event, person string, dir approvals.Directory, for
 	case e.Ended:
 		text = who + " cancelled " + whose + " absence " + e.Span() + "."
 	default:
-		a.Dates = e.Dates
+		a.Dates, a.Short = e.Dates, short
 		text = who + " entered an absence " + e.Span() + ". Meanwhile, " + delegate + " in " + whose + " place."
 	}
 	if e.Replaces != nil {

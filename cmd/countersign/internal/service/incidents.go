@@ -11,6 +11,7 @@ import (
 	"countersign/approvals"
 	"countersign/internal/incident"
 	"countersign/internal/slack/webapi"
+	"countersign/internal/text/plural"
 	"countersign/internal/unreleased"
 	"countersign/policy"
 )
@@ -41,7 +42,7 @@ type processFaults struct {
 	logLate   atomic.Bool
 	lateSince time.Time
 	// rules were unsatisfiable under checked at checkedAt.
-	rules     []string
+	rules     []incident.Incident
 	checked   *policy.Config
 	checkedAt time.Time
 }
@@ -55,9 +56,12 @@ func (f *processFaults) signerLate(hold approvals.Hold, now time.Time) bool {
 	return now.Sub(f.unseenSince) >= signerPatience
 }
 
-func (f *processFaults) unsatisfiable(config *policy.Config, now time.Time) []string {
+func (f *processFaults) unsatisfiable(config *policy.Config, now time.Time) []incident.Incident {
 	if config != f.checked || now.Sub(f.checkedAt) >= rulesInterval {
-		f.rules = unreleased.Of(config).Unsatisfiable(now)
+		f.rules = nil
+		for _, rule := range unreleased.Of(config).Unsatisfiable(now) {
+			f.rules = append(f.rules, incident.Incident{Subject: rule.Name, Detail: plural.People(rule.Away)})
+		}
 		f.checked, f.checkedAt = config, now
 	}
 	return f.rules
@@ -117,7 +121,8 @@ func (s *Service) ownIncidents() (own []incident.Incident) {
 	add(s.faults.switchChanged, incident.CallsStopped, incident.KillSwitch)
 	add(s.logStopped(), incident.LogStopped, "")
 	for _, rule := range s.faults.unsatisfiable(s.people.Known(), s.Store.Now()) {
-		add(true, incident.RuleUnsatisfiable, rule)
+		add(true, incident.RuleUnsatisfiable, rule.Subject)
+		own[len(own)-1].Detail = rule.Detail
 	}
 	if s.slack != nil {
 		add(webapi.TokenRefused(s.slack.client), incident.SlackToken, incident.BotToken)
