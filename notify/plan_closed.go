@@ -49,6 +49,26 @@ func (s snapshot) ended(stage int) bool {
 	return stage == lastStage(t) || slices.ContainsFunc(t.Decisions, func(d approvals.Decision) bool { return d.Stage == stage })
 }
 
+// continued reports whether a later stage's card, in the same conversation, shows the outcome of a decided ticket. That card
+// need not be planned yet.
+func (s snapshot) continued(card db.Card) bool {
+	if s.ticket.State.Open() {
+		return false
+	}
+	for i := card.Stage + 1; i < len(s.ticket.Plan.Stages); i++ {
+		willBePlanned := s.ticket.Plan.Stages[i].Channel == card.Channel && s.ended(i) && !s.at(i).tried(card.Channel)
+		showsOutcome := func(c db.Card) bool {
+			sameConversation := c.Channel == card.Channel || cardDestination(c) == cardDestination(card)
+			willBeDropped := c.SlackUser != "" && c.TS == ""
+			return sameConversation && c.Frozen == "" && !willBeDropped
+		}
+		if willBePlanned || slices.ContainsFunc(s.liveCards(i), showsOutcome) {
+			return true
+		}
+	}
+	return false
+}
+
 // at returns the snapshot for planning the cards of another stage than the current one.
 func (s snapshot) at(stage int) snapshot {
 	s.ticket.Stage = stage

@@ -121,6 +121,10 @@ func (p *Planner) Home(ctx context.Context, h db.Home) (render.HomeView, error) 
 // stageCard renders the card of a stage.
 func (p *Planner) stageCard(ctx context.Context, s snapshot, card db.Card) (Outgoing, error) {
 	v := p.view(s, card)
+	if s.continued(card) {
+		plain := func() render.Message { return render.Plain(v) }
+		return Outgoing{Message: render.Continued(v), Version: s.ticket.Version, Priority: priorityProgress, Plain: plain, onlyCounts: s.onlyCounts(card, v.Now)}, nil
+	}
 	reader := actions.Reader{Store: p.store, Config: p.c.Policy(), Log: p.log, Now: v.Now, Person: v.Reader, Card: true}
 	items, err := reader.Brief(ctx, s.ticket)
 	if err != nil {

@@ -37,6 +37,10 @@ func (p *Planner) batchMessage(ctx context.Context, s snapshot, first db.Card) (
 	if err != nil {
 		return Outgoing{}, err
 	}
+	var continued []approvals.Ticket
+	if len(b.Waiting()) == 0 {
+		b.Tickets, continued = splitContinued(b.Tickets, first)
+	}
 	if b.Grants, err = p.batchViews(ctx, s, cards, p.revocable(b.Tickets)); err != nil {
 		return Outgoing{}, err
 	}
@@ -55,7 +59,25 @@ func (p *Planner) batchMessage(ctx context.Context, s snapshot, first db.Card) (
 		content.open, content.versions[t.ID] = true, t.Version
 	}
 	content.shared = slices.DeleteFunc(cards, func(c db.Card) bool { return !c.Shared() || content.versions[c.TicketID] == 0 })
-	return Outgoing{Message: b.Message(), Version: first.Desired, Priority: priorityProgress, batch: content}, nil
+	out := Outgoing{Version: first.Desired, Priority: priorityProgress, batch: content}
+	if len(continued) > 0 {
+		out.Message = render.ContinuedBatch(b, continued)
+	} else {
+		out.Message = b.Message()
+	}
+	return out, nil
+}
+
+// splitContinued sets apart the tickets whose outcome a later stage shows in the same channel as card.
+func splitContinued(tickets []approvals.Ticket, card db.Card) (others, continued []approvals.Ticket) {
+	for _, t := range tickets {
+		if (snapshot{ticket: t}).continued(card) {
+			continued = append(continued, t)
+		} else {
+			others = append(others, t)
+		}
+	}
+	return others, continued
 }
 
 // batchViews returns the views of some tickets of a batch, each with the handle of its own card. s is any snapshot.

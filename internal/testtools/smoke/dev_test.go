@@ -459,7 +459,11 @@ func (d *dev) requireEnd(t *testing.T, id string, state client.State, cards int,
 		require.Empty(t, calls)
 	}
 	for n := range cards {
-		dbtest.Eventually(t, "the card closes", func() bool { return len(d.Slack.card(t, id, n+1, cardTexts...).Buttons) == 0 })
+		texts := cardTexts
+		if n+1 < cards {
+			texts = []string{"A later card has the outcome"}
+		}
+		dbtest.Eventually(t, "the card closes", func() bool { return len(d.Slack.card(t, id, n+1, texts...).Buttons) == 0 })
 	}
 	require.Len(t, d.Slack.cards(t, id), cards)
 	return ticket
