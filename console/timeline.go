@@ -105,7 +105,7 @@ func entryOf(e approvals.Event) timelineEntry {
 	case approvals.EventStageCompleted:
 		m.Text = fmt.Sprintf("Stage %d is complete", stageNumber(d))
 	case approvals.EventApproved:
-		m.Who, m.Text, m.Tone = "", "Approved", "good"
+		m.Text, m.Tone = "Approved", "good"
 		if d.Grant != nil && d.Grant.ID != e.TicketID {
 			m.Text = "Approved by the standing approval of " + spelledNames(d.Grant.Approvers())
 		}
@@ -115,12 +115,12 @@ func entryOf(e approvals.Event) timelineEntry {
 			m.Text += fmt.Sprintf(" (call %d)", d.GrantUse.Number)
 		}
 	case approvals.EventGrantEnded:
-		m.Who, m.Text = "", "The standing approval is over"
+		m.Text = "The standing approval is over"
 		if d.GrantEnd != nil {
 			m.Quote = d.GrantEnd.String()
 		}
 	case approvals.EventDenied:
-		m.Who, m.Text, m.Tone = "", "Denied", "bad"
+		m.Text, m.Tone = "Denied", "bad"
 		if e.Actor.Kind != approvals.ActorPerson { // a person's reason is shown with their decision
 			m.problem(d)
 		}
@@ -142,12 +142,15 @@ func entryOf(e approvals.Event) timelineEntry {
 			how = "instead of the earlier approvers"
 		}
 		m.Text, m.Tone = fmt.Sprintf("Escalated (tier %d): %s asked %s", d.Number, spelledNames(d.Asked), how), "wait"
+		if len(d.Asked) == 0 {
+			m.Text, m.Tone = fmt.Sprintf("Tier %d: %s", d.Number, account.ReachedNoOne), "doubt"
+		}
 	case approvals.EventDelegated:
-		m.Who, m.Text, m.Quote = "", "A delegate was asked", d.Reason
+		m.Text, m.Quote = "A delegate was asked", d.Reason
 	case approvals.EventApprovalLapsed:
-		m.Who, m.Text, m.Quote, m.Tone = "", "An approval lapsed", d.Reason, "doubt"
+		m.Text, m.Quote, m.Tone = "An approval lapsed", d.Reason, "doubt"
 	case approvals.EventApprovalRestored:
-		m.Who, m.Text, m.Quote = "", "An approval counts again", d.Reason
+		m.Text, m.Quote = "An approval counts again", d.Reason
 	case approvals.EventStalled:
 		m.Text, m.Quote, m.Tone = "Not enough approvers are available", d.Reason, "doubt"
 	case approvals.EventUnstalled:
@@ -197,6 +200,9 @@ func entryOf(e approvals.Event) timelineEntry {
 		m.Text, m.Quote = "shredded the call's data and its response", d.Reason
 	case approvals.EventRedeliveryRequested:
 		m.Text = "requested the callback again"
+	}
+	if m.Text == describe.Capital(m.Text) { // a whole sentence has its own subject
+		m.Who, m.Via = "", ""
 	}
 	m.Quote = describe.Spelled(m.Quote)
 	return m
@@ -263,9 +269,9 @@ func (m *timelineEntry) outcome(e approvals.Event) {
 			m.Text = "The call was accepted"
 		}
 	case approvals.EventFailed:
-		m.Who, m.Text, m.Tone = "", "The call failed", "bad"
+		m.Text, m.Tone = "The call failed", "bad"
 	case approvals.EventOutcomeUnknown:
-		m.Who, m.Text, m.Tone = "", "The outcome of the call is unknown; an operator must resolve it", "doubt"
+		m.Text, m.Tone = "The outcome of the call is unknown; an operator must resolve it", "doubt"
 	default:
 		m.Text, m.Quote = "resolved it: "+account.Word(e.State), e.Data.Reason
 	}

@@ -107,6 +107,9 @@ func Advice(c *policy.Config, t approvals.Ticket, person string, breakGlass bool
 
 // notInAny is [notIn] for the first few names.
 func notInAny(c *policy.Config, asked []string, person string) string {
+	if why := onlyUnlisted(c, asked, c.Directory().People[person].Slack); why != "" {
+		return why
+	}
 	var reasons []string
 	for _, name := range asked {
 		if reason := notIn(c, name, person); !slices.Contains(reasons, reason) && len(reasons) < maxNamed {
@@ -114,6 +117,17 @@ func notInAny(c *policy.Config, asked []string, person string) string {
 		}
 	}
 	return strings.Join(reasons, " ")
+}
+
+// onlyUnlisted explains that an account is in an asked user group that does not enroll, or returns "". Joining another group
+// is then not the remedy.
+func onlyUnlisted(c *policy.Config, asked []string, id string) string {
+	for _, g := range c.Groups {
+		if !g.Enroll && slices.Contains(asked, g.Name) && slices.Contains(c.SlackGroup(g.SlackUsergroup).Members, id) {
+			return notInUserGroup(c, g, approvals.Person{Slack: id})
+		}
+	}
+	return ""
 }
 
 // NeverAsked says why a person can decide on no call. It returns "" if they may decide on some.
@@ -217,7 +231,8 @@ func notInUserGroup(c *policy.Config, g policy.Group, p approvals.Person) string
 	case slices.Contains(facts.Members, p.Slack) && g.Enroll:
 		return fmt.Sprintf("You are in the Slack user group %s, but do not count for this request; %s can run countersign doctor to see why.", label, Operator(c))
 	case slices.Contains(facts.Members, p.Slack):
-		return fmt.Sprintf("The Slack user group %s counts only accounts that are listed under people; %s can add yours.", label, Operator(c))
+		return fmt.Sprintf("The Slack user group %s counts only accounts that are listed under people; %s can add yours (%s), or set enroll: true for the group %s.",
+			label, Operator(c), p.Slack, g.Name)
 	}
 	return fmt.Sprintf("You are not in the Slack user group %s; a Slack admin or a manager of that group can add you.", label)
 }
@@ -230,6 +245,9 @@ func Unlisted(c *policy.Config, id string, t approvals.Ticket) string {
 	}
 	if why := c.EnrollRefusal(id); why != "" {
 		return why + "."
+	}
+	if why := onlyUnlisted(c, t.Plan.Asks(), id); why != "" {
+		return why
 	}
 	var groups []string
 	for _, g := range c.Groups {

@@ -59,7 +59,7 @@ func (b Batch) Message() Message {
 	} else {
 		listed, named := failuresFirst(b.Tickets)
 		title := "No longer waiting"
-		if slices.ContainsFunc(listed, func(t approvals.Ticket) bool { return t.State == approvals.Executing }) { // it may wait for a retry
+		if slices.ContainsFunc(listed, func(t approvals.Ticket) bool { return t.State == approvals.Executing || t.State.Open() }) { // it may wait for a retry, or for another stage
 			title = "Decided, not finished"
 		}
 		m = b.heading(title, totalsByOutcome(listed), listed, named)
@@ -106,6 +106,8 @@ func (b Batch) heading(title, sums string, tickets []approvals.Ticket, named int
 		}
 		if !v.asking() {
 			line += " (" + strings.ToLower(v.title()) + ")"
+		} else if t.Stalled != nil {
+			line += " (too few approvers remain)"
 		}
 		lines = append(lines, line)
 	}
@@ -198,16 +200,16 @@ func (b Batch) Note(e approvals.Event) Message {
 	heading, text := "Reminder", ":bell: Reminder."
 	switch e.Type { //nolint:exhaustive // the others are reminders or have no shared note
 	case approvals.EventEscalated:
-		heading, text = "Escalation", ":rotating_light: "+why(e.Data)+"."
+		heading, text = "Escalation", ":rotating_light: "+b.First.why(e.Data)+"."+reachedNoOne(e.Data)
 	case approvals.EventDelegated, approvals.EventApprovalLapsed:
-		heading, text = approverChange(e)
+		heading, text = b.First.approverChange(e)
 	case approvals.EventStalled:
-		heading, text = "Stalled", ":warning: *Too few eligible approvers remained:* "+mentioning(mrkdwn(orDash(e.Data.Reason), roomReason))+"."
+		heading, text = "Stalled", ":warning: *Too few eligible approvers remained:* "+b.First.mentioning(mrkdwn(orDash(e.Data.Reason), roomReason))+"."
 		if slices.ContainsFunc(b.Tickets, account.NeedsNewRequest) {
 			text += " Where an approval has lapsed, " + account.AskAgain + "."
 		}
 	case approvals.EventReopened, approvals.EventTightened:
-		heading, text = "Reopened", ":leftwards_arrow_with_hook: Approval was needed again: "+mentioning(prose(orDash(e.Data.Reason), roomReason))+"."
+		heading, text = "Reopened", ":leftwards_arrow_with_hook: Approval was needed again: "+b.First.mentioning(prose(orDash(e.Data.Reason), roomReason))+"."
 	}
 	calls := plural.Count(len(b.Tickets), "call", "calls") + " from " + mrkdwn(b.First.Ticket.Caller, roomName)
 	if len(waiting) > 0 {

@@ -18,3 +18,11 @@ func TestBatchSaysWhetherItsCallsHaveFinished(t *testing.T) {
 		require.Contains(t, string(batch.Message().JSON()), title)
 	}
 }
+
+func TestBatchMarksAStalledCall(t *testing.T) {
+	t.Parallel()
+	v := states(t)["pending"]
+	v.Ticket.Stalled = &approvals.Stall{Reason: "bo was renamed"}
+	batch := render.Batch{First: v, Tickets: []approvals.Ticket{v.Ticket}}
+	require.Contains(t, string(batch.Message().JSON()), "(too few approvers remain)")
+}

@@ -71,6 +71,7 @@ func (v View) warning(item briefing.Item) string {
 		case briefing.Code:
 			text += code(s.Text, roomName)
 		case briefing.Names:
+			v.sparesAbsent = true
 			text += extid.ReplacePeople(mrkdwn(s.Text, roomReason), v.person)
 		case briefing.Person:
 			text += v.person(s.Text)

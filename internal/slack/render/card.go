@@ -354,6 +354,7 @@ func (s textStyle) elements(heading, text string) []slackgo.RichTextElement {
 
 // earlierStages returns a line that says who approved the stages before this one, or "".
 func (v View) earlierStages() string {
+	v.sparesAbsent = true
 	var stages []string
 	for i := range v.Stage {
 		if again := v.askedAgain(i); again != "" {
@@ -405,7 +406,7 @@ func (v View) progress() string {
 	if who := v.deciders(); len(who) > 0 {
 		waiting = "waiting for " + list(who, "") + v.untold()
 	} else if why := v.Ticket.WhyNoManager(v.Directory.At(v.Now)); why != "" && v.Ticket.Stalled == nil {
-		waiting += ": " + mentioning(mrkdwn(why, roomReason))
+		waiting += ": " + v.mentioning(mrkdwn(why, roomReason))
 	}
 	return strings.Join(append(lines, waiting, "expires "+date(v.Ticket.ExpiresAt)), " · ")
 }

@@ -76,7 +76,7 @@ func (v View) runProgress() string {
 		grant.Ended = &end
 		t.Grant = &grant
 	}
-	return strings.TrimSpace(mentioning(mrkdwn(describe.RunEnding(t, v.Now), 2*roomReason)) + " " + v.runCount())
+	return strings.TrimSpace(v.mentioning(mrkdwn(describe.RunEnding(t, v.Now), 2*roomReason)) + " " + v.runCount())
 }
 
 // runCount says how many calls the run has used, and how many did not succeed.

@@ -45,22 +45,30 @@ func Escalation(v View, e approvals.Data) Message {
 	if e.Number >= 1 && e.Number <= len(stage.Escalate) {
 		heading += fmt.Sprintf(" of %d", len(stage.Escalate))
 	}
-	text := ":rotating_light: " + why(e) + "." + v.pleaseDecide(v.mentionAsked(e.Asked))
+	text := ":rotating_light: " + v.why(e) + "." + reachedNoOne(e) + v.pleaseDecide(v.mentionAsked(e.Asked))
 	if e.Tier != nil && e.Tier.Mode == approvals.ModeReplace {
 		text += " The previous approvers were replaced."
 	}
 	return v.threadMessage("esc", text, heading)
 }
 
+// reachedNoOne returns the sentence for a tier without an eligible member, or "".
+func reachedNoOne(e approvals.Data) string {
+	if e.Tier == nil || len(e.Asked) > 0 {
+		return ""
+	}
+	return " " + describe.Capital(account.ReachedNoOne) + "."
+}
+
 // why returns the reason for an escalation, with its delay.
-func why(e approvals.Data) string {
+func (v View) why(e approvals.Data) string {
 	switch {
 	case e.Reason == "":
 		return "No decision"
 	case e.Tier != nil && strings.HasSuffix(e.Reason, " after "+e.Tier.After.String()):
 		return describe.Capital(mrkdwn(strings.TrimSuffix(e.Reason, " "+e.Tier.After.String()), roomReason)) + " " + duration.AllUnits(e.Tier.After)
 	}
-	return describe.Capital(mentioning(mrkdwn(e.Reason, roomReason)))
+	return describe.Capital(v.mentioning(mrkdwn(e.Reason, roomReason)))
 }
 
 // mentionAsked mentions the eligible approvers among asked, or all eligible approvers if there are none.
@@ -113,7 +121,7 @@ func HoursBegan(v View, people []string) Message {
 // Stalled renders the thread note that too few approvers remain to complete the ticket.
 func Stalled(v View, reason string) Message {
 	advice := cmp.Or(v.askAgain(), "It expires unless enough of its approvers return. A person who is added to a listed group now can decide only a new request. ")
-	text := ":warning: *Too few eligible approvers remained:* " + mentioning(mrkdwn(orDash(reason), roomReason)) + ". " + advice +
+	text := ":warning: *Too few eligible approvers remained:* " + v.mentioning(mrkdwn(orDash(reason), roomReason)) + ". " + advice +
 		"The deadline is " + date(v.Ticket.ExpiresAt) + "."
 	if who := v.requesters(); len(who) > 0 {
 		text += " Requested by " + list(who, " and ") + "."
@@ -124,7 +132,7 @@ func Stalled(v View, reason string) Message {
 // ApproversChanged renders a ticket.delegated or ticket.approval_lapsed event for a card's thread. It mentions the new
 // delegates, or else everyone who can approve now.
 func ApproversChanged(v View, e approvals.Event) Message {
-	heading, text := approverChange(e)
+	heading, text := v.approverChange(e)
 	resting := v.account().Attendance.Resting
 	who := v.waiting(func(name string) bool {
 		return !resting[name] && (e.Type != approvals.EventDelegated || slices.Contains(e.Data.Asked, name))
@@ -133,8 +141,8 @@ func ApproversChanged(v View, e approvals.Event) Message {
 }
 
 // approverChange puts the event of [ApproversChanged] into words.
-func approverChange(e approvals.Event) (heading, text string) {
-	reason := mentioning(mrkdwn(orDash(e.Data.Reason), roomReason))
+func (v View) approverChange(e approvals.Event) (heading, text string) {
+	reason := v.mentioning(mrkdwn(orDash(e.Data.Reason), roomReason))
 	if e.Type == approvals.EventDelegated {
 		return "Delegated", ":bell: An approver was away: " + reason + "."
 	}
@@ -144,7 +152,7 @@ func approverChange(e approvals.Event) (heading, text string) {
 // AskedAgain renders the thread note that explains why and where an approved ticket needs approval again.
 func AskedAgain(v View, reason string) Message {
 	now := v.Ticket.Stage
-	text := ":leftwards_arrow_with_hook: This request needed approval again: " + mentioning(prose(orDash(reason), roomReason)) + "."
+	text := ":leftwards_arrow_with_hook: This request needed approval again: " + v.mentioning(prose(orDash(reason), roomReason)) + "."
 	if now >= 0 && now < len(v.Ticket.Plan.Stages) {
 		text += fmt.Sprintf(" Stage %d of %d was opened", now+1, len(v.Ticket.Plan.Stages))
 		if channel := v.Ticket.Plan.Stages[now].Channel; now != v.Stage && channel != "" {

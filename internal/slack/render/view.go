@@ -91,6 +91,8 @@ type View struct {
 	// runFailures and rejecting are set by [WithRunFailures] and [WithRejecting].
 	runFailures string
 	rejecting   map[string]time.Time
+	// sparesAbsent is set for the text of a new message, whose mentions notify. Those in an edit do not.
+	sparesAbsent bool
 	// openWording is set by [View.peopleBlocks].
 	openWording bool
 	// form is set by [WithForm]. The words about the ticket then assume no knowledge of HTTP or of the rules.
@@ -168,14 +170,29 @@ func mention(id string) string {
 
 // person mentions a person, or shows their name if they have no Slack id.
 func (v View) person(name string) string {
-	if id := account.MentionOn(v.Ticket, v.Directory, name); personPattern.MatchString(id) {
+	spared := v.sparesAbsent && v.away(name)
+	if id := account.MentionOn(v.Ticket, v.Directory, name); personPattern.MatchString(id) && !spared {
 		return mention(id)
 	}
 	return "*" + mrkdwn(account.NameOn(v.Ticket, v.Directory, name), roomName) + "*"
 }
 
 // mentioning replaces each name like slack:U0123ABCD with a mention. The text is escaped, and Countersign wrote it.
-func mentioning(text string) string { return extid.ReplacePeople(text, View{}.person) }
+func (v View) mentioning(text string) string {
+	v.sparesAbsent = true
+	return extid.ReplacePeople(text, func(name string) string {
+		if v.away(name) {
+			return v.person(name)
+		}
+		return View{}.person(name)
+	})
+}
+
+// away reports whether a person is absent, so that a mention would disturb them.
+func (v View) away(stored string) bool {
+	name := v.Directory.CurrentName(stored)
+	return v.Directory.At(v.Now).ActingFor(name) != name
+}
 
 // list joins names or mentions, with last before the last one, and counts those beyond
 // maxPeople or what there is room for.

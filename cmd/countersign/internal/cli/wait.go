@@ -182,6 +182,7 @@ func printBody(env environment, result client.Result) error {
 // caller then polls the ticket.
 func timeline(ctx context.Context, env environment, remote *client.Client, to follower) (last client.Event, _ error) {
 	p, day := styleFor(env, to.lines), env.now().Local().Format(time.DateOnly)
+	name := namesOnTicket(ctx, remote, to.id)
 	for e, err := range remote.Events(ctx, to.id, 0) {
 		var problem *client.ProblemError
 		switch {
@@ -191,7 +192,7 @@ func timeline(ctx context.Context, env environment, remote *client.Client, to fo
 			return last, err
 		}
 		last = e
-		if line := eventLine(p, e); line != "" {
+		if line := eventLine(p, e, name); line != "" {
 			if on := e.At.Local().Format(time.DateOnly); on != day { // lines show only the time, and a wait can take days
 				day, line = on, on+"\n"+line
 			}

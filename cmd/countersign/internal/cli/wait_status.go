@@ -1,8 +1,10 @@
 package cli
 
 import (
+	"context"
 	"fmt"
 	"io"
+	"maps"
 	"net/http"
 	"os"
 	"strings"
@@ -10,7 +12,9 @@ import (
 
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
+	"countersign/internal/account"
 	"countersign/internal/call/describe"
+	"countersign/internal/text/extid"
 )
 
 // styleFor turns colours on if w is a terminal.
@@ -35,20 +39,33 @@ func styledState(p term.Style, s client.State) string {
 }
 
 // eventLine formats an event as time, actor and description. It returns "" for internal bookkeeping events.
-func eventLine(p term.Style, e client.Event) string {
-	what := describeEvent(e)
+func eventLine(p term.Style, e client.Event, name func(stored string) string) string {
+	what := extid.ReplacePeople(describeEvent(e), name)
 	if what == "" {
 		return ""
 	}
-	who := e.Actor.Name
+	who := extid.ReplacePeople(e.Actor.Name, name)
 	if who == "" {
 		who = e.Actor.Kind
 	}
-	line := fmt.Sprintf("%s  %-14s %s", e.At.Local().Format(time.TimeOnly), term.Truncate(who, 14), term.Line(what))
+	line := fmt.Sprintf("%s  %-14s %s", e.At.Local().Format(time.TimeOnly), term.Truncate(who, 40), term.Line(what))
 	if e.Done {
 		return p.Bold(line)
 	}
 	return line
+}
+
+// namesOnTicket returns a function that gives an enrolled person's name. It reads the ticket for each new person.
+func namesOnTicket(ctx context.Context, remote *client.Client, id string) func(stored string) string {
+	known := map[string]string{}
+	return func(stored string) string {
+		if known[stored] == "" {
+			t, _ := remote.Ticket(ctx, id) // without it, the stored name is shown
+			known[stored] = stored
+			maps.Copy(known, t.Names)
+		}
+		return known[stored]
+	}
 }
 
 // describeEvent returns a short description, or "" for an event that is not shown.
@@ -71,7 +88,10 @@ func describeEvent(e client.Event) string {
 	case "ticket.question_asked", "ticket.answered":
 		return describeQuestion(e)
 	case "ticket.escalated":
-		return withReason("escalated to "+namesOrOthers(d.Asked), d.Reason)
+		if len(d.Asked) == 0 {
+			return account.ReachedNoOne
+		}
+		return withReason("escalated to "+strings.Join(d.Asked, ", "), d.Reason)
 	case "ticket.reminded":
 		return fmt.Sprintf("sent reminder %d to the approvers", d.Number)
 	case "ticket.stage_completed":
@@ -170,11 +190,4 @@ func withReason(text, reason string) string {
 		return text
 	}
 	return text + ": " + reason
-}
-
-func namesOrOthers(names []string) string {
-	if len(names) == 0 {
-		return "others"
-	}
-	return strings.Join(names, ", ")
 }
