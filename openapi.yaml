@@ -3676,6 +3676,7 @@ components:
         run:
           description: Set if the ticket approves a whole command. Its `method` is then `RUN`, and its `upstream` is empty.
           allOf: [{$ref: "#/components/schemas/Run"}]
+        waiting: {$ref: "#/components/schemas/CallWait"}
         in_run:
           description: Set if a run covers this call.
           allOf: [{$ref: "#/components/schemas/InRun"}]
@@ -3740,6 +3741,10 @@ components:
               type: array
               items: {type: string}
               description: The warnings of an open ticket's card, the changes from a request that it replaces, and where to see its preview. Only a person who reads the ticket gets them. They change without a new `version`.
+            minor_warnings:
+              type: array
+              items: {type: string}
+              description: Those of `warnings` that are not grave.
             remarks:
               type: array
               items: {type: string}

@@ -310,6 +310,7 @@ func TestTicketHasExactlyTheDocumentedFields(t *testing.T) {
 	delete(want, "requester_proved")
 	delete(want, "finding")
 	delete(want, "warnings")
+	delete(want, "minor_warnings")
 	delete(want, "remarks")
 	delete(want, "result_truncated")
 	delete(want, "reads")

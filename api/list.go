@@ -74,6 +74,7 @@ func (o operations) listResponse(ctx context.Context, x *exchange.Exchange, l li
 	out := TicketList{Items: make([]TicketSummary, 0, len(page.Tickets))}
 	for _, t := range page.Tickets {
 		s := o.summary(t)
+		s.Waiting = o.renderWaiting(ctx, t)
 		if x.Person.Name != "" {
 			redact(&s, t)
 		}

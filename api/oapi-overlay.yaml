@@ -43,6 +43,7 @@ actions:
   - {target: "$.components.schemas.TicketSummary.properties.summary", update: {x-go-type: "*CallSummary"}}
   - {target: "$.components.schemas.TicketSummary.properties.run", update: {x-go-type: "*Run"}}
   - {target: "$.components.schemas.TicketSummary.properties.in_run", update: {x-go-type: "*InRun"}}
+  - {target: "$.components.schemas.TicketSummary.properties.waiting", update: {x-go-type-skip-optional-pointer: false}}
   - {target: "$.components.schemas.TicketSummary.properties.error", update: {x-go-type: "*TicketError"}}
   - {target: "$.components.schemas.TicketSummary.properties['supersedes','superseded_by']", update: {x-go-type: "*string", x-go-type-skip-optional-pointer: true}}
   - {target: "$.components.schemas.TicketSummary.properties.stalled", update: {x-go-type: "*Stall"}}

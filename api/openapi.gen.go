@@ -1851,6 +1851,9 @@ type TicketSummary struct {
 
 	// Version Increases with every event.
 	Version int64 `json:"version"`
+
+	// Waiting Why an approved call waits for its first or its next attempt. It can change without a new `version`.
+	Waiting *CallWait `json:"waiting,omitempty"`
 }
 
 // Time RFC 3339 in UTC with milliseconds.

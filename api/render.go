@@ -30,6 +30,8 @@ type TicketDetails struct {
 	// Warnings and Remarks are what an approver must know beside the call. Only people get them.
 	Warnings []string `json:"warnings,omitempty"`
 	Remarks  []string `json:"remarks,omitempty"`
+	// MinorWarnings are those of Warnings that are not grave.
+	MinorWarnings []string `json:"minor_warnings,omitempty"`
 	// Reads is set with ResultTruncated if the call is known to change nothing.
 	Reads bool `json:"reads,omitempty"`
 	// UpstreamKey is the call's own Idempotency-Key. Only operators get it.

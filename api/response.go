@@ -13,6 +13,7 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/actions"
 	"countersign/internal/call/display"
 	"countersign/internal/gate"
 )
@@ -101,11 +102,11 @@ func (a response) VisitExplainCallResponse(w http.ResponseWriter) error { return
 
 // ticketResponse renders a ticket for the client, with the usual ticket headers.
 func (s *Server) ticketResponse(ctx context.Context, x *exchange.Exchange, status int, t approvals.Ticket) (response, error) {
-	told, err := s.notification(ctx, x, t)
+	told, err := actions.NotificationOf(ctx, s.store, x.Config, t, s.now())
 	if err != nil {
 		return response{}, err
 	}
-	details := s.details(t, x.Config.Directory().At(s.now()), told)
+	details := s.details(t, x.Config.Directory().At(s.now()), Notification{Status: told.Status, Detail: told.Detail})
 	s.addGrant(x, t, details)
 	details.Reads = details.ResultTruncated && x.Config.Reads(t.Call)
 	details.Waiting = s.renderWaiting(ctx, t)

@@ -24,8 +24,11 @@ func (s *Server) addBriefing(ctx context.Context, x *exchange.Exchange, t approv
 		}
 		if item.Kind.Remark() {
 			details.Remarks = append(details.Remarks, text)
-		} else {
-			details.Warnings = append(details.Warnings, text)
+			continue
+		}
+		details.Warnings = append(details.Warnings, text)
+		if !item.Kind.Grave() {
+			details.MinorWarnings = append(details.MinorWarnings, text)
 		}
 	}
 	return err

@@ -36,7 +36,7 @@ var delayTexts = map[Delay]string{ //nolint:gosec // no secret
 	DelayUnreachable: "its upstream cannot be reached",
 	DelayCredential:  "its credential cannot be read",
 	DelayTools:       "its MCP server does not list its tools",
-	DelayApprovers:   "its approvers cannot be confirmed",
+	DelayApprovers:   "its approvers cannot be confirmed, as during an outage of Slack or PagerDuty",
 	DelayConfig:      "it was submitted under a newer configuration than the worker has",
 	DelayMemory:      "other large responses take the worker's memory",
 	DelayOrder:       "an earlier call to the same path has not ended",

@@ -126,6 +126,8 @@ type Ticket struct {
 	Duplicate *Duplicate `json:"duplicate,omitempty"`
 	// Warnings are those of an open ticket's card. Only a person gets them, from [Client.Ticket]. They are not escaped.
 	Warnings []string `json:"warnings,omitempty"`
+	// MinorWarnings are those of Warnings that are not grave.
+	MinorWarnings []string `json:"minor_warnings,omitempty"`
 	// Remarks are the decisions, questions and answers on an open ticket, as sentences. They come with Warnings.
 	Remarks []string `json:"remarks,omitempty"`
 	// OnHold says why an approved call is waiting while all upstream calls are paused: "halted" by an operator,

@@ -286,6 +286,9 @@ func TestOperationsShowSlackAsAllProcessesSeeIt(t *testing.T) {
 	require.NoError(t, other.PutSenderStatus(ctx, "other", db.SenderStatus{Open: true, Reason: "invalid_auth"}))
 	require.NoError(t, other.ReportSocket(ctx, -time.Second))
 	shows("failing invalid_auth", "not connected")
+	require.NoError(t, other.ReportProcess(ctx, db.Process{ID: db.NewProcessID(), Host: "api", PID: 7, Version: "1", Works: true}))
+	require.NoError(t, other.LeaveSender(ctx, "other")) // as during a long outage
+	shows("failing invalid_auth")
 	require.NoError(t, other.ReportSharedApp(ctx, true))
 	shows("Another installation is connected")
 }

@@ -11,6 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/account"
 	"countersign/internal/deadline"
 	"countersign/internal/incident"
 	"countersign/internal/unreleased"
@@ -26,7 +27,10 @@ type operationsPage struct {
 	Unknown     []doubtRow
 	Stuck       []item
 	MoreUnknown []string
-	Endpoints   []db.Endpoint
+	// Waiting lists the approved calls that wait. WaitingCut means that there may be more.
+	Waiting    []waitingRow
+	WaitingCut bool
+	Endpoints  []db.Endpoint
 	// Retried are the callbacks that have failed and will be tried again. DeadLetters were given up.
 	Retried, DeadLetters []deliveryRow
 	Lanes                []db.HeldUp
@@ -48,6 +52,12 @@ type operationsPage struct {
 
 // InDoubt counts the calls in doubt.
 func (p operationsPage) InDoubt() int64 { return int64(len(p.Unknown) + len(p.MoreUnknown)) }
+
+// SenderStopped reports whether no process sends to Slack. A sender that waits out an outage holds no lease, but still runs.
+func (p operationsPage) SenderStopped() bool {
+	paused := p.Slack.Sender.Open && slices.ContainsFunc(p.Processes, func(p db.Process) bool { return p.Works })
+	return !p.Slack.Sending && !paused
+}
 
 // Full reports whether a list of this length may have been cut off.
 func (operationsPage) Full(length int) bool { return length == maxListed }
@@ -76,12 +86,9 @@ func (v *visit) showOperations(status int, resolved batchResult) error {
 	if page.Unknown, page.MoreUnknown, err = v.callsInDoubt(resolved.Selected); err != nil {
 		return err
 	}
-	executing, err := v.c.Store.Tickets(v.ctx(), db.Filter{States: []approvals.State{approvals.Executing}, Limit: maxListed})
-	if err != nil {
+	if err := v.addUnfinishedCalls(&page); err != nil {
 		return err
 	}
-	late := v.now.Add(-stuckAfter)
-	page.Stuck = v.items(slices.DeleteFunc(executing, func(t approvals.Ticket) bool { return t.UpdatedAt.After(late) || t.Plan.Run != nil }))
 	if page.Endpoints, err = v.c.Store.Endpoints(v.ctx(), db.EndpointFilter{}); err != nil {
 		return err
 	}
@@ -106,6 +113,35 @@ func (v *visit) showOperations(status int, resolved batchResult) error {
 		}
 	}
 	return v.render(status, "operations", page)
+}
+
+// waitingRow is an approved call that waits, with the reason.
+type waitingRow struct {
+	Item item
+	Why  string
+}
+
+// addUnfinishedCalls adds the calls that wait, and those that have been executing for too long.
+func (v *visit) addUnfinishedCalls(page *operationsPage) error {
+	for _, state := range []approvals.State{approvals.Executing, approvals.Approved} {
+		tickets, err := v.c.Store.Tickets(v.ctx(), db.Filter{States: []approvals.State{state}, Limit: maxListed})
+		if err != nil {
+			return err
+		}
+		page.WaitingCut = page.WaitingCut || page.Full(len(tickets))
+		for _, t := range tickets {
+			delay, err := v.c.Store.Delay(v.ctx(), t)
+			if err != nil {
+				return err
+			}
+			if wait := account.WaitOf(t, delay, v.now); wait != nil {
+				page.Waiting = append(page.Waiting, waitingRow{Item: v.item(t), Why: wait.Text(clock)})
+			} else if t.Plan.Run == nil && v.now.Sub(t.UpdatedAt) >= stuckAfter {
+				page.Stuck = append(page.Stuck, v.item(t))
+			}
+		}
+	}
+	return nil
 }
 
 // openIncidents counts the open incidents for an operator. It returns 0 after an error, so that the page is still shown.

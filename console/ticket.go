@@ -36,6 +36,8 @@ type ticketPage struct {
 	// Story is what happened to the ticket. Send is its sentence about whether the call was or will be sent, or "".
 	Story account.Account
 	Send  string
+	// Notification says whether the approvers have a card.
+	Notification actions.Notification
 	// Finding is what an operator found about a call that ended in doubt, or nil.
 	Finding *approvals.Finding
 	// Duplicate is the ticket with which this one collides, or zero.
@@ -250,6 +252,9 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 	}
 	if v.may(operator) {
 		page.OwnKey = display.OwnKey(t)
+	}
+	if page.Notification, err = actions.NotificationOf(v.ctx(), v.c.Store, v.config, t, v.now); err != nil {
+		return page, nil, err
 	}
 	if page.Status, err = v.status(t); err != nil {
 		return page, nil, err

@@ -143,10 +143,11 @@ func (s *Store) Deliveries(ctx context.Context, f DeliveryFilter) ([]Delivery, e
 	return out, pg.Classify(err)
 }
 
-// RetriedDeliveries lists the newest deliveries that are pending after an attempt, without their payloads.
+// RetriedDeliveries lists the newest deliveries that are pending after an attempt or for a failing endpoint, without their payloads.
 func RetriedDeliveries(ctx context.Context, s *Store, limit int) ([]Delivery, error) {
 	rows, err := s.pool.Query(ctx, `SELECT `+deliveryColumns+fromDeliveries+`
-		WHERE d.state = 'pending' AND d.attempts > 0 ORDER BY d.created_at DESC, d.message_id DESC LIMIT $1`, limit)
+		WHERE d.state = 'pending' AND (d.attempts > 0 OR d.endpoint_id IN (SELECT id FROM callback_endpoints WHERE failing_since IS NOT NULL))
+		ORDER BY d.created_at DESC, d.message_id DESC LIMIT $1`, limit)
 	if err != nil {
 		return nil, pg.Classify(fmt.Errorf("list retried deliveries: %w", err))
 	}

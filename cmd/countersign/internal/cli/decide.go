@@ -197,7 +197,11 @@ func formatBriefing(p term.Style, t client.Ticket) (text string) {
 // formatWarnings formats the warnings of a ticket's card, one on each line.
 func formatWarnings(p term.Style, t client.Ticket) (text string) {
 	for _, warning := range t.Warnings {
-		text += p.Bad("Warning:") + " " + term.Line(warning) + "\n"
+		label := p.Bad("Warning:")
+		if slices.Contains(t.MinorWarnings, warning) {
+			label = p.Bold("Note:")
+		}
+		text += label + " " + term.Line(warning) + "\n"
 	}
 	return text
 }

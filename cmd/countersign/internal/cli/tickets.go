@@ -5,18 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
 
-	"countersign/approvals"
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
-	"countersign/internal/account"
-	"countersign/internal/call/describe"
-	"countersign/internal/call/unique"
 	"countersign/internal/text/duration"
 	"countersign/internal/text/plural"
 )
@@ -107,7 +101,7 @@ func (c ticketsCmd) one(env environment, remote *client.Client) error {
 	if c.JSON {
 		return printJSON(env, t.Raw)
 	}
-	_, err = io.WriteString(env.stdout, formatTicket(stdoutStyle(env), t)+formatWarnings(stdoutStyle(env), t))
+	_, err = io.WriteString(env.stdout, formatTicket(stdoutStyle(env), t, callbackFailure(env, remote, t)...)+formatWarnings(stdoutStyle(env), t))
 	return err
 }
 
@@ -193,12 +187,17 @@ func ticketRow(t client.Ticket, now time.Time) []string {
 		call = cmp.Or(t.Summary.Title, call)
 	}
 	reason := t.Reason
-	if t.Finding != nil { // the ticket's own reason would advise a check
+	switch {
+	case t.Finding != nil: // the ticket's own reason would advise a check
 		reason = t.Finding.Reason
+	case t.Waiting != nil:
+		reason = t.Waiting.Detail
+	case t.Stalled != nil && !t.Done:
+		reason = t.Stalled.Reason
 	}
 	return []string{
 		term.Line(t.ID), term.Line(string(t.State)) + stateRemark(t), duration.OneUnit(now.Sub(t.CreatedAt)), term.Truncate(askedBy(t), 48), term.Truncate(call, 60), term.Truncate(t.Justification, 50),
-		sendWord(t), term.Truncate(listPeople(t.Requesters, t.Names), 40), term.Truncate(listPeople(t.Approvers, t.Names), 40), term.Truncate(reason, 60),
+		sendWord(t), term.Truncate(listPeople(t.Requesters, t.Names), 40), term.Truncate(listPeople(t.Approvers, t.Names), 40), term.Truncate(reason, 100),
 	}
 }
 
@@ -217,196 +216,4 @@ func listPeople(people []string, names map[string]string) string {
 		shown = append(shown, cmp.Or(names[person], person))
 	}
 	return plural.People(shown)
-}
-
-// formatTicket formats all fields of a ticket.
-func formatTicket(p term.Style, t client.Ticket) string {
-	rows := [][]string{{"Ticket", term.Line(t.ID)}, {"State", stateLine(t)}, {"Call", term.Line(t.Target())}}
-	add := func(name, text string) {
-		if text != "" {
-			rows = append(rows, []string{name, term.Line(text)})
-		}
-	}
-	rows = append(rows, runRows(t)...)
-	if s := t.Summary; s != nil {
-		add("Summary", s.Title)
-		for _, f := range s.Fields {
-			add("", f.Label+": "+f.Value)
-		}
-		add("No summary", s.Error)
-	}
-	add("Sent", sendLine(t))
-	add("Own key", t.UpstreamKey)
-	add("Took effect", string(t.TookEffect))
-	add("Finding", findingLine(t))
-	add("Duplicate", duplicateLine(t))
-	warned := slices.ContainsFunc(t.Warnings, func(w string) bool { return strings.HasPrefix(w, "This call may already have been sent") })
-	if t.MayHaveBeenMade && !t.Done && !warned { // a final ticket's error has the cause
-		add("Warning", "the database was restored to an earlier state, so this call may already have been sent. Check the upstream first.")
-	}
-	add("On hold", approvals.Hold(t.OnHold).Why())
-	if w := t.Waiting; w != nil {
-		add("Waiting", w.Detail)
-		if w.NextAttemptAt != nil {
-			add("Next attempt", formatLocal(*w.NextAttemptAt))
-		}
-		add("Waits until", formatLocal(w.Until))
-	}
-	by := askedBy(t)
-	if t.RequesterProved {
-		by += " (proved)"
-	}
-	add("By", by)
-	add("Requesters", listPeople(t.Requesters, t.Names))
-	add("Why", t.Justification)
-	add("Rule", t.Rule)
-	if s := t.Stage; s != nil {
-		add("Stage", fmt.Sprintf("%s (%d of %d): %d of %d approvals", s.Name, s.Index, s.Of, s.Have, s.Needed))
-	}
-	add("Waits for", listPeople(t.WaitingFor, t.Names))
-	add("Approvers", listPeople(t.Approvers, t.Names))
-	for _, d := range t.Decisions {
-		counts := d.LapsedAt.IsZero()
-		if d.Counts != nil {
-			counts = *d.Counts
-		}
-		who := t.Name(d.Person)
-		if d.For != "" {
-			who += " for " + t.Name(d.For)
-		}
-		add("Decision", fmt.Sprintf("%s: %s at stage %d, %s", who, withReason(d.Verdict, d.Comment), d.Stage, formatLocal(d.At))+lapseMark(counts))
-	}
-	if g := t.BreakGlass; g != nil && g.OwnCall {
-		add("Break glass", t.Name(g.Person)+", on their own call")
-	}
-	if t.Grant != nil && t.Run == nil && t.InRun == nil {
-		add("Grant", formatGrant(*t.Grant))
-	}
-	if q := t.Question; q != nil {
-		add(questionLabel(*q), t.Name(q.Person)+": "+q.Text)
-		add("Answer", q.Answer)
-	}
-	if t.Stalled != nil {
-		add("Stalled", t.Stalled.Reason)
-	}
-	if t.Error != nil && (t.Error.Code != "resolved_as_failed" || t.TookEffect != client.EffectYes) { // a correction replaces it
-		add("Error", withReason(t.Error.Code, t.Error.Detail))
-	}
-	if t.Error == nil || !strings.Contains(t.Error.Detail, t.Reason) {
-		add("Reason", t.Reason)
-	}
-	add("Submitted", formatLocal(t.CreatedAt))
-	if !t.Done && t.Waiting == nil {
-		add("Expires", formatLocal(t.ExpiresAt))
-	}
-	for _, at := range []struct {
-		name string
-		at   *time.Time
-	}{{"Not before", t.NotBefore}, {"Approved", t.ApprovedAt}, {"Attempted", t.ExecutionStartedAt}, {"Ended", t.FinishedAt}} {
-		if at.at != nil {
-			add(at.name, formatLocal(*at.at))
-		}
-	}
-	if t.Callback.URL != "" {
-		add("Callback", t.Callback.URL+" ("+t.Callback.State+")")
-	}
-	for _, name := range slices.Sorted(maps.Keys(t.Metadata)) {
-		add("Metadata", name+"="+t.Metadata[name])
-	}
-	add("Supersedes", t.Supersedes)
-	add("Superseded", t.SupersededBy)
-	add("Fingerprint", t.Fingerprint)
-	add("Digest", t.Digest)
-	return labelled(p, rows)
-}
-
-func stateLine(t client.Ticket) string {
-	out := term.Line(string(t.State)) + stateRemark(t)
-	if t.CancelRequestedAt != nil && !t.Done {
-		out += ", cancel requested"
-	}
-	return out
-}
-
-// stateRemark returns what the state alone would hide: a finding that says the opposite, or a cut response. It can be "".
-func stateRemark(t client.Ticket) string {
-	switch {
-	case t.State == client.Succeeded && t.TookEffect == client.EffectNo:
-		return ", but had no effect"
-	case t.State != client.Succeeded && t.TookEffect == client.EffectYes && t.Finding != nil:
-		return ", but took effect"
-	case t.ResultTruncated:
-		return ", " + describe.TruncatedMark
-	}
-	return ""
-}
-
-func formatLocal(at time.Time) string { return at.Local().Format("2006-01-02 15:04:05 MST") }
-
-// sendLine says whether the call was sent. It returns "" for a run, and for a server that does not say.
-func sendLine(t client.Ticket) string {
-	switch {
-	case t.Run != nil:
-		return ""
-	case t.State == client.Executing && t.Waiting != nil:
-		return "attempted; it waits for another attempt"
-	case t.SendState == client.SendStateUnknown && t.Finding == nil:
-		return "unknown; check the upstream before you submit the call again"
-	}
-	return sendWord(t)
-}
-
-// sendWord is the short form of [sendLine].
-func sendWord(t client.Ticket) string {
-	switch {
-	case t.Finding != nil && t.Finding.Outcome == client.Succeeded:
-		return "yes; it took effect"
-	case t.Finding != nil && t.SendState == client.SendStateSent:
-		return "yes; it had no effect"
-	case t.Finding != nil:
-		return "unknown; it had no effect"
-	case t.SendState == client.SendStateSent && t.MayHaveBeenMade:
-		return "yes; it may have taken effect"
-	case t.SendState == client.SendStateSent:
-		return "yes"
-	case t.SendState == client.SendStateUnknown:
-		return "unknown"
-	case t.SendState == client.SendStateNotSent && t.Done:
-		return "no"
-	case t.SendState == client.SendStateNotSent:
-		return "not yet"
-	}
-	return ""
-}
-
-// findingLine says what an operator found at the upstream, or returns "".
-func findingLine(t client.Ticket) string {
-	f := t.Finding
-	if f == nil {
-		return ""
-	}
-	return withReason(t.Name(f.Person)+" "+account.Found(approvals.Finding{Outcome: approvals.State(f.Outcome)}), f.Reason)
-}
-
-func questionLabel(q client.Question) string {
-	if q.Number == 0 {
-		return "Question"
-	}
-	return fmt.Sprintf("Question %d", q.Number)
-}
-
-// lapseMark returns the remark after a decision that does not count, or "".
-func lapseMark(counts bool) string {
-	if counts {
-		return ""
-	}
-	return " (lapsed: it does not count)"
-}
-
-// duplicateLine describes the ticket with which t collides, or returns "".
-func duplicateLine(t client.Ticket) string {
-	if d := t.Duplicate; d != nil {
-		return unique.Reservation{Kind: d.Kind, Status: unique.Status(d.Status), Ticket: d.Ticket}.Fact()
-	}
-	return ""
 }

@@ -1,4 +1,4 @@
-package api
+package actions
 
 import (
 	"context"
@@ -6,9 +6,9 @@ import (
 	"strings"
 	"time"
 
-	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/policy"
 )
 
 const (
@@ -27,15 +27,31 @@ const (
 	notificationFailed  = "failed"
 )
 
-// notification reports whether the approvers of the current stage have been notified in Slack.
-func (s *Server) notification(ctx context.Context, x *exchange.Exchange, t approvals.Ticket) (Notification, error) {
-	if !awaitsPeople(t) || !x.Config.Slack.Configured() {
+// Notification says whether the approvers of a ticket's current stage have been notified in Slack.
+type Notification struct{ Status, Detail string }
+
+// Trouble says that the messages are late or have failed, or returns "".
+func (n Notification) Trouble() string {
+	if n.Status != notificationDelayed && n.Status != notificationFailed {
+		return ""
+	}
+	return "the approvers have not been notified in Slack: " + n.Detail
+}
+
+// NotificationStore counts the messages of a stage.
+type NotificationStore interface {
+	Notified(ctx context.Context, ticketID string, stage int) (db.Notified, error)
+}
+
+// NotificationOf reads the notification of a ticket.
+func NotificationOf(ctx context.Context, store NotificationStore, config *policy.Config, t approvals.Ticket, now time.Time) (Notification, error) {
+	if !awaitsPeople(t) || !config.Slack.Configured() {
 		return Notification{Status: notificationNone}, nil
 	}
-	if t.Version == 1 && s.now().Sub(t.CreatedAt) < freshFor {
+	if t.Version == 1 && now.Sub(t.CreatedAt) < freshFor {
 		return Notification{Status: notificationQueued}, nil
 	}
-	n, err := s.store.Notified(ctx, t.ID, t.Stage)
+	n, err := store.Notified(ctx, t.ID, t.Stage)
 	if err != nil {
 		return Notification{}, err
 	}
