@@ -112,6 +112,12 @@ var appCodes = append([]string{
 	"missing_scope", "not_allowed_token_type", "team_access_not_granted", "org_login_required", "enterprise_is_restricted",
 }, tokenCodes...)
 
+// BlamesApp reports whether a stored description of a failure has a code with which Slack rejects the app or its token.
+func BlamesApp(description string) bool {
+	has := func(code string) bool { return strings.Contains(description, code) }
+	return slices.ContainsFunc(appCodes, has) || has("no_token") || has("tokens_revoked") || has("app_uninstalled")
+}
+
 // RefusesToken reports whether Slack has refused a call's token, or the renewal of that token.
 func RefusesToken(err error) bool {
 	e, ok := errors.AsType[*Error](err)

@@ -37,6 +37,7 @@ func (d *doctor) checkSlack(ctx context.Context) {
 	x.listUsers(ctx)
 	x.lookUpMembers(ctx)
 	x.checkPeople(ctx)
+	x.checkDelegates(ctx)
 	x.checkQuorums()
 	x.checkMembers(ctx)
 	x.checkPreviews(ctx)
@@ -97,6 +98,17 @@ var remedies = map[string]string{ //nolint:gosec // advice, not credentials
 	"network":          "Slack cannot be reached: check the network, slack.proxy and slack.api_url", "timeout": "Slack did not respond: check the network",
 }
 
+// slackOutage is the advice if Slack fails without rejecting a token.
+const slackOutage = "Slack is failing or cannot be reached: check its status page, the network, slack.proxy and slack.api_url; the service keeps trying"
+
+// unlessOutage returns the advice on a token only if Slack has rejected it.
+func unlessOutage(failure, advice string) string {
+	if webapi.BlamesApp(failure) {
+		return advice
+	}
+	return slackOutage
+}
+
 func remedy(err error, otherwise string) string {
 	if errorCode(err) == "missing_scope" {
 		return "then run this again" // the error names the scope
@@ -120,7 +132,7 @@ func (x *slackChecker) checkToken(ctx context.Context) bool {
 		return false
 	}
 	if err != nil {
-		x.fail("auth.test: "+err.Error(), remedy(err, "check slack.bot_token and slack.api_url"))
+		x.fail("auth.test: "+err.Error(), remedy(err, unlessOutage(err.Error(), "check slack.bot_token")))
 		return false
 	}
 	after, s := x.opts.Now(), x.config.Slack

@@ -62,6 +62,9 @@ func appTokenAdvice(err error) string {
 	if errors.Is(err, webapi.ErrSocketOff) {
 		return "the service then connects by itself"
 	}
+	if errorCode(err) != "" { // CheckAppToken rewords a refusal
+		return slackOutage
+	}
 	return "correct slack.app_token, and restart the service"
 }
 

@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -58,6 +59,17 @@ func (x *slackChecker) checkPeople(ctx context.Context) {
 	if len(without) > 0 {
 		x.ok(plural.Count(len(without), "person has", "people have") + " no Slack account in the configuration, and cannot decide in Slack without linking one: " +
 			strings.Join(without, ", "))
+	}
+}
+
+// checkDelegates looks up the member IDs that are keys of delegates. Loading the configuration checks the names.
+func (x *slackChecker) checkDelegates(ctx context.Context) {
+	dir := x.config.Directory()
+	for _, key := range slices.Sorted(maps.Keys(x.config.Delegates)) {
+		_, isName := dir.People[key]
+		if _, isListed := dir.BySlack(key); !isName && !isListed {
+			x.checkAccount(ctx, approvals.Person{Name: "an account under delegates"}, key)
+		}
 	}
 }
 

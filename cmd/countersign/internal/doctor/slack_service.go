@@ -113,7 +113,8 @@ func (d *doctor) checkRunningService(ctx context.Context) {
 // reportConnections reports a paused sender, and the Socket Mode connections of each worker.
 func (d *doctor) reportConnections(state serviceState) {
 	if state.sender.Open && !slices.ContainsFunc(d.incidents, incident.Incident.SilencesSlack) {
-		d.fail("the service has paused its calls to Slack: "+state.sender.Reason, "check its bot token and the app's scopes; it tries again every minute")
+		d.fail("the service has paused its calls to Slack: "+state.sender.Reason,
+			unlessOutage(state.sender.Reason, "check its bot token and the app's scopes; it tries again every minute"))
 	}
 	if !d.socketMode() {
 		return
@@ -124,7 +125,7 @@ func (d *doctor) reportConnections(state serviceState) {
 		case report.Open > 0:
 			d.ok(worker + " has " + plural.Count(report.Open, "connection", "connections") + " to Slack, as of " + state.Now.Sub(p.SeenAt).Round(time.Second).String() + " ago")
 		case report.Problem != "":
-			d.fail(worker+" is not connected to Slack: "+report.Problem, "it keeps trying; a new slack.app_token needs a restart")
+			d.fail(worker+" is not connected to Slack: "+report.Problem, unlessOutage(report.Problem, "it keeps trying; a new slack.app_token needs a restart"))
 		default:
 			d.warn(worker+" has not reported a connection to Slack", "if it has just started, try again; a change of slack.mode needs a restart")
 		}
