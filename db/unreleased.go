@@ -127,3 +127,7 @@ func (s wholeStore) RecordAccounts(ctx context.Context, w register.Writer, view 
 func (s wholeStore) Findings(ctx context.Context, t approvals.Ticket, limit int) ([]approvals.Finding, error) {
 	return tickets.Findings(ctx, s.ticketStore, t, limit)
 }
+
+func (s wholeStore) FirstWithin(ctx context.Context, ids []string, bytes int) ([]string, error) {
+	return tickets.FirstWithin(ctx, s.ticketStore, ids, bytes)
+}

@@ -26,6 +26,9 @@ var batchVerdicts = map[string]approvals.Verdict{render.ActionApproveBatch: appr
 // rowActions are the actions that a list offers for one ticket. Each opens a dialog.
 var rowActions = []string{render.ActionView, render.ActionAsk, render.ActionBreakGlass, render.ActionSimilar}
 
+// maxListedBytes bounds the calls of one list. Each is read and laid out within the 3 s that Slack gives a dialog to open.
+const maxListedBytes = 1 << 20
+
 // handleBatch opens the list of a batch, or decides on the tickets that were selected in it.
 func (d *Desk) handleBatch(ctx context.Context, p *interaction) error {
 	all, err := d.store.BatchCards(ctx, p.card.Handle)
@@ -81,7 +84,11 @@ func (d *Desk) openList(ctx context.Context, p *interaction, cards map[string]db
 		_, err := d.advance(ctx, p, nil)
 		return err
 	}
-	rows, err := d.listRows(ctx, p, cards, ids[:min(len(ids), render.MaxRows)])
+	listed, err := d.store.FirstWithin(ctx, ids[:min(len(ids), render.MaxRows)], maxListedBytes)
+	if err != nil {
+		return err
+	}
+	rows, err := d.listRows(ctx, p, cards, listed)
 	if err != nil {
 		return err
 	}

@@ -35,6 +35,7 @@ type store interface {
 	OfferSlackLink(ctx context.Context, a db.SlackAccount, hash []byte, life time.Duration) error
 	OpenReview(ctx context.Context, r db.Review) (db.Review, error)
 	OpenedHome(ctx context.Context, team, user, person string) error
+	FirstWithin(ctx context.Context, ids []string, bytes int) ([]string, error)
 	Outlines(ctx context.Context, ids []string) ([]approvals.Ticket, error)
 	PrepareCard(ctx context.Context, n db.NewCard) (db.Card, error)
 	ReportRejectedBlocks(ctx context.Context, what string) error
