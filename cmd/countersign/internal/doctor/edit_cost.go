@@ -59,6 +59,13 @@ func (d *doctor) tryOnTickets(ctx context.Context, pool *pgxpool.Pool) (cost edi
 	if err := errors.Join(unreleased.Of(store).LoadRegister(ctx), people.Load(ctx)); err != nil {
 		return cost, err
 	}
+	before, err := settingsInForce(ctx, store.ConfigHistory())
+	if err != nil {
+		d.warn("cannot compare the rules with those in force: "+oneLine(err), "")
+	}
+	for _, w := range editcost.Unique(before, d.config) {
+		d.warn(w.What, w.Do)
+	}
 	changes := people.Known().Directory().Register.Changes()
 	if changes.Replaced {
 		return cost, errors.New("the register of accounts cannot be decrypted; unless the keyset lacks a key, every name starts afresh at the next start")
@@ -67,6 +74,15 @@ func (d *doctor) tryOnTickets(ctx context.Context, pool *pgxpool.Pool) (cost edi
 		d.warn(w.What, w.Do)
 	}
 	return editcost.Count(ctx, store, people.Known())
+}
+
+// settingsInForce returns the settings of the configuration that was loaded last, or nil.
+func settingsInForce(ctx context.Context, history db.ConfigHistory) ([]byte, error) {
+	loads, err := history.Loads(ctx)
+	if err != nil || len(loads) == 0 {
+		return nil, err
+	}
+	return history.Settings(ctx, loads[len(loads)-1].Version)
 }
 
 // openStore returns a store for reading.

@@ -19,6 +19,9 @@ const countTimeout = time.Second
 func (s *Service) prepareReload(ctx context.Context, next *policy.Config) {
 	s.recordUpstreams(ctx, next)
 	before := s.people.Known()
+	for _, w := range editcost.Unique(before.Settings(nil), next) {
+		s.cfg.Log.WarnContext(ctx, "the new configuration changes a rule with unique", slog.String("change", w.What), slog.String("advice", w.Do))
+	}
 	if unreleased.Of(before).AccountsDigest() == unreleased.Of(next).AccountsDigest() {
 		return
 	}
