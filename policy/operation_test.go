@@ -410,3 +410,11 @@ func TestAMalformedSecretIsHiddenToo(t *testing.T) {
 		require.Contains(t, ordinary, want)
 	}
 }
+
+func TestStripeStarterSuggestsRetriesThatLoad(t *testing.T) {
+	t.Parallel()
+	settings := preset.Starter{Preset: "stripe"}.Settings()
+	require.Contains(t, settings, "add 503 to retry_on")
+	followed := strings.NewReplacer("# idempotent", "idempotent", "[401,", "[503, 401,").Replace(settings)
+	require.True(t, parse(t, map[string]string{"upstreams": apiUpstream("stripe", "https://api.stripe.com") + followed}).Upstreams[0].Idempotent)
+}
