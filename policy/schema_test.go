@@ -116,8 +116,8 @@ func (s *shape) schema(sections []section) map[string]any {
 			ref := map[string]any{"$ref": "#/definitions/" + child.name}
 			property["allOf"] = []any{ref}
 			property["type"] = []string{"object", "array", "string", "number", "boolean", "null"} // an editor inserts the first
+			property["items"] = ref                                                               // some keys take one object or a list
 			if s.lists[key] {
-				property["items"] = ref
 				property["type"] = []string{"array", "object", "string", "number", "boolean", "null"}
 			}
 		}
@@ -248,12 +248,14 @@ func (s *shape) describe(key string, sections []section) string {
 func TestSchemaChecksOnlyTheNamesOfKeys(t *testing.T) {
 	t.Parallel()
 	for text, accepted := range map[string]bool{
-		"x-anything: {a: 1}":                              true,
-		"rules:\n  - &a {name: a}\n  - {<<: *a, name: b}": true,
-		"rules: {stages: {need: {from: bo}}}":             true,
-		"slack:\nrules: [{match: , stages: []}]":          true,
-		"rules: [{justification: required}]":              true,
-		"upstreams: [{mcp: true, set_headers: {Any: x}}]": true,
+		"x-anything: {a: 1}":                                            true,
+		"rules:\n  - &a {name: a}\n  - {<<: *a, name: b}":               true,
+		"rules: {stages: {need: {from: bo}}}":                           true,
+		"slack:\nrules: [{match: , stages: []}]":                        true,
+		"rules: [{justification: required}]":                            true,
+		"upstreams: [{mcp: true, set_headers: {Any: x}}]":               true,
+		"callers: [{callbacks: {origins: [{headers: [{header: A}]}]}}]": true,
+		"callers: [{callbacks: {origins: [{headers: [{haeder: A}]}]}}]": false,
 		"rule: []":                                   false,
 		"rules: [{x-note: a}]":                       false,
 		"rules: {stages: {need: {form: bo}}}":        false,
