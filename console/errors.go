@@ -182,7 +182,7 @@ func (v *visit) fail(err error) {
 	case errors.Is(err, db.ErrEndpointDisabled):
 		f = &failure{http.StatusConflict, "The receiver is switched off", "Nothing was sent. Switch the receiver on, and try again."}
 	case errors.Is(err, db.ErrUnavailable):
-		f = &failure{http.StatusServiceUnavailable, "The database cannot be reached", again + " Slack and the API are affected as well."}
+		f = &failure{http.StatusServiceUnavailable, "The database cannot be reached, or is busy", again + " Slack and the API may be affected as well."}
 	case errors.Is(err, register.ErrDiffers):
 		f = &failure{http.StatusServiceUnavailable, "The list of people is being changed", "This server does not agree with the others yet. Try again in a minute."}
 	case errors.Is(err, envelope.ErrOtherKey):

@@ -101,6 +101,8 @@ func (c *Config) SlackRefusal(u SlackUser) string {
 	switch {
 	case u.ID == "":
 		return "Slack returned no data for this account"
+	case u.Deleted && u.TeamID == "" && u.Name == "": // an unknown user is stored as such
+		return "this Slack account is deactivated or does not exist"
 	case u.Deleted:
 		return "this Slack account is deactivated"
 	case u.Bot:

@@ -164,7 +164,7 @@ func storeFailure(err error) *Error {
 	case errors.Is(err, envelope.ErrOtherKey):
 		return New(Unavailable, "this server does not have the ticket's encryption key yet; try again").RetryAfter(5 * time.Second).Because(err)
 	case errors.Is(err, db.ErrUnavailable):
-		return New(Unavailable, "the database cannot be reached").RetryAfter(5 * time.Second).Because(err)
+		return New(Unavailable, "the database cannot be reached, or is busy").RetryAfter(5 * time.Second).Because(err)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return New(Unavailable, "the request timed out; try again").RetryAfter(5 * time.Second).Because(err)
 	}

@@ -160,6 +160,8 @@ func TestE2ESlackLogin(t *testing.T) { //nolint:tparallel // the subtests share 
 		require.Equal(t, http.StatusOK, status)
 		require.NotContains(t, page, ticket+"/change")
 		require.Contains(t, page, ticket+"/cancel")
+		_, page = c.open("/console/tickets", nil)
+		require.Contains(t, page, "as CSV</a>. <b>The file lacks other people's tickets")
 		for path, form := range map[string]url.Values{"/change": c.fields(ticket), "/result": nil} {
 			_, page = c.open(ticket+path, form)
 			require.Contains(t, page, "A login from Slack does not allow this", path)
