@@ -10,7 +10,7 @@ type devCmd struct {
 	Port     int    `help:"First of four ports on 127.0.0.1: API, Slack page, demo upstream, demo receiver. 0 picks free ones." default:"8080"`
 	Dir      string `help:"Data directory, kept between starts. Default: /var/lib/countersign/dev for root, else countersign/dev in the user's data directory." placeholder:"DIR"`
 	Upstream string `help:"Also gate this real API, with the local Slack. Its token is $NAME_TOKEN." placeholder:"NAME=URL"`
-	Callback string `help:"Also allow callbacks to your own receiver. --json prints its secret." placeholder:"URL"`
+	Callback string `help:"Also allow callbacks to your own receiver. The demo prints its secret." placeholder:"URL"`
 	Fresh    bool   `help:"Delete the tickets and keys of earlier runs first, and set an edited demo policy aside."`
 	JSON     bool   `help:"Print the addresses and keys as one JSON line, then one JSON line per event."`
 	LogLevel string `help:"Minimum log level on stderr: debug, info, warn (default) or error (or $LOG_LEVEL)." placeholder:"LEVEL"`

@@ -13,6 +13,7 @@ import (
 	"github.com/alecthomas/kong"
 	"github.com/goccy/go-yaml"
 
+	"countersign/cmd/countersign/internal/dev"
 	"countersign/cmd/countersign/internal/envfile"
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/setup"
@@ -57,7 +58,7 @@ func withEnvFile(command *kong.Context, getenv func(string) string) (func(string
 		if err != nil {
 			return nil, keys, usageError{err}
 		}
-		defaults["COUNTERSIGN_CONFIG"], lookup = path, file.Getenv
+		defaults["COUNTERSIGN_CONFIG"], lookup = path, dev.WithVariables(path, file.Getenv)
 	}
 	return func(name string) string { return cmp.Or(lookup(name), defaults[name]) }, keys, nil
 }

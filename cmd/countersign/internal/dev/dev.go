@@ -206,6 +206,11 @@ func (p *demo) open(ctx context.Context, o Options) error {
 		Callback: "http://" + listeners[3].Addr().String(),
 	}
 	people := emulator.Demo()
+	for i, u := range people.Users {
+		if u.Name == "dev" { // here eva is on call
+			people.Users[i].Title = "Billing"
+		}
+	}
 	people.Users = append(people.Users, emulator.User{
 		ID: "U02EVA", Name: "eva", RealName: "Eva Novak", Email: "eva@example.com", Title: "On call", Color: "#0369a1",
 	}, emulator.User{
@@ -276,10 +281,10 @@ func (p *demo) close() {
 	_ = p.listener.Close()
 }
 
-// stateFile holds the demo's keys and ports.
-const stateFile = "keys.json"
+// stateFile holds the demo's keys and ports, and configFile its policy.
+const stateFile, configFile = "keys.json", "dev.yaml"
 
-func (p *demo) configPath() string { return filepath.Join(p.dir, "dev.yaml") }
+func (p *demo) configPath() string { return filepath.Join(p.dir, configFile) }
 func (p *demo) statePath() string  { return filepath.Join(p.dir, stateFile) }
 
 // demoTimeout bounds reading a request's headers.

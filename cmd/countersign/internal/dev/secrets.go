@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"path/filepath"
 
 	"countersign/cmd/countersign/internal/setup"
 	"countersign/policy"
@@ -111,4 +112,16 @@ func (s secrets) getenv(name string) string {
 		"DEMO_APPROVER_KEY_SHA256": hash(s.ApproverKey), "DEMO_OPERATOR_KEY_SHA256": hash(s.OperatorKey),
 		"BILLING_TOKEN": "Bearer " + s.UpstreamToken,
 	}[name]
+}
+
+// WithVariables extends getenv with the demo's keys, if config is the demo's policy. Other commands can then load that file.
+func WithVariables(config string, getenv func(string) string) func(string) string {
+	if filepath.Base(config) != configFile {
+		return getenv
+	}
+	s, err := readSecrets(filepath.Join(filepath.Dir(config), stateFile))
+	if err != nil {
+		return getenv
+	}
+	return func(name string) string { return cmp.Or(getenv(name), s.getenv(name)) }
 }
