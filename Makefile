@@ -42,10 +42,11 @@ help:
 postgres:
 	@scripts/ensure-postgres
 
+DEV_BINARY ?= bin/countersign
 dev: postgres ## Run the service with a database, a Slack emulator and a demo API
 	@echo "Compiling Countersign. The first time, this takes a few minutes."
-	@go build -o bin/countersign ./cmd/countersign # go run reports Ctrl-C as a failure
-	@bin/countersign dev $(ARGS)
+	@go build -o $(DEV_BINARY) ./cmd/countersign # go run reports Ctrl-C as a failure
+	@$(DEV_BINARY) dev $(ARGS)
 
 # Many tests wait for timers or Postgres, so more of them run at once than there are processors.
 # GOGC trades memory for time. Go's test cache does not notice another server in TEST_DATABASE_URL, so that turns it off.

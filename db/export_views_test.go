@@ -69,17 +69,10 @@ func TestAuditorRunsTheReadmeQueries(t *testing.T) {
 	w := newTamperWorld(t)
 	_, loginURL := auditorLogin(t, w.fixture)
 	conn := superuser(t, loginURL) // connects as the login in the URL
-	queries := 0
-	for _, block := range strings.Split(string(readme), "```sql\n")[1:] {
-		block, _, _ = strings.Cut(block, "```")
-		for query := range strings.SplitSeq(block, ";") {
-			if query = strings.TrimSpace(query); query != "" {
-				require.NotEmpty(t, rowsOf(t, conn, strings.ReplaceAll(query, "tkt_…", w.approved)), query)
-				queries++
-			}
-		}
-	}
-	require.NotZero(t, queries, "the README has no SQL")
+	_, query, found := strings.Cut(string(readme), `psql "$DB" -c "`)
+	require.True(t, found, "the README has no SQL")
+	query, _, _ = strings.Cut(query, `"`)
+	require.NotEmpty(t, rowsOf(t, conn, strings.ReplaceAll(query, "$T", w.approved)), query)
 }
 
 func TestE2EAuditorExportVerifiesWithRetainedAndShreddedTickets(t *testing.T) {

@@ -70,6 +70,7 @@ func TestGuideStaysShort(t *testing.T) {
 			all += words
 		}
 	}
+	require.Less(t, len(strings.Fields(readFiles(t, ".md")["README.md"])), 1_100, "link to the guide instead")
 	require.Less(t, guide, 13_500, "move details to docs/reference, or leave them out")
 	require.Less(t, all, 56_500, "leave details out")
 }

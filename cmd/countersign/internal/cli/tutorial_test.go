@@ -45,13 +45,15 @@ func TestE2ETutorial(t *testing.T) {
 	asking := anyMessage(t, slack, hasButtons)
 	require.Empty(t, calls, "nothing is sent before the approval")
 	(&hot{slack: slack}).approve(t, "U02BO", asking)
+	release := anyMessage(t, slack, func(m emulator.Message) bool { return hasButtons(m) && strings.Contains(m.Text, "/releases") })
+	(&hot{slack: slack}).approve(t, "U02BO", release)
 	require.NoError(t, shell.Wait())
 
-	for _, want := range append(questions, "The connection to Slack works", "204 No Content") {
+	for _, want := range append(questions, "The connection to Slack works", "204 No Content", `"status":204`) {
 		require.Contains(t, out.String(), want)
 	}
 	require.NotContains(t, out.String(), "github_pat_test")
-	for _, want := range []string{"DELETE /repos/acme/shop/git/refs/heads/old-feature", "GET /repos/acme/shop/branches"} {
+	for _, want := range []string{"DELETE /repos/acme/shop/git/refs/heads/old-feature", "POST /repos/acme/shop/releases", "GET /repos/acme/shop/branches"} {
 		got := arrival(t, calls, want)
 		require.Equal(t, want, got.method+" "+got.path)
 		require.Equal(t, "Bearer github_pat_test", got.header.Get("Authorization"))

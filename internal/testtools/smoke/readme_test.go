@@ -1,0 +1,81 @@
+package smoke_test
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"countersign/db/dbtest"
+	"countersign/internal/testtools/harness"
+	"countersign/internal/testtools/manual"
+)
+
+// makeDev runs make dev until the test ends. It returns the program, and a function that reads the output.
+func makeDev(t *testing.T) (binary string, output func() string) {
+	t.Helper()
+	dir, err := harness.TempDir("readme") // Postgres may not be able to enter the checkout
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	log, err := os.Create(filepath.Join(t.TempDir(), "output"))
+	require.NoError(t, err)
+	binary = filepath.Join(dir, "countersign")
+	cmd := exec.CommandContext(context.WithoutCancel(t.Context()), "make", "-C", "../../..", "dev", //nolint:gosec // our own paths
+		"DEV_BINARY="+binary, fmt.Sprintf("ARGS=--port %d --dir %s/data", freePorts(t), dir))
+	cmd.Env = append(os.Environ(), "DATABASE_URL=", "MAKEFLAGS=")
+	cmd.Stdout, cmd.Stderr = log, log
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	require.NoError(t, cmd.Start())
+	output = func() string { return readFile(t, log.Name()) }
+	t.Cleanup(func() {
+		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM)
+		_ = cmd.Wait()
+		_ = log.Close()
+		t.Log(output())
+	})
+	require.Eventually(t, func() bool { return strings.Contains(output(), "Ctrl-C stops") }, 5*time.Minute, 100*time.Millisecond)
+	return binary, output
+}
+
+func TestE2EReadmeFollowsOneRefund(t *testing.T) {
+	t.Parallel()
+	binary, output := makeDev(t)
+	find := func(pattern, text string) string {
+		match := regexp.MustCompile(pattern).FindStringSubmatch(text)
+		require.NotNil(t, match, "%s in %s", pattern, text)
+		return match[1]
+	}
+	variables := find(`(URL=.*\nRECEIVER=.*\n)`, output())
+	shell := func(code string) string {
+		out, err := exec.CommandContext(t.Context(), "bash", "-euc", variables+code).CombinedOutput() //nolint:gosec // our own page
+		require.NoError(t, err, "%s", out)
+		return string(out)
+	}
+	readme, steps := readFile(t, "../../../README.md"), manual.Blocks(t, "../README.md", "")
+	require.Len(t, steps, 4)
+	submit, poll, callback, query := steps[0].Code+"\n", steps[1].Code, steps[2].Code, steps[3].Code
+
+	id := find(`^\{"id":"(tkt_\w+)","state":"pending","done":false,`, shell(submit))
+	chat := slack(find(`(http://\S+)/#U02BO`, output()))
+	chat.click(t, bo, chat.card(t, id, 1, "[Approve]"), "approve")
+	// Each shell repeats the submit, which gets the same ticket and sets T.
+	require.Regexp(t, `(?s)"done":true.*"took_effect":"yes".*"id":"re_1"`, shell(submit+poll))
+	dbtest.Eventually(t, "the callback arrives", func() bool { return strings.Contains(output(), "signature verified") })
+	require.Regexp(t, `"ticket_id":"`+id+`","verified":true.*"took_effect":"yes"`, shell(callback))
+	require.Contains(t, shell(submit+query), find(`\n( /refunds .*)`, readme))
+
+	policy := find(`demo policy +(\S+)`, output())
+	edited := strings.Replace(readFile(t, policy), "\nrules:\n", find("(?s)```yaml(\nrules:.*?)```", readme), 1)
+	require.NoError(t, os.WriteFile(policy, []byte(edited), 0o600))
+	require.Contains(t, shell(binary+" check --strict --config "+policy), "is valid")
+	dbtest.Eventually(t, "the policy reloads", func() bool { return strings.Contains(output(), "big-refund") })
+	require.Regexp(t, `"rule":"big-refund".*"needed":2`, shell(strings.NewReplacer("4900", "490000", "ch_42", "ch_43").Replace(submit)))
+}
