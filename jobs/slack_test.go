@@ -102,6 +102,9 @@ func TestE2ECardIsPostedAndFollowsTheTicketToItsEnd(t *testing.T) {
 	require.Empty(t, space.Snapshot().Warnings)
 }
 
+// continued is in the line with which the card of an earlier stage ends.
+const continued = "The card of a later stage has the outcome"
+
 func TestE2EEveryStageHasACardOfItsOwn(t *testing.T) {
 	t.Parallel()
 	w, space := setup(t), newWorkspace(t)
@@ -111,7 +114,7 @@ func TestE2EEveryStageHasACardOfItsOwn(t *testing.T) {
 	w.decide(id, "ana", approvals.Approve)
 	space.awaitTitles("Stage 1 complete", "stage 2 of 2")
 	w.decide(id, "bo", approvals.Approve)
-	space.awaitTitles("Succeeded", "Succeeded")
+	space.awaitTitles(continued, "Succeeded")
 	require.Equal(t, 2, count(w.requireWhole(id), approvals.EventNotified))
 }
 
@@ -195,9 +198,9 @@ func TestE2ENewerOfTwoRacingUpdatesWins(t *testing.T) {
 	defer cancel()
 	require.NoError(t, space.Wait(ctx, func(s emulator.Snapshot) bool { return len(s.Faults) == 0 }), "the old update is on its way")
 	w.decide(id, "bo", approvals.Deny)
-	space.await("the newer update", func(all []emulator.Message) bool { return strings.Contains(all[0].Text, "Denied") })
+	space.await("the newer update", func(all []emulator.Message) bool { return strings.Contains(all[0].Text, continued) })
 	settle.Wait(w.tb, w.url)
-	require.Contains(t, messages(space.Snapshot())[0].Text, "Denied", "the older update came last and must not stay")
+	require.Contains(t, messages(space.Snapshot())[0].Text, continued, "the older update came last and must not stay")
 }
 
 func TestE2EUneditableCardGetsItsOutcomeInTheThread(t *testing.T) {
@@ -211,12 +214,15 @@ func TestE2EUneditableCardGetsItsOutcomeInTheThread(t *testing.T) {
 	settle.Wait(w.tb, w.url)
 	space.AddFault(emulator.Fault{Method: "chat.update", Kind: emulator.ErrorReply, Error: "message_not_found"})
 	w.decide(id, "bo", approvals.Deny)
+	ended := func(m emulator.Message) bool {
+		return strings.Contains(m.Text, "Denied") || strings.Contains(m.Text, continued)
+	}
 	all := space.await("the end on one card, and below the other", func(all []emulator.Message) bool {
-		return len(all) == 3 && strings.Contains(all[2].Text, "Denied") &&
-			strings.Contains(all[0].Text, "Denied") != strings.Contains(all[1].Text, "Denied")
+		return len(all) == 3 && ended(all[2]) && ended(all[0]) != ended(all[1])
 	})
+	require.Contains(t, all[1].Text+all[2].Text, "Denied")
 	stuck := all[0]
-	if strings.Contains(stuck.Text, "Denied") {
+	if ended(stuck) {
 		stuck = all[1]
 	}
 	require.Equal(t, stuck.TS, all[2].ThreadTS)

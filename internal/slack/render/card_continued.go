@@ -12,10 +12,10 @@ import (
 	"countersign/internal/text/plural"
 )
 
-// Continued renders the card of a stage as one line, because a later card in its conversation has the outcome. Two cards
-// with the same outcome would look like two calls.
+// Continued renders the card of a stage as one line, because a later stage's card in its conversation has the outcome. Two
+// cards with the same outcome would look like two calls.
 func Continued(v View) Message {
-	text := v.stageOf(v.shortTitle(), v.Ticket) + ". A later card has the outcome · "
+	text := v.stageOf(v.shortTitle(), v.Ticket) + ". The card of a later stage has the outcome · "
 	id := approvals.ShortenID(v.Ticket.ID)
 	ticket := literal(id)
 	if page := v.pageOf(v.Ticket.ID); linkable(page) {
@@ -33,7 +33,7 @@ func ContinuedBatch(b Batch, continued []approvals.Ticket) (m Message) {
 		m = b.Message()
 		calls = plural.Count(len(continued), "other call", "other calls")
 	}
-	text := b.First.stageOf(calls+" from "+describe.ShortLine(b.First.Ticket.Caller, roomName), continued...) + ". Later messages have the outcomes."
+	text := b.First.stageOf(calls+" from "+describe.ShortLine(b.First.Ticket.Caller, roomName), continued...) + ". The messages of a later stage have the outcomes."
 	m.Text = cmp.Or(m.Text, entities.Replace(text))
 	m.Blocks = append(m.Blocks, rich("continued", slackgo.NewRichTextSection(literal(text))))
 	return m

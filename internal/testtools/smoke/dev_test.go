@@ -19,6 +19,7 @@ import (
 	"countersign/client"
 	"countersign/db/dbtest"
 	"countersign/internal/testtools/harness"
+	"countersign/slack/emulator"
 )
 
 // TestE2ESmokeDev takes tickets through `countersign dev`, stops it with Ctrl-C, and continues after a restart.
@@ -458,12 +459,16 @@ func (d *dev) requireEnd(t *testing.T, id string, state client.State, cards int,
 	} else {
 		require.Empty(t, calls)
 	}
-	for n := range cards {
-		texts := cardTexts
-		if n+1 < cards {
-			texts = []string{"A later card has the outcome"}
+	if cards > 0 { // after a restart, the card of an earlier stage is posted last
+		isLine := func(m emulator.Message) bool {
+			return strings.Contains(m.Text, "The card of a later stage has the outcome")
 		}
-		dbtest.Eventually(t, "the card closes", func() bool { return len(d.Slack.card(t, id, n+1, texts...).Buttons) == 0 })
+		dbtest.Eventually(t, "only one card has the outcome", func() bool {
+			all := d.Slack.cards(t, id)
+			return len(all) == cards && len(slices.DeleteFunc(all, isLine)) == 1
+		})
+		full := slices.IndexFunc(d.Slack.cards(t, id), func(m emulator.Message) bool { return !isLine(m) })
+		dbtest.Eventually(t, "the card closes", func() bool { return len(d.Slack.card(t, id, full+1, cardTexts...).Buttons) == 0 })
 	}
 	require.Len(t, d.Slack.cards(t, id), cards)
 	return ticket

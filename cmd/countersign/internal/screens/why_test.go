@@ -98,7 +98,7 @@ func TestE2ETwoStagesInOneChannelShowOneOutcome(t *testing.T) {
 	i.decideAs(operator, ticket, "approve")
 	settle.Wait(t, i.w.database)
 	i.awaitMessage(channel, "Succeeded", 1)
-	i.awaitMessage(channel, `^Stage 1 \(approval\) of POST [^\n]*, approved by bo00. A later card has the outcome[^\n]*$`, 1)
+	i.awaitMessage(channel, `^Stage 1 \(approval\) of POST [^\n]*, approved by bo00. The card of a later stage has the outcome[^\n]*$`, 1)
 	require.NotContains(t, pageText(i.awaitPage(operator, "/console/t/"+i.id, "Stage 1 is complete")), "bo00 Stage")
 
 	var batch []fields
