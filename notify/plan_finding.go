@@ -41,7 +41,11 @@ func (s snapshot) planFinding() (out []plannedPost) {
 	for _, id := range s.findingRecipients() {
 		card, batched := s.outcomeCard()
 		if !batched || t.Plan.Form() != "" {
-			out = append(out, plannedPost{name: s.findingName(id), kind: db.PostOutcome, destination: id, seq: t.Version, priority: priorityProgress})
+			post := plannedPost{name: s.findingName(id), kind: db.PostOutcome, destination: id, seq: t.Version, priority: priorityProgress}
+			if !s.followed() { // it has the whole outcome, which the next finding changes
+				post.card = s.requesterCard(id, fmt.Sprint(findingPrefix, account.Findings(t)))
+			}
+			out = append(out, post)
 		} else if post, needed := sharedFinding(card, t, id); needed {
 			out = append(out, post)
 		}

@@ -156,7 +156,7 @@ func (s snapshot) planOutcome() []plannedPost {
 			continue
 		}
 		w := plannedPost{name: s.outcomeName(id), kind: db.PostOutcome, destination: id, seq: s.ticket.Version, priority: priorityFinal}
-		if s.ticket.State == approvals.OutcomeUnknown || s.ticket.EndedInDoubt() || account.Resolved(s.ticket) { // it can still change
+		if s.ticket.State == approvals.OutcomeUnknown || s.ticket.TakesFinding() || s.ticket.EndedInDoubt() || account.Resolved(s.ticket) { // it can still change
 			w.card = s.requesterCard(id, string(s.ticket.State))
 		}
 		if s.followed() {
@@ -233,6 +233,8 @@ func (p *Planner) outcomePost(ctx context.Context, s snapshot, post db.Post) (Ou
 		return p.requesterMessage(ctx, s, post.Destination), nil
 	case strings.HasPrefix(post.Name, lateResponsePrefix) && account.Contradicted(s.ticket):
 		return Outgoing{Message: render.LateResponse(p.view(s, db.Card{})), Version: s.ticket.Version, Priority: post.Priority}, nil
+	case post.Name == s.outcomeName(post.Destination) && post.Handle != "":
+		return p.requesterCardMessage(ctx, s, card), nil
 	case post.Name == s.outcomeName(post.Destination), s.needsRepeatNotice(post), replacesCopy(post):
 		return p.requesterMessage(ctx, s, post.Destination), nil
 	case strings.HasPrefix(post.Name, stallPrefix) && s.ticket.State.Open() && s.ticket.Stalled != nil:

@@ -92,7 +92,7 @@ func (p *Planner) currentCard(ctx context.Context, s snapshot, card db.Card) (Ou
 		return p.requestMessage(ctx, s, card)
 	}
 	if card.Kind == db.CardPersonal {
-		return p.requesterMessage(ctx, s, card.SlackUser), nil
+		return p.requesterCardMessage(ctx, s, card), nil
 	}
 	version := s.ticket.Version
 	if current, _ := s.card(card.Handle); current.Batch != "" {

@@ -39,7 +39,9 @@ func (p *Planner) batchMessage(ctx context.Context, s snapshot, first db.Card) (
 	}
 	var continued []approvals.Ticket
 	if len(b.Waiting()) == 0 {
-		b.Tickets, continued = splitContinued(b.Tickets, first)
+		if b.Tickets, continued, err = p.splitContinued(ctx, b.Tickets, first); err != nil {
+			return Outgoing{}, err
+		}
 	}
 	if b.Grants, err = p.batchViews(ctx, s, cards, p.revocable(b.Tickets)); err != nil {
 		return Outgoing{}, err
@@ -68,16 +70,29 @@ func (p *Planner) batchMessage(ctx context.Context, s snapshot, first db.Card) (
 	return out, nil
 }
 
-// splitContinued sets apart the tickets whose outcome a later stage shows in the same channel as card.
-func splitContinued(tickets []approvals.Ticket, card db.Card) (others, continued []approvals.Ticket) {
+// splitContinued sets apart the tickets whose outcome a later stage shows in the same conversation as card.
+func (p *Planner) splitContinued(ctx context.Context, tickets []approvals.Ticket, card db.Card) (others, continued []approvals.Ticket, err error) {
+	var ids []string
 	for _, t := range tickets {
-		if (snapshot{ticket: t}).continued(card) {
+		if !t.State.Open() && card.Stage+1 < len(t.Plan.Stages) {
+			ids = append(ids, t.ID)
+		}
+	}
+	if len(ids) == 0 {
+		return tickets, nil, nil
+	}
+	cards, posts, err := p.store.Messages(ctx, ids)
+	if err != nil {
+		return nil, nil, err
+	}
+	for _, t := range tickets {
+		if (snapshot{ticket: t, cards: cards[t.ID], posts: posts[t.ID]}).continued(card) {
 			continued = append(continued, t)
 		} else {
 			others = append(others, t)
 		}
 	}
-	return others, continued
+	return others, continued, nil
 }
 
 // batchViews returns the views of some tickets of a batch, each with the handle of its own card. s is any snapshot.

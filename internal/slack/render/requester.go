@@ -107,18 +107,26 @@ func FindingLine(v View) Message {
 	return v.requestLine("was checked: " + account.Finder(f) + " " + account.Found(f))
 }
 
-// requestLine names a request, and links to its page and to its first message.
-func (v View) requestLine(news string) Message {
-	const first, end = "Its first message", " has the details."
+// OutcomeLine replaces an [OutcomeNotice] if the requester has another message with the outcome.
+func OutcomeLine(v View) Message {
+	v = v.accounted()
+	return v.lineTo("Another message", "has ended: "+strings.ToLower(v.title()))
+}
+
+func (v View) requestLine(news string) Message { return v.lineTo("Its first message", news) }
+
+// lineTo names a request, and links to its page and to the message with its details.
+func (v View) lineTo(message, news string) Message {
+	const end = " has the details."
 	before, after := "Your request ", " "+news+". "
 	if v.form != nil {
 		before += "“" + describe.ShortInOrder(v.form.Title, roomTitle) + "” ("
 		after = ")" + after
 	}
 	id := approvals.ShortenID(v.Ticket.ID)
-	line := slackgo.NewRichTextSection(literal(before), linked(id, v.pageOf(v.Ticket.ID)), literal(after), linked(first, v.Permalink), literal(end))
+	line := slackgo.NewRichTextSection(literal(before), linked(id, v.pageOf(v.Ticket.ID)), literal(after), linked(message, v.Permalink), literal(end))
 	// Slack refuses an edit that removes the rich text of a message, and this line can replace a longer notice.
-	return Message{Text: entities.Replace(before + id + after + first + end), Blocks: []slackgo.Block{rich(blockOutcome, line)}}
+	return Message{Text: entities.Replace(before + id + after + message + end), Blocks: []slackgo.Block{rich(blockOutcome, line)}}
 }
 
 // linked returns a link in rich text, or only its label if the address cannot be a link.

@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"countersign/approvals"
 	"countersign/internal/concurrency/sleep"
 	"countersign/slack/emulator"
 )
@@ -198,7 +199,7 @@ func (h *history) fillIn(user string, dialog *emulator.View, block, text string)
 // messagesIn returns the messages about this history's ticket in a Slack conversation.
 func (h *history) messagesIn(channel string) (out []emulator.Message) {
 	for _, m := range h.w.slack.Messages(channel) {
-		if strings.Contains(m.Summary, h.name) {
+		if strings.Contains(m.Summary, h.name) || strings.HasPrefix(m.Summary, "Your request "+approvals.ShortenID(h.id)) {
 			out = append(out, m)
 		}
 	}

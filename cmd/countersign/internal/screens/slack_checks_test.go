@@ -17,11 +17,11 @@ var cardTitles = map[string]string{
 // checkSlack reads every message about the ticket, in the channels and in direct messages.
 func (h *history) checkSlack(c *assert.CollectT) {
 	for stage := range h.stages {
-		cards := h.checkConversation(c, h.team.channel(stage))
+		cards, _ := h.checkConversation(c, h.team.channel(stage))
 		assert.Equal(c, stage <= h.reached, cards == 1, "stage %d has %d cards", stage+1, cards)
 	}
 	for _, person := range append(h.team.people(), h.team.staff()...) {
-		cards := h.checkConversation(c, h.w.slack.DM(slackID(person)))
+		cards, lines := h.checkConversation(c, h.w.slack.DM(slackID(person)))
 		told := h.requesters()[len(h.requesters())-1]
 		if person != told {
 			continue
@@ -35,12 +35,13 @@ func (h *history) checkSlack(c *assert.CollectT) {
 		}
 		const stallNotices = `SELECT name FROM slack_outbox WHERE ticket_id = $1 AND name LIKE 'stalled/%' AND state = 'sent'`
 		want += len(h.column(stallNotices)) // they are updated
-		assert.Equal(c, want, cards, "the requester's messages about the outcome")
+		assert.Equal(c, want, cards+lines, "the requester's messages about the outcome")
+		assert.Equal(c, min(want, 1), cards, "the requester's messages with the whole outcome")
 	}
 }
 
-// checkConversation returns how many messages in a conversation tell the outcome.
-func (h *history) checkConversation(c *assert.CollectT, channel string) (cards int) {
+// checkConversation returns how many messages in a conversation tell the outcome, in full and as one line.
+func (h *history) checkConversation(c *assert.CollectT, channel string) (cards, lines int) {
 	for _, m := range h.messagesIn(channel) {
 		s := screen{c, "a Slack message in " + channel, m.Text}
 		assert.Empty(c, m.Buttons, m.Text)
@@ -53,6 +54,10 @@ func (h *history) checkConversation(c *assert.CollectT, channel string) (cards i
 			h.checkQuestion(s, m)
 		case strings.HasPrefix(m.Text, "Glass broken"): // the announcement, if the card had not been posted yet
 			assert.True(c, h.glassBroken(), m.Text)
+		case strings.HasSuffix(m.Text, "Another message has the details."):
+			s.says("has ended: " + strings.ToLower(cardTitles[h.state]))
+			s.saysIf(h.finding != "" && !h.resolved, "but took effect")
+			lines++
 		default:
 			h.checkCard(s)
 			if !strings.HasPrefix(m.Summary, "Your request") {
@@ -63,7 +68,7 @@ func (h *history) checkConversation(c *assert.CollectT, channel string) (cards i
 			cards++
 		}
 	}
-	return cards
+	return cards, lines
 }
 
 // checkQuestion checks that a message which quotes a question has no other question's answer.
