@@ -97,7 +97,8 @@ func TestE2EResolvedOutcomeIsSentAgain(t *testing.T) {
 	w.advance(id, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Resolve(approvals.Actor{Kind: approvals.ActorPerson, Name: "hal", Via: "api"}, true, "seen upstream", now)
 	})
-	space.awaitDirect("U0FAY", "has ended: succeeded", "Your request. Succeeded") // the first is updated
+	first := space.awaitDirect("U0FAY", "has ended", "Your request. Succeeded")[0]
+	require.Contains(t, first.Text, "has ended: succeeded.")
 	settle.Wait(w.tb, w.url)
 	require.Len(t, space.direct("U0FAY"), 2)
 }
