@@ -1,7 +1,8 @@
 package pg
 
-// Finding selects the newest finding of a ticket t, or null.
-const Finding = `(CASE WHEN t.finished_at IS NOT NULL THEN newest_finding(t.id) END)`
+// Finding selects the newest finding of a ticket t, or null. Few tickets have one, and the count is cheaper than the function.
+const Finding = `(CASE WHEN ` + Findings + ` > 0 THEN newest_finding(t.id) END)`
 
 // Findings selects account.Findings of a ticket t.
-const Findings = `coalesce((` + Finding + `->>'earlier')::integer + 1, 0)`
+const Findings = `(CASE WHEN t.finished_at IS NULL THEN 0
+	ELSE (SELECT count(*) FROM findings f WHERE f.stream = ('ticket/' || t.id) COLLATE "default") END)`
