@@ -131,7 +131,8 @@ func namesOn(t approvals.Ticket, dir approvals.Directory, more ...string) (names
 	if t.Question != nil {
 		people = append(people, t.Question.Person)
 	}
-	for _, stored := range people {
+	slices.Sort(people)
+	for _, stored := range slices.Compact(people) {
 		if shown := account.NameOn(t, dir, stored); shown != stored {
 			if names == nil {
 				names = make(map[string]string)

@@ -47,7 +47,11 @@ func MentionOn(t approvals.Ticket, dir approvals.Directory, stored string) strin
 
 // actedAt returns when a name first decided on a ticket, or requested it. If it did neither, the time is that of the submit.
 func actedAt(t approvals.Ticket, stored string) (_ time.Time, acted bool) {
-	for _, d := range slices.Concat(t.Decisions, t.Approvals()) {
+	decisions := t.Decisions
+	if t.UsesGrant() {
+		decisions = slices.Concat(decisions, t.Approvals())
+	}
+	for _, d := range decisions {
 		if d.Person == stored || d.For == stored {
 			return d.At, true
 		}

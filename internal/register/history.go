@@ -13,17 +13,23 @@ type history struct {
 	byName, bySlack map[string][]*Listing
 	// lastOwner has the latest listing that had an account as its own.
 	lastOwner map[string]*Listing
+	// owned has the own accounts of each listing, because every tally reads them.
+	owned map[*Listing][]string
 }
 
 func newHistory(r Register) history {
-	h := history{Register: r, byName: make(map[string][]*Listing), bySlack: make(map[string][]*Listing), lastOwner: make(map[string]*Listing)}
+	h := history{
+		Register: r, byName: make(map[string][]*Listing), bySlack: make(map[string][]*Listing),
+		lastOwner: make(map[string]*Listing), owned: make(map[*Listing][]string),
+	}
 	for i := range r.Listings {
 		l := &r.Listings[i]
 		h.byName[l.Name] = append(h.byName[l.Name], l)
 		for _, account := range only(l.all(), MemberID) {
 			h.bySlack[account] = append(h.bySlack[account], l)
 		}
-		for _, account := range l.own() {
+		h.owned[l] = l.own()
+		for _, account := range h.owned[l] {
 			h.lastOwner[account] = l
 		}
 	}

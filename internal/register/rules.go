@@ -55,13 +55,13 @@ func (v *View) WhyVoid(stored string, at time.Time) string {
 		return why
 	}
 	then := v.at(stored, at)
-	for _, account := range v.taken(then, then.own()) {
+	for _, account := range v.taken(then, v.owned[then]) {
 		if kindOf(account) != Address || then.AddressLogsIn {
 			return "an account of " + stored + " has passed to " + v.lastOwner[account].Name
 		}
 	}
 	// A leaver's approval must not return when their entry gets another Slack account.
-	ids := only(then.own(), MemberID)
+	ids := only(v.owned[then], MemberID)
 	inUse := func(id string) bool { return !v.config.Deactivated[id] || slices.Contains(v.current(stored).own(), id) }
 	if len(ids) > 0 && !slices.ContainsFunc(ids, inUse) {
 		return "the Slack account that " + stored + " had then is deactivated"
@@ -138,7 +138,7 @@ func (v *View) SlackAccounts(stored string, at time.Time) []string {
 	if !v.knows(stored) || v.at(stored, at) == nil {
 		return nil
 	}
-	return only(v.at(stored, at).own(), MemberID)
+	return only(v.owned[v.at(stored, at)], MemberID)
 }
 
 // LastMatch returns the member ID that a listed person's address has matched last, or "".

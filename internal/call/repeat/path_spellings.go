@@ -29,7 +29,7 @@ func PlainPath(path string) string { return spellPath(path, "", "%%%02X") }
 
 // spellPath escapes each byte of a path's segments that is neither unreserved nor in kept. It drops a trailing slash.
 func spellPath(path, kept, escape string) string {
-	var out []byte
+	out := make([]byte, 0, len(path))
 	for segment := range strings.SplitSeq(strings.Trim(path, "/"), "/") {
 		out = append(out, '/')
 		plain, err := url.PathUnescape(segment)
