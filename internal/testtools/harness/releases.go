@@ -23,6 +23,7 @@ var Releases = []Release{
 	{"0.7.0", "04d1590d", 64},
 	{"0.8.0", "858443b3", 67},
 	{"0.9.0", "f875b92d", 68},
+	{"0.10.0", "9258ab10", 71},
 }
 
 // LastRelease returns the newest release.
