@@ -131,7 +131,7 @@ func (s *Source) Policy() *policy.Config { return s.join().stable }
 func (s *Source) Known() *policy.Config { return s.join().exact }
 
 // WithFacts returns what [Source.Known] would under another configuration.
-func (s wholeSource) WithFacts(config *policy.Config) *policy.Config {
+func (s *wholeSource) WithFacts(config *policy.Config) *policy.Config {
 	return unreleased.Of(config).WithRegister(*s.cache.facts(), s.store.Register())
 }
 

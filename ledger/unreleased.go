@@ -2,7 +2,7 @@ package ledger
 
 import "countersign/internal/unreleased"
 
-type unreleasedMethods = unreleased.Methods[unreleasedSigner]
+type unreleasedMethods = unreleased.Methods[*unreleasedSigner]
 
 var _ = Signer{}.unreleasedMethods // only other packages use the field, which the linter cannot see
 
@@ -10,8 +10,8 @@ var _ = Signer{}.unreleasedMethods // only other packages use the field, which t
 type unreleasedSigner struct{ signer *Signer }
 
 // Wrap is for [unreleased.Of].
-func (unreleasedSigner) Wrap(s *Signer) unreleasedSigner { return unreleasedSigner{s} }
+func (*unreleasedSigner) Wrap(s *Signer) *unreleasedSigner { return &unreleasedSigner{s} }
 
 // Failing reports whether this signer's last round failed without stopping calls. The log's status does not show that,
 // because another signer overwrites it.
-func (u unreleasedSigner) Failing() bool { return u.signer.failing.Load() }
+func (u *unreleasedSigner) Failing() bool { return u.signer.failing.Load() }

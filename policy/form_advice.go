@@ -13,7 +13,7 @@ import (
 )
 
 // Advice lists the likely mistakes in forms. Unlike [Config.Warnings], they are no reason to refuse a configuration.
-func (c wholeConfig) Advice() Problems { return slices.Clone(c.advice) }
+func (c *wholeConfig) Advice() Problems { return slices.Clone(c.advice) }
 
 // formAdviser collects the advice on one form.
 type formAdviser struct {

@@ -26,7 +26,7 @@ func (c *Config) whyOrphaned(t approvals.Ticket) string {
 
 // Reassess returns what the current people and callers mean for a waiting ticket. It ends one that can no longer be sent,
 // so that no one approves it in vain.
-func (c wholeConfig) Reassess(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+func (c *wholeConfig) Reassess(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 	if why := c.whyOrphaned(t); why != "" {
 		return t.EndForLeaver(why, now)
 	}

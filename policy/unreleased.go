@@ -7,17 +7,17 @@ import (
 	"countersign/internal/unreleased"
 )
 
-type unreleasedMethods = unreleased.Methods[wholeConfig]
+type unreleasedMethods = unreleased.Methods[*wholeConfig]
 
 var _ = Config{}.unreleasedMethods // only other packages use the field, which the linter cannot see
 
 // wholeConfig adds the methods that no outside program needs. [unreleased.Of] returns it.
 type wholeConfig struct{ *Config }
 
-func (wholeConfig) Wrap(c *Config) wholeConfig { return wholeConfig{c} }
+func (*wholeConfig) Wrap(c *Config) *wholeConfig { return &wholeConfig{c} }
 
 // ReportFinding adds a callback to a transition with a finding, if the ticket's caller has callbacks.findings.
-func (c wholeConfig) ReportFinding(t approvals.Ticket, tr approvals.Transition, by approvals.Actor, now time.Time) approvals.Transition {
+func (c *wholeConfig) ReportFinding(t approvals.Ticket, tr approvals.Transition, by approvals.Actor, now time.Time) approvals.Transition {
 	if caller, _ := c.Caller(t.Caller); caller.CallbackFindings {
 		return tr.WithFindingCallback(t, by, now)
 	}
