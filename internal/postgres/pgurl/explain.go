@@ -1,6 +1,7 @@
 package pgurl
 
 import (
+	"crypto/tls"
 	"crypto/x509"
 	"errors"
 	"fmt"
@@ -31,16 +32,29 @@ func Explain(err error) string {
 
 // CertificateAdvice says what to do about a server's certificate that was refused, or returns "". [Explain] includes it.
 func CertificateAdvice(err error) string {
+	const addCA = "If the provider has its own CA, add sslrootcert=FILE to the database's URL. init keeps a copy of that file as keys/database-ca.pem"
 	if _, unknown := errors.AsType[x509.UnknownAuthorityError](err); unknown {
-		return "If the provider has its own CA, add sslrootcert=FILE to the database's URL. init keeps a copy of that file as keys/database-ca.pem"
+		return addCA
 	}
 	mismatch, ok := errors.AsType[x509.HostnameError](err)
 	if !ok {
 		return ""
 	}
-	const ownCA = "the CA in sslrootcert signs for this instance alone, as on Cloud SQL by default, write sslmode=verify-ca in the database's URL"
-	if names := mismatch.Certificate.DNSNames; len(names) > 0 {
-		return fmt.Sprintf("Connect to the certificate's name, %q. Or, if %s", names[0], ownCA)
+	advice := addCA
+	if connect, ok := errors.AsType[*pgconn.ConnectError](err); ok && HasOwnCA(connect.Config.TLSConfig) {
+		advice = "If the CA in sslrootcert signs for this instance alone, as on Cloud SQL by default, you can write sslmode=verify-ca in the database's URL"
 	}
-	return "If " + ownCA
+	if names := mismatch.Certificate.DNSNames; len(names) > 0 {
+		return fmt.Sprintf("Connect to the certificate's name, %q. %s", names[0], advice)
+	}
+	return advice
+}
+
+// HasOwnCA reports whether a connection trusts the CAs of a file, and not those of the system. secure may be nil.
+func HasOwnCA(secure *tls.Config) bool {
+	if secure == nil || secure.RootCAs == nil {
+		return false
+	}
+	system, err := x509.SystemCertPool()
+	return err != nil || !secure.RootCAs.Equal(system) // sslrootcert=system
 }

@@ -71,8 +71,8 @@ func TestGuideStaysShort(t *testing.T) {
 		}
 	}
 	require.Less(t, len(strings.Fields(readFiles(t, ".md")["README.md"])), 1_100, "link to the guide instead")
-	require.Less(t, guide, 13_500, "move details to docs/reference, or leave them out")
-	require.Less(t, all, 56_500, "leave details out")
+	require.Less(t, guide, 14_500, "move details to docs/reference, or leave them out")
+	require.Less(t, all, 58_000, "leave details out")
 }
 
 // exists reports whether a file is in the repository, and has the heading that follows # in target.

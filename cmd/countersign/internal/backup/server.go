@@ -150,10 +150,11 @@ func (a Address) environ() []string {
 // trustsSystemRoots reports whether pgx verifies the server with the system's CAs. libpq does not do that by default.
 func (a Address) trustsSystemRoots() bool {
 	secure := a.config.TLSConfig
-	if secure == nil || secure.InsecureSkipVerify {
+	if secure == nil {
 		return false
 	}
-	return secure.RootCAs == nil || strings.Contains(a.raw, "sslrootcert=system")
+	verifies := !secure.InsecureSkipVerify || secure.VerifyPeerCertificate != nil // verify-ca has its own check
+	return verifies && !pgurl.HasOwnCA(secure)
 }
 
 // systemRoots returns the file with the system's CAs. Only libpq 16 and newer know the word "system" for it.

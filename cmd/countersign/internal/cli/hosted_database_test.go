@@ -163,6 +163,20 @@ func TestE2EBackupVerifiesTheServerWithTheSystemsCAs(t *testing.T) {
 	require.Contains(t, out, "add sslrootcert=")
 	require.NotContains(t, out, "no Postgres server responded")
 
+	// Anyone can get a certificate from the system's CAs, so no mode skips the name with those.
+	byAddress := admin
+	for _, mode := range []string{"verify-full", "verify-ca", "verify-ca&sslrootcert=system"} {
+		admin = strings.NewReplacer("127.0.0.1", "localhost", "verify-full", mode).Replace(byAddress)
+		out, err = run(roots, "backup", "--out", "other-name.dump")
+		require.Error(t, err, mode)
+		require.Contains(t, out, `Connect to the certificate's name, "example.com". If the provider has its own CA, add sslrootcert=`, mode)
+		require.NotContains(t, out, "write sslmode=verify-ca", mode)
+	}
+	admin = strings.Replace(byAddress, "verify-full", "verify-ca", 1)
+	out, err = run(roots, "backup", "--out", "verify-ca.dump")
+	require.NoError(t, err, out)
+	admin = byAddress
+
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "ca.pem"), []byte(certificate), 0o600))
 	admin += "&sslrootcert=ca.pem"
 	out, err = run("", "init", "--dir", "second", "--upstream", "shop=http://127.0.0.1:9", "--database-name", "second")
