@@ -32,7 +32,7 @@ WAITING_FIRST := sed -E 's,^countersign/(jobs|cmd/countersign/internal/cli|notif
 KEEP_BINARIES := -o bin/tests/ -ldflags '-s -w'
 TESTED = $$(go list -e -f '{{if or .TestGoFiles .XTestGoFiles .Error}}{{.ImportPath}}{{end}}' $(PKGS))
 
-.PHONY: help postgres dev test test-long test-race test-seeds test-contract test-install test-deploy test-upgrade-page test-servers test-examples \
+.PHONY: help postgres dev test test-long test-race test-postgres-14 test-seeds test-contract test-install test-deploy test-upgrade-page test-servers test-examples \
 	test-screens test-conformance test-openapi smoke recording lint lint-tagged lint-contract lint-examples check-generated generate reference schema compat \
 	races faults histories crashpoints crash tamper upgrade bench bench-drift overload install release release-check publish
 
@@ -69,6 +69,13 @@ RACE_PKGS := ./api/... ./db ./egress ./jobs/... ./internal/execute ./internal/ga
 
 test-race: postgres ## Run the race detector; needs a C compiler
 	@CGO_ENABLED=1 GOGC=400 RAPID_SEED=1 $(GO_TEST) -race -parallel 4 -timeout 20m -skip '$(LONG)' $(ARGS) $(RACE_PKGS)
+
+# pgx is no longer tested against Postgres 14. These packages have the SQL, the connections and the commands.
+SQL_PKGS := ./db/... ./audit ./invariants ./jobs/... ./ledger ./internal/postgres/... ./cmd/countersign/internal/cli
+
+test-postgres-14: ## Run the tests of the store on the oldest supported Postgres; needs micromamba
+	@programs=$$(scripts/ensure-postgres-versions 14) && if [[ -n $$programs ]]; then \
+		EMBEDDED_PG_BIN=$$programs TEST_DATABASE_URL= $(MAKE) --no-print-directory test PKGS='$(SQL_PKGS)' ARGS='-count 1 $(ARGS)'; fi
 
 test-seeds: postgres ## Run the property tests with a new seed, or with SEED
 	@seed=$(or $(SEED),$$((RANDOM * 32768 + RANDOM + 1))); echo "SEED=$$seed"; \
