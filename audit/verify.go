@@ -185,6 +185,7 @@ type verification struct {
 	// firstSigned and lastUnsigned locate the first signed and the last unsigned event.
 	firstSigned, lastUnsigned Finding
 	trail                     trail
+	order                     streamOrder
 	// agreed is the size of the last external checkpoint that matches the log, and skipped that of the last one
 	// that could not be compared.
 	agreed, skipped int64

@@ -210,10 +210,9 @@ func (v *verification) enterStream(stream string) {
 	if stream == v.trail.stream {
 		return
 	}
-	before := v.trail.stream
 	v.endTrail()
 	v.trail = trail{stream: stream, index: -1, head: Genesis(stream)}
-	if !follows(before, stream) {
+	if !v.order.next(stream) {
 		v.found(Finding{Class: ClassSequence, Stream: stream, Detail: "its events are not contiguous in the bundle"})
 	}
 	if len(v.kept[stream]) > 0 {
@@ -232,10 +231,26 @@ func (v *verification) enterStream(stream string) {
 
 func isTicket(stream string) bool { return Record{Stream: stream}.OfTicket() }
 
-// follows reports whether two streams are in bundle order: tickets first, then by name.
-func follows(before, stream string) bool {
-	a, b := isTicket(before), isTicket(stream)
-	return before == "" || (a == b && before < stream) || (a && !b)
+// streamOrder checks that no stream comes twice. A bundle has its tickets first, and then the other streams by name.
+// Releases up to 0.10.0 exported the access streams before all of those, so each kind is checked by itself.
+type streamOrder struct {
+	// ticket, access and service are the last stream of each kind.
+	ticket, access, service string
+}
+
+// next records a stream, and reports whether it may follow the earlier ones.
+func (o *streamOrder) next(stream string) bool {
+	last, tooLate := &o.service, false
+	switch {
+	case isTicket(stream):
+		last = &o.ticket
+		tooLate = o.access != "" || o.service != ""
+	case isAccess(stream):
+		last = &o.access
+	}
+	inOrder := *last < stream
+	*last = stream
+	return inOrder && !tooLate
 }
 
 // endTrail compares the current stream with its rows.

@@ -119,6 +119,30 @@ func TestStreamsMustBeSortedAndHaveTicketRows(t *testing.T) {
 	})
 }
 
+func TestAccessStreamsMayComeFirstAsEarlierReleasesExportedThem(t *testing.T) {
+	t.Parallel()
+	order := func(events ...int) func(*evidence) {
+		return func(e *evidence) {
+			all := e.events
+			e.events = nil
+			for _, i := range events {
+				e.events = append(e.events, all[i])
+			}
+		}
+	}
+	tamperings{
+		"by name":                  {order(0, 1, 2, 3, 4), nil},
+		"access streams first":     {order(0, 2, 3, 1, 4), nil},
+		"access streams backwards": {order(0, 1, 3, 2, 4), findings{"sequence_gap acc_1: its events are not contiguous in the bundle"}},
+		"other streams backwards":  {order(0, 4, 2, 3, 1), findings{"sequence_gap absence/bo: its events are not contiguous in the bundle"}},
+		"a ticket after them":      {order(2, 0, 1, 3, 4), findings{"sequence_gap T1: its events are not contiguous in the bundle"}},
+	}.try(t, func() *evidence {
+		e := evidenceOfTickets(named(1))
+		e.log(slices.Concat(streamOf("absence/bo", signer), streamOf("acc_1", signer), streamOf("acc_2", signer), streamOf("config", signer))...)
+		return e
+	})
+}
+
 // rowEdits are found in the row of approvedStory even if its events cannot all be replayed.
 var rowEdits = tamperings{
 	"nothing":      {func(*evidence) {}, nil},

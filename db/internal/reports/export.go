@@ -58,8 +58,8 @@ const (
 	recentCheckpoints = 24
 )
 
-// The queries of an export. Events are copied as they are stored, without parsing: first those of tickets, then access
-// events, then those of the service.
+// The queries of an export. Events are copied as they are stored, without parsing: first those of tickets, and then the
+// other streams in the order of their names.
 const (
 	exportedEvents = `SELECT l.leaf_index, e.ticket_id, e.seq, e.type, e.at, e.actor_kind, e.actor_name, e.actor_via, e.actor_ref, e.state,
 		e.data::text, e.canon, e.prev_hash, e.hash, coalesce(e.key_id, ''), e.signature
@@ -70,8 +70,11 @@ const (
 	exportedServiceEvents = `SELECT l.leaf_index, e.stream, e.seq, e.type, e.at, e.actor_kind, e.actor_name, e.actor_via, e.actor_ref, '',
 		e.data::text, e.canon, e.prev_hash, e.hash, coalesce(e.key_id, ''), e.signature
 		FROM service_events e LEFT JOIN audit_leaves l ON l.stream = e.stream COLLATE "C" AND l.seq = e.seq
-		WHERE e.seq IS NOT NULL AND ` + selectedStream + ` ORDER BY e.stream COLLATE "C", e.seq`
-	exportedAccessEvents = `SELECT l.leaf_index, e.stream, e.seq, e.type, e.at, e.actor_kind, e.actor_name, e.actor_via, e.actor_ref, '',
+		WHERE e.seq IS NOT NULL AND ` + selectedStream
+	// The streams of access records are in a table of their own, so the service events are read in two parts around them.
+	serviceEventsBeforeAccess = exportedServiceEvents + ` AND e.stream COLLATE "C" < '` + audit.AccessPrefix + `' ORDER BY e.stream COLLATE "C", e.seq`
+	serviceEventsAfterAccess  = exportedServiceEvents + ` AND e.stream COLLATE "C" >= '` + audit.AccessPrefix + `' ORDER BY e.stream COLLATE "C", e.seq`
+	exportedAccessEvents      = `SELECT l.leaf_index, e.stream, e.seq, e.type, e.at, e.actor_kind, e.actor_name, e.actor_via, e.actor_ref, '',
 		e.data, e.canon, e.prev_hash, e.hash, e.key_id, e.signature
 		FROM access_events e LEFT JOIN audit_leaves l ON l.stream = e.stream AND l.seq = e.seq
 		WHERE ` + selectedStream + ` ORDER BY e.stream, e.seq`
@@ -187,8 +190,10 @@ func (x *export) writeAll(ctx context.Context, s Selection) error {
 	if s.Pruned {
 		kinds = append(kinds, rowKind{exportedCheckpoints + ` DESC LIMIT 1`, nil, x.checkpoint})
 	} else {
-		kinds = append(kinds, rowKind{exportedAccessEvents, x.streamArgs(s), x.event}, rowKind{exportedServiceEvents, x.streamArgs(s), x.event},
-			rowKind{exportedCheckpoints, nil, x.checkpoint})
+		for _, events := range []string{serviceEventsBeforeAccess, exportedAccessEvents, serviceEventsAfterAccess} {
+			kinds = append(kinds, rowKind{events, x.streamArgs(s), x.event})
+		}
+		kinds = append(kinds, rowKind{exportedCheckpoints, nil, x.checkpoint})
 	}
 	for _, kind := range append(kinds, []rowKind{
 		{`SELECT` + columns + fmt.Sprintf(exportedTickets, ticketIDs), which, x.ticket},
