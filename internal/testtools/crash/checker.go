@@ -16,6 +16,7 @@ import (
 	"countersign/audit"
 	"countersign/db"
 	"countersign/envelope"
+	"countersign/internal/testtools/auditcheck"
 	"countersign/internal/testtools/harness"
 	"countersign/invariants"
 )
@@ -114,7 +115,8 @@ func (j *checker) record(all []invariants.Finding) (found []invariants.Finding) 
 	return found
 }
 
-// checkAll checks every ticket again, and searches the logs, the recorded requests and Slack for secrets.
+// checkAll checks every ticket again, and searches the logs, the recorded requests and Slack for secrets. It
+// also verifies the audit log.
 func (j *checker) checkAll(ctx context.Context, dir string) error {
 	found, err := j.check(ctx, time.Time{})
 	if err != nil {
@@ -144,5 +146,5 @@ func (j *checker) checkAll(ctx context.Context, dir string) error {
 	if len(found) > 0 {
 		return fmt.Errorf("final check: %+v", found)
 	}
-	return nil
+	return auditcheck.Log{DatabaseURL: j.postgres.owner(), Key: j.config.Log.Text, Box: j.config.Box}.Verify(ctx)
 }

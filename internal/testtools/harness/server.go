@@ -65,6 +65,9 @@ func (s *Server) Launch(env ...string) error {
 // Process returns the process that was launched last.
 func (s *Server) Process() *os.Process { return s.cmd.Process }
 
+// Launched reports whether the process was ever launched.
+func (s *Server) Launched() bool { return s.cmd != nil }
+
 // Running reports whether the process was launched and has not exited.
 func (s *Server) Running() bool {
 	select {

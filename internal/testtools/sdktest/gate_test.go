@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/db/dbtest"
+	"countersign/internal/testtools/auditcheck"
 	"countersign/internal/testtools/harness"
 	"countersign/policy"
 )
@@ -63,6 +64,7 @@ func newGate(t *testing.T) *gate {
 		g.server.Kill()
 		require.NoError(t, log.Close())
 	})
+	auditcheck.ServerAtEnd(t, &g.server)
 	return g
 }
 

@@ -18,6 +18,7 @@ import (
 
 	"countersign/client"
 	"countersign/db/dbtest"
+	"countersign/internal/testtools/auditcheck"
 	"countersign/internal/testtools/harness"
 	"countersign/slack/emulator"
 )
@@ -280,6 +281,8 @@ type dev struct {
 	APIKey                          string `json:"api_key"`
 	PersonKey                       string `json:"person_key"`
 	CallbackSecret                  string `json:"callback_secret"`
+	DatabaseURL                     string `json:"database_url"`
+	LogKey                          string `json:"log_key"`
 
 	server         *harness.Server
 	caller, person *client.Client
@@ -324,6 +327,7 @@ func startDev(t *testing.T, binary, dir string, port int) *dev {
 // interrupt presses Ctrl-C. dev must exit with code 0 and leave no process behind.
 func (d *dev) interrupt(t *testing.T) {
 	t.Helper()
+	require.NoError(t, auditcheck.Log{DatabaseURL: d.DatabaseURL, Key: d.LogKey}.Verify(t.Context()))
 	family := harness.Family(d.server.Process().Pid)
 	if runtime.GOOS == "linux" {
 		require.Greater(t, len(family), 1, "Postgres is a child of dev")

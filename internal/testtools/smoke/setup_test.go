@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/db/dbtest"
+	"countersign/internal/testtools/auditcheck"
 	"countersign/internal/testtools/harness"
 	"countersign/slack/emulator"
 )
@@ -49,6 +50,7 @@ func start(tb testing.TB, s *harness.Server) {
 		}
 		_ = s.Log.Close()
 	})
+	auditcheck.ServerAtEnd(tb, s)
 	require.NoError(tb, s.Start(tb.Context()))
 }
 

@@ -103,14 +103,16 @@ func launchWith(t *testing.T, env map[string]string, stdin io.Reader, args ...st
 	t.Helper()
 	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
 	r := &running{stdout: &buffer{}, stderr: &buffer{}, stop: stop, done: make(chan struct{}), hangup: make(chan os.Signal, 1)}
+	getenv := func(name string) string { return env[name] }
 	go func() {
 		defer close(r.done)
 		r.code = environment{
-			ctx: ctx, version: testVersion, getenv: func(name string) string { return env[name] },
+			ctx: ctx, version: testVersion, getenv: getenv,
 			stdin: stdin, stdout: r.stdout, stderr: r.stderr, sharesProcess: true, hangup: r.hangup,
 		}.run(args)
 	}()
 	t.Cleanup(func() { stop(); r.end(t, startLimit) })
+	t.Cleanup(func() { r.verifyLog(t, getenv, args) })
 	return r
 }
 

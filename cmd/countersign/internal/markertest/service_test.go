@@ -26,6 +26,7 @@ import (
 	"countersign/cmd/countersign/internal/service"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/internal/testtools/auditcheck"
 	"countersign/notify"
 	"countersign/policy"
 	"countersign/slack/emulator"
@@ -117,6 +118,7 @@ func (g *gate) serve(t *testing.T, listener net.Listener) {
 	require.NoError(t, err)
 	keys, err := service.LoadAuditKeys(t.Context(), config, "")
 	require.NoError(t, err)
+	auditcheck.Log{DatabaseURL: g.env["DATABASE_URL"], Key: keys.LogKey.Text, Box: dbtest.Box(t)}.AtEnd(t)
 	ctx, stop := context.WithCancel(context.WithoutCancel(t.Context()))
 	t.Cleanup(stop)
 	s, err := service.New(ctx, service.Config{

@@ -26,6 +26,7 @@ import (
 	"countersign/egress/egresstest"
 	versions "countersign/internal/history"
 	"countersign/internal/slack/webapi"
+	"countersign/internal/testtools/auditcheck"
 	"countersign/notify"
 	"countersign/slack/emulator"
 )
@@ -168,6 +169,7 @@ func (w *world) run(t *testing.T, workspace emulator.Workspace, configure func()
 	require.NoError(t, err)
 	w.keys, err = service.LoadAuditKeys(t.Context(), config, t.TempDir())
 	require.NoError(t, err)
+	auditcheck.Log{DatabaseURL: w.database, Key: w.keys.LogKey.Text, Box: dbtest.Box(t)}.AtEnd(t)
 	t.Cleanup(w.serve(t, w.path, listener, true))
 }
 
