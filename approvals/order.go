@@ -10,10 +10,11 @@ import (
 )
 
 // Ordered reports whether the call has a place in the order of its upstream's calls. It has one if people approved it
-// singly or in a batch, until it ends or reopens.
+// singly or in a batch, until it ends or reopens. So has a write under a budget, whose retry could otherwise undo a later one.
 func (t Ticket) Ordered() bool {
 	approved := t.State == Approved || t.State == Executing
-	return approved && len(t.Decisions) > 0 && t.Plan.Run == nil
+	byPeople := len(t.Decisions) > 0 && t.Plan.Run == nil
+	return approved && (byPeople || t.budgetedWrite())
 }
 
 // ReadyAt returns the time that gives an approved call its place in a queue: its approval, or its scheduled time.

@@ -20,8 +20,14 @@ func (t Ticket) AwaitsRetry() bool {
 func (t Ticket) AwaitsSend() bool { return t.State == Approved || t.AwaitsRetry() }
 
 // OutlastsOutage reports whether the call waits for an upstream that fails. An allowed call fails at once, because its
-// caller is waiting and can repeat it. No one waits for a scheduled call.
-func (t Ticket) OutlastsOutage() bool { return t.Plan.Action != ActionAllow || !t.NotBefore.IsZero() }
+// caller is waiting and can repeat it. No one waits for a scheduled call. The caller of a write under a budget must be
+// ready to wait, because the budget may be used up.
+func (t Ticket) OutlastsOutage() bool {
+	return t.Plan.Action != ActionAllow || !t.NotBefore.IsZero() || t.budgetedWrite()
+}
+
+// budgetedWrite reports whether a budget has allowed the call, and its method can change the upstream.
+func (t Ticket) budgetedWrite() bool { return t.Plan.Budget != nil && t.isWrite() }
 
 // RetryAt returns when the next attempt is due. It is zero unless the call is between two attempts.
 func (t Ticket) RetryAt() time.Time {

@@ -45,7 +45,8 @@ func (r *route) withinBudget(q *cel.Input, path []string) bool {
 
 // BudgetPlans returns the plans of the rules with a budget that match a call before the rule of [Config.PlanAt], in
 // order. The call gets the first of them whose budget covers it; see [approvals.ChooseBudget]. A scheduled call has
-// none, because many windows' worth of calls could otherwise be sent at one moment.
+// none, because many windows' worth of calls could otherwise be sent at one moment. The plan of a write has the upstream's
+// retry_on.
 func (c *Config) BudgetPlans(caller Caller, onBehalfOf string, call approvals.Call, now, notBefore time.Time) []approvals.Plan {
 	if !c.rules.budgets || notBefore.After(now) {
 		return nil
@@ -66,6 +67,9 @@ func (c *Config) BudgetPlans(caller Caller, onBehalfOf string, call approvals.Ca
 		q.WithinBudget = func(rule int, _ string) bool { return rule == i }
 		if plan, r := c.plan(caller, q), c.Rules[i]; plan.Rule == r.Name && plan.Action == approvals.ActionAllow {
 			plan.Budget = &approvals.Budget{Rule: r.Name, Sum: r.Budget.Sum, Max: r.Budget.Max, Per: r.Budget.Per, Amount: amounts[i]}
+			if upstream, _ := c.Upstream(call.Upstream); !q.Operation.Reads && !slices.Contains([]string{"GET", "HEAD", "OPTIONS"}, call.Method) {
+				plan = upstream.withRetryOn(plan)
+			}
 			out = append(out, c.WithRedactions(plan, caller, call))
 		}
 	}

@@ -121,7 +121,8 @@ type Upstream struct {
 	MCP *MCP
 	// Idempotent says that a call may be sent again when its outcome is unknown.
 	Idempotent bool
-	// RetryOn lists the statuses after which a call that people approved waits and is sent again. It is not part of the digest.
+	// RetryOn lists the statuses after which a call waits and is sent again, unless a plain allow rule decided it. It is not
+	// part of the digest.
 	RetryOn []StatusRange
 	// RetryThrottled means that retry_on also lists throttled, the preset's own signs of a rate limit.
 	RetryThrottled bool

@@ -2,6 +2,7 @@ package execute
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"log/slog"
@@ -13,6 +14,8 @@ import (
 	"countersign/db"
 	"countersign/egress"
 	"countersign/internal/call/accesscall"
+	"countersign/internal/incident"
+	"countersign/internal/unreleased"
 	"countersign/internal/upstream"
 	"countersign/policy"
 )
@@ -70,6 +73,9 @@ func (e *Executor) BeginAccess(ctx context.Context, request accesscall.Request) 
 	if err == nil {
 		a.record, err = e.Store.RecordAccess(ctx, request.Record)
 	}
+	if full, ok := errors.AsType[*db.NoRoomError](err); ok && full.Open {
+		e.noteLoss(&incident.Sign{Upstream: request.Record.Upstream, At: e.Store.Now(), Cause: incident.BreakerOpen})
+	}
 	if err != nil {
 		go a.Release(db.Nothing) // the database may be down, and the client is waiting
 		return accesscall.Call{}, err
@@ -88,6 +94,7 @@ func (a *accessCall) send(ctx context.Context, sink accesscall.Sink) error {
 	u, _ := a.request.Config.Upstream(a.request.Call.Upstream)
 	u.MaxResponseBytes = accessBuffer
 	got = a.e.Sender.Send(ctx, &upstream.Call{Upstream: u, Request: a.request.Call, Reuse: true, Sink: a, StreamEnd: a.e.directCalls.accepting().Done()})
+	a.e.noteLoss(got.Sign)
 	responded := got.Kind == egress.Answered
 	if responded {
 		a.end(audit.AccessResult{Status: got.Status})
@@ -103,6 +110,13 @@ func (a *accessCall) send(ctx context.Context, sink accesscall.Sink) error {
 	}
 	a.end(audit.AccessResult{Error: got.ErrorClass})
 	return &accesscall.Failure{Class: got.ErrorClass, Sent: got.Kind != egress.NotSent, Responded: responded}
+}
+
+// noteLoss counts a call without a ticket for its upstream's incident, if the sign is a failure. sign may be nil.
+func (e *Executor) noteLoss(sign *incident.Sign) {
+	if loss := sign.AllowedLoss(); loss != nil {
+		unreleased.Of(e.Store).NoteSign(*loss)
+	}
 }
 
 // Head records the status when the response begins, because a stream may run for hours.

@@ -26,9 +26,13 @@ type attemptEvidence struct {
 func (x *execution) evidence(o approvals.Outcome) attemptEvidence {
 	e := attemptEvidence{health: x.got.Health}
 	if o.Kind == approvals.Unknown && x.ticket.Plan.Action == approvals.ActionAllow {
-		e.AllowedRead = x.config.Reads(x.ticket.Call) || x.call.ReadOnlyTool()
+		e.AllowedRead = x.e.Sender.Reads(x.config, x.ticket)
 	}
-	if x.got.Sign == nil || !x.call.Approved {
+	if x.got.Sign == nil {
+		return e
+	}
+	if !x.call.Approved {
+		e.Sign = x.got.Sign.AllowedLoss()
 		return e
 	}
 	sign := *x.got.Sign

@@ -81,7 +81,7 @@ func (x *execution) renew(ctx context.Context) context.Context {
 		x.client.sink = directSink{x.client.sink, timeout}
 	}
 	x.call.Conn.Close()
-	x.call = callOf(x.e.Policy(), x.ticket)
+	x.call = x.callOf(x.e.Policy(), x.ticket)
 	x.call.Conn, _ = x.e.Sender.Connect(ctx, x.call.Upstream) // without one, Send dials and reports the failure
 	x.unreachable = nil
 	x.checkedAt = time.Time{}

@@ -36,15 +36,20 @@ func listingMayRecover(t approvals.Ticket, err error) bool {
 	return !errors.Is(err, toolcall.ErrPermanent)
 }
 
+// outlastsOutage reports whether a ticket's call waits for an upstream that fails.
+func (x *execution) outlastsOutage(t approvals.Ticket) bool {
+	return x.e.Sender.OutlastsOutage(x.e.Policy(), t)
+}
+
 // mayAwaitOutage reports whether a ticket's call can still wait for the end of an outage.
-func mayAwaitOutage(t approvals.Ticket, now time.Time) bool {
-	return t.AwaitsSend() && t.OutlastsOutage() && untilFinalAttempt(t, now) > 0
+func (x *execution) mayAwaitOutage(t approvals.Ticket, now time.Time) bool {
+	return t.AwaitsSend() && x.outlastsOutage(t) && untilFinalAttempt(t, now) > 0
 }
 
 // checkOutage postpones a call that was claimed before, while its outage lasts.
 func (x *execution) checkOutage(ctx context.Context, t approvals.Ticket) error {
 	now := x.e.Store.Now()
-	if t.Epoch == 0 || !due(t, now) || !mayAwaitOutage(t, now) {
+	if t.Epoch == 0 || !due(t, now) || !x.mayAwaitOutage(t, now) {
 		return nil
 	}
 	u, ok := x.e.Policy().Upstream(t.Call.Upstream)
@@ -71,5 +76,5 @@ func (x *execution) checkOutage(ctx context.Context, t approvals.Ticket) error {
 
 // metOutage reports whether a claimed call has met an outage, and is to be tried again later.
 func (x *execution) metOutage() bool {
-	return outageOf(x.ticket, x.got) != "" && mayAwaitOutage(x.ticket, x.e.Store.Now())
+	return outageOf(x.ticket, x.got) != "" && x.mayAwaitOutage(x.ticket, x.e.Store.Now())
 }

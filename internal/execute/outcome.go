@@ -44,7 +44,7 @@ func (x *execution) outcomeOf(ctx context.Context, got upstream.Result) approval
 	switch p := unsendable(got); {
 	case p != nil:
 		return failed(approvals.NotSent, p.Code, p.Detail)
-	case got.Kind == egress.NotSent && x.unreachable != nil && x.ticket.OutlastsOutage():
+	case got.Kind == egress.NotSent && x.unreachable != nil && x.call.Approved:
 		return failed(approvals.NotSent, "upstream_unreachable", "the upstream could not be reached before the execution deadline; nothing was sent ("+got.ErrorClass+")")
 	case got.Kind == egress.NotSent:
 		return failed(approvals.NotSent, "upstream_unreachable", "the upstream could not be reached; nothing was sent ("+got.ErrorClass+")")
@@ -125,9 +125,9 @@ func (e *Executor) LogFailure(ctx context.Context, id slog.Attr, name string, go
 	}
 }
 
-// logErrorResponse logs a response that is no success, if people approved the call or it was scheduled.
+// logErrorResponse logs a response that is no success, if the call outlasts an outage.
 func (x *execution) logErrorResponse(ctx context.Context, o approvals.Outcome) {
-	if o.Result != nil && !o.Success && x.ticket.OutlastsOutage() {
+	if o.Result != nil && !o.Success && x.call.Approved {
 		x.e.Log.WarnContext(ctx, "an attempt of an approved call failed", slog.String("ticket_id", x.id), slog.String("upstream", x.call.Upstream.Name),
 			slog.String("code", strconv.Itoa(o.Result.Status)))
 	}

@@ -65,7 +65,7 @@ func (x *execution) prepare(ctx context.Context) error {
 		return err
 	}
 	firstByJob := t.State == approvals.Approved && !direct
-	if firstByJob || t.OutlastsOutage() {
+	if firstByJob || x.outlastsOutage(t) {
 		x.connect(ctx, t)
 	}
 	x.checkFreshness(ctx, t)
@@ -138,7 +138,7 @@ func (x *execution) waitForUpstream(t approvals.Ticket, now time.Time) error {
 		return nil
 	}
 	left := untilFinalAttempt(t, now)
-	if !t.OutlastsOutage() {
+	if !x.outlastsOutage(t) {
 		left = min(left, offerFor-x.e.postponed.elapsed(t.ID, x.e.Now()))
 	}
 	if left <= 0 {

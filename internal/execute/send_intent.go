@@ -161,19 +161,19 @@ func (x *execution) decide(ctx context.Context, previous decision, t approvals.T
 // decideClaim returns the claim, with the call as the current configuration has it.
 func (x *execution) decideClaim(config *policy.Config, t approvals.Ticket, now time.Time) (decision, error) {
 	tr, err := t.Claim(x.e.Worker, config.Directory(), config.AtSend(t, now), now)
-	call := callOf(config, t)
+	call := x.callOf(config, t)
 	call.Conn = x.call.Conn
 	return decision{transition: tr, claim: claim{
-		call: call, config: config, epoch: tr.Ticket.Epoch, lanes: upstream.TicketLanes(config, t), earlier: t.Attempts,
+		call: call, config: config, epoch: tr.Ticket.Epoch, lanes: x.e.Sender.TicketLanes(config, t), earlier: t.Attempts,
 	}}, err
 }
 
 // callOf returns a ticket's call to its upstream in a configuration. The checks refuse it if that upstream is missing.
-func callOf(config *policy.Config, t approvals.Ticket) upstream.Call {
+func (x *execution) callOf(config *policy.Config, t approvals.Ticket) upstream.Call {
 	u, _ := config.Upstream(t.Call.Upstream)
 	return upstream.Call{
 		Upstream: u, Request: withIfMatch(t), Caller: t.Caller, Success: t.Plan.Success,
-		CachedTools: t.Plan.Action == approvals.ActionAllow, Approved: t.OutlastsOutage(),
+		CachedTools: t.Plan.Action == approvals.ActionAllow, Approved: x.e.Sender.OutlastsOutage(config, t),
 		IdempotencyKey: t.ID, // unless the caller set one, so every attempt has the same key
 	}
 }

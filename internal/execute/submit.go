@@ -63,7 +63,7 @@ func (e *Executor) SubmitDirect(ctx context.Context, req db.SubmitRequest) (db.S
 // It runs on the batch writer's goroutine, and is not pure: for a send intent, it admits the call.
 func (d *directCall) decideAtOpen(t approvals.Ticket, now time.Time) approvals.Transition {
 	d.lastDecision = decision{}
-	if t.Plan.Action != approvals.ActionAllow {
+	if d.outlastsOutage(t) { // its send intent waits for a connection
 		return approvals.Transition{}
 	}
 	decided, err := d.decide(d.ctx, decision{}, t, func() error { return nil }, now) // no row exists yet that could have been changed

@@ -13,6 +13,7 @@ import (
 	"countersign/db"
 	"countersign/internal/call/repeat"
 	"countersign/internal/text/duration"
+	"countersign/policy"
 )
 
 const (
@@ -35,13 +36,17 @@ func onRepeat(c *Client, r SubmitParams, plan approvals.Plan) bool {
 	return r.Upstream.LateApproval == "on_repeat"
 }
 
-// withLateApproval returns a request's submit, with OnRepeat set in each plan that it may get.
-func withLateApproval(c *Client, r SubmitParams) db.SubmitRequest {
+// submitOf returns a request's submit, with what only the request knows in each plan that it may get.
+func submitOf(c *Client, r SubmitParams) db.SubmitRequest {
 	submit := r.Submit
 	submit.Plan.OnRepeat = submit.Plan.Action != approvals.ActionDeny && onRepeat(c, r, submit.Plan)
 	submit.Candidates = slices.Clone(submit.Candidates)
 	for i, plan := range submit.Candidates {
 		submit.Candidates[i].OnRepeat = onRepeat(c, r, plan)
+		if r.Upstream.Protocol == policy.ProtocolMCP && r.Effect == repeat.Reads { // a read under a budget fails at once
+			submit.Candidates[i].RetryOn = nil
+			submit.Candidates[i].RetryThrottled = false
+		}
 	}
 	return submit
 }

@@ -242,7 +242,7 @@ func (h *Request) closeForRun(ctx context.Context) (closed bool) {
 }
 
 func (g *Gate) submit(ctx context.Context, c *Client, r SubmitParams) (*Request, error) {
-	h := &Request{Upstream: r.Upstream, gate: g, client: c, submit: withLateApproval(c, r), held: r.Held, canStream: r.Streams && g.HasWorkers}
+	h := &Request{Upstream: r.Upstream, gate: g, client: c, submit: submitOf(c, r), held: r.Held, canStream: r.Streams && g.HasWorkers}
 	if r.Held {
 		h.submit.Join = joinOf(c, r)
 	}

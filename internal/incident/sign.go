@@ -34,7 +34,7 @@ func (c Cause) class() Cause {
 
 // Evidence is what an attempt has shown besides its outcome.
 type Evidence struct {
-	// Sign is set for an approved call that has shown something about its upstream.
+	// Sign is set for an approved call that has shown something about its upstream, and for an allowed one that it has failed.
 	Sign *Sign
 	// AllowedRead means that a rule allowed the call, and that it is known to change nothing.
 	AllowedRead bool
@@ -52,7 +52,7 @@ type Sign struct {
 	Cause   Cause  `json:"cause,omitempty"`
 	// Status is that of the response, or zero.
 	Status int `json:"status,omitempty"`
-	// Approved means that people approved the call, or that it is scheduled. Ticket is then its ID.
+	// Approved means that the call waits for an upstream that fails. Ticket is then its ID.
 	Approved bool   `json:"approved,omitempty"`
 	Ticket   string `json:"ticket,omitempty"`
 	// Conclusive means that a rejection of another call shows by itself that the credential is at fault.
@@ -64,6 +64,16 @@ type Sign struct {
 	// after which only the deadline can end the ticket.
 	Unsent      bool      `json:"unsent,omitempty"`
 	WaitedSince time.Time `json:"waited_since,omitzero"`
+	// Allowed counts the other calls that have ended with this failure. Such a sign changes nothing but the counts.
+	Allowed int `json:"allowed,omitempty"`
+}
+
+// AllowedLoss returns the sign that counts an allowed call which ends with s. It returns nil if s is nil or no failure.
+func (s *Sign) AllowedLoss() *Sign {
+	if s == nil || s.Cause == "" {
+		return nil
+	}
+	return &Sign{Upstream: s.Upstream, At: s.At, Cause: s.Cause, Status: s.Status, Allowed: 1}
 }
 
 // PathOf returns a digest of a call's path. It includes the method, because an upstream can serve reads while writes fail.

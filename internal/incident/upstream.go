@@ -30,6 +30,9 @@ type Record struct {
 	SucceededAt time.Time `json:"succeeded_at,omitzero"`
 	// InARow counts the latest approved calls that have ended with a failure.
 	InARow Losses `json:"in_a_row,omitzero"`
+	// Uncounted are the calls that have failed while no incident was open. UncountedAt is when the last of them did.
+	Uncounted   Losses    `json:"uncounted,omitzero"`
+	UncountedAt time.Time `json:"uncounted_at,omitzero"`
 	// Suspects has the first 401 of allowed calls since the last other response, by path.
 	Suspects map[string]time.Time `json:"suspects,omitempty"`
 	// Waiting counts the approved calls that wait after a failure. WaitedUntil is when the last of them stopped.
@@ -46,23 +49,6 @@ type Record struct {
 	// Announced means that an incident was announced, and its end was not. LastEnd is when an end was last announced.
 	Announced bool      `json:"-"`
 	LastEnd   time.Time `json:"-"`
-}
-
-// Losses counts approved calls that an upstream has failed. Those that may have taken effect are in doubt, and not lost.
-type Losses struct {
-	Lost    int `json:"lost,omitempty"`
-	InDoubt int `json:"in_doubt,omitempty"`
-}
-
-func (l Losses) total() int { return l.Lost + l.InDoubt }
-
-func (l Losses) with(s Sign) Losses {
-	if s.Ended && s.InDoubt {
-		l.InDoubt++
-	} else if s.Ended {
-		l.Lost++
-	}
-	return l
 }
 
 // Failures are the failures of an upstream that no success has followed.
@@ -111,11 +97,15 @@ func (f Failures) with(s Sign) Failures {
 func (r Record) Failing() bool { return !r.Failures.LastAt.IsZero() }
 
 // Active reports whether a success would change the record.
-func (r Record) Active() bool { return r.Failing() || r.InARow.total() > 0 || len(r.Suspects) > 0 }
+func (r Record) Active() bool {
+	return r.Failing() || r.InARow != (Losses{}) || r.Uncounted != (Losses{}) || len(r.Suspects) > 0
+}
 
 // After returns the record after a sign.
 func (r Record) After(s Sign) Record {
 	switch {
+	case s.Allowed > 0:
+		return r.count(s)
 	case s.Cause == "":
 		return r.afterResponse(s)
 	case s.At.Before(r.SucceededAt) && !s.Ended: // its process has reported it late
@@ -138,14 +128,22 @@ func (r Record) afterResponse(s Sign) Record {
 	}
 	relevant := s.Approved || slices.Contains(r.Failures.Paths, s.Path)
 	recovered := s.Success && relevant && r.Failing() && s.Began.After(r.Failures.LastAt)
-	if !recovered {
-		return r
+	if recovered {
+		r = r.recover(s)
 	}
+	failsLately := s.At.Sub(r.Failures.LastAt) <= closeAfter
+	if !failsLately && s.Began.After(r.UncountedAt) {
+		r = r.forgetUncounted()
+	}
+	return r
+}
+
+func (r Record) recover(s Sign) Record {
 	r.Failures, r.SucceededAt = Failures{}, s.Began
 	if r.Open {
 		r.Open = false
 		r.Incident.RecoveredAt = s.At
-		r.Severe = r.Severe || r.Incident.Losses.total() > 0 // the success does not bring those calls back
+		r.Severe = r.Severe || r.Incident.Losses.approved() > 0 // the success does not bring those calls back
 	}
 	return r
 }
@@ -155,19 +153,16 @@ func (r Record) afterFailure(s Sign) Record {
 		r.Failures.FirstAt = time.Time{}
 	}
 	r.Failures = r.Failures.with(s)
-	r.InARow = r.InARow.with(s)
+	r.InARow = r.InARow.plus(s.losses())
+	r = r.count(s)
 	waitedInVain := s.WaitedSince.After(r.SucceededAt)
-	severe := s.Ended && (s.Unsent || waitedInVain || r.InARow.total() >= failuresInARow)
-	continues := r.continues()
-	if !continues && !severe && s.Cause != Rejected {
+	severe := s.Ended && (s.Unsent || waitedInVain || r.InARow.approved() >= failuresInARow)
+	if !r.continues() && !severe && s.Cause != Rejected {
 		return r
 	}
 	r = r.open(r.Failures.FirstAt, s.At)
 	r.Severe = r.Severe || severe
 	r.Incident.Detail = cmp.Or(r.Incident.Detail, s.Ticket)
-	if continues {
-		r.Incident.Losses = r.Incident.Losses.with(s)
-	}
 	return r
 }
 
@@ -227,22 +222,33 @@ func (r Record) With(w Waits, now time.Time) Record {
 	return r
 }
 
-// Lose returns the record after an approved call has ended while it waited for the upstream.
-func (r Record) Lose(ticket string, inDoubt bool) Record {
-	if !r.Failing() {
-		return r
+// Lose returns the record after a call has ended while it waited for the upstream. The sign has its ticket, its last
+// failure's time, and whether it is allowed or in doubt.
+func (r Record) Lose(s Sign) Record {
+	s.Ended, s.Unsent = true, true
+	switch {
+	case s.Allowed > 0:
+		return r.count(s)
+	case r.Failing() && s.At.After(r.SucceededAt):
+		s.At, s.Cause, s.Status = r.Failures.LastAt, r.Failures.Cause, r.Failures.Status
+		s.Approved = true
+		return r.afterFailure(s)
+	case r.continues() && !s.At.Before(r.Incident.Since): // the upstream has recovered too late for this call
+		return r.count(s)
 	}
-	f := r.Failures
-	return r.afterFailure(Sign{At: f.LastAt, Cause: f.Cause, Status: f.Status, Approved: true, Ticket: ticket, Ended: true, Unsent: true, InDoubt: inDoubt})
+	return r
 }
 
 // open begins an incident, or continues the latest. It then describes the latest failure.
 func (r Record) open(since, now time.Time) Record {
 	if !r.continues() {
-		r.Incident = Incident{Losses: r.InARow, Count: r.Waiting}
+		r.Incident = Incident{Count: r.Waiting}
 		r.OpenedAt, r.Severe = now, false
 	}
+	r = r.forgetIfOld(now)
 	f, i := r.Failures, &r.Incident
+	i.Losses = i.Losses.plus(r.Uncounted)
+	r.Uncounted, r.UncountedAt = Losses{}, time.Time{}
 	i.Kind, i.Subject = UpstreamFailing, r.Upstream
 	if f.class() == Rejected {
 		i.Kind = CredentialRejected

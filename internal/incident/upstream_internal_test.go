@@ -25,6 +25,8 @@ var signs = map[string]Sign{
 	"a403":   {Path: "a", Cause: Forbidden, Status: 403},
 	"b403":   {Path: "b", Cause: Forbidden, Status: 403},
 	"a503":   {Path: "a", Cause: ServerError, Status: 503},
+	"lost":   {Allowed: 1, Cause: Rejected, Ended: true},
+	"doubt":  {Allowed: 1, Cause: ServerError, Ended: true, InDoubt: true},
 }
 
 // after applies calls that follow each other by ten seconds.
@@ -138,4 +140,41 @@ func TestSuccessKeepsTheLostCallsOfAnUnannouncedIncident(t *testing.T) {
 	require.Equal(t, Losses{Lost: 6}, r.Incident.Losses)
 	r.LastEnd = now
 	require.False(t, r.Tracks(now))
+}
+
+func TestIncidentCountsEveryCallThatItCost(t *testing.T) {
+	t.Parallel()
+	for calls, want := range map[string]string{
+		"R401 OK":                  "No approved call was lost because of this",
+		"R401 lost lost OK":        "2 allowed calls failed",
+		"lost lost R401 lost OK":   "3 allowed calls failed",
+		"lost a200 R401 OK lost":   "No approved call was lost because of this",
+		"F401 doubt lost OK":       "1 approved call was lost. 2 allowed calls failed, of which 1 may have taken effect",
+		"F502 doubt a200 R401 OK":  "1 approved call ended in doubt. 1 allowed call failed, of which 1 may have taken effect",
+		"F502 404 R401 OK":         "1 approved call ended in doubt, and no other was lost",
+		"F502 OK doubt OK R401 OK": "No approved call was lost because of this",
+	} {
+		r, _ := after(Record{}, calls)
+		require.True(t, strings.HasSuffix(r.Incident.Words().Ended, "UTC. "+want), "%s: %s", calls, r.Incident.Words().Ended)
+	}
+	r, _ := after(Record{}, "lost doubt lost lost")
+	require.False(t, r.Open, "counting begins no incident")
+}
+
+func TestLossThatIsReportedAfterTheRecoveryStillCounts(t *testing.T) {
+	t.Parallel()
+	r, _ := after(Record{}, "R401 R401 OK")
+	r.Announced = true
+	during := start.Add(5 * time.Second)
+	r = r.After(Sign{Allowed: 14, Cause: Rejected, At: during}).Lose(Sign{Ticket: "expired", At: during})
+	require.Equal(t, Losses{Lost: 1, Allowed: 14}, r.Incident.Losses)
+	require.False(t, r.Open)
+}
+
+func TestOldFailureOfAnAllowedCallBelongsToNoIncident(t *testing.T) {
+	t.Parallel()
+	r, now := after(Record{}, "lost")
+	rejected := signs["R401"]
+	rejected.At = now.Add(closeAfter)
+	require.Zero(t, r.After(rejected).Incident.Losses)
 }

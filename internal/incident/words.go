@@ -138,10 +138,10 @@ func (i Incident) lastFailure() string {
 	return ". At " + Clock(i.LastAt) + ", " + text
 }
 
-// damage says how many approved calls are affected.
+// damage says how many calls are affected.
 func (i Incident) damage() (text string) {
-	if i.Losses.total() > 0 {
-		text += ". " + i.losses()
+	if i.Losses != (Losses{}) {
+		text += ". " + i.Losses.String()
 	}
 	if i.Count > 0 {
 		text += ". It keeps " + plural.Count(i.Count, "approved call", "approved calls") + " waiting"
@@ -149,27 +149,14 @@ func (i Incident) damage() (text string) {
 	return text
 }
 
-func (i Incident) losses() string {
-	lost := plural.Count(i.Losses.Lost, "approved call was", "approved calls were") + " lost"
-	switch {
-	case i.Losses.total() == 0:
-		return "No approved call was lost because of this"
-	case i.Losses.InDoubt == 0:
-		return lost
-	case i.Losses.Lost == 0:
-		return plural.Count(i.Losses.InDoubt, "approved call", "approved calls") + " ended in doubt, and no other was lost"
-	}
-	return fmt.Sprintf("%s, and %d more ended in doubt", lost, i.Losses.InDoubt)
-}
-
 func (i Incident) upstreamEnded() string {
 	switch {
 	case !i.RecoveredAt.IsZero():
-		return "upstream " + i.Subject + " has recovered: a call succeeded at " + Clock(i.RecoveredAt) + ". " + i.losses()
+		return "upstream " + i.Subject + " has recovered: a call succeeded at " + Clock(i.RecoveredAt) + ". " + i.Losses.String()
 	case i.Closed:
-		return "no recovery of upstream " + i.Subject + " was seen, but no call has failed or waited for an hour. " + i.losses()
+		return "no recovery of upstream " + i.Subject + " was seen, but no call has failed or waited for an hour. " + i.Losses.String()
 	}
-	return "no recovery of upstream " + i.Subject + " was seen, and its failures are no longer tracked. " + i.losses()
+	return "no recovery of upstream " + i.Subject + " was seen, and its failures are no longer tracked. " + i.Losses.String()
 }
 
 // NewDoubts names the calls in doubt that a message announces, or returns "".

@@ -41,12 +41,12 @@ func Lanes(config *policy.Config, upstream, caller string) (out []db.Lane) {
 	return out
 }
 
-// TicketLanes is [Lanes] with those that apply only to a call that people approved or that was scheduled: its order, and its upstream's pause.
-func TicketLanes(config *policy.Config, t approvals.Ticket) (out []db.Lane) {
+// TicketLanes is [Lanes] with those that apply only to a call that outlasts an outage: its order, and its upstream's pause.
+func (s *Sender) TicketLanes(config *policy.Config, t approvals.Ticket) (out []db.Lane) {
 	if lane, ordered := db.OrderLane(t); ordered {
 		out = append(out, lane)
 	}
-	if u, _ := config.Upstream(t.Call.Upstream); u.Pauses() && t.OutlastsOutage() {
+	if u, _ := config.Upstream(t.Call.Upstream); u.Pauses() && s.OutlastsOutage(config, t) {
 		out = append(out, pausableLane(u))
 	}
 	return append(out, Lanes(config, t.Call.Upstream, t.Caller)...)

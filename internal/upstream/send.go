@@ -75,7 +75,7 @@ type Call struct {
 	// Caller selects the session of an MCP server. CachedTools lets a tool call rely on a recent list of tools.
 	Caller      string
 	CachedTools bool
-	// Approved means that people approved the call, or that it is scheduled. Its ticket then commits [Result.Sign].
+	// Approved means that the call outlasts an outage; see [Sender.OutlastsOutage]. Its ticket then commits [Result.Sign].
 	Approved bool
 	// Success replaces the upstream's successful statuses.
 	Success []approvals.StatusRange

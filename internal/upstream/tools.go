@@ -154,9 +154,9 @@ func submittedTool(c *mcpclient.Catalog, call approvals.Call) (toolcall.Tool, er
 	return tool, nil
 }
 
-// ReadOnlyTool reports whether the call was sent to a tool that its server marks as read-only.
-func (c *Call) ReadOnlyTool() bool {
-	if c.catalog == nil {
+// readOnlyTool reports whether a list of tools marks the tool of a call as read-only. catalog may be nil.
+func readOnlyTool(catalog *mcpclient.Catalog, call approvals.Call) bool {
+	if catalog == nil {
 		return false
 	}
 	var definition struct {
@@ -164,6 +164,6 @@ func (c *Call) ReadOnlyTool() bool {
 			ReadOnlyHint bool `json:"readOnlyHint"`
 		} `json:"annotations"`
 	}
-	tool, _ := toolcall.Find(c.catalog.Tools, toolcall.Name(c.Request))
+	tool, _ := toolcall.Find(catalog.Tools, toolcall.Name(call))
 	return json.Unmarshal(tool.Definition, &definition) == nil && definition.Annotations.ReadOnlyHint
 }

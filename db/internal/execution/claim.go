@@ -99,10 +99,10 @@ func queueEvidence(tx *tickets.Tx, e incident.Evidence, t approvals.Ticket) {
 	if t.AwaitsRetry() {
 		faults.QueueWait(tx.Queue, t.ID)
 	}
-	if e.Sign != nil {
+	if e.Sign != nil && (e.Sign.Approved || t.Done()) { // an allowed call counts once, when it ends
 		sign := *e.Sign
 		sign.Ticket, sign.Ended = t.ID, t.Done()
-		sign.InDoubt = t.InDoubt(time.Time{})
+		sign.InDoubt = t.InDoubt(time.Time{}) && (sign.Approved || !e.AllowedRead)
 		faults.QueueSign(tx.Queue, sign)
 	}
 	if e.AllowedRead && t.State == approvals.OutcomeUnknown {

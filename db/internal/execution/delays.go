@@ -75,5 +75,6 @@ func (s *Store) TakeNewDelays(ctx context.Context, n int) ([]string, error) {
 
 // WaitingWithCards lists the n oldest unfinished calls that people approved singly or in a batch.
 func (s *Store) WaitingWithCards(ctx context.Context, n int) ([]string, error) {
-	return pg.QueryIDs(ctx, s.pool, `SELECT ticket_id FROM call_order ORDER BY ready_at LIMIT $1`, n)
+	return pg.QueryIDs(ctx, s.pool, `SELECT ticket_id FROM call_order
+		WHERE (SELECT cardinality(tiers) > 0 FROM tickets WHERE id = ticket_id) ORDER BY ready_at LIMIT $1`, n)
 }

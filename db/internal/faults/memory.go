@@ -24,6 +24,8 @@ type Memory struct {
 	// responses has the latest sign that is no failure, and failures those since the last flush. Both are by upstream.
 	responses map[string]incident.Sign
 	failures  map[string]map[signKey]incident.Sign
+	// losses counts the calls without a ticket that have failed since the last flush, by upstream.
+	losses map[string]incident.Sign
 }
 
 type signKey struct {
@@ -34,7 +36,10 @@ type signKey struct {
 // NewMemory returns an empty Memory.
 func NewMemory() *Memory {
 	successes, _ := lru.New[signKey, incident.Sign](maxSuccesses) // fails only for a size below 1
-	return &Memory{successes: successes, responses: make(map[string]incident.Sign), failures: make(map[string]map[signKey]incident.Sign)}
+	return &Memory{
+		successes: successes, responses: make(map[string]incident.Sign),
+		failures: make(map[string]map[signKey]incident.Sign), losses: make(map[string]incident.Sign),
+	}
 }
 
 // Note remembers a sign until the next flush.
@@ -45,6 +50,11 @@ func (m *Memory) Note(s incident.Sign) {
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	if s.Allowed > 0 {
+		s.Allowed += m.losses[s.Upstream].Allowed
+		m.losses[s.Upstream] = s
+		return
+	}
 	if s.Cause == "" {
 		if s.Began.After(m.responses[s.Upstream].Began) {
 			m.responses[s.Upstream] = s
@@ -74,7 +84,9 @@ func (m *Memory) take(active Records) (signs []incident.Sign) {
 	for _, failures := range m.failures {
 		signs = slices.AppendSeq(signs, maps.Values(failures))
 	}
+	signs = slices.AppendSeq(signs, maps.Values(m.losses))
 	clear(m.failures)
+	clear(m.losses)
 	return slices.AppendSeq(signs, maps.Values(m.responses))
 }
 

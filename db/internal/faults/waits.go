@@ -14,31 +14,37 @@ import (
 	"countersign/internal/problemtext"
 )
 
-// The table call_failures has the approved calls that wait after a failure of their upstream.
+// The table call_failures has the calls that wait after a failure of their upstream.
 
-// approvedCall selects the ticket $1, if people approved it or it is scheduled.
-const approvedCall = ` FROM tickets t JOIN calls c ON c.ticket_id = t.id WHERE t.id = $1 AND t.approved_at IS NOT NULL
-	AND (cardinality(t.tiers) > 0 OR c.plan->>'action' <> 'allow' OR c.not_before IS NOT NULL)`
+const (
+	// waitingCall selects the ticket $1 with its call.
+	waitingCall = ` FROM tickets t JOIN calls c ON c.ticket_id = t.id WHERE t.id = $1 AND t.approved_at IS NOT NULL`
+	// outlastsOutage is [approvals.Ticket.OutlastsOutage]. Other calls wait only behind a circuit breaker.
+	outlastsOutage = `(cardinality(t.tiers) > 0 OR c.plan->>'action' <> 'allow' OR c.not_before IS NOT NULL
+		OR c.plan ? 'budget' AND c.method NOT IN ('GET', 'HEAD', 'OPTIONS'))`
+)
 
 // QueueWait queues the statement that records that a call waits because of its upstream. Unlike a delay, that outlasts an attempt.
 func QueueWait(queue func(sql string, args ...any) *pgx.QueuedQuery, id string) {
-	queue(`INSERT INTO call_failures (ticket_id, approved_at) SELECT t.id, t.approved_at`+approvedCall+`
+	queue(`INSERT INTO call_failures (ticket_id, approved_at) SELECT t.id, t.approved_at`+waitingCall+`
 		ON CONFLICT (ticket_id, approved_at) DO UPDATE SET last_at = clock_timestamp()`, id)
 }
 
 // QueueUnsent queues the statement that stores the sign of a call which its upstream keeps from starting.
 func QueueUnsent(queue func(sql string, args ...any) *pgx.QueuedQuery, id string, cause incident.Cause) {
-	queue(`INSERT INTO upstream_signs (upstream, data) SELECT c.upstream, $2`+approvedCall, id, pg.MustJSON(incident.Sign{Cause: cause, Approved: true, Ticket: id}))
+	queue(`INSERT INTO upstream_signs (upstream, data) SELECT c.upstream, $2`+waitingCall+` AND `+outlastsOutage,
+		id, pg.MustJSON(incident.Sign{Cause: cause, Approved: true, Ticket: id}))
 }
 
-// waitsSQL selects the waiting calls by upstream. No one tries a call under on_repeat while no request waits for it, so only
+// waitsSQL selects the approved calls that wait, by upstream. No one tries a call under on_repeat while no request waits for it, so only
 // its recent failure counts. $1 and $2 say when each upstream last recovered. Only a call that has failed since can be stuck.
 const waitsSQL = `SELECT upstream, count(*), min(ticket_id) COLLATE "default",
 		CASE WHEN max(until) FILTER (WHERE failing) - min(first_at) FILTER (WHERE failing) >= $3::interval THEN min(first_at) FILTER (WHERE failing) END
 	FROM (SELECT f.*, w.*, f.last_at > r.succeeded_at AS failing FROM call_failures f, LATERAL (
 			SELECT c.upstream, CASE WHEN c.plan ? 'on_repeat' THEN f.last_at ELSE statement_timestamp() END AS until
 			FROM tickets t JOIN calls c ON c.ticket_id = t.id
-			WHERE t.id = f.ticket_id AND t.approved_at = f.approved_at AND ` + pg.UnindexedState + ` IN ('approved', 'executing') OFFSET 0) w
+			WHERE t.id = f.ticket_id AND t.approved_at = f.approved_at AND ` + pg.UnindexedState + ` IN ('approved', 'executing')
+			AND ` + outlastsOutage + ` OFFSET 0) w
 		JOIN unnest($1::text[], $2::timestamptz[]) r (upstream, succeeded_at) USING (upstream)
 		WHERE w.until > statement_timestamp() - $3::interval) waiting
 	GROUP BY upstream`
@@ -47,8 +53,9 @@ const waitsSQL = `SELECT upstream, count(*), min(ticket_id) COLLATE "default",
 // entry in retry_on. While calls are stopped, the upstream is not the reason for that.
 const takeEndedSQL = `WITH ended AS (DELETE FROM call_failures WHERE ctid = ANY (ARRAY(SELECT f.ctid FROM call_failures f WHERE NOT coalesce((
 		SELECT t.approved_at = f.approved_at AND t.finished_at IS NULL FROM tickets t WHERE t.id = f.ticket_id), false) FOR UPDATE SKIP LOCKED)) RETURNING *)
-	SELECT w.upstream, f.ticket_id, f.last_at, w.in_doubt FROM ended f, LATERAL (
-		SELECT c.upstream, ended_in_doubt(t.state, send_state(t.state, t.result, t.problem, t.grant_state, t.id), c.method, t.result, t.problem) AS in_doubt
+	SELECT w.upstream, f.ticket_id, f.last_at, w.in_doubt, w.allowed FROM ended f, LATERAL (
+		SELECT c.upstream, ended_in_doubt(t.state, send_state(t.state, t.result, t.problem, t.grant_state, t.id), c.method, t.result, t.problem) AS in_doubt,
+			(NOT ` + outlastsOutage + `)::int AS allowed
 		FROM tickets t JOIN calls c ON c.ticket_id = t.id
 		WHERE t.id = f.ticket_id AND t.approved_at = f.approved_at
 		AND (t.problem->>'code' = 'approval_stale' OR strpos(t.problem->>'detail', '` + problemtext.RetryUnlisted + `') > 0)
@@ -71,13 +78,11 @@ func CheckWaits(ctx context.Context, pool *pgxpool.Pool) error {
 }
 
 func applyEnded(ctx context.Context, tx pgx.Tx, records Records) error {
-	var upstream, ticket string
-	var failedAt time.Time
-	var inDoubt bool
+	var s incident.Sign
 	rows, _ := tx.Query(ctx, takeEndedSQL, incident.StuckAfter) // ForEachRow returns the error
-	_, err := pgx.ForEachRow(rows, []any{&upstream, &ticket, &failedAt, &inDoubt}, func() error {
-		if r, ok := records[upstream]; ok && failedAt.After(r.SucceededAt) {
-			records[upstream] = r.Lose(ticket, inDoubt)
+	_, err := pgx.ForEachRow(rows, []any{&s.Upstream, &s.Ticket, &s.At, &s.InDoubt, &s.Allowed}, func() error {
+		if r, ok := records[s.Upstream]; ok {
+			records[s.Upstream] = r.Lose(s)
 		}
 		return nil
 	})

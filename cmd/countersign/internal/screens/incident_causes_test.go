@@ -254,3 +254,29 @@ func TestE2EStoppedLogIsAnIncident(t *testing.T) {
 	require.NoError(t, errors.Join(err, owner.Close(t.Context())))
 	i.awaitIncidents()
 }
+
+func TestE2EIncidentCountsTheAllowedCallsThatFailed(t *testing.T) {
+	t.Parallel()
+	i := newIncidentWorld(t)
+	i.reconfigure(strings.NewReplacer("  - {name: write,", "  - {name: small, match: {methods: [POST]}, action: allow, budget: {calls: 2, per: 1h}}\n  - {name: write,",
+		"[GET]}, action: allow", "[GET]}, action: allow, record: access").Replace(i.config))
+	i.api.rotate("another")
+	submit := func(method, name string) string {
+		return i.submit(keyOf("bot01"), method, "vault", name, nil)["id"].(string)
+	}
+	i.awaitTicket(submit(http.MethodDelete, "before"), `"state":"failed"`)
+	budgeted := []string{submit(http.MethodPost, "a"), submit(http.MethodPost, "b")}
+	i.awaitMessage(alertChannel, "Upstream vault rejects its credential.*1 allowed call failed. It keeps 2 approved calls waiting", 1)
+	i.awaitTicket(submit(http.MethodDelete, "during"), `"state":"failed"`)
+	for range 3 {
+		status, _ := i.send(apiClient, http.MethodGet, "/proxy/vault/balance", http.Header{"Authorization": {"Bearer " + keyOf("bot01")}}, nil)
+		require.Equal(t, http.StatusUnauthorized, status)
+	}
+	i.api.rotate("the-first-token")
+	for _, id := range budgeted {
+		i.awaitTicket(id, `"state":"succeeded"`)
+	}
+	i.awaitMessage(alertChannel, "Upstream vault has recovered.*UTC. 5 allowed calls failed", 1)
+	effects, _ := i.api.ledger()
+	require.ElementsMatch(t, []string{"/canary/a", "/canary/b"}, effects)
+}
