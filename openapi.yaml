@@ -3699,7 +3699,7 @@ components:
         supersedes: {type: [string, "null"], description: "The ticket that this one replaced."}
         superseded_by: {type: [string, "null"], description: "The ticket that replaced this one."}
         stalled:
-          description: Set while the remaining approvers cannot complete the ticket.
+          description: Set while too few approvers remain, or the configuration lacks the ticket's caller or requester.
           oneOf:
             - {$ref: "#/components/schemas/Stall"}
             - {type: "null"}

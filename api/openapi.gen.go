@@ -1827,7 +1827,7 @@ type TicketSummary struct {
 	// the call succeeded. `unknown`: the call may have been sent. For a run, it says whether the command was started.
 	SendState approvals.SendState `json:"send_state"`
 
-	// Stalled Set while the remaining approvers cannot complete the ticket.
+	// Stalled Set while too few approvers remain, or the configuration lacks the ticket's caller or requester.
 	Stalled *Stall `json:"stalled"`
 
 	// Summary What the call does, in the words of its rule. Absent if the rule has no summary, or the ticket was shredded.

@@ -21,6 +21,7 @@ import (
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/gate"
 	"countersign/internal/postgres/notready"
+	"countersign/internal/problemtext"
 	"countersign/internal/unreleased"
 	"countersign/internal/web/problem"
 )
@@ -189,6 +190,9 @@ func (o laterOperations) StartRun(c echo.Context, id string, _ routes.StartRunPa
 		config, err := unreleased.Of(o.policy()).Agreed(t)
 		if err != nil {
 			return approvals.Transition{}, err
+		}
+		if missing := unreleased.Of(config).Missing(t); missing != "" && t.State == approvals.Approved {
+			return approvals.Transition{}, &approvals.Error{Code: approvals.CodeConflict, Message: "the run was not started, because " + problemtext.Orphan + missing}
 		}
 		start := start
 		start.Unproven = unproven != nil

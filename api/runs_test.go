@@ -15,6 +15,7 @@ import (
 	goclient "countersign/client"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/internal/unreleased"
 	"countersign/invariants"
 	"countersign/policy"
 )
@@ -273,6 +274,32 @@ func TestRunKeepsTheScopeThatWasApproved(t *testing.T) {
 	tr, err := use.Claim("w", b.config.Directory(), b.config.Today(use), use.UpdatedAt)
 	require.Error(t, err)
 	require.Equal(t, approvals.Failed, tr.Ticket.State)
+}
+
+func TestRunOutlastsAMissingCallerButNotItsPerson(t *testing.T) {
+	t.Parallel()
+	b := setupRuns(t)
+	whole := b.config
+	over := func(id string) *approvals.GrantEnd {
+		run := b.stored(t, id)
+		return unreleased.Of(b.config).GrantOver(run, run.UpdatedAt)
+	}
+	id, key := b.startedRun(t, b.key, "deploy")
+	forPerson := b.approvedRun(t, b.key, `{"name":"deploy","on_behalf_of":"olaf"}`)
+	waiting := b.approvedRun(t, b.key, `{"name":"deploy","on_behalf_of":"olaf"}`)
+	require.Equal(t, http.StatusOK, b.keyed(t, b.key, "/v1/runs/"+forPerson+"/start", "").status)
+
+	b.config = parseConfig(t, strings.ReplaceAll(b.text(t, "", "")+runsSection, "payroll", "wages"))
+	require.Nil(t, over(id))
+	requireProblem(t, b.keyed(t, key, "/v1/tickets", deletion), http.StatusUnauthorized, "unauthenticated")
+
+	b.config = parseConfig(t, strings.ReplaceAll(b.text(t, "", "")+runsSection, "olaf", "olav"))
+	require.Equal(t, approvals.GrantInvalid, over(forPerson).State)
+	require.Contains(t, b.keyed(t, b.key, "/v1/runs/"+waiting+"/start", "").field(t, "detail"), "lacks its requester olaf")
+
+	b.config = whole
+	require.Equal(t, "approved", b.keyed(t, key, "/v1/tickets", deletion).field(t, "state"))
+	require.Equal(t, http.StatusOK, b.keyed(t, b.key, "/v1/runs/"+waiting+"/start", "").status)
 }
 
 func TestRunKeyHasTheLimitsOfTheKeyThatStartedIt(t *testing.T) {

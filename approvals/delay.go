@@ -37,7 +37,7 @@ var delayTexts = map[Delay]string{ //nolint:gosec // no secret
 	DelayCredential:  "its credential cannot be read",
 	DelayTools:       "its MCP server does not list its tools",
 	DelayApprovers:   "its approvers cannot be confirmed, as during an outage of Slack or PagerDuty",
-	DelayConfig:      "it was submitted under a newer configuration than the worker has",
+	DelayConfig:      "the worker's configuration lacks its caller or requester, or is outdated",
 	DelayMemory:      "other large responses take the worker's memory",
 	DelayOrder:       "an earlier call to the same path has not ended",
 	DelayConcurrency: "its upstream is at its concurrency limit",

@@ -249,6 +249,9 @@ func actions() []action {
 		{"Reassess, past expires_at", func(t approvals.Ticket, _ time.Time) (approvals.Transition, error) {
 			return t.Reassess(dir, t.ExpiresAt)
 		}},
+		{"ReassessOrphan", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+			return t.ReassessOrphan("caller payroll", dir, now)
+		}},
 		{"Release, due", func(t approvals.Ticket, _ time.Time) (approvals.Transition, error) {
 			return t.Release(after(time.Hour))
 		}},

@@ -47,9 +47,9 @@ func (t Ticket) reopenIfUnmet(dir Directory, now time.Time) Transition {
 
 // reassess fires the tiers of an open ticket until its approvers can complete the stage, and then updates the stall.
 // It also records lapsed approvals and new delegates. An entered absence fires no tier, or a person could lower their
-// own quorum.
+// own quorum. An orphan keeps its stall; see [Ticket.ReassessOrphan].
 func (c *change) reassess(dir Directory) {
-	for c.ticket.State.Open() {
+	for c.ticket.State.Open() && !c.ticket.stalledAsOrphan() {
 		c.recordLapses(dir)
 		c.recordDelegates(dir)
 		ticket, present := c.ticket.asIfPresent(dir)

@@ -60,7 +60,8 @@ type Ticket struct {
 	Question  *Question
 	// Questions counts the questions asked so far.
 	Questions int
-	// Stalled says why the available approvers cannot complete the ticket. It is nil if they can.
+	// Stalled says why no one can complete the ticket now, or is nil. Too few approvers remain, or its caller or requester
+	// is missing from the configuration.
 	Stalled *Stall
 
 	ApprovedAt time.Time

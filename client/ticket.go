@@ -105,7 +105,7 @@ type Ticket struct {
 	NotBefore          *time.Time `json:"not_before"`
 	Supersedes         string     `json:"supersedes"`
 	SupersededBy       string     `json:"superseded_by"`
-	// Stalled is set while the available approvers cannot complete the ticket.
+	// Stalled is set while too few approvers remain, or the ticket's caller or requester is missing from the configuration.
 	Stalled *Stall            `json:"stalled"`
 	Links   map[string]string `json:"links"`
 

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"fmt"
 	"net/http"
 	"slices"
@@ -10,6 +11,7 @@ import (
 	"countersign/db"
 	"countersign/internal/account"
 	"countersign/internal/call/describe"
+	"countersign/internal/problemtext"
 	"countersign/internal/text/duration"
 	"countersign/internal/text/plural"
 	"countersign/internal/unreleased"
@@ -153,8 +155,11 @@ func entryOf(e approvals.Event) timelineEntry {
 		m.Text, m.Quote = "An approval counts again", d.Reason
 	case approvals.EventStalled:
 		m.Text, m.Quote, m.Tone = "Not enough approvers are available", d.Reason, "doubt"
+		if problemtext.IsOrphan(d.Reason) {
+			m.Text = account.StallHeading(d.Reason)
+		}
 	case approvals.EventUnstalled:
-		m.Text = "Enough approvers are available again"
+		m.Text = describe.Capital(cmp.Or(d.Reason, "enough approvers are available again"))
 	case approvals.EventExpired:
 		m.Text = "Expired"
 	case approvals.EventCancelled:

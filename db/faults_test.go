@@ -238,6 +238,9 @@ var verbs = map[string]verb{
 	"Reassess": {do: func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Reassess(approvals.Directory{}, now)
 	}},
+	"ReassessOrphan": {do: func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		return x.ReassessOrphan("caller payroll-bot", directory, now)
+	}},
 	"Claim": {after: []string{"Decide"}, do: func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Claim("w1", directory, x.Plan, now)
 	}},

@@ -66,6 +66,10 @@ func (s *wholeStore) RetriedDeliveries(ctx context.Context, limit int) ([]Delive
 	return callbacks.RetriedDeliveries(ctx, s.callbackStore, limit)
 }
 
+func (s *wholeStore) PostponeDelivery(ctx context.Context, d Delivery, wait time.Duration) error {
+	return callbacks.PostponeDelivery(ctx, s.callbackStore, d, wait)
+}
+
 func (s *wholeStore) PlaceUpdated(ctx context.Context, p Place, at Shown) error {
 	return slackstate.PlaceUpdated(ctx, s.slackStore, p, at)
 }

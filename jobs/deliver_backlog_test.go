@@ -105,3 +105,16 @@ func TestE2EACallbackToAnOriginThatOnlyANewerConfigurationHasWaitsForIt(t *testi
 	w.run(patient, func(c *jobs.Config) { c.SweepEvery = time.Hour })
 	w.awaitTold(id, approvals.Denied, approvals.CallbackDelivered)
 }
+
+func TestE2ECallbackWaitsForAMissingCaller(t *testing.T) {
+	t.Parallel()
+	w := setup(t)
+	id := w.submit(call{method: http.MethodPatch}).ID
+	w.reload(func(s *shape) { s.caller = "other" })
+	w.run(sweeping)
+	settle.Wait(w.tb, w.url)
+	require.Equal(t, approvals.CallbackPending, w.ticket(id).CallbackState)
+	require.Empty(t, w.receiver.requests())
+	w.reload(func(s *shape) { s.caller = "" })
+	w.awaitTold(id, approvals.Denied, approvals.CallbackDelivered)
+}

@@ -13,6 +13,7 @@ import (
 	"countersign/health"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/deadline"
+	"countersign/internal/unreleased"
 	"countersign/jobs/crashpoint"
 	"countersign/policy"
 )
@@ -41,6 +42,8 @@ const (
 	maxLocalRetry = 5 * time.Minute
 	// unlistedRetry is how soon a callback is tried again if this process does not know its origin. Another may.
 	unlistedRetry = 2 * time.Second
+	// missingCallerGrace is how old a callback must be before it is given up for a missing caller. The edit may be undone.
+	missingCallerGrace = 24 * time.Hour
 	// tripsToDisable is how often in a row an endpoint's circuit breaker opens before the endpoint is disabled.
 	tripsToDisable = 10
 )
@@ -74,12 +77,20 @@ func (r *Runner) deliver(ctx context.Context, args DeliverArgs) error {
 		return r.offer(ctx, c.Delivery)
 	}
 	if c.Admission == db.Unlisted {
-		if left := r.cfg.UnlistedGrace - c.Age; left > 0 {
-			return river.JobSnooze(min(left, unlistedRetry))
-		}
-		return ignoreRefusal(r.giveUp(ctx, c.Delivery, "the caller may not send callbacks there any more"))
+		return r.unlisted(ctx, c)
 	}
 	return nil
+}
+
+// unlisted handles a callback whose origin this process's configuration lacks.
+func (r *Runner) unlisted(ctx context.Context, c db.DeliveryClaim) error {
+	if left := r.cfg.UnlistedGrace - c.Age; left > 0 {
+		return river.JobSnooze(min(left, unlistedRetry))
+	}
+	if _, known := r.cfg.Policy().Caller(c.Caller); !known && c.Age < missingCallerGrace {
+		return unreleased.Of(r.cfg.Store).PostponeDelivery(ctx, c.Delivery, r.localRetryWait(c.Delivery))
+	}
+	return ignoreRefusal(r.giveUp(ctx, c.Delivery, "the caller may not send callbacks there any more"))
 }
 
 // requeueDue inserts jobs for the callbacks that are due at an endpoint, so that they need not wait for the sweep.

@@ -54,7 +54,7 @@ func (w *grantWatch) endIfOver(ctx context.Context, id string) error {
 	}
 	over := func() (*approvals.GrantEnd, approvals.Directory) {
 		config := w.r.cfg.Policy()
-		return t.GrantOver(config.Directory(), config.Today(t), store.Now()), config.Directory()
+		return unreleased.Of(config).GrantOver(t, store.Now()), config.Directory()
 	}
 	end, dir := over()
 	if w.restoredSince(t) {

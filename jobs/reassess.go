@@ -181,14 +181,16 @@ func (r *Runner) databaseTime(ctx context.Context, id string) (now time.Time, er
 	return now, err
 }
 
-// reassessed returns what the current people mean for a waiting ticket. A process that differs from the register changes
-// nothing. A new pass starts when it agrees again.
+// reassessed returns what the current people mean for a waiting ticket. A process that differs from the register about a
+// person changes nothing. One that differs only about callers stalls no orphan, but it can end such a stall. A new pass
+// starts when the process agrees again.
 func reassessed(config *policy.Config, t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-	config = unreleased.Of(config).Latest()
-	if !config.Directory().Register.Current() {
+	latest := unreleased.Of(unreleased.Of(config).Latest())
+	accounts := latest.Directory().Register
+	if accounts.Differs() || !accounts.Current() && latest.Missing(t) != "" {
 		return approvals.Transition{}, nil
 	}
-	return unreleased.Of(config).Reassess(t, now)
+	return latest.Reassess(t, now)
 }
 
 // reassessOne tries the transition on the ticket as it was read, and locks the ticket only if that would change it.

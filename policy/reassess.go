@@ -6,29 +6,73 @@ import (
 	"countersign/approvals"
 )
 
-// whyOrphaned says why a ticket can no longer be sent for its requester or its caller, or returns "".
-func (c *Config) whyOrphaned(t approvals.Ticket) string {
-	accounts := c.directory.Register
-	if accounts.Lost(t.CreatedAt) && len(t.Plan.Stages) > 0 {
-		return "the register of accounts was lost after this call was submitted"
+// whyUnsendable says why a ticket's call cannot be sent for its requester or its caller, or returns "".
+func (c *Config) whyUnsendable(t approvals.Ticket) string {
+	if why := c.whyEnded(t); why != "" {
+		return why
 	}
-	if to := accounts.RenamedTo(t.OnBehalfOf, t.CreatedAt); to != "" {
-		return "its requester " + t.OnBehalfOf + " was renamed to " + to
-	}
-	if !c.knowsRequester(t.OnBehalfOf) || !accounts.Had(t.OnBehalfOf, t.CreatedAt) {
+	if !c.hasRequester(t) {
 		return noPerson
 	}
 	if _, known := c.Caller(t.Caller); !known {
 		return noCaller
 	}
-	return c.Leaver(t)
+	return ""
 }
 
-// Reassess returns what the current people and callers mean for a waiting ticket. It ends one that can no longer be sent,
-// so that no one approves it in vain.
+// whyEnded is the part of whyUnsendable that undoing an edit cannot change.
+func (c *Config) whyEnded(t approvals.Ticket) string {
+	hasPeople := len(t.Plan.Stages) > 0 || !c.hasRequester(t)
+	if c.directory.Register.Lost(t.CreatedAt) && hasPeople {
+		return "the register of accounts was lost after this call was submitted"
+	}
+	if why := c.Leaver(t); why != "" && c.hasRequester(t) {
+		return why
+	}
+	return ""
+}
+
+// hasRequester reports whether a ticket's on_behalf_of is empty, or still names the person whom it named at the submit.
+func (c *Config) hasRequester(t approvals.Ticket) bool {
+	return c.knowsRequester(t.OnBehalfOf) && c.directory.Register.Had(t.OnBehalfOf, t.CreatedAt)
+}
+
+// Missing names what the configuration lacks for a ticket, such as "caller payroll" or "requester ana". It returns "" if
+// nothing is missing, or if the ticket must end anyway. [Config.Today] denies such an orphan, so let it wait instead.
+func (c *wholeConfig) Missing(t approvals.Ticket) string {
+	_, hasCaller := c.Caller(t.Caller)
+	hasRequester := c.hasRequester(t)
+	accounts, requester := c.directory.Register, "requester "+t.OnBehalfOf
+	switch {
+	case hasCaller && hasRequester, c.whyEnded(t) != "":
+		return ""
+	case hasRequester:
+		return "caller " + t.Caller
+	case accounts.RenamedTo(t.OnBehalfOf, t.CreatedAt) != "":
+		return requester + ", who was renamed to " + accounts.RenamedTo(t.OnBehalfOf, t.CreatedAt)
+	case accounts.PassedOn(t.OnBehalfOf, t.CreatedAt):
+		return requester + ", whose name has passed to other accounts"
+	}
+	return requester
+}
+
+// Reassess returns what the current people and callers mean for a waiting ticket. It ends one that can never be sent, and
+// stalls an orphan, so that no one approves either in vain.
 func (c *wholeConfig) Reassess(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-	if why := c.whyOrphaned(t); why != "" {
+	if why := c.whyEnded(t); why != "" {
 		return t.EndForLeaver(why, now)
 	}
-	return t.Reassess(c.directory, now)
+	return t.ReassessOrphan(c.Missing(t), c.directory, now)
+}
+
+// GrantOver is [approvals.Ticket.GrantOver] under this configuration. An orphan's standing approval or run only expires,
+// because each use is checked by itself. But a run ends without its person, whose command could name another requester.
+func (c *wholeConfig) GrantOver(t approvals.Ticket, now time.Time) *approvals.GrantEnd {
+	end := t.GrantOver(c.directory, c.Today(t), now)
+	invalid := end != nil && end.State == approvals.GrantInvalid && t.ShreddedAt.IsZero()
+	lacksPerson := t.Plan.Run != nil && !c.hasRequester(t)
+	if invalid && c.Missing(t) != "" && !lacksPerson {
+		return nil
+	}
+	return end
 }

@@ -138,10 +138,15 @@ func (c *wholeConfig) Agreed(t approvals.Ticket, actors ...string) (*Config, err
 	return latest, latest.directory.Register.Check(people...)
 }
 
+// AccountsOutdated reports whether a process with a newer configuration writes the register.
+func (c *wholeConfig) AccountsOutdated() bool {
+	return c.registers != nil && c.registers.Outdated.Load()
+}
+
 // CheckUnknown returns [register.ErrDiffers] if a newer configuration has a person whom this one does not know. who is a
 // name, an address, a member ID, a personal key, or an issuer and an ID with a space between them.
 func (c *wholeConfig) CheckUnknown(who string) error {
-	if c.registers == nil || !c.registers.Outdated.Load() {
+	if !c.AccountsOutdated() {
 		return nil
 	}
 	return c.directory.Register.Check(who, keyAccount(sha256.Sum256([]byte(who))), register.Login.Account(who), register.Actor.Account(who),

@@ -46,6 +46,10 @@ groups:
         expr: max(countersign_incidents{kind="calls_halted"}) > 0
         labels: {severity: ticket}
         annotations: {summary: "All upstream calls are halted", runbook: "docs/runbook.md#no-calls"}
+      - alert: CountersignConfigDiffers
+        expr: max(countersign_incidents{kind="config_differs"}) > 0
+        labels: {severity: ticket}
+        annotations: {summary: "Processes have different people, callers or keys, so some requests are refused", runbook: "docs/runbook.md#configurations-differ"}
       - alert: CountersignLogStopped
         expr: max(countersign_incidents{kind="log_stopped"}) > 0
         labels: {severity: page}

@@ -150,6 +150,16 @@ tests:
         eval_time: 2m
         exp_samples: [{labels: 'ALERTS{alertname="CountersignLogStopped",alertstate="firing",severity="page"}', value: 1}]
 
+  - name: two processes have different keys
+    interval: 1m
+    input_series:
+      - {series: 'countersign_build_info{instance="a"}', values: 1x5}
+      - {series: 'countersign_incidents{kind="config_differs"}', values: 0 0 1x3}
+    promql_expr_test:
+      - expr: ALERTS{alertstate="firing"}
+        eval_time: 2m
+        exp_samples: [{labels: 'ALERTS{alertname="CountersignConfigDiffers",alertstate="firing",severity="ticket"}', value: 1}]
+
   - name: calls are halted, then stopped, and then a rule has too few approvers
     interval: 1m
     input_series:

@@ -4,17 +4,21 @@ import (
 	"slices"
 
 	"countersign/approvals"
+	"countersign/internal/problemtext"
 )
 
 // AskAgain is the advice for a ticket that [NeedsNewRequest].
 const AskAgain = "the requester must withdraw the request and ask again"
+
+// AwaitsUndo is the advice for a ticket that is [Orphaned].
+const AwaitsUndo = "It goes on if an operator undoes that edit in time."
 
 // ReachedNoOne describes an escalation that asked no one.
 const ReachedNoOne = "the escalation reached no one, because its tier has no eligible approver"
 
 // NeedsNewRequest reports whether an approval has lapsed, and too few approvers are left to complete the ticket.
 func NeedsNewRequest(t approvals.Ticket) bool {
-	return t.State.Open() && t.Stalled != nil && slices.ContainsFunc(t.Decisions, approvals.Decision.Lapsed)
+	return t.State.Open() && t.Stalled != nil && !Orphaned(t) && slices.ContainsFunc(t.Decisions, approvals.Decision.Lapsed)
 }
 
 // StallOf returns the ticket's stall with any advice in its reason, or nil.
@@ -23,4 +27,25 @@ func StallOf(t approvals.Ticket) *approvals.Stall {
 		return t.Stalled
 	}
 	return &approvals.Stall{Reason: t.Stalled.Reason + "; " + AskAgain, Since: t.Stalled.Since}
+}
+
+// Orphaned reports whether an open ticket is stalled because the configuration lacks its caller or its requester.
+func Orphaned(t approvals.Ticket) bool {
+	return t.State.Open() && t.Stalled != nil && problemtext.IsOrphan(t.Stalled.Reason)
+}
+
+// StallHeading introduces the reason of a stall.
+func StallHeading(reason string) string {
+	if problemtext.IsOrphan(reason) {
+		return "Stalled by an edit"
+	}
+	return "Too few eligible approvers remain"
+}
+
+// StallCause says in a few words why a ticket is stalled.
+func StallCause(t approvals.Ticket) string {
+	if Orphaned(t) {
+		return "its caller or requester is missing from the configuration"
+	}
+	return "too few approvers remain"
 }

@@ -15,8 +15,10 @@ import (
 	"countersign/internal/actions/briefing"
 	"countersign/internal/actions/checks"
 	"countersign/internal/call/describe"
+	"countersign/internal/problemtext"
 	"countersign/internal/slack/refusal"
 	"countersign/internal/text/ruletext"
+	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -80,7 +82,7 @@ func (u User) Decide(v Vote) db.Decide {
 		if !Permitted(err) || v.Verdict == approvals.Deny {
 			return tr, refusal.Explain(err, u.Config, t, v.Decision)
 		}
-		if obstacle := checks.Obstacle(WithDestination(describe.Subject{Ticket: t}, u.Status, u.Config)); obstacle != "" {
+		if obstacle := u.obstacle(t); obstacle != "" {
 			return t.Refuse(u.Actor, tried, CannotApprove(obstacle), now)
 		}
 		if slices.ContainsFunc(tr.Events, restoresApproval) && u.Status.Outdated(u.Config.Digest) {
@@ -102,6 +104,16 @@ func (u User) Decide(v Vote) db.Decide {
 		}
 		return tr, nil
 	})
+}
+
+// obstacle is [checks.Obstacle], also for an orphan whose stall is not recorded yet. An outdated process trusts the record,
+// because the others may know the caller.
+func (u User) obstacle(t approvals.Ticket) string {
+	config := unreleased.Of(u.Config)
+	if missing := config.Missing(t); missing != "" && !config.AccountsOutdated() && !u.Status.Outdated(u.Config.Digest) {
+		return problemtext.Orphan + missing
+	}
+	return checks.Obstacle(WithDestination(describe.Subject{Ticket: t}, u.Status, u.Config))
 }
 
 // outdatedCount is the obstacle for an approval that would also bring back one which a newer configuration has taken away.

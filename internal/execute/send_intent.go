@@ -11,6 +11,7 @@ import (
 	"countersign/db"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/postgres/notready"
+	"countersign/internal/problemtext"
 	"countersign/internal/unreleased"
 	"countersign/internal/upstream"
 	"countersign/jobs/crashpoint"
@@ -110,16 +111,19 @@ func (x *execution) decide(ctx context.Context, previous decision, t approvals.T
 		return decision{claim: previous.claim, intent: true}, errLateIntent
 	}
 
-	// 2. With late_approval: on_repeat, a request must be waiting. The data on the approvers must be fresh, and agree
-	// with the register of accounts.
+	// 2. With late_approval: on_repeat, a request must be waiting. The caller and the requester must be known. The data
+	// on the approvers must be fresh, and agree with the register of accounts.
 	clientGaveUp := x.stage == begun && t.AwaitsRequest() && !x.client.waits(now)
 	if clientGaveUp || !x.client.mayStart(t, now) {
 		return decision{}, errNoRequest
 	}
+	config, differs := unreleased.Of(x.e.Policy()).Agreed(t)
+	if later := awaitUndo(config, t, now); later != nil {
+		return decision{}, later
+	}
 	if (x.stage == begun || due(t, now)) && !x.freshness.covers(t) {
 		return decision{}, x.freshness.postponement()
 	}
-	config, differs := unreleased.Of(x.e.Policy()).Agreed(t)
 	if differs != nil && !t.Done() && now.Before(t.ExecuteBy) {
 		return decision{}, &postponement{reason: approvals.DelayConfig, cause: differs, limit: minPostpone, offer: true}
 	}
@@ -156,6 +160,20 @@ func (x *execution) decide(ctx context.Context, previous decision, t approvals.T
 
 	// 6. From this commit on, the call may have been sent.
 	return decision{transition: d.transition.Then(intent), claim: d.claim, intent: true, checkedAt: x.e.Now()}, nil
+}
+
+// awaitUndo postpones the call of an orphan until its deadline, because the edit may be undone. Otherwise it returns nil.
+func awaitUndo(config *policy.Config, t approvals.Ticket, now time.Time) error {
+	left := t.ExecuteBy.Sub(now)
+	approved := t.State == approvals.Approved || t.State == approvals.Executing
+	if !approved || left <= 0 || !t.CancelRequestedAt.IsZero() {
+		return nil
+	}
+	missing := unreleased.Of(config).Missing(t)
+	if missing == "" {
+		return nil
+	}
+	return &postponement{reason: approvals.DelayConfig, cause: errors.New(problemtext.Orphan + missing), limit: max(left/2, minPostpone), offer: true}
 }
 
 // decideClaim returns the claim, with the call as the current configuration has it.

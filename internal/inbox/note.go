@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
+	"countersign/internal/account"
 	"countersign/internal/text/shorten"
 )
 
@@ -16,7 +17,7 @@ func (in Inbox) Note(t approvals.Ticket) string {
 	case !t.State.Open():
 		return ""
 	case t.Question == nil && t.Stalled != nil:
-		return "too few approvers remain"
+		return account.StallCause(t)
 	case t.Question == nil:
 		return in.place(t)
 	case in.Directory.Was(in.Person.Name, t.Question.Person, t.Question.AskedAt):

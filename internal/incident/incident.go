@@ -1,6 +1,6 @@
 // Package incident names the faults that need an operator, and puts them into words. Doctor, the console, the metrics, the
-// log and Slack all use it. The words name an upstream, a rule, an endpoint or a ticket, and hold nothing else of the
-// configuration or of a call.
+// log and Slack all use it. The words name an upstream, a rule, a person, a caller, an endpoint or a ticket, and hold
+// nothing else of the configuration or of a call.
 package incident
 
 import "time"
@@ -11,6 +11,7 @@ type Kind string
 // The kinds of incident.
 const (
 	ConfigRejected     Kind = "config_rejected"
+	ConfigDiffers      Kind = "config_differs"
 	SlackToken         Kind = "slack_token"
 	CredentialRejected Kind = "credential_rejected" //nolint:gosec // no secret
 	UpstreamFailing    Kind = "upstream_failing"
@@ -27,7 +28,7 @@ const (
 func Kinds() []Kind {
 	return []Kind{
 		ConfigRejected, SlackToken, CredentialRejected, UpstreamFailing, ReceiverFailing, CallbacksGivenUp, CallsInDoubt,
-		CallsStopped, CallsHalted, RuleUnsatisfiable, LogStopped,
+		CallsStopped, CallsHalted, RuleUnsatisfiable, LogStopped, ConfigDiffers,
 	}
 }
 
@@ -59,7 +60,8 @@ type Incident struct {
 	Since   time.Time `json:"since"`
 	// Count is how many calls, callbacks or processes it affects.
 	Count int `json:"count,omitempty"`
-	// Detail is the host of a process, the caller of an endpoint, the oldest ticket, or a rule's absent approvers.
+	// Detail is the host of a process, the caller of an endpoint, the oldest ticket, a rule's absent approvers, or what
+	// a process differs about.
 	Detail string `json:"detail,omitempty"`
 	// LastAt is the time of the latest failure, or of the latest call in doubt.
 	LastAt time.Time `json:"last_at,omitzero"`

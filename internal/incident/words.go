@@ -29,6 +29,9 @@ func (i Incident) Words() Words {
 	case ConfigRejected:
 		what, do, ended := i.rejectedWords()
 		return words("configuration-rejected", what, do, ended)
+	case ConfigDiffers:
+		return words("configurations-differ", "the process on "+i.Detail+", so some of their requests are refused",
+			"give every machine the same configuration, with the same keys", "no running process differs from the others about people or callers")
 	case SlackToken:
 		do := "install the app again with all its scopes, and set the new token; until then, decide in the console or from a shell"
 		if i.Subject == AppToken {

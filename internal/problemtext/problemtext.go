@@ -33,6 +33,12 @@ const (
 	But = ", but "
 )
 
+// Orphan starts the reason of a stall for a missing caller or requester.
+const Orphan = "the configuration lacks its "
+
+// IsOrphan reports whether the reason of a stall is a missing caller or requester.
+func IsOrphan(reason string) bool { return strings.HasPrefix(reason, Orphan) }
+
 // Answered returns the cause of a call that failed with a status.
 func Answered(status int) string { return "the upstream answered " + strconv.Itoa(status) }
 

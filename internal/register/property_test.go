@@ -431,6 +431,9 @@ func (s *story) edit() {
 		if !had || at < 0 || right[0] == s.file.owner || before.enroll != s.file.enroll {
 			continue
 		}
+		if h := s.humanOf(before.people[at]); h != nil && h.confused { // a bar can follow their member ID
+			continue
+		}
 		untouched := slices.Contains(s.file.people, before.people[at]) && at != i
 		if untouched || kind == "rotate" || kind == "away" {
 			s.seen["kept"]++

@@ -83,6 +83,18 @@ func (v *View) Current() bool {
 	return v == nil || (!v.Differs() && maps.EqualFunc(v.Callers, v.stored.Callers, slices.Equal))
 }
 
+// Differences lists the people and the callers about whom the process differs from the stored register.
+func (v *View) Differences() (people, callers []string) {
+	if v == nil {
+		return nil, nil
+	}
+	people = filter(slices.Collect(maps.Keys(v.disputed)), v.knows)
+	callers = filter(slices.Concat(slices.Collect(maps.Keys(v.Callers)), slices.Collect(maps.Keys(v.stored.Callers))), func(name string) bool {
+		return !slices.Equal(v.Callers[name], v.stored.Callers[name])
+	})
+	return sorted(people), sorted(callers)
+}
+
 // Recorded reports whether the stored register has all that the process knows.
 func (v *View) Recorded() bool {
 	return v == nil || (v.Current() && len(v.pending()) == 0 && !v.stored.Began.IsZero())

@@ -213,6 +213,13 @@ func (s *Store) ReleaseDelivery(ctx context.Context, d Delivery, wait time.Durat
 	})
 }
 
+// PostponeDelivery makes an unclaimed delivery due after wait. It counts no attempt.
+func PostponeDelivery(ctx context.Context, s *Store, d Delivery, wait time.Duration) error {
+	_, err := s.pool.Exec(ctx, `UPDATE deliveries SET next_attempt_at = greatest(next_attempt_at, clock_timestamp() + $3::interval)
+		WHERE ticket_id = $1 AND seq = $2 AND state || '' = 'pending' AND claimed_by IS NULL`, d.TicketID, d.Seq, wait)
+	return pg.Classify(err)
+}
+
 func releaseClaim(ctx context.Context, tx pgx.Tx, d Delivery, wait time.Duration, endpoint health.State) (released bool, err error) {
 	tag, err := tx.Exec(ctx, `UPDATE deliveries SET claimed_by = NULL, claimed_until = NULL, next_attempt_at = greatest(next_attempt_at, clock_timestamp() + $4::interval),
 		trigger = CASE WHEN $5 = 'manual' THEN 'manual' ELSE trigger END

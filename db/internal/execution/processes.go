@@ -23,6 +23,9 @@ type Process struct {
 	Config string
 	// ConfigAt is when Config took effect. The database sets all three times; ReportProcess ignores them.
 	ConfigAt, StartedAt, SeenAt time.Time
+	// Accounts is Config followed by a digest of the keys of people and callers, or "" if that is not known. ReportProcess
+	// ignores it.
+	Accounts string
 }
 
 // NewProcessID returns a random process id.
@@ -62,7 +65,8 @@ func (s *Store) Processes(ctx context.Context) ([]Process, error) { return Proce
 
 // Processes is [Store.Processes] without a Store.
 func Processes(ctx context.Context, pool *pgxpool.Pool) ([]Process, error) {
-	rows, err := pool.Query(ctx, `SELECT id, host, pid, version, works, config, config_at, started_at, seen_at FROM processes
+	rows, err := pool.Query(ctx, `SELECT id, host, pid, version, works, config, config_at, started_at, seen_at,
+			CASE WHEN starts_with(accounts, config) THEN accounts ELSE '' END FROM processes
 		WHERE seen_at > clock_timestamp() - $1::interval ORDER BY started_at, id`, ProcessSeen)
 	if err != nil {
 		return nil, pg.Classify(fmt.Errorf("list processes: %w", err))

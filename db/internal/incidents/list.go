@@ -27,7 +27,8 @@ func New(pool *pgxpool.Pool) *Store { return &Store{pool: pool} }
 // Each of these selects the first fields of [incident.Incident].
 const (
 	ofProcesses = `SELECT i.kind, i.subject, min(i.since), count(*),
-			CASE i.kind WHEN '` + string(incident.RuleUnsatisfiable) + `' THEN coalesce(max(i.detail), '') ELSE (array_agg(p.host ORDER BY i.since))[1] END
+			CASE WHEN i.kind IN ('` + string(incident.RuleUnsatisfiable) + `', '` + string(incident.ConfigDiffers) + `') THEN coalesce(max(i.detail), '')
+			ELSE (array_agg(p.host ORDER BY i.since))[1] END
 		FROM processes p, jsonb_to_recordset(p.incidents) AS i (kind text, subject text, since timestamptz, detail text)
 		WHERE p.seen_at > statement_timestamp() - $1::interval GROUP BY 1, 2`
 

@@ -59,12 +59,15 @@ func aboutCall(f Facts) Briefing {
 	return b
 }
 
-// Stall returns the warning that too few approvers remain, if that is so.
+// Stall returns the warning that no one can complete the ticket now, if that is so.
 func Stall(t approvals.Ticket) Briefing {
 	if t.Stalled == nil {
 		return nil
 	}
-	item := say(Stalled, strong("Too few eligible approvers remain:"), plain(" "), names(t.Stalled.Reason), plain("."))
+	item := say(Stalled, strong(account.StallHeading(t.Stalled.Reason)+":"), plain(" "), names(t.Stalled.Reason), plain("."))
+	if account.Orphaned(t) {
+		item.Words = append(item.Words, plain(" "+account.AwaitsUndo))
+	}
 	if account.NeedsNewRequest(t) {
 		item.Words = append(item.Words, plain(" "), strong(describe.Capital(account.AskAgain)+"."))
 	}

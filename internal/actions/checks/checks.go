@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"countersign/approvals"
+	"countersign/internal/account"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
 )
@@ -26,6 +27,8 @@ func Obstacle(s describe.Subject) string {
 		return "the upstream's configuration changed after the call was submitted, so the caller must submit it again"
 	case !redactionsLocated(s):
 		return "the parts that its rule redacts could not be located, so all of it is hidden"
+	case account.Orphaned(t):
+		return account.StallCause(t)
 	case s.Unconfirmed:
 		return Unconfirmed
 	}

@@ -107,7 +107,7 @@ func (b Batch) heading(title, sums string, tickets []approvals.Ticket, named int
 		if !v.asking() {
 			line += " (" + strings.ToLower(v.title()) + ")"
 		} else if t.Stalled != nil {
-			line += " (too few approvers remain)"
+			line += " (" + account.StallCause(t) + ")"
 		}
 		lines = append(lines, line)
 	}
@@ -204,7 +204,7 @@ func (b Batch) Note(e approvals.Event) Message {
 	case approvals.EventDelegated, approvals.EventApprovalLapsed:
 		heading, text = b.First.approverChange(e)
 	case approvals.EventStalled:
-		heading, text = "Stalled", ":warning: *Too few eligible approvers remained:* "+b.First.mentioning(mrkdwn(orDash(e.Data.Reason), roomReason))+"."
+		heading, text = "Stalled", b.First.stallNote(e.Data.Reason)
 		if slices.ContainsFunc(b.Tickets, account.NeedsNewRequest) {
 			text += " Where an approval has lapsed, " + account.AskAgain + "."
 		}

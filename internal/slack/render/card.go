@@ -452,6 +452,9 @@ func (v View) notices(shown exhibit) string {
 		return text + "*The upstream's configuration is changing*, so this card cannot show where the call goes. " +
 			"It is updated in a moment. To try again now, click Review…"
 	}
+	if account.Orphaned(v.Ticket) {
+		return text + "Until then, you can only deny it."
+	}
 	if shown.obstacle != "" {
 		return text + "*This request cannot be approved from here:* " + shown.obstacle + ". You can deny it" + v.orPage() + "."
 	}
@@ -546,7 +549,7 @@ func (v View) readerDecision() string {
 	return "*Your decision is needed.* "
 }
 
-// stalled warns that too few approvers remain to complete the ticket, or returns "".
+// stalled warns that no one can complete the ticket now, or returns "".
 func (v View) stalled() string { return v.inline(briefing.Stall(v.Ticket)) }
 
 // askAgain says what to do if a lapse has left too few approvers, or returns "". It ends with a space.

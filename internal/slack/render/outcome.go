@@ -107,6 +107,8 @@ func (v View) elsewhere() string {
 		switch t := v.Ticket; {
 		case account.NeedsNewRequest(t):
 			return ":warning: " + lapseOf(v.lapsed()) + "Too few approvers are left. *Withdraw the request and ask again.* `/approvals mine` lists it. " + v.unsent()
+		case account.Orphaned(t):
+			return v.stalled() + v.unsent()
 		case t.Stalled != nil:
 			return v.stalled() + "It goes on if they return in time. To ask again, withdraw it with `/approvals mine`, and make a new request."
 		case t.Plan.Reopened+t.Plan.Round == 0 && !slices.ContainsFunc(t.Decisions, approvals.Decision.Lapsed):

@@ -93,6 +93,8 @@ func RequestLine(v View) Message {
 	switch t := v.Ticket; {
 	case t.Done():
 		return v.requestLine("has ended: " + strings.ToLower(v.title()))
+	case account.Orphaned(t):
+		return v.requestLine("is stalled, because " + account.StallCause(t))
 	case t.Stalled != nil:
 		return v.requestLine("has too few approvers left")
 	case v.account().Attendance.Unattended:

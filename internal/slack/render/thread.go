@@ -11,6 +11,7 @@ import (
 	"countersign/approvals"
 	"countersign/internal/account"
 	"countersign/internal/call/describe"
+	"countersign/internal/problemtext"
 	"countersign/internal/text/duration"
 )
 
@@ -118,11 +119,22 @@ func HoursBegan(v View, people []string) Message {
 	return v.threadMessage("hours", ":bell: Working hours began."+v.pleaseDecide(who), "Approval needed")
 }
 
-// Stalled renders the thread note that too few approvers remain to complete the ticket.
+// stallNote says why a ticket has stalled. A note stays when the stall ends, so it is in the past tense.
+func (v View) stallNote(reason string) string {
+	heading := "Too few eligible approvers remained"
+	if problemtext.IsOrphan(reason) {
+		heading = account.StallHeading(reason)
+	}
+	return ":warning: *" + heading + ":* " + v.mentioning(mrkdwn(orDash(reason), roomReason)) + "."
+}
+
+// Stalled renders the thread note that no one can complete the ticket now.
 func Stalled(v View, reason string) Message {
 	advice := cmp.Or(v.askAgain(), "It expires unless enough of its approvers return. A person who is added to a listed group now can decide only a new request. ")
-	text := ":warning: *Too few eligible approvers remained:* " + v.mentioning(mrkdwn(orDash(reason), roomReason)) + ". " + advice +
-		"The deadline is " + date(v.Ticket.ExpiresAt) + "."
+	if problemtext.IsOrphan(reason) {
+		advice = account.AwaitsUndo + " "
+	}
+	text := v.stallNote(reason) + " " + advice + "The deadline is " + date(v.Ticket.ExpiresAt) + "."
 	if who := v.requesters(); len(who) > 0 {
 		text += " Requested by " + list(who, " and ") + "."
 	}

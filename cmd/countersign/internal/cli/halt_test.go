@@ -45,6 +45,7 @@ func TestOperatorHaltsResumesAndLogsInWithoutFlags(t *testing.T) {
 	token, err := url.ParseQuery(link)
 	require.NoError(t, err)
 	require.NotContains(t, f.stderr.String(), token.Get("token"))
+	f.put(t, "countersign.yaml", f.config) // the log is verified with the keys that it names
 }
 
 func TestE2EDoctorFailsIfNoOperatorCanSignIn(t *testing.T) {

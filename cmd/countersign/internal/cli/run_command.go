@@ -271,7 +271,7 @@ func stillNeeded(t client.Ticket) string {
 		text += "; waiting for " + listPeople(t.WaitingFor, t.Names)
 	}
 	if t.Stalled != nil {
-		text += "; too few approvers remain: " + t.Stalled.Reason
+		text += "; stalled: " + t.Stalled.Reason
 	}
 	return text
 }

@@ -1,6 +1,7 @@
 package dev
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -102,7 +103,7 @@ func describe(e approvals.Event) string {
 	case approvals.EventRefused:
 		return fmt.Sprintf("%s tried to %s: %s", e.Actor.Name, d.Refusal.Tried, d.Refusal.Message)
 	case approvals.EventUnstalled:
-		return "enough approvers are available again"
+		return cmp.Or(d.Reason, "enough approvers are available again")
 	case approvals.EventRedeliveryRequested:
 		return e.Actor.Name + " requested a redelivery of the callback"
 	case approvals.EventClaimed:

@@ -23,6 +23,7 @@ import (
 	"countersign/internal/postgres/durable"
 	"countersign/internal/postgres/pgurl"
 	"countersign/internal/postgres/riversql"
+	"countersign/internal/unreleased"
 	"countersign/migrations"
 	"countersign/policy"
 )
@@ -141,16 +142,23 @@ func (d *doctor) checkProcesses(ctx context.Context, pool *pgxpool.Pool) {
 		d.fail("cannot list the running processes: "+err.Error(), "")
 		return
 	}
-	var others []string
+	var otherFile, otherKeys []string
 	for _, p := range all {
-		if p.Config != d.config.Digest {
-			others = append(others, fmt.Sprintf("%s (process %d, since %s)", p.Host, p.PID, p.ConfigAt.UTC().Format(time.RFC3339)))
+		switch {
+		case p.Config != d.config.Digest:
+			otherFile = append(otherFile, fmt.Sprintf("%s (process %d, since %s)", p.Host, p.PID, p.ConfigAt.UTC().Format(time.RFC3339)))
+		case p.Accounts != "" && p.Accounts != unreleased.Of(d.config).AccountsDigest():
+			otherKeys = append(otherKeys, fmt.Sprintf("%s (process %d)", p.Host, p.PID))
 		}
 	}
-	switch {
-	case len(others) > 0:
-		d.warn("a different configuration is in effect on "+strings.Join(others, ", "), "if this file is the right one, deploy it there; it is reloaded automatically, or on SIGHUP")
-	case len(all) > 0:
+	const deploy = "if this file is the right one, deploy it there; it is reloaded automatically, or on SIGHUP"
+	if len(otherFile) > 0 {
+		d.warn("a different configuration is in effect on "+strings.Join(otherFile, ", "), deploy)
+	}
+	if len(otherKeys) > 0 {
+		d.warn("people or callers have different keys on "+strings.Join(otherKeys, ", ")+", so some of their requests can be refused", deploy)
+	}
+	if len(all) > 0 && len(otherFile)+len(otherKeys) == 0 {
 		d.ok(fmt.Sprintf("this configuration is in effect on all running processes: %d", len(all)))
 	}
 }

@@ -29,7 +29,8 @@ func (d *doctor) checkEditCost(ctx context.Context, pool *pgxpool.Pool) (endsNon
 		count    int
 		what, do string
 	}{
-		{cost.Ended, "waiting tickets that this configuration would end, because of a change of their people or caller", wait},
+		{cost.Ended, "waiting tickets that this configuration would end, because of a change of their people", wait},
+		{cost.Orphaned, "waiting tickets that this configuration would stall, because it lacks their requester or caller", "they expire unless it is undone, so " + wait},
 		{cost.Denied, "waiting tickets whose calls this configuration denies", "they will fail unsent, so cancel them"},
 		{cost.Stalled, "waiting tickets that this configuration would stall, because too few approvers are left", wait},
 		{cost.Lapsed, "waiting tickets that would lose an approval under this configuration", "their other approvers are asked again"},
@@ -42,7 +43,7 @@ func (d *doctor) checkEditCost(ctx context.Context, pool *pgxpool.Pool) (endsNon
 	if err != nil {
 		d.warn("cannot try this configuration's people on all waiting tickets: "+oneLine(err), "")
 	}
-	return err == nil && cost.Ended+cost.Denied == 0
+	return err == nil && cost.Ended+cost.Denied+cost.Orphaned == 0
 }
 
 // tryOnTickets reports the renames, and counts the tickets. It uses the data from Slack that the service has stored.

@@ -56,8 +56,10 @@ func Renames(c register.Changes) (out []Warning) {
 
 // Tickets counts what a configuration does to the waiting tickets. Each ticket counts once.
 type Tickets struct {
-	// Stranded end because of their upstream, and Ended because of a person or their caller.
+	// Stranded end because of their upstream, and Ended because of a person.
 	Stranded, Ended int
+	// Orphaned lack their caller or their requester. They wait until their deadline.
+	Orphaned int
 	// Stalled have too few approvers left. Lapsed lose an approval that another person can give.
 	Stalled, Lapsed int
 	// Denied go on waiting, but fail when they are due, because the rules deny their calls.
@@ -144,7 +146,7 @@ func (c *counter) countGrants(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if end := t.GrantOver(c.config.Directory(), c.config.Today(t), c.now); end != nil && end.State == approvals.GrantInvalid {
+		if end := unreleased.Of(c.config).GrantOver(t, c.now); end != nil && end.State == approvals.GrantInvalid {
 			c.Grants++
 		}
 	}
@@ -159,6 +161,8 @@ func (c *counter) add(tickets []approvals.Ticket) {
 		}
 		switch {
 		case c.stranded[t.ID], has(approvals.EventExpired):
+		case unreleased.Of(c.config).Missing(t) != "":
+			c.Orphaned++
 		case !tr.Empty() && tr.Ticket.Done():
 			c.Ended++
 		case t.AwaitsRetry() && !t.ApprovalsHold(c.config.Directory(), c.config.Today(t), c.now): // it cannot ask approvers again

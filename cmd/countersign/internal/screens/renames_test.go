@@ -77,12 +77,12 @@ func TestE2ENamesakeGetsNothingAndTheEditSaysItsCost(t *testing.T) {
 	next := strings.Replace(i.afterNamesake(), "name: bot01", "name: bot02", 1)
 	renames := []string{"the person chen is renamed to chen.w, and loses their results, passkeys", "the caller bot01 is renamed to bot02", "its retries are sent again"}
 	report := screen{t, "doctor", i.doctorOf(next, "database")}
-	report.says(append(renames, "their people or caller: 1", "too few approvers are left: 1")...)
+	report.says(append(renames, "lacks their requester or caller: 1", "too few approvers are left: 1")...)
 	report.saysIf(false, "would end no waiting ticket")
 
 	i.reconfigure(next)
-	screen{t, "the log", i.lines.String()}.says(append(renames, "ended=1 stalled=1")...)
-	i.awaitTicket(own, "its requester chen was renamed to chen.w; nothing was sent")
+	screen{t, "the log", i.lines.String()}.says(append(renames, "ended=0 stalled=2")...)
+	i.awaitTicket(own, "the configuration lacks its requester chen, who was renamed to chen.w")
 	i.awaitTicket(i.id, "remaining approvers; chen was renamed to chen.w")
 	i.requireVote(firstChen, http.StatusNotFound, "you were renamed from chen")
 	i.requireVote(secondChen, http.StatusNotFound, "no such ticket")

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -27,6 +28,8 @@ const (
 	signerPatience = 30 * time.Second
 	// MaxUnsigned is how long an event may wait for its checkpoint. That normally takes two seconds.
 	MaxUnsigned = 20 * time.Second
+	// rolloutPatience is how long a process may differ from the others. An edit never reaches all machines at once.
+	rolloutPatience = 20 * time.Second
 	// rulesInterval is how often the rules are checked while the directory is unchanged, because absences begin and end.
 	rulesInterval = 10 * time.Second
 )
@@ -38,6 +41,7 @@ type processFaults struct {
 	// switchChanged means that the kill switch stops calls although their queue is not paused, which the list cannot see.
 	switchChanged bool
 	unseenSince   time.Time
+	differsSince  time.Time
 	// logLate means that checkpoints are overdue, as they have been at each heartbeat since lateSince.
 	logLate   atomic.Bool
 	lateSince time.Time
@@ -65,6 +69,30 @@ func (f *processFaults) unsatisfiable(config *policy.Config, now time.Time) []in
 		f.checked, f.checkedAt = config, now
 	}
 	return f.rules
+}
+
+// difference says about which people and callers this process has differed from the others for too long, or returns "".
+func (f *processFaults) difference(config *policy.Config, now time.Time) string {
+	const maxNamed = 10
+	var parts []string
+	if latest := unreleased.Of(config); latest.AccountsOutdated() {
+		people, callers := latest.Latest().Directory().Register.Differences()
+		if len(people) > 0 {
+			parts = append(parts, plural.Names(people, maxNamed))
+		}
+		if len(callers) > 0 {
+			parts = append(parts, "caller "+plural.Names(callers, maxNamed))
+		}
+	}
+	if len(parts) == 0 {
+		f.differsSince = time.Time{}
+		return ""
+	}
+	f.differsSince = cmp.Or(f.differsSince, now)
+	if now.Sub(f.differsSince) < rolloutPatience {
+		return ""
+	}
+	return thisProcess().Name + " differs from the others about the entries or keys of " + strings.Join(parts, ", and of ")
 }
 
 // checkSwitch sets switchChanged. After an error, it keeps its value.
@@ -120,6 +148,10 @@ func (s *Service) ownIncidents() (own []incident.Incident) {
 	add(s.faults.signerLate(s.Store.Hold(), s.Store.Now()), incident.CallsStopped, incident.LogUnseen)
 	add(s.faults.switchChanged, incident.CallsStopped, incident.KillSwitch)
 	add(s.logStopped(), incident.LogStopped, "")
+	if difference := s.faults.difference(s.people.Known(), s.Store.Now()); difference != "" {
+		add(true, incident.ConfigDiffers, "")
+		own[len(own)-1].Detail = difference
+	}
 	for _, rule := range s.faults.unsatisfiable(s.people.Known(), s.Store.Now()) {
 		add(true, incident.RuleUnsatisfiable, rule.Subject)
 		own[len(own)-1].Detail = rule.Detail

@@ -42,7 +42,7 @@ func (s *Service) logCost(ctx context.Context, next *policy.Config, changes regi
 	cost, err := editcost.Count(bounded, s.Store, next)
 	if cost != (editcost.Tickets{}) {
 		s.cfg.Log.WarnContext(ctx, "the new configuration affects waiting tickets", slog.Int("ended", cost.Ended+cost.Stranded),
-			slog.Int("stalled", cost.Stalled), slog.Int("lose_an_approval", cost.Lapsed), slog.Int("denied_by_the_rules", cost.Denied),
+			slog.Int("stalled", cost.Stalled+cost.Orphaned), slog.Int("lose_an_approval", cost.Lapsed), slog.Int("denied_by_the_rules", cost.Denied),
 			slog.Int("standing_approvals_and_runs_ended", cost.Grants))
 	}
 	if err != nil {
