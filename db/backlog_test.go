@@ -354,3 +354,24 @@ func TestHistoryOfABusyPathKeepsItsDenialAndReadsFewRows(t *testing.T) {
 	}))
 	require.Less(t, read, 3000, "the latest 2,000 calls, and a few hundred that wait")
 }
+
+// Postgres gives a statement a generic plan from its sixth run on one connection.
+func TestE2ECleanupReadsNoHistoryUnderAGenericPlan(t *testing.T) {
+	t.Parallel()
+	f, _ := listed(t)
+	owner := superuser(t, f.url)
+	fill(t, owner, f.submit(t, plan(stage(1))).ID)
+	exec(t, owner, `UPDATE tickets SET finished_at = now() - interval '30 days' WHERE finished_at IS NOT NULL`)
+	exec(t, owner, `INSERT INTO idempotency_keys SELECT caller, 'tickets', id, sha256(''), id, now() FROM tickets WHERE finished_at IS NULL LIMIT 300`)
+	exec(t, owner, `INSERT INTO ticket_joins SELECT id, sha256(id::bytea), false, sha256('') FROM tickets WHERE finished_at IS NULL LIMIT 300`)
+	exec(t, owner, `INSERT INTO run_calls SELECT id, id, true FROM tickets WHERE finished_at IS NOT NULL`)
+	exec(t, owner, `ANALYZE`)
+
+	var list []pgx.QueuedQuery
+	require.NoError(t, f.store.Forget(context.WithValue(t.Context(), made{}, &list), time.Hour, db.KeysKept))
+	require.NotEmpty(t, list)
+	exec(t, owner, `SET plan_cache_mode = force_generic_plan`)
+	for _, q := range list {
+		assert.Less(t, readAsPlanned(t, owner, q, returned), 1500, q.SQL)
+	}
+}

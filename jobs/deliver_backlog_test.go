@@ -116,5 +116,6 @@ func TestE2ECallbackWaitsForAMissingCaller(t *testing.T) {
 	require.Equal(t, approvals.CallbackPending, w.ticket(id).CallbackState)
 	require.Empty(t, w.receiver.requests())
 	w.reload(func(s *shape) { s.caller = "" })
+	w.sql(`UPDATE deliveries SET next_attempt_at = now() WHERE state = 'pending'`)
 	w.awaitTold(id, approvals.Denied, approvals.CallbackDelivered)
 }

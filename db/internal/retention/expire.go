@@ -21,27 +21,34 @@ const KeysKept = 24 * time.Hour
 func (s *Store) Forget(ctx context.Context, replay, key time.Duration) error {
 	return errors.Join(
 		reservations.Settle(ctx, s.pool),
-		s.deleteExpired(ctx, "slack_inbound", `WHERE x.at < clock_timestamp() - $2::interval`, replay),
-		s.deleteExpired(ctx, "idempotency_keys", `JOIN tickets t ON t.id = x.ticket_id
-			WHERE x.created_at < clock_timestamp() - $2::interval AND t.finished_at < clock_timestamp() - $2::interval`, key),
-		s.deleteExpired(ctx, "ticket_joins", `JOIN tickets t ON t.id = x.ticket_id WHERE t.finished_at < clock_timestamp() - $2::interval`, key),
-		s.deleteExpired(ctx, "held_requests", `WHERE x.expires_at < clock_timestamp() - $2::interval`, time.Minute),
-		s.deleteExpired(ctx, "budget_uses", `WHERE x.expires_at < statement_timestamp() - $2::interval`, 24*time.Hour),
-		s.deleteExpired(ctx, "recoveries", `WHERE x.finished_at < clock_timestamp() - $2::interval`, 30*24*time.Hour),
-		s.deleteExpired(ctx, "incidents", `WHERE x.ended_at < clock_timestamp() - $2::interval`, 30*24*time.Hour),
-		s.deleteExpired(ctx, "run_calls", `WHERE x.shown = $2 AND NOT EXISTS (SELECT FROM tickets WHERE id = x.run_id)`, true),
-		s.deleteExpired(ctx, "traces", `WHERE x.ticket_id < $2`, tickets.FirstTicketID(time.Now().Add(-tickets.TraceRetention))), //nolint:forbidigo // a day more or less does not matter
+		s.deleteExpired(ctx, "slack_inbound", `x.at < `+ago, replay),
+		s.deleteExpired(ctx, "idempotency_keys", `x.created_at < `+ago+` AND `+ticketEnd+` < `+ago, key),
+		s.deleteExpired(ctx, "ticket_joins", ticketEnd+` < `+ago, key),
+		s.deleteExpired(ctx, "held_requests", `x.expires_at < `+ago, time.Minute),
+		s.deleteExpired(ctx, "budget_uses", `x.expires_at < `+ago, 24*time.Hour),
+		s.deleteExpired(ctx, "recoveries", `x.finished_at < `+ago, 30*24*time.Hour),
+		s.deleteExpired(ctx, "incidents", `x.ended_at < `+ago, 30*24*time.Hour),
+		s.deleteExpired(ctx, "run_calls", `x.shown = $2 AND x.run_id < (SELECT max(before) FROM retentions)
+			AND (SELECT id FROM tickets WHERE id = x.run_id) IS NULL`, true),
+		s.deleteExpired(ctx, "traces", `x.ticket_id < $2`, tickets.FirstTicketID(time.Now().Add(-tickets.TraceRetention))), //nolint:forbidigo // a day more or less does not matter
 	)
 }
+
+const (
+	// ago is the cutoff for an interval. An index cannot be used with clock_timestamp.
+	ago = `statement_timestamp() - $2::interval`
+	// ticketEnd is when the ticket of the row x ended. With a join instead, a generic plan reads every old ticket.
+	ticketEnd = `(SELECT finished_at FROM tickets WHERE id = x.ticket_id)`
+)
 
 // expireBatchSize is how many rows one statement deletes. A backlog from a long downtime would otherwise exceed the
 // statement timeout.
 const expireBatchSize = 10_000
 
-// deleteExpired deletes the rows x of a table that from selects. Each batch commits on its own.
-func (s *Store) deleteExpired(ctx context.Context, table, from string, cutoff any) error {
+// deleteExpired deletes the rows x of a table that meet a condition. Each batch commits on its own.
+func (s *Store) deleteExpired(ctx context.Context, table, condition string, cutoff any) error {
 	for dropped := int64(expireBatchSize); dropped == expireBatchSize; {
-		tag, err := s.pool.Exec(ctx, `DELETE FROM `+table+` WHERE ctid = ANY(ARRAY(SELECT x.ctid FROM `+table+` x `+from+` LIMIT $1))`, expireBatchSize, cutoff)
+		tag, err := s.pool.Exec(ctx, `DELETE FROM `+table+` WHERE ctid = ANY(ARRAY(SELECT x.ctid FROM `+table+` x WHERE `+condition+` LIMIT $1))`, expireBatchSize, cutoff)
 		if err != nil {
 			return pg.Classify(fmt.Errorf("delete expired rows of %s: %w", table, err))
 		}
