@@ -2,6 +2,7 @@ package db_test
 
 import (
 	"context"
+	"errors"
 	"io"
 	"slices"
 	"strings"
@@ -356,22 +357,35 @@ func TestHistoryOfABusyPathKeepsItsDenialAndReadsFewRows(t *testing.T) {
 }
 
 // Postgres gives a statement a generic plan from its sixth run on one connection.
-func TestE2ECleanupReadsNoHistoryUnderAGenericPlan(t *testing.T) {
+func TestE2EPeriodicStatementsReadNoHistoryUnderAGenericPlan(t *testing.T) {
 	t.Parallel()
 	f, _ := listed(t)
 	owner := superuser(t, f.url)
 	fill(t, owner, f.submit(t, plan(stage(1))).ID)
-	exec(t, owner, `UPDATE tickets SET finished_at = now() - interval '30 days' WHERE finished_at IS NOT NULL`)
-	exec(t, owner, `INSERT INTO idempotency_keys SELECT caller, 'tickets', id, sha256(''), id, now() FROM tickets WHERE finished_at IS NULL LIMIT 300`)
-	exec(t, owner, `INSERT INTO ticket_joins SELECT id, sha256(id::bytea), false, sha256('') FROM tickets WHERE finished_at IS NULL LIMIT 300`)
+	exec(t, owner, `UPDATE tickets SET state = 'denied', wake_at = NULL, finished_at = now() - interval '30 days' WHERE id < 'tkt_' || lpad('9900', 26, '0')`)
+	exec(t, owner, `UPDATE slack_outbox SET state = 'dropped', done_at = now() - interval '30 days', reason = 'long ago'`)
+	exec(t, owner, `DELETE FROM lane_waiting`)
+	exec(t, owner, `INSERT INTO idempotency_keys SELECT caller, 'tickets', id, sha256(''), id, now() FROM tickets WHERE finished_at IS NULL`)
+	exec(t, owner, `INSERT INTO ticket_joins SELECT id, sha256(id::bytea), false, sha256('') FROM tickets WHERE finished_at IS NULL`)
 	exec(t, owner, `INSERT INTO run_calls SELECT id, id, true FROM tickets WHERE finished_at IS NOT NULL`)
-	exec(t, owner, `ANALYZE`)
+	exec(t, owner, `VACUUM ANALYZE`)
 
-	var list []pgx.QueuedQuery
-	require.NoError(t, f.store.Forget(context.WithValue(t.Context(), made{}, &list), time.Hour, db.KeysKept))
+	var list, shared []pgx.QueuedQuery
+	ctx := context.WithValue(t.Context(), made{}, &list)
+	_, vitalsErr := f.store.Vitals(ctx)
+	_, postsErr := f.store.AbandonedPosts(ctx)
+	_, grantsErr := f.store.Grants(ctx, "")
+	require.NoError(t, errors.Join(vitalsErr, postsErr, grantsErr, f.store.Forget(ctx, time.Hour, db.KeysKept), f.store.ForgetWaiting(ctx)))
+	_, err := f.store.PendingWork(context.WithValue(t.Context(), made{}, &shared), 0)
+	require.NoError(t, err)
 	require.NotEmpty(t, list)
+	require.NotEmpty(t, shared)
 	exec(t, owner, `SET plan_cache_mode = force_generic_plan`)
 	for _, q := range list {
+		assert.Less(t, readAsPlanned(t, owner, q, returned), 1500, q.SQL)
+	}
+	exec(t, owner, plannedOnce)
+	for _, q := range shared {
 		assert.Less(t, readAsPlanned(t, owner, q, returned), 1500, q.SQL)
 	}
 }

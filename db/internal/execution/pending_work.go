@@ -7,6 +7,7 @@ import (
 	"sync"
 	"time"
 
+	"countersign/db/internal/tickets"
 	"countersign/internal/deadline"
 	"countersign/internal/postgres/durable"
 	"countersign/internal/postgres/riversql"
@@ -103,7 +104,7 @@ const workSQL = `SELECT ARRAY(` + riversql.QueuesWithDueJobs + `),
 	EXISTS (SELECT FROM callback_endpoints WHERE verification = 'unverified' AND verify_due_at <= statement_timestamp() + interval '1 second'
 		OR dead_letter_at IS NOT NULL OR disabled_at > coalesce(alerted_at, '-infinity')),
 	EXISTS (SELECT FROM recoveries WHERE finished_at IS NULL),
-	EXISTS (SELECT FROM tickets WHERE grant_state->>'id' = id AND grant_state->'ended' IS NULL) OR EXISTS (SELECT FROM run_calls WHERE NOT shown),
+	EXISTS (SELECT FROM tickets t WHERE ` + tickets.UnendedGrant + `) OR EXISTS (SELECT FROM run_calls WHERE NOT shown),
 	(SELECT coalesce(string_agg(DISTINCT config, ' ' ORDER BY config), '') FROM processes WHERE seen_at > statement_timestamp() - $1::interval),
 	(SELECT json_agg(json_build_object('worker', id, 'at', heartbeat_at,
 		'age', (1e9 * least(greatest(extract(epoch FROM clock_timestamp() - heartbeat_at), 0), 86400))::bigint)) FROM workers)`

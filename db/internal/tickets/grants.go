@@ -14,8 +14,9 @@ import (
 	"countersign/db/internal/pg"
 )
 
-// unendedGrant selects the tickets t that own a grant whose end is not recorded. It matches a partial index.
-const unendedGrant = `t.grant_state->>'id' = t.id AND t.grant_state->'ended' IS NULL`
+// UnendedGrant selects the tickets t that own a grant whose end is not recorded. It matches a partial index. A plain "="
+// would not: Postgres rewrites it for the collation of id, and then reads every ticket.
+const UnendedGrant = `t.grant_state->>'id' = ANY (ARRAY[t.id]) AND t.grant_state->'ended' IS NULL`
 
 // Prover queues the reads that prove a ticket against its signed events. The returned function checks the ticket after
 // the flush.
@@ -88,7 +89,7 @@ func (s *Store) coveringGrants(ctx context.Context, tx *Tx, openings []*Opening)
 	if len(callers) == 0 {
 		return ids, nil
 	}
-	tx.Queue(`SELECT`+Columns+`, `+encryption.KeyOf+From+`WHERE `+unendedGrant+` AND t.caller = ANY($1) AND c.plan->>'rule' = ANY($2) ORDER BY t.id`,
+	tx.Queue(`SELECT`+Columns+`, `+encryption.KeyOf+From+`WHERE `+UnendedGrant+` AND t.caller = ANY($1) AND c.plan->>'rule' = ANY($2) ORDER BY t.id`,
 		callers, rules).Query(func(rows pgx.Rows) error {
 		for rows.Next() {
 			var row Row
@@ -113,7 +114,7 @@ func (s *Store) coveringGrants(ctx context.Context, tx *Tx, openings []*Opening)
 // Grants returns the tickets whose standing approval or run has not been recorded as ended, oldest first. It returns
 // those of one caller, or of all if caller is "". The tickets have no headers and no body.
 func (s *Store) Grants(ctx context.Context, caller string) ([]approvals.Ticket, error) {
-	return s.queryOutlines(ctx, "list standing approvals", From+`WHERE `+unendedGrant+` AND $1 IN ('', t.caller) ORDER BY t.id`, caller)
+	return s.queryOutlines(ctx, "list standing approvals", From+`WHERE `+UnendedGrant+` AND $1 IN ('', t.caller) ORDER BY t.id`, caller)
 }
 
 // grantUses selects the ids of the tickets that used the grant $1.
