@@ -143,6 +143,9 @@ func queueBatchUpdates(b *pgx.Batch, batches []string) {
 // completely. A failure, if not empty, says why the message cannot be posted, and is recorded on the other cards.
 func (s *Store) CloseBatch(ctx context.Context, handle, failure string) error {
 	b := &pgx.Batch{}
+	if failure != "" {
+		queueCardLocks(b, `handle = $1 OR (batch = $1 AND batch <> '')`, handle)
+	}
 	b.Queue(`UPDATE cards SET batch_key = '' WHERE handle = $1`, handle)
 	if failure != "" {
 		b.Queue(`UPDATE cards SET posted_to = '', ts = '', frozen = left($2, 200) WHERE batch = $1 AND batch <> '' AND handle <> $1`, handle, failure)
@@ -166,14 +169,11 @@ func (s *Store) BatchCards(ctx context.Context, batch string) ([]Card, error) {
 // SharedCardShown records that a batch's message includes a shared card. It commits the transition that record returns
 // in the same transaction, once for each message.
 func (s *Store) SharedCardShown(ctx context.Context, card Card, channel, ts string, record tickets.Decide) error {
-	_, err := tickets.Commit(ctx, s.tickets, &tickets.Change{Ref: tickets.Ref{ID: card.TicketID}, Decide: record, Hook: tickets.Hook{
-		Write: func(ctx context.Context, tx *tickets.Tx, c *tickets.Change) error {
-			tag, err := tx.Exec(ctx, `UPDATE cards SET posted_to = $2, ts = $3, frozen = '' WHERE handle = $1 AND ts <> $3`, card.Handle, channel, ts)
-			if tag.RowsAffected() == 0 {
-				c.Discard(nil)
-			}
-			return err
-		},
-	}})
+	write := func(ctx context.Context, tx pgx.Tx) (bool, error) {
+		tag, err := tx.Exec(ctx, `UPDATE cards SET posted_to = $2, ts = $3, frozen = '' WHERE handle = $1 AND ts <> $3`, card.Handle, channel, ts)
+		return tag.RowsAffected() > 0, err
+	}
+	hook := cardHook(write, tryLockCard, card.Handle)
+	_, err := tickets.Commit(ctx, s.tickets, &tickets.Change{Ref: tickets.Ref{ID: card.TicketID}, Decide: record, Hook: hook})
 	return err
 }

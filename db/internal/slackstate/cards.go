@@ -121,7 +121,7 @@ func (s *Store) PrepareCards(ctx context.Context, all []NewCard) ([]Card, error)
 	for _, p := range places {
 		c.Add(newHandle(), p.ticketID, p.stage, string(fresh[p].Kind), p.channel, fresh[p].SlackUser, fresh[p].Digest)
 	}
-	// Existing cards are read without a lock, because WantCards locks them in a different order.
+	// Existing cards are read without a lock, because others lock them by handle.
 	b := &pgx.Batch{}
 	b.Queue(`INSERT INTO cards (handle, ticket_id, stage, kind, channel, slack_user, digest)
 		SELECT * FROM unnest($1::text[], $2::text[], $3::int[], $4::text[], $5::text[], $6::text[], $7::text[])
@@ -181,10 +181,13 @@ func (s *Store) WantCards(ctx context.Context, ticketID string, version int64) e
 func (s *Store) RefreshCards(ctx context.Context, ticketIDs []string) error {
 	_, err := s.pool.Exec(ctx, `UPDATE slack_outbox SET due_at = clock_timestamp()
 		WHERE ticket_id = ANY($1) AND `+pg.UnindexedState+` = 'sending'`, ticketIDs)
-	if err == nil {
-		_, err = s.pool.Exec(ctx, refreshCards(`ticket_id = ANY($1)`), ticketIDs)
+	if err != nil {
+		return pg.Classify(err)
 	}
-	return pg.Classify(err)
+	b := &pgx.Batch{}
+	queueCardLocks(b, `ticket_id = ANY($1) AND batch = ''`, ticketIDs)
+	b.Queue(refreshCards(`ticket_id = ANY($1)`), ticketIDs)
+	return pg.Classify(s.pool.SendBatch(ctx, b).Close())
 }
 
 // refreshCards returns the statement that marks the selected cards and their copies as outdated. It skips a message that
@@ -205,6 +208,10 @@ func queueCardUpdates(b *pgx.Batch, all []Owed) {
 		if o.Version > 0 {
 			ids, versions = append(ids, o.TicketID), append(versions, o.Version)
 		}
+	}
+	if len(ids)+len(batches) > 0 {
+		queueCardLocks(b, `handle = ANY ($1::text[] || ARRAY(SELECT c.handle FROM unnest($2::text[], $3::bigint[]) AS w(id, version)
+			JOIN cards c ON c.ticket_id = w.id WHERE c.desired < w.version AND c.batch = ''))`, batches, ids, versions)
 	}
 	queueBatchUpdates(b, slices.Compact(slices.Sorted(slices.Values(batches))))
 	if len(ids) == 0 {

@@ -35,7 +35,7 @@ func (s *Store) DoubtCards(ctx context.Context, idle time.Duration, limit int) e
 		WHERE handle IN (SELECT handle FROM cards
 			WHERE (ticket_id, stage) IN (SELECT id, stage FROM tickets WHERE state IN ('pending', 'needs_info') ORDER BY expires_at, id LIMIT $3)
 			AND kind = 'card' AND batch IN ('', handle) AND slack_user = '' AND ts <> '' AND frozen = '' AND desired <= shown AND due_at < clock_timestamp() - $1::interval
-			ORDER BY due_at LIMIT $2)`, idle, limit, maxRecheckedTickets)
+			ORDER BY due_at LIMIT $2 FOR NO KEY UPDATE SKIP LOCKED)`, idle, limit, maxRecheckedTickets)
 	if err != nil {
 		return pg.Classify(fmt.Errorf("schedule card rechecks: %w", err))
 	}
@@ -51,8 +51,10 @@ func (s *Store) ReopenConversation(ctx context.Context, conversation string, rea
 		return nil
 	}
 	const unfreeze = ` SET frozen = '', attempts = 0, due_at = clock_timestamp(), desired = greatest(desired, 1), shown = least(shown, greatest(desired, 1) - 1) `
+	const frozenCards = `posted_to = $1 AND ts <> '' AND frozen <> '' AND frozen = ANY ($2)`
 	b := &pgx.Batch{}
-	b.Queue(`UPDATE cards`+unfreeze+`WHERE posted_to = $1 AND ts <> '' AND frozen <> '' AND frozen = ANY ($2)`, conversation, reasons).Exec(count)
+	queueCardLocks(b, frozenCards, conversation, reasons)
+	b.Queue(`UPDATE cards`+unfreeze+`WHERE `+frozenCards, conversation, reasons).Exec(count)
 	b.Queue(`UPDATE card_copies`+unfreeze+`WHERE channel = $1 AND frozen <> '' AND frozen = ANY ($2)`, conversation, reasons).Exec(count)
 	if err := s.pool.SendBatch(ctx, b).Close(); err != nil {
 		return 0, pg.Classify(fmt.Errorf("reopen a conversation: %w", err))
@@ -63,8 +65,9 @@ func (s *Store) ReopenConversation(ctx context.Context, conversation string, rea
 // MoveConversation changes the id of a conversation in its posted cards and its pending posts.
 func (s *Store) MoveConversation(ctx context.Context, before, after string) error {
 	b := &pgx.Batch{}
-	b.Queue(`UPDATE cards SET posted_to = $2 WHERE posted_to = $1`, before, after)
 	b.Queue(`UPDATE slack_outbox SET destination = $2 WHERE destination = $1 AND state IN ('queued', 'unknown')`, before, after)
+	queueCardLocks(b, `posted_to = $1`, before)
+	b.Queue(`UPDATE cards SET posted_to = $2 WHERE posted_to = $1`, before, after)
 	if err := s.pool.SendBatch(ctx, b).Close(); err != nil {
 		return pg.Classify(fmt.Errorf("move a conversation: %w", err))
 	}

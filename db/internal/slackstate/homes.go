@@ -46,7 +46,8 @@ func (s *Store) DirtyHomes(ctx context.Context, people []string) error {
 
 func queueHomes(b *pgx.Batch, people []string) {
 	b.Queue(`UPDATE slack_homes SET dirty_at = clock_timestamp()
-		WHERE person = ANY($1) AND opened_at > clock_timestamp() - $2::interval`, people, homeActiveFor)
+		WHERE slack_user = ANY (ARRAY(SELECT slack_user FROM slack_homes
+			WHERE person = ANY($1) AND opened_at > clock_timestamp() - $2::interval ORDER BY slack_user || '' FOR NO KEY UPDATE))`, people, homeActiveFor)
 }
 
 // DueHomes leases the tabs that need publishing, newly opened ones first. A lease lasts 30 seconds, or until

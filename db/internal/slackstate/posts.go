@@ -131,7 +131,7 @@ const Pointless = "it had become pointless"
 
 // Owe enqueues Slack work atomically.
 func (s *Store) Owe(ctx context.Context, all ...Owed) error {
-	err := pg.Retry(ctx, func() error { // can deadlock when two tickets update the same App Home tabs
+	err := pg.Retry(ctx, func() error {
 		b := &pgx.Batch{}
 		var people []string
 		var obsolete []uuid.UUID
@@ -359,15 +359,9 @@ type Shown struct {
 // message is kept as a copy.
 func (s *Store) SentPost(ctx context.Context, p Post, at Shown, record tickets.Decide) error {
 	if p.TicketID != "" && p.Kind.IsCard() && record != nil {
-		_, err := tickets.Commit(ctx, s.tickets, &tickets.Change{Ref: tickets.Ref{ID: p.TicketID}, Decide: record, Hook: tickets.Hook{
-			Write: func(ctx context.Context, tx *tickets.Tx, c *tickets.Change) error {
-				first, err := markSent(ctx, tx, p, at)
-				if !first {
-					c.Discard(nil)
-				}
-				return err
-			},
-		}})
+		write := func(ctx context.Context, tx pgx.Tx) (bool, error) { return markSent(ctx, tx, p, at) }
+		hook := cardHook(write, tryLockPost, p.Handle, p.ID)
+		_, err := tickets.Commit(ctx, s.tickets, &tickets.Change{Ref: tickets.Ref{ID: p.TicketID}, Decide: record, Hook: hook})
 		return err
 	}
 	return pg.Classify(pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error {
