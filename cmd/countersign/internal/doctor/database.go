@@ -68,6 +68,7 @@ func (d *doctor) checkDatabase(ctx context.Context) {
 	d.checkAwaitedCallbacks(ctx, pool)
 	d.checkFailover(ctx, pool)
 	d.checkStandby(ctx, pool)
+	d.checkSnapshots(ctx, pool)
 	d.checkConnections(ctx, pool)
 }
 
