@@ -2,6 +2,7 @@ package notify
 
 import (
 	"slices"
+	"time"
 
 	"github.com/google/uuid"
 
@@ -110,4 +111,27 @@ func (s snapshot) planResolutionNotices() (out []plannedPost) {
 		}
 	}
 	return out
+}
+
+// shreddedLast reports whether the last change to some tickets was a shredding. That edits their messages, but it is no news.
+func shreddedLast(tickets ...approvals.Ticket) bool {
+	var shredded, news time.Time
+	for _, t := range tickets {
+		if !t.Done() {
+			return false
+		}
+		shredded = latest(shredded, t.ShreddedAt)
+		news = latest(news, account.EndOf(t).At)
+		if t.Finding != nil {
+			news = latest(news, t.Finding.At)
+		}
+	}
+	return shredded.After(news)
+}
+
+func latest(a, b time.Time) time.Time {
+	if a.After(b) {
+		return a
+	}
+	return b
 }

@@ -123,6 +123,9 @@ func (p *Planner) Changed(ctx context.Context, ticketIDs ...string) error {
 		for _, s := range snapshots {
 			closed, obsolete := s.planClosedCards()
 			posts := slices.Concat(closed, s.planOutcome(), s.planScheduledAlert(), s.planRepeatNotice(), s.planResolutionNotices(), s.planLateResponse(), s.planFinding())
+			if shreddedLast(s.ticket) {
+				posts, obsolete = nil, nil
+			}
 			updates = append(updates, outboxUpdate{snapshot: s, posts: posts, version: s.ticket.Version, obsolete: obsolete})
 		}
 		if err := p.enqueueAll(ctx, updates); err != nil {

@@ -162,6 +162,17 @@ func (p *Planner) noticePost(ctx context.Context, s snapshot, post db.Post) (Out
 	if !ok || card.TS == "" {
 		return Outgoing{}, ErrOver
 	}
+	shown := []approvals.Ticket{s.ticket}
+	if card.Batch != "" {
+		b, _, err := p.loadBatch(ctx, s, card)
+		if err != nil {
+			return Outgoing{}, err
+		}
+		shown = b.Tickets
+	}
+	if shreddedLast(shown...) {
+		return Outgoing{}, ErrOver
+	}
 	out, err := p.currentCard(ctx, s, card)
 	out.ThreadTS, out.Priority = card.TS, post.Priority
 	return out, err
