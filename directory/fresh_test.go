@@ -177,6 +177,18 @@ func TestAnOrganisationsTokenAsksWorkspaceByWorkspace(t *testing.T) {
 	require.Equal(t, []string{"ana"}, oncall(fresh(t, w.source(), nobody, live)))
 }
 
+func TestWorkspaceWithoutTheAppIsSkipped(t *testing.T) {
+	t.Parallel()
+	w := setup(t, func(c *emulator.Config) { c.EnterpriseID, c.OrgInstall = "E0GRID", true })
+	w.config.Store(parse(t, strings.Replace(text("", ""), "[T0EMULATOR]", "[T0NOAPP, T0EMULATOR, T0NEITHER]", 1)))
+	require.Equal(t, []string{"ana"}, oncall(fresh(t, w.source(), nobody, live)))
+
+	w.age()
+	w.config.Store(parse(t, strings.Replace(text("", ""), "[T0EMULATOR]", "[T0NOAPP, T0NEITHER]", 1)))
+	_, err := w.source().Fresh(t.Context(), nobody, live)
+	require.ErrorContains(t, err, "team_access_not_granted", "no group is emptied")
+}
+
 // ticket is one under a rule, decided on by some.
 func (w *world) ticket(s *directory.Source, method string, decisions ...approvals.Decision) approvals.Ticket {
 	w.t.Helper()

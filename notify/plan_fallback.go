@@ -13,6 +13,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/absence"
+	"countersign/internal/slack/webapi"
 )
 
 // Undeliverable is the error for a message that must never be sent to its destination.
@@ -264,7 +265,7 @@ func (p *Planner) ChannelGone(ctx context.Context, id, reason string) error {
 }
 
 // closedCodes are the Slack errors for a conversation that cannot be edited now but may reopen.
-var closedCodes = []string{"is_archived", "is_inactive", "not_in_channel", "channel_not_found"}
+var closedCodes = []string{"is_archived", "is_inactive", "not_in_channel", "channel_not_found", webapi.CodeNoWorkspace}
 
 // ChannelOpen schedules updates for the cards that could not be edited while their channel was archived. Otherwise the
 // cards of finished tickets would keep asking for a decision.

@@ -15,6 +15,7 @@ import (
 	"countersign/internal/call/describe"
 	"countersign/internal/incident"
 	"countersign/internal/slack/render"
+	"countersign/internal/slack/webapi"
 	"countersign/internal/text/ruletext"
 )
 
@@ -267,6 +268,9 @@ func (p *Planner) checkChannel(ctx context.Context, post db.Post) error {
 	external, err := p.c.Channels(ctx, post.Destination)
 	if errors.Is(err, directory.ErrNoChannel) {
 		return nil // the post itself will fail with Slack's reason
+	}
+	if webapi.LacksWorkspace(err) {
+		return &Undeliverable{Reason: webapi.CodeNoWorkspace}
 	}
 	if err != nil {
 		return fmt.Errorf("check whether %s is shared: %w", post.Destination, err)

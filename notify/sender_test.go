@@ -1,6 +1,7 @@
 package notify_test
 
 import (
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -481,4 +482,45 @@ func TestMessageMetadataHasOnlyItsID(t *testing.T) {
 	}, m.Metadata)
 	require.NotEmpty(t, m.ClientMsgID)
 	require.False(t, strings.Contains(m.ClientMsgID, posts[0].ID.String()))
+}
+
+func TestE2EShreddingPostsNothingForADeletedCard(t *testing.T) {
+	t.Parallel()
+	for name, open := range map[string]func(*testing.T) *station{
+		"alone":      func(t *testing.T) *station { t.Helper(); return newStation(t) },
+		"in a batch": func(t *testing.T) *station { t.Helper(); return newBatchStation(t) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := open(t)
+			s.send()
+			ids := []string{s.submit("#approvals").ID, s.submit("#approvals").ID}
+			settle.Wait(s.tb, s.url)
+			for _, id := range ids {
+				s.deny(id)
+			}
+			settle.Wait(s.tb, s.url)
+			for _, m := range s.channel("approvals") {
+				require.True(t, s.space.Delete(m.Channel, m.TS))
+			}
+			posted := s.calls.count("chat.postMessage")
+			for _, id := range slices.Backward(ids) {
+				s.advance(id, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+					return x.Shred(approvals.Actor{Kind: approvals.ActorPerson, Name: "ana", Via: "api"}, "erasure", now)
+				})
+				settle.Wait(s.tb, s.url)
+			}
+			require.Equal(t, posted, s.calls.count("chat.postMessage"))
+		})
+	}
+}
+
+func TestE2EChannelOfAWorkspaceWithoutTheAppHasItsFallback(t *testing.T) {
+	t.Parallel()
+	s := newStation(t)
+	s.space.AddFault(emulator.Fault{Method: "chat.postMessage", Kind: emulator.ErrorReply, Error: "team_access_not_granted"})
+	s.send()
+	x := s.submit("#approvals")
+	settle.Wait(s.tb, s.url)
+	require.Equal(t, []string{"card #approvals dead", "card #fallback sent"}, s.posts(x.ID))
 }

@@ -16,9 +16,9 @@ var codes = map[[2]slack.Class]string{
 		restricted_action_thread_only_channel restricted_action_non_threadable_channel restricted_action_thread_locked no_permission user_not_found
 		users_not_found messages_tab_disabled cant_update_message message_not_found edit_window_closed invalid_blocks invalid_blocks_format msg_too_long
 		msg_blocks_too_long metadata_too_large no_text invalid_arguments ekm_access_denied expired_trigger_id exchanged_trigger_id invalid_trigger_id
-		hash_conflict not_found view_too_large cannot_dm_bot user_disabled block_mismatch thread_not_found no_such_subteam unheard_of`,
+		hash_conflict not_found view_too_large cannot_dm_bot user_disabled block_mismatch thread_not_found no_such_subteam team_access_not_granted unheard_of`,
 	{slack.App, slack.App}: `invalid_auth not_authed account_inactive token_revoked token_expired missing_scope not_allowed_token_type
-		team_access_not_granted org_login_required accesslimited enterprise_is_restricted invalid_refresh_token invalid_client_id bad_client_secret
+		org_login_required accesslimited enterprise_is_restricted invalid_refresh_token invalid_client_id bad_client_secret
 		token_rotation_not_enabled invalid_grant`,
 	{slack.RateLimited, slack.RateLimited}: `ratelimited rate_limited message_limit_exceeded`,
 	{slack.Ambiguous, slack.Retryable}: `internal_error fatal_error service_unavailable request_timeout duplicate_message duplicate_message_not_found

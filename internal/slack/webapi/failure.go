@@ -109,8 +109,17 @@ var tokenCodes = []string{
 
 // appCodes are the errors after which no call works until an operator acts.
 var appCodes = append([]string{
-	"missing_scope", "not_allowed_token_type", "team_access_not_granted", "org_login_required", "enterprise_is_restricted",
+	"missing_scope", "not_allowed_token_type", "org_login_required", "enterprise_is_restricted",
 }, tokenCodes...)
+
+// CodeNoWorkspace is Slack's error for a workspace of an organisation that has not added the app. The others still work.
+const CodeNoWorkspace = "team_access_not_granted"
+
+// LacksWorkspace reports whether a call failed with [CodeNoWorkspace].
+func LacksWorkspace(err error) bool {
+	e, ok := errors.AsType[*Error](err)
+	return ok && e.Code == CodeNoWorkspace
+}
 
 // BlamesApp reports whether a stored description of a failure has a code with which Slack rejects the app or its token.
 func BlamesApp(description string) bool {

@@ -2,7 +2,6 @@ package webapi
 
 import (
 	"context"
-	"errors"
 	"net/url"
 
 	slackgo "github.com/slack-go/slack"
@@ -80,7 +79,7 @@ func (c *Client) JoinedChannels(ctx context.Context, team, cursor string) (chann
 		Channels []wireConversation `json:"channels"`
 	}
 	_, err = c.call(ctx, "users.conversations", args, &got)
-	if failure, ok := errors.AsType[*Error](err); ok && team != "" && failure.Code == "team_access_not_granted" {
+	if team != "" && LacksWorkspace(err) {
 		return nil, "", nil
 	}
 	if err != nil {
@@ -91,6 +90,12 @@ func (c *Client) JoinedChannels(ctx context.Context, team, cursor string) (chann
 		channels = append(channels, w.facts())
 	}
 	return channels, got.Metadata.Cursor, nil
+}
+
+// CheckWorkspace makes one small call about a workspace. See [LacksWorkspace].
+func CheckWorkspace(ctx context.Context, c *Client, team string) error {
+	_, err := c.call(ctx, "users.conversations", url.Values{"team_id": {team}, "limit": {"1"}}, &envelope{})
+	return err
 }
 
 // maxChannelPages bounds a list of channels. A page has at most 999, and Slack may return fewer.

@@ -153,13 +153,19 @@ type GroupFacts struct {
 
 // UserGroups lists all user groups with their members, including disabled groups (usergroups.list; scope
 // usergroups:read). An org-wide token must name the workspaces in teams. Empty: the token's workspace.
+// A workspace without the app has no groups, but at least one must have the app.
 func (c *Client) UserGroups(ctx context.Context, teams ...string) ([]GroupFacts, error) {
 	if len(teams) == 0 {
 		return c.userGroups(ctx, "")
 	}
 	var out []GroupFacts
+	var skipped int
 	for _, team := range teams {
 		some, err := c.userGroups(ctx, team)
+		if LacksWorkspace(err) && skipped < len(teams)-1 {
+			skipped++
+			continue
+		}
 		if err != nil {
 			return nil, err
 		}

@@ -133,3 +133,15 @@ func TestE2ESlackProxyCarriesAPICallsResponsesAndSockets(t *testing.T) {
 		require.NotEmpty(t, workspace.Ephemerals("U02ANA"), "the refusal came through the response URL")
 	})
 }
+
+func TestE2ESlackWorkspaceWithoutTheAppBlocksNoOther(t *testing.T) {
+	t.Parallel()
+	workspace := orgWideWorkspace(t)
+	h := serveWithSlack(t, workspace, "[T0EMULATOR]", "[T0NOAPP, T0EMULATOR]", "approvals: 1}]", "approvals: 1}], notify: {channel: C0ELSEWHERE}",
+		"  channel: ", "  fallback_channel: ")
+	workspace.AddFault(emulator.Fault{Method: "conversations.info", Kind: emulator.ErrorReply, Error: "team_access_not_granted"})
+	h.approveOne(t, nil)
+	report := command(t, servingEnv(h.database), "doctor", "--config", h.path, "--only", "slack").stdout.String()
+	require.Contains(t, report, "the workspace T0NOAPP of slack.team_ids lacks the app")
+	require.NotContains(t, report, "the workspace T0EMULATOR of")
+}

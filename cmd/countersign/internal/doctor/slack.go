@@ -91,11 +91,12 @@ func errorCode(err error) string {
 // remedies say what to do about the errors that any Slack method can return.
 var remedies = map[string]string{ //nolint:gosec // advice, not credentials
 	"invalid_auth": "Slack does not accept slack.bot_token: use the Bot User OAuth Token", "not_authed": "slack.bot_token is empty",
-	"account_inactive": "the app was uninstalled or its workspace deleted: install it again and use the new token",
-	"token_revoked":    "the token was revoked: install the app again and use the new token",
-	"token_expired":    "the app uses token rotation: set slack.client_id, client_secret and refresh_token",
-	"missing_scope":    "add it under OAuth & Permissions in the app's settings (countersign slack manifest prints all scopes), and install it again",
-	"network":          "Slack cannot be reached: check the network, slack.proxy and slack.api_url", "timeout": "Slack did not respond: check the network",
+	webapi.CodeNoWorkspace: "add the app to that workspace in the organisation's settings",
+	"account_inactive":     "the app was uninstalled or its workspace deleted: install it again and use the new token",
+	"token_revoked":        "the token was revoked: install the app again and use the new token",
+	"token_expired":        "the app uses token rotation: set slack.client_id, client_secret and refresh_token",
+	"missing_scope":        "add it under OAuth & Permissions in the app's settings (countersign slack manifest prints all scopes), and install it again",
+	"network":              "Slack cannot be reached: check the network, slack.proxy and slack.api_url", "timeout": "Slack did not respond: check the network",
 }
 
 // slackOutage is the advice if Slack fails without rejecting a token.
@@ -144,6 +145,7 @@ func (x *slackChecker) checkToken(ctx context.Context) bool {
 	default:
 		x.fail("the bot token belongs to "+where+", which is not in slack.team_ids", "every click would be refused: add "+x.id.TeamID+" to slack.team_ids, or use the right workspace's token")
 	}
+	x.checkWorkspaces(ctx)
 	x.checkScopes()
 	if x.id.Date.IsZero() {
 		x.warn("Slack's response had no Date header, so its clock was not checked", "")
@@ -152,6 +154,15 @@ func (x *slackChecker) checkToken(ctx context.Context) bool {
 	// The Date header is truncated to whole seconds.
 	x.reportSkew("Slack's", x.id.Date.Add(500*time.Millisecond).Sub(before.Add(after.Sub(before)/2)), "beyond five minutes, every request from Slack is refused as too old")
 	return true
+}
+
+// checkWorkspaces names the workspaces of an organisation that lack the app. The later checks report any other failure.
+func (x *slackChecker) checkWorkspaces(ctx context.Context) {
+	for _, team := range x.teams() {
+		if team != "" && webapi.LacksWorkspace(webapi.CheckWorkspace(ctx, x.client, team)) {
+			x.warn("the workspace "+team+" of slack.team_ids lacks the app, so its channels and user groups are not found", remedies[webapi.CodeNoWorkspace])
+		}
+	}
 }
 
 func (x *slackChecker) checkScopes() {
