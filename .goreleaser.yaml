@@ -42,6 +42,7 @@ nfpms:
     mtime: "{{ .CommitDate }}"
     contents:
       - {src: deploy/debian/countersign.service, dst: /lib/systemd/system/countersign.service, file_info: {mode: 0644}}
+      - {src: deploy/debian/needrestart.conf, dst: /etc/needrestart/conf.d/countersign.conf, type: config|noreplace, file_info: {mode: 0644}}
       - {src: LICENSE, dst: /usr/share/doc/countersign/copyright, file_info: {mode: 0644}}
       - {src: "*.md", dst: /usr/share/doc/countersign/, file_info: {mode: 0644}}
       - {src: docs/*.*, dst: /usr/share/doc/countersign/docs/, file_info: {mode: 0644}}
