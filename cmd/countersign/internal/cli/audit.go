@@ -91,6 +91,10 @@ func (c auditExportCmd) Run(env environment) error {
 	if role == db.AuditorRole {
 		from.box = nil // the role cannot read encrypted calls
 	}
+	// A call that cannot be decrypted would be exported as tampered with.
+	if from.box != nil && errors.Is(db.CheckKeys(env.ctx, pool, from.box), db.ErrKeys) {
+		return errors.New("the keyset lacks a key of this database, so the stored calls cannot be checked. Use the service's current keyset, or an auditor's login")
+	}
 	if from.signer != nil { // record the export before any data leaves
 		if err := db.NoteServiceEvent(env.ctx, pool, from.signer, auditStream, "audit.exported", operator(), map[string]string{"selection": selection.String()}); err != nil {
 			return err

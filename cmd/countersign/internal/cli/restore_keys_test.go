@@ -91,4 +91,5 @@ func TestE2EProcessWithTheOldKeysetAsksForARetry(t *testing.T) {
 	s := served{running: launch(t, env, "serve", "--config", config, "--listen", "127.0.0.1:0")}
 	s.base = "http://" + s.logged(t, "serving")["address"].(string)
 	require.Equal(t, http.StatusServiceUnavailable, old.get(t, "/v1/tickets/"+s.submit(t, allowedRead)).status)
+	fails(t, servingEnv(database), "the keyset lacks a key", "audit", "export", "--config", config, "--out", filepath.Join(t.TempDir(), "evidence.tar"))
 }
