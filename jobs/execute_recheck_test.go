@@ -118,7 +118,6 @@ func TestE2EPolicyThatNowDeniesTheCallEndsIt(t *testing.T) {
 		end    bool // the ticket's own rule says so
 	}{
 		"a rule denies it":                      {"DELETE", func(s *shape) { s.denied = true }, false},
-		"the caller is gone":                    {"DELETE", func(s *shape) { s.caller = "other-bot" }, false},
 		"the upstream is gone":                  {"DELETE", func(s *shape) { s.name = "elsewhere" }, false},
 		"stricter, and the ticket's rule ends":  {"DELETE", quorumOfTwo, true},
 		"stricter, and today's rule ends":       {"DELETE", raised, false},
@@ -142,9 +141,7 @@ func TestE2EPolicyThatNowDeniesTheCallEndsIt(t *testing.T) {
 				return x.State == approvals.Failed && x.CallbackState != approvals.CallbackPending
 			})
 			require.Equal(t, "policy_tightened", x.Problem.Code)
-			if _, there := w.config.Load().Caller(callerName); there { // otherwise no callback could be sent
-				require.Equal(t, "policy_tightened", w.callbacks(id)[0].Data.Error.Code)
-			}
+			require.Equal(t, "policy_tightened", w.callbacks(id)[0].Data.Error.Code)
 			require.Empty(t, w.upstream.requests())
 			require.Zero(t, count(w.requireWhole(id), approvals.EventClaimed))
 		})
@@ -213,6 +210,21 @@ func (w *world) swapping(id string, change func(*shape)) func(*jobs.Config) {
 	}
 }
 
+func TestE2ECallerThatGoesMissingBetweenClaimAndIntentPostponesTheCall(t *testing.T) {
+	t.Parallel()
+	w := setup(t, inTwoSteps)
+	id := w.approved(call{}).ID
+	lacking := w.runner(w.swapping(id, func(s *shape) { s.caller = "other-bot" }))
+	require.NoError(t, lacking.Start(t.Context()))
+	w.await(id, "released", func(x approvals.Ticket) bool { return x.Epoch == 1 && x.State == approvals.Approved })
+	settle.Wait(w.tb, w.url)
+	require.Empty(t, w.upstream.requests())
+	w.halt(lacking)
+	w.run(sweeping)
+	w.await(id, "succeeded", func(x approvals.Ticket) bool { return x.State == approvals.Succeeded })
+	require.Equal(t, 1, w.upstream.callsOf(id))
+}
+
 func TestE2EPolicyChangeBetweenClaimAndIntentApplies(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
@@ -224,7 +236,6 @@ func TestE2EPolicyChangeBetweenClaimAndIntentApplies(t *testing.T) {
 		"the approver has left":  {func(s *shape) { s.members = "bo, chen" }, approvals.Pending, ""},
 		"stricter, and it ends":  {func(s *shape) { quorumOfTwo(s); ends(s) }, approvals.Failed, "policy_tightened"},
 		"denied":                 {func(s *shape) { s.denied = true }, approvals.Failed, "policy_tightened"},
-		"the caller is gone":     {func(s *shape) { s.caller = "other-bot" }, approvals.Failed, "policy_tightened"},
 		"the upstream is gone":   {func(s *shape) { s.name = "elsewhere" }, approvals.Failed, "policy_tightened"},
 		"another address":        {func(s *shape) { s.upstream = "http://127.0.0.1:1" }, approvals.Failed, "binding_violation"},
 		"another credential":     {func(s *shape) { s.credential = "env:OTHER_TOKEN" }, approvals.Failed, "binding_violation"},
