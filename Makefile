@@ -22,7 +22,8 @@ LONG := ^TestE2E
 HEAVY := BrowserEveryPageFitsEveryWidth AlertsMatchTheLogsOfRandomUpstreams \
 	TamperingWithEveryColumnBehindAView AnyTicketRendersWithinTheLimitsAndSlackTakesIt CallOf400PagesCanBeApproved \
 	TenThousandReplaysDoNothing BatchOf500TakesOnePost LargeWorkspace ViewingTheCallChangesNothingElse \
-	ProgramTypeChecksForEveryReleasedSystem ProductionPage RecoveryPageUndoesAnUpgrade CheckedBackupRestoresElsewhere
+	ProgramTypeChecksForEveryReleasedSystem ProductionPage RecoveryPageUndoesAnUpgrade CheckedBackupRestoresElsewhere \
+	PayoutsOutlastFaultsAndARevertedEdit
 HEAVY_PATTERN := $(LONG)($(subst $() ,|,$(HEAVY)))$$
 LONG_light := -skip '$(HEAVY_PATTERN)'
 LONG_heavy := -run '$(HEAVY_PATTERN)'
