@@ -43,6 +43,7 @@ upstreams:
 // gate is a countersign binary in front of the upstream.
 type gate struct {
 	url, port, config string
+	database          string
 	key, approverKey  string
 	upstream          *upstream
 	server            harness.Server
@@ -51,7 +52,7 @@ type gate struct {
 func newGate(t *testing.T) *gate {
 	t.Helper()
 	dir := t.TempDir()
-	g := &gate{upstream: startUpstream(t), config: filepath.Join(dir, "countersign.yaml")}
+	g := &gate{upstream: startUpstream(t), database: dbtest.Fresh(t), config: filepath.Join(dir, "countersign.yaml")}
 	binary := filepath.Join(dir, "countersign")
 	require.NoError(t, harness.Build(t.Context(), "", binary))
 	address, err := harness.FreeAddress(t.Context())
@@ -76,7 +77,7 @@ func (g *gate) environment(t *testing.T) []string {
 	require.NoError(t, err)
 	g.key, g.approverKey = key, approverKey
 	return []string{
-		"DATABASE_URL=" + dbtest.Fresh(t), "KEYSET=" + dbtest.Keyset, "EVENT_KEY=" + dbtest.EventKey, "CHECKPOINT_KEY=" + dbtest.CheckpointKey,
+		"DATABASE_URL=" + g.database, "KEYSET=" + dbtest.Keyset, "EVENT_KEY=" + dbtest.EventKey, "CHECKPOINT_KEY=" + dbtest.CheckpointKey,
 		"CALLER_HASH=" + keyHash, "APPROVER_HASH=" + approverHash, "UPSTREAM_SECRET=" + upstreamSecret,
 	}
 }

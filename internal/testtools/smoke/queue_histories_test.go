@@ -154,6 +154,7 @@ func playRound(t *testing.T, binary string, released, restores bool, random *ran
 	t.Cleanup(upstream.Close)
 	secret := filepath.Join(t.TempDir(), "secret")
 	names, upstreams := upstreamsOf(l.histories, upstream.URL, secret)
+	spare := emptyDatabase(t) // it must outlast the servers, whose log is verified at the end
 	q := startQueue(t, binary, "50s", names, upstreams)
 	for n, h := range l.histories {
 		h.id = q.approved(client.Call{Upstream: h.name(), Method: h.method, Path: h.path, Body: []byte(strconv.Itoa(n))})
@@ -168,7 +169,7 @@ func playRound(t *testing.T, binary string, released, restores bool, random *ran
 	require.NoError(t, os.WriteFile(secret, []byte("unsealed"), 0o600))
 	if restores {
 		<-time.After(3 * time.Second) // for calls that the backup lacks
-		q.restore("backup.dump")
+		q.restore("backup.dump", spare)
 	}
 	l.check(t, q, restores)
 	for _, entry := range []string{"401", "throttled"} {
@@ -228,11 +229,11 @@ func (q *queue) stall(length time.Duration) {
 }
 
 // restore kills the service, and starts it again on a backup.
-func (q *queue) restore(backup string) {
+func (q *queue) restore(backup, database string) {
 	for _, s := range q.servers {
 		s.Kill()
 	}
-	q.database = emptyDatabase(q.tb)
+	q.database = database
 	q.run("restore", backup)
 	for _, s := range q.servers {
 		s.Env = q.env()

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/db/dbtest"
+	"countersign/internal/testtools/auditcheck"
 )
 
 // askingRule continues the rules with one under which bo is asked.
@@ -31,6 +32,7 @@ func forge(t *testing.T, database, ticket string) {
 
 func TestE2ELogStoppedByAForgedEventContinuesAfterAcknowledgement(t *testing.T) {
 	t.Parallel()
+	auditcheck.Exempt(t, "it forges an event")
 	file, database := filepath.Join(t.TempDir(), "checkpoints.txt"), dbtest.Database(t)
 	config := publishing(t, settings{more: askingRule}, file)
 	s := serve(t, database, config)

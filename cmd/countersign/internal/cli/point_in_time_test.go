@@ -115,7 +115,9 @@ func TestE2ERunningServiceNoticesARecovery(t *testing.T) {
 // and /recover replaces the server with a recovery to that point.
 func recoverablePostgres(t *testing.T) (admin, platform string) {
 	t.Helper()
-	ctx, live, backup := t.Context(), readableDir(t), readableDir(t)
+	live, backup := readableDir(t), readableDir(t)
+	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context())) // the log is verified after the test's own context has ended
+	t.Cleanup(cancel)
 	server, err := embedded.Start(ctx, harness.PostgresConfig(live))
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = server.Stop(context.WithoutCancel(ctx)) })

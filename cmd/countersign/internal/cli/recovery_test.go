@@ -11,6 +11,7 @@ import (
 
 	"countersign/audit"
 	"countersign/db/dbtest"
+	"countersign/internal/testtools/auditcheck"
 )
 
 var allowedRead = map[string]any{"upstream": "billing", "method": "GET", "path": "/customers/42"}
@@ -84,6 +85,7 @@ func TestE2EReplacedCheckpointKeyVerifiesTheWholeLog(t *testing.T) {
 
 func TestE2EBackupAndRestoreNeedOnlyTheDatabasesSettings(t *testing.T) {
 	t.Parallel()
+	auditcheck.Exempt(t, "it destroys the installation")
 	root := readableDir(t)
 	dir, config := filepath.Join(root, "gate"), filepath.Join(root, "gate", "countersign.yaml")
 	env := map[string]string{"PATH": os.Getenv("PATH")}

@@ -11,6 +11,7 @@ import (
 
 	"countersign/db/dbtest"
 	"countersign/db/embedded"
+	"countersign/internal/testtools/auditcheck"
 )
 
 // plainRestore loads a backup with the first installed pg_restore that can.
@@ -28,6 +29,7 @@ func plainRestore(t *testing.T, database, dump string) {
 
 func TestE2EOldDumpDoesNotRepeatACall(t *testing.T) {
 	t.Parallel()
+	auditcheck.Exempt(t, "it hides the tickets with a row policy")
 	up, calls := recorder(t, http.StatusOK)
 	dir, server := t.TempDir(), newPrivateServer(t, `CREATE ROLE admin LOGIN CREATEROLE CREATEDB PASSWORD 'secret'`)
 	file, old, latest := dir+"/checkpoints.txt", dir+"/old.dump", dir+"/latest.dump"

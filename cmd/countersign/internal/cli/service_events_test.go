@@ -45,6 +45,7 @@ func TestE2EServiceEventsAreAudited(t *testing.T) {
 	replace(t, path, "rules: [")
 	s.hangUp()
 	requireNoted(t, url, "config.refused", `"problems": 1`)
+	replace(t, path, policy.yaml()) // the log is verified with the keys that it names
 }
 
 func TestE2EDoctorRunIsAudited(t *testing.T) {

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -31,11 +32,21 @@ func (r *running) verifyLog(t *testing.T, getenv func(string) string, args []str
 			assert.NoError(t, auditcheck.Log{DatabaseURL: at.DatabaseURL, Key: at.LogKey}.Verify(ctx))
 		}
 	case "serve":
-		if strings.Contains(r.stderr.String(), `"msg":"serving"`) {
+		if strings.Contains(r.stderr.String(), `"msg":"serving"`) && lastToServe(t, getenv("DATABASE_URL")) {
 			env := environment{ctx: ctx, getenv: getenv, now: time.Now} //nolint:forbidigo // as in the command
 			assert.NoError(t, verifyInstallation(env, args))
 		}
 	}
+}
+
+// verified has the databases of each test whose log was verified.
+var verified sync.Map
+
+// lastToServe is true once for a database. Cleanups run in reverse, so that is for the last command, which has the latest keys.
+func lastToServe(t *testing.T, database string) bool {
+	t.Helper()
+	_, done := verified.LoadOrStore([2]any{t, database}, true)
+	return !done
 }
 
 func (r *running) ended() bool {
