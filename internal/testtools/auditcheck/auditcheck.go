@@ -31,10 +31,14 @@ type Log struct {
 var exempt sync.Map
 
 // Exempt declares that a test tampers with its log, or leaves none that can be exported. why is for the reader.
-func Exempt(tb testing.TB, why string) { exempt.Store(tb, why) }
+func Exempt(tb testing.TB, why string) {
+	tb.Helper()
+	exempt.Store(tb, why)
+}
 
 // Due reports whether the log of a test that has ended must verify.
 func Due(tb testing.TB) bool {
+	tb.Helper()
 	_, isExempt := exempt.Load(tb)
 	return !isExempt && !tb.Failed() && !tb.Skipped()
 }

@@ -87,7 +87,7 @@ func TestE2EPayoutsOutlastFaultsAndARevertedEdit(t *testing.T) {
 
 	// 1. The token is rejected for a minute. The job submits each payout once, and most of the large ones are approved.
 	b.locked(func() { b.rejects = true })
-	minute := time.After(time.Minute)
+	minute := time.After(time.Minute) //nolint:forbidigo // the service backs off by the real clock
 	var paths []string
 	var undecided []fields
 	for n := range 300 {
