@@ -31,7 +31,7 @@ justifications, metadata, decisions, comments and proofs stay. Pending callbacks
   countersign audit shred --before 365d --reason "kept for a year" --dry-run
   countersign audit shred --before 365d --reason "kept for a year"
 
-Open tickets and tickets with an unknown outcome are skipped. Run the command again to continue an
+Open tickets and those in the state outcome_unknown are skipped. Run the command again to continue an
 interrupted run. Backups contain the keys until the backups are deleted.
 
 It connects directly to the database, uses the configured keys, and records the local user's name.

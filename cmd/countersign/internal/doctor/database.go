@@ -211,7 +211,7 @@ func (d *doctor) checkKeys(ctx context.Context, pool *pgxpool.Pool) {
 	}
 	switch err := db.CheckKeys(ctx, pool, box); {
 	case errors.Is(err, db.ErrKeys):
-		d.fail("the configured keyset is not the one that this database was encrypted with", "restore the original keyset; to add a key, use countersign keys encryption --rotate")
+		d.fail("the configured keyset is not the one that this database was encrypted with", "if it was rotated on another machine, copy that keyset here; otherwise restore the original keyset")
 	case err != nil:
 		d.fail("cannot check the keys: "+err.Error(), "")
 	default:
