@@ -420,6 +420,9 @@ func (v *visit) mayView(t approvals.Ticket) bool {
 
 // people lists the current approvers, first those who can approve.
 func (v *visit) people(t approvals.Ticket) (out []eligible) {
+	if account.Orphaned(t) {
+		return nil
+	}
 	for _, e := range t.Eligible(v.config.Directory().At(v.now)) {
 		out = append(out, eligible{Name: e.Person, For: e.For, Reason: e.Reason, Can: e.Can, You: e.Person == v.name})
 	}

@@ -14,6 +14,7 @@ import (
 	"countersign/internal/call/amounts"
 	"countersign/internal/call/describe"
 	"countersign/internal/mcp/toolcall"
+	"countersign/internal/problemtext"
 	"countersign/internal/text/plural"
 )
 
@@ -72,9 +73,12 @@ func (b Batch) Message() Message {
 		m.Blocks = addIfFits(m.Blocks, blockWarnings, b.warnings(waiting))
 		m.Text += b.First.notifying(b.mentions(waiting, View.deciders))
 		value := b.First.carried(b.First.Handle)
-		m.Blocks = append(m.Blocks, slackgo.NewActionBlock(blockActions,
-			slackgo.NewButtonBlockElement(ActionApproveBatch, value, plainText("Review and approve…")).WithStyle(slackgo.StylePrimary),
-			slackgo.NewButtonBlockElement(ActionDenyBatch, value, plainText("Deny…")).WithStyle(slackgo.StyleDanger)))
+		var buttons []slackgo.BlockElement
+		if slices.ContainsFunc(waiting, func(t approvals.Ticket) bool { return !account.Orphaned(t) }) {
+			buttons = append(buttons, slackgo.NewButtonBlockElement(ActionApproveBatch, value, plainText("Review and approve…")).WithStyle(slackgo.StylePrimary))
+		}
+		buttons = append(buttons, slackgo.NewButtonBlockElement(ActionDenyBatch, value, plainText("Deny…")).WithStyle(slackgo.StyleDanger))
+		m.Blocks = append(m.Blocks, slackgo.NewActionBlock(blockActions, buttons...))
 	}
 	return m
 }
@@ -207,6 +211,10 @@ func (b Batch) Note(e approvals.Event) Message {
 		heading, text = "Stalled", b.First.stallNote(e.Data.Reason)
 		if slices.ContainsFunc(b.Tickets, account.NeedsNewRequest) {
 			text += " Where an approval has lapsed, " + account.AskAgain + "."
+		}
+		if problemtext.IsOrphan(e.Data.Reason) { // it affects only some calls, and asks no one
+			text += " The calls that it affects go on if an operator undoes that edit in time."
+			waiting = nil
 		}
 	case approvals.EventReopened, approvals.EventTightened:
 		heading, text = "Reopened", ":leftwards_arrow_with_hook: Approval was needed again: "+b.First.mentioning(prose(orDash(e.Data.Reason), roomReason))+"."

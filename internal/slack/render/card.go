@@ -543,6 +543,9 @@ func (v View) readerDecision() string {
 		case approvals.GlassBroken:
 		}
 	}
+	if account.Orphaned(v.Ticket) {
+		return ""
+	}
 	if !slices.Contains(v.account().WaitingFor, v.Reader) {
 		return "*This request is not waiting for your approval.* "
 	}
