@@ -46,6 +46,10 @@ groups:
         expr: max(countersign_incidents{kind="calls_halted"}) > 0
         labels: {severity: ticket}
         annotations: {summary: "All upstream calls are halted", runbook: "docs/runbook.md#no-calls"}
+      - alert: CountersignCallsPostponed
+        expr: max(countersign_incidents{kind="calls_postponed"}) > 0
+        labels: {severity: ticket}
+        annotations: {summary: "Approved calls wait, because the configuration lacks their caller or requester", runbook: "docs/runbook.md#an-edit-postpones-calls"}
       - alert: CountersignConfigDiffers
         expr: max(countersign_incidents{kind="config_differs"}) > 0
         labels: {severity: ticket}

@@ -20,6 +20,7 @@ const (
 	CallsInDoubt       Kind = "calls_in_doubt"
 	CallsStopped       Kind = "calls_stopped"
 	CallsHalted        Kind = "calls_halted"
+	CallsPostponed     Kind = "calls_postponed"
 	RuleUnsatisfiable  Kind = "rule_unsatisfiable"
 	LogStopped         Kind = "log_stopped"
 )
@@ -28,7 +29,7 @@ const (
 func Kinds() []Kind {
 	return []Kind{
 		ConfigRejected, SlackToken, CredentialRejected, UpstreamFailing, ReceiverFailing, CallbacksGivenUp, CallsInDoubt,
-		CallsStopped, CallsHalted, RuleUnsatisfiable, LogStopped, ConfigDiffers,
+		CallsStopped, CallsHalted, RuleUnsatisfiable, LogStopped, ConfigDiffers, CallsPostponed,
 	}
 }
 
@@ -120,7 +121,7 @@ func (i Incident) SilencesSlack() bool { return i.Kind == SlackToken && i.Subjec
 
 // Ticket returns the oldest ticket that the incident affects, or "".
 func (i Incident) Ticket() string {
-	if i.OfUpstream() || i.Kind == CallsInDoubt {
+	if i.OfUpstream() || i.Kind == CallsInDoubt || i.Kind == CallsPostponed {
 		return i.Detail
 	}
 	return ""

@@ -32,6 +32,11 @@ func (i Incident) Words() Words {
 	case ConfigDiffers:
 		return words("configurations-differ", "the process on "+i.Detail+", so some of their requests are refused",
 			"give every machine the same configuration, with the same keys", "no running process differs from the others about people or callers")
+	case CallsPostponed:
+		return words("an-edit-postpones-calls", "the configuration keeps "+plural.Count(i.Count, "approved call", "approved calls")+
+			" waiting, as when it lacks their caller or requester. They end unsent at their deadline",
+			"undo the edit on every machine, or cancel those tickets; countersign tickets "+i.Detail+" shows the oldest",
+			"no call waits for the configuration any longer; each has gone on, or has ended")
 	case SlackToken:
 		do := "install the app again with all its scopes, and set the new token; until then, decide in the console or from a shell"
 		if i.Subject == AppToken {

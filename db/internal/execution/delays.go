@@ -21,8 +21,8 @@ const noteDelay = `INSERT INTO call_delays AS d (ticket_id, approved_at, epoch, 
 		announce_at = coalesce(d.announce_at, excluded.announce_at)
 	WHERE (d.approved_at, d.epoch, d.reason) <> (excluded.approved_at, excluded.epoch, excluded.reason)`
 
-// currentDelays selects the delays d that still hold.
-const currentDelays = ` FROM call_delays d WHERE (SELECT t.approved_at = d.approved_at AND t.epoch = d.epoch AND t.finished_at IS NULL
+// CurrentDelays selects the delays d that still hold.
+const CurrentDelays = ` FROM call_delays d WHERE (SELECT t.approved_at = d.approved_at AND t.epoch = d.epoch AND t.finished_at IS NULL
 	FROM tickets t WHERE t.id = d.ticket_id)`
 
 // delayCauses has the delays for which the upstream or its credential is at fault. A pause has no cause of its own,
@@ -46,6 +46,9 @@ func queueDelay(queue func(sql string, args ...any) *pgx.QueuedQuery, id string,
 	if byUpstream {
 		faults.QueueWait(queue, id)
 	}
+	if reason == approvals.DelayConfig {
+		faults.QueueWaitEnd(queue, id)
+	}
 }
 
 // NoteDelay records why a worker could not start a call.
@@ -60,7 +63,7 @@ func (s *Store) Delay(ctx context.Context, t approvals.Ticket) (reason approvals
 	if hold := t.OnHold(s.Hold()); hold != approvals.HoldNone || !t.AwaitsSend() {
 		return approvals.Delay(hold), nil
 	}
-	if err := s.pool.QueryRow(ctx, `SELECT coalesce(min(reason), '')`+currentDelays+` AND d.ticket_id = $1`, t.ID).Scan(&reason); err != nil {
+	if err := s.pool.QueryRow(ctx, `SELECT coalesce(min(reason), '')`+CurrentDelays+` AND d.ticket_id = $1`, t.ID).Scan(&reason); err != nil {
 		return "", pg.Classify(fmt.Errorf("read why ticket %s waits: %w", t.ID, err))
 	}
 	return reason, nil
@@ -70,7 +73,7 @@ func (s *Store) Delay(ctx context.Context, t approvals.Ticket) (reason approvals
 func (s *Store) TakeNewDelays(ctx context.Context, n int) ([]string, error) {
 	return pg.QueryIDs(ctx, s.pool, `WITH due AS (UPDATE call_delays SET announce_at = NULL WHERE ticket_id IN (
 			SELECT ticket_id FROM call_delays WHERE announce_at <= statement_timestamp() LIMIT $1 FOR UPDATE SKIP LOCKED) RETURNING ticket_id)
-		SELECT ticket_id`+currentDelays+` AND ticket_id = ANY (ARRAY(TABLE due))`, n)
+		SELECT ticket_id`+CurrentDelays+` AND ticket_id = ANY (ARRAY(TABLE due))`, n)
 }
 
 // WaitingWithCards lists the n oldest unfinished calls that people approved singly or in a batch.

@@ -93,7 +93,7 @@ var (
 		WHERE me.ticket_id = $1 AND o.ticket_id <> $1 AND (o.due_at IS NULL
 			OR o.due_at <= statement_timestamp() AND (SELECT execution_started_at FROM tickets WHERE id = o.ticket_id) < $3)
 		AND ` + holdsPlace("o") + ` AND NOT ` + isBehind("o") + `
-		AND NOT EXISTS (SELECT` + currentDelays + ` AND d.ticket_id = o.ticket_id AND d.reason = ANY($2) OFFSET 0))`
+		AND NOT EXISTS (SELECT` + CurrentDelays + ` AND d.ticket_id = o.ticket_id AND d.reason = ANY($2) OFFSET 0))`
 	ownDelays = []approvals.Delay{approvals.DelayApprovers, approvals.DelayConfig, approvals.DelayCaller}
 )
 

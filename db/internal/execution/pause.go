@@ -31,7 +31,7 @@ const untriedLead = 48 * time.Hour
 const yieldFor = 3 * time.Second
 
 // earlierTurnSQL looks for a call to the upstream $1 that the pause has delayed, and whose turn is before $2.
-var earlierTurnSQL = `SELECT EXISTS (SELECT` + currentDelays + ` AND d.reason = ANY($3) AND ` + holdsPlace("d") + `
+var earlierTurnSQL = `SELECT EXISTS (SELECT` + CurrentDelays + ` AND d.reason = ANY($3) AND ` + holdsPlace("d") + `
 	AND EXISTS (SELECT` + tickets.From + `WHERE t.id = d.ticket_id AND c.upstream = $1
 		AND coalesce(t.execution_started_at, greatest(t.approved_at, c.not_before)) < $2 OFFSET 0))`
 

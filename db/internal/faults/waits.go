@@ -30,6 +30,11 @@ func QueueWait(queue func(sql string, args ...any) *pgx.QueuedQuery, id string) 
 		ON CONFLICT (ticket_id, approved_at) DO UPDATE SET last_at = clock_timestamp()`, id)
 }
 
+// QueueWaitEnd queues the statement that records that a call now waits for something else than its upstream.
+func QueueWaitEnd(queue func(sql string, args ...any) *pgx.QueuedQuery, id string) {
+	queue(`DELETE FROM call_failures WHERE ticket_id = $1`, id)
+}
+
 // QueueUnsent queues the statement that stores the sign of a call which its upstream keeps from starting.
 func QueueUnsent(queue func(sql string, args ...any) *pgx.QueuedQuery, id string, cause incident.Cause) {
 	queue(`INSERT INTO upstream_signs (upstream, data) SELECT c.upstream, $2`+waitingCall+` AND `+outlastsOutage,

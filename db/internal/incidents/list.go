@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"countersign/approvals"
 	"countersign/db/internal/auditlog"
 	"countersign/db/internal/execution"
 	"countersign/db/internal/faults"
@@ -40,6 +41,11 @@ const (
 	logStopped = `SELECT '` + string(incident.LogStopped) + `', '', red_since, 0, '' FROM audit_status
 		WHERE red_since IS NOT NULL AND NOT held AND (part = 'integrator' OR NOT ` + auditlog.NotCompared + `)`
 
+	// A call that was just approved can meet a worker that is about to get an edit. A delay has no time, so the latest edit dates it.
+	postponed = `SELECT '` + string(incident.CallsPostponed) + `', '', greatest(min(d.approved_at), (SELECT max(config_at) FROM processes)),
+			count(*), min(d.ticket_id) COLLATE "default"` + execution.CurrentDelays + `
+		AND d.reason = '` + string(approvals.DelayConfig) + `' AND d.approved_at < statement_timestamp() - interval '10 seconds' HAVING count(*) > 0`
+
 	// A person who has disabled an endpoint knows of it.
 	receiverFailing = `SELECT '` + string(incident.ReceiverFailing) + `', e.id COLLATE "default", e.failing_since, d.pending, e.caller
 		FROM callback_endpoints e, LATERAL (
@@ -56,7 +62,7 @@ const (
 		GROUP BY 2`
 
 	listSQL = ofProcesses + ` UNION ALL ` + restoreStop + ` UNION ALL ` + halted + ` UNION ALL ` + receiverFailing +
-		` UNION ALL ` + callbacksGivenUp + ` UNION ALL ` + logStopped + ` ORDER BY 3`
+		` UNION ALL ` + callbacksGivenUp + ` UNION ALL ` + logStopped + ` UNION ALL ` + postponed + ` ORDER BY 3`
 )
 
 // Incidents lists what needs an operator now, oldest first. It reads only the database, so every process gets the same list.

@@ -37,8 +37,13 @@ func (d *doctor) checkAwaitedCallbacks(ctx context.Context, pool *pgxpool.Pool) 
 		return
 	}
 	stranded := map[string]int{}
+	var orphaned int
 	for _, a := range awaited {
-		caller, _ := d.config.Caller(a.Caller)
+		caller, known := d.config.Caller(a.Caller)
+		if !known {
+			orphaned += a.Tickets
+			continue
+		}
 		origin, _ := service.CallbackOrigin(d.config, a.URL) // "" if egress refuses it
 		if _, listed := caller.Endpoint(origin); listed {
 			continue
@@ -47,7 +52,10 @@ func (d *doctor) checkAwaitedCallbacks(ctx context.Context, pool *pgxpool.Pool) 
 			stranded[a.Caller+" at "+u.Scheme+"://"+u.Host] += a.Tickets
 		}
 	}
-	if len(awaited) > 0 && len(stranded) == 0 {
+	if orphaned > 0 {
+		d.warn(fmt.Sprintf("tickets whose callbacks would wait, because this configuration lacks their caller: %d", orphaned), "they are given up after a day, unless the edit is undone")
+	}
+	if len(awaited) > 0 && len(stranded)+orphaned == 0 {
 		d.ok("this configuration would strand no callback")
 	}
 	for _, endpoint := range slices.Sorted(maps.Keys(stranded)) {

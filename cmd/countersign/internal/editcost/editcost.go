@@ -146,7 +146,10 @@ func (c *counter) countGrants(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if end := unreleased.Of(c.config).GrantOver(t, c.now); end != nil && end.State == approvals.GrantInvalid {
+		end := unreleased.Of(c.config).GrantOver(t, c.now)
+		_, hasCaller := c.config.Caller(t.Caller)
+		losesKey := t.Running(c.now) && !hasCaller // its command is then stopped
+		if losesKey || end != nil && end.State == approvals.GrantInvalid {
 			c.Grants++
 		}
 	}

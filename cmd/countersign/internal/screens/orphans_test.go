@@ -75,7 +75,9 @@ func TestE2EOrphansGoOnWhenTheEditIsUndone(t *testing.T) {
 			i.requireVote("bo00", http.StatusConflict, "cannot be approved")
 			i.awaitTicket(i.id, `"reason":"the configuration lacks its `+missing)
 			i.awaitMessage(i.team.channel(0), "Stalled by an edit.*lacks its "+strings.Fields(missing)[0]+".*Until then, you can only deny it", 3)
-			require.NotContains(t, i.awaitPage("bo00", "/console/t/"+i.id, "Stalled by an edit"), "approvers remain")
+			page := i.awaitPage("bo00", "/console/t/"+i.id, "Stalled by an edit")
+			require.NotContains(t, page, "approvers remain")
+			require.NotContains(t, page, "Who can approve now")
 			i.post(keyOf("bo00"), "/v1/tickets/"+denied["id"].(string)+"/decisions", fields{"verdict": "deny", "digest": denied["digest"], "comment": "not needed"})
 			i.post(keyOf(operator), "/v1/tickets/"+cancelled+"/cancel", fields{})
 			for _, id := range approved {
@@ -96,6 +98,39 @@ func TestE2EOrphansGoOnWhenTheEditIsUndone(t *testing.T) {
 			i.eventually(func(c *assert.CollectT) { assert.EqualValues(c, 2, i.got.Load(), "the stall and the outcome") })
 		})
 	}
+}
+
+func TestE2EIncidentBlamesTheEditAndNotTheUpstream(t *testing.T) {
+	t.Parallel()
+	i := newIncidentWorld(t)
+	i.config = strings.Replace(i.config, "{name: write,", "{name: write, batch: true,", 1)
+	i.reconfigure(i.config)
+	waiting := i.approved("offline", "payout", fields{"callback": fields{"url": i.hooks}})
+	i.awaitTicket(waiting, `"reason":"upstream_unreachable"`)
+	i.openWrite("first", nil)
+	i.openWrite("second", nil)
+	run := i.approve(i.post(keyOf("bot00"), "/v1/runs", fields{"name": "script"}))
+	i.post(keyOf("bot00"), "/v1/runs/"+run+"/start", fields{})
+	i.awaitMessage(i.team.channel(0), "2 calls", 1)
+	lacking := i.withoutCaller(i.config)
+	screen{t, "doctor", i.doctorOf(lacking, "database")}.says("runs that this configuration would end: 1", "callbacks would wait, because this configuration lacks their caller: 1")
+
+	i.reconfigure(lacking)
+	i.awaitMessage(alertChannel, "configuration keeps 1 approved call waiting.*countersign tickets "+waiting, 1)
+	var blamed int
+	require.NoError(t, i.w.pool.QueryRow(t.Context(), `SELECT count(*) FROM call_failures`).Scan(&blamed))
+	require.Zero(t, blamed, "calls that wait for their upstream")
+	i.awaitMessage(i.team.channel(0), "The calls that it affects go on if an operator undoes that edit in time.$", 1)
+	i.eventually(func(c *assert.CollectT) {
+		for _, m := range i.w.slack.Messages(i.team.channel(0)) {
+			assert.NotContains(c, fmt.Sprint(m.Buttons), "Review and approve")
+		}
+	})
+
+	i.startOffline()
+	i.reconfigure(i.config)
+	i.awaitTicket(waiting, `"state":"succeeded"`)
+	i.awaitMessage(alertChannel, "o call waits for the configuration any longer", 1)
 }
 
 func TestE2ENewHireRevivesNoOrphan(t *testing.T) {
