@@ -145,3 +145,27 @@ func TestOutdatedProcessRefusesAnApprovalThatRestoresAnother(t *testing.T) {
 	_, err = chen.Decide(vote)(ticket, wallClock())
 	require.NoError(t, err)
 }
+
+// A snoozed job keeps going to the same process, so only a new job can reach the one that has the caller.
+func TestE2EPostponedCallIsOfferedToAProcessThatStartsLater(t *testing.T) {
+	t.Parallel()
+	w := setup(t)
+	id := w.approved(call{}).ID
+	complete := w.config.Load()
+	w.reload(func(s *shape) { s.caller = "other-bot" })
+	lacking := w.runner()
+	lacking.PostponeBriefly()
+	w.startRunner(lacking)
+	const ofCall = `SELECT count(*) FROM river_job WHERE kind = 'execute' AND args->>'ticket_id' = $1`
+	dbtest.Eventually(t, "the job has been snoozed for some seconds", func() bool {
+		return w.number(ofCall+` AND metadata ? 'snoozes' AND attempted_at > created_at + interval '3 seconds'`, id) == 1
+	})
+	offers := w.number(ofCall, id)
+
+	w.reports("1", w.config.Load())
+	w.reports("2", complete)
+	dbtest.Eventually(t, "the call is offered again", func() bool { return w.number(ofCall, id) > offers })
+	w.run(func(c *jobs.Config) { c.Policy = func() *policy.Config { return complete } })
+	w.awaitState(id, approvals.Succeeded)
+	require.Equal(t, 1, w.upstream.callsOf(id))
+}

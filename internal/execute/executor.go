@@ -76,9 +76,9 @@ type Executor struct {
 
 // New returns an Executor that accepts no direct calls until Start.
 func New(c Config) *Executor {
-	since, _ := lru.New[string, time.Time](maxPostponed) // fails only for a size below 1
+	times, _ := lru.New[string, postponedTimes](maxPostponed) // fails only for a size below 1
 	return &Executor{
-		Config: c, MaxPostpone: maxPostpone, BeginTimeout: beginTimeout, DirectTimeout: Timeout, postponed: postponedTickets{since},
+		Config: c, MaxPostpone: maxPostpone, BeginTimeout: beginTimeout, DirectTimeout: Timeout, postponed: postponedTickets{times},
 		jobShares: newShares(maxShare, shareWait), directShares: newShares(min(maxShare, c.Executions), 0), accessShares: newShares(maxAccessCalls, 0),
 		memory: newResponseMemory(), queueTimer: newQueueTimer(), queueLog: ratelimit.New[string](maxLoggedLanes),
 	}

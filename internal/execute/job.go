@@ -58,7 +58,7 @@ func (x *execution) result(ctx context.Context) result {
 	if later, ok := errors.AsType[*postponement](x.err); ok && x.stage == unclaimed {
 		return e.postpone(ctx, x.id, later)
 	}
-	e.postponed.since.Remove(x.id)
+	e.postponed.times.Remove(x.id)
 	var full *db.NoRoomError
 	var refusal *approvals.Error
 	switch {

@@ -9,8 +9,6 @@ import (
 	"slices"
 	"time"
 
-	lru "github.com/hashicorp/golang-lru/v2"
-
 	"countersign/approvals"
 	"countersign/db"
 )
@@ -25,15 +23,6 @@ const (
 	// finalAttemptMargin is how long before the execution deadline a call is attempted in any case. The ticket then fails
 	// with the real reason instead of just timing out.
 	finalAttemptMargin = 15 * time.Second
-	// A call that this process cannot make is offered to other processes for offerFor, every offerEvery. A call that needed
-	// no approval fails after that, because its caller may be waiting.
-	offerFor   = 3 * time.Second
-	offerEvery = 300 * time.Millisecond
-	// The shortest and longest snooze of a postponed call.
-	minPostpone = 2 * time.Second
-	maxPostpone = 30 * time.Second
-	// maxPostponed bounds the postponed tickets that are remembered. A forgotten one starts again with a short snooze.
-	maxPostponed = 10_000
 )
 
 // prepare does the slow work that may fail, before anything is locked or committed. It returns errNoRequest, a
@@ -194,42 +183,4 @@ func claimable(t approvals.Ticket) bool {
 // leaves it unchanged, which needs no freshness check.
 func due(t approvals.Ticket, now time.Time) bool {
 	return claimable(t) && !now.Before(t.DueAt()) && now.Before(t.ExecuteBy)
-}
-
-// postponement is the error of a call that is left unclaimed, because this process cannot make it now.
-type postponement struct {
-	reason approvals.Delay
-	cause  error
-	limit  time.Duration // the longest snooze
-	offer  bool          // another process may be able to make the call
-}
-
-func (p *postponement) Error() string { return p.reason.Why() + ": " + p.cause.Error() }
-
-// postpone offers a call to other processes at first, and snoozes its job after offerFor. It logs only the first time.
-func (e *Executor) postpone(ctx context.Context, id string, p *postponement) result {
-	known, _ := e.postponed.since.ContainsOrAdd(id, e.Now())
-	if !known {
-		e.Log.WarnContext(ctx, "an approved call is postponed", slog.String("ticket_id", id), slog.String("reason", p.reason.Why()), slog.Any("error", p.cause))
-	}
-	if err := e.Store.NoteDelay(ctx, id, p.reason); err != nil {
-		e.Log.WarnContext(ctx, "cannot record why a call waits", slog.String("ticket_id", id), slog.Any("error", err))
-	}
-	elapsed := e.postponed.elapsed(id, e.Now())
-	if p.offer && elapsed < offerFor {
-		return result{need: needOtherProcess, err: p}
-	}
-	return result{need: needSnooze, err: p, snooze: min(max(elapsed, minPostpone), e.MaxPostpone, p.limit)} // so the pause doubles each time
-}
-
-// postponedTickets records since when this process has been postponing each ticket.
-type postponedTickets struct {
-	since *lru.Cache[string, time.Time]
-}
-
-func (p postponedTickets) elapsed(id string, now time.Time) time.Duration {
-	if since, ok := p.since.Get(id); ok {
-		return now.Sub(since)
-	}
-	return 0
 }
