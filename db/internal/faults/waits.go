@@ -30,7 +30,7 @@ func QueueWait(queue func(sql string, args ...any) *pgx.QueuedQuery, id string) 
 		ON CONFLICT (ticket_id, approved_at) DO UPDATE SET last_at = clock_timestamp()`, id)
 }
 
-// QueueWaitEnd queues the statement that records that a call now waits for something else than its upstream.
+// QueueWaitEnd queues the statement that records that a call now waits for something other than its upstream.
 func QueueWaitEnd(queue func(sql string, args ...any) *pgx.QueuedQuery, id string) {
 	queue(`DELETE FROM call_failures WHERE ticket_id = $1`, id)
 }
