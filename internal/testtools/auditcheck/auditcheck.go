@@ -55,7 +55,17 @@ func (l Log) AtEnd(tb testing.TB) {
 
 // Verify exports the whole log, and returns an error with the verifier's findings. The service may still run.
 func (l Log) Verify(ctx context.Context) error {
-	bundle, err := l.export(ctx)
+	pool, err := pgxpool.New(ctx, l.DatabaseURL)
+	if err != nil {
+		return err
+	}
+	defer pool.Close()
+	// Only a signer certifies the event keys. Nothing can verify before one has started.
+	var certified bool
+	if err := pool.QueryRow(ctx, `SELECT EXISTS (SELECT FROM audit_keys)`).Scan(&certified); err != nil || !certified {
+		return err
+	}
+	bundle, err := l.export(ctx, pool)
 	if err != nil {
 		return fmt.Errorf("export the audit log: %w", err)
 	}
@@ -79,12 +89,7 @@ func verify(ctx context.Context, bundle *audit.Bundle, publicKey string) error {
 	return fmt.Errorf("the audit log does not verify: %+v", report.Findings)
 }
 
-func (l Log) export(ctx context.Context) (*audit.Bundle, error) {
-	pool, err := pgxpool.New(ctx, l.DatabaseURL)
-	if err != nil {
-		return nil, err
-	}
-	defer pool.Close()
+func (l Log) export(ctx context.Context, pool *pgxpool.Pool) (*audit.Bundle, error) {
 	var file bytes.Buffer
 	if _, err := db.Export(ctx, pool, l.Box, db.Selection{}, audit.NewBundleWriter(&file, time.Time{}), nil); err != nil {
 		return nil, err
