@@ -8,8 +8,10 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"net/http/httptrace"
 	"net/url"
 	"strings"
+	"sync/atomic"
 	"time"
 	"unicode/utf8"
 )
@@ -78,13 +80,27 @@ func (c *Client) Submit(ctx context.Context, call Call) (Ticket, error) {
 	if key == "" {
 		key = rand.Text()
 	}
+	var requests atomic.Int32 // net/http can repeat a request too
+	ctx = httptrace.WithClientTrace(ctx, &httptrace.ClientTrace{WroteHeaders: func() { requests.Add(1) }})
+	began := c.now()
 	res, err := c.do(ctx, request{method: http.MethodPost, path: "/v1/tickets", body: body, safe: true, header: http.Header{
 		"Content-Type": {"application/json"}, "Idempotency-Key": {quote(key)},
 	}})
 	if err != nil {
 		return Ticket{}, err
 	}
-	return readTicket(res)
+	t, err := readTicket(res)
+	if err == nil && res.header.Get("Idempotent-Replayed") == "true" { // the server also says so to a retry of this submit
+		t.Earlier = requests.Load() == 1 || predates(t, res.header, c.now().Sub(began))
+	}
+	return t, err
+}
+
+// predates reports whether a ticket is older than a submit that took so long. It uses the server's clock.
+func predates(t Ticket, header http.Header, took time.Duration) bool {
+	const clockSkew = 2 * time.Second // between the server and its database
+	responded, err := http.ParseTime(header.Get("Date"))
+	return err == nil && t.CreatedAt.Before(responded.Add(-took-clockSkew))
 }
 
 // quote writes a Structured Fields string (RFC 9651 section 3.3.3).

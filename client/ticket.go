@@ -144,6 +144,8 @@ type Ticket struct {
 	Run   *Run   `json:"run"`
 	InRun *InRun `json:"in_run"`
 
+	// Earlier is set by [Client.Submit] if an earlier submit had the same IdempotencyKey. This one then made no new call.
+	Earlier bool `json:"-"`
 	// Raw is the JSON as received.
 	Raw json.RawMessage `json:"-"`
 }

@@ -257,6 +257,56 @@ func TestE2ECancelOnInterrupt(t *testing.T) {
 	o.run(t, "bot", "submit", "billing", "POST", "/a", "--cancel-on-interrupt").requireRefused(t, exitUsage, "needs --wait")
 }
 
+func TestE2ECancelOnTimeout(t *testing.T) {
+	t.Parallel()
+	o := openOffice(t)
+	r := o.run(t, "bot", "submit", "billing", "POST", "/a", "--wait", "--timeout", "1s", "--cancel-on-timeout", "--json")
+	require.Equal(t, exitEnded, r.code, r.stderr)
+	require.Equal(t, "cancelled", document(t, r.stdout.String())["state"])
+
+	id := o.open(t, "/b")
+	r = o.run(t, "bo", "wait", id, "--timeout", "1s", "--cancel-on-timeout")
+	require.Equal(t, exitNotDone, r.code)
+	require.Contains(t, r.stderr.String(), "The cancel failed, so the call may still be sent")
+	r = o.run(t, "bot", "wait", id, "--timeout", "1ns", "--cancel-on-timeout")
+	require.Equal(t, exitEnded, r.code, "the timeout came before the first response: %s", r.stderr)
+
+	r = o.run(t, "bot", "submit", "billing", "GET", "/slow", "--json")
+	id = document(t, r.stdout.String())["id"].(string)
+	require.Eventually(t, func() bool {
+		return strings.Contains(o.run(t, "bot", "tickets", id, "--json").stdout.String(), `"execution_started_at":"`)
+	},
+		commandLimit, 10*time.Millisecond)
+	r = o.run(t, "bot", "wait", id, "--timeout", "1ns", "--cancel-on-timeout", "--result")
+	require.Equal(t, 0, r.code, r.stderr)
+	require.Contains(t, r.stderr.String(), "The cancel came too late")
+	require.Contains(t, r.stdout.String(), `"method": "GET"`)
+
+	o.run(t, "bot", "submit", "billing", "POST", "/a", "--wait", "--cancel-on-timeout").requireRefused(t, exitUsage, "needs --wait and --timeout")
+	o.run(t, "bot", "wait", id, "--cancel-on-timeout").requireRefused(t, exitUsage, "needs --timeout")
+}
+
+func TestE2ESubmitNamesAnEarlierTicketAndAMissingRequester(t *testing.T) {
+	t.Parallel()
+	o := openOffice(t)
+	deploy := []string{"submit", "billing", "GET", "/a", "--wait", "--idempotency-key", "deploy-a1"}
+	first, again := o.run(t, "bot", deploy...), o.run(t, "bot", deploy...)
+	require.NotContains(t, first.stderr.String(), "earlier ticket")
+	require.NotContains(t, first.stderr.String(), "--on-behalf-of")
+	require.Regexp(t, `This is the earlier ticket for this key, from \d{4}-\d\d-\d\d`, again.stderr.String())
+	require.Equal(t, []any{0, first.stdout.String()}, []any{again.code, again.stdout.String()})
+
+	r := o.run(t, "bot", "submit", "billing", "POST", "/a", "--on-behalf-of", "")
+	require.Equal(t, 0, r.code, r.stderr)
+	require.Contains(t, r.stderr.String(), "no requester is barred")
+}
+
+func TestRefusedDuplicateHasItsOwnExitCode(t *testing.T) {
+	t.Parallel()
+	require.Equal(t, exitDuplicate, codeOf(&client.ProblemError{Status: 409, Code: client.ErrDuplicateCall}))
+	require.Equal(t, exitFailed, codeOf(&client.ProblemError{Status: 409, Code: client.ErrIdempotencyInProgress}))
+}
+
 func TestE2EInterruptStopsTheRetriesOfACall(t *testing.T) {
 	t.Parallel()
 	o := openOffice(t)

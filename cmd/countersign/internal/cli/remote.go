@@ -27,6 +27,7 @@ const (
 	exitNotDone    = 7  // the wait ended before the ticket did
 	exitNotAllowed = 8  // unknown key or ticket, or not permitted
 	exitTruncated  = 10 // the response body that was printed is incomplete
+	exitDuplicate  = 11 // a rule with unique refused the call
 )
 
 // remoteHelp is appended to the help of every command that calls a server.
@@ -36,7 +37,7 @@ In a directory that init wrote, both default to that installation's.
 
 Exit codes: 0 done, 1 other error, 2 wrong usage, 3 denied, 4 expired or cancelled, 5 failed
 upstream, 6 outcome unknown, 7 the wait ended first, 8 not allowed or not found, 10 the printed
-response is truncated.`
+response is truncated, 11 refused as a duplicate.`
 
 // remoteFlags select the server and the key.
 type remoteFlags struct {
@@ -165,6 +166,10 @@ func codeOf(err error) int {
 	var notDone *client.NotDoneError
 	var problem *client.ProblemError
 	switch {
+	case errors.Is(err, client.ErrDuplicateCall):
+		return exitDuplicate
+	case errors.As(err, &failed) && failed.Ticket.Error != nil && client.Code(failed.Ticket.Error.Code) == client.ErrDuplicateCall:
+		return exitDuplicate // the duplicate was found just before the send
 	case errors.As(err, &denied):
 		return exitDenied
 	case errors.As(err, &expired), errors.As(err, &cancelled):

@@ -30,7 +30,7 @@ type runCmd struct {
 	Redact         []string  `help:"Secret to remove from the command line, --justification and --show before they are sent. May be repeated." placeholder:"TEXT" sep:"none"`
 	Metadata       []string  `help:"Metadata that comes back with the ticket, as name=value. May be repeated." placeholder:"K=V" sep:"none"`
 	Callback       string    `help:"Where the outcome is posted." placeholder:"URL"`
-	OnBehalfOf     string    `help:"Person the run is for, who then cannot approve it." placeholder:"PERSON"`
+	OnBehalfOf     *string   `help:"Person the run is for, who then cannot approve it." placeholder:"PERSON"`
 	IdempotencyKey string    `help:"Key with which a restarted job resumes its ticket." placeholder:"KEY"`
 	Name           string    `arg:"" help:"Name of the run in the configuration."`
 	Command        arguments `arg:"" optional:"" help:"The command and its arguments, after --."`

@@ -29,7 +29,7 @@ type submitCmd struct {
 	Metadata       []string `help:"Metadata that comes back with the ticket, as name=value. May be repeated." placeholder:"K=V" sep:"none"`
 	Callback       string   `help:"Where the result is posted." placeholder:"URL"`
 	CallbackEvent  []string `help:"Event type to post in addition to the final ones. May be repeated." placeholder:"TYPE"`
-	OnBehalfOf     string   `help:"Person the call is for, who then cannot approve it." placeholder:"PERSON"`
+	OnBehalfOf     *string  `help:"Person the call is for, who then cannot approve it." placeholder:"PERSON"`
 	NotBefore      string   `help:"Earliest time to send the call, in RFC 3339 format." placeholder:"TIME"`
 	Supersedes     string   `help:"Earlier ticket that this one replaces." placeholder:"ID"`
 	IdempotencyKey string   `help:"Key that makes repeating the command safe. Default: a random key." placeholder:"KEY"`
@@ -61,18 +61,23 @@ func (c submitCmd) Run(env environment) error {
 	if err != nil {
 		return err
 	}
+	call.OnBehalfOf = requesterOf(env, c.OnBehalfOf)
 	if call.IdempotencyKey == "" {
 		call.IdempotencyKey = rand.Text()
 	}
-	to := follower{withdraw: c.CancelOnInterrupt, json: c.JSON, lines: env.stderr, body: !c.JSON, submitted: true}
+	to := follower{json: c.JSON, lines: env.stderr, body: !c.JSON, submitted: true, interruptFlags: c.interruptFlags}
 	ctx, stop := to.lasting(env.ctx) // only a submit that returns has a ticket to withdraw
 	defer stop()
 	t, err := remote.Submit(ctx, call)
-	if err != nil && to.withdraw && ctx.Err() != nil {
+	if err != nil && to.CancelOnInterrupt && ctx.Err() != nil {
 		_, _ = fmt.Fprintln(env.stderr, "Nothing was withdrawn, so the call may still be sent. Look for it with countersign tickets, and cancel it.")
 	}
 	if err != nil {
 		return withExitCode(c.repeatable(err, call.IdempotencyKey))
+	}
+	if t.Earlier {
+		_, _ = fmt.Fprintf(env.stderr, "This is the earlier ticket for this key, from %s. This command made no new call. To make one, use another --idempotency-key.\n",
+			formatLocal(t.CreatedAt))
 	}
 	if c.Wait {
 		// The user needs the id to answer a question, or to resume after an interrupt.
@@ -89,6 +94,18 @@ func (c submitCmd) Run(env environment) error {
 		return err
 	}
 	return withExitCode(t.Err())
+}
+
+// requesterOf returns the value of --on-behalf-of. An empty one usually comes from an unset variable, so it gets a warning.
+// It is no error, because a scheduled job has no requester.
+func requesterOf(env environment, flag *string) string {
+	if flag == nil {
+		return ""
+	}
+	if strings.TrimSpace(*flag) == "" {
+		_, _ = fmt.Fprintln(env.stderr, "countersign: warning: --on-behalf-of is empty, so no requester is barred from approving. Only the caller's owners are.")
+	}
+	return *flag
 }
 
 // repeatable adds the generated key to an error after which a ticket may exist. Running the command again without that
@@ -120,7 +137,7 @@ func printSubmitted(env environment, t client.Ticket) error {
 func (c submitCmd) call(env environment) (client.Call, error) {
 	path, rawQuery, _ := strings.Cut(c.Path, "?")
 	call := client.Call{
-		Upstream: c.Upstream, Method: strings.ToUpper(c.Method), Path: path, Justification: c.Why, OnBehalfOf: c.OnBehalfOf,
+		Upstream: c.Upstream, Method: strings.ToUpper(c.Method), Path: path, Justification: c.Why,
 		CallbackURL: c.Callback, CallbackEvents: c.CallbackEvent, Supersedes: c.Supersedes, IdempotencyKey: c.IdempotencyKey,
 	}
 	var errs []error
@@ -150,6 +167,9 @@ func (c submitCmd) call(env environment) (client.Call, error) {
 	}
 	if c.CancelOnInterrupt && !c.Wait {
 		errs = append(errs, errors.New("--cancel-on-interrupt needs --wait"))
+	}
+	if c.CancelOnTimeout && (!c.Wait || c.Timeout <= 0) {
+		errs = append(errs, errors.New("--cancel-on-timeout needs --wait and --timeout"))
 	}
 	if c.CallbackEvent != nil && c.Callback == "" {
 		errs = append(errs, errors.New("--callback-event needs --callback"))

@@ -24,8 +24,8 @@ type waitCmd struct {
 
 // Help is shown below the flags.
 func (waitCmd) Help() string {
-	return `Prints one line per event until the ticket ends. Without --cancel-on-interrupt, Ctrl-C ends the wait,
-and not the ticket.
+	return `Prints one line per event until the ticket ends. Ctrl-C and --timeout end only the wait, unless
+you add --cancel-on-interrupt or --cancel-on-timeout.
 
 ` + remoteHelp
 }
@@ -36,11 +36,14 @@ type waitFlags struct {
 
 // Run waits for one ticket.
 func (c waitCmd) Run(env environment) error {
+	if c.CancelOnTimeout && c.Timeout <= 0 {
+		return usageError{errors.New("--cancel-on-timeout needs --timeout")}
+	}
 	remote, err := c.connect(env)
 	if err != nil {
 		return err
 	}
-	f := follower{id: c.ID, unseen: true, withdraw: c.CancelOnInterrupt, json: c.JSON, lines: env.stdout, body: c.Result && !c.JSON}
+	f := follower{id: c.ID, unseen: true, json: c.JSON, lines: env.stdout, body: c.Result && !c.JSON, interruptFlags: c.interruptFlags}
 	if c.JSON || c.Result {
 		f.lines = env.stderr
 	}
@@ -49,12 +52,11 @@ func (c waitCmd) Run(env environment) error {
 
 // follower holds the settings for following one ticket.
 type follower struct {
+	interruptFlags
 	id string
 	// unseen is set until the server has responded once. A wait retries after failures, so a wrong address would
 	// otherwise never fail.
 	unseen bool
-	// withdraw cancels the ticket if the process is interrupted.
-	withdraw bool
 	// lines receives the events.
 	lines io.Writer
 	// At the end, json prints the ticket and body prints the upstream's response.
@@ -74,7 +76,7 @@ func (f waitFlags) follow(env environment, remote *client.Client, to follower) e
 	lasting, stop := to.lasting(ctx)
 	defer stop()
 	if to.unseen {
-		if _, err := remote.Ticket(lasting, to.id); err != nil {
+		if _, err := remote.Ticket(lasting, to.id); err != nil && (ctx.Err() == nil || !to.CancelOnTimeout) {
 			return withExitCode(err)
 		}
 	}
@@ -85,8 +87,10 @@ func (f waitFlags) follow(env environment, remote *client.Client, to follower) e
 	}
 	var refused *client.ProblemError
 	switch {
-	case err != nil && to.withdraw && env.ctx.Err() != nil:
-		return to.withdrawTicket(lasting, env, remote)
+	case err != nil && to.CancelOnInterrupt && env.ctx.Err() != nil:
+		return to.withdrawTicket(lasting, env, remote, "the command that waited for it was interrupted")
+	case err != nil && to.CancelOnTimeout && errors.Is(ctx.Err(), context.DeadlineExceeded):
+		return to.withdrawAfterTimeout(env, remote)
 	case keyRejected(err):
 		return to.endWithoutKey(env, client.Ticket{ID: to.id, State: last.State, Done: last.Done})
 	case err != nil && ctx.Err() != nil && !errors.As(err, &refused):

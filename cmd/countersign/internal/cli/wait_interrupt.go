@@ -13,6 +13,7 @@ import (
 
 type interruptFlags struct {
 	CancelOnInterrupt bool `help:"Cancel the ticket if SIGINT or SIGTERM ends the wait."`
+	CancelOnTimeout   bool `help:"Cancel the ticket if --timeout ends the wait."`
 }
 
 // interruptGrace is how long a command goes on after a signal. CI systems kill a cancelled job after 7.5 to 10 s.
@@ -21,7 +22,7 @@ const interruptGrace = 6 * time.Second
 // lasting returns the context for requests that a signal must not break off. If the ticket is to be withdrawn, it ends
 // interruptGrace after ctx.
 func (to follower) lasting(ctx context.Context) (context.Context, context.CancelFunc) {
-	if !to.withdraw {
+	if !to.CancelOnInterrupt {
 		return context.WithCancel(ctx)
 	}
 	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
@@ -32,10 +33,22 @@ func (to follower) lasting(ctx context.Context) (context.Context, context.Cancel
 	}
 }
 
-// withdrawTicket cancels the ticket after a signal, and ends with the ticket's real state.
-func (to follower) withdrawTicket(ctx context.Context, env environment, remote *client.Client) error {
+// timeoutGrace is how long a command goes on after its timeout, to learn the outcome of a call that is being sent.
+const timeoutGrace = 2 * time.Minute
+
+func (to follower) withdrawAfterTimeout(env environment, remote *client.Client) error {
+	_, _ = fmt.Fprintln(env.stderr, "The wait timed out. Cancelling the ticket.")
+	lasting, stop := to.lasting(env.ctx)
+	defer stop()
+	ctx, cancel := context.WithTimeout(lasting, deadline.Of(timeoutGrace))
+	defer cancel()
+	return to.withdrawTicket(ctx, env, remote, "the command that waited for it timed out")
+}
+
+// withdrawTicket cancels the ticket, and ends with the ticket's real state.
+func (to follower) withdrawTicket(ctx context.Context, env environment, remote *client.Client, reason string) error {
 	id := term.Line(to.id)
-	t, err := remote.Cancel(ctx, to.id, "the command that waited for it was interrupted")
+	t, err := remote.Cancel(ctx, to.id, reason)
 	if errors.Is(err, client.Code("already_final")) {
 		t, err = remote.Ticket(ctx, to.id)
 	}
