@@ -96,7 +96,7 @@ func (u User) DecideRow(ctx context.Context, store RowStore, s *Submission, r Ro
 		}
 		return u.Decide(Vote{Decision: d, Screen: s.screen(t.ID, call)})(t, now)
 	}))
-	if err == nil && after.State == approvals.Approved {
+	if err == nil && after.State == approvals.Approved && !u.Config.Reads(t.Call) {
 		s.approved = append(s.approved, call)
 	}
 	return err

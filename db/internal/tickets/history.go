@@ -43,6 +43,9 @@ func (s *Store) Histories(ctx context.Context, config *policy.Config, tickets ..
 	for _, t := range tickets {
 		h := repeat.NewHistory(t, found[t.ID])
 		h.Collision = orZero(collisions[t.ID]).Named(false)
+		if config.Reads(t.Call) {
+			h = repeat.OfRead(h)
+		}
 		out[t.ID] = h
 	}
 	return out, nil

@@ -79,6 +79,15 @@ func (h History) WithoutDuplicates() History {
 	return h
 }
 
+// OfRead returns the history of a call that changes nothing. Sending it twice does no harm, so approved and sent copies are
+// left out. A denial stays, because a person did not want the data to be read.
+func OfRead(h History) History {
+	h.Sent, h.Approved, h.Restored = nil, nil, nil
+	h.Duplicate, h.DuplicateAnswered, h.Approvals = false, false, 0
+	h.Uncompared, h.LooksAlike = false, false
+	return h
+}
+
 // Settled reports whether the same call was denied or sent, or a newer one was sent.
 //
 // Deprecated: Countersign no longer calls this method. It does not tell which warnings are grave.
