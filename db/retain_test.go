@@ -68,11 +68,13 @@ func TestE2ERetentionDeletesOldTicketsAndTheRestStillVerifies(t *testing.T) {
 	require.True(t, due)
 	require.Equal(t, would, did)
 	said := map[string]int64{}
+	entries := len(rowsOf(t, super, `SELECT * FROM audit_leaves`))
 	n, err := db.DeleteRetained(t.Context(), pool, func(what string, n int64) { said[what] = n })
 	require.NoError(t, err)
 	require.EqualValues(t, 2, n)
 	require.EqualValues(t, 2, said["tickets deleted"])
 	require.NotZero(t, said["log entries processed"], "which takes as long as the tickets")
+	require.EqualValues(t, entries-len(rowsOf(t, super, `SELECT * FROM audit_leaves`)), said["log entries processed"])
 	_, due, err = db.Retain(t.Context(), pool, signer, retired, person("vera"))
 	require.NoError(t, err)
 	require.False(t, due, "it was done before")

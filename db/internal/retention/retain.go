@@ -208,18 +208,27 @@ func deleteAccess(ctx context.Context, pool *pgxpool.Pool, progress func(string,
 
 // deleteEntries deletes the log entries of tickets that this run or an earlier one marked.
 func deleteEntries(ctx context.Context, pool *pgxpool.Pool, progress func(string, int64)) error {
-	for last, n := new(""), int64(entriesBatch); last != nil; n += entriesBatch {
+	for after, total := "", int64(0); ; {
+		var last *string
+		var n int64
 		err := pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
-			return asShredder(ctx, tx, `SELECT delete_retained_entries($1, $2)`, []any{*last, entriesBatch}, &last)
+			var before int64 // the session's count can include earlier transactions
+			const deleted = `SELECT pg_stat_get_xact_tuples_deleted('audit_leaves'::regclass) - $1`
+			if err := tx.QueryRow(ctx, deleted, 0).Scan(&before); err != nil {
+				return err
+			}
+			if err := asShredder(ctx, tx, `SELECT delete_retained_entries($1, $2)`, []any{after, entriesBatch}, &last); err != nil {
+				return err
+			}
+			return tx.QueryRow(ctx, deleted, before).Scan(&n)
 		})
-		if err != nil {
+		if err != nil || last == nil {
 			return retentionError(err)
 		}
-		if last != nil {
-			progress("log entries processed", n)
-		}
+		after = *last
+		total += n
+		progress("log entries processed", total)
 	}
-	return nil
 }
 
 // dropTries is the number of attempts to lock a partition. Writers queue behind an attempt that waits for a reader, so

@@ -108,8 +108,12 @@ func (c auditRetainCmd) delete(env environment, pool *pgxpool.Pool) (int64, erro
 
 func (c auditRetainCmd) report(env environment, what audit.Retained, due bool, deleted int64) error {
 	if c.JSON {
+		var entries int64
+		for _, span := range what.Entries {
+			entries += span[1] - span[0] + 1
+		}
 		return json.NewEncoder(env.stdout).Encode(map[string]any{
-			"until": what.Until, "tickets": what.Tickets, "entries": len(what.Entries), "due": due, "deleted": deleted, "dry_run": c.DryRun,
+			"until": what.Until, "tickets": what.Tickets, "entries": entries, "due": due, "deleted": deleted, "dry_run": c.DryRun,
 		})
 	}
 	text := fmt.Sprintf("%d tickets from before %s are deleted; the log keeps the hashes of their events\n", deleted, c.Before)

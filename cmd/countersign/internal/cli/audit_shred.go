@@ -5,20 +5,23 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"countersign/approvals"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/db"
+	"countersign/internal/text/plural"
 )
 
 type auditShredCmd struct {
 	databaseFlags
-	Ticket string `arg:"" type:"id" optional:"" help:"Ticket whose data is destroyed."`
-	Before string `help:"Instead of one ticket, all tickets created before this: a time, a date, or an age (365d)." placeholder:"TIME"`
-	Reason string `help:"The reason. It stays in the audit log, so do not repeat the data in it." required:"" placeholder:"TEXT"`
-	DryRun bool   `help:"Only report what would be destroyed."`
-	JSON   bool   `help:"Print one JSON object."`
+	Tickets []string `arg:"" name:"ticket" optional:"" sep:"none" help:"Tickets whose data is destroyed."`
+	Before  string   `help:"Instead of naming tickets, all tickets created before this: a time, a date, or an age (365d)." placeholder:"TIME"`
+	Reason  string   `help:"The reason. It stays in the audit log, so do not repeat the data in it." required:"" placeholder:"TEXT"`
+	DryRun  bool     `help:"Only report what would be destroyed."`
+	JSON    bool     `help:"Print JSON: one object per named ticket, or one for --before."`
 }
 
 // Help is shown below the flags.
@@ -28,11 +31,13 @@ callback bodies and the copies shown to approvers become permanently unreadable.
 justifications, metadata, decisions, comments and proofs stay. Pending callbacks are dropped.
 
   countersign audit shred tkt_01jd8xk3r4f6v8w9y0z1a2b3c4 --reason "erasure, case 4711"
+  psql -Atf customer.sql | xargs -r countersign audit shred --reason "erasure, case 4711"
   countersign audit shred --before 365d --reason "kept for a year" --dry-run
   countersign audit shred --before 365d --reason "kept for a year"
 
-Open tickets and those in the state outcome_unknown are skipped. Run the command again to continue an
-interrupted run. Backups contain the keys until the backups are deleted.
+Open tickets and those in the state outcome_unknown are skipped. If a named ticket is skipped, the
+command says why, shreds the others, and then fails. Run it again to continue an interrupted run.
+Backups contain the keys until the backups are deleted.
 
 It connects directly to the database, uses the configured keys, and records the local user's name.
 The database login must be a member of countersign_app and of countersign_shredder.`
@@ -43,7 +48,8 @@ const shredBatch = 500
 
 // Run destroys the data of the selected tickets.
 func (c auditShredCmd) Run(env environment) error {
-	before, err := c.selection(env.now())
+	named := pastedWords(strings.Join(c.Tickets, " "))
+	before, err := c.selection(named, env.now())
 	if err != nil {
 		return usageError{err}
 	}
@@ -56,8 +62,8 @@ func (c auditShredCmd) Run(env environment) error {
 	if err != nil {
 		return err
 	}
-	if c.Ticket != "" {
-		return c.one(env, store)
+	if len(named) > 0 {
+		return c.each(env, store, named)
 	}
 	var done int64
 	if !c.DryRun {
@@ -75,15 +81,16 @@ func (c auditShredCmd) Run(env environment) error {
 	return c.report(env, before, done, left)
 }
 
-func (c auditShredCmd) selection(now time.Time) (before time.Time, err error) {
+func (c auditShredCmd) selection(named []string, now time.Time) (before time.Time, err error) {
+	invalid := slices.IndexFunc(named, func(id string) bool { return !approvals.ValidTicketID(id) })
 	switch {
-	case (c.Ticket == "") == (c.Before == ""):
-		return before, errors.New("give a ticket id, or --before TIME")
+	case (len(named) == 0) == (c.Before == ""):
+		return before, errors.New("give ticket ids, or --before TIME")
 	case c.Reason == "":
 		return before, errors.New("--reason is empty")
-	case c.Ticket != "" && !approvals.ValidTicketID(c.Ticket):
-		return before, errors.New("the argument is not a ticket id")
-	case c.Ticket != "":
+	case invalid >= 0:
+		return before, fmt.Errorf("%q is not a ticket id, so nothing was shredded", term.Truncate(named[invalid], 40))
+	case len(named) > 0:
 		return before, nil
 	}
 	if before, err = parseTime("--before", c.Before, now); err == nil && before.After(now) {
@@ -96,9 +103,29 @@ func (c auditShredCmd) shred(t approvals.Ticket, now time.Time) (approvals.Trans
 	return t.Shred(operator(), c.Reason, now)
 }
 
-// one shreds the named ticket. With --dry-run it only checks that it can.
-func (c auditShredCmd) one(env environment, store *db.Store) error {
-	ref, done := db.Ref{ID: c.Ticket}, int64(1)
+// each shreds the named tickets. It names those that it skips, and then fails.
+func (c auditShredCmd) each(env environment, store *db.Store, ids []string) error {
+	ids = slices.Compact(slices.Sorted(slices.Values(ids)))
+	skipped := 0
+	for _, id := range ids {
+		err := c.one(env, store, id)
+		switch {
+		case approvals.ErrorCode(err) != "":
+			skipped++
+			_, _ = fmt.Fprintf(env.stderr, "%s is skipped: %s\n", id, term.Line(err.Error()))
+		case err != nil:
+			return fmt.Errorf("stopped at %s; run the command again to continue: %w", id, err)
+		}
+	}
+	if skipped > 0 {
+		return fmt.Errorf("skipped %d of %s", skipped, plural.Count(len(ids), "ticket", "tickets"))
+	}
+	return nil
+}
+
+// one shreds a ticket. With --dry-run it only checks that it can.
+func (c auditShredCmd) one(env environment, store *db.Store, id string) error {
+	ref, done := db.Ref{ID: id}, int64(1)
 	var err error
 	if c.DryRun {
 		var t approvals.Ticket
@@ -113,13 +140,13 @@ func (c auditShredCmd) one(env environment, store *db.Store) error {
 		return err
 	}
 	if c.JSON {
-		return json.NewEncoder(env.stdout).Encode(map[string]any{"ticket": c.Ticket, "shredded": done, "dry_run": c.DryRun})
+		return json.NewEncoder(env.stdout).Encode(map[string]any{"ticket": id, "shredded": done, "dry_run": c.DryRun})
 	}
 	text := "the data of %s is destroyed; its decisions and events stay in the audit log\n"
 	if c.DryRun {
 		text = "the data of %s would be destroyed (dry run)\n"
 	}
-	_, err = fmt.Fprintf(env.stdout, text, c.Ticket)
+	_, err = fmt.Fprintf(env.stdout, text, id)
 	return err
 }
 

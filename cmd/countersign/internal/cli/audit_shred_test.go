@@ -60,8 +60,13 @@ func TestE2EShredCommandDestroysOldTicketData(t *testing.T) {
 	refused := func(args ...string) *running {
 		return command(t, env, append([]string{"audit", "shred", "--reason", "x"}, args...)...)
 	}
-	refused(old).requireRefused(t, exitFailed, "already destroyed")
-	refused(open).requireRefused(t, exitFailed, "has not ended")
+	last := made("GET", "/four", "succeeded")
+	refused(young, "42").requireRefused(t, exitUsage, "nothing was shredded")
+	require.Equal(t, 200, result(young))
+	several := refused(old, open, young+"\r\n"+last, last)
+	require.Equal(t, exitFailed, several.code)
+	require.Regexp(t, `(?s)`+old+` is skipped: .*already destroyed.*`+open+` is skipped: .*has not ended.*skipped 2 of 4 tickets`, several.stderr.String())
+	require.Equal(t, []int{410, 410}, []int{result(young), result(last)}, "a skipped ticket stops no other")
 	refused().requireRefused(t, exitUsage, "--before")
 	refused(old, "--before", "1d").requireRefused(t, exitUsage, "--before")
 	refused("--before", "2199-01-01").requireRefused(t, exitUsage, "future")
