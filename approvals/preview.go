@@ -123,9 +123,9 @@ func (c *change) requestPreview() {
 	}
 }
 
-// PreviewInFullViewOnly reports whether the ticket's rule keeps its preview off cards.
+// PreviewInFullViewOnly reports whether the ticket's rule keeps its preview off cards. A sensitive rule always does.
 func (t Ticket) PreviewInFullViewOnly() bool {
-	return t.Plan.Preview != nil && t.Plan.Preview.FullViewOnly
+	return t.Plan.Preview != nil && (t.Plan.Preview.FullViewOnly || t.Plan.Sensitive)
 }
 
 // ForApprovers returns the ticket as approvers see it: [Ticket.ShownPreview] and [Ticket.ShownSummary] of the result

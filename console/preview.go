@@ -4,12 +4,27 @@ import (
 	"strings"
 
 	"countersign/approvals"
+	"countersign/internal/actions"
 	"countersign/internal/call/describe"
+	"countersign/internal/unreleased"
 )
 
-// withPreview returns a ticket with its preview visible, unless the visitor counts as its requester.
+// withPreview returns a ticket with its preview visible, unless the visitor counts as its requester or the preview is
+// sensitive.
 func (v *visit) withPreview(t approvals.Ticket) approvals.Ticket {
 	return v.config.ForApprovers(v.name, t)
+}
+
+// describeCall adds the summary and the preview to a sheet. A page has that sheet only after [visit.recordPreviewRead].
+func (v *visit) describeCall(s *sheetView, t approvals.Ticket) {
+	s.describe(actions.InFullView(v.config, v.name, t))
+	if unreleased.Of(v.config).WithholdsPreview(v.name, t) && !v.config.Requester(v.name, t) {
+		s.Preview = &previewView{Withheld: t.PreviewDigest}
+	}
+}
+
+func (v *visit) recordPreviewRead(t approvals.Ticket) error {
+	return actions.RecordPreviewRead(v.ctx(), v.c.Store, v.config, v.actor(), t)
 }
 
 // previewView is the preview on a ticket's sheet. Its texts are not escaped yet.
@@ -21,9 +36,11 @@ type previewView struct {
 	Note    string
 	// Creates is set if there is no object, because the call creates it.
 	Creates bool
+	// Withheld is the hash of a sensitive preview that the visitor may not see.
+	Withheld string
 }
 
-// previewOf returns the preview of a ticket that came from [visit.withPreview], or nil if there is none to show.
+// previewOf returns the preview of a ticket, or nil if there is none to show.
 func previewOf(t approvals.Ticket) *previewView {
 	if t.ShownPreview() == nil && !t.AwaitsPreview() {
 		return nil

@@ -10,6 +10,7 @@ import (
 	"countersign/approvals"
 	"countersign/internal/actions/briefing"
 	"countersign/internal/call/describe"
+	"countersign/internal/unreleased"
 )
 
 // renderingPage is a stored rendering of a call: the console's sheet, or the text of a Slack message.
@@ -17,6 +18,8 @@ type renderingPage struct {
 	ID, Hash, Call string
 	Sheet          template.HTML
 	Words          string
+	// Withheld means that the rendering can have a sensitive preview, which the visitor may not see.
+	Withheld bool
 	// Decisions are those that were made on this rendering.
 	Decisions []approvals.Decision
 }
@@ -38,6 +41,12 @@ func (v *visit) showRendering() error {
 	}
 	raw, err := v.c.Store.Rendering(v.ctx(), t.ID, page.Hash)
 	if err != nil {
+		return err
+	}
+	if page.Withheld = unreleased.Of(v.config).WithholdsPreview(v.name, t); page.Withheld {
+		return v.render(http.StatusOK, "rendering", page)
+	}
+	if err := v.recordPreviewRead(t); err != nil {
 		return err
 	}
 	var kept struct{ HTML string }

@@ -226,6 +226,9 @@ func (v *visit) showTicket(status int, t approvals.Ticket, typed form, notice, t
 		page.Form.HasKey = len(h.keys) > 0
 	}
 	page.Form.Comment, page.Form.Text, page.Form.Similar = typed.Comment, typed.Text, typed.Similar
+	if err := v.recordPreviewRead(t); err != nil {
+		return err
+	}
 	v.shown = &t
 	if err := v.render(status, "ticket", page); err != nil {
 		return err
@@ -346,7 +349,7 @@ func (v *visit) sheet(t approvals.Ticket, s describe.Sheet) (part template.HTML,
 	model.Done, model.Shredded = t.Done(), !t.ShreddedAt.IsZero()
 	model.References = t.Plan.References
 	model.layOutBody(t)
-	model.describe(v.withPreview(t))
+	v.describeCall(&model, t)
 	var b bytes.Buffer
 	if err := v.pages["ticket"].ExecuteTemplate(&b, "sheet", model); err != nil {
 		return "", nil, "", fmt.Errorf("render the call of ticket %s: %w", t.ID, err)
@@ -377,7 +380,7 @@ func isLong(s describe.Sheet) bool {
 func (v *visit) foldedSheet(t approvals.Ticket, s describe.Sheet) (template.HTML, error) {
 	model := sheetView{Sheet: s, Folded: true, Done: t.Done(), References: t.Plan.References}
 	model.layOutBody(t)
-	model.describe(v.withPreview(t))
+	v.describeCall(&model, t)
 	s = model.Sheet
 	var short []describe.Piece
 	for left := firstShown; left > 0 && len(s.Body) > 0; s.Body = s.Body[1:] {

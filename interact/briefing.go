@@ -2,6 +2,7 @@ package interact
 
 import (
 	"context"
+	"fmt"
 	"slices"
 
 	"countersign/approvals"
@@ -27,9 +28,11 @@ func (d *Desk) brief(ctx context.Context, p *interaction) (err error) {
 	return err
 }
 
-// briefedView is [Desk.view] for a dialog from which the user can approve.
+// briefedView is [Desk.view] for a dialog from which the user can approve. It has a sensitive preview too, so such a dialog
+// opens only after [Desk.recordPreviewRead].
 func (d *Desk) briefedView(p *interaction, t approvals.Ticket) render.View {
 	v := render.Briefed(d.view(p, t), p.briefing)
+	v.Ticket = actions.InFullView(p.config, p.actor.Name, t)
 	if p.unwarned {
 		v = render.Unwarned(v)
 	}
@@ -37,6 +40,13 @@ func (d *Desk) briefedView(p *interaction, t approvals.Ticket) render.View {
 		v = render.WithDenial(v)
 	}
 	return v
+}
+
+func (d *Desk) recordPreviewRead(ctx context.Context, p *interaction, t approvals.Ticket) error {
+	if err := actions.RecordPreviewRead(ctx, d.store, p.config, p.actor, t); err != nil {
+		return fmt.Errorf("%w: %w", errDialogFailed, err)
+	}
+	return nil
 }
 
 // unwarnedText stands for the fresh screen if Slack does not show that.

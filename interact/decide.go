@@ -277,6 +277,9 @@ func (d *Desk) handleOpenModal(ctx context.Context, p *interaction) error {
 	case p.ActionID == render.ActionStop: // its words depend on the user
 		v.Reader = p.actor.Name
 	case p.ActionID == render.ActionBreakGlass:
+		if err := d.recordPreviewRead(ctx, p, t); err != nil {
+			return err
+		}
 		v = d.briefedView(p, t)
 	case p.review != nil: // the card may be a personal one, which offers no decisions
 		v.Handle = p.review.Handle

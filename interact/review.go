@@ -61,6 +61,9 @@ func (p *interaction) viewing(digest, rendered string, pages int) approvals.View
 
 // openReview stores the rendering of all pages and opens the first.
 func (d *Desk) openReview(ctx context.Context, p *interaction, t approvals.Ticket, offer render.ReviewOffer) error {
+	if err := d.recordPreviewRead(ctx, p, t); err != nil {
+		return err
+	}
 	whole := render.NewReview(d.briefedView(p, t))
 	rendered, err := d.store.KeepRendering(ctx, t.ID, whole.JSON())
 	if err != nil {

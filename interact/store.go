@@ -16,6 +16,7 @@ import (
 type store interface {
 	inbox.Store
 	actions.BriefingStore
+	actions.ServiceLog
 	Absences(ctx context.Context) (map[string]absence.Dates, error)
 	AdoptCopy(ctx context.Context, handle, channel, ts string) error
 	Advance(ctx context.Context, ref db.Ref, decide db.Decide) (approvals.Ticket, error)

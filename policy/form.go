@@ -133,13 +133,34 @@ func (f Form) mayMatch(m Match, route urlpath.Template, path []string) bool {
 		mayShare(m.Callers, []string{f.Caller}) && len(m.Tools) == 0 && route.Fits(path, true)
 }
 
+// rulesOfForm returns the rules that could match a call of a form.
+func (c *Config) rulesOfForm(f Form) (rules []Rule) {
+	u, _ := c.Upstream(f.Call.Upstream)
+	path, _ := u.splitPath(strings.Join(f.Call.path.literals, "x"))
+	for i, r := range c.Rules {
+		if f.mayMatch(r.Match, c.rules.paths[i], path) {
+			rules = append(rules, r)
+		}
+	}
+	return rules
+}
+
+// AsksSensitive reports whether a sensitive rule could match a call of a form.
+func (c *wholeConfig) AsksSensitive(f Form) bool {
+	return slices.ContainsFunc(c.rulesOfForm(f), func(r Rule) bool { return r.Sensitive })
+}
+
+func (r Rule) ownCallsWithoutPasskey() bool {
+	return r.BreakGlass != nil && r.BreakGlass.OwnCalls && r.BreakGlass.Assurance == approvals.AssuranceNone
+}
+
 // FormsWithoutOwnCalls names each form whose rule has own_calls but no passkey, with that rule.
+//
+// Deprecated: Countersign no longer calls this method. The check command reports such forms.
 func (c *Config) FormsWithoutOwnCalls() (pairs [][2]string) {
 	for _, f := range c.Forms {
-		u, _ := c.Upstream(f.Call.Upstream)
-		path, _ := u.splitPath(strings.Join(f.Call.path.literals, "x"))
-		for i, r := range c.Rules {
-			if b := r.BreakGlass; b != nil && b.OwnCalls && b.Assurance == approvals.AssuranceNone && f.mayMatch(r.Match, c.rules.paths[i], path) {
+		for _, r := range c.rulesOfForm(f) {
+			if r.ownCallsWithoutPasskey() {
 				pairs = append(pairs, [2]string{f.Name, r.Name})
 			}
 		}

@@ -37,6 +37,7 @@ func (d *decoder) adviseOnForms(c *Config) (out Problems) {
 		}
 		a.checkCurrency()
 		a.checkRules(reach)
+		a.checkOwnCalls(c)
 		a.checkResultHeaders(c)
 		for _, r := range reach.asking {
 			a.checkSummary(r, reach.stripe)
@@ -113,8 +114,17 @@ func (a *formAdviser) checkRules(reach formReach) {
 		a.advise(a.path.At, "correct the call, or add a rule with stages", never+"no rule asks approvers for %s", a.Name, call)
 	}
 	for _, r := range reach.asking {
-		if r.Sensitive && a.Result != (form.Result{}) {
-			a.advise(a.resultAt, "remove one of them", "result does not apply under rule %q, which is sensitive", r.Name)
+		if r.Sensitive && a.Result.Success+a.Result.Failure != "" {
+			a.advise(a.resultAt, "use download: true instead", "the texts of result do not apply under rule %q, which is sensitive", r.Name)
+		}
+	}
+}
+
+// checkOwnCalls advises on a rule whose own_calls needs more than a form's sign-in.
+func (a *formAdviser) checkOwnCalls(c *Config) {
+	for _, r := range c.rulesOfForm(a.Form) {
+		if r.ownCallsWithoutPasskey() {
+			a.advise(a.name.At, "if it should, give the rule assurance: passkey", "own_calls of rule %s does not apply to the calls of form %s", r.Name, a.Name)
 		}
 	}
 }

@@ -22,7 +22,10 @@ const resultGap = "[not available]"
 // that the card does not announce it.
 func (c *wholeConfig) FormRecord(f Form, plan approvals.Plan, call approvals.Call) form.Record {
 	out := form.Record{Title: f.Title, Values: form.Values(f.Fields, call.FormValues)}
-	if !c.guardsResult(plan, call) {
+	switch {
+	case c.recordsDownload(plan, call):
+		out.Result.Download = f.Result.Download
+	case !c.guardsResult(plan, call):
 		out.Result = f.Result
 	}
 	return out
@@ -37,11 +40,14 @@ func (c *wholeConfig) FormDisclosure(person string, t approvals.Ticket) form.Dis
 	if stored == (form.Result{}) || person == "" || !c.directory.Was(person, t.OnBehalfOf, t.CreatedAt) {
 		return form.Disclosure{}
 	}
-	if c.guardsResult(t.Plan, t.Call) || c.today(t).Sensitive {
-		return form.Disclosure{}
-	}
 	f, _ := c.Form(t.Plan.Form())
 	out := form.Disclosure{Download: stored.Download && f.Result.Download}
+	switch {
+	case c.recordsDownload(t.Plan, t.Call):
+		return out
+	case c.guardsResult(t.Plan, t.Call) || c.today(t).Sensitive:
+		return form.Disclosure{}
+	}
 	text, was, is := f.success, stored.Success, f.Result.Success
 	if t.State == approvals.Failed {
 		text, was, is = f.failure, stored.Failure, f.Result.Failure
@@ -51,6 +57,12 @@ func (c *wholeConfig) FormDisclosure(person string, t approvals.Ticket) form.Dis
 		out.Text = func(r approvals.Result) (string, bool) { return text.fromResponse(r, u, c.operation(t.Call)) }
 	}
 	return out
+}
+
+// recordsDownload reports whether a guarded response may be downloaded, because each read of it is recorded. That is so only
+// if the ticket's own plan is sensitive.
+func (c *Config) recordsDownload(plan approvals.Plan, call approvals.Call) bool {
+	return plan.Sensitive && !c.ResultIsSecret(call)
 }
 
 // guardsResult reports whether a preset hides a call's response, or whether a rule of its plan was or is sensitive.

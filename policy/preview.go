@@ -120,11 +120,44 @@ func inASCII(text string) string {
 }
 
 // ForApprovers is [approvals.Ticket.ForApprovers] for a person, or for a channel if person is "". A requester gets no
-// preview. An earlier release may have stored a value that is hidden now, so the fields are checked again.
+// preview. No one gets that of a sensitive call, because each view of it must be recorded first.
 func (c *Config) ForApprovers(person string, t approvals.Ticket) approvals.Ticket {
-	if t.Preview == nil || c.Requester(person, t) {
+	if t.Preview == nil || c.Requester(person, t) || hasSensitivePreview(t) {
 		return t
 	}
+	return c.showPreview(t)
+}
+
+// hasSensitivePreview reports whether a sensitive ticket has read an object. A preview that failed holds no data.
+func hasSensitivePreview(t approvals.Ticket) bool {
+	return t.Plan.Sensitive && t.Preview != nil && t.Preview.Error == ""
+}
+
+// ReadsSensitivePreview reports whether a ticket has a sensitive preview that a person may see. Its approvers and the
+// operators may, unless they count as its requester.
+func (c *wholeConfig) ReadsSensitivePreview(person string, t approvals.Ticket) bool {
+	if !hasSensitivePreview(t) || person == "" || c.Requester(person, t) {
+		return false
+	}
+	return c.Operator(person) || t.DecidedBy(person, c.directory) || c.enrolled(person, t)
+}
+
+// WithholdsPreview reports whether a ticket has a sensitive preview that a person may not see.
+func (c *wholeConfig) WithholdsPreview(person string, t approvals.Ticket) bool {
+	return hasSensitivePreview(t) && !c.ReadsSensitivePreview(person, t)
+}
+
+// ForFullView is [Config.ForApprovers] with a sensitive preview too. Record the view before you show that.
+func (c *wholeConfig) ForFullView(person string, t approvals.Ticket) approvals.Ticket {
+	if c.ReadsSensitivePreview(person, t) {
+		return c.showPreview(t)
+	}
+	return c.ForApprovers(person, t)
+}
+
+// showPreview makes a ticket's preview visible. An earlier release may have stored a value that is hidden now, so the fields
+// are checked again.
+func (c *Config) showPreview(t approvals.Ticket) approvals.Ticket {
 	t = t.ForApprovers()
 	p := t.Preview // a copy
 	p.Fields, p.Changes = slices.Clone(p.Fields), slices.Clone(p.Changes)

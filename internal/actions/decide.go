@@ -217,11 +217,3 @@ func (u User) Subject(t approvals.Ticket, stage int, now time.Time) describe.Sub
 		Matches: ruletext.Matches(c, t),
 	}, u.Status, c)
 }
-
-// WithPreview returns a ticket with its preview visible, if the person may see the ticket and is not its requester.
-func WithPreview(c *policy.Config, person string, t approvals.Ticket) approvals.Ticket {
-	if t.Preview == nil || !c.Sees(person, t) {
-		return t
-	}
-	return c.ForApprovers(person, t)
-}

@@ -38,8 +38,8 @@ type Reader struct {
 // Shown returns a ticket with its preview visible, if the reader may see that.
 func (r Reader) Shown(t approvals.Ticket) approvals.Ticket {
 	switch {
-	case !r.Card:
-		return WithPreview(r.Config, r.Person, t)
+	case !r.Card: // a briefing only says that there is a preview, and quotes none of it
+		return InFullView(r.Config, r.Person, t)
 	case t.PreviewInFullViewOnly():
 		return t
 	}

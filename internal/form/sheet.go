@@ -52,12 +52,20 @@ type Sheet struct {
 	Fields []Field
 	// Entered and Mistakes are by the name of the input. The mistake of the form as a whole has the name "".
 	Entered, Mistakes map[string]string
+	// Sensitive means that the form asks for personal data.
+	Sensitive bool
 	// Stale means that the screen has other inputs than these, and must be drawn again.
 	Stale bool
 }
 
 // Inputs returns the fields, and then the input that asks why.
-func (s Sheet) Inputs() []Field { return append(slices.Clip(s.Fields), WhyField()) }
+func (s Sheet) Inputs() []Field {
+	why := WhyField()
+	if s.Sensitive {
+		why.Help = "This text can never be erased. Name a case number, and no personal data."
+	}
+	return append(slices.Clip(s.Fields), why)
+}
 
 // MistakeList has all mistakes as text, each on a line with its label.
 func (s Sheet) MistakeList() string {

@@ -54,7 +54,9 @@ func Open(config *policy.Config, person, name, id string) (form.Sheet, error) {
 		return form.Sheet{}, ErrNoForm
 	}
 	opening := form.Opening{Form: f.Name, Version: f.Version(), ID: id}
-	return form.Sheet{Opening: opening, Title: f.Title, Fields: f.Fields, Entered: form.Defaults(f.Fields)}, nil
+	return form.Sheet{
+		Opening: opening, Title: f.Title, Fields: f.Fields, Entered: form.Defaults(f.Fields), Sensitive: unreleased.Of(config).AsksSensitive(f),
+	}, nil
 }
 
 // Result is what came of a submit.

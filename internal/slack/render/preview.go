@@ -137,7 +137,7 @@ func (v View) dialogPreview() []slackgo.Block {
 	if v.Ticket.PreviewInFullViewOnly() {
 		request := *v.Ticket.Plan.Preview
 		request.FullViewOnly = false
-		v.Ticket.Plan.Preview = &request
+		v.Ticket.Plan.Preview, v.Ticket.Plan.Sensitive = &request, false
 	}
 	return v.previewBlocks()
 }

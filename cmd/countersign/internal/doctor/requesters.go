@@ -20,9 +20,6 @@ func (d *doctor) checkRequesters() {
 		}
 		d.warn(fmt.Sprintf("rule %s has continue and no %s, so while it applies, %s", added, setting, lost), "if that is not intended, give it "+setting+" too")
 	}
-	for _, pair := range d.config.FormsWithoutOwnCalls() {
-		d.warn(fmt.Sprintf("own_calls of rule %s does not apply to the calls of form %s", pair[1], pair[0]), "if it should, give the rule assurance: passkey")
-	}
 	for _, caller := range d.config.Callers {
 		for _, l := range caller.Logins {
 			d.checkCallerLogin(caller.Name, l)
