@@ -101,5 +101,8 @@ func (p *Planner) batchFindingPost(ctx context.Context, s snapshot, card db.Card
 	if len(b.Tickets) == 0 {
 		return Outgoing{}, ErrOver
 	}
+	if err := p.addNamedCalls(ctx, b); err != nil {
+		return Outgoing{}, err
+	}
 	return Outgoing{Message: render.BatchFindings(b), Priority: post.Priority}, nil
 }

@@ -30,6 +30,19 @@ func (p *Planner) loadBatch(ctx context.Context, s snapshot, card db.Card) (rend
 	return render.Batch{First: p.view(s, card), Tickets: tickets}, cards, err
 }
 
+// addNamedCalls adds their calls to the tickets that a message names, so that it can mask the secrets in their summaries.
+func (p *Planner) addNamedCalls(ctx context.Context, b render.Batch) error {
+	ids := render.NamedIn(b)
+	if len(ids) == 0 {
+		return nil
+	}
+	whole, err := p.store.TicketsByID(ctx, ids)
+	for _, t := range whole {
+		b.Tickets[slices.IndexFunc(b.Tickets, func(outline approvals.Ticket) bool { return outline.ID == t.ID })].Call = t.Call
+	}
+	return err
+}
+
 // batchMessage renders the message of a batch. first must have been read before this call: its revision is then no
 // newer than the content, so no change is missed.
 func (p *Planner) batchMessage(ctx context.Context, s snapshot, first db.Card) (Outgoing, error) {
@@ -42,6 +55,9 @@ func (p *Planner) batchMessage(ctx context.Context, s snapshot, first db.Card) (
 		if b.Tickets, continued, err = p.splitContinued(ctx, b.Tickets, first); err != nil {
 			return Outgoing{}, err
 		}
+	}
+	if err := p.addNamedCalls(ctx, b); err != nil {
+		return Outgoing{}, err
 	}
 	if b.Grants, err = p.batchViews(ctx, s, cards, p.revocable(b.Tickets)); err != nil {
 		return Outgoing{}, err
@@ -181,6 +197,9 @@ func (p *Planner) batchOutcomePost(ctx context.Context, s snapshot, post db.Post
 		return Outgoing{}, ErrOver
 	case len(b.Tickets) == 1 && b.Tickets[0].ID == s.ticket.ID:
 		return p.requesterMessage(ctx, s, post.Destination), nil
+	}
+	if err := p.addNamedCalls(ctx, b); err != nil {
+		return Outgoing{}, err
 	}
 	return Outgoing{Message: b.Outcome(), Priority: priorityFinal}, nil
 }

@@ -150,7 +150,7 @@ func (f secretFinder) inPairs(pairs string) (fields []string) {
 			root, _, _ = strings.Cut(name, "[")
 		}
 		value := request.UnescapeLoosely(rawValue[:min(len(rawValue), 16)]) // only its start matters
-		secret := f.isOwn(root) || isSecret(lastStep(name), value) || isCardNumber(name)
+		secret := f.isOwn(root) || IsSecret(lastStep(name), value) || isCardNumber(name)
 		if secret && quotableName.MatchString(root) {
 			fields = addField(fields, strings.ReplaceAll(root, ".", "_")) // with dots, the rule would also hide the first step
 		}
@@ -189,11 +189,11 @@ func (w *jsonSecrets) value(first request.Token, name string, parents int) bool 
 	switch first.Kind {
 	case '"':
 		start := w.text[first.From+1 : min(first.To-1, first.From+16)]
-		if isSecret(name, string(start)) || w.response && urlWithLogin.Match(w.text[first.From:first.To]) {
+		if IsSecret(name, string(start)) || w.response && urlWithLogin.Match(w.text[first.From:first.To]) {
 			w.add(name, parents, "")
 		}
 	case '[':
-		if !isSecret(name, "text") { // so that the name is not compared for each item
+		if !IsSecret(name, "text") { // so that the name is not compared for each item
 			name = ""
 		}
 		for {
@@ -256,7 +256,7 @@ func mentionsSecret(body []byte, contentType string) bool {
 	case is("multipart/"):
 		for part := range bytes.SplitSeq(body, []byte(`; name="`)) {
 			name, _, _ := bytes.Cut(part[:min(len(part), maxFieldName)], []byte(`"`))
-			if isSecret(lastStep(string(name)), "text") {
+			if IsSecret(lastStep(string(name)), "text") {
 				return true
 			}
 		}

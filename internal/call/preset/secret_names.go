@@ -30,9 +30,9 @@ func bare(name string) string {
 	}, strings.ToLower(name))
 }
 
-// isSecret reports whether a field with this name and text holds a secret. Most of AWS's tokens only identify a page or
+// IsSecret reports whether a field with this name and text holds a secret. Most of AWS's tokens only identify a page or
 // a request, so a name such as NextToken counts only if it is listed.
-func isSecret(name, value string) bool {
+func IsSecret(name, value string) bool {
 	if name == "" || value == "" || value == "true" || value == "false" {
 		return false
 	}

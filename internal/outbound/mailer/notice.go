@@ -10,6 +10,7 @@ import (
 	"countersign/internal/call/amounts"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
+	"countersign/internal/call/secrets"
 	"countersign/internal/text/plural"
 	"countersign/policy"
 )
@@ -40,6 +41,7 @@ func Render(c *policy.Config, t approvals.Ticket, e approvals.Event, to approval
 	if !t.PreviewInFullViewOnly() {
 		t = c.ForApprovers(to.Name, t)
 	}
+	t, _ = secrets.Mask(t)
 	prefix, request := wording(e, route, "This request")
 	details, call := summaryFields(t.ShownSummary()), field("Call", callOf(t))
 	if run := t.Plan.Run; run != nil {
@@ -70,6 +72,7 @@ func RenderBatch(c *policy.Config, tickets []approvals.Ticket, ticketID string, 
 	body := heading + "\n" + field("Total", strings.Join(totals, "; "))
 	amounts.Sort(tickets)
 	for _, t := range tickets[:min(len(tickets), maxListed)] {
+		t, _ = secrets.Mask(t)
 		body += "- " + oneLine(title(t), maxSubject) + " (" + t.ID + ")\n"
 	}
 	if rest := len(tickets) - maxListed; rest > 0 {

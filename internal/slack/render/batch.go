@@ -28,7 +28,7 @@ const (
 type Batch struct {
 	// First is the view of the card that owns the message. It gives the caller, the rule, the stage and the handle.
 	First View
-	// Tickets are all tickets of the batch. They need no headers and no body.
+	// Tickets are all tickets of the batch. They need no headers and no body, except to mask a secret in a summary.
 	Tickets []approvals.Ticket
 	// Grants are the views of the tickets whose grants can still be revoked, each with the handle of its own card.
 	Grants []View
@@ -103,7 +103,7 @@ func (b Batch) heading(title, sums string, tickets []approvals.Ticket, named int
 	}
 	var lines []string
 	for _, t := range tickets[:min(len(tickets), named)] {
-		v := b.viewOf(t)
+		v := b.viewOf(t).masked()
 		line := "• " + v.shortTitle()
 		if lead := describe.Lead(v.Ticket, roomInline); lead != "" {
 			line += factSeparator + lead

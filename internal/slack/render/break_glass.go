@@ -14,6 +14,7 @@ import (
 // GlassBroken renders the announcement of a break-glass approval, for a card's thread or another channel. It shows who
 // broke the glass, the call, the reason and the number of bypassed approvals, and mentions the bypassed approvers.
 func GlassBroken(v View, d approvals.Decision) Message {
+	v = v.masked()
 	n := v.missing(d)
 	request := []slackgo.RichTextElement{preformatted(SubjectOf(v).Line(roomLine))}
 	if d.Comment != "" {

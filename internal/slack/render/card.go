@@ -20,7 +20,7 @@ import (
 // any input; see [Lint]. Only a card that is open for decisions can approve, and it does so directly only if it shows
 // the whole request.
 func Card(v View) Message {
-	v = v.accounted()
+	v = v.masked().accounted()
 	m := Message{Text: v.sentence()}
 	if v.asking() {
 		m.Text += v.notifying(v.deciders())
@@ -86,7 +86,7 @@ func (v View) arrange() (exhibit, []slackgo.RichTextElement) {
 	if _, whole := v.words(); !whole {
 		shown.Complete = false
 	}
-	if _, whole := v.cardPreview(); !whole {
+	if _, whole := v.cardPreview(); !whole || v.masksSecret() {
 		shown.Complete = false
 	}
 	if !shown.Complete && shown.obstacle == "" {
@@ -157,6 +157,7 @@ func (v View) peopleBlocks() []slackgo.Block {
 // Plain renders a minimal card, for when Slack rejects the normal one with invalid_blocks. It uses only Slack's oldest
 // blocks. It shows only the request line, so it has no Approve button.
 func Plain(v View) Message {
+	v = v.masked()
 	oldSection := func(id string, text *slackgo.TextBlockObject) slackgo.Block {
 		return slackgo.NewSectionBlock(text, nil, nil, slackgo.SectionBlockOptionBlockID(id))
 	}
@@ -507,6 +508,8 @@ func (v View) reviewing(shown exhibit) (text string) {
 		text = " *This request is too long to show here.*"
 		if shown.Omitted > 0 {
 			text = " *The summary leaves out " + plural.Count(shown.Omitted, "field", "fields") + ".*"
+		} else if v.masksSecret() {
+			text = " *This card masks a value that may be secret.*"
 		}
 		text += " Click Review… to read all of it and approve."
 		if v.Ticket.Plan.BreakGlass != nil {

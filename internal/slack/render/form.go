@@ -10,6 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/call/describe"
+	"countersign/internal/call/secrets"
 	"countersign/internal/form"
 	"countersign/internal/text/plural"
 )
@@ -201,6 +202,7 @@ func Submitted(s form.Sheet, t approvals.Ticket, other bool) string {
 	if form.Hidden(t.Plan) {
 		return text
 	}
+	t, _ = secrets.Mask(t)
 	for _, f := range s.Fields {
 		text += "\n" + f.Caption() + ": " + describe.ShortLine(f.Shown(t.Call.FormValues[f.Name]), 100)
 	}

@@ -176,6 +176,7 @@ func (i HomeItem) blocks(id string, now time.Time) []slackgo.Block {
 
 // rowRequest has the title or the request line, and below it the first fields or else the justification.
 func (v View) rowRequest(note string) slackgo.RichTextElement {
+	v = v.masked()
 	name := v.summaryTitle(roomTitle)
 	if name == "" {
 		name = describe.ShortASCII(describe.Verb(v.Ticket.Call), 10) + " " + v.shortTarget(roomTitlePath)

@@ -50,6 +50,7 @@ func withSign(sign string, m Message) Message {
 
 // ScheduledFailure renders the end of a scheduled call that did not succeed, and whose requesters cannot be told.
 func ScheduledFailure(v View) Message {
+	v = v.masked()
 	t := v.Ticket
 	what := "a scheduled call of " + t.Caller + " to " + t.Call.Upstream + " ended as " + account.Word(t.State)
 	if t.Problem != nil && t.Problem.Code != string(t.State) {
@@ -61,6 +62,7 @@ func ScheduledFailure(v View) Message {
 
 // LateResponse renders the finding of a response that contradicts an operator's resolution.
 func LateResponse(v View) Message {
+	v = v.masked()
 	t := v.Ticket
 	effect, advice := "had no effect", "Ask again if the call is still needed."
 	if t.Finding.TookEffect() {

@@ -14,7 +14,7 @@ import (
 // OutcomeNotice renders a request's outcome and comments as a direct message to a requester. Redacted values stay
 // hidden.
 func OutcomeNotice(v View) Message {
-	v = v.accounted()
+	v = v.masked().accounted()
 	title := v.title()
 	if account.NeedsNewRequest(v.Ticket) {
 		title = "Withdraw and ask again"
@@ -39,6 +39,7 @@ func OutcomeNotice(v View) Message {
 // RequestNotice renders a person's own request as a direct message, which follows it to its outcome. The buttons have the
 // handle of v, whose card must be of stage 0.
 func RequestNotice(v View) Message {
+	v = v.masked()
 	buttons := v
 	buttons.Stage = 0
 	v = v.accounted()
@@ -89,7 +90,7 @@ func (v View) waitsFor() string {
 // RequestLine renders the one line that notifies a person of a change to their [RequestNotice], because an edit notifies
 // no one. It repeats no value of the call, so that no one takes it for a second call.
 func RequestLine(v View) Message {
-	v = v.accounted()
+	v = v.masked().accounted()
 	switch t := v.Ticket; {
 	case t.Done():
 		return v.requestLine("has ended: " + strings.ToLower(v.title()))
@@ -105,13 +106,14 @@ func RequestLine(v View) Message {
 
 // FindingLine is [RequestLine] for a ticket that has got a finding.
 func FindingLine(v View) Message {
+	v = v.masked()
 	f := *v.Ticket.Finding
 	return v.requestLine("was checked: " + account.Finder(f) + " " + account.Found(f))
 }
 
 // OutcomeLine replaces an [OutcomeNotice] if the requester has another message with the outcome.
 func OutcomeLine(v View) Message {
-	v = v.accounted()
+	v = v.masked().accounted()
 	return v.lineTo("Another message", "has ended: "+strings.ToLower(v.title()))
 }
 
@@ -119,6 +121,7 @@ func (v View) requestLine(news string) Message { return v.lineTo("Its first mess
 
 // lineTo names a request, and links to its page and to the message with its details.
 func (v View) lineTo(message, news string) Message {
+	v = v.masked()
 	const end = " has the details."
 	before, after := "Your request ", " "+news+". "
 	if v.form != nil {

@@ -51,6 +51,7 @@ type reviewPage struct {
 
 // NewReview lays out the whole request of a view.
 func NewReview(v View) Review {
+	v = v.unmasked()
 	subject := SubjectOf(v)
 	call := subject.Exact(MaxReviewPages * pageBytes)
 	r := Review{view: v, account: call.Account, obstacle: v.obstacle()}
@@ -222,7 +223,7 @@ func ShowsAll(v View) bool {
 	if !v.asking() {
 		return false
 	}
-	shown, _ := v.face()
+	shown, _ := v.masked().face()
 	return shown.Complete
 }
 

@@ -79,6 +79,8 @@ type View struct {
 
 	// cachedObstacle is set by [View.withObstacle].
 	cachedObstacle *string
+	// masking is set by [View.masked].
+	masking *masking
 	// cached is the ticket's account; see [View.accounted].
 	cached *account.Account
 	// resolvers is set by [WithResolvers].

@@ -1,0 +1,108 @@
+package secrets
+
+import "strings"
+
+// maxName bounds the name of a field in a text, in bytes.
+const maxName = 100
+
+// inLines finds the secrets of a text that is neither JSON nor a form. It knows name=value, name: value, <name>value, and
+// the parts of a multipart form. That covers YAML, XML, GraphQL, command lines and files of settings.
+func (f *finder) inLines(text string) (edits []edit) {
+	for at := 0; at < len(text); at++ {
+		if !strings.ContainsRune(":=>", rune(text[at])) {
+			continue
+		}
+		from, to := secretAfter(text, at)
+		if value := strings.Trim(text[from:to], `"'`); !isBlank(value) {
+			f.remember(value)
+			edits = append(edits, edit{from, to, Marker})
+		}
+		at = max(at, to-1)
+	}
+	return edits
+}
+
+// secretAfter returns where the secret is that follows the separator at a position. The range is empty if there is none.
+func secretAfter(text string, at int) (from, to int) {
+	name, start := nameBefore(text, at)
+	from = at + 1
+	rest := text[from:]
+	if name == "name" && text[at] == '=' && strings.HasSuffix(text[:start], "form-data; ") {
+		return secretPart(text, from)
+	}
+	inARN := text[at] == ':' && strings.HasSuffix(text[:start], ":")    // as in arn:aws:secretsmanager:…:secret:name
+	declared := text[at] == ':' && strings.HasSuffix(text[:start], "$") // as in GraphQL's $password: String
+	if inARN || declared || !isSecret(name, "any") {
+		return at, at
+	}
+	if text[at] == '>' {
+		if !strings.HasSuffix(strings.TrimRight(text[:start], "abcdefghijklmnopqrstuvwxyz:"), "<") { // it can have a prefix
+			return at, at
+		}
+		return from, from + until(rest, "</")
+	}
+	from += len(rest) - len(strings.TrimLeft(rest, " \t"))
+	rest = text[from:]
+	if rest != "" && (rest[0] == '"' || rest[0] == '\'') {
+		return from + 1, from + 1 + untilQuote(rest[1:], rest[0])
+	}
+	line := strings.TrimSuffix(rest[:until(rest, "\n")], "\r")
+	if text[at] == ':' && len(line) <= len("|-") && strings.Trim(line, "|>+-") == "" {
+		before := text[max(start-maxName, 0):start]
+		indent := len(before) - strings.LastIndexByte(before, '\n') - 1
+		return from, from + indentedBlock(rest, indent)
+	}
+	return from, from + len(line)
+}
+
+// nameBefore returns the name that ends before a separator, and where it starts.
+func nameBefore(text string, at int) (name string, start int) {
+	before := text[max(at-maxName, 0):at]
+	trimmed := strings.TrimRight(before, "\"' \t")
+	rest := strings.TrimRightFunc(trimmed, func(r rune) bool {
+		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("_-.[]", r)
+	})
+	return trimmed[len(rest):], at - len(before) + len(rest)
+}
+
+// secretPart returns the content of a multipart form's part, if the name that starts at a position is secret.
+func secretPart(text string, at int) (from, to int) {
+	header := text[at:min(at+maxName, len(text))]
+	name, _, _ := strings.Cut(header[:until(header, "\n")], ";")
+	if !isSecret(strings.TrimSpace(name), "any") {
+		return at, at
+	}
+	from = min(at+until(text[at:], "\r\n\r\n")+len("\r\n\r\n"), len(text))
+	return from, from + until(text[from:], "\r\n--")
+}
+
+// until returns the length of a text up to its first end, or all of it.
+func until(text, end string) int {
+	before, _, _ := strings.Cut(text, end)
+	return len(before)
+}
+
+// untilQuote returns the length of a text up to its first quote that has no backslash.
+func untilQuote(text string, quote byte) int {
+	for i := 0; i < len(text); i++ {
+		switch text[i] {
+		case '\\':
+			i++
+		case quote:
+			return i
+		}
+	}
+	return len(text)
+}
+
+// indentedBlock returns the length of a text's first line, with the following lines that are indented further than indent.
+func indentedBlock(text string, indent int) (n int) {
+	for line := range strings.Lines(text) {
+		content := strings.TrimLeft(line, " \t")
+		if n > 0 && strings.TrimSpace(line) != "" && len(line)-len(content) <= indent {
+			break
+		}
+		n += len(line)
+	}
+	return len(strings.TrimRight(text[:n], "\r\n"))
+}
