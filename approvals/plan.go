@@ -82,6 +82,8 @@ type Plan struct {
 	SuccessWhen string `json:"success_when,omitempty"`
 	// Sensitive keeps the result out of callbacks, so that every read of it is recorded.
 	Sensitive bool `json:"sensitive,omitempty"`
+	// Announce is the channel that is told of an allowed or denied call, or "".
+	Announce string `json:"announce,omitempty"`
 	// Preview is the GET that shows approvers the object of the call. It is nil if the rule has none.
 	Preview *PreviewRequest `json:"preview,omitempty"`
 	// Grants says which standing approvals the rule offers for this call. It is nil if it offers none.

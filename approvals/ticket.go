@@ -177,6 +177,9 @@ func (c *change) updateCard() {
 
 func (c *change) done() Transition {
 	c.requestPreview()
+	if c.ticket.Plan.Announce != "" && slices.ContainsFunc(c.events, func(e Event) bool { return e.Type == EventCreated || e.Type.final() }) {
+		c.updateCard()
+	}
 	if e := c.ticket.nextTimer(); c.timerChanged && e != nil {
 		c.enqueue(e)
 	}

@@ -530,6 +530,7 @@ var privileges = []string{
 	"countersign_app: SELECT on audit.effects",
 	"countersign_app: SELECT on findings",
 	"countersign_app: SELECT on reservations",
+	"countersign_app: INSERT SELECT on announced_calls",
 	"countersign_app: INSERT SELECT UPDATE on unique_key",
 	"countersign_app: INSERT SELECT on unique_values",
 	"countersign_app: UPDATE on unique_values.settled",

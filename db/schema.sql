@@ -2356,6 +2356,19 @@ COMMENT ON TABLE public.account_register IS 'Which accounts have stood under whi
 
 COMMENT ON COLUMN public.account_register.sealed IS 'JSON, encrypted with the keyset and bound to the latest event of the stream register.';
 
+CREATE TABLE public.announced_calls (
+    ticket_id text NOT NULL COLLATE pg_catalog."C",
+    handle text NOT NULL,
+    series text,
+    created_at timestamp with time zone DEFAULT clock_timestamp() NOT NULL
+);
+
+COMMENT ON TABLE public.announced_calls IS 'The calls that a rule has announced. One message names the first of its calls, and counts the others.';
+
+COMMENT ON COLUMN public.announced_calls.handle IS 'The card of the message.';
+
+COMMENT ON COLUMN public.announced_calls.series IS 'Set on the first call of a message: a hash of the rule, the caller and the channel.';
+
 ALTER TABLE public.audit_pending ALTER COLUMN id ADD GENERATED ALWAYS AS IDENTITY (
     SEQUENCE NAME public.audit_pending_id_seq
     START WITH 1
@@ -2538,16 +2551,14 @@ CREATE TABLE public.cards (
     facts text DEFAULT ''::text NOT NULL,
     CONSTRAINT cards_digest_check CHECK (((octet_length(digest) = 64) AND (encode(decode(digest, 'hex'::text), 'hex'::text) = digest))),
     CONSTRAINT cards_handle_check CHECK ((handle ~ '^h_[0-9a-f]{32}$'::text)),
-    CONSTRAINT cards_kind_check CHECK ((kind = ANY (ARRAY['card'::text, 'answer'::text, 'personal'::text]))),
-    CONSTRAINT cards_rendered_check CHECK (((octet_length(rendered) = ANY (ARRAY[0, 64])) AND (encode(decode(rendered, 'hex'::text), 'hex'::text) = rendered))),
-    CONSTRAINT personal_is_somebodys CHECK (((kind = 'card'::text) OR (slack_user <> ''::text)))
+    CONSTRAINT cards_rendered_check CHECK (((octet_length(rendered) = ANY (ARRAY[0, 64])) AND (encode(decode(rendered, 'hex'::text), 'hex'::text) = rendered)))
 );
 
 COMMENT ON TABLE public.cards IS 'Where a ticket is shown in Slack. Buttons carry the handle and nothing else.';
 
 COMMENT ON COLUMN public.cards.channel IS 'Its destination: a conversation or a Slack user id. For a card that is not a message, a word that identifies it.';
 
-COMMENT ON COLUMN public.cards.kind IS 'card: a stage, for its approvers. answer: a question, for the requester. personal: one person''s view, on the Home tab or from a command.';
+COMMENT ON COLUMN public.cards.kind IS 'card: a stage, for its approvers. answer: a question, for the requester. personal: one person''s view, on the Home tab or from a command. announcement: see announced_calls.';
 
 COMMENT ON COLUMN public.cards.slack_user IS 'The only user who may press its buttons; empty if any approver may.';
 
@@ -3346,6 +3357,9 @@ ALTER TABLE ONLY public.access_slots
 ALTER TABLE ONLY public.account_register
     ADD CONSTRAINT account_register_pkey PRIMARY KEY (one);
 
+ALTER TABLE ONLY public.announced_calls
+    ADD CONSTRAINT announced_calls_pkey PRIMARY KEY (ticket_id);
+
 ALTER TABLE ONLY public.audit_checkpoints
     ADD CONSTRAINT audit_checkpoints_pkey PRIMARY KEY (size);
 
@@ -3418,6 +3432,9 @@ ALTER TABLE ONLY public.calls
 ALTER TABLE ONLY public.card_copies
     ADD CONSTRAINT card_copies_pkey PRIMARY KEY (channel, ts);
 
+ALTER TABLE public.cards
+    ADD CONSTRAINT cards_kind_check CHECK ((kind = ANY (ARRAY['card'::text, 'answer'::text, 'personal'::text, 'announcement'::text]))) NOT VALID;
+
 ALTER TABLE ONLY public.cards
     ADD CONSTRAINT cards_pkey PRIMARY KEY (handle);
 
@@ -3477,6 +3494,9 @@ ALTER TABLE ONLY public.passkeys
 
 ALTER TABLE ONLY public.passkeys
     ADD CONSTRAINT passkeys_pkey PRIMARY KEY (id);
+
+ALTER TABLE public.cards
+    ADD CONSTRAINT personal_is_somebodys CHECK (((kind = ANY (ARRAY['card'::text, 'announcement'::text])) OR (slack_user <> ''::text))) NOT VALID;
 
 ALTER TABLE ONLY public.processes
     ADD CONSTRAINT processes_pkey PRIMARY KEY (id);
@@ -3614,6 +3634,10 @@ ALTER TABLE ONLY public.workers
     ADD CONSTRAINT workers_pkey PRIMARY KEY (id);
 
 CREATE INDEX access_batches_at ON public.access_batches USING brin (at) WITH (pages_per_range='32', autosummarize='on');
+
+CREATE INDEX announced_calls_by_message ON public.announced_calls USING btree (handle);
+
+CREATE INDEX announced_calls_by_series ON public.announced_calls USING btree (series, created_at) WHERE (series IS NOT NULL);
 
 CREATE INDEX audit_events_at_idx ON ONLY public.audit_events USING btree (at);
 
@@ -3849,6 +3873,9 @@ CREATE CONSTRAINT TRIGGER supersedes AFTER INSERT ON public.calls DEFERRABLE INI
 
 ALTER TABLE ONLY public.access_slots
     ADD CONSTRAINT access_slots_worker_fkey FOREIGN KEY (worker) REFERENCES public.workers(id) ON DELETE CASCADE;
+
+ALTER TABLE ONLY public.announced_calls
+    ADD CONSTRAINT announced_calls_ticket_id_fkey FOREIGN KEY (ticket_id) REFERENCES public.tickets(id) ON DELETE CASCADE;
 
 ALTER TABLE ONLY public.calls
     ADD CONSTRAINT calls_ticket_id_fkey FOREIGN KEY (ticket_id) REFERENCES public.tickets(id);

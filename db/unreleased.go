@@ -135,3 +135,11 @@ func (s *wholeStore) Findings(ctx context.Context, t approvals.Ticket, limit int
 func (s *wholeStore) FirstWithin(ctx context.Context, ids []string, bytes int) ([]string, error) {
 	return tickets.FirstWithin(ctx, s.ticketStore, ids, bytes)
 }
+
+func (s *wholeStore) Announce(ctx context.Context, calls []BatchCard) error {
+	return slackstate.Announce(ctx, s.slackStore, calls)
+}
+
+func (s *wholeStore) AnnouncedCalls(ctx context.Context, handle string) (int, error) {
+	return slackstate.AnnouncedCalls(ctx, s.slackStore, handle)
+}

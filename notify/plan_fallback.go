@@ -85,6 +85,9 @@ func (p *Planner) Dead(ctx context.Context, post db.Post, reason string) error {
 	case db.PostAnnouncement:
 		return p.announceInFallback(ctx, s, post, attrs)
 	case db.PostQuestion, db.PostOutcome:
+		if strings.HasPrefix(post.Name, announcedPrefix) {
+			return p.announcementFallback(ctx, s, post, attrs)
+		}
 		p.log.WarnContext(ctx, "cannot notify a requester in Slack", attrs...)
 		return p.enqueue(ctx, s, s.planScheduledAlert())
 	case db.PostNotice:

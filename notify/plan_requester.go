@@ -223,6 +223,8 @@ func (p *Planner) outcomePost(ctx context.Context, s snapshot, post db.Post) (Ou
 	switch card, _ := s.card(post.Handle); {
 	case followsRequest(card):
 		return p.requestMessage(ctx, s, card)
+	case card.Kind == cardAnnouncement:
+		return p.announcement(ctx, s, card)
 	case strings.HasPrefix(post.Name, batchPrefix):
 		return p.batchOutcomePost(ctx, s, post)
 	case strings.HasPrefix(post.Name, findingPrefix):

@@ -149,7 +149,7 @@ func (p *Planner) Changed(ctx context.Context, ticketIDs ...string) error {
 		if len(checked) > 0 {
 			err = p.store.RefreshCards(ctx, checked)
 		}
-		return errors.Join(err, p.refreshSameCalls(ctx, decided), p.refreshOlderWrites(ctx, snapshots))
+		return errors.Join(err, p.announce(ctx, snapshots), p.refreshSameCalls(ctx, decided), p.refreshOlderWrites(ctx, snapshots))
 	})
 }
 

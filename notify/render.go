@@ -99,6 +99,9 @@ func (p *Planner) currentCard(ctx context.Context, s snapshot, card db.Card) (Ou
 	if current, _ := s.card(card.Handle); current.Batch != "" {
 		card, version = current, current.Desired
 	}
+	if card.Kind == cardAnnouncement {
+		version = card.Desired
+	}
 	var undeliverable *Undeliverable
 	switch err := p.checkChannel(ctx, db.Post{Destination: card.PostedTo}); {
 	case errors.As(err, &undeliverable): // the channel was shared after the card was posted
@@ -107,6 +110,8 @@ func (p *Planner) currentCard(ctx context.Context, s snapshot, card db.Card) (Ou
 		return Outgoing{}, err
 	case card.Batch != "":
 		return p.batchMessage(ctx, s, card)
+	case card.Kind == cardAnnouncement:
+		return p.announcement(ctx, s, card)
 	}
 	return p.stageCard(ctx, s, card)
 }

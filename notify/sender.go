@@ -57,7 +57,7 @@ type Outgoing struct {
 	batch *batchContent
 	// facts is set if the message is an open card.
 	facts *render.CardFacts
-	// onlyCounts is true if the message differs from the one in Slack only by a run's count of calls.
+	// onlyCounts is true if the message differs from the one in Slack only by a count of calls.
 	onlyCounts bool
 }
 

@@ -147,7 +147,7 @@ const noticePrefix = "notice/"
 // reply with the outcome. The old buttons have no effect by then.
 func (s *Sender) finishFrozen(ctx context.Context, p db.Place) {
 	var err error
-	if p.Final && !p.Copy {
+	if p.Final && !p.Copy && p.Card.Kind != cardAnnouncement {
 		err = s.store.QueuePosts(ctx, []db.Post{{
 			Name: noticePrefix + p.Card.Handle, TicketID: p.Card.TicketID, Kind: db.PostNotice,
 			Handle: p.Card.Handle, Destination: p.Channel, Priority: priorityFinal,

@@ -16,6 +16,8 @@ import (
 type plannerStore interface {
 	actions.BriefingStore
 	AbsenceEvent(ctx context.Context, account string, seq int64) (absence.Event, error)
+	Announce(ctx context.Context, calls []db.BatchCard) error
+	AnnouncedCalls(ctx context.Context, handle string) (int, error)
 	BatchCards(ctx context.Context, batch string) ([]db.Card, error)
 	OlderWrites(ctx context.Context, tickets ...approvals.Ticket) ([]string, error)
 	OpenRepeats(ctx context.Context, config *policy.Config, tickets ...approvals.Ticket) (map[string][]string, error)

@@ -216,6 +216,9 @@ func (d *decoder) warnOfSettings(r *ruleDraft, t targets) {
 	if r.BreakGlass != nil && r.BreakGlass.Announce != "" && !d.Service.Slack.Present {
 		d.Warn(r.glassAt, `add the section "slack", or remove announce`, "announce has no effect without Slack")
 	}
+	if r.Announce != "" && !d.Service.Slack.Present {
+		d.Warn(r.at, `add the section "slack", or remove announce`, "announce has no effect without Slack")
+	}
 	if len(t.http) > 0 {
 		return
 	}

@@ -237,6 +237,8 @@ type Rule struct {
 	Justification *Justification `json:",omitempty"`
 	// Sensitive keeps the result out of callbacks, so that every read of it is recorded.
 	Sensitive bool `json:",omitempty"`
+	// Announce is the channel that is told of the calls that the rule allows or denies, or "".
+	Announce string `json:",omitempty"`
 	// Record is [RecordAccess] if proxied calls get an access record instead of a ticket. Otherwise it is "".
 	Record string `json:",omitempty"`
 	// Grants are the standing approvals that approvers may give. Nil means none.

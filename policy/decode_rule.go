@@ -29,7 +29,7 @@ func (d *decoder) rule(n ast.Node) {
 	before := len(d.Problems)
 	r := ruleDraft{at: d.At(n)}
 	r.ExpiresIn, r.ExecuteWithin = defaultExpires, defaultExecute
-	var distinct, record, stale, confirm, idempotency, assurance, late yamlfile.Word
+	var distinct, record, stale, confirm, idempotency, assurance, late, announce yamlfile.Word
 	var batchAt, budgetAt yamlfile.Pos
 	summary := summaryDecoder{decoder: d}
 	preview := previewDecoder{decoder: d}
@@ -64,6 +64,7 @@ func (d *decoder) rule(n ast.Node) {
 		"record":          d.Choice(&record, "ticket", RecordAccess),
 		"continue":        d.WithPos(&r.continueAt, d.Boolean(&r.Continue)),
 		"sensitive":       d.WithPos(&r.sensitiveAt, d.Boolean(&r.Sensitive)),
+		"announce":        d.Channel(&announce),
 	}, "name", "match")
 	r.KeyRequired = idempotency.Text == "required"
 	r.Name, r.Summary = r.name.Text, summary.finish(&r)
@@ -72,6 +73,7 @@ func (d *decoder) rule(n ast.Node) {
 	d.checkContinue(r, n)
 	r.Preview, r.pins = preview.finish(&r), slices.Concat(grants.same, grants.atMost)
 	d.setRecord(&r, record)
+	d.setAnnounce(&r, announce)
 	r.requireAssurance(assurance)
 	if assurance.Text != "" && len(r.stages) == 0 && r.Action != approvals.ActionApprove {
 		d.Problem(assurance.At, "", "assurance applies only to rules with stages")
@@ -85,6 +87,18 @@ func (d *decoder) rule(n ast.Node) {
 	d.checkBatch(r, batchAt, assurance)
 	r.broken = len(d.Problems) > before
 	d.draft.rules = append(d.draft.rules, r)
+}
+
+// setAnnounce checks and applies the field announce.
+func (d *decoder) setAnnounce(r *ruleDraft, channel yamlfile.Word) {
+	r.Announce = channel.Text
+	switch {
+	case channel.Text == "":
+	case r.Action == approvals.ActionApprove || r.Continue:
+		d.Problem(channel.At, "to choose where approvers are asked, use notify.channel on a stage", "announce applies only to rules with action: allow or deny")
+	case r.Record == RecordAccess:
+		d.Problem(channel.At, "remove one of them", "announce tells of a ticket, and a rule with record: access opens none")
+	}
 }
 
 // setChoices sets the fields whose default is the empty value.

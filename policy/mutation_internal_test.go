@@ -75,6 +75,7 @@ var harmless = map[string][]string{
 	"the upstream is told of the approval besides, and gets the same call":      {"Upstream.Receipt"},
 	"it is made of all the others":                                              {"Upstream.Digest"},
 	"it is checked at submit":                                                   {"Rule.Justification", "Rule.Justification.Pattern", "Rule.Justification.Link", "Rule.KeyRequired", "Rule.Record"},
+	"it only tells a channel":                                                   {"Rule.Announce"},
 	"a ticket keeps what its plan says of its result":                           {"Rule.Sensitive", "Rule.Success[]", "Rule.Success.From", "Rule.Success.To", "Rule.SuccessWhen"},
 	"it says what follows a response, not what is sent":                         {"Upstream.SuccessWhen", "Upstream.RetryOn[]", "Upstream.RetryOn.From", "Upstream.RetryOn.To", "Upstream.RetryThrottled"},
 	"a ticket keeps its plan's handling of stale approvals":                     {"Rule.OnStale"},

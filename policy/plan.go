@@ -160,6 +160,7 @@ func (c *Config) fillFrom(plan *approvals.Plan, r Rule, now time.Time) {
 	plan.Redact, plan.Stages = slices.Clone(r.Redact), slices.Clone(r.Stages)
 	plan.Distinct, plan.OnStale, plan.BreakGlass, plan.Confirm = r.Distinct, r.OnStale, r.BreakGlass, r.Confirm
 	plan.Sensitive = r.Sensitive
+	plan.Announce = r.Announce
 	plan.Success, plan.SuccessWhen = planRanges(r.Success), r.SuccessWhen
 	for i := range plan.Stages {
 		s := &plan.Stages[i]

@@ -41,6 +41,9 @@ func (c *Config) applyRules(plan *approvals.Plan, m ruleMatch, q *cel.Input) {
 		plan.Sensitive = plan.Sensitive || r.Sensitive
 		if plan.Action == approvals.ActionAllow && r.Action == approvals.ActionAllow {
 			plan.ExecuteWithin = min(plan.ExecuteWithin, r.ExecuteWithin)
+			if r.Budget == nil { // a budget announces only the calls that it takes
+				plan.Announce = cmp.Or(plan.Announce, r.Announce)
+			}
 		}
 	}
 }

@@ -149,7 +149,7 @@ func approvalsIn(p approvals.Plan) (n int) {
 	return n
 }
 
-// terms lists the conditions of a plan that needs approval, or says that an allowed call gets no ticket.
+// terms lists the conditions of a plan that needs approval, or says how another call is recorded or announced.
 func (x explanation) terms() []string {
 	p := x.e.Plan
 	if x.e.Record == policy.RecordAccess {
@@ -157,6 +157,9 @@ func (x explanation) terms() []string {
 			"Through /proxy, it gets a signed access record. There is no ticket, and the response is not stored.",
 			"Through POST /v1/tickets, it gets a ticket.",
 		}
+	}
+	if p.Announce != "" {
+		return []string{"It is announced in " + p.Announce + "."}
 	}
 	if p.Action != approvals.ActionApprove {
 		return nil

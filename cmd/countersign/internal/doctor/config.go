@@ -176,6 +176,7 @@ func (d *doctor) namedChannels() (names []string, where map[string][]string) {
 			add(s.Channel, r.Name)
 			add(s.Fallback, r.Name)
 		}
+		add(r.Announce, r.Name)
 		if r.BreakGlass != nil {
 			add(r.BreakGlass.Announce, r.Name)
 		}
