@@ -81,6 +81,8 @@ func events() map[string]approvals.Event {
 	reported.Plan.Report = map[string]any{"amount": "12.50", "live": true, "reason": nil}
 	once := *created
 	once.Plan.Unique = []approvals.Unique{{Kind: "payout", For: time.Hour}}
+	announced := *created
+	announced.Plan.Announce = "#security"
 	throttled := *created
 	throttled.Plan.RetryThrottled = true
 	proved := *created
@@ -127,6 +129,7 @@ func events() map[string]approvals.Event {
 		"created_capped":      event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &capped}),
 		"created_linked":      event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &linked}),
 		"created_throttled":   event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &throttled}),
+		"created_announced":   event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &announced}),
 		"created_unique":      event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &once}),
 		"created_reported":    event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &reported}),
 		"created_proved":      event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &proved}),

@@ -110,16 +110,18 @@ func TestResultAppliesOnlyWhileNothingForbidsIt(t *testing.T) {
 		then, now, person string
 		text, download    bool
 	}{
-		"unchanged":             {formWithResult(both), formWithResult(both), "ana", true, true},
-		"another person":        {formWithResult(both), formWithResult(both), "sam", false, false},
-		"added later":           {formsConfig, formWithResult(both), "ana", false, false},
-		"removed":               {formWithResult(both), formsConfig, "ana", false, false},
-		"another text":          {formWithResult(both), formWithResult(`{success: ok, download: true}`), "ana", false, true},
-		"no download":           {formWithResult(both), formWithResult(`{success: done}`), "ana", true, false},
-		"sensitive at first":    {sensitive, formWithResult(both), "ana", false, false},
-		"sensitive now":         {formWithResult(both), sensitive, "ana", false, false},
-		"a sensitive rule more": {formWithResult(both), added, "ana", false, false},
-		"a preset hides it":     {secret, secret, "ana", false, false},
+		"unchanged":                 {formWithResult(both), formWithResult(both), "ana", true, true},
+		"another person":            {formWithResult(both), formWithResult(both), "sam", false, false},
+		"added later":               {formsConfig, formWithResult(both), "ana", false, false},
+		"removed":                   {formWithResult(both), formsConfig, "ana", false, false},
+		"another text":              {formWithResult(both), formWithResult(`{success: ok, download: true}`), "ana", false, true},
+		"no download":               {formWithResult(both), formWithResult(`{success: done}`), "ana", true, false},
+		"sensitive at first":        {sensitive, formWithResult(both), "ana", false, true},
+		"sensitive throughout":      {sensitive, sensitive, "ana", false, true},
+		"sensitive, another person": {sensitive, sensitive, "sam", false, false},
+		"sensitive now":             {formWithResult(both), sensitive, "ana", false, false},
+		"a sensitive rule more":     {formWithResult(both), added, "ana", false, false},
+		"a preset hides it":         {secret, secret, "ana", false, false},
 	} {
 		shown := unreleased.Of(loadText(t, c.now)).FormDisclosure(c.person, formTicket(t, loadText(t, c.then), smallRefund()))
 		require.Equal(t, []bool{c.text, c.download}, []bool{shown.Text != nil, shown.Download}, name)
@@ -222,8 +224,9 @@ func TestAdviceOnForms(t *testing.T) {
 		{"", first("{name: budget, match: {methods: [POST]}, action: allow, budget: {calls: 5, per: 1h}}")},
 		{"", first("{name: all, match: {methods: [POST]}, action: allow}\n  - {name: more, continue: true, match: {path: /refunds}, stages: *approval}")},
 		{"", inPath},
+		{"own_calls of rule refund does not apply", []string{", own_calls: true", ", own_calls: true"}},
 	} {
-		advice := unreleased.Of(loadText(t, formsWith(c.pairs...))).Advice()
+		advice := unreleased.Of(loadText(t, formsWith(append(c.pairs, ", own_calls: true", "")...))).Advice()
 		if c.want == "" {
 			require.Empty(t, advice, c.pairs)
 			continue

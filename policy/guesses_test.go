@@ -46,7 +46,7 @@ func TestAGuessedSettingGetsTheRightOne(t *testing.T) {
 	t.Parallel()
 	const rule, match = "  - name: ask\n", "match: {upstream: billing"
 	for _, c := range []struct{ before, after, hint string }{
-		{rule, rule + "    approvers: [ana]\n", "the valid fields are action, assurance, batch"},
+		{rule, rule + "    approvers: [ana]\n", "the valid fields are action, announce, assurance"},
 		{rule, rule + "    timeout: 1h\n", "expires_in"},
 		{rule, rule + "    when: 'true'\n", "match"},
 		{"      - name: s\n", "      - name: s\n        remind_after: 1h\n", "remind"},

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
-	"net/url"
 	"os"
 	"regexp"
 	"slices"
@@ -76,12 +75,7 @@ func (p *played) answer() {
 // damage runs a statement as the superuser, and has the ticket's cards drawn again. repair runs when the case has ended.
 func (p *played) damage(statement, repair string) {
 	run := func(sql string) {
-		super, err := url.Parse(dbtest.ClusterURL(p.t))
-		require.NoError(p.t, err)
-		own, err := url.Parse(p.w.database)
-		require.NoError(p.t, err)
-		super.Path = own.Path
-		conn, err := pgx.Connect(p.t.Context(), super.String())
+		conn, err := pgx.Connect(p.t.Context(), p.w.superuserURL(p.t))
 		require.NoError(p.t, err)
 		defer func() { _ = conn.Close(p.t.Context()) }()
 		_, err = conn.Exec(p.t.Context(), sql)

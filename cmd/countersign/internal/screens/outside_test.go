@@ -28,6 +28,8 @@ type outside struct {
 	calls     map[string][]string // the targets and bodies
 	callbacks map[string][]callback
 	mails     []receivedMail
+
+	callbackBodies lockedBuffer
 }
 
 type callback struct {
@@ -81,7 +83,7 @@ func (o *outside) serveCallback(w http.ResponseWriter, r *http.Request) {
 	var event struct {
 		Data callback `json:"data"`
 	}
-	if json.NewDecoder(r.Body).Decode(&event) != nil {
+	if json.NewDecoder(io.TeeReader(r.Body, &o.callbackBodies)).Decode(&event) != nil {
 		w.WriteHeader(http.StatusBadRequest)
 		return
 	}

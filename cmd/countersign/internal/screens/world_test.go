@@ -54,6 +54,8 @@ type world struct {
 	keys     service.AuditKeys
 	// log, if set, gets the lines of all processes.
 	log slog.Handler
+	// keyDir has the generated audit keys.
+	keyDir string
 
 	operatorsDialog sync.Mutex
 	// rollout is held while two processes have different configurations.
@@ -167,7 +169,8 @@ func (w *world) run(t *testing.T, workspace emulator.Workspace, configure func()
 	source := sourceOf(w.path)
 	config, err := source.Load()
 	require.NoError(t, err)
-	w.keys, err = service.LoadAuditKeys(t.Context(), config, t.TempDir())
+	w.keyDir = t.TempDir()
+	w.keys, err = service.LoadAuditKeys(t.Context(), config, w.keyDir)
 	require.NoError(t, err)
 	auditcheck.Log{DatabaseURL: w.database, Key: w.keys.LogKey.Text, Box: dbtest.Box(t)}.AtEnd(t)
 	t.Cleanup(w.serve(t, w.path, listener, true))

@@ -1,0 +1,74 @@
+package screens
+
+import (
+	"fmt"
+	"net/http"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+const userRules = `  - name: users
+    match: {path: /users}
+    summary: {title: "Set {{ body.login }} to {{ body.password }}", fields: {Password: body.password}}
+    stages: *approval
+  - name: many
+    match: {path: /many}
+    batch: true
+    summary: {title: "Set {{ body.password }}"}
+    stages: *approval
+  - {name: hooks, match: {path: /hooks}, stages: *approval}
+  - {name: hidden, match: {path: /hidden}, redact: [body.password], stages: *approval}
+`
+
+func TestE2ESecretsStayOutOfMessages(t *testing.T) {
+	t.Parallel()
+	f := newCardWorld(t, "", userRules)
+	channel := f.team.channel(0)
+	submit := func(path string, body fields, more ...any) string {
+		return f.call("POST", path, append(more, "body", body, "on_behalf_of", "eve")...)["id"].(string)
+	}
+	user := submit("/users", fields{"login": "ana", "password": "hunter22"})
+	card := f.card(channel, "Set ana to [masked]")
+	require.Contains(t, card.Text, "This card masks a value")
+	button, _ := card.Button("cs.approve")
+	require.Equal(t, "Review…", button.Text)
+	f.approveInFullView("bo00", user, `"hunter22"`)
+	f.awaitTicket(user, `"state":"succeeded"`)
+	require.Contains(t, f.bodies.String(), `"hunter22"`)
+	_, shown := f.request("bo00", http.MethodGet, "/v1/tickets/"+user, nil, nil)
+	require.Contains(t, shown, "hunter22")
+	f.card(f.dm(slackID("eve")), "Succeeded")
+
+	first := submit("/hooks", fields{"config": fields{"url": "https://ci.example", "secret": "hunter33"}, "authorization_header": "hunter44"})
+	require.Contains(t, f.card(channel, "https://ci.example").Text, "[masked]")
+	submit("/hooks", fields{"config": fields{"url": "https://other.example"}}, "supersedes", first)
+	require.Regexp(t, `config.secret: "\[masked\]" →`, f.card(channel, "Changed from the request").Text)
+
+	for i := range 3 {
+		submit("/many", fields{"password": fmt.Sprint("hunter5", i)})
+	}
+	require.Contains(t, f.card(channel, "3 calls from").Text, "Set [masked]")
+
+	submit("/hidden", fields{"password": "hunter66"})
+	button, _ = f.card(channel, "[redacted]").Button("cs.approve")
+	require.Equal(t, "Approve", button.Text, "a redacted value leaves the card complete")
+
+	f.slash(slackID("bo00"), "")
+	f.slash(slackID("bo00"), "show "+user)
+	_, err := f.w.slack.OpenHome(t.Context(), slackID("bo00"))
+	require.NoError(t, err)
+	require.NotContains(t, f.inSlack(), "hunter")
+}
+
+func TestE2EFormsSecretStaysOutOfMessages(t *testing.T) {
+	t.Parallel()
+	f := newFormWorld(t, "{name: charge, label: Charge", "{name: new_password, label: Charge", "fields.charge", "fields.new_password")
+	f.slash(sam, "new refund")
+	f.fill(sam, "new_password", "ch_hunter22", "amount", "5", "_why", "forgotten")
+	id := f.confirmed(sam)
+	f.following(sam, id, `Charge: \[masked\]`)
+	f.approveInFullView("bo00", id, "ch_hunter22")
+	f.following(sam, id, "^Succeeded")
+	require.NotContains(t, f.inSlack(), "hunter")
+}
