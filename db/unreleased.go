@@ -140,6 +140,6 @@ func (s *wholeStore) Announce(ctx context.Context, calls []BatchCard) error {
 	return slackstate.Announce(ctx, s.slackStore, calls)
 }
 
-func (s *wholeStore) AnnouncedCalls(ctx context.Context, handle string) (int, error) {
+func (s *wholeStore) AnnouncedCalls(ctx context.Context, handle string) (others, unsuccessful int, err error) {
 	return slackstate.AnnouncedCalls(ctx, s.slackStore, handle)
 }

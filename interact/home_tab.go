@@ -160,6 +160,9 @@ func (d *Desk) items(ctx context.Context, v viewer, tickets []approvals.Ticket, 
 	for _, t := range tickets {
 		ids = append(ids, t.ID)
 	}
+	if err := actions.AddCalls(ctx, d.store, tickets, nil); err != nil {
+		return nil, err
+	}
 	cards, err := d.store.CardsFor(ctx, ids, v.user)
 	if err != nil {
 		return nil, err

@@ -11,7 +11,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/actions"
 	"countersign/internal/outbound/mailer"
+	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -155,6 +157,9 @@ func (r *Runner) mailBatch(ctx context.Context, args mailArgs, e approvals.Event
 	}
 	if !slices.ContainsFunc(tickets, func(t approvals.Ticket) bool { return !disturbs(t, e, args.Person, dir) }) {
 		return deferMail(e, dir, now)
+	}
+	if err := actions.AddCalls(ctx, unreleased.Of(r.cfg.Store), tickets, nil); err != nil {
+		return err
 	}
 	return r.sendMail(ctx, config, e, mailer.RenderBatch(config, tickets, args.TicketID, e, dir.People[args.Person], mailer.Route{Fallback: b.Fallback}))
 }

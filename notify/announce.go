@@ -41,11 +41,11 @@ func (p *Planner) announce(ctx context.Context, snapshots map[string]snapshot) e
 // announcement renders the message of an announcement. The card must have been read before this call, so that no later
 // call is missed. Its edits wait for each other, because a flood of calls must not delay the cards that need a decision.
 func (p *Planner) announcement(ctx context.Context, s snapshot, card db.Card) (Outgoing, error) {
-	calls, err := p.store.AnnouncedCalls(ctx, card.Handle)
+	others, unsuccessful, err := p.store.AnnouncedCalls(ctx, card.Handle)
 	if err != nil {
 		return Outgoing{}, err
 	}
-	message := render.Announcement(p.view(s, card), calls-1)
+	message := render.Announcement(p.view(s, card), others, unsuccessful)
 	return Outgoing{Message: message, Version: card.Desired, Priority: priorityProgress, onlyCounts: true}, nil
 }
 

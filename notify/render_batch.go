@@ -8,6 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/actions"
 	"countersign/internal/slack/render"
 )
 
@@ -32,15 +33,8 @@ func (p *Planner) loadBatch(ctx context.Context, s snapshot, card db.Card) (rend
 
 // addNamedCalls adds their calls to the tickets that a message names, so that it can mask the secrets in their summaries.
 func (p *Planner) addNamedCalls(ctx context.Context, b render.Batch) error {
-	ids := render.NamedIn(b)
-	if len(ids) == 0 {
-		return nil
-	}
-	whole, err := p.store.TicketsByID(ctx, ids)
-	for _, t := range whole {
-		b.Tickets[slices.IndexFunc(b.Tickets, func(outline approvals.Ticket) bool { return outline.ID == t.ID })].Call = t.Call
-	}
-	return err
+	named := render.NamedIn(b)
+	return actions.AddCalls(ctx, p.store, b.Tickets, func(id string) bool { return slices.Contains(named, id) })
 }
 
 // batchMessage renders the message of a batch. first must have been read before this call: its revision is then no

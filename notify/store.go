@@ -15,9 +15,10 @@ import (
 // plannerStore is the part of [db.Store] that a Planner uses. It cannot change a ticket.
 type plannerStore interface {
 	actions.BriefingStore
+	actions.CallStore
 	AbsenceEvent(ctx context.Context, account string, seq int64) (absence.Event, error)
 	Announce(ctx context.Context, calls []db.BatchCard) error
-	AnnouncedCalls(ctx context.Context, handle string) (int, error)
+	AnnouncedCalls(ctx context.Context, handle string) (others, unsuccessful int, err error)
 	BatchCards(ctx context.Context, batch string) ([]db.Card, error)
 	OlderWrites(ctx context.Context, tickets ...approvals.Ticket) ([]string, error)
 	OpenRepeats(ctx context.Context, config *policy.Config, tickets ...approvals.Ticket) (map[string][]string, error)
@@ -45,7 +46,6 @@ type plannerStore interface {
 	Result(ctx context.Context, ref db.Ref) (approvals.Result, error)
 	RunFailures(ctx context.Context, t approvals.Ticket) (map[approvals.State]int, error)
 	Delay(ctx context.Context, t approvals.Ticket) (approvals.Delay, error)
-	TicketsByID(ctx context.Context, ids []string) ([]approvals.Ticket, error)
 	TrackedIncident(ctx context.Context, id string) (incident.Tracked, error)
 }
 

@@ -80,8 +80,11 @@ func queueAnnouncement(b *pgx.Batch, handle string, first BatchCard) error {
 	return QueuePostsIn(b, []Post{post})
 }
 
-// AnnouncedCalls counts the calls of an announcement.
-func AnnouncedCalls(ctx context.Context, s *Store, handle string) (n int, err error) {
-	err = s.pool.QueryRow(ctx, `SELECT count(*) FROM announced_calls WHERE handle = $1`, handle).Scan(&n)
-	return n, pg.Classify(err)
+// AnnouncedCalls counts the calls of an announcement after its first, and those of them that were allowed but have ended
+// without success.
+func AnnouncedCalls(ctx context.Context, s *Store, handle string) (others, unsuccessful int, err error) {
+	err = s.pool.QueryRow(ctx, `SELECT count(*), count(*) FILTER (WHERE
+			(SELECT state FROM tickets WHERE id = a.ticket_id) IN ('failed', 'outcome_unknown', 'expired', 'cancelled'))
+		FROM announced_calls a WHERE handle = $1 AND series IS NULL`, handle).Scan(&others, &unsuccessful)
+	return others, unsuccessful, pg.Classify(err)
 }

@@ -24,6 +24,8 @@ type finder struct {
 	values []string
 	count  int
 	nested int
+	// names caches [finder.namesSecret], because a large body repeats its names.
+	names map[string]bool
 }
 
 // edit replaces a part of a text.
@@ -56,9 +58,23 @@ func (f *finder) remember(value string) {
 	}
 }
 
+// namesSecret reports whether a field with this name can hold a secret.
+func (f *finder) namesSecret(name string) bool {
+	secret, known := f.names[name]
+	if known {
+		return secret
+	}
+	if f.names == nil || len(f.names) >= maxValues {
+		f.names = make(map[string]bool)
+	}
+	f.names[name] = isSecret(name, "any")
+	return f.names[name]
+}
+
 // holdsSecret reports whether a field must be masked, and then remembers its value.
 func (f *finder) holdsSecret(name, value string) bool {
-	secret := isSecret(name, value) || slices.ContainsFunc(f.known, func(known string) bool { return quotes(value, known) })
+	named := f.namesSecret(name) && isSecret(name, value)
+	secret := named || slices.ContainsFunc(f.known, func(known string) bool { return quotes(value, known) })
 	if secret {
 		f.remember(value)
 	}
@@ -122,8 +138,8 @@ func (w *jsonWalker) value(first request.Token, name string) bool {
 
 // children reads the rest of an object or a list.
 func (w *jsonWalker) children(object bool, name string) bool {
-	inSecret := isSecret(name, "any")
-	var pairName string
+	inSecret := w.namesSecret(name)
+	var pairName, flag string
 	var pairValue edit
 	for {
 		token, ok := w.tokens.Next()
@@ -134,10 +150,12 @@ func (w *jsonWalker) children(object bool, name string) bool {
 			w.end = token.To
 			break
 		}
-		member := name
+		var member string
 		if object {
 			member = w.decoded(token.From, token.To)
 			token, ok = w.tokens.Next()
+		} else {
+			member, flag = afterFlag(flag, w.decoded(token.From, token.To))
 		}
 		inherited := member
 		if inSecret {
@@ -154,11 +172,22 @@ func (w *jsonWalker) children(object bool, name string) bool {
 			pairName += "." + w.decoded(token.From, token.To)
 		}
 	}
-	if value := w.decoded(pairValue.from, pairValue.to); isSecret(pairName, value) {
+	if value := w.decoded(pairValue.from, pairValue.to); w.namesSecret(pairName) && isSecret(pairName, value) {
 		w.remember(value)
 		w.edits = append(w.edits, pairValue)
 	}
 	return true
+}
+
+// afterFlag reads an item of a list, which can be a command line. There a flag such as --password names the next word.
+func afterFlag(flag, item string) (name, nextFlag string) {
+	switch {
+	case !strings.HasPrefix(item, "--"):
+		return flag, ""
+	case strings.Contains(item, "="):
+		return "", ""
+	}
+	return "", item
 }
 
 func (w *jsonWalker) decoded(from, to int) string { return unquoted(w.source[from:to]) }

@@ -1,18 +1,23 @@
 package secrets
 
-import "strings"
+import (
+	"regexp"
+	"strings"
+)
 
-// maxName bounds the name of a field in a text, in bytes.
-const maxName = 100
+// maxName bounds the name of a field in a text, and maxUserInfo the user and the password of a URL. Both are in bytes.
+const maxName, maxUserInfo = 100, 500
 
-// inLines finds the secrets of a text that is neither JSON nor a form. It knows name=value, name: value, <name>value, and
-// the parts of a multipart form. That covers YAML, XML, GraphQL, command lines and files of settings.
+var urlPassword = regexp.MustCompile(`^://[^/@:\s"]*:([^/\s"]+)@`)
+
+// inLines finds the secrets of a text that is neither JSON nor a form. It knows name=value, name: value, <name>value, the
+// parts of a multipart form, and the password of a URL. That covers YAML, XML, GraphQL, command lines and files of settings.
 func (f *finder) inLines(text string) (edits []edit) {
 	for at := 0; at < len(text); at++ {
 		if !strings.ContainsRune(":=>", rune(text[at])) {
 			continue
 		}
-		from, to := secretAfter(text, at)
+		from, to := f.secretAfter(text, at)
 		if value := strings.Trim(text[from:to], `"'`); !isBlank(value) {
 			f.remember(value)
 			edits = append(edits, edit{from, to, Marker})
@@ -23,16 +28,21 @@ func (f *finder) inLines(text string) (edits []edit) {
 }
 
 // secretAfter returns where the secret is that follows the separator at a position. The range is empty if there is none.
-func secretAfter(text string, at int) (from, to int) {
+func (f *finder) secretAfter(text string, at int) (from, to int) {
 	name, start := nameBefore(text, at)
 	from = at + 1
 	rest := text[from:]
 	if name == "name" && text[at] == '=' && strings.HasSuffix(text[:start], "form-data; ") {
 		return secretPart(text, from)
 	}
+	if strings.HasPrefix(text[at:], "://") {
+		if match := urlPassword.FindStringSubmatchIndex(text[at:min(at+maxUserInfo, len(text))]); match != nil {
+			return at + match[2], at + match[3]
+		}
+	}
 	inARN := text[at] == ':' && strings.HasSuffix(text[:start], ":")    // as in arn:aws:secretsmanager:…:secret:name
 	declared := text[at] == ':' && strings.HasSuffix(text[:start], "$") // as in GraphQL's $password: String
-	if inARN || declared || !isSecret(name, "any") {
+	if inARN || declared || !f.namesSecret(name) {
 		return at, at
 	}
 	if text[at] == '>' {

@@ -6,6 +6,7 @@
 package secrets
 
 import (
+	"regexp"
 	"slices"
 	"strings"
 
@@ -18,37 +19,70 @@ const Marker = "[masked]"
 
 const quotedMarker = `"` + Marker + `"`
 
-// endings and words add to the names that presets redact. An ending may follow anything, and a word stands alone or after a
-// separator. They are apart from that list, because a wrong guess here costs only a click.
+// These lists add to the names that presets redact. They are apart from those, because a wrong guess here costs only a click.
 var (
-	endings = strings.Fields(`passwd passcode passwordconfirmation passwordhash passwordconfirm secrets token authorizationheader authheader
-		accesskey accountkey encryptionkey licensekey masterkey sshkey privatekeypem apikeys cookie`)
-	words = strings.Fields(`pass pw pwd pin otp totp cvv jwt bearer`)
-	// harmlessTokens identify a page, a request or a version.
-	harmlessTokens = strings.Fields(`pagetoken nexttoken clienttoken requesttoken idempotencytoken continuationtoken paginationtoken
+	endings = strings.Fields(`passwd passcode secrets token tokens authheader accesskey accountkey encryptionkey licensekey masterkey sshkey
+		tlskey apikeys cookie slackwebhookurl`)
+	// lastWords are too short to count as an ending.
+	lastWords = strings.Fields(`pass pw pwd pin otp totp cvv jwt bearer`)
+	// harmlessEndings identify a page, a request or a version.
+	harmlessEndings = strings.Fields(`pagetoken nexttoken clienttoken requesttoken idempotencytoken continuationtoken paginationtoken
 		synctoken changetoken locktoken updatetoken`)
+	// descriptions turn the name of a secret into that of a fact about it, as in secret_name.
+	descriptions = strings.Fields(`id ids name names arn ref reference path file url uri endpoint type kind format method mode policy version
+		count length limit min max usage amount address symbol at date time ttl expires expiry expiration lifetime duration
+		enabled required reset changed status scope scopes description label provider manager store source`)
 )
 
-var separators = strings.NewReplacer("_", "", "-", "", " ", "")
+var (
+	wordPattern = regexp.MustCompile(`[A-Z]?[a-z]+|[A-Z]+`)
+	// keyVariable matches an environment variable such as STRIPE_KEY. In lower case, such a name is more often an identifier.
+	keyVariable = regexp.MustCompile(`^[A-Z0-9_]+_KEY$`)
+)
+
+// maxWords is how many of a name's last words are read.
+const maxWords = 8
 
 // isSecret reports whether a field holds a secret. The name can be a path, such as config.secret or user[password].
 func isSecret(name, value string) bool {
 	if isBlank(value) {
 		return false
 	}
+	name = strings.ReplaceAll(name[max(len(name)-maxPath, 0):], "tls.key", "tls_key")
 	steps := strings.FieldsFunc(name, func(r rune) bool { return strings.ContainsRune(`.[]/"`, r) })
-	return slices.ContainsFunc(steps, func(step string) bool { return namesSecret(step, value) })
+	return slices.ContainsFunc(steps, func(step string) bool { return isSecretStep(step, value) })
 }
 
-func namesSecret(name, value string) bool {
-	lower := strings.TrimRight(strings.ToLower(name), "0123456789") // as in password2
-	plain := separators.Replace(lower)
-	endsWith := func(ending string) bool { return strings.HasSuffix(plain, ending) }
-	if slices.ContainsFunc(harmlessTokens, endsWith) {
-		return false
+// maxPath is how much of a name's end is read, in bytes.
+const maxPath = 300
+
+// isSecretStep reads one name of a path. Words may follow that of the secret, as in db_password_prod, unless they describe it.
+func isSecretStep(name, value string) bool {
+	if keyVariable.MatchString(name) && !strings.Contains(name, "PUBLIC") {
+		return true
 	}
-	lastWord := lower[strings.LastIndexAny(lower, "_- ")+1:]
-	return preset.IsSecret(name, value) || preset.IsSecret(plain, value) || slices.ContainsFunc(endings, endsWith) || slices.Contains(words, lastWord)
+	words := wordPattern.FindAllString(name, -1)
+	words = words[max(len(words)-maxWords, 0):]
+	for i := range words {
+		words[i] = strings.ToLower(words[i])
+	}
+	if len(words) > 0 && slices.Contains(lastWords, words[len(words)-1]) {
+		return true
+	}
+	for n := len(words); n > 0; n-- {
+		plain := strings.Join(words[:n], "")
+		endsWith := func(ending string) bool { return strings.HasSuffix(plain, ending) }
+		counts := endsWith("tokens") && strings.Trim(value, "0123456789") == "" // as in max_tokens
+		switch {
+		case counts, slices.ContainsFunc(harmlessEndings, endsWith):
+			return false
+		case preset.IsSecret(plain, value), slices.ContainsFunc(endings, endsWith):
+			return true
+		case slices.Contains(descriptions, words[n-1]):
+			return false
+		}
+	}
+	return preset.IsSecret(name, value)
 }
 
 // isBlank reports whether a value cannot be a secret, or is hidden already.

@@ -35,6 +35,10 @@ func TestMasksOnlyTheSecretOfABody(t *testing.T) {
 		{jsonType, `{"payload": "{\"apiKey\":\"hunter22\"}"}`},
 		{jsonType, `{"query": "mutation { reset(password: \"hunter22\") { id } }"}`},
 		{jsonType, `{"command": ["deploy", "--token=hunter22", "now"]}`},
+		{jsonType, `{"command": ["deploy", "--password", "hunter22", "now"]}`},
+		{jsonType, `{"password_new": "hunter22", "clientSecretV2": "hunter22", "API_KEY_PROD": "hunter22", "SECRET_KEY_BASE": "hunter22"}`},
+		{jsonType, `{"access_tokens": ["hunter22"], "STRIPE_KEY": "hunter22", "tls.key": "hunter22", "slack_webhook_url": "hunter22"}`},
+		{jsonType, `{"DATABASE_URL": "postgres://app:hunter22@db:5432/x"}`},
 		{jsonType, `{"password": "hunter22", "cut": `},
 		{"text/plain", "{\"id\": 1}\n{\"password\": \"hunter22\"}\n"},
 		{formType, `user%5Bpassword%5D=hunter22&name=ana`},
@@ -56,6 +60,8 @@ func TestLeavesOrdinaryCallsComplete(t *testing.T) {
 		ticketWith(jsonType, `{"must_change_password": true, "password": "", "secret": null, "max_tokens": 500, "key": "PROJ", "bypass": "x", "shipping": "dhl"}`),
 		ticketWith(jsonType, `{"NextToken": "a", "ClientRequestToken": "b", "page_token": "c", "secret_name": "db", "password_policy": "strict"}`),
 		ticketWith(jsonType, `{"SecretId": "arn:aws:secretsmanager:eu-west-1:1:secret:db", "note": "reset the password at 12:30"}`),
+		ticketWith(jsonType, `{"token_type": "a", "access_key_id": "b", "passwordResetRequired": "no", "tokenizer": "c", "PUBLIC_KEY": "d", "project_key": "e"}`),
+		ticketWith(jsonType, `{"url": "https://ci.example:8443/a@b", "from": "mailto:ana@example.com", "args": ["--password", "--verbose"]}`),
 		ticketWith(jsonType, `{"password": "hunter22"}`, "body.password"),
 		ticketWith(formType, `password=hunter22&name=ana`, "body.password"),
 	} {
@@ -88,10 +94,6 @@ func TestMasksASecretWhereverTheTicketQuotesIt(t *testing.T) {
 	require.NotContains(t, texts(masked), "hunter")
 	require.Contains(t, texts(masked), "login:ana")
 	require.Equal(t, before, texts(ticket), "the ticket itself is unchanged")
-
-	outline := approvals.Ticket{Summary: &approvals.Summary{Title: "Set hunter22", Shows: [][]string{{"body", "password"}}}}
-	masked, _ = secrets.Mask(outline)
-	require.Empty(t, masked.Summary.Title)
 }
 
 func TestAnyTextIsUnchangedOrCountsAsMasked(t *testing.T) {

@@ -20,7 +20,8 @@ type Found struct {
 	overflow bool
 }
 
-// Mask returns a copy of a ticket for a message. The copy no longer matches its digest. The ticket may lack its call's body.
+// Mask returns a copy of a ticket for a message. The copy no longer matches its digest. Without the call's body, its
+// secrets are not found in the summary.
 func Mask(t approvals.Ticket) (approvals.Ticket, Found) {
 	f := &finder{}
 	for name, value := range t.Call.FormValues {
@@ -45,10 +46,10 @@ func Mask(t approvals.Ticket) (approvals.Ticket, Found) {
 		t.Callback = &callback
 	}
 	shown := t.ShownSummary()
-	t.Summary = found.summary(t.Summary, len(t.Call.Body) == 0)
+	t.Summary = found.summary(t.Summary)
 	if t.Preview != nil {
 		p := *t.Preview
-		p.Summary = found.summary(p.Summary, false)
+		p.Summary = found.summary(p.Summary)
 		t.Preview = &p
 	}
 	masked := t.ShownSummary()
@@ -137,19 +138,12 @@ func namedBy(path string, siblings []approvals.FieldChange) (name string) {
 	return name
 }
 
-// summary masks a summary, which may be nil. Without the body, it knows only the names of the values that the summary has.
-func (found Found) summary(s *approvals.Summary, withoutBody bool) *approvals.Summary {
+// summary masks a summary, which may be nil.
+func (found Found) summary(s *approvals.Summary) *approvals.Summary {
 	if s == nil {
 		return nil
 	}
 	out := *s
-	inBody := func(path []string) bool {
-		return len(path) > 1 && path[0] != "query" && isSecret(strings.Join(path[1:], "."), "any")
-	}
-	if withoutBody && slices.ContainsFunc(s.Shows, inBody) {
-		out.Title, out.Fields = "", nil
-		return &out
-	}
 	out.Title, out.Fields = found.Scrub(s.Title), slices.Clone(s.Fields)
 	for i := range out.Fields {
 		out.Fields[i].Value = found.Scrub(out.Fields[i].Value)

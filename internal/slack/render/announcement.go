@@ -11,7 +11,7 @@ import (
 
 // Announcement tells a channel of a call that a rule has allowed or denied, and counts the others that followed it. It has no
 // body and no query. Of a sensitive call, it names only the rule.
-func Announcement(v View, others int) Message {
+func Announcement(v View, others, unsuccessful int) Message {
 	v = v.masked().accounted()
 	t := v.Ticket
 	headline := v.headline()
@@ -29,7 +29,11 @@ func Announcement(v View, others int) Message {
 		if page := v.consolePage("/tickets?" + url.Values{"caller": {t.Caller}, "rule": {t.Plan.Rule}}.Encode()); page != "" {
 			count = "<" + entities.Replace(page) + "|" + count + ">"
 		}
-		blocks = append(blocks, section(blockOutcome, "*"+mrkdwn(t.Caller, roomName)+"* then made "+count+" under this rule."))
+		text := "*" + mrkdwn(t.Caller, roomName) + "* then made " + count + " under this rule."
+		if unsuccessful > 0 {
+			text += " Of those, " + plural.Number(unsuccessful) + " did not succeed."
+		}
+		blocks = append(blocks, section(blockOutcome, text))
 	}
 	return Message{Text: entities.Replace(headline) + ", requested by " + mrkdwn(t.Caller, roomName), Blocks: blocks}
 }

@@ -82,16 +82,16 @@ func TestNestedListsDoNotMultiplyTheWork(t *testing.T) {
 func TestQueryValuesAreRedacted(t *testing.T) {
 	t.Parallel()
 	for raw, want := range map[string]string{ //nolint:gosec // none of these is a credential
-		"token=canary":                    "?token=[redacted]",
-		"a=1&TOKEN=canary&b=2":            "?a=1&TOKEN=[redacted]&b=2",
-		"a=1;token=canary":                "?a=1;token=[redacted]",
-		"t%6fken=canary":                  "?token=[redacted]",
-		"token[]=canary&token[a]=canary":  "?token[]=[redacted]&token[a]=[redacted]",
-		"%zz=canary":                      "?%zz=[redacted]",
-		"token=canary&token=can=ary&x":    "?token=[redacted]&token=[redacted]&x",
-		"token":                           "?token",
-		"a=1&&token=canary&":              "?a=1&&token=[redacted]&",
-		"tokenx=kept&tokens=kept&a=token": "?tokenx=kept&tokens=kept&a=token",
+		"token=canary":                   "?token=[redacted]",
+		"a=1&TOKEN=canary&b=2":           "?a=1&TOKEN=[redacted]&b=2",
+		"a=1;token=canary":               "?a=1;token=[redacted]",
+		"t%6fken=canary":                 "?token=[redacted]",
+		"token[]=canary&token[a]=canary": "?token[]=[redacted]&token[a]=[redacted]",
+		"%zz=canary":                     "?%zz=[redacted]",
+		"token=canary&token=can=ary&x":   "?token=[redacted]&token=[redacted]&x",
+		"token":                          "?token",
+		"a=1&&token=canary&":             "?a=1&&token=[redacted]&",
+		"tokenx=kept&tokens=7&a=token":   "?tokenx=kept&tokens=7&a=token",
 	} {
 		m := render.Card(pendingView(t, func(s *approvals.Submission, p *approvals.Plan) {
 			s.Call.Query, p.Redact = raw, []string{"query.token"}

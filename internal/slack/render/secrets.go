@@ -58,9 +58,7 @@ func NamedIn(b Batch) (ids []string) {
 	waiting := b.Waiting()
 	listed, named := failuresFirst(b.Tickets)
 	for _, t := range slices.Concat(waiting[:min(len(waiting), maxPreviewed)], listed[:named]) {
-		if t.Summary != nil {
-			ids = append(ids, t.ID)
-		}
+		ids = append(ids, t.ID)
 	}
 	return ids
 }

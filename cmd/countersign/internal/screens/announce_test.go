@@ -47,6 +47,10 @@ func TestE2ERulesAnnounceTheirCalls(t *testing.T) {
 	require.NotRegexp(t, "/ada|amount", strings.Join(f.said(channel), "\n"))
 	require.Len(t, f.said(channel), 5)
 
+	f.call("POST", "/people/bo", "body", fields{"charge": "ch_refunded"})
+	f.call("POST", "/people/cy")
+	f.card(channel, "2 more calls under this rule. Of those, 1 did not succeed.")
+
 	f.call("POST", "/lost")
 	f.card(f.team.channel(0), "rule lost")
 }
