@@ -32,9 +32,10 @@ type resultPage struct {
 const maxShownResult = 64 << 10
 
 var (
-	errSecretResult = &failure{http.StatusForbidden, "This response is hidden", "It can hold the values of a Secret, so only the caller can read it."}
-	errSlackResult  = &failure{http.StatusForbidden, errSlackSession.Title, "An operator can read this response for you."}
-	errOwnResult    = &failure{http.StatusForbidden, errSlackSession.Title, errSlackResult.Advice + " You can also read it after a login with your identity provider."}
+	errSecretResult   = &failure{http.StatusForbidden, "This response is hidden", "It can hold the values of a Secret, so only the caller can read it."}
+	errShreddedResult = &failure{http.StatusGone, "This response was erased", "Its ticket was shredded, so no one can read it."}
+	errSlackResult    = &failure{http.StatusForbidden, errSlackSession.Title, "An operator can read this response for you."}
+	errOwnResult      = &failure{http.StatusForbidden, errSlackSession.Title, errSlackResult.Advice + " You can also read it after a login with your identity provider."}
 )
 
 // resultAccess returns a refusal unless the visitor may read the body of a ticket's response. headers says whether they
@@ -42,6 +43,8 @@ var (
 func (v *visit) resultAccess(t approvals.Ticket) (headers bool, refusal error) {
 	_, unlisted := extid.Account(v.name)
 	switch privileged := v.mayManage(t) || v.roles.Operator; {
+	case !privileged && !t.ShreddedAt.IsZero():
+		return false, errShreddedResult
 	case privileged && v.config.ResultIsSecret(t.Call):
 		return false, errSecretResult
 	case privileged:

@@ -42,7 +42,7 @@ signing secret:       %s
 interactions go to:   %s
 events go to:         %s
 slash commands go to: %s
-Change any of it while it runs with POST %s/_emulator/...; see the package's README.
+Change any of it while it runs with POST %s/_emulator/...; see slack/emulator/README.md in the repository.
 `, base, base, known(given.BotToken, s.cfg.BotToken), known(given.AppToken, s.cfg.AppToken), known(given.SigningSecret, s.cfg.SigningSecret),
 		orNowhere(s.cfg.InteractionsURL, s.cfg.SocketMode), orNowhere(s.cfg.EventsURL, s.cfg.SocketMode), orNowhere(s.cfg.CommandsURL, s.cfg.SocketMode), base)
 }

@@ -36,8 +36,9 @@ justifications, metadata, decisions, comments and proofs stay. Pending callbacks
   countersign audit shred --before 365d --reason "kept for a year"
 
 Open tickets and those in the state outcome_unknown are skipped. If a named ticket is skipped, the
-command says why, shreds the others, and then fails. Run it again to continue an interrupted run.
-Backups contain the keys until the backups are deleted.
+command says why, shreds the others, and then fails. So it does for one that was shredded earlier.
+With --before, run it again to continue an interrupted run. Backups contain the keys until the
+backups are deleted.
 
 It connects directly to the database, uses the configured keys, and records the local user's name.
 The database login must be a member of countersign_app and of countersign_shredder.`
@@ -114,7 +115,7 @@ func (c auditShredCmd) each(env environment, store *db.Store, ids []string) erro
 			skipped++
 			_, _ = fmt.Fprintf(env.stderr, "%s is skipped: %s\n", id, term.Line(err.Error()))
 		case err != nil:
-			return fmt.Errorf("stopped at %s; run the command again to continue: %w", id, err)
+			return fmt.Errorf("stopped at %s, so it and the later tickets are not shredded: %w", id, err)
 		}
 	}
 	if skipped > 0 {

@@ -135,10 +135,9 @@ func TestE2EOnlyTheRequesterReadsAFormsResult(t *testing.T) {
 	require.NotContains(t, page, "re_81", "neither the old text nor the new one applies")
 
 	f.reconfigure("{name: refund, match", "{name: refund, sensitive: true, match")
-	message := f.following(eve, f.sent(eve, "ch_2"), "^Succeeded: .*An operator can read the response of billing: ask @")
-	require.NotRegexp(t, "re_81|download", message.Text)
+	message := f.following(eve, f.sent(eve, "ch_2"), "^Succeeded: .*View or download the response")
+	require.NotContains(t, message.Text, "re_81")
 	f.awaitMessage(f.team.channel(0), "ch_2", 1)
-	f.awaitMessage(f.team.channel(0), "ch_2.*The requester may get", 0)
 }
 
 func TestE2EHiddenValuesOfAFormStayOutOfSlack(t *testing.T) {

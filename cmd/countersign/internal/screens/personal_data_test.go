@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
+	"net/http/cookiejar"
 	"net/http/httptest"
 	"net/url"
 	"os"
@@ -141,7 +142,7 @@ func (f *formWorld) shell(script string) (string, error) {
 
 func TestE2EPersonalDataExampleOfTheGuide(t *testing.T) {
 	t.Parallel()
-	f := newRecordsWorld(t)
+	f := newRecordsWorld(t, "{caller: backoffice, methods: [GET]", "{callers: [backoffice, bot], methods: [GET]")
 	approveRead := func(id string) {
 		f.pressApprove("max", f.team.channel(0), id)
 		f.pressApprove("bo", f.team.channel(0), id)
@@ -151,7 +152,13 @@ func TestE2EPersonalDataExampleOfTheGuide(t *testing.T) {
 	approveRead(export)
 	f.following(sam, export, "View or download the response")
 	f.id = export
-	status, _, body := f.get("slack:"+sam, "/result/download")
+	jar, err := cookiejar.New(nil)
+	require.NoError(t, err)
+	requester := &http.Client{Jar: jar, Transport: apiClient.Transport}
+	link := fmt.Sprint(f.slash(sam, "login").Message.Parts)
+	f.postForm(requester, "/console/login/slack", url.Values{"token": regexp.MustCompile(`token=([\w-]+)`).FindStringSubmatch(link)[1:]})
+	download := "/console/t/" + export + "/result/download"
+	status, body := f.send(requester, http.MethodGet, download, http.Header{}, nil)
 	require.Equal(t, http.StatusOK, status)
 	require.Contains(t, body, recordValue)
 	for _, person := range []string{"max", "bo", "aud"} {
@@ -189,6 +196,10 @@ func TestE2EPersonalDataExampleOfTheGuide(t *testing.T) {
 	out, err = f.shell(personalDataBlock(t, "sh"))
 	require.NoError(t, err, out)
 	require.Equal(t, 3, strings.Count(out, "is destroyed"), out)
+	out, err = f.shell(personalDataBlock(t, "sh"))
+	require.NoError(t, err, "a second run: %s", out)
+	status, _ = f.send(requester, http.MethodGet, download, http.Header{}, nil)
+	require.Equal(t, http.StatusGone, status)
 	everything := f.inSlack() + f.lines.String() + f.w.callbackBodies.String()
 	for _, id := range []string{export, byProgram, erase} {
 		f.id = id

@@ -15,8 +15,9 @@ import (
 
 // uniqueRefunds turns on the rule that init writes as a comment. An amount stands for an invoice.
 var uniqueRefunds = []string{
-	"  # - name: one-payout", "  - name: one-payout", "  #   match:", "    match:", "  #   continue:", "    continue:", "  #   unique:", "    unique:",
-	"path: /payouts", "path: /refunds", "body.supplier, body.invoice", "body.amount",
+	"  # - name: one-payout", "  - name: one-payout", "  #   continue:", "    continue:", "  #   unique:", "    unique:",
+	`  #   match: {upstream: "billing", methods: [POST], path: /payouts}`, "    match: {upstream: billing, methods: [POST], path: /refunds}",
+	"body.supplier, body.invoice", "body.amount",
 }
 
 // newUniqueWorld adds a second caller, a form, and a budget for amounts below 1 EUR.
