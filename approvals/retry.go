@@ -121,7 +121,8 @@ func (t Ticket) ending(as Attempts, p *Problem, inconclusive bool) (State, Data)
 	}
 	data.Result = as.lastSent().Result
 	first := slices.IndexFunc(as, func(a Attempt) bool { return t.failedWrite(a.Status()) })
-	if state != Failed || p == nil || first < 0 && !inconclusive {
+	inDoubt := first >= 0 || inconclusive || t.keepsValues(as.lastSent())
+	if state != Failed || p == nil || !inDoubt {
 		return state, data
 	}
 	detail := p.Detail

@@ -13,9 +13,14 @@ type Unique struct {
 	For time.Duration `json:"for"`
 	// Hash covers the kind and the value. It has no key, so it is zero on a ticket.
 	Hash [32]byte `json:"-"`
+	// Spellings finds the calls that spell the value differently. It can be nil, and it is nil on a ticket.
+	Spellings *Spellings `json:"-"`
 	// Unreadable says why the call has no such value, or is "". No ticket is opened for that call, unless it is denied.
 	Unreadable string `json:"-"`
 }
+
+// Spellings has the hashes of a value's normal forms. Two calls are equal, or similar, if they share a hash in that list.
+type Spellings struct{ Equal, Similar [][32]byte }
 
 // checkUnique refuses a call whose unique values cannot be read.
 func (p Plan) checkUnique() error {
@@ -35,6 +40,12 @@ func (p Plan) storedUnique() (out []Unique) {
 		}
 	}
 	return out
+}
+
+// keepsValues reports whether a failed attempt leaves a ticket in doubt because it has unique values. A failure inside a 2xx
+// does not prove that nothing happened: a tool may have timed out at its bank. Only a known rate limit does.
+func (t Ticket) keepsValues(a Attempt) bool {
+	return len(t.Plan.Unique) > 0 && t.isWrite() && a.Status()/100 == 2 && !a.Throttled
 }
 
 // StopDuplicate ends a ticket instead of its next attempt, because another ticket reserves one of its unique values. why

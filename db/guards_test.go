@@ -534,6 +534,7 @@ var privileges = []string{
 	"countersign_app: INSERT SELECT UPDATE on unique_key",
 	"countersign_app: INSERT SELECT on unique_values",
 	"countersign_app: UPDATE on unique_values.settled",
+	"countersign_app: INSERT SELECT on similar_values",
 	"countersign_app: EXECUTE on newest_finding",
 	"countersign_app: EXECUTE on ended_in_doubt",
 	"countersign_app: EXECUTE on may_reveal_hidden",

@@ -2845,7 +2845,8 @@ CREATE VIEW public.reservations AS
     r.until
    FROM (((public.unique_values u
      CROSS JOIN LATERAL ( SELECT tickets.caller,
-            tickets.finished_at
+            tickets.finished_at,
+            ((tickets.state = 'succeeded'::text) AND (tickets.result IS NOT NULL)) AS answered
            FROM public.tickets
           WHERE (tickets.id = u.ticket_id)
          OFFSET 0) t)
@@ -2861,8 +2862,12 @@ CREATE VIEW public.reservations AS
                     ELSE 'waiting'::text
                 END AS status,
                 CASE
-                    WHEN (e.took_effect = 'yes'::text) THEN (GREATEST(t.finished_at, e.found_at) + u.kept_for)
-                    ELSE NULL::timestamp with time zone
+                    WHEN (e.took_effect IS DISTINCT FROM 'yes'::text) THEN NULL::timestamp with time zone
+                    WHEN ((e.found_at IS NULL) OR (t.answered AND (NOT (EXISTS ( SELECT
+                       FROM public.findings f
+                      WHERE ((f.stream = (('ticket/'::text || u.ticket_id) COLLATE "default")) AND (f.outcome = 'failed'::text))
+                     OFFSET 0))))) THEN (t.finished_at + u.kept_for)
+                    ELSE (GREATEST(t.finished_at, e.found_at) + u.kept_for)
                 END AS until) r)
   WHERE ((e.took_effect IS DISTINCT FROM 'no'::text) AND ((r.until > statement_timestamp()) IS NOT FALSE));
 
@@ -2997,6 +3002,20 @@ ALTER TABLE public.service_events ALTER COLUMN id ADD GENERATED ALWAYS AS IDENTI
     NO MAXVALUE
     CACHE 1
 );
+
+CREATE TABLE public.similar_values (
+    digest bytea NOT NULL,
+    ticket_id text NOT NULL COLLATE pg_catalog."C",
+    kind text NOT NULL,
+    in_restore_stop boolean NOT NULL,
+    CONSTRAINT similar_values_digest_check CHECK ((length(digest) = 32))
+);
+
+COMMENT ON TABLE public.similar_values IS 'The values of each ticket in unique_values, without case, spaces, punctuation and leading zeros.';
+
+COMMENT ON COLUMN public.similar_values.digest IS 'An HMAC-SHA256 of the kind and the values.';
+
+COMMENT ON COLUMN public.similar_values.in_restore_stop IS 'The call was submitted during a restore stop, so it may repeat one whose ticket is lost.';
 
 CREATE TABLE public.slack_channels (
     name text NOT NULL,
@@ -3549,6 +3568,9 @@ ALTER TABLE public.service_events
 ALTER TABLE ONLY public.service_events
     ADD CONSTRAINT service_events_pkey PRIMARY KEY (id);
 
+ALTER TABLE ONLY public.similar_values
+    ADD CONSTRAINT similar_values_pkey PRIMARY KEY (digest, ticket_id);
+
 ALTER TABLE ONLY public.slack_channels
     ADD CONSTRAINT slack_channels_pkey PRIMARY KEY (name);
 
@@ -3735,6 +3757,8 @@ CREATE UNIQUE INDEX service_events_seq ON public.service_events USING btree (str
 
 CREATE INDEX service_events_stream ON public.service_events USING btree (stream, id);
 
+CREATE INDEX similar_values_by_ticket ON public.similar_values USING btree (ticket_id);
+
 CREATE INDEX slack_inbound_at_idx ON public.slack_inbound USING btree (at);
 
 CREATE INDEX slack_inbound_received ON public.slack_inbound USING btree (at) WHERE (state = 'received'::text);
@@ -3915,6 +3939,9 @@ ALTER TABLE ONLY public.results
 
 ALTER TABLE ONLY public.results
     ADD CONSTRAINT results_ticket_id_seq_fkey FOREIGN KEY (ticket_id, seq) REFERENCES public.audit_events(ticket_id, seq) DEFERRABLE INITIALLY DEFERRED;
+
+ALTER TABLE ONLY public.similar_values
+    ADD CONSTRAINT similar_values_ticket_id_fkey FOREIGN KEY (ticket_id) REFERENCES public.tickets(id) ON DELETE CASCADE;
 
 ALTER TABLE ONLY public.slack_outbox
     ADD CONSTRAINT slack_outbox_handle_fkey FOREIGN KEY (handle) REFERENCES public.cards(handle);

@@ -1,7 +1,6 @@
 package db_test
 
 import (
-	"crypto/sha256"
 	"errors"
 	"strconv"
 	"sync"
@@ -22,7 +21,8 @@ import (
 // forInvoices gives each plan of a submit unique values, which are kept for a day.
 func forInvoices(r db.SubmitRequest, invoices ...string) db.SubmitRequest {
 	for _, invoice := range invoices {
-		r.Plan.Unique = append(r.Plan.Unique, approvals.Unique{Kind: "payout", For: 24 * time.Hour, Hash: sha256.Sum256([]byte(invoice))})
+		values := []string{invoice}
+		r.Plan.Unique = append(r.Plan.Unique, approvals.Unique{Kind: "payout", For: 24 * time.Hour, Hash: unique.Hash("payout", values), Spellings: unique.Spellings("payout", values)})
 	}
 	for i := range r.Candidates {
 		r.Candidates[i].Unique = r.Plan.Unique

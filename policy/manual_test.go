@@ -142,7 +142,11 @@ func loadCompleted(t *testing.T, text string) error {
 	t.Helper()
 	var excerpt map[string]any
 	require.NoError(t, yaml.Unmarshal([]byte(text), &excerpt))
-	rest, err := yaml.Marshal(missingSections(excerpt))
+	missing := missingSections(excerpt)
+	if strings.Contains(text, "unique:") { // such a rule needs an operator
+		missing["operators"] = []string{"reviewers"}
+	}
+	rest, err := yaml.Marshal(missing)
 	require.NoError(t, err)
 	openAPI, err := os.ReadFile("testdata/crm.openapi.json")
 	require.NoError(t, err)

@@ -1,15 +1,14 @@
 package policy
 
 import (
-	"crypto/sha256"
 	"fmt"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/goccy/go-yaml/ast"
 
 	"countersign/approvals"
+	"countersign/internal/call/unique"
 	"countersign/policy/internal/cel"
 	"countersign/policy/internal/yamlfile"
 )
@@ -41,20 +40,27 @@ func (c *Config) uniqueValues(m ruleMatch, q *cel.Input) (out []approvals.Unique
 	return out
 }
 
-// uniqueValue hashes the values of one rule. Stored digests depend on the format, so it must never change.
+// uniqueValue hashes the values of one rule: as 0.10.0 did, so that its digests still count, and in their other spellings.
 func (c *Config) uniqueValue(x match, q *cel.Input) approvals.Unique {
-	r := &c.Rules[x.rule]
+	r, route := &c.Rules[x.rule], &c.rules.paths[x.rule]
 	out := approvals.Unique{Kind: r.Unique.Kind, For: r.Unique.For}
-	text := []byte(out.Kind)
+	var values, normalized []string
 	for i, e := range r.Unique.by {
-		value, err := e.Identifier(q, &c.rules.paths[x.rule], x.path)
+		value, err := e.Identifier(q, route, x.path)
 		if err != nil {
-			out.Unreadable = fmt.Sprintf("rule %q needs %s to find duplicates of this call: %s", r.Name, r.Unique.By[i], e.Explain(err))
+			out.Unreadable = fmt.Sprintf("rule %q needs %s to find duplicates of this call: %s. Correct that value, and submit the call again",
+				r.Name, r.Unique.By[i], e.Explain(err))
 			return out
 		}
-		text = fmt.Appendf(text, "\n%d:%s", len(value), value)
+		other, err := e.NormalizedIdentifier(q, route, x.path)
+		if err != nil { // the expression looks for a character that is gone
+			other = value
+		}
+		values = append(values, value)
+		normalized = append(normalized, other)
 	}
-	out.Hash = sha256.Sum256(text)
+	out.Hash = unique.Hash(out.Kind, values)
+	out.Spellings = unique.Spellings(out.Kind, values, normalized)
 	return out
 }
 
@@ -82,55 +88,14 @@ func (d *summaryDecoder) unique(r *ruleDraft) yamlfile.Field {
 	})
 }
 
-// checkUnique reports each rule with unique that a call could get past.
-func (d *decoder) checkUnique() {
-	kinds := make(map[string]*ruleDraft)
-	for i := range d.draft.rules {
-		r := &d.draft.rules[i]
-		if r.broken || r.Unique == nil {
-			continue
-		}
-		switch first := kinds[r.Unique.Kind]; {
-		case !r.Continue:
-			d.Problem(r.uniqueAt, "move unique to an earlier rule with continue: true", "unique needs continue, so that it holds whichever rule decides a call")
-		case r.Match.Upstream == "":
-			d.Problem(r.uniqueAt, "set match.upstream", "a rule with unique must name its upstream")
-		case first != nil && !aligned(first.Unique.By, r.Unique.By):
-			d.Problem(r.uniqueAt, "list the same values in the same order, or choose another kind",
-				"rule %q has the same kind with another number or order of values, so their calls would never collide", first.Name)
-		default:
-			kinds[r.Unique.Kind] = r
-			d.checkUniqueOrder(i)
-		}
-	}
-}
-
-// aligned reports whether two lists of expressions have one length, and no field of the same name in different places.
-func aligned(a, b []string) bool {
-	if len(a) != len(b) {
+// MayMatch reports whether a rule may match a call of which only the upstream, the method and the path are known.
+func (c *wholeConfig) MayMatch(rule int, caller string, call approvals.Call) bool {
+	match := c.Rules[rule].Match
+	upstream, _ := c.Upstream(call.Upstream)
+	path, _ := upstream.splitPath(call.Path)
+	if upstream.Protocol == ProtocolMCP && len(path) == 1 && !matchesTool(match.Tools, path[0]) {
 		return false
 	}
-	for i := range a {
-		_, field, _ := strings.Cut(a[i], ".")
-		same := func(other string) bool { _, name, found := strings.Cut(other, "."); return found && name == field }
-		if !same(b[i]) && slices.ContainsFunc(b, same) {
-			return false
-		}
-	}
-	return true
-}
-
-func (d *decoder) checkUniqueOrder(i int) {
-	r := &d.draft.rules[i]
-	for j := range d.draft.rules {
-		switch other := &d.draft.rules[j]; {
-		case other.broken || other.Continue || other.Action == approvals.ActionDeny || !r.mayOverlap(other):
-		case other.Record == RecordAccess:
-			d.Problem(r.uniqueAt, "set match.methods, such as [POST]", "unique needs a ticket, but rule %q may send the same calls with record: access", other.Name)
-			return
-		case j < i:
-			d.Problem(r.uniqueAt, fmt.Sprintf("put rule %q before it", r.Name), "rule %q comes first, and may send the same calls without the check of unique", other.Name)
-			return
-		}
-	}
+	match.Tools = nil
+	return match.concerns(Caller{Name: caller}, call) && c.rules.paths[rule].Fits(path, true)
 }

@@ -2,7 +2,9 @@ package policy_test
 
 import (
 	"crypto/sha256"
+	"encoding/json"
 	"fmt"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -44,6 +46,8 @@ func TestUniqueValues(t *testing.T) {
 		{`vars.id`, `{}`, "1"},
 		{`body.a`, `{"a":7.5}`, ""},
 		{`body.a`, `{"a":" "}`, ""},
+		{`body.a`, `{"a":"\u0000"}`, ""},
+		{`body.a`, `{"a":"a\u00a0\uff14"}`, "a\u00a0\uff14"},
 		{`body.a`, `{"a":null}`, ""},
 		{`string(body.a)`, `{"a":null}`, ""},
 		{`body.a`, `{"a":true}`, ""},
@@ -103,4 +107,64 @@ func TestUniqueThatACallCouldGetPastDoesNotLoad(t *testing.T) {
 		require.ErrorContains(t, problems(t, sections(ruledSections(rules))), want)
 	}
 	parse(t, ruledSections([]string{`{name: a, match: {caller: job}, action: deny}`, `{name: b, match: {methods: [GET]}, action: allow, record: access}`, uniqueRule("body.a"), askRule}))
+}
+
+func TestEqualAndSimilarValues(t *testing.T) {
+	t.Parallel()
+	const upper = "string(body.a).upperAscii()"
+	share := func(a, b [][32]byte) bool {
+		return slices.ContainsFunc(a, func(hash [32]byte) bool { return slices.Contains(b, hash) })
+	}
+	for _, tt := range []struct{ by, first, second, want string }{
+		{"body.a", "Nord Bau AG", "Nord\u00a0Bau\u202fAG", "equal"},
+		{"body.a", "4711", "4711\x00\x00", "equal"},
+		{"body.a", "A-4", "A\u2011\uff14\ufe0f", "equal"},
+		{"body.a", "ガ1", "ｶﾞ\u3164\u034f1", "equal"},
+		{upper, "März", "Ma\u0308rz", "equal"},
+		{upper, "a-1", "\uff41-1", "equal"},
+		{`body.a.split("\n")[1]`, "x\nA\u00a01", "y\nA 1", "equal"},
+		{"body.a", "0051877", "51877", "similar"},
+		{"body.a", "СЧ-12", "сч-12", "similar"},
+		{"body.a", "JAN 11 01", "JAN1101", "similar"},
+		{"body.a", "2027-042", "2027/42", "similar"},
+		{"body.a", "Straße №1", "STRASSE 1", "similar"},
+		{"body.a", "m²", "m2", ""},
+		{"body.a", "100", "10", ""},
+		{"body.a", "101", "11", ""},
+		{"body.a", "Ü1", "U1", ""},
+	} {
+		c := parse(t, ruledSections([]string{uniqueRule(fmt.Sprintf("%q", tt.by)), `{name: rest, match: {}, action: allow}`}))
+		spellings := func(value string) *approvals.Spellings {
+			body, err := json.Marshal(map[string]string{"a": value})
+			require.NoError(t, err)
+			return explainPost(c, string(body)).Plan.Unique[0].Spellings
+		}
+		a, b := spellings(tt.first), spellings(tt.second)
+		require.Equal(t, tt.want == "equal", share(a.Equal, b.Equal), tt)
+		require.Equal(t, tt.want != "", share(a.Similar, b.Similar), tt)
+	}
+}
+
+// TestHashesOfSpellingsAreStable pins their format, on which stored digests depend.
+func TestHashesOfSpellingsAreStable(t *testing.T) {
+	t.Parallel()
+	c := parse(t, ruledSections([]string{uniqueRule("body.a"), `{name: rest, match: {}, action: allow}`}))
+	hash := func(text string) [32]byte { return sha256.Sum256(fmt.Appendf(nil, "payout\n%d:%s", len(text), text)) }
+	want := &approvals.Spellings{Equal: [][32]byte{hash("R 01-02")}, Similar: [][32]byte{hash("r12"), hash("r102")}}
+	require.Equal(t, want, explainPost(c, `{"a":"R\u00a001-02"}`).Plan.Unique[0].Spellings)
+}
+
+func TestCheckWarnsOfWhatUniqueMisses(t *testing.T) {
+	t.Parallel()
+	warnings := func(operators string, rules ...string) string {
+		config := ruledSections(append(rules, askRule))
+		config["rules"] += "operators: " + operators + "\n"
+		return fmt.Sprint(parse(t, config).Warnings())
+	}
+	const denyLists = `{name: one, match: {upstream: billing, when: "size(body.items) > 1"}, action: deny}`
+	require.Contains(t, warnings("[bo]", uniqueRule("on_behalf_of")), "unique reads on_behalf_of")
+	require.Contains(t, warnings("[bo]", uniqueRule(`"body.items[0].ref"`)), "one item of body.items")
+	require.Contains(t, warnings("[ana]", uniqueRule("body.a")), `every operator owns the caller "bot"`)
+	require.Contains(t, warnings("[]", uniqueRule("body.a")), "there is no operator")
+	require.NotRegexp(t, "unique|operator", warnings("[ana, bo]", denyLists, uniqueRule(`"body.items[0].ref", "body.a.split('-')[0]"`)))
 }

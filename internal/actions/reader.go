@@ -10,6 +10,7 @@ import (
 	"countersign/internal/account"
 	"countersign/internal/actions/briefing"
 	"countersign/internal/call/repeat"
+	"countersign/internal/call/unique"
 	"countersign/internal/deadline"
 	"countersign/policy"
 )
@@ -73,6 +74,9 @@ func (r Reader) BriefAll(ctx context.Context, tickets []approvals.Ticket) (map[s
 		if f.Answered, err = ClosedQuestions(ctx, r.Store, t); err != nil {
 			return nil, err
 		}
+		if f.History.Originals, err = r.originals(ctx, t, f.History.Originals); err != nil {
+			return nil, err
+		}
 		if f.Replaced, err = r.replaced(ctx, t); err != nil {
 			return nil, err
 		}
@@ -107,6 +111,41 @@ func (r Reader) search(ctx context.Context, tickets []approvals.Ticket) (_ map[s
 		r.Log.WarnContext(ctx, "cannot search for the same call on other tickets", slog.String("ticket_id", searched[0].ID), slog.Any("error", err))
 	}
 	return histories, err == nil
+}
+
+// originals returns what the reader may know of the tickets that t may be a copy of.
+func (r Reader) originals(ctx context.Context, t approvals.Ticket, found []unique.Original) (out []unique.Original, _ error) {
+	for _, o := range found {
+		if o.Status != unique.Lost {
+			other, err := r.Store.Ticket(ctx, db.Ref{ID: o.Ticket})
+			if err != nil && approvals.ErrorCode(err) != approvals.CodeNotFound {
+				return nil, err
+			}
+			o = r.original(o, t, other)
+		}
+		out = append(out, o)
+	}
+	return out, nil
+}
+
+// original adds the reason of a denial, or removes the ticket's id. A channel is told of its caller's tickets, and of a
+// reason only under the same rule, because another rule may have another channel.
+func (r Reader) original(o unique.Original, t, other approvals.Ticket) unique.Original {
+	named := r.Config.Sees(r.Person, other)
+	quoted := named
+	if r.Person == "" {
+		named = other.Caller == t.Caller
+		quoted = named && other.Plan.Rule == t.Plan.Rule
+	}
+	if !named {
+		o.Ticket = ""
+	}
+	for _, d := range other.Decisions {
+		if quoted && o.Status == unique.Denied && d.Verdict == approvals.Deny && d.Comment != "" {
+			o.DeniedBy, o.Reason = d.Person, d.Comment
+		}
+	}
+	return o
 }
 
 // replaced returns the ticket that an open ticket superseded, or nil. Retention may have deleted it.

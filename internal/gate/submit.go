@@ -193,7 +193,9 @@ func (h *Request) whyRunReplaces(t approvals.Ticket) string {
 			return fmt.Sprintf("the run %s (%s) makes the same call on behalf of %s, who therefore cannot approve it", run.Plan.Run.Name, run.ID, person)
 		}
 	}
-	if !t.State.Open() || r.Plan.InRun == nil {
+	// The store has already refused to cover a ticket of this run, such as a possible copy.
+	ofThisRun := t.Plan.InRun != nil && t.Plan.InRun.ID == run.ID
+	if !t.State.Open() || r.Plan.InRun == nil || ofThisRun {
 		return ""
 	}
 	accepted, err := approvals.Accept(r.Submission, r.Plan, r.Directory)

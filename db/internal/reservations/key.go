@@ -9,7 +9,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"countersign/approvals"
 	"countersign/envelope"
 	"countersign/internal/call/unique"
 )
@@ -20,10 +19,10 @@ const keyName = "unique_key"
 // Key makes the digests of unique values. Without it, a copy of the database confirms no guess of a value.
 type Key []byte
 
-// Digest returns what is stored of a value.
-func (k Key) Digest(u approvals.Unique) []byte {
+// digest returns what is stored of a hash.
+func (k Key) digest(hash [32]byte) []byte {
 	mac := hmac.New(sha256.New, k)
-	_, _ = mac.Write(u.Hash[:]) // a hash never fails
+	_, _ = mac.Write(hash[:]) // a hash never fails
 	return mac.Sum(nil)
 }
 

@@ -1,7 +1,8 @@
 // Package reservations reads the tickets that reserve a value under a rule with unique, and keeps the key of their digests.
 //
 // Each such ticket has a row in unique_values for each of its values. The view reservations derives from the ticket's effect
-// whether the row counts, so no transition or finding has to update it.
+// whether the row counts, so no transition or finding has to update it. The rows in similar_values refuse no call: they make
+// one a possible copy.
 package reservations
 
 import (
@@ -22,8 +23,9 @@ type Queue func(sql string, args ...any) *pgx.QueuedQuery
 
 // firstOf selects the most serious reservation of some digests, by any ticket other than $1.
 func firstOf(digests string) string {
-	return `SELECT kind, status, ticket_id, caller FROM reservations WHERE digest = ANY (` + digests + `) AND ticket_id <> $1
-		ORDER BY status <> 'took_effect', status <> 'in_doubt', ticket_id LIMIT 1`
+	return `SELECT r.*, (SELECT plan ? 'on_repeat' FROM calls WHERE ticket_id = r.ticket_id) FROM (
+		SELECT kind, status, ticket_id, caller FROM reservations WHERE digest = ANY (` + digests + `) AND ticket_id <> $1
+		ORDER BY status <> 'took_effect', status <> 'in_doubt', ticket_id LIMIT 1) r`
 }
 
 var (
@@ -37,16 +39,16 @@ var (
 func scanInto(r *unique.Reservation) func(pgx.Row) error {
 	return func(row pgx.Row) error {
 		*r = unique.Reservation{}
-		if err := row.Scan(&r.Kind, &r.Status, &r.Ticket, &r.Caller); !errors.Is(err, pgx.ErrNoRows) {
+		if err := row.Scan(&r.Kind, &r.Status, &r.Ticket, &r.Caller, &r.OnRepeat); !errors.Is(err, pgx.ErrNoRows) {
 			return err
 		}
 		return nil
 	}
 }
 
-// QueueOfDigests reads a ticket that reserves one of the digests. It ignores the ticket except, which may be "".
-func QueueOfDigests(queue Queue, digests [][]byte, except string, into *unique.Reservation) {
-	queue(ofDigestsSQL, except, digests).QueryRow(scanInto(into))
+// QueueOfValues reads a ticket that reserves one of a new call's values. It ignores the ticket except, which may be "".
+func QueueOfValues(queue Queue, v Values, except string, into *unique.Reservation) {
+	queue(ofDigestsSQL, except, digestsOf(v.Equal)).QueryRow(scanInto(into))
 }
 
 // QueueOfTicket reads another ticket that reserves a value of the ticket id.
@@ -59,12 +61,6 @@ func QueueOfTicket(queue Queue, id string, into *unique.Reservation) {
 func Collision(ctx context.Context, pool *pgxpool.Pool, id string, freed bool) (r unique.Reservation, err error) {
 	err = scanInto(&r)(pool.QueryRow(ctx, collisionSQL, id, freed))
 	return r, pg.Classify(err)
-}
-
-// WaitingBeside lists the unfinished tickets that have a value of the finished ticket id.
-func WaitingBeside(ctx context.Context, pool *pgxpool.Pool, id string) ([]string, error) {
-	return pg.QueryIDs(ctx, pool, `SELECT ticket_id FROM reservations
-		WHERE digest = ANY (ARRAY(SELECT digest FROM unique_values WHERE ticket_id = $1)) AND status = 'waiting'`, id)
 }
 
 // Unsettled selects the tickets with unique values that are in doubt, among some that are not.

@@ -14,8 +14,8 @@ import (
 // PlanChooser chooses the plans of new tickets inside their transaction. It locks the rows that decide, counts what the
 // tickets use, and sets Opening.Chosen. It must lock rows in a fixed order. An error rolls the transaction back.
 //
-// It gets only submits that open a ticket and that have candidates, a rule with grants or a run. It never sees a replay,
-// and other submits cost nothing.
+// It gets only submits that open a ticket and that have candidates, a rule with grants or a run. It never sees a replay
+// or a possible copy, and other submits cost nothing.
 type PlanChooser func(ctx context.Context, tx *Tx, openings []*Opening) error
 
 // AddPlanChoosers adds choosers, which run in order. Call it before s is used.
@@ -86,9 +86,12 @@ func (s *Store) choosePlans(ctx context.Context, tx *Tx, submits []*submission, 
 		if people := p.people(); len(people) > 0 && p.err == nil {
 			p.err = p.req.Directory.Register.On(s.accounts.Cache.Load()).Check(people...)
 		}
-		if p.err != nil {
+		switch {
+		case p.err != nil:
 			p.opening.Chosen = approvals.Accepted{}
-		} else if ok && p.conditional() {
+		case p.possibleCopy():
+			p.opening.Chosen, p.err = p.withoutBudget()
+		case ok && p.conditional():
 			conditional = append(conditional, &p.opening)
 		}
 	}

@@ -11,7 +11,6 @@ import (
 	"countersign/db/internal/pg"
 	"countersign/db/internal/reservations"
 	"countersign/internal/call/repeat"
-	"countersign/internal/call/unique"
 	"countersign/policy"
 )
 
@@ -25,14 +24,16 @@ func presetsOf(config *policy.Config) func(upstream string) string {
 // Histories returns the history of each ticket by its id, from one search. The tickets must include their calls' headers
 // and bodies. The result tells of other callers' calls, so it must never reach a caller.
 func (s *Store) Histories(ctx context.Context, config *policy.Config, tickets ...approvals.Ticket) (map[string]repeat.History, error) {
-	collisions := make(map[string]*unique.Reservation)
+	byValues := make(map[string]*repeat.History)
 	found, err := s.search(ctx, newTargets(tickets, presetsOf(config)), func(b *pgx.Batch, g *target) {
 		g.queueCandidates(b, pathScan)
 		g.queueWrites(b)
 		for _, t := range g.tickets {
 			if len(t.Plan.Unique) > 0 {
-				collisions[t.ID] = &unique.Reservation{}
-				reservations.QueueOfTicket(b.Queue, t.ID, collisions[t.ID])
+				h := &repeat.History{}
+				byValues[t.ID] = h
+				reservations.QueueOfTicket(b.Queue, t.ID, &h.Collision)
+				reservations.QueueOriginals(b.Queue, t.ID, &h.Originals)
 			}
 		}
 	})
@@ -42,7 +43,9 @@ func (s *Store) Histories(ctx context.Context, config *policy.Config, tickets ..
 	out := make(map[string]repeat.History, len(tickets))
 	for _, t := range tickets {
 		h := repeat.NewHistory(t, found[t.ID])
-		h.Collision = orZero(collisions[t.ID]).Named(false)
+		if v := byValues[t.ID]; v != nil {
+			h.Collision, h.Originals = v.Collision.Named(false), v.Originals
+		}
 		if config.Reads(t.Call) {
 			h = repeat.OfRead(h)
 		}
@@ -88,7 +91,7 @@ const openCallsSQL = `SELECT t.id, c.upstream, c.method, c.path
 		LATERAL (SELECT * FROM calls WHERE ticket_id = t.id LIMIT 1) c
 	WHERE c.upstream = ANY ($1) AND c.path = ANY ($2)`
 
-// OpenRepeats returns the ids of the open tickets that have the same call or unique value as each of the tickets. It starts
+// OpenRepeats returns the ids of the open tickets that have the same call or similar values as each of the tickets. It starts
 // from the open tickets, so the finished ones of a busy path cost nothing.
 func OpenRepeats(ctx context.Context, s *Store, config *policy.Config, tickets ...approvals.Ticket) (map[string][]string, error) {
 	targets := newTargets(tickets, presetsOf(config))
@@ -123,16 +126,16 @@ func OpenRepeats(ctx context.Context, s *Store, config *policy.Config, tickets .
 			}
 		}
 	}
-	return out, s.addOpenCollisions(ctx, tickets, out)
+	return out, s.addOpenByValues(ctx, tickets, out)
 }
 
-// addOpenCollisions adds the unfinished tickets that have a unique value of each ticket. Only a finding makes those matter.
-func (s *Store) addOpenCollisions(ctx context.Context, tickets []approvals.Ticket, open map[string][]string) error {
+// addOpenByValues adds the open tickets whose unique values are equal or similar to those of each ticket.
+func (s *Store) addOpenByValues(ctx context.Context, tickets []approvals.Ticket, open map[string][]string) error {
 	for _, t := range tickets {
-		if len(t.Plan.Unique) == 0 || t.Finding == nil {
+		if len(t.Plan.Unique) == 0 {
 			continue
 		}
-		ids, err := reservations.WaitingBeside(ctx, s.pool, t.ID)
+		ids, err := reservations.OpenBeside(ctx, s.pool, t.ID)
 		if err != nil {
 			return fmt.Errorf("list the tickets with the unique values of ticket %s: %w", t.ID, err)
 		}

@@ -17,6 +17,7 @@ import (
 	"countersign/audit"
 	"countersign/db/internal/encryption"
 	"countersign/db/internal/pg"
+	"countersign/db/internal/reservations"
 	"countersign/internal/call/repeat"
 )
 
@@ -89,9 +90,10 @@ type submission struct {
 	match  repeat.Match
 	// tookKeyOf is the ticket from which this retry has taken the idempotency key, or nil.
 	tookKeyOf *candidate
-	// values are its unique values. digests has the digest of each, once its key has turned out to be new.
-	values  []approvals.Unique
-	digests [][]byte
+	// values are its unique values. rows and suspicion are set once its key has turned out to be new.
+	values    []approvals.Unique
+	rows      reservations.Values
+	suspicion reservations.Suspicion
 
 	res SubmitResult
 	err error
@@ -179,7 +181,8 @@ func (s *Store) commitSubmits(ctx context.Context, submits []*submission) error 
 func (s *Store) writeSubmits(ctx context.Context, tx *Tx, submits []*submission) error {
 	for _, p := range submits {
 		p.res, p.err = SubmitResult{}, nil
-		p.tookKeyOf, p.digests = nil, nil
+		p.tookKeyOf = nil
+		p.rows, p.suspicion = reservations.Values{}, reservations.Suspicion{}
 	}
 	opening, err := s.joinEarlier(ctx, tx, submits)
 	if err != nil {
@@ -212,7 +215,7 @@ func (s *Store) openTickets(ctx context.Context, tx *Tx, submits []*submission) 
 		return err
 	}
 	for len(admitted) > 0 {
-		now, later, err := refuseDuplicates(ctx, tx, admitted)
+		now, later, err := s.checkValues(ctx, tx, admitted)
 		if err != nil {
 			return err
 		}

@@ -1,11 +1,13 @@
 package tickets
 
 import (
+	"cmp"
 	"context"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"countersign/approvals"
@@ -16,29 +18,21 @@ import (
 	"countersign/internal/call/unique"
 )
 
-// This file refuses a submit whose unique values another ticket reserves. A batch without such values makes no query here.
+// This file refuses a submit whose unique values another ticket reserves, and finds the possible copies. A batch without
+// such values makes no query here.
 
-// uniqueValues returns the distinct values of the plans that a submit may be sent under. Of two times, the longer counts.
+// uniqueValues returns the values of the plans that a submit may be sent under.
 func uniqueValues(req SubmitRequest) (out []approvals.Unique) {
-	add := func(plan *approvals.Plan) {
-		for _, u := range plan.Unique {
-			switch i := slices.IndexFunc(out, func(known approvals.Unique) bool { return known.Hash == u.Hash }); {
-			case plan.Action == approvals.ActionDeny:
-			case i < 0:
-				out = append(out, u)
-			default:
-				out[i].For = max(out[i].For, u.For)
-			}
-		}
+	if req.Plan.Action != approvals.ActionDeny {
+		out = slices.Clone(req.Plan.Unique)
 	}
-	add(&req.Plan)
-	for i := range req.Candidates {
-		add(&req.Candidates[i])
+	for _, plan := range req.Candidates {
+		out = append(out, plan.Unique...)
 	}
 	return out
 }
 
-// lockValues sets the digests of the submits in fresh, and queues their locks. Every transaction takes these in order, after
+// lockValues sets the rows of the submits in fresh, and queues their locks. Every transaction takes these in order, after
 // its idempotency keys and before any budget or ticket.
 func (s *Store) lockValues(ctx context.Context, tx *Tx, submits []*submission, fresh map[string]time.Time) error {
 	var guarded []*submission
@@ -60,30 +54,35 @@ func (s *Store) lockValues(ctx context.Context, tx *Tx, submits []*submission, f
 		if p.err = unreadable; p.err != nil {
 			continue
 		}
-		for _, u := range p.values {
-			digest := key.Digest(u)
-			p.digests = append(p.digests, digest)
+		p.rows = key.Values(p.values)
+		for _, digest := range p.rows.Digests() {
 			locks = append(locks, int64(binary.BigEndian.Uint64(digest))) //nolint:gosec // any 64 bits will do
 		}
 	}
 	slices.Sort(locks)
-	tx.Queue(`SELECT pg_advisory_xact_lock(l) FROM unnest($1::bigint[]) AS u(l)`, locks)
+	tx.Queue(`SELECT pg_advisory_xact_lock(l) FROM unnest($1::bigint[]) AS u(l)`, slices.Compact(locks))
 	return nil
 }
 
-// refuseDuplicates sets the error of each submit that collides with a stored ticket. It returns in later those that collide
-// with one in now. Whether that one opens a ticket is not known yet, so they must be checked again after it.
-func refuseDuplicates(ctx context.Context, tx *Tx, submits []*submission) (now, later []*submission, err error) {
-	if !slices.ContainsFunc(submits, func(p *submission) bool { return p.digests != nil }) {
+// checkValues sets the error of each submit that collides with a stored ticket, and the suspicion of each possible copy. It
+// returns in later those that share a digest with one in now. Whether that one opens a ticket is not known yet, so they must
+// be checked again after it.
+func (s *Store) checkValues(ctx context.Context, tx *Tx, submits []*submission) (now, later []*submission, err error) {
+	if !slices.ContainsFunc(submits, func(p *submission) bool { return p.rows.Equal != nil }) {
 		return submits, nil, nil
 	}
 	if err := tx.Flush(ctx); err != nil { // the locks, or the tickets of the earlier submits
 		return nil, nil, fmt.Errorf("reserve unique values: %w", err)
 	}
-	first := make([]unique.Reservation, len(submits))
+	first, bounced := make([]unique.Reservation, len(submits)), make([][]string, len(submits))
 	for i, p := range submits {
-		if p.digests != nil {
-			reservations.QueueOfDigests(tx.Queue, p.digests, p.req.Submission.Supersedes, &first[i])
+		if p.rows.Equal == nil {
+			continue
+		}
+		reservations.QueueOfValues(tx.Queue, p.rows, p.req.Submission.Supersedes, &first[i])
+		reservations.QueueSuspicion(tx.Queue, p.rows, p.req.Submission.Supersedes, &p.suspicion)
+		if ownKeys(p.req.Submission.Call) != nil {
+			reservations.QueueBounced(tx.Queue, p.rows, &bounced[i])
 		}
 	}
 	if err := tx.Flush(ctx); err != nil {
@@ -91,31 +90,79 @@ func refuseDuplicates(ctx context.Context, tx *Tx, submits []*submission) (now, 
 	}
 	taken := make(map[string]bool)
 	for i, p := range submits {
+		digests := p.rows.Digests()
 		switch {
 		case first[i].Ticket != "":
 			p.err = &unique.DuplicateError{First: first[i]}
-		case slices.ContainsFunc(p.digests, func(digest []byte) bool { return taken[string(digest)] }):
+		case slices.ContainsFunc(digests, func(digest []byte) bool { return taken[string(digest)] }):
 			later = append(later, p)
 			continue
 		default:
-			for _, digest := range p.digests {
+			for _, digest := range digests {
 				taken[string(digest)] = true
 			}
+			p.err = cmp.Or(p.err, s.checkOwnKeys(ctx, tx, p.req.Submission.Call, bounced[i]))
 		}
 		now = append(now, p)
 	}
 	return now, later, nil
 }
 
-var insertValues = pg.NewBulk(`INSERT INTO unique_values ($names) SELECT * FROM $rows`, `digest bytea, ticket_id text, kind text, kept_for interval`)
+// ownKeys returns the idempotency keys in a call's headers.
+func ownKeys(call approvals.Call) (keys []string) {
+	for _, h := range call.Headers {
+		if strings.HasSuffix(strings.ToLower(h.Name), "idempotency-key") {
+			keys = append(keys, strings.Trim(h.Value, `"`))
+		}
+	}
+	return keys
+}
 
-// queueValues stores the values of the ticket that a submit has opened. A denied call has none.
+// checkOwnKeys refuses a call that has the idempotency key of a bounced one. The upstream would do nothing, and replay the
+// 2xx that a finding has disproved.
+func (s *Store) checkOwnKeys(ctx context.Context, tx *Tx, call approvals.Call, bounced []string) error {
+	for _, id := range bounced {
+		t, err := s.ticketIn(ctx, tx, id)
+		if err != nil {
+			return err
+		}
+		sent := append(ownKeys(t.Call), t.ID) // a call without a key is sent with its ticket's id
+		if t.Call.Upstream == call.Upstream && slices.ContainsFunc(ownKeys(call), func(key string) bool { return slices.Contains(sent, key) }) {
+			return &approvals.Error{Code: approvals.CodeInvalid, Message: "an earlier call with this Idempotency-Key got a 2xx, but was found to have had no effect. " +
+				"The upstream would only repeat that response, so nothing was sent. Give the call a new Idempotency-Key header"}
+		}
+	}
+	return nil
+}
+
+// possibleCopy reports whether a person must see a warning about the submit. No budget, standing approval or run covers it.
+func (p *submission) possibleCopy() bool { return p.suspicion != reservations.Suspicion{} }
+
+// withoutBudget returns what a possible copy is opened with. If only a budget would have allowed it, its denial says so.
+func (p *submission) withoutBudget() (approvals.Accepted, error) {
+	plan := p.req.Plan
+	if plan.Action != approvals.ActionDeny || len(p.candidates) == 0 {
+		return p.accepted, nil
+	}
+	plan.Reason = strings.TrimSuffix("no budget covers this call, because it may be a copy of another "+p.values[0].Kind+"; "+plan.Reason, "; ")
+	return approvals.Accept(p.req.Submission, plan, p.req.Directory)
+}
+
+var (
+	insertValues  = pg.NewBulk(`INSERT INTO unique_values ($names) SELECT * FROM $rows`, `digest bytea, ticket_id text, kind text, kept_for interval`)
+	insertSimilar = pg.NewBulk(`INSERT INTO similar_values ($names) SELECT * FROM $rows`, `digest bytea, ticket_id text, kind text, in_restore_stop boolean`)
+)
+
+// queueValues stores the values of the ticket that a submit has opened. A call that a rule denies has none.
 func queueValues(tx *Tx, p *submission) {
 	if len(p.res.Ticket.Plan.Unique) == 0 {
 		return
 	}
-	for i, u := range p.values {
-		tx.AddRow(insertValues, p.digests[i], p.res.Ticket.ID, u.Kind, u.For)
+	for _, v := range p.rows.Equal {
+		tx.AddRow(insertValues, v.Digest, p.res.Ticket.ID, v.Kind, v.For)
+	}
+	for _, v := range p.rows.Similar {
+		tx.AddRow(insertSimilar, v.Digest, p.res.Ticket.ID, v.Kind, p.suspicion.RestoreStop)
 	}
 }
 

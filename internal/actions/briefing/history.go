@@ -9,6 +9,7 @@ import (
 	"countersign/approvals"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/repeat"
+	"countersign/internal/call/unique"
 	"countersign/internal/text/plural"
 )
 
@@ -48,6 +49,10 @@ func OfHistory(t approvals.Ticket, h repeat.History) (b Briefing) {
 	if h.Collision.Status != "" {
 		b = append(b, say(Collides, plain(describe.Capital(h.Collision.Fact())+". If you approve this call, it fails instead of being sent.")))
 	}
+	b = append(b, possibleCopies(h.Originals)...)
+	byPeople = slices.DeleteFunc(byPeople, func(p repeat.Past) bool {
+		return slices.ContainsFunc(h.Originals, func(o unique.Original) bool { return o.Ticket == p.ID })
+	})
 	if len(h.Newer) > 0 {
 		b = append(b, about(Overwrites, "This call may overwrite a newer one. A newer call to this path "+newerState(h.Newer[0]), h.Newer[:1]))
 	}

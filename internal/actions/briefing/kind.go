@@ -29,6 +29,9 @@ const (
 	DuplicateWaits
 	// Collides means that another ticket reserves one of the call's unique values.
 	Collides
+	// PossibleCopy means that a ticket with similar values reserves them, and DeniedCopy that a person has denied one.
+	PossibleCopy
+	DeniedCopy
 	// Uncompared means that a hidden value prevents the comparison with another call.
 	Uncompared
 	// Unchecked means that the search for other tickets failed, or was slow.
@@ -97,6 +100,8 @@ var graves = map[Kind]struct {
 	Approved:       {graveEffect, "The same call is already approved."},
 	DuplicateSent:  {graveEffect, "The same call is approved or may have taken effect."},
 	Collides:       {graveEffect, "This call is a duplicate, and will not be sent."},
+	PossibleCopy:   {graveEffect, "This call may be a copy of another."},
+	DeniedCopy:     {graveDenied, "This call may be a copy of a denied one."},
 	Denied:         {graveDenied, "The same call was denied."},
 	Overwrites:     {graveOverwrite, "This call may overwrite a newer one."},
 	Unchecked:      {graveUnchecked, "Countersign could not check other tickets."},

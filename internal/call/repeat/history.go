@@ -42,6 +42,8 @@ type History struct {
 	Uncompared, LooksAlike bool
 	// Collision is the ticket that reserves one of the call's unique values, without its id. It is usually zero.
 	Collision unique.Reservation
+	// Originals are the tickets of any caller that the call may be a copy of. A reader may not see all of them.
+	Originals []unique.Original
 	// Approvals counts all tickets on which the same call is approved or may have taken effect.
 	Approvals int
 }

@@ -1,5 +1,5 @@
-// Package unique describes the ticket with which a call collides under a rule with unique, and words that for every
-// interface. The view reservations in the database alone decides which tickets reserve a value.
+// Package unique says which values are equal or similar under a rule with unique. It also describes the ticket with which a
+// call collides, and words that for every interface. The view reservations in the database alone decides which tickets reserve a value.
 package unique
 
 import "errors"
@@ -14,6 +14,31 @@ const (
 	TookEffect Status = "took_effect"
 )
 
+// The further statuses of an [Original].
+const (
+	// Denied means by a person.
+	Denied Status = "denied"
+	// Lost stands for any ticket that a restore has lost.
+	Lost Status = "lost"
+)
+
+// Original is a ticket that a call may be a copy of.
+type Original struct {
+	Kind   string
+	Status Status
+	// Equal is false if the values are only similar.
+	Equal bool
+	// Others counts the other originals of this kind and status.
+	Others int
+	// Ticket is "" for a reader who may not see it. So are DeniedBy and Reason, which only a denied ticket has.
+	Ticket, DeniedBy, Reason string
+}
+
+// Did says what became of a call that reserves its values.
+func (s Status) Did() string {
+	return map[Status]string{Waiting: "is still waiting", InDoubt: "may have taken effect", TookEffect: "took effect"}[s]
+}
+
 // Reservation is a ticket that reserves a value. Its JSON is the schema Duplicate of openapi.yaml.
 type Reservation struct {
 	Kind   string `json:"kind"`
@@ -21,6 +46,8 @@ type Reservation struct {
 	// Ticket is "" for a reader who may not see it.
 	Ticket string `json:"ticket,omitempty"`
 	Caller string `json:"-"`
+	// OnRepeat means that its call is sent only if its request is repeated.
+	OnRepeat bool `json:"-"`
 }
 
 // Named returns the reservation without its ticket, unless the reader may see that.
@@ -37,18 +64,27 @@ func (r Reservation) Fact() string {
 	if r.Ticket != "" {
 		where = "ticket " + r.Ticket
 	}
-	did := map[Status]string{Waiting: " is still waiting on ", InDoubt: " may have taken effect on ", TookEffect: " took effect on "}
-	return "the same " + r.Kind + did[r.Status] + where
+	return "the same " + r.Kind + " " + r.Status.Did() + " on " + where
 }
 
 // Refusal tells a requester why their call was refused, and what to do.
 func (r Reservation) Refusal() string {
-	advice := map[Status]string{
-		Waiting:    "Wait for the outcome of that ticket",
-		InDoubt:    "An operator must check the upstream, and record a finding on that ticket",
-		TookEffect: "If that call was undone, ask an operator to correct its outcome",
+	return r.Fact() + ", so this request opened no ticket and sent nothing. " + r.advice()
+}
+
+// advice names a step that the reader can take. One who may not see the ticket can neither follow nor cancel it.
+func (r Reservation) advice() string {
+	switch {
+	case r.Status == TookEffect:
+		return "If that call was undone, ask an operator to correct its outcome. If this is another " + r.Kind + ", ask an operator how to tell the two apart"
+	case r.Status == InDoubt:
+		return "Ask an operator to check the upstream, and to record a finding on that ticket"
+	case r.Ticket == "":
+		return "Submit this request again later, or ask an operator what that ticket waits for"
+	case r.OnRepeat:
+		return "That call is sent only while its own request waits. Repeat that request exactly, or cancel the ticket"
 	}
-	return r.Fact() + ", so this request opened no ticket and sent nothing. " + advice[r.Status]
+	return "Wait for the outcome of that ticket, or cancel it"
 }
 
 // DuplicateError refuses a submit that collides with a ticket. Its text does not name that ticket.

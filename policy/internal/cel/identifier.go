@@ -5,9 +5,12 @@ import (
 	"strings"
 	"unicode"
 
+	celast "cel.dev/cel-go/common/ast"
+	"cel.dev/cel-go/common/operators"
 	"cel.dev/cel-go/common/types"
 	"golang.org/x/text/unicode/norm"
 
+	"countersign/internal/call/unique"
 	"countersign/policy/internal/urlpath"
 )
 
@@ -52,14 +55,40 @@ func (e *Expression) Identifier(q *Input, route *urlpath.Template, path []string
 		return "", err
 	case isNumber(out) && strings.Contains(text, "."):
 		return "", errNoIdentifier
-	case text == "":
+	case strings.TrimSpace(unique.Normalize(text)) == "":
 		return "", errEmptyIdentifier
 	}
 	return text, nil
 }
 
-// asSeen returns one spelling for texts that look alike. A byte order mark from a CSV file must not make a second invoice.
+// NormalizedIdentifier is [Expression.Identifier] for the call with each of its texts normalized. A function such as
+// upperAscii() then gives one result for all the encodings of a text.
+func (e *Expression) NormalizedIdentifier(q *Input, route *urlpath.Template, path []string) (string, error) {
+	segments := make([]string, len(path))
+	for i, segment := range path {
+		segments[i] = unique.Normalize(segment)
+	}
+	normalized := q.withCall(q.Call, q.Reading())
+	normalized.normalTexts = true
+	return e.Identifier(normalized, route, segments)
+}
+
+// asSeen is the spelling that 0.10.0 hashed. It must never change; see [unique.Normalize] for today's.
 func asSeen(text string) string {
 	visible := strings.FieldsFunc(text, func(r rune) bool { return unicode.Is(unicode.Cf, r) })
 	return norm.NFC.String(strings.TrimSpace(strings.Join(visible, "")))
+}
+
+// IndexedLists returns the lists of the call from which the expression takes an item by its number, such as "body.items".
+func (e *Expression) IndexedLists() (lists []string) {
+	celast.PreOrderVisit(e.tree.Expr(), celast.NewExprVisitor(func(x celast.Expr) {
+		call := x.AsCall()
+		if call.FunctionName() != operators.Index || call.Args()[1].Kind() != celast.LiteralKind {
+			return
+		}
+		if list := fieldPath(call.Args()[0]); list != nil && call.Args()[1].AsLiteral().Type() == types.IntType {
+			lists = append(lists, strings.Join(list, "."))
+		}
+	}))
+	return lists
 }

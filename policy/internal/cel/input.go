@@ -38,6 +38,8 @@ type Input struct {
 	numberTexts bool
 	// wholeNumbers makes a JSON number such as 7.0 read as an integer, so that string() never gives it an exponent.
 	wholeNumbers bool
+	// normalTexts makes the call's texts read as in [unique.Normalize].
+	normalTexts bool
 	// route is the template of the rule whose condition is being evaluated, and segments the
 	// path that it matched.
 	route    *urlpath.Template
@@ -71,8 +73,13 @@ func (q *Input) Reading() *request.Reading {
 
 // Redacted returns the input for a redacted copy of the call.
 func (q *Input) Redacted(call approvals.Call) *Input {
+	return q.withCall(call, q.Reading().Redacted(call))
+}
+
+// withCall returns a copy of the input that has evaluated nothing yet.
+func (q *Input) withCall(call approvals.Call, reading *request.Reading) *Input {
 	out := *q
-	out.Call, out.reading, out.spent, out.results = call, q.Reading().Redacted(call), 0, nil
+	out.Call, out.reading, out.spent, out.results = call, reading, 0, nil
 	out.query, out.queryAll, out.form, out.formAll, out.headers = nil, nil, nil, nil, nil
 	return &out
 }

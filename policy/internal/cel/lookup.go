@@ -11,6 +11,7 @@ import (
 	"cel.dev/cel-go/common/types/traits"
 
 	"countersign/internal/call/request"
+	"countersign/internal/call/unique"
 )
 
 // convert returns a value of the call as a CEL value. An absent or ambiguous value becomes an error value.
@@ -35,6 +36,9 @@ func (q *Input) convert(v request.Value) ref.Val {
 		}
 		return types.Double(v.Float())
 	case request.String:
+		if q.normalTexts {
+			return types.String(unique.Normalize(v.Text()))
+		}
 		return types.String(v.Text())
 	case request.List:
 		return list{input: q, items: v}

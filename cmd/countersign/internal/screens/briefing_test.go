@@ -127,6 +127,16 @@ var briefingCases = map[briefing.Kind]briefingCase{
 			p.requireCommand("", "resolve", p.openedSoFar[len(p.openedSoFar)-2], "succeeded", "--correct", "--reason", "it did not")
 		},
 	},
+	briefing.PossibleCopy: {
+		name: "similar", want: `Possible copy:\W+a similar bill took effect`, call: fields{"body": fields{"amount": "007"}},
+		before: `{name: similar, match: {upstream: billing, path: "/similar/{rest...}"}, continue: true, unique: {kind: bill, by: [path, body.amount], for: 1d}}`,
+		then:   func(p *played) { p.quorum(p.same("bot01", fields{"body": fields{"amount": 7}}), "succeeded") },
+	},
+	briefing.DeniedCopy: {
+		name: "rejected", want: `a similar order was denied on .*tkt_.*wrote: “as agreed”`, call: fields{"body": fields{"amount": "A-1"}},
+		before: `{name: rejected, match: {upstream: billing, path: "/rejected/{rest...}"}, continue: true, unique: {kind: order, by: [path, body.amount], for: 1d}}`,
+		then:   func(p *played) { p.decide("chen00", p.same("", fields{"body": fields{"amount": "a1"}}), "deny", nil) },
+	},
 	briefing.Uncompared: {name: "uncompared", want: "A hidden value prevents the comparison", rule: "redact: [body.amount]", open: func(p *played) string {
 		p.same("bot01", nil)
 		return p.same("", nil)
