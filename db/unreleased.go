@@ -48,6 +48,10 @@ func (s *wholeStore) OpenRepeats(ctx context.Context, config *policy.Config, of 
 	return tickets.OpenRepeats(ctx, s.ticketStore, config, of...)
 }
 
+func (s *wholeStore) MissedByUnique(ctx context.Context, config *policy.Config, rule int) (int, error) {
+	return tickets.MissedByUnique(ctx, s.ticketStore, config, rule)
+}
+
 func (s *wholeStore) RecheckIntent(ctx context.Context, id string, claim DecideClaim) (approvals.Ticket, error) {
 	return execution.RecheckIntent(ctx, s.executionStore, id, claim)
 }

@@ -53,19 +53,13 @@ func (d *doctor) tryOnTickets(ctx context.Context, pool *pgxpool.Pool) (cost edi
 		return cost, err
 	}
 	defer store.Close()
+	defer d.checkUnique(ctx, store) // last, because its count may use up the time
 	people, err := directory.New(directory.Config{Store: store, Policy: func() *policy.Config { return d.config }, Now: d.opts.Now})
 	if err != nil {
 		return cost, err
 	}
 	if err := errors.Join(unreleased.Of(store).LoadRegister(ctx), people.Load(ctx)); err != nil {
 		return cost, err
-	}
-	before, err := settingsInForce(ctx, store.ConfigHistory())
-	if err != nil {
-		d.warn("cannot compare the rules with those in force: "+oneLine(err), "")
-	}
-	for _, w := range editcost.Unique(before, d.config) {
-		d.warn(w.What, w.Do)
 	}
 	changes := people.Known().Directory().Register.Changes()
 	if changes.Replaced {
@@ -77,13 +71,15 @@ func (d *doctor) tryOnTickets(ctx context.Context, pool *pgxpool.Pool) (cost edi
 	return editcost.Count(ctx, store, people.Known())
 }
 
-// settingsInForce returns the settings of the configuration that was loaded last, or nil.
-func settingsInForce(ctx context.Context, history db.ConfigHistory) ([]byte, error) {
-	loads, err := history.Loads(ctx)
-	if err != nil || len(loads) == 0 {
-		return nil, err
+// checkUnique reports what the rules with unique would not cover.
+func (d *doctor) checkUnique(ctx context.Context, store *db.Store) {
+	before, err := editcost.SettingsInForce(ctx, store.ConfigHistory())
+	if err != nil {
+		d.warn("cannot compare the rules with those in force: "+oneLine(err), "")
 	}
-	return history.Settings(ctx, loads[len(loads)-1].Version)
+	for _, w := range editcost.Unique(ctx, store, before, d.config) {
+		d.warn(w.What, w.Do)
+	}
 }
 
 // openStore returns a store for reading.

@@ -1,5 +1,5 @@
-// Package editcost says what an edit of the configuration costs people, callers and their waiting tickets. doctor and the
-// log of a reload both use it.
+// Package editcost says what an edit of the configuration costs people, callers and their waiting tickets. doctor uses it,
+// and so does the log of a reload or a start.
 package editcost
 
 import (

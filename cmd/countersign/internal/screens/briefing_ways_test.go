@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"net/http/httptest"
 	"net/url"
@@ -38,6 +39,7 @@ func newBriefingWorld(t *testing.T, more string) *briefingWorld {
 	w := &world{steps: map[string]int{}, teams: []*team{x}}
 	b := &briefingWorld{ledger: map[string]int{}}
 	b.incidentWorld = &incidentWorld{history: &history{t: t, w: w, team: x}}
+	w.log = slog.NewTextHandler(&b.lines, &slog.HandlerOptions{Level: slog.LevelWarn})
 	api := httptest.NewServer(http.HandlerFunc(b.serveLedger))
 	t.Cleanup(api.Close)
 	w.run(t, w.workspace(), func() {

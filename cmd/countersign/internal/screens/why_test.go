@@ -171,7 +171,7 @@ func TestE2EEditOfUniqueSaysItsCost(t *testing.T) {
 	i.awaitOutput(cost, "doctor", "--only", "database", "--config", filepath.Join(filepath.Dir(i.w.path), "next.yaml"))
 	require.NotContains(t, i.awaitOutput("would end no waiting ticket", "doctor", "--only", "database", "--config", i.w.path), "rule once")
 	i.edit("body.a, body.b", "body.b, body.a")
-	require.Contains(t, i.lines.String(), cost)
+	i.awaitLog(cost)
 	i.edit("{upstream: billing}, continue", "{upstream: billing, path: /typo}, continue")
-	require.Contains(t, i.lines.String(), "the match of rule once is changed")
+	i.awaitLog("the match of rule once is changed")
 }

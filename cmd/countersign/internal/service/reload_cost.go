@@ -19,9 +19,7 @@ const countTimeout = time.Second
 func (s *Service) prepareReload(ctx context.Context, next *policy.Config) {
 	s.recordUpstreams(ctx, next)
 	before := s.people.Known()
-	for _, w := range editcost.Unique(before.Settings(nil), next) {
-		s.cfg.Log.WarnContext(ctx, "the new configuration changes a rule with unique", slog.String("change", w.What), slog.String("advice", w.Do))
-	}
+	s.logUnique(ctx, before.Settings(nil), next)
 	if unreleased.Of(before).AccountsDigest() == unreleased.Of(next).AccountsDigest() {
 		return
 	}
@@ -30,6 +28,28 @@ func (s *Service) prepareReload(ctx context.Context, next *policy.Config) {
 	// Another process may have recorded the edit already, so it is compared with this process's own configuration.
 	own := before.Directory().Register.Record(s.Store.Now())
 	s.logCost(ctx, next, next.Directory().Register.On(&own).Changes())
+}
+
+// uniqueTimeout bounds the count of the tickets that the rules with unique miss.
+const uniqueTimeout = time.Minute
+
+// logUniqueAtStart compares the configuration with the one that was loaded last. Call it before this one is recorded.
+func (s *Service) logUniqueAtStart(ctx context.Context) {
+	bounded, cancel := context.WithTimeout(ctx, recordTimeout)
+	defer cancel()
+	before, _ := editcost.SettingsInForce(bounded, s.Store.ConfigHistory()) // after an error, every rule counts as new
+	s.logUnique(ctx, before, s.config.snapshot())
+}
+
+// logUnique logs what the rules with unique do not cover. It counts in the background, so that no rule waits for that.
+func (s *Service) logUnique(ctx context.Context, before []byte, next *policy.Config) {
+	s.counting.Go(func() {
+		bounded, cancel := context.WithTimeout(ctx, deadline.Of(uniqueTimeout))
+		defer cancel()
+		for _, w := range editcost.Unique(bounded, s.Store, before, next) {
+			s.cfg.Log.WarnContext(ctx, "the new configuration changes a rule with unique", slog.String("change", w.What), slog.String("advice", w.Do))
+		}
+	})
 }
 
 func (s *Service) logCost(ctx context.Context, next *policy.Config, changes register.Changes) {

@@ -98,6 +98,8 @@ type Service struct {
 	reported []incident.Incident
 	faults   processFaults
 	keyset   keysetReload
+	// counting has the goroutines of logUnique.
+	counting sync.WaitGroup
 	cleanups []func()
 }
 
@@ -285,10 +287,12 @@ func (s *Service) Run(ctx context.Context) error {
 	defer s.close()
 	listening, stopListening := context.WithCancel(context.WithoutCancel(ctx))
 	var background sync.WaitGroup
+	defer s.counting.Wait()
 	defer background.Wait()
 	defer stopListening()
 	background.Go(func() { s.Store.Listen(listening) })
 	s.startRegister(ctx)
+	s.logUniqueAtStart(listening)
 	s.config.versions.loaded(ctx, s.config.snapshot(), configFiles(s.cfg.Source.Path))
 	defer s.config.versions.unloaded(ctx) // before the last checkpoint
 	s.heartbeat(ctx, true)                // it records the version before the first ticket
