@@ -123,6 +123,7 @@ func (in *installation) writeConfig() error {
 		"Listen": in.server.Addr, "Operations": in.operations, "Slack": in.slack.APIURL(), "Upstream": in.upstream.URL,
 		"Offline": in.offline, "Receiver": in.receiver.URL, "PersonKeyHash": in.secrets.personKeyHash,
 		"Features": in.release.hasFeatures(), "Runs": in.release.hasRuns(), "Lapses": in.release.hasLapses(), "Reorganized": in.reorganized,
+		"Unique": in.release.hasUnique(),
 	}); err != nil {
 		return err
 	}

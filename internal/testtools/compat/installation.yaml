@@ -67,6 +67,11 @@ runs:
     stages: [{name: security, need: [{from: [security], approvals: 1}]}]
 {{- end}}
 rules:
+{{- if .Unique}}
+  - {name: once, match: {upstream: billing, methods: [POST], path: /payouts}, continue: true, unique: {kind: payout, by: [body.supplier, body.invoice], for: 400d}}
+  - {name: small-payout, match: {methods: [POST], path: /payouts, when: "body.amount <= 100"}, action: allow, budget: {calls: 1000, per: 24h}}
+  - {name: payout, match: {methods: [POST], path: /payouts}, batch: true, stages: [{name: security, need: [{from: [security], approvals: 1}]}]}
+{{- end}}
 {{- if .Lapses}}
   - name: offline
     match: {upstream: offline}

@@ -9,6 +9,7 @@
 //	views      columns of the audit views
 //	metrics    names, types and labels of metrics
 //	data       a database, backup, bundle and receipt that the release wrote
+//	unique     invoices that the release paid under a rule with unique
 //
 // It prints one line for each incompatibility and exits 1 if there is any.
 package main
@@ -39,6 +40,9 @@ func (r release) hasRuns() bool { return r.AtLeast("0.3.0") }
 // hasLapses reports whether it records lapsed approvals and late delegates, and has the view audit.approvals.
 func (r release) hasLapses() bool { return r.AtLeast("0.4.0") }
 
+// hasUnique reports whether it has rules with unique.
+func (r release) hasUnique() bool { return r.AtLeast("0.10.0") }
+
 // part is one check. It returns the incompatibilities it found, and an error if it could not finish.
 type part struct {
 	name  string
@@ -53,6 +57,7 @@ var parts = []part{
 	{"views", checkViews},
 	{"metrics", checkMetrics},
 	{"data", checkData},
+	{"unique", checkUnique},
 }
 
 func main() {
