@@ -1,5 +1,11 @@
 module countersign
 
+// Three pairs of libraries look alike:
+//   - goccy/go-yaml reads the configuration, because its errors need the position of each token. go.yaml.in/yaml reads
+//     vendors' OpenAPI documents, which can be 64 MiB and repeat keys.
+//   - go-json-experiment/json reads untrusted JSON token by token, and finds repeated names. encoding/json does the rest.
+//   - go-jose reads an issuer's key set, and golang-jwt makes the tokens for upstreams. go-oidc and go-webauthn already link both.
+
 go 1.26.0
 
 require (
