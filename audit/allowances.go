@@ -193,10 +193,14 @@ func (c *allowanceCheck) addUse(t approvals.Ticket, row BundleBudgetUse) (proble
 	b := *t.Plan.Budget
 	at, err := time.Parse(time.RFC3339Nano, row.At)
 	use := budgetUse{ticket: t.ID, at: at, amount: parseAmount(row.Amount), total: parseAmount(row.Total), limit: b}
+	earliest := t.CreatedAt
+	if t.Supersedes != "" { // releases up to 0.10.0 counted such a call before they waited for the replaced ticket's lock
+		earliest = earliest.Add(-time.Minute)
+	}
 	switch {
 	case budgetKey{row.Caller, row.Rule, row.Counts} != budgetKeyOf(t):
 		return "allowed it, but another budget counts it"
-	case err != nil || at.Before(t.CreatedAt) || row.ExpiresAt != BundleTime(at.Add(b.Per)):
+	case err != nil || at.Before(earliest) || row.ExpiresAt != BundleTime(at.Add(b.Per)):
 		return "counts it at another time than its events say"
 	case use.amount == nil || use.total == nil, b.Sum == "" && use.amount.Cmp(big.NewRat(1, 1)) != 0,
 		row.Commitment != "" && row.Commitment != b.Commitment:

@@ -94,3 +94,16 @@ func TestBudgets(t *testing.T) {
 		require.Equal(t, approvals.CodeUnsatisfiable, approvals.ErrorCode(err))
 	})
 }
+
+func TestSupersedingCallWithinABudgetVerifies(t *testing.T) {
+	t.Parallel()
+	f := setup(t)
+	smaller := budgeted(t, "bot", "50")
+	smaller.Submission.Supersedes = submitted(t, f.store, budgeted(t, "bot", "500")).Ticket.ID
+	require.NotNil(t, submitted(t, f.store, smaller).Ticket.Plan.Budget)
+	require.Zero(t, f.number(t, `SELECT count(*) FROM budget_uses u JOIN tickets t ON t.id = u.ticket_id WHERE u.at < t.created_at`), "released verifiers reject that")
+
+	past(t, f)(`UPDATE budget_uses SET at = at - interval '1 second', expires_at = expires_at - interval '1 second'`) // as 0.10.0 stored it
+	entered(t, superuser(t, f.url))
+	require.Empty(t, verify(t, exported(t, f, db.Selection{})).Findings)
+}

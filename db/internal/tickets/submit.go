@@ -278,7 +278,11 @@ func (s *Store) supersede(ctx context.Context, tx *Tx, p *submission) error {
 	c := &Change{
 		Ref: Ref{ID: p.req.Submission.Supersedes, Caller: p.req.Submission.Caller},
 		Decide: func(old approvals.Ticket, now time.Time) (approvals.Transition, error) {
-			opened = p.open(now)
+			created := now
+			if p.opening.Chosen.Plan().Budget != nil { // a verifier rejects a use of a budget from before its ticket
+				created = p.opening.Now
+			}
+			opened = p.open(created)
 			if err := old.MayBeReplacedBy(opened.Ticket.Plan); err != nil {
 				return approvals.Transition{}, err
 			}
