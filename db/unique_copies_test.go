@@ -4,6 +4,7 @@ import (
 	"strconv"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -171,4 +172,23 @@ func TestRefusalUnderOnRepeatSaysToRepeatOrCancel(t *testing.T) {
 	require.ErrorAs(t, err, &duplicate)
 	require.Contains(t, duplicate.First.Refusal(), "Repeat that request exactly, or cancel the ticket")
 	require.Contains(t, duplicate.First.Named(false).Refusal(), "ask an operator")
+}
+
+func TestCorrectionStopsASimilarCallThatABudgetCovers(t *testing.T) {
+	t.Parallel()
+	f := setup(t)
+	first := submitted(t, f.store, payout(t, "HM-1")).Ticket.ID
+	sendCall(t, f.store, first)
+	f.advance(t, first, finding(false))
+	covered, asked := submitted(t, f.store, smallPayout(t, "hm1")).Ticket.ID, submitted(t, f.store, payout(t, "hm 1")).Ticket.ID
+	f.advance(t, first, finding(true))
+	f.advance(t, asked, verbs["Decide"].do)
+	for id, want := range map[string]approvals.Code{covered: approvals.CodeDuplicate, asked: ""} {
+		f.advance(t, id, verbs["Claim"].do)
+		_, err := f.store.Claim(t.Context(), id, func(approvals.Ticket) []db.Lane { return nil },
+			func(x approvals.Ticket, _ func() error, now time.Time) (approvals.Transition, error) {
+				return verbs["BeginExecution"].do(x, now)
+			})
+		require.Equal(t, want, approvals.ErrorCode(err), err)
+	}
 }

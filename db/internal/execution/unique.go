@@ -15,7 +15,7 @@ import (
 //
 // It needs no lock of its own. Submits let only one unfinished ticket have a value, and a finding that commits during the
 // check is as good as one just after it.
-type uniqueCheck struct{ other unique.Reservation }
+type uniqueCheck struct{ other unique.Original }
 
 // guard adds the check's query to a change. A ticket that is known to have no unique values needs none.
 func (u *uniqueCheck) guard(s *Store, c *tickets.Change) {
@@ -23,7 +23,7 @@ func (u *uniqueCheck) guard(s *Store, c *tickets.Change) {
 	c.Hook.Read = func(tx *tickets.Tx) {
 		read(tx)
 		if t, cached := s.tickets.CachedTicket(c.Ref.ID); !cached || len(t.Plan.Unique) > 0 {
-			reservations.QueueOfTicket(tx.Queue, c.Ref.ID, &u.other)
+			reservations.QueueAtSend(tx.Queue, c.Ref.ID, &u.other)
 		}
 	}
 }
@@ -33,9 +33,22 @@ func (u *uniqueCheck) before(claim DecideClaim) DecideClaim {
 	return func(t approvals.Ticket, unproven func() error, now time.Time) (approvals.Transition, error) {
 		tr, err := claim(t, unproven, now)
 		intent := slices.IndexFunc(tr.Events, func(e approvals.Event) bool { return e.Type == approvals.EventExecuting })
-		if intent < 0 || u.other.Ticket == "" {
+		why := u.whyStop(t)
+		if intent < 0 || why == "" {
 			return tr, err
 		}
-		return t.StopDuplicate(tr.Events[intent].Actor, u.other.Named(false).Fact(), now)
+		return t.StopDuplicate(tr.Events[intent].Actor, why, now)
 	}
+}
+
+// whyStop says why a ticket's call must not be sent, or returns "". A possible copy needs a person of its own.
+func (u *uniqueCheck) whyStop(t approvals.Ticket) string {
+	covered := t.Plan.Budget != nil || t.UsesGrant()
+	switch {
+	case u.other.Equal:
+		return unique.Reservation{Kind: u.other.Kind, Status: u.other.Status}.Fact()
+	case u.other.Ticket != "" && covered:
+		return "a similar " + u.other.Kind + " took effect on another ticket, so a person must approve a new submit of this call"
+	}
+	return ""
 }

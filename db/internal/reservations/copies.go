@@ -2,6 +2,7 @@ package reservations
 
 import (
 	"context"
+	"errors"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -40,6 +41,12 @@ var (
 			FROM (` + originalsOf(alikeTicket) + `) originals) numbered WHERE n <= $2
 		UNION SELECT kind, '` + string(unique.Lost) + `', '', false, 0 FROM similar_values WHERE ticket_id = $1 AND in_restore_stop
 		ORDER BY 1, 2, 3 DESC`
+	// atSendSQL selects the collision of the ticket $1, or else a similar ticket that a finding has made count since its submit.
+	atSendSQL = `SELECT kind, status, ticket_id, true FROM (` + ofTicketSQL + `) collision
+		UNION ALL SELECT o.kind, '` + string(unique.TookEffect) + `', o.ticket_id, false FROM ` + alikeTicket + `
+		WHERE (newest_finding(o.ticket_id)->>'at')::timestamptz > (SELECT created_at FROM tickets WHERE id = $1)
+			AND EXISTS (SELECT FROM reservations r WHERE r.ticket_id = o.ticket_id AND r.kind = o.kind OFFSET 0)
+		ORDER BY 4 DESC LIMIT 1`
 	// bouncedSQL selects the tickets whose 2xx a finding has disproved.
 	bouncedSQL = `SELECT o.ticket_id FROM ` + alikeValues + `, LATERAL (SELECT result FROM tickets WHERE id = o.ticket_id OFFSET 0) t
 		WHERE (t.result->>'status')::integer / 100 = 2 AND newest_finding(o.ticket_id)->>'outcome' = 'failed'`
@@ -66,6 +73,18 @@ func QueueOriginals(queue Queue, id string, into *[]unique.Original) {
 			return o, err
 		})
 		return err
+	})
+}
+
+// QueueAtSend reads an equal ticket that reserves a value of the ticket id, or else a similar one that was found to have
+// taken effect after id was submitted. The result is zero if there is neither.
+func QueueAtSend(queue Queue, id string, into *unique.Original) {
+	queue(atSendSQL, id).QueryRow(func(row pgx.Row) error {
+		*into = unique.Original{}
+		if err := row.Scan(&into.Kind, &into.Status, &into.Ticket, &into.Equal); !errors.Is(err, pgx.ErrNoRows) {
+			return err
+		}
+		return nil
 	})
 }
 
