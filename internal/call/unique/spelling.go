@@ -43,8 +43,8 @@ func Spellings(kind string, lists ...[]string) *approvals.Spellings {
 		return out
 	}
 	// 2027-042 is similar to both 2027-42 and 2027042, so the zeros go once before the punctuation and once after it.
-	zerosFirst := func(text string) string { return lettersAndDigits(withoutLeadingZeros(text)) }
-	zerosLast := func(text string) string { return withoutLeadingZeros(lettersAndDigits(text)) }
+	zerosFirst := func(text string) string { return lettersAndDigits(withoutLeadingZeros(fold(text))) }
+	zerosLast := func(text string) string { return withoutLeadingZeros(lettersAndDigits(fold(text))) }
 	return &approvals.Spellings{Equal: hashes(strings.TrimSpace), Similar: hashes(zerosFirst, zerosLast)}
 }
 
@@ -63,14 +63,34 @@ func Normalize(text string) string {
 	}, width.Fold.String(text)))
 }
 
-// lettersAndDigits drops case, spaces, punctuation and symbols.
+// latinTwins replaces the Cyrillic and Greek letters whose capitals look like Latin ones, and the two Turkish forms of i.
+var latinTwins = strings.NewReplacer(
+	"а", "a", "в", "b", "е", "e", "і", "i", "ј", "j", "к", "k", "м", "m", "н", "h", "о", "o", "р", "p", "с", "c", "ѕ", "s", "т", "t", "у", "y", "х", "x",
+	"α", "a", "β", "b", "ε", "e", "ζ", "z", "η", "h", "ι", "i", "κ", "k", "μ", "m", "ν", "n", "ο", "o", "ρ", "p", "τ", "t", "υ", "y", "χ", "x",
+	"ı", "i", "i\u0307", "i")
+
+// fold drops the case of a text, and the script of its digits and of its letters that look alike.
+func fold(text string) string {
+	return strings.Map(func(r rune) rune {
+		if !unicode.IsDigit(r) {
+			return r
+		}
+		zero := r // Unicode has each script's digits in a row, from zero to nine
+		for unicode.IsDigit(zero - 1) {
+			zero--
+		}
+		return '0' + (r-zero)%10
+	}, latinTwins.Replace(norm.NFC.String(cases.Fold().String(text))))
+}
+
+// lettersAndDigits drops spaces, punctuation and symbols.
 func lettersAndDigits(text string) string {
 	return strings.Map(func(r rune) rune {
 		if unicode.In(r, unicode.L, unicode.M, unicode.N) {
 			return r
 		}
 		return -1
-	}, norm.NFC.String(cases.Fold().String(text)))
+	}, text)
 }
 
 var leadingZeros = regexp.MustCompile(`0*([0-9]+)`)
