@@ -68,10 +68,10 @@ func (d *decoder) checkUniqueOrder(i int) {
 // warnOfUniqueValues warns about values that can differ for the same call, or that cover only a part of it.
 func (d *decoder) warnOfUniqueValues(r *ruleDraft) {
 	for _, e := range r.Unique.by {
-		for _, variable := range []string{"on_behalf_of", "caller.name", "caller.owners"} {
+		for _, variable := range []string{"on_behalf_of", "caller.name", "caller.owners", "now"} {
 			if e.Uses[variable] {
 				d.Warn(r.uniqueAt, "read an ID from the call instead, such as body.employee",
-					"unique reads %s, so the same call is sent again after that name has changed in the configuration", variable)
+					"unique reads %s, so the same call is sent again once that value has changed", variable)
 			}
 		}
 		for _, list := range e.IndexedLists() {

@@ -211,7 +211,11 @@ func (h *Request) Misleading() error {
 	statusMisleads := t.Finding != nil && t.State == approvals.Failed && t.Result != nil &&
 		t.Finding.TookEffect() == (t.Result.Status >= http.StatusBadRequest)
 	if account.Overruled(t) || statusMisleads {
-		return h.endedError(problem.NoResult, WhyEnded(t, h.Directory())+". The response is at "+TicketPath(t.ID)+"/result")
+		detail := WhyEnded(t, h.Directory()) + ". The response is at " + TicketPath(t.ID) + "/result"
+		if h.Joined && account.FinalEffect(t) == account.NoEffect {
+			detail += ". To send the call again, use a new idempotency key"
+		}
+		return h.endedError(problem.NoResult, detail)
 	}
 	if t.State != approvals.Failed || t.Result == nil || t.Problem == nil || !t.Plan.HasRetryOn() {
 		return nil

@@ -43,10 +43,25 @@ func possibleCopy(originals []unique.Original) Item {
 		item = say(DeniedCopy, strong("Possible copy:"), plain(subject+"was denied"))
 	}
 	item.Words = append(append(item.Words, onTickets(named, all)...), plain("."))
-	if first.Reason != "" {
-		item.Words = append(item.Words, plain(" "), names(describe.ShortLine(first.DeniedBy, roomDenier)), plain(" wrote: “"+describe.ShortLine(first.Reason, roomDenial)+"”"))
+	for _, o := range named {
+		item.Words = append(item.Words, denialReason(o, all > 1)...)
+	}
+	if len(named) < all {
+		item.Words = append(item.Words, plain(" An operator can compare the calls."))
 	}
 	return item
+}
+
+// denialReason quotes the reason for which an original was denied, if it has one. several adds which ticket that is.
+func denialReason(o unique.Original, several bool) []Span {
+	if o.Reason == "" {
+		return nil
+	}
+	words := []Span{plain(" "), names(describe.ShortLine(o.DeniedBy, roomDenier)), plain(" wrote")}
+	if several {
+		words = append(words, plain(" on "), Span{Style: Ticket, Text: o.Ticket})
+	}
+	return append(words, plain(": “"+describe.ShortLine(o.Reason, roomDenial)+"”"))
 }
 
 // onTickets names some of a number of tickets, and counts the others.

@@ -76,7 +76,7 @@ func (r Reservation) Refusal() string {
 func (r Reservation) advice() string {
 	switch {
 	case r.Status == TookEffect:
-		return "If that call was undone, ask an operator to correct its outcome. If this is another " + r.Kind + ", ask an operator how to tell the two apart"
+		return "If that call was undone, ask an operator to correct its outcome. If this is another " + r.Kind + ", ask an operator to add a value to the rule that tells the two apart"
 	case r.Status == InDoubt:
 		return "Ask an operator to check the upstream, and to record a finding on that ticket"
 	case r.Ticket == "":

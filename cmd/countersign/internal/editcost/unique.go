@@ -46,7 +46,7 @@ func Unique(ctx context.Context, store *db.Store, before []byte, next *policy.Co
 	out := droppedRules(earlier, rules)
 	for _, r := range rules {
 		if !slices.ContainsFunc(earlier, func(was uniqueRule) bool { return r.sameCalls(was) && r.Unique.For == was.Unique.For }) {
-			out = append(out, missedTickets(ctx, store, next, r.Name)...)
+			out = append(out, missedTickets(ctx, store, next, r.Name, slices.ContainsFunc(earlier, r.sameCalls))...)
 		}
 	}
 	return out
@@ -67,7 +67,7 @@ func droppedRules(earlier, rules []uniqueRule) (out []Warning) {
 		case !slices.ContainsFunc(rules, was.sameValues):
 			out = append(out, Warning{
 				fmt.Sprintf("the unique of rule %s is changed or removed, so duplicates of its earlier calls may be sent", was.Name),
-				fmt.Sprintf("keep a rule with kind: %s and by: [%s], in this order", was.Unique.Kind, strings.Join(was.Unique.By, ", ")),
+				fmt.Sprintf("to cover those calls, keep a rule with kind: %s and by: [%s], in this order", was.Unique.Kind, strings.Join(was.Unique.By, ", ")),
 			})
 		case !slices.ContainsFunc(rules, was.sameCalls):
 			out = append(out, Warning{
@@ -79,8 +79,9 @@ func droppedRules(earlier, rules []uniqueRule) (out []Warning) {
 	return out
 }
 
-// missedTickets returns the warning for a new or changed rule, unless it misses no earlier ticket.
-func missedTickets(ctx context.Context, store *db.Store, config *policy.Config, name string) []Warning {
+// missedTickets returns the warning for a new or changed rule, unless it misses no earlier ticket. onlyFor means that
+// nothing but its time has changed.
+func missedTickets(ctx context.Context, store *db.Store, config *policy.Config, name string, onlyFor bool) []Warning {
 	i := slices.IndexFunc(config.Rules, func(r policy.Rule) bool { return r.Name == name })
 	n, err := unreleased.Of(store).MissedByUnique(ctx, config, i)
 	count := plural.Count(n, "earlier ticket", "earlier tickets")
@@ -92,8 +93,12 @@ func missedTickets(ctx context.Context, store *db.Store, config *policy.Config, 
 	case match.When != "" || len(match.Operations) > 0 || match.Reads != nil:
 		count = "up to " + count
 	}
+	effect := ", so such a call can be sent again"
+	if onlyFor {
+		effect = " for its whole time, because a ticket keeps the for of its submit"
+	}
 	return []Warning{{
-		fmt.Sprintf("the new or changed unique of rule %s does not cover %s, so such a call can be sent again", name, count),
+		fmt.Sprintf("the new or changed unique of rule %s does not cover %s%s", name, count, effect),
 		"compare new calls with the upstream's records until the rule's for has passed",
 	}}
 }

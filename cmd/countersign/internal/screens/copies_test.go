@@ -58,6 +58,9 @@ func TestE2EPossibleCopyIsNamedOnlyToThoseWhoMaySeeIt(t *testing.T) {
 	for _, reader := range []string{"bo00", "bot00"} {
 		require.NotRegexp(t, denied+"|goods", seenBy(reader), reader)
 	}
+	b.decide("chen00", again, "deny", fields{"comment": "a typo"})
+	again = b.bill("bot00", "/pay/card/out", "a1")
+	require.Regexp(t, "“a typo” chen00 wrote on "+denied+": “the goods", seenBy("chen00"))
 	tab := browsertest.Open(t, b.w.url+"/console/t/"+again, browsertest.Size{Width: 390, Height: 900})
 	tab.Click(`button[value="chen00"]`)
 	tab.Await("main", "the goods <never> arrived")
@@ -82,7 +85,7 @@ func TestE2ERuleCountsTheTicketsThatItMisses(t *testing.T) {
 	b.awaitLog(missed(2))
 	pay("covered")
 	require.NotContains(t, b.doctorOf(b.config, "database"), "does not cover")
-	require.Contains(t, b.doctorOf(strings.Replace(b.config, "for: 1d", "for: 2d", 1), "database"), missed(3))
+	require.Contains(t, b.doctorOf(strings.Replace(b.config, "for: 1d", "for: 2d", 1), "database"), "does not cover 3 earlier tickets for its whole time")
 	require.Contains(t, b.doctorOf(strings.Replace(b.config, "for: 1d", "for: 2h", 1), "database"), missed(2))
 
 	pay("covered too")
