@@ -166,6 +166,7 @@ func TestCheckWarnsOfWhatUniqueMisses(t *testing.T) {
 	}
 	const denyLists = `{name: one, match: {upstream: billing, when: "size(body.items) > 1"}, action: deny}`
 	require.Contains(t, warnings("[bo]", uniqueRule("on_behalf_of")), "unique reads on_behalf_of")
+	require.Contains(t, warnings("[bo]", uniqueRule(`"string(now)"`)), "unique reads now")
 	require.Contains(t, warnings("[bo]", uniqueRule(`"body.items[0].ref"`)), "one item of body.items")
 	require.Contains(t, warnings("[ana]", uniqueRule("body.a")), `every operator owns the caller "bot"`)
 	require.Contains(t, warnings("[]", uniqueRule("body.a")), "there is no operator")

@@ -137,3 +137,22 @@ func TestE2ECorrectionStopsTheReplacementAndNamesIt(t *testing.T) {
 	require.Equal(t, "not_sent", n.ticket(second)["send_state"])
 	require.Equal(t, []int{700}, n.payments())
 }
+
+func TestE2EReplayOfABouncedCallSaysToUseANewKey(t *testing.T) {
+	t.Parallel()
+	n := newUniqueWorld(t)
+	post := func(key string) (int, string) {
+		header := http.Header{"Authorization": {"Bearer " + keyOf("bot00")}, "Content-Type": {"application/json"}, "Idempotency-Key": {key}}
+		return n.send(apiClient, http.MethodPost, "/proxy/billing/refunds", header, []byte(`{"amount":50,"status":200,"pays":true}`))
+	}
+	status, body := post("invoice-50-of-january")
+	require.Equal(t, http.StatusOK, status, body)
+	first := n.column(`SELECT id FROM tickets`)[0]
+	n.awaitTicket(first, `"took_effect":"yes"`)
+	n.requireCommand("had no effect", "resolve", first, "failed", "--correct", "--reason", "it bounced")
+	_, body = post("invoice-50-of-january")
+	require.Contains(t, body, "use a new idempotency key")
+	status, body = post("invoice-50-of-january-again")
+	require.Equal(t, http.StatusOK, status, body)
+	require.Equal(t, []int{50, 50}, n.payments())
+}
