@@ -48,7 +48,7 @@ func (u *uniqueCheck) whyStop(t approvals.Ticket) string {
 	case u.other.Equal:
 		return unique.Reservation{Kind: u.other.Kind, Status: u.other.Status}.Fact()
 	case u.other.Ticket != "" && covered:
-		return "a similar " + u.other.Kind + " took effect on another ticket, so a person must approve a new submit of this call"
+		return "a similar " + u.other.Kind + " took effect on another ticket, so this call must be submitted again for a person to approve"
 	}
 	return ""
 }

@@ -19,7 +19,7 @@ func alike(equal, similar string) string {
 		) v WHERE ticket_id <> $1 GROUP BY ticket_id, kind) o`
 }
 
-// originalsOf selects the newest tickets that a call may be a copy of: similar ones that reserve their values, and equal
+// originalsOf selects the tickets that a call may be a copy of: similar ones that reserve their values, and equal
 // or similar ones that a person has denied within their for. An equal ticket that reserves its values is a collision.
 func originalsOf(others string) string {
 	return `SELECT o.kind, s.status, o.ticket_id, o.equal FROM ` + others + `, LATERAL (

@@ -95,10 +95,10 @@ func missedTickets(ctx context.Context, store *db.Store, config *policy.Config, 
 	}
 	effect := ", so such a call can be sent again"
 	if onlyFor {
-		effect = " for its whole time, because a ticket keeps the for of its submit"
+		effect = " for its whole time, because a longer time applies only to new tickets"
 	}
 	return []Warning{{
 		fmt.Sprintf("the new or changed unique of rule %s does not cover %s%s", name, count, effect),
-		"compare new calls with the upstream's records until the rule's for has passed",
+		"check new calls against the upstream's records, for as long as the rule keeps a value",
 	}}
 }
