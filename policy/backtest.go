@@ -100,7 +100,7 @@ func (c *Config) forBacktest() *backtest.Policy {
 
 func (c *Config) recordedBudgetPlans(r Recorded) []approvals.Plan {
 	caller, ok := c.Caller(r.Caller)
-	if !ok {
+	if !ok || r.Plan.Form() != "" { // no budget covers a form's call
 		return nil
 	}
 	return c.BudgetPlans(caller, r.OnBehalfOf, r.Call, r.CreatedAt, time.Time{})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/unreleased"
 	"countersign/policy/internal/cel"
 	"countersign/policy/internal/phrase"
 	"countersign/policy/internal/urlpath"
@@ -96,15 +97,40 @@ func (c *Config) assumedUse(b approvals.Budget) string { return cmp.Or(c.budgets
 
 // explainBudgets returns the plan of a call under the assumed use of budgets. It makes q match the chosen rule.
 func (c *Config) explainBudgets(caller Caller, q *cel.Input, notBefore time.Time) (plan approvals.Plan, budgeted []approvals.Plan) {
-	budgeted = c.BudgetPlans(caller, q.OnBehalfOf, q.Call, q.Now, notBefore)
+	if !c.onlyServesForms(caller) {
+		budgeted = c.BudgetPlans(caller, q.OnBehalfOf, q.Call, q.Now, notBefore)
+	}
 	plan = approvals.ChooseBudget(budgeted, c.plan(caller, q), c.assumedUse)
 	q.WithinBudget = func(rule int, _ string) bool { return c.Rules[rule].Name == plan.Rule }
 	return plan, budgeted
 }
 
+// servesForms reports whether a form submits its calls as a caller.
+func (c *Config) servesForms(caller Caller) bool {
+	return slices.ContainsFunc(c.Forms, func(f Form) bool { return f.Caller == caller.Name })
+}
+
+// onlyServesForms reports whether every call of a caller comes from a form, because it has no credentials.
+func (c *Config) onlyServesForms(caller Caller) bool {
+	return len(caller.Keys) == 0 && len(caller.Logins) == 0 && c.servesForms(caller)
+}
+
+// explainSummary returns the summary that a ticket with this plan would get.
+func (c *Config) explainSummary(plan approvals.Plan, caller Caller, s approvals.Submission, now time.Time) *approvals.Summary {
+	plan = c.WithRedactions(plan, caller, s.Call)
+	if plan.Budget == nil {
+		return c.Summarize(plan, s, now)
+	}
+	next := c.WithRedactions(c.Plan(caller, s.OnBehalfOf, s.Call, now), caller, s.Call)
+	return unreleased.Of(c).BudgetSummary(plan, next, s, now)
+}
+
 // describeBudgets adds the state of each budget to the steps of its rule. The figures go in Step.Condition, so that
 // only people who may read the policy see them.
-func (c *Config) describeBudgets(steps []Step, budgeted []approvals.Plan) {
+func (c *Config) describeBudgets(steps []Step, caller Caller, budgeted []approvals.Plan) {
+	if c.onlyServesForms(caller) {
+		describeFormBudgets(steps)
+	}
 	for _, plan := range budgeted {
 		i := slices.IndexFunc(steps, func(s Step) bool { return s.Rule == plan.Rule })
 		if i < 0 {
@@ -116,6 +142,9 @@ func (c *Config) describeBudgets(steps []Step, budgeted []approvals.Plan) {
 			steps[i].Why = "the call would exceed the budget"
 		case steps[i].Why != whyBudgetAdds:
 			steps[i].Why = "it matches, and the call is within the budget"
+			if c.servesForms(caller) {
+				steps[i].Why += "; but " + whyFormSkipsBudget
+			}
 		}
 		steps[i].Condition = fmt.Sprintf("the limit is %s, %s is used, and this call adds %s", b, c.assumedUse(b), b.Amount)
 		if slices.ContainsFunc(c.Rules, func(r Rule) bool { return r.Name == plan.Rule && r.Budget.Hidden }) {
@@ -124,17 +153,25 @@ func (c *Config) describeBudgets(steps []Step, budgeted []approvals.Plan) {
 	}
 }
 
-const whyBudgetSkipped = "its budget covers neither a call with not_before nor an ambiguous path"
+const (
+	whyBudgetSkipped   = "its budget covers neither a call with not_before nor an ambiguous path"
+	whyFormSkipsBudget = "a budget never covers a form's call"
+)
 
 // formSteps returns the rules that are evaluated for a form's call. No budget covers it, as for a scheduled call.
 func (c *Config) formSteps(caller Caller, requester string, call approvals.Call, now time.Time) []Step {
 	steps := c.ExplainSubmit(caller, requester, call, now, now.Add(time.Nanosecond)).Steps
+	describeFormBudgets(steps)
+	return steps
+}
+
+// describeFormBudgets gives the real reason why a form's call skips the rules with a budget.
+func describeFormBudgets(steps []Step) {
 	for i := range steps {
 		if steps[i].Why == whyBudgetSkipped {
-			steps[i].Why = "a budget never covers a form's call"
+			steps[i].Why = whyFormSkipsBudget
 		}
 	}
-	return steps
 }
 
 // whyNoMatch explains a rule whose match and condition hold, but which does not decide the call.

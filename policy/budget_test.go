@@ -150,3 +150,48 @@ func TestBudgetMistakes(t *testing.T) {
 		require.ErrorContains(t, err, want, rule)
 	}
 }
+
+func TestBudgetInheritsTheSummaryAndWhatItHides(t *testing.T) {
+	t.Parallel()
+	const summary = `, redact: [body.note], summary: {title: "Pay {{ body.amount }}", fields: {Note: body.note, Card: body.card}}}`
+	c := ruled(t, strings.TrimSuffix(budgetRule("small", dailySum), "}")+", redact: [body.card]}", strings.TrimSuffix(askRule, "}")+summary)
+	bot, _ := c.Caller("bot")
+	e := c.Explain(bot, "", postCall("application/json", "", `{"amount":5,"note":"private","card":"4242"}`), noon)
+	require.Equal(t, "small", e.Plan.Rule)
+	shown := approvals.Ticket{Plan: e.Plan, Summary: e.Summary}.ShownSummary()
+	require.Equal(t, "Pay 5", shown.Title)
+	require.Equal(t, []approvals.SummaryField{{Label: "Note", Value: "[redacted]"}, {Label: "Card", Value: "[redacted]"}}, shown.Fields)
+
+	c = ruled(t, budgetRule("small", dailySum), strings.TrimSuffix(askRule, "}")+", sensitive: true"+summary)
+	require.Nil(t, c.Explain(bot, "", amountCall("5"), noon).Summary, "the budget's rule is not sensitive")
+}
+
+func TestExplainAndBacktestGiveAFormNoBudgetAndNoGrant(t *testing.T) {
+	t.Parallel()
+	text := strings.Replace(formsConfig, "action: allow}", "action: allow, budget: {calls: 5, per: 24h}}", 1)
+	text = strings.Replace(text, "{name: refund, match", "{name: refund, grants: {same: [body.amount], max_duration: 1h, max_calls: 5}, match", 1)
+	explain := func(text string) (*policy.Config, policy.Explanation, approvals.Call) {
+		c, err := policy.Parse("config.yaml", []byte(text), getenv)
+		require.NoError(t, err)
+		caller, _ := c.Caller("backoffice")
+		call := amountCall("5")
+		call.Path = "/refunds"
+		return c, c.ExplainSubmit(caller, "ana", call, noon, time.Time{}), call
+	}
+	_, e, _ := explain(text)
+	require.Equal(t, "refund", e.Plan.Rule)
+	require.Nil(t, e.Plan.Grants)
+	require.Contains(t, e.Steps[0].Why, "a budget never covers a form's call")
+	_, e, _ = explain(formsConfig)
+	require.Contains(t, e.Problem, "refused unless a rule asks approvers")
+
+	c, e, call := explain(strings.Replace(text, "name: backoffice, ", "name: backoffice, key_sha256: "+keyHash+", ", 1))
+	require.Equal(t, "small", e.Plan.Rule, "a program can have the key")
+	require.Contains(t, e.Steps[0].Why, "but a budget never covers a form's call")
+	caller, _ := c.Caller("backoffice")
+	plan := c.Plan(caller, "ana", call, noon)
+	plan.RequesterProof, plan.Grants = approvals.OwnRequest("ana", "refund"), nil
+	test := policy.NewBacktest(policy.BacktestConfig{Candidate: c})
+	test.Add(policy.Recorded{TicketID: "1", Caller: "backoffice", OnBehalfOf: "ana", CreatedAt: noon, Call: call, Plan: plan})
+	require.Equal(t, 1, test.Report().Same)
+}

@@ -102,20 +102,23 @@ func (c *Config) explain(caller Caller, onBehalfOf string, call approvals.Call, 
 	q.CacheResults()
 	plan, budgeted := c.explainBudgets(caller, q, notBefore)
 	plan = denyUnapprovable(plan, call)
+	if c.onlyServesForms(caller) {
+		plan.Grants = nil
+	}
 	out := Explanation{Steps: []Step{}, Plan: plan, Stages: []StageExplanation{}, Operation: q.Operation.Name, Reads: q.Operation.Reads}
 	u, known := c.Upstream(call.Upstream)
 	path, plain := u.splitPath(call.Path)
 	if known && plain && c.MayUse(caller, call.Upstream) && slices.Contains(u.Methods, call.Method) && u.wrongProtocol(call) == "" && q.Operation.Refusal == "" {
 		m := c.matchRules(q, u, path)
 		out.Steps = c.walk(q, m)
-		c.describeBudgets(out.Steps, budgeted)
+		c.describeBudgets(out.Steps, caller, budgeted)
 		if plan.Action == approvals.ActionApprove && plan.Grants == nil {
 			_, err := c.grantOffer(plan, m, q)
 			out.NoGrant = trial.Message(err)
 		}
 	}
 	s := approvals.Submission{Caller: caller.Name, OnBehalfOf: onBehalfOf, Call: call}
-	out.Summary = c.Summarize(c.WithRedactions(out.Plan, caller, call), s, now)
+	out.Summary = c.explainSummary(out.Plan, caller, s, now)
 	if c.RecordsAccess(out.Plan, call) {
 		out.Record = RecordAccess
 	}

@@ -16,6 +16,9 @@ func (c *Config) ExplainSubmit(caller Caller, onBehalfOf string, call approvals.
 		return Explanation{Steps: []Step{}, Plan: c.refusedPlan(why), Stages: []StageExplanation{}, Problem: why}
 	}
 	out := c.explain(caller, onBehalfOf, call, now, notBefore)
+	if c.onlyServesForms(caller) && out.Plan.Action == approvals.ActionAllow {
+		out.Problem = "the caller only serves forms, and a form's call is refused unless a rule asks approvers"
+	}
 	if notBefore.After(now) {
 		if plan := c.PlanAt(caller, onBehalfOf, call, now, notBefore); plan.Action == approvals.ActionDeny {
 			return Explanation{Steps: out.Steps, Plan: plan, Stages: []StageExplanation{}}

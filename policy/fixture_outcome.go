@@ -50,6 +50,9 @@ func (c *Config) outcomeOf(filled *Case) *fixtures.Outcome {
 		submission.RequesterProof = approvals.OwnRequest(o.OnBehalfOf, one.Form)
 	}
 	o.Summary = c.Summarize(o.Plan, submission, one.At)
+	if o.Plan.Budget != nil {
+		o.Summary = c.explainSummary(o.Plan, caller, submission, one.At)
+	}
 	if o.Plan.Preview != nil && one.Preview != nil {
 		t := approvals.Ticket{Caller: one.Caller, OnBehalfOf: o.OnBehalfOf, Call: one.Call, Plan: o.Plan, CreatedAt: one.At}
 		o.Summary = cmp.Or(c.ReadPreview(t, one.Preview).Summary, o.Summary)

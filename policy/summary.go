@@ -44,6 +44,23 @@ func (c *Config) Summarize(plan approvals.Plan, s approvals.Submission, now time
 	return c.summarize(plan, s, now, nil)
 }
 
+// BudgetSummary is [Config.Summarize] for a plan with a budget. If its rule has no summary, it inherits that of next, the plan
+// beyond the budget. That summary hides what either plan hides.
+func (c *wholeConfig) BudgetSummary(budgeted, next approvals.Plan, s approvals.Submission, now time.Time) *approvals.Summary {
+	_, hasOwn := c.rules.summaries[exactRuleOf(budgeted)]
+	_, inherits := c.rules.summaries[exactRuleOf(next)]
+	exposes := next.Sensitive && !budgeted.Sensitive // an announcement would show the title
+	if hasOwn || !inherits || exposes {
+		return c.Summarize(budgeted, s, now)
+	}
+	next.Redact = union(next.Redact, budgeted.Redact)
+	out := c.Summarize(next, s, now)
+	if out != nil {
+		out.Redactions = len(budgeted.Redact) // the ticket gets that plan
+	}
+	return out
+}
+
 // summarize evaluates a summary with a redacted preview, or without one if it is nil.
 func (c *Config) summarize(plan approvals.Plan, s approvals.Submission, now time.Time, preview []byte) *approvals.Summary {
 	i, ok := c.rules.summaries[exactRuleOf(plan)]

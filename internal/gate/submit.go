@@ -125,7 +125,7 @@ func addBudgetPlans(c *Client, r *db.SubmitRequest, now time.Time) {
 	}
 	r.Summaries = make(map[string]*approvals.Summary)
 	for _, plan := range r.Candidates {
-		r.Summaries[plan.Rule] = c.Config.Summarize(plan, s, now)
+		r.Summaries[plan.Rule] = unreleased.Of(c.Config).BudgetSummary(plan, r.Plan, s, now)
 	}
 }
 

@@ -37,7 +37,11 @@ type Policy struct {
 
 func (c *Policy) planRecorded(r Recorded) options {
 	t := approvals.Ticket{Caller: r.Caller, OnBehalfOf: r.OnBehalfOf, Call: r.Call, CreatedAt: r.CreatedAt}
-	return options{budgeted: c.BudgetPlans(r), next: c.Plan(t)}
+	next := c.Plan(t)
+	if r.Plan.Form() != "" || r.Plan.InRun != nil { // such a call gets no offer of a standing approval
+		next.Grants = nil
+	}
+	return options{budgeted: c.BudgetPlans(r), next: next}
 }
 
 // Comparison replays recorded calls. It keeps counts and a few ticket IDs, never the calls. It is not safe for
