@@ -389,8 +389,9 @@ paths:
         Lists a caller's own tickets, or those that a person may see. Items are summaries; read a ticket for its decisions
         and progress. Only an empty `next_page_token` marks the end. Unknown parameters are refused.
 
-        With `rule`, `upstream`, `person`, `path`, `q` or `waiting_for`, and for people who do not see every ticket, at most
-        20,000 tickets are examined per page. A page that ends there has `searched_back_to`, and may be short or empty.
+        With `rule`, `upstream`, `person`, `path`, `q`, `took_effect`, `waiting_for` or a `report` value that thousands of
+        tickets have, at most 20,000 tickets are examined per page. That limit always applies to people who do not see every ticket.
+        A page that ends there has `searched_back_to`, and may be short or empty.
 
         To wait for a change, send `?wait=30s` or `Prefer: wait=30`. The query takes precedence, and the maximum is 60
         seconds. With the page's `ETag` in `If-None-Match`, the response comes as soon as the page changes, or is a 304 when
@@ -441,6 +442,14 @@ paths:
             metadata values. Text in double quotes matches only where no letter, digit or underscore adjoins it.
             A whole ticket id also matches. Bodies, previews and redacted values are not searched.
           schema: {type: string, maxLength: 200}
+        - name: report
+          in: query
+          description: Only tickets whose `report` has exactly this value, under any name.
+          schema: {type: string, maxLength: 200, examples: [po_93on]}
+        - name: took_effect
+          in: query
+          description: Only tickets with this `took_effect`, which is `yes`, `no` or `unknown`. Separate several with commas.
+          schema: {type: string, maxLength: 200, examples: [unknown, "yes,unknown"]}
         - name: waiting_for
           in: query
           description: |
@@ -2873,8 +2882,8 @@ components:
         application/problem+json: {schema: {$ref: "#/components/schemas/Problem"}}
     Gone:
       description: |
-        The ticket is past its retention period, which is 30 days by default (`state` says how it ended). Or its data was
-        destroyed on purpose (`shredded`).
+        The ticket is past its retention period, which is 30 days by default (`state` and `took_effect` say how it ended).
+        Or its data was destroyed on purpose (`shredded`).
       content:
         application/problem+json:
           schema: {$ref: "#/components/schemas/Problem"}
@@ -3331,7 +3340,19 @@ components:
           type: boolean
           description: |
             Confirms a finding on a call that is not in doubt, or that has a finding. Without it, those get 409. If the newest
-            finding has the same outcome, nothing changes.
+            finding has the same outcome, only `report` can change anything.
+        report:
+          type: object
+          maxProperties: 10
+          additionalProperties: {type: string, minLength: 1, maxLength: 200}
+          description: Values for the names that the ticket's report reads from the response. They replace earlier values.
+          examples: [{id: po_93on}]
+    Report:
+      type: object
+      additionalProperties: {type: [string, boolean, "null"]}
+      description: |
+        The values of the rule's `report`, by name; absent if it has none. A number is an exact decimal string. A value from
+        the response is null until the ticket is `done`. A finding can set it later.
     ShredRequest:
       type: object
       additionalProperties: false
@@ -3638,6 +3659,7 @@ components:
           description: |
             Whether the call took effect; null until the ticket is `done`. Submit the call again only after `no`. `yes` can
             mean only that the upstream accepted the call. A `finding` can change each value later.
+        report: {$ref: "#/components/schemas/Report"}
         finding:
           description: The newest of what operators recorded with `resolve`, or a late response that contradicts them. It can change without a new `version`.
           allOf: [{$ref: "#/components/schemas/Finding"}]
@@ -4235,7 +4257,7 @@ components:
         ticket_id: {type: string}
         sequence: {type: integer, format: int64, minimum: 1, description: "The ticket's version after the event."}
         type: {$ref: "#/components/schemas/EventType"}
-        subtype: {type: string, description: "The event's name in the audit log if `type` has no value for it: `ticket.grant_used`, `ticket.grant_ended`, `ticket.previewed`, `ticket.delegated`, `ticket.approval_lapsed`, `ticket.approval_restored` or `ticket.checked`. `type` is then `ticket.notified`."}
+        subtype: {type: string, description: "The event's name in the audit log if `type` has no value for it: `ticket.grant_used`, `ticket.grant_ended`, `ticket.previewed`, `ticket.delegated`, `ticket.approval_lapsed`, `ticket.approval_restored`, `ticket.checked` or `ticket.reported`. `type` is then `ticket.notified`."}
         at: {$ref: "#/components/schemas/Time"}
         state: {$ref: "#/components/schemas/State"}
         done: {type: boolean}
@@ -4279,6 +4301,10 @@ components:
         delivery:
           $ref: "#/components/schemas/DeliveryAttempt"
         reason: {type: string}
+        outcome: {type: string, enum: [succeeded, failed], description: "In `ticket.checked`: what the finding says."}
+        report:
+          $ref: "#/components/schemas/Report"
+          description: Only the values that this event has brought, from a response or with a finding.
     Progress:
       type: object
       description: The stage's tally after the event.
@@ -4367,6 +4393,9 @@ components:
             finding:
               $ref: "#/components/schemas/Finding"
               description: In `ticket.checked`, and in `ticket.resolved` if an operator resolved the outcome.
+            report:
+              $ref: "#/components/schemas/Report"
+              description: As in the ticket. Only an event with `done` has it.
             took_effect:
               type: string
               enum: ["yes", "no", "unknown"]
@@ -4489,6 +4518,7 @@ components:
           items: {type: string}
         state:
           $ref: "#/components/schemas/State"
+        took_effect: {type: string, enum: ["yes", "no", "unknown"], description: "With `gone`, as in the ticket."}
         duplicate: {$ref: "#/components/schemas/Duplicate"}
         violated-policies:
           type: array

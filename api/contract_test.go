@@ -309,6 +309,7 @@ func TestTicketHasExactlyTheDocumentedFields(t *testing.T) {
 	delete(want, "names")   // only with people who are not listed
 	delete(want, "requester_proved")
 	delete(want, "finding")
+	delete(want, "report")
 	delete(want, "warnings")
 	delete(want, "minor_warnings")
 	delete(want, "remarks")

@@ -106,7 +106,11 @@ func (o operations) ResolveTicket(ctx context.Context, r ResolveTicketRequestObj
 	if r.Body.Correct {
 		record = x.User().Correct
 	}
-	return o.advance(ctx, x, r.ID, "resolve", record(outcome == approvals.Succeeded, r.Body.Reason))
+	var report map[string]string
+	if r.Body.Report != nil {
+		report = *r.Body.Report
+	}
+	return o.advance(ctx, x, r.ID, "resolve", record(outcome == approvals.Succeeded, r.Body.Reason, report))
 }
 
 // ShredTicket destroys a ticket's data at an operator's request.

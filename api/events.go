@@ -74,7 +74,7 @@ func renderData(d approvals.Data) EventData {
 	out := EventData{
 		Question: question(d.Question, 0), Number: d.Number, ExecuteBy: optionalTimestamp(d.ExecuteBy), Digest: d.Digest,
 		Result: summaryOf(d.Result), Error: ticketError(d.Problem), Delivery: deliveryOf(d.Delivery), Reason: d.Reason,
-		Asked: d.Asked, SupersededBy: d.SupersededBy,
+		Asked: d.Asked, SupersededBy: d.SupersededBy, Outcome: string(d.Outcome), Report: d.Report,
 	}
 	if d.Decision != nil {
 		shown := decision(*d.Decision)

@@ -22,6 +22,10 @@ actions:
   - {target: "$.components.schemas.Run.properties.exit_status", update: {x-go-type: "*int", x-go-type-skip-optional-pointer: true}}
   - {target: "$.components.schemas.AnswerRequest.properties.question", update: {x-go-type-skip-optional-pointer: false}}
   - {target: "$.components.schemas.ResolveRequest.properties.outcome", update: {x-go-type: string}}
+  - {target: "$.components.schemas.ResolveRequest.properties.report", update: {x-go-type-skip-optional-pointer: false}} # the released type is comparable
+  - {target: "$.components.schemas.EventData.properties.outcome", update: {x-go-type: string}}
+  - {target: "$.components.schemas.Problem.properties.took_effect", update: {x-go-type: string}}
+  - {target: "$.components.schemas.Report", update: {x-go-type: "map[string]any"}}
   - {target: "$.components.schemas.ExplainRequest.properties.query.additionalProperties", update: {x-go-type: QueryValues}}
   - {target: "$.components.schemas.ExplainRequest.properties.body", update: {x-go-type: json.RawMessage}}
   - {target: "$.components.schemas.ExplainRequest.properties.body_base64", update: {x-go-type: "*string"}}

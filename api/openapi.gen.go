@@ -776,7 +776,7 @@ type Event struct {
 	// State The state of a ticket. See the table in the introduction.
 	State State `json:"state"`
 
-	// Subtype The event's name in the audit log if `type` has no value for it: `ticket.grant_used`, `ticket.grant_ended`, `ticket.previewed`, `ticket.delegated`, `ticket.approval_lapsed`, `ticket.approval_restored` or `ticket.checked`. `type` is then `ticket.notified`.
+	// Subtype The event's name in the audit log if `type` has no value for it: `ticket.grant_used`, `ticket.grant_ended`, `ticket.previewed`, `ticket.delegated`, `ticket.approval_lapsed`, `ticket.approval_restored`, `ticket.checked` or `ticket.reported`. `type` is then `ticket.notified`.
 	Subtype  string `json:"subtype,omitempty"`
 	TicketID string `json:"ticket_id"`
 
@@ -807,6 +807,9 @@ type EventData struct {
 	// Number The number of the reminder or escalation tier, or the position of an approval in the ticket's `decisions`.
 	Number int `json:"number,omitempty"`
 
+	// Outcome In `ticket.checked`: what the finding says.
+	Outcome string `json:"outcome,omitempty"`
+
 	// Progress The stage's tally after the event.
 	Progress *Progress `json:"progress,omitempty"`
 
@@ -815,8 +818,12 @@ type EventData struct {
 	Reason   string    `json:"reason,omitempty"`
 
 	// Refusal An action that was refused, and the reason.
-	Refusal *Refusal       `json:"refusal,omitempty"`
-	Result  *ResultSummary `json:"result,omitempty"`
+	Refusal *Refusal `json:"refusal,omitempty"`
+
+	// Report The values of the rule's `report`, by name; absent if it has none. A number is an exact decimal string. A value from
+	// the response is null until the ticket is `done`. A finding can set it later.
+	Report Report         `json:"report,omitempty"`
+	Result *ResultSummary `json:"result,omitempty"`
 
 	// Round How often a stricter policy has added stages, this time included.
 	Round int `json:"round,omitempty"`
@@ -1232,6 +1239,9 @@ type Problem struct {
 	// Title The same for every problem of a type.
 	Title string `json:"title"`
 
+	// TookEffect With `gone`, as in the ticket.
+	TookEffect string `json:"took_effect,omitempty"`
+
 	// Type `/problems/` and the code with hyphens; for quotas and reduced capacity the types registered with IANA.
 	//
 	//
@@ -1402,15 +1412,24 @@ type Refusal struct {
 	Tried   string `json:"tried"`
 }
 
+// Report The values of the rule's `report`, by name; absent if it has none. A number is an exact decimal string. A value from
+// the response is null until the ticket is `done`. A finding can set it later.
+type Report = map[string]any
+
 // ResolveRequest defines model for ResolveRequest.
 type ResolveRequest struct {
 	// Correct Confirms a finding on a call that is not in doubt, or that has a finding. Without it, those get 409. If the newest
-	// finding has the same outcome, nothing changes.
+	// finding has the same outcome, only `report` can change anything.
 	Correct bool   `json:"correct,omitempty"`
 	Outcome string `json:"outcome"`
 
 	// Reason How the operator verified the outcome. At most 1,000 characters.
 	Reason string `json:"reason"`
+
+	// Report Values for the names that the ticket's report reads from the response. They replace earlier values.
+	//
+	// Examples: {"id":"po_93on"}
+	Report *map[string]string `json:"report,omitempty"`
 }
 
 // Result The upstream's response. A JSON body is in `body` as JSON, other text is in `body` as a string, and binary data is
@@ -1807,6 +1826,10 @@ type TicketSummary struct {
 	// Reason Why the ticket ended, in the words of the person or caller who ended it, or else as in `error`. Empty if there is no reason.
 	Reason string `json:"reason"`
 
+	// Report The values of the rule's `report`, by name; absent if it has none. A number is an exact decimal string. A value from
+	// the response is null until the ticket is `done`. A finding can set it later.
+	Report Report `json:"report,omitempty"`
+
 	// RequesterProved Whether a token, a form or the person's own key proves that person. Absent if the caller only stated it.
 	RequesterProved bool `json:"requester_proved,omitempty"`
 
@@ -2060,6 +2083,12 @@ type ListTicketsParams struct {
 	// metadata values. Text in double quotes matches only where no letter, digit or underscore adjoins it.
 	// A whole ticket id also matches. Bodies, previews and redacted values are not searched.
 	Q string `form:"q,omitempty" json:"q,omitempty"`
+
+	// Report Only tickets whose `report` has exactly this value, under any name.
+	Report string `form:"report,omitempty" json:"report,omitempty"`
+
+	// TookEffect Only tickets with this `took_effect`, which is `yes`, `no` or `unknown`. Separate several with commas.
+	TookEffect string `form:"took_effect,omitempty" json:"took_effect,omitempty"`
 
 	// WaitingFor `me` lists only the open tickets that you can approve now. For people only. The page size is at most 50.
 	WaitingFor string `form:"waiting_for,omitempty" json:"waiting_for,omitempty"`
@@ -2879,6 +2908,20 @@ func (w *ServerInterfaceWrapper) ListTickets(ctx echo.Context) error {
 	err = runtime.BindQueryParameterWithOptions("form", true, false, "q", ctx.QueryParams(), &params.Q, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
 	if err != nil {
 		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter q: %s", err))
+	}
+
+	// ------------- Optional query parameter "report" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "report", ctx.QueryParams(), &params.Report, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter report: %s", err))
+	}
+
+	// ------------- Optional query parameter "took_effect" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "took_effect", ctx.QueryParams(), &params.TookEffect, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter took_effect: %s", err))
 	}
 
 	// ------------- Optional query parameter "waiting_for" -------------

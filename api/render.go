@@ -102,6 +102,7 @@ func (s *Server) summary(t approvals.Ticket, awaited ...string) TicketSummary {
 	return TicketSummary{
 		ID: t.ID, State: f.State, Done: t.Done(), SendState: f.SendState, MayHaveBeenMade: f.MayHaveBeenMade, Version: t.Version,
 		TookEffect: orNull(f.TookEffect), Reason: f.Reason, Query: f.Query, Requesters: f.Requesters, Approvers: f.Approvers, Finding: finding(f.Finding),
+		Report: f.Report,
 		Caller: t.Caller, OnBehalfOf: t.OnBehalfOf, RequesterProved: t.Plan.RequesterProof != nil, Names: namesOn(t, dir, awaited...),
 		Upstream: t.Call.Upstream, Method: t.Call.Method, Path: t.Call.Path, RawQuery: t.Call.Query,
 		Justification: t.Justification, Metadata: orEmptyMap(t.Metadata), Callback: callback(t),

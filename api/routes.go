@@ -82,7 +82,7 @@ func nameContract(echo.Context) error {
 // queryParameters lists the query parameters of each operation. An operation that is missing takes none. A test
 // compares it with openapi.yaml.
 var queryParameters = map[string][]string{
-	"listTickets":      {"state", "created_after", "created_before", "caller", "rule", "upstream", "person", "path", "q", "waiting_for", "page_size", "page_token", "wait"},
+	"listTickets":      {"state", "created_after", "created_before", "caller", "rule", "upstream", "person", "path", "q", "report", "took_effect", "waiting_for", "page_size", "page_token", "wait"},
 	"getTicket":        {"wait"},
 	"getTicketResult":  {"raw", "wait"},
 	"listTicketEvents": {"after", "page_size"},

@@ -180,3 +180,21 @@ func TestCallBetweenAttempts(t *testing.T) {
 		require.ErrorContains(t, err, "cancel it")
 	}
 }
+
+func TestTicketEndsWithTheValuesOfTheResponseThatItKeeps(t *testing.T) {
+	t.Parallel()
+	reporting := func(status int, id string) approvals.Outcome {
+		o := answer(status)
+		o.Result.Report = map[string]any{"id": id}
+		return o
+	}
+	waiting := must(t)(executing(t, retryOnAll).FinishExecution(1, worker, reporting(429, "first"), after(3*time.Minute)))
+	require.Equal(t, "first", must(t)(waiting.Cancel(client(), "", waiting.UpdatedAt)).Reported["id"])
+	require.Equal(t, "second", attempt(t, waiting, reporting(200, "second")).Reported["id"])
+	require.Empty(t, attempt(t, waiting, answer(200)).Reported)
+
+	unanswered := attempt(t, waiting, approvals.Outcome{Kind: approvals.Unknown})
+	unanswered = must(t)(unanswered.Cancel(client(), "", unanswered.UpdatedAt))
+	require.Equal(t, approvals.OutcomeUnknown, unanswered.State)
+	require.Empty(t, unanswered.Reported)
+}

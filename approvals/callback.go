@@ -72,6 +72,8 @@ type callbackData struct {
 	Evidence      Evidence    `json:"evidence"`
 	// Finding is set in ticket.checked, and in the event of an operator's resolution.
 	Finding *findingBody `json:"finding,omitempty"`
+	// Report is set in a final event; see [Facts].
+	Report map[string]any `json:"report,omitempty"`
 }
 
 // findingBody is a finding as the API presents it.
@@ -191,6 +193,7 @@ func (t Ticket) CallbackWithFacts(e Event, r *Result, base string, evidence Evid
 		data.MayHaveBeenMade, data.Reason = facts.MayHaveBeenMade, cmp.Or(facts.Reason, data.Reason)
 		data.Requesters, data.Approvers = facts.Requesters, facts.Approvers
 		data.Query, data.TookEffect = facts.Query, facts.TookEffect
+		data.Report = facts.Report
 	}
 	if e.Type == EventChecked {
 		data.Error = t.ShownProblem()

@@ -48,6 +48,7 @@ const (
 	EventApprovalLapsed      EventType = "ticket.approval_lapsed"
 	EventApprovalRestored    EventType = "ticket.approval_restored"
 	EventChecked             EventType = "ticket.checked"
+	EventReported            EventType = "ticket.reported"
 )
 
 // EventTypes lists every type of event.
@@ -60,6 +61,7 @@ func EventTypes() []EventType {
 		EventSucceeded, EventFailed, EventOutcomeUnknown, EventResolved, EventRefused,
 		EventCallbackDelivered, EventCallbackFailed, EventCallbackExhausted, EventRedeliveryRequested, EventShredded,
 		EventGrantUsed, EventGrantEnded, EventPreviewed, EventDelegated, EventApprovalLapsed, EventApprovalRestored, EventChecked,
+		EventReported,
 	}
 }
 
@@ -192,6 +194,8 @@ type Data struct {
 	PreviewDigest string `json:"preview_hmac,omitempty"`
 	// ticket.checked: the outcome of the [Finding]
 	Outcome State `json:"outcome,omitempty"`
+	// with Result: the values that [Plan.ResponseReport] has read, except nulls; ticket.resolved, ticket.reported: those of a finding
+	Report map[string]any `json:"report,omitempty"`
 	// free text where a person or rule gave one
 	Reason string `json:"reason,omitempty"`
 }

@@ -50,6 +50,8 @@ type Result struct {
 	ResultSummary
 	Headers []Header
 	Body    []byte
+	// Report has the values for [Plan.ResponseReport], except nulls. It is set only in an [Outcome].
+	Report map[string]any `json:"-"`
 }
 
 // Claim reserves an unsent ticket for a worker. It checks that the approvals are still valid with current group
@@ -172,6 +174,9 @@ func (t Ticket) FinishExecution(epoch int64, worker string, o Outcome, now time.
 		EndedAt: c.now, Kind: o.Kind, Success: o.Success, RateLimited: o.RateLimited, Throttled: o.Throttled,
 		RetryAfter: o.RetryAfter, Result: t.resultSummary(o.Result),
 	})
+	if o.Result != nil {
+		t.Reported = o.Result.Report // this copy only carries them to the event
+	}
 	state, data := t.ending(as, as.problem(o, t.retries()), o.Inconclusive)
 	retryAt := as.Next(t.retries()).RetryAt
 	switch {
@@ -188,7 +193,7 @@ func (t Ticket) FinishExecution(epoch int64, worker string, o Outcome, now time.
 		}
 		c.record(outcomeEvents[state], state, data)
 	default:
-		c.awaitRetry(as.last(), o.Problem, retryAt)
+		c.awaitRetry(as.last(), o, retryAt)
 	}
 	if t.shownInSlack() || t.State == OutcomeUnknown || t.isWrite() { // other tickets' cards warn of a write
 		c.updateCard()
@@ -220,9 +225,12 @@ func (as Attempts) problem(o Outcome, r Retries) *Problem {
 }
 
 // awaitRetry releases the claim after an attempt, and enqueues the next one.
-func (c *change) awaitRetry(a Attempt, p *Problem, at time.Time) {
+func (c *change) awaitRetry(a Attempt, o Outcome, at time.Time) {
 	data := a.releaseData()
-	data.Worker, data.Problem = c.actor.Name, p
+	data.Worker, data.Problem = c.actor.Name, o.Problem
+	if o.Result != nil {
+		data.Report = o.Result.Report
+	}
 	c.record(EventClaimReleased, Executing, data)
 	job := Execute{TicketID: c.ticket.ID}
 	if c.ticket.DueAt().Before(at) { // otherwise the claim makes the job wait, which is more punctual than a schedule

@@ -19,6 +19,8 @@ type Facts struct {
 	Requesters, Approvers []string
 	// Finding is what an operator found at the upstream, or nil.
 	Finding *Finding
+	// Report has every value of the rule's report, by name. It is nil if the rule has none.
+	Report map[string]any
 }
 
 // Requesters lists the people who counted as the call's requesters at the submit: the caller's owners, and the person it

@@ -2,6 +2,7 @@ package approvals
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 )
@@ -84,18 +85,25 @@ func (t Ticket) NewestFinding() *Finding {
 	return t.Finding
 }
 
-// WithFindingCallback adds the event ticket.checked and its callback to the result of a finding on t. If that was a repeat,
-// it adds them only if the finding has had none. Releases before 0.10.0 refuse that event, so a caller's configuration must
-// ask for it. A shredded ticket has no key to store a callback with.
+// WithFindingCallback adds the event ticket.checked to the result of a finding on t, and its callback if t has one. If the
+// finding was a repeat without new values, it adds the event only if that finding has had none. Releases before 0.10.0 refuse
+// that event, so a caller's configuration must ask for it. A shredded ticket has no key to store a callback with.
 func (tr Transition) WithFindingCallback(t Ticket, actor Actor, now time.Time) Transition {
 	newest := cmp.Or(tr.Finding, t.Finding)
-	if newest == nil || newest.HasCallback || t.Callback == nil || !t.ShreddedAt.IsZero() {
+	if !tr.Empty() { // it has new values
+		t, newest = tr.Ticket, cmp.Or(newest, t.NewestFinding())
+	}
+	undeliverable := t.Callback != nil && !t.ShreddedAt.IsZero()
+	if newest == nil || undeliverable || (newest.HasCallback && tr.Empty()) {
 		return tr
 	}
 	f := *newest
 	f.HasCallback = true
-	t.Finding = &f
+	if tr.Finding != nil || t.Finding != nil { // otherwise the ticket's resolution is the newest finding
+		t.Finding = &f
+	}
 	c := t.change(actor, now)
+	c.events = slices.Clone(tr.Events)
 	c.record(EventChecked, t.State, Data{Outcome: f.Outcome, Reason: f.Reason})
 	c.updateCard()
 	out := c.done()

@@ -188,6 +188,13 @@ func actions() []action {
 			tr, err := t.Correct(person("bo"), false, "it bounced", now)
 			return tr.WithFindingCallback(t, person("bo"), now), err
 		}},
+		{"Correct, with a value", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+			tr, err := t.Correct(person("bo"), true, "it is in the statement", now)
+			if err != nil {
+				return tr, err
+			}
+			return tr.WithReport(t, map[string]any{"id": "po_1"}, person("bo"), "it is in the statement", now), nil
+		}},
 		{"View (bo)", look("bo", "")},
 		{"View, answers for it (dee)", look("dee", "")},
 		{"View, stranger (gus)", look("gus", "")},

@@ -89,7 +89,7 @@ func (e Event) Named(dir Directory) Event {
 		refusal.Message = dir.WithNames(refusal.Message)
 		e.Data.Refusal = &refusal
 	}
-	typed := []EventType{EventDenied, EventCancelled, EventCancelRequested, EventResolved, EventChecked, EventShredded}
+	typed := []EventType{EventDenied, EventCancelled, EventCancelRequested, EventResolved, EventChecked, EventReported, EventShredded}
 	if !slices.Contains(typed, e.Type) {
 		e.Data.Reason = dir.WithNames(e.Data.Reason)
 	}

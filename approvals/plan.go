@@ -106,6 +106,8 @@ type Plan struct {
 	References []Reference `json:"references,omitempty"`
 	// Report has the values that the rule copies from the call into the record, by name. Each is a string, a bool or nil.
 	Report map[string]any `json:"report,omitempty"`
+	// ResponseReport has the expressions of the report's other values, by name. They read the response; see [Ticket.Reported].
+	ResponseReport map[string]string `json:"response_report,omitempty"`
 	// Unique has a value for each rule with unique that matches the call.
 	Unique []Unique `json:"unique,omitempty"`
 	// Refusal is why no ticket may be opened under this plan, or "". It is never stored.

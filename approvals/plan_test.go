@@ -239,7 +239,7 @@ func TestGoldenPlanHasEveryField(t *testing.T) {
 	plan.RetryOn, plan.SuccessWhen, plan.RequesterProof = plan.Success, "true", &approvals.RequesterProof{}
 	plan.Report, plan.RetryThrottled = map[string]any{"amount": "1"}, true
 	plan.BreakGlass.OwnCalls, plan.Unique = true, []approvals.Unique{{}}
-	plan.Announce = "#security"
+	plan.Announce, plan.ResponseReport = "#security", map[string]string{"id": "response.body.id"}
 	plan.Run, plan.InRun = &approvals.RunScope{}, &approvals.RunRef{} // see the samples of package audit
 	for _, v := range []reflect.Value{reflect.ValueOf(plan), reflect.ValueOf(plan.Stages[0]), reflect.ValueOf(*plan.BreakGlass)} {
 		for i := range v.NumField() {

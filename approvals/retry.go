@@ -119,7 +119,7 @@ func (t Ticket) ending(as Attempts, p *Problem, inconclusive bool) (State, Data)
 	if state == OutcomeUnknown { // a failed response would read as the outcome
 		return state, data
 	}
-	data.Result = as.lastSent().Result
+	data.Result, data.Report = as.lastSent().Result, t.Reported
 	first := slices.IndexFunc(as, func(a Attempt) bool { return t.failedWrite(a.Status()) })
 	inDoubt := first >= 0 || inconclusive || t.keepsValues(as.lastSent())
 	if state != Failed || p == nil || !inDoubt {

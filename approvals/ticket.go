@@ -79,6 +79,8 @@ type Ticket struct {
 	// ShreddedAt is when the data of the ticket was destroyed.
 	ShreddedAt time.Time
 	Result     *ResultSummary
+	// Reported has the values for [Plan.ResponseReport] that the last response and findings have given. It has no nulls.
+	Reported map[string]any
 	// Problem says why the ticket ended without success. Show it with [Ticket.ShownProblem].
 	Problem *Problem
 	// Ending is set if the ticket was cancelled, also too late, or resolved by an operator.
@@ -112,7 +114,7 @@ type Transition struct {
 	// an earlier attempt.
 	Result *Result
 	// Finding is the result of [Ticket.RecordFinding] or [Ticket.Correct], to store as a service event. Such a transition
-	// has no events, except that of [Transition.WithFindingCallback].
+	// has no events, except those of [Transition.WithReport] and [Transition.WithFindingCallback].
 	Finding *Finding
 }
 
@@ -244,12 +246,18 @@ func (t Ticket) apply(e Event) Ticket {
 		t.Epoch, t.Worker = e.Data.Epoch, e.Data.Worker
 	case EventClaimReleased:
 		t.Worker = ""
+		if e.Data.Result != nil {
+			t.Reported = e.Data.Report
+		}
 	case EventExecuting:
 		t.ExecutionStartedAt = e.At
 		t = t.applyRun(e)
 	case EventSucceeded, EventFailed, EventOutcomeUnknown, EventResolved:
 		t.Worker, t.Result, t.Problem = "", e.Data.Result, e.Data.Problem
+		t.Reported = e.Data.Report
 		t = t.applyRun(e).applyEnding(e)
+	case EventReported:
+		t.Reported = merged(t.Reported, e.Data.Report)
 	case EventDenied, EventExpired, EventCancelled:
 		t.Worker, t.Problem, t.Question, t.Stalled = "", e.Data.Problem, nil, nil
 		t.SupersededBy = e.Data.SupersededBy

@@ -81,6 +81,8 @@ func events() map[string]approvals.Event {
 	reported.Plan.Report = map[string]any{"amount": "12.50", "live": true, "reason": nil}
 	once := *created
 	once.Plan.Unique = []approvals.Unique{{Kind: "payout", For: time.Hour}}
+	reportsLater := *created
+	reportsLater.Plan.ResponseReport = map[string]string{"id": "response.body.id"}
 	announced := *created
 	announced.Plan.Announce = "#security"
 	throttled := *created
@@ -125,18 +127,20 @@ func events() map[string]approvals.Event {
 	}}}
 	ended := &approvals.GrantEnd{State: approvals.GrantRevoked, By: "ana", Reason: "enough"}
 	return map[string]approvals.Event{
-		"created_with_offers": event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &offered}),
-		"created_capped":      event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &capped}),
-		"created_linked":      event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &linked}),
-		"created_throttled":   event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &throttled}),
-		"created_announced":   event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &announced}),
-		"created_unique":      event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &once}),
-		"created_reported":    event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &reported}),
-		"created_proved":      event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &proved}),
-		"created_by_form":     event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &asked}),
-		"created_mailed":      event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &mailed}),
-		"previewed":           event(2, approvals.EventPreviewed, approvals.Pending, approvals.Data{PreviewDigest: "p"}),
-		"checked":             event(7, approvals.EventChecked, approvals.Succeeded, approvals.Data{Outcome: approvals.Failed, Reason: "it bounced"}),
+		"created_with_offers":   event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &offered}),
+		"created_capped":        event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &capped}),
+		"created_linked":        event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &linked}),
+		"created_throttled":     event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &throttled}),
+		"created_announced":     event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &announced}),
+		"created_unique":        event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &once}),
+		"created_reported":      event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &reported}),
+		"created_proved":        event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &proved}),
+		"created_by_form":       event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &asked}),
+		"created_mailed":        event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &mailed}),
+		"previewed":             event(2, approvals.EventPreviewed, approvals.Pending, approvals.Data{PreviewDigest: "p"}),
+		"created_reports_later": event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &reportsLater}),
+		"reported":              event(7, approvals.EventReported, approvals.Succeeded, approvals.Data{Report: map[string]any{"id": "po_1", "live": true}}),
+		"checked":               event(7, approvals.EventChecked, approvals.Succeeded, approvals.Data{Outcome: approvals.Failed, Reason: "it bounced"}),
 		"granted": event(3, approvals.EventApproved, approvals.Approved, approvals.Data{Grant: &approvals.Grant{
 			ID: ticketID, Same: []string{"body.customer"}, Scope: "scope", Terms: terms, ExpiresAt: at.Add(time.Hour),
 			Approvals: []approvals.Decision{{Person: "ana", Verdict: approvals.Approve, Digest: "d", At: at, Via: "slack", Grant: &terms}},

@@ -404,7 +404,7 @@ func TestEveryKindOfEventVerifies(t *testing.T) {
 			func(x ticket) (transition, error) { return x.RequestRedelivery(ana, x.CallbackSeq, 4, at) },
 			func(x ticket) (transition, error) {
 				tr, err := x.Correct(ana, false, "it bounced", at)
-				return tr.WithFindingCallback(x, ana, at), err
+				return tr.WithReport(x, map[string]any{"id": "po_1"}, ana, "it bounced", at).WithFindingCallback(x, ana, at), err
 			},
 			func(x ticket) (transition, error) { return x.Shred(ana, "they asked for it", at) },
 		},

@@ -64,12 +64,27 @@ func (c *Client) Ask(ctx context.Context, id, question string) (Ticket, error) {
 
 // Resolve records the outcome, Succeeded or Failed, of a call whose effect is unknown. It is for operators.
 func (c *Client) Resolve(ctx context.Context, id string, outcome State, reason string) (Ticket, error) {
-	return c.post(ctx, ticketPath(id)+"/resolve", map[string]any{"outcome": outcome, "reason": reason}, false)
+	return c.ResolveWith(ctx, id, Resolution{Outcome: outcome, Reason: reason})
 }
 
 // Correct is [Client.Resolve] for any finished call that was sent, also one that has a finding. Repeating it changes nothing.
 func (c *Client) Correct(ctx context.Context, id string, outcome State, reason string) (Ticket, error) {
-	return c.post(ctx, ticketPath(id)+"/resolve", map[string]any{"outcome": outcome, "reason": reason, "correct": true}, false)
+	return c.ResolveWith(ctx, id, Resolution{Outcome: outcome, Reason: reason, Correct: true})
+}
+
+// Resolution is what an operator found at the upstream.
+type Resolution struct {
+	Outcome State  `json:"outcome"`
+	Reason  string `json:"reason"`
+	// Correct confirms that it may overrule the record, as with [Client.Correct].
+	Correct bool `json:"correct,omitempty"`
+	// Report has values for the names that the ticket's report reads from the response, such as the provider's ID.
+	Report map[string]string `json:"report,omitempty"`
+}
+
+// ResolveWith is [Client.Resolve] or [Client.Correct] with values for the ticket's report.
+func (c *Client) ResolveWith(ctx context.Context, id string, r Resolution) (Ticket, error) {
+	return c.post(ctx, ticketPath(id)+"/resolve", r, false)
 }
 
 // Shred permanently destroys the data of a final ticket. It is for operators.

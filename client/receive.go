@@ -43,12 +43,13 @@ type CallbackData struct {
 	Question     *Question         `json:"question"`
 	Reason       string            `json:"reason"`
 	SupersededBy string            `json:"superseded_by"`
-	// TookEffect, MayHaveBeenMade, Query, Requesters and Approvers are as in [Ticket]. Only a final event has them.
-	TookEffect      Effect   `json:"took_effect,omitempty"`
-	MayHaveBeenMade bool     `json:"may_have_been_made"`
-	Query           string   `json:"query"`
-	Requesters      []string `json:"requesters"`
-	Approvers       []string `json:"approvers"`
+	// TookEffect, MayHaveBeenMade, Query, Requesters, Approvers and Report are as in [Ticket]. Only a final event has them.
+	TookEffect      Effect         `json:"took_effect,omitempty"`
+	MayHaveBeenMade bool           `json:"may_have_been_made"`
+	Query           string         `json:"query"`
+	Requesters      []string       `json:"requesters"`
+	Approvers       []string       `json:"approvers"`
+	Report          map[string]any `json:"report,omitempty"`
 	// Finding is set in ticket.checked, and in ticket.resolved unless the upstream's late response settled the outcome.
 	Finding *Finding `json:"finding"`
 	// Result is the upstream's response. If ResultOmitted is set, fetch it with Client.Result.

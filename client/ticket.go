@@ -62,6 +62,8 @@ type Ticket struct {
 	Reads           bool `json:"reads,omitempty"`
 	// Finding is the newest of what operators found about the call, or a late response that contradicts them, or nil.
 	Finding *Finding `json:"finding"`
+	// Report has the values of the rule's report. Each is a string, a bool or nil; a number is a decimal string.
+	Report map[string]any `json:"report,omitempty"`
 	// Reason says why the ticket ended. Query is RawQuery without its hidden values. A server before 0.7.0 leaves them empty.
 	Reason string `json:"reason"`
 	Query  string `json:"query"`

@@ -56,11 +56,17 @@ func (v *visit) resolve() error {
 	if v.may(operator) && outcome != approvals.Succeeded && outcome != approvals.Failed {
 		return errForm
 	}
+	report := make(map[string]string)
+	for name := range t.Plan.ResponseReport {
+		if value := v.typed("report." + name); value != "" {
+			report[name] = value
+		}
+	}
 	record := v.user().Resolve
 	if v.r.PostFormValue("correct") == "true" {
 		record = v.user().Correct
 	}
-	_, err = v.c.Store.Advance(v.ctx(), db.Ref{ID: t.ID}, record(outcome == approvals.Succeeded, v.typed("reason")))
+	_, err = v.c.Store.Advance(v.ctx(), db.Ref{ID: t.ID}, record(outcome == approvals.Succeeded, v.typed("reason"), report))
 	switch {
 	case approvals.ErrorCode(err) == approvals.CodeNotOperator:
 		return v.forbidden(operator)
@@ -87,7 +93,7 @@ func (v *visit) resolveSelected() error {
 	tried := make(map[string]error)
 	var failure error
 	for _, id := range ids {
-		_, err := v.c.Store.Advance(v.ctx(), db.Ref{ID: id}, v.user().Resolve(outcome == approvals.Succeeded, reason))
+		_, err := v.c.Store.Advance(v.ctx(), db.Ref{ID: id}, v.user().Resolve(outcome == approvals.Succeeded, reason, nil))
 		tried[id] = rowRefusal(err)
 		if err != nil && approvals.ErrorCode(tried[id]) == "" {
 			failure = err

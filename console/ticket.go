@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"html/template"
 	"log/slog"
+	"maps"
 	"net/http"
 	"slices"
 	"time"
@@ -75,6 +76,9 @@ type ticketPage struct {
 	Questions int
 	Timeline  []timelineEntry
 	Result    *approvals.ResultSummary
+	// Report is [account.ReportOf]. Reportable are the names in it that a finding can set.
+	Report     map[string]any
+	Reportable []string
 	// MayRead is true if the visitor may read the upstream's response.
 	MayRead bool
 	// Answer is what a form tells the visitor about the response.
@@ -250,6 +254,7 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 		Story: story, Send: v.sendText(t, story, delay), Questions: t.Questions,
 		Finding: t.Finding, Requesters: t.Requesters(), Proof: describe.Proof(t.Plan),
 		Metadata: t.Metadata, Question: t.Question, Result: t.Result, Title: v.withPreview(t).ShownSummary().Title,
+		Report: account.ReportOf(t), Reportable: slices.Sorted(maps.Keys(t.Plan.ResponseReport)),
 		Agent:  toolcall.ByAgent(t),
 		Stages: stages(t, story), People: v.people(t), Form: v.form(t, story, sheet),
 	}

@@ -3,8 +3,10 @@ package console
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"countersign/approvals"
@@ -188,6 +190,11 @@ func entryOf(e approvals.Event) timelineEntry {
 		m.outcome(e)
 	case approvals.EventChecked:
 		m.Text, m.Quote = account.Found(approvals.Finding{Outcome: d.Outcome}), d.Reason
+	case approvals.EventReported:
+		m.Text, m.Quote = setValues(d.Report), d.Reason
+		if m.Who == "" {
+			m.Text = "A late response " + m.Text
+		}
 	case approvals.EventRefused:
 		m.Text, m.Tone = "was refused", "bad"
 		if d.Refusal != nil {
@@ -265,6 +272,15 @@ func (m *timelineEntry) undelivered(d approvals.Data) {
 	}
 }
 
+// setValues says which values a finding has set.
+func setValues(report map[string]any) string {
+	var values []string
+	for _, name := range slices.Sorted(maps.Keys(report)) {
+		values = append(values, fmt.Sprint(name, " to ", report[name]))
+	}
+	return "set the report's " + describe.Spelled(strings.Join(values, ", and "))
+}
+
 func (m *timelineEntry) outcome(e approvals.Event) {
 	r := e.Data.Result
 	switch e.Type { //nolint:exhaustive // only events that end a call get here
@@ -279,6 +295,9 @@ func (m *timelineEntry) outcome(e approvals.Event) {
 		m.Text, m.Tone = "The outcome of the call is unknown; an operator must resolve it", "doubt"
 	default:
 		m.Text, m.Quote = "resolved it: "+account.Word(e.State), e.Data.Reason
+		if r == nil && len(e.Data.Report) > 0 {
+			m.Text += ", and " + setValues(e.Data.Report)
+		}
 	}
 	if r != nil && r.Status > 0 {
 		m.Text += fmt.Sprintf(": the upstream responded with %d in %d ms", r.Status, r.DurationMS)

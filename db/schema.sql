@@ -844,6 +844,7 @@ CREATE TABLE public.tickets (
     preview bytea,
     preview_hmac text,
     lapses jsonb,
+    reported jsonb,
     CONSTRAINT answer_is_final CHECK (((result IS NULL) OR (state = ANY (ARRAY['succeeded'::text, 'failed'::text])))),
     CONSTRAINT approval_is_whole CHECK (((approved_at IS NULL) = (execute_by IS NULL))),
     CONSTRAINT approved_first CHECK (((approved_at IS NOT NULL) OR (state <> ALL (ARRAY['approved'::text, 'executing'::text, 'succeeded'::text, 'failed'::text, 'outcome_unknown'::text])))),
@@ -908,6 +909,8 @@ COMMENT ON COLUMN public.tickets.preview IS 'The object of the call before the c
 COMMENT ON COLUMN public.tickets.preview_hmac IS 'The keyed digest of the preview, as in the signed event.';
 
 COMMENT ON COLUMN public.tickets.lapses IS 'When each approval stopped counting, by its position among the ticket''s decisions, from 1. Null if none ever did.';
+
+COMMENT ON COLUMN public.tickets.reported IS 'The values for the plan''s response_report, from the last response and from findings; null if there are none.';
 
 CREATE VIEW audit.attempted_approvals WITH (security_barrier='true') AS
  SELECT t.id AS ticket,
@@ -3392,7 +3395,7 @@ ALTER TABLE ONLY public.audit_events
     ADD CONSTRAINT audit_events_pkey PRIMARY KEY (ticket_id, seq);
 
 ALTER TABLE public.audit_events
-    ADD CONSTRAINT audit_events_type_check CHECK ((type = ANY (ARRAY['ticket.created'::text, 'ticket.notified'::text, 'ticket.viewed'::text, 'ticket.decided'::text, 'ticket.glass_broken'::text, 'ticket.stage_completed'::text, 'ticket.approved'::text, 'ticket.denied'::text, 'ticket.question_asked'::text, 'ticket.answered'::text, 'ticket.reminded'::text, 'ticket.escalated'::text, 'ticket.stalled'::text, 'ticket.unstalled'::text, 'ticket.expired'::text, 'ticket.cancelled'::text, 'ticket.cancel_requested'::text, 'ticket.claimed'::text, 'ticket.claim_released'::text, 'ticket.released'::text, 'ticket.reopened'::text, 'ticket.tightened'::text, 'ticket.executing'::text, 'ticket.succeeded'::text, 'ticket.failed'::text, 'ticket.outcome_unknown'::text, 'ticket.resolved'::text, 'ticket.refused'::text, 'ticket.callback_delivered'::text, 'ticket.callback_failed'::text, 'ticket.callback_exhausted'::text, 'ticket.redelivery_requested'::text, 'ticket.shredded'::text, 'ticket.grant_used'::text, 'ticket.grant_ended'::text, 'ticket.previewed'::text, 'ticket.delegated'::text, 'ticket.approval_lapsed'::text, 'ticket.approval_restored'::text, 'ticket.checked'::text]))) NOT VALID;
+    ADD CONSTRAINT audit_events_type_check CHECK ((type = ANY (ARRAY['ticket.created'::text, 'ticket.notified'::text, 'ticket.viewed'::text, 'ticket.decided'::text, 'ticket.glass_broken'::text, 'ticket.stage_completed'::text, 'ticket.approved'::text, 'ticket.denied'::text, 'ticket.question_asked'::text, 'ticket.answered'::text, 'ticket.reminded'::text, 'ticket.escalated'::text, 'ticket.stalled'::text, 'ticket.unstalled'::text, 'ticket.expired'::text, 'ticket.cancelled'::text, 'ticket.cancel_requested'::text, 'ticket.claimed'::text, 'ticket.claim_released'::text, 'ticket.released'::text, 'ticket.reopened'::text, 'ticket.tightened'::text, 'ticket.executing'::text, 'ticket.succeeded'::text, 'ticket.failed'::text, 'ticket.outcome_unknown'::text, 'ticket.resolved'::text, 'ticket.refused'::text, 'ticket.callback_delivered'::text, 'ticket.callback_failed'::text, 'ticket.callback_exhausted'::text, 'ticket.redelivery_requested'::text, 'ticket.shredded'::text, 'ticket.grant_used'::text, 'ticket.grant_ended'::text, 'ticket.previewed'::text, 'ticket.delegated'::text, 'ticket.approval_lapsed'::text, 'ticket.approval_restored'::text, 'ticket.checked'::text, 'ticket.reported'::text]))) NOT VALID;
 
 ALTER TABLE ONLY public.audit_keys
     ADD CONSTRAINT audit_keys_pkey PRIMARY KEY (key_id);

@@ -29,7 +29,7 @@ type Caller struct {
 	Endpoints []Endpoint
 	// CallbackSecrets sign its callbacks, newest first. Expired secrets are included; see [Caller.LiveSecrets].
 	CallbackSecrets []CallbackSecret
-	// CallbackFindings means that each finding on its tickets has the callback ticket.checked.
+	// CallbackFindings means that each finding on its tickets has the event and the callback ticket.checked.
 	CallbackFindings bool `json:",omitempty"`
 	// AlertChannel is the Slack channel for alerts about its endpoints. If it is "", the owners get direct messages.
 	AlertChannel string

@@ -207,7 +207,7 @@ type Rule struct {
 	Redact []string
 	// Summary tells people what a call does. Nil means that they see only the call.
 	Summary *Summary `json:",omitempty"`
-	// Report copies values of a call into its record. It maps their names to CEL expressions.
+	// Report copies values of a call and of its response into its record. It maps their names to CEL expressions.
 	Report map[string]string `json:",omitempty"`
 	// Preview reads the object of a call before people are asked. Nil means that nothing is read.
 	Preview *Preview `json:",omitempty"`

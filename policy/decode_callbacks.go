@@ -48,6 +48,12 @@ func (d *decoder) callbacks(c *callerDraft) yamlfile.Field {
 	return func(n ast.Node) {
 		var one Secret
 		var verification yamlfile.Word
+		m, ok := n.(*ast.MappingNode)
+		required := []string{"origins"}
+		onlyFindings := ok && len(m.Values) == 1 && yamlfile.HasField(m, "findings") // for a caller that follows the events
+		if onlyFindings {
+			required = nil
+		}
 		d.Object(n, "callbacks", yamlfile.Fields{
 			"origins":      d.List("origins", d.endpoint(c)),
 			"secret":       d.Secret(&one, signingKey),
@@ -55,14 +61,13 @@ func (d *decoder) callbacks(c *callerDraft) yamlfile.Field {
 			"verification": d.Choice(&verification, verificationRequired, verificationWaived),
 			"findings":     d.Boolean(&c.findings),
 			"alert":        d.Channel(&c.alert),
-		}, "origins")
+		}, required...)
 		for i := range c.endpoints {
 			e := &c.endpoints[i]
 			e.Waived = e.Waived || verification.Text == verificationWaived && !e.required
 		}
-		m, ok := n.(*ast.MappingNode)
 		switch {
-		case !ok:
+		case !ok, onlyFindings:
 		case yamlfile.HasField(m, "secret") && yamlfile.HasField(m, "secrets"):
 			d.Problem(d.At(n), "keep secrets, newest first", "callbacks has both secret and secrets")
 		case !yamlfile.HasField(m, "secret") && !yamlfile.HasField(m, "secrets"):

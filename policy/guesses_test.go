@@ -55,7 +55,7 @@ func TestAGuessedSettingGetsTheRightOne(t *testing.T) {
 		{match, match + ", when: total > 1000", "write body.total"},
 		{match, match + ", when: customer.id == 1", "write body.customer"},
 		{match, match + ", when: request.body.amount > 1", `leave out "request."`},
-		{match, match + ", when: response.body.id > 1", `a report cannot read the response`},
+		{match, match + ", when: response.body.id > 1", `a match cannot read the response`},
 		{"success: Done", "success: {{ response.body.id }}", "put the text in quotes"},
 		{"success: Done", "success: {{ money(response.body.amount, 'EUR') }} refunded", "put the text in quotes"},
 		{"env:PAYROLL_KEY_SHA256", "[env:PAYROLL_KEY_SHA256, env:BO_KEY_SHA256]", "keys: [{name: old, sha256:"},

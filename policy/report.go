@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"fmt"
 	"maps"
 	"slices"
 	"strings"
@@ -12,7 +13,10 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/call/display"
+	"countersign/internal/call/resultbody"
 	"countersign/policy/internal/cel"
+	"countersign/policy/internal/phrase"
+	"countersign/policy/internal/urlpath"
 	"countersign/policy/internal/yamlfile"
 )
 
@@ -22,7 +26,7 @@ const (
 	maxReportName, maxReportValue = 40, 200
 )
 
-// WithReports sets the Report of each plan that a submit may get: its own plan, and those of the budgets before it. A plan
+// WithReports sets the Report and the ResponseReport of each plan that a submit may get: its own plan, and those of the budgets before it. A plan
 // has the report of its exact rule. A budget rule without one has that of the rule which decides beyond the budget.
 //
 // A report can be neither edited nor shredded, so a value that any of the plans hides is null in all of them.
@@ -31,22 +35,24 @@ func (c *Config) WithReports(plan approvals.Plan, budgeted []approvals.Plan, s a
 	for _, p := range budgeted {
 		redact = union(redact, p.Redact)
 	}
-	plan.Report = c.report(exactRuleOf(plan), redact, s, now)
+	plan.Report, plan.ResponseReport = c.report(exactRuleOf(plan), redact, s, now)
 	budgeted = slices.Clone(budgeted)
 	for i := range budgeted {
-		budgeted[i].Report = c.report(exactRuleOf(budgeted[i]), redact, s, now)
-		if budgeted[i].Report == nil {
-			budgeted[i].Report = plan.Report
+		p := &budgeted[i]
+		p.Report, p.ResponseReport = c.report(exactRuleOf(*p), redact, s, now)
+		if p.Report == nil && p.ResponseReport == nil {
+			p.Report, p.ResponseReport = plan.Report, plan.ResponseReport
 		}
 	}
 	return plan, budgeted
 }
 
-// report evaluates a rule's report, or returns nil if it has none. The expressions see the call only after its redactions.
-func (c *Config) report(rule string, redact []string, s approvals.Submission, now time.Time) map[string]any {
+// report evaluates a rule's report, and returns the expressions that must wait for the response. Each map is nil if it would
+// be empty. The expressions see the call only after its redactions.
+func (c *Config) report(rule string, redact []string, s approvals.Submission, now time.Time) (values map[string]any, later map[string]string) {
 	i, ok := c.rules.reports[rule]
 	if !ok {
-		return nil
+		return nil, nil
 	}
 	caller, _ := c.Caller(s.Caller)
 	hidden := display.NewRedaction(redact)
@@ -55,18 +61,90 @@ func (c *Config) report(rule string, redact []string, s approvals.Submission, no
 	u, _ := c.Upstream(s.Call.Upstream)
 	path, _ := u.splitPath(s.Call.Path)
 	q = q.Redacted(call)
-	out := make(map[string]any)
 	for _, name := range slices.Sorted(maps.Keys(c.Rules[i].report)) { // in order, because they share a limit on their cost
-		e := c.Rules[i].report[name]
-		out[name] = nil
-		if slices.ContainsFunc(e.Fields, hidden.Hides) { // the result would be about the marker, and not about the call
-			continue
-		}
-		if value := e.Scalar(q, &c.rules.paths[i], path); recordable(value) {
-			out[name] = value
+		if e := c.Rules[i].report[name]; e.OfResponse {
+			later = withEntry(later, name, e.Text)
+		} else {
+			values = withEntry(values, name, reportValue(e, hidden, q, &c.rules.paths[i], path))
 		}
 	}
-	return out
+	return values, later
+}
+
+// ResponseValues evaluates the ResponseReport of a ticket, and leaves out the nulls. It hides what any plan hides that the
+// call could get today, as [Config.WithReports] does. A guarded response gives no value.
+func (c *wholeConfig) ResponseValues(t approvals.Ticket, r approvals.Result) (values map[string]any) {
+	if len(t.Plan.ResponseReport) == 0 || c.guardsResult(t.Plan, t.Call) {
+		return nil
+	}
+	caller, _ := c.Caller(t.Caller)
+	today := c.WithRedactions(c.planAt(caller, t.OnBehalfOf, t.Call, t.CreatedAt, t.NotBefore), caller, t.Call)
+	redact := t.Plan.Redact
+	for _, p := range append(c.BudgetPlans(caller, t.OnBehalfOf, t.Call, t.CreatedAt, t.NotBefore), today) {
+		if p.Sensitive {
+			return nil
+		}
+		redact = union(redact, p.Redact)
+	}
+	text, isText := resultbody.Text(r)
+	u, _ := c.Upstream(t.Call.Upstream)
+	hidden := display.NewRedaction(slices.Concat(redact, u.api().PreviewSecrets(urlpath.Segments(t.Call.Path), text)))
+	body, readable := hidden.OfResponse().Preview(text)
+	r.Body, r.Truncated = body, r.Truncated || !isText || !readable
+	q := cel.ResponseInput(r, c.operation(t.Call))
+	for _, name := range slices.Sorted(maps.Keys(t.Plan.ResponseReport)) {
+		e, _ := cel.CompileScalar(t.Plan.ResponseReport[name])
+		if e == nil || !e.OfResponse {
+			continue
+		}
+		if value := reportValue(e, hidden, q, nil, nil); value != nil {
+			values = withEntry(values, name, value)
+		}
+	}
+	return values
+}
+
+// reportValue evaluates an expression on a redacted input, or returns nil.
+func reportValue(e *cel.Expression, hidden display.Redaction, q *cel.Input, route *urlpath.Template, path []string) any {
+	if slices.ContainsFunc(e.Fields, hidden.Hides) { // the result would be about the marker, and not about the call
+		return nil
+	}
+	if value := e.Scalar(q, route, path); recordable(value) {
+		return value
+	}
+	return nil
+}
+
+// withEntry sets an entry of a map that may be nil.
+func withEntry[V any](m map[string]V, name string, value V) map[string]V {
+	if m == nil {
+		m = make(map[string]V)
+	}
+	m[name] = value
+	return m
+}
+
+// FoundValues checks the values that an operator gives with a finding on a ticket.
+func (*wholeConfig) FoundValues(t approvals.Ticket, given map[string]string) (values map[string]any, _ error) {
+	refuse := func(format string, args ...any) (map[string]any, error) {
+		return nil, &approvals.Error{Code: approvals.CodeInvalid, Message: fmt.Sprintf(format, args...)}
+	}
+	names := slices.Sorted(maps.Keys(t.Plan.ResponseReport))
+	for _, name := range slices.Sorted(maps.Keys(given)) {
+		text := strings.TrimSpace(given[name])
+		switch {
+		case len(names) == 0:
+			return refuse("this ticket's report has no value from the response, so leave out the report")
+		case !slices.Contains(names, name):
+			return refuse("%q is not a value from the response; this ticket's report has %s", phrase.Shorten(name), strings.Join(names, ", "))
+		case text == "":
+			return refuse("the value for %s is empty", name)
+		case !recordable(text), strings.ContainsFunc(text, unicode.IsControl):
+			return refuse("the value for %s must be one line of at most %d characters", name, maxReportValue)
+		}
+		values = withEntry[any](values, name, text)
+	}
+	return values, nil
 }
 
 // recordable reports whether a value can be stored as it is. A text is never cut, because the record would then be false.
@@ -76,7 +154,7 @@ func recordable(value any) bool {
 	return storable && utf8.RuneCountInString(text) <= maxReportValue && !strings.Contains(text, display.Marker)
 }
 
-// report decodes a rule's report. Its expressions are those of a summary.
+// report decodes a rule's report. Its expressions are those of a summary, or read the response.
 func (d *summaryDecoder) report(r *ruleDraft) yamlfile.Field {
 	return func(n ast.Node) {
 		r.reportAt = d.At(n)
@@ -103,10 +181,14 @@ func (d *summaryDecoder) report(r *ruleDraft) yamlfile.Field {
 	}
 }
 
-// warnOfReport warns about each value of a report that is always null, because it reads a hidden field.
+// warnOfReport warns about each value of a report that is always null, because it reads a hidden field or a sensitive response.
 func (d *decoder) warnOfReport(r *ruleDraft, t targets) {
 	for _, name := range slices.Sorted(maps.Keys(r.report)) {
 		fields := r.report[name].Fields
+		if r.Sensitive && r.report[name].OfResponse {
+			d.Warn(r.reportAt, "remove it, or remove sensitive", "%s in the report is null, because the response is sensitive", name)
+			continue
+		}
 		if at := slices.IndexFunc(fields, func(field string) bool { return d.mayHide(r, t, field) }); at >= 0 {
 			d.Warn(r.reportAt, "report another field", "%s in the report is null, because %s is hidden", name, fields[at])
 		}

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -85,6 +86,8 @@ func TestInvalidReportsAreRefused(t *testing.T) {
 	for settings, want := range map[string]string{
 		"action: allow, report: {" + strings.Join(eleven, ", ") + "}": "at most 10",
 		`action: allow, preview: {path: /a}, report: {v: preview.a}`:  "cannot read the preview",
+		`action: allow, report: {v: "response.headers['a']"}`:         "only response.status and response.body",
+		`action: allow, report: {v: "response.body.a + body.a"}`:      "only response.status and response.body",
 		`action: allow, report: {v: "[1]"}`:                           "must give a text",
 		`action: allow, report: {v: "{{ body.a }}"}`:                  "not a template",
 		`action: allow, record: access, report: {v: query.a}`:         "report",
@@ -95,4 +98,83 @@ func TestInvalidReportsAreRefused(t *testing.T) {
 	}
 	c := parse(t, ruledSections([]string{"{name: a, match: {}, action: allow, redact: [body.a], report: {v: body.a}}"}))
 	require.Contains(t, fmt.Sprint(c.Warnings()), "v in the report is null, because body.a is hidden")
+}
+
+// responseValues returns what the plan of a call reads from a response, under the same or a later configuration.
+func responseValues(submitted, sent *policy.Config, body string) map[string]any {
+	bot, _ := submitted.Caller("bot")
+	call := amountCall("5")
+	plan, budgeted := submitted.WithReports(submitted.Plan(bot, "", call, noon), budgetPlans(submitted, call), approvals.Submission{Caller: "bot", Call: call}, noon)
+	t := approvals.Ticket{Caller: "bot", Call: call, Plan: append(budgeted, plan)[0], CreatedAt: noon}
+	return unreleased.Of(sent).ResponseValues(t, approvals.Result{ResultSummary: approvals.ResultSummary{Status: 201}, Body: []byte(body)})
+}
+
+func TestReportValuesOfTheResponse(t *testing.T) {
+	t.Parallel()
+	for _, tt := range []struct {
+		expression, body string
+		want             any
+	}{
+		{`response.body.id`, `{"id":"po_93on"}`, "po_93on"},
+		{`response.body.id`, "\ufeff" + `{"id":12345678901234567890123}`, "12345678901234567890123"},
+		{`response.body.items[0].id`, `{"items":[{"id":"0042"}]}`, "0042"},
+		{`response.body.fee + 0.2`, `{"fee":0.1}`, "0.3"},
+		{`response.body.state == 'paid'`, `{"state":"paid"}`, true},
+		{`response.status`, `<html>`, "201"},
+		{`response.body.id`, `<html>`, nil},
+		{`response.body.id`, ``, nil},
+		{`response.body.id`, `{"id":null}`, nil},
+		{`response.body.id`, `{"id":"` + strings.Repeat("x", 201) + `"}`, nil},
+		{`response.body`, `{"card":{"number":"4242"}}`, nil},
+		{`response.body.card.number`, `{"card":{"number":"4242"}}`, nil},
+		{`size(response.body.card.number)`, `{"card":{"number":"4242"}}`, nil},
+		{`response.body[response.body.a].number`, `{"a":"card","card":{"number":"4242"}}`, nil},
+		{`response.body.card.brand`, `{"card":{"number":"4242","brand":"visa"}}`, "visa"},
+		{`response.body.data.id`, `{"data":{"id":"po_1"}}`, "po_1"},
+		{`response.body.structuredContent.card.number`, `{"structuredContent":{"card":{"number":"4242"}}}`, nil},
+		{`size(response.body.data[0].card.number)`, `{"data":[{"card":{"number":"4242"}}]}`, nil},
+		{`response.body[response.body.a].card.number`, `{"a":"data","data":{"card":{"number":"4242"}}}`, nil},
+	} {
+		c := ruled(t, fmt.Sprintf(`{name: a, match: {}, action: allow, redact: [body.card.number], report: {v: %q}}`, tt.expression))
+		require.Equal(t, tt.want, responseValues(c, c, tt.body)["v"], "%s of %s", tt.expression, tt.body)
+	}
+}
+
+func TestGuardedResponseGivesNoValue(t *testing.T) {
+	t.Parallel()
+	const body = `{"id":"po_1"}`
+	rule := func(more string) string {
+		return strings.TrimSuffix(askRule, "}") + ", report: {id: response.body.id}" + more + "}"
+	}
+	plain := ruled(t, rule(""))
+	own, _ := reports(plain, amountCall("5"))
+	require.Nil(t, own, "verifiers compare Report with audit.calls")
+	require.Equal(t, map[string]any{"id": "po_1"}, responseValues(plain, ruled(t, askRule), body), "the plan has the expression")
+	inherited := ruled(t, budgetRule("small", dailySum), rule(""))
+	require.Equal(t, map[string]any{"id": "po_1"}, responseValues(inherited, inherited, body))
+	for _, guard := range []string{", sensitive: true", ", redact: [body.id]"} {
+		guarded, beyondBudget := ruled(t, rule(guard)), ruled(t, budgetRule("small", dailySum), rule(guard))
+		require.Contains(t, fmt.Sprint(guarded.Warnings()), "id in the report is null")
+		require.Nil(t, responseValues(guarded, plain, body), "at the submit: %s", guard)
+		require.Nil(t, responseValues(plain, guarded, body), "at the send: %s", guard)
+		require.Nil(t, responseValues(beyondBudget, beyondBudget, body), "beyond the budget: %s", guard)
+	}
+}
+
+func TestReportReadsAResponseFieldWithANameOfAnyLength(t *testing.T) {
+	t.Parallel()
+	for length := range 60 {
+		name := "a" + strings.Repeat("b", length)
+		c := ruled(t, `{name: a, match: {}, action: allow, report: {v: response.body.`+name+`}}`)
+		require.Equal(t, "x", responseValues(c, c, `{"`+name+`":"x"}`)["v"])
+	}
+}
+
+func TestReportHidesAPresetsSecretInTheResponse(t *testing.T) {
+	t.Parallel()
+	all := ruledSections([]string{`{name: a, match: {upstream: billing}, action: allow, report: {id: response.body.id, s: response.body.client_secret}}`})
+	all["upstreams"] = strings.Replace(all["upstreams"], "idempotent: true", "preset: stripe", 1)
+	c := parse(t, all)
+	require.Contains(t, fmt.Sprint(c.Warnings()), "s in the report is null")
+	require.Equal(t, map[string]any{"id": "pi_1"}, responseValues(c, c, `{"id":"pi_1","client_secret":"pi_1_secret"}`))
 }

@@ -16,7 +16,7 @@ type wholeConfig struct{ *Config }
 
 func (*wholeConfig) Wrap(c *Config) *wholeConfig { return &wholeConfig{c} }
 
-// ReportFinding adds a callback to a transition with a finding, if the ticket's caller has callbacks.findings.
+// ReportFinding adds ticket.checked to a transition with a finding, if the ticket's caller has callbacks.findings.
 func (c *wholeConfig) ReportFinding(t approvals.Ticket, tr approvals.Transition, by approvals.Actor, now time.Time) approvals.Transition {
 	if caller, _ := c.Caller(t.Caller); caller.CallbackFindings {
 		return tr.WithFindingCallback(t, by, now)

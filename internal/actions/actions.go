@@ -122,28 +122,37 @@ func (u User) MayCancel(t approvals.Ticket) bool {
 }
 
 // Resolve records the real outcome of a call, as an operator found it. That ends an outcome_unknown ticket. A ticket that has
-// ended in doubt keeps its state, and gets a finding.
-func (u User) Resolve(succeeded bool, reason string) db.Decide {
-	return u.find(approvals.Ticket.RecordFinding, succeeded, reason)
+// ended in doubt keeps its state, and gets a finding. report has values for the names that the report reads from the response.
+func (u User) Resolve(succeeded bool, reason string, report map[string]string) db.Decide {
+	return u.find(approvals.Ticket.RecordFinding, succeeded, reason, report)
 }
 
 // Correct is [User.Resolve] for an operator who has confirmed that the finding may overrule the record.
-func (u User) Correct(succeeded bool, reason string) db.Decide {
-	return u.find(approvals.Ticket.Correct, succeeded, reason)
+func (u User) Correct(succeeded bool, reason string, report map[string]string) db.Decide {
+	return u.find(approvals.Ticket.Correct, succeeded, reason, report)
 }
 
 type findingVerb func(t approvals.Ticket, by approvals.Actor, tookEffect bool, reason string, now time.Time) (approvals.Transition, error)
 
-func (u User) find(record findingVerb, succeeded bool, reason string) db.Decide {
+func (u User) find(record findingVerb, succeeded bool, reason string, report map[string]string) db.Decide {
 	return u.asOperator("resolve", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		config, verb := unreleased.Of(u.Config), record
 		if t.State == approvals.OutcomeUnknown {
-			return t.Resolve(u.Actor, succeeded, reason, now)
+			verb = approvals.Ticket.Resolve
 		}
-		tr, err := record(t, u.Actor, succeeded, reason, now)
+		tr, err := verb(t, u.Actor, succeeded, reason, now)
 		if err != nil {
 			return tr, err
 		}
-		return unreleased.Of(u.Config).ReportFinding(t, tr, u.Actor, now), nil
+		values, err := config.FoundValues(t, report)
+		if err != nil {
+			return approvals.Transition{}, err
+		}
+		tr = tr.WithReport(t, values, u.Actor, reason, now)
+		if t.State == approvals.OutcomeUnknown { // ticket.resolved tells the caller
+			return tr, nil
+		}
+		return config.ReportFinding(t, tr, u.Actor, now), nil
 	})
 }
 

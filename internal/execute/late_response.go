@@ -29,6 +29,7 @@ func (x *execution) contradiction(t approvals.Ticket, o approvals.Outcome, now t
 			Reason: fmt.Sprintf("the upstream answered %d, which is %s, after an operator had resolved the call as %s", o.Result.Status, counts, recorded),
 		},
 	}
+	tr = tr.WithReport(t, o.Result.Report, tr.Finding.By, "", now)
 	return unreleased.Of(x.e.Policy()).ReportFinding(t, tr, tr.Finding.By, now)
 }
 

@@ -17,6 +17,7 @@ import (
 	"countersign/egress"
 	"countersign/internal/call/preset"
 	"countersign/internal/problemtext"
+	"countersign/internal/unreleased"
 	"countersign/internal/upstream"
 )
 
@@ -59,6 +60,7 @@ func (x *execution) outcomeOf(ctx context.Context, got upstream.Result) approval
 		Headers: upstream.Headers(got.Headers), Body: got.Body,
 	}}
 	response := x.fullResponse(ctx, got)
+	out.Result.Report = unreleased.Of(x.e.Policy()).ResponseValues(x.ticket, response)
 	out = x.withRetryAdvice(out, got, response)
 	detail := cmp.Or(got.ToolFailure, problemtext.Answered(got.Status))
 	switch {

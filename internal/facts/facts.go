@@ -1,5 +1,5 @@
 // Package facts gives every output the same facts about a call: the API, callbacks, the command line and spreadsheets.
-// The view audit.calls has them in SQL, and audit verify compares that with the same functions.
+// The view audit.records has them in SQL, and audit verify compares that with the same functions.
 package facts
 
 import (
@@ -16,7 +16,7 @@ func Of(t approvals.Ticket, dir approvals.Directory, setBack time.Time) approval
 	out := approvals.Facts{
 		State: t.State, SendState: t.SendState(setBack), MayHaveBeenMade: t.InDoubt(setBack),
 		Query: Query(t), Requesters: t.Requesters(), Approvers: t.Approvers(), Finding: t.NewestFinding(),
-		TookEffect: string(account.FinalEffect(t)),
+		TookEffect: string(account.FinalEffect(t)), Report: account.ReportOf(t),
 	}
 	switch end := account.EndOf(t); {
 	case end == nil:

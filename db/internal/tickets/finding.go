@@ -2,6 +2,7 @@ package tickets
 
 import (
 	"context"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 
@@ -28,7 +29,9 @@ func (s *Store) recordFinding(ctx context.Context, tx *Tx, c *Change) error {
 		return err
 	}
 	stored.At = stored.At.UTC()
-	stored.HasCallback = stored.HasCallback || !c.Transition.Empty() // its event is not written yet
+	stored.HasCallback = stored.HasCallback || slices.ContainsFunc(c.Transition.Events, func(e approvals.Event) bool {
+		return e.Type == approvals.EventChecked // it is not written yet
+	})
 	c.Before.Finding, c.Transition.Ticket.Finding = &stored, &stored
 	if c.Transition.Empty() { // it still has jobs
 		tx.recorded = append(tx.recorded, c)

@@ -51,7 +51,7 @@ var updateTickets = pg.NewBulk(`UPDATE tickets t SET
 	approved_at = u.approved_at, execute_by = u.execute_by, released_at = u.released_at, epoch = u.epoch, claimed_by = u.claimed_by,
 	execution_started_at = u.execution_started_at, finished_at = u.finished_at, cancel_requested_at = u.cancel_requested_at,
 	result = u.result, problem = u.problem, callback_state = u.callback_state, callback_seq = u.callback_seq, refusals = u.refusals,
-	superseded_by = u.superseded_by, shredded_at = u.shredded_at,
+	superseded_by = u.superseded_by, shredded_at = u.shredded_at, reported = u.reported,
 	amended_plan = coalesce(u.amended_plan, t.amended_plan), viewers = coalesce(u.viewers, t.viewers),
 	grant_state = coalesce(u.grant_state, t.grant_state), lapses = coalesce(u.lapses, t.lapses),
 	preview_hmac = coalesce(u.preview_hmac, t.preview_hmac), preview = coalesce(u.preview, t.preview)
@@ -63,7 +63,7 @@ var updateTickets = pg.NewBulk(`UPDATE tickets t SET
 	approved_at timestamptz, execute_by timestamptz, released_at timestamptz, epoch bigint, claimed_by text,
 	execution_started_at timestamptz, finished_at timestamptz, cancel_requested_at timestamptz,
 	result jsonb, problem jsonb, callback_state text, callback_seq bigint, refusals int,
-	superseded_by text, shredded_at timestamptz,
+	superseded_by text, shredded_at timestamptz, reported jsonb,
 	amended_plan jsonb, viewers jsonb, grant_state jsonb, lapses jsonb,
 	preview_hmac text, preview bytea`).Guard("tickets")
 
@@ -83,7 +83,7 @@ func (s *Store) queueTicketUpdate(tx *Tx, before, t approvals.Ticket) (err error
 		pg.Null(t.ApprovedAt), pg.Null(t.ExecuteBy), pg.Null(t.ReleasedAt), t.Epoch, pg.NullText(t.Worker),
 		pg.Null(t.ExecutionStartedAt), pg.Null(t.FinishedAt), pg.Null(t.CancelRequestedAt),
 		pg.OptionalJSON(t.Result), pg.OptionalJSON(t.Problem), string(t.CallbackState), t.CallbackSeq, t.Refusals,
-		pg.NullText(t.SupersededBy), pg.Null(t.ShreddedAt),
+		pg.NullText(t.SupersededBy), pg.Null(t.ShreddedAt), reportedValues(t),
 		changedPlan(before.Plan, t.Plan), changedViewers(before, t), changedGrant(before, t), changedLapses(before, t),
 		pg.NullText(t.PreviewDigest), preview)
 	return nil
@@ -97,6 +97,14 @@ func changedPlan(before, after approvals.Plan) *string {
 		return nil
 	}
 	return pg.OptionalJSON(&after)
+}
+
+// reportedValues returns the values from the response, or nil if there are none.
+func reportedValues(t approvals.Ticket) *string {
+	if len(t.Reported) == 0 {
+		return nil
+	}
+	return pg.OptionalJSON(&t.Reported)
 }
 
 // changedViewers returns the viewers, or nil if none was added.

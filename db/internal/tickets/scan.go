@@ -20,7 +20,7 @@ const Columns = `
 	t.result, t.problem, t.callback_state, t.callback_seq, t.refusals, t.viewers, t.grant_state, t.head_hash,
 	c.upstream, c.method, c.path, c.query, c.digest, c.on_behalf_of, c.justification, c.metadata, c.callback_url,
 	c.callback_events, c.callback_payload, c.not_before, c.supersedes, coalesce(t.amended_plan, c.plan), t.summary_hmac, t.summary,
-	t.preview_hmac, t.preview, t.lapses,
+	t.preview_hmac, t.preview, t.lapses, t.reported,
 	CASE WHEN t.state = 'cancelled' OR t.cancel_requested_at IS NOT NULL OR t.state IN ('succeeded', 'failed') AND t.result IS NULL
 		THEN ticket_ending(t.id) END,
 	CASE WHEN t.state IN ('executing', 'outcome_unknown') AND NOT c.plan ? 'run' THEN attempt_events(t.id) END,
@@ -76,7 +76,7 @@ func (r *Row) Targets() []any {
 		&t.Result, &t.Problem, &t.CallbackState, &t.CallbackSeq, &t.Refusals, &t.Viewers, &t.Grant, &r.head,
 		&t.Call.Upstream, &t.Call.Method, &t.Call.Path, &t.Call.Query, &t.Digest, &t.OnBehalfOf, &t.Justification,
 		&t.Metadata, &r.callbackURL, &r.events, &r.callbackPayload, &r.times[7], &r.texts[2], &t.Plan,
-		&r.texts[3], &r.summary, &r.texts[4], &r.preview, &r.lapses, &t.Ending, &r.attemptEvents, &t.Finding, &t.ExcludedLater,
+		&r.texts[3], &r.summary, &r.texts[4], &r.preview, &r.lapses, &t.Reported, &t.Ending, &r.attemptEvents, &t.Finding, &t.ExcludedLater,
 		&t.CallbackRepeated,
 	}
 }

@@ -80,10 +80,28 @@ func (r Redaction) Hides(field string) bool {
 		return r.Unclear || r.hidesInForm(name, "")
 	case "body", "args":
 		return r.Unclear || hidesMember(r.bodyPaths(), name)
+	case "response":
+		inBody, ok := strings.CutPrefix(name, "body")
+		return ok && r.OfResponse().Hides("body"+inBody)
 	case "preview":
 		return r.Unclear || hidesMember(slices.Concat(r.bodyPaths(), r.preview), name)
 	}
 	return false
+}
+
+// maxWrapping is how many objects may lie around a field that a response repeats.
+const maxWrapping = 8
+
+// OfResponse returns the redaction of a response's body. A response is likely to repeat the call and the object of the
+// preview, and often inside another object, such as "data".
+func (r Redaction) OfResponse() Redaction {
+	out := Redaction{Unclear: r.Unclear}
+	for _, p := range slices.Concat(r.bodyPaths(), r.preview) {
+		for depth := range maxWrapping + 1 {
+			out.body = append(out.body, slices.Concat(slices.Repeat([]string{"*"}, depth), p))
+		}
+	}
+	return out
 }
 
 // bodyPaths returns the paths that are hidden in a body.

@@ -221,7 +221,16 @@ func number(text string) Value {
 		v.integer, err = strconv.ParseInt(text, 10, 64)
 	}
 	if err != nil || v.kind == Float && v.float == 0 && digits(text) != "" {
-		return ambiguous(ErrNumberRange)
+		v = ambiguous(ErrNumberRange)
+		v.text = text
 	}
 	return v
+}
+
+// OutOfRange returns the text of a number that is ambiguous because of its size, or "".
+func (v Value) OutOfRange() string {
+	if v.kind != Ambiguous {
+		return ""
+	}
+	return v.text
 }

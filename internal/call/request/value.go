@@ -81,7 +81,12 @@ func (v Value) Err() error {
 }
 
 // Text returns a string, or a number, a boolean or null as it is written. It returns "" for any other value.
-func (v Value) Text() string { return v.text }
+func (v Value) Text() string {
+	if v.kind == Ambiguous {
+		return ""
+	}
+	return v.text
+}
 
 // Int returns the number of an [Int].
 func (v Value) Int() int64 { return v.integer }

@@ -228,13 +228,15 @@ func reword(message, source string) (text, hint string) {
 	return "the condition is not valid: " + message, ""
 }
 
+const beforeTheResponse = "a summary or a match cannot read the response, because it is evaluated before the call is sent"
+
 // unknownNameHint suggests a known name, and for anything but a function the body's field of that name.
 func unknownNameHint(name, source string) string {
 	near := phrase.DidYouMean(name, conditionNames)
 	hasParts := strings.Contains(source, name+".") || strings.Contains(source, name+"[") || strings.Contains(name, ".")
 	switch {
-	case name == "response" && hasParts:
-		return "a report cannot read the response, and neither can a summary or a match: they are evaluated before the call is sent"
+	case name == "response" && hasParts, strings.HasPrefix(name, "response."): // the compiler reports some names whole
+		return beforeTheResponse
 	case slices.ContainsFunc(conditionNames, func(known string) bool { return strings.Contains(source, name+"."+known+".") }):
 		return fmt.Sprintf("leave out %q", phrase.Shorten(name)+".")
 	case strings.Contains(source, name+"("), near != "" && hasParts:

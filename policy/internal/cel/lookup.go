@@ -17,7 +17,11 @@ import (
 // convert returns a value of the call as a CEL value. An absent or ambiguous value becomes an error value.
 func (q *Input) convert(v request.Value) ref.Val {
 	switch v.Kind() {
-	case request.Absent, request.Ambiguous:
+	case request.Absent:
+	case request.Ambiguous:
+		if q.numberTexts && q.response != nil && plainNumber.MatchString(v.OutOfRange()) { // an ID can have any length
+			return types.String(v.OutOfRange())
+		}
 	case request.Null:
 		return jsonNull{of: &lookup{input: q, object: v}}
 	case request.Bool:

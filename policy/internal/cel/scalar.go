@@ -2,21 +2,55 @@ package cel
 
 import (
 	"slices"
+	"strings"
+	"sync"
 
+	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/types"
+	lru "github.com/hashicorp/golang-lru/v2"
 
 	"countersign/policy/internal/urlpath"
 )
 
-// CompileScalar compiles an expression of a report, or returns its faults.
+// reportedResponses has the environment of a report's values that read the response. It has no headers, because they can
+// carry a session or a token.
+var reportedResponses = withFormats(sync.OnceValues(func() (*cel.Env, error) {
+	return newEnv(cel.Variable("response.status", cel.IntType), cel.Variable("response.body", cel.DynType))
+}))
+
+// responseScalars has the compiled expressions on a response by their text, because a ticket's plan outlives its configuration.
+var responseScalars, _ = lru.New[string, *Expression](1024) // fails only for a size below 1
+
+// CompileScalar compiles an expression of a report, or returns its faults. It reads either the call or the response.
 func CompileScalar(text string) (*Expression, []Fault) {
-	e, faults := compileExpression(summaries, text, exactConversions, exactDivision)
+	if e, known := responseScalars.Get(text); known {
+		return e, nil
+	}
+	e, faults := compileScalar(summaries, text)
+	if !slices.ContainsFunc(faults, func(f Fault) bool { return f.Hint == beforeTheResponse }) {
+		return e, faults
+	}
+	e, faults = compileScalar(reportedResponses, text)
+	for i, f := range faults {
+		if strings.HasPrefix(f.Message, "unknown name") {
+			faults[i].Hint = "a value from the response can read only response.status and response.body"
+		}
+	}
+	if e != nil {
+		e.OfResponse = true
+		responseScalars.Add(text, e)
+	}
+	return e, faults
+}
+
+func compileScalar(envs formatEnvs, text string) (*Expression, []Fault) {
+	e, faults := compileExpression(envs, text, exactConversions, exactDivision)
 	if e == nil {
 		return nil, faults
 	}
 	switch kind := e.tree.GetType(e.tree.Expr().ID()).Kind(); {
 	case e.UsesPreview():
-		return nil, []Fault{{Line: 1, Message: "a report is made at the submit, so it cannot read the preview"}}
+		return nil, []Fault{{Line: 1, Message: "a report cannot read the preview"}}
 	case kind == types.ListKind, kind == types.MapKind:
 		return nil, []Fault{{Line: 1, Message: "the expression must give a text, a number, true or false", Hint: "write a field such as body.amount"}}
 	}
@@ -30,6 +64,9 @@ func CompileScalar(text string) (*Expression, []Fault) {
 // the expression fails or gives any other value, and for a parameter or header that is absent.
 func (e *Expression) Scalar(q *Input, route *urlpath.Template, path []string) any {
 	q.numberTexts = e.field
+	if q.response != nil {
+		q.response.parsed = nil // its numbers depend on numberTexts
+	}
 	defer func() { q.numberTexts = false }()
 	out, err := e.result(q, route, path)
 	if err != nil || isNull(out) {

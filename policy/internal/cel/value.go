@@ -22,6 +22,8 @@ type Expression struct {
 	*Condition
 	// Doubts are the likely mistakes in the expression.
 	Doubts []Fault
+	// OfResponse is set if an expression from [CompileScalar] reads the response.
+	OfResponse bool
 	// field is set if the expression only names a field. money is set if its result always comes from money().
 	field, money bool
 	// stripe returns the same expression with Stripe's minor units. It is compiled on first use.

@@ -16,8 +16,9 @@ var wholeID = regexp.MustCompile(`^tkt_[0-9a-z]{26}$`)
 
 type resolveCmd struct {
 	remoteFlags
-	Reason  string `help:"How you confirmed the outcome." required:"" placeholder:"TEXT" short:"m" aliases:"why"`
-	Correct bool   `help:"Also record it for a call that is not in doubt, or that has a finding."`
+	Reason  string            `help:"How you confirmed the outcome." required:"" placeholder:"TEXT" short:"m" aliases:"why"`
+	Correct bool              `help:"Also record it for a call that is not in doubt, or that has a finding."`
+	Report  map[string]string `help:"A value that the rule's report reads from the response, such as the provider's ID. May be repeated." placeholder:"NAME=VALUE" mapsep:"none"`
 	// Kong allows no argument after a list.
 	Args []string `arg:"" name:"ids-and-outcome" completes:"succeeded,failed" help:"One or more tickets, and then their real outcome: succeeded or failed."`
 }
@@ -28,6 +29,7 @@ func (resolveCmd) Help() string {
 
   countersign resolve ID... succeeded --reason "they are in the ledger"
   countersign resolve ID... failed --reason "they are not in the ledger"
+  countersign resolve ID succeeded --reason "it is in the statement" --report id=po_93on
 
 It also takes a call that failed but may have taken effect. That ticket keeps its state, and shows
 your finding. With --correct, so does any finished call that was sent. The newest finding counts.
@@ -64,14 +66,14 @@ func (c resolveCmd) Run(env environment) error {
 			return usageError{fmt.Errorf("%q is not a ticket's whole ID. Nothing was recorded", term.Truncate(id, 60))}
 		}
 	}
+	if len(c.Report) > 0 && len(ids) > 1 {
+		return usageError{errors.New("--report describes one call, so name one ticket. Nothing was recorded")}
+	}
 	remote, err := c.connect(env)
 	if err != nil {
 		return err
 	}
-	record := remote.Resolve
-	if c.Correct {
-		record = remote.Correct
-	}
+	found := client.Resolution{Outcome: outcome, Reason: c.Reason, Correct: c.Correct, Report: c.Report}
 	var first error
 	stopped := false
 	for i, id := range ids {
@@ -82,7 +84,7 @@ func (c resolveCmd) Run(env environment) error {
 			_, _ = fmt.Fprintf(env.stderr, "countersign: %s: not tried\n", term.Line(id))
 			continue
 		}
-		t, err := record(env.ctx, id, outcome, c.Reason)
+		t, err := remote.ResolveWith(env.ctx, id, found)
 		if err != nil {
 			_, _ = fmt.Fprintf(env.stderr, "countersign: %s: %v\n", term.Line(id), withExitCode(err))
 			first = cmp.Or[error](first, codedError{reportedError{err}, codeOf(err)})
@@ -93,6 +95,9 @@ func (c resolveCmd) Run(env environment) error {
 		t.Grant = nil // it would take a second line
 		if err := c.printState(env, t); err != nil {
 			return err
+		}
+		if len(c.Report) > 0 && !c.JSON {
+			_, _ = fmt.Fprintln(env.stdout, "report: "+term.Line(strings.Join(reportLines(t), ", ")))
 		}
 	}
 	return first

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -67,6 +68,9 @@ func formatTicket(p term.Style, t client.Ticket, callback ...[]string) string {
 	add("Own key", t.UpstreamKey)
 	add("Took effect", string(t.TookEffect))
 	add("Finding", findingLine(t))
+	for _, line := range reportLines(t) {
+		add("Report", line)
+	}
 	add("Duplicate", duplicateLine(t))
 	warned := slices.ContainsFunc(t.Warnings, func(w string) bool { return strings.HasPrefix(w, "This call may already have been sent") })
 	if t.MayHaveBeenMade && !t.Done && !warned { // a final ticket's error has the cause
@@ -241,4 +245,12 @@ func duplicateLine(t client.Ticket) string {
 		return unique.Reservation{Kind: d.Kind, Status: unique.Status(d.Status), Ticket: d.Ticket}.Fact()
 	}
 	return ""
+}
+
+// reportLines returns each value of a ticket's report with its name.
+func reportLines(t client.Ticket) (lines []string) {
+	for _, name := range slices.Sorted(maps.Keys(t.Report)) {
+		lines = append(lines, fmt.Sprint(name, ": ", cmp.Or[any](t.Report[name], "(none)")))
+	}
+	return lines
 }
