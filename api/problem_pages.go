@@ -42,7 +42,7 @@ var problemTexts = map[string]problemHelp{
 	problem.Away:                 {"You are marked as away, so your delegate decides.", "Ask the delegate, or end the absence with /approvals away or in the configuration."},
 	problem.Denied:               {"An approver or a rule denied the call. It was not sent" + unlessRestored, "Read the ticket's decisions. To ask again, submit a new ticket."},
 	problem.NotFound:             {"The resource does not exist, or you may not see it.", "Check the URL, and that the ticket is yours."},
-	problem.Gone:                 {"The ticket is past its retention period. The state field says how it ended.", "Read results before the period ends. Auditors can still read the events."},
+	problem.Gone:                 {"The ticket is past its retention period. The fields state and took_effect say how it ended.", "Read results before the period ends. Auditors can still read the events."},
 	problem.MethodNotAllowed:     {"The path exists but does not allow that method.", "Use a method from the Allow header."},
 	problem.NotAcceptable:        {"No available media type matches the Accept header.", "Leave Accept out, or add application/json."},
 	problem.KeyInProgress:        {"The first request with this Idempotency-Key is still running.", retryAdvice},

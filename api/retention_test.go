@@ -23,17 +23,17 @@ func TestTicketPastRetentionIsATombstone(t *testing.T) {
 	b.cancel(t, open, "")
 	stays := b.submit(t, deletion).id(t)
 	ways := map[string]call{
-		"ticket":                 {method: "GET", path: "/v1/tickets/" + id},
-		"conditional":            {method: "GET", path: "/v1/tickets/" + id, header: headers("If-None-Match", "*")},
-		"wait":                   {method: "GET", path: "/v1/tickets/" + id + "?wait=30s"},
-		"result":                 {method: "GET", path: "/v1/tickets/" + id + "/result"},
-		"raw result":             {method: "GET", path: "/v1/tickets/" + id + "/result?raw=true"},
-		"events":                 {method: "GET", path: "/v1/tickets/" + id + "/events"},
-		"stream":                 {method: "GET", path: "/v1/tickets/" + id + "/events", header: headers("Accept", "text/event-stream")},
-		"cancel":                 {method: "POST", path: "/v1/tickets/" + id + "/cancel"},
-		"by an owner":            {method: "GET", path: "/v1/tickets/" + id, key: b.people["olaf"]},
-		"by an approver":         {method: "GET", path: "/v1/tickets/" + id, key: b.people["bo"]},
-		"result, by an operator": {method: "GET", path: "/v1/tickets/" + id + "/result", key: b.people["dora"]},
+		"ticket":              {method: "GET", path: "/v1/tickets/" + id},
+		"conditional":         {method: "GET", path: "/v1/tickets/" + id, header: headers("If-None-Match", "*")},
+		"wait":                {method: "GET", path: "/v1/tickets/" + id + "?wait=30s"},
+		"result":              {method: "GET", path: "/v1/tickets/" + id + "/result"},
+		"raw result":          {method: "GET", path: "/v1/tickets/" + id + "/result?raw=true"},
+		"events":              {method: "GET", path: "/v1/tickets/" + id + "/events"},
+		"stream":              {method: "GET", path: "/v1/tickets/" + id + "/events", header: headers("Accept", "text/event-stream")},
+		"cancel":              {method: "POST", path: "/v1/tickets/" + id + "/cancel"},
+		"by an owner":         {method: "GET", path: "/v1/tickets/" + id, key: b.people["olaf"]},
+		"by an approver":      {method: "GET", path: "/v1/tickets/" + id, key: b.people["bo"]},
+		"result, by an owner": {method: "GET", path: "/v1/tickets/" + id + "/result", key: b.people["olaf"]},
 	}
 	b.clock.move(kept - time.Hour)
 	for _, name := range []string{"ticket", "result", "events", "by an owner"} {
@@ -45,8 +45,12 @@ func TestTicketPastRetentionIsATombstone(t *testing.T) {
 		require.Equal(t, http.StatusGone, r.status, "%s after its time: %s", name, r.raw)
 		requireProblem(t, r, http.StatusGone, "gone")
 		require.Equal(t, "succeeded", r.field(t, "state"), "the tombstone says how it ended")
+		require.Equal(t, "yes", r.field(t, "took_effect"))
 		require.NotContains(t, string(r.raw), "case 991", "and nothing of the call")
 	}
+	require.Equal(t, http.StatusOK, b.as(t, "dora", "GET", "/v1/tickets/"+id+"/result", "").status, "an operator reads a stored result")
+	require.Equal(t, http.StatusOK, b.as(t, "dora", "POST", "/v1/tickets/"+id+"/resolve", `{"outcome":"failed","reason":"it bounced","correct":true}`).status)
+	require.Equal(t, "no", b.get(t, "/v1/tickets/"+id).field(t, "took_effect"))
 	requireProblem(t, b.get(t, "/v1/tickets/"+theirs), http.StatusNotFound, "not_found")
 	requireProblem(t, b.do(t, call{method: "GET", path: "/v1/tickets/" + id, key: b.other}), http.StatusNotFound, "not_found")
 	require.Equal(t, http.StatusOK, b.get(t, "/v1/tickets/"+stays).status, "what has not ended is kept, however old")

@@ -140,7 +140,7 @@ func (g *Gate) CheckRetention(ctx context.Context, c *Client, ref db.Ref) error 
 		return problem.New(problem.Gone, "tickets from before %s are past their retention period", stone.FinishedAt.Format(time.DateOnly))
 	}
 	f := problem.New(problem.Gone, "the ticket ended on %s and is past its retention period", stone.FinishedAt.Format(time.DateOnly))
-	f.State = stone.State
+	f.State, f.TookEffect = stone.State, stone.TookEffect
 	return f
 }
 

@@ -32,6 +32,7 @@ type problemDocument struct {
 	Message          string             `json:"message,omitempty"`
 	RequestID        string             `json:"request_id"`
 	State            approvals.State    `json:"state,omitempty"`
+	TookEffect       string             `json:"took_effect,omitempty"`
 	Status           int                `json:"status"`
 	Title            string             `json:"title"`
 	Type             string             `json:"type"`
@@ -48,7 +49,7 @@ func WriteProblem(c echo.Context, f *problem.Error, status int, message string) 
 	body, err := json.Marshal(problemDocument{
 		Type: problem.TypeURI(f.Code), Title: f.Title(), Status: status, Code: f.Code, Detail: f.Detail,
 		Instance: instance, RequestID: RequestID(c), Message: message, Error: message,
-		Errors: f.Items, Allowed: f.Allowed, State: f.State, ViolatedPolicies: f.Violated, Duplicate: f.Duplicate,
+		Errors: f.Items, Allowed: f.Allowed, State: f.State, TookEffect: f.TookEffect, ViolatedPolicies: f.Violated, Duplicate: f.Duplicate,
 	})
 	if err != nil {
 		return err

@@ -19,14 +19,17 @@ type Tombstone struct {
 	// and FinishedAt is the start of the first month that is kept.
 	State      approvals.State
 	FinishedAt time.Time
+	// TookEffect is yes, no or unknown. It is empty if State is.
+	TookEffect string
 }
 
 // Tombstone returns the tombstone of a ticket that ended before a time, or of an id in the range that a retention
 // deleted. The caller of a deleted ticket is unknown, so every caller gets that tombstone. gone is false for any other
 // ticket, including one that ref does not match; the usual lookup reports that.
 func (s *Store) Tombstone(ctx context.Context, ref tickets.Ref, before time.Time) (t Tombstone, gone bool, err error) {
-	err = s.pool.QueryRow(ctx, `SELECT state, finished_at FROM tickets WHERE id = $1 AND ($2 = '' OR caller = $2) AND finished_at < $3`,
-		ref.ID, ref.Caller, before).Scan(&t.State, &t.FinishedAt)
+	err = s.pool.QueryRow(ctx, `SELECT state, finished_at, coalesce((SELECT took_effect FROM audit.effects WHERE ticket = $1), '')
+		FROM tickets WHERE id = $1 AND ($2 = '' OR caller = $2) AND finished_at < $3`,
+		ref.ID, ref.Caller, before).Scan(&t.State, &t.FinishedAt, &t.TookEffect)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows):
 		return s.deletedTombstone(ctx, ref.ID)

@@ -30,6 +30,8 @@ type Error struct {
 	Violated []string
 	Header   http.Header
 	Cause    error
+	// TookEffect is that of a ticket that is [Gone], or "".
+	TookEffect string
 	// Duplicate is the ticket for which a submit got [DuplicateCall], or zero.
 	Duplicate unique.Reservation
 	// Final gives a proxy client a status that it does not retry, instead of the code's own.
