@@ -88,6 +88,8 @@ type Manifest struct {
 	CallsView bool `json:"calls_view,omitempty"`
 	// EffectsView is set if they include audit.effects.
 	EffectsView bool `json:"effects_view,omitempty"`
+	// RecordsView is set if they include audit.records.
+	RecordsView bool `json:"records_view,omitempty"`
 	// Allowances is set if the bundle holds the stored state of grants and budgets.
 	Allowances bool `json:"allowances,omitempty"`
 }

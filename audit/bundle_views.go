@@ -16,6 +16,7 @@ const (
 	ticketsView    = "tickets"
 	callsView      = "calls"
 	effectsView    = "effects"
+	recordsView    = "records"
 	outcomesView   = "outcomes"
 	decisionsView  = "decisions"
 	approvalsView  = "approvals"
@@ -33,7 +34,7 @@ const (
 
 var viewNames = []string{
 	ticketsView, outcomesView, decisionsView, approvalsView, executionsView, deliveriesView, timelineView, loadView, accessView, peopleView,
-	configHistoryView, configVersionsView, groupHistoryView, callsView, effectsView,
+	configHistoryView, configVersionsView, groupHistoryView, callsView, effectsView, recordsView,
 }
 
 // viewPart is the directory of a bundle that holds the rows of a view.
@@ -62,7 +63,7 @@ type BundleViewRow struct {
 func (w *BundleWriter) BeginViews() {
 	w.written.Views = viewsVersion
 	w.written.ApprovalsView, w.written.OutcomesView, w.written.PeopleView, w.written.HistoryViews = true, true, true, true
-	w.written.CallsView, w.written.EffectsView = true, true
+	w.written.CallsView, w.written.EffectsView, w.written.RecordsView = true, true, true
 }
 
 // ViewRow adds a row of a view, which is named without its schema. Rows must be sorted like events:

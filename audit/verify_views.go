@@ -22,6 +22,7 @@ type viewCheck struct {
 	people   peopleRows
 	findings findings
 	effects  *effectsCheck
+	records  *effectsCheck
 	history  *historyCheck
 	// incomplete means that a ticket could not be replayed, so totals over all tickets are unknown.
 	incomplete bool
@@ -40,7 +41,10 @@ func newViewCheck(v *verification) *viewCheck {
 		c.readers[name] = &viewReader{v: v, view: name, rows: newParsedLines[BundleViewRow](v, viewPart(name))}
 	}
 	if v.b.Manifest.EffectsView {
-		c.effects = newEffectsCheck(c.readers[effectsView])
+		c.effects = newEffectsCheck(c.readers[effectsView], effectColumns)
+	}
+	if v.b.Manifest.RecordsView {
+		c.records = newEffectsCheck(c.readers[recordsView], recordEffectColumns)
 	}
 	if m := v.b.Manifest; m.HistoryViews && m.Selection == "" {
 		c.history = &historyCheck{readers: c.readers, stored: make(map[string]bool)}
@@ -62,6 +66,7 @@ func (c *viewCheck) event(x *parsedEvent, t *trail, faulty bool) {
 	c.people.add(x, faulty)
 	c.findings.add(x, faulty)
 	c.effects.event(x, faulty)
+	c.records.event(x, faulty)
 	c.history.event(x, faulty)
 	key, timeline := rowKey{x.row.Stream, x.row.Seq}, c.readers[timelineView]
 	ofTicket := isTicket(x.row.Stream)
@@ -91,7 +96,7 @@ func (c *viewCheck) ticket(t *trail) {
 	c.events = nil
 	if t.unreplayable || t.badHead {
 		c.incomplete = true
-		for _, name := range []string{ticketsView, callsView, effectsView, outcomesView, decisionsView, approvalsView, executionsView, deliveriesView} {
+		for _, name := range []string{ticketsView, callsView, effectsView, recordsView, outcomesView, decisionsView, approvalsView, executionsView, deliveriesView} {
 			c.readers[name].skip(key)
 		}
 		return
@@ -114,7 +119,8 @@ func (c *viewCheck) ticket(t *trail) {
 		}
 		c.readers[callsView].expect(key, row)
 	}
-	c.effects.ticket(t.ticket)
+	c.effects.ticket(t.ticket, viewRow{"ticket": t.ticket.ID})
+	c.records.ticket(t.ticket, recordViewRow(t.ticket, events))
 	c.readers[executionsView].expect(key, executionViewRows(t.ticket, events)...)
 	var rows []viewRow
 	for _, d := range replayDeliveries(t.ticket, events) {
@@ -142,6 +148,7 @@ func (c *viewCheck) finish() {
 	}
 	c.findings.check(c.readers[callsView], c.v.b.Manifest.Selection != "")
 	c.effects.finish()
+	c.records.finish()
 	c.history.finish()
 	for _, name := range viewNames {
 		r := c.readers[name]

@@ -10,42 +10,65 @@ import (
 	"countersign/internal/account"
 )
 
-// effectViewRow returns the ticket's row in audit.effects.
-func effectViewRow(t approvals.Ticket) viewRow {
-	r := viewRow{"ticket": t.ID, "took_effect": orNull(account.FinalEffect(t)), "finding": nil, "finding_reason": nil, "found_by": nil, "found_at": nil}
-	if f := t.NewestFinding(); f != nil {
+// effect is what a ticket's events and its findings say about its call.
+type effect struct {
+	now    account.Effect
+	newest *approvals.Finding
+	// wasYes is true if the call has counted as having taken effect at any time.
+	wasYes bool
+}
+
+func effectOf(t approvals.Ticket) effect {
+	now := account.FinalEffect(t)
+	return effect{now: now, newest: t.NewestFinding(), wasYes: now == account.TookEffect}
+}
+
+// after returns the effect after a finding, which overrules the rest of its ticket.
+func (e effect) after(f approvals.Finding) effect {
+	next := effectOf(approvals.Ticket{State: f.Outcome, Finding: &f})
+	next.wasYes = next.wasYes || e.wasYes
+	return next
+}
+
+// effectColumns returns the columns of audit.effects that a finding changes.
+func effectColumns(e effect) viewRow {
+	r := viewRow{"took_effect": orNull(e.now), "finding": nil, "finding_reason": nil, "found_by": nil, "found_at": nil}
+	if f := e.newest; f != nil {
 		r["finding"], r["finding_reason"] = f.Outcome, f.Reason
 		r["found_by"], r["found_at"] = f.By.Name, BundleTime(f.At)
 	}
 	return r
 }
 
-// effectsCheck checks audit.effects. A bundle has the findings after all tickets, so the rows are read twice: with each
-// ticket, and at the end for the tickets with a finding. Only those stay in memory. A nil *effectsCheck checks nothing.
+// effectsCheck checks a view that shows findings. A bundle has the findings after all tickets, so the rows are read twice:
+// with each ticket, and at the end for the tickets with a finding. Only those stay in memory. A nil *effectsCheck checks nothing.
 type effectsCheck struct {
-	rows *viewReader
+	rows    *viewReader
+	columns func(effect) viewRow
+	// effects has the tickets whose row or whose events show a finding.
+	effects map[string]effect
 	// unexplained says how rows differ from their tickets, where a finding could explain that.
 	unexplained map[string]string
-	// newest has the last finding of each ticket. It is nil after a faulty event, which has been reported.
-	newest map[string]*approvals.Finding
+	// found has the tickets with a finding's event. It is false after a faulty one, which has been reported.
+	found map[string]bool
 }
 
-func newEffectsCheck(rows *viewReader) *effectsCheck {
-	return &effectsCheck{rows: rows, unexplained: make(map[string]string), newest: make(map[string]*approvals.Finding)}
+func newEffectsCheck(rows *viewReader, columns func(effect) viewRow) *effectsCheck {
+	return &effectsCheck{rows: rows, columns: columns, effects: make(map[string]effect), unexplained: make(map[string]string), found: make(map[string]bool)}
 }
 
-// ticket checks the row of a ticket, unless it shows a finding that the ticket's own events lack.
-func (c *effectsCheck) ticket(t approvals.Ticket) {
+// ticket checks the row of a ticket. want has the columns that need no finding. If the row shows a finding, the others wait.
+func (c *effectsCheck) ticket(t approvals.Ticket, want viewRow) {
 	if c == nil {
 		return
 	}
-	key, want := rowKey{name: t.ID}, effectViewRow(t)
+	key, own := rowKey{name: t.ID}, effectOf(t)
+	maps.Copy(want, c.columns(own))
 	if row := c.rows.peek(); row != nil && row.key() == key && t.TakesFinding() && !equalJSON(nil, row.Columns["finding"]) {
-		if difference := differenceOf(want, row); difference != "" {
-			c.unexplained[t.ID] = difference
+		c.effects[t.ID], c.unexplained[t.ID] = own, differenceOf(want, row)
+		for name := range c.columns(own.after(approvals.Finding{})) {
+			want[name] = unsigned{}
 		}
-		c.rows.next() // a second row of the ticket is then unexpected
-		return
 	}
 	c.rows.expect(key, want)
 }
@@ -57,11 +80,9 @@ func (c *effectsCheck) event(x *parsedEvent, faulty bool) {
 	if c == nil || !ofTicket || !isFinding {
 		return
 	}
-	c.newest[id] = nil
 	var data Checked
-	if !faulty && json.Unmarshal(x.record.Data, &data) == nil {
-		c.newest[id] = &approvals.Finding{Outcome: data.Outcome, Reason: data.Reason, By: x.record.Actor, At: x.record.At}
-	}
+	c.found[id] = !faulty && json.Unmarshal(x.record.Data, &data) == nil
+	c.effects[id] = c.effects[id].after(approvals.Finding{Outcome: data.Outcome, Reason: data.Reason, By: x.record.Actor, At: x.record.At})
 }
 
 // finish compares the rows with the findings. A selection may lack the events of a ticket's findings.
@@ -71,20 +92,23 @@ func (c *effectsCheck) finish() {
 	}
 	v := c.rows.v
 	for _, id := range slices.Sorted(maps.Keys(c.unexplained)) {
-		if _, found := c.newest[id]; !found && v.b.Manifest.Selection == "" {
+		if _, found := c.found[id]; !found && c.unexplained[id] != "" && v.b.Manifest.Selection == "" {
 			c.rows.report(rowKey{name: id}, c.unexplained[id])
 		}
 	}
-	if len(c.newest) == 0 {
+	if len(c.found) == 0 {
 		return
 	}
-	again := &viewReader{v: v, view: effectsView, rows: newParsedLines[BundleViewRow](v, viewPart(effectsView))}
+	again := &viewReader{v: v, view: c.rows.view, rows: newParsedLines[BundleViewRow](v, viewPart(c.rows.view))}
 	for row := again.peek(); row != nil; row = again.next() {
-		f := c.newest[row.Key]
-		if f == nil {
+		if !c.found[row.Key] {
 			continue
 		}
-		want := effectViewRow(approvals.Ticket{ID: row.Key, State: f.Outcome, Finding: f}) // a finding overrules the rest of its ticket
+		want := make(viewRow)
+		for name := range row.Columns { // the first reading has checked the others
+			want[name] = unsigned{}
+		}
+		maps.Copy(want, c.columns(c.effects[row.Key]))
 		if difference := differenceOf(want, row); difference != "" {
 			again.report(row.key(), difference)
 		}

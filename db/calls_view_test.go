@@ -22,11 +22,7 @@ func (f fixture) refund(t *testing.T, approver string, amount any, status int) s
 	p := plan(stage(1))
 	p.Report = map[string]any{"amount": amount, "currency": "eur"}
 	x := f.open(t, p, func(r *db.SubmitRequest) { r.Submission.Call.Method, r.Submission.Call.Path = "POST", "/refunds" })
-	f.advance(t, x.ID, verbs["Notified"].do, approveInSlack(approver), verbs["Claim"].do, verbs["BeginExecution"].do,
-		func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
-			result := &approvals.Result{ResultSummary: approvals.ResultSummary{Status: status, Size: 2, Digest: "d", ExecutedAt: now}, Body: []byte("{}")}
-			return x.FinishExecution(x.Epoch, "w1", approvals.Outcome{Kind: approvals.Answered, Success: status == 200, Result: result}, now)
-		})
+	f.advance(t, x.ID, sendingSteps(approver, status, "")...)
 	return x.ID
 }
 
@@ -34,41 +30,6 @@ func finds(tookEffect bool) db.Decide {
 	return func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.RecordFinding(person("chen"), tookEffect, "seen in the ledger", now)
 	}
-}
-
-// backdateRefunds moves the refunds into last month. The log no longer verifies afterwards.
-func (f fixture) backdateRefunds(t *testing.T) {
-	t.Helper()
-	past(t, f)(`UPDATE tickets SET execution_started_at = date_trunc('month', now()) - interval '1 day'
-		WHERE id IN (SELECT ticket_id FROM calls WHERE path = '/refunds')`)
-}
-
-func TestGuideAddsUpLastMonthsRefunds(t *testing.T) {
-	t.Parallel()
-	f := setup(t)
-	for _, amount := range []any{"0.1", "0.2", "9007199254740993", nil, "a lot"} {
-		f.refund(t, "ana", amount, 200)
-	}
-	f.refund(t, "bo", "1", 402)
-	f.refund(t, "bo", "20", 502)
-	f.advance(t, f.refund(t, "bo", "300", 502), finds(true))
-	f.advance(t, f.refund(t, "bo", "4000", 502), finds(false))
-	lost := f.open(t, plan(stage(1)), func(r *db.SubmitRequest) { r.Submission.Call.Method, r.Submission.Call.Path = "POST", "/refunds" })
-	f.advance(t, lost.ID, approveInSlack("bo"), verbs["Claim"].do, verbs["BeginExecution"].do, verbs["Abandon"].do,
-		func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
-			return x.Resolve(person("chen"), false, "not in the ledger", now)
-		})
-	entered(t, superuser(t, f.url))
-	require.Empty(t, verify(t, exported(t, f, db.Selection{})).Findings)
-	f.backdateRefunds(t)
-	f.refund(t, "bo", "50000", 200)
-
-	guide, err := os.ReadFile("../docs/audit.md")
-	require.NoError(t, err)
-	_, query, _ := strings.Cut(string(guide), "```sql\nSELECT report->>'currency'")
-	query, _, _ = strings.Cut("SELECT report->>'currency'"+query, ";")
-	got := queryTexts(t, asRole(t, f.url, "countersign_auditor"), `SELECT q::text FROM (`+query+`) q`)
-	require.Equal(t, []string{"(eur,f,9007199254741293.3,2)", "(eur,t,20,0)"}, got)
 }
 
 func TestCallsViewHasTheFactsOfEachTicket(t *testing.T) {

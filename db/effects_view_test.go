@@ -1,6 +1,8 @@
 package db_test
 
 import (
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -77,10 +79,11 @@ func TestEffectsViewHasTheNewestFindingAndIsVerified(t *testing.T) {
 		data->>'reason' AS reason, at, actor_kind, actor_name, actor_via, actor_ref FROM service_events WHERE type LIKE 'call.%'`)
 	var reported []string
 	for _, finding := range verify(t, exported(t, f, db.Selection{})).Findings {
-		require.Contains(t, finding.Detail, "audit.effects")
-		reported = append(reported, finding.Stream)
+		view, _, _ := strings.Cut(finding.Detail, ":")
+		reported = append(reported, view+finding.Stream)
 	}
-	require.ElementsMatch(t, []string{paid, bounced}, reported)
+	require.Subset(t, reported, []string{"audit.effects" + paid, "audit.effects" + bounced, "audit.records" + paid, "audit.records" + bounced})
+	require.Len(t, slices.Compact(slices.Sorted(slices.Values(reported))), 4)
 }
 
 func TestConcurrentRepeatsOfACorrectionRecordItOnce(t *testing.T) {

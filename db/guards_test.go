@@ -528,6 +528,7 @@ var privileges = []string{
 	"countersign_app: INSERT SELECT on config_versions",
 	"countersign_app: SELECT on audit.calls",
 	"countersign_app: SELECT on audit.effects",
+	"countersign_app: SELECT on audit.records",
 	"countersign_app: SELECT on findings",
 	"countersign_app: SELECT on reservations",
 	"countersign_app: INSERT SELECT on announced_calls",

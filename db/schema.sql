@@ -32,13 +32,16 @@ $$;
 COMMENT ON FUNCTION audit.first_ticket(since timestamp with time zone) IS 'The lowest id of a ticket created at that time. ticket >= audit.first_ticket(now() - interval ''7 days'') reads only the last week.';
 
 CREATE FUNCTION audit.person(stored text) RETURNS text
-    LANGUAGE sql STABLE STRICT SECURITY DEFINER PARALLEL SAFE
+    LANGUAGE plpgsql STABLE STRICT SECURITY DEFINER PARALLEL SAFE
     SET search_path TO 'pg_catalog', 'pg_temp'
     AS $$
-    SELECT coalesce((SELECT coalesce(s.data->>'listed_as', (s.data->>'name') || ' (' || substr(s.stream, length('name/') + 1) || ')') FROM public.service_events s
-        WHERE s.stream = (SELECT 'name/' || coalesce(public.account_of(stored), stored)) COLLATE "default" AND s.type = 'person.named' AND s.seq IS NOT NULL
-        ORDER BY s.seq DESC LIMIT 1), stored)
-$$;
+DECLARE
+    latest text := public.renamed_to(stored);
+    account text := coalesce(public.account_of(latest), latest);
+BEGIN
+    RETURN coalesce((SELECT coalesce(s.data->>'listed_as', (s.data->>'name') || ' (' || account || ')') FROM public.service_events s
+        WHERE s.stream = ('name/' || account) COLLATE "default" AND s.type = 'person.named' AND s.seq IS NOT NULL ORDER BY s.seq DESC LIMIT 1), latest);
+END $$;
 
 COMMENT ON FUNCTION audit.person(stored text) IS 'The one name of the person with a stored name, also a former one: their name under people, or else their name in Slack with their stored name after it.';
 
@@ -409,6 +412,24 @@ BEGIN
     RAISE EXCEPTION '% on % is refused: its rows are facts and never change', TG_OP, TG_TABLE_NAME
         USING ERRCODE = 'restrict_violation';
 END $$;
+
+CREATE FUNCTION public.renamed_to(listed text) RETURNS text
+    LANGUAGE plpgsql STABLE STRICT PARALLEL SAFE
+    AS $$
+DECLARE
+    renamed jsonb;
+BEGIN
+    FOR renamed IN SELECT s.data->'renamed' FROM public.service_events s
+        WHERE s.type = 'register.changed' AND s.data ? 'renamed' AND s.seq IS NOT NULL ORDER BY s.seq
+    LOOP
+        CONTINUE WHEN NOT renamed ? listed;
+        EXIT WHEN EXISTS (SELECT FROM public.service_events s WHERE s.stream = 'register' AND s.data->'afresh' ? listed);
+        listed := renamed->>listed;
+    END LOOP;
+    RETURN listed;
+END $$;
+
+COMMENT ON FUNCTION public.renamed_to(listed text) IS 'Follows a name under people through its renames. It stops at a name that has also been another person''s.';
 
 CREATE FUNCTION public.retain_from(month timestamp with time zone, OUT first_kept text, OUT tickets bigint, OUT entries jsonb) RETURNS record
     LANGUAGE plpgsql SECURITY DEFINER
@@ -1838,6 +1859,212 @@ COMMENT ON COLUMN audit.people.name IS 'Their latest known name in Slack, which 
 COMMENT ON COLUMN audit.people.listed_as IS 'Their name under people in the configuration; null unless they are listed.';
 
 COMMENT ON COLUMN audit.people.since IS 'When Countersign recorded this row.';
+
+CREATE VIEW public.reversals AS
+ SELECT t.id AS ticket,
+    f.at
+   FROM (public.findings f
+     JOIN public.tickets t ON (((t.id = substr(f.stream, (length('ticket/'::text) + 1))) AND (f.stream = (('ticket/'::text || t.id) COLLATE "default")))))
+  WHERE ((f.outcome = 'failed'::text) AND (NOT (EXISTS ( SELECT
+           FROM public.findings newer
+          WHERE ((newer.stream = f.stream) AND (newer.seq > f.seq))
+         OFFSET 0))) AND ((t.state = 'succeeded'::text) OR (EXISTS ( SELECT
+           FROM public.findings older
+          WHERE ((older.stream = f.stream) AND (older.outcome = 'succeeded'::text))
+         OFFSET 0)) OR ((t.grant_state ? 'run'::text) AND ((t.grant_state ->> 'id'::text) = t.id) AND ((t.problem ->> 'code'::text) IS DISTINCT FROM 'resolved_as_failed'::text) AND (NOT public.ended_in_doubt(t.state, 'sent'::text, 'RUN'::text, t.result, t.problem)))));
+
+COMMENT ON VIEW public.reversals IS 'The tickets whose newest finding changed took_effect from yes to no, with the time of that finding.';
+
+CREATE VIEW audit.records WITH (security_barrier='true') AS
+ SELECT t.id AS ticket,
+    t.caller,
+    t.upstream,
+    t.method,
+    (t.path COLLATE "C") AS path,
+    k.query,
+    (t.plan ->> 'rule'::text) AS rule,
+    NULLIF(t.justification, ''::text) AS justification,
+    ARRAY( SELECT audit.person(unnest(k.requesters)) AS person) AS requesters,
+    ARRAY( SELECT audit.person(unnest(k.approvers)) AS person) AS approvers,
+    e.took_effect,
+        CASE
+            WHEN (t.plan ? 'response_report'::text) THEN (COALESCE((t.plan -> 'report'::text), '{}'::jsonb) || ( SELECT jsonb_object_agg(name.name,
+                    CASE
+                        WHEN (t.finished_at IS NOT NULL) THEN (t.reported -> name.name)
+                        ELSE NULL::jsonb
+                    END) AS jsonb_object_agg
+               FROM jsonb_object_keys((t.plan -> 'response_report'::text)) name(name)))
+            ELSE (t.plan -> 'report'::text)
+        END AS report,
+    t.created_at,
+    k.approved_at,
+    k.sent_at,
+    t.finished_at,
+    t.reversed_at,
+    e.finding,
+    e.finding_reason,
+    audit.person(e.found_by) AS found_by,
+    e.found_at,
+    t.state,
+    k.send_state,
+        CASE
+            WHEN (e.finding IS NULL) THEN k.reason
+            ELSE NULL::text
+        END AS reason,
+    k.own_break_glass,
+    k.slack_channel,
+    k.slack_message,
+    ARRAY( SELECT ( SELECT NULLIF(regexp_replace(d.ref, '^.*/'::text, ''::text), ''::text) AS "nullif"
+                   FROM ( SELECT x.person,
+                            x.via,
+                            x.ref,
+                            x.seq
+                           FROM public.decisions x
+                          WHERE ((x.ticket_id = t.id) AND (x.verdict <> 'deny'::text))
+                        UNION ALL
+                         SELECT (g.approval ->> 'person'::text),
+                            (g.approval ->> 'via'::text),
+                            (g.approval ->> 'ref'::text),
+                            (- g."position")
+                           FROM jsonb_array_elements((t.grant_state -> 'approvals'::text)) WITH ORDINALITY g(approval, "position")
+                          WHERE ((t.grant_state ->> 'id'::text) <> t.id)) d
+                  WHERE ((d.person = a.person) AND (d.via = 'slack'::text))
+                  ORDER BY d.seq DESC
+                 LIMIT 1) AS "nullif"
+           FROM unnest(k.approvers) a(person)) AS approver_slack_ids,
+    k.requesters AS stored_requesters,
+    k.approvers AS stored_approvers,
+    e.found_by AS stored_found_by
+   FROM ((( SELECT x.id,
+            x.caller,
+            x.state,
+            x.created_at,
+            x.finished_at,
+            x.reported,
+            x.grant_state,
+            c.upstream,
+            c.method,
+            c.path,
+            c.justification,
+            c.plan,
+            NULL::timestamp with time zone AS reversed_at
+           FROM (public.tickets x
+             JOIN public.calls c ON ((c.ticket_id = x.id)))
+          WHERE (NOT (x.id IN ( SELECT r.ticket
+                   FROM public.reversals r)))
+        UNION ALL
+         SELECT x.id,
+            x.caller,
+            x.state,
+            x.created_at,
+            x.finished_at,
+            x.reported,
+            x.grant_state,
+            c.upstream,
+            c.method,
+            c.path,
+            c.justification,
+            c.plan,
+            r.at
+           FROM ((public.reversals r
+             JOIN public.tickets x ON ((x.id = r.ticket)))
+             JOIN public.calls c ON ((c.ticket_id = x.id)))) t
+     LEFT JOIN LATERAL ( SELECT DISTINCT ON (effects.ticket) effects.ticket,
+            effects.took_effect,
+            effects.finding,
+            effects.finding_reason,
+            effects.found_by,
+            effects.found_at
+           FROM audit.effects
+          WHERE (effects.ticket = t.id)) e ON ((e.ticket = t.id)))
+     LEFT JOIN LATERAL ( SELECT DISTINCT ON (calls.ticket) calls.ticket,
+            calls.caller,
+            calls.upstream,
+            calls.method,
+            calls.path,
+            calls.query,
+            calls.rule,
+            calls.state,
+            calls.send_state,
+            calls.may_have_been_made,
+            calls.finding,
+            calls.reason,
+            calls.requesters,
+            calls.approvers,
+            calls.report,
+            calls.created_at,
+            calls.approved_at,
+            calls.sent_at,
+            calls.finished_at,
+            calls.slack_channel,
+            calls.slack_message,
+            calls.own_break_glass
+           FROM audit.calls
+          WHERE (calls.ticket = t.id)) k ON ((k.ticket = t.id)));
+
+COMMENT ON VIEW audit.records IS 'One row per ticket: its call, who asked, who approved, and what is known of its effect today.';
+
+COMMENT ON COLUMN audit.records.ticket IS 'The ticket''s id.';
+
+COMMENT ON COLUMN audit.records.caller IS 'The program that submitted the call.';
+
+COMMENT ON COLUMN audit.records.upstream IS 'The API that the call is for.';
+
+COMMENT ON COLUMN audit.records.method IS 'The HTTP method, or RUN for the command of a run.';
+
+COMMENT ON COLUMN audit.records.path IS 'The path, without the query. A comparison with = uses an index.';
+
+COMMENT ON COLUMN audit.records.query IS 'The query, as in audit.calls.';
+
+COMMENT ON COLUMN audit.records.rule IS 'The rule that matched the call.';
+
+COMMENT ON COLUMN audit.records.justification IS 'Why the caller asked; null if it gave no reason.';
+
+COMMENT ON COLUMN audit.records.requesters IS 'The names of the caller''s owners, and of the person it acted for. They come from audit.person, and are not verified.';
+
+COMMENT ON COLUMN audit.records.approvers IS 'The names of the people whose approval counts; empty if a rule allowed the call. They come from audit.person, and are not verified.';
+
+COMMENT ON COLUMN audit.records.took_effect IS 'yes, no or unknown, as in the API; null until the ticket has ended.';
+
+COMMENT ON COLUMN audit.records.report IS 'Every value of the rule''s report, with numbers as decimal strings; null if the rule has none.';
+
+COMMENT ON COLUMN audit.records.created_at IS 'When the call was submitted.';
+
+COMMENT ON COLUMN audit.records.approved_at IS 'When the last required approval was given; null if the call is not approved.';
+
+COMMENT ON COLUMN audit.records.sent_at IS 'When the last attempt began; null if the call never left, or if a restore lost that record.';
+
+COMMENT ON COLUMN audit.records.finished_at IS 'When the ticket ended; null if it has not. It never changes, and a range of it uses an index.';
+
+COMMENT ON COLUMN audit.records.reversed_at IS 'When a finding changed took_effect from yes to no; null unless that finding is the newest. A range of it uses an index.';
+
+COMMENT ON COLUMN audit.records.finding IS 'succeeded or failed, by the newest finding or by the resolution of an unknown outcome; otherwise null.';
+
+COMMENT ON COLUMN audit.records.finding_reason IS 'How the operator knows, or what the late response was.';
+
+COMMENT ON COLUMN audit.records.found_by IS 'The operator''s name, or Countersign for a late response. It comes from audit.person, and is not verified.';
+
+COMMENT ON COLUMN audit.records.found_at IS 'When the finding was recorded.';
+
+COMMENT ON COLUMN audit.records.state IS 'The ticket''s state. A finding does not change it, so use took_effect for totals.';
+
+COMMENT ON COLUMN audit.records.send_state IS 'not_sent, sent or unknown, as in the API; null while the call waits for its first attempt.';
+
+COMMENT ON COLUMN audit.records.reason IS 'Why the ticket ended; null if there is no reason, or if it has a finding.';
+
+COMMENT ON COLUMN audit.records.own_break_glass IS 'Whether one of its requesters broke the glass on it, and that has not lapsed.';
+
+COMMENT ON COLUMN audit.records.slack_channel IS 'The ID of the Slack conversation with its first card; null if it had none.';
+
+COMMENT ON COLUMN audit.records.slack_message IS 'The ts of that card.';
+
+COMMENT ON COLUMN audit.records.approver_slack_ids IS 'The member ID with which each approver decided, in the order of approvers; null for one who did not decide in Slack.';
+
+COMMENT ON COLUMN audit.records.stored_requesters IS 'The requesters under the names that the events have signed.';
+
+COMMENT ON COLUMN audit.records.stored_approvers IS 'The approvers under the names that the events have signed.';
+
+COMMENT ON COLUMN audit.records.stored_found_by IS 'The operator under the name that the event has signed.';
 
 CREATE VIEW audit.tickets WITH (security_barrier='true') AS
  SELECT t.id AS ticket,
@@ -3676,6 +3903,10 @@ CREATE INDEX call_order_by_lane ON public.call_order USING btree (lane, ready_at
 
 CREATE INDEX call_order_by_upstream ON public.call_order USING btree (upstream, ready_at, ticket_id);
 
+CREATE INDEX calls_by_path ON public.calls USING spgist (path COLLATE "C");
+
+CREATE INDEX calls_by_report ON public.calls USING gin (jsonb_path_query_array((plan -> 'report'::text), '$.*'::jsonpath) jsonb_path_ops) WHERE (plan ? 'report'::text);
+
 CREATE INDEX calls_by_target ON public.calls USING btree (hashtextextended(((((upstream || ' '::text) || method) || ' '::text) || path), (0)::bigint), ticket_id);
 
 CREATE INDEX calls_on_behalf_of ON public.calls USING btree (lower(on_behalf_of), ticket_id DESC) WHERE (on_behalf_of <> ''::text);
@@ -3756,6 +3987,8 @@ CREATE INDEX service_events_listings ON public.service_events USING btree (((dat
 
 CREATE INDEX service_events_names ON public.service_events USING btree (stream, seq DESC) WHERE (type = 'person.named'::text);
 
+CREATE INDEX service_events_renames ON public.service_events USING btree (seq) WHERE ((type = 'register.changed'::text) AND (data ? 'renamed'::text));
+
 CREATE UNIQUE INDEX service_events_seq ON public.service_events USING btree (stream, seq);
 
 CREATE INDEX service_events_stream ON public.service_events USING btree (stream, id);
@@ -3787,6 +4020,10 @@ CREATE INDEX slack_reviews_ticket ON public.slack_reviews USING btree (ticket_id
 CREATE INDEX ticket_joins_bucket ON public.ticket_joins USING btree (bucket);
 
 CREATE INDEX tickets_asked ON public.tickets USING btree (id) WHERE (state = 'needs_info'::text);
+
+CREATE INDEX tickets_by_end ON public.tickets USING btree (finished_at) WHERE (finished_at IS NOT NULL);
+
+CREATE INDEX tickets_by_report ON public.tickets USING gin (jsonb_path_query_array(reported, '$.*'::jsonpath) jsonb_path_ops) WHERE (reported IS NOT NULL);
 
 CREATE INDEX tickets_caller_idx ON public.tickets USING btree (caller, created_at DESC, id DESC);
 

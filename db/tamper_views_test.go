@@ -109,7 +109,7 @@ func (w tamperWorld) viewContents(t *testing.T) string {
 func (w tamperWorld) tablesBehindViews(t *testing.T) []string {
 	t.Helper()
 	return queryTexts(t, w.conn, `SELECT DISTINCT table_name::text FROM information_schema.view_column_usage
-		WHERE view_schema = 'audit' AND table_schema = 'public' AND table_name NOT IN ('auditor_limits', 'first_access_stream', 'findings') ORDER BY 1`)
+		WHERE view_schema = 'audit' AND table_schema = 'public' AND table_name NOT IN ('auditor_limits', 'first_access_stream', 'findings', 'reversals') ORDER BY 1`)
 }
 
 func queryTexts(t *testing.T, conn *pgx.Conn, sql string, args ...any) []string {
@@ -196,7 +196,7 @@ func TestE2ETamperingWithViewTables(t *testing.T) {
 	exec(t, w.conn, `UPDATE decisions SET person = 'eve' WHERE person = 'ana'`)
 	for _, s := range []db.Selection{{Ticket: w.approved}, {From: retired}} {
 		r := w.verify(t, s)
-		require.Equal(t, map[audit.Class]int64{audit.ClassView: 3}, r.Counts, "in audit.decisions, audit.approvals and audit.calls: %v", s)
+		require.Equal(t, map[audit.Class]int64{audit.ClassView: 4}, r.Counts, "in audit.decisions, audit.approvals, audit.calls and audit.records: %v", s)
 		require.Equal(t, w.approved, r.Findings[0].Stream)
 	}
 }
@@ -224,7 +224,8 @@ func TestE2ETamperingWithViewDefinitions(t *testing.T) {
 		columns := columnsOf(t, w.conn, view)
 		exported := strings.Replace(view, "attempted_", "", 1) // a bundle has those rows under their released name
 		for i, column := range columns {
-			if os.Getenv("TAMPER") == "" && i != len(columns)-1 {
+			displayed := view == "audit.records" && slices.Contains([]string{"requesters", "approvers", "found_by"}, column.name)
+			if displayed || os.Getenv("TAMPER") == "" && i != len(columns)-1 {
 				continue
 			}
 			var list []string

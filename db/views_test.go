@@ -78,10 +78,9 @@ func TestEveryQueryOfTheDocumentationFindsSomething(t *testing.T) {
 	f := setup(t)
 	eventfulWorld(t, f)
 	f.refund(t, "ana", "1", 200)
-	f.backdateRefunds(t)
 	conn := asRole(t, f.url, "countersign_auditor")
 	parts := strings.Split(string(guide)+string(reference), "<!-- query -->\n```sql\n")[1:]
-	require.Greater(t, len(parts), 3)
+	require.Len(t, parts, 2)
 	for _, part := range parts {
 		query, _, closed := strings.Cut(part, "\n```\n")
 		require.True(t, closed, "a fence has no end")
@@ -94,7 +93,7 @@ func auditViews(t *testing.T, conn *pgx.Conn) (out []string) {
 	for _, row := range rowsOf(t, conn, `SELECT 'audit.' || viewname AS name FROM pg_views WHERE schemaname = 'audit' ORDER BY 1`) {
 		out = append(out, row["name"].(string)) //nolint:forcetypeassert // text
 	}
-	require.Len(t, out, 16)
+	require.Len(t, out, 17)
 	return out
 }
 

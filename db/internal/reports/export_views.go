@@ -23,6 +23,7 @@ var exportedViews = []exportedView{
 	{"tickets", "v.ticket", "NULL"},
 	{"calls", "v.ticket", "NULL"},
 	{"effects", "v.ticket", "NULL"},
+	{"records", "v.ticket", "NULL"},
 	{"outcomes", "v.ticket", "NULL"},
 	{"decisions", "v.ticket", "NULL"},
 	{"approvals", "v.ticket", "NULL"},

@@ -105,6 +105,7 @@ rules:
     summary:
       title: "Refund {{`{{ money(body.amount, 'EUR') }}`}}"
       fields: {Charge: body.charge}
+    report: {amount: body.amount, id: response.body.id}   # for SQL and spreadsheets
     expires_in: 1h
     break_glass: {from: [oncall], announce: "#general"}   # eva may bypass the approval, which is announced in #general
     stages:
