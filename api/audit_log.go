@@ -34,7 +34,7 @@ func (o operations) ListAuditEvents(ctx context.Context, r ListAuditEventsReques
 	if f.PersonAliases, err = ticketlist.StoredNames(ctx, o.store, x.Config, f.Person); err != nil {
 		return nil, err
 	}
-	f.Register = ticketlist.RegisterFor(x.Config, f.Person)
+	f.Register = x.Config.Directory().Register
 	if r.Params.Cursor != "" {
 		return o.followAudit(ctx, x, f, r.Params)
 	}
@@ -48,7 +48,9 @@ func (o operations) ListAuditEvents(ctx context.Context, r ListAuditEventsReques
 }
 
 func (o operations) listAudit(ctx context.Context, x *exchange.Exchange, f db.AuditFilter, p ListAuditEventsParams) (ListAuditEventsResponseObject, error) {
-	list, err := o.newPager(ctx, x, p.PageSize, p.PageToken, fmt.Sprintf("audit %+v", f))
+	asked := f
+	asked.Register = nil // its address differs between processes
+	list, err := o.newPager(ctx, x, p.PageSize, p.PageToken, fmt.Sprintf("audit %+v", asked))
 	if err != nil {
 		return nil, err
 	}

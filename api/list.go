@@ -109,7 +109,7 @@ type listing struct {
 func listFilters(p ListTicketsParams) url.Values {
 	return url.Values{
 		"q": {p.Q}, "state": p.State, "rule": {p.Rule}, "upstream": {p.Upstream}, "caller": {p.Caller}, "person": {p.Person}, "path": {p.Path},
-		"created_after": {p.CreatedAfter}, "created_before": {p.CreatedBefore},
+		"report": {p.Report}, "took_effect": {p.TookEffect}, "created_after": {p.CreatedAfter}, "created_before": {p.CreatedBefore},
 	}
 }
 

@@ -38,8 +38,12 @@ func filterHash(l listing) []byte {
 	if l.person != "" {
 		_, _ = fmt.Fprintf(h, " person %q %t", l.person, l.waitingForMe)
 	}
-	if l.Query.Unindexed != (ticketlist.Unindexed{}) {
-		_, _ = fmt.Fprintf(h, " %q", l.Query.Unindexed)
+	q := l.Query.Unindexed
+	if q != (ticketlist.Unindexed{}) { // the page tokens of 0.10.0 must still fit
+		_, _ = fmt.Fprintf(h, " {%q %q %q %q %q}", q.Rule, q.Upstream, q.Person, q.Path, q.Text)
+	}
+	if q.Report != "" || q.TookEffect != "" {
+		_, _ = fmt.Fprintf(h, " %q %q", q.Report, q.TookEffect)
 	}
 	return h.Sum(nil)
 }

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"net/url"
 	"strconv"
+	"strings"
 	"time"
 )
 
@@ -29,6 +30,10 @@ type Filter struct {
 	Path string
 	// Search matches the tickets that contain each of its words in their summary, justification, path, query or metadata.
 	Search string
+	// Report matches the tickets whose report has exactly this value.
+	Report string
+	// TookEffect matches the finished tickets with any of these effects. Empty matches all tickets.
+	TookEffect []Effect
 	// Mine matches the tickets that the authenticated person can decide on now. It is for people only.
 	Mine bool
 	// PageSize is the number of tickets per request, at most 200. Zero means the server's default.
@@ -45,7 +50,14 @@ func (f Filter) query() url.Values {
 			q.Set(name, at.UTC().Format(time.RFC3339Nano))
 		}
 	}
-	for name, text := range map[string]string{"caller": f.Caller, "rule": f.Rule, "upstream": f.Upstream, "person": f.Person, "path": f.Path, "q": f.Search} {
+	var effects []string
+	for _, e := range f.TookEffect {
+		effects = append(effects, string(e))
+	}
+	for name, text := range map[string]string{
+		"caller": f.Caller, "rule": f.Rule, "upstream": f.Upstream, "person": f.Person, "path": f.Path, "q": f.Search,
+		"report": f.Report, "took_effect": strings.Join(effects, ","),
+	} {
 		if text != "" {
 			q.Set(name, text)
 		}

@@ -142,7 +142,7 @@ func (v *visit) exportAudit() error {
 }
 
 func (v *visit) addAliases(f *db.AuditFilter) (err error) {
-	f.Register = ticketlist.RegisterFor(v.config, f.Person)
+	f.Register = v.config.Directory().Register
 	f.PersonAliases, err = ticketlist.StoredNames(v.ctx(), v.c.Store, v.config, f.Person)
 	return err
 }

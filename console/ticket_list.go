@@ -27,10 +27,11 @@ type ticketListPage struct {
 	// Asked holds the filters, by name. Narrowed is true if there are any besides the search.
 	Asked    map[string]string
 	Narrowed bool
-	// States are the options of the form, and Names its suggestions, by filter.
-	States []approvals.State
-	Names  map[string][]string
-	Rows   []ticketRow
+	// States and Effects are the options of the form, and Names its suggestions, by filter.
+	States  []approvals.State
+	Effects []string
+	Names   map[string][]string
+	Rows    []ticketRow
 	// Older and Newest are the addresses of the next and the first page, or "". File is that of the CSV.
 	Older, Newest, File string
 	// SearchedBackTo is set if the search stopped before the end of the history.
@@ -86,6 +87,10 @@ func (v *visit) ticketList() error {
 	}
 	if state := approvals.State(filters.Get("state")); state != "" && !slices.Contains(page.States, state) { // several states
 		page.States = append(page.States, state)
+	}
+	page.Effects = []string{string(account.TookEffect), string(account.NoEffect), string(account.EffectUnknown)}
+	if effect := filters.Get("took_effect"); effect != "" && !slices.Contains(page.Effects, effect) { // several effects
+		page.Effects = append(page.Effects, effect)
 	}
 	if r.From.ID = given.Get("older_than"); r.From.ID != "" {
 		if page.Newest = ticketsURL(filters); !approvals.ValidTicketID(r.From.ID) {

@@ -27,7 +27,7 @@ type AuditFilter struct {
 	Caller, Person string
 	// PersonAliases are further stored names of Person.
 	PersonAliases []string
-	// Register, if set, leaves out the events of those who had one of these names before its present holder.
+	// Register, if set, adds the events from before a rename, and leaves out those of a name's earlier holders.
 	Register *register.View `json:"-"`
 	// Upstream, Text and State match only ticket events. Text is a case-insensitive substring of the justification, and
 	// State is the ticket's state after the event.
@@ -168,7 +168,7 @@ func scanEvents(ctx context.Context, pool *pgxpool.Pool, f AuditFilter, limit, s
 		candidates = size
 	}
 	people := []string{}
-	for _, name := range append([]string{f.Person}, f.PersonAliases...) {
+	for _, name := range slices.Concat([]string{f.Person}, f.PersonAliases, f.Register.FormerNames(f.PersonAliases)) {
 		if name != "" {
 			people = append(people, fold.Text(name))
 		}
@@ -202,8 +202,8 @@ func scanEvents(ctx context.Context, pool *pgxpool.Pool, f AuditFilter, limit, s
 		e.At = e.At.UTC()
 		last = e.AuditPlace
 		hasText := text == "" || strings.Contains(fold.Text(e.Justification), text)
-		byPerson := person == "" || slices.Contains(people, fold.Text(e.Actor.Name))
-		if matches && hasText && byPerson && !f.Register.PassedOn(e.Actor.Name, e.At) {
+		byPerson := person == "" || fold.Text(e.Actor.Name) == person || f.Register.Acted(f.PersonAliases, e.Actor.Name, e.At)
+		if matches && hasText && byPerson {
 			e.Query = display.NewRedaction(redact).Query(e.Query) // old releases recorded some hidden values
 			out = append(out, e)
 		}

@@ -48,17 +48,12 @@ func pageSQL(f Filter) (page, order string, args pgx.NamedArgs) {
 		"caller": f.Caller, "after": f.CreatedAfter, "before": f.CreatedBefore, "ended_since": f.EndedSince,
 		"at": pg.Null(f.After.CreatedAt), "id": f.After.ID, "limit": f.Limit,
 	}
-	// No ticket stays unfinished for more than 61 days (two periods of 30 days, plus one), so the scan can end there.
-	where := when(!f.EndedSince.IsZero(), ` AND t.created_at > @ended_since::timestamptz - interval '62 days'
-		AND (t.finished_at IS NULL OR t.finished_at >= @ended_since)`)
 	if f.Caller == "" && len(f.States) == 0 && f.CreatedAfter.IsZero() && f.CreatedBefore.IsZero() {
 		// An id begins with its time, so the primary key has the order. "~" sorts after every id.
-		return `(SELECT t.created_at, t.id FROM tickets t WHERE t.id < coalesce(nullif(@id, ''), '~')` + where +
+		return `(SELECT t.created_at, t.id FROM tickets t WHERE t.id < coalesce(nullif(@id, ''), '~')` + f.endedSQL() +
 			` ORDER BY t.id DESC LIMIT @limit) p`, ` ORDER BY p.id DESC`, args
 	}
-	const newest = ` ORDER BY created_at DESC, id DESC LIMIT @limit`
-	where += when(!f.CreatedAfter.IsZero(), ` AND t.created_at > @after`) + when(!f.CreatedBefore.IsZero(), ` AND t.created_at < @before`) +
-		when(f.After.ID != "", ` AND (t.created_at, t.id) < (coalesce(@at, (SELECT created_at FROM tickets WHERE id = @id)), @id)`)
+	where := f.timesSQL()
 	var parts []string
 	if len(f.States) == 0 {
 		parts = append(parts, `SELECT x.* FROM c, LATERAL (SELECT t.created_at, t.id FROM tickets t WHERE t.caller = c.caller`+where+newest+`) x`)
@@ -83,7 +78,25 @@ func pageSQL(f Filter) (page, order string, args pgx.NamedArgs) {
 	if f.Caller != "" {
 		callers = `WITH c (caller) AS (SELECT @caller::text) `
 	}
-	return `(` + callers + `SELECT * FROM (` + strings.Join(parts, ` UNION ALL `) + `) parts` + newest + `) p`, ` ORDER BY p.created_at DESC, p.id DESC`, args
+	return `(` + callers + `SELECT * FROM (` + strings.Join(parts, ` UNION ALL `) + `) parts` + newest + `) p`, byCreation, args
+}
+
+const (
+	newest     = ` ORDER BY created_at DESC, id DESC LIMIT @limit`
+	byCreation = ` ORDER BY p.created_at DESC, p.id DESC`
+)
+
+// endedSQL returns the condition for EndedSince. No ticket stays unfinished for more than 61 days (two periods of 30 days,
+// plus one), so a scan can end there.
+func (f Filter) endedSQL() string {
+	return when(!f.EndedSince.IsZero(), ` AND t.created_at > @ended_since::timestamptz - interval '62 days'
+		AND (t.finished_at IS NULL OR t.finished_at >= @ended_since)`)
+}
+
+// timesSQL returns the conditions for the filter's times and its cursor.
+func (f Filter) timesSQL() string {
+	return f.endedSQL() + when(!f.CreatedAfter.IsZero(), ` AND t.created_at > @after`) + when(!f.CreatedBefore.IsZero(), ` AND t.created_at < @before`) +
+		when(f.After.ID != "", ` AND (t.created_at, t.id) < (coalesce(@at, (SELECT created_at FROM tickets WHERE id = @id)), @id)`)
 }
 
 // when returns a piece of SQL if it is needed. A condition that is left out cannot mislead a cached plan.
@@ -161,6 +174,11 @@ type Narrowing struct {
 	Owned  []string
 	// PersonAliases and ViewerAliases are further stored names of Person and of Viewer.
 	PersonAliases, ViewerAliases []string
+	// Effects keeps the tickets whose took_effect is one of these.
+	Effects []string
+	// Report keeps the tickets that have this value in their report. Without a Viewer, a scan for a rare value examines only
+	// those tickets, so it reaches through the whole history.
+	Report string
 	// Keep gets a ticket with only its id, path, query, justification, metadata, summary and preview, and what says who
 	// may see those: its caller, OnBehalfOf, and its plan's Redact and Excluded.
 	Keep func(approvals.Ticket) bool
@@ -169,6 +187,8 @@ type Narrowing struct {
 func (n Narrowing) sql() string {
 	const plan = `coalesce(t.amended_plan, c.plan)`
 	return when(n.Rule != "", ` AND `+plan+`->>'rule' = @rule`) + when(n.Upstream != "", ` AND c.upstream = @upstream`) +
+		when(len(n.Effects) > 0, ` AND (SELECT e.took_effect FROM audit.effects e WHERE e.ticket = t.id) = ANY(@effects)`) +
+		when(n.Report != "", ` AND (`+inCallReport+` OR `+inResponseReport+`)`) +
 		when(n.Person != "", ` AND (c.on_behalf_of <> '' OR t.grant_state IS NOT NULL OR c.plan->'excluded' ?| @person
 			OR (SELECT bool_or(d.person = ANY(@person) OR d.in_place_of = ANY(@person)) FROM decisions d WHERE d.ticket_id = t.id))`) +
 		when(n.Viewer != "", ` AND (t.caller = ANY(@owned) OR c.on_behalf_of <> ''
@@ -182,7 +202,8 @@ func (n Narrowing) sql() string {
 type Scanned struct {
 	// Tickets are those that were kept, newest first. They have the same fields as those of [Store.Outlines].
 	Tickets []approvals.Ticket
-	// Count is how many tickets were examined, and Last is the position of the oldest. Neither depends on the Narrowing.
+	// Count is how many tickets were examined, and Last is the position of the oldest. Neither depends on a Narrowing
+	// that has a Viewer.
 	Count int
 	Last  Cursor
 }
@@ -191,11 +212,22 @@ type Scanned struct {
 // decrypted in this process, so a search needs no index that would expose them or outlive a shredding.
 func (s *Store) ScanTickets(ctx context.Context, f Filter, n Narrowing) (out Scanned, err error) {
 	page, order, args := pageSQL(f)
+	args["effects"], args["values"] = n.Effects, reportValues(n.Report)
 	args["rule"], args["upstream"], args["viewer"], args["owned"] = n.Rule, n.Upstream, n.Viewer, n.Owned
 	args["person"], args["viewers"] = append([]string{n.Person}, n.PersonAliases...), append([]string{n.Viewer}, n.ViewerAliases...)
 	kept := From + `JOIN unnest(@ids::text[]) WITH ORDINALITY AS p (id, n) ON t.id = p.id WHERE true` + n.sql()
 	err = s.readList(ctx, f, func(pool *pgxpool.Pool) (err error) {
 		out = Scanned{}
+		page, order := page, order
+		if n.Report != "" && n.Viewer == "" {
+			rare, err := findRare(ctx, pool, f, args)
+			if err != nil {
+				return err
+			}
+			if rare != "" {
+				page, order = rare, byCreation
+			}
+		}
 		ids, err := collectRows(ctx, pool, `SELECT p.created_at, p.id FROM `+page+order, args, func(r pgx.CollectableRow) (string, error) {
 			err := r.Scan(&out.Last.CreatedAt, &out.Last.ID)
 			return out.Last.ID, err

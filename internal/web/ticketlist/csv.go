@@ -69,7 +69,7 @@ func (e Export) WriteCSV(ctx context.Context, w http.ResponseWriter, authorize f
 		}
 		for _, t := range page.Tickets {
 			row := NewRow(t, r.Config, e.Now, e.Store.SetBack())
-			out.Add(row.csv() + reportCells(t.Plan.Report, e.Reports) + row.effectCells() + "\r\n")
+			out.Add(row.csv() + reportCells(row.Facts.Report, e.Reports) + row.effectCells() + "\r\n")
 		}
 		if r.From = page.Next; r.From == (db.Cursor{}) {
 			return out.Flush()
@@ -99,8 +99,8 @@ func (r Row) csv() string {
 	if r.Finding != nil {
 		finding = string(r.Finding.Outcome)
 	}
-	if r.Plan.Report != nil {
-		raw, _ := json.Marshal(r.Plan.Report) // texts, booleans and nulls always encode
+	if r.Facts.Report != nil {
+		raw, _ := json.Marshal(r.Facts.Report) // texts, booleans and nulls always encode
 		report = string(raw)
 	}
 	through := r.Through
@@ -121,14 +121,17 @@ func (r Row) csv() string {
 }
 
 // effectHead names the values of [Row.effectCells]. They follow the reports, so that no released column moves.
-const effectHead = ",took_effect,sent_at"
+const effectHead = ",took_effect,sent_at,found_at"
 
 func (r Row) effectCells() string {
-	var sent string
+	var sent, found string
 	if at := account.SentAt(r.Ticket); !at.IsZero() {
 		sent = iso(at)
 	}
-	return "," + text(string(r.Effect)) + "," + termtext.CSVField(sent)
+	if r.Finding != nil {
+		found = iso(r.Finding.At)
+	}
+	return "," + text(string(r.Effect)) + "," + termtext.CSVField(sent) + "," + termtext.CSVField(found)
 }
 
 // text returns the cell of a value that must stay text.

@@ -20,6 +20,7 @@ import (
 var indexed = []string{
 	"", "state=succeeded", "state=expired", "state=failed", "state=pending", "state=executing", "state=failed,cancelled",
 	"state=failed&caller=payroll", "state=expired&caller=support", "state=succeeded&caller=nobody", "created_before=2026-01-01",
+	"report=po_3999", "report=none", "report=eur", "report=po_3999&caller=payroll",
 }
 
 // fill copies a ticket into the positions $1 to $2 of the history, one a second, back from 1 January 2026. Every
@@ -31,7 +32,8 @@ const fill = `WITH g AS (SELECT 'tkt_' || lpad((99999999 - n)::text, 26, '0') AS
 		SELECT id, 1, CASE WHEN n % 20 = 0 THEN 'expired' ELSE 'succeeded' END, (ARRAY['payroll', 'support', 'agent'])[n % 3 + 1], at, at, at + interval '1 h',
 			0, at, 0, '{}', 0, at, at, 1, at, at, 'none', 0, 0, sha256('') FROM g)
 	INSERT INTO calls (ticket_id, upstream, method, path, query, headers, body, sealed, digest, on_behalf_of, justification, metadata, callback_events, plan)
-	SELECT id, 'crm', 'POST', '/notes/' || n, '', '[]', '', '', repeat('0', 64), '', '', '{}', '{}', '{"rule": "notes", "action": "allow"}' FROM g`
+	SELECT id, 'crm', 'POST', '/notes/' || n, '', '[]', '', '', repeat('0', 64), '', '', '{}', '{}', 
+		jsonb_build_object('rule', 'notes', 'action', 'allow', 'report', jsonb_build_object('id', 'po_' || n, 'currency', 'eur')) FROM g`
 
 // grown is a database whose history can be extended.
 type grown struct {
@@ -159,4 +161,25 @@ func BenchmarkGrowth(b *testing.B) {
 			b.ReportMetric(large.buffers/small[i].buffers, "buffer-ratio")
 		})
 	}
+}
+
+func TestE2EReportFilterReachesThroughTheWholeHistory(t *testing.T) {
+	t.Parallel()
+	g := newGrown(t)
+	oldest := ticketlist.MaxScan + 100
+	g.growTo(t, oldest)
+	read := func(viewer, query string) ticketlist.Page {
+		page, err := ticketlist.Read(t.Context(), g.store, ticketlist.Request{Query: parse(t, query), Config: g.config, Viewer: viewer, Size: 50})
+		require.NoError(t, err, query)
+		return page
+	}
+	for query, want := range map[string]int{"": 1, "&state=expired&caller=payroll": 1, "&state=succeeded": 0, "&caller=support": 0, "&created_after=2026-01-01": 0} {
+		page := read("", fmt.Sprint("report=po_", oldest, query))
+		require.Len(t, page.Tickets, want, query)
+		require.Zero(t, page.Next, query)
+	}
+	require.Len(t, read("", "report=eur").Tickets, 50)
+	require.Empty(t, read("", "report=PO_1").Tickets)
+	require.Equal(t, read("chen", "report=none"), read("chen", "report=po_1"), "a hidden ticket does not move the page's end")
+	require.Equal(t, read("chen", "report=none"), read("chen", "report=eur"))
 }

@@ -3,6 +3,7 @@ package ticketlist
 import (
 	"context"
 	"slices"
+	"strings"
 	"time"
 
 	"countersign/approvals"
@@ -65,7 +66,6 @@ func Read(ctx context.Context, store Store, r Request) (page Page, err error) {
 	if r.Query.aliases, err = StoredNames(ctx, people, r.Config, r.Query.Person); err != nil {
 		return Page{}, err
 	}
-	r.Query.register = RegisterFor(r.Config, r.Query.Person)
 	f, narrowing := r.Filter(), r.narrowing()
 	f.Limit++ // the extra ticket shows whether there is a next page
 	for left := MaxScan; left > 0; f.Limit = min(4*f.Limit, maxChunk, left) {
@@ -118,7 +118,9 @@ func (r Request) lists(t approvals.Ticket) (bool, error) {
 // narrowing lets the store skip tickets that cannot match. It only saves time: [Read] checks every filter itself.
 func (r Request) narrowing() db.Narrowing {
 	q := r.Query
-	n := db.Narrowing{Rule: q.Rule, Upstream: q.Upstream, Person: q.Person, PersonAliases: q.aliases, Viewer: r.Viewer}
+	n := db.Narrowing{Rule: q.Rule, Upstream: q.Upstream, Person: q.Person, Viewer: r.Viewer}
+	n.PersonAliases = slices.Concat(q.aliases, r.Config.Directory().Register.FormerNames(q.aliases))
+	n.Effects, n.Report = strings.Fields(q.TookEffect), q.Report
 	n.ViewerAliases = r.Config.Directory().StoredNames(r.Viewer)
 	for caller, owners := range r.Config.Directory().Owners {
 		if slices.Contains(owners, r.Viewer) {

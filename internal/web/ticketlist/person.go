@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"countersign/db"
-	"countersign/internal/register"
 	"countersign/internal/text/fold"
 	"countersign/policy"
 )
@@ -46,13 +45,4 @@ func StoredNames(ctx context.Context, store People, config *policy.Config, who s
 	}
 	slices.Sort(names)
 	return slices.Compact(names), nil
-}
-
-// RegisterFor returns the register that keeps a name's earlier holders out of a search for a person. It returns nil if who
-// is that name itself, because nothing else would find what they did.
-func RegisterFor(config *policy.Config, who string) *register.View {
-	if name, _ := policy.PersonOf(config.Directory(), who); strings.EqualFold(name, who) {
-		return nil
-	}
-	return config.Directory().Register
 }

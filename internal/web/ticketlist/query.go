@@ -13,9 +13,9 @@ import (
 	"unicode/utf8"
 
 	"countersign/approvals"
+	"countersign/internal/account"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
-	"countersign/internal/register"
 	"countersign/internal/text/fold"
 	"countersign/internal/text/lenient"
 	"countersign/internal/web/problem"
@@ -23,7 +23,7 @@ import (
 )
 
 // Parameters are the names of the filters in a URL.
-var Parameters = []string{"q", "state", "rule", "upstream", "caller", "person", "path", "created_after", "created_before"}
+var Parameters = []string{"q", "state", "rule", "upstream", "caller", "person", "path", "report", "took_effect", "created_after", "created_before"}
 
 // maxValue bounds the characters of a filter.
 const maxValue = 200
@@ -38,17 +38,19 @@ type Query struct {
 
 	// aliases are the stored names that Person stands for. An unknown person has none, but may still have tickets.
 	aliases []string
-	// register is that of [RegisterFor].
-	register *register.View
 }
 
-// Unindexed are the filters that no index serves.
+// Unindexed are the filters that [Read] checks on each ticket.
 type Unindexed struct {
 	Rule, Upstream string
 	// Person has decided on the ticket, or is one of its requesters.
 	Person string
 	// Path is a part of the path. Each of the [terms] of Text is in one of the ticket's texts. Both are folded.
 	Path, Text string
+	// Report is a whole value of the ticket's report. An index finds a rare one, for a reader who sees every ticket.
+	Report string
+	// TookEffect has the wanted values of took_effect, separated by spaces.
+	TookEffect string
 }
 
 // Error is an invalid filter.
@@ -66,6 +68,10 @@ func Parse(values url.Values) (q Query, err error) {
 	}
 	q.Caller = get("caller")
 	q.Unindexed = Unindexed{Rule: get("rule"), Upstream: get("upstream"), Person: get("person"), Path: fold.Text(get("path")), Text: fold.Text(get("q"))}
+	q.Report = get("report")
+	if q.TookEffect, err = parseEffects(get("took_effect")); err != nil {
+		return q, err
+	}
 	if q.States, err = parseStates(values["state"]); err != nil {
 		return q, err
 	}
@@ -94,6 +100,18 @@ func parseStates(values []string) (out []approvals.State, _ error) {
 	return slices.Compact(out), nil
 }
 
+// parseEffects parses comma-separated values of took_effect.
+func parseEffects(text string) (string, error) {
+	words := strings.Fields(strings.ReplaceAll(strings.ToLower(text), ",", " "))
+	for _, word := range words {
+		if !slices.Contains([]account.Effect{account.TookEffect, account.NoEffect, account.EffectUnknown}, account.Effect(word)) {
+			return "", &Error{"took_effect", "took_effect cannot be " + problem.Quote(word) + "; use yes, no or unknown"}
+		}
+	}
+	slices.Sort(words)
+	return strings.Join(slices.Compact(words), " "), nil
+}
+
 // parseTime parses a time, or a date as the start of that day in UTC.
 func parseTime(name, text string) (time.Time, error) {
 	t, valid := lenient.Time(text)
@@ -110,7 +128,8 @@ func parseTime(name, text string) (time.Time, error) {
 func (q Query) matches(t approvals.Ticket, dir approvals.Directory) bool {
 	return (len(q.States) == 0 || slices.Contains(q.States, t.State)) && // it may have changed during the scan
 		(q.Rule == "" || q.Rule == t.Plan.Rule) && (q.Upstream == "" || q.Upstream == t.Call.Upstream) &&
-		(q.Person == "" || q.involves(t, dir)) && q.matchesTexts(t)
+		(q.TookEffect == "" || slices.Contains(strings.Fields(q.TookEffect), string(account.FinalEffect(t)))) &&
+		(q.Report == "" || hasReported(t, q.Report)) && (q.Person == "" || q.involves(t, dir)) && q.matchesTexts(t)
 }
 
 // Decisions returns the decisions that count for a ticket: its own, or those of the grant or run that approved it.
@@ -124,8 +143,8 @@ func Decisions(t approvals.Ticket) []approvals.Decision {
 func (q Query) involves(t approvals.Ticket, dir approvals.Directory) bool {
 	person := fold.Text(q.Person)
 	was := func(name string, at time.Time) bool {
-		named := fold.Text(name) == person || slices.Contains(q.aliases, name)
-		return named && !q.register.PassedOn(name, at)
+		byName := fold.Text(name) == person // that also finds its earlier holders, whom nothing else may find
+		return byName || dir.Register.Acted(q.aliases, name, at)
 	}
 	is := func(name string) bool { return was(name, t.CreatedAt) }
 	decided := slices.ContainsFunc(Decisions(t), func(d approvals.Decision) bool { return was(d.Person, d.At) || was(d.For, d.At) })

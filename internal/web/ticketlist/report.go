@@ -1,12 +1,15 @@
 package ticketlist
 
 import (
+	"fmt"
 	"maps"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 
+	"countersign/approvals"
+	"countersign/internal/account"
 	"countersign/policy"
 )
 
@@ -17,6 +20,16 @@ func ReportNames(config *policy.Config) (names []string) {
 	}
 	slices.Sort(names)
 	return slices.Compact(names)
+}
+
+// hasReported reports whether a ticket's report has a value.
+func hasReported(t approvals.Ticket, wanted string) bool {
+	for _, value := range account.ReportOf(t) {
+		if value != nil && fmt.Sprint(value) == wanted {
+			return true
+		}
+	}
+	return false
 }
 
 // reportHead and reportCells return the report columns of a line. Each cell begins with a comma.

@@ -17,19 +17,21 @@ import (
 
 type ticketsCmd struct {
 	remoteFlags
-	State    []string `help:"Only tickets in this state. May be repeated or comma-separated." placeholder:"STATE"`
-	Mine     bool     `help:"Only tickets that wait for your decision. Needs a person's key."`
-	Caller   string   `help:"Only tickets of this caller." placeholder:"NAME"`
-	Rule     string   `help:"Only tickets under this rule." placeholder:"NAME"`
-	Upstream string   `help:"Only calls to this upstream." placeholder:"NAME"`
-	Person   string   `help:"Only tickets that this person decided, or requested as the caller's owner or in on_behalf_of." placeholder:"NAME"`
-	Path     string   `help:"Only calls whose path contains this text." placeholder:"TEXT"`
-	Search   string   `help:"Only tickets with all these words in their summary, justification, path, query or metadata." placeholder:"WORDS"`
-	Since    string   `help:"Only tickets submitted since: a time, a date (in UTC), or an age (12h, 7d)." placeholder:"TIME"`
-	Until    string   `help:"Only tickets submitted before: a time, a date (in UTC), or an age." placeholder:"TIME"`
-	Limit    int      `help:"Maximum number of rows (default 50)." placeholder:"N"`
-	Result   bool     `help:"Print only the ticket's upstream response body."`
-	CSV      bool     `help:"Print all matching tickets as a spreadsheet, with their approvers. Needs a person's key." name:"csv"`
+	State      []string `help:"Only tickets in this state. May be repeated or comma-separated." placeholder:"STATE"`
+	Mine       bool     `help:"Only tickets that wait for your decision. Needs a person's key."`
+	Caller     string   `help:"Only tickets of this caller." placeholder:"NAME"`
+	Rule       string   `help:"Only tickets under this rule." placeholder:"NAME"`
+	Upstream   string   `help:"Only calls to this upstream." placeholder:"NAME"`
+	Person     string   `help:"Only tickets that this person decided, or requested as the caller's owner or in on_behalf_of." placeholder:"NAME"`
+	Path       string   `help:"Only calls whose path contains this text." placeholder:"TEXT"`
+	Search     string   `help:"Only tickets with all these words in their summary, justification, path, query or metadata." placeholder:"WORDS"`
+	Report     *string  `help:"Only tickets whose report has exactly this value, such as the provider's ID." placeholder:"VALUE"`
+	TookEffect []string `help:"Only finished tickets whose call took effect: yes, no or unknown. May be repeated or comma-separated." placeholder:"EFFECT"`
+	Since      string   `help:"Only tickets submitted since: a time, a date (in UTC), or an age (12h, 7d)." placeholder:"TIME"`
+	Until      string   `help:"Only tickets submitted before: a time, a date (in UTC), or an age." placeholder:"TIME"`
+	Limit      int      `help:"Maximum number of rows (default 50)." placeholder:"N"`
+	Result     bool     `help:"Print only the ticket's upstream response body."`
+	CSV        bool     `help:"Print all matching tickets as a spreadsheet, with their approvers. Needs a person's key." name:"csv"`
 
 	List struct{} `cmd:"" aliases:"ls" help:"List tickets, newest first. This is the default."`
 	Show struct {
@@ -52,6 +54,7 @@ func (ticketsCmd) Help() string {
 
   countersign tickets --mine
   countersign tickets --search cus_42 --since 30d
+  countersign tickets --report po_93on
   countersign tickets --state pending,needs_info --json
   countersign tickets --csv --since 2026-03-01 --until 2026-04-01 > march.csv
   countersign tickets tkt_01jd8xk3r4f6v8w9y0z1a2b3c4
@@ -108,6 +111,14 @@ func (c ticketsCmd) one(env environment, remote *client.Client) error {
 // filter returns the filter that the flags describe.
 func (c ticketsCmd) filter(now time.Time) (filter client.Filter, err error) {
 	filter = client.Filter{Caller: c.Caller, Mine: c.Mine, Rule: c.Rule, Upstream: c.Upstream, Person: c.Person, Path: c.Path, Search: c.Search}
+	if c.Report != nil {
+		if filter.Report = strings.TrimSpace(*c.Report); filter.Report == "" { // a script would take the first of all tickets for its match
+			return filter, errors.New("--report is empty")
+		}
+	}
+	for _, e := range c.TookEffect {
+		filter.TookEffect = append(filter.TookEffect, client.Effect(e))
+	}
 	for _, s := range c.State {
 		filter.States = append(filter.States, client.State(s))
 	}

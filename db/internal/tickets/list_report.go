@@ -1,0 +1,45 @@
+package tickets
+
+import (
+	"context"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
+
+	"countersign/db/internal/pg"
+)
+
+// These conditions hold if a report has one of @values. The indexes calls_by_report and tickets_by_report serve them.
+const (
+	inCallReport     = `c.plan ? 'report' AND jsonb_path_query_array(c.plan->'report', '$.*') @> ANY(@values::jsonb[])`
+	inResponseReport = `t.reported IS NOT NULL AND jsonb_path_query_array(t.reported, '$.*') @> ANY(@values::jsonb[])`
+)
+
+// maxRare is how many tickets can have a rare value. Each page sorts them all, so a scan in order is cheaper for a common one.
+const maxRare = 2_000
+
+// reportValues returns the JSON values that a text stands for in a report, each in a list.
+func reportValues(text string) []string {
+	values := []string{pg.MustJSON([]string{text})}
+	if text == "true" || text == "false" {
+		values = append(values, "["+text+"]")
+	}
+	return values
+}
+
+// findRare is [pageSQL] for the tickets whose report has one of @values. It adds their ids to args. It returns "" if they
+// are too many.
+func findRare(ctx context.Context, pool *pgxpool.Pool, f Filter, args pgx.NamedArgs) (page string, err error) {
+	args["rare"], args["states"] = maxRare+1, f.States
+	// Without MATERIALIZED, Postgres could expect that a scan of the whole table soon reaches the limit.
+	found := `WITH found (id) AS MATERIALIZED (
+			SELECT c.ticket_id FROM calls c WHERE ` + inCallReport + ` UNION ALL SELECT t.id FROM tickets t WHERE ` + inResponseReport + `)
+		SELECT id FROM found` + when(f.Caller != "", ` WHERE (SELECT t.caller FROM tickets t WHERE t.id = found.id) = @caller`) + ` LIMIT @rare`
+	ids, err := collectRows(ctx, pool, found, args, pgx.RowTo[string])
+	if err != nil || len(ids) > maxRare {
+		return "", err
+	}
+	args["found"] = ids
+	return `(SELECT * FROM (SELECT t.created_at, t.id, t.finished_at, t.state FROM tickets t WHERE t.id = ANY(@found) OFFSET 0) t WHERE true` +
+		when(len(f.States) > 0, ` AND t.state = ANY(@states)`) + f.timesSQL() + newest + `) p`, nil
+}
