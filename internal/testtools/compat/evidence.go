@@ -75,11 +75,8 @@ func (u *upgrade) checkReleasedVerifier(ctx context.Context) error {
 	if err := u.failRepeatOfCallback(ctx); err != nil {
 		return err
 	}
-	for _, outcome := range []string{"failed", "succeeded"} {
-		correction := `{"outcome": "` + outcome + `", "reason": "by the ledger", "correct": true}`
-		if err := u.postAs(ctx, u.secrets.personKey, "/v1/tickets/"+u.ids["approved"]+"/resolve", correction, http.StatusOK, new(ticket)); err != nil {
-			return err
-		}
+	if err := u.correctOutcomes(ctx); err != nil {
+		return err
 	}
 	if err := u.waitForCheckpoint(ctx, "after-unsent"); err != nil {
 		return err
@@ -93,6 +90,26 @@ func (u *upgrade) checkReleasedVerifier(ctx context.Context) error {
 	}
 	_, err = u.builds.released.run(ctx, nil, "audit", "verify", u.file(bundle), "--key", u.secrets.LogKey)
 	return err
+}
+
+// correctOutcomes records two findings on a ticket with a callback, and two on one without.
+func (u *upgrade) correctOutcomes(ctx context.Context) error {
+	var polled ticket
+	if err := u.postAs(ctx, u.secrets.CallerKey, "/v1/tickets", `{"upstream": "billing", "method": "GET", "path": "/calls/polled"}`, http.StatusAccepted, &polled); err != nil {
+		return err
+	}
+	if err := u.waitForTicket(ctx, polled.ID, "the call without a callback", func(t ticket) bool { return t.State == "succeeded" }); err != nil {
+		return err
+	}
+	for _, id := range []string{u.ids["approved"], polled.ID} {
+		for _, outcome := range []string{"failed", "succeeded"} {
+			correction := `{"outcome": "` + outcome + `", "reason": "by the ledger", "correct": true}`
+			if err := u.postAs(ctx, u.secrets.personKey, "/v1/tickets/"+id+"/resolve", correction, http.StatusOK, new(ticket)); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
 }
 
 // failRepeatOfCallback has a callback delivered, and then repeats it in vain.

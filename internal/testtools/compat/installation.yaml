@@ -33,6 +33,9 @@ callers:
     upstreams: [billing{{if .Features}}, sdk{{end}}{{if .Lapses}}, offline{{end}}]
     callbacks:
       verification: waived
+{{- if .Unique}}
+      findings: true
+{{- end}}
       secret: env:PAYROLL_CALLBACK_SECRET
       origins:
         - origin: "{{.Receiver}}"

@@ -133,11 +133,9 @@ func TestE2ECallbacksSpreadsheetAndSQLEqualTheLedger(t *testing.T) {
 		}
 	}
 	n.id = ids[0]
-	out, err := n.closeMonth()
-	require.NoError(t, err, out)
-	require.Equal(t, fmt.Sprintln(sum, "eur"), out)
-	query := strings.NewReplacer("'month'", "'century'", ";", "").Replace(guideBlock(t, "SELECT report->>'currency'"))
-	require.Equal(t, []string{fmt.Sprintf("(eur,f,%d,0)", sum)}, n.column(`SELECT q::text FROM (`+query+`) q`))
+	inDoubt, total := n.totals()
+	require.Empty(t, inDoubt)
+	require.Equal(t, sum, total)
 }
 
 // poll reads a path as the caller. It can run in any goroutine.

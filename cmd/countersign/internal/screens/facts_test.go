@@ -2,7 +2,6 @@ package screens
 
 import (
 	"cmp"
-	"encoding/csv"
 	"encoding/json"
 	"fmt"
 	"net/http"
@@ -109,14 +108,9 @@ func (h *history) report() string { return `{"amount":"` + h.amount + `","token"
 
 // spreadsheet runs a command that writes one row, and returns the row by the names of its columns.
 func (h *history) spreadsheet(args ...string) map[string]string {
-	rows, err := csv.NewReader(strings.NewReader(strings.TrimPrefix(h.run(operator, args...), "\ufeff"))).ReadAll()
-	require.NoError(h.t, err)
-	require.Len(h.t, rows, 2)
-	row := map[string]string{}
-	for i, column := range rows[0] {
-		row[column] = rows[1][i]
-	}
-	return row
+	rows := rowsOfSheet(h.t, h.run(operator, args...))
+	require.Len(h.t, rows, 1)
+	return rows[0]
 }
 
 func (h *history) checkCallsView() {

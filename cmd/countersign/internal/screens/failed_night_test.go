@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -42,6 +43,8 @@ type refund struct {
 	Status int  `json:"status"`
 	Pays   bool `json:"pays"`
 	Late   bool `json:"late"`
+	// Payout asks for a response with an ID.
+	Payout bool `json:"payout,omitempty"`
 }
 
 func (n *refundWorld) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -70,7 +73,13 @@ func (n *refundWorld) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		panic(http.ErrAbortHandler)
 	}
 	w.WriteHeader(call.Status)
+	if call.Payout && call.Status == http.StatusOK {
+		_, _ = fmt.Fprintf(w, `{"id":%q}`, providerID(call.Amount))
+	}
 }
+
+// providerID returns the ID that the upstream gives the payout of an amount.
+func providerID(amount int) string { return "po_" + strconv.FormatInt(int64(amount)*7919, 36) }
 
 func (n *refundWorld) payments() []int {
 	n.mu.Lock()

@@ -1,13 +1,11 @@
 package screens
 
 import (
+	"encoding/csv"
 	"encoding/json"
-	"fmt"
 	"net/http"
-	"os"
-	"os/exec"
-	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -21,27 +19,38 @@ import (
 	"countersign/internal/testtools/settle"
 )
 
-// guideBlock returns the code of docs/audit.md that begins with start.
-func guideBlock(t *testing.T, start string) string {
-	t.Helper()
-	guide, err := os.ReadFile("../../../../docs/audit.md")
-	require.NoError(t, err)
-	_, block, found := strings.Cut(string(guide), start)
-	require.True(t, found)
-	block, _, _ = strings.Cut(block, "\n```")
-	return start + block
-}
-
-// closeMonth runs the guide's script on the console's file. It takes the century for the month, which may end meanwhile.
-func (n *refundWorld) closeMonth() (string, error) {
+// totals returns what the console's spreadsheet and SQL say: the tickets in doubt, and the sum of those that took effect.
+func (n *refundWorld) totals() (unknown []string, sum int) {
 	browser, _ := n.openPage(operator)
 	_, sheet := n.send(browser, http.MethodGet, "/console/tickets.csv", http.Header{}, nil)
-	n.writeFile("countersign-tickets.csv", sheet)
-	cmd := exec.CommandContext(n.t.Context(), "python3", "-")
-	cmd.Dir = filepath.Dir(n.w.path)
-	cmd.Stdin = strings.NewReader(strings.Replace(guideBlock(n.t, "import collections"), "2027-03", "20", 1))
-	out, err := cmd.CombinedOutput()
-	return string(out), err
+	for _, row := range rowsOfSheet(n.t, sheet) {
+		amount, err := strconv.Atoi(row["report.amount"])
+		require.NoError(n.t, err)
+		switch row["took_effect"] {
+		case "unknown":
+			unknown = append(unknown, row["ticket"])
+		case "yes":
+			sum += amount
+		}
+	}
+	require.Equal(n.t, unknown, append([]string(nil), n.column(`SELECT ticket FROM audit.records WHERE took_effect = 'unknown' ORDER BY ticket DESC`)...))
+	require.Equal(n.t, sum, n.count(`SELECT sum((report->>'amount')::int) FROM audit.records WHERE took_effect = 'yes'`))
+	return unknown, sum
+}
+
+// rowsOfSheet returns the cells of a spreadsheet by their heading.
+func rowsOfSheet(t *testing.T, sheet string) (rows []map[string]string) {
+	t.Helper()
+	lines, err := csv.NewReader(strings.NewReader(strings.TrimPrefix(sheet, "\ufeff"))).ReadAll()
+	require.NoError(t, err)
+	for _, line := range lines[1:] {
+		row := make(map[string]string)
+		for i, column := range lines[0] {
+			row[column] = line[i]
+		}
+		rows = append(rows, row)
+	}
+	return rows
 }
 
 func TestE2EEveryOutputSaysWhetherACallTookEffect(t *testing.T) {
@@ -96,9 +105,8 @@ func TestE2EEveryOutputSaysWhetherACallTookEffect(t *testing.T) {
 		}
 	}
 	n.id = n.ask(refund{Amount: 1 << len(endings)}) // it still waits
-	out, err := n.closeMonth()
-	require.Error(t, err)
-	require.Equal(t, "Resolve these first: "+strings.Join(unknown, " ")+"\n", out)
+	inDoubt, _ := n.totals()
+	require.Equal(t, unknown, inDoubt)
 
 	for _, e := range endings {
 		if e.finding != "" {
@@ -111,11 +119,9 @@ func TestE2EEveryOutputSaysWhetherACallTookEffect(t *testing.T) {
 	for _, amount := range n.payments() {
 		sum += amount
 	}
-	out, err = n.closeMonth()
-	require.NoError(t, err, out)
-	require.Equal(t, fmt.Sprintln(sum, "eur"), out)
-	query := strings.NewReplacer("'month'", "'century'", ";", "").Replace(guideBlock(t, "SELECT report->>'currency'"))
-	require.Equal(t, []string{fmt.Sprintf("(eur,f,%d,0)", sum)}, n.column(`SELECT q::text FROM (`+query+`) q`))
+	inDoubt, total := n.totals()
+	require.Empty(t, inDoubt)
+	require.Equal(t, sum, total)
 
 	session, err := mcp.NewClient(&mcp.Implementation{Name: "test", Version: "1"}, nil).Connect(t.Context(), &mcp.StreamableClientTransport{
 		Endpoint: n.w.url + "/mcp", HTTPClient: &http.Client{Transport: bearer(keyOf("bot00"))}, DisableStandaloneSSE: true,

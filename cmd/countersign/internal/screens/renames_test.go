@@ -96,7 +96,7 @@ func TestE2ENamesakeGetsNothingAndTheEditSaysItsCost(t *testing.T) {
 	channel.saysIf(false, "@"+secondChen)
 	require.Empty(t, i.said(i.w.slack.DM(slackID(secondChen))))
 	for _, search := range [][]string{{"tickets", "--csv"}, {"audit", "query"}} {
-		for who, found := range map[string]bool{slackID(secondChen): false, "chen": true} {
+		for who, found := range map[string]bool{slackID(secondChen): false, "chen": true, slackID(firstChen): true, "chen.w": true} {
 			out, _ := i.cli(append(search, "--person", who)...)
 			require.Equal(t, found, strings.Contains(out, "tkt_"), "%s %s: %s", search, who, out)
 		}
@@ -200,4 +200,38 @@ func TestE2ERenamedPersonLinksTheirAccountAgain(t *testing.T) {
 		i.click(action{person: firstChen, button: "cs.approve"})
 		i.awaitTicket(i.id, `"person":"`+name+`"`)
 	}
+}
+
+func TestE2ESQLTellsARenameFromANamesake(t *testing.T) {
+	t.Parallel()
+	i := newIncidentWorld(t)
+	approve := func(human string) {
+		i.openWrite(human, nil)
+		i.click(action{person: human, button: "cs.approve"})
+		settle.Wait(t, i.w.database)
+		i.requireVote("bo00", http.StatusOK, "")
+		i.awaitTicket(i.id, `"state":"succeeded"`)
+	}
+	const approvers = `SELECT concat_ws(' ', approvers, approver_slack_ids) FROM audit.records WHERE $1 <> '' ORDER BY ticket`
+	i.reconfigure(i.beforeNamesake())
+	approve(firstChen)
+	for _, name := range []string{"chen.x", "chen.w"} {
+		i.reconfigure(i.withPair(name, listedAs(name, firstChen)))
+		settle.Wait(t, i.w.database)
+	}
+	require.Equal(t, []string{"chen.w"}, i.column(`SELECT DISTINCT audit.person(unnest('{chen,chen.x,chen.w}'::text[])) WHERE $1 <> ''`))
+
+	i.reconfigure(i.afterNamesake())
+	approve(secondChen)
+	require.Equal(t, []string{"{chen,bo00} {" + slackID(firstChen) + ",NULL}", "{chen,bo00} {" + slackID(secondChen) + ",NULL}"}, i.column(approvers))
+	events := "/v1/audit/events?page_size=1&person=" + slackID("bo00")
+	var page struct {
+		Next string `json:"next_page_token"`
+	}
+	i.request(operator, http.MethodGet, events, nil, &page)
+	require.NotEmpty(t, page.Next)
+	i.url, _ = i.serveFile("second.yaml", i.afterNamesake())
+	status, body := i.request(operator, http.MethodGet, events+"&page_token="+page.Next, nil, nil)
+	require.Equal(t, http.StatusOK, status, "another process has the next page: %s", body)
+	require.Equal(t, []string{"chen"}, i.column(`SELECT audit.person('chen') WHERE $1 <> ''`), "two people have had the name")
 }
