@@ -5,6 +5,7 @@ DO $$ BEGIN
     END IF;
 END $$;
 
+REVOKE SELECT (reported) ON tickets FROM countersign_views;
 ALTER TABLE tickets DROP COLUMN IF EXISTS reported;
 ALTER TABLE audit_events DROP CONSTRAINT IF EXISTS audit_events_type_check;
 ALTER TABLE audit_events ADD CONSTRAINT audit_events_type_check CHECK (type IN (
