@@ -42,8 +42,9 @@ func TestE2ETheManualsQuerySaysWhoApprovedEveryCall(t *testing.T) {
 		lapse + " approval ana " + lapse, lapse + " approval chen " + lapse, glass + " break_glass chen " + glass, allowed + " rule",
 		covered + " grant ana " + grant, run + " approval ana " + run, inRun + " run ana " + run,
 	}, queryTexts(t, conn, `SELECT concat_ws(' ', ticket, basis, person, approved_on) FROM audit.approvals WHERE lapsed_at IS NULL`))
-	require.ElementsMatch(t, []string{lapse + " {ana,chen}", glass + " {chen}", allowed + " {}", covered + " {ana}", run + " {ana}", inRun + " {ana}"},
+	require.ElementsMatch(t, []string{lapse + " {ana,chen}", glass + " {chen}", allowed + " {}", covered + " {ana}", inRun + " {ana}"},
 		queryTexts(t, conn, `SELECT concat_ws(' ', call, approvers) FROM (`+query+`) q`))
+	require.Equal(t, []string{"{ana}"}, queryTexts(t, conn, `SELECT approvers::text FROM audit.records WHERE ticket = $1 AND finished_at IS NULL`, run))
 	require.Equal(t, []string{"bo lapsed", "ana approve", "chen approve"},
 		queryTexts(t, conn, `SELECT person || ' ' || verdict FROM audit.decisions WHERE ticket = $1 ORDER BY at`, lapse))
 

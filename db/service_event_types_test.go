@@ -144,6 +144,7 @@ func serviceEventTypes(t *testing.T) (types []string) {
 }
 
 // typesOfArgument returns the types that an argument can have. For a variable, those are all that its function names.
+// For a call, they are all that the called function names.
 func (s *productSource) typesOfArgument(caller *ast.FuncDecl, argument ast.Expr) []string {
 	types := s.typesIn(s.packages[caller], argument)
 	if len(types) > 0 {
@@ -151,7 +152,7 @@ func (s *productSource) typesOfArgument(caller *ast.FuncDecl, argument ast.Expr)
 	}
 	inner, computed := argument.(*ast.CallExpr)
 	for _, f := range s.functions {
-		if f == caller || computed && f.Name.Name == calleeName(inner) {
+		if !computed && f == caller || computed && f.Name.Name == calleeName(inner) {
 			types = append(types, s.typesIn(s.packages[f], f)...)
 		}
 	}

@@ -70,7 +70,7 @@ func TestE2EReadmeFollowsOneRefund(t *testing.T) {
 	require.Regexp(t, `(?s)"done":true.*"took_effect":"yes".*"id":"re_1"`, shell(submit+poll))
 	dbtest.Eventually(t, "the callback arrives", func() bool { return strings.Contains(output(), "signature verified") })
 	require.Regexp(t, `"ticket_id":"`+id+`","verified":true.*"took_effect":"yes"`, shell(callback))
-	require.Contains(t, shell(submit+query), find(`\n( /refunds .*)`, readme))
+	require.Contains(t, shell(submit+query), find(`\n( \{ana\} .*)`, readme))
 
 	policy := find(`demo policy +(\S+)`, output())
 	edited := strings.Replace(readFile(t, policy), "\nrules:\n", find("(?s)```yaml(\nrules:.*?)```", readme), 1)
