@@ -60,7 +60,7 @@ func sized(name string) string {
 
 func slotsOfService() []slot {
 	return []slot{
-		{"server: {drain: §}", "1s|20m", "999ms|21m|+1s|-1s|xd|1|65536d|1048576h|1048577h"},
+		{"server: {drain: §}", "1s|20m", "999ms|21m|+1s|-1s|xd|1|131072d|2097152h|2097153h"},
 		{"server: {keep_tickets: §}", "1d|3650d|1d1h", "23h|3650d1s"},
 		{"server: {max_body: §}", "1024|1KiB|16384KiB|16MiB", "1023|16777217|2147483647|2147483648|1a"},
 		{"server: {listen: §}", "'localhost:65535'", "'localhost:65536'|'localhost:01'|'localhost:a'"},

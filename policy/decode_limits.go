@@ -7,6 +7,7 @@ import (
 
 	"github.com/goccy/go-yaml/ast"
 
+	"countersign/internal/text/duration"
 	"countersign/policy/internal/yamlfile"
 )
 
@@ -31,7 +32,7 @@ func (d *decoder) rate(dst *Rate) yamlfile.Field {
 		}
 		m := ratePattern.FindStringSubmatch(w.Text)
 		if m != nil {
-			if per, ok := yamlfile.TimeUnit(m[2]); ok && per >= time.Second && per <= time.Hour {
+			if per, ok := duration.Unit(m[2]); ok && per >= time.Second && per <= time.Hour {
 				dst.N, _ = strconv.Atoi(m[1]) // at most seven digits
 				dst.Per = per
 				return

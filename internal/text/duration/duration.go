@@ -1,4 +1,4 @@
-// Package duration formats durations for people. The formats differ in how much they round.
+// Package duration parses durations, and formats them for people. The formats differ in how much they round.
 package duration
 
 import (

@@ -10,6 +10,7 @@ import (
 	"io"
 	"log/slog"
 	"os"
+	"reflect"
 	"strings"
 	"time"
 
@@ -149,7 +150,8 @@ func newParser(stdout, stderr io.Writer, exit func(int)) (*kong.Kong, error) {
 	var c commands
 	return kong.New(&c, kong.Name("countersign"), kong.UsageOnError(), kong.Help(printHelp),
 		kong.Writers(stdout, stderr), kong.ConfigureHelp(kong.HelpOptions{Compact: true, WrapUpperBound: 100}),
-		kong.NamedMapper("id", kong.MapperFunc(decodeID)), kong.Exit(exit))
+		kong.NamedMapper("id", kong.MapperFunc(decodeID)), kong.TypeMapper(reflect.TypeFor[time.Duration](), kong.MapperFunc(decodeDuration)),
+		kong.Exit(exit))
 }
 
 func exitCode(err error, stderr io.Writer) int {

@@ -6,8 +6,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strconv"
-	"strings"
 	"time"
 
 	"countersign/cmd/countersign/internal/term"
@@ -150,12 +148,7 @@ func parseTime(flag, text string, now time.Time) (time.Time, error) {
 			return at.UTC(), nil
 		}
 	}
-	if days, ok := strings.CutSuffix(text, "d"); ok {
-		if n, err := strconv.ParseUint(days, 10, 16); err == nil {
-			return now.UTC().Add(-time.Duration(n) * 24 * time.Hour), nil
-		}
-	}
-	if ago, err := time.ParseDuration(text); err == nil && ago >= 0 {
+	if ago, ok := parseDuration(text); ok && ago >= 0 {
 		return now.UTC().Add(-ago), nil
 	}
 	return time.Time{}, fmt.Errorf("%s: %q is not a time, a date, or an age such as 30d or 12h", flag, text)
