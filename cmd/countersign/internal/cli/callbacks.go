@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -256,25 +257,30 @@ func (c callbacksTestCmd) Run(env environment) error {
 type callbacksDeliveriesCmd struct {
 	remoteFlags
 	deliveryFlags
-	Limit int    `help:"Maximum number of rows (default 50)." placeholder:"N"`
-	ID    string `arg:"" type:"id" optional:"" help:"One delivery, msg_…, with its attempts."`
+	Caller string `help:"Only this caller's deliveries." placeholder:"NAME"`
+	Limit  int    `help:"Maximum number of rows (default 50)." placeholder:"N" aliases:"page-size"`
+	ID     string `arg:"" type:"id" optional:"" help:"One delivery, msg_…, with its attempts."`
 }
 
 // deliveryFlags filter deliveries.
 type deliveryFlags struct {
 	Endpoint string   `help:"Only deliveries to this endpoint." placeholder:"ID"`
 	Ticket   string   `help:"Only deliveries of this ticket." placeholder:"ID"`
-	State    []string `help:"Only deliveries in this state: pending, delivered or exhausted." placeholder:"STATE"`
+	State    []string `help:"Only deliveries in this state: pending, delivered or exhausted." placeholder:"STATE" aliases:"states"`
 	Since    string   `help:"Only deliveries of events since: a time, a date, or an age (12h, 7d)." placeholder:"TIME"`
+	Until    string   `help:"Only deliveries of events before: a time, a date, or an age." placeholder:"TIME"`
 }
 
 func (f deliveryFlags) filter(env environment) (client.DeliveryFilter, error) {
 	out := client.DeliveryFilter{Endpoint: f.Endpoint, Ticket: f.Ticket, States: f.State}
-	if f.Since == "" {
-		return out, nil
+	var sinceErr, untilErr error
+	if f.Since != "" {
+		out.Since, sinceErr = parseTime("--since", f.Since, env.now())
 	}
-	var err error
-	if out.Since, err = parseTime("--since", f.Since, env.now()); err != nil {
+	if f.Until != "" {
+		out.Until, untilErr = parseTime("--until", f.Until, env.now())
+	}
+	if err := cmp.Or(sinceErr, untilErr); err != nil {
 		return out, usageError{err}
 	}
 	return out, nil
@@ -295,14 +301,12 @@ func (c callbacksDeliveriesCmd) Run(env environment) error {
 	if c.ID != "" {
 		return c.one(env, remote)
 	}
-	limit := c.Limit
-	if limit == 0 {
-		limit = defaultLimit
-	}
+	limit := cmp.Or(c.Limit, defaultLimit)
 	filter, err := c.filter(env)
 	if err != nil {
 		return err
 	}
+	filter.Caller = c.Caller
 	filter.PageSize = pageSizeFor(limit)
 	rows := [][]string{{"ID", "STATE", "ATTEMPTS", "AGE", "TYPE", "TICKET", "TO"}}
 	for d, err := range upTo(env, limit, remote.Deliveries(env.ctx, filter)) {

@@ -93,12 +93,12 @@ func (c redeliverCmd) recover(env environment, remote *client.Client, filter cli
 const noneExhausted = "No delivery is exhausted. To send pending ones now, add --state pending. To send delivered ones again, add --state delivered.\n"
 
 func (c redeliverCmd) check() error {
-	several := c.Endpoint != "" || c.Ticket != "" || len(c.State) > 0 || c.Since != ""
+	several := c.Endpoint != "" || c.Ticket != "" || len(c.State) > 0 || c.Since != "" || c.Until != ""
 	switch {
 	case c.ID == "" && c.Endpoint == "" && c.Ticket == "":
 		return errors.New("name a delivery or a ticket, or give --endpoint and --since")
 	case c.ID != "" && !strings.HasPrefix(c.ID, "tkt_") && several:
-		return errors.New("a delivery id cannot be combined with --endpoint, --ticket, --state or --since")
+		return errors.New("a delivery id cannot be combined with --endpoint, --ticket, --state, --since or --until")
 	case c.Endpoint != "" && c.Since == "":
 		return errors.New("--endpoint needs --since, such as 24h")
 	}

@@ -25,11 +25,11 @@ type runCmd struct {
 	remoteFlags
 	waitFlags
 	Justification  string    `help:"Why the command must run. The approvers read it." placeholder:"TEXT" short:"m" aliases:"why,reason"`
-	File           []string  `help:"Bind the approval to this file's hash. May be repeated." placeholder:"FILE" sep:"none"`
+	File           []string  `help:"Bind the approval to this file's hash. May be repeated." placeholder:"FILE" sep:"none" aliases:"files"`
 	Show           string    `help:"Text file that approvers must read in the full view." placeholder:"FILE"`
 	Redact         []string  `help:"Secret to remove from the command line, --justification and --show before they are sent. May be repeated." placeholder:"TEXT" sep:"none"`
 	Metadata       []string  `help:"Metadata that comes back with the ticket, as name=value. May be repeated." placeholder:"K=V" sep:"none"`
-	Callback       string    `help:"Where the outcome is posted." placeholder:"URL"`
+	Callback       string    `help:"Where the outcome is posted." placeholder:"URL" aliases:"callback-url"`
 	OnBehalfOf     *string   `help:"Person the run is for, who then cannot approve it." placeholder:"PERSON"`
 	IdempotencyKey string    `help:"Key with which a restarted job resumes its ticket." placeholder:"KEY"`
 	Name           string    `arg:"" help:"Name of the run in the configuration."`

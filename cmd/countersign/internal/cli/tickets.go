@@ -27,11 +27,15 @@ type ticketsCmd struct {
 	Search     string   `help:"Only tickets with all these words in their summary, justification, path, query or metadata." placeholder:"WORDS"`
 	Report     *string  `help:"Only tickets whose report has exactly this value, such as the provider's ID." placeholder:"VALUE"`
 	TookEffect []string `help:"Only finished tickets whose call took effect: yes, no or unknown. May be repeated or comma-separated." placeholder:"EFFECT"`
-	Since      string   `help:"Only tickets submitted since: a time, a date (in UTC), or an age (12h, 7d)." placeholder:"TIME"`
-	Until      string   `help:"Only tickets submitted before: a time, a date (in UTC), or an age." placeholder:"TIME"`
-	Limit      int      `help:"Maximum number of rows (default 50)." placeholder:"N"`
+	Since      string   `help:"Only tickets submitted since: a time, a date (in UTC), or an age (12h, 7d)." placeholder:"TIME" aliases:"created-after"`
+	Until      string   `help:"Only tickets submitted before: a time, a date (in UTC), or an age." placeholder:"TIME" aliases:"created-before"`
+	Limit      int      `help:"Maximum number of rows (default 50)." placeholder:"N" aliases:"page-size"`
 	Result     bool     `help:"Print only the ticket's upstream response body."`
 	CSV        bool     `help:"Print all matching tickets as a spreadsheet, with their approvers. Needs a person's key." name:"csv"`
+
+	// These are the API's names for --search and --mine. As an alias, q would be spelled -q.
+	Q          string  `hidden:""`
+	WaitingFor *string `hidden:"" enum:"me"`
 
 	List struct{} `cmd:"" aliases:"ls" help:"List tickets, newest first. This is the default."`
 	Show struct {
@@ -47,6 +51,8 @@ var isWord = regexp.MustCompile(`^[a-z]+$`)
 
 // id returns the ticket to show, or "" for a list.
 func (c ticketsCmd) id() string { return cmp.Or(c.Show.ID, c.Bare.ID) }
+
+func (c ticketsCmd) mine() bool { return c.Mine || c.WaitingFor != nil }
 
 // Help is shown below the flags.
 func (ticketsCmd) Help() string {
@@ -73,7 +79,7 @@ func (c ticketsCmd) Run(env environment) error {
 	if c.Result && c.id() == "" {
 		return usageError{fmt.Errorf("--result needs a ticket id")}
 	}
-	if c.CSV && (c.JSON || c.Mine || c.Limit > 0 || c.id() != "") {
+	if c.CSV && (c.JSON || c.mine() || c.Limit > 0 || c.id() != "") {
 		return usageError{errors.New("--csv cannot be combined with --json, --mine, --limit or a ticket id")}
 	}
 	remote, err := c.connect(env)
@@ -110,7 +116,7 @@ func (c ticketsCmd) one(env environment, remote *client.Client) error {
 
 // filter returns the filter that the flags describe.
 func (c ticketsCmd) filter(now time.Time) (filter client.Filter, err error) {
-	filter = client.Filter{Caller: c.Caller, Mine: c.Mine, Rule: c.Rule, Upstream: c.Upstream, Person: c.Person, Path: c.Path, Search: c.Search}
+	filter = client.Filter{Caller: c.Caller, Mine: c.mine(), Rule: c.Rule, Upstream: c.Upstream, Person: c.Person, Path: c.Path, Search: cmp.Or(c.Search, c.Q)}
 	if c.Report != nil {
 		if filter.Report = strings.TrimSpace(*c.Report); filter.Report == "" { // a script would take the first of all tickets for its match
 			return filter, errors.New("--report is empty")
