@@ -56,3 +56,13 @@ func TestDurationsAreWrittenAsInTheConfiguration(t *testing.T) {
 		require.Equal(t, now.Add(-age), at)
 	}
 }
+
+func TestABareGroupPrintsItsHelp(t *testing.T) {
+	t.Parallel()
+	for _, group := range []string{"callbacks", "keys", "audit", "policy", "slack"} {
+		r := command(t, nil, group)
+		require.Equal(t, 0, r.code, r.stderr)
+		require.Contains(t, r.stdout.String(), "Usage: countersign "+group+" <command>")
+	}
+	command(t, nil, "audit", "verify").requireRefused(t, exitUsage) // exit code 0 would mean "verified"
+}

@@ -111,6 +111,9 @@ func (env environment) run(args []string) int {
 	if code >= 0 { // help was asked for and printed
 		return code
 	}
+	if isBareGroup(err, args) {
+		return env.run([]string{args[0], "--help"})
+	}
 	if err != nil {
 		_, _ = fmt.Fprintf(env.stderr, "countersign: %s\nSee %s --help.\n", cmp.Or(adviceOnGuess(args), err.Error()), parsedCommand(err))
 		return exitUsage
@@ -126,6 +129,16 @@ func (env environment) run(args []string) int {
 		err = fmt.Errorf("%w. %s", err, advice)
 	}
 	return exitCode(err, env.stderr)
+}
+
+// isBareGroup reports whether parsing failed only because a group such as callbacks has no subcommand after it.
+func isBareGroup(err error, args []string) bool {
+	mistake, ok := errors.AsType[*kong.ParseError](err)
+	if !ok || len(args) != 1 || mistake.Context == nil {
+		return false
+	}
+	group := mistake.Context.Selected()
+	return group != nil && len(group.Children) > 0
 }
 
 // parsedCommand returns as much of the command as was parsed before an error.

@@ -137,7 +137,6 @@ func TestPolicyCommandsSayWhatIsBrokenWithExitCode2(t *testing.T) {
 	t.Parallel()
 	bad := write(t, "bad.yaml", "rules: [{name: x, mach: {}}]\n")
 	for args, words := range map[string]string{
-		"policy":                             "test",
 		"policy test":                        "fixture",
 		"policy test f.yaml":                 "--config",
 		"policy test --config f.yaml f.yaml": "f.yaml",
