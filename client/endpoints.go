@@ -1,12 +1,14 @@
 package client
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"iter"
 	"net/http"
 	"net/url"
+	"slices"
 	"strconv"
 	"time"
 )
@@ -192,6 +194,12 @@ type DeliveryFilter struct {
 
 // Deliveries iterates over deliveries, newest first.
 func (c *Client) Deliveries(ctx context.Context, f DeliveryFilter) iter.Seq2[OwedDelivery, error] {
+	f.States = slices.Compact(slices.Sorted(slices.Values(f.States)))
+	if len(f.States) > 1 { // the server takes one state per request
+		first, rest := f, f
+		first.States, rest.States = f.States[:1], f.States[1:]
+		return mergeNewest(c.Deliveries(ctx, first), c.Deliveries(ctx, rest))
+	}
 	query := make(url.Values)
 	for name, value := range map[string]string{
 		"caller": f.Caller, "ticket": f.Ticket, "endpoint": f.Endpoint, "since": stamp(f.Since), "until": stamp(f.Until),
@@ -207,6 +215,37 @@ func (c *Client) Deliveries(ctx context.Context, f DeliveryFilter) iter.Seq2[Owe
 		query.Set("page_size", strconv.Itoa(f.PageSize))
 	}
 	return pages(ctx, c, "/v1/deliveries", query, parseDelivery)
+}
+
+// mergeNewest merges two lists of deliveries that are sorted newest first. An ID starts with its time.
+func mergeNewest(a, b iter.Seq2[OwedDelivery, error]) iter.Seq2[OwedDelivery, error] {
+	return func(yield func(OwedDelivery, error) bool) {
+		nextA, stopA := iter.Pull2(a)
+		defer stopA()
+		nextB, stopB := iter.Pull2(b)
+		defer stopB()
+		fromA, errA, moreA := nextA()
+		fromB, errB, moreB := nextB()
+		for moreA || moreB {
+			if err := cmp.Or(errA, errB); err != nil {
+				yield(OwedDelivery{}, err)
+				return
+			}
+			newest := fromA // a list that has ended gives the empty ID
+			if fromB.ID > fromA.ID {
+				newest = fromB
+			}
+			if !yield(newest, nil) {
+				return
+			}
+			if fromA.ID == newest.ID {
+				fromA, errA, moreA = nextA()
+			}
+			if fromB.ID == newest.ID { // both have a delivery whose state changed between the requests
+				fromB, errB, moreB = nextB()
+			}
+		}
+	}
 }
 
 func stamp(at time.Time) string {

@@ -2,7 +2,10 @@ package cli
 
 import (
 	"io"
+	"net/http"
+	"net/http/httptest"
 	"reflect"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -65,4 +68,22 @@ func TestABareGroupPrintsItsHelp(t *testing.T) {
 		require.Contains(t, r.stdout.String(), "Usage: countersign "+group+" <command>")
 	}
 	command(t, nil, "audit", "verify").requireRefused(t, exitUsage) // exit code 0 would mean "verified"
+}
+
+func TestDeliveriesInSeveralStatesAreOneList(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		items, known := map[string]string{
+			"pending": `{"id":"msg_4"},{"id":"msg_2"}`, "exhausted": `{"id":"msg_3"},{"id":"msg_2"},{"id":"msg_1"}`, "delivered": "",
+		}[strings.Join(r.URL.Query()["state"], "&")]
+		if !known {
+			w.WriteHeader(http.StatusBadRequest)
+		}
+		_, _ = io.WriteString(w, `{"items":[`+items+`]}`)
+	}))
+	t.Cleanup(server.Close)
+	env := map[string]string{"COUNTERSIGN_URL": server.URL, "COUNTERSIGN_KEY": apiKey}
+	r := command(t, env, "callbacks", "deliveries", "--state", "pending,delivered,exhausted,pending")
+	require.Equal(t, []string{"msg_4", "msg_3", "msg_2", "msg_1"}, regexp.MustCompile(`msg_\d`).FindAllString(r.stdout.String(), -1), r.stderr)
+	command(t, env, "callbacks", "deliveries", "--state", "pending,lost").requireRefused(t, exitFailed, "400")
 }
