@@ -88,7 +88,7 @@ func formatReceipt(p term.Style, r audit.Receipt) string {
 	if r.Proven != nil {
 		proof = fmt.Sprintf("%s  its event is in the log, under the checkpoint of %d entries", p.Good("ok  "), r.Proven.Size)
 	}
-	return term.Columns("", rows, nil) + "\n" + strings.Join([]string{proof, p.Good("VERIFIED")}, "\n\n") + "\n"
+	return p.Columns("", rows, nil) + "\n" + strings.Join([]string{proof, p.Good("VERIFIED")}, "\n\n") + "\n"
 }
 
 // receiptApprover names who decided, and for whom if they were a delegate.

@@ -76,7 +76,7 @@ func (c backupCmd) Run(env environment) error {
 	if err := c.writeKeys(env, kept); err != nil {
 		return fmt.Errorf("wrote and checked %s, but not the archive of keys: %w", c.Out, err)
 	}
-	_, err = fmt.Fprintf(env.stdout, "Wrote and checked %s: %s.\n\n%s", term.Line(c.Out), describeBackup(contents), describeKept(contents, kept, c.Keys))
+	_, err = fmt.Fprintf(env.stdout, "Wrote and checked %s: %s.\n\n%s", term.Line(c.Out), describeBackup(contents), describeKept(stdoutStyle(env), contents, kept, c.Keys))
 	return err
 }
 

@@ -16,7 +16,7 @@ func describeBackup(c backup.Contents) string {
 }
 
 // describeKept says what a restore on an empty machine needs besides the backup. archive has the files, or is "".
-func describeKept(c backup.Contents, kept []service.Kept, archive string) string {
+func describeKept(p term.Style, c backup.Contents, kept []service.Kept, archive string) string {
 	var rows, others [][]string
 	for _, k := range kept {
 		if row := []string{k.What, term.Line(k.Where)}; archive == "" || k.IsFile() {
@@ -25,13 +25,13 @@ func describeKept(c backup.Contents, kept []service.Kept, archive string) string
 			others = append(others, row)
 		}
 	}
-	text := "The backup has no keys and no configuration. Keep a copy of these, apart from the backup:\n\n" + term.Columns("  ", rows, nil) +
+	text := "The backup has no keys and no configuration. Keep a copy of these, apart from the backup:\n\n" + p.Columns("  ", rows, nil) +
 		"\nWithout the keyset, the calls and results in the backup cannot be read. Copy the checkpoint file after each backup.\n"
 	if archive != "" {
-		text = "Wrote " + term.Line(archive) + " with these files. Keep it apart from the backup, which its keys decrypt:\n\n" + term.Columns("  ", rows, nil) + "\n"
+		text = "Wrote " + term.Line(archive) + " with these files. Keep it apart from the backup, which its keys decrypt:\n\n" + p.Columns("  ", rows, nil) + "\n"
 	}
 	if others != nil {
-		text += "The archive lacks these, so keep them yourself:\n\n" + term.Columns("  ", others, nil) + "\n"
+		text += "The archive lacks these, so keep them yourself:\n\n" + p.Columns("  ", others, nil) + "\n"
 	}
 	return text + fmt.Sprintf("A restore needs pg_restore %d or newer.\n", c.NeedsTools)
 }
@@ -46,7 +46,7 @@ var stoppedFates = map[string]string{
 	"grant":     "ends; later calls ask again",
 }
 
-func describeStopped(all []backup.Stopped) string {
+func describeStopped(p term.Style, all []backup.Stopped) string {
 	if len(all) == 0 {
 		return "The database has no unfinished ticket, grant or run.\n"
 	}
@@ -55,7 +55,7 @@ func describeStopped(all []backup.Stopped) string {
 		call := strings.TrimSpace(s.Upstream + " " + s.Method + " " + s.Path)
 		rows = append(rows, []string{s.ID, s.Kind, stoppedFates[s.Kind], term.Line(call)})
 	}
-	text := "None of these is sent until a person has decided again:\n\n" + term.Columns("  ", rows, nil)
+	text := "None of these is sent until a person has decided again:\n\n" + p.Columns("  ", rows, nil)
 	if more := all[0].Total - len(all); more > 0 {
 		text += fmt.Sprintf("  and %d more; countersign tickets lists them\n", more)
 	}
@@ -80,7 +80,7 @@ func startStep(otherKey, invalidConfig, inaccessible bool) string {
 	return strings.Join(first, " ") + " Then start the service."
 }
 
-func nextAfterRestore(in *installation, r backup.Restored, start string) (text string) {
+func nextAfterRestore(p term.Style, in *installation, r backup.Restored, start string) (text string) {
 	if r.Schema < migrations.Latest {
 		text = fmt.Sprintf("This build needs schema %d. Run countersign migrate, or use the release that wrote the backup.\n", migrations.Latest)
 		if r.Stopped {
@@ -93,7 +93,7 @@ func nextAfterRestore(in *installation, r backup.Restored, start string) (text s
 	if !r.Stopped {
 		return text + start + " Do not start the old database's service again: both would send the same calls.\n"
 	}
-	return text + "Calls are stopped, because the database lacks what happened after its backup.\n" + describeStopped(r.Unfinished) + `
+	return text + "Calls are stopped, because the database lacks what happened after its backup.\n" + describeStopped(p, r.Unfinished) + `
   1. ` + start + `
   2. Deny or cancel each open ticket whose call an upstream has already received.
   3. Tell callers not to submit a sent call again. The database may have forgotten its Idempotency-Key.

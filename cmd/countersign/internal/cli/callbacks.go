@@ -61,7 +61,7 @@ func (c callbacksListCmd) Run(env environment) error {
 // table prints rows to stdout. The first row is the header.
 func table(env environment, rows [][]string) error {
 	p := stdoutStyle(env)
-	_, err := io.WriteString(env.stdout, term.Columns("", rows, func(row, _ int, text string) string {
+	_, err := io.WriteString(env.stdout, p.List(rows, func(row, _ int, text string) string {
 		if row == 0 {
 			return p.Bold(text)
 		}
@@ -145,7 +145,7 @@ var getsNoCallbacks = map[string]string{
 
 // labelled aligns rows of a label and a value.
 func labelled(p term.Style, rows [][]string) string {
-	return term.Columns("", rows, func(_, column int, text string) string {
+	return p.Columns("", rows, func(_, column int, text string) string {
 		if column == 0 {
 			return p.Dim(text)
 		}

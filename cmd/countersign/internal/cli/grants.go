@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"io"
 	"strings"
 	"time"
 
@@ -50,8 +49,7 @@ func (c grantsListCmd) Run(env environment) error {
 	if c.JSON {
 		return nil
 	}
-	_, err = io.WriteString(env.stdout, term.Columns("", rows, nil))
-	return err
+	return table(env, rows)
 }
 
 type grantsRevokeCmd struct {

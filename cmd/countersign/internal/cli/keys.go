@@ -187,7 +187,7 @@ func (c checkKeyCmd) Run(env environment) error {
 			rows = append(rows, row[:])
 		}
 	}
-	_, err = fmt.Fprint(env.stdout, term.Columns("", rows, nil))
+	_, err = fmt.Fprint(env.stdout, stdoutStyle(env).Columns("", rows, nil))
 	return err
 }
 

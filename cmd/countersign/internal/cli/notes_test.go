@@ -11,7 +11,7 @@ import (
 
 func TestOnlyGraveWarningsAreRed(t *testing.T) {
 	t.Parallel()
-	p := term.Style(true)
+	p := term.Style{Color: true}
 	got := formatWarnings(p, client.Ticket{Warnings: []string{"grave", "minor"}, MinorWarnings: []string{"minor"}})
 	require.Equal(t, p.Bad("Warning:")+" grave\n"+p.Bold("Note:")+" minor\n", got)
 }

@@ -61,7 +61,7 @@ func loadPolicy(env environment, path string, strict strictFlag) (*policy.Config
 	return config, nil
 }
 
-// stdoutStyle turns colours on if stdout is a terminal.
+// stdoutStyle is styleFor standard output.
 func stdoutStyle(env environment) term.Style {
 	return styleFor(env, env.stdout)
 }

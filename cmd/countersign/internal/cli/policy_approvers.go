@@ -151,7 +151,7 @@ func (r approversReport) table(p term.Style) string {
 	if r.stopped {
 		head = "No process is known to be running. " + head
 	}
-	return head + "No one can approve their own request, or that of a caller they own.\n\n" + term.Columns("", rows, func(row, _ int, text string) string {
+	return head + "No one can approve their own request, or that of a caller they own.\n\n" + p.Columns("", rows, func(row, _ int, text string) string {
 		if row == 0 {
 			return p.Bold(text)
 		}

@@ -77,7 +77,7 @@ func (x backtestText) changes() string {
 			rows = append(rows, row)
 		}
 	}
-	return term.Columns("", rows, func(row, column int, text string) string {
+	return x.Columns("", rows, func(row, column int, text string) string {
 		switch {
 		case row == 0:
 			return x.Dim(text)
@@ -135,7 +135,7 @@ func (x backtestText) approvals() string {
 			l.Person, strconv.Itoa(l.AtLeast), strconv.Itoa(l.AtMost), strconv.FormatFloat(l.Share, 'f', 1, 64), strconv.Itoa(l.Gave),
 		})
 	}
-	table := term.Columns("", rows, func(row, _ int, text string) string {
+	table := x.Columns("", rows, func(row, _ int, text string) string {
 		if row == 0 {
 			return x.Dim(text)
 		}

@@ -110,7 +110,7 @@ func (x explanation) steps() string {
 			rows, matched = append(rows, stepRow(i, s)), append(matched, s.Matched)
 		}
 	}
-	out := term.Columns("", rows, func(row, _ int, text string) string {
+	out := x.Columns("", rows, func(row, _ int, text string) string {
 		if matched[row] {
 			return x.Bold(text)
 		}
@@ -290,12 +290,12 @@ func (x explanation) people(e policy.StageExplanation) string {
 			cannot = append(cannot, []string{p.Person, string(p.Code), p.Reason})
 		}
 	}
-	out := "  " + x.Good("can approve") + "\n" + term.Columns("    ", can, nil)
+	out := "  " + x.Good("can approve") + "\n" + x.Columns("    ", can, nil)
 	if len(can) == 0 {
 		out = "  " + x.Bad("nobody can approve it when it opens") + "\n"
 	}
 	if len(cannot) > 0 {
-		out += "  " + x.Alert("cannot") + "\n" + term.Columns("    ", cannot, nil)
+		out += "  " + x.Alert("cannot") + "\n" + x.Columns("    ", cannot, nil)
 	}
 	return out
 }

@@ -171,7 +171,7 @@ func formatDifferences(p term.Style, r policy.CaseResult) string {
 	for _, d := range r.Differences {
 		rows = append(rows, []string{d.Field, "want", d.Want}, []string{"", "got", d.Got})
 	}
-	return term.Columns("      ", rows, func(row, column int, text string) string {
+	return p.Columns("      ", rows, func(row, column int, text string) string {
 		switch {
 		case column == 0:
 			return p.Bold(text)
@@ -212,7 +212,7 @@ func formatWalk(p term.Style, config *policy.Config, r policy.CaseResult) string
 	if r.Rule == "" {
 		title = "rules evaluated, none of which matches"
 	}
-	return "      " + p.Dim(title) + "\n" + term.Columns("      ", rows, nil)
+	return "      " + p.Dim(title) + "\n" + p.Columns("      ", rows, nil)
 }
 
 // stepRow formats one evaluated rule.

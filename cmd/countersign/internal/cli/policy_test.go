@@ -276,14 +276,14 @@ func TestPolicyCommandsSayTheSameInColour(t *testing.T) {
 	require.NoError(t, err)
 	for _, r := range f.Run(config) {
 		render := func(p term.Style) string { return caseLine(p, r) + formatDifferences(p, r) + formatWalk(p, config, r) }
-		require.Contains(t, render(true), "\x1b[")
-		require.Equal(t, render(false), escapes.ReplaceAllString(render(true), ""))
+		require.Contains(t, render(term.Style{Color: true}), "\x1b[")
+		require.Equal(t, render(term.Style{}), escapes.ReplaceAllString(render(term.Style{Color: true}), ""))
 	}
 	caller, _ := config.Caller("payroll-bot")
 	q := question{caller: caller, call: approvals.Call{Upstream: "billing", Method: "DELETE", Path: "/customers/42"}, at: policy.FixtureTime}
 	render := func(p term.Style) string {
 		return explanation{p, config, q, config.Explain(q.caller, "", q.call, q.at)}.text()
 	}
-	require.Contains(t, render(true), "\x1b[")
-	require.Equal(t, render(false), escapes.ReplaceAllString(render(true), ""))
+	require.Contains(t, render(term.Style{Color: true}), "\x1b[")
+	require.Equal(t, render(term.Style{}), escapes.ReplaceAllString(render(term.Style{Color: true}), ""))
 }

@@ -130,7 +130,7 @@ func (c restoreCmd) load(env environment) error {
 	if err := c.verify(env, in, restored); err != nil {
 		return err
 	}
-	_, err = fmt.Fprint(env.stdout, nextAfterRestore(in, restored, startStep(otherKey, storage.Invalid != nil, len(inaccessible) > 0)))
+	_, err = fmt.Fprint(env.stdout, nextAfterRestore(stdoutStyle(env), in, restored, startStep(otherKey, storage.Invalid != nil, len(inaccessible) > 0)))
 	return err
 }
 
@@ -170,7 +170,7 @@ func (c restoreCmd) stopInPlace(env environment) error {
 	if err != nil {
 		return fmt.Errorf("calls may not be stopped, so run this again: %w", err)
 	}
-	_, err = fmt.Fprint(env.stdout, nextAfterRestore(in, restored, "Start the service, unless it is running."))
+	_, err = fmt.Fprint(env.stdout, nextAfterRestore(stdoutStyle(env), in, restored, "Start the service, unless it is running."))
 	return err
 }
 

@@ -268,7 +268,7 @@ func TestFormatCallShowsARunAsText(t *testing.T) {
 	t.Parallel()
 	var ticket client.Ticket
 	require.NoError(t, json.Unmarshal([]byte(`{"run":{},"call":{"complete":true,"body":"{\"command\":[\"tofu\",\"a b\"],\"show\":\"one\\ntwo\"}"}}`), &ticket))
-	require.Regexp(t, `(?s)Command +tofu 'a b'.*\n  one\n  two\n`, formatCall(term.Style(false), ticket))
+	require.Regexp(t, `(?s)Command +tofu 'a b'.*\n  one\n  two\n`, formatCall(term.Style{}, ticket))
 }
 
 func TestE2ERunResumesAndOutlastsRestarts(t *testing.T) {

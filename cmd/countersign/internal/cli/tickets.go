@@ -181,7 +181,7 @@ func (c ticketsCmd) list(env environment, remote *client.Client) error {
 	if c.JSON {
 		return nil
 	}
-	_, err = io.WriteString(env.stdout, term.Columns("", rows, func(row, column int, text string) string {
+	_, err = io.WriteString(env.stdout, p.List(rows, func(row, column int, text string) string {
 		switch {
 		case row == 0:
 			return p.Bold(text)

@@ -17,10 +17,12 @@ import (
 	"countersign/internal/text/extid"
 )
 
-// styleFor turns colours on if w is a terminal.
-func styleFor(env environment, w io.Writer) term.Style {
-	file, ok := w.(*os.File)
-	return term.Style(ok && term.IsTerminal(file) && env.getenv("NO_COLOR") == "" && env.getenv("TERM") != "dumb")
+// styleFor returns the colours and the width of w, if it is a terminal.
+func styleFor(env environment, w io.Writer) (p term.Style) {
+	if file, ok := w.(*os.File); ok && term.IsTerminal(file) {
+		p = term.Style{Color: env.getenv("NO_COLOR") == "" && env.getenv("TERM") != "dumb", Width: term.WidthOf(file)}
+	}
+	return p
 }
 
 // styledState colours the states that need attention or show an outcome.

@@ -212,7 +212,13 @@ func (s *reporter) put(f Finding) {
 		what += "; " + f.Do
 	}
 	mark := map[Level]func(string) string{LevelOK: s.style.Good, LevelWarn: s.style.Alert, LevelFail: s.style.Bad}[f.Level]
-	_, _ = fmt.Fprintf(s.out, "%s  %-13s  %s\n", mark(fmt.Sprintf("%-4s", f.Level)), s.area, termtext.Escape(what))
+	row := []string{fmt.Sprintf("%-4s", f.Level), fmt.Sprintf("%-13s", s.area), termtext.Escape(what)}
+	_, _ = fmt.Fprint(s.out, s.style.Columns("", [][]string{row}, func(_, column int, text string) string {
+		if column == 0 {
+			return mark(text)
+		}
+		return text
+	}))
 }
 
 // errChecksFailed gives exit code 1. The findings have already been printed.

@@ -3,15 +3,26 @@ package term
 
 import (
 	"os"
-	"strings"
-	"unicode/utf8"
+
+	"golang.org/x/term"
 )
 
-// Style adds ANSI colours if true, and leaves text unchanged if false.
-type Style bool
+// Style describes an output. The zero value suits a pipe: it leaves text unchanged.
+type Style struct {
+	// Color turns ANSI colours on.
+	Color bool
+	// Width is the number of columns that a table must fit, or 0 for no limit.
+	Width int
+}
+
+// WidthOf returns the width of a terminal, or 0 if it is not known.
+func WidthOf(f *os.File) int {
+	width, _, _ := term.GetSize(int(f.Fd()))
+	return max(width, 0)
+}
 
 func (p Style) with(code, text string) string {
-	if !p || text == "" {
+	if !p.Color || text == "" {
 		return text
 	}
 	return "\x1b[" + code + "m" + text + "\x1b[0m"
@@ -31,33 +42,6 @@ func (p Style) Bad(text string) string { return p.with("1;31", text) }
 
 // Alert marks a warning in yellow.
 func (p Style) Alert(text string) string { return p.with("1;33", text) }
-
-// Columns aligns rows into columns. The last column is not padded. style, if set, colours a cell without affecting its
-// width.
-func Columns(indent string, rows [][]string, style func(row, column int, text string) string) string {
-	widths := make(map[int]int)
-	for _, row := range rows {
-		for i, cell := range row {
-			widths[i] = max(widths[i], utf8.RuneCountInString(cell))
-		}
-	}
-	var b strings.Builder
-	for r, row := range rows {
-		line := indent
-		for i, cell := range row {
-			pad := ""
-			if i < len(row)-1 {
-				pad = strings.Repeat(" ", widths[i]-utf8.RuneCountInString(cell)+2)
-			}
-			if style != nil {
-				cell = style(r, i, cell)
-			}
-			line += cell + pad
-		}
-		b.WriteString(strings.TrimRight(line, " ") + "\n")
-	}
-	return b.String()
-}
 
 // IsTerminal reports whether f is a character device other than the null device, which cron and CI use for standard
 // input.

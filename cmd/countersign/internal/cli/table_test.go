@@ -1,0 +1,70 @@
+//go:build linux
+
+package cli
+
+import (
+	"bufio"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"unicode/utf8"
+
+	"github.com/stretchr/testify/require"
+	"golang.org/x/sys/unix"
+
+	"countersign/internal/testtools/pty"
+)
+
+// onScreen returns what a command prints in a terminal of a given width.
+func onScreen(t *testing.T, env map[string]string, width int, args ...string) (lines []string) {
+	t.Helper()
+	screen, terminal := pty.Open(t)
+	require.NoError(t, unix.IoctlSetWinsize(int(terminal.Fd()), unix.TIOCSWINSZ, &unix.Winsize{Col: uint16(width)})) //nolint:gosec // a small number
+	go func() {
+		environment{ctx: t.Context(), getenv: func(name string) string { return env[name] }, stdout: terminal, stderr: terminal}.run(args)
+		_ = terminal.Close()
+	}()
+	for scanner := bufio.NewScanner(screen); scanner.Scan(); {
+		lines = append(lines, scanner.Text())
+	}
+	return lines
+}
+
+func TestTablesFitTheTerminal(t *testing.T) {
+	t.Parallel()
+	const id = "tkt_01jd8xk3r4f6v8w9y0z1a2b3c4"
+	why := strings.Repeat("返", 45)
+	item := `{"id":"` + id + `","ticket_id":"` + id + `","stream":"` + id + `","state":"succeeded","took_effect":"no","done":true,
+		"caller":"payroll-bot","on_behalf_of":"ana","upstream":"billing","method":"POST","path":"/customers/cus_42/subscriptions/sub_7/refunds",
+		"justification":"` + why + `","reason":"the payout bounced at the bank two days later","rule":"big-refund","approvers":["bo","chen"],
+		"type":"ticket.succeeded","url":"https://hooks.example.com/countersign/payroll","origin":"https://hooks.payroll.internal.example.com",
+		"created_at":"2026-03-02T09:00:00Z","at":"2026-03-02T09:00:00Z"}`
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if strings.HasSuffix(r.URL.Path, id) {
+			_, _ = io.WriteString(w, item)
+			return
+		}
+		_, _ = io.WriteString(w, `{"items":[`+item+`]}`)
+	}))
+	t.Cleanup(server.Close)
+	env := map[string]string{"COUNTERSIGN_URL": server.URL, "COUNTERSIGN_KEY": apiKey, "NO_COLOR": "1"}
+	for _, args := range []string{"tickets", "tickets " + id, "grants", "audit query", "callbacks list", "callbacks deliveries"} {
+		for _, width := range []int{80, 100, 160} {
+			lines := onScreen(t, env, width, strings.Fields(args)...)
+			text := strings.Join(lines, "\n")
+			for _, line := range lines {
+				require.LessOrEqual(t, utf8.RuneCountInString(line)+strings.Count(line, "返"), width, text)
+			}
+			require.Contains(t, text, id)
+			require.Equal(t, strings.Count(text, "tkt_"), strings.Count(text, id), "no ID is cut:\n%s", text)
+			if strings.HasPrefix(args, "tickets") {
+				require.Contains(t, text, "effect", "the remark on the state is never cut")
+			}
+			t.Log("\n" + text)
+		}
+	}
+	require.Equal(t, 45, strings.Count(strings.Join(onScreen(t, env, 60, "tickets", id), ""), "返"), "one ticket is shown in full")
+	require.Contains(t, command(t, env, "tickets").stdout.String(), why+"  ", "a pipe gets whole cells")
+}

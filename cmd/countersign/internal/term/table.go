@@ -1,0 +1,177 @@
+package term
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+	"unicode"
+	"unicode/utf8"
+
+	"golang.org/x/text/width"
+)
+
+const (
+	gap     = 2  // between two columns
+	idWidth = 30 // of the longest ID
+	// A list keeps more than mainColumns columns only if each can be readable wide.
+	mainColumns = 5
+	readable    = 20
+)
+
+var (
+	// word matches the text up to the next place where a line may break.
+	word = regexp.MustCompile(`[^ \p{Han}\p{Hiragana}\p{Katakana}]+ *|. *`)
+	// uncut matches an ID or a time at the start of a cell, and the space for an ellipsis after it.
+	uncut  = regexp.MustCompile(`^([a-z]{3}_[0-9a-z]{12,} ?|\d{4}-\d\d-\d\d [\d:]+( \S+)?$)`)
+	halfID = regexp.MustCompile(`\b(tkt|msg)_[0-9a-z]{0,25}$`)
+)
+
+// Columns aligns rows into columns, and omits nothing. In a terminal, a cell that does not fit continues on the next
+// line. Words stay whole, so that an ID or a path can be copied. style, if set, colours each line of a cell.
+func (p Style) Columns(indent string, rows [][]string, style func(row, column int, text string) string) string {
+	widths := widest(rows, p.measure)
+	if p.Width > 0 {
+		p.shrink(widths, widest(rows, p.longestWord), len(indent))
+	}
+	return p.align(indent, rows, widths, style)
+}
+
+// List is Columns for a list with a header, whose items can be shown in full elsewhere. In a terminal, it cuts long cells,
+// and omits the last columns if it must. It never cuts an ID, a time or the column STATE.
+func (p Style) List(rows [][]string, style func(row, column int, text string) string) string {
+	if p.Width == 0 {
+		return p.Columns("", rows, style)
+	}
+	header := rows[0]
+	widths := widest(rows, p.measure)
+	least := widest(rows, func(cell string) int { return len(uncut.FindString(cell)) })
+	var wanted []int
+	for i, name := range header {
+		least[i] = max(least[i], len(name))
+		if name == "STATE" {
+			least[i] = widest(rows, p.longestWord)[i]
+		}
+		wanted = append(wanted, max(least[i], min(widths[i], readable)))
+	}
+	n := len(header)
+	for n > mainColumns && total(wanted[:n]) > p.Width {
+		n--
+	}
+	for n > 1 && total(least[:n]) > p.Width {
+		n--
+	}
+	p.shrink(widths[:n], least, 0)
+	shown := make([][]string, len(rows))
+	for r, row := range rows {
+		for i, cell := range row[:n] {
+			if header[i] != "STATE" {
+				cell = p.cut(cell, widths[i])
+			}
+			shown[r] = append(shown[r], cell)
+		}
+	}
+	text := p.align("", shown, widths, style)
+	if n < len(header) {
+		note := "Not shown: " + strings.Join(header[n:], ", ") + ". To see all, add | cat"
+		text += p.Columns("", [][]string{{note}}, func(_, _ int, line string) string { return p.Dim(line) })
+	}
+	return text
+}
+
+func (p Style) align(indent string, rows [][]string, widths []int, style func(row, column int, text string) string) string {
+	var b strings.Builder
+	for r, row := range rows {
+		rest := slices.Clone(row)
+		for more := true; more; more = strings.Join(rest, "") != "" {
+			line := indent
+			for i := range rest {
+				var cell string
+				cell, rest[i] = p.breakLine(rest[i], widths[i])
+				pad := strings.Repeat(" ", max(widths[i]-p.measure(cell), 0)+gap)
+				if style != nil {
+					cell = style(r, i, cell)
+				}
+				line += cell + pad
+			}
+			b.WriteString(strings.TrimRight(line, " ") + "\n")
+		}
+	}
+	return b.String()
+}
+
+// shrink narrows the widest columns until the table fits, or each has its least width.
+func (p Style) shrink(widths, least []int, indent int) {
+	for limit := p.Width; limit > 0 && indent+total(widths) > p.Width; limit-- {
+		for i := range widths {
+			widths[i] = min(widths[i], max(limit, least[i]))
+		}
+	}
+}
+
+// breakLine splits off the words that fit, and at least one.
+func (p Style) breakLine(text string, room int) (line, rest string) {
+	if p.measure(text) <= room {
+		return text, ""
+	}
+	for _, next := range word.FindAllString(text, -1) {
+		if line != "" && p.measure(strings.TrimRight(line+next, " ")) > room {
+			break
+		}
+		line += next
+	}
+	return strings.TrimRight(line, " "), text[len(line):]
+}
+
+func (p Style) cut(text string, room int) string {
+	if p.measure(text) <= room {
+		return text
+	}
+	for p.measure(text) >= room {
+		_, size := utf8.DecodeLastRuneInString(text)
+		text = text[:len(text)-size]
+	}
+	return halfID.ReplaceAllString(text, "") + "…"
+}
+
+// measure returns the columns that text takes in a terminal. For a pipe it counts characters.
+func (p Style) measure(text string) (n int) {
+	for _, r := range text {
+		switch kind := width.LookupRune(r).Kind(); {
+		case p.Width > 0 && unicode.In(r, unicode.Mn, unicode.Me):
+		case p.Width > 0 && (kind == width.EastAsianWide || kind == width.EastAsianFullwidth):
+			n += 2
+		default:
+			n++
+		}
+	}
+	return n
+}
+
+// longestWord counts no more than an ID, so that one long URL does not widen the other rows.
+func (p Style) longestWord(text string) (n int) {
+	for _, w := range word.FindAllString(text, -1) {
+		n = max(n, p.measure(strings.TrimRight(w, " ")))
+	}
+	return min(n, idWidth)
+}
+
+// widest returns the largest size in each column.
+func widest(rows [][]string, size func(cell string) int) (widths []int) {
+	for _, row := range rows {
+		for i, cell := range row {
+			if i == len(widths) {
+				widths = append(widths, 0)
+			}
+			widths[i] = max(widths[i], size(cell))
+		}
+	}
+	return widths
+}
+
+func total(widths []int) int {
+	sum := -gap
+	for _, w := range widths {
+		sum += w + gap
+	}
+	return sum
+}
