@@ -70,6 +70,20 @@ func TestABareGroupPrintsItsHelp(t *testing.T) {
 	command(t, nil, "audit", "verify").requireRefused(t, exitUsage) // exit code 0 would mean "verified"
 }
 
+func TestE2EAFailureIsReportedOnce(t *testing.T) {
+	t.Parallel()
+	o := openOffice(t)
+	r := o.run(t, "bot", "submit", "billing", "GET", "/status/422", "--wait")
+	require.Equal(t, exitUpstream, r.code)
+	require.Len(t, regexp.MustCompile(`upstream \w+ 422`).FindAllString(r.stderr.String(), -1), 1, r.stderr)
+
+	piped := o.run(t, "bot", "wait", ticketID.FindString(r.stderr.String()))
+	require.Contains(t, piped.stdout.String(), "failed: the upstream returned 422", "a script may read only standard output")
+
+	r = o.run(t, "bot", "submit", "billing", "PUT", "/x", "--wait")
+	require.Equal(t, 1, strings.Count(r.stderr.String(), "nobody puts"), r.stderr)
+}
+
 func TestDeliveriesInSeveralStatesAreOneList(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

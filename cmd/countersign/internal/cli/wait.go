@@ -196,6 +196,9 @@ func timeline(ctx context.Context, env environment, remote *client.Client, to fo
 			return last, err
 		}
 		last = e
+		if to.errorFollows(ctx, env, remote, e) {
+			e.Data = client.EventData{SupersededBy: e.Data.SupersededBy}
+		}
 		if line := eventLine(p, e, name); line != "" {
 			if on := e.At.Local().Format(time.DateOnly); on != day { // lines show only the time, and a wait can take days
 				day, line = on, on+"\n"+line
@@ -209,6 +212,17 @@ func timeline(ctx context.Context, env environment, remote *client.Client, to fo
 		}
 	}
 	return last, nil
+}
+
+// errorFollows reports whether the command's error will give the reason of a final event to the same reader. A pipe on
+// standard output does not get that error.
+func (to follower) errorFollows(ctx context.Context, env environment, remote *client.Client, e client.Event) bool {
+	piped := to.lines == env.stdout && stdoutStyle(env).Width == 0
+	if !e.Done || e.Data.Error == nil || piped {
+		return false
+	}
+	t, err := remote.Ticket(ctx, to.id)
+	return err == nil && t.Finding == nil && t.Error != nil && t.Error.Detail == e.Data.Error.Detail
 }
 
 // resolvedSince reports whether the unknown outcome of an event is known by now. A later event then says so.
