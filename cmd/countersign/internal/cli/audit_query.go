@@ -19,8 +19,8 @@ type auditFlags struct {
 	Caller   string `help:"Only events of this caller's tickets." placeholder:"NAME"`
 	Person   string `help:"Only this person's actions." placeholder:"NAME"`
 	Upstream string `help:"Only events of calls to this upstream." placeholder:"NAME"`
-	Type     string `help:"Only events of this type, such as ticket.denied or config.loaded." placeholder:"TYPE"`
-	State    string `help:"Only events that left a ticket in this state." placeholder:"STATE"`
+	Type     string `help:"Only events of this type, such as ticket.denied or config.loaded." placeholder:"TYPE" completes:"$events,config.loaded,config.reloaded"`
+	State    string `help:"Only events that left a ticket in this state." placeholder:"STATE" completes:"$states"`
 	Ticket   string `help:"Only events of this ticket." placeholder:"ID"`
 	Stream   string `help:"Only events of this service stream, such as config." placeholder:"NAME"`
 	Text     string `help:"Only events of tickets whose justification contains this text." placeholder:"TEXT"`

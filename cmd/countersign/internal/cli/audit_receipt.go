@@ -13,7 +13,7 @@ import (
 )
 
 type auditReceiptCmd struct {
-	Key  string `help:"The public checkpoint key or an event public key, or a file that contains it." required:"" placeholder:"KEY"`
+	Key  string `help:"The public checkpoint key or an event public key, or a file that contains it." required:"" placeholder:"KEY" file:""`
 	JSON bool   `help:"Print the receipt as one JSON object."`
 	File string `arg:"" help:"File with the receipt from a callback, the API or a header; - for standard input."`
 }

@@ -14,7 +14,7 @@ import (
 
 type auditReplaceKeyCmd struct {
 	signerFlags
-	OldKey []string `help:"The key that has signed until now: its public key, or a file with either half. May be repeated." required:"" placeholder:"KEY"`
+	OldKey []string `help:"The key that has signed until now: its public key, or a file with either half. May be repeated." required:"" placeholder:"KEY" file:""`
 	Reason string   `help:"Why the key is replaced. It is signed and shown to auditors." required:"" placeholder:"TEXT"`
 }
 

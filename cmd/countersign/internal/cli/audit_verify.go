@@ -23,7 +23,7 @@ type auditVerifyCmd struct {
 }
 
 type auditVerifyBundleCmd struct {
-	Key        string   `help:"The public checkpoint key, or a file that contains it. Get it from the operator, separately from the bundle." required:"" placeholder:"KEY"`
+	Key        string   `help:"The public checkpoint key, or a file that contains it. Get it from the operator, separately from the bundle." required:"" placeholder:"KEY" file:""`
 	Checkpoint []string `help:"File of checkpoints kept outside the database, such as audit.publish.file. May be repeated." placeholder:"FILE" type:"path"`
 	Receipt    []string `help:"A receipt whose event must be in the log. May be repeated." placeholder:"FILE" type:"path"`
 	Quick      bool     `help:"Check only hashes, chains and the tree. Skip event signatures, columns and the replay."`

@@ -266,7 +266,7 @@ type callbacksDeliveriesCmd struct {
 type deliveryFlags struct {
 	Endpoint string   `help:"Only deliveries to this endpoint." placeholder:"ID"`
 	Ticket   string   `help:"Only deliveries of this ticket." placeholder:"ID"`
-	State    []string `help:"Only deliveries in this state: pending, delivered or exhausted." placeholder:"STATE" aliases:"states"`
+	State    []string `help:"Only deliveries in this state: pending, delivered or exhausted." placeholder:"STATE" aliases:"states" completes:"pending,delivered,exhausted"`
 	Since    string   `help:"Only deliveries of events since: a time, a date, or an age (12h, 7d)." placeholder:"TIME"`
 	Until    string   `help:"Only deliveries of events before: a time, a date, or an age." placeholder:"TIME"`
 }

@@ -3,9 +3,14 @@ package cli
 import (
 	"fmt"
 	"io"
+	"os"
+	"slices"
 	"strings"
 
 	"github.com/alecthomas/kong"
+
+	"countersign/approvals"
+	"countersign/internal/call/preset"
 )
 
 type completionCmd struct {
@@ -37,7 +42,7 @@ func (c completionCmd) Run(env environment) error {
 type place struct {
 	path  string // such as "countersign keys"
 	words []word // subcommands and enum values
-	flags []word
+	flags []*kong.Flag
 }
 
 // word is a completion candidate with its description.
@@ -51,21 +56,80 @@ func placesOf(n *kong.Node, path string) []place {
 			continue
 		}
 		here.words = append(here.words, word{child.Name, helpWord(child.Help)})
-		below = append(below, placesOf(child, path+" "+child.Name)...)
+		for _, name := range append([]string{child.Name}, child.Aliases...) {
+			below = append(below, placesOf(child, path+" "+name)...)
+		}
 	}
 	for _, arg := range n.Positional {
-		for _, value := range append(arg.EnumSlice(), strings.Split(arg.Tag.Get("completes"), ",")...) {
-			if value != "" {
-				here.words = append(here.words, word{value, ""})
+		for _, value := range valuesOf(arg) {
+			here.words = append(here.words, word{value, ""})
+		}
+	}
+	if n.DefaultCmd != nil {
+		n = n.DefaultCmd // its flags need no subcommand before them
+	}
+	here.flags = slices.Concat(n.AllFlags(false)...)
+	return append([]place{here}, below...)
+}
+
+// valueSets are the sets that a tag can name, as in completes:"$states". Unlike enum, that tag refuses no value, because
+// a newer server may know more.
+var valueSets = map[string]any{
+	"states": approvals.States(), "events": approvals.EventTypes(), "callbackEvents": approvals.CallbackEvents(), "presets": preset.Names(),
+}
+
+func valuesOf(v *kong.Value) []string {
+	named := os.Expand(v.Tag.Get("completes"), func(set string) string { return strings.Trim(fmt.Sprint(valueSets[set]), "[]") })
+	return strings.Fields(strings.ReplaceAll(v.Enum+","+named, ",", " "))
+}
+
+// takes says what follows a flag: nothing, a file, a list of values, or one value.
+func takes(f *kong.Flag) string {
+	switch {
+	case f.IsBool():
+		return "nothing"
+	case f.PlaceHolder == "FILE", f.PlaceHolder == "DIR", f.Tag.Has("file"):
+		return "file"
+	case f.IsSlice() && len(valuesOf(f.Value)) > 0:
+		return "list"
+	}
+	return "value"
+}
+
+// spellings returns a flag's name, its aliases and its short form, with their dashes.
+func spellings(f *kong.Flag) []string {
+	names := []string{"--" + f.Name}
+	for _, alias := range f.Aliases {
+		names = append(names, "--"+alias)
+	}
+	if f.Short != 0 {
+		names = append(names, "-"+string(f.Short))
+	}
+	return names
+}
+
+func (p place) flagWords() (words []word) {
+	for _, f := range p.flags {
+		for _, name := range spellings(f) {
+			words = append(words, word{name, helpWord(f.Help)})
+		}
+	}
+	return words
+}
+
+// valueCases is the code with which bash and zsh look up what $flag takes.
+func valueCases(places []place) string {
+	var b strings.Builder
+	b.WriteString("    case \"$place $flag\" in\n")
+	for _, p := range places {
+		for _, f := range p.flags {
+			if !f.IsBool() {
+				patterns := `"` + p.path + " " + strings.Join(spellings(f), `"|"`+p.path+" ") + `"`
+				fmt.Fprintf(&b, "        %s) takes=%s values=%q ;;\n", patterns, takes(f), strings.Join(valuesOf(f.Value), " "))
 			}
 		}
 	}
-	for _, group := range n.AllFlags(true) {
-		for _, flag := range group {
-			here.flags = append(here.flags, word{"--" + flag.Name, helpWord(flag.Help)})
-		}
-	}
-	return append([]place{here}, below...)
+	return b.String() + "    esac\n"
 }
 
 // helpWord returns the first sentence of a help text, without shell metacharacters.
@@ -96,7 +160,8 @@ func bashCompletion(places []place) string {
 	var b strings.Builder
 	fmt.Fprintf(&b, `# bash completion for countersign
 _countersign() {
-    local cur="${COMP_WORDS[COMP_CWORD]}" place="countersign" words="" flags="" i
+    local cur="${COMP_WORDS[COMP_CWORD]}" flag="${COMP_WORDS[COMP_CWORD-1]}" place="countersign" words="" flags="" takes="" values="" before="" i
+    [[ "$flag" == = ]] && flag="${COMP_WORDS[COMP_CWORD-2]}" # bash splits --flag=value into three words
     for ((i = 1; i < COMP_CWORD; i++)); do
         case "$place ${COMP_WORDS[i]}" in
             %s) place="$place ${COMP_WORDS[i]}" ;;
@@ -105,13 +170,16 @@ _countersign() {
     case "$place" in
 `, casePatterns(places))
 	for _, p := range places {
-		fmt.Fprintf(&b, "        %q) words=%q flags=%q ;;\n", p.path, texts(p.words), texts(p.flags))
+		fmt.Fprintf(&b, "        %q) words=%q flags=%q ;;\n", p.path, texts(p.words), texts(p.flagWords()))
 	}
-	b.WriteString(`    esac
-    if [[ "$cur" == -* ]]; then
+	b.WriteString("    esac\n" + valueCases(places) + `    if [[ -n "$takes" ]]; then
+        words="$values" cur="${cur#=}"
+        [[ "$takes" == file ]] || compopt +o default 2>/dev/null
+        [[ "$takes" == list ]] && before="${cur%"${cur##*,}"}"
+    elif [[ "$cur" == -* ]]; then
         words="$flags"
     fi
-    COMPREPLY=($(compgen -W "$words" -- "$cur"))
+    COMPREPLY=($(compgen -P "$before" -W "$words" -- "${cur#"$before"}"))
 }
 complete -o default -F _countersign countersign
 `)
@@ -123,7 +191,8 @@ func zshCompletion(places []place) string {
 	fmt.Fprintf(&b, `#compdef countersign
 # zsh completion for countersign
 _countersign() {
-    local place="countersign" i
+    local place="countersign" flag="${words[CURRENT-1]}" takes values i
+    compset -P 1 '--*=' && flag="${IPREFIX%%=}"
     local -a commands flags
     for ((i = 2; i < CURRENT; i++)); do
         case "$place ${words[i]}" in
@@ -133,10 +202,14 @@ _countersign() {
     case "$place" in
 `, casePatterns(places))
 	for _, p := range places {
-		fmt.Fprintf(&b, "        %q)\n            commands=(%s)\n            flags=(%s) ;;\n", p.path, described(p.words), described(p.flags))
+		fmt.Fprintf(&b, "        %q)\n            commands=(%s)\n            flags=(%s) ;;\n", p.path, described(p.words), described(p.flagWords()))
 	}
-	b.WriteString(`    esac
-    if [[ "$PREFIX" == -* ]]; then
+	b.WriteString("    esac\n" + valueCases(places) + `    if [[ "$takes" == file ]]; then
+        _files
+    elif [[ -n "$takes" ]]; then
+        [[ "$takes" == list ]] && compset -P '*,'
+        compadd -- ${=values}
+    elif [[ "$PREFIX" == -* ]]; then
         _describe 'flag' flags
     elif (( $#commands )); then
         _describe 'command' commands
@@ -172,8 +245,11 @@ func fishCompletion(places []place) string {
 		for _, w := range p.words {
 			fmt.Fprintf(&b, "%s -f -a %s -d '%s'\n", at, w.text, w.help)
 		}
-		for _, w := range p.flags {
-			fmt.Fprintf(&b, "%s -l %s -d '%s'\n", at, strings.TrimPrefix(w.text, "--"), w.help)
+		for _, f := range p.flags {
+			names := strings.NewReplacer(" --", " -l ", " -", " -s ").Replace(" " + strings.Join(spellings(f), " "))
+			values := strings.Join(valuesOf(f.Value), " ")
+			value := map[string]string{"file": " -r -F", "list": " -x -a '(__fish_append , " + values + ")'", "value": " -x -a '" + values + "'"}[takes(f)]
+			fmt.Fprintf(&b, "%s%s -d '%s'%s\n", at, names, helpWord(f.Help), value)
 		}
 	}
 	return b.String()

@@ -13,7 +13,7 @@ type devCmd struct {
 	Callback string `help:"Also allow callbacks to your own receiver. The demo prints its secret." placeholder:"URL"`
 	Fresh    bool   `help:"Delete the tickets and keys of earlier runs first, and set an edited demo policy aside."`
 	JSON     bool   `help:"Print the addresses and keys as one JSON line, then one JSON line per event."`
-	LogLevel string `help:"Minimum log level on stderr: debug, info, warn (default) or error (or $LOG_LEVEL)." placeholder:"LEVEL"`
+	LogLevel string `help:"Minimum log level on stderr: debug, info, warn (default) or error (or $LOG_LEVEL)." placeholder:"LEVEL" completes:"debug,info,warn,error"`
 }
 
 // Help is shown below the flags.

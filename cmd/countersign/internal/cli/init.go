@@ -7,7 +7,7 @@ import (
 
 type initCmd struct {
 	Upstream     string   `help:"The API to gate." placeholder:"NAME=URL"`
-	Preset       string   `help:"The API's preset. Default: chosen by its host, else generic." placeholder:"NAME"`
+	Preset       string   `help:"The API's preset. Default: chosen by its host, else generic." placeholder:"NAME" completes:"$presets"`
 	OpenAPI      string   `help:"Draft a rule and a summary for each operation of this description that changes something." placeholder:"FILE" name:"openapi"`
 	Operations   []string `help:"Draft rules only for these: IDs, \"METHOD /path\", patterns with *, or tag:NAME." placeholder:"LIST"`
 	AWSService   string   `help:"The signing name of an AWS service. Default: chosen by its host." placeholder:"NAME" name:"aws-service"`

@@ -201,8 +201,8 @@ func (versionCmd) Run(env environment) error {
 
 // logFlags are shared by the commands that log.
 type logFlags struct {
-	LogLevel  string `help:"Minimum log level: debug, info (default), warn or error (or $LOG_LEVEL)." placeholder:"LEVEL"`
-	LogFormat string `help:"text or json. Default: text on a terminal, otherwise json (or $LOG_FORMAT)." placeholder:"FORMAT"`
+	LogLevel  string `help:"Minimum log level: debug, info (default), warn or error (or $LOG_LEVEL)." placeholder:"LEVEL" completes:"debug,info,warn,error"`
+	LogFormat string `help:"text or json. Default: text on a terminal, otherwise json (or $LOG_FORMAT)." placeholder:"FORMAT" completes:"text,json"`
 }
 
 func (f logFlags) logger(env environment) (*slog.Logger, error) {

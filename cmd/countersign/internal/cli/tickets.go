@@ -17,7 +17,7 @@ import (
 
 type ticketsCmd struct {
 	remoteFlags
-	State      []string `help:"Only tickets in this state. May be repeated or comma-separated." placeholder:"STATE"`
+	State      []string `help:"Only tickets in this state. May be repeated or comma-separated." placeholder:"STATE" completes:"$states"`
 	Mine       bool     `help:"Only tickets that wait for your decision. Needs a person's key."`
 	Caller     string   `help:"Only tickets of this caller." placeholder:"NAME"`
 	Rule       string   `help:"Only tickets under this rule." placeholder:"NAME"`
@@ -26,7 +26,7 @@ type ticketsCmd struct {
 	Path       string   `help:"Only calls whose path contains this text." placeholder:"TEXT"`
 	Search     string   `help:"Only tickets with all these words in their summary, justification, path, query or metadata." placeholder:"WORDS"`
 	Report     *string  `help:"Only tickets whose report has exactly this value, such as the provider's ID." placeholder:"VALUE"`
-	TookEffect []string `help:"Only finished tickets whose call took effect: yes, no or unknown. May be repeated or comma-separated." placeholder:"EFFECT"`
+	TookEffect []string `help:"Only finished tickets whose call took effect: yes, no or unknown. May be repeated or comma-separated." placeholder:"EFFECT" completes:"yes,no,unknown"`
 	Since      string   `help:"Only tickets submitted since: a time, a date (in UTC), or an age (12h, 7d)." placeholder:"TIME" aliases:"created-after"`
 	Until      string   `help:"Only tickets submitted before: a time, a date (in UTC), or an age." placeholder:"TIME" aliases:"created-before"`
 	Limit      int      `help:"Maximum number of rows (default 50)." placeholder:"N" aliases:"page-size"`
@@ -34,8 +34,8 @@ type ticketsCmd struct {
 	CSV        bool     `help:"Print all matching tickets as a spreadsheet, with their approvers. Needs a person's key." name:"csv"`
 
 	// These are the API's names for --search and --mine. As an alias, q would be spelled -q.
-	Q          string  `hidden:""`
-	WaitingFor *string `hidden:"" enum:"me"`
+	Q          string  `hidden:"" help:"The same as --search."`
+	WaitingFor *string `hidden:"" enum:"me" help:"The same as --mine."`
 
 	List struct{} `cmd:"" aliases:"ls" help:"List tickets, newest first. This is the default."`
 	Show struct {
