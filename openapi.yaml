@@ -298,6 +298,18 @@ paths:
                 id: tkt_01jd8xk3r4f6v8w9y0z1a2b3c4
                 state: pending
                 done: false
+                took_effect: null
+                error: null
+                reason: ""
+                question: null
+                waiting_for: [bo, chen]
+                expires_at: "2026-03-03T09:00:00.000Z"
+                metadata: {case: "991"}
+                links:
+                  self: https://countersign.example.com/v1/tickets/tkt_01jd8xk3r4f6v8w9y0z1a2b3c4
+                  result: https://countersign.example.com/v1/tickets/tkt_01jd8xk3r4f6v8w9y0z1a2b3c4/result
+                  events: https://countersign.example.com/v1/tickets/tkt_01jd8xk3r4f6v8w9y0z1a2b3c4/events
+                  cancel: https://countersign.example.com/v1/tickets/tkt_01jd8xk3r4f6v8w9y0z1a2b3c4/cancel
                 send_state: not_sent
                 version: 1
                 caller: payroll-bot
@@ -307,11 +319,9 @@ paths:
                 path: /customers/42
                 raw_query: force=true
                 query: force=true
-                reason: ""
                 requesters: [ana]
                 approvers: []
                 justification: customer asked for erasure, case 991
-                metadata: {case: "991"}
                 callback: {url: "https://hooks.example.com/countersign", events: [ticket.approved], state: pending}
                 rule: delete-customer
                 digest: 5b1f6cf2d3a94e0fb8a1c2d3e4f5061728394a5b6c7d8e9f00112233445566aa
@@ -321,29 +331,19 @@ paths:
                 superseded_by: null
                 stalled: null
                 stage: {name: peer, index: 1, of: 2, needed: 1, have: 0, round: 0}
-                waiting_for: [bo, chen]
-                question: null
                 decisions: []
                 break_glass: null
                 notification: {status: queued, detail: ""}
                 evidence: {sequence: 1, leaf: 5d41c1f4b8a9f2f6f4c9c3b2a190807060504030201ffeeddccbbaa998877665, checkpoint: ""}
                 may_have_been_made: false
-                took_effect: null
                 on_hold: ""
-                error: null
                 created_at: "2026-03-02T09:00:00.000Z"
                 updated_at: "2026-03-02T09:00:00.000Z"
-                expires_at: "2026-03-03T09:00:00.000Z"
                 approved_at: null
                 execute_by: null
                 execution_started_at: null
                 finished_at: null
                 cancel_requested_at: null
-                links:
-                  self: https://countersign.example.com/v1/tickets/tkt_01jd8xk3r4f6v8w9y0z1a2b3c4
-                  result: https://countersign.example.com/v1/tickets/tkt_01jd8xk3r4f6v8w9y0z1a2b3c4/result
-                  events: https://countersign.example.com/v1/tickets/tkt_01jd8xk3r4f6v8w9y0z1a2b3c4/events
-                  cancel: https://countersign.example.com/v1/tickets/tkt_01jd8xk3r4f6v8w9y0z1a2b3c4/cancel
         "400": {$ref: "#/components/responses/BadRequest"}
         "401": {$ref: "#/components/responses/Unauthenticated"}
         "403": {$ref: "#/components/responses/Forbidden"}
@@ -361,17 +361,7 @@ paths:
             post:
               operationId: ticketEventCallback
               summary: An event of the ticket, posted to `callback.url`
-              description: |
-                The events of final states, `ticket.resolved` and `ticket.stalled` are always sent. `callback.events` adds
-                others. `ticket.question_asked` carries the question; answer it at `/v1/tickets/{id}/answers`.
-                If the caller has `callbacks.findings`, `ticket.checked` brings each finding. It has no `result`.
-
-                Callbacks are signed according to Standard Webhooks. Verify the signature over the raw body before you parse
-                it. An endpoint with `message_signature: rfc9421` also gets `Signature-Input` and `Signature`. The submit's
-                W3C `traceparent` is repeated.
-
-                Delivery is at least once and unordered. Use `webhook-id` to drop duplicates. To drop outdated events, compare
-                `version` with that of earlier callbacks, and never with that of a polled ticket, which can be higher.
+              description: The same as the webhook `ticketEvent`, for tools that read `callbacks` only.
               parameters:
                 - {$ref: "#/components/parameters/WebhookID"}
                 - {$ref: "#/components/parameters/WebhookTimestamp"}
@@ -1258,7 +1248,7 @@ paths:
         content:
           application/json:
             schema: {$ref: "#/components/schemas/HaltRequest"}
-            example: {reason: a caller's key has leaked}
+            example: {reason: a key has leaked}
       responses:
         "200":
           description: Calls are halted.
@@ -2534,6 +2524,20 @@ paths:
         "500": {$ref: "#/components/responses/Internal"}
         "503": {$ref: "#/components/responses/Unavailable"}
 
+  /docs:
+    get:
+      operationId: docs
+      tags: [service]
+      summary: This document as a web page
+      description: The page has no script, and loads nothing else.
+      security: []
+      responses:
+        "200":
+          description: The page.
+          content:
+            text/html: {}
+        "500": {$ref: "#/components/responses/Internal"}
+
   /openapi.yaml:
     get:
       operationId: openapi
@@ -2553,7 +2557,17 @@ webhooks:
     post:
       operationId: ticketEventWebhook
       summary: An event of a ticket
-      description: The same as the callback of `POST /v1/tickets`, for tools that read `webhooks` only.
+      description: |
+        The events of final states, `ticket.resolved` and `ticket.stalled` are always sent. `callback.events` adds
+        others. `ticket.question_asked` carries the question; answer it at `/v1/tickets/{id}/answers`.
+        If the caller has `callbacks.findings`, `ticket.checked` brings each finding. It has no `result`.
+
+        Callbacks are signed according to Standard Webhooks. Verify the signature over the raw body before you parse
+        it. An endpoint with `message_signature: rfc9421` also gets `Signature-Input` and `Signature`. The submit's
+        W3C `traceparent` is repeated.
+
+        Delivery is at least once and unordered. Use `webhook-id` to drop duplicates. To drop outdated events, compare
+        `version` with that of earlier callbacks, and never with that of a polled ticket, which can be higher.
       parameters:
         - {$ref: "#/components/parameters/WebhookID"}
         - {$ref: "#/components/parameters/WebhookTimestamp"}
@@ -3116,13 +3130,14 @@ components:
           format: date-time
           description: |
             The earliest time to send the call (RFC 3339). It must be in the future, at most 30 days ahead. A call that is
-            approved earlier waits until then. Approvers see this time. The offset is required. A space for the `T` and an
+            approved earlier waits until then, and one that is approved later is sent at once.
+            Approvers see this time. The offset is required. A space for the `T` and an
             offset without a colon are accepted.
           examples: ["2026-03-02T22:00:00Z"]
         supersedes:
           type: string
           maxLength: 64
-          description: The id of the caller's earlier ticket that this one replaces.
+          description: The id of the caller's earlier ticket that this one replaces. It is cancelled even if the new call is denied.
           examples: [tkt_01jd8xk3r4f6v8w9y0z1a2b3c4]
         metadata:
           type: object
@@ -3648,11 +3663,13 @@ components:
             Whether the call reached the upstream. `not_sent` on a ticket that is `done` is a promise: the call was not sent
             and never will be, so it is safe to submit it again. `sent`: the upstream responded, or an operator found that
             the call succeeded. `unknown`: the call may have been sent. For a run, it says whether the command was started.
+            To decide whether to submit again, read `took_effect` instead.
         may_have_been_made:
           type: boolean
           description: |
             True if you must check the upstream before you submit the call again. Either `send_state` is `unknown`, other than
             because of attempts that are still going on, or the call has failed and may have taken effect, as after a 502.
+            Once the ticket is `done`, read `took_effect` instead.
         took_effect:
           type: [string, "null"]
           enum: ["yes", "no", "unknown", null]
@@ -3689,7 +3706,7 @@ components:
         path: {type: string}
         raw_query: {type: string, description: "The query exactly as it is sent, without `?`."}
         justification: {type: string}
-        metadata: {type: object, additionalProperties: {type: string}}
+        metadata: {type: object, additionalProperties: {type: string}, description: "Your own data, as you submitted it."}
         callback: {$ref: "#/components/schemas/Callback"}
         rule: {type: string, description: "The matching rule, or empty if none matched."}
         summary:
@@ -3711,7 +3728,7 @@ components:
             - {type: "null"}
         created_at: {$ref: "#/components/schemas/Time"}
         updated_at: {$ref: "#/components/schemas/Time"}
-        expires_at: {$ref: "#/components/schemas/Time"}
+        expires_at: {$ref: "#/components/schemas/Time", description: "The ticket expires if it is not decided by then."}
         approved_at: {$ref: "#/components/schemas/NullableTime"}
         execute_by: {$ref: "#/components/schemas/NullableTime"}
         execution_started_at: {$ref: "#/components/schemas/NullableTime"}
@@ -3728,7 +3745,13 @@ components:
         links: {$ref: "#/components/schemas/Links"}
     Ticket:
       description: |
-        One privileged call and its state. If a ticket did not succeed, `send_state` says whether it can have had side effects.
+        One privileged call and its state. A caller needs twelve fields:
+        * `id`, `links` and your own `metadata` identify the ticket.
+        * `state` and `done` say how far it is. Until it is done, read `question`, `waiting_for` and `expires_at`.
+        * `took_effect`, `error`, `reason` and `report` say how it ended.
+
+        `took_effect` replaces `send_state` and `may_have_been_made`, which stay in the ticket.
+      x-essential: [id, state, done, took_effect, error, reason, report, question, waiting_for, expires_at, metadata, links]
       allOf:
         - {$ref: "#/components/schemas/TicketSummary"}
         - type: object

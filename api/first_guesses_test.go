@@ -64,7 +64,7 @@ func TestOnlyABrowserIsSentToTheConsole(t *testing.T) {
 	require.Equal(t, http.StatusNotFound, request("GET", "/", "*/*").Code)
 	require.Equal(t, http.StatusNotFound, request("POST", "/", browser).Code)
 	require.Equal(t, http.StatusNotFound, request("GET", "/other", browser).Code)
-	require.Contains(t, request("GET", "/docs", browser).Body.String(), "/openapi.yaml describes")
+	require.Equal(t, "/docs", request("GET", "/docs/api", browser).Header().Get("Location"))
 }
 
 func TestMCPTakesTheRequesterOnlyFromTheHeader(t *testing.T) {

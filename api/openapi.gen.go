@@ -1617,7 +1617,12 @@ type StartedRun struct {
 	// Key The run's key. Only its hash is stored.
 	Key string `json:"key"`
 
-	// Ticket One privileged call and its state. If a ticket did not succeed, `send_state` says whether it can have had side effects.
+	// Ticket One privileged call and its state. A caller needs twelve fields:
+	// * `id`, `links` and your own `metadata` identify the ticket.
+	// * `state` and `done` say how far it is. Until it is done, read `question`, `waiting_for` and `expires_at`.
+	// * `took_effect`, `error`, `reason` and `report` say how it ended.
+	//
+	// `took_effect` replaces `send_state` and `may_have_been_made`, which stay in the ticket.
 	Ticket Ticket `json:"ticket"`
 }
 
@@ -1656,7 +1661,8 @@ type SubmitRequest struct {
 	Method string `json:"method"`
 
 	// NotBefore The earliest time to send the call (RFC 3339). It must be in the future, at most 30 days ahead. A call that is
-	// approved earlier waits until then. Approvers see this time. The offset is required. A space for the `T` and an
+	// approved earlier waits until then, and one that is approved later is sent at once.
+	// Approvers see this time. The offset is required. A space for the `T` and an
 	// offset without a colon are accepted.
 	//
 	//
@@ -1679,7 +1685,7 @@ type SubmitRequest struct {
 	// Examples: {"force":"true","tag":["a","b"]}
 	Query map[string]QueryValues `json:"query,omitempty"`
 
-	// Supersedes The id of the caller's earlier ticket that this one replaces.
+	// Supersedes The id of the caller's earlier ticket that this one replaces. It is cancelled even if the new call is denied.
 	//
 	// Examples: tkt_01jd8xk3r4f6v8w9y0z1a2b3c4
 	Supersedes string `json:"supersedes,omitempty"`
@@ -1702,7 +1708,12 @@ type TestEndpointRequest struct {
 	URL string `json:"url,omitempty"`
 }
 
-// Ticket One privileged call and its state. If a ticket did not succeed, `send_state` says whether it can have had side effects.
+// Ticket One privileged call and its state. A caller needs twelve fields:
+// * `id`, `links` and your own `metadata` identify the ticket.
+// * `state` and `done` say how far it is. Until it is done, read `question`, `waiting_for` and `expires_at`.
+// * `took_effect`, `error`, `reason` and `report` say how it ended.
+//
+// `took_effect` replaces `send_state` and `may_have_been_made`, which stay in the ticket.
 type Ticket = TicketDetails
 
 // TicketError Why a ticket ended without success, as a problem object (RFC 9457).
@@ -1801,9 +1812,12 @@ type TicketSummary struct {
 
 	// MayHaveBeenMade True if you must check the upstream before you submit the call again. Either `send_state` is `unknown`, other than
 	// because of attempts that are still going on, or the call has failed and may have taken effect, as after a 502.
-	MayHaveBeenMade bool              `json:"may_have_been_made"`
-	Metadata        map[string]string `json:"metadata"`
-	Method          string            `json:"method"`
+	// Once the ticket is `done`, read `took_effect` instead.
+	MayHaveBeenMade bool `json:"may_have_been_made"`
+
+	// Metadata Your own data, as you submitted it.
+	Metadata map[string]string `json:"metadata"`
+	Method   string            `json:"method"`
 
 	// Names Names to show for the people on this ticket who are stored under a Slack account, such as `slack:U0123ABCD`.
 	Names map[string]string `json:"names,omitempty"`
@@ -1848,6 +1862,7 @@ type TicketSummary struct {
 	// SendState Whether the call reached the upstream. `not_sent` on a ticket that is `done` is a promise: the call was not sent
 	// and never will be, so it is safe to submit it again. `sent`: the upstream responded, or an operator found that
 	// the call succeeded. `unknown`: the call may have been sent. For a run, it says whether the command was started.
+	// To decide whether to submit again, read `took_effect` instead.
 	SendState approvals.SendState `json:"send_state"`
 
 	// Stalled Set while too few approvers remain, or the configuration lacks the ticket's caller or requester.

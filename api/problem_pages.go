@@ -9,6 +9,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"countersign/api/internal/reference"
 	"countersign/internal/web/problem"
 )
 
@@ -127,6 +128,16 @@ func (s *Server) problemPage(c echo.Context) error {
 	return writePage(c, "text/html; charset=utf-8", func(b *bytes.Buffer) error { return problemTemplate.Execute(b, page) })
 }
 
+// Docs serves openapi.yaml as a page. It needs no key.
+func (laterOperations) Docs(c echo.Context) error {
+	page, err := reference.Page()
+	if err != nil {
+		return problem.Unexpected(err)
+	}
+	c.Response().Header().Set("Content-Security-Policy", reference.Policy())
+	return c.HTMLBlob(http.StatusOK, page)
+}
+
 func writePage(c echo.Context, media string, render func(*bytes.Buffer) error) error {
 	var b bytes.Buffer
 	if err := render(&b); err != nil {
@@ -149,7 +160,7 @@ var problemTemplate = template.Must(template.New("problem").Parse(`<!doctype htm
 <p>{{.Meaning}}</p>
 <h2>What to do</h2>
 <p>{{.Advice}}</p>
-<p>All problems are listed in <a href="/openapi.yaml">/openapi.yaml</a>.</p>
+<p>All problems are listed in <a href="/docs#errors">the API reference</a>.</p>
 </body>
 </html>
 `))

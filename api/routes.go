@@ -11,7 +11,6 @@ import (
 	"countersign/api/internal/mcpserver"
 	"countersign/api/internal/proxy"
 	"countersign/api/internal/routes"
-	"countersign/internal/web/problem"
 	"countersign/policy"
 )
 
@@ -48,8 +47,7 @@ func (s *Server) routes(c Config) *echo.Echo {
 	s.routeProxy(e, c)
 	s.routeMCP(e, c)
 	e.GET("/problems/:code", s.problemPage, noStore)
-	e.RouteNotFound("/docs", nameContract)
-	e.RouteNotFound("/docs/*", nameContract)
+	e.RouteNotFound("/docs/*", func(c echo.Context) error { return c.Redirect(http.StatusFound, "/docs") })
 	if c.Console != nil {
 		e.RouteNotFound("/", browserToConsole, noStore)
 		e.Any("/console", echo.WrapHandler(c.Console))
@@ -72,11 +70,6 @@ func browserToConsole(c echo.Context) error {
 		return echo.ErrNotFound
 	}
 	return c.Redirect(http.StatusFound, "/console/")
-}
-
-func nameContract(echo.Context) error {
-	return problem.New(problem.NotFound, "this server has no pages of documentation; /openapi.yaml describes the whole API").
-		With("Link", `</openapi.yaml>; rel="service-desc"`)
 }
 
 // queryParameters lists the query parameters of each operation. An operation that is missing takes none. A test

@@ -64,6 +64,9 @@ type StartRunParams struct {
 
 // ServerInterface represents all server handlers.
 type ServerInterface interface {
+	// Docs This document as a web page
+	// (GET /docs)
+	Docs(ctx echo.Context) error
 	// HaltCalls Halt all upstream calls
 	// (POST /v1/calls/halt)
 	HaltCalls(ctx echo.Context) error
@@ -102,6 +105,15 @@ type ServerInterface interface {
 // ServerInterfaceWrapper converts echo contexts to parameters.
 type ServerInterfaceWrapper struct {
 	Handler ServerInterface
+}
+
+// Docs converts echo context to params.
+func (w *ServerInterfaceWrapper) Docs(ctx echo.Context) error {
+	var err error
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.Docs(ctx)
+	return err
 }
 
 // HaltCalls converts echo context to params.
@@ -381,6 +393,7 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 		Handler: si,
 	}
 
+	router.GET(options.BaseURL+"/docs", wrapper.Docs, options.OperationMiddlewares["docs"]...)
 	router.POST(options.BaseURL+"/v1/calls/halt", wrapper.HaltCalls, options.OperationMiddlewares["haltCalls"]...)
 	router.POST(options.BaseURL+"/v1/calls/resume", wrapper.ResumeCalls, options.OperationMiddlewares["resumeCalls"]...)
 	router.GET(options.BaseURL+"/v1/grants", wrapper.ListGrants, options.OperationMiddlewares["listGrants"]...)
