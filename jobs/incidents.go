@@ -20,7 +20,7 @@ func (r *Runner) announceIncidents(ctx context.Context) error {
 		return []slog.Attr{slog.String("kind", string(i.Kind)), slog.String("what", what), slog.Time("since", i.Since)}
 	}
 	for _, i := range began {
-		all := append(attrs(i, i.Words().What), slog.String("do", i.Words().Do))
+		all := append(attrs(i, i.Words().What), slog.String("do", incident.Remedy(i)))
 		if i.Grown {
 			r.log.LogAttrs(ctx, slog.LevelWarn, "an incident grew", all...)
 		} else {

@@ -35,7 +35,7 @@ func (i Incident) Words() Words {
 	case CallsPostponed:
 		return words("an-edit-postpones-calls", "the configuration keeps "+plural.Count(i.Count, "approved call", "approved calls")+
 			" waiting, as when it lacks their caller or requester. They end unsent at their deadline",
-			"undo the edit on every machine, or cancel those tickets; countersign tickets "+i.Detail+" shows the oldest",
+			"undo the edit on every machine, or cancel those tickets",
 			"no call waits for the configuration any longer; each has gone on, or has ended")
 	case SlackToken:
 		do := "install the app again with all its scopes, and set the new token; until then, decide in the console or from a shell"
@@ -47,11 +47,8 @@ func (i Incident) Words() Words {
 		return words("the-api-responds-with-401", "upstream "+i.Subject+" rejects its credential"+i.lastFailure()+i.damage(),
 			"replace the credential; "+untilRecovery, i.upstreamEnded())
 	case UpstreamFailing:
-		do := "repair the upstream or its settings; "
-		if i.Detail != "" {
-			do = "repair the upstream or its settings; countersign tickets " + i.Detail + " shows an affected call; "
-		}
-		return words("an-upstream-fails", "upstream "+i.Subject+" fails"+i.lastFailure()+i.damage(), do+untilRecovery, i.upstreamEnded())
+		return words("an-upstream-fails", "upstream "+i.Subject+" fails"+i.lastFailure()+i.damage(),
+			"repair the upstream or its settings; "+untilRecovery, i.upstreamEnded())
 	case CallsStopped:
 		what, do, ended := i.stoppedWords()
 		if i.Subject == RestoreStop {
@@ -87,7 +84,7 @@ func (i Incident) Words() Words {
 			what, all = plural.Count(i.Count, "run", "runs"), "the runs"
 		}
 		return words("outcome-unknown", what+" may or may not have taken effect",
-			"find out what happened, and record it with countersign resolve, starting with "+i.Detail,
+			"find out what happened, and record it in the console or with countersign resolve",
 			all+" that were in doubt are resolved, or failed more than a week ago")
 	}
 	other := "incident of kind " + string(i.Kind)
@@ -168,15 +165,31 @@ func (i Incident) upstreamEnded() string {
 }
 
 // NewDoubts names the calls in doubt that a message announces, or returns "".
-func (i Incident) NewDoubts() string {
-	var ids []string
+//
+// Deprecated: Countersign no longer calls this method. Read Doubts.
+func (i Incident) NewDoubts() string { return strings.Join(doubtIDs(i), ", ") }
+
+func doubtIDs(i Incident) (ids []string) {
 	for _, d := range i.doubtsAfter(time.Time{}) {
 		ids = append(ids, d.Ticket)
 	}
-	if len(ids) == MaxDoubts && i.Count > MaxDoubts {
-		ids = append(ids, "and any others that the console's Operations page lists")
+	return ids
+}
+
+// Named returns the tickets that a message about an incident names: its new calls in doubt, or else its oldest ticket.
+func Named(i Incident) []string {
+	if ids := doubtIDs(i); ids != nil || i.Ticket() == "" {
+		return ids
 	}
-	return strings.Join(ids, ", ")
+	return []string{i.Ticket()}
+}
+
+// Remedy says what to do, for a terminal or a log, which cannot link to the incident's ticket.
+func Remedy(i Incident) string {
+	if i.Ticket() == "" {
+		return i.Words().Do
+	}
+	return i.Words().Do + "; start with countersign tickets " + i.Ticket()
 }
 
 // Clock formats the time at which something was seen.

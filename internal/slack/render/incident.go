@@ -2,34 +2,51 @@ package render
 
 import (
 	"cmp"
+	"slices"
 	"strings"
 	"time"
 
 	slackgo "github.com/slack-go/slack"
 
+	"countersign/approvals"
 	"countersign/internal/account"
 	"countersign/internal/call/describe"
 	"countersign/internal/incident"
 	"countersign/internal/text/duration"
 )
 
-// The messages for the alert channel hold no part of a call, because its members need not be approvers.
+// The members of the alert channel need not be approvers, so its messages hold no part of a call other than its summary's title.
 
-// IncidentBegan renders the beginning of an incident, or what has been added to it. console is [View.PublicURL].
-func IncidentBegan(i incident.Incident, console string) Message {
-	words, title := i.Words(), "Incident"
+// IncidentBegan renders the beginning of an incident, or what has been added to it. console is [View.PublicURL]. titled
+// are those of its tickets whose titles the message may show.
+func IncidentBegan(i incident.Incident, console string, titled ...approvals.Ticket) Message {
+	v, words, title := View{PublicURL: console}, i.Words(), "Incident"
 	if i.Grown {
 		title = "Incident update"
 	}
-	more := []string{"To do: " + words.Do + "."}
-	if tickets := i.NewDoubts(); tickets != "" {
-		more = append(more, "New in doubt: "+tickets+".")
+	small := "Since " + date(i.Since)
+	if page := v.consolePage("/operations"); page != "" {
+		small += " · <" + page + "|Open Operations>"
 	}
-	small := "Since " + date(i.Since) + ". " + words.Runbook + " has more."
-	if page := (View{PublicURL: console}).consolePage("/operations"); page != "" {
-		small += " <" + page + "|Open Operations>"
+	m := withSign("🚨", alert(title, words.What, small, "To do: "+words.Do+"."))
+	var rows []slackgo.RichTextElement
+	for _, id := range incident.Named(i) {
+		name, page := id, v.pageOf(id)
+		if at := slices.IndexFunc(titled, func(t approvals.Ticket) bool { return t.ID == id }); at >= 0 {
+			name = cmp.Or(View{Ticket: titled[at]}.masked().summaryTitle(roomTitle), id)
+		}
+		if page == "" && name != id {
+			name += " (" + id + ")"
+		}
+		rows = append(rows, slackgo.NewRichTextSection(linked(name, page)))
 	}
-	return withSign("🚨", alert(title, words.What, small, more...))
+	if len(rows) == incident.MaxDoubts && i.Count > len(rows) {
+		rows = append(rows, slackgo.NewRichTextSection(literal("The console's Operations page lists any others.")))
+	}
+	if rows != nil {
+		m.Blocks = slices.Insert(m.Blocks, 2, rich(blockRequest, rows...))
+	}
+	return m
 }
 
 // IncidentEnded renders the end of an incident. It stands alone, because Slack may not have heard of the beginning.

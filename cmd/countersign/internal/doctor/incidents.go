@@ -7,6 +7,7 @@ import (
 
 	"countersign/cmd/countersign/internal/service"
 	"countersign/db"
+	"countersign/internal/incident"
 )
 
 // checkIncidents lists what needs an operator now. An incident fails the command while something still fails.
@@ -38,7 +39,7 @@ func (d *doctor) checkIncidents(ctx context.Context) {
 			level = LevelFail
 		}
 		d.put(Finding{
-			Level: level, What: fmt.Sprintf("since %s: %s", formatTime(i.Since), words.What), Do: words.Do + " (" + words.Runbook + ")",
+			Level: level, What: fmt.Sprintf("since %s: %s", formatTime(i.Since), words.What), Do: incident.Remedy(i) + " (" + words.Runbook + ")",
 			Incident: i.Kind, Since: i.Since.UTC(), Ticket: i.Ticket(),
 		})
 	}
