@@ -76,11 +76,12 @@ func (s snapshot) planStage() []plannedPost {
 	return append(out, s.planInPerson()...)
 }
 
-// planInPerson plans a card for each approver who may not be in the stage's channel, up to [maxDirect].
+// planInPerson plans a card for each approver who is asked in person and is not in the stage's channel, up to [maxDirect].
 func (s snapshot) planInPerson() (out []plannedPost) {
 	untold := s.ticket.Attendance(s.dir).Untold
 	for _, name := range s.ticket.AskedInPerson(s.dir) {
-		if id := s.dir.SlackID(name); id != "" && !untold[name] && len(out) < maxDirect {
+		id := s.dir.SlackID(name)
+		if id != "" && !untold[name] && !slices.Contains(s.inChannel, id) && len(out) < maxDirect {
 			out = append(out, s.cardFor(id))
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	lru "github.com/hashicorp/golang-lru/v2"
 
 	"countersign/approvals"
 	"countersign/db"
@@ -36,6 +37,9 @@ type PlannerConfig struct {
 	Channels func(ctx context.Context, name string) (external bool, err error)
 	// Permalink returns the address of a posted message. Nil: a requester's later messages link only to the ticket's page.
 	Permalink func(ctx context.Context, channel, ts string) (string, error)
+	// Members returns the Slack ids of a channel's members. Nil: a delegate, a manager and the people of an escalation
+	// get a direct message even if they are in the card's channel.
+	Members func(ctx context.Context, channel string) ([]string, error)
 	// Wake is called after new work is queued. Nil: the sender finds the work by polling.
 	Wake func()
 	// Now is the clock that decides who is away. Required.
@@ -52,6 +56,8 @@ type Planner struct {
 	store  plannerStore
 	log    *slog.Logger
 	failed failedPosts
+	// members caches the members of channels.
+	members *lru.Cache[string, memberList]
 }
 
 // NewPlanner returns a planner. It starts no goroutines.
@@ -65,7 +71,7 @@ func NewPlanner(c PlannerConfig) (*Planner, error) {
 	if c.Wake == nil {
 		c.Wake = func() {}
 	}
-	return &Planner{c: c, store: unreleased.Of(c.Store), log: c.Logger}, nil
+	return &Planner{c: c, store: unreleased.Of(c.Store), log: c.Logger, members: newChannelCache[memberList]()}, nil
 }
 
 // Notify queues the messages for events. It plans from the tickets' current state and skips obsolete events.
@@ -178,6 +184,8 @@ type snapshot struct {
 	dir approvals.Directory
 	// batched is set if the ticket's rule puts its calls in batches.
 	batched bool
+	// inChannel has the Slack ids of those who see the stage's card in its channel. It is set only where it matters.
+	inChannel []string
 	// runFailures counts the calls of a run that did not succeed.
 	runFailures map[approvals.State]int
 	// dead marks posts that have failed for good, even if posts does not show that yet.
@@ -216,7 +224,9 @@ func (p *Planner) loadSnapshots(ctx context.Context, ticketIDs []string) (map[st
 	dir := config.Directory().At(p.c.Now())
 	out := make(map[string]snapshot, len(tickets))
 	for _, t := range tickets {
-		out[t.ID] = snapshot{ticket: t, cards: cards[t.ID], posts: posts[t.ID], slack: config.Slack, dir: dir, batched: config.Batches(t)}
+		s := snapshot{ticket: t, cards: cards[t.ID], posts: posts[t.ID], slack: config.Slack, dir: dir, batched: config.Batches(t)}
+		s.inChannel = p.inChannel(ctx, s)
+		out[t.ID] = s
 	}
 	return out, nil
 }

@@ -64,7 +64,7 @@ func (s *Service) newSlackApp(ctx context.Context) (_ *slackApp, err error) {
 	// The planner, the sender and the handler refer to each other, but only once they run.
 	c.planner, err = notify.NewPlanner(notify.PlannerConfig{
 		Store: s.Store, Policy: c.people.Policy, FingerprintKey: key, PublicURL: s.cfg.pageURL(), Channels: c.isExternal,
-		Home: c.home, Wake: func() { c.sender.Wake() }, Now: s.cfg.Now, Logger: s.cfg.Log,
+		Members: c.members, Home: c.home, Wake: func() { c.sender.Wake() }, Now: s.cfg.Now, Logger: s.cfg.Log,
 		Permalink: func(ctx context.Context, channel, ts string) (string, error) {
 			return c.client.Permalink(ctx, webapi.Ref{Channel: channel, TS: ts})
 		},
@@ -190,6 +190,17 @@ func (c *slackApp) isExternal(ctx context.Context, name string) (bool, error) {
 		return false, nil
 	}
 	return facts.ExternallyShared, err
+}
+
+// members lists the members of a channel, given by id or "#name".
+func (c *slackApp) members(ctx context.Context, name string) ([]string, error) {
+	channel, err := c.people.Channel(ctx, name)
+	if err != nil {
+		return nil, err
+	}
+	return webapi.ListAll(ctx, func(string) {}, func(cursor string) ([]string, string, error) {
+		return c.client.ChannelMembers(ctx, channel.ID, cursor)
+	})
 }
 
 // ChannelGone moves the cards of an unusable channel elsewhere.
