@@ -106,7 +106,7 @@ func (d *Desk) decide(p *interaction, t approvals.Ticket, text string) (approval
 		if !p.decidedIn(t) {
 			p.userText = p.whoUsedTheVote(t, err) + ". Your click was not counted."
 		} else if refusal.MayTakeBack(p.config, t, p.actor.Name) {
-			p.userText = "You have already decided on this request, and each person counts once. To take your approval back, click Stop… on its card. That cancels the call."
+			p.userText = "You have already decided on this request, and each person counts once. To take your approval back, choose Stop… in its card's menu. That cancels the call."
 		}
 	}
 	return tr, err

@@ -15,7 +15,7 @@ func (p *Planner) requesterCardMessage(ctx context.Context, s snapshot, card db.
 		return p.requesterMessage(ctx, s, card.SlackUser)
 	}
 	v := p.requesterView(s, db.Card{TicketID: s.ticket.ID, Stage: lastStage(s.ticket)})
-	return Outgoing{Message: render.OutcomeLine(v), Version: s.ticket.Version, Priority: updatePriority(s.ticket)}
+	return Outgoing{Message: render.RequestLine(v), Version: s.ticket.Version, Priority: updatePriority(s.ticket)}
 }
 
 // newestForRequester reports whether no message follows that of a requester's card. A later one need not be queued yet.

@@ -26,7 +26,7 @@ func Word(s approvals.State) string {
 // Status is a ticket's state in a heading or a row.
 type Status struct {
 	State approvals.State
-	// Text is the state's word, followed by whatever the word alone would hide.
+	// Text is the state's word, followed by whatever the word alone would hide. A disproved success is "no effect".
 	Text string
 	// Caveat is true if the call may have had, or had, another effect than the state suggests.
 	Caveat bool
@@ -43,10 +43,8 @@ func StatusOf(t approvals.Ticket, now, setBack time.Time) Status {
 		s.Caveat = false
 	case t.Finding != nil && t.Finding.TookEffect():
 		s.Text += ", but took effect"
-	case t.Finding != nil && t.State == approvals.Succeeded && Resolved(t):
-		s.Text = "resolved as succeeded, but had no effect"
 	case t.Finding != nil && t.State == approvals.Succeeded:
-		s.Text += ", but had no effect"
+		s.Text = "no effect"
 	case t.Finding != nil:
 		s.Text += ", and had no effect"
 		s.Caveat = false

@@ -34,13 +34,13 @@ func (s Subject) Excerpt(room, lines int) Excerpt {
 	e.skipRoutine()
 	e.headers()
 	e.body()
-	return Excerpt{Text: orEllipsis(e.out.String()), Account: e.account(false), Complete: !e.full}
+	return Excerpt{Text: orEllipsis(e.out.String()), Account: e.account(), Complete: !e.full}
 }
 
 // Exact shows the call as it is sent, in at most room units.
 func (s Subject) Exact(room int) Excerpt {
 	e := s.reveal(room, exactly)
-	return Excerpt{Text: e.out.String(), Account: e.account(true), Complete: !e.full}
+	return Excerpt{Text: e.out.String(), Account: e.account(), Complete: !e.full}
 }
 
 // Line is the request line alone, with an ellipsis if that is not all of it. It does not look at the rest of the call.
@@ -241,15 +241,15 @@ func (e *callWriter) writeJSON(text string) (shown int) {
 	return shown + e.write(text[shown:], lines)
 }
 
-// account summarises what is redacted, cut and escaped. With all, it also counts the parts that are shown whole.
-func (e *callWriter) account(all bool) (out []string) {
+// account summarises what is redacted, cut and escaped.
+func (e *callWriter) account() (out []string) {
 	if e.run {
 		return []string{"Countersign cannot check which command runs"}
 	}
-	if all || e.bodyShown < e.call.BodySize() || e.bodyHidden > 0 {
+	if e.bodyShown < e.call.BodySize() || e.bodyHidden > 0 {
 		out = append(out, e.bodyAccount())
 	}
-	if n := len(e.listed); n > e.headersShown || all && n > 0 {
+	if n := len(e.listed); n > e.headersShown {
 		text := "headers: " + plural.Number(e.headersShown) + " shown"
 		if e.headersHidden > 0 {
 			text += ", " + plural.Number(e.headersHidden) + " redacted"
@@ -286,9 +286,6 @@ func (e *callWriter) changes() (out []string) {
 }
 
 func (e *callWriter) bodyAccount() string {
-	if e.call.BodySize() == 0 {
-		return "no body"
-	}
 	if e.extracted {
 		return "binary body, shown as its size, its hash and extracted text"
 	}

@@ -42,18 +42,21 @@ func (s Subject) InFields(shown func(BodyField) bool) (Excerpt, bool) {
 		return Excerpt{}, false
 	}
 	out := Excerpt{Call: strings.Split(e.out.String(), "\n")}
-	others, count, ok := e.otherFields(shown)
+	count := 0
+	others, ok := e.otherFields(func(f BodyField) bool {
+		if shown(f) {
+			return true
+		}
+		count++
+		return count > maxOthers
+	})
 	if !ok {
 		return Excerpt{}, false
 	}
 	w := callWriter{screen: screen{room: roomOthers, ordered: true}}
 	for i, line := range others {
 		w.put(strings.Repeat("\n", min(i, 1)))
-		if e.call.IsJSON() {
-			w.writeJSON(line)
-		} else {
-			w.write(line, oneLine)
-		}
+		w.writeField(line, e.call.IsJSON())
 	}
 	if out.Complete = !w.full && count <= maxOthers; out.Complete {
 		out.Text, e.spelled = w.out.String(), e.spelled+w.spelled
@@ -67,30 +70,32 @@ func (s Subject) InFields(shown func(BodyField) bool) (Excerpt, bool) {
 	return out, true
 }
 
-// otherFields counts the fields of the body that are not shown yet, and returns the first of them as lines. It
-// returns false if the body has no fields or cannot be redacted.
-func (e *callWriter) otherFields(shown func(BodyField) bool) (lines []string, count int, ok bool) {
+// writeField writes a line from [callWriter.otherFields].
+func (e *callWriter) writeField(line string, isJSON bool) {
+	if isJSON {
+		e.writeJSON(line)
+	} else {
+		e.write(line, oneLine)
+	}
+}
+
+// otherFields returns the fields of the body as lines, except those that skip names. It returns false if the body has no
+// fields or cannot be redacted.
+func (e *callWriter) otherFields(skip func(BodyField) bool) (lines []string, ok bool) {
 	parts, understood := e.call.Body()
 	if e.call.BodySize() == 0 || !understood {
-		return nil, 0, understood
+		return nil, understood
 	}
 	for _, p := range parts {
 		if p.Hidden {
 			e.bodyHidden++
 		}
 	}
-	listed := func(f BodyField) bool {
-		if shown(f) {
-			return false
-		}
-		count++
-		return count <= maxOthers
-	}
 	body, _ := e.call.BodyText()
 	switch {
 	case e.call.IsJSON():
 		ok = display.JSONLeaves(body, func(leaf display.Leaf) {
-			if listed(BodyField{Variable: "body", Path: leaf.Path, Name: leaf.Name(), JSON: leaf.Value}) {
+			if !skip(BodyField{Variable: "body", Path: leaf.Path, Name: leaf.Name(), JSON: leaf.Value}) {
 				lines = append(lines, leaf.Name()+": "+leaf.Value)
 			}
 		})
@@ -99,10 +104,10 @@ func (e *callWriter) otherFields(shown func(BodyField) bool) (lines []string, co
 		fields, ok = display.FormFields(body)
 		for _, f := range fields {
 			value, _ := json.Marshal(f.Value) // a string always marshals
-			if listed(BodyField{Variable: "form", Path: []string{f.Name}, Name: f.Name, JSON: string(value)}) {
+			if !skip(BodyField{Variable: "form", Path: []string{f.Name}, Name: f.Name, JSON: string(value)}) {
 				lines = append(lines, f.Name+" = "+f.Value)
 			}
 		}
 	}
-	return lines, count, ok
+	return lines, ok
 }

@@ -20,7 +20,7 @@ type Sheet struct {
 	BodyBytes int
 	// Words are the requester's texts: the justification, on_behalf_of and the callback URL.
 	Words []SheetWords
-	// Account says what is shown, hidden and spelled out.
+	// Account says what is hidden and spelled out.
 	Account []string
 	// Obstacle is why the call cannot be approved, or "". It completes "it cannot be approved, because …".
 	Obstacle string
@@ -58,7 +58,7 @@ func NewSheet(s Subject, obstacle string) Sheet {
 	e.body()
 	out := Sheet{
 		Method: spelled(Verb(call), asciiLine), Address: spelled(s.Address(), asciiLine),
-		BodyBytes: e.call.BodySize(), Account: e.account(true), Obstacle: obstacle,
+		BodyBytes: e.call.BodySize(), Account: e.account(), Obstacle: obstacle,
 	}
 	if s.isRun() { // its call is not shown
 		out.BodyBytes = display.Mask(s.Ticket).BodySize()

@@ -90,7 +90,9 @@ func TestOnlyAnUnsentCallWithAnApprovalHasAStopButton(t *testing.T) {
 	t.Parallel()
 	for name, v := range states(t) {
 		want := v.Ticket.State == approvals.Approved || v.Ticket.State.Open() && readerApproved(v)
-		require.Equal(t, want, strings.Contains(string(render.Card(v).JSON()), `"Stop…"`), name)
+		card := string(render.Card(v).JSON())
+		require.Equal(t, want, strings.Contains(card, `"Stop…"`) || strings.Contains(card, `"Stop or withdraw…"`), name)
+		require.LessOrEqual(t, strings.Count(card, `"style":"danger"`), 1, "only Deny is red")
 	}
 }
 

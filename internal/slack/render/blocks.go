@@ -74,7 +74,7 @@ func bold(text string) slackgo.RichTextSectionElement {
 	return slackgo.NewRichTextSectionTextElement(text, &slackgo.RichTextSectionTextStyle{Bold: true})
 }
 
-// monospace is [literal] for a field of the call among other text.
+// monospace is [literal] for code among other text.
 func monospace(text string) slackgo.RichTextSectionElement {
 	return slackgo.NewRichTextSectionTextElement(text, &slackgo.RichTextSectionTextStyle{Code: true})
 }

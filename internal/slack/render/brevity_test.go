@@ -33,7 +33,7 @@ func TestRoutineDetailsAreOnlyInTheFullView(t *testing.T) {
 	t.Parallel()
 	for _, v := range []render.View{refundView(t, "{"+refundFields+"}", withAccept("*/*")), pendingView(t, withAccept("*/*"))} {
 		card, full := inOrder(t, render.Card(v).Blocks), string(render.NewReview(v).JSON())
-		for _, detail := range []string{v.Fingerprint, "Accept: */*", v.Ticket.Callback.URL, "body is shown"} {
+		for _, detail := range []string{v.Fingerprint, "Accept: */*", v.Ticket.Callback.URL} {
 			require.NotContains(t, card, detail)
 			require.Contains(t, full, detail)
 		}

@@ -7,7 +7,6 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
-	"countersign/internal/actions/briefing"
 	"countersign/internal/actions/checks"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
@@ -65,9 +64,6 @@ func (v View) buttons(shown exhibit) slackgo.Block {
 	if v.takesQuestion() {
 		out = append(out, slackgo.NewButtonBlockElement(ActionAsk, v.carried(v.Handle), plainText("Ask for details…")))
 	}
-	if v.offersStop() {
-		out = append(out, v.stopButton())
-	}
 	return slackgo.NewActionBlock(id, append(out, v.menu(shown))...)
 }
 
@@ -107,56 +103,6 @@ func (v View) signButton() slackgo.BlockElement {
 
 func (v View) viewButton() slackgo.BlockElement {
 	return slackgo.NewButtonBlockElement(ActionView, v.carried(v.Handle), plainText("View full request"))
-}
-
-// confirmation is the text of the confirmation dialog. It has no room for both a grave warning and the time of the send.
-func (v View) confirmation() string {
-	grave, _ := v.items().Split(briefing.Kind.Grave)
-	if grave == nil {
-		end := "\n" + v.whenSent()
-		return v.confirmedCall(roomConfirm-describe.Units(end)) + end
-	}
-	warning := "WARNING: " + grave[0].Kind.Gist()
-	if len(grave) > 1 {
-		warning += " The card has more."
-	}
-	return warning + "\n" + v.confirmedCall(roomConfirm-describe.Units(warning)-1)
-}
-
-// confirmedCall describes the call in at most room units. Its parts may be cut, because the card shows all of them. The
-// fingerprint tells apart two calls that differ only in a hidden value.
-func (v View) confirmedCall(room int) string {
-	end := "\nRequested by " + describe.ShortLine(v.Ticket.Caller, roomRequester)
-	if v.Ticket.OnBehalfOf != "" {
-		end += " for " + describe.ShortInOrder(v.Directory.DisplayName(v.Ticket.OnBehalfOf), roomRequester)
-	}
-	end += "\nfingerprint " + describe.ShortASCII(v.shownFingerprint(), roomFingerprint)
-	room -= describe.Units(end)
-	title := v.summaryTitle(room)
-	switch {
-	case v.isRun():
-		return title + end
-	case len(describe.LeadFields(v.Ticket)) > 0:
-		title = v.summaryTitle(room / 2)
-		return title + "\n" + describe.Lead(v.Ticket, room-describe.Units(title)-1) + end
-	case title != "":
-		title = v.summaryTitle(room/2) + "\n"
-	}
-	start := title + describe.ShortASCII(describe.Verb(v.Ticket.Call), 10) + " "
-	return start + v.shortTarget(room-describe.Units(start)) + end
-}
-
-// whenSent ends the confirmation dialog.
-func (v View) whenSent() string {
-	switch {
-	case v.isRun():
-		return runConsequence
-	case v.Now.Before(v.Ticket.NotBefore):
-		return "The call is sent after the last approval, but not before " + v.Ticket.NotBefore.UTC().Format("2006-01-02 15:04 UTC") + "."
-	case v.Ticket.SentOnRepeat():
-		return "The call is sent when it is approved and a request is waiting."
-	}
-	return "The call is sent right after the last approval."
 }
 
 // shortTarget returns the address and the query in at most room units. A long address leaves the query half of the room.

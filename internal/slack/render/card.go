@@ -113,16 +113,8 @@ func (v View) size(shown exhibit, notes []slackgo.RichTextElement) int {
 
 // layOut arranges an open card. What needs attention is in normal type, and what is routine is in small print.
 func (v View) layOut(shown exhibit, notes []slackgo.RichTextElement) []slackgo.Block {
-	request, call := v.summaryFields(), shown.Call
-	switch {
-	case shown.Text == "":
-	case call != nil && describe.Units(shown.Text) <= roomInline/2 && !strings.Contains(shown.Text, "\n"):
-		request = joinShort(append(request, slackgo.NewRichTextSection(monospace(shown.Text))))
-	default:
-		request = append(request, preformatted(shown.Text))
-	}
 	words, _ := v.words()
-	request = joinShort(append(request, words...))
+	request, call := arranged(v.summaryFields(), shown, words), shown.Call
 	if len(request) == 0 { // Slack refuses an edit that removes the rich text of a message
 		request, call = append(request, preformatted(call[0])), call[1:]
 	}
@@ -147,8 +139,21 @@ func (v View) layOut(shown exhibit, notes []slackgo.RichTextElement) []slackgo.B
 	return blocks
 }
 
+// arranged is the one layout of a request. Its summary comes first, or else the plain call. The requester's words follow,
+// and then the fields of the body that the summary leaves out. A body is always in a code block.
+func arranged(summary []slackgo.RichTextElement, shown exhibit, words []slackgo.RichTextElement) []slackgo.RichTextElement {
+	var body []slackgo.RichTextElement
+	if shown.Text != "" {
+		body = append(body, preformatted(shown.Text))
+	}
+	if shown.Call == nil {
+		return slices.Concat(summary, body, words)
+	}
+	return append(joinShort(append(summary, words...)), body...)
+}
+
 // peopleBlocks says who has decided and who is awaited, and in small print who asks. During an upgrade, release 0.7.0
-// searches these two blocks, so their ids and their wording must stay.
+// searches these two blocks for the mentions after "waiting for", so their ids and those words must stay.
 func (v View) peopleBlocks() []slackgo.Block {
 	v.openWording = true
 	return []slackgo.Block{section(blockVotes, v.earlierStages()+v.progress()), contextLine(blockFacts, v.who())}
@@ -250,9 +255,6 @@ func (v View) who() string {
 	text := v.requestedBy()
 	stage, _ := v.stage()
 	text += " · " + v.ticketLink() + " · rule " + code(t.Plan.Rule, roomName) + v.references()
-	if len(t.Plan.Stages) > 1 || v.tally().Needed > 1 {
-		text += " · *" + v.place() + "* (" + mrkdwn(stage.Name, roomName) + ", " + v.quorum() + ")"
-	}
 	if stage.Round > 0 {
 		text += " · the policy became stricter: *approval needed again*"
 	}
@@ -277,25 +279,6 @@ func (v View) knowsRequester() bool {
 func (v View) inSmallPrint(w describe.Writing) bool {
 	onBehalf := []string{describe.HeadingOnBehalf, describe.HeadingOnBehalfProved, describe.HeadingOnBehalfOwn}
 	return slices.Contains(onBehalf, w.Heading) && v.knowsRequester()
-}
-
-// quorum says how many approvals are needed from how many people. It counts those who may still decide and those who
-// already did.
-func (v View) quorum() string {
-	a, needed := v.account(), v.tally().Needed
-	people, barred := make(map[string]bool), v.Ticket.Barred(v.Directory)
-	for _, name := range a.WaitingFor {
-		people[name] = true
-	}
-	for _, vote := range a.Votes {
-		if vote.Stage == v.Stage && vote.Counts && !barred[vote.Person] {
-			people[v.Directory.CurrentName(vote.Person)] = true
-		}
-	}
-	if left := len(people); left < needed {
-		return fmt.Sprintf("needs %s, has %d", plural.Count(needed, "person", "people"), left)
-	}
-	return fmt.Sprintf("needs %d of %s", needed, plural.Count(len(people), "person", "people"))
 }
 
 // textStyle is how Slack shows one of the requester's texts.
@@ -388,20 +371,47 @@ func (v View) earlierStageUnmet() bool {
 	return false
 }
 
-// progress is "Approvals 1 of 2: @bo (15:16) · waiting for @chen · expires …". It lists each set if there are several.
+// count is "1 of 2 approvals from security". It names the stage only if there are several, and counts each of up to three
+// sets.
+func (v View) count() string {
+	tally := v.tally()
+	text := fmt.Sprintf("%d of %s", tally.Have, plural.Count(tally.Needed, "approval", "approvals"))
+	var sets []string
+	for _, set := range tally.Sets {
+		from := strings.ReplaceAll(strings.Join(set.From, " or "), approvals.RequestersManager, "the requester's manager")
+		sets = append(sets, fmt.Sprintf("%d of %d from %s", len(set.By), set.Approvals, mrkdwn(from, roomName)))
+		if len(tally.Sets) == 1 && !slices.ContainsFunc(set.From, v.isPerson) { // the card mentions people anyway
+			text += " from " + mrkdwn(from, roomName)
+		}
+	}
+	if len(sets) > 1 && len(sets) <= 3 {
+		text += " (" + strings.Join(sets, ", ") + ")"
+	}
+	if len(v.Ticket.Plan.Stages) < 2 {
+		return text
+	}
+	place := "*" + describe.Capital(v.place()) + "*"
+	if stage, _ := v.stage(); !strings.HasSuffix(text, " from "+mrkdwn(stage.Name, roomName)) {
+		place += " (" + mrkdwn(stage.Name, roomName) + ")"
+	}
+	return place + ": " + text
+}
+
+// isPerson reports whether a name in a rule is that of one person.
+func (v View) isPerson(name string) bool {
+	_, listed := v.Directory.People[name]
+	return listed
+}
+
+// progress is "1 of 2 approvals from security: @bo (15:16) · waiting for @chen · expires …".
 func (v View) progress() string {
 	tally := v.tally()
-	lines := []string{fmt.Sprintf("Approvals %d of %d", tally.Have, tally.Needed)}
+	lines := []string{v.count()}
 	if by := v.votes(approvals.Approve); len(by) > 0 {
 		lines[0] += ": " + list(by, "")
 	}
 	if tally.Denials > 0 {
 		lines = append(lines, fmt.Sprintf("denied by %d of %d: %s", tally.Denials, tally.DenialsNeeded, list(v.votes(approvals.Deny), "")))
-	}
-	if n := len(tally.Sets); n > 1 && n <= 3 {
-		for _, set := range tally.Sets {
-			lines = append(lines, fmt.Sprintf("%d of %d from %s", len(set.By), set.Approvals, mrkdwn(strings.ReplaceAll(strings.Join(set.From, " or "), approvals.RequestersManager, "the requester's manager"), 40)))
-		}
 	}
 	waiting := "no eligible approver"
 	if who := v.deciders(); len(who) > 0 {

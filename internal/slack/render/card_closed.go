@@ -45,10 +45,10 @@ func (v View) background() []slackgo.RichTextElement {
 func (v View) closedRequest(more ...slackgo.RichTextElement) []slackgo.Block {
 	v.Moved, v.Unconfirmed, v.cachedObstacle = false, false, nil // they only prevent an approval
 	v = v.withObstacle()
-	request, small := v.closedCall()
-	request = joinShort(append(request, more...))
+	shown, small := v.closedCall()
+	request := arranged(v.summaryFields(), shown, more)
 	if len(request) == 0 { // Slack refuses an edit that removes the rich text of a message
-		request, small = append(request, inlineCode(small[0])), nil
+		request, small = append(request, preformatted(small[0])), nil
 	}
 	blocks := []slackgo.Block{rich(blockRequest, request...)}
 	if len(small) > 0 {
@@ -60,15 +60,15 @@ func (v View) closedRequest(more ...slackgo.RichTextElement) []slackgo.Block {
 	return blocks
 }
 
-// closedCall returns the summary and the rest of the body, and the small print about the call. A long body is cut.
-func (v View) closedCall() (request []slackgo.RichTextElement, small []string) {
-	request = v.summaryFields()
+// closedCall returns what the summary leaves out of the call, and the small print about it. A long body is cut.
+func (v View) closedCall() (shown exhibit, small []string) {
 	line := SubjectOf(v).Line(roomLine)
 	if v.isRun() || v.obstacle() != "" {
-		return append(request, inlineCode(line)), nil
+		shown.Text = line
+		return shown, nil
 	}
 	if refs := v.pushedRefs(); refs != nil {
-		return v.closedPush(request, refs, line)
+		return v.closedPush(refs, line)
 	}
 	shown, compact := v.compact()
 	if !compact {
@@ -79,15 +79,12 @@ func (v View) closedCall() (request []slackgo.RichTextElement, small []string) {
 		if !shown.Complete && len(shown.Account) > 0 {
 			small = []string{strings.Join(shown.Account, " · ")}
 		}
-		return append(request, preformatted(shown.Text)), small
+		return shown, small
 	}
-	if shown.Text != "" {
-		request = joinShort(append(request, inlineCode(strings.ReplaceAll(shown.Text, "\n", "  "))))
+	if v.Ticket.Done() && (shown.Text != "" || v.summaryFields() != nil) {
+		return shown, nil // the summary names the call
 	}
-	if v.Ticket.Done() && len(request) > 0 {
-		return request, nil // the summary names the call
-	}
-	return request, []string{line}
+	return shown, []string{line}
 }
 
 // maxPushedRefs is how many refs a closed card names.
@@ -107,13 +104,14 @@ func (v View) pushedRefs() []string {
 }
 
 // closedPush is closedCall for a git push. It has the refs in place of git's wire format.
-func (v View) closedPush(fields []slackgo.RichTextElement, refs []string, line string) (request []slackgo.RichTextElement, small []string) {
+func (v View) closedPush(refs []string, line string) (shown exhibit, small []string) {
+	shown.Call = []string{line}
 	if v.Ticket.ShownSummary().Title == "" || !v.Ticket.Done() {
 		small = []string{line}
 	}
 	listsRefs := func(f approvals.SummaryField) bool { return strings.HasPrefix(refs[0], f.Label+" ") }
 	if slices.ContainsFunc(v.Ticket.ShownSummary().Fields, listsRefs) { // the preset's summary has a field for each verb
-		return fields, small
+		return shown, small
 	}
 	var lines []string
 	for _, ref := range refs[:min(len(refs), maxPushedRefs)] {
@@ -122,9 +120,6 @@ func (v View) closedPush(fields []slackgo.RichTextElement, refs []string, line s
 	if rest := len(refs) - len(lines); rest > 0 {
 		lines = append(lines, "and "+plural.Number(rest)+" more")
 	}
-	return append(fields, inlineCode(strings.Join(lines, "\n"))), small
-}
-
-func inlineCode(text string) slackgo.RichTextElement {
-	return slackgo.NewRichTextSection(monospace(text))
+	shown.Text = strings.Join(lines, "\n")
+	return shown, small
 }

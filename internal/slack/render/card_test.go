@@ -125,14 +125,11 @@ func TestOnlyAnOpenCardOfTheCurrentStageHasButtons(t *testing.T) {
 			if v.Ticket.Question == nil { // one at a time
 				want = append(want, render.ActionAsk)
 			}
-			if readerApproved(v) {
-				want = append(want, render.ActionStop)
-			}
 			want = append(want, render.ActionView)
 			if v.Ticket.Plan.BreakGlass != nil {
 				want = append(want, render.ActionBreakGlass)
 			}
-			if v.Reader == "" { // the requester may see it
+			if v.Reader == "" || readerApproved(v) { // the requester may see it in a channel
 				want = append(want, render.ActionStop)
 			}
 			require.Equal(t, want, buttons(render.Card(v)), name)
@@ -186,16 +183,16 @@ func TestCardStatesTheEffect(t *testing.T) {
 		"stage_1_of_2":      "",
 		"denied":            ":no_entry: Denied by <@U02CHEN>. Nothing was sent. Callback not delivered yet.",
 		"expired":           ":hourglass: The request expired without a decision. No decision came from <@U02BO>, <@U02CHEN> or *eve*. Nothing was sent. Callback not delivered yet.",
-		"succeeded":         ":white_check_mark: Approved by <@U02BO> and <@U02CHEN>. The upstream responded with *200* in 312 ms. Callback not delivered yet.",
-		"failed":            ":x: Approved by <@U02BO> and <@U02CHEN>. The upstream responded with *503* in 312 ms. *The call may have taken effect.* Check the upstream before you repeat it. Callback not delivered yet.",
+		"succeeded":         ":white_check_mark: The upstream responded with *200* in 312 ms. Approved by <@U02BO> and <@U02CHEN>. Callback not delivered yet.",
+		"failed":            ":warning: The upstream responded with *503* in 312 ms. *The call may have taken effect.* Check the upstream before you repeat it. Approved by <@U02BO> and <@U02CHEN>. Callback not delivered yet.",
 		"allowed_by_policy": ":hourglass_flowing_sand: Allowed by rule `read-only`. No approval was needed. The call is queued to be sent.",
 		"held":              ":hourglass_flowing_sand: Approved by <@U02BO> and <@U02CHEN>. The call is scheduled for " + inThreeHours + ".",
 		"released":          ":hourglass_flowing_sand: Approved by <@U02BO> and <@U02CHEN>. The call is queued to be sent.",
 		"scheduled":         "The call is sent after you approve, not before " + inThreeHours + ". If that time has passed by then, it is sent at once.",
 		"superseded":        ":leftwards_arrow_with_hook: Superseded by <https://countersign.example.com/t/" + otherTicket + "|tkt_01k9…r7q8>. Nothing was sent. Callback not delivered yet.",
 		"glass_broken":      ":hourglass_flowing_sand: <@U02DEV> approved this call alone: 2 approvals were bypassed. The call is queued to be sent.",
-		"glass_broken_succeeded": ":white_check_mark: <@U02DEV> approved this call alone: 1 approval was bypassed. Already approved by <@U02BO>. " +
-			"The upstream responded with *200* in 312 ms. Callback not delivered yet.",
+		"glass_broken_succeeded": ":white_check_mark: The upstream responded with *200* in 312 ms. " +
+			"<@U02DEV> approved this call alone: 1 approval was bypassed. Already approved by <@U02BO>. Callback not delivered yet.",
 		"denied_in_a_place": ":no_entry: Denied by <@U02DAN> (for <@U02CHEN>). Nothing was sent. Callback not delivered yet.",
 		"stalled":           ":warning: *Too few eligible approvers remain:* of 2 needed approvals only 1 can be given by the remaining approvers.",
 		"asked_again_elsewhere": ":white_check_mark: Stage 1 is complete, approved by <@U02BO> and <@U02CHEN>. " +
@@ -219,16 +216,6 @@ func effectOf(m render.Message) string {
 		texts = append(texts, remarks.ContextElements.Elements[1].(*slackgo.TextBlockObject).Text)
 	}
 	return strings.Join(texts, " ")
-}
-
-func TestTheConfirmationNamesVerbTargetAndFingerprint(t *testing.T) {
-	t.Parallel()
-	v := pendingView(t, nil)
-	act := block(render.Card(v), "act").(*slackgo.ActionBlock)
-	confirm := act.Elements.ElementSet[0].(*slackgo.ButtonBlockElement).Confirm
-	require.Equal(t, slackgo.PlainTextType, confirm.Text.Type)
-	require.Equal(t, "DELETE billing.internal/v1/customers/42?hard=true\nRequested by payroll-bot for ana\nfingerprint "+v.Fingerprint+
-		"\nThe call is sent right after the last approval.", confirm.Text.Text)
 }
 
 func TestFullViewStatesTheEffect(t *testing.T) {

@@ -168,8 +168,7 @@ func (i HomeItem) blocks(id string, now time.Time) []slackgo.Block {
 	mayWithdraw := i.Own && (v.Ticket.State.Open() || v.account().Stoppable)
 	mayTakeBack := v.offersStop() && v.Ticket.ApprovedBy(v.Reader, v.Directory)
 	if (hasNoCard || mayWithdraw || mayTakeBack) && ValidHandle(v.Handle) {
-		stop := v.stopButton().WithStyle(slackgo.StyleDefault) // a list of red buttons would look like a list of faults
-		blocks = append(blocks, slackgo.NewActionBlock(id+":"+blockStop, append(v.changeButton(), stop)...))
+		blocks = append(blocks, slackgo.NewActionBlock(id+":"+blockStop, append(v.changeButton(), v.stopButton())...))
 	}
 	return blocks
 }

@@ -190,11 +190,12 @@ func TestConfiguredNamesAreEscapedInMrkdwn(t *testing.T) {
 	t.Parallel()
 	v := pendingView(t, func(s *approvals.Submission, p *approvals.Plan) {
 		s.Caller, p.Rule, p.Stages[0].Name = "<!channel>&", "r`<x>`", strings.Repeat("&", 200)
+		p.Stages = append(p.Stages, approvals.Stage{Name: "last", Denials: 1, Need: []approvals.ApproverSet{{From: []string{"oncall"}, Approvals: 1}}})
 	})
 	who := smallPrint(render.Card(v), "facts")
 	require.Contains(t, who, "*&lt;!channel&gt;&amp;*")
 	require.Contains(t, who, "`r'&lt;x&gt;'`")
-	require.Contains(t, who, "("+strings.Repeat("&amp;", 11)+"…,")
+	require.Contains(t, textsOf(t, render.Card(v).Blocks).all(), "*Stage 1 of 2* ("+strings.Repeat("&amp;", 11)+"…): 0 of 2 approvals from security")
 	require.NotContains(t, strings.TrimSuffix(render.Card(v).Text, ". Waiting for <@U02BO>, <@U02CHEN>"), "<")
 }
 

@@ -19,7 +19,8 @@ func TestClosedCardMarksALapsedApproval(t *testing.T) {
 	p := plan()
 	p.OnStale = approvals.StaleEnd
 	failed, _ := changed(t, approved(t, submitted(t, submission(), p), "bo", "chen"), without("bo", "chen"), p)
-	require.Contains(t, textsOf(t, render.Card(viewOf(failed, 0)).Blocks).all(), ":x: The approvals of <@U02BO> and <@U02CHEN> no longer count. *Nothing was sent*")
+	require.Contains(t, textsOf(t, render.Card(viewOf(failed, 0)).Blocks).all(),
+		":x: *Nothing was sent* (`approval_withdrawn`). The approvals of <@U02BO> and <@U02CHEN> no longer count.")
 }
 
 func TestNoMessageAsksAnApproverWhoIsNotNeeded(t *testing.T) {

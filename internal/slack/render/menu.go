@@ -19,7 +19,12 @@ func (v View) menu(shown exhibit) slackgo.BlockElement {
 	if shown.obstacle == "" && v.Ticket.Plan.BreakGlass != nil {
 		options = append(options, v.option(ActionBreakGlass, "Break glass…"))
 	}
-	if v.Reader == "" && len(v.requesters()) > 0 {
+	switch mayWithdraw := v.Reader == "" && len(v.requesters()) > 0; {
+	case v.offersStop() && mayWithdraw:
+		options = append(options, v.option(ActionStop, "Stop or withdraw…"))
+	case v.offersStop():
+		options = append(options, v.option(ActionStop, "Stop…"))
+	case mayWithdraw:
 		options = append(options, v.option(ActionStop, "Withdraw my request…"))
 	}
 	return slackgo.NewOverflowBlockElement(ActionMenu, options...)

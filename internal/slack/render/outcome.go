@@ -12,82 +12,112 @@ import (
 	"countersign/internal/text/plural"
 )
 
-// outcome describes the state of a ticket on a card that is not open for decisions.
+// outcome describes the state of a ticket on a card that is not open for decisions. For a ticket that has ended, it starts
+// with the outcome, and ends with the approval.
 func (v View) outcome() string {
 	t := v.Ticket
-	text := v.happened() + v.resolution()
-	if t.State == approvals.Executing && !t.CancelRequestedAt.IsZero() && !v.isRun() {
-		text += " A request to stop it came too late."
+	switch {
+	case v.isRun() && t.Grant != nil && t.Done():
+		return sentences(v.sign(), v.runProgress(), v.finding(), v.awaitedResolution(), v.approved())
+	case t.State.Open():
+		return v.elsewhere()
+	case t.State == approvals.Approved, t.State == approvals.Executing:
+		return sentences(":hourglass_flowing_sand:", v.approved(), v.underWay())
+	case !t.Done():
+		return "You cannot approve or deny this request here."
 	}
-	return text
+	return sentences(v.sign(), v.finding(), v.ending())
 }
 
-// resolution says who can resolve an unknown outcome, or who has settled a doubt.
-func (v View) resolution() string {
+// sentences joins the texts that are not empty.
+func sentences(texts ...string) string {
+	return strings.Join(slices.DeleteFunc(texts, func(text string) bool { return text == "" }), " ")
+}
+
+// sign returns the emoji for the outcome of a ticket that has ended.
+func (v View) sign() string {
+	t := v.Ticket
+	incomplete := account.Truncated(t) || v.runFailures != ""
+	switch {
+	case account.Succeeded(t) && !incomplete:
+		return ":white_check_mark:"
+	case account.FinalEffect(t) != account.NoEffect:
+		return ":warning:"
+	case t.State == approvals.Denied:
+		return ":no_entry:"
+	case t.State == approvals.Expired:
+		return ":hourglass:"
+	case t.State == approvals.Cancelled:
+		return ":leftwards_arrow_with_hook:"
+	}
+	return ":x:"
+}
+
+// finding says who has settled a doubt or corrected the outcome, or returns "".
+func (v View) finding() string {
 	end := v.account().End
 	switch f := v.Ticket.Finding; {
 	case f != nil && !account.Contradicted(v.Ticket):
-		return fmt.Sprintf(" %s checked the upstream %s, and *%s*.", v.person(f.By.Name), date(f.At), account.Found(*f))
-	case end != nil && end.Resolved:
-		text := fmt.Sprintf(" %s resolved the outcome as *%s* %s.", list(v.people(end.People), " and "), v.Ticket.State, date(end.At))
-		if f != nil {
-			text += fmt.Sprintf(" :warning: The response arrived later, and Countersign *%s*.", account.Found(*f))
-		}
-		return text
-	case v.Ticket.State != approvals.OutcomeUnknown:
+		return fmt.Sprintf("%s checked the upstream %s, and *%s*.", v.person(f.By.Name), date(f.At), account.Found(*f))
+	case end == nil || !end.Resolved:
 		return ""
-	case len(v.resolvers) == 0:
-		return " An operator must check the upstream and resolve the ticket."
+	case f != nil:
+		return fmt.Sprintf("The response arrived late, and Countersign *%s*. %s had resolved the outcome as %s %s.",
+			account.Found(*f), list(v.people(end.People), " and "), v.Ticket.State, date(end.At))
 	}
-	return " An operator must check the upstream and resolve the ticket: ask " + list(v.people(v.resolvers), " or ") + "."
+	return fmt.Sprintf("%s resolved the outcome as *%s* %s.", list(v.people(end.People), " and "), v.Ticket.State, date(end.At))
 }
 
-func (v View) happened() string {
-	if v.isRun() && v.Ticket.Grant != nil {
-		return v.runOutcome()
+// awaitedResolution says who can resolve an unknown outcome, or returns "".
+func (v View) awaitedResolution() string {
+	switch {
+	case v.Ticket.State != approvals.OutcomeUnknown || v.Ticket.Finding != nil:
+		return ""
+	case len(v.resolvers) == 0:
+		return "An operator must check the upstream and resolve the ticket."
 	}
-	if w := account.WaitOf(v.Ticket, v.Delay, v.Now); w != nil && w.Unusual {
-		return ":hourglass_flowing_sand: " + v.approved() + " " + w.Text(date)
+	return "An operator must check the upstream and resolve the ticket: ask " + list(v.people(v.resolvers), " or ") + "."
+}
+
+// underWay says what an approved call waits for, or that it is being sent.
+func (v View) underWay() string {
+	t := v.Ticket
+	switch wait := account.WaitOf(t, v.Delay, v.Now); {
+	case v.isRun() && t.Grant != nil:
+		return v.runProgress()
+	case t.State == approvals.Executing && !t.CancelRequestedAt.IsZero() && (wait == nil || !wait.Unusual):
+		return "The call is being sent. A request to stop it came too late."
+	case wait != nil && wait.Unusual:
+		return wait.Text(date)
+	case t.State == approvals.Executing:
+		return "The call is being sent."
+	case v.isRun():
+		return "The caller can start the command until " + date(t.ExecuteBy) + "."
+	case v.scheduled():
+		return "The call is scheduled for " + date(t.NotBefore) + "."
+	case t.AwaitsRequest():
+		return v.awaitedRequest()
 	}
-	switch t := v.Ticket; t.State {
-	case approvals.Pending, approvals.NeedsInfo:
-		return v.elsewhere()
-	case approvals.Approved:
-		if v.isRun() {
-			return ":hourglass_flowing_sand: " + v.approved() + " The caller can start the command until " + date(t.ExecuteBy) + "."
-		}
-		if v.scheduled() {
-			return ":hourglass_flowing_sand: " + v.approved() + " The call is scheduled for " + date(t.NotBefore) + "."
-		}
-		if t.AwaitsRequest() {
-			return ":hourglass_flowing_sand: " + v.approved() + " " + v.awaitedRequest()
-		}
-		return ":hourglass_flowing_sand: " + v.approved() + " The call is queued to be sent."
-	case approvals.Executing:
-		return ":hourglass_flowing_sand: " + v.approved() + " The call is being sent."
-	case approvals.Succeeded:
-		if !account.Succeeded(t) {
-			return ":x: " + v.approved()
-		}
-		if account.Truncated(t) {
-			return ":warning: " + v.approved() + v.answer() + " " + describe.Truncated
-		}
-		return ":white_check_mark: " + v.approved() + v.answer()
-	case approvals.Failed:
-		if account.FinalEffect(t) == account.TookEffect {
-			return ":warning: " + v.approved() + v.answer()
-		}
-		return ":x: " + v.approved() + v.answer()
-	case approvals.OutcomeUnknown:
-		return ":warning: " + v.approved() + " The call may have been sent, but no response was recorded. It will not be retried."
-	case approvals.Denied:
+	return "The call is queued to be sent."
+}
+
+// ending says how a ticket ended, and who had approved it.
+func (v View) ending() string {
+	switch t := v.Ticket; {
+	case t.State == approvals.Denied:
 		return v.denied()
-	case approvals.Expired:
+	case t.State == approvals.Expired:
 		return v.expired()
-	case approvals.Cancelled:
+	case t.State == approvals.Cancelled:
 		return v.cancelled()
+	case t.State == approvals.OutcomeUnknown:
+		return sentences("The call may have been sent, but no response was recorded. It will not be retried.", v.awaitedResolution(), v.approved())
+	case t.State == approvals.Succeeded && !account.Succeeded(t): // its response would contradict the finding
+		return v.approved()
+	case t.State == approvals.Succeeded && account.Truncated(t):
+		return sentences(v.answer(), describe.Truncated, v.approved())
 	}
-	return "You cannot approve or deny this request here."
+	return sentences(v.answer(), v.approved())
 }
 
 // scheduled reports whether an approved ticket is waiting for its not_before time.
@@ -204,22 +234,22 @@ func (v View) answer() string {
 	case a.End.Resolved && v.Ticket.Finding != nil:
 		return ""
 	case a.End.Resolved && a.Send == approvals.SendStateUnknown:
-		return " No response was recorded, so the call may have reached the upstream."
+		return "No response was recorded, so the call may have reached the upstream."
 	case a.End.Resolved:
-		return " No response was recorded."
+		return "No response was recorded."
 	case r == nil && (a.Restored || v.isRun()):
-		return " The ticket failed" + v.problemCode() + ". " + v.nothingSent()
+		return "The ticket failed" + v.problemCode() + ". " + v.nothingSent()
 	case a.Send == approvals.SendStateNotSent && account.StoppedAsDuplicate(v.Ticket):
-		return " *" + mrkdwn(describe.Capital(v.Ticket.Problem.Detail), roomReason) + ".*"
+		return "*" + mrkdwn(describe.Capital(v.Ticket.Problem.Detail), roomReason) + ".*"
 	case a.Send == approvals.SendStateNotSent:
-		return " *Nothing was sent*" + v.problemCode() + "."
+		return "*Nothing was sent*" + v.problemCode() + "."
 	case r == nil:
-		return " There is no response from the upstream" + v.problemCode() + "."
+		return "There is no response from the upstream" + v.problemCode() + "."
 	}
-	text := fmt.Sprintf(" The upstream responded with *%d* in %s ms", r.Status, plural.Number(int(r.DurationMS)))
+	text := fmt.Sprintf("The upstream responded with *%d* in %s ms", r.Status, plural.Number(int(r.DurationMS)))
 	succeeded, failed := ".", "."
 	if v.form != nil {
-		text = " The call was sent to " + v.upstream()
+		text = "The call was sent to " + v.upstream()
 		succeeded, failed = ", and succeeded.", ", and failed."
 	}
 	switch {
@@ -266,25 +296,24 @@ func (v View) nothingSent() string {
 
 func (v View) denied() string {
 	if len(v.account().End.People) == 0 && v.form != nil {
-		return ":no_entry: Denied by the current policy. " + v.nothingSent()
+		return "Denied by the current policy. " + v.nothingSent()
 	}
 	if len(v.account().End.People) == 0 {
-		return ":no_entry: Denied by rule " + code(v.Ticket.Plan.Rule, roomName) + ". " + v.nothingSent()
+		return "Denied by rule " + code(v.Ticket.Plan.Rule, roomName) + ". " + v.nothingSent()
 	}
-	return ":no_entry: Denied by " + list(v.deniers(v.Ticket.Stage), " and ") + ". " + v.approvedEarlier() + v.nothingSent()
+	return "Denied by " + list(v.deniers(v.Ticket.Stage), " and ") + ". " + v.approvedEarlier() + v.nothingSent()
 }
 
 func (v View) expired() string {
-	if !v.Ticket.ApprovedAt.IsZero() && v.Ticket.SentOnRepeat() {
-		return ":hourglass: " + v.approved() + " The request was not repeated in time. " + v.nothingSent()
+	switch {
+	case v.Ticket.ApprovedAt.IsZero():
+		return "The request expired " + v.reached() + ". " + v.approvedEarlier(v.approversOf(v.Ticket.Stage)...) + v.undecided() + v.nothingSent()
+	case v.Ticket.SentOnRepeat():
+		return sentences("The request was not repeated in time.", v.nothingSent(), v.approved())
+	case v.isRun():
+		return sentences("The approval expired.", v.nothingSent(), v.approved())
 	}
-	if !v.Ticket.ApprovedAt.IsZero() && v.isRun() {
-		return ":hourglass: " + v.approved() + " The approval expired. " + v.nothingSent()
-	}
-	if !v.Ticket.ApprovedAt.IsZero() {
-		return ":hourglass: " + v.approved() + " The approval expired before the call could be sent. " + v.nothingSent()
-	}
-	return ":hourglass: The request expired " + v.reached() + ". " + v.approvedEarlier(v.approversOf(v.Ticket.Stage)...) + v.undecided() + v.nothingSent()
+	return sentences("The approval expired before the call could be sent.", v.nothingSent(), v.approved())
 }
 
 // reached says how far the approvers got, such as "with 1 of 2 approvals, from @bo".
@@ -322,7 +351,6 @@ func (v View) undecided() string {
 
 func (v View) cancelled() string {
 	t, end := v.Ticket, v.account().End
-	const icon = ":leftwards_arrow_with_hook: "
 	who, text := list(v.people(end.People), " and "), "Cancelled."
 	switch {
 	case t.SupersededBy != "" && who != "":
@@ -330,7 +358,7 @@ func (v View) cancelled() string {
 	case t.SupersededBy != "":
 		text = "Superseded by " + v.otherLink(t.SupersededBy) + "."
 	case v.upstreamChanged():
-		text = icon + "Cancelled: the upstream's configuration changed after this call was submitted. " + v.approvedEarlier() + v.nothingSent()
+		text = "Cancelled: the upstream's configuration changed after this call was submitted. " + v.approvedEarlier() + v.nothingSent()
 		if v.account().Send == approvals.SendStateNotSent && v.form == nil {
 			text += " The caller must submit it again."
 		}
@@ -343,9 +371,9 @@ func (v View) cancelled() string {
 		text = "Stopped by " + who + "."
 	}
 	if t.ApprovedAt.IsZero() {
-		return icon + text + " " + v.approvedEarlier() + v.nothingSent()
+		return text + " " + v.approvedEarlier() + v.nothingSent()
 	}
-	return icon + strings.TrimSpace(v.approved()+" "+text) + " " + v.nothingSent()
+	return sentences(text, v.nothingSent(), v.approved())
 }
 
 // upstreamChanged reports whether the ticket was cancelled because its upstream was reconfigured.

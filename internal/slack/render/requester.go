@@ -1,8 +1,6 @@
 package render
 
 import (
-	"strings"
-
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
@@ -88,50 +86,45 @@ func (v View) waitsFor() string {
 }
 
 // RequestLine renders the one line that notifies a person of a change to their [RequestNotice], because an edit notifies
-// no one. It repeats no value of the call, so that no one takes it for a second call.
+// no one.
 func RequestLine(v View) Message {
 	v = v.masked().accounted()
 	switch t := v.Ticket; {
 	case t.Done():
-		return v.requestLine("has ended: " + strings.ToLower(v.title()))
+		return v.line(v.title(), "")
 	case account.Orphaned(t):
-		return v.requestLine("is stalled, because " + account.StallCause(t))
+		return v.line("Stalled", describe.Capital(account.StallCause(t))+".")
 	case t.Stalled != nil:
-		return v.requestLine("has too few approvers left")
+		return v.line("Stalled", "Too few approvers are left.")
 	case v.account().Attendance.Unattended:
-		return v.requestLine("may expire, because its approvers are not at work")
+		return v.line("May expire", "Its approvers are not at work.")
 	}
-	return v.requestLine("has not ended yet")
+	return v.line("Not finished yet", "")
 }
 
 // FindingLine is [RequestLine] for a ticket that has got a finding.
 func FindingLine(v View) Message {
-	v = v.masked()
-	f := *v.Ticket.Finding
-	return v.requestLine("was checked: " + account.Finder(f) + " " + account.Found(f))
-}
-
-// OutcomeLine replaces an [OutcomeNotice] if the requester has another message with the outcome.
-func OutcomeLine(v View) Message {
 	v = v.masked().accounted()
-	return v.lineTo("Another message", "has ended: "+strings.ToLower(v.title()))
+	f := *v.Ticket.Finding
+	return v.line(v.title(), describe.Capital(account.Finder(f))+" "+account.Found(f)+".")
 }
 
-func (v View) requestLine(news string) Message { return v.lineTo("Its first message", news) }
-
-// lineTo names a request, and links to its page and to the message with its details.
-func (v View) lineTo(message, news string) Message {
-	v = v.masked()
-	const end = " has the details."
-	before, after := "Your request ", " "+news+". "
-	if v.form != nil {
-		before += "“" + describe.ShortInOrder(v.form.Title, roomTitle) + "” ("
-		after = ")" + after
+// line names the state and the title of a request. It links to the ticket's page, and to the message with the details.
+func (v View) line(state, news string) Message {
+	headline := v.headlineOf(state)
+	if v.form != nil && v.summaryTitle(roomTitle) == "" {
+		headline = state + ": " + describe.ShortInOrder(v.form.Title, roomTitle)
+	}
+	if news != "" {
+		news = factSeparator + news
 	}
 	id := approvals.ShortenID(v.Ticket.ID)
-	line := slackgo.NewRichTextSection(literal(before), linked(id, v.pageOf(v.Ticket.ID)), literal(after), linked(message, v.Permalink), literal(end))
+	line := slackgo.NewRichTextSection(bold(headline), literal(news+factSeparator), linked(id, v.pageOf(v.Ticket.ID)))
+	if linkable(v.Permalink) {
+		line.Elements = append(line.Elements, literal(factSeparator), linked("Details", v.Permalink))
+	}
 	// Slack refuses an edit that removes the rich text of a message, and this line can replace a longer notice.
-	return Message{Text: entities.Replace(before + id + after + message + end), Blocks: []slackgo.Block{rich(blockOutcome, line)}}
+	return Message{Text: entities.Replace(headline + news + factSeparator + id), Blocks: []slackgo.Block{rich(blockOutcome, line)}}
 }
 
 // linked returns a link in rich text, or only its label if the address cannot be a link.

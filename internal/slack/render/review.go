@@ -38,15 +38,14 @@ const (
 type Review struct {
 	view     View
 	pages    []reviewPage
-	total    int
 	account  []string
 	obstacle string
 }
 
-// reviewPage holds one page and its byte range within the whole text.
+// reviewPage holds one page, and the offset of its first byte within the whole text.
 type reviewPage struct {
-	parts    []passage
-	from, to int
+	parts []passage
+	from  int
 }
 
 // NewReview lays out the whole request of a view.
@@ -62,9 +61,6 @@ func NewReview(v View) Review {
 	}
 	passages = slices.Concat(passages, []passage{exact}, v.withoutDirectory().passages())
 	cut := !call.Complete
-	for _, p := range passages {
-		r.total += len(p.text)
-	}
 	r.pages = paginate(passages)
 	if len(r.pages) > MaxReviewPages {
 		r.pages, cut = r.pages[:MaxReviewPages], true
@@ -138,9 +134,10 @@ func WithDenial(v View) View {
 // in wording invalidates open reviews.
 func (r Review) content(at int) []slackgo.Block {
 	p := r.pages[at]
-	where := fmt.Sprintf("Page %s of %s · bytes %s–%s of %s · fingerprint %s", plural.Number(at+1), plural.Number(len(r.pages)),
-		plural.Number(p.from+1), plural.Number(p.to), plural.Number(r.total), r.view.fingerprint())
-	blocks := []slackgo.Block{contextLine("page", where)}
+	var blocks []slackgo.Block
+	if len(r.pages) > 1 {
+		blocks = append(blocks, contextLine("page", "Page "+plural.Number(at+1)+" of "+plural.Number(len(r.pages))))
+	}
 	if at == 0 {
 		blocks = append(blocks, section(blockWho, r.view.withoutDirectory().requestedBy()+" · rule "+
 			code(r.view.Ticket.Plan.Rule, roomName)+" · "+r.view.ticketLink()))
@@ -153,7 +150,8 @@ func (r Review) content(at int) []slackgo.Block {
 			blocks = append(blocks, rich(fmt.Sprintf("p:%d:%d", i, j), chunk...))
 		}
 	}
-	return append(append(blocks, contextLine(blockHash, strings.Join(r.account, " · "))), r.grantContent(at)...)
+	remarks := append([]string{"fingerprint " + r.view.fingerprint()}, r.account...)
+	return append(append(blocks, contextLine(blockHash, strings.Join(remarks, " · "))), r.grantContent(at)...)
 }
 
 // says explains what the user can do on a page.
@@ -171,7 +169,7 @@ func (r Review) says(offer ReviewOffer, last bool) string {
 	case r.obstacle != "":
 		return "*This request cannot be approved from here:* " + r.obstacle + ". You can deny it on its card" + v.orPage() + "."
 	case offer == ReviewOnly:
-		return strings.TrimSpace("This is the whole request, on " + plural.Count(len(r.pages), "page", "pages") + ". " + unsent)
+		return strings.TrimSpace("This is the whole request. " + unsent)
 	case !last:
 		return unsent + "Read every page. You can approve on the last one."
 	default:
@@ -265,21 +263,21 @@ func paginate(passages []passage) []reviewPage {
 			n := cutAt(rest.text, room, room)
 			if n == 0 && at > page.from { // not even a character fits
 				out = append(out, page)
-				page = reviewPage{from: at, to: at}
+				page = reviewPage{from: at}
 				continue
 			}
 			n = max(n, 1) // an empty page has room for any character, so it never is 0
 			piece := rest
 			piece.text, rest.text = rest.text[:n], rest.text[n:]
 			at += n
-			page.parts, page.to = append(page.parts, piece), at
+			page.parts = append(page.parts, piece)
 			rest.midline = !strings.HasSuffix(piece.text, "\n")
 			if !begun && p.heading != "" {
 				rest.heading, begun = strings.TrimSuffix(p.heading, ": ")+", continued: ", true
 			}
 			if rest.text != "" {
 				out = append(out, page)
-				page = reviewPage{from: at, to: at}
+				page = reviewPage{from: at}
 			}
 		}
 	}

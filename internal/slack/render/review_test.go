@@ -178,30 +178,14 @@ func harmlessly(s approvals.Submission, p approvals.Plan) approvals.Ticket {
 	return ticket
 }
 
-var position = regexp.MustCompile(`^Page ([0-9,]+) of ([0-9,]+) · bytes ([0-9,]+)–([0-9,]+) of ([0-9,]+) · fingerprint `)
-
-func number(t *testing.T, s string) int {
-	t.Helper()
-	n, err := strconv.Atoi(strings.ReplaceAll(s, ",", ""))
-	require.NoError(t, err)
-	return n
-}
-
-func TestEveryPageSaysWhichBytesItShowsOfHowMany(t *testing.T) {
+func TestOnlyAFullViewOfSeveralPagesNumbersThem(t *testing.T) {
 	t.Parallel()
 	r := render.NewReview(pendingView(t, withBody(longBody(61_000))))
-	read, _ := readOf(r)
 	require.Greater(t, r.Pages(), 6)
-	at := 0
 	for page := 1; page <= r.Pages(); page++ {
-		m := r.Modal(reviewHandle, page, render.ReviewApprove)
-		said := position.FindStringSubmatch(m.Blocks.BlockSet[0].(*slackgo.ContextBlock).ContextElements.Elements[0].(*slackgo.TextBlockObject).Text)
-		require.NotNil(t, said)
-		require.Equal(t, []int{page, r.Pages(), at + 1}, []int{number(t, said[1]), number(t, said[2]), number(t, said[3])})
-		at = number(t, said[4])
-		require.Equal(t, len(read), number(t, said[5]))
+		require.Contains(t, textsOf(t, r.Modal(reviewHandle, page, render.ReviewApprove).Blocks.BlockSet).mrkdwn, fmt.Sprintf("Page %d of %d", page, r.Pages()))
 	}
-	require.Equal(t, len(read), at)
+	require.NotRegexp(t, `Page 1|bytes|is shown`, string(render.NewReview(pendingView(t, nil)).JSON()))
 }
 
 func TestAReviewIsTheSameWhoeverLooksAtItAndWhenever(t *testing.T) {

@@ -44,26 +44,6 @@ func (v View) runLead() []slackgo.RichTextElement {
 // runConsequence says what approving a run does.
 const runConsequence = "The command starts once, after the last approval."
 
-// runOutcome is [View.happened] for a run that was started.
-func (v View) runOutcome() string {
-	t := v.Ticket
-	var icon string
-	switch t.State {
-	case approvals.Executing:
-		icon = ":hourglass_flowing_sand: "
-	case approvals.Succeeded:
-		icon = ":white_check_mark: "
-		if v.runFailures != "" || !account.Succeeded(t) {
-			icon = ":warning: "
-		}
-	case approvals.OutcomeUnknown:
-		icon = ":warning: "
-	case approvals.Pending, approvals.NeedsInfo, approvals.Approved, approvals.Failed, approvals.Denied, approvals.Expired, approvals.Cancelled:
-		icon = ":x: "
-	}
-	return icon + v.approved() + " " + v.runProgress()
-}
-
 // runProgress describes a started run in mrkdwn. It leaves the reason for its end to [View.runReason].
 func (v View) runProgress() string {
 	t := v.Ticket

@@ -54,7 +54,7 @@ func TestE2ENoSpoofIsInterpretedAnywhere(t *testing.T) {
 
 func TestE2ENoSpoofIsInterpretedInAFullView(t *testing.T) {
 	t.Parallel()
-	counts := regexp.MustCompile(`^(Page |the whole body |no body)`)
+	counts := regexp.MustCompile(`^(Page |fingerprint )`)
 	ours := func(text string) (out []string) {
 		for _, v := range everywhere(t, text) {
 			blocks := render.NewReview(v).Modal(reviewHandle, 1, render.ReviewApprove).Blocks.BlockSet

@@ -46,7 +46,7 @@ func (v View) stopButton() *slackgo.ButtonBlockElement {
 	if v.withdraws() {
 		text = "Withdraw…"
 	}
-	return slackgo.NewButtonBlockElement(ActionStop, v.carried(v.Handle), plainText(text)).WithStyle(slackgo.StyleDanger)
+	return slackgo.NewButtonBlockElement(ActionStop, v.carried(v.Handle), plainText(text))
 }
 
 // withdraws reports whether the reader's cancel would withdraw the request, and not stop the call.

@@ -194,5 +194,5 @@ func TestLaterMemberIsNotWaitedFor(t *testing.T) {
 	v := pendingView(t, nil)
 	v.Directory.Groups["security"] = append(v.Directory.Groups["security"], "dan")
 	require.NotContains(t, textsOf(t, render.Card(v).Blocks).all(), "<@U02DAN>")
-	require.Contains(t, textsOf(t, render.Card(v).Blocks).all(), "2 of 3 people")
+	require.Contains(t, textsOf(t, render.Card(v).Blocks).all(), "waiting for <@U02BO>, <@U02CHEN>, *eve* ·")
 }

@@ -13,7 +13,7 @@ import (
 func TestATranscriptHasAllThatACardShowed(t *testing.T) {
 	t.Parallel()
 	for file, want := range map[string][]string{
-		"card_pending.json": {"gdpr erasure", "Approvals 0 of 2", "expires 2026-11-24 15:00 UTC"},
+		"card_pending.json": {"gdpr erasure", "0 of 2 approvals", "expires 2026-11-24 15:00 UTC"},
 		"review_only.json":  {"https://payroll.example.com/hooks/countersign"},
 	} {
 		raw, err := os.ReadFile("testdata/" + file) //nolint:gosec // one of our own files

@@ -93,8 +93,8 @@ func TestE2EAnApprovalCanBeTakenBack(t *testing.T) {
 	channel, stopped := f.team.channel(0), `"detail":"stopped by bo00: by mistake"`
 	ticket := f.call("POST", "/two/slack")
 	id := f.approve(ticket)
-	card := f.card(channel, "Stop…")
-	f.refused("bo00", channel, card, "cs.deny", "click Stop…")
+	card := f.card(channel, "1 of 2 approvals")
+	f.refused("bo00", channel, card, "cs.deny", "choose Stop…")
 	f.refused("chen00", channel, card, "cs.stop", "can cancel this call; you can deny it.")
 	f.refused("eli00", channel, card, "cs.stop", "can cancel this call.")
 	f.stopOn("bo00", channel, card)
@@ -301,7 +301,7 @@ func TestE2EBrowserChangedCards(t *testing.T) {
 			`(added) → "s3:DeleteObject"`, `(added) → "s3:PutObject"`, `(added) → "logs:DeleteLogGroup"`, "read only", "read and write",
 		}},
 		"creates": {func() string { return f.call("PUT", "/policies/new")["id"].(string) }, []string{"no such object yet"}},
-		"stop":    {func() string { return f.approve(f.call("POST", "/sql", "body", sql)) }, []string{"UPDATE users↵SET admin = true↵Approvals", "Stop…", "2 more outside"}},
+		"stop":    {func() string { return f.approve(f.call("POST", "/sql", "body", sql)) }, []string{"UPDATE users↵SET admin = true↵Approvals", "1 of 2 approvals: ", "2 more outside"}},
 		"late": {func() string {
 			return f.call("POST", "/short", "not_before", now().Add(time.Minute).Format(time.RFC3339))["id"].(string)
 		}, []string{"has passed", "not at work before its deadline"}},

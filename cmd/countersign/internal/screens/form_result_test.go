@@ -56,7 +56,7 @@ func (f *formWorld) following(user, id, pattern string) (found emulator.Message)
 	f.t.Helper()
 	f.eventually(func(c *assert.CollectT) {
 		all := slices.DeleteFunc(slices.Clone(f.w.slack.Messages(f.w.slack.DM(user))), func(m emulator.Message) bool {
-			return !strings.Contains(m.Text, id[len(id)-4:]) || strings.Contains(m.Text, "Its first message")
+			return !strings.Contains(m.Text, id[len(id)-4:]) || isLine(m)
 		})
 		require.Len(c, all, 1)
 		found = all[0]
@@ -87,7 +87,7 @@ func TestE2EFormsRequesterGetsTheAnswer(t *testing.T) {
 	f.approve(f.ticket(id))
 	failed := f.following(sam, id, `^Failed: .*sent to billing, and failed.*billing says: already refunded <!channel> \*twice\*.*Ask again`)
 	require.NotRegexp(t, `http|/refunds|rule|fingerprint| ms|422`, failed.Text)
-	f.awaitMessage(f.dm(sam), `^Your request “Refund a charge” \S+ has ended: failed\. [^\n]+$`, 1)
+	f.awaitMessage(f.dm(sam), `^Failed: Refund a charge · tkt_\S+ · Details$`, 1)
 
 	f.press(sam, "cs.again")
 	require.Equal(t, "12.50", inputsOf(f.top(sam, "Why do you need this?"))["amount"].Value)
@@ -96,7 +96,7 @@ func TestE2EFormsRequesterGetsTheAnswer(t *testing.T) {
 	done := f.following(sam, id, "^Succeeded: .*billing says: Refunded as re_81.*download the response")
 	require.Empty(t, done.Buttons)
 	require.Contains(t, fmt.Sprint(done.Parts), f.w.url+"/console/t/"+id+"/result")
-	f.awaitMessage(f.dm(sam), "has ended: succeeded", 1)
+	f.awaitMessage(f.dm(sam), `^Succeeded: Refund a charge · tkt_`, 1)
 	require.Contains(t, fmt.Sprint(f.w.slack.Messages(f.dm(sam))[3].Parts), done.Permalink)
 	require.Len(t, f.said(f.dm(sam)), 4)
 	require.NotContains(t, fmt.Sprint(f.said(f.team.channel(0))), "re_81")
@@ -132,7 +132,7 @@ func TestE2EOnlyTheRequesterReadsAFormsResult(t *testing.T) {
 	}
 	f.reconfigure(successText, `success: "It is {{ response.body.id }}"`)
 	_, page := f.openPage("eve")
-	require.NotContains(t, page, "re_81", "neither the old text nor the new one applies")
+	require.NotRegexp(t, "(Refunded as|It is) re_81", page, "neither the old text nor the new one applies")
 
 	f.reconfigure("{name: refund, match", "{name: refund, sensitive: true, match")
 	message := f.following(eve, f.sent(eve, "ch_2"), "^Succeeded: .*View or download the response")
@@ -182,7 +182,7 @@ func TestE2EFormSaysWhyItCannotBeOpenedAgain(t *testing.T) {
 	report, code := f.cli("resolve", f.id, "failed", "--reason", "not in the ledger")
 	require.Zero(t, code, report)
 	request := f.following(eve, f.id, "Ask again")
-	f.awaitMessage(f.dm(eve), "was checked: an operator found that the call had no effect", 1)
+	f.awaitMessage(f.dm(eve), "· An operator found that the call had no effect", 1)
 	messages := f.w.slack.Messages(f.dm(eve))
 	require.Contains(t, fmt.Sprint(messages[len(messages)-1].Parts), request.Permalink)
 	f.sent(eve, "ch_1")

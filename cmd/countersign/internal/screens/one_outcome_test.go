@@ -16,11 +16,11 @@ func TestE2ERequesterKeepsOneOutcomeThroughFindings(t *testing.T) {
 	dm := i.w.slack.DM(slackID(i.team.owner()))
 	i.awaitMessage(dm, "^Succeeded", 1)
 
-	for n, finding := range []struct{ outcome, line string }{{"failed", "succeeded, but had no effect"}, {"succeeded", "succeeded, and took effect"}} {
+	for n, finding := range []struct{ outcome, line string }{{"failed", "No effect"}, {"succeeded", "Succeeded, and took effect"}} {
 		reason := fmt.Sprint("by statement ", n)
 		i.post(keyOf(operator), "/v1/tickets/"+i.id+"/resolve", fields{"outcome": finding.outcome, "reason": reason, "correct": true})
 		i.awaitMessage(dm, "^Succeeded.*"+reason, 1)
-		i.awaitMessage(dm, `^Your request \S+ has ended: `+finding.line+`\. Another message has the details\.$`, n+1)
+		i.awaitMessage(dm, `^`+finding.line+`: [^\n]+ · tkt_\S+$`, n+1)
 		i.awaitMessage(dm, "^Succeeded", 1)
 	}
 }

@@ -40,6 +40,9 @@ func (h *history) checkSlack(c *assert.CollectT) {
 	}
 }
 
+// isLine reports whether a message only notifies a requester, and leaves the details to another.
+func isLine(m emulator.Message) bool { return !strings.Contains(m.Text, "\n") }
+
 // checkConversation returns how many messages in a conversation tell the outcome, in full and as one line.
 func (h *history) checkConversation(c *assert.CollectT, channel string) (cards, lines int) {
 	for _, m := range h.messagesIn(channel) {
@@ -54,8 +57,8 @@ func (h *history) checkConversation(c *assert.CollectT, channel string) (cards, 
 			h.checkQuestion(s, m)
 		case strings.HasPrefix(m.Text, "Glass broken"): // the announcement, if the card had not been posted yet
 			assert.True(c, h.glassBroken(), m.Text)
-		case strings.HasSuffix(m.Text, "Another message has the details."):
-			s.says("has ended: " + strings.ToLower(cardTitles[h.state]))
+		case isLine(m):
+			assert.True(c, strings.HasPrefix(m.Text, cardTitles[h.state]), m.Text)
 			s.saysIf(h.finding != "" && !h.resolved, "but took effect")
 			lines++
 		default:
