@@ -5,6 +5,7 @@ import (
 	"html"
 	"net/http"
 	"net/url"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -78,16 +79,21 @@ func (h *fixture) send(t *testing.T, id string) {
 	})
 }
 
-func TestAuditPageDoesNotSayThatAnAllowedCallNeedsApproval(t *testing.T) {
+func TestAuditReadsAsSentences(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	h.reload(t, strings.Replace(configuration, "rules:\n", "rules:\n  - {name: free, match: {path: /notes}, action: allow}\n", 1))
-	const badge = `<span class="stamp wait">approval needed</span>`
-	vera := h.as(t, "vera")
-	require.Contains(t, vera.get("/console/audit?ticket="+h.submit(t, "/refunds", "").ID).body, badge)
-	page := vera.get("/console/audit?ticket=" + h.submit(t, "/notes", "").ID).body
-	require.Contains(t, page, "<b>ticket.created</b>")
-	require.NotContains(t, page, badge)
+	h.submit(t, "/notes", "")
+	h.withResponse(t, "{}")
+	page := h.as(t, "vera").get("/console/audit").body
+	var sentences []string
+	for _, match := range regexp.MustCompile(`<td><details><summary>(.*?)</summary>`).FindAllStringSubmatch(page, -1) {
+		sentences = append(sentences, plain(response{body: match[1]}))
+	}
+	all := strings.Join(sentences, "\n")
+	require.Regexp(t, `(?s)vera logged in.*The call succeeded.*chen approved.*Allowed by its rule.*payroll submitted the call`, all)
+	require.NotRegexp(t, `ticket\.|session\.|[0-9a-f]{12}|approval needed`, all)
+	require.Regexp(t, `(?s)<code>ticket.succeeded</code>.*?<code>[0-9a-f]{64}</code>`, page, "the evidence is folded")
 }
 
 func TestAuditSearch(t *testing.T) {

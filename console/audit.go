@@ -1,21 +1,15 @@
 package console
 
 import (
-	"cmp"
-	"encoding/hex"
-	"encoding/json"
 	"maps"
 	"net/http"
 	"net/url"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/absence"
-	"countersign/internal/call/describe"
 	"countersign/internal/web/ticketlist"
 )
 
@@ -38,12 +32,10 @@ type auditPage struct {
 // auditRow is one event in a list.
 type auditRow struct {
 	db.AuditEvent
-	Text string
-	Hash string
-	// Stamp is the state that the row shows, or "".
-	Stamp approvals.State
-	// Title is that of the summary of the event's ticket, or "".
-	Title string
+	Entry timelineEntry
+	Hash  string
+	// Ticket is the ticket that the event is about, or nil.
+	Ticket *item
 	// Place is its position in the Merkle log, or nil if it has none yet.
 	Place *db.LogPlace
 }
@@ -76,16 +68,8 @@ func (v *visit) searchAudit() error {
 	if err != nil {
 		return err
 	}
-	places, err := v.c.Store.LogPlaces(v.ctx(), found)
-	if err != nil {
+	if page.Events, err = v.auditRows(found); err != nil {
 		return err
-	}
-	summaries, err := v.summariesOf(found)
-	if err != nil {
-		return err
-	}
-	for i, e := range found {
-		page.Events = append(page.Events, auditRow{AuditEvent: e, Stamp: stampOf(e), Text: v.dir().WithNames(eventText(e)), Hash: hex.EncodeToString(e.Hash), Place: places[i], Title: summaries[e.Stream].Title})
 	}
 	if next != nil {
 		older := maps.Clone(kept)
@@ -95,15 +79,6 @@ func (v *visit) searchAudit() error {
 		page.Older = "?" + older.Encode()
 	}
 	return v.render(http.StatusOK, "audit", page)
-}
-
-// stampOf returns the state after an event. Every ticket begins as pending, but one whose rule asks no one never needs approval.
-func stampOf(e db.AuditEvent) approvals.State {
-	var d approvals.Data
-	if e.Type == string(approvals.EventCreated) && json.Unmarshal(e.Data, &d) == nil && d.Created != nil && len(d.Created.Plan.Stages) == 0 {
-		return ""
-	}
-	return e.State
 }
 
 // searchValues returns the search fields that are not empty.
@@ -199,52 +174,4 @@ func formTime(text string) (time.Time, bool) {
 		}
 	}
 	return time.Time{}, false
-}
-
-// eventText returns an event's comments, reasons and results, the most important first.
-func eventText(e db.AuditEvent) string {
-	if days := absence.Describe(e.Type, e.Data); days != "" {
-		return days
-	}
-	if !e.OfTicket() {
-		var facts struct{ Reason, Error string }
-		if json.Unmarshal(e.Data, &facts) != nil {
-			return ""
-		}
-		return cmp.Or(facts.Reason, facts.Error)
-	}
-	var d approvals.Data
-	if json.Unmarshal(e.Data, &d) != nil {
-		return ""
-	}
-	var words []string
-	if d.Decision != nil {
-		words = append(words, string(d.Decision.Verdict), d.Decision.Comment)
-	}
-	if d.Refusal != nil {
-		words = append(words, d.Refusal.Message)
-	}
-	if d.Question != nil {
-		words = append(words, cmp.Or(d.Question.Answer, d.Question.Text))
-	}
-	if d.Problem != nil {
-		words = append(words, d.Problem.Detail)
-	}
-	if d.Result != nil {
-		words = append(words, "HTTP "+strconv.Itoa(d.Result.Status))
-		if d.Result.Truncated {
-			words = append(words, describe.TruncatedMark)
-		}
-	}
-	words = append(words, d.Reason)
-	return strings.Join(nonEmpty(words), " · ")
-}
-
-func nonEmpty(texts []string) (out []string) {
-	for _, t := range texts {
-		if t != "" && !slices.Contains(out, t) {
-			out = append(out, t)
-		}
-	}
-	return out
 }

@@ -1,6 +1,8 @@
 package console
 
 import (
+	"bytes"
+	"encoding/json"
 	"net/http"
 	"slices"
 	"strings"
@@ -8,6 +10,8 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/actions"
+	"countersign/internal/call/describe"
+	"countersign/internal/text/jsonedit"
 	"countersign/internal/text/shorten"
 	"countersign/internal/unreleased"
 )
@@ -24,8 +28,12 @@ var errNoRedelivery = &failure{http.StatusForbidden, "You cannot send this callb
 // callbackView is a callback on its ticket's page.
 type callbackView struct {
 	db.Delivery
-	// Log has the attempts, the latest first. It is nil if the visitor may not see them.
-	Log []attemptView
+	// Detailed is true if the visitor may see the attempts. Log then has them, the latest first.
+	Detailed bool
+	Log      []attemptView
+	// Sent is the payload without its result, or "" if it was erased. HasResult is true if it had one.
+	Sent      string
+	HasResult bool
 	// Again is true if the visitor may send the callback again.
 	Again bool
 	// Arrived is true if an attempt has succeeded. The state is that of the latest repeat.
@@ -62,8 +70,9 @@ func (v *visit) callbacks(t approvals.Ticket) (out []callbackView, err error) {
 		return nil, err
 	}
 	for _, d := range deliveries {
-		view := callbackView{Delivery: d, Again: v.mayRedeliver(t.Caller)}
-		if v.seesAttempts(t.Caller) {
+		view := callbackView{Delivery: d, Again: v.mayRedeliver(t.Caller), Detailed: v.seesAttempts(t.Caller)}
+		if view.Detailed {
+			v.addPayload(&view)
 			if err := v.addAttempts(&view); err != nil {
 				return nil, err
 			}
@@ -71,6 +80,20 @@ func (v *visit) callbacks(t approvals.Ticket) (out []callbackView, err error) {
 		out = append(out, view)
 	}
 	return out, nil
+}
+
+// addPayload adds what a callback sends. It leaves out the result, because auditors see attempts but may not read results.
+func (v *visit) addPayload(view *callbackView) {
+	d, err := v.c.Store.DeliveryByID(v.ctx(), view.MessageID)
+	if err != nil { // such as after a shred
+		return
+	}
+	var body struct{ Data struct{ Result *struct{} } }
+	payload, err := jsonedit.WithoutMembers(d.Payload, []jsonedit.Path{{"data", "result"}})
+	var indented bytes.Buffer
+	if err == nil && json.Unmarshal(d.Payload, &body) == nil && json.Indent(&indented, payload, "", "  ") == nil {
+		view.Sent, view.HasResult = describe.Data(indented.String()), body.Data.Result != nil
+	}
 }
 
 func (v *visit) addAttempts(view *callbackView) error {

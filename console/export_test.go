@@ -17,7 +17,7 @@ func Routes() (out []Route) {
 }
 
 // TimelineText returns the timeline's text for an event.
-func TimelineText(e approvals.Event) string { return entryOf(e).Text }
+func TimelineText(e approvals.Event) string { return entryOf(e, 1).Text }
 
 // Sentence is a template function.
 var Sentence = sentence

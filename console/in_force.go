@@ -9,26 +9,20 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/internal/call/display"
 	"countersign/internal/web/ticketlist"
 	"countersign/policy"
 )
 
-// healthTickets is how many of the newest tickets the health of upstreams is read from.
-const healthTickets = 5000
-
 // inForcePage shows who can call what at this moment.
 type inForcePage struct {
 	Grants, Runs []grantRow
 	Budgets      []budgetRow
-	Upstreams    []upstreamRow
 	Callers      []policy.Caller
 	People       []personRow
 	// UsedAt returns the last use of the key with a hash, or zero.
-	UsedAt        func(hash [32]byte) time.Time
-	HealthTickets int
-	Now           time.Time
+	UsedAt func(hash [32]byte) time.Time
+	Now    time.Time
 }
 
 // grantRow is a standing approval or a run that can still be used.
@@ -44,13 +38,6 @@ type budgetRow struct {
 	// Percent is the share that is used, up to 100.
 	Percent string
 	UsedUp  bool
-}
-
-// upstreamRow is an upstream with its health. Its URL is left out, because that of an MCP server can hold a secret.
-type upstreamRow struct {
-	Name, Host string
-	Recent     db.UpstreamHealth
-	Lane       db.HeldUp
 }
 
 // personRow is a person with what they may do.
@@ -73,13 +60,12 @@ type absenceRow struct {
 	Begun, Entered bool
 }
 
-// inForce shows the open grants and runs, the budgets, the upstreams, the callers and the people.
+// inForce shows the open grants and runs, the budgets, the callers and the people.
 func (v *visit) inForce() error {
-	page := inForcePage{Callers: v.config.Callers, People: v.personRows(), HealthTickets: healthTickets, Now: v.now}
+	page := inForcePage{Callers: v.config.Callers, People: v.personRows(), Now: v.now}
 	err := concurrently(
 		func() (err error) { page.Grants, page.Runs, err = v.grantRows(); return err },
 		func() (err error) { page.Budgets, err = v.budgetRows(); return err },
-		func() (err error) { page.Upstreams, err = v.upstreamRows(); return err },
 		func() (err error) { page.UsedAt, err = v.c.Store.KeyUses(v.ctx()); return err },
 	)
 	if err != nil {
@@ -135,28 +121,6 @@ func (v *visit) budgetRows() (rows []budgetRow, _ error) {
 		}
 	}
 	return rows, nil
-}
-
-func (v *visit) upstreamRows() (rows []upstreamRow, _ error) {
-	recent, err := v.c.Store.UpstreamsHealth(v.ctx(), healthTickets)
-	if err != nil {
-		return nil, err
-	}
-	lanes, err := v.heldUp()
-	for _, u := range v.config.Upstreams {
-		row := upstreamRow{Name: u.Name, Host: u.BaseURL.Host}
-		if i := slices.IndexFunc(recent, func(h db.UpstreamHealth) bool { return h.Upstream == u.Name }); i >= 0 {
-			row.Recent = recent[i]
-		}
-		if i := slices.IndexFunc(lanes, func(l db.HeldUp) bool { return l.Name == db.Lane{Upstream: u.Name}.Name() }); i >= 0 {
-			row.Lane = lanes[i]
-		}
-		if i := slices.IndexFunc(lanes, func(l db.HeldUp) bool { return l.Name == db.Lane{Upstream: u.Name, Pausable: true}.Name() }); i >= 0 {
-			row.Lane.Waiting += lanes[i].Waiting
-		}
-		rows = append(rows, row)
-	}
-	return rows, err
 }
 
 func (v *visit) personRows() (rows []personRow) {

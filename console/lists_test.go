@@ -241,9 +241,10 @@ func TestE2EInForce(t *testing.T) {
 	h := setupLists(t)
 	olga := h.as(t, "olga")
 	empty := plain(olga.get("/console/in-force"))
-	for _, want := range []string{"No standing approval is open", "No run is in progress", "no recent tickets", "key : no recorded use", "olga operator", "ana security payroll"} {
+	for _, want := range []string{"No standing approval is open", "No run is in progress", "key : no recorded use", "olga operator", "ana security payroll"} {
 		require.Contains(t, empty, want)
 	}
+	require.Contains(t, plain(olga.get("/console/operations")), "no recent tickets")
 	owner, _ := h.grantWithUse(t)
 	run := h.running(t)
 	h.open(t, "/credits", `{"amount":4200}`, "")
@@ -251,9 +252,10 @@ func TestE2EInForce(t *testing.T) {
 	h.store.NoteKeyUse(sha256.Sum256([]byte("test2")), time.Date(2026, 3, 2, 9, 0, 0, 0, time.UTC))
 	got := olga.get("/console/in-force")
 	require.Equal(t, []string{owner, run}, listed(got))
-	for _, want := range []string{"payroll bo 1 of 10", "payroll bo 0 of 100", "20 calls per hour", "payroll 4200 of 5000", "responding", "0 of 1 call", "last used 2 Mar 2026, 09:00 UTC"} {
+	for _, want := range []string{"payroll bo 1 of 10", "payroll bo 0 of 100", "20 calls per hour", "payroll 4200 of 5000", "last used 2 Mar 2026, 09:00 UTC"} {
 		require.Contains(t, plain(got), want)
 	}
+	require.Regexp(t, "responding .* 0 of 1 call", plain(olga.get("/console/operations")))
 	require.NotContains(t, h.as(t, "vera").get("/console/in-force").body, "/revoke", "an auditor only reads")
 
 	h.unknownOutcome(t)
@@ -261,7 +263,7 @@ func TestE2EInForce(t *testing.T) {
 	olga.post("/console/t/"+run+"/revoke", url.Values{})
 	got = olga.get("/console/in-force")
 	require.Empty(t, listed(got))
-	require.Contains(t, plain(got), "last call failed worker lost")
+	require.Contains(t, plain(olga.get("/console/operations")), "last call failed worker lost")
 }
 
 func TestOperationsShowSlackAsAllProcessesSeeIt(t *testing.T) {

@@ -15,7 +15,6 @@ import (
 	"countersign/internal/deadline"
 	"countersign/internal/incident"
 	"countersign/internal/unreleased"
-	"countersign/policy"
 )
 
 // operationsPage shows the service's health, and what needs an operator.
@@ -34,6 +33,9 @@ type operationsPage struct {
 	// Retried are the callbacks that have failed and will be tried again. DeadLetters were given up.
 	Retried, DeadLetters []deliveryRow
 	Lanes                []db.HeldUp
+	// Upstreams has their health, from the newest HealthTickets tickets.
+	Upstreams     []upstreamRow
+	HealthTickets int
 	// Slack is nil if the configuration has no Slack app. Socket is true in Socket Mode.
 	Slack  *db.SlackStatus
 	Socket bool
@@ -68,7 +70,7 @@ var operationNotices = map[string]string{
 	"on": "The receiver gets callbacks again.", "off": "The receiver is switched off. Its callbacks are kept until you switch it on again.",
 }
 
-// operations shows the incidents, the connection to Slack, queues, unknown outcomes, callback endpoints and undelivered callbacks.
+// operations shows the incidents, the upstreams, the connection to Slack, queues, unknown outcomes, callback endpoints and undelivered callbacks.
 func (v *visit) operations() error { return v.showOperations(http.StatusOK, batchResult{}) }
 
 func (v *visit) showOperations(status int, resolved batchResult) error {
@@ -97,6 +99,10 @@ func (v *visit) showOperations(status int, resolved batchResult) error {
 		return err
 	}
 	if page.Lanes, err = v.heldUp(); err != nil {
+		return err
+	}
+	page.HealthTickets = healthTickets
+	if page.Upstreams, err = v.upstreamRows(page.Lanes); err != nil {
 		return err
 	}
 	if page.Socket = v.config.Slack.Mode == "socket"; v.config.Slack.Configured() {
@@ -224,21 +230,4 @@ func (v *visit) switchEndpoint() error {
 		return err
 	}
 	return v.redirect("/console/operations?done=" + to)
-}
-
-// heldUp lists the lanes that delay calls. The stored state of a breaker means nothing once the breaker is removed.
-func (v *visit) heldUp() (out []db.HeldUp, _ error) {
-	lanes, err := v.c.Store.HeldUp(v.ctx())
-	for _, l := range lanes {
-		hasBreaker := func(u policy.Upstream) bool {
-			return u.Breaker.Failures > 0 && l.Name == db.Lane{Upstream: u.Name}.Name()
-		}
-		if !slices.ContainsFunc(v.config.Upstreams, hasBreaker) {
-			l.Health.OpenUntil = time.Time{}
-		}
-		if l.Waiting > 0 || !l.Health.OpenUntil.IsZero() {
-			out = append(out, l)
-		}
-	}
-	return out, err
 }

@@ -127,7 +127,9 @@ func TestE2EBackButtonShowsTheCurrentPage(t *testing.T) {
 	id := h.submit(t, "/refunds", "").ID
 	tab := h.openInBrowser(t, "bo", "/console/t/"+id)
 	tab.Await("#act", "1 more approval is needed after yours")
-	tab.Await("#timeline", "was shown the whole call")                               // no further update is pending
+	tab.Await("#timeline", "Show every step")
+	tab.Click("#timeline summary")
+	tab.Await("#timeline", "viewed the call")                                        // no further update is pending
 	tab.Run(`dispatchEvent(new PageTransitionEvent("pagehide", {persisted: true}))`) // navigate away
 	h.vote(t, id, "chen", approvals.Approve)
 	tab.Run(`dispatchEvent(new PageTransitionEvent("pageshow", {persisted: true}))`)

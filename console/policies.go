@@ -121,7 +121,7 @@ func (v *visit) upstreams() (out []string) {
 func (v *visit) loaded() (out []auditRow, err error) {
 	found, _, err := v.c.Store.AuditEvents(v.ctx(), db.AuditFilter{Streams: []string{configStream}, Limit: 8})
 	for _, e := range found {
-		out = append(out, auditRow{AuditEvent: e, Text: eventText(e)})
+		out = append(out, auditRow{AuditEvent: e, Entry: serviceEntry(e)})
 	}
 	return out, err
 }

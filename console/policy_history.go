@@ -7,9 +7,6 @@ import (
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
-
-	"github.com/goccy/go-yaml"
 
 	"countersign/db"
 	"countersign/internal/history"
@@ -116,7 +113,7 @@ func (v *visit) renderVersion(page versionPage) error {
 	case settings == nil:
 		return v.render(http.StatusOK, "policy_version", page)
 	}
-	var sections map[string]json.RawMessage
+	var sections map[string]any
 	if err := json.Unmarshal(settings, &sections); err != nil {
 		return err
 	}
@@ -125,44 +122,10 @@ func (v *visit) renderVersion(page versionPage) error {
 		if sections[name] == nil || name == "revision" {
 			continue
 		}
-		text, err := sectionYAML(sections[name])
-		if err != nil {
-			return err
-		}
-		page.Sections = append(page.Sections, versionSection{name, strings.Split(strings.TrimSpace(text), "\n")})
+		page.Sections = append(page.Sections, versionSection{name, history.YAML(sections[name])})
 		delete(sections, name)
 	}
 	return v.render(http.StatusOK, "policy_version", page)
 }
 
 var versionPattern = regexp.MustCompile(`^[0-9a-f]{64}$`)
-
-func sectionYAML(section json.RawMessage) (string, error) {
-	var value any
-	if err := json.Unmarshal(section, &value); err != nil {
-		return "", err
-	}
-	text, err := yaml.MarshalWithOptions(namesFirst(value), yaml.AutoInt())
-	return string(text), err
-}
-
-// namesFirst orders the fields of each object by key, with the name first.
-func namesFirst(value any) any {
-	switch v := value.(type) {
-	case []any:
-		for i := range v {
-			v[i] = namesFirst(v[i])
-		}
-	case map[string]any:
-		var fields yaml.MapSlice
-		for _, key := range slices.Sorted(maps.Keys(v)) {
-			at := len(fields)
-			if key == "name" {
-				at = 0
-			}
-			fields = slices.Insert(fields, at, yaml.MapItem{Key: key, Value: namesFirst(v[key])})
-		}
-		return fields
-	}
-	return value
-}

@@ -46,3 +46,18 @@ func TestHistoryPagesHaveEachVersionOnce(t *testing.T) {
 	require.Equal(t, 2, strings.Count(older, "<p>Version"))
 	require.Contains(t, older, "revision <code>r1</code>")
 }
+
+func TestHistoryShowsAChangeAsYAML(t *testing.T) {
+	t.Parallel()
+	h := setup(t)
+	const rule = "rules:\n  - {name: big, match: {when: \"body.amount > 9\"}, action: deny}\n"
+	for _, text := range []string{configuration, strings.NewReplacer("rules:\n", rule, "[olga]", "[sam]").Replace(configuration)} {
+		h.reload(t, text)
+		data := map[string]any{"process": "p", "policy": h.policy().Digest}
+		require.NoError(t, h.store.NoteConfigVersion(t.Context(), audit.TypeConfigLoaded, approvals.Actor{Kind: approvals.ActorWorker}, h.policy().Settings([]byte("key")), data))
+	}
+	page := h.as(t, "vera").get("/console/policies/history")
+	require.Contains(t, plain(page), "operators - operators: - - olga + operators: + - sam")
+	require.Contains(t, plain(page), "rules.big added first + name: big + action: deny")
+	require.Contains(t, page.body, "+   when: body.amount &gt; 9<")
+}

@@ -3,12 +3,14 @@ package console
 import (
 	"cmp"
 	"encoding/json"
+	"log/slog"
 	"mime"
 	"net/http"
 	"strconv"
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/account"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
 	"countersign/internal/call/resultbody"
@@ -77,21 +79,49 @@ func (v *visit) result() error {
 	if err != nil {
 		return err
 	}
-	text, isText := resultbody.Text(r)
-	page := resultPage{ID: t.ID, Result: r.ResultSummary, Cut: len(text) > maxShownResult, Binary: !isText}
+	page := resultPageOf(t.ID, r)
 	if !headers {
 		r.Headers = nil
 	}
 	for _, h := range r.Headers {
 		page.Headers = append(page.Headers, approvals.Header{Name: describe.Spelled(h.Name), Value: describe.Data(h.Value)})
 	}
+	return v.render(http.StatusOK, "result", page)
+}
+
+// resultPageOf lays out the body of a response.
+func resultPageOf(id string, r approvals.Result) *resultPage {
+	text, isText := resultbody.Text(r)
+	page := &resultPage{ID: id, Result: r.ResultSummary, Cut: len(text) > maxShownResult, Binary: !isText}
 	if !page.Binary {
 		page.Body = describe.Data(cut(string(text), maxShownResult))
 		if !page.Cut && json.Valid(text) {
 			page.Tree = treeOf([]describe.Piece{{Text: describe.Data(display.Letters(string(text)))}}, len(text))
 		}
 	}
-	return v.render(http.StatusOK, "result", page)
+	return page
+}
+
+// addResponse adds a short response to its ticket's page. It leaves out a sensitive one, because the page reloads by
+// itself, and each reload would record a read.
+func (v *visit) addResponse(page *ticketPage, t approvals.Ticket) {
+	if t.Result == nil {
+		return
+	}
+	_, refusal := v.resultAccess(t)
+	page.MayRead, page.Sensitive = refusal == nil && t.ShreddedAt.IsZero(), t.Plan.Sensitive
+	page.OnlyStatus = account.Cause(t) == "" && page.Send == "" && !account.Resolved(t)
+	if !page.MayRead || page.Sensitive || t.Result.Size > maxTree {
+		return
+	}
+	r, err := v.c.Store.Result(v.ctx(), db.Ref{ID: t.ID})
+	if err != nil { // the response's own page says why
+		v.c.Logger.WarnContext(v.ctx(), "cannot read a response for its ticket's page", slog.String("ticket_id", t.ID), slog.Any("error", err))
+		return
+	}
+	if shown := resultPageOf(t.ID, r); !shown.Cut {
+		page.Response = shown
+	}
 }
 
 // download sends the body of the upstream's response as a file. The body is untrusted, so a browser never displays it.

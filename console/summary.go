@@ -2,7 +2,6 @@ package console
 
 import (
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/internal/call/display"
 )
 
@@ -22,13 +21,4 @@ func (s *sheetView) describe(t approvals.Ticket) {
 	if body, _ := call.BodyText(); call.IsForm() && len(body) <= maxTree {
 		s.Form, _ = display.FormFields(body)
 	}
-}
-
-// summariesOf returns the summaries of the tickets that events are about.
-func (v *visit) summariesOf(events []db.AuditEvent) (map[string]approvals.Summary, error) {
-	ids := make([]string, 0, len(events))
-	for _, e := range events {
-		ids = append(ids, e.Stream)
-	}
-	return v.c.Store.Summaries(v.ctx(), ids)
 }

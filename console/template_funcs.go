@@ -103,8 +103,10 @@ func via(name string) string {
 		return "in Slack"
 	case "console":
 		return "in the console"
-	case "api", "mcp":
-		return "over " + strings.ToUpper(name)
+	case "api":
+		return "over the API"
+	case "mcp":
+		return "over MCP"
 	case "command":
 		return "on the command line"
 	}

@@ -79,8 +79,11 @@ type ticketPage struct {
 	// Report is [account.ReportOf]. Reportable are the names in it that a finding can set.
 	Report     map[string]any
 	Reportable []string
-	// MayRead is true if the visitor may read the upstream's response.
-	MayRead bool
+	// MayRead is true if the visitor may read the upstream's response. Response is nil if they must open its own page.
+	MayRead, Sensitive bool
+	Response           *resultPage
+	// OnlyStatus is true if the response's status is all there is to say about a failure.
+	OnlyStatus bool
 	// Answer is what a form tells the visitor about the response.
 	Answer    askform.Answer
 	Callbacks []callbackView
@@ -270,7 +273,7 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 	if page.Answer, err = actions.FormAnswer(v.ctx(), v.c.Store, v.config, v.name, t); err != nil {
 		return page, nil, err
 	}
-	page.MayRead = t.Result != nil && (v.mayManage(t) || v.roles.Operator || page.Answer.Download)
+	v.addResponse(&page, t)
 	if page.Folded = isLong(sheet) && v.r.FormValue("all") == ""; page.Folded {
 		page.Call, err = v.foldedSheet(t, sheet)
 	} else {

@@ -199,3 +199,13 @@ func (v *visit) exportTickets() error {
 	}
 	return nil
 }
+
+// nonEmpty returns the distinct texts that are not empty.
+func nonEmpty(texts []string) (out []string) {
+	for _, t := range texts {
+		if t != "" && !slices.Contains(out, t) {
+			out = append(out, t)
+		}
+	}
+	return out
+}

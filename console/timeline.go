@@ -34,6 +34,30 @@ type timelineEntry struct {
 	Shown string
 	// Tone is the CSS class: good, bad, wait, doubt, or "" for a minor event.
 	Tone string
+	// Routine is true for a step of the machine, which the page shows only on request.
+	Routine bool
+}
+
+// shownElsewhere are the events that a timeline leaves out. It gets findings from their own events, and the page lists
+// the attempts of callbacks.
+var shownElsewhere = []approvals.EventType{
+	approvals.EventChecked, approvals.EventCallbackDelivered, approvals.EventCallbackFailed, approvals.EventCallbackExhausted,
+}
+
+// isRoutine reports whether an event only follows from another one, or changes nothing for a reader.
+func isRoutine(t approvals.Ticket, e approvals.Event) bool {
+	switch e.Type { //nolint:exhaustive // the others are news
+	case approvals.EventNotified, approvals.EventPreviewed, approvals.EventViewed, approvals.EventStageCompleted,
+		approvals.EventReminded, approvals.EventClaimed, approvals.EventReleased:
+		return true
+	case approvals.EventExecuting:
+		return e.Data.Reason == "" && t.Plan.Run == nil
+	case approvals.EventClaimReleased:
+		return e.Data.Result == nil && e.Data.Problem == nil
+	case approvals.EventApproved, approvals.EventDenied: // the decision before it says so
+		return e.Actor.Kind == approvals.ActorPerson
+	}
+	return false
 }
 
 // timeline returns a ticket's events, the latest first.
@@ -47,15 +71,12 @@ func (v *visit) timeline(t approvals.Ticket, story account.Account) ([]timelineE
 		if i > 0 && e.Type == approvals.EventNotified && events[i-1].Type == e.Type {
 			continue // another copy of the same card
 		}
-		if e.Type == approvals.EventChecked {
-			continue // its finding is added below
+		if slices.Contains(shownElsewhere, e.Type) {
+			continue
 		}
-		m := entryOf(e.Shown().Named(v.dir())).inRun(t, e)
+		m := v.entry(t, e)
 		if e.Type == approvals.EventExpired && story.End != nil {
 			m.Quote = describe.Spelled(v.dir().WithNames(story.End.Problem.Detail))
-		}
-		if e.Type == approvals.EventCancelled && e.Actor.Kind == approvals.ActorPerson && t.StopsIt(e.Actor.Name) {
-			m.Text = "stopped the call"
 		}
 		if !v.may(auditor) {
 			m.Shown = ""
@@ -76,8 +97,18 @@ func (v *visit) timeline(t approvals.Ticket, story account.Account) ([]timelineE
 	return out, nil
 }
 
-// entryOf puts an event into words.
-func entryOf(e approvals.Event) timelineEntry {
+// entry puts an event of a ticket into words.
+func (v *visit) entry(t approvals.Ticket, e approvals.Event) timelineEntry {
+	m := entryOf(e.Shown().Named(v.dir()), len(t.Plan.Stages)).inRun(t, e)
+	if e.Type == approvals.EventCancelled && e.Actor.Kind == approvals.ActorPerson && t.StopsIt(e.Actor.Name) {
+		m.Text = "stopped the call"
+	}
+	m.Routine = isRoutine(t, e.Shown())
+	return m
+}
+
+// entryOf puts an event into words. stages is the number of stages that its ticket has.
+func entryOf(e approvals.Event, stages int) timelineEntry {
 	m := timelineEntry{Seq: e.Seq, At: e.At, Via: e.Actor.Via}
 	if e.Actor.Kind == approvals.ActorPerson || e.Actor.Kind == approvals.ActorCaller || e.Actor.Kind == approvals.ActorStranger {
 		m.Who = describe.Spelled(e.Actor.Name)
@@ -86,20 +117,17 @@ func entryOf(e approvals.Event) timelineEntry {
 	switch e.Type {
 	case approvals.EventCreated:
 		m.Text = "submitted the call"
-		if d.Created != nil {
-			m.Text += ", rule " + describe.Spelled(d.Created.Plan.Rule)
-		}
 	case approvals.EventNotified:
 		m.Text = "Approvers were notified in Slack"
 	case approvals.EventPreviewed:
 		m.Text = "The preview for the approvers was recorded"
 	case approvals.EventViewed:
-		m.Text = "was shown the whole call"
+		m.Text = "viewed the call"
 		if d.Viewing != nil {
 			m.Shown = d.Viewing.Rendered
 		}
 	case approvals.EventDecided:
-		m.decided(d)
+		m.decided(d, stages)
 	case approvals.EventGlassBroken:
 		m.Text, m.Tone = "broke the glass: approved alone, bypassing the other approvers", "bad"
 		if d.Reason != "" { // only a requester's bypass has one
@@ -109,7 +137,10 @@ func entryOf(e approvals.Event) timelineEntry {
 	case approvals.EventStageCompleted:
 		m.Text = fmt.Sprintf("Stage %d is complete", stageNumber(d))
 	case approvals.EventApproved:
-		m.Text, m.Tone = "Approved", "good"
+		m.Text, m.Tone = "The call was approved", "good"
+		if stages == 0 {
+			m.Text = "Allowed by its rule, without approval"
+		}
 		if d.Grant != nil && d.Grant.ID != e.TicketID {
 			m.Text = "Approved by the standing approval of " + spelledNames(d.Grant.Approvers())
 		}
@@ -124,7 +155,7 @@ func entryOf(e approvals.Event) timelineEntry {
 			m.Quote = d.GrantEnd.String()
 		}
 	case approvals.EventDenied:
-		m.Text, m.Tone = "Denied", "bad"
+		m.Text, m.Tone = "The call was denied", "bad"
 		if e.Actor.Kind != approvals.ActorPerson { // a person's reason is shown with their decision
 			m.problem(d)
 		}
@@ -139,7 +170,7 @@ func entryOf(e approvals.Event) timelineEntry {
 			m.Quote = d.Question.Answer
 		}
 	case approvals.EventReminded:
-		m.Text = fmt.Sprintf("Reminder %d", d.Number)
+		m.Text = fmt.Sprintf("Reminder %d was due", d.Number)
 	case approvals.EventEscalated:
 		how := "as well"
 		if d.Tier != nil && d.Tier.Mode == approvals.ModeReplace {
@@ -163,16 +194,16 @@ func entryOf(e approvals.Event) timelineEntry {
 	case approvals.EventUnstalled:
 		m.Text = describe.Capital(cmp.Or(d.Reason, "enough approvers are available again"))
 	case approvals.EventExpired:
-		m.Text = "Expired"
+		m.Text = "The request expired"
 	case approvals.EventCancelled:
 		m.Text, m.Quote = "cancelled the call", d.Reason
 		if e.Actor.Kind == approvals.ActorTimer {
-			m.Text = "Cancelled"
+			m.Text = "The call was cancelled"
 		}
 	case approvals.EventCancelRequested:
 		m.Text, m.Quote = "asked to stop the call after an attempt had started", d.Reason
 	case approvals.EventClaimed:
-		m.Text = "A worker claimed the call"
+		m.Text = "The call was taken from the queue"
 	case approvals.EventClaimReleased:
 		m.released(d)
 	case approvals.EventReleased:
@@ -182,7 +213,7 @@ func entryOf(e approvals.Event) timelineEntry {
 	case approvals.EventTightened:
 		m.Text, m.Quote, m.Tone = "The policy became stricter: more approvals are needed", d.Reason, "wait"
 	case approvals.EventExecuting:
-		m.Text = "Sending the call: it was checked against what was approved"
+		m.Text = "The call was checked against its approval, and sending began"
 		if d.Reason != "" {
 			m.Text, m.Quote, m.Tone = "The call may have been sent, but the record of it was lost", d.Reason, "doubt"
 		}
@@ -228,11 +259,11 @@ func (m *timelineEntry) released(d approvals.Data) {
 	case d.Problem != nil:
 		m.Text, m.Quote, m.Tone = "The attempt got no response; the call waits for another one", d.Problem.Detail, "doubt"
 	default:
-		m.Text, m.Quote = "The call waits for a worker again", d.Reason
+		m.Text, m.Quote = "The call went back to the queue", d.Reason
 	}
 }
 
-func (m *timelineEntry) decided(d approvals.Data) {
+func (m *timelineEntry) decided(d approvals.Data, stages int) {
 	m.Text, m.Tone = "approved", "good"
 	if d.Decision == nil {
 		return
@@ -240,7 +271,9 @@ func (m *timelineEntry) decided(d approvals.Data) {
 	if d.Decision.Verdict == approvals.Deny {
 		m.Text, m.Tone = "denied", "bad"
 	}
-	m.Text += fmt.Sprintf(" stage %d", d.Decision.Stage+1)
+	if stages > 1 {
+		m.Text += fmt.Sprintf(" stage %d", d.Decision.Stage+1)
+	}
 	if d.Decision.For != "" {
 		m.Text += " in place of " + d.Decision.For
 	}
@@ -307,6 +340,9 @@ func (m *timelineEntry) outcome(e approvals.Event) {
 	}
 	if m.Quote == "" {
 		m.problem(e.Data)
+		if r != nil { // the sentence has the status
+			m.Quote = problemtext.Read(m.Quote).Beyond(r.Status)
+		}
 	}
 }
 

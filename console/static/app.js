@@ -42,7 +42,7 @@ async function refresh() {
 function swap(old, next) {
   const focused = old.contains(document.activeElement) ? document.activeElement : null;
   const selected = focused && focused.matches("textarea") ? [focused.selectionStart, focused.selectionEnd] : null;
-  const key = (d, i) => d.querySelector(fields)?.id || i;
+  const key = (d, i) => d.id || d.querySelector(fields)?.id || i;
   const open = new Map([...old.querySelectorAll("details")].map((d, i) => [key(d, i), d.open]));
   const typed = new Map([...old.querySelectorAll(fields)].map((f) => [f.id, f.value]));
   [...next.querySelectorAll("details")].forEach((d, i) => { d.open = open.get(key(d, i)) ?? d.open; });
@@ -156,6 +156,10 @@ addEventListener("submit", (e) => {
   setTimeout(() => { delete e.target.dataset.sent; }, 15000); // the request failed or was stopped
 });
 addEventListener("pageshow", () => { for (const f of document.forms) delete f.dataset.sent; });
+
+// On a phone the menu scrolls sideways, so its current link may be out of sight.
+const menu = document.querySelector(".bar nav"), current = menu?.querySelector("[aria-current]");
+if (current) menu.scrollLeft = current.offsetLeft - menu.clientWidth / 2;
 
 showRelativeTimes(document);
 setInterval(() => showRelativeTimes(document), 30000);

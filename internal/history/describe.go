@@ -18,23 +18,30 @@ const maxWholeList = 10
 
 // Describe says how the setting changed, with its old and its new value.
 func (c Change) Describe() string {
-	was, is := listOf(c.Old), listOf(c.New)
+	was, is := c.shown()
 	switch {
 	case c.Secret:
 		return "changed"
-	case c.Old == nil && isObject(c.New):
-		return strings.TrimSpace("added "+c.Place) + ": " + text(c.New)
-	case c.New == nil && isObject(c.Old):
-		return "removed: " + text(c.Old)
-	case c.Old == true && c.New == nil:
-		return "true → false"
-	case c.Old == nil && c.New == true:
-		return "false → true"
-	case max(len(was), len(is)) > maxWholeList && was != nil && is != nil:
-		was, is = withoutCommonItems(was, is)
-		return text(was) + " → " + text(is)
+	case was == nil && isObject(is):
+		return strings.TrimSpace("added "+c.Place) + ": " + text(is)
+	case is == nil && isObject(was):
+		return "removed: " + text(was)
 	}
-	return text(c.Old) + " → " + text(c.New)
+	return text(was) + " → " + text(is)
+}
+
+// shown returns the old and the new value for a reader. A flag that is off is false, and long lists lose what they share.
+func (c Change) shown() (was, is any) {
+	before, after := listOf(c.Old), listOf(c.New)
+	switch {
+	case c.Old == true && c.New == nil:
+		return true, false
+	case c.Old == nil && c.New == true:
+		return false, true
+	case max(len(before), len(after)) > maxWholeList && before != nil && after != nil:
+		return withoutCommonItems(before, after)
+	}
+	return c.Old, c.New
 }
 
 func isObject(value any) bool {

@@ -11,6 +11,8 @@ import (
 )
 
 // Summaries returns the [approvals.Ticket.ShownSummary] of those tickets that have one, by id.
+//
+// Deprecated: Countersign no longer calls this method. Use [Store.Outlines].
 func (s *Store) Summaries(ctx context.Context, ids []string) (map[string]approvals.Summary, error) {
 	rows, err := s.pool.Query(ctx, `SELECT`+listColumns+From+`WHERE t.id = ANY($1) AND t.summary IS NOT NULL`, ids)
 	if err != nil {

@@ -258,7 +258,10 @@ func TestE2EACallbackIsDebuggedOnItsTicketsPage(t *testing.T) {
 	path := "/console/t/" + b.id
 	require.Contains(t, b.awaitPage(operator, "/console/operations", "Refund 49.00 EUR ticket.succeeded"), path+"#callbacks")
 	for person, want := range map[string][2]bool{"eve": {true, true}, operator: {true, true}, "vera": {true, false}, "bo00": {}, longPerson: {}} {
-		page := b.awaitPage(person, path, "the receiver responded with 500")
+		page := b.awaitPage(person, path, "The latest attempt of a callback failed")
+		assert.Equal(t, want[0], strings.Contains(page, "&#34;took_effect&#34;: &#34;yes&#34;"), "%s sees the payload", person)
+		assert.NotContains(t, page, "&#34;result&#34;: {", person)
+		assert.NotContains(t, page, "The callback failed", "the timeline repeats no attempt")
 		assert.Equal(t, want[0], strings.Contains(page, "KeyError"), person)
 		assert.Equal(t, want[1], strings.Contains(page, "<button>Send again"), person)
 		assert.NotContains(t, page, "<h1>KeyError", person)
@@ -283,8 +286,12 @@ func TestE2EACallbackIsDebuggedOnItsTicketsPage(t *testing.T) {
 	b.up.Store(true)
 	tab := b.login("eve", browsertest.Size{Width: 1280, Height: 1300})
 	tab.Go(b.w.url + path)
+	require.NotContains(t, tab.Await("#callbacks", "1 attempt"), "HTTP 500", "attempts are folded")
+	tab.Click("#callbacks summary")
 	tab.Click("#callbacks button")
-	tab.Await("#callbacks", "2 attempts", "HTTP 200", "sent again on request", "HTTP 500")
+	tab.Await("#callbacks", "2 attempts")
+	tab.Click("#callbacks summary")
+	tab.Await("#callbacks", "HTTP 200", "sent again on request", "HTTP 500")
 	require.EqualValues(t, 1, b.delivered.Load())
 	require.NotContains(t, b.awaitPage(operator, "/console/operations", "Callbacks being retried"), path+"#callbacks")
 }

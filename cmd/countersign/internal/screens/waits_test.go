@@ -111,7 +111,7 @@ func TestE2ERemovedBreakerIsNotOpen(t *testing.T) {
 	h.awaitPhrase("may have taken effect", "API")
 	overview := func() string {
 		browser, _ := h.openPage(operator)
-		status, page := h.send(browser, http.MethodGet, "/console/in-force", http.Header{}, nil)
+		status, page := h.send(browser, http.MethodGet, "/console/operations", http.Header{}, nil)
 		require.Equal(t, http.StatusOK, status)
 		return page
 	}
