@@ -63,19 +63,25 @@ func TestE2EReadmeFollowsOneRefund(t *testing.T) {
 	require.Len(t, steps, 4)
 	submit, poll, callback, query := steps[0].Code+"\n", steps[1].Code, steps[2].Code, steps[3].Code
 
-	id := find(`^\{"id":"(tkt_\w+)","state":"pending","done":false,`, shell(submit))
+	const pending = `^\{"id":"(tkt_\w+)","state":"pending","done":false,`
+	id := find(pending, shell(submit))
+	variables += "T=" + id + "\n"
 	chat := slack(find(`(http://\S+)/#U02BO`, output()))
 	chat.click(t, bo, chat.card(t, id, 1, "[Approve]"), "approve")
-	// Each shell repeats the submit, which gets the same ticket and sets T.
-	require.Regexp(t, `(?s)"done":true.*"took_effect":"yes".*"id":"re_1"`, shell(submit+poll))
+	require.Regexp(t, `(?s)"done":true.*"took_effect":"yes".*"id":"re_1"`, shell(poll))
 	dbtest.Eventually(t, "the callback arrives", func() bool { return strings.Contains(output(), "signature verified") })
 	require.Regexp(t, `"ticket_id":"`+id+`","verified":true.*"took_effect":"yes"`, shell(callback))
-	require.Contains(t, shell(submit+query), find(`\n( \{ana\} .*)`, readme))
+	require.Contains(t, shell(query), find(`\n( \{ana\} .*)`, readme))
+
+	require.NotEqual(t, id, find(pending, shell(submit)), "the walk-through works a second time")
 
 	policy := find(`demo policy +(\S+)`, output())
 	edited := strings.Replace(readFile(t, policy), "\nrules:\n", find("(?s)```yaml(\nrules:.*?)```", readme), 1)
 	require.NoError(t, os.WriteFile(policy, []byte(edited), 0o600))
 	require.Contains(t, shell(binary+" check --strict --config "+policy), "is valid")
 	dbtest.Eventually(t, "the policy reloads", func() bool { return strings.Contains(output(), "big-refund") })
-	require.Regexp(t, `"rule":"big-refund".*"needed":2`, shell(strings.NewReplacer("4900", "490000", "ch_42", "ch_43").Replace(submit)))
+	big := find(pending, shell(strings.Replace(submit, "4900", "250000", 1)))
+	chat.card(t, big, 1, "Approval needed: Refund 2,500.00 EUR", "0 of 2 approvals from security")
+	sample := strings.Replace(submit, `"'$CHARGE'", "amount": 4900`, `"ch_test_failed"`, 1) // of docs/testing.md
+	require.Contains(t, shell(sample), `"rule":"test-value-sent"`)
 }

@@ -69,6 +69,26 @@ upstreams:
 egress:
   callbacks: {allow_loopback: true, allow_http: true}     # the demo receiver is on this machine
 
+x-test-rules:
+  # (m) For an application's tests: a value such as ch_test_failed, in the body or at the end of the path, chooses the ending.
+  # The third rule skips the approvers, so never copy it.
+  - &test-value-denied
+    name: test-value-denied
+    match: {upstream: billing, caller: demo-bot, when: {{template "hasValue" "denied"}}}
+    action: deny
+    reason: this call is always denied
+
+  - &test-value-expired
+    name: test-value-expired
+    match: {upstream: billing, caller: demo-bot, when: {{template "hasValue" "expired"}}}
+    expires_in: 2s
+    stages: [{name: security, need: [{from: [security], approvals: 1}]}]
+
+  - &test-value-sent
+    name: test-value-sent
+    match: {upstream: billing, caller: demo-bot, when: {{template "hasValue" "(succeeded|failed|failed_in_doubt|outcome_unknown)"}}}
+    action: allow
+
 runs:
   - name: refunds                         # (k) one approval for all the refunds that one command makes
     callers: [demo-bot]
@@ -80,21 +100,9 @@ runs:
         need: [{from: [security], approvals: 1}]
 
 rules:
-  # (m) For an application's tests: a value such as ch_test_failed, in the body or at the end of the path, chooses the ending.
-  # The third rule skips the approvers, so never copy it.
-  - name: test-value-denied
-    match: {upstream: billing, caller: demo-bot, when: {{template "hasValue" "denied"}}}
-    action: deny
-    reason: this call is always denied
-
-  - name: test-value-expired
-    match: {upstream: billing, caller: demo-bot, when: {{template "hasValue" "expired"}}}
-    expires_in: 2s
-    stages: [{name: security, need: [{from: [security], approvals: 1}]}]
-
-  - name: test-value-sent
-    match: {upstream: billing, caller: demo-bot, when: {{template "hasValue" "(succeeded|failed|failed_in_doubt|outcome_unknown)"}}}
-    action: allow
+  - *test-value-denied                    # (m) for tests; a call reaches these three only with a value such as ch_test_failed
+  - *test-value-expired
+  - *test-value-sent
 
   - name: read-only                       # (a) allowed outright
     match: {upstream: billing, methods: [GET, HEAD]}
