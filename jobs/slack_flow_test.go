@@ -57,7 +57,7 @@ func TestE2ESlackMessagesOfATwoStageRequest(t *testing.T) {
 			Name: "second", Need: []approvals.ApproverSet{{From: []string{"chen", "hal"}, Approvals: 1}}, Denials: 1, Direct: true,
 		})
 	}}).ID
-	card := space.awaitTitles("stage 1 of 2")[0]
+	card := space.awaitTitles("Stage 1 of 2")[0]
 	require.Contains(t, card.Text, "for @fay")
 	w.await(id, "notified", func(x approvals.Ticket) bool { return x.Version >= 2 })
 
@@ -92,7 +92,7 @@ func TestE2ESlackMessagesOfATwoStageRequest(t *testing.T) {
 	w.decide(id, "ana", approvals.Approve)
 	for _, user := range []string{"U0CHEN", "U0HAL"} {
 		second := space.awaitDirect(user, "Approval needed")[0]
-		require.Contains(t, second.Text, "stage 2 of 2")
+		require.Contains(t, second.Text, "Stage 2 of 2")
 		require.NotEmpty(t, second.Buttons)
 	}
 	w.decide(id, "hal", approvals.Approve)
@@ -146,7 +146,9 @@ func TestE2EApproversGetDirectMessagesWithoutAChannel(t *testing.T) {
 	w.skipTo(w.ticket(id).WakeAt)
 	for _, user := range []string{"U0BO", "U0CHEN"} {
 		said := space.awaitDirect(user, "Approval needed", "Reminder 1")
-		dbtest.Eventually(t, "every copy to follow", func() bool { return strings.Contains(space.direct(user)[0].Text, "1 of 2: @ana") })
+		dbtest.Eventually(t, "every copy to follow", func() bool {
+			return strings.Contains(space.direct(user)[0].Text, ": @ana (")
+		})
 		require.Equal(t, said[0].TS, said[1].ThreadTS)
 	}
 	settle.Wait(w.tb, w.url)

@@ -1,6 +1,7 @@
 package jobs_test
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -254,7 +255,7 @@ func TestE2EAStricterPolicyAsksAgainOnACardOfItsOwnAndSaysWhy(t *testing.T) {
 	card := saying(t, all, "Approval needed: ")
 	require.Contains(t, card.Text, "the policy became stricter: approval needed again")
 	require.Empty(t, card.ThreadTS)
-	require.Len(t, card.Buttons, 4, "its earlier approver can stop it")
+	require.Contains(t, fmt.Sprint(card.Parts), "Stop", "its earlier approver can stop it")
 	note := saying(t, all, "This request needed approval again: the policy has changed")
 	require.Equal(t, []any{first.TS, true}, []any{note.ThreadTS, note.Broadcast})
 	require.Contains(t, note.Text, "Stage 2 of 2 was opened")

@@ -110,9 +110,9 @@ func TestE2EEveryStageHasACardOfItsOwn(t *testing.T) {
 	w, space := setup(t), newWorkspace(t)
 	w.run(w.withSlack(space.client()))
 	id := w.submit(call{plan: twoStages}).ID
-	space.awaitTitles("stage 1 of 2")
+	space.awaitTitles("Stage 1 of 2")
 	w.decide(id, "ana", approvals.Approve)
-	space.awaitTitles("Stage 1 complete", "stage 2 of 2")
+	space.awaitTitles("Stage 1 complete", "Stage 2 of 2")
 	w.decide(id, "bo", approvals.Approve)
 	space.awaitTitles(continued, "Succeeded")
 	require.Equal(t, 2, count(w.requireWhole(id), approvals.EventNotified))
@@ -189,7 +189,7 @@ func TestE2ENewerOfTwoRacingUpdatesWins(t *testing.T) {
 	w, space := setup(t), newWorkspace(t)
 	w.run(w.withSlack(space.client()))
 	id := w.submit(call{plan: twoStages, quiet: true}).ID
-	space.awaitTitles("stage 1 of 2")
+	space.awaitTitles("Stage 1 of 2")
 	settle.Wait(w.tb, w.url)
 	// The update after the first decision is held up until the one after the last is done.
 	space.AddFault(emulator.Fault{Method: "chat.update", Kind: emulator.Slow, DelayMS: 1500})
@@ -208,9 +208,9 @@ func TestE2EUneditableCardGetsItsOutcomeInTheThread(t *testing.T) {
 	w, space := setup(t), newWorkspace(t)
 	w.run(w.withSlack(space.client()))
 	id := w.submit(call{plan: twoStages, quiet: true}).ID
-	space.awaitTitles("stage 1 of 2")
+	space.awaitTitles("Stage 1 of 2")
 	w.decide(id, "ana", approvals.Approve)
-	space.awaitTitles("Stage 1 complete", "stage 2 of 2")
+	space.awaitTitles("Stage 1 complete", "Stage 2 of 2")
 	settle.Wait(w.tb, w.url)
 	space.AddFault(emulator.Fault{Method: "chat.update", Kind: emulator.ErrorReply, Error: "message_not_found"})
 	w.decide(id, "bo", approvals.Deny)

@@ -55,7 +55,7 @@ func TestE2ESmokeDev(t *testing.T) { //nolint:tparallel // the scenarios share o
 	d.Slack.card(t, undecided.ID, 1, "[Approve]")
 	d.Slack.click(t, devUser, d.Slack.card(t, halfApproved.ID, 1, "[Approve]"), "approve")
 	d.Slack.click(t, bo, d.Slack.card(t, halfApproved.ID, 2, "[Approve]"), "approve")
-	d.Slack.card(t, halfApproved.ID, 2, "1 of 2: @bo")
+	d.Slack.card(t, halfApproved.ID, 2, "1 of 2 approvals from security: @bo")
 	before := d.states(t)
 	d.interrupt(t)
 
@@ -65,7 +65,7 @@ func TestE2ESmokeDev(t *testing.T) { //nolint:tparallel // the scenarios share o
 	// The emulator starts empty, so dev posts the open cards again.
 	again.Slack.click(t, chen, again.Slack.card(t, undecided.ID, 1, "Approval needed", "0 of 1", "[Approve]"), "approve")
 	again.requireEnd(t, undecided.ID, client.Succeeded, 1, "Succeeded: Refund 42.00 EUR", "Approved by @chen")
-	again.Slack.click(t, chen, again.Slack.card(t, halfApproved.ID, 1, "Approval needed", "1 of 2: @bo", "[Approve]"), "approve")
+	again.Slack.click(t, chen, again.Slack.card(t, halfApproved.ID, 1, "Approval needed", "1 of 2 approvals from security: @bo", "[Approve]"), "approve")
 	again.requireEnd(t, halfApproved.ID, client.Succeeded, 2, "Succeeded: Delete customer 42", "@dev, @bo and @chen") // one for each stage
 	again.allowedByRule(t)
 	require.Len(t, again.calls(t), 3, "no earlier call is sent again")
@@ -142,7 +142,7 @@ func (d *dev) twoStages(t *testing.T) {
 	_, err := d.person.Decide(t.Context(), ticket.ID, client.Approve, ticket.Digest, 0, "seen the case")
 	require.NoError(t, err)
 	require.Len(t, d.Slack.card(t, ticket.ID, 1, "Stage 1 complete", "@dev", "[Stop…]").Buttons, 1)
-	card := d.Slack.card(t, ticket.ID, 2, "stage 2 of 2", "0 of 2", "@bo, @chen")
+	card := d.Slack.card(t, ticket.ID, 2, "Stage 2 of 2", "0 of 2", "@bo, @chen")
 	d.Slack.click(t, bo, card, "approve")
 	d.Slack.requireRefused(t, bo, card, "approve", "already decided")
 	require.Equal(t, client.Pending, d.ticket(t, ticket.ID).State)

@@ -152,7 +152,7 @@ func browserApproves(d demo) {
 	card := cardOf(id)
 	tab.Await(card, "Approval needed")
 	tab.Press(card, "Approve")
-	asked := tab.Await(dialog, "Approve this request?", "Charge: ch_2", "Requested by demo-bot", "fingerprint", "The call is sent right after")
+	asked := tab.Await(dialog, "Approve this request?", "Charge: ch_2", "Requested by demo-bot", "fingerprint")
 	tab.Screenshot("dialog-approve-dark")
 	require.Contains(d.t, asked, d.fingerprint(id), "the dialog names the request that the API has")
 	tab.Press(dialog, "Approve")

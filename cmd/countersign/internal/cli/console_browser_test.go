@@ -61,7 +61,7 @@ func consoleApproves(d demo) {
 	tab.Go(d.at["console"]) // as a returning visitor sees it
 	tab.Await(row, "case 991")
 	tab.Click(`a[href="/console/t/` + id + `"]`)
-	tab.Await("#sheet", "The call, as it is sent", "/v1/refunds", `"amount": 4200`, `\u202e`, d.fingerprint(id))
+	tab.Await("#sheet", "Request", "/v1/refunds", `"amount": 4200`, `\u202e`, d.fingerprint(id))
 	tab.Screenshot("console-ticket")
 	tab.Press(`//*[@id="act"]`, "Approve")
 	tab.Await("#said", "Your approval is counted.")
@@ -69,7 +69,7 @@ func consoleApproves(d demo) {
 	tab.Screenshot("console-succeeded")
 	require.Equal(d.t, "succeeded", d.ticket(id, "?wait=20s")["state"])
 	phone := d.be("chen", "/console/t/"+id, browsertest.Size{Width: 390, Height: 844, Dark: true})
-	phone.Await("#sheet", "The call, as it is sent")
+	phone.Await("#sheet", "Request")
 	phone.Screenshot("console-phone-dark")
 }
 
