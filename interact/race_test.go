@@ -93,7 +93,7 @@ func TestDoubleClickSaysAlreadyDecided(t *testing.T) {
 	c := o.ask(t, oneApproval)
 	o.mustClick(t, bo, c, slack.ActionApprove)
 	o.mustClick(t, bo, c, slack.ActionApprove)
-	o.requireEphemeral(t, bo, "You have already decided on this request, and each person counts once. To take your approval back, click Stop…")
+	o.requireEphemeral(t, bo, "You have already decided on this request, and each person counts once. To take your approval back, choose Stop…")
 	o.trail(t, c.ticket, approvals.EventDecided, approvals.EventApproved, approvals.EventRefused)
 }
 
