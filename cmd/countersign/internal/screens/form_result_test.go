@@ -83,7 +83,7 @@ func TestE2EFormsRequesterGetsTheAnswer(t *testing.T) {
 	f := newFormWorld(t, "people:\n", withResult)
 	id := f.askFor(sam, "ch_refunded", "12,50")
 	f.following(sam, id, `^Your request: Refund a charge\nCharge: ch_refunded.*Amount: 12.50 EUR.*waits for its approvers: @bo00\.`)
-	f.awaitMessage(f.team.channel(0), `Approval needed: Refund a charge.*12.50 EUR.*amount: 1250.*The requester may get: the whole body`, 1)
+	f.awaitMessage(f.team.channel(0), `Approval needed: Refund a charge.*12.50 EUR.*The requester may get: the whole body.*amount: 1250`, 1)
 	f.approve(f.ticket(id))
 	failed := f.following(sam, id, `^Failed: .*sent to billing, and failed.*billing says: already refunded <!channel> \*twice\*.*Ask again`)
 	require.NotRegexp(t, `http|/refunds|rule|fingerprint| ms|422`, failed.Text)

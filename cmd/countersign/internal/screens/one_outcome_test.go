@@ -19,9 +19,9 @@ func TestE2ERequesterKeepsOneOutcomeThroughFindings(t *testing.T) {
 	for n, finding := range []struct{ outcome, line string }{{"failed", "No effect"}, {"succeeded", "Succeeded, and took effect"}} {
 		reason := fmt.Sprint("by statement ", n)
 		i.post(keyOf(operator), "/v1/tickets/"+i.id+"/resolve", fields{"outcome": finding.outcome, "reason": reason, "correct": true})
-		i.awaitMessage(dm, "^Succeeded.*"+reason, 1)
+		i.awaitMessage(dm, "^"+finding.line+".*"+reason, 1)
 		i.awaitMessage(dm, `^`+finding.line+`: [^\n]+ · tkt_\S+$`, n+1)
-		i.awaitMessage(dm, "^Succeeded", 1)
+		i.awaitMessage(dm, "Your request, made by", 1)
 	}
 }
 

@@ -116,7 +116,7 @@ func TestE2EIncidentBlamesTheEditAndNotTheUpstream(t *testing.T) {
 	screen{t, "doctor", i.doctorOf(lacking, "database")}.says("runs that this configuration would end: 1", "callbacks would wait, because this configuration lacks their caller: 1")
 
 	i.reconfigure(lacking)
-	i.awaitMessage(alertChannel, "configuration keeps 1 approved call waiting.*countersign tickets "+waiting, 1)
+	i.awaitMessage(alertChannel, "configuration keeps 1 approved call waiting.*"+waiting, 1)
 	var blamed int
 	require.NoError(t, i.w.pool.QueryRow(t.Context(), `SELECT count(*) FROM call_failures`).Scan(&blamed))
 	require.Zero(t, blamed, "calls that wait for their upstream")

@@ -20,7 +20,7 @@ func TestE2EDelegateInTheChannelGetsNoDirectMessage(t *testing.T) {
 	for _, path := range []string{"/one", "/many", "/many"} {
 		f.call("POST", path, "justification", "for "+path)
 	}
-	for _, conversation := range []string{f.team.channel(0), f.w.slack.DM(slackID("lone"))} { // lone is in no channel
+	for _, conversation := range []string{f.team.channel(0), f.dm(slackID("lone"))} { // lone is in no channel
 		f.awaitMessage(conversation, "/one.*@eve", 1)
 		f.awaitMessage(conversation, "/many.*@eve", 1)
 	}
