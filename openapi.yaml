@@ -2066,7 +2066,8 @@ paths:
       summary: Read a delivery and its attempts
       description: |
         Includes every attempt, with the receiver's response and the duration of each phase. Only operators and auditors see
-        the IP address. The start of a response body is stored only for verified endpoints.
+        the IP address. The start of a response body is stored only for verified endpoints. It can quote the payload, so
+        if that has a result, it is empty for a person who may not read the result.
       responses:
         "200":
           description: The delivery.
@@ -2974,7 +2975,7 @@ components:
   schemas:
     State:
       type: string
-      description: The state of a ticket. See the table in the introduction.
+      description: The state of a ticket. See [the table](#reading-a-ticket) in the introduction.
       enum:
         [pending, needs_info, approved, executing, succeeded, failed, outcome_unknown, denied, expired, cancelled]
     CallbackState:
@@ -4453,7 +4454,7 @@ components:
 
     ProblemCode:
       type: string
-      description: The machine-readable error code. See the table in the introduction.
+      description: The machine-readable error code. See [the table](#errors) in the introduction.
       enum:
         - bad_request
         - malformed_json

@@ -10,6 +10,7 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/call/resultbody"
 	"countersign/internal/text/lenient"
 	"countersign/internal/web/problem"
 )
@@ -109,7 +110,11 @@ func (o operations) GetDelivery(ctx context.Context, r GetDeliveryRequestObject)
 		Delivery
 		AttemptLog []LoggedAttempt `json:"attempt_log"`
 	}{Delivery: o.showDelivery(x, d), AttemptLog: make([]LoggedAttempt, 0, len(attempts))}
+	withheld := resultbody.InCallback(d.Payload) != nil && o.mayReadResult(ctx, x, db.Ref{ID: d.TicketID}) != nil
 	for _, a := range attempts {
+		if withheld {
+			a.Snippet = nil
+		}
 		body.AttemptLog = append(body.AttemptLog, showAttempt(a, x.SeesAll()))
 	}
 	return privateResponse(body), nil

@@ -773,7 +773,7 @@ type Event struct {
 	// Sequence The ticket's version after the event.
 	Sequence int64 `json:"sequence"`
 
-	// State The state of a ticket. See the table in the introduction.
+	// State The state of a ticket. See [the table](#reading-a-ticket) in the introduction.
 	State State `json:"state"`
 
 	// Subtype The event's name in the audit log if `type` has no value for it: `ticket.grant_used`, `ticket.grant_ended`, `ticket.previewed`, `ticket.delegated`, `ticket.approval_lapsed`, `ticket.approval_restored`, `ticket.checked` or `ticket.reported`. `type` is then `ticket.notified`.
@@ -1212,7 +1212,7 @@ type Problem struct {
 	// Allowed What would have been allowed.
 	Allowed []string `json:"allowed,omitempty"`
 
-	// Code The machine-readable error code. See the table in the introduction.
+	// Code The machine-readable error code. See [the table](#errors) in the introduction.
 	Code ProblemCode `json:"code"`
 
 	// Detail The details of this occurrence.
@@ -1232,7 +1232,7 @@ type Problem struct {
 	// RequestID Also in `X-Request-Id`; quote it when you ask for help.
 	RequestID string `json:"request_id"`
 
-	// State The state of a ticket. See the table in the introduction.
+	// State The state of a ticket. See [the table](#reading-a-ticket) in the introduction.
 	State  State `json:"state,omitempty"`
 	Status int   `json:"status"`
 
@@ -1252,7 +1252,7 @@ type Problem struct {
 	ViolatedPolicies []string `json:"violated-policies,omitempty"`
 }
 
-// ProblemCode The machine-readable error code. See the table in the introduction.
+// ProblemCode The machine-readable error code. See [the table](#errors) in the introduction.
 type ProblemCode = string
 
 // ProblemItem defines model for ProblemItem.
@@ -1626,7 +1626,7 @@ type StartedRun struct {
 	Ticket Ticket `json:"ticket"`
 }
 
-// State The state of a ticket. See the table in the introduction.
+// State The state of a ticket. See [the table](#reading-a-ticket) in the introduction.
 type State = approvals.State
 
 // SubmitRequest defines model for SubmitRequest.
@@ -1743,7 +1743,7 @@ type TicketSummary struct {
 	// ID Sorts by time; otherwise opaque.
 	ID string `json:"id"`
 
-	// State The state of a ticket. See the table in the introduction.
+	// State The state of a ticket. See [the table](#reading-a-ticket) in the introduction.
 	State State `json:"state"`
 
 	// Done Whether the state is final.

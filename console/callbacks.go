@@ -11,7 +11,7 @@ import (
 	"countersign/db"
 	"countersign/internal/actions"
 	"countersign/internal/call/describe"
-	"countersign/internal/text/jsonedit"
+	"countersign/internal/call/resultbody"
 	"countersign/internal/text/shorten"
 	"countersign/internal/unreleased"
 )
@@ -31,9 +31,10 @@ type callbackView struct {
 	// Detailed is true if the visitor may see the attempts. Log then has them, the latest first.
 	Detailed bool
 	Log      []attemptView
-	// Sent is the payload without its result, or "" if it was erased. HasResult is true if it had one.
-	Sent      string
-	HasResult bool
+	// Sent is the payload without its result, or "" if it was erased.
+	Sent string
+	// Withheld is true if the receiver's responses are left out, because they can quote the result.
+	Withheld bool
 	// Again is true if the visitor may send the callback again.
 	Again bool
 	// Arrived is true if an attempt has succeeded. The state is that of the latest repeat.
@@ -72,7 +73,7 @@ func (v *visit) callbacks(t approvals.Ticket) (out []callbackView, err error) {
 	for _, d := range deliveries {
 		view := callbackView{Delivery: d, Again: v.mayRedeliver(t.Caller), Detailed: v.seesAttempts(t.Caller)}
 		if view.Detailed {
-			v.addPayload(&view)
+			v.addPayload(&view, t)
 			if err := v.addAttempts(&view); err != nil {
 				return nil, err
 			}
@@ -83,16 +84,17 @@ func (v *visit) callbacks(t approvals.Ticket) (out []callbackView, err error) {
 }
 
 // addPayload adds what a callback sends. It leaves out the result, because auditors see attempts but may not read results.
-func (v *visit) addPayload(view *callbackView) {
+func (v *visit) addPayload(view *callbackView, t approvals.Ticket) {
+	_, refusal := v.resultAccess(t)
 	d, err := v.c.Store.DeliveryByID(v.ctx(), view.MessageID)
-	if err != nil { // such as after a shred
-		return
+	result := resultbody.InCallback(d.Payload)
+	view.Withheld = refusal != nil && (err != nil || result != nil)
+	if result != nil {
+		d.Payload = bytes.ReplaceAll(d.Payload, result, []byte(`"[not shown here]"`))
 	}
-	var body struct{ Data struct{ Result *struct{} } }
-	payload, err := jsonedit.WithoutMembers(d.Payload, []jsonedit.Path{{"data", "result"}})
 	var indented bytes.Buffer
-	if err == nil && json.Unmarshal(d.Payload, &body) == nil && json.Indent(&indented, payload, "", "  ") == nil {
-		view.Sent, view.HasResult = describe.Data(indented.String()), body.Data.Result != nil
+	if err == nil && json.Indent(&indented, d.Payload, "", "  ") == nil { // a shredded ticket has no payload
+		view.Sent = describe.Data(indented.String())
 	}
 }
 
@@ -103,6 +105,9 @@ func (v *visit) addAttempts(view *callbackView) error {
 	}
 	for _, a := range slices.Backward(attempts) {
 		view.Arrived = view.Arrived || a.Error == ""
+		if view.Withheld {
+			a.Snippet = nil
+		}
 		response := strings.TrimSpace(strings.ToValidUTF8(string(a.Snippet), "\ufffd"))
 		response = strings.ReplaceAll(response, "\r\n", "\n")
 		view.Log = append(view.Log, attemptView{Attempt: a, Response: shorten.Runes(response, maxSnippet)})

@@ -3,7 +3,6 @@ package console
 import (
 	"cmp"
 	"encoding/json"
-	"log/slog"
 	"mime"
 	"net/http"
 	"strconv"
@@ -116,7 +115,6 @@ func (v *visit) addResponse(page *ticketPage, t approvals.Ticket) {
 	}
 	r, err := v.c.Store.Result(v.ctx(), db.Ref{ID: t.ID})
 	if err != nil { // the response's own page says why
-		v.c.Logger.WarnContext(v.ctx(), "cannot read a response for its ticket's page", slog.String("ticket_id", t.ID), slog.Any("error", err))
 		return
 	}
 	if shown := resultPageOf(t.ID, r); !shown.Cut {

@@ -260,14 +260,19 @@ func TestE2EACallbackIsDebuggedOnItsTicketsPage(t *testing.T) {
 	for person, want := range map[string][2]bool{"eve": {true, true}, operator: {true, true}, "vera": {true, false}, "bo00": {}, longPerson: {}} {
 		page := b.awaitPage(person, path, "The latest attempt of a callback failed")
 		assert.Equal(t, want[0], strings.Contains(page, "&#34;took_effect&#34;: &#34;yes&#34;"), "%s sees the payload", person)
-		assert.NotContains(t, page, "&#34;result&#34;: {", person)
+		assert.Equal(t, want[0], strings.Contains(page, "&#34;result&#34;: &#34;[not shown here]"), person)
 		assert.NotContains(t, page, "The callback failed", "the timeline repeats no attempt")
-		assert.Equal(t, want[0], strings.Contains(page, "KeyError"), person)
+		assert.Equal(t, want[1], strings.Contains(page, "KeyError"), "%s sees a response that can quote the result", person)
 		assert.Equal(t, want[1], strings.Contains(page, "<button>Send again"), person)
 		assert.NotContains(t, page, "<h1>KeyError", person)
 	}
 
 	message := regexp.MustCompile(`msg_\w+`).FindString(b.awaitPage(operator, path, "Send again"))
+	for person, reads := range map[string]bool{operator: true, "vera": false} {
+		status, body := b.send(apiClient, http.MethodGet, "/v1/deliveries/"+message, http.Header{"Authorization": {"Bearer " + keyOf(person)}}, nil)
+		require.Equal(t, http.StatusOK, status, body)
+		require.Equal(t, reads, strings.Contains(body, "KeyError"), person)
+	}
 	jar, err := cookiejar.New(nil)
 	require.NoError(t, err)
 	fromSlack := &http.Client{Jar: jar, Transport: apiClient.Transport}
@@ -277,7 +282,7 @@ func TestE2EACallbackIsDebuggedOnItsTicketsPage(t *testing.T) {
 	for name, browser := range map[string]*http.Client{"an owner from Slack": fromSlack, "an auditor": auditor} {
 		_, page := b.send(browser, http.MethodGet, path, http.Header{}, nil)
 		require.Contains(t, page, "not delivered yet", name)
-		require.Equal(t, browser == auditor, strings.Contains(page, "KeyError"), name)
+		require.Equal(t, browser == auditor, strings.Contains(page, "HTTP 500"), name)
 		csrf := regexp.MustCompile(`name="csrf" value="([^"]+)"`).FindStringSubmatch(page)[1]
 		status, _ := b.postForm(browser, path+"/redeliver", url.Values{"csrf": {csrf}, "message": {message}})
 		require.Equal(t, http.StatusForbidden, status, name)
