@@ -102,7 +102,7 @@ func (v *visit) showOperations(status int, resolved batchResult) error {
 		return err
 	}
 	page.HealthTickets = healthTickets
-	if page.Upstreams, err = v.upstreamRows(page.Lanes); err != nil {
+	if page.Upstreams, err = v.upstreamRows(page); err != nil {
 		return err
 	}
 	if page.Socket = v.config.Slack.Mode == "socket"; v.config.Slack.Configured() {
@@ -125,6 +125,8 @@ func (v *visit) showOperations(status int, resolved batchResult) error {
 type waitingRow struct {
 	Item item
 	Why  string
+	// Unusual is as in [account.Wait].
+	Unusual bool
 }
 
 // addUnfinishedCalls adds the calls that wait, and those that have been executing for too long.
@@ -141,7 +143,7 @@ func (v *visit) addUnfinishedCalls(page *operationsPage) error {
 				return err
 			}
 			if wait := account.WaitOf(t, delay, v.now); wait != nil {
-				page.Waiting = append(page.Waiting, waitingRow{Item: v.item(t), Why: wait.Text(clock)})
+				page.Waiting = append(page.Waiting, waitingRow{Item: v.item(t), Why: wait.Text(clock), Unusual: wait.Unusual})
 			} else if t.Plan.Run == nil && v.now.Sub(t.UpdatedAt) >= stuckAfter {
 				page.Stuck = append(page.Stuck, v.item(t))
 			}

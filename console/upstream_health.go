@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"countersign/db"
+	"countersign/internal/incident"
 	"countersign/policy"
 )
 
@@ -16,9 +17,13 @@ type upstreamRow struct {
 	Name, Host string
 	Recent     db.UpstreamHealth
 	Lane       db.HeldUp
+	// Failing is true while it has an incident. Delayed counts the approved calls that something keeps from it.
+	Failing bool
+	Delayed int
 }
 
-func (v *visit) upstreamRows(lanes []db.HeldUp) (rows []upstreamRow, _ error) {
+func (v *visit) upstreamRows(page operationsPage) (rows []upstreamRow, _ error) {
+	lanes := page.Lanes
 	recent, err := v.c.Store.UpstreamsHealth(v.ctx(), healthTickets)
 	if err != nil {
 		return nil, err
@@ -31,8 +36,11 @@ func (v *visit) upstreamRows(lanes []db.HeldUp) (rows []upstreamRow, _ error) {
 		if i := slices.IndexFunc(lanes, func(l db.HeldUp) bool { return l.Name == db.Lane{Upstream: u.Name}.Name() }); i >= 0 {
 			row.Lane = lanes[i]
 		}
-		if i := slices.IndexFunc(lanes, func(l db.HeldUp) bool { return l.Name == db.Lane{Upstream: u.Name, Pausable: true}.Name() }); i >= 0 {
-			row.Lane.Waiting += lanes[i].Waiting
+		row.Failing = slices.ContainsFunc(page.Incidents, func(i incident.Incident) bool { return i.OfUpstream() && i.Subject == u.Name })
+		for _, w := range page.Waiting {
+			if w.Unusual && w.Item.Upstream == u.Name {
+				row.Delayed++
+			}
 		}
 		rows = append(rows, row)
 	}

@@ -68,7 +68,9 @@ func (h *history) awaitPhrase(phrase string, screens ...string) {
 func TestE2EScreensExplainAFailingUpstream(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
-	w.approvedCall(t, 0, "offline", respondOK).awaitPhrase("its upstream cannot be reached", allScreens...)
+	offline := w.approvedCall(t, 0, "offline", respondOK)
+	offline.awaitPhrase("its upstream cannot be reached", allScreens...)
+	(&incidentWorld{history: offline}).awaitPage(operator, "/console/operations", "delayed 1 call waits")
 	w.approvedCall(t, 1, "sealed", respondOK).awaitPhrase("its credential cannot be read", allScreens...)
 
 	limited := w.approvedCall(t, 2, "limited", "status-429")
