@@ -91,7 +91,7 @@ func TestAuditReadsAsSentences(t *testing.T) {
 		sentences = append(sentences, plain(response{body: match[1]}))
 	}
 	all := strings.Join(sentences, "\n")
-	require.Regexp(t, `(?s)vera logged in.*The call succeeded.*chen approved.*Allowed by its rule.*payroll submitted the call`, all)
+	require.Regexp(t, `(?s)vera opened a session.*The call succeeded.*chen approved.*Allowed by its rule.*payroll submitted the call`, all)
 	require.NotRegexp(t, `ticket\.|session\.|[0-9a-f]{12}|approval needed`, all)
 	require.Regexp(t, `(?s)<code>ticket.succeeded</code>.*?<code>[0-9a-f]{64}</code>`, page, "the evidence is folded")
 }

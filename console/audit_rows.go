@@ -119,7 +119,7 @@ var serviceEvents = map[string]string{ //nolint:gosec // no secret
 	"request.joined":                  "repeated a request, and got its ticket",
 	"result.read":                     "read a sensitive response",
 	"session.ended":                   "ended a session",
-	"session.opened":                  "logged in",
+	"session.opened":                  "opened a session",
 	"slack.link_claimed":              "claimed a Slack account",
 	"slack.link_refused":              "was refused a link to a Slack account",
 	"slack.linked":                    "linked a Slack account",

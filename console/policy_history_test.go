@@ -57,7 +57,7 @@ func TestHistoryShowsAChangeAsYAML(t *testing.T) {
 		require.NoError(t, h.store.NoteConfigVersion(t.Context(), audit.TypeConfigLoaded, approvals.Actor{Kind: approvals.ActorWorker}, h.policy().Settings([]byte("key")), data))
 	}
 	page := h.as(t, "vera").get("/console/policies/history")
-	require.Contains(t, plain(page), "operators - operators: - - olga + operators: + - sam")
+	require.Contains(t, plain(page), "operators - operators: [olga] + operators: [sam]")
 	require.Contains(t, plain(page), "rules.big added first + name: big + action: deny")
 	require.Contains(t, page.body, "+   when: body.amount &gt; 9<")
 }

@@ -21,7 +21,7 @@ var funcs = template.FuncMap{
 	"asset": assetURL, "clock": clock, "exact": exact, "iso": iso, "grouped": plural.Number, "bytes": inBytes, "bytes64": func(n int) string { return inBytes(int64(n)) }, "state": account.Word, "tone": toneOf, "statusTone": statusTone,
 	"plural": plural.Count, "spelled": describe.Spelled, "capital": describe.Capital, "short": short, "via": via, "cut": func(most int, text string) string { return shorten.Runes(text, most) }, "dict": dict, "initial": initial,
 	"grouped64": func(n int64) string { return plural.Number(int(n)) }, "plural64": func(n int64, one, many string) string { return plural.Count(int(n), one, many) },
-	"noun": noun, "path": shortPath, "pathAndQuery": pathAndQuery, "found": account.Found, "finder": account.Finder, "line": describe.DataLine,
+	"noun": noun, "shortID": approvals.ShortenID, "path": shortPath, "pathAndQuery": pathAndQuery, "found": account.Found, "finder": account.Finder, "line": describe.DataLine,
 	"list": func(items ...any) []any { return items }, "budget": describe.BudgetLimit, "budgetUnit": func() string { return describe.BudgetUnit }, "span": duration.TwoUnits, "share": share, "slowest": slowest, "tones": toneWord, "differ": db.Differ, "browser": browserName, "within": within, "tier": tierWords, "spaced": func(code string) string { return strings.ReplaceAll(code, "_", " ") }, "sentence": sentence,
 }
 

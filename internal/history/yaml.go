@@ -18,10 +18,21 @@ func YAML(value any) []string {
 	return strings.Split(strings.TrimSpace(string(out)), "\n")
 }
 
+// plainList is a list of plain values, which takes one line.
+type plainList []any
+
+// MarshalYAML writes the list in brackets.
+func (l plainList) MarshalYAML() ([]byte, error) {
+	return yaml.MarshalWithOptions([]any(l), yaml.AutoInt(), yaml.Flow(true))
+}
+
 // namesFirst orders the fields of each object by key, with the name first.
 func namesFirst(value any) any {
 	switch v := value.(type) {
 	case []any:
+		if !slices.ContainsFunc(v, isObject) {
+			return plainList(v)
+		}
 		items := make([]any, 0, len(v))
 		for _, item := range v {
 			items = append(items, namesFirst(item))
