@@ -18,11 +18,15 @@ const maxAddedCalls = 8 << 20
 
 // AddCalls adds their calls to the tickets of a list whose summaries a message will quote. Only the call tells which of a
 // summary's values are secrets. A ticket whose call is beyond the limit loses the texts of its summary instead.
-// If quoted is nil, the message quotes all of them.
+// quoted names the tickets whose summary or values it quotes. If quoted is nil, those are all that have a summary.
 func AddCalls(ctx context.Context, store CallStore, tickets []approvals.Ticket, quoted func(id string) bool) error {
 	var ids []string
 	for _, t := range tickets {
-		if t.Summary != nil && (quoted == nil || quoted(t.ID)) {
+		wanted := t.Summary != nil
+		if quoted != nil {
+			wanted = quoted(t.ID)
+		}
+		if wanted {
 			ids = append(ids, t.ID)
 		}
 	}
@@ -40,7 +44,7 @@ func AddCalls(ctx context.Context, store CallStore, tickets []approvals.Ticket, 
 	for i, t := range tickets {
 		if at := slices.IndexFunc(whole, func(w approvals.Ticket) bool { return w.ID == t.ID }); at >= 0 {
 			tickets[i].Call = whole[at].Call
-		} else if slices.Contains(ids, t.ID) {
+		} else if t.Summary != nil && slices.Contains(ids, t.ID) {
 			tickets[i].Summary = &approvals.Summary{Numbers: t.Summary.Numbers, Redactions: t.Summary.Redactions}
 		}
 	}

@@ -107,6 +107,8 @@ func (b Batch) heading(title, sums string, tickets []approvals.Ticket, named int
 		line := "• " + v.shortTitle()
 		if lead := describe.Lead(v.Ticket, roomInline); lead != "" {
 			line += factSeparator + lead
+		} else if v.summaryTitle(roomTitle) == "" {
+			line += v.firstValues()
 		}
 		if !v.asking() {
 			line += " (" + strings.ToLower(v.title()) + ")"
@@ -120,6 +122,19 @@ func (b Batch) heading(title, sums string, tickets []approvals.Ticket, named int
 	}
 	m.Blocks = append(m.Blocks, rich(blockRequest, slackgo.NewRichTextSection(literal(strings.Join(lines, "\n")))))
 	return m
+}
+
+// firstValues continues the line about a call without a summary, which its path alone does not tell from the others.
+func (v View) firstValues() (text string) {
+	values := SubjectOf(v).Values()
+	shown := fittingValues(values, roomInline, 0)
+	for _, value := range shown {
+		text += factSeparator + value
+	}
+	if len(shown) < len(values) {
+		text += factSeparator + "…"
+	}
+	return text
 }
 
 // shortTitle returns the summary's title, or else the method and the path. It is escaped, and is not markup.

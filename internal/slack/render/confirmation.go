@@ -1,7 +1,6 @@
 package render
 
 import (
-	"slices"
 	"strings"
 
 	"countersign/internal/actions/briefing"
@@ -61,25 +60,27 @@ func (v View) confirmedCall(room int) string {
 		forTarget = (forTarget - roomCount) * 2 / 3
 	}
 	text += describe.ShortPath(SubjectOf(v).Target(), forTarget)
-	return text + wholeValues(values, room-describe.Units(text))
+	shown := fittingValues(values, room-describe.Units(text), roomCount)
+	text = strings.Join(append([]string{text}, shown...), "\n")
+	if left := len(values) - len(shown); left > 0 {
+		text += "\n+ " + plural.Count(left, "more value", "more values") + " on the card"
+	}
+	return text
 }
 
-// wholeValues returns a line for each value that fits in room units, and one that counts the others. It cuts no value,
-// because the start of an amount reads as a smaller amount.
-func wholeValues(values []string, room int) (text string) {
-	all := strings.Join(slices.Insert(slices.Clone(values), 0, ""), "\n")
-	if describe.Units(all) <= room {
-		return all
+// fittingValues returns the values that fit in room units, each after one separator. Unless all fit, it keeps forRest units
+// free. It cuts no value, because the start of an amount reads as a smaller amount.
+func fittingValues(values []string, room, forRest int) (shown []string) {
+	if describe.Units(strings.Join(values, "\n")) < room {
+		return values
 	}
-	left := 0
 	for _, value := range values {
-		if describe.Units(text+"\n"+value) > room-roomCount {
-			left++
-			continue
+		if size := describe.Units(value) + 1; size <= room-forRest {
+			shown = append(shown, value)
+			room -= size
 		}
-		text += "\n" + value
 	}
-	return text + "\n+ " + plural.Count(left, "more value", "more values") + " on the card"
+	return shown
 }
 
 // whenSent returns the last line of the confirmation, or "" if the call is simply sent after the last approval.

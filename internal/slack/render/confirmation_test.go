@@ -36,6 +36,7 @@ func TestConfirmationWithoutASummaryHasTheValues(t *testing.T) {
 		{json, "", `{"charge":"ch_big","amount":250000}`, "amount: 250000\ncharge: \"ch_big\""},
 		{json, "", `{"note":"` + strings.Repeat(long, 30) + `","to":{"name":"M\u00fcller"}}`, "to.name: \"Müller\"\n+ 1 more value on the card"},
 		{"application/x-www-form-urlencoded", "", "charge=ch_big&amount=250000", "amount = 250000\ncharge = ch_big"},
+		{json, "", `{"items":[{"qty":2}],"to":"DE89","amount":"9.00"}`, "amount: \"9.00\"\nto: \"DE89\"\nitems[0].qty: 2"},
 		{json, "force=true&count=12", "", "count = 12\nforce = true"},
 		{"text/plain", "", "refund all\nof it", "refund all↵of it"},
 	} {
@@ -47,7 +48,7 @@ func TestConfirmationWithoutASummaryHasTheValues(t *testing.T) {
 func TestFullConfirmationKeepsTheFingerprint(t *testing.T) {
 	t.Parallel()
 	v := pendingView(t, withBody(`{"a":"`+strings.Repeat("x", 110)+`","b":"`+strings.Repeat("y", 110)+`"}`))
-	require.Regexp(t, `\na: "x+"\n\+ 1 more value on the card\n(.*\n)?fingerprint `+v.Fingerprint+`$`, confirmationOf(t, v))
+	require.Regexp(t, `\na: "x+"\nX-Api-Token: \[redacted\]\n\+ 1 more value on the card\n(.*\n)?fingerprint `+v.Fingerprint+`$`, confirmationOf(t, v))
 }
 
 func TestConfirmationShowsEachValueWholeOrCountsIt(t *testing.T) {
