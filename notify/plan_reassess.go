@@ -39,7 +39,7 @@ func (p *Planner) PlanMissingCards(ctx context.Context, open []approvals.Ticket)
 	snapshots := make([]snapshot, 0, len(open))
 	for _, t := range open {
 		if t.State.Open() && t.Stage < len(t.Plan.Stages) && !t.AwaitsPreview() {
-			snapshots = append(snapshots, snapshot{ticket: t, cards: cards[t.ID], posts: posts[t.ID], slack: config.Slack, dir: dir, batched: config.Batches(t)})
+			snapshots = append(snapshots, p.newSnapshot(ctx, config, dir, t, cards[t.ID], posts[t.ID]))
 		}
 	}
 	return errors.Join(allOrEach(ctx, snapshots, p.reassessCards), p.redrawBatches(ctx, snapshots))

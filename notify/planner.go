@@ -224,11 +224,15 @@ func (p *Planner) loadSnapshots(ctx context.Context, ticketIDs []string) (map[st
 	dir := config.Directory().At(p.c.Now())
 	out := make(map[string]snapshot, len(tickets))
 	for _, t := range tickets {
-		s := snapshot{ticket: t, cards: cards[t.ID], posts: posts[t.ID], slack: config.Slack, dir: dir, batched: config.Batches(t)}
-		s.inChannel = p.inChannel(ctx, s)
-		out[t.ID] = s
+		out[t.ID] = p.newSnapshot(ctx, config, dir, t, cards[t.ID], posts[t.ID])
 	}
 	return out, nil
+}
+
+func (p *Planner) newSnapshot(ctx context.Context, config *policy.Config, dir approvals.Directory, t approvals.Ticket, cards []db.Card, posts []db.Post) snapshot {
+	s := snapshot{ticket: t, cards: cards, posts: posts, slack: config.Slack, dir: dir, batched: config.Batches(t)}
+	s.inChannel = p.inChannel(ctx, s)
+	return s
 }
 
 // plannedPost is a message to add to the outbox.

@@ -22,9 +22,12 @@ func TestE2EDelegateInTheChannelGetsNoDirectMessage(t *testing.T) {
 	}
 	for _, conversation := range []string{f.team.channel(0), f.dm(slackID("lone"))} { // lone is in no channel
 		f.awaitMessage(conversation, "/one.*@eve", 1)
-		f.awaitMessage(conversation, "/many.*@eve", 1)
+		f.awaitMessage(conversation, `/many · amount: 500 · charge: "ch_1".*@eve`, 1)
 	}
-	require.Empty(t, f.column(`SELECT name FROM slack_outbox WHERE destination = '`+slackID("eve")+`' AND $1::text IS NOT NULL`))
+
+	f.reconfigure("delegate: eve", "delegate: out", "people:\n", "people:\n"+entry("out")) // no event of a ticket records this
+	f.awaitMessage(f.team.channel(0), "/one.*waiting for [^\n]*@out", 1)
+	require.Empty(t, f.column(`SELECT name FROM slack_outbox WHERE destination IN ('`+slackID("eve")+`', '`+slackID("out")+`') AND $1::text IS NOT NULL`))
 }
 
 func TestE2EIncidentLinksEachTicketOnce(t *testing.T) {
