@@ -97,7 +97,7 @@ func TestE2EResolvedOutcomeIsSentAgain(t *testing.T) {
 	w.advance(id, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Resolve(approvals.Actor{Kind: approvals.ActorPerson, Name: "hal", Via: "api"}, true, "seen upstream", now)
 	})
-	first := space.awaitDirect("U0FAY", " · tkt_", "Your request. Succeeded")[0]
+	first := space.awaitDirect("U0FAY", "Succeeded", "Your request. Succeeded")[0]
 	require.Regexp(t, `^Succeeded: [^\n]+$`, first.Text)
 	settle.Wait(w.tb, w.url)
 	require.Len(t, space.direct("U0FAY"), 2)

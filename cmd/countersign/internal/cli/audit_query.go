@@ -135,7 +135,7 @@ func auditRow(e client.AuditEvent) []string {
 	if e.Query != "" {
 		about += "?" + e.Query
 	}
-	return []string{e.At.UTC().Format("2006-01-02 15:04:05"), term.Truncate(cmp.Or(e.Actor.Name, e.Actor.Kind), 20), term.Truncate(what, 80), term.Truncate(about, 160)}
+	return []string{e.At.UTC().Format("2006-01-02 15:04:05"), term.Line(cmp.Or(e.Actor.Name, e.Actor.Kind)), term.Line(what), term.Line(about)}
 }
 
 type auditTailCmd struct {

@@ -48,7 +48,7 @@ func (c callbacksListCmd) Run(env environment) error {
 			}
 		default:
 			rows = append(rows, []string{
-				term.Line(e.ID), term.Truncate(e.Caller, 24), term.Line(e.Origin), term.Line(e.State), fmt.Sprint(e.Health.Failures), term.Line(e.Verification.State),
+				term.Line(e.ID), term.Line(e.Caller), term.Line(e.Origin), term.Line(e.State), fmt.Sprint(e.Health.Failures), term.Line(e.Verification.State),
 			})
 		}
 	}
@@ -319,7 +319,7 @@ func (c callbacksDeliveriesCmd) Run(env environment) error {
 			}
 		}
 		rows = append(rows, []string{
-			term.Line(d.ID), term.Line(d.State), fmt.Sprint(d.Attempts), duration.OneUnit(env.now().Sub(d.CreatedAt)), term.Line(d.Type), term.Line(d.TicketID), term.Truncate(d.URL, 60),
+			term.Line(d.ID), term.Line(d.State), fmt.Sprint(d.Attempts), duration.OneUnit(env.now().Sub(d.CreatedAt)), term.Line(d.Type), term.Line(d.TicketID), term.Line(d.URL),
 		})
 	}
 	if c.JSON {
@@ -349,7 +349,7 @@ func (c callbacksDeliveriesCmd) one(env environment, remote *client.Client) erro
 	rows := [][]string{{"ATTEMPT", "AT", "TRIGGER", "STATUS", "TOOK", "ERROR"}}
 	for _, a := range d.Log {
 		rows = append(rows, []string{
-			fmt.Sprint(a.Number), formatLocal(a.At), term.Line(a.Trigger), fmt.Sprint(a.Status), fmt.Sprintf("%d ms", a.DurationMS), term.Truncate(a.Error, 80),
+			fmt.Sprint(a.Number), formatLocal(a.At), term.Line(a.Trigger), fmt.Sprint(a.Status), fmt.Sprintf("%d ms", a.DurationMS), term.Line(a.Error),
 		})
 	}
 	return table(env, rows)

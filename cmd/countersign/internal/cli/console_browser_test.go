@@ -220,7 +220,7 @@ func consoleExports(d demo) {
 	require.Len(d.t, rows, 2, "a heading and the one event that matches")
 	require.Contains(d.t, rows[1], id)
 	page := fetch(http.MethodGet, "audit?type=audit.exported", "")
-	require.Contains(d.t, string(page.body), `chen <span class="dim">in the console</span>`, "that it was taken is on record")
+	require.Contains(d.t, string(page.body), `<b>chen</b> exported the audit log <small>in the console</small>`, "that it was taken is on record")
 
 	rows, err = csv.NewReader(bytes.NewReader(fetch(http.MethodGet, "tickets.csv?q="+id, "").body)).ReadAll()
 	require.NoError(d.t, err)

@@ -190,7 +190,7 @@ func exportInConsole(d demo, tab *browsertest.Tab) {
 	id := wholeTicketID.FindString(tab.Await("#facts", "tkt_"))
 	tab.Await("#sheet", "Europe (eu)")
 	approveAsBo(d, id)
-	tab.Click(`#answer a[href$="/result"]`)
+	tab.Click(`#response a[href$="/result"]`)
 	require.NotContains(d.t, tab.Await("main", "cus_42,business", "Download"), "text/csv", "the headers are not for the requester")
 	tab.RequireAccessible("a response")
 	tab.Screenshot("console-download-phone")

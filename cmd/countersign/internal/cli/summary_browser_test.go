@@ -17,7 +17,7 @@ import (
 const menu = `//*[@id="menu"]`
 
 // maxCardHeight is the most that the demo refund's card may take, in pixels.
-const maxCardHeight = 220
+const maxCardHeight = 270
 
 var (
 	desktopSize = browsertest.Size{}

@@ -35,7 +35,7 @@ func onScreen(t *testing.T, env map[string]string, width int, args ...string) (l
 func TestTablesFitTheTerminal(t *testing.T) {
 	t.Parallel()
 	const id = "tkt_01jd8xk3r4f6v8w9y0z1a2b3c4"
-	why := strings.Repeat("返", 45)
+	why := strings.Repeat("返", 180)
 	item := `{"id":"` + id + `","ticket_id":"` + id + `","stream":"` + id + `","state":"succeeded","took_effect":"no","done":true,
 		"caller":"payroll-bot","on_behalf_of":"ana","upstream":"billing","method":"POST","path":"/customers/cus_42/subscriptions/sub_7/refunds",
 		"justification":"` + why + `","reason":"the payout bounced at the bank two days later","rule":"big-refund","approvers":["bo","chen"],
@@ -65,6 +65,17 @@ func TestTablesFitTheTerminal(t *testing.T) {
 			t.Log("\n" + text)
 		}
 	}
-	require.Equal(t, 45, strings.Count(strings.Join(onScreen(t, env, 60, "tickets", id), ""), "返"), "one ticket is shown in full")
+	require.Equal(t, 180, strings.Count(strings.Join(onScreen(t, env, 60, "tickets", id), ""), "返"), "one ticket is shown in full")
 	require.Contains(t, command(t, env, "tickets").stdout.String(), why+"  ", "a pipe gets whole cells")
+}
+
+func TestNarrowListSaysThatAFailedCallMayHaveTakenEffect(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `{"items":[{"id":"tkt_01jd8xk3r4f6v8w9y0z1a2b3c4","state":"failed","took_effect":"unknown","done":true,
+			"caller":"payroll-bot","on_behalf_of":"ana","upstream":"pay","method":"POST","path":"/refunds"}]}`)
+	}))
+	t.Cleanup(server.Close)
+	env := map[string]string{"COUNTERSIGN_URL": server.URL, "COUNTERSIGN_KEY": apiKey, "NO_COLOR": "1"}
+	require.Regexp(t, `(?s)failed, may.*POST pay /refunds.*effect`, strings.Join(onScreen(t, env, 80, "tickets"), "\n"))
 }

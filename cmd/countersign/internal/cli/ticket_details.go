@@ -171,6 +171,8 @@ func stateRemark(t client.Ticket) string {
 		return ", but had no effect"
 	case t.State != client.Succeeded && t.TookEffect == client.EffectYes && t.Finding != nil:
 		return ", but took effect"
+	case t.State != client.OutcomeUnknown && t.TookEffect == client.EffectUnknown:
+		return ", may have taken effect"
 	case t.ResultTruncated:
 		return ", " + describe.TruncatedMark
 	}

@@ -181,6 +181,11 @@ func (c ticketsCmd) list(env environment, remote *client.Client) error {
 	if c.JSON {
 		return nil
 	}
+	if p.Width > 0 { // a narrow terminal loses the last columns, and the call matters more than its caller
+		for _, row := range rows {
+			row[3], row[4] = row[4], row[3]
+		}
+	}
 	_, err = io.WriteString(env.stdout, p.List(rows, func(row, column int, text string) string {
 		switch {
 		case row == 0:
@@ -213,8 +218,8 @@ func ticketRow(t client.Ticket, now time.Time) []string {
 		reason = t.Stalled.Reason
 	}
 	return []string{
-		term.Line(t.ID), term.Line(string(t.State)) + stateRemark(t), duration.OneUnit(now.Sub(t.CreatedAt)), term.Truncate(askedBy(t), 48), term.Truncate(call, 60), term.Truncate(t.Justification, 50),
-		sendWord(t), term.Truncate(listPeople(t.Requesters, t.Names), 40), term.Truncate(listPeople(t.Approvers, t.Names), 40), term.Truncate(reason, 100),
+		term.Line(t.ID), term.Line(string(t.State)) + stateRemark(t), duration.OneUnit(now.Sub(t.CreatedAt)), term.Line(askedBy(t)), term.Line(call), term.Line(t.Justification),
+		sendWord(t), term.Line(listPeople(t.Requesters, t.Names)), term.Line(listPeople(t.Approvers, t.Names)), term.Line(reason),
 	}
 }
 

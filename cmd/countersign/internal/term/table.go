@@ -14,7 +14,7 @@ const (
 	gap     = 2  // between two columns
 	idWidth = 30 // of the longest ID
 	// A list keeps more than mainColumns columns only if each can be readable wide.
-	mainColumns = 5
+	mainColumns = 4
 	readable    = 20
 )
 
