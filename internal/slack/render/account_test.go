@@ -50,8 +50,8 @@ func TestClosedCardSaysWhoEndedTheTicketAndWhy(t *testing.T) {
 		},
 		"resolved as failed": {
 			after(unknown.Resolve(person("dan"), false, "not in the ledger", later)),
-			[]string{"<@U02DAN> resolved the outcome as *failed*", "not in the ledger", "may have reached"},
-			[]string{"Nothing was sent"},
+			[]string{"<@U02DAN> resolved the outcome as *failed*", "not in the ledger", "No response was recorded"},
+			[]string{"Nothing was sent", "may have"},
 		},
 	} {
 		v := viewOf(c.ticket, 0)

@@ -42,7 +42,7 @@ func AnswerRequest(v View, q approvals.Question) Message {
 		title += ": " + describe.ShortInOrder(v.form.Title, roomName)
 		m.Text, m.Blocks[0] = entities.Replace(title), header(title)
 		m.Blocks[1] = v.formValues()
-		m.Blocks[4] = contextLine(blockHash, "Your request "+v.ticketLink())
+		m.Blocks[4] = contextLine(blockHash, v.ticketLink())
 	}
 	if v.answerable(q) && ValidHandle(v.Handle) {
 		answer := slackgo.NewButtonBlockElement(ActionAnswer, v.carried(v.Handle), plainText("Answer…")).WithStyle(slackgo.StylePrimary)

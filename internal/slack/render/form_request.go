@@ -56,7 +56,7 @@ func (v View) formRequest() Message {
 	if notes := v.notes(); len(notes) > 0 {
 		blocks = append(blocks, rich(blockNotes, notes...))
 	}
-	return Message{Text: entities.Replace(title), Blocks: append(blocks, contextLine(blockHash, "Your request "+v.ticketLink()))}
+	return Message{Text: entities.Replace(title), Blocks: append(blocks, contextLine(blockHash, v.ticketLink()))}
 }
 
 // formOutcome returns the title and the text about the state of a form's request.

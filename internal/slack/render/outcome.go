@@ -233,8 +233,6 @@ func (v View) answer() string {
 	switch {
 	case a.End.Resolved && v.Ticket.Finding != nil:
 		return ""
-	case a.End.Resolved && a.Send == approvals.SendStateUnknown:
-		return "No response was recorded, so the call may have reached the upstream."
 	case a.End.Resolved:
 		return "No response was recorded."
 	case r == nil && (a.Restored || v.isRun()):

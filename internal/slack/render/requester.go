@@ -68,12 +68,12 @@ func (v View) ownRequest() Message {
 // waitsFor tells a requester whom their open request waits for.
 func (v View) waitsFor() string {
 	t := v.Ticket
-	text := "Your request waits for its approvers."
+	text := "It waits for its approvers."
 	switch who, tally := v.decidersBut(nil), v.tally(); {
 	case len(who) > 0 && tally.Needed-tally.Have > 1:
-		text = "Your request waits for its approvers: " + list(who, " and ") + ". It still needs " + plural.Number(tally.Needed-tally.Have) + " approvals."
+		text = "It waits for its approvers: " + list(who, " and ") + ". It still needs " + plural.Number(tally.Needed-tally.Have) + " approvals."
 	case len(who) > 0:
-		text = "Your request waits for its approvers: " + list(who, " or ") + "."
+		text = "It waits for its approvers: " + list(who, " or ") + "."
 	}
 	if by := v.approvers(); len(by) > 0 {
 		text += " " + list(by, " and ") + " already approved."
