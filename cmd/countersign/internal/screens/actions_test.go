@@ -199,7 +199,7 @@ func (h *history) fillIn(user string, dialog *emulator.View, block, text string)
 // messagesIn returns the messages about this history's ticket in a Slack conversation.
 func (h *history) messagesIn(channel string) (out []emulator.Message) {
 	for _, m := range h.w.slack.Messages(channel) {
-		if strings.Contains(m.Summary, h.name) || strings.HasPrefix(m.Summary, "Your request "+approvals.ShortenID(h.id)) {
+		if strings.Contains(m.Summary, h.name) || strings.HasSuffix(m.Summary, " · "+approvals.ShortenID(h.id)) {
 			out = append(out, m)
 		}
 	}

@@ -199,7 +199,7 @@ func TestE2EWorkingHoursSpareAndWarn(t *testing.T) {
 
 	f.call("POST", "/up")
 	f.awaitMessage(channel, "@chen00 and @dev00, please decide.*Escalation", 1)
-	f.card(f.dm(slackID("dev00")), "/up")
+	require.NotContains(t, fmt.Sprint(f.said(f.dm(slackID("dev00")))), "/up", "the channel has told them")
 }
 
 func TestE2EOnlyThoseWhoNeedAMessageGetOne(t *testing.T) {

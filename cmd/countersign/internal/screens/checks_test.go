@@ -3,6 +3,7 @@ package screens
 import (
 	"fmt"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -184,8 +185,12 @@ func (h *history) checkCallback(c *assert.CollectT) {
 	}
 }
 
+// payloads matches the payloads of callbacks, which a page shows as they were sent.
+var payloads = regexp.MustCompile(`(?s)<pre class="raw payload".*?</pre>`)
+
 func (h *history) checkConsole() {
 	_, page := h.openPage(operator)
+	page = payloads.ReplaceAllString(page, "")
 	part := func(from, to string) screen {
 		_, text, _ := strings.Cut(page, from)
 		text, _, _ = strings.Cut(text, to)

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/db/dbtest"
+	"countersign/internal/testtools/settle"
 	"countersign/slack/emulator"
 )
 
@@ -87,7 +88,7 @@ func TestE2EFormsRequesterGetsTheAnswer(t *testing.T) {
 	f.approve(f.ticket(id))
 	failed := f.following(sam, id, `^Failed: .*sent to billing, and failed.*billing says: already refunded <!channel> \*twice\*.*Ask again`)
 	require.NotRegexp(t, `http|/refunds|rule|fingerprint| ms|422`, failed.Text)
-	f.awaitMessage(f.dm(sam), `^Failed: Refund a charge · tkt_\S+ · Details$`, 1)
+	f.awaitMessage(f.dm(sam), `^Failed: Refund a charge · tkt_[^\n]+$`, 1)
 
 	f.press(sam, "cs.again")
 	require.Equal(t, "12.50", inputsOf(f.top(sam, "Why do you need this?"))["amount"].Value)
@@ -179,6 +180,7 @@ func TestE2EFormSaysWhyItCannotBeOpenedAgain(t *testing.T) {
 	f.sent(eve, "ch_doubt")
 	require.Contains(t, open("replaces"), "may have taken effect")
 	require.Contains(t, open("again"), "may have taken effect")
+	settle.Wait(t, f.w.database) // a line can link only to a message that is recorded
 	report, code := f.cli("resolve", f.id, "failed", "--reason", "not in the ledger")
 	require.Zero(t, code, report)
 	request := f.following(eve, f.id, "Ask again")

@@ -524,7 +524,7 @@ func TestE2EARequestersMessagesStayFew(t *testing.T) {
 	}
 	f.post(key, "/v1/runs/"+id+"/finish", fields{"exit_status": 0})
 	f.awaitMessage(f.dm(eve), "20 of 50 calls used", 1)
-	f.awaitMessage(f.dm(eve), `^Finished: [^\n]+ · tkt_\S+ · Details$`, 1)
+	f.awaitMessage(f.dm(eve), `^Finished: [^\n]+ · tkt_[^\n]+$`, 1)
 	require.Len(t, f.said(f.dm(eve)), 3, "the calls of a run have no messages")
 
 	mine := f.slash(eve, "mine").Message.Text

@@ -65,7 +65,7 @@ func newBusyWorld(t *testing.T) *busyWorld {
   - {name: plain, match: {path: "/organisations/{id}/settings"}, stages: *approval}
   - {name: `+longRule+`, match: {upstream: `+longUpstream+`}, stages: *approval, break_glass: {from: [olga]}, `+summary+`}
 `,
-		"people:\n", "people:\n  - {name: "+longPerson+", email: mol@example.com}\n  - {name: vera, email: vera@example.com}\n")
+		"people:\n", "people:\n  - {name: "+longPerson+", email: mol@example.com}\n"+fmt.Sprintf("  - {name: vera, email: vera@example.com, key_sha256: \"%x\"}\n", keyHash("vera")))
 	t.Cleanup(func() { close(release) })
 	return b
 }

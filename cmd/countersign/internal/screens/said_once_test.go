@@ -17,8 +17,8 @@ func TestE2EDelegateInTheChannelGetsNoDirectMessage(t *testing.T) {
 	const stages = "stages: [{name: a, need: [{from: [chen00, dev00], approvals: 1}]}]}\n"
 	f := newFormWorld(t, "people:\n", "people:\n"+entry("lone")+away("chen00", "eve")+away("dev00", "lone"),
 		"rules:\n", "rules:\n  - {name: one, match: {path: /one}, "+stages+"  - {name: many, match: {path: /many}, batch: true, "+stages)
-	for _, path := range []string{"/one", "/many", "/many"} {
-		f.call("POST", path, "justification", "for "+path)
+	for i, path := range []string{"/one", "/many", "/many"} {
+		f.call("POST", path, "justification", fmt.Sprint("case ", i))
 	}
 	for _, conversation := range []string{f.team.channel(0), f.dm(slackID("lone"))} { // lone is in no channel
 		f.awaitMessage(conversation, "/one.*@eve", 1)
