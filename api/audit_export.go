@@ -80,10 +80,10 @@ const (
 )
 
 // VisitListAuditEventsResponse writes the export.
-func (f streamed) VisitListAuditEventsResponse(w http.ResponseWriter) error { return f(w) }
+func (s streamed) VisitListAuditEventsResponse(w http.ResponseWriter) error { return s(w) }
 
 // VisitListAuditEventsResponse writes the response.
-func (a response) VisitListAuditEventsResponse(w http.ResponseWriter) error { return a.write(w) }
+func (res response) VisitListAuditEventsResponse(w http.ResponseWriter) error { return res.write(w) }
 
 // exportAudit streams every matching event. The export is recorded in the audit log before the first byte, and fails if
 // it cannot be recorded.

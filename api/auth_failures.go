@@ -43,29 +43,29 @@ type authFailureLog struct {
 }
 
 // add counts a failure. The first one starts a window.
-func (r *authFailureLog) add(ip, key string) {
+func (l *authFailureLog) add(ip, key string) {
 	from := authFailureSource{Address: network(ip).String(), Key: keyHint(key)}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	r.attempts++
-	if _, known := r.by[from]; known || len(r.by) < maxSources {
-		r.by[from]++
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.attempts++
+	if _, known := l.by[from]; known || len(l.by) < maxSources {
+		l.by[from]++
 	}
-	if r.due == nil {
-		r.due = time.AfterFunc(r.every, func() { r.flush(context.Background()) })
+	if l.due == nil {
+		l.due = time.AfterFunc(l.every, func() { l.flush(context.Background()) })
 	}
 }
 
 // flush records the counted failures, if any.
-func (r *authFailureLog) flush(ctx context.Context) {
-	r.mu.Lock()
-	attempts, by := r.attempts, r.by
-	r.attempts, r.by = 0, make(map[authFailureSource]int)
-	if r.due != nil {
-		r.due.Stop()
-		r.due = nil
+func (l *authFailureLog) flush(ctx context.Context) {
+	l.mu.Lock()
+	attempts, by := l.attempts, l.by
+	l.attempts, l.by = 0, make(map[authFailureSource]int)
+	if l.due != nil {
+		l.due.Stop()
+		l.due = nil
 	}
-	r.mu.Unlock()
+	l.mu.Unlock()
 	if attempts == 0 {
 		return
 	}
@@ -77,7 +77,7 @@ func (r *authFailureLog) flush(ctx context.Context) {
 	slices.SortFunc(sources, func(a, b authFailureSource) int {
 		return cmp.Or(b.Attempts-a.Attempts, strings.Compare(a.Address, b.Address), strings.Compare(a.Key, b.Key))
 	})
-	r.note(ctx, attempts, sources)
+	l.note(ctx, attempts, sources)
 }
 
 // keyHint returns a key's prefix and four more characters: enough for its owner to recognize it, too little to use it.

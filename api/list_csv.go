@@ -32,7 +32,7 @@ func (s *Server) acceptTicketList(operation string) echo.MiddlewareFunc {
 }
 
 // VisitListTicketsResponse writes the export.
-func (f streamed) VisitListTicketsResponse(w http.ResponseWriter) error { return f(w) }
+func (s streamed) VisitListTicketsResponse(w http.ResponseWriter) error { return s(w) }
 
 // exportTickets streams the console's spreadsheet. The export is recorded in the audit log before the first byte.
 func (o operations) exportTickets(ctx context.Context, x *exchange.Exchange, l listing, p ListTicketsParams) (ListTicketsResponseObject, error) {

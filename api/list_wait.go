@@ -123,13 +123,13 @@ func (o operations) checkStillRunning(ctx context.Context, x *exchange.Exchange)
 
 // listNotModified returns the 304 for a page.
 func listNotModified(tag string, wait exchange.Wait) response {
-	a := response{status: http.StatusNotModified, header: make(http.Header)}
-	a.setETag(tag)
-	a.setWaitApplied(wait)
-	return a
+	res := response{status: http.StatusNotModified, header: make(http.Header)}
+	res.setETag(tag)
+	res.setWaitApplied(wait)
+	return res
 }
 
-func (a response) setETag(tag string) {
-	a.header.Set("Cache-Control", "private, no-cache")
-	a.header["ETag"] = []string{tag} // the RFC's spelling; Set would write "Etag"
+func (res response) setETag(tag string) {
+	res.header.Set("Cache-Control", "private, no-cache")
+	res.header["ETag"] = []string{tag} // the RFC's spelling; Set would write "Etag"
 }

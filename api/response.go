@@ -38,67 +38,67 @@ var buffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 
 const largestBuffer = 64 << 10
 
-func (a response) write(w http.ResponseWriter) error {
+func (res response) write(w http.ResponseWriter) error {
 	body := buffers.Get().(*bytes.Buffer) //nolint:forcetypeassert // the pool holds nothing else
 	defer func() {
 		if body.Reset(); body.Cap() <= largestBuffer {
 			buffers.Put(body)
 		}
 	}()
-	if a.body != nil {
-		if err := json.NewEncoder(body).Encode(a.body); err != nil {
+	if res.body != nil {
+		if err := json.NewEncoder(body).Encode(res.body); err != nil {
 			return err
 		}
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Content-Length", strconv.Itoa(body.Len())) // avoids chunked encoding
 	}
-	maps.Copy(w.Header(), a.header)
-	w.WriteHeader(a.status)
+	maps.Copy(w.Header(), res.header)
+	w.WriteHeader(res.status)
 	_, err := w.Write(body.Bytes())
 	return err
 }
 
 // VisitSubmitTicketResponse writes the response.
-func (a response) VisitSubmitTicketResponse(w http.ResponseWriter) error { return a.write(w) }
+func (res response) VisitSubmitTicketResponse(w http.ResponseWriter) error { return res.write(w) }
 
 // VisitGetTicketResponse writes the response.
-func (a response) VisitGetTicketResponse(w http.ResponseWriter) error { return a.write(w) }
+func (res response) VisitGetTicketResponse(w http.ResponseWriter) error { return res.write(w) }
 
 // VisitCancelTicketResponse writes the response.
-func (a response) VisitCancelTicketResponse(w http.ResponseWriter) error { return a.write(w) }
+func (res response) VisitCancelTicketResponse(w http.ResponseWriter) error { return res.write(w) }
 
 // VisitGetTicketResultResponse writes the response.
-func (a response) VisitGetTicketResultResponse(w http.ResponseWriter) error { return a.write(w) }
+func (res response) VisitGetTicketResultResponse(w http.ResponseWriter) error { return res.write(w) }
 
 // VisitGetTicketReceiptResponse writes the response.
-func (a response) VisitGetTicketReceiptResponse(w http.ResponseWriter) error { return a.write(w) }
+func (res response) VisitGetTicketReceiptResponse(w http.ResponseWriter) error { return res.write(w) }
 
 // VisitListTicketsResponse writes the response.
-func (a response) VisitListTicketsResponse(w http.ResponseWriter) error { return a.write(w) }
+func (res response) VisitListTicketsResponse(w http.ResponseWriter) error { return res.write(w) }
 
 // VisitListTicketEventsResponse writes the response.
-func (a response) VisitListTicketEventsResponse(w http.ResponseWriter) error { return a.write(w) }
+func (res response) VisitListTicketEventsResponse(w http.ResponseWriter) error { return res.write(w) }
 
 // VisitListEventsResponse writes the response.
-func (a response) VisitListEventsResponse(w http.ResponseWriter) error { return a.write(w) }
+func (res response) VisitListEventsResponse(w http.ResponseWriter) error { return res.write(w) }
 
 // VisitDecideTicketResponse writes the response.
-func (a response) VisitDecideTicketResponse(w http.ResponseWriter) error { return a.write(w) }
+func (res response) VisitDecideTicketResponse(w http.ResponseWriter) error { return res.write(w) }
 
 // VisitAskTicketResponse writes the response.
-func (a response) VisitAskTicketResponse(w http.ResponseWriter) error { return a.write(w) }
+func (res response) VisitAskTicketResponse(w http.ResponseWriter) error { return res.write(w) }
 
 // VisitAnswerTicketResponse writes the response.
-func (a response) VisitAnswerTicketResponse(w http.ResponseWriter) error { return a.write(w) }
+func (res response) VisitAnswerTicketResponse(w http.ResponseWriter) error { return res.write(w) }
 
 // VisitResolveTicketResponse writes the response.
-func (a response) VisitResolveTicketResponse(w http.ResponseWriter) error { return a.write(w) }
+func (res response) VisitResolveTicketResponse(w http.ResponseWriter) error { return res.write(w) }
 
 // VisitShredTicketResponse writes the response.
-func (a response) VisitShredTicketResponse(w http.ResponseWriter) error { return a.write(w) }
+func (res response) VisitShredTicketResponse(w http.ResponseWriter) error { return res.write(w) }
 
 // VisitExplainCallResponse writes the response.
-func (a response) VisitExplainCallResponse(w http.ResponseWriter) error { return a.write(w) }
+func (res response) VisitExplainCallResponse(w http.ResponseWriter) error { return res.write(w) }
 
 // ticketResponse renders a ticket for the client, with the usual ticket headers.
 func (s *Server) ticketResponse(ctx context.Context, x *exchange.Exchange, status int, t approvals.Ticket) (response, error) {
@@ -145,28 +145,28 @@ func (s *Server) duplicateOf(ctx context.Context, x *exchange.Exchange, t approv
 }
 
 func (s *Server) withTicketHeaders(t approvals.Ticket, status int, body any) response {
-	a := response{status: status, header: make(http.Header), body: body}
-	a.setETag(ticketTag(t))
-	a.setRetryAfter(retryAfter(t, s.now()))
-	return a
+	res := response{status: status, header: make(http.Header), body: body}
+	res.setETag(ticketTag(t))
+	res.setRetryAfter(retryAfter(t, s.now()))
+	return res
 }
 
-func (a response) setRetryAfter(seconds int) {
+func (res response) setRetryAfter(seconds int) {
 	if seconds > 0 {
-		a.header.Set("Retry-After", strconv.Itoa(seconds))
+		res.header.Set("Retry-After", strconv.Itoa(seconds))
 	}
 }
 
 // setWaitApplied reports the granted wait in Preference-Applied.
-func (a response) setWaitApplied(w exchange.Wait) {
-	a.header.Set("Vary", "Prefer")
+func (res response) setWaitApplied(w exchange.Wait) {
+	res.header.Set("Vary", "Prefer")
 	if applied := w.Applied(); applied != "" {
-		a.header.Set("Preference-Applied", applied)
+		res.header.Set("Preference-Applied", applied)
 	}
 }
 
 // setLocation tells the client where to poll the ticket.
-func (a response) setLocation(id string) { a.header.Set("Location", gate.TicketPath(id)) }
+func (res response) setLocation(id string) { res.header.Set("Location", gate.TicketPath(id)) }
 
 // privateResponse returns a 200 that shared caches must not store.
 func privateResponse(body any) response {

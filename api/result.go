@@ -97,9 +97,9 @@ func resultForm(p GetTicketResultParams) (raw bool, known etags, err error) {
 
 // notModified returns a 304.
 func notModified(tag string) response {
-	a := response{status: http.StatusNotModified, header: http.Header{"Cache-Control": {"private, no-cache"}}}
-	a.header["ETag"] = []string{tag}
-	return a
+	res := response{status: http.StatusNotModified, header: http.Header{"Cache-Control": {"private, no-cache"}}}
+	res.header["ETag"] = []string{tag}
+	return res
 }
 
 // notDone responds with 202 and the ticket. If the ticket has just ended, the client sees that and asks again.

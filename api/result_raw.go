@@ -21,12 +21,12 @@ type rawResponse struct {
 }
 
 // VisitGetTicketResultResponse writes the response.
-func (a rawResponse) VisitGetTicketResultResponse(w http.ResponseWriter) error {
-	for name, values := range a.header {
+func (r rawResponse) VisitGetTicketResultResponse(w http.ResponseWriter) error {
+	for name, values := range r.header {
 		w.Header()[name] = values
 	}
 	w.WriteHeader(http.StatusOK)
-	_, err := w.Write(a.body)
+	_, err := w.Write(r.body)
 	return err
 }
 

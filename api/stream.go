@@ -76,10 +76,10 @@ func (s *Server) recheck(ctx context.Context, x *exchange.Exchange, operation, k
 type streamed func(w http.ResponseWriter) error
 
 // VisitListTicketEventsResponse writes the stream.
-func (f streamed) VisitListTicketEventsResponse(w http.ResponseWriter) error { return f(w) }
+func (s streamed) VisitListTicketEventsResponse(w http.ResponseWriter) error { return s(w) }
 
 // VisitListEventsResponse writes the stream.
-func (f streamed) VisitListEventsResponse(w http.ResponseWriter) error { return f(w) }
+func (s streamed) VisitListEventsResponse(w http.ResponseWriter) error { return s(w) }
 
 // openEvents starts a stream of server-sent events.
 func (s *Server) openEvents(w http.ResponseWriter) (*httpstream.Events, error) {

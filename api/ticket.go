@@ -32,11 +32,11 @@ func (o operations) GetTicket(ctx context.Context, r GetTicketRequestObject) (Ge
 			return nil, fmt.Errorf("wait for ticket %s: %w", ref.ID, err)
 		}
 		if known.has(tag) {
-			a := response{status: http.StatusNotModified, header: make(http.Header)}
-			a.setETag(tag)
-			a.setRetryAfter(o.retryAfterOf(ctx, ref, state))
-			a.setWaitApplied(wait)
-			return a, nil
+			res := response{status: http.StatusNotModified, header: make(http.Header)}
+			res.setETag(tag)
+			res.setRetryAfter(o.retryAfterOf(ctx, ref, state))
+			res.setWaitApplied(wait)
+			return res, nil
 		}
 	}
 	t, err := o.store.Ticket(ctx, ref)

@@ -22,9 +22,9 @@ type feasibility struct {
 
 // shortfall returns the smallest shortage of approvals over the first tries combinations of scenarios, or nil if the
 // plan can be met. In the first combination no approver is replaced.
-func (r feasibility) shortfall(tries int) *shortage {
-	for _, stages := range r.groups() {
-		if m := r.groupShortfall(stages, tries); m != nil {
+func (f feasibility) shortfall(tries int) *shortage {
+	for _, stages := range f.groups() {
+		if m := f.groupShortfall(stages, tries); m != nil {
 			return m
 		}
 	}
@@ -32,15 +32,15 @@ func (r feasibility) shortfall(tries int) *shortage {
 }
 
 // firstGroupShortfall is shortfall for only the stages that share votes with the first.
-func (r feasibility) firstGroupShortfall(tries int) *shortage {
-	return r.groupShortfall(r.groups()[0], tries)
+func (f feasibility) firstGroupShortfall(tries int) *shortage {
+	return f.groupShortfall(f.groups()[0], tries)
 }
 
 // groups splits the remaining stages into groups. A person has one vote in each group.
-func (r feasibility) groups() [][]int {
-	out := [][]int{{r.stage}}
-	for i := r.stage + 1; i < len(r.plan.Stages) && !r.currentOnly; i++ {
-		if last := len(out) - 1; r.plan.sameVote(out[last][0], i) {
+func (f feasibility) groups() [][]int {
+	out := [][]int{{f.stage}}
+	for i := f.stage + 1; i < len(f.plan.Stages) && !f.currentOnly; i++ {
+		if last := len(out) - 1; f.plan.sameVote(out[last][0], i) {
 			out[last] = append(out[last], i)
 		} else {
 			out = append(out, []int{i})
@@ -49,12 +49,12 @@ func (r feasibility) groups() [][]int {
 	return out
 }
 
-func (r feasibility) groupShortfall(stages []int, tries int) *shortage {
-	options := r.options(stages)
+func (f feasibility) groupShortfall(stages []int, tries int) *shortage {
+	options := f.options(stages)
 	chosen := make([]int, len(options))
 	var best *shortage
 	for range tries {
-		m := r.combinationShortfall(stages, options, chosen)
+		m := f.combinationShortfall(stages, options, chosen)
 		if m == nil {
 			return nil
 		}
@@ -69,17 +69,17 @@ func (r feasibility) groupShortfall(stages []int, tries int) *shortage {
 }
 
 // options lists the scenarios of each stage.
-func (r feasibility) options(stages []int) [][]scenario {
+func (f feasibility) options(stages []int) [][]scenario {
 	var out [][]scenario
 	for _, i := range stages {
 		fired := 0
-		if i < len(r.tiers) {
-			fired = r.tiers[i]
+		if i < len(f.tiers) {
+			fired = f.tiers[i]
 		}
-		if s := r.plan.Stages[i]; r.currentOnly {
+		if s := f.plan.Stages[i]; f.currentOnly {
 			out = append(out, []scenario{{sets: s.sets(fired)}})
 		} else {
-			out = append(out, s.scenarios(fired, r.plan.ExpiresIn))
+			out = append(out, s.scenarios(fired, f.plan.ExpiresIn))
 		}
 	}
 	return out
@@ -97,9 +97,9 @@ func nextCombination(chosen []int, options [][]scenario) bool {
 }
 
 // combinationShortfall checks one combination. It must fill every place of its stages, with one place for each person.
-func (r feasibility) combinationShortfall(stages []int, options [][]scenario, chosen []int) *shortage {
+func (f feasibility) combinationShortfall(stages []int, options [][]scenario, chosen []int) *shortage {
 	a := &assignment{}
-	dir := r.directoryFor(options, chosen)
+	dir := f.directoryFor(options, chosen)
 	for i, option := range options {
 		for _, set := range option[chosen[i]].sets {
 			a.room, a.taken = append(a.room, set.Approvals), append(a.taken, nil)
@@ -107,7 +107,7 @@ func (r feasibility) combinationShortfall(stages []int, options [][]scenario, ch
 	}
 	for i, option := range options {
 		for _, set := range option[chosen[i]].sets {
-			a.fits = append(a.fits, r.candidates(set, stages[i], a.needed(), dir))
+			a.fits = append(a.fits, f.candidates(set, stages[i], a.needed(), dir))
 		}
 	}
 	return a.fill()
@@ -115,8 +115,8 @@ func (r feasibility) combinationShortfall(stages []int, options [][]scenario, ch
 
 // directoryFor returns the directory with the roster that the ticket will have once the tiers of a combination have
 // fired.
-func (r feasibility) directoryFor(options [][]scenario, chosen []int) Directory {
-	dir := r.dir
+func (f feasibility) directoryFor(options [][]scenario, chosen []int) Directory {
+	dir := f.dir
 	if !dir.frozen {
 		return dir
 	}
@@ -127,8 +127,8 @@ func (r feasibility) directoryFor(options [][]scenario, chosen []int) Directory 
 	names = slices.DeleteFunc(names, func(name string) bool { _, asked := dir.roster[name]; return asked })
 	if len(names) > 0 {
 		dir.frozen, dir.roster, dir.live = false, nil, nil
-		roster, _ := Plan{Roster: r.dir.roster}.extendRoster(dir, names, r.dir.live)
-		dir.frozen, dir.roster, dir.live = true, roster, r.dir.live
+		roster, _ := Plan{Roster: f.dir.roster}.extendRoster(dir, names, f.dir.live)
+		dir.frozen, dir.roster, dir.live = true, roster, f.dir.live
 	}
 	return dir
 }
@@ -136,20 +136,20 @@ func (r feasibility) directoryFor(options [][]scenario, chosen []int) Directory 
 // candidates returns who may take a place in one set of a stage: the people who approved it, and those with a vote
 // left. It lists at most places of the latter. That is the total over all sets, so enough remain however the other sets
 // are filled.
-func (r feasibility) candidates(set ApproverSet, stage, places int, dir Directory) map[string]bool {
-	votes := r.votes
-	if r.currentOnly { // a denial is no reason to escalate early
+func (f feasibility) candidates(set ApproverSet, stage, places int, dir Directory) map[string]bool {
+	votes := f.votes
+	if f.currentOnly { // a denial is no reason to escalate early
 		votes = slices.DeleteFunc(slices.Clone(votes), func(d Decision) bool { return d.Verdict == Deny })
 	}
 	out := make(map[string]bool)
-	for person := range dir.voters(set.From, r.self, r.plan.spent(votes, stage, dir)) {
+	for person := range dir.voters(set.From, f.self, f.plan.spent(votes, stage, dir)) {
 		if out[person] = true; len(out) >= places {
 			break
 		}
 	}
-	for _, d := range r.votes {
+	for _, d := range f.votes {
 		known := dir.active(d.Person) && !dir.void(d) && (d.For == "" || dir.delegationHolds(d))
-		if d.Verdict == Approve && d.Stage == stage && known && dir.among(set.From, d.principal()) && !r.self[d.Person] && !r.self[d.For] {
+		if d.Verdict == Approve && d.Stage == stage && known && dir.among(set.From, d.principal()) && !f.self[d.Person] && !f.self[d.For] {
 			out[dir.CurrentName(d.Person)] = true
 		}
 	}

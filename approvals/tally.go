@@ -120,8 +120,8 @@ func (a *assignment) candidates() map[string]bool {
 
 type shortage struct{ needed, have int }
 
-func (m *shortage) String() string {
-	return fmt.Sprintf("of %d needed approvals only %d can be given", m.needed, m.have)
+func (s *shortage) String() string {
+	return fmt.Sprintf("of %d needed approvals only %d can be given", s.needed, s.have)
 }
 
 // fill places as many people as possible. It returns the shortage, or nil if every place is filled.

@@ -52,17 +52,17 @@ func serviceEntry(e db.AuditEvent) timelineEntry {
 		Outcome       approvals.State
 	}
 	_ = json.Unmarshal(e.Data, &facts) // an event of another shape has no quote
-	m := timelineEntry{
+	entry := timelineEntry{
 		Who: cmp.Or(e.Actor.Name, "Someone"), Via: e.Actor.Via, Text: cmp.Or(serviceEvents[e.Type], "recorded "+e.Type),
 		Quote: describe.Spelled(cmp.Or(absence.Describe(e.Type, e.Data), facts.Reason, facts.Error)),
 	}
 	if e.Actor.Kind == approvals.ActorWorker || e.Actor.Kind == approvals.ActorTimer {
-		m.Who = "Countersign"
+		entry.Who = "Countersign"
 	}
 	if strings.HasPrefix(e.Type, "call.") && facts.Outcome != "" {
-		m.Text += ", and " + account.Found(approvals.Finding{Outcome: facts.Outcome})
+		entry.Text += ", and " + account.Found(approvals.Finding{Outcome: facts.Outcome})
 	}
-	return m
+	return entry
 }
 
 // serviceEvents says what the actor of a service event did.

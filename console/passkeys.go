@@ -53,22 +53,22 @@ type passkeyUser struct {
 }
 
 // WebAuthnID is the person's name.
-func (h passkeyUser) WebAuthnID() []byte { return []byte(cut(h.name, 64)) }
+func (u passkeyUser) WebAuthnID() []byte { return []byte(cut(u.name, 64)) }
 
 // WebAuthnName is shown by authenticators.
-func (h passkeyUser) WebAuthnName() string { return h.name }
+func (u passkeyUser) WebAuthnName() string { return u.name }
 
 // WebAuthnDisplayName is the same name.
-func (h passkeyUser) WebAuthnDisplayName() string { return h.name }
+func (u passkeyUser) WebAuthnDisplayName() string { return u.name }
 
 // WebAuthnCredentials returns the person's passkeys.
-func (h passkeyUser) WebAuthnCredentials() []webauthn.Credential {
-	out := make([]webauthn.Credential, 0, len(h.keys))
-	for _, k := range h.keys {
+func (u passkeyUser) WebAuthnCredentials() []webauthn.Credential {
+	out := make([]webauthn.Credential, 0, len(u.keys))
+	for _, k := range u.keys {
 		var c webauthn.Credential
 		if json.Unmarshal(k.Credential, &c) == nil {
 			// The library refuses a passkey whose flag has changed, as it does after a first sync. No rule uses the flag.
-			c.Flags.BackupEligible = h.backupEligible
+			c.Flags.BackupEligible = u.backupEligible
 			out = append(out, c)
 		}
 	}
@@ -323,12 +323,12 @@ func (v *visit) signature() (*approvals.Assertion, error) {
 }
 
 // saveCounter stores a passkey's new signature counter.
-func (v *visit) saveCounter(h passkeyUser, c *webauthn.Credential) error {
+func (v *visit) saveCounter(u passkeyUser, c *webauthn.Credential) error {
 	raw, err := json.Marshal(c)
 	if err != nil {
 		return err
 	}
-	for _, k := range h.keys {
+	for _, k := range u.keys {
 		if bytes.Equal(k.CredentialID, c.ID) {
 			return v.c.Store.UsedPasskey(v.ctx(), k.ID, raw)
 		}

@@ -75,20 +75,20 @@ var runEvents = map[approvals.EventType]string{
 }
 
 // inRun rewords an event of a run, or of a call that a run covers.
-func (m timelineEntry) inRun(t approvals.Ticket, e approvals.Event) timelineEntry {
+func (entry timelineEntry) inRun(t approvals.Ticket, e approvals.Event) timelineEntry {
 	if g := e.Data.Grant; e.Type == approvals.EventApproved && g != nil && g.Run != nil {
-		m.Text = "Covered by the run " + describe.Spelled(g.Run.Name)
+		entry.Text = "Covered by the run " + describe.Spelled(g.Run.Name)
 	}
 	if covered := t.UsesGrant() && t.Grant.Run != nil; covered && e.Type == approvals.EventGrantEnded {
-		m.Text = "Its run has ended"
+		entry.Text = "Its run has ended"
 	}
 	text, ok := runEvents[e.Type]
-	if t.Plan.Run == nil || !ok || m.Who == "" && e.Type == approvals.EventCancelled {
-		return m
+	if t.Plan.Run == nil || !ok || entry.Who == "" && e.Type == approvals.EventCancelled {
+		return entry
 	}
-	m.Text = text
+	entry.Text = text
 	if end := e.Data.GrantEnd; end != nil && end.By == "" {
-		m.Quote = describe.Spelled(end.Reason)
+		entry.Quote = describe.Spelled(end.Reason)
 	}
-	return m
+	return entry
 }

@@ -109,199 +109,199 @@ func (v *visit) entry(t approvals.Ticket, e approvals.Event) timelineEntry {
 
 // entryOf puts an event into words. stages is the number of stages that its ticket has.
 func entryOf(e approvals.Event, stages int) timelineEntry {
-	m := timelineEntry{Seq: e.Seq, At: e.At, Via: e.Actor.Via}
+	entry := timelineEntry{Seq: e.Seq, At: e.At, Via: e.Actor.Via}
 	if e.Actor.Kind == approvals.ActorPerson || e.Actor.Kind == approvals.ActorCaller || e.Actor.Kind == approvals.ActorStranger {
-		m.Who = describe.Spelled(e.Actor.Name)
+		entry.Who = describe.Spelled(e.Actor.Name)
 	}
 	d := e.Data
 	switch e.Type {
 	case approvals.EventCreated:
-		m.Text = "submitted the call"
+		entry.Text = "submitted the call"
 	case approvals.EventNotified:
-		m.Text = "Approvers were notified in Slack"
+		entry.Text = "Approvers were notified in Slack"
 	case approvals.EventPreviewed:
-		m.Text = "The preview for the approvers was recorded"
+		entry.Text = "The preview for the approvers was recorded"
 	case approvals.EventViewed:
-		m.Text = "viewed the call"
+		entry.Text = "viewed the call"
 		if d.Viewing != nil {
-			m.Shown = d.Viewing.Rendered
+			entry.Shown = d.Viewing.Rendered
 		}
 	case approvals.EventDecided:
-		m.decided(d, stages)
+		entry.decided(d, stages)
 	case approvals.EventGlassBroken:
-		m.Text, m.Tone = "broke the glass: approved alone, bypassing the other approvers", "bad"
+		entry.Text, entry.Tone = "broke the glass: approved alone, bypassing the other approvers", "bad"
 		if d.Reason != "" { // only a requester's bypass has one
-			m.Text = "broke the glass on their own call: approved alone, bypassing the approvers"
+			entry.Text = "broke the glass on their own call: approved alone, bypassing the approvers"
 		}
-		m.comment(d)
+		entry.comment(d)
 	case approvals.EventStageCompleted:
-		m.Text = fmt.Sprintf("Stage %d is complete", stageNumber(d))
+		entry.Text = fmt.Sprintf("Stage %d is complete", stageNumber(d))
 	case approvals.EventApproved:
-		m.Text, m.Tone = "The call was approved", "good"
+		entry.Text, entry.Tone = "The call was approved", "good"
 		if stages == 0 {
-			m.Text = "Allowed by its rule, without approval"
+			entry.Text = "Allowed by its rule, without approval"
 		}
 		if d.Grant != nil && d.Grant.ID != e.TicketID {
-			m.Text = "Approved by the standing approval of " + spelledNames(d.Grant.Approvers())
+			entry.Text = "Approved by the standing approval of " + spelledNames(d.Grant.Approvers())
 		}
 	case approvals.EventGrantUsed:
-		m.Text = "used the standing approval"
+		entry.Text = "used the standing approval"
 		if d.GrantUse != nil {
-			m.Text += fmt.Sprintf(" (call %d)", d.GrantUse.Number)
+			entry.Text += fmt.Sprintf(" (call %d)", d.GrantUse.Number)
 		}
 	case approvals.EventGrantEnded:
-		m.Text = "The standing approval is over"
+		entry.Text = "The standing approval is over"
 		if d.GrantEnd != nil {
-			m.Quote = d.GrantEnd.String()
+			entry.Quote = d.GrantEnd.String()
 		}
 	case approvals.EventDenied:
-		m.Text, m.Tone = "The call was denied", "bad"
+		entry.Text, entry.Tone = "The call was denied", "bad"
 		if e.Actor.Kind != approvals.ActorPerson { // a person's reason is shown with their decision
-			m.problem(d)
+			entry.problem(d)
 		}
 	case approvals.EventQuestionAsked:
-		m.Text, m.Tone = "asked", "wait"
+		entry.Text, entry.Tone = "asked", "wait"
 		if d.Question != nil {
-			m.Quote = d.Question.Text
+			entry.Quote = d.Question.Text
 		}
 	case approvals.EventAnswered:
-		m.Text = "answered"
+		entry.Text = "answered"
 		if d.Question != nil {
-			m.Quote = d.Question.Answer
+			entry.Quote = d.Question.Answer
 		}
 	case approvals.EventReminded:
-		m.Text = fmt.Sprintf("Reminder %d was due", d.Number)
+		entry.Text = fmt.Sprintf("Reminder %d was due", d.Number)
 	case approvals.EventEscalated:
 		how := "as well"
 		if d.Tier != nil && d.Tier.Mode == approvals.ModeReplace {
 			how = "instead of the earlier approvers"
 		}
-		m.Text, m.Tone = fmt.Sprintf("Escalated (tier %d): %s asked %s", d.Number, spelledNames(d.Asked), how), "wait"
+		entry.Text, entry.Tone = fmt.Sprintf("Escalated (tier %d): %s asked %s", d.Number, spelledNames(d.Asked), how), "wait"
 		if len(d.Asked) == 0 {
-			m.Text, m.Tone = fmt.Sprintf("Tier %d: %s", d.Number, account.ReachedNoOne), "doubt"
+			entry.Text, entry.Tone = fmt.Sprintf("Tier %d: %s", d.Number, account.ReachedNoOne), "doubt"
 		}
 	case approvals.EventDelegated:
-		m.Text, m.Quote = "A delegate was asked", d.Reason
+		entry.Text, entry.Quote = "A delegate was asked", d.Reason
 	case approvals.EventApprovalLapsed:
-		m.Text, m.Quote, m.Tone = "An approval lapsed", d.Reason, "doubt"
+		entry.Text, entry.Quote, entry.Tone = "An approval lapsed", d.Reason, "doubt"
 	case approvals.EventApprovalRestored:
-		m.Text, m.Quote = "An approval counts again", d.Reason
+		entry.Text, entry.Quote = "An approval counts again", d.Reason
 	case approvals.EventStalled:
-		m.Text, m.Quote, m.Tone = "Not enough approvers are available", d.Reason, "doubt"
+		entry.Text, entry.Quote, entry.Tone = "Not enough approvers are available", d.Reason, "doubt"
 		if problemtext.IsOrphan(d.Reason) {
-			m.Text = account.StallHeading(d.Reason)
+			entry.Text = account.StallHeading(d.Reason)
 		}
 	case approvals.EventUnstalled:
-		m.Text = describe.Capital(cmp.Or(d.Reason, "enough approvers are available again"))
+		entry.Text = describe.Capital(cmp.Or(d.Reason, "enough approvers are available again"))
 	case approvals.EventExpired:
-		m.Text = "The request expired"
+		entry.Text = "The request expired"
 	case approvals.EventCancelled:
-		m.Text, m.Quote = "cancelled the call", d.Reason
+		entry.Text, entry.Quote = "cancelled the call", d.Reason
 		if e.Actor.Kind == approvals.ActorTimer {
-			m.Text = "The call was cancelled"
+			entry.Text = "The call was cancelled"
 		}
 	case approvals.EventCancelRequested:
-		m.Text, m.Quote = "asked to stop the call after an attempt had started", d.Reason
+		entry.Text, entry.Quote = "asked to stop the call after an attempt had started", d.Reason
 	case approvals.EventClaimed:
-		m.Text = "The call was taken from the queue"
+		entry.Text = "The call was taken from the queue"
 	case approvals.EventClaimReleased:
-		m.released(d)
+		entry.released(d)
 	case approvals.EventReleased:
-		m.Text = "The scheduled time was reached"
+		entry.Text = "The scheduled time was reached"
 	case approvals.EventReopened:
-		m.Text, m.Quote, m.Tone = "Reopened for approval", d.Reason, "wait"
+		entry.Text, entry.Quote, entry.Tone = "Reopened for approval", d.Reason, "wait"
 	case approvals.EventTightened:
-		m.Text, m.Quote, m.Tone = "The policy became stricter: more approvals are needed", d.Reason, "wait"
+		entry.Text, entry.Quote, entry.Tone = "The policy became stricter: more approvals are needed", d.Reason, "wait"
 	case approvals.EventExecuting:
-		m.Text = "The call was checked against its approval, and sending began"
+		entry.Text = "The call was checked against its approval, and sending began"
 		if d.Reason != "" {
-			m.Text, m.Quote, m.Tone = "The call may have been sent, but the record of it was lost", d.Reason, "doubt"
+			entry.Text, entry.Quote, entry.Tone = "The call may have been sent, but the record of it was lost", d.Reason, "doubt"
 		}
 	case approvals.EventSucceeded, approvals.EventFailed, approvals.EventOutcomeUnknown, approvals.EventResolved:
-		m.outcome(e)
+		entry.outcome(e)
 	case approvals.EventChecked:
-		m.Text, m.Quote = account.Found(approvals.Finding{Outcome: d.Outcome}), d.Reason
+		entry.Text, entry.Quote = account.Found(approvals.Finding{Outcome: d.Outcome}), d.Reason
 	case approvals.EventReported:
-		m.Text, m.Quote = setValues(d.Report), d.Reason
-		if m.Who == "" {
-			m.Text = "A late response " + m.Text
+		entry.Text, entry.Quote = setValues(d.Report), d.Reason
+		if entry.Who == "" {
+			entry.Text = "A late response " + entry.Text
 		}
 	case approvals.EventRefused:
-		m.Text, m.Tone = "was refused", "bad"
+		entry.Text, entry.Tone = "was refused", "bad"
 		if d.Refusal != nil {
-			m.Text, m.Quote = "was refused ("+d.Refusal.Tried+")", d.Refusal.Message
+			entry.Text, entry.Quote = "was refused ("+d.Refusal.Tried+")", d.Refusal.Message
 		}
 	case approvals.EventCallbackDelivered:
-		m.Text = "The callback was delivered"
+		entry.Text = "The callback was delivered"
 	case approvals.EventCallbackFailed:
-		m.Text, m.Tone = "The callback failed and will be retried", "doubt"
-		m.undelivered(d)
+		entry.Text, entry.Tone = "The callback failed and will be retried", "doubt"
+		entry.undelivered(d)
 	case approvals.EventCallbackExhausted:
-		m.Text, m.Tone = "The callback failed and will not be retried", "bad"
-		m.undelivered(d)
+		entry.Text, entry.Tone = "The callback failed and will not be retried", "bad"
+		entry.undelivered(d)
 	case approvals.EventShredded:
-		m.Text, m.Quote = "shredded the call's data and its response", d.Reason
+		entry.Text, entry.Quote = "shredded the call's data and its response", d.Reason
 	case approvals.EventRedeliveryRequested:
-		m.Text = "requested the callback again"
+		entry.Text = "requested the callback again"
 	}
-	if m.Text == describe.Capital(m.Text) { // a whole sentence has its own subject
-		m.Who, m.Via = "", ""
+	if entry.Text == describe.Capital(entry.Text) { // a whole sentence has its own subject
+		entry.Who, entry.Via = "", ""
 	}
-	m.Quote = describe.Spelled(m.Quote)
-	return m
+	entry.Quote = describe.Spelled(entry.Quote)
+	return entry
 }
 
 // released describes the end of a claim that did not end the ticket.
-func (m *timelineEntry) released(d approvals.Data) {
+func (entry *timelineEntry) released(d approvals.Data) {
 	switch {
 	case d.Result != nil:
-		m.Text, m.Tone = fmt.Sprintf("The upstream responded with %d; the call waits for another attempt", d.Result.Status), "wait"
+		entry.Text, entry.Tone = fmt.Sprintf("The upstream responded with %d; the call waits for another attempt", d.Result.Status), "wait"
 	case d.Problem != nil:
-		m.Text, m.Quote, m.Tone = "The attempt got no response; the call waits for another one", d.Problem.Detail, "doubt"
+		entry.Text, entry.Quote, entry.Tone = "The attempt got no response; the call waits for another one", d.Problem.Detail, "doubt"
 	default:
-		m.Text, m.Quote = "The call went back to the queue", d.Reason
+		entry.Text, entry.Quote = "The call went back to the queue", d.Reason
 	}
 }
 
-func (m *timelineEntry) decided(d approvals.Data, stages int) {
-	m.Text, m.Tone = "approved", "good"
+func (entry *timelineEntry) decided(d approvals.Data, stages int) {
+	entry.Text, entry.Tone = "approved", "good"
 	if d.Decision == nil {
 		return
 	}
 	if d.Decision.Verdict == approvals.Deny {
-		m.Text, m.Tone = "denied", "bad"
+		entry.Text, entry.Tone = "denied", "bad"
 	}
 	if stages > 1 {
-		m.Text += fmt.Sprintf(" stage %d", d.Decision.Stage+1)
+		entry.Text += fmt.Sprintf(" stage %d", d.Decision.Stage+1)
 	}
 	if d.Decision.For != "" {
-		m.Text += " in place of " + d.Decision.For
+		entry.Text += " in place of " + d.Decision.For
 	}
 	if g := d.Decision.Grant; g != nil {
-		m.Text += fmt.Sprintf(", and similar calls for %s (at most %d)", duration.TwoUnits(g.Duration), g.Calls)
+		entry.Text += fmt.Sprintf(", and similar calls for %s (at most %d)", duration.TwoUnits(g.Duration), g.Calls)
 	}
-	m.comment(d)
+	entry.comment(d)
 }
 
-func (m *timelineEntry) comment(d approvals.Data) {
+func (entry *timelineEntry) comment(d approvals.Data) {
 	if d.Decision != nil {
-		m.Quote, m.Shown = d.Decision.Comment, d.Decision.Rendered
+		entry.Quote, entry.Shown = d.Decision.Comment, d.Decision.Rendered
 	}
 }
 
-func (m *timelineEntry) problem(d approvals.Data) {
+func (entry *timelineEntry) problem(d approvals.Data) {
 	if d.Problem != nil {
-		m.Quote = d.Problem.Detail
+		entry.Quote = d.Problem.Detail
 	}
 }
 
-func (m *timelineEntry) undelivered(d approvals.Data) {
+func (entry *timelineEntry) undelivered(d approvals.Data) {
 	switch {
 	case d.Delivery == nil:
 	case d.Delivery.Status > 0:
-		m.Quote = fmt.Sprintf("the receiver responded with %d", d.Delivery.Status)
+		entry.Quote = fmt.Sprintf("the receiver responded with %d", d.Delivery.Status)
 	default:
-		m.Quote = d.Delivery.Error
+		entry.Quote = d.Delivery.Error
 	}
 }
 
@@ -314,34 +314,34 @@ func setValues(report map[string]any) string {
 	return "set the report's " + describe.Spelled(strings.Join(values, ", and "))
 }
 
-func (m *timelineEntry) outcome(e approvals.Event) {
+func (entry *timelineEntry) outcome(e approvals.Event) {
 	r := e.Data.Result
 	switch e.Type { //nolint:exhaustive // only events that end a call get here
 	case approvals.EventSucceeded:
-		m.Text, m.Tone = "The call succeeded", "good"
+		entry.Text, entry.Tone = "The call succeeded", "good"
 		if r != nil && r.Status == http.StatusAccepted {
-			m.Text = "The call was accepted"
+			entry.Text = "The call was accepted"
 		}
 	case approvals.EventFailed:
-		m.Text, m.Tone = "The call failed", "bad"
+		entry.Text, entry.Tone = "The call failed", "bad"
 	case approvals.EventOutcomeUnknown:
-		m.Text, m.Tone = "The outcome of the call is unknown; an operator must resolve it", "doubt"
+		entry.Text, entry.Tone = "The outcome of the call is unknown; an operator must resolve it", "doubt"
 	default:
-		m.Text, m.Quote = "resolved it: "+account.Word(e.State), e.Data.Reason
+		entry.Text, entry.Quote = "resolved it: "+account.Word(e.State), e.Data.Reason
 		if r == nil && len(e.Data.Report) > 0 {
-			m.Text += ", and " + setValues(e.Data.Report)
+			entry.Text += ", and " + setValues(e.Data.Report)
 		}
 	}
 	if r != nil && r.Status > 0 {
-		m.Text += fmt.Sprintf(": the upstream responded with %d in %d ms", r.Status, r.DurationMS)
+		entry.Text += fmt.Sprintf(": the upstream responded with %d in %d ms", r.Status, r.DurationMS)
 	}
 	if r != nil && r.Truncated {
-		m.Text += ", " + describe.TruncatedMark
+		entry.Text += ", " + describe.TruncatedMark
 	}
-	if m.Quote == "" {
-		m.problem(e.Data)
+	if entry.Quote == "" {
+		entry.problem(e.Data)
 		if r != nil { // the sentence has the status
-			m.Quote = problemtext.Read(m.Quote).Beyond(r.Status)
+			entry.Quote = problemtext.Read(entry.Quote).Beyond(r.Status)
 		}
 	}
 }

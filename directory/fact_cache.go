@@ -47,38 +47,38 @@ const (
 )
 
 func newFactCache(now func() time.Time) *factCache {
-	m := &factCache{now: now, fetchedAt: map[key]time.Time{}, invalidatedAt: map[key]time.Time{}}
-	m.current.Store(&policy.Facts{})
-	return m
+	c := &factCache{now: now, fetchedAt: map[key]time.Time{}, invalidatedAt: map[key]time.Time{}}
+	c.current.Store(&policy.Facts{})
+	return c
 }
 
 // facts returns the current snapshot. The caller must not modify it.
-func (m *factCache) facts() *policy.Facts { return m.current.Load() }
+func (c *factCache) facts() *policy.Facts { return c.current.Load() }
 
 // fresh reports whether a fact is at most age old and has not been invalidated.
-func (m *factCache) fresh(k key, age time.Duration) bool {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	at, known := m.fetchedAt[k]
-	return known && !at.Before(m.now().Add(-age)) && !at.Before(m.invalidatedAt[k])
+func (c *factCache) fresh(k key, age time.Duration) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	at, known := c.fetchedAt[k]
+	return known && !at.Before(c.now().Add(-age)) && !at.Before(c.invalidatedAt[k])
 }
 
 // age returns the time since a fact was fetched. known is false if it was never fetched or has been invalidated.
-func (m *factCache) age(k key) (_ time.Duration, known bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	at, known := m.fetchedAt[k]
-	if at.Before(m.invalidatedAt[k]) {
+func (c *factCache) age(k key) (_ time.Duration, known bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	at, known := c.fetchedAt[k]
+	if at.Before(c.invalidatedAt[k]) {
 		known = false
 	}
-	return m.now().Sub(at), known
+	return c.now().Sub(at), known
 }
 
 // invalidate marks a fact as stale, including the result of a fetch that is in flight.
-func (m *factCache) invalidate(k key) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	m.invalidatedAt[k] = m.now()
+func (c *factCache) invalidate(k key) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.invalidatedAt[k] = c.now()
 }
 
 // fact is a value with the time at which its fetch began.
@@ -89,15 +89,15 @@ type fact[T any] struct {
 
 // add caches facts, unless newer ones are cached, and reports whether any value changed. If none did, the snapshot
 // keeps its pointer.
-func (m *factCache) add(users []fact[policy.SlackUser], groups []fact[policy.SlackGroup]) (changed bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	next := *m.current.Load()
-	newUsers := merge(m, ofUser, next.Users, users, func(u policy.SlackUser) (string, policy.SlackUser) {
+func (c *factCache) add(users []fact[policy.SlackUser], groups []fact[policy.SlackGroup]) (changed bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	next := *c.current.Load()
+	newUsers := merge(c, ofUser, next.Users, users, func(u policy.SlackUser) (string, policy.SlackUser) {
 		u.ReadAt = time.Time{}
 		return u.ID, u
 	})
-	newGroups := merge(m, ofGroup, next.Groups, groups, func(g policy.SlackGroup) (string, policy.SlackGroup) {
+	newGroups := merge(c, ofGroup, next.Groups, groups, func(g policy.SlackGroup) (string, policy.SlackGroup) {
 		g.ReadAt = time.Time{}
 		return g.ID, g
 	})
@@ -106,20 +106,20 @@ func (m *factCache) add(users []fact[policy.SlackUser], groups []fact[policy.Sla
 	}
 	if newUsers != nil {
 		next.Users = newUsers
-		m.evict(next.Users)
+		c.evict(next.Users)
 	}
 	if newGroups != nil {
 		next.Groups = newGroups
 	}
-	m.current.Store(&next)
+	c.current.Store(&next)
 	return true
 }
 
 // setLinks replaces the current and the former links, and reports whether they changed.
-func (m *factCache) setLinks(links map[string]string, confirmed map[string]db.SlackLink) (changed bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	next := *m.current.Load()
+func (c *factCache) setLinks(links map[string]string, confirmed map[string]db.SlackLink) (changed bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	next := *c.current.Load()
 	everLinked, linkedAt := make(map[string]string), make(map[string]time.Time)
 	maps.Copy(everLinked, next.EverLinked) // a slow, older read must not forget a link
 	maps.Copy(linkedAt, next.LinkedAt)
@@ -132,76 +132,76 @@ func (m *factCache) setLinks(links map[string]string, confirmed map[string]db.Sl
 	}
 	next.Links, next.EverLinked = links, everLinked
 	next.LinkedAt = linkedAt
-	m.current.Store(&next)
+	c.current.Store(&next)
 	return true
 }
 
 // setNames replaces the recorded names.
-func (m *factCache) setNames(names map[string]string) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if next := *m.current.Load(); !maps.Equal(next.Names, names) {
+func (c *factCache) setNames(names map[string]string) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if next := *c.current.Load(); !maps.Equal(next.Names, names) {
 		next.Names = names
-		m.current.Store(&next)
+		c.current.Store(&next)
 	}
 }
 
 // setListedAccounts replaces the accounts of the names that are or were listed, and reports whether they changed.
-func (m *factCache) setListedAccounts(accounts map[string]map[string]time.Time) (changed bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	next := *m.current.Load()
+func (c *factCache) setListedAccounts(accounts map[string]map[string]time.Time) (changed bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	next := *c.current.Load()
 	if maps.EqualFunc(next.ListedAccounts, accounts, maps.Equal) {
 		return false
 	}
 	next.ListedAccounts = accounts
-	m.current.Store(&next)
+	c.current.Store(&next)
 	return true
 }
 
 // setAbsences replaces the absences, and reports whether they changed. It ignores a read that a later one has overtaken.
-func (m *factCache) setAbsences(absences map[string]approvals.Absence, read int64) (changed bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	if read < m.absencesRead {
+func (c *factCache) setAbsences(absences map[string]approvals.Absence, read int64) (changed bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if read < c.absencesRead {
 		return false
 	}
-	m.absencesRead = read
-	next := *m.current.Load()
+	c.absencesRead = read
+	next := *c.current.Load()
 	if maps.Equal(next.Absences, absences) {
 		return false
 	}
 	next.Absences = absences
-	m.current.Store(&next)
+	c.current.Store(&next)
 	return true
 }
 
 // addRevoked adds revoked passkeys and reports whether any is new. It never removes one, because an older read may end
 // after a newer one. It takes ownership of the map.
-func (m *factCache) addRevoked(revoked map[string]bool) (changed bool) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
-	next := *m.current.Load()
+func (c *factCache) addRevoked(revoked map[string]bool) (changed bool) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	next := *c.current.Load()
 	maps.Copy(revoked, next.RevokedPasskeys)
 	if len(revoked) == len(next.RevokedPasskeys) {
 		return false
 	}
 	next.RevokedPasskeys = revoked
-	m.current.Store(&next)
+	c.current.Store(&next)
 	return true
 }
 
 // merge returns a copy of old with add applied, or nil if no value changed. plain returns a fact's id and its value
 // without the fields that the comparison ignores.
-func merge[T any](m *factCache, of kind, old map[string]T, add []fact[T], plain func(T) (string, T)) map[string]T {
+func merge[T any](c *factCache, of kind, old map[string]T, add []fact[T], plain func(T) (string, T)) map[string]T {
 	var out map[string]T
 	for _, f := range add {
 		id, value := plain(f.value)
 		k := key{of, id}
-		if at, known := m.fetchedAt[k]; id == "" || known && at.After(f.at) {
+		if at, known := c.fetchedAt[k]; id == "" || known && at.After(f.at) {
 			continue
 		}
-		m.fetchedAt[k] = f.at
+		c.fetchedAt[k] = f.at
 		if was, known := old[id]; known {
 			if _, before := plain(was); reflect.DeepEqual(before, value) {
 				continue
@@ -219,16 +219,16 @@ func merge[T any](m *factCache, of kind, old map[string]T, add []fact[T], plain 
 }
 
 // evict removes the oldest users once there are more than maxUsers.
-func (m *factCache) evict(users map[string]policy.SlackUser) {
+func (c *factCache) evict(users map[string]policy.SlackUser) {
 	if len(users) <= maxUsers {
 		return
 	}
 	ids := slices.SortedFunc(maps.Keys(users), func(a, b string) int {
-		return cmp.Or(m.fetchedAt[key{ofUser, a}].Compare(m.fetchedAt[key{ofUser, b}]), cmp.Compare(a, b))
+		return cmp.Or(c.fetchedAt[key{ofUser, a}].Compare(c.fetchedAt[key{ofUser, b}]), cmp.Compare(a, b))
 	})
 	for _, id := range ids[:len(users)-maxUsers*9/10] {
 		delete(users, id)
-		delete(m.fetchedAt, key{ofUser, id})
-		delete(m.invalidatedAt, key{ofUser, id})
+		delete(c.fetchedAt, key{ofUser, id})
+		delete(c.invalidatedAt, key{ofUser, id})
 	}
 }

@@ -30,49 +30,49 @@ type stopwatch struct {
 
 func newStopwatch(now func() time.Time) *stopwatch { return &stopwatch{now: now, started: now()} }
 
-func (w *stopwatch) trace() *httptrace.ClientTrace {
+func (s *stopwatch) trace() *httptrace.ClientTrace {
 	return &httptrace.ClientTrace{
-		DNSStart:          func(httptrace.DNSStartInfo) { w.start(&w.dns) },
-		DNSDone:           func(httptrace.DNSDoneInfo) { w.stop(w.dnsStarted, &w.timing.DNS) },
-		ConnectStart:      func(_, _ string) { w.start(&w.connect) },
-		ConnectDone:       func(_, _ string, _ error) { w.stop(w.connectStarted, &w.timing.Connect) },
-		TLSHandshakeStart: func() { w.start(&w.tlsStart) },
+		DNSStart:          func(httptrace.DNSStartInfo) { s.start(&s.dns) },
+		DNSDone:           func(httptrace.DNSDoneInfo) { s.stop(s.dnsStarted, &s.timing.DNS) },
+		ConnectStart:      func(_, _ string) { s.start(&s.connect) },
+		ConnectDone:       func(_, _ string, _ error) { s.stop(s.connectStarted, &s.timing.Connect) },
+		TLSHandshakeStart: func() { s.start(&s.tlsStart) },
 		TLSHandshakeDone: func(_ tls.ConnectionState, err error) {
-			w.stop(w.tlsStarted, &w.timing.TLS)
-			w.set(func() { w.handshake = err })
+			s.stop(s.tlsStarted, &s.timing.TLS)
+			s.set(func() { s.handshake = err })
 		},
 		GotConn: func(info httptrace.GotConnInfo) {
 			address := info.Conn.RemoteAddr().String()
-			w.set(func() { w.address = address })
+			s.set(func() { s.address = address })
 		},
-		GotFirstResponseByte: func() { w.stop(w.tryStarted, &w.timing.FirstByte) },
+		GotFirstResponseByte: func() { s.stop(s.tryStarted, &s.timing.FirstByte) },
 	}
 }
 
-func (w *stopwatch) dnsStarted() time.Time     { return w.dns }
-func (w *stopwatch) connectStarted() time.Time { return w.connect }
-func (w *stopwatch) tlsStarted() time.Time     { return w.tlsStart }
-func (w *stopwatch) tryStarted() time.Time     { return w.started }
+func (s *stopwatch) dnsStarted() time.Time     { return s.dns }
+func (s *stopwatch) connectStarted() time.Time { return s.connect }
+func (s *stopwatch) tlsStarted() time.Time     { return s.tlsStart }
+func (s *stopwatch) tryStarted() time.Time     { return s.started }
 
-func (w *stopwatch) set(change func()) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (s *stopwatch) set(change func()) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	change()
 }
 
-func (w *stopwatch) start(at *time.Time) { w.set(func() { *at = w.now() }) }
+func (s *stopwatch) start(at *time.Time) { s.set(func() { *at = s.now() }) }
 
-func (w *stopwatch) stop(since func() time.Time, d *time.Duration) {
-	w.set(func() { *d = w.now().Sub(since()) })
+func (s *stopwatch) stop(since func() time.Time, d *time.Duration) {
+	s.set(func() { *d = s.now().Sub(since()) })
 }
 
 // read returns the timing and the address so far. It marks a handshake error, because crypto/tls has no type for most
 // of them.
-func (w *stopwatch) read(err error) (Timing, string, error) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	if err != nil && w.handshake != nil {
+func (s *stopwatch) read(err error) (Timing, string, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if err != nil && s.handshake != nil {
 		err = &handshakeError{err}
 	}
-	return w.timing, w.address, err
+	return s.timing, s.address, err
 }

@@ -11,23 +11,23 @@ import (
 )
 
 // refusalText words a refused click. After a lapse, the usual texts would say that a decision stands, or that others decide.
-func (p *interaction) refusalText(refused *approvals.Error) string {
-	if p.refusal == nil && refusal.NoOneCanDecide(p.ticket, refused.Code) {
+func (in *interaction) refusalText(refused *approvals.Error) string {
+	if in.refusal == nil && refusal.NoOneCanDecide(in.ticket, refused.Code) {
 		why := strings.TrimSuffix(refused.Message, ". "+refusal.AfterLapse)
 		return render.Refusal(approvals.CodeConflict, why) + " " + refusal.AfterLapse + "."
 	}
-	return p.withAdvice(render.Refusal(refused.Code, refused.Message), refused)
+	return in.withAdvice(render.Refusal(refused.Code, refused.Message), refused)
 }
 
 // withAdvice appends why the user is not an approver, and who can change that, to the text of such a refusal.
-func (p *interaction) withAdvice(text string, refused *approvals.Error) string {
+func (in *interaction) withAdvice(text string, refused *approvals.Error) string {
 	switch {
-	case refused.Code != approvals.CodeNotApprover || p.ticket.ID == "":
+	case refused.Code != approvals.CodeNotApprover || in.ticket.ID == "":
 		return text
-	case p.refusal != nil:
-		return strings.TrimSpace(text + " " + p.advice)
+	case in.refusal != nil:
+		return strings.TrimSpace(text + " " + in.advice)
 	}
-	return strings.TrimSpace(text + " " + refusal.Advice(p.config, p.ticket, p.actor.Name, p.action() == render.ActionBreakGlass))
+	return strings.TrimSpace(text + " " + refusal.Advice(in.config, in.ticket, in.actor.Name, in.action() == render.ActionBreakGlass))
 }
 
 // accountAdvice says who can help a user whose Slack account may not act. It names no one, because the user may be an

@@ -58,47 +58,47 @@ func (d *Desk) offerAway(ctx context.Context, v viewer, c inbound.Command) (rend
 }
 
 // handleAway opens or submits the form for an absence, or ends the absence. A user can change only their own.
-func (d *Desk) handleAway(ctx context.Context, p *interaction) error {
-	if err := d.resolveUser(ctx, p, FreshNeed{}); err != nil {
+func (d *Desk) handleAway(ctx context.Context, in *interaction) error {
+	if err := d.resolveUser(ctx, in, FreshNeed{}); err != nil {
 		return err
 	}
-	if why := p.dir.Inactive[p.actor.Name]; p.refusal == nil && why != "" {
-		p.refuse(why, "")
+	if why := in.dir.Inactive[in.actor.Name]; in.refusal == nil && why != "" {
+		in.refuse(why, "")
 	}
-	if p.refusal != nil {
-		p.userText = "Your absence was not changed, because " + p.refusal.Message + "."
-		return p.refusal
+	if in.refusal != nil {
+		in.userText = "Your absence was not changed, because " + in.refusal.Message + "."
+		return in.refusal
 	}
-	a, account, err := d.readAway(ctx, p.config, p.actor.Name)
+	a, account, err := d.readAway(ctx, in.config, in.actor.Name)
 	switch {
 	case err != nil:
 		return err
-	case p.ActionID == render.ActionAway:
-		return d.openModal(ctx, p, render.AwayModal(a), nil)
-	case p.ActionID == render.ActionBack:
-		return d.endAbsence(ctx, p, a, account)
+	case in.ActionID == render.ActionAway:
+		return d.openModal(ctx, in, render.AwayModal(a), nil)
+	case in.ActionID == render.ActionBack:
+		return d.endAbsence(ctx, in, a, account)
 	}
-	return d.enterAbsence(ctx, p, a, account)
+	return d.enterAbsence(ctx, in, a, account)
 }
 
 // enterAbsence applies a submitted form.
-func (d *Desk) enterAbsence(ctx context.Context, p *interaction, a render.Away, account string) error {
+func (d *Desk) enterAbsence(ctx context.Context, in *interaction, a render.Away, account string) error {
 	if a.NoDelegate != "" {
-		p.refuse("the person has no delegate", "Your absence was not changed. "+a.NoDelegate)
-		return p.refusal
+		in.refuse("the person has no delegate", "Your absence was not changed. "+a.NoDelegate)
+		return in.refusal
 	}
-	zone, err := webapi.TimeZone(ctx, d.c.Client, p.User.ID)
+	zone, err := webapi.TimeZone(ctx, d.c.Client, in.User.ID)
 	if err != nil {
 		return fmt.Errorf("look up the user's time zone: %w", err)
 	}
-	days, lost := p.Entered()
+	days, lost := in.Entered()
 	for _, name := range lost { // Slack can omit a day that the person left as it was
 		days[name] = map[string]string{render.FirstDay: a.First, render.LastDay: a.Last}[name]
 	}
-	err = d.updateAbsence(ctx, p, account, func(current absence.Dates, now time.Time) (absence.Dates, error) {
+	err = d.updateAbsence(ctx, in, account, func(current absence.Dates, now time.Time) (absence.Dates, error) {
 		next, mistake := absence.Enter(current, days[render.FirstDay], days[render.LastDay], zone, now)
 		if mistake != nil {
-			p.userText = "Not saved: " + mistake.Error() + "."
+			in.userText = "Not saved: " + mistake.Error() + "."
 			return next, &approvals.Error{Code: approvals.CodeInvalid, Message: mistake.Error()}
 		}
 		a.Dates = next
@@ -107,12 +107,12 @@ func (d *Desk) enterAbsence(ctx context.Context, p *interaction, a render.Away, 
 	if err != nil {
 		return err
 	}
-	a.Short = unreleased.Of(p.config).ShortWhileAway(a.Person, a.Remaining(a.Now))
-	p.userText = "Saved, for the time zone " + zone.String() + ". " + a.Status() + d.stalledBy(ctx, a)
-	if delegate := p.dir.Delegates[a.Person]; p.dir.SlackID(delegate) == "" {
-		p.userText += "\nCountersign knows no Slack account of " + delegate + ", so tell them yourself."
+	a.Short = unreleased.Of(in.config).ShortWhileAway(a.Person, a.Remaining(a.Now))
+	in.userText = "Saved, for the time zone " + zone.String() + ". " + a.Status() + d.stalledBy(ctx, a)
+	if delegate := in.dir.Delegates[a.Person]; in.dir.SlackID(delegate) == "" {
+		in.userText += "\nCountersign knows no Slack account of " + delegate + ", so tell them yourself."
 	}
-	p.next = new(render.Notice(p.userText))
+	in.next = new(render.Notice(in.userText))
 	return nil
 }
 
@@ -134,31 +134,31 @@ func (d *Desk) stalledBy(ctx context.Context, a render.Away) string {
 }
 
 // endAbsence handles I'm back, and shows the result in place of the form.
-func (d *Desk) endAbsence(ctx context.Context, p *interaction, a render.Away, account string) error {
+func (d *Desk) endAbsence(ctx context.Context, in *interaction, a render.Away, account string) error {
 	none := func(absence.Dates, time.Time) (absence.Dates, error) { return absence.Dates{}, nil }
-	if err := d.updateAbsence(ctx, p, account, none); err != nil {
+	if err := d.updateAbsence(ctx, in, account, none); err != nil {
 		return err
 	}
 	a.Dates, a.Short = absence.Dates{}, nil
-	p.userText = a.WithCaveats("The absence that you entered has ended.", a.Person)
-	if p.late { // finishInteraction replies
+	in.userText = a.WithCaveats("The absence that you entered has ended.", a.Person)
+	if in.late { // finishInteraction replies
 		return nil
 	}
-	return d.outlastAck(ctx, p, func(ctx context.Context, p *interaction) error {
-		d.reply(ctx, p, p.userText)
+	return d.outlastAck(ctx, in, func(ctx context.Context, in *interaction) error {
+		d.reply(ctx, in, in.userText)
 		return nil
 	})
 }
 
 // updateAbsence stores a change. This process applies it at once, and the others with their next tick or vote.
-func (d *Desk) updateAbsence(ctx context.Context, p *interaction, account string, decide func(absence.Dates, time.Time) (absence.Dates, error)) (err error) {
+func (d *Desk) updateAbsence(ctx context.Context, in *interaction, account string, decide func(absence.Dates, time.Time) (absence.Dates, error)) (err error) {
 	own, _ := extid.Account(account)
-	update := absence.Update{Account: account, Inbound: p.key, By: p.actor, Delegate: p.dir.Delegates[p.actor.Name], Told: []string{own}, Decide: decide}
-	if id := p.dir.SlackID(update.Delegate); id != "" {
+	update := absence.Update{Account: account, Inbound: in.key, By: in.actor, Delegate: in.dir.Delegates[in.actor.Name], Told: []string{own}, Decide: decide}
+	if id := in.dir.SlackID(update.Delegate); id != "" {
 		update.Told = append(update.Told, id)
 	}
-	if p.markedDone, err = d.store.UpdateAbsence(ctx, update); err != nil {
-		p.markedDone = false
+	if in.markedDone, err = d.store.UpdateAbsence(ctx, update); err != nil {
+		in.markedDone = false
 		return err
 	}
 	if _, err := d.c.Fresh(ctx, FreshNeed{}); err != nil {

@@ -16,34 +16,34 @@ var briefedActions = []string{
 }
 
 // reader returns the interaction's user as the reader of briefings.
-func (d *Desk) reader(p *interaction) actions.Reader {
-	return actions.Reader{Store: d.store, Config: p.config, Log: d.c.Logger, Now: d.c.Now(), Person: p.actor.Name}
+func (d *Desk) reader(in *interaction) actions.Reader {
+	return actions.Reader{Store: d.store, Config: in.config, Log: d.c.Logger, Now: d.c.Now(), Person: in.actor.Name}
 }
 
 // brief reads the ticket's briefing, if the action needs it. The decision and the screen that follows it share that.
-func (d *Desk) brief(ctx context.Context, p *interaction) (err error) {
-	if slices.Contains(briefedActions, p.action()) {
-		p.briefing, err = d.reader(p).Brief(ctx, p.ticket)
+func (d *Desk) brief(ctx context.Context, in *interaction) (err error) {
+	if slices.Contains(briefedActions, in.action()) {
+		in.briefing, err = d.reader(in).Brief(ctx, in.ticket)
 	}
 	return err
 }
 
 // briefedView is [Desk.view] for a dialog from which the user can approve. It has a sensitive preview too, so such a dialog
 // opens only after [Desk.recordPreviewRead].
-func (d *Desk) briefedView(p *interaction, t approvals.Ticket) render.View {
-	v := render.Briefed(d.view(p, t), p.briefing)
-	v.Ticket = actions.InFullView(p.config, p.actor.Name, t)
-	if p.unwarned {
+func (d *Desk) briefedView(in *interaction, t approvals.Ticket) render.View {
+	v := render.Briefed(d.view(in, t), in.briefing)
+	v.Ticket = actions.InFullView(in.config, in.actor.Name, t)
+	if in.unwarned {
 		v = render.Unwarned(v)
 	}
-	if d.mayDecide(p, t, approvals.Deny) {
+	if d.mayDecide(in, t, approvals.Deny) {
 		v = render.WithDenial(v)
 	}
 	return v
 }
 
-func (d *Desk) recordPreviewRead(ctx context.Context, p *interaction, t approvals.Ticket) error {
-	if err := actions.RecordPreviewRead(ctx, d.store, p.config, p.actor, t); err != nil {
+func (d *Desk) recordPreviewRead(ctx context.Context, in *interaction, t approvals.Ticket) error {
+	if err := actions.RecordPreviewRead(ctx, d.store, in.config, in.actor, t); err != nil {
 		return fmt.Errorf("%w: %w", errDialogFailed, err)
 	}
 	return nil
@@ -54,13 +54,13 @@ const unwarnedText = "Your approval was not counted, because this request has a 
 	"Choose View full request in the menu of its card."
 
 // showAgain replaces a submitted dialog that lacked a grave warning by one that has it.
-func (d *Desk) showAgain(p *interaction) {
-	p.unwarned = true
-	p.userText = unwarnedText
-	v := d.briefedView(p, p.ticket)
-	if p.review == nil {
-		p.next = new(render.BreakGlassModal(v))
+func (d *Desk) showAgain(in *interaction) {
+	in.unwarned = true
+	in.userText = unwarnedText
+	v := d.briefedView(in, in.ticket)
+	if in.review == nil {
+		in.next = new(render.BreakGlassModal(v))
 		return
 	}
-	p.next = new(p.page(render.NewReview(v), p.review.Handle, p.review.Pages, render.ReviewApprove))
+	in.next = new(in.page(render.NewReview(v), in.review.Handle, in.review.Pages, render.ReviewApprove))
 }

@@ -31,58 +31,58 @@ const checkOver = "This test has ended, or another installation started it. Run 
 
 // handleCheck handles the button and the dialogs of countersign slack check. It only records what arrived, and shows the
 // next dialog.
-func (d *Desk) handleCheck(ctx context.Context, p *interaction) error {
-	p.outcome = "checked"
-	check, err := d.store.SlackCheck(ctx, p.Handle)
+func (d *Desk) handleCheck(ctx context.Context, in *interaction) error {
+	in.outcome = "checked"
+	check, err := d.store.SlackCheck(ctx, in.Handle)
 	if err != nil {
 		return err
 	}
-	running, err := d.store.AdvanceCheck(ctx, p.Handle, d.checkStep(ctx, p, check))
+	running, err := d.store.AdvanceCheck(ctx, in.Handle, d.checkStep(ctx, in, check))
 	switch {
 	case err != nil:
 		return err
 	case !running:
-		p.next = nil
-		p.userText = checkOver
+		in.next = nil
+		in.userText = checkOver
 		return &approvals.Error{Code: approvals.CodeNotFound, Message: checkOver}
-	case p.Type == inbound.ViewSubmission || p.late:
+	case in.Type == inbound.ViewSubmission || in.late:
 		return nil
 	}
-	return d.outlastAck(ctx, p, func(ctx context.Context, p *interaction) error {
-		err := d.openCheckDialog(ctx, p)
+	return d.outlastAck(ctx, in, func(ctx context.Context, in *interaction) error {
+		err := d.openCheckDialog(ctx, in)
 		if err == nil && check.Full {
-			d.respondForCheck(ctx, p)
+			d.respondForCheck(ctx, in)
 		}
 		return err
 	})
 }
 
 // checkStep returns what an interaction adds to a check. It sets the dialog that replaces a submitted one.
-func (d *Desk) checkStep(ctx context.Context, p *interaction, check db.SlackCheck) db.SlackCheck {
+func (d *Desk) checkStep(ctx context.Context, in *interaction, check db.SlackCheck) db.SlackCheck {
 	switch {
-	case p.action() == render.CallbackCheckForm:
-		p.userText = render.CheckLastSteps
-		p.next = new(render.Notice(p.userText))
-		return db.SlackCheck{Inputs: checkInputs(p.Interaction)}
-	case p.Type == inbound.ViewSubmission:
-		step := db.SlackCheck{User: p.User.ID, Rows: checkRows(p.View), Refusal: d.checkRefusal(ctx, p)}
-		if check.Full && !p.late && render.CheckFollowed(step.Rows, check.Toggled) {
-			step.LargeView = p.key
-			p.next = new(render.CheckLargeView(p.key))
+	case in.action() == render.CallbackCheckForm:
+		in.userText = render.CheckLastSteps
+		in.next = new(render.Notice(in.userText))
+		return db.SlackCheck{Inputs: checkInputs(in.Interaction)}
+	case in.Type == inbound.ViewSubmission:
+		step := db.SlackCheck{User: in.User.ID, Rows: checkRows(in.View), Refusal: d.checkRefusal(ctx, in)}
+		if check.Full && !in.late && render.CheckFollowed(step.Rows, check.Toggled) {
+			step.LargeView = in.key
+			in.next = new(render.CheckLargeView(in.key))
 		}
 		return step
 	}
-	step := db.SlackCheck{Click: p.key, User: p.User.ID, Transport: string(p.transport)}
-	if p.late {
+	step := db.SlackCheck{Click: in.key, User: in.User.ID, Transport: string(in.transport)}
+	if in.late {
 		step.DialogError = "the service needed more than 3 s for the click"
 	}
 	return step
 }
 
 // checkRefusal says why the user's click on a real card would not count, or returns "".
-func (d *Desk) checkRefusal(ctx context.Context, p *interaction) string {
-	trial := *p // the check itself refuses no one
-	if err := d.resolveUser(ctx, &trial, FreshNeed{Groups: p.config.UserGroups()}); err != nil {
+func (d *Desk) checkRefusal(ctx context.Context, in *interaction) string {
+	trial := *in // the check itself refuses no one
+	if err := d.resolveUser(ctx, &trial, FreshNeed{Groups: in.config.UserGroups()}); err != nil {
 		return "Slack did not describe the account in time, so this is not certain. Run the check again."
 	}
 	if trial.refusal != nil {
@@ -94,22 +94,22 @@ func (d *Desk) checkRefusal(ctx context.Context, p *interaction) string {
 	return refusal.NeverAsked(trial.config, trial.actor.Name)
 }
 
-func (d *Desk) respondForCheck(ctx context.Context, p *interaction) {
-	err := d.c.Client.Respond(ctx, p.ResponseURL, "This is a test reply that only you see. The reason for a refused click appears like this.")
+func (d *Desk) respondForCheck(ctx context.Context, in *interaction) {
+	err := d.c.Client.Respond(ctx, in.ResponseURL, "This is a test reply that only you see. The reason for a refused click appears like this.")
 	step := db.SlackCheck{Responded: err == nil}
 	if err != nil {
 		step.ResponseError = err.Error()
 	}
-	d.advanceCheck(ctx, p.Handle, step)
+	d.advanceCheck(ctx, in.Handle, step)
 }
 
-func (d *Desk) openCheckDialog(ctx context.Context, p *interaction) error {
-	err := d.c.Client.OpenView(ctx, p.TriggerID, render.CheckDialog(p.Handle))
+func (d *Desk) openCheckDialog(ctx context.Context, in *interaction) error {
+	err := d.c.Client.OpenView(ctx, in.TriggerID, render.CheckDialog(in.Handle))
 	progress := db.SlackCheck{Opened: err == nil}
 	if failure, ok := errors.AsType[*webapi.Error](err); ok {
 		progress.DialogError = failure.Code
 	}
-	d.advanceCheck(ctx, p.Handle, progress)
+	d.advanceCheck(ctx, in.Handle, progress)
 	if err != nil {
 		return fmt.Errorf("%w: %w", errDialogFailed, err)
 	}

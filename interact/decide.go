@@ -26,25 +26,25 @@ var verdicts = map[string]approvals.Verdict{
 const placeholder = "not typed yet"
 
 // user returns the interaction's user as package actions knows them.
-func (d *Desk) user(p *interaction) actions.User {
-	return actions.User{Actor: p.actor, Config: p.config, Status: d.store, FingerprintKey: d.c.FingerprintKey, OnCallUnknown: p.onCallUnknown}
+func (d *Desk) user(in *interaction) actions.User {
+	return actions.User{Actor: in.actor, Config: in.config, Status: d.store, FingerprintKey: d.c.FingerprintKey, OnCallUnknown: in.onCallUnknown}
 }
 
 // evaluate returns the transition for an interaction. text is what the user typed. Permission is checked first, so only
 // an authorised user learns that the input is incomplete.
-func (d *Desk) evaluate(p *interaction, t approvals.Ticket, text string) (tr approvals.Transition, err error) {
-	switch p.action() {
+func (d *Desk) evaluate(in *interaction, t approvals.Ticket, text string) (tr approvals.Transition, err error) {
+	switch in.action() {
 	case render.ActionAsk:
-		tr, err = d.ask(p, t, text)
+		tr, err = d.ask(in, t, text)
 	case render.ActionAnswer:
-		tr, err = d.answer(p, t, text)
+		tr, err = d.answer(in, t, text)
 	case render.ActionStop:
-		tr, err = d.stop(p, t, text)
+		tr, err = d.stop(in, t, text)
 	default:
-		tr, err = d.decide(p, t, text)
+		tr, err = d.decide(in, t, text)
 	}
-	if p.Type == inbound.ViewSubmission && actions.Permitted(err) {
-		if short := p.checkLength(t, text); short != nil {
+	if in.Type == inbound.ViewSubmission && actions.Permitted(err) {
+		if short := in.checkLength(t, text); short != nil {
 			return approvals.Transition{}, short
 		}
 	}
@@ -52,69 +52,69 @@ func (d *Desk) evaluate(p *interaction, t approvals.Ticket, text string) (tr app
 }
 
 // decision builds a decision that is bound to what the user was shown.
-func (p *interaction) decision(verdict approvals.Verdict, text string) approvals.Decision {
+func (in *interaction) decision(verdict approvals.Verdict, text string) approvals.Decision {
 	out := approvals.Decision{
-		Verdict: verdict, Stage: p.stage(), Comment: text, Digest: p.card.Digest,
-		MessageTS: p.messageTS(), Channel: p.conversation(), Rendered: p.rendered(),
+		Verdict: verdict, Stage: in.stage(), Comment: text, Digest: in.card.Digest,
+		MessageTS: in.messageTS(), Channel: in.conversation(), Rendered: in.rendered(),
 	}
-	if r := p.review; r != nil {
+	if r := in.review; r != nil {
 		out.Digest, out.Rendered = r.Digest, r.Rendered
 	}
-	if p.review != nil && p.Type == inbound.ViewSubmission {
-		out.Grant = p.GrantTerms()
+	if in.review != nil && in.Type == inbound.ViewSubmission {
+		out.Grant = in.GrantTerms()
 	}
 	return out
 }
 
 // stage returns the stage that the card or review was shown for.
-func (p *interaction) stage() int {
-	if p.review != nil {
-		return p.review.Stage
+func (in *interaction) stage() int {
+	if in.review != nil {
+		return in.review.Stage
 	}
-	return p.card.Stage
+	return in.card.Stage
 }
 
 // rendered returns the hash of what the card showed. It returns "" for a second copy of the card, whose version is
 // unknown.
-func (p *interaction) rendered() string {
-	if p.MessageTS != "" && p.card.TS != "" && p.MessageTS != p.card.TS {
+func (in *interaction) rendered() string {
+	if in.MessageTS != "" && in.card.TS != "" && in.MessageTS != in.card.TS {
 		return ""
 	}
-	return p.card.Rendered
+	return in.card.Rendered
 }
 
 // decide applies a verdict. An approval from the full view needs every page to have been shown. To break the glass, the
 // user must have seen the whole call, on the card or in the full view.
-func (d *Desk) decide(p *interaction, t approvals.Ticket, text string) (approvals.Transition, error) {
-	vote := actions.Vote{Decision: p.decision(verdicts[p.action()], text)}
-	if p.Type == inbound.ViewSubmission || p.ActionID == render.ActionApprove { // a dialog is checked when it is submitted
-		vote.Screen = &actions.Screen{Drawn: p.Drawn, Current: p.briefing}
+func (d *Desk) decide(in *interaction, t approvals.Ticket, text string) (approvals.Transition, error) {
+	vote := actions.Vote{Decision: in.decision(verdicts[in.action()], text)}
+	if in.Type == inbound.ViewSubmission || in.ActionID == render.ActionApprove { // a dialog is checked when it is submitted
+		vote.Screen = &actions.Screen{Drawn: in.Drawn, Current: in.briefing}
 	}
 	switch {
-	case p.review != nil:
-		vote.Code = new(p.Code())
-		vote.Unseen = func(t approvals.Ticket) *approvals.Error { return d.checkReviewed(p, t) }
+	case in.review != nil:
+		vote.Code = new(in.Code())
+		vote.Unseen = func(t approvals.Ticket) *approvals.Error { return d.checkReviewed(in, t) }
 	case vote.Verdict == approvals.GlassBroken:
-		vote.Unseen = func(t approvals.Ticket) *approvals.Error { return d.checkSeenAll(p, t) }
+		vote.Unseen = func(t approvals.Ticket) *approvals.Error { return d.checkSeenAll(in, t) }
 	}
-	tr, err := d.user(p).Decide(vote)(t, p.now)
-	doubleClick := !t.State.Open() && isClosed(err) && p.decidedIn(t) // it must not suggest that the first was not counted
+	tr, err := d.user(in).Decide(vote)(t, in.now)
+	doubleClick := !t.State.Open() && isClosed(err) && in.decidedIn(t) // it must not suggest that the first was not counted
 	code := approvals.ErrorCode(err)
 	secondVote := code == approvals.CodeAlreadyDecided && !refusal.NoOneCanDecide(t, code)
 	if doubleClick || secondVote {
-		p.userText = render.Refusal(approvals.CodeAlreadyDecided, "")
-		if !p.decidedIn(t) {
-			p.userText = p.whoUsedTheVote(t, err) + ". Your click was not counted."
-		} else if refusal.MayTakeBack(p.config, t, p.actor.Name) {
-			p.userText = "You have already decided on this request, and each person counts once. To take your approval back, choose Stop… in its card's menu. That cancels the call."
+		in.userText = render.Refusal(approvals.CodeAlreadyDecided, "")
+		if !in.decidedIn(t) {
+			in.userText = in.whoUsedTheVote(t, err) + ". Your click was not counted."
+		} else if refusal.MayTakeBack(in.config, t, in.actor.Name) {
+			in.userText = "You have already decided on this request, and each person counts once. To take your approval back, choose Stop… in its card's menu. That cancels the call."
 		}
 	}
 	return tr, err
 }
 
 // whoUsedTheVote words the refusal of a user who has no vote left, although they have not decided under their name.
-func (p *interaction) whoUsedTheVote(t approvals.Ticket, err error) string {
-	delegated := slices.ContainsFunc(t.Decisions, func(d approvals.Decision) bool { return p.dir.Was(p.actor.Name, d.For, d.At) })
+func (in *interaction) whoUsedTheVote(t approvals.Ticket, err error) string {
+	delegated := slices.ContainsFunc(t.Decisions, func(d approvals.Decision) bool { return in.dir.Was(in.actor.Name, d.For, d.At) })
 	if refused, ok := errors.AsType[*approvals.Error](err); ok && !delegated {
 		return describe.Capital(refused.Message)
 	}
@@ -129,30 +129,30 @@ func isClosed(err error) bool {
 
 // decidedIn reports whether the user has already decided on the ticket. If accounts of their name have moved since, it may
 // have been another human.
-func (p *interaction) decidedIn(t approvals.Ticket) bool {
+func (in *interaction) decidedIn(t approvals.Ticket) bool {
 	moved := func(d approvals.Decision) bool {
-		return d.Person == p.actor.Name && p.dir.Register.WhyVoid(d.Person, d.At) != ""
+		return d.Person == in.actor.Name && in.dir.Register.WhyVoid(d.Person, d.At) != ""
 	}
-	return t.DecidedBy(p.actor.Name, p.dir) && !slices.ContainsFunc(t.Decisions, moved)
+	return t.DecidedBy(in.actor.Name, in.dir) && !slices.ContainsFunc(t.Decisions, moved)
 }
 
 // checkSeenAll returns a refusal unless the user has viewed the whole call, or the card shows all of it. A card of any
 // stage counts.
-func (d *Desk) checkSeenAll(p *interaction, t approvals.Ticket) *approvals.Error {
-	v := d.view(p, t)
+func (d *Desk) checkSeenAll(in *interaction, t approvals.Ticket) *approvals.Error {
+	v := d.view(in, t)
 	v.Stage = t.Stage
-	if slices.Contains(t.Viewers, p.actor.Name) || render.ShowsAll(v) {
+	if slices.Contains(t.Viewers, in.actor.Name) || render.ShowsAll(v) {
 		return nil
 	}
-	p.userText = "The card cannot show all of this request, so nothing was done. Click View full request and read it to the end. Then you can break the glass."
+	in.userText = "The card cannot show all of this request, so nothing was done. Click View full request and read it to the end. Then you can break the glass."
 	return &approvals.Error{Code: approvals.CodeDigestMismatch, Message: "the approver has not viewed the whole request"}
 }
 
 // checkLength returns an error if the typed text is empty. A comment or reason may be omitted unless the rule
 // requires one.
-func (p *interaction) checkLength(t approvals.Ticket, text string) error {
+func (in *interaction) checkLength(t approvals.Ticket, text string) error {
 	what, required := "comment", true
-	switch p.action() {
+	switch in.action() {
 	case render.ActionAsk:
 		what = "question"
 	case render.ActionAnswer:
@@ -160,9 +160,9 @@ func (p *interaction) checkLength(t approvals.Ticket, text string) error {
 	case render.ActionStop:
 		what = "reason"
 	case render.ActionDeny:
-		what, required = "reason", checks.CommentRequired(t, p.card.Stage, approvals.Deny)
+		what, required = "reason", checks.CommentRequired(t, in.card.Stage, approvals.Deny)
 	case render.ActionApprove:
-		required = checks.CommentRequired(t, p.card.Stage, approvals.Approve)
+		required = checks.CommentRequired(t, in.card.Stage, approvals.Approve)
 	}
 	if !required || text != "" {
 		return nil
@@ -178,52 +178,52 @@ func article(noun string) string {
 }
 
 // ask records a question. It refuses a question from a card that no longer matches the ticket.
-func (d *Desk) ask(p *interaction, t approvals.Ticket, text string) (approvals.Transition, error) {
-	tr, err := d.user(p).Ask(orPlaceholder(text))(t, p.now)
+func (d *Desk) ask(in *interaction, t approvals.Ticket, text string) (approvals.Transition, error) {
+	tr, err := d.user(in).Ask(orPlaceholder(text))(t, in.now)
 	if err != nil {
 		return tr, err
 	}
 	// Ask checks only the ticket's current stage, so the card is checked here.
 	switch {
-	case p.card.Digest != t.Digest:
-		return t.Refuse(p.actor, "ask", &approvals.Error{Code: approvals.CodeDigestMismatch, Message: "the card does not match the request"}, p.now)
-	case p.card.Stage != t.Stage:
-		return t.Refuse(p.actor, "ask", &approvals.Error{Code: approvals.CodeStale, Message: "that stage is over; please ask on its newest card"}, p.now)
+	case in.card.Digest != t.Digest:
+		return t.Refuse(in.actor, "ask", &approvals.Error{Code: approvals.CodeDigestMismatch, Message: "the card does not match the request"}, in.now)
+	case in.card.Stage != t.Stage:
+		return t.Refuse(in.actor, "ask", &approvals.Error{Code: approvals.CodeStale, Message: "that stage is over; please ask on its newest card"}, in.now)
 	}
 	return tr, nil
 }
 
 // answer records the answer to the open question, if that is the one that the user's message asked.
-func (d *Desk) answer(p *interaction, t approvals.Ticket, text string) (approvals.Transition, error) {
-	tr, err := d.user(p).Answer(orPlaceholder(text))(t, p.now)
-	switch q := p.question; {
+func (d *Desk) answer(in *interaction, t approvals.Ticket, text string) (approvals.Transition, error) {
+	tr, err := d.user(in).Answer(orPlaceholder(text))(t, in.now)
+	switch q := in.question; {
 	case approvals.ErrorCode(err) == approvals.CodeNotRequester:
-		p.userText = "Only the requester of this call can answer, so your answer was not sent."
-	case p.card.Digest != t.Digest:
-		return t.Refuse(p.actor, "answer", &approvals.Error{Code: approvals.CodeDigestMismatch, Message: "the message does not match the request"}, p.now)
+		in.userText = "Only the requester of this call can answer, so your answer was not sent."
+	case in.card.Digest != t.Digest:
+		return t.Refuse(in.actor, "answer", &approvals.Error{Code: approvals.CodeDigestMismatch, Message: "the message does not match the request"}, in.now)
 	case err == nil && (q == nil || q.Person != t.Question.Person || !q.AskedAt.Equal(t.Question.AskedAt)):
-		return t.Refuse(p.actor, "answer", &approvals.Error{
+		return t.Refuse(in.actor, "answer", &approvals.Error{
 			Code: approvals.CodeStale, Message: "a different question is open now; please answer it in its own message",
-		}, p.now)
+		}, in.now)
 	}
 	return tr, err
 }
 
 // stop cancels a call. If that comes too late, the user is told so.
-func (d *Desk) stop(p *interaction, t approvals.Ticket, reason string) (approvals.Transition, error) {
-	tr, err := d.user(p).Cancel(orPlaceholder(reason))(t, p.now)
+func (d *Desk) stop(in *interaction, t approvals.Ticket, reason string) (approvals.Transition, error) {
+	tr, err := d.user(in).Cancel(orPlaceholder(reason))(t, in.now)
 	refused, _ := errors.AsType[*approvals.Error](err)
 	sending := t.State == approvals.Executing && t.Plan.Run == nil && !t.AwaitsRetry()
 	switch {
 	case refused != nil && refused.Code == approvals.CodeNotRequester:
-		p.userText = "Nothing was done. " + describe.Capital(refused.Message) + "."
+		in.userText = "Nothing was done. " + describe.Capital(refused.Message) + "."
 		return tr, err
 	case !t.Done() && !sending:
 		return tr, err
-	case p.Type != inbound.ViewSubmission || reason == "": // there is no reason to record
+	case in.Type != inbound.ViewSubmission || reason == "": // there is no reason to record
 		tr = approvals.Transition{}
 	}
-	p.userText = render.NotStopped(d.view(p, t))
+	in.userText = render.NotStopped(d.view(in, t))
 	return tr, &approvals.Error{Code: approvals.CodeConflict, Message: "the call can no longer be stopped"}
 }
 
@@ -237,33 +237,33 @@ func orPlaceholder(text string) string {
 
 // handleApprove handles a card's Approve button. It records the approval, or opens the full view if the request must be
 // approved from there, or the card lacked a grave warning.
-func (d *Desk) handleApprove(ctx context.Context, p *interaction) error {
+func (d *Desk) handleApprove(ctx context.Context, in *interaction) error {
 	reading := false
-	t, err := d.advance(ctx, p, func(t approvals.Ticket, _ time.Time) (approvals.Transition, error) {
-		tr, err := d.evaluate(p, t, "")
-		v := d.view(p, t)
-		needsReview := p.ActionID == render.ActionSimilar || p.Unconfirmed || render.NeedsReview(v)
+	t, err := d.advance(ctx, in, func(t approvals.Ticket, _ time.Time) (approvals.Transition, error) {
+		tr, err := d.evaluate(in, t, "")
+		v := d.view(in, t)
+		needsReview := in.ActionID == render.ActionSimilar || in.Unconfirmed || render.NeedsReview(v)
 		reading = actions.IsUnwarned(err) || actions.Permitted(err) && needsReview
-		p.unwarned = reading && !needsReview
+		in.unwarned = reading && !needsReview
 		if !reading {
 			return tr, err
 		}
 		if obstacle := render.NewReview(v).Obstacle(); obstacle != "" {
-			return t.Refuse(p.actor, p.auditAction(), actions.CannotApprove(obstacle), p.now)
+			return t.Refuse(in.actor, in.auditAction(), actions.CannotApprove(obstacle), in.now)
 		}
 		return approvals.Transition{}, nil
 	})
 	if err != nil || !reading {
 		return err
 	}
-	return d.openReview(ctx, p, t, render.ReviewApprove)
+	return d.openReview(ctx, in, t, render.ReviewApprove)
 }
 
 // handleOpenModal opens a button's modal. An unauthorised user is refused now, with an audit event, and does not type a
 // reason in vain. Permission is checked again on submit.
-func (d *Desk) handleOpenModal(ctx context.Context, p *interaction) error {
-	t, err := d.advance(ctx, p, func(t approvals.Ticket, _ time.Time) (approvals.Transition, error) {
-		tr, err := d.evaluate(p, t, placeholder)
+func (d *Desk) handleOpenModal(ctx context.Context, in *interaction) error {
+	t, err := d.advance(ctx, in, func(t approvals.Ticket, _ time.Time) (approvals.Transition, error) {
+		tr, err := d.evaluate(in, t, placeholder)
 		if err == nil {
 			return approvals.Transition{}, nil
 		}
@@ -272,63 +272,63 @@ func (d *Desk) handleOpenModal(ctx context.Context, p *interaction) error {
 	if err != nil {
 		return err
 	}
-	v := d.view(p, t)
+	v := d.view(in, t)
 	switch {
-	case p.ActionID == render.ActionStop: // its words depend on the user
-		v.Reader = p.actor.Name
-	case p.ActionID == render.ActionBreakGlass:
-		if err := d.recordPreviewRead(ctx, p, t); err != nil {
+	case in.ActionID == render.ActionStop: // its words depend on the user
+		v.Reader = in.actor.Name
+	case in.ActionID == render.ActionBreakGlass:
+		if err := d.recordPreviewRead(ctx, in, t); err != nil {
 			return err
 		}
-		v = d.briefedView(p, t)
-	case p.review != nil: // the card may be a personal one, which offers no decisions
-		v.Handle = p.review.Handle
+		v = d.briefedView(in, t)
+	case in.review != nil: // the card may be a personal one, which offers no decisions
+		v.Handle = in.review.Handle
 	}
-	modal, _ := render.Modal(v, p.ActionID)
-	return d.openModal(ctx, p, modal, nil)
+	modal, _ := render.Modal(v, in.ActionID)
+	return d.openModal(ctx, in, modal, nil)
 }
 
 // handleSubmit handles a submitted modal. It checks the length again, because Slack counts spaces and validates only in
 // the client.
-func (d *Desk) handleSubmit(ctx context.Context, p *interaction) error {
-	text := strings.TrimSpace(p.Typed())
-	_, err := d.advance(ctx, p, func(t approvals.Ticket, _ time.Time) (approvals.Transition, error) {
-		return d.evaluate(p, t, text)
+func (d *Desk) handleSubmit(ctx context.Context, in *interaction) error {
+	text := strings.TrimSpace(in.Typed())
+	_, err := d.advance(ctx, in, func(t approvals.Ticket, _ time.Time) (approvals.Transition, error) {
+		return d.evaluate(in, t, text)
 	})
 	switch {
 	case actions.IsUnwarned(err):
-		d.showAgain(p)
-	case err == nil && p.review != nil && p.View.Previous != "" && p.action() != render.CallbackApprove:
-		return d.outlastAck(ctx, p, d.closeReview)
+		d.showAgain(in)
+	case err == nil && in.review != nil && in.View.Previous != "" && in.action() != render.CallbackApprove:
+		return d.outlastAck(ctx, in, d.closeReview)
 	}
 	return err
 }
 
 // handleRevoke revokes the standing approval of a card's ticket. Revoking it again changes nothing, so a retry is safe.
-func (d *Desk) handleRevoke(ctx context.Context, p *interaction) error {
-	p.outcome = "revoked"
-	_, err := d.user(p).Revoke(ctx, d.store, p.ticket, "")
+func (d *Desk) handleRevoke(ctx context.Context, in *interaction) error {
+	in.outcome = "revoked"
+	_, err := d.user(in).Revoke(ctx, d.store, in.ticket, "")
 	if approvals.ErrorCode(err) == approvals.CodeNotApprover {
-		p.userText = "Only the rule's approvers, the requester and operators can revoke this standing approval."
+		in.userText = "Only the rule's approvers, the requester and operators can revoke this standing approval."
 	}
 	return err
 }
 
 // view returns the input for rendering the card. It omits what the store adds to a briefing, which does not affect the buttons.
-func (d *Desk) view(p *interaction, t approvals.Ticket) render.View {
-	return d.viewOf(p, d.subject(p, t))
+func (d *Desk) view(in *interaction, t approvals.Ticket) render.View {
+	return d.viewOf(in, d.subject(in, t))
 }
 
 // subject returns what the ticket is described from, for the user and the card's stage.
-func (d *Desk) subject(p *interaction, t approvals.Ticket) describe.Subject {
-	return d.user(p).Subject(t, p.card.Stage, p.now)
+func (d *Desk) subject(in *interaction, t approvals.Ticket) describe.Subject {
+	return d.user(in).Subject(t, in.card.Stage, in.now)
 }
 
 // viewOf adds the card's own facts to a subject.
-func (d *Desk) viewOf(p *interaction, s describe.Subject) render.View {
+func (d *Desk) viewOf(in *interaction, s describe.Subject) render.View {
 	v := render.NewView(s)
-	reader, _ := p.dir.BySlack(p.card.SlackUser)
-	v.Handle, v.PublicURL, v.Reader = p.card.Handle, d.c.PublicURL, reader.Name
-	v.Pinned, v.GrantOffer = p.config.GrantScope(s.Ticket)
+	reader, _ := in.dir.BySlack(in.card.SlackUser)
+	v.Handle, v.PublicURL, v.Reader = in.card.Handle, d.c.PublicURL, reader.Name
+	v.Pinned, v.GrantOffer = in.config.GrantScope(s.Ticket)
 	return v
 }

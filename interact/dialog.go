@@ -19,46 +19,46 @@ var errDialogFailed = errors.New("cannot open a dialog")
 const stillOpening = "Countersign is checking your account. The dialog appears here in a moment."
 
 // opensDialog reports whether an interaction is a click that opens a modal.
-func (d *Desk) opensDialog(p *interaction) bool {
-	actsAtOnce := p.ActionID == render.ActionRevoke || p.ActionID == render.ActionBack
-	return p.Type == inbound.BlockActions && !actsAtOnce && !p.updatesModal() && !d.recordsVerdict(p)
+func (d *Desk) opensDialog(in *interaction) bool {
+	actsAtOnce := in.ActionID == render.ActionRevoke || in.ActionID == render.ActionBack
+	return in.Type == inbound.BlockActions && !actsAtOnce && !in.updatesModal() && !d.recordsVerdict(in)
 }
 
 // openPlaceholder uses a click's trigger, which expires after 3 s, before the user has been checked. The placeholder
 // shows nothing of the ticket. The attempt that finishes the request replaces it with the dialog or with a refusal.
-func (d *Desk) openPlaceholder(ctx context.Context, p *interaction) error {
+func (d *Desk) openPlaceholder(ctx context.Context, in *interaction) error {
 	placeholder := render.Notice(stillOpening)
-	placeholder.ExternalID = p.key
-	return d.openModal(ctx, p, placeholder, nil)
+	placeholder.ExternalID = in.key
+	return d.openModal(ctx, in, placeholder, nil)
 }
 
 // replacePlaceholder fails if the click opened no placeholder, or if the user has closed it.
-func (d *Desk) replacePlaceholder(ctx context.Context, p *interaction, modal render.ModalView) error {
-	return webapi.UpdateExternalView(ctx, d.c.Client, p.key, modal)
+func (d *Desk) replacePlaceholder(ctx context.Context, in *interaction, modal render.ModalView) error {
+	return webapi.UpdateExternalView(ctx, d.c.Client, in.key, modal)
 }
 
 // openModal opens a modal for the user who clicked. opened, if not nil, runs once the modal is open.
-func (d *Desk) openModal(ctx context.Context, p *interaction, modal render.ModalView, opened func(context.Context, *interaction)) error {
-	p.outcome = outcomeOpened
-	return d.outlastAck(ctx, p, func(ctx context.Context, p *interaction) error {
-		if err := d.showModal(ctx, p, modal); err != nil {
+func (d *Desk) openModal(ctx context.Context, in *interaction, modal render.ModalView, opened func(context.Context, *interaction)) error {
+	in.outcome = outcomeOpened
+	return d.outlastAck(ctx, in, func(ctx context.Context, in *interaction) error {
+		if err := d.showModal(ctx, in, modal); err != nil {
 			return fmt.Errorf("%w: %w", errDialogFailed, err)
 		}
 		if opened != nil {
-			opened(ctx, p)
+			opened(ctx, in)
 		}
 		return nil
 	})
 }
 
-func (d *Desk) showModal(ctx context.Context, p *interaction, modal render.ModalView) error {
+func (d *Desk) showModal(ctx context.Context, in *interaction, modal render.ModalView) error {
 	switch {
-	case p.late: // the trigger has expired
-		return d.replacePlaceholder(ctx, p, modal)
-	case p.InList(), p.review != nil, p.View.CallbackID == render.CallbackForms:
-		return d.c.Client.PushView(ctx, p.TriggerID, modal)
+	case in.late: // the trigger has expired
+		return d.replacePlaceholder(ctx, in, modal)
+	case in.InList(), in.review != nil, in.View.CallbackID == render.CallbackForms:
+		return d.c.Client.PushView(ctx, in.TriggerID, modal)
 	}
-	return d.c.Client.OpenView(ctx, p.TriggerID, modal)
+	return d.c.Client.OpenView(ctx, in.TriggerID, modal)
 }
 
 // A dialog that follows an acknowledgement is tried nextAttempts times, nextEvery apart.
@@ -66,11 +66,11 @@ const nextAttempts, nextEvery = 10, 300 * time.Millisecond
 
 // ackNext returns the acknowledgement that replaces a submitted modal by p.next. If a socket cannot carry that, it has only
 // p.userText, and p.next replaces that once Slack shows it.
-func (d *Desk) ackNext(ctx context.Context, p *interaction) []byte {
-	if ack := render.AckView(*p.next); p.transport != TransportSocket || webapi.FitsAck(ack) {
+func (d *Desk) ackNext(ctx context.Context, in *interaction) []byte {
+	if ack := render.AckView(*in.next); in.transport != TransportSocket || webapi.FitsAck(ack) {
 		return ack
 	}
-	own := *p
+	own := *in
 	go func() {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishWithin)
 		defer cancel()
@@ -81,16 +81,16 @@ func (d *Desk) ackNext(ctx context.Context, p *interaction) []byte {
 			}
 		}
 	}()
-	placeholder := render.Notice(p.userText)
-	placeholder.ExternalID = p.key
+	placeholder := render.Notice(in.userText)
+	placeholder.ExternalID = in.key
 	return render.AckView(placeholder)
 }
 
 // outlastAck runs a dialog call that may outlast the acknowledgement. If the call finishes before
 // ctx ends, outlastAck returns its error. Otherwise it returns nil, so that Slack is acknowledged
 // in time, and the call continues and reports a failure to the user itself.
-func (d *Desk) outlastAck(ctx context.Context, p *interaction, call func(context.Context, *interaction) error) error {
-	own := *p // the handler goes on using p
+func (d *Desk) outlastAck(ctx context.Context, in *interaction, call func(context.Context, *interaction) error) error {
+	own := *in // the handler goes on using p
 	result := make(chan error)
 	go func() {
 		// About 6 s by default: the trigger's 3 s, and time for the response.
@@ -105,7 +105,7 @@ func (d *Desk) outlastAck(ctx context.Context, p *interaction, call func(context
 	}()
 	select {
 	case err := <-result:
-		p.outcome = own.outcome
+		in.outcome = own.outcome
 		return err
 	case <-ctx.Done():
 		return nil
@@ -113,11 +113,11 @@ func (d *Desk) outlastAck(ctx context.Context, p *interaction, call func(context
 }
 
 // reportLate tells the user about a dialog call that failed after the acknowledgement.
-func (d *Desk) reportLate(ctx context.Context, p *interaction, err error) {
+func (d *Desk) reportLate(ctx context.Context, in *interaction, err error) {
 	if err == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, finishWithin)
 	defer cancel()
-	d.reply(ctx, p, d.errorText(ctx, p, err))
+	d.reply(ctx, in, d.errorText(ctx, in, err))
 }

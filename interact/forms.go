@@ -58,47 +58,47 @@ func (d *Desk) newRequest(ctx context.Context, v viewer, c inbound.Command, key,
 }
 
 // handleForm opens or submits a form. Neither has a card.
-func (d *Desk) handleForm(ctx context.Context, p *interaction) error {
-	if err := d.resolveUser(ctx, p, FreshNeed{Groups: formGroups(p.config, p.Form.Form)}); err != nil {
+func (d *Desk) handleForm(ctx context.Context, in *interaction) error {
+	if err := d.resolveUser(ctx, in, FreshNeed{Groups: formGroups(in.config, in.Form.Form)}); err != nil {
 		return err
 	}
 	switch {
-	case p.refusal != nil && p.userText != "":
-		return p.refusal
-	case p.refusal != nil:
-		return p.formRefusal(ask.ErrNoForm)
-	case p.Type == inbound.ViewSubmission:
-		return d.submitForm(ctx, p)
-	case p.Form.Form == render.AllForms:
-		return d.openModal(ctx, p, render.FormsModal(formLinks(p.config, p.actor.Name)), nil)
+	case in.refusal != nil && in.userText != "":
+		return in.refusal
+	case in.refusal != nil:
+		return in.formRefusal(ask.ErrNoForm)
+	case in.Type == inbound.ViewSubmission:
+		return d.submitForm(ctx, in)
+	case in.Form.Form == render.AllForms:
+		return d.openModal(ctx, in, render.FormsModal(formLinks(in.config, in.actor.Name)), nil)
 	}
-	sheet, err := ask.Open(p.config, p.actor.Name, p.Form.Form, p.key)
+	sheet, err := ask.Open(in.config, in.actor.Name, in.Form.Form, in.key)
 	if err != nil {
-		return p.formRefusal(err)
+		return in.formRefusal(err)
 	}
-	return d.openModal(ctx, p, render.FormModal(sheet), nil)
+	return d.openModal(ctx, in, render.FormModal(sheet), nil)
 }
 
 // handleReopen opens the form of a ticket with its values, to change the request or to ask again.
-func (d *Desk) handleReopen(ctx context.Context, p *interaction) error {
+func (d *Desk) handleReopen(ctx context.Context, in *interaction) error {
 	reopen := d.asking.Change
-	if p.ActionID == render.ActionAgain {
+	if in.ActionID == render.ActionAgain {
 		reopen = ask.Again
 	}
-	sheet, err := reopen(p.config, p.actor.Name, p.ticket, p.key)
+	sheet, err := reopen(in.config, in.actor.Name, in.ticket, in.key)
 	if err != nil {
-		return p.formRefusal(err)
+		return in.formRefusal(err)
 	}
-	if form.Hidden(p.ticket.Plan) {
-		return d.openModal(ctx, p, render.FormInConsole(d.view(p, p.ticket), p.ActionID), nil)
+	if form.Hidden(in.ticket.Plan) {
+		return d.openModal(ctx, in, render.FormInConsole(d.view(in, in.ticket), in.ActionID), nil)
 	}
-	return d.openModal(ctx, p, render.FormModal(sheet), nil)
+	return d.openModal(ctx, in, render.FormModal(sheet), nil)
 }
 
 // formRefusal returns err, and words it for the user if it is a refusal.
-func (p *interaction) formRefusal(err error) error {
+func (in *interaction) formRefusal(err error) error {
 	if refusal, ok := errors.AsType[*approvals.Error](err); ok {
-		p.userText = "Nothing was submitted. " + describe.Capital(refusal.Message) + "."
+		in.userText = "Nothing was submitted. " + describe.Capital(refusal.Message) + "."
 	}
 	return err
 }
@@ -107,18 +107,18 @@ func (p *interaction) formRefusal(err error) error {
 var errLongAck = errors.New("the form is too long for an acknowledgement in Socket Mode")
 
 // submitForm submits a form, and keeps the result for the reply. A retry is safe, because an opened form has one ticket.
-func (d *Desk) submitForm(ctx context.Context, p *interaction) error {
-	entered, lost := p.Entered()
-	result, err := d.asking.Submit(ctx, p.config, p.actor, p.Form, entered, lost)
+func (d *Desk) submitForm(ctx context.Context, in *interaction) error {
+	entered, lost := in.Entered()
+	result, err := d.asking.Submit(ctx, in.config, in.actor, in.Form, entered, lost)
 	if err != nil {
-		return p.formRefusal(err)
+		return in.formRefusal(err)
 	}
-	if !p.late && p.transport == TransportSocket && !webapi.FitsAck(ackForm(result)) {
+	if !in.late && in.transport == TransportSocket && !webapi.FitsAck(ackForm(result)) {
 		return errLongAck
 	}
-	p.filled, p.card.TicketID, p.outcome = &result, result.Ticket.ID, "submitted"
+	in.filled, in.card.TicketID, in.outcome = &result, result.Ticket.ID, "submitted"
 	if result.Ticket.ID == "" {
-		p.outcome = "not submitted"
+		in.outcome = "not submitted"
 	}
 	return nil
 }
@@ -132,13 +132,13 @@ func ackForm(r ask.Result) []byte {
 }
 
 // replyToForm is ackForm after Slack was acknowledged. The form has become a notice, so it is drawn again for a correction.
-func (d *Desk) replyToForm(ctx context.Context, p *interaction) {
-	r := p.filled
+func (d *Desk) replyToForm(ctx context.Context, in *interaction) {
+	r := in.filled
 	if r.Ticket.ID != "" {
-		d.reply(ctx, p, render.Submitted(r.Sheet, r.Ticket, r.Other))
+		d.reply(ctx, in, render.Submitted(r.Sheet, r.Ticket, r.Other))
 		return
 	}
-	if d.c.Client.UpdateView(ctx, p.View.ID, "", render.FormRedrawn(r.Sheet)) != nil {
-		d.reply(ctx, p, "Your form “"+r.Sheet.Title+"” was not submitted. "+r.Sheet.MistakeList())
+	if d.c.Client.UpdateView(ctx, in.View.ID, "", render.FormRedrawn(r.Sheet)) != nil {
+		d.reply(ctx, in, "Your form “"+r.Sheet.Title+"” was not submitted. "+r.Sheet.MistakeList())
 	}
 }

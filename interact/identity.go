@@ -45,34 +45,34 @@ var errLookupPending = errors.New("the lookup of the user is not complete")
 // person.
 //
 // If the lookup fails, it returns errLookupPending. It refuses the user instead if no later attempt can succeed.
-func (d *Desk) resolveUser(ctx context.Context, p *interaction, need FreshNeed) error {
-	user := p.User
+func (d *Desk) resolveUser(ctx context.Context, in *interaction, need FreshNeed) error {
+	user := in.User
 	need.Users = append([]string{user.ID}, slices.DeleteFunc(need.Users, func(id string) bool { return id == user.ID })...)
-	lookup, stop := context.WithTimeout(ctx, d.lookupTimeout(p))
+	lookup, stop := context.WithTimeout(ctx, d.lookupTimeout(in))
 	defer stop()
 	config, err := d.c.Fresh(lookup, need)
 	if err != nil {
 		d.c.Logger.WarnContext(ctx, "cannot look up a user in Slack", slog.String("user", user.ID), slog.Any("error", err))
 		config = d.c.Policy()
 	}
-	p.identity = identity{config: config, dir: config.Directory()}
-	p.identify(user, p.ticket)
-	p.admitRequester()
-	if err := p.dir.Register.Check(p.actor.Name, extid.Person(user.ID)); err != nil {
+	in.identity = identity{config: config, dir: config.Directory()}
+	in.identify(user, in.ticket)
+	in.admitRequester()
+	if err := in.dir.Register.Check(in.actor.Name, extid.Person(user.ID)); err != nil {
 		return errors.Join(errLookupPending, err)
 	}
 	// A denial counts on the last known data, because an approval could overtake it while it waits. Its user was checked
 	// when the dialog opened, and a denial sends nothing.
-	if err == nil || (p.denies() && p.refusal == nil) {
+	if err == nil || (in.denies() && in.refusal == nil) {
 		return nil
 	}
-	if !p.lastAttempt && mayRecover(err) {
+	if !in.lastAttempt && mayRecover(err) {
 		return errLookupPending
 	}
-	p.refusal = &approvals.Error{Code: approvals.CodeUnchecked, Message: "the user could not be looked up in Slack"}
-	p.userText = "Countersign could not look up your Slack account, so your click was not counted. Please try again."
+	in.refusal = &approvals.Error{Code: approvals.CodeUnchecked, Message: "the user could not be looked up in Slack"}
+	in.userText = "Countersign could not look up your Slack account, so your click was not counted. Please try again."
 	if webapi.RefusesToken(err) {
-		p.userText = "Slack refuses Countersign's token, so your click was not counted. An operator must replace the token. " +
+		in.userText = "Slack refuses Countersign's token, so your click was not counted. An operator must replace the token. " +
 			"Until then, decide in the console or from a shell."
 	}
 	return nil
@@ -85,40 +85,40 @@ func mayRecover(err error) bool {
 }
 
 // identify sets the actor for a Slack user, and sets a refusal unless the user is a known person. t may be zero.
-func (w *identity) identify(user inbound.User, t approvals.Ticket) {
-	w.actor = approvals.Actor{Kind: approvals.ActorStranger, Name: user.ID, Via: "slack", Ref: user.TeamID + "/" + user.ID}
-	facts, known := w.config.SlackUser(user.ID)
+func (id *identity) identify(user inbound.User, t approvals.Ticket) {
+	id.actor = approvals.Actor{Kind: approvals.ActorStranger, Name: user.ID, Via: "slack", Ref: user.TeamID + "/" + user.ID}
+	facts, known := id.config.SlackUser(user.ID)
 	if !known {
 		facts = policy.SlackUser{}
 	}
-	if why := w.config.SlackRefusal(facts); why != "" {
-		w.refuse(why, "Your click was not counted, because "+why+"."+accountAdvice(facts))
+	if why := id.config.SlackRefusal(facts); why != "" {
+		id.refuse(why, "Your click was not counted, because "+why+"."+accountAdvice(facts))
 		return
 	}
-	if !workspaceMatches(w.config.Slack, user.TeamID, facts) {
-		w.refuse("the user's workspace is not configured", "")
-		w.advice = "Your workspace is not configured." + accountAdvice(facts)
+	if !workspaceMatches(id.config.Slack, user.TeamID, facts) {
+		id.refuse("the user's workspace is not configured", "")
+		id.advice = "Your workspace is not configured." + accountAdvice(facts)
 		return
 	}
-	person, known := w.dir.BySlack(user.ID)
+	person, known := id.dir.BySlack(user.ID)
 	if !known {
-		w.refuse("the Slack account is not linked to a person in Countersign", "")
-		w.advice = cmp.Or(unconfirmedAdvice(w.config, facts), refusal.Unlisted(w.config, user.ID, t))
+		id.refuse("the Slack account is not linked to a person in Countersign", "")
+		id.advice = cmp.Or(unconfirmedAdvice(id.config, facts), refusal.Unlisted(id.config, user.ID, t))
 		return
 	}
-	w.actor.Kind, w.actor.Name = approvals.ActorPerson, person.Name
+	id.actor.Kind, id.actor.Name = approvals.ActorPerson, person.Name
 }
 
 // admitRequester lets a requester who is known only as a Slack account answer a question, or withdraw their request.
 // If they click Change or Ask again, they learn that the form is no longer for them.
-func (p *interaction) admitRequester() {
-	name, action := extid.Person(p.User.ID), p.action()
-	if p.refusal == nil || !slices.Contains([]string{render.ActionAnswer, render.ActionStop, render.ActionChange, render.ActionAgain}, action) {
+func (in *interaction) admitRequester() {
+	name, action := extid.Person(in.User.ID), in.action()
+	if in.refusal == nil || !slices.Contains([]string{render.ActionAnswer, render.ActionStop, render.ActionChange, render.ActionAgain}, action) {
 		return
 	}
-	if p.ticket.UnlistedRequester(p.dir) == name && mayRequest(p.config, p.User.TeamID, p.User.ID) {
-		p.actor.Kind, p.actor.Name = approvals.ActorPerson, name
-		p.refusal, p.userText, p.advice = nil, "", ""
+	if in.ticket.UnlistedRequester(in.dir) == name && mayRequest(in.config, in.User.TeamID, in.User.ID) {
+		in.actor.Kind, in.actor.Name = approvals.ActorPerson, name
+		in.refusal, in.userText, in.advice = nil, "", ""
 	}
 }
 
@@ -130,8 +130,8 @@ func mayRequest(c *policy.Config, team, user string) bool {
 	return admitted && c.RequesterRefusal(facts) == "" && workspaceMatches(c.Slack, team, facts)
 }
 
-func (w *identity) refuse(message, say string) {
-	w.refusal, w.userText = &approvals.Error{Code: approvals.CodeNotApprover, Message: message}, say
+func (id *identity) refuse(message, say string) {
+	id.refusal, id.userText = &approvals.Error{Code: approvals.CodeNotApprover, Message: message}, say
 }
 
 // workspaceMatches checks the workspace that a request names for its user. The caller has already checked, with

@@ -165,12 +165,12 @@ func (d *Desk) process(ctx, working context.Context, r request) Ack {
 		return Ack{Status: http.StatusOK}
 	case KindInteraction:
 	}
-	p := &interaction{Interaction: r.interaction, key: r.key, transport: r.Transport}
-	err := d.handleInteraction(working, p)
-	if p.Type == inbound.ViewSubmission {
-		return d.ackModal(ctx, r, p, err)
+	in := &interaction{Interaction: r.interaction, key: r.key, transport: r.Transport}
+	err := d.handleInteraction(working, in)
+	if in.Type == inbound.ViewSubmission {
+		return d.ackModal(ctx, r, in, err)
 	}
-	return d.ackClick(ctx, r, p, err)
+	return d.ackClick(ctx, r, in, err)
 }
 
 // markDone marks a request as done and logs it. If the write fails, the request is processed again, which at worst

@@ -49,68 +49,68 @@ type interaction struct {
 
 // handleInteraction checks and applies an interaction. It returns nil, a domain refusal, errDialogFailed, or an error
 // worth retrying.
-func (d *Desk) handleInteraction(ctx context.Context, p *interaction) error {
-	if p.Type == inbound.ViewClosed {
-		p.outcome = "closed"
+func (d *Desk) handleInteraction(ctx context.Context, in *interaction) error {
+	if in.Type == inbound.ViewClosed {
+		in.outcome = "closed"
 		return nil
 	}
-	p.config = d.c.Policy()
-	ours, err := d.isOurApp(ctx, p.AppID, p.TeamID, p.EnterpriseID)
+	in.config = d.c.Policy()
+	ours, err := d.isOurApp(ctx, in.AppID, in.TeamID, in.EnterpriseID)
 	if err != nil {
 		return err
 	}
 	if !ours {
-		d.c.Logger.WarnContext(ctx, "refused a click from another workspace or app", slog.String("team", p.TeamID),
-			slog.String("app", p.AppID), slog.String("user", p.User.ID))
-		_ = d.store.ReportRefusedClick(ctx, fmt.Sprintf("%s %s in the workspace %s", ForeignClick, p.AppID, p.TeamID)) // the log has it
+		d.c.Logger.WarnContext(ctx, "refused a click from another workspace or app", slog.String("team", in.TeamID),
+			slog.String("app", in.AppID), slog.String("user", in.User.ID))
+		_ = d.store.ReportRefusedClick(ctx, fmt.Sprintf("%s %s in the workspace %s", ForeignClick, in.AppID, in.TeamID)) // the log has it
 		return errForeignButton
 	}
-	if p.action() == render.ActionCheck || p.action() == render.CallbackCheckForm {
-		return d.handleCheck(ctx, p)
+	if in.action() == render.ActionCheck || in.action() == render.CallbackCheckForm {
+		return d.handleCheck(ctx, in)
 	}
-	if p.action() == render.ActionOpenForm || p.action() == render.CallbackForm {
-		return d.handleForm(ctx, p)
+	if in.action() == render.ActionOpenForm || in.action() == render.CallbackForm {
+		return d.handleForm(ctx, in)
 	}
-	if p.OfAbsence() {
-		return d.handleAway(ctx, p)
+	if in.OfAbsence() {
+		return d.handleAway(ctx, in)
 	}
-	if p.auditAction() == "" {
+	if in.auditAction() == "" {
 		return errForeignButton
 	}
-	if err := d.loadHandle(ctx, p); err != nil {
+	if err := d.loadHandle(ctx, in); err != nil {
 		if approvals.ErrorCode(err) == approvals.CodeNotFound {
-			d.explainUnknownCard(ctx, p)
+			d.explainUnknownCard(ctx, in)
 		}
 		return err
 	}
-	ticket, err := d.store.Ticket(ctx, db.Ref{ID: p.card.TicketID})
+	ticket, err := d.store.Ticket(ctx, db.Ref{ID: in.card.TicketID})
 	if err != nil {
 		return err
 	}
-	p.ticket = ticket
-	if err := d.resolveUser(ctx, p, factsNeeded(ticket, p.config)); err != nil {
+	in.ticket = ticket
+	if err := d.resolveUser(ctx, in, factsNeeded(ticket, in.config)); err != nil {
 		return err
 	}
-	refusal, err := d.checkOrigin(ctx, p)
+	refusal, err := d.checkOrigin(ctx, in)
 	switch {
 	case err != nil:
 		return err
 	case refusal != nil:
-		p.refusal, p.userText = refusal, ""
+		in.refusal, in.userText = refusal, ""
 	}
-	if p.refusal != nil {
-		_, err := d.advance(ctx, p, nil)
+	if in.refusal != nil {
+		_, err := d.advance(ctx, in, nil)
 		return err
 	}
-	if err := d.refreshOnCall(ctx, p, ticket, func() bool { return d.recordsVerdict(p) }); err != nil {
+	if err := d.refreshOnCall(ctx, in, ticket, func() bool { return d.recordsVerdict(in) }); err != nil {
 		return err
 	}
-	return d.dispatch(ctx, p)
+	return d.dispatch(ctx, in)
 }
 
 // lookupTimeout is how long the user lookup may take.
-func (d *Desk) lookupTimeout(p *interaction) time.Duration {
-	if p.late {
+func (d *Desk) lookupTimeout(in *interaction) time.Duration {
+	if in.late {
 		return lateLookupTimeout
 	}
 	return d.c.Budget / 2
@@ -127,77 +127,79 @@ var auditActions = map[string]string{
 }
 
 // clearsList reports whether the user clicked Select none in a list.
-func (p *interaction) clearsList() bool { return p.ActionID == render.ActionSelectNone && p.InList() }
+func (in *interaction) clearsList() bool {
+	return in.ActionID == render.ActionSelectNone && in.InList()
+}
 
 // denies reports whether the user submitted a denial, or stopped a call.
-func (p *interaction) denies() bool {
-	return p.Type == inbound.ViewSubmission && slices.Contains([]string{render.ActionDeny, render.ActionDenyBatch, render.ActionStop}, p.action())
+func (in *interaction) denies() bool {
+	return in.Type == inbound.ViewSubmission && slices.Contains([]string{render.ActionDeny, render.ActionDenyBatch, render.ActionStop}, in.action())
 }
 
 // updatesModal reports whether the user clicked a button that changes the open modal in place.
-func (p *interaction) updatesModal() bool {
-	return p.ActionID == render.ActionNext || p.ActionID == render.ActionPrev || p.clearsList()
+func (in *interaction) updatesModal() bool {
+	return in.ActionID == render.ActionNext || in.ActionID == render.ActionPrev || in.clearsList()
 }
 
 // action returns the button that was clicked, or that opened the modal. Select none repeats the button of its list.
-func (p *interaction) action() string {
-	if p.Type == inbound.BlockActions && !p.clearsList() {
-		return p.ActionID
+func (in *interaction) action() string {
+	if in.Type == inbound.BlockActions && !in.clearsList() {
+		return in.ActionID
 	}
-	return p.View.CallbackID
+	return in.View.CallbackID
 }
 
 // auditAction returns the action's name in the audit log, or "" for an unknown button.
-func (p *interaction) auditAction() string { return auditActions[p.action()] }
+func (in *interaction) auditAction() string { return auditActions[in.action()] }
 
 // dispatch runs the handler for the action, if the action is valid for the handle.
-func (d *Desk) dispatch(ctx context.Context, p *interaction) error {
-	if !p.actionValid() {
-		p.refusal = d.refuseButton(ctx, p, "a button that does not belong to its handle")
-		_, err := d.advance(ctx, p, nil)
+func (d *Desk) dispatch(ctx context.Context, in *interaction) error {
+	if !in.actionValid() {
+		in.refusal = d.refuseButton(ctx, in, "a button that does not belong to its handle")
+		_, err := d.advance(ctx, in, nil)
 		return err
 	}
-	if batchVerdicts[p.action()] != "" {
-		return d.handleBatch(ctx, p)
+	if batchVerdicts[in.action()] != "" {
+		return d.handleBatch(ctx, in)
 	}
-	if err := d.brief(ctx, p); err != nil {
+	if err := d.brief(ctx, in); err != nil {
 		return err
 	}
-	if p.card.Kind == db.CardAnswer {
-		if err := d.findQuestion(ctx, p); err != nil {
+	if in.card.Kind == db.CardAnswer {
+		if err := d.findQuestion(ctx, in); err != nil {
 			return err
 		}
 	}
-	if p.Type == inbound.ViewSubmission {
-		return d.handleSubmit(ctx, p)
+	if in.Type == inbound.ViewSubmission {
+		return d.handleSubmit(ctx, in)
 	}
-	switch p.ActionID {
+	switch in.ActionID {
 	case render.ActionApprove:
-		return d.handleApprove(ctx, p)
+		return d.handleApprove(ctx, in)
 	case render.ActionView:
-		return d.handleView(ctx, p)
+		return d.handleView(ctx, in)
 	case render.ActionSimilar:
-		return d.handleApprove(ctx, p)
+		return d.handleApprove(ctx, in)
 	case render.ActionChange, render.ActionAgain:
-		return d.handleReopen(ctx, p)
+		return d.handleReopen(ctx, in)
 	case render.ActionRevoke:
-		return d.handleRevoke(ctx, p)
+		return d.handleRevoke(ctx, in)
 	case render.ActionNext, render.ActionPrev:
-		p.outcome, p.now = "turned", p.ticket.UpdatedAt
-		return d.outlastAck(ctx, p, d.turnPage)
+		in.outcome, in.now = "turned", in.ticket.UpdatedAt
+		return d.outlastAck(ctx, in, d.turnPage)
 	}
-	return d.handleOpenModal(ctx, p)
+	return d.handleOpenModal(ctx, in)
 }
 
 // findQuestion loads the question that the user's message asked. The ticket may be waiting for a different one by now.
-func (d *Desk) findQuestion(ctx context.Context, p *interaction) error {
-	seq := p.card.Question()
-	events, err := d.store.Events(ctx, db.Ref{ID: p.card.TicketID}, seq-1, 1)
+func (d *Desk) findQuestion(ctx context.Context, in *interaction) error {
+	seq := in.card.Question()
+	events, err := d.store.Events(ctx, db.Ref{ID: in.card.TicketID}, seq-1, 1)
 	if err != nil {
 		return err
 	}
 	if seq > 0 && len(events) == 1 {
-		p.question = events[0].Data.Question
+		in.question = events[0].Data.Question
 	}
 	return nil
 }
@@ -207,25 +209,25 @@ var reviewActions = []string{render.ActionNext, render.ActionPrev, render.Action
 
 // actionValid reports whether the handle's message or modal offers the action. A stage card offers decisions, a
 // question offers Answer, and a personal list offers the full view and Stop. The full view offers paging and decisions.
-func (p *interaction) actionValid() bool {
-	action := p.action()
+func (in *interaction) actionValid() bool {
+	action := in.action()
 	switch {
-	case p.review != nil && p.Type == inbound.ViewSubmission:
+	case in.review != nil && in.Type == inbound.ViewSubmission:
 		return action == render.CallbackApprove || action == render.CallbackDeny || action == render.CallbackAsk
-	case p.review != nil:
-		return p.Surface == inbound.SurfaceModal && slices.Contains(reviewActions, action)
-	case p.Type == inbound.ViewSubmission && (action == render.CallbackApprove || action == render.CallbackView):
+	case in.review != nil:
+		return in.Surface == inbound.SurfaceModal && slices.Contains(reviewActions, action)
+	case in.Type == inbound.ViewSubmission && (action == render.CallbackApprove || action == render.CallbackView):
 		return false // these need a review handle
-	case p.Type == inbound.ViewSubmission && (action == render.ActionSimilar || action == render.ActionRevoke):
+	case in.Type == inbound.ViewSubmission && (action == render.ActionSimilar || action == render.ActionRevoke):
 		return false // these have no modal
-	case p.Surface == inbound.SurfaceModal && p.Type == inbound.BlockActions && !p.clearsList():
-		return p.InList() && p.card.Batch != "" && slices.Contains(rowActions, action)
+	case in.Surface == inbound.SurfaceModal && in.Type == inbound.BlockActions && !in.clearsList():
+		return in.InList() && in.card.Batch != "" && slices.Contains(rowActions, action)
 	case action == render.ActionChange, action == render.ActionAgain:
-		return p.Type == inbound.BlockActions && p.card.Kind != db.CardStage
+		return in.Type == inbound.BlockActions && in.card.Kind != db.CardStage
 	case batchVerdicts[action] != "":
-		return p.card.Batch == p.card.Handle
+		return in.card.Batch == in.card.Handle
 	}
-	switch p.card.Kind {
+	switch in.card.Kind {
 	case db.CardStage:
 		return action != render.ActionAnswer && action != render.ActionNext && action != render.ActionPrev
 	case db.CardAnswer:
@@ -238,16 +240,16 @@ func (p *interaction) actionValid() bool {
 
 // advance applies decide to the ticket and marks the request as done, in one transaction. If the interaction already
 // has a refusal, advance records that instead, and decide may be nil.
-func (d *Desk) advance(ctx context.Context, p *interaction, decide db.Decide) (approvals.Ticket, error) {
+func (d *Desk) advance(ctx context.Context, in *interaction, decide db.Decide) (approvals.Ticket, error) {
 	decided := false
-	t, err := d.store.AdvanceInbound(ctx, p.key, db.Ref{ID: p.card.TicketID}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		p.now, decided = now, true
-		if p.refusal != nil {
-			return t.Refuse(p.actor, p.auditAction(), p.refusal, now)
+	t, err := d.store.AdvanceInbound(ctx, in.key, db.Ref{ID: in.card.TicketID}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		in.now, decided = now, true
+		if in.refusal != nil {
+			return t.Refuse(in.actor, in.auditAction(), in.refusal, now)
 		}
 		return decide(t, now)
 	})
 	var refusal *approvals.Error
-	p.markedDone = decided && (err == nil || errors.As(err, &refusal))
+	in.markedDone = decided && (err == nil || errors.As(err, &refusal))
 	return t, err
 }

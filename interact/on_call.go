@@ -12,16 +12,16 @@ import (
 // refreshOnCall gives the interaction current PagerDuty data for a ticket. If PagerDuty fails and the interaction
 // decides, the decision will be refused. If PagerDuty is only slow, it returns an error, so that the stored request is
 // finished later with a longer timeout.
-func (d *Desk) refreshOnCall(ctx context.Context, p *interaction, t approvals.Ticket, decides func() bool) error {
-	lookup, stop := context.WithTimeout(ctx, d.lookupTimeout(p))
+func (d *Desk) refreshOnCall(ctx context.Context, in *interaction, t approvals.Ticket, decides func() bool) error {
+	lookup, stop := context.WithTimeout(ctx, d.lookupTimeout(in))
 	defer stop()
-	u, err := d.user(p).RefreshOnCall(lookup, d.c.OnCall, t, d.c.Logger)
+	u, err := d.user(in).RefreshOnCall(lookup, d.c.OnCall, t, d.c.Logger)
 	if err != nil && ctx.Err() != nil { // the lookups have left no time for the rest
 		return errLookupPending
 	}
-	p.config, p.dir = u.Config, u.Config.Directory()
-	p.onCallUnknown = err != nil && decides()
-	if p.onCallUnknown && !p.late && errors.Is(err, context.DeadlineExceeded) {
+	in.config, in.dir = u.Config, u.Config.Directory()
+	in.onCallUnknown = err != nil && decides()
+	if in.onCallUnknown && !in.late && errors.Is(err, context.DeadlineExceeded) {
 		return err
 	}
 	return nil
@@ -29,10 +29,10 @@ func (d *Desk) refreshOnCall(ctx context.Context, p *interaction, t approvals.Ti
 
 // recordsVerdict reports whether an interaction decides. A button that opens a dialog does not: the dialog is checked
 // when it is submitted.
-func (d *Desk) recordsVerdict(p *interaction) bool {
-	if p.Type == inbound.ViewSubmission {
-		_, decides := verdicts[p.action()]
+func (d *Desk) recordsVerdict(in *interaction) bool {
+	if in.Type == inbound.ViewSubmission {
+		_, decides := verdicts[in.action()]
 		return decides
 	}
-	return p.ActionID == render.ActionApprove && !render.NeedsReview(d.view(p, p.ticket))
+	return in.ActionID == render.ActionApprove && !render.NeedsReview(d.view(in, in.ticket))
 }

@@ -36,18 +36,18 @@ func isFinal(err error) bool {
 
 // ackClick tells the user about a click that was refused or is not finished, and returns the response for Slack. If a
 // refusal is not delivered in time, it returns 503 so that Slack warns the user, because silence would look like success.
-func (d *Desk) ackClick(ctx context.Context, r request, p *interaction, err error) Ack {
+func (d *Desk) ackClick(ctx context.Context, r request, in *interaction, err error) Ack {
 	if !isFinal(err) {
 		d.logUnfinished(ctx, r, err)
-		if err = d.askToWait(ctx, p, err); err == nil {
+		if err = d.askToWait(ctx, in, err); err == nil {
 			return Ack{Status: http.StatusOK}
 		}
 	}
-	d.completeInteraction(ctx, r, p, err)
+	d.completeInteraction(ctx, r, in, err)
 	if err == nil || errors.Is(err, db.ErrTaken) {
 		return Ack{Status: http.StatusOK} // the card or the dialog shows the result
 	}
-	if !d.replyBeforeAck(ctx, p, d.errorText(ctx, p, err)) {
+	if !d.replyBeforeAck(ctx, in, d.errorText(ctx, in, err)) {
 		return Ack{Status: http.StatusServiceUnavailable}
 	}
 	return Ack{Status: http.StatusOK}
@@ -55,20 +55,20 @@ func (d *Desk) ackClick(ctx context.Context, r request, p *interaction, err erro
 
 // askToWait tells the user that their click will be finished later. It returns errDialogFailed if the click needs a
 // placeholder and none opened.
-func (d *Desk) askToWait(ctx context.Context, p *interaction, cause error) error {
+func (d *Desk) askToWait(ctx context.Context, in *interaction, cause error) error {
 	switch {
-	case errors.Is(cause, errLookupPending) && d.opensDialog(p):
-		return d.openPlaceholder(ctx, p)
-	case p.updatesModal(): // a reply would replace the modal
+	case errors.Is(cause, errLookupPending) && d.opensDialog(in):
+		return d.openPlaceholder(ctx, in)
+	case in.updatesModal(): // a reply would replace the modal
 		return nil
 	}
-	d.replyBeforeAck(ctx, p, stillChecking)
+	d.replyBeforeAck(ctx, in, stillChecking)
 	return nil
 }
 
 // replyBeforeAck reports whether a reply was delivered before ctx ended. A slower reply continues after that.
-func (d *Desk) replyBeforeAck(ctx context.Context, p *interaction, text string) bool {
-	own := *p
+func (d *Desk) replyBeforeAck(ctx context.Context, in *interaction, text string) bool {
+	own := *in
 	delivered := make(chan bool, 1)
 	go func() {
 		replying, cancel := context.WithTimeout(context.WithoutCancel(ctx), max(finishWithin, d.c.Budget))
@@ -85,23 +85,23 @@ func (d *Desk) replyBeforeAck(ctx context.Context, p *interaction, text string) 
 
 // ackModal returns the response for a submitted modal. The modal closes on success, stays open with the typed text
 // after a correctable error, and otherwise becomes a notice.
-func (d *Desk) ackModal(ctx context.Context, r request, p *interaction, err error) Ack {
+func (d *Desk) ackModal(ctx context.Context, r request, in *interaction, err error) Ack {
 	if !isFinal(err) {
 		d.logUnfinished(ctx, r, err)
 		return Ack{Status: http.StatusOK, Body: render.AckNotice(stillChecking)}
 	}
-	d.completeInteraction(ctx, r, p, err)
-	if p.filled != nil {
-		return Ack{Status: http.StatusOK, Body: ackForm(*p.filled)}
+	d.completeInteraction(ctx, r, in, err)
+	if in.filled != nil {
+		return Ack{Status: http.StatusOK, Body: ackForm(*in.filled)}
 	}
-	if p.next != nil {
-		return Ack{Status: http.StatusOK, Body: d.ackNext(ctx, p)}
+	if in.next != nil {
+		return Ack{Status: http.StatusOK, Body: d.ackNext(ctx, in)}
 	}
 	if err == nil || errors.Is(err, db.ErrTaken) {
 		return Ack{Status: http.StatusOK}
 	}
-	text := d.errorText(ctx, p, err)
-	input := render.InputOf(p.View.CallbackID)
+	text := d.errorText(ctx, in, err)
+	input := render.InputOf(in.View.CallbackID)
 	if actions.IsWrongCode(err) {
 		input = render.CodeBlock
 	}
@@ -113,8 +113,8 @@ func (d *Desk) ackModal(ctx context.Context, r request, p *interaction, err erro
 
 // completeInteraction logs an interaction's outcome, and marks the request as done unless the ticket's transaction
 // already did.
-func (d *Desk) completeInteraction(ctx context.Context, r request, p *interaction, err error) {
-	outcome := p.outcome
+func (d *Desk) completeInteraction(ctx context.Context, r request, in *interaction, err error) {
+	outcome := in.outcome
 	switch code := approvals.ErrorCode(err); {
 	case errors.Is(err, db.ErrTaken):
 		outcome = "taken"
@@ -127,8 +127,8 @@ func (d *Desk) completeInteraction(ctx context.Context, r request, p *interactio
 	case outcome == "":
 		outcome = "counted"
 	}
-	attrs := []slog.Attr{slog.String("action", p.auditAction()), slog.String("user", p.User.ID), slog.String("ticket_id", p.card.TicketID)}
-	if p.markedDone {
+	attrs := []slog.Attr{slog.String("action", in.auditAction()), slog.String("user", in.User.ID), slog.String("ticket_id", in.card.TicketID)}
+	if in.markedDone {
 		d.logRequest(ctx, r, outcome, attrs...)
 		return
 	}
@@ -136,52 +136,52 @@ func (d *Desk) completeInteraction(ctx context.Context, r request, p *interactio
 }
 
 // errorText returns the message that tells the user about err.
-func (d *Desk) errorText(ctx context.Context, p *interaction, err error) string {
+func (d *Desk) errorText(ctx context.Context, in *interaction, err error) string {
 	var refusal *approvals.Error
 	switch {
-	case errors.As(err, &refusal) && p.userText != "":
-		return p.userText
-	case p.onCallUnknown && errors.As(err, &refusal) && refusal.Code == approvals.CodeUnchecked:
+	case errors.As(err, &refusal) && in.userText != "":
+		return in.userText
+	case in.onCallUnknown && errors.As(err, &refusal) && refusal.Code == approvals.CodeUnchecked:
 		return refusal.Message + "."
-	case errors.As(err, &refusal) && p.action() == render.ActionBreakGlass:
-		return p.withAdvice(render.RefusalToBypass(refusal.Code, refusal.Message), refusal)
+	case errors.As(err, &refusal) && in.action() == render.ActionBreakGlass:
+		return in.withAdvice(render.RefusalToBypass(refusal.Code, refusal.Message), refusal)
 	case errors.As(err, &refusal):
-		return p.refusalText(refusal)
+		return in.refusalText(refusal)
 	}
 	d.c.Logger.ErrorContext(ctx, "cannot handle a Slack interaction", slog.Any("error", err))
 	if failure, ok := errors.AsType[*webapi.Error](err); ok && webapi.BlocksRejected(err) {
 		text := "Slack rejected the dialog (" + failure.Code + "), so another click will not help."
-		if p.action() != render.ActionCheck { // which reports this itself
+		if in.action() != render.ActionCheck { // which reports this itself
 			_ = d.store.ReportRejectedBlocks(ctx, "a dialog ("+failure.Code+")") // the log has it
 		}
-		if p.ticket.ID == "" {
+		if in.ticket.ID == "" {
 			return text
 		}
-		return text + " " + render.WhereToFind(d.c.PublicURL, p.ticket.ID)
+		return text + " " + render.WhereToFind(d.c.PublicURL, in.ticket.ID)
 	}
-	if p.unwarned {
+	if in.unwarned {
 		return unwarnedText
 	}
 	if errors.Is(err, errDialogFailed) {
-		return "Slack did not open the dialog in time. Please click " + buttonNames[p.action()] + " again."
+		return "Slack did not open the dialog in time. Please click " + buttonNames[in.action()] + " again."
 	}
 	return render.Refusal("", "")
 }
 
 // reply shows a text to the user who clicked, and reports whether that worked. It is best effort: the result is already
 // recorded.
-func (d *Desk) reply(ctx context.Context, p *interaction, text string) bool {
+func (d *Desk) reply(ctx context.Context, in *interaction, text string) bool {
 	var err error
 	switch {
-	case p.ResponseURL != "":
-		err = d.c.Client.Respond(ctx, p.ResponseURL, text)
-	case p.View.ID != "" && p.Surface == inbound.SurfaceModal:
-		err = d.c.Client.UpdateView(ctx, p.View.ID, "", *cmp.Or(p.next, new(render.Notice(text))))
-		if err != nil && p.late { // the user may have closed the modal while they waited
-			err = d.replyDirectly(ctx, p, text)
+	case in.ResponseURL != "":
+		err = d.c.Client.Respond(ctx, in.ResponseURL, text)
+	case in.View.ID != "" && in.Surface == inbound.SurfaceModal:
+		err = d.c.Client.UpdateView(ctx, in.View.ID, "", *cmp.Or(in.next, new(render.Notice(text))))
+		if err != nil && in.late { // the user may have closed the modal while they waited
+			err = d.replyDirectly(ctx, in, text)
 		}
-	case p.Type == inbound.BlockActions && p.actor.Kind == approvals.ActorPerson:
-		err = d.replyDirectly(ctx, p, text) // a Home tab has no response_url
+	case in.Type == inbound.BlockActions && in.actor.Kind == approvals.ActorPerson:
+		err = d.replyDirectly(ctx, in, text) // a Home tab has no response_url
 	default:
 		return false
 	}
@@ -192,8 +192,8 @@ func (d *Desk) reply(ctx context.Context, p *interaction, text string) bool {
 }
 
 // replyDirectly sends a text as a direct message.
-func (d *Desk) replyDirectly(ctx context.Context, p *interaction, text string) error {
-	_, err := d.c.Client.Post(ctx, p.User.ID, render.Saying(text), webapi.PostOptions{})
+func (d *Desk) replyDirectly(ctx context.Context, in *interaction, text string) error {
+	_, err := d.c.Client.Post(ctx, in.User.ID, render.Saying(text), webapi.PostOptions{})
 	return err
 }
 

@@ -117,8 +117,8 @@ func (d *Desk) finishCommand(ctx context.Context, r request) error {
 }
 
 func (d *Desk) finishInteraction(ctx context.Context, r request, last bool) error {
-	p := &interaction{Interaction: r.interaction, key: r.key, transport: r.Transport, late: true, lastAttempt: last}
-	err := d.handleInteraction(ctx, p)
+	in := &interaction{Interaction: r.interaction, key: r.key, transport: r.Transport, late: true, lastAttempt: last}
+	err := d.handleInteraction(ctx, in)
 	if errors.Is(err, db.ErrTaken) {
 		return nil
 	}
@@ -131,56 +131,56 @@ func (d *Desk) finishInteraction(ctx context.Context, r request, last bool) erro
 	if !isFinal(err) {
 		d.c.Logger.ErrorContext(ctx, "gave up on a Slack request", slog.String("kind", string(r.Kind)), slog.Any("error", err))
 		d.markDone(ctx, r, "given up")
-		d.reportGivenUp(ctx, p, render.Refusal("", ""))
+		d.reportGivenUp(ctx, in, render.Refusal("", ""))
 		return nil
 	}
-	d.completeInteraction(ctx, r, p, err)
+	d.completeInteraction(ctx, r, in, err)
 	switch {
 	case err != nil:
-		d.reportFailure(ctx, p, d.lateErrorText(ctx, p, err)+p.ticketReference())
-	case p.filled != nil:
-		d.replyToForm(ctx, p)
-	case p.OfAbsence() && !p.showsResult():
-		d.reply(ctx, p, p.userText)
-	case !p.showsResult():
-		d.reply(ctx, p, cmp.Or(p.userText, render.Done(d.view(p, p.ticket), p.action())))
+		d.reportFailure(ctx, in, d.lateErrorText(ctx, in, err)+in.ticketReference())
+	case in.filled != nil:
+		d.replyToForm(ctx, in)
+	case in.OfAbsence() && !in.showsResult():
+		d.reply(ctx, in, in.userText)
+	case !in.showsResult():
+		d.reply(ctx, in, cmp.Or(in.userText, render.Done(d.view(in, in.ticket), in.action())))
 	}
 	return nil
 }
 
 // ticketReference names the ticket in a late refusal, because the user may have clicked on several cards since. It is ""
 // for a user who may not act at all, and for a batch.
-func (p *interaction) ticketReference() string {
-	if p.ticket.ID == "" || p.refusal != nil || batchVerdicts[p.action()] != "" {
+func (in *interaction) ticketReference() string {
+	if in.ticket.ID == "" || in.refusal != nil || batchVerdicts[in.action()] != "" {
 		return ""
 	}
-	return " Ticket: " + p.ticket.ID
+	return " Ticket: " + in.ticket.ID
 }
 
 // showsResult reports whether the user can see the result of a successful interaction without a reply.
-func (p *interaction) showsResult() bool {
-	return p.outcome == outcomeOpened || p.updatesModal() || p.Type == inbound.ViewClosed
+func (in *interaction) showsResult() bool {
+	return in.outcome == outcomeOpened || in.updatesModal() || in.Type == inbound.ViewClosed
 }
 
 // reportGivenUp is [Desk.reportFailure] for a request that is no longer retried. Each row of a list commits by itself.
-func (d *Desk) reportGivenUp(ctx context.Context, p *interaction, text string) {
-	if p.Type == inbound.ViewSubmission && batchVerdicts[p.action()] != "" {
+func (d *Desk) reportGivenUp(ctx context.Context, in *interaction, text string) {
+	if in.Type == inbound.ViewSubmission && batchVerdicts[in.action()] != "" {
 		text = "Countersign could not finish your list. Some of its rows may have counted. Open the list again to see the calls that still wait."
 	}
-	d.reportFailure(ctx, p, text)
+	d.reportFailure(ctx, in, text)
 }
 
 // reportFailure tells a user who has waited why nothing was done. The text replaces their placeholder, if they have one.
-func (d *Desk) reportFailure(ctx context.Context, p *interaction, text string) {
-	if p.Type != inbound.BlockActions || d.replacePlaceholder(ctx, p, render.Notice(text)) != nil {
-		d.reply(ctx, p, text)
+func (d *Desk) reportFailure(ctx context.Context, in *interaction, text string) {
+	if in.Type != inbound.BlockActions || d.replacePlaceholder(ctx, in, render.Notice(text)) != nil {
+		d.reply(ctx, in, text)
 	}
 }
 
 // lateErrorText is errorText for a user whose modal is gone, so that they cannot correct their input in it.
-func (d *Desk) lateErrorText(ctx context.Context, p *interaction, err error) string {
-	if refusal, ok := errors.AsType[*approvals.Error](err); ok && actions.Correctable(err) && !p.OfAbsence() {
+func (d *Desk) lateErrorText(ctx context.Context, in *interaction, err error) string {
+	if refusal, ok := errors.AsType[*approvals.Error](err); ok && actions.Correctable(err) && !in.OfAbsence() {
 		return render.Refusal(refusal.Code, refusal.Message)
 	}
-	return d.errorText(ctx, p, err)
+	return d.errorText(ctx, in, err)
 }

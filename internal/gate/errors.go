@@ -16,8 +16,8 @@ import (
 )
 
 // StillWaiting returns the error for a ticket that has not finished while its request was held.
-func (h *Request) StillWaiting(ctx context.Context) error {
-	t := h.Ticket
+func (r *Request) StillWaiting(ctx context.Context) error {
+	t := r.Ticket
 	var status string
 	switch {
 	case t.AwaitsRetry() && t.AwaitsRequest():
@@ -35,27 +35,27 @@ func (h *Request) StillWaiting(ctx context.Context) error {
 	default:
 		status = "the call is being sent, and is still waiting for the upstream's response"
 	}
-	if t.MayHaveBeenMade(h.gate.Store.SetBack()) {
+	if t.MayHaveBeenMade(r.gate.Store.SetBack()) {
 		status = strings.NewReplacer(" and has not been sent", "", " but has not been sent", "").Replace(status) +
 			". It may already have been sent, because the database was restored to an earlier state"
 	}
-	if stop := t.OnHold(h.gate.Store.Hold()); stop != approvals.HoldNone {
+	if stop := t.OnHold(r.gate.Store.Hold()); stop != approvals.HoldNone {
 		status += ". No call is sent now, because " + stop.Why()
-	} else if w := h.gate.WaitOf(ctx, t); w != nil && w.Unusual {
+	} else if w := r.gate.WaitOf(ctx, t); w != nil && w.Unusual {
 		status += ". " + strings.TrimSuffix(w.Text(UTC), ".")
 	}
-	advice := h.runAdvice() + h.repeatAdvice(ctx)
-	if past, found := h.Uncollected(ctx); found {
+	advice := r.runAdvice() + r.repeatAdvice(ctx)
+	if past, found := r.Uncollected(ctx); found {
 		advice = fmt.Sprintf("An identical call was already sent at %s, and this ticket is a second call; read the result of the first at %s/result. %s",
 			past.At.UTC().Format(time.RFC3339), TicketPath(past.ID), advice)
 	}
-	return AboutTicket(problem.New(problem.NoResult, "%s.%s %s Ticket: %s", status, h.waitLimit(), advice, h.gate.TicketLink(t.ID)), t)
+	return AboutTicket(problem.New(problem.NoResult, "%s.%s %s Ticket: %s", status, r.waitLimit(), advice, r.gate.TicketLink(t.ID)), t)
 }
 
 // runAdvice says how a command with several calls gets past a slow approver. Running it again would repeat its earlier
 // calls each time. The text ends with a space, and is "" unless a late approval has stopped the command.
-func (h *Request) runAdvice() string {
-	t, c := h.Ticket, h.client
+func (r *Request) runAdvice() string {
+	t, c := r.Ticket, r.client
 	if t.Plan.Action != approvals.ActionApprove || !t.State.Open() && !t.AwaitsRequest() {
 		return ""
 	}
@@ -75,28 +75,28 @@ func UTC(at time.Time) string { return at.UTC().Format(time.RFC3339) }
 
 // repeatAdvice tells the client how to get the result. It promises only that an identical request joins: some programs
 // put the time into the body, so running them again makes another call.
-func (h *Request) repeatAdvice(ctx context.Context) string {
-	t := h.Ticket
-	joins := h.TellToRepeat(ctx)
+func (r *Request) repeatAdvice(ctx context.Context) string {
+	t := r.Ticket
+	joins := r.TellToRepeat(ctx)
 	switch why := repeat.Unrepeatable(t.Call); {
 	case !joins:
 		return "Repeating the request makes a new call."
 	case why != "":
 		return why + ", so another run is a new call. It must be approved while the command waits; an operator can raise the upstream's hold."
-	case !h.client.APIKey.May(policy.ScopeRead) && (!t.SentOnRepeat() || t.State == approvals.Executing):
+	case !r.client.APIKey.May(policy.ScopeRead) && (!t.SentOnRepeat() || t.State == approvals.Executing):
 		return fmt.Sprintf("This key lacks the scope %q, so a repeat gets the result only with the same Idempotency-Key.", policy.ScopeRead)
 	}
-	advice := "An identical request joins this ticket " + h.JoinTerms() + ". One that differs, even by a timestamp, is a new call."
-	if h.effect() == repeat.Reads && t.State.Open() && !t.SentOnRepeat() {
-		advice += fmt.Sprintf(" A response over %d bytes (max_response) arrives only if a request is waiting when the call is approved.", h.Upstream.MaxResponseBytes)
+	advice := "An identical request joins this ticket " + r.JoinTerms() + ". One that differs, even by a timestamp, is a new call."
+	if r.effect() == repeat.Reads && t.State.Open() && !t.SentOnRepeat() {
+		advice += fmt.Sprintf(" A response over %d bytes (max_response) arrives only if a request is waiting when the call is approved.", r.Upstream.MaxResponseBytes)
 	}
 	return advice
 }
 
 // JoinTerms says for how long an identical request joins the unfinished ticket. It completes "joins this ticket". It
 // returns "" for a client that named the ticket, because the request that opened it is not known.
-func (h *Request) JoinTerms() string {
-	switch t, join := h.Ticket, h.submit.Join; {
+func (r *Request) JoinTerms() string {
+	switch t, join := r.Ticket, r.submit.Join; {
 	case join == nil:
 		return ""
 	case join.Mode == db.JoinByKey:
@@ -107,7 +107,7 @@ func (h *Request) JoinTerms() string {
 		return "only while a write is still running"
 	case t.Callback != nil:
 		return "only until the call ends; after that, take the result from the callback, because a repeat may be a new call"
-	case h.effect() != repeat.Adds:
+	case r.effect() != repeat.Adds:
 		return fmt.Sprintf("until the result is fetched, for at most %.0f minutes after the call is sent, and not after a later write that may have changed its object",
 			repeat.StateWindow.Minutes())
 	}
@@ -116,28 +116,28 @@ func (h *Request) JoinTerms() string {
 }
 
 // TakenOverError returns the error for a request whose ticket a newer request has taken over.
-func (h *Request) TakenOverError() error {
-	if h.waiter.Caveat == repeat.OtherKey {
+func (r *Request) TakenOverError() error {
+	if r.waiter.Caveat == repeat.OtherKey {
 		return AboutTicket(problem.New(problem.NoResult, "an identical request without this idempotency key joined this ticket and got its outcome. "+
 			"The call was sent once. If this request is meant as a second call, send it with a new key that no SDK would generate, "+
-			"such as order-42. Ticket: %s", h.gate.TicketLink(h.Ticket.ID)), h.Ticket)
+			"such as order-42. Ticket: %s", r.gate.TicketLink(r.Ticket.ID)), r.Ticket)
 	}
 	return AboutTicket(problem.New(problem.NoResult, "a newer identical request took over this ticket and gets its outcome; the call is sent at most once. "+
-		"To make two calls, give each its own Idempotency-Key. %sTicket: %s", h.runAdvice(), h.gate.TicketLink(h.Ticket.ID)), h.Ticket)
+		"To make two calls, give each its own Idempotency-Key. %sTicket: %s", r.runAdvice(), r.gate.TicketLink(r.Ticket.ID)), r.Ticket)
 }
 
 // CaveatError returns the error for a request whose stored response has a [Request.Caveat].
-func (h *Request) CaveatError(caveat string) error {
-	if h.waiter.Caveat == repeat.EndedEarlier {
-		return AboutTicket(problem.New(problem.NoResult, "%s", h.withPauseAdvice(caveat)), h.Ticket)
+func (r *Request) CaveatError(caveat string) error {
+	if r.waiter.Caveat == repeat.EndedEarlier {
+		return AboutTicket(problem.New(problem.NoResult, "%s", r.withPauseAdvice(caveat)), r.Ticket)
 	}
-	return AboutTicket(problem.New(problem.NoResult, "%s The result of the first call is at %s/result", caveat, TicketPath(h.Ticket.ID)), h.Ticket)
+	return AboutTicket(problem.New(problem.NoResult, "%s The result of the first call is at %s/result", caveat, TicketPath(r.Ticket.ID)), r.Ticket)
 }
 
 // DenialNotice tells a client that repeats a denied call how to ask again. It returns "" for any other request.
-func (h *Request) DenialNotice() string {
-	join := h.submit.Join
-	if !h.Repeats() || h.Ticket.State != approvals.Denied || join == nil || join.Mode == db.JoinByKey || !h.arrivedLate {
+func (r *Request) DenialNotice() string {
+	join := r.submit.Join
+	if !r.Repeats() || r.Ticket.State != approvals.Denied || join == nil || join.Mode == db.JoinByKey || !r.arrivedLate {
 		return ""
 	}
 	return fmt.Sprintf("This request repeats the denied call, so no approver was asked. To ask again, wait %.0f minutes, or choose a new idempotency key",
@@ -145,16 +145,16 @@ func (h *Request) DenialNotice() string {
 }
 
 // Incomplete returns the error for a stored response that is cut.
-func (h *Request) Incomplete(r *approvals.Result) error {
-	detail := fmt.Sprintf("the upstream responded with %d, but its response is incomplete; read the stored part at %s/result", r.Status, TicketPath(h.Ticket.ID))
-	switch overLimit := r.Size >= h.Upstream.MaxResponseBytes; {
-	case overLimit && h.effect() == repeat.Reads && !h.Ticket.Plan.Sensitive:
+func (r *Request) Incomplete(result *approvals.Result) error {
+	detail := fmt.Sprintf("the upstream responded with %d, but its response is incomplete; read the stored part at %s/result", result.Status, TicketPath(r.Ticket.ID))
+	switch overLimit := result.Size >= r.Upstream.MaxResponseBytes; {
+	case overLimit && r.effect() == repeat.Reads && !r.Ticket.Plan.Sensitive:
 		detail += fmt.Sprintf(". Only %d bytes (max_response) are stored, so the whole response can only be streamed to a waiting request. "+
-			"Repeat the request after 2 minutes and have it approved while it waits, or ask an operator to set late_approval: on_repeat", h.Upstream.MaxResponseBytes)
+			"Repeat the request after 2 minutes and have it approved while it waits, or ask an operator to set late_approval: on_repeat", r.Upstream.MaxResponseBytes)
 	case overLimit:
-		detail += fmt.Sprintf(". Only %d bytes (max_response) are stored; an operator can raise that", h.Upstream.MaxResponseBytes)
+		detail += fmt.Sprintf(". Only %d bytes (max_response) are stored; an operator can raise that", r.Upstream.MaxResponseBytes)
 	}
-	return h.endedError(problem.AnswerTruncated, detail)
+	return r.endedError(problem.AnswerTruncated, detail)
 }
 
 // problemCodes maps the error code of a ticket to the problem that a proxy client gets.
@@ -166,20 +166,20 @@ var problemCodes = map[string]string{
 }
 
 // Directory returns the people as the call's request knows them.
-func (h *Request) Directory() approvals.Directory { return h.client.Config.Directory() }
+func (r *Request) Directory() approvals.Directory { return r.client.Config.Directory() }
 
 // NoResponse returns the problem for a ticket that ended without an upstream response.
-func (h *Request) NoResponse() error {
-	t := h.Ticket
+func (r *Request) NoResponse() error {
+	t := r.Ticket
 	detail := "the ticket is " + string(t.State)
 	var code string
 	if t.Problem != nil {
 		code = problemCodes[t.Problem.Code]
-		detail = WhyEnded(t, h.Directory())
+		detail = WhyEnded(t, r.Directory())
 	} else if t.Finding != nil {
-		detail = WhyEnded(t, h.Directory())
+		detail = WhyEnded(t, r.Directory())
 	}
-	if notice := h.DenialNotice(); notice != "" {
+	if notice := r.DenialNotice(); notice != "" {
 		detail = strings.TrimSuffix(detail, ".") + ". " + notice
 	}
 	switch {
@@ -200,22 +200,22 @@ func (h *Request) NoResponse() error {
 	if t.State == approvals.OutcomeUnknown { // overrides the error of the last attempt
 		code = problem.OutcomeUnknown
 	}
-	return h.endedError(code, detail)
+	return r.endedError(code, detail)
 }
 
 // Misleading returns the error that replaces a stored response which would make the client retry, or nil. The call may have
 // been stopped after that response, or an earlier attempt may have taken effect. A response that a finding has overruled is
 // replaced too.
-func (h *Request) Misleading() error {
-	t := h.Ticket
+func (r *Request) Misleading() error {
+	t := r.Ticket
 	statusMisleads := t.Finding != nil && t.State == approvals.Failed && t.Result != nil &&
 		t.Finding.TookEffect() == (t.Result.Status >= http.StatusBadRequest)
 	if account.Overruled(t) || statusMisleads {
-		detail := WhyEnded(t, h.Directory()) + ". The response is at " + TicketPath(t.ID) + "/result"
-		if h.Joined && account.FinalEffect(t) == account.NoEffect {
+		detail := WhyEnded(t, r.Directory()) + ". The response is at " + TicketPath(t.ID) + "/result"
+		if r.Joined && account.FinalEffect(t) == account.NoEffect {
 			detail += ". To send the call again, use a new idempotency key"
 		}
-		return h.endedError(problem.NoResult, detail)
+		return r.endedError(problem.NoResult, detail)
 	}
 	if t.State != approvals.Failed || t.Result == nil || t.Problem == nil || !t.Plan.HasRetryOn() {
 		return nil
@@ -225,32 +225,32 @@ func (h *Request) Misleading() error {
 	refusal := t.Result.Status >= http.StatusBadRequest && t.Result.Status < http.StatusInternalServerError
 	switch {
 	case t.Problem.Code == "cancelled" && !inDoubt:
-		return h.endedError(problem.Cancelled, WhyEnded(t, h.Directory()))
+		return r.endedError(problem.Cancelled, WhyEnded(t, r.Directory()))
 	case stopped, inDoubt && refusal:
-		return h.endedError(problem.NoResult, WhyEnded(t, h.Directory())+". The last response is at "+TicketPath(t.ID)+"/result")
+		return r.endedError(problem.NoResult, WhyEnded(t, r.Directory())+". The last response is at "+TicketPath(t.ID)+"/result")
 	}
 	return nil
 }
 
 // endedError returns the error for a ticket that has ended. Under on_repeat, a repeat gets a status that ends automatic
 // retries. Their pauses grow, so one of them would otherwise be a new call.
-func (h *Request) endedError(code, detail string) error {
-	f, join := problem.New(code, "%s", h.withPauseAdvice(detail)), h.submit.Join
+func (r *Request) endedError(code, detail string) error {
+	f, join := problem.New(code, "%s", r.withPauseAdvice(detail)), r.submit.Join
 	mayBeSent := code == problem.OutcomeUnknown || code == problem.AnswerTruncated
-	if mayBeSent && h.arrivedLate && join != nil && join.Waiting.OnRepeat {
-		f.Final = !join.Keyed || h.waiter.Caveat == repeat.EndedEarlier // the ticket's own key never makes a new call
+	if mayBeSent && r.arrivedLate && join != nil && join.Waiting.OnRepeat {
+		f.Final = !join.Keyed || r.waiter.Caveat == repeat.EndedEarlier // the ticket's own key never makes a new call
 	}
-	return AboutTicket(f, h.Ticket)
+	return AboutTicket(f, r.Ticket)
 }
 
 // withPauseAdvice says how to send a call again whose ticket had ended before the request arrived, under on_repeat. It
 // leaves the text for any other request as it is.
-func (h *Request) withPauseAdvice(text string) string {
-	if h.waiter.Caveat != repeat.EndedEarlier {
+func (r *Request) withPauseAdvice(text string) string {
+	if r.waiter.Caveat != repeat.EndedEarlier {
 		return text
 	}
 	return fmt.Sprintf("%s. To make the call again on purpose, first GET %s/result with your key, or do not send this request for %.0f minutes. "+
-		"It is then a new call", strings.TrimSuffix(text, "."), h.gate.PublicURL+TicketPath(h.Ticket.ID), repeat.RetryPause.Minutes())
+		"It is then a new call", strings.TrimSuffix(text, "."), r.gate.PublicURL+TicketPath(r.Ticket.ID), repeat.RetryPause.Minutes())
 }
 
 // AboutTicket adds the ticket's id, state and link to a problem.

@@ -36,47 +36,47 @@ type Handover struct {
 
 // HandOver records that the client is about to get the outcome, so that the same request is a new call. Call it before
 // any part of the response is written, and respond with its error if there is one.
-func (h *Request) HandOver(ctx context.Context, how Handover) error {
-	t, now := h.Ticket, h.gate.Now()
-	errorFor := h.joinsFor(how, now)
-	isWaiter := h.handover() != untracked
-	joinsByRequest := h.submit.Join != nil && h.submit.Join.Mode != db.JoinByKey
+func (r *Request) HandOver(ctx context.Context, how Handover) error {
+	t, now := r.Ticket, r.gate.Now()
+	errorFor := r.joinsFor(how, now)
+	isWaiter := r.handover() != untracked
+	joinsByRequest := r.submit.Join != nil && r.submit.Join.Mode != db.JoinByKey
 	switch {
-	case !isWaiter && (h.resumed || joinsByRequest):
+	case !isWaiter && (r.resumed || joinsByRequest):
 		var until time.Time
 		if errorFor > 0 {
 			until = now.Add(errorFor)
 		}
-		return h.gate.recordCollected(ctx, t.ID, until)
-	case !isWaiter, !h.delayed() && errorFor == 0:
+		return r.gate.recordCollected(ctx, t.ID, until)
+	case !isWaiter, !r.delayed() && errorFor == 0:
 		return nil
 	}
-	err := h.recordHandover(ctx, handoverRecorded{}, errorFor)
+	err := r.recordHandover(ctx, handoverRecorded{}, errorFor)
 	switch {
 	case !errors.Is(err, errTakenOver):
 		return err
 	case t.Done() && t.Result == nil && t.State != approvals.Succeeded:
 		return nil // any number of requests may get a denial or an unknown outcome
 	}
-	return h.TakenOverError()
+	return r.TakenOverError()
 }
 
 // joinsFor returns how long a repeat still joins the ticket after its outcome is handed over. Clients retry these
 // outcomes by themselves, which would open a second card or send the call again.
-func (h *Request) joinsFor(how Handover, now time.Time) time.Duration {
-	t := h.Ticket
+func (r *Request) joinsFor(how Handover, now time.Time) time.Duration {
+	t := r.Ticket
 	switch {
-	case h.waiter.Caveat == repeat.MayBeUndone:
+	case r.waiter.Caveat == repeat.MayBeUndone:
 		return 0
-	case h.waiter.Caveat == repeat.EndedEarlier && !how.WithResult:
+	case r.waiter.Caveat == repeat.EndedEarlier && !how.WithResult:
 		return repeat.RetryPause
-	case how.Incomplete && h.effect() != repeat.Reads && !t.SentOnRepeat():
+	case how.Incomplete && r.effect() != repeat.Reads && !t.SentOnRepeat():
 		return max(repeat.RetryPause, t.FinishedAt.Add(repeat.UnknownWindow).Sub(now))
 	case how.Incomplete, t.State == approvals.OutcomeUnknown:
 		return repeat.RetryPause
-	case t.State == approvals.Denied && h.delayed():
+	case t.State == approvals.Denied && r.delayed():
 		return max(min(repeat.RetryPause, t.FinishedAt.Add(repeat.RetrySpan).Sub(now)), 0)
-	case how.Unconfirmed && h.delayed():
+	case how.Unconfirmed && r.delayed():
 		return repeat.UnconfirmedWindow
 	}
 	return 0
@@ -85,23 +85,23 @@ func (h *Request) joinsFor(how Handover, now time.Time) time.Duration {
 var errTakenOver = errors.New("a newer request took over the ticket")
 
 // recordHandover records the handover in the store, unless the client has left or the request was taken over.
-func (h *Request) recordHandover(ctx context.Context, e handoverRecorded, errorFor time.Duration) error {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if err := ctx.Err(); err != nil && h.state.handover != takenOver {
+func (r *Request) recordHandover(ctx context.Context, e handoverRecorded, errorFor time.Duration) error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err := ctx.Err(); err != nil && r.state.handover != takenOver {
 		return err
 	}
 	// The write must not outlive this function, or it could follow the departure.
-	bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), h.gate.Timeout)
+	bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.gate.Timeout)
 	defer cancel()
-	switch current, err := h.gate.Store.Deliver(bounded, h.waiter, errorFor); {
+	switch current, err := r.gate.Store.Deliver(bounded, r.waiter, errorFor); {
 	case err != nil:
 		return err
 	case !current:
-		h.state = h.state.next(replaced{})
+		r.state = r.state.next(replaced{})
 		return errTakenOver
 	}
-	h.state = h.state.next(e)
+	r.state = r.state.next(e)
 	return nil
 }
 
@@ -129,14 +129,14 @@ func (w failingWriter) Write([]byte) (int, error) { return 0, w.err }
 
 // sinkGuard returns the function that wraps the sink of a call which this request sends. That function may run in another
 // goroutine, so it does not read h.Ticket.
-func (h *Request) sinkGuard(w Wait) func(context.Context, Sink) Sink {
-	guarded := h.delayed() && !w.Buffers && h.handover() != untracked
-	mustFinish := guarded && h.Ticket.SentOnRepeat() && h.effect() != repeat.Reads
+func (r *Request) sinkGuard(w Wait) func(context.Context, Sink) Sink {
+	guarded := r.delayed() && !w.Buffers && r.handover() != untracked
+	mustFinish := guarded && r.Ticket.SentOnRepeat() && r.effect() != repeat.Reads
 	return func(ctx context.Context, sink Sink) Sink {
 		if !guarded {
 			return sink
 		}
-		return handoverSink{sink: sink, mustFinish: mustFinish, record: func(e handoverRecorded) error { return h.recordHandover(ctx, e, 0) }}
+		return handoverSink{sink: sink, mustFinish: mustFinish, record: func(e handoverRecorded) error { return r.recordHandover(ctx, e, 0) }}
 	}
 }
 

@@ -69,23 +69,23 @@ func sameSelectors(a, b approvals.Call) bool {
 }
 
 // delayed reports whether a repeat can join the ticket although its call has a response.
-func (h *Request) delayed() bool { return h.Joined || h.postponed || len(h.Ticket.Decisions) > 0 }
+func (r *Request) delayed() bool { return r.Joined || r.postponed || len(r.Ticket.Decisions) > 0 }
 
-func (h *Request) effect() repeat.Effect {
-	if h.submit.Join != nil {
-		return h.submit.Join.Waiting.Effect
+func (r *Request) effect() repeat.Effect {
+	if r.submit.Join != nil {
+		return r.submit.Join.Waiting.Effect
 	}
-	return repeat.EffectOf(h.Ticket.Call)
+	return repeat.EffectOf(r.Ticket.Call)
 }
 
 // Repeats reports whether the request joined a ticket by being equal to an earlier one, or by its key.
-func (h *Request) Repeats() bool { return h.Joined && !h.resumed }
+func (r *Request) Repeats() bool { return r.Joined && !r.resumed }
 
 // ReplaysFailure reports whether the request got the failed ticket of an earlier one, and a retry with its key would get
 // that ticket again.
-func (h *Request) ReplaysFailure() bool {
-	t, join := h.Ticket, h.submit.Join
-	if !h.Joined || join == nil || !join.Keyed || t.State != approvals.Failed || t.Result == nil {
+func (r *Request) ReplaysFailure() bool {
+	t, join := r.Ticket, r.submit.Join
+	if !r.Joined || join == nil || !join.Keyed || t.State != approvals.Failed || t.Result == nil {
 		return false
 	}
 	return !repeat.SendsAgain(*join.Waiting, repeat.Earlier{State: t.State, Status: t.Result.Status, Delayed: len(t.Decisions) > 0})

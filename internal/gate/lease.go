@@ -17,13 +17,13 @@ import (
 //   - Its client gets nothing, or only a part. [Request.Close] records that, so a repeat can still join the ticket.
 
 // TakenOver reports whether the ticket's outcome belongs to another request.
-func (h *Request) TakenOver() bool {
-	return h.handover() == takenOver || h.waiter.Caveat == repeat.OtherKey
+func (r *Request) TakenOver() bool {
+	return r.handover() == takenOver || r.waiter.Caveat == repeat.OtherKey
 }
 
 // watchWaiter renews the request's lease until stop is called. The returned context ends if the request is taken over.
-func (h *Request) watchWaiter(ctx context.Context) (_ context.Context, stop func()) {
-	if h.handover() == untracked || h.Ticket.Done() {
+func (r *Request) watchWaiter(ctx context.Context) (_ context.Context, stop func()) {
+	if r.handover() == untracked || r.Ticket.Done() {
 		return ctx, func() {}
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -36,7 +36,7 @@ func (h *Request) watchWaiter(ctx context.Context) (_ context.Context, stop func
 				return
 			case <-ticker.C:
 			}
-			if !h.renew(ctx) {
+			if !r.renew(ctx) {
 				cancel()
 			}
 		}
@@ -45,37 +45,37 @@ func (h *Request) watchWaiter(ctx context.Context) (_ context.Context, stop func
 }
 
 // renew returns false if the request was taken over. It ignores a failure of the store, because the handover checks again.
-func (h *Request) renew(ctx context.Context) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.state.handover == waiting {
-		bounded, cancel := context.WithTimeout(ctx, h.gate.Timeout)
+func (r *Request) renew(ctx context.Context) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.state.handover == waiting {
+		bounded, cancel := context.WithTimeout(ctx, r.gate.Timeout)
 		defer cancel()
-		if current, err := h.gate.Store.RenewWaiter(bounded, h.waiter); err == nil && !current {
-			h.state = h.state.next(replaced{})
+		if current, err := r.gate.Store.RenewWaiter(bounded, r.waiter); err == nil && !current {
+			r.state = r.state.next(replaced{})
 		}
 	}
-	return h.state.handover != takenOver
+	return r.state.handover != takenOver
 }
 
 // TellToRepeat records that the client is told that its call is still waiting. It reports whether an identical request
 // will join the ticket.
-func (h *Request) TellToRepeat(ctx context.Context) (joins bool) {
+func (r *Request) TellToRepeat(ctx context.Context) (joins bool) {
 	if ctx.Err() != nil {
 		return false // the client has left, and is told nothing
 	}
-	if h.handover() == untracked {
-		hasChosenKey := h.submit.Join != nil && h.submit.Join.Waiting.Key == repeat.ChosenKey
-		return hasChosenKey || h.Ticket.State.Open()
+	if r.handover() == untracked {
+		hasChosenKey := r.submit.Join != nil && r.submit.Join.Waiting.Key == repeat.ChosenKey
+		return hasChosenKey || r.Ticket.State.Open()
 	}
-	return h.endLease(ctx, holdExpired{}) || h.delayed() || h.Ticket.State.Open()
+	return r.endLease(ctx, holdExpired{}) || r.delayed() || r.Ticket.State.Open()
 }
 
 // Close ends the request's part in its ticket. broken means that the client did not get the whole response. A repeat can
 // then still join the ticket.
-func (h *Request) Close(ctx context.Context, broken bool) {
-	settled := h.Ticket.Done() && h.Ticket.State != approvals.OutcomeUnknown
-	h.endLease(ctx, closed{broken: broken, clientLeft: ctx.Err() != nil, delayed: h.delayed(), postponed: h.postponed, settled: settled})
+func (r *Request) Close(ctx context.Context, broken bool) {
+	settled := r.Ticket.Done() && r.Ticket.State != approvals.OutcomeUnknown
+	r.endLease(ctx, closed{broken: broken, clientLeft: ctx.Err() != nil, delayed: r.delayed(), postponed: r.postponed, settled: settled})
 }
 
 // departures says what the store records when a request enters one of these states.
@@ -84,20 +84,20 @@ var departures = map[handover]repeat.Departure{
 }
 
 // endLease applies an event that may end the request's wait, and records the departure if it does.
-func (h *Request) endLease(ctx context.Context, e event) (recorded bool) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	before := h.state.handover
-	h.state = h.state.next(e)
-	how, departs := departures[h.state.handover]
-	if !departs || h.state.handover == before {
+func (r *Request) endLease(ctx context.Context, e event) (recorded bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	before := r.state.handover
+	r.state = r.state.next(e)
+	how, departs := departures[r.state.handover]
+	if !departs || r.state.handover == before {
 		return false
 	}
-	bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), h.gate.Timeout/3)
+	bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.gate.Timeout/3)
 	defer cancel()
-	err := h.gate.Store.Depart(bounded, h.waiter, how)
+	err := r.gate.Store.Depart(bounded, r.waiter, how)
 	if err != nil {
-		h.gate.Log.WarnContext(ctx, "cannot record that a request has ended", slog.String("ticket_id", h.waiter.TicketID), slog.Any("error", err))
+		r.gate.Log.WarnContext(ctx, "cannot record that a request has ended", slog.String("ticket_id", r.waiter.TicketID), slog.Any("error", err))
 	}
 	return err == nil
 }

@@ -36,11 +36,11 @@ func withSetting(p approvals.Problem) string {
 }
 
 // waitLimit returns a sentence about the setting that ended a request's wait for approval, after a space, or "".
-func (h *Request) waitLimit() string {
+func (r *Request) waitLimit() string {
 	switch {
-	case h.waitErr != nil && problem.Of(h.waitErr).Code == problem.QuotaExceeded:
+	case r.waitErr != nil && problem.Of(r.waitErr).Code == problem.QuotaExceeded:
 		return " This request was not held, because too many others are waiting (the caller's limits.waiting)."
-	case h.waitErr == nil && h.Ticket.State.Open():
+	case r.waitErr == nil && r.Ticket.State.Open():
 		return " The upstream's hold limits the wait."
 	}
 	return ""

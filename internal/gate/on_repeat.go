@@ -52,9 +52,9 @@ func submitOf(c *Client, r SubmitParams) db.SubmitRequest {
 }
 
 // started returns the condition that the ticket's next attempt may have started.
-func (h *Request) started() WaitCondition {
-	if h.Ticket.AwaitsRetry() && h.Ticket.Plan.HasRetryOn() {
-		return changedSince(h.Ticket)
+func (r *Request) started() WaitCondition {
+	if r.Ticket.AwaitsRetry() && r.Ticket.Plan.HasRetryOn() {
+		return changedSince(r.Ticket)
 	}
 	return func(_ int64, state approvals.State) bool { return state != approvals.Approved }
 }
@@ -62,36 +62,36 @@ func (h *Request) started() WaitCondition {
 // awaitStart waits for an attempt to start, until the time that the client asked for, or until graceEnd. No worker starts
 // a call that awaits a request, so this request keeps trying: a halt or a limit may refuse it at first. It returns true as
 // soon as w.Receive does.
-func (h *Request) awaitStart(ctx context.Context, w Wait, asked, graceEnd time.Time) (responded bool) {
-	if !h.Ticket.AwaitsRequest() {
-		h.awaitWithGrace(ctx, asked.Sub(h.gate.Now()), graceEnd.Sub(h.gate.Now()), h.started())
+func (r *Request) awaitStart(ctx context.Context, w Wait, asked, graceEnd time.Time) (responded bool) {
+	if !r.Ticket.AwaitsRequest() {
+		r.awaitWithGrace(ctx, asked.Sub(r.gate.Now()), graceEnd.Sub(r.gate.Now()), r.started())
 		return false
 	}
 	deadline := slices.MaxFunc([]time.Time{asked, graceEnd}, time.Time.Compare)
 	var permitted time.Time // until when a worker may start the call
-	for pause := minSendRetry; h.Ticket.AwaitsRequest() && ctx.Err() == nil && !h.gate.Drained(); pause = min(2*pause, maxSendRetry) {
+	for pause := minSendRetry; r.Ticket.AwaitsRequest() && ctx.Err() == nil && !r.gate.Drained(); pause = min(2*pause, maxSendRetry) {
 		var err error
-		sendsItself := h.updateSender() == byWaiterOnly
-		switch remaining := deadline.Sub(h.gate.Now()); {
-		case remaining <= 0, !h.renew(ctx): // a newer request may have taken over
+		sendsItself := r.updateSender() == byWaiterOnly
+		switch remaining := deadline.Sub(r.gate.Now()); {
+		case remaining <= 0, !r.renew(ctx): // a newer request may have taken over
 			return false
-		case h.Ticket.RetryAt().After(h.gate.Now()):
+		case r.Ticket.RetryAt().After(r.gate.Now()):
 		case sendsItself:
-			if h.sendHere(ctx, w) {
+			if r.sendHere(ctx, w) {
 				return true
 			}
-		case !permitted.IsZero() && h.gate.Now().After(asked) && h.blocked(ctx): // the request ends with its permission
-		case remaining > requestedFor && !h.stopped(): // the permission must not outlast this request
-			h.RequestSend(ctx)
-			permitted = h.gate.Now().Add(requestedFor)
+		case !permitted.IsZero() && r.gate.Now().After(asked) && r.blocked(ctx): // the request ends with its permission
+		case remaining > requestedFor && !r.stopped(): // the permission must not outlast this request
+			r.RequestSend(ctx)
+			permitted = r.gate.Now().Add(requestedFor)
 		}
-		h.Ticket, err = h.gate.AwaitTicket(ctx, h.client, h.Ticket, jitter(pause), h.started())
-		hadItsTurn := sendsItself || pause == maxSendRetry || h.stopped() // a worker needs a moment even if nothing is in the way
-		if ctx.Err() == nil && h.Ticket.AwaitsRequest() && hadItsTurn {
-			h.postponed = true
+		r.Ticket, err = r.gate.AwaitTicket(ctx, r.client, r.Ticket, jitter(pause), r.started())
+		hadItsTurn := sendsItself || pause == maxSendRetry || r.stopped() // a worker needs a moment even if nothing is in the way
+		if ctx.Err() == nil && r.Ticket.AwaitsRequest() && hadItsTurn {
+			r.postponed = true
 		}
-		now := h.gate.Now()
-		if overdue := now.After(asked) && now.After(permitted); err != nil || overdue && h.blocked(ctx) {
+		now := r.gate.Now()
+		if overdue := now.After(asked) && now.After(permitted); err != nil || overdue && r.blocked(ctx) {
 			return false
 		}
 	}
@@ -105,21 +105,21 @@ func jitter(pause time.Duration) time.Duration {
 
 // sendHere sends the call from this process. It streams the response if it can. Otherwise the request reads the stored
 // response next, which also records the read of a sensitive result.
-func (h *Request) sendHere(ctx context.Context, w Wait) (responded bool) {
-	if h.canStream && !h.Ticket.Plan.Sensitive {
-		return h.stream(w)
+func (r *Request) sendHere(ctx context.Context, w Wait) (responded bool) {
+	if r.canStream && !r.Ticket.Plan.Sensitive {
+		return r.stream(w)
 	}
-	id, done := h.Ticket.ID, make(chan struct{})
-	bounded, cancel := context.WithTimeout(ctx, h.Upstream.Timeout) // an endless stream must not hold the call
+	id, done := r.Ticket.ID, make(chan struct{})
+	bounded, cancel := context.WithTimeout(ctx, r.Upstream.Timeout) // an endless stream must not hold the call
 	go func() {                                                     // the request must be able to end before its call does
 		defer close(done)
 		defer cancel()
 		defer func() {
 			if p := recover(); p != nil {
-				h.gate.Log.ErrorContext(ctx, "a direct call panicked", slog.String("ticket_id", id), slog.Any("error", p))
+				r.gate.Log.ErrorContext(ctx, "a direct call panicked", slog.String("ticket_id", id), slog.Any("error", p))
 			}
 		}()
-		_ = h.gate.Executor.Direct(bounded, id, noSink{}) // the ticket says what happened
+		_ = r.gate.Executor.Direct(bounded, id, noSink{}) // the ticket says what happened
 	}()
 	select {
 	case <-done:
@@ -134,14 +134,14 @@ type noSink struct{}
 func (noSink) Head(int, []approvals.Header, int64) io.Writer { return failingWriter{io.ErrClosedPipe} }
 
 // RequestSend lets a worker send the call in the next few seconds, if it awaits a request.
-func (h *Request) RequestSend(ctx context.Context) {
-	if !h.Ticket.AwaitsRequest() {
+func (r *Request) RequestSend(ctx context.Context) {
+	if !r.Ticket.AwaitsRequest() {
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, h.gate.Timeout)
+	ctx, cancel := context.WithTimeout(ctx, r.gate.Timeout)
 	defer cancel()
-	if err := h.gate.Executor.RequestSend(ctx, h.Ticket.ID); err != nil {
-		h.gate.Log.WarnContext(ctx, "cannot ask a worker to send a call", slog.String("ticket_id", h.Ticket.ID), slog.Any("error", err))
+	if err := r.gate.Executor.RequestSend(ctx, r.Ticket.ID); err != nil {
+		r.gate.Log.WarnContext(ctx, "cannot ask a worker to send a call", slog.String("ticket_id", r.Ticket.ID), slog.Any("error", err))
 	}
 }
 

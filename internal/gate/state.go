@@ -140,11 +140,11 @@ func (s sender) next(e event) sender {
 	return s
 }
 
-func (d handover) next(e event) handover {
+func (h handover) next(e event) handover {
 	if e, ok := e.(submitted); ok && e.isWaiter {
 		return waiting
 	}
-	if d == untracked {
+	if h == untracked {
 		return untracked
 	}
 	switch e := e.(type) {
@@ -156,20 +156,20 @@ func (d handover) next(e event) handover {
 		}
 		return handedOver
 	case responseRelayed:
-		if d == waiting {
+		if h == waiting {
 			return relayed
 		}
 	case holdExpired:
 		return toldToRepeat
 	case closed:
-		return d.afterClose(e)
+		return h.afterClose(e)
 	}
-	return d
+	return h
 }
 
 // afterClose decides whether the outcome counts as handed over, and so whether a repeat is sent again.
-func (d handover) afterClose(e closed) handover {
-	switch d {
+func (h handover) afterClose(e closed) handover {
+	switch h {
 	case streaming:
 		// A client that leaves a stream has read what it wanted. Only a stream that breaks off by itself is taken back.
 		if e.broken && !e.clientLeft {
@@ -180,14 +180,14 @@ func (d handover) afterClose(e closed) handover {
 			return e.unserved()
 		}
 	case waiting, relayed:
-		gotOutcome := d == relayed || e.settled
+		gotOutcome := h == relayed || e.settled
 		if gotOutcome && !e.broken && !e.delayed {
 			return served
 		}
 		return e.unserved()
 	case untracked, takenOver, toldToRepeat, abandoned, served, left: // nothing is left to record
 	}
-	return d
+	return h
 }
 
 // unserved is the state of a request whose client did not get the whole outcome.

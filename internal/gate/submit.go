@@ -184,98 +184,98 @@ func (g *Gate) Submit(ctx context.Context, c *Client, r SubmitParams) (*Request,
 }
 
 // whyRunReplaces says why a request with a run's key cannot stay with the ticket that it has joined, or returns "".
-func (h *Request) whyRunReplaces(t approvals.Ticket) string {
-	run, r := h.client.Run, h.submit
+func (r *Request) whyRunReplaces(t approvals.Ticket) string {
+	run, submit := r.client.Run, r.submit
 	if person := run.OnBehalfOf; person != "" && !slices.Contains(t.Plan.Excluded, person) {
-		mayDecide := t.State.Open() && t.Directory(r.Directory).Members(t.Plan.Asks())[person]
-		approved := t.State == approvals.Approved && t.DecidedBy(person, r.Directory)
+		mayDecide := t.State.Open() && t.Directory(submit.Directory).Members(t.Plan.Asks())[person]
+		approved := t.State == approvals.Approved && t.DecidedBy(person, submit.Directory)
 		if mayDecide || approved {
 			return fmt.Sprintf("the run %s (%s) makes the same call on behalf of %s, who therefore cannot approve it", run.Plan.Run.Name, run.ID, person)
 		}
 	}
 	// The store has already refused to cover a ticket of this run, such as a possible copy.
 	ofThisRun := t.Plan.InRun != nil && t.Plan.InRun.ID == run.ID
-	if !t.State.Open() || r.Plan.InRun == nil || ofThisRun {
+	if !t.State.Open() || submit.Plan.InRun == nil || ofThisRun {
 		return ""
 	}
-	accepted, err := approvals.Accept(r.Submission, r.Plan, r.Directory)
+	accepted, err := approvals.Accept(submit.Submission, submit.Plan, submit.Directory)
 	if err != nil {
 		return ""
 	}
-	if use, _ := run.UseRun(accepted, h.gate.Now()); use.Empty() || use.Events[0].Type != approvals.EventGrantUsed {
+	if use, _ := run.UseRun(accepted, r.gate.Now()); use.Empty() || use.Events[0].Type != approvals.EventGrantUsed {
 		return ""
 	}
 	return fmt.Sprintf("the approved run %s (%s) covers the same call, and sends it instead", run.Plan.Run.Name, run.ID)
 }
 
 // runWouldReplace reports whether a request with a run's key has joined a ticket that it cannot stay with.
-func (h *Request) runWouldReplace() bool {
-	return h.held && h.Joined && h.client.Run != nil && h.whyRunReplaces(h.Ticket) != ""
+func (r *Request) runWouldReplace() bool {
+	return r.held && r.Joined && r.client.Run != nil && r.whyRunReplaces(r.Ticket) != ""
 }
 
 // closeForRun cancels a joined ticket that is not sent yet, if the client's run covers the call or the run's person is
 // an approver of the ticket. The request must then be submitted again. The ticket ends before the run's call is opened,
 // so the two are never both sent.
-func (h *Request) closeForRun(ctx context.Context) (closed bool) {
-	c := h.client
-	if !h.runWouldReplace() {
+func (r *Request) closeForRun(ctx context.Context) (closed bool) {
+	c := r.client
+	if !r.runWouldReplace() {
 		return false
 	}
-	bounded, cancel := context.WithTimeout(ctx, h.gate.Timeout)
+	bounded, cancel := context.WithTimeout(ctx, r.gate.Timeout)
 	defer cancel()
-	after, err := h.gate.Store.Advance(bounded, db.Ref{ID: h.Ticket.ID, Caller: c.Caller.Name}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		reason := h.whyRunReplaces(t)
+	after, err := r.gate.Store.Advance(bounded, db.Ref{ID: r.Ticket.ID, Caller: c.Caller.Name}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		reason := r.whyRunReplaces(t)
 		if reason == "" { // it was decided meanwhile, so the request stays with it
 			return approvals.Transition{}, nil
 		}
 		return t.Cancel(c.Actor(), reason, now)
 	})
 	if err != nil {
-		h.gate.Log.WarnContext(ctx, "cannot close a ticket that a run replaces", slog.String("ticket_id", h.Ticket.ID), slog.Any("error", err))
+		r.gate.Log.WarnContext(ctx, "cannot close a ticket that a run replaces", slog.String("ticket_id", r.Ticket.ID), slog.Any("error", err))
 		return false
 	}
-	h.Ticket = after
+	r.Ticket = after
 	if after.State != approvals.Cancelled {
 		return false
 	}
-	h.endHold(ctx)
-	h.Close(ctx, true)
+	r.endHold(ctx)
+	r.Close(ctx, true)
 	return true
 }
 
-func (g *Gate) submit(ctx context.Context, c *Client, r SubmitParams) (*Request, error) {
-	h := &Request{Upstream: r.Upstream, gate: g, client: c, submit: submitOf(c, r), held: r.Held, canStream: r.Streams && g.HasWorkers}
-	if r.Held {
-		h.submit.Join = joinOf(c, r)
+func (g *Gate) submit(ctx context.Context, c *Client, p SubmitParams) (*Request, error) {
+	r := &Request{Upstream: p.Upstream, gate: g, client: c, submit: submitOf(c, p), held: p.Held, canStream: p.Streams && g.HasWorkers}
+	if p.Held {
+		r.submit.Join = joinOf(c, p)
 	}
-	h.state = firstState(r, h.canStream, r.Held && h.submit.Join != nil)
-	h.submit.Direct = h.state.sender == byOpener
-	if h.state.sender == byWaiter {
-		h.submit.Join.Hold = r.StreamsAfter
+	r.state = firstState(p, r.canStream, p.Held && r.submit.Join != nil)
+	r.submit.Direct = r.state.sender == byOpener
+	if r.state.sender == byWaiter {
+		r.submit.Join.Hold = p.StreamsAfter
 	}
-	result, err := g.submitOrFind(ctx, c, h.submit)
+	result, err := g.submitOrFind(ctx, c, r.submit)
 	switch {
 	case errors.Is(err, repeat.ErrMayNotJoin):
 		return nil, problem.New(problem.ScopeMissing, "this request repeats an earlier one, and joining its ticket needs the scope %q, "+
 			"which this key lacks; nothing was sent for this request. To make a second call, send an Idempotency-Key of your own", policy.ScopeRead)
-	case retryIsNewWrite(h.submit) && mayLeaveCall(h.submit, err):
-		return nil, g.unconfirmedError(h.submit.Submission.ID, err)
+	case retryIsNewWrite(r.submit) && mayLeaveCall(r.submit, err):
+		return nil, g.unconfirmedError(r.submit.Submission.ID, err)
 	case err != nil:
 		return nil, fmt.Errorf("submit a ticket: %w", RefusedSubmit(c, err, false))
 	}
 	t := result.Ticket
-	h.Ticket, h.Joined, h.arrivedLate = t, result.Replayed, result.Replayed && t.Done()
+	r.Ticket, r.Joined, r.arrivedLate = t, result.Replayed, result.Replayed && t.Done()
 	if result.Waiter != nil {
-		h.waiter = *result.Waiter
+		r.waiter = *result.Waiter
 	}
-	h.observe(submitted{joined: result.Replayed, isWaiter: h.waiter.Waits()})
-	if result.Replayed && t.ShreddedAt.IsZero() && !sameSelectors(t.Call, r.Submit.Submission.Call) {
-		h.endHold(ctx)
-		h.Close(ctx, true)
+	r.observe(submitted{joined: result.Replayed, isWaiter: r.waiter.Waits()})
+	if result.Replayed && t.ShreddedAt.IsZero() && !sameSelectors(t.Call, p.Submit.Submission.Call) {
+		r.endHold(ctx)
+		r.Close(ctx, true)
 		return nil, &db.KeyReusedError{Ticket: t.ID} // the key's fingerprint does not cover headers
 	}
 	c.Ticket, c.Replayed = t.ID, result.Replayed
-	return h, nil
+	return r, nil
 }
 
 // submitOrFind opens a ticket. If that fails, it looks for a ticket under the same key, with a timeout of its own: the

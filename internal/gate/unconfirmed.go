@@ -36,13 +36,13 @@ func (g *Gate) unconfirmedError(id string, cause error) error {
 }
 
 // Failure returns what the client gets for an error that came after its ticket was opened. It may be nil.
-func (h *Request) Failure(err error) error {
-	if err == nil || !retryIsNewWrite(h.submit) {
+func (r *Request) Failure(err error) error {
+	if err == nil || !retryIsNewWrite(r.submit) {
 		return err
 	}
 	if f := problem.Of(err); f.State != "" || f.Status() < http.StatusInternalServerError {
 		return err // it is the ticket's outcome, or no client retries it
 	}
 	return AboutTicket(problem.New(problem.NoResult, "the outcome of this request cannot be read now, and its call may have been sent. "+
-		"Read the ticket before you repeat the request. Ticket: %s", h.gate.TicketLink(h.Ticket.ID)).Because(err), h.Ticket)
+		"Read the ticket before you repeat the request. Ticket: %s", r.gate.TicketLink(r.Ticket.ID)).Because(err), r.Ticket)
 }

@@ -20,15 +20,15 @@ import (
 const MetadataPath = "/.well-known/oauth-protected-resource"
 
 // baseURL returns the address at which clients reach this server.
-func (m *Server) baseURL(c echo.Context) string {
-	return cmp.Or(m.Gate.PublicURL, c.Scheme()+"://"+c.Request().Host)
+func (s *Server) baseURL(c echo.Context) string {
+	return cmp.Or(s.Gate.PublicURL, c.Scheme()+"://"+c.Request().Host)
 }
 
 // ResourceMetadata tells a client which identity providers issue tokens for callers. The response is the same for
 // every name below /mcp, so it does not reveal which upstreams exist. Without a provider there is no metadata: MCP
 // requires at least one, and clients would start a sign-in that cannot succeed.
-func (m *Server) ResourceMetadata(c echo.Context) error {
-	config := m.Policy()
+func (s *Server) ResourceMetadata(c echo.Context) error {
+	config := s.Policy()
 	if config == nil {
 		return problem.New(problem.NotReady, "the configuration is not loaded yet")
 	}
@@ -37,7 +37,7 @@ func (m *Server) ResourceMetadata(c echo.Context) error {
 		return problem.New(problem.NotFound, "no caller signs in with OAuth; send a caller's key as Authorization: Bearer")
 	}
 	return c.JSON(http.StatusOK, oauthex.ProtectedResourceMetadata{
-		Resource:     m.baseURL(c) + strings.TrimPrefix(c.Request().URL.EscapedPath(), MetadataPath),
+		Resource:     s.baseURL(c) + strings.TrimPrefix(c.Request().URL.EscapedPath(), MetadataPath),
 		ResourceName: "Countersign", AuthorizationServers: issuers, BearerMethodsSupported: []string{"header"},
 	})
 }
@@ -57,11 +57,11 @@ func issuersOf(config *policy.Config) (issuers []string) {
 }
 
 // ChallengeWithMetadata adds the address of the resource metadata to the challenge of a 401.
-func (m *Server) ChallengeWithMetadata(next echo.HandlerFunc) echo.HandlerFunc {
+func (s *Server) ChallengeWithMetadata(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
 		err := next(c)
-		if f, ok := errors.AsType[*problem.Error](err); ok && f.Code == problem.Unauthenticated && len(issuersOf(m.Policy())) > 0 {
-			address := m.baseURL(c) + MetadataPath + strings.TrimSuffix(c.Request().URL.EscapedPath(), "/")
+		if f, ok := errors.AsType[*problem.Error](err); ok && f.Code == problem.Unauthenticated && len(issuersOf(s.Policy())) > 0 {
+			address := s.baseURL(c) + MetadataPath + strings.TrimSuffix(c.Request().URL.EscapedPath(), "/")
 			return f.With(echo.HeaderWWWAuthenticate, f.Header.Get(echo.HeaderWWWAuthenticate)+`, resource_metadata="`+address+`"`)
 		}
 		return err
@@ -69,9 +69,9 @@ func (m *Server) ChallengeWithMetadata(next echo.HandlerFunc) echo.HandlerFunc {
 }
 
 // CheckOrigin refuses requests from other sites' pages, as MCP requires against DNS rebinding.
-func (m *Server) CheckOrigin(next echo.HandlerFunc) echo.HandlerFunc {
+func (s *Server) CheckOrigin(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
-		if origin := c.Request().Header.Get(echo.HeaderOrigin); origin != "" && !trustedOrigin(origin, m.Gate.PublicURL) {
+		if origin := c.Request().Header.Get(echo.HeaderOrigin); origin != "" && !trustedOrigin(origin, s.Gate.PublicURL) {
 			return problem.New(problem.Denied, "requests from the origin %s are not accepted; call from a program, not from a web page", problem.Quote(origin))
 		}
 		return next(c)

@@ -20,7 +20,7 @@ const (
 
 // serveBatch serves a JSON-RPC batch, which revision 2025-03-26 allows. Each message is checked and limited as if it had
 // come alone. Only the last may be a tool call: a result counts as delivered, so it must not wait for another call's approval.
-func (m *Server) serveBatch(c echo.Context, x *exchange.Exchange, source toolSource, body []byte) error {
+func (s *Server) serveBatch(c echo.Context, x *exchange.Exchange, source toolSource, body []byte) error {
 	var all, calls, messages []json.RawMessage
 	if err := boundedjson.Unmarshal(body, &all); err != nil {
 		return problem.New(problem.MalformedJSON, "the request is not valid JSON, or is too complex")
@@ -45,8 +45,8 @@ func (m *Server) serveBatch(c echo.Context, x *exchange.Exchange, source toolSou
 	for _, message := range append(messages, calls...) {
 		part := &bufferedResponse{header: client.Header().Clone()}
 		c.SetResponse(echo.NewResponse(part, c.Echo()))
-		if err := m.serveBatchPart(c, x, source, message, size); err != nil {
-			_ = WriteError(c, m.noteFailure(c.Request().Context(), x, err)) // a buffer does not fail
+		if err := s.serveBatchPart(c, x, source, message, size); err != nil {
+			_ = WriteError(c, s.noteFailure(c.Request().Context(), x, err)) // a buffer does not fail
 		}
 		if session := part.header.Get(sessionHeader); session != "" {
 			client.Header().Set(sessionHeader, session)
@@ -63,9 +63,9 @@ func (m *Server) serveBatch(c echo.Context, x *exchange.Exchange, source toolSou
 	return c.JSONBlob(http.StatusOK, append(append([]byte("["), bytes.Join(responses, []byte(","))...), ']'))
 }
 
-func (m *Server) serveBatchPart(c echo.Context, x *exchange.Exchange, source toolSource, message []byte, size int) error {
+func (s *Server) serveBatchPart(c echo.Context, x *exchange.Exchange, source toolSource, message []byte, size int) error {
 	if size <= maxBatchBytes {
-		return m.serveMessage(c, x, source, message)
+		return s.serveMessage(c, x, source, message)
 	}
 	envelope, _ := readEnvelope(message) // only its id is needed
 	c.Set(rpcIDKey, envelope.ID)

@@ -29,43 +29,43 @@ import (
 const progressInterval = 5 * time.Second
 
 // callTool serves tools/call. A refusal is a result with isError, because hosts show those to the model.
-func (m *Server) callTool(ctx context.Context, r *post, request *mcp.CallToolRequest) (mcp.Result, error) {
+func (s *Server) callTool(ctx context.Context, r *post, request *mcp.CallToolRequest) (mcp.Result, error) {
 	arguments, err := argumentObject(request.Params.Arguments)
 	if err != nil {
 		return nil, err
 	}
 	if tool := ticketToolNamed(request.Params.Name); tool != nil {
-		result, err := m.callTicketTool(ctx, r.x, tool, request, arguments)
+		result, err := s.callTicketTool(ctx, r.x, tool, request, arguments)
 		if err != nil {
-			return m.refusal(ctx, r.x, err, func(f *problem.Error) string { return tool.Name + " failed: " + f.Detail })
+			return s.refusal(ctx, r.x, err, func(f *problem.Error) string { return tool.Name + " failed: " + f.Detail })
 		}
 		return result, nil
 	}
-	h, err := m.submitTool(ctx, r, request.Params, arguments)
+	h, err := s.submitTool(ctx, r, request.Params, arguments)
 	if err != nil {
-		return m.refusal(ctx, r.x, err, notSubmittedText)
+		return s.refusal(ctx, r.x, err, notSubmittedText)
 	}
 	defer h.Close(ctx, false)
 	hold, asTask := h.Upstream.Hold, declaresTasks(request.Params.Meta)
 	if asTask {
 		hold = 0
 	}
-	direct := m.holdTool(ctx, r.x, h, hold, request)
+	direct := s.holdTool(ctx, r.x, h, hold, request)
 	switch {
 	case h.TakenOver():
 		return takenOverResult(h.Ticket), nil
 	case asTask && direct == nil && !h.Ticket.Done():
 		h.TellToRepeat(ctx)
-		return &taskResult{ResultType: "task", taskFields: workingTask(h.Ticket, uncollectedText(ctx, h)+m.statusText(ctx, r.x, h.Ticket)+joinedText(h))}, nil
+		return &taskResult{ResultType: "task", taskFields: workingTask(h.Ticket, uncollectedText(ctx, h)+s.statusText(ctx, r.x, h.Ticket)+joinedText(h))}, nil
 	}
-	return m.outcome(ctx, r.x, h, direct, 0), nil
+	return s.outcome(ctx, r.x, h, direct, 0), nil
 }
 
-func (m *Server) refusal(ctx context.Context, x *exchange.Exchange, err error, text func(*problem.Error) string) (mcp.Result, error) {
+func (s *Server) refusal(ctx context.Context, x *exchange.Exchange, err error, text func(*problem.Error) string) (mcp.Result, error) {
 	if _, malformed := errors.AsType[*jsonrpc.Error](err); malformed {
 		return nil, err
 	}
-	f := m.noteFailure(ctx, x, err)
+	f := s.noteFailure(ctx, x, err)
 	result := textResult(text(f), true)
 	if f.Duplicate.Status != "" {
 		result.Meta = mcp.Meta{"countersign/duplicate": f.Duplicate}
@@ -74,7 +74,7 @@ func (m *Server) refusal(ctx context.Context, x *exchange.Exchange, err error, t
 }
 
 // submitTool opens the ticket of a tool call, or joins the ticket of the same call.
-func (m *Server) submitTool(ctx context.Context, r *post, params *mcp.CallToolParamsRaw, arguments []byte) (*gate.Request, error) {
+func (s *Server) submitTool(ctx context.Context, r *post, params *mcp.CallToolParamsRaw, arguments []byte) (*gate.Request, error) {
 	x := r.x
 	if err := x.NeedScope(policy.ScopeSubmit); err != nil {
 		return nil, err
@@ -94,7 +94,7 @@ func (m *Server) submitTool(ctx context.Context, r *post, params *mcp.CallToolPa
 	if err != nil {
 		return nil, err
 	}
-	submission, err := m.prepare(ctx, r, c)
+	submission, err := s.prepare(ctx, r, c)
 	if err != nil {
 		return nil, err
 	}
@@ -102,7 +102,7 @@ func (m *Server) submitTool(ctx context.Context, r *post, params *mcp.CallToolPa
 	if c.definition != nil {
 		via = gate.ViaServerTool
 	}
-	request := m.Gate.Plan(x.Client, submission, gate.CallKey(key, submission), via)
+	request := s.Gate.Plan(x.Client, submission, gate.CallKey(key, submission), via)
 	if err := x.LimitSubmit(request); err != nil {
 		return nil, err
 	}
@@ -116,13 +116,13 @@ func (m *Server) submitTool(ctx context.Context, r *post, params *mcp.CallToolPa
 			return nil, problem.New(problem.InvalidBody, "the arguments do not fit the tool's schema: %s", shorten.Bytes(err.Error(), 4*problem.MaxEcho))
 		}
 	}
-	return m.Gate.Submit(ctx, x.Client, gate.SubmitParams{
+	return s.Gate.Submit(ctx, x.Client, gate.SubmitParams{
 		Submit: request, Upstream: c.upstream, Held: true, Streams: true, Effect: c.effect, ToolReads: c.toolReads, FormerHeaders: c.formerHeaders,
 	})
 }
 
 // prepare checks a tool call. Its requester comes from the host's header, because the model writes the arguments.
-func (m *Server) prepare(ctx context.Context, r *post, c toolCall) (approvals.Submission, error) {
+func (s *Server) prepare(ctx context.Context, r *post, c toolCall) (approvals.Submission, error) {
 	header := http.Header{}
 	if values := r.header.Values(exchange.OnBehalfOf); len(values) > 0 {
 		header[exchange.OnBehalfOf] = values
@@ -133,18 +133,18 @@ func (m *Server) prepare(ctx context.Context, r *post, c toolCall) (approvals.Su
 	}
 	options.Justification = c.justification
 	options.Metadata = toolcall.AgentMetadata()
-	ctx, cancel := context.WithTimeout(ctx, m.Gate.Timeout) // Slack may be asked about the requester
+	ctx, cancel := context.WithTimeout(ctx, s.Gate.Timeout) // Slack may be asked about the requester
 	defer cancel()
-	return m.Gate.Prepare(ctx, r.x.Client, c.call, options)
+	return s.Gate.Prepare(ctx, r.x.Client, c.call, options)
 }
 
 // holdTool waits up to hold for a decision or a question, and then for an approved call to end. It returns the
 // upstream's response if this process sent the call and has all of it.
-func (m *Server) holdTool(ctx context.Context, x *exchange.Exchange, h *gate.Request, hold time.Duration, request *mcp.CallToolRequest) (direct *approvals.Result) {
+func (s *Server) holdTool(ctx context.Context, x *exchange.Exchange, h *gate.Request, hold time.Duration, request *mcp.CallToolRequest) (direct *approvals.Result) {
 	if h.Ticket.Done() {
 		return nil
 	}
-	defer m.reportProgress(ctx, x, h.Ticket, request)()
+	defer s.reportProgress(ctx, x, h.Ticket, request)()
 	h.Wait(ctx, gate.Wait{For: hold, UntilQuestion: true, Buffers: true, Receive: func(send gate.Send) bool {
 		direct = sendBuffered(ctx, send, h.Upstream)
 		return direct != nil
@@ -185,7 +185,7 @@ func (s *bufferSink) Write(p []byte) (int, error) {
 }
 
 // reportProgress sends the ticket's status to a client that asked for progress, until stop is called.
-func (m *Server) reportProgress(ctx context.Context, x *exchange.Exchange, t approvals.Ticket, request *mcp.CallToolRequest) (stop func()) {
+func (s *Server) reportProgress(ctx context.Context, x *exchange.Exchange, t approvals.Ticket, request *mcp.CallToolRequest) (stop func()) {
 	token := request.Params.GetProgressToken()
 	if token == nil {
 		return func() {}
@@ -195,7 +195,7 @@ func (m *Server) reportProgress(ctx context.Context, x *exchange.Exchange, t app
 	notify := func() {
 		sent++
 		// A notification that cannot be sent is not needed: the client has left.
-		_ = request.Session.NotifyProgress(ctx, &mcp.ProgressNotificationParams{ProgressToken: token, Progress: sent, Message: m.statusText(ctx, x, t)})
+		_ = request.Session.NotifyProgress(ctx, &mcp.ProgressNotificationParams{ProgressToken: token, Progress: sent, Message: s.statusText(ctx, x, t)})
 	}
 	if t.State.Open() {
 		notify()
@@ -203,7 +203,7 @@ func (m *Server) reportProgress(ctx context.Context, x *exchange.Exchange, t app
 	var running sync.WaitGroup
 	running.Go(func() {
 		for sleep.For(ctx, progressInterval); ctx.Err() == nil; sleep.For(ctx, progressInterval) {
-			if current, err := m.Gate.Store.Ticket(ctx, db.Ref{ID: t.ID, Caller: t.Caller}); err == nil && !current.Done() {
+			if current, err := s.Gate.Store.Ticket(ctx, db.Ref{ID: t.ID, Caller: t.Caller}); err == nil && !current.Done() {
 				t = current
 				notify()
 			}
@@ -216,24 +216,24 @@ func (m *Server) reportProgress(ctx context.Context, x *exchange.Exchange, t app
 }
 
 // outcome returns the tool result for a ticket in any state. direct is the response if this process has it already.
-func (m *Server) outcome(ctx context.Context, x *exchange.Exchange, h *gate.Request, direct *approvals.Result, offset int) *mcp.CallToolResult {
+func (s *Server) outcome(ctx context.Context, x *exchange.Exchange, h *gate.Request, direct *approvals.Result, offset int) *mcp.CallToolResult {
 	if direct == nil && !h.Ticket.Done() {
-		return withTicket(textResult(m.unfinishedText(ctx, x, h), true), h.Ticket)
+		return withTicket(textResult(s.unfinishedText(ctx, x, h), true), h.Ticket)
 	}
 	_, stored := h.Age()
-	result, err := m.collectOutcome(ctx, h, direct, offset, stored && offset == 0)
+	result, err := s.collectOutcome(ctx, h, direct, offset, stored && offset == 0)
 	switch {
 	case err != nil && h.TakenOver():
 		return takenOverResult(h.Ticket)
 	case err != nil:
-		return withTicket(textResult(unreadText(h.Ticket, m.noteFailure(ctx, x, err)), true), h.Ticket)
+		return withTicket(textResult(unreadText(h.Ticket, s.noteFailure(ctx, x, err)), true), h.Ticket)
 	}
 	return result
 }
 
 // collectOutcome returns the tool result of a finished call, and records that the client has it. withAge adds the
 // age of the upstream's response.
-func (m *Server) collectOutcome(ctx context.Context, h *gate.Request, response *approvals.Result, offset int, withAge bool) (*mcp.CallToolResult, error) {
+func (s *Server) collectOutcome(ctx context.Context, h *gate.Request, response *approvals.Result, offset int, withAge bool) (*mcp.CallToolResult, error) {
 	t := h.Ticket
 	if response == nil {
 		var err error
@@ -241,7 +241,7 @@ func (m *Server) collectOutcome(ctx context.Context, h *gate.Request, response *
 			return nil, err
 		}
 	}
-	how := gate.Handover{Unconfirmed: postOf(ctx).mayHaveGivenUp(m.Gate.Now()), WithResult: response != nil}
+	how := gate.Handover{Unconfirmed: postOf(ctx).mayHaveGivenUp(s.Gate.Now()), WithResult: response != nil}
 	if response == nil {
 		result := textResult(noResponseText(t, h.Directory()), !account.Succeeded(t))
 		if notice := h.DenialNotice(); notice != "" {
@@ -250,14 +250,14 @@ func (m *Server) collectOutcome(ctx context.Context, h *gate.Request, response *
 		return withTicket(result, t), h.HandOver(ctx, how)
 	}
 	if !t.Done() { // it was read before the direct send, and the response alone does not say how it ended
-		bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), m.Gate.Timeout) // a client may have half-closed
+		bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.Gate.Timeout) // a client may have half-closed
 		defer cancel()
 		var err error
-		if t, err = m.Gate.Store.Ticket(bounded, db.Ref{ID: t.ID, Caller: t.Caller}); err != nil {
+		if t, err = s.Gate.Store.Ticket(bounded, db.Ref{ID: t.ID, Caller: t.Caller}); err != nil {
 			return nil, err
 		}
 	}
-	result := withFailure(m.sourceOf(h.Upstream).result(h.Upstream, t, *response, offset), t, h.Directory())
+	result := withFailure(s.sourceOf(h.Upstream).result(h.Upstream, t, *response, offset), t, h.Directory())
 	fitResult(result, postOf(ctx).revision)
 	how.Incomplete = response.Truncated && result.IsError
 	addNotice(withTicket(result, t), h, how, withAge)

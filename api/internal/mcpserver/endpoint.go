@@ -82,39 +82,39 @@ type decodedBySDK struct {
 const rpcIDKey = "jsonrpc-id"
 
 // Serve handles one POST to an MCP endpoint.
-func (m *Server) Serve(c echo.Context) error {
+func (s *Server) Serve(c echo.Context) error {
 	r, x := c.Request(), exchange.Of(c.Request().Context())
-	source, err := m.sourceAt(x, c.Param("upstream"))
+	source, err := s.sourceAt(x, c.Param("upstream"))
 	if err != nil {
 		return err
 	}
 	if r.Method != http.MethodPost {
 		return problem.New(problem.MethodNotAllowed, "this endpoint keeps no sessions; send each message as a POST").With("Allow", http.MethodPost)
 	}
-	body, err := m.Bodies.Read(r)
+	body, err := s.Bodies.Read(r)
 	if err != nil {
 		return err
 	}
 	body = bytes.TrimPrefix(body, []byte("\uFEFF"))
 	if jsontext.Value(body).Kind() == '[' && r.Header.Get(revisionHeader) < mcptool.Stateless {
-		return m.serveBatch(c, x, source, body)
+		return s.serveBatch(c, x, source, body)
 	}
-	return m.serveMessage(c, x, source, body)
+	return s.serveMessage(c, x, source, body)
 }
 
 // serveMessage checks one JSON-RPC message, applies the caller's rate limit and hands the message to the SDK.
-func (m *Server) serveMessage(c echo.Context, x *exchange.Exchange, source toolSource, body []byte) error {
+func (s *Server) serveMessage(c echo.Context, x *exchange.Exchange, source toolSource, body []byte) error {
 	message, err := readEnvelope(body)
 	c.Set(rpcIDKey, message.ID)
 	if err != nil {
 		return err
 	}
 	c.Request().Body = io.NopCloser(bytes.NewReader(body))
-	limit := m.LimitReads
+	limit := s.LimitReads
 	if message.Method == methodCallTool && ticketToolNamed(message.Params.Name) == nil {
-		limit = m.LimitSubmits
+		limit = s.LimitSubmits
 	}
-	return limit(func(c echo.Context) error { return m.dispatch(c, x, source, message) })(c)
+	return limit(func(c echo.Context) error { return s.dispatch(c, x, source, message) })(c)
 }
 
 // readEnvelope refuses JSON that two parsers could read differently, such as an object that repeats a name.
@@ -134,7 +134,7 @@ func readEnvelope(body []byte) (message rpcEnvelope, err error) {
 	return message, problem.New(problem.InvalidBody, "the request is not a JSON-RPC message: method and params.name must be strings, and params an object")
 }
 
-func (m *Server) dispatch(c echo.Context, x *exchange.Exchange, source toolSource, message rpcEnvelope) error {
+func (s *Server) dispatch(c echo.Context, x *exchange.Exchange, source toolSource, message rpcEnvelope) error {
 	r := c.Request()
 	ctx, cancel := context.WithCancel(r.Context())
 	defer cancel()
@@ -142,15 +142,15 @@ func (m *Server) dispatch(c echo.Context, x *exchange.Exchange, source toolSourc
 	case message.Method == "initialize":
 		c.Response().Header().Set(sessionHeader, rand.Text())
 	case client != "" && message.Method == methodCallTool:
-		defer m.running.add(requestName{x.Caller.Name, client, string(message.ID)}, cancel, m.Gate.Now())()
+		defer s.running.add(requestName{x.Caller.Name, client, string(message.ID)}, cancel, s.Gate.Now())()
 	case client != "" && message.Method == "notifications/cancelled":
-		m.running.cancel(requestName{x.Caller.Name, client, string(message.Params.RequestID)}, m.Gate.Now())
+		s.running.cancel(requestName{x.Caller.Name, client, string(message.Params.RequestID)}, s.Gate.Now())
 	}
-	handler := m.plain
+	handler := s.plain
 	if accept := strings.Join(r.Header.Values(echo.HeaderAccept), ","); message.Params.Meta.ProgressToken != nil && strings.Contains(accept, "text/event-stream") {
-		handler = m.streaming
+		handler = s.streaming
 	}
-	request := &post{x: x, source: source, header: r.Header, revision: r.Header.Get(revisionHeader), arrived: m.Gate.Now()}
+	request := &post{x: x, source: source, header: r.Header, revision: r.Header.Get(revisionHeader), arrived: s.Gate.Now()}
 	request.http = context.WithValue(ctx, postKey{}, request)
 	sdkCtx := r.Context()
 	if message.Method == methodCallTool {

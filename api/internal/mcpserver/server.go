@@ -59,26 +59,26 @@ type Server struct {
 
 // New returns a Server.
 func New(c Config) *Server {
-	m := &Server{Config: c}
+	s := &Server{Config: c}
 	server := mcp.NewServer(&mcp.Implementation{Name: "countersign", Title: "Countersign", Version: cmp.Or(c.Version, "unknown")}, &mcp.ServerOptions{
 		Instructions: instructions,
 		Capabilities: &mcp.ServerCapabilities{Tools: &mcp.ToolCapabilities{}, Extensions: map[string]any{tasksExtension: struct{}{}}},
 	})
-	m.addTaskMethods(server)
-	server.AddReceivingMiddleware(m.serveMethods)
+	s.addTaskMethods(server)
+	server.AddReceivingMiddleware(s.serveMethods)
 	handler := func(plain bool) http.Handler {
 		return mcp.NewStreamableHTTPHandler(func(*http.Request) *mcp.Server { return server }, &mcp.StreamableHTTPOptions{
 			Stateless: true, JSONResponse: plain, MaxRequestBodyBytes: c.MaxBody,
 			DisableLocalhostProtection: true, // it would refuse a reverse proxy on the same host; checkOrigin replaces it
 		})
 	}
-	m.plain, m.streaming = handler(true), handler(false)
-	return m
+	s.plain, s.streaming = handler(true), handler(false)
+	return s
 }
 
 // serveMethods handles tools/list and tools/call, and leaves other methods to the SDK. It runs in a goroutine of the
 // SDK, which the HTTP handler waits for, so it recovers panics itself.
-func (m *Server) serveMethods(next mcp.MethodHandler) mcp.MethodHandler {
+func (s *Server) serveMethods(next mcp.MethodHandler) mcp.MethodHandler {
 	return func(ctx context.Context, method string, request mcp.Request) (result mcp.Result, err error) {
 		r := postOf(ctx)
 		defer func() {
@@ -86,17 +86,17 @@ func (m *Server) serveMethods(next mcp.MethodHandler) mcp.MethodHandler {
 				err = fmt.Errorf("panic: %v\n%s", p, debug.Stack())
 			}
 			if err != nil {
-				result, err = nil, m.rpcError(ctx, r.x, err)
+				result, err = nil, s.rpcError(ctx, r.x, err)
 			}
 		}()
 		switch request := request.(type) {
 		case *mcp.ListToolsRequest:
-			return m.listTools(ctx, r)
+			return s.listTools(ctx, r)
 		case *mcp.CallToolRequest:
 			ctx, cancel := context.WithCancel(exchange.With(ctx, r.x))
 			defer cancel()
 			defer context.AfterFunc(r.http, cancel)() //nolint:contextcheck // it ends with the HTTP request
-			return m.callTool(ctx, r, request)
+			return s.callTool(ctx, r, request)
 		}
 		if feature, _, _ := strings.Cut(method, "/"); feature == "prompts" || feature == "resources" || feature == "logging" {
 			// The SDK would answer these, although the server does not declare them.
@@ -104,16 +104,16 @@ func (m *Server) serveMethods(next mcp.MethodHandler) mcp.MethodHandler {
 		}
 		result, err = next(ctx, method, request)
 		if err == nil {
-			m.addInstructions(r, result) //nolint:contextcheck // it ends with the HTTP request
+			s.addInstructions(r, result) //nolint:contextcheck // it ends with the HTTP request
 		}
 		return result, err
 	}
 }
 
 // addInstructions adds an MCP server's instructions to ours, in the result of initialize or server/discover.
-func (m *Server) addInstructions(r *post, result mcp.Result) {
+func (s *Server) addInstructions(r *post, result mcp.Result) {
 	source, isServer := r.source.(serverTools)
-	if !isServer || m.ToolInstructions == nil || !r.x.APIKey.MayCall(source.upstream.Name, toolcall.Method) {
+	if !isServer || s.ToolInstructions == nil || !r.x.APIKey.MayCall(source.upstream.Name, toolcall.Method) {
 		return
 	}
 	var text *string
@@ -127,12 +127,12 @@ func (m *Server) addInstructions(r *post, result mcp.Result) {
 	}
 	ctx, cancel := context.WithTimeout(r.http, instructionsTimeout)
 	defer cancel()
-	if theirs := m.ToolInstructions(ctx, source.upstream.Name, r.x.Caller.Name); theirs != "" {
+	if theirs := s.ToolInstructions(ctx, source.upstream.Name, r.x.Caller.Name); theirs != "" {
 		*text += "\n\nInstructions of the MCP server " + source.upstream.Name + ":\n" + theirs
 	}
 }
 
-func (m *Server) listTools(ctx context.Context, r *post) (*mcp.ListToolsResult, error) {
+func (s *Server) listTools(ctx context.Context, r *post) (*mcp.ListToolsResult, error) {
 	offered, err := r.source.tools(ctx, r.x)
 	if err != nil {
 		return nil, err
@@ -147,11 +147,11 @@ func (m *Server) listTools(ctx context.Context, r *post) (*mcp.ListToolsResult, 
 }
 
 // rpcError converts an error to a JSON-RPC error that does not reveal its cause.
-func (m *Server) rpcError(ctx context.Context, x *exchange.Exchange, err error) error {
+func (s *Server) rpcError(ctx context.Context, x *exchange.Exchange, err error) error {
 	if rpc, ok := errors.AsType[*jsonrpc.Error](err); ok {
 		return rpc
 	}
-	f := m.noteFailure(ctx, x, err)
+	f := s.noteFailure(ctx, x, err)
 	if status := f.Status(); status >= http.StatusInternalServerError || status == http.StatusTooManyRequests {
 		return &jsonrpc.Error{Code: jsonrpc.CodeInternalError, Message: f.Detail}
 	}
@@ -159,11 +159,11 @@ func (m *Server) rpcError(ctx context.Context, x *exchange.Exchange, err error) 
 }
 
 // noteFailure classifies an error. It logs a fault of the server, which the request's status 200 would hide.
-func (m *Server) noteFailure(ctx context.Context, x *exchange.Exchange, err error) *problem.Error {
+func (s *Server) noteFailure(ctx context.Context, x *exchange.Exchange, err error) *problem.Error {
 	f := problem.Of(err)
 	x.Code = f.Code
 	if f.Cause != nil && ctx.Err() == nil && f.Status() >= http.StatusInternalServerError {
-		m.Gate.Log.ErrorContext(ctx, "an MCP request failed", slog.String("caller", x.Caller.Name), slog.String("ticket_id", x.Ticket), slog.Any("error", f.Cause))
+		s.Gate.Log.ErrorContext(ctx, "an MCP request failed", slog.String("caller", x.Caller.Name), slog.String("ticket_id", x.Ticket), slog.Any("error", f.Cause))
 	}
 	return f
 }

@@ -43,21 +43,21 @@ type toolCall struct {
 }
 
 // sourceAt returns the tools served at /mcp/<name>, or at /mcp if name is "".
-func (m *Server) sourceAt(x *exchange.Exchange, name string) (toolSource, error) {
+func (s *Server) sourceAt(x *exchange.Exchange, name string) (toolSource, error) {
 	if name == "" {
-		return httpTools{m.Gate}, nil
+		return httpTools{s.Gate}, nil
 	}
 	upstream, _ := x.Config.Upstream(name)
-	if upstream.Protocol != policy.ProtocolMCP || !x.Config.MayUse(x.Caller, name) || m.ListTools == nil {
+	if upstream.Protocol != policy.ProtocolMCP || !x.Config.MayUse(x.Caller, name) || s.ListTools == nil {
 		return nil, problem.New(problem.NotFound, "this caller has no MCP server of that name; HTTP upstreams are at /mcp")
 	}
-	return m.sourceOf(upstream), nil
+	return s.sourceOf(upstream), nil
 }
 
 // sourceOf returns the source that can read an upstream's responses.
-func (m *Server) sourceOf(upstream policy.Upstream) toolSource {
+func (s *Server) sourceOf(upstream policy.Upstream) toolSource {
 	if upstream.Protocol == policy.ProtocolMCP {
-		return serverTools{list: m.ListTools, upstream: upstream}
+		return serverTools{list: s.ListTools, upstream: upstream}
 	}
-	return httpTools{m.Gate}
+	return httpTools{s.Gate}
 }

@@ -78,7 +78,7 @@ func declaresForms(meta mcp.Meta) bool {
 // taskMethod serves one method of the extension. It returns nil for an acknowledgement.
 type taskMethod func(ctx context.Context, x *exchange.Exchange, p *taskParams) (*taskFields, error)
 
-func (m *Server) addTaskMethods(server *mcp.Server) {
+func (s *Server) addTaskMethods(server *mcp.Server) {
 	add := func(name, scope string, serve taskMethod) error {
 		return mcp.AddReceivingCustomMethod(server, name, func(ctx context.Context, _ *mcp.ServerSession, p *taskParams) (*taskResult, error) {
 			r := postOf(ctx)
@@ -90,9 +90,9 @@ func (m *Server) addTaskMethods(server *mcp.Server) {
 		})
 	}
 	err := errors.Join(
-		add("tasks/get", policy.ScopeRead, m.getTask),
-		add("tasks/update", policy.ScopeAnswer, m.updateTask),
-		add("tasks/cancel", policy.ScopeCancel, m.cancelTask))
+		add("tasks/get", policy.ScopeRead, s.getTask),
+		add("tasks/update", policy.ScopeAnswer, s.updateTask),
+		add("tasks/cancel", policy.ScopeCancel, s.cancelTask))
 	if err != nil {
 		panic(err) // a newer SDK implements the extension; every test of the package fails then
 	}
@@ -118,17 +118,17 @@ func workingTask(t approvals.Ticket, message string) *taskFields {
 	}
 }
 
-func (m *Server) getTask(ctx context.Context, x *exchange.Exchange, p *taskParams) (*taskFields, error) {
-	h, err := m.Gate.Resume(ctx, x.Client, p.TaskID)
+func (s *Server) getTask(ctx context.Context, x *exchange.Exchange, p *taskParams) (*taskFields, error) {
+	h, err := s.Gate.Resume(ctx, x.Client, p.TaskID)
 	if err != nil {
 		return nil, err
 	}
 	t := h.Ticket
 	if t.Done() {
-		return m.finishedTask(ctx, h)
+		return s.finishedTask(ctx, h)
 	}
 	h.RequestSend(ctx) // a poll counts as a waiting request
-	task := workingTask(t, m.statusText(ctx, x, t))
+	task := workingTask(t, s.statusText(ctx, x, t))
 	if t.State == approvals.NeedsInfo && t.Question != nil && declaresForms(p.Meta) {
 		task.Status, task.InputRequests = "input_required", map[string]any{questionKey(t): questionForm(*t.Question, x.Config.Directory())}
 	}
@@ -136,7 +136,7 @@ func (m *Server) getTask(ctx context.Context, x *exchange.Exchange, p *taskParam
 }
 
 // finishedTask describes a ticket that has ended. A denial is "completed" with isError; "failed" is only for JSON-RPC errors.
-func (m *Server) finishedTask(ctx context.Context, h *gate.Request) (*taskFields, error) {
+func (s *Server) finishedTask(ctx context.Context, h *gate.Request) (*taskFields, error) {
 	t := h.Ticket
 	if t.State == approvals.Cancelled {
 		task := workingTask(t, noResponseText(t, h.Directory()))
@@ -144,7 +144,7 @@ func (m *Server) finishedTask(ctx context.Context, h *gate.Request) (*taskFields
 		return task, nil
 	}
 	age, _ := h.Age()
-	result, err := m.collectOutcome(postOf(ctx).http, h, nil, 0, age > lateTask) //nolint:contextcheck // a client that has left collects nothing
+	result, err := s.collectOutcome(postOf(ctx).http, h, nil, 0, age > lateTask) //nolint:contextcheck // a client that has left collects nothing
 	if err != nil {
 		return nil, err
 	}
@@ -180,8 +180,8 @@ func questionForm(q approvals.Question, dir approvals.Directory) map[string]any 
 var errNotAnswered = errors.New("the update does not answer the open question")
 
 // updateTask answers the open question. It ignores responses to anything else, as the extension asks.
-func (m *Server) updateTask(ctx context.Context, x *exchange.Exchange, p *taskParams) (*taskFields, error) {
-	_, err := m.changeTicket(ctx, x, p.TaskID, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+func (s *Server) updateTask(ctx context.Context, x *exchange.Exchange, p *taskParams) (*taskFields, error) {
+	_, err := s.changeTicket(ctx, x, p.TaskID, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		var response mcp.ElicitResult
 		if t.State != approvals.NeedsInfo || json.Unmarshal(p.InputResponses[questionKey(t)], &response) != nil || response.Action != "accept" {
 			return approvals.Transition{}, errNotAnswered
@@ -196,8 +196,8 @@ func (m *Server) updateTask(ctx context.Context, x *exchange.Exchange, p *taskPa
 }
 
 // cancelTask cancels the ticket. A ticket that has ended stays as it is, which the extension does not treat as an error.
-func (m *Server) cancelTask(ctx context.Context, x *exchange.Exchange, p *taskParams) (*taskFields, error) {
-	_, err := m.changeTicket(ctx, x, p.TaskID, x.User().Cancel(""))
+func (s *Server) cancelTask(ctx context.Context, x *exchange.Exchange, p *taskParams) (*taskFields, error) {
+	_, err := s.changeTicket(ctx, x, p.TaskID, x.User().Cancel(""))
 	if code := approvals.ErrorCode(err); code == approvals.CodeAlreadyFinal || code == approvals.CodeExpired {
 		return nil, nil
 	}

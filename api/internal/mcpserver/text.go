@@ -101,8 +101,8 @@ func notSubmittedText(f *problem.Error) string {
 }
 
 // account returns the story of a ticket as of now.
-func (m *Server) account(x *exchange.Exchange, t approvals.Ticket) account.Account {
-	return account.Of(t, x.Config.Directory().At(m.Gate.Now()), m.Gate.Store.SetBack())
+func (s *Server) account(x *exchange.Exchange, t approvals.Ticket) account.Account {
+	return account.Of(t, x.Config.Directory().At(s.Gate.Now()), s.Gate.Store.SetBack())
 }
 
 // notYetText says that an unfinished ticket's call was not made, or warns if a database restore makes that uncertain.
@@ -114,11 +114,11 @@ func notYetText(a account.Account) string {
 }
 
 // statusText says where an unfinished ticket stands.
-func (m *Server) statusText(ctx context.Context, x *exchange.Exchange, t approvals.Ticket) string {
-	a := m.account(x, t)
+func (s *Server) statusText(ctx context.Context, x *exchange.Exchange, t approvals.Ticket) string {
+	a := s.account(x, t)
 	notYet, dir := notYetText(a), x.Config.Directory()
-	wait := m.Gate.WaitOf(ctx, t)
-	switch stop := t.OnHold(m.Gate.Store.Hold()); {
+	wait := s.Gate.WaitOf(ctx, t)
+	switch stop := t.OnHold(s.Gate.Store.Hold()); {
 	case t.State == approvals.NeedsInfo && t.Question != nil:
 		return notYet + fmt.Sprintf("The approver %s asks: %q Reply to question %d with answer_question. Ticket: %s", dir.DisplayName(t.Question.Person), t.Question.Text, t.Questions, t.ID)
 	case t.State.Open():
@@ -152,10 +152,10 @@ func neededText(t approvals.Ticket, a account.Account) string {
 }
 
 // unfinishedText is the result of a call whose hold has ended.
-func (m *Server) unfinishedText(ctx context.Context, x *exchange.Exchange, h *gate.Request) string {
+func (s *Server) unfinishedText(ctx context.Context, x *exchange.Exchange, h *gate.Request) string {
 	t := h.Ticket
 	joins := h.TellToRepeat(ctx) && x.APIKey.May(policy.ScopeRead)
-	text := uncollectedText(ctx, h) + m.statusText(ctx, x, t) + joinedText(h) + "\nDo not report it as done. "
+	text := uncollectedText(ctx, h) + s.statusText(ctx, x, t) + joinedText(h) + "\nDo not report it as done. "
 	if t.State == approvals.NeedsInfo {
 		text += fmt.Sprintf(`Call answer_question with {"ticket": %q, "question": %d, "answer": "..."} first. `, t.ID, t.Questions)
 	}
@@ -168,7 +168,7 @@ func (m *Server) unfinishedText(ctx context.Context, x *exchange.Exchange, h *ga
 	} else if t.State.Open() {
 		text += " If it is approved before " + t.ExpiresAt.UTC().Format(time.RFC3339) + ", it is sent even if you stop waiting; cancel_ticket withdraws it."
 	}
-	return text + "\nPeople can follow it at " + m.Gate.TicketLink(t.ID)
+	return text + "\nPeople can follow it at " + s.Gate.TicketLink(t.ID)
 }
 
 // uncollectedText names an earlier identical call that was sent, and whose outcome the caller has not got.

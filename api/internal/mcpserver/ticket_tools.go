@@ -59,14 +59,14 @@ func ticketToolNamed(name string) *ticketTool {
 	return nil
 }
 
-func (m *Server) callTicketTool(ctx context.Context, x *exchange.Exchange, tool *ticketTool, request *mcp.CallToolRequest, arguments []byte) (*mcp.CallToolResult, error) {
+func (s *Server) callTicketTool(ctx context.Context, x *exchange.Exchange, tool *ticketTool, request *mcp.CallToolRequest, arguments []byte) (*mcp.CallToolResult, error) {
 	if err := x.NeedScope(tool.scope); err != nil {
 		return nil, err
 	}
-	return tool.run(m, ctx, x, request, arguments)
+	return tool.run(s, ctx, x, request, arguments)
 }
 
-func (m *Server) waitForTicket(ctx context.Context, x *exchange.Exchange, request *mcp.CallToolRequest, arguments []byte) (*mcp.CallToolResult, error) {
+func (s *Server) waitForTicket(ctx context.Context, x *exchange.Exchange, request *mcp.CallToolRequest, arguments []byte) (*mcp.CallToolResult, error) {
 	var a struct {
 		Ticket string `json:"ticket"`
 		Offset int    `json:"offset"`
@@ -77,16 +77,16 @@ func (m *Server) waitForTicket(ctx context.Context, x *exchange.Exchange, reques
 	if a.Offset < 0 {
 		return nil, invalidArguments("offset must not be negative")
 	}
-	h, err := m.Gate.Resume(ctx, x.Client, a.Ticket)
+	h, err := s.Gate.Resume(ctx, x.Client, a.Ticket)
 	if err != nil {
 		return nil, err
 	}
 	x.Release() // a waiting request does not count as load
-	m.holdTool(ctx, x, h, h.Upstream.Hold, request)
-	return m.outcome(ctx, x, h, nil, a.Offset), nil
+	s.holdTool(ctx, x, h, h.Upstream.Hold, request)
+	return s.outcome(ctx, x, h, nil, a.Offset), nil
 }
 
-func (m *Server) answerQuestion(ctx context.Context, x *exchange.Exchange, _ *mcp.CallToolRequest, arguments []byte) (*mcp.CallToolResult, error) {
+func (s *Server) answerQuestion(ctx context.Context, x *exchange.Exchange, _ *mcp.CallToolRequest, arguments []byte) (*mcp.CallToolResult, error) {
 	var a struct {
 		Ticket   string `json:"ticket"`
 		Answer   string `json:"answer"`
@@ -95,15 +95,15 @@ func (m *Server) answerQuestion(ctx context.Context, x *exchange.Exchange, _ *mc
 	if err := decodeArguments(arguments, &a); err != nil {
 		return nil, err
 	}
-	t, err := m.changeTicket(ctx, x, a.Ticket, x.User().AnswerTo(a.Question, a.Answer))
+	t, err := s.changeTicket(ctx, x, a.Ticket, x.User().AnswerTo(a.Question, a.Answer))
 	if err != nil {
 		return nil, err
 	}
-	return withTicket(textResult(notYetText(m.account(x, t))+fmt.Sprintf("Your answer was passed to the approvers. "+
+	return withTicket(textResult(notYetText(s.account(x, t))+fmt.Sprintf("Your answer was passed to the approvers. "+
 		`To get the outcome, call wait_for_ticket with {"ticket": %q}.`, t.ID), false), t), nil
 }
 
-func (m *Server) cancelTicket(ctx context.Context, x *exchange.Exchange, _ *mcp.CallToolRequest, arguments []byte) (*mcp.CallToolResult, error) {
+func (s *Server) cancelTicket(ctx context.Context, x *exchange.Exchange, _ *mcp.CallToolRequest, arguments []byte) (*mcp.CallToolResult, error) {
 	var a struct {
 		Ticket string `json:"ticket"`
 		Reason string `json:"reason"`
@@ -111,7 +111,7 @@ func (m *Server) cancelTicket(ctx context.Context, x *exchange.Exchange, _ *mcp.
 	if err := decodeArguments(arguments, &a); err != nil {
 		return nil, err
 	}
-	t, err := m.changeTicket(ctx, x, a.Ticket, x.User().Cancel(a.Reason))
+	t, err := s.changeTicket(ctx, x, a.Ticket, x.User().Cancel(a.Reason))
 	switch {
 	case t.Done() && account.OfFinal(t).Restored:
 		return withTicket(textResult(noResponseText(t, x.Config.Directory()), err != nil), t), nil
@@ -127,12 +127,12 @@ func (m *Server) cancelTicket(ctx context.Context, x *exchange.Exchange, _ *mcp.
 }
 
 // changeTicket applies an operation to one of the caller's tickets.
-func (m *Server) changeTicket(ctx context.Context, x *exchange.Exchange, id string, change db.Decide) (approvals.Ticket, error) {
-	ctx, cancel := context.WithTimeout(ctx, m.Gate.Timeout)
+func (s *Server) changeTicket(ctx context.Context, x *exchange.Exchange, id string, change db.Decide) (approvals.Ticket, error) {
+	ctx, cancel := context.WithTimeout(ctx, s.Gate.Timeout)
 	defer cancel()
-	ref, err := m.Gate.FindTicket(ctx, x.Client, id)
+	ref, err := s.Gate.FindTicket(ctx, x.Client, id)
 	if err != nil {
 		return approvals.Ticket{}, err
 	}
-	return m.Gate.Store.Advance(ctx, ref, change)
+	return s.Gate.Store.Advance(ctx, ref, change)
 }

@@ -22,16 +22,16 @@ import (
 
 // recordsAccess reports whether a proxied call gets an access record instead of a ticket. It needs a ticket if it
 // asks for a callback, supersedes a ticket or may count against a budget, and if this process cannot stream its response.
-func (p *Handler) recordsAccess(c echo.Context, x *exchange.Exchange, f plannedCall) bool {
+func (h *Handler) recordsAccess(c echo.Context, x *exchange.Exchange, f plannedCall) bool {
 	s := &f.request.Submission
-	return p.BeginAccess != nil && s.Callback == nil && s.Supersedes == "" && len(f.request.Candidates) == 0 && f.request.Plan.Refusal == "" &&
+	return h.BeginAccess != nil && s.Callback == nil && s.Supersedes == "" && len(f.request.Candidates) == 0 && f.request.Plan.Refusal == "" &&
 		c.Request().ProtoAtLeast(1, 1) && x.Config.RecordsAccess(f.request.Plan, s.Call)
 }
 
 // serveAccess commits the access record, then sends the call and streams the response.
-func (p *Handler) serveAccess(c echo.Context, x *exchange.Exchange, f plannedCall) error {
+func (h *Handler) serveAccess(c echo.Context, x *exchange.Exchange, f plannedCall) error {
 	s := f.request.Submission
-	call, err := p.BeginAccess(c.Request().Context(), accesscall.Request{Config: x.Config, Call: s.Call, Record: accessRecord(s, f.request.Plan)})
+	call, err := h.BeginAccess(c.Request().Context(), accesscall.Request{Config: x.Config, Call: s.Call, Record: accessRecord(s, f.request.Plan)})
 	if err != nil {
 		return refusedAccess(err)
 	}
@@ -43,7 +43,7 @@ func (p *Handler) serveAccess(c echo.Context, x *exchange.Exchange, f plannedCal
 		ended <- err
 		return err
 	}
-	if p.relay(c, x, approvals.Ticket{ID: call.ID, Call: s.Call}, f.upstream, send) {
+	if h.relay(c, x, approvals.Ticket{ID: call.ID, Call: s.Call}, f.upstream, send) {
 		return nil
 	}
 	select {

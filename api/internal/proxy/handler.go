@@ -47,40 +47,40 @@ type plannedCall struct {
 // Serve handles a proxied request. A call that a rule allows is sent at once and gets the upstream's response. Any
 // other call is held if its upstream has a preset, and otherwise gets the response of a submit. A held request gets a
 // 2xx only from the upstream.
-func (p *Handler) Serve(c echo.Context) error {
+func (h *Handler) Serve(c echo.Context) error {
 	ctx, x := c.Request().Context(), exchange.Of(c.Request().Context())
-	f, err := p.readRequest(c, x)
+	f, err := h.readRequest(c, x)
 	if err != nil {
 		return relocateItems(err)
 	}
 	exchange.ExtendWriteDeadline(c.Response()) // each wait below has its own timeout
-	if p.recordsAccess(c, x, f) {
-		return p.serveAccess(c, x, f)
+	if h.recordsAccess(c, x, f) {
+		return h.serveAccess(c, x, f)
 	}
 	held, length := f.upstream.Preset != "", f.wait.Length
 	if held && !f.wait.Preferred {
 		length = f.upstream.Hold
 	}
-	h, err := p.Gate.Submit(ctx, x.Client, gate.SubmitParams{
+	request, err := h.Gate.Submit(ctx, x.Client, gate.SubmitParams{
 		Submit: f.request, Upstream: f.upstream, Held: held, StreamsAfter: length, UserAgent: c.Request().UserAgent(),
 		Streams: c.Request().ProtoAtLeast(1, 1), // an HTTP/1.0 client cannot detect a stream that breaks off
 	})
 	if err != nil {
 		return relocateItems(err)
 	}
-	defer func() { h.Close(ctx, x.Abort) }()
-	relay := func(send gate.Send) bool { return p.relay(c, x, h.Ticket, f.upstream, send) }
-	if h.Wait(ctx, gate.Wait{For: length, Receive: relay}) {
+	defer func() { request.Close(ctx, x.Abort) }()
+	relay := func(send gate.Send) bool { return h.relay(c, x, request.Ticket, f.upstream, send) }
+	if request.Wait(ctx, gate.Wait{For: length, Receive: relay}) {
 		return nil
 	}
 	exchange.ExtendWriteDeadline(c.Response())
 	switch {
-	case h.TakenOver():
-		return h.TakenOverError()
-	case h.Ticket.Done():
-		return h.Failure(p.respondStored(c, x, h))
+	case request.TakenOver():
+		return request.TakenOverError()
+	case request.Ticket.Done():
+		return request.Failure(h.respondStored(c, x, request))
 	case held:
-		return withHelmAdvice(c.Request(), h.StillWaiting(ctx))
+		return withHelmAdvice(c.Request(), request.StillWaiting(ctx))
 	}
-	return h.Failure(p.Accepted(c, h.Ticket, f.wait))
+	return request.Failure(h.Accepted(c, request.Ticket, f.wait))
 }

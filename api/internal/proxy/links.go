@@ -206,8 +206,8 @@ func explicitPort(u *url.URL) string {
 	return ""
 }
 
-func (p *Handler) origins(c echo.Context, x *exchange.Exchange, call approvals.Call) Origins {
-	at := Origins{PublicURL: p.Gate.PublicURL, Host: c.Request().Host, HTTPS: c.Scheme() == "https", ByHost: presetRouteOf(c.Request()).byHost}
+func (h *Handler) origins(c echo.Context, x *exchange.Exchange, call approvals.Call) Origins {
+	at := Origins{PublicURL: h.Gate.PublicURL, Host: c.Request().Host, HTTPS: c.Scheme() == "https", ByHost: presetRouteOf(c.Request()).byHost}
 	if up, known := x.Config.Upstream(call.Upstream); known {
 		at.Upstream, at.Paths = up.BaseURL, up.Allowlist().Paths
 	}

@@ -29,11 +29,11 @@ type redirectGuard struct {
 	refused error
 }
 
-func (p *Handler) guardRedirects(c echo.Context, x *exchange.Exchange, t approvals.Ticket, sink gate.Sink) *redirectGuard {
+func (h *Handler) guardRedirects(c echo.Context, x *exchange.Exchange, t approvals.Ticket, sink gate.Sink) *redirectGuard {
 	g := &redirectGuard{ticket: t, sink: sink}
 	g.keyHeader = preset.KeySurvivesRedirect(c.Request().Header, presetRouteOf(c.Request()).upstream.KeyFrom)
 	if g.keyHeader != "" {
-		g.origins = p.origins(c, x, t.Call)
+		g.origins = h.origins(c, x, t.Call)
 	}
 	return g
 }

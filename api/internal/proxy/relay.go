@@ -26,7 +26,7 @@ const recordWait = 5 * time.Second
 // The call runs in its own goroutine, so a client that leaves or reads slowly cannot keep it from being recorded. The
 // response ends after the call is recorded, or after recordWait. An incomplete response aborts the connection, so that the
 // client cannot mistake it for a complete one.
-func (p *Handler) relay(c echo.Context, x *exchange.Exchange, t approvals.Ticket, upstream policy.Upstream, send gate.Send) (responded bool) {
+func (h *Handler) relay(c echo.Context, x *exchange.Exchange, t approvals.Ticket, upstream policy.Upstream, send gate.Send) (responded bool) {
 	ctx, cancel := context.WithCancel(c.Request().Context())
 	defer cancel()
 	patience := max(upstream.Timeout, upstream.IdleTimeout) + gate.RecordingGrace
@@ -39,10 +39,10 @@ func (p *Handler) relay(c echo.Context, x *exchange.Exchange, t approvals.Ticket
 		sink = sized
 	}
 	made := make(chan error, 1)
-	redirects := p.guardRedirects(c, x, t, sink)
-	go func() { made <- p.sendDirect(ctx, t.ID, send, redirects) }()
+	redirects := h.guardRedirects(c, x, t, sink)
+	go func() { made <- h.sendDirect(ctx, t.ID, send, redirects) }()
 	finish := func(whole bool) bool {
-		if !p.forward(c, x, t, s) {
+		if !h.forward(c, x, t, s) {
 			return true
 		}
 		if whole {
@@ -59,7 +59,7 @@ func (p *Handler) relay(c echo.Context, x *exchange.Exchange, t approvals.Ticket
 		select {
 		case <-s.Ready():
 			silence.Reset(patience)
-			if !p.forward(c, x, t, s) {
+			if !h.forward(c, x, t, s) {
 				return true
 			}
 		case <-arrived:
@@ -80,22 +80,22 @@ func (p *Handler) relay(c echo.Context, x *exchange.Exchange, t approvals.Ticket
 }
 
 // sendDirect sends the call and turns a panic into an error. The recovery middleware does not cover this goroutine.
-func (p *Handler) sendDirect(ctx context.Context, id string, send gate.Send, sink gate.Sink) (err error) {
+func (h *Handler) sendDirect(ctx context.Context, id string, send gate.Send, sink gate.Sink) (err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("panic: %v", r)
-			p.Gate.Log.ErrorContext(ctx, "a direct call panicked", slog.String("ticket_id", id), slog.Any("error", err))
+			h.Gate.Log.ErrorContext(ctx, "a direct call panicked", slog.String("ticket_id", id), slog.Any("error", err))
 		}
 	}()
 	return send(ctx, sink)
 }
 
 // forward writes what has arrived to the client. If that fails, it marks the response to be aborted and returns false.
-func (p *Handler) forward(c echo.Context, x *exchange.Exchange, t approvals.Ticket, s *Buffer) bool {
+func (h *Handler) forward(c echo.Context, x *exchange.Exchange, t approvals.Ticket, s *Buffer) bool {
 	head, body := s.Take()
 	w, method := c.Response(), c.Request().Method
 	if head != nil {
-		p.upstreamHeader(c, x, t, head.Status, head.Headers)
+		h.upstreamHeader(c, x, t, head.Status, head.Headers)
 		if head.Length > 0 { // otherwise the body is chunked, so the client cannot see the end before the call is recorded
 			w.Header().Set("Content-Length", strconv.FormatInt(head.Length, 10))
 		} else {

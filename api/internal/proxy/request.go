@@ -19,7 +19,7 @@ import (
 )
 
 // readRequest turns an HTTP request into a submission.
-func (p *Handler) readRequest(c echo.Context, x *exchange.Exchange) (plannedCall, error) {
+func (h *Handler) readRequest(c echo.Context, x *exchange.Exchange) (plannedCall, error) {
 	r := c.Request()
 	if ids, unfit := r.Context().Value(exchange.RejectedRequestID{}).([]string); unfit {
 		r.Header[echo.HeaderXRequestID] = ids
@@ -37,7 +37,7 @@ func (p *Handler) readRequest(c echo.Context, x *exchange.Exchange) (plannedCall
 		return plannedCall{}, err
 	}
 	call := approvals.Call{Upstream: upstream.Name, Method: r.Method, Path: path, Query: query}
-	call.Body, err = p.Bodies.Read(r)
+	call.Body, err = h.Bodies.Read(r)
 	if err != nil {
 		return plannedCall{}, err
 	}
@@ -45,15 +45,15 @@ func (p *Handler) readRequest(c echo.Context, x *exchange.Exchange) (plannedCall
 	if err != nil {
 		return plannedCall{}, err
 	}
-	call.Headers, err = p.callHeaders(c, upstream, call, options.OnBehalfOf)
+	call.Headers, err = h.callHeaders(c, upstream, call, options.OnBehalfOf)
 	if err != nil {
 		return plannedCall{}, err
 	}
-	wait, err := exchange.ParseWait("", PreferredWait(r.Header), p.MaxWait)
+	wait, err := exchange.ParseWait("", PreferredWait(r.Header), h.MaxWait)
 	if err != nil {
 		return plannedCall{}, err
 	}
-	request, err := p.plan(x, r, call, options)
+	request, err := h.plan(x, r, call, options)
 	if err != nil {
 		return plannedCall{}, err
 	}
@@ -106,7 +106,7 @@ func misplacedKey(r *http.Request, upstream policy.Upstream, call approvals.Call
 
 // callHeaders returns the headers of the call and checks that the call can be sent with them.
 // It names the dropped headers in the response.
-func (p *Handler) callHeaders(c echo.Context, upstream policy.Upstream, call approvals.Call, onBehalfOf string) ([]approvals.Header, error) {
+func (h *Handler) callHeaders(c echo.Context, upstream policy.Upstream, call approvals.Call, onBehalfOf string) ([]approvals.Header, error) {
 	x := exchange.Of(c.Request().Context())
 	read, readsAny := x.Config.ConditionHeaders(upstream.Name)
 	filter := HeaderFilter{
@@ -116,7 +116,7 @@ func (p *Handler) callHeaders(c echo.Context, upstream policy.Upstream, call app
 	headers := filter.Apply(c.Request())
 	call.Headers = headers.Kept
 	if readsAny {
-		now := p.Gate.Now()
+		now := h.Gate.Now()
 		plan := func(call approvals.Call) approvals.Plan { return x.Config.Plan(x.Caller, onBehalfOf, call, now) }
 		headers.Refused = append(headers.Refused, DecidingHeader(call, headers.Dropped, plan)...)
 	}
@@ -124,7 +124,7 @@ func (p *Handler) callHeaders(c echo.Context, upstream policy.Upstream, call app
 	for _, r := range headers.Refused {
 		items = append(items, problem.At(problem.HeaderPointer+r.Header, r.Err))
 	}
-	if err := p.Gate.CheckSendable(upstream, call, items, nil); err != nil {
+	if err := h.Gate.CheckSendable(upstream, call, items, nil); err != nil {
 		return nil, err
 	}
 	if len(headers.Dropped) > 0 {
@@ -133,7 +133,7 @@ func (p *Handler) callHeaders(c echo.Context, upstream policy.Upstream, call app
 	return headers.Kept, nil
 }
 
-func (p *Handler) plan(x *exchange.Exchange, r *http.Request, call approvals.Call, options gate.Options) (db.SubmitRequest, error) {
+func (h *Handler) plan(x *exchange.Exchange, r *http.Request, call approvals.Call, options gate.Options) (db.SubmitRequest, error) {
 	var key string
 	if values := r.Header.Values("Idempotency-Key"); len(values) > 0 {
 		var err error
@@ -141,13 +141,13 @@ func (p *Handler) plan(x *exchange.Exchange, r *http.Request, call approvals.Cal
 			return db.SubmitRequest{}, err
 		}
 	}
-	bounded, cancel := context.WithTimeout(r.Context(), p.Gate.Timeout)
+	bounded, cancel := context.WithTimeout(r.Context(), h.Gate.Timeout)
 	defer cancel()
-	submission, err := p.Gate.Prepare(bounded, x.Client, call, options)
+	submission, err := h.Gate.Prepare(bounded, x.Client, call, options)
 	if err != nil {
 		return db.SubmitRequest{}, err
 	}
-	request := p.Gate.Plan(x.Client, submission, gate.CallKey(key, submission), gate.ViaProxy)
+	request := h.Gate.Plan(x.Client, submission, gate.CallKey(key, submission), gate.ViaProxy)
 	if gate.NeedsKey(x.Client, request) {
 		return db.SubmitRequest{}, gate.NoKey("the rule for this call requires")
 	}

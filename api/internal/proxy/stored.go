@@ -21,7 +21,7 @@ const ageHeader = "Countersign-Result-Age"
 
 // respondStored responds with the stored response of a finished ticket, or the reason why there is none. It records
 // the delivery first.
-func (p *Handler) respondStored(c echo.Context, x *exchange.Exchange, request *gate.Request) error {
+func (h *Handler) respondStored(c echo.Context, x *exchange.Exchange, request *gate.Request) error {
 	ctx, t := c.Request().Context(), request.Ticket
 	result, err := request.Result(ctx)
 	how := gate.Handover{Incomplete: result != nil && result.Truncated}
@@ -40,27 +40,27 @@ func (p *Handler) respondStored(c echo.Context, x *exchange.Exchange, request *g
 	case result.Truncated:
 		return request.Incomplete(result)
 	}
-	if err := p.guardRedirects(c, x, t, nil).check(result.Status, result.Headers); err != nil {
+	if err := h.guardRedirects(c, x, t, nil).check(result.Status, result.Headers); err != nil {
 		return err
 	}
-	h := p.upstreamHeader(c, x, t, result.Status, result.Headers)
+	header := h.upstreamHeader(c, x, t, result.Status, result.Headers)
 	if x.Replayed {
-		h.Set("Idempotent-Replayed", "true")
+		header.Set("Idempotent-Replayed", "true")
 	}
 	if request.ReplaysFailure() {
-		discourageRetry(h, result.Status)
+		discourageRetry(header, result.Status)
 	}
 	status, body := result.Status, result.Body
 	if age, stored := request.Age(); stored {
 		seconds := strconv.Itoa(int(age.Seconds()))
-		h.Set("Age", seconds)
-		h.Set(ageHeader, seconds)
-		status, body = withAgeNotice(request, h, status, body)
+		header.Set("Age", seconds)
+		header.Set(ageHeader, seconds)
+		status, body = withAgeNotice(request, header, status, body)
 	}
 	if Bodiless(c.Request().Method, status) {
 		body = nil
 	} else {
-		h.Set("Content-Length", strconv.Itoa(len(body)))
+		header.Set("Content-Length", strconv.Itoa(len(body)))
 	}
 	c.Response().WriteHeader(status)
 	if len(body) > 0 {
@@ -83,15 +83,15 @@ func discourageRetry(h http.Header, status int) {
 
 // upstreamHeader replaces Countersign's usual response headers with the upstream's. It rewrites
 // URLs, names the ticket and what was dropped, and forbids shared caching.
-func (p *Handler) upstreamHeader(c echo.Context, x *exchange.Exchange, t approvals.Ticket, status int, headers []approvals.Header) http.Header {
-	h := c.Response().Header()
+func (h *Handler) upstreamHeader(c echo.Context, x *exchange.Exchange, t approvals.Ticket, status int, headers []approvals.Header) http.Header {
+	header := c.Response().Header()
 	x.RequestID = exchange.RequestID(c)
-	SetResponseHeaders(h, c.Request().Method, headers)
-	RewriteLinks(h, status, t.Call, p.origins(c, x, t.Call))
+	SetResponseHeaders(header, c.Request().Method, headers)
+	RewriteLinks(header, status, t.Call, h.origins(c, x, t.Call))
 	if x.AccessRecord != "" {
-		h.Set(accessHeader, x.AccessRecord)
+		header.Set(accessHeader, x.AccessRecord)
 	} else {
-		h.Set(gate.TicketHeader, t.ID)
+		header.Set(gate.TicketHeader, t.ID)
 	}
-	return h
+	return header
 }

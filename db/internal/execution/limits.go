@@ -183,8 +183,8 @@ type claimedCalls struct {
 	N                int
 }
 
-func (k laneSnapshot) claimed(l Lane) (n int) {
-	for _, c := range k.calls {
+func (s laneSnapshot) claimed(l Lane) (n int) {
+	for _, c := range s.calls {
 		ofLimitedCaller := l.Upstream == "" && c.Caller == l.Caller
 		if c.Upstream == l.Upstream || ofLimitedCaller {
 			n += c.N
@@ -237,19 +237,19 @@ func lockExistingLanes(ctx context.Context, tx pgx.Tx, names []string, lanes []L
 	return snapshot, nil
 }
 
-func (k *laneSnapshot) readHealth(rows pgx.Rows) error {
+func (s *laneSnapshot) readHealth(rows pgx.Rows) error {
 	var name string
 	var state health.State
 	_, err := pgx.ForEachRow(rows, []any{&name, &state}, func() error {
-		k.health[name] = state
+		s.health[name] = state
 		state = health.State{}
 		return nil
 	})
 	return err
 }
 
-func (k *laneSnapshot) readCalls(rows pgx.Rows) (err error) {
-	k.calls, err = pgx.CollectRows(rows, pgx.RowToStructByPos[claimedCalls])
+func (s *laneSnapshot) readCalls(rows pgx.Rows) (err error) {
+	s.calls, err = pgx.CollectRows(rows, pgx.RowToStructByPos[claimedCalls])
 	return err
 }
 

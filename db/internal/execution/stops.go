@@ -33,31 +33,31 @@ type stopState struct {
 	killSwitch                Switch
 }
 
-func (s *Store) readStops(row pgx.Row) (h stopState, err error) {
+func (s *Store) readStops(row pgx.Row) (st stopState, err error) {
 	var r switchRow
-	if err := row.Scan(append([]any{&h.restoreStop, &h.logUnchecked, &h.restoredAt}, r.targets()...)...); err != nil {
-		return h, err
+	if err := row.Scan(append([]any{&st.restoreStop, &st.logUnchecked, &st.restoredAt}, r.targets()...)...); err != nil {
+		return st, err
 	}
-	h.killSwitch = s.killSwitch.evaluate(r)
-	return h, nil
+	st.killSwitch = s.killSwitch.evaluate(r)
+	return st, nil
 }
 
 // endIfRestored ends a call that was approved before the last restore stop; see [approvals.Ticket.Doubt]. While calls are
 // stopped, it returns that error instead, so that the claim cannot record the call as expired and unsent.
-func (h *stopState) endIfRestored(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-	if h.restoredAt == nil {
+func (st *stopState) endIfRestored(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	if st.restoredAt == nil {
 		return approvals.Transition{}, nil
 	}
-	tr, err := t.Doubt(*h.restoredAt, now)
-	if stopped := h.check(); err != nil && stopped != nil {
+	tr, err := t.Doubt(*st.restoredAt, now)
+	if stopped := st.check(); err != nil && stopped != nil {
 		return approvals.Transition{}, stopped
 	}
 	return tr, err
 }
 
 // reason returns the result of check as an [approvals.Hold].
-func (h stopState) reason() approvals.Hold {
-	switch err := h.check(); {
+func (st stopState) reason() approvals.Hold {
+	switch err := st.check(); {
 	case errors.Is(err, ErrLogHeld):
 		return approvals.HoldLog
 	case errors.Is(err, notready.ErrLogUnchecked):
@@ -68,14 +68,14 @@ func (h stopState) reason() approvals.Hold {
 	return approvals.HoldNone
 }
 
-func (h stopState) check() error {
+func (st stopState) check() error {
 	switch {
-	case h.restoreStop:
+	case st.restoreStop:
 		return ErrLogHeld
-	case h.logUnchecked:
+	case st.logUnchecked:
 		return notready.ErrLogUnchecked
 	}
-	return h.killSwitch.Forbids()
+	return st.killSwitch.Forbids()
 }
 
 // Doubted counts the calls that will end because they were approved before the restore stop.

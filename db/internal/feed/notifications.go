@@ -46,40 +46,40 @@ type notifier struct {
 }
 
 func newNotifier() *notifier {
-	w := &notifier{
+	n := &notifier{
 		prefix: "@" + rand.Text(), listeners: make(map[chan string]struct{}),
 		unannounced: make(map[string]struct{}), kick: make(chan struct{}, 1), closed: make(chan struct{}),
 	}
-	w.hub = newHub(w.closed)
-	return w
+	n.hub = newHub(n.closed)
+	return n
 }
 
-func (w *notifier) close() { w.once.Do(func() { close(w.closed) }) }
+func (n *notifier) close() { n.once.Do(func() { close(n.closed) }) }
 
 // publish wakes the local waiters of a ticket without a database read, and queues its id for other processes.
-func (w *notifier) publish(t approvals.Ticket) {
-	w.hub.publish(changeOf(t))
-	w.broadcast(t.ID)
-	w.queue(t.ID)
+func (n *notifier) publish(t approvals.Ticket) {
+	n.hub.publish(changeOf(t))
+	n.broadcast(t.ID)
+	n.queue(t.ID)
 }
 
 // Publish tells the waiters of all processes about a committed change of a ticket.
 func Publish(s *Store, t approvals.Ticket) { s.notifier.publish(t) }
 
-func (w *notifier) queue(id string) {
-	w.mu.Lock()
-	w.unannounced[id] = struct{}{}
-	w.mu.Unlock()
+func (n *notifier) queue(id string) {
+	n.mu.Lock()
+	n.unannounced[id] = struct{}{}
+	n.mu.Unlock()
 	select {
-	case w.kick <- struct{}{}:
+	case n.kick <- struct{}{}:
 	default:
 	}
 }
 
-func (w *notifier) broadcast(id string) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	for ch := range w.listeners {
+func (n *notifier) broadcast(id string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	for ch := range n.listeners {
 		select {
 		case ch <- id:
 		default: // a slow subscriber misses a wake-up, but reads the current state itself
@@ -154,19 +154,19 @@ func (s *Store) notify(ctx context.Context, payload string) error {
 	return err
 }
 
-func (w *notifier) payloads() []string {
-	w.mu.Lock()
-	defer w.mu.Unlock()
+func (n *notifier) payloads() []string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
 	var out []string
 	var b strings.Builder
-	for id := range w.unannounced {
+	for id := range n.unannounced {
 		if b.Len() == 0 {
-			b.WriteString(w.prefix) // an older release ignores this prefix as an unknown ticket id
+			b.WriteString(n.prefix) // an older release ignores this prefix as an unknown ticket id
 		}
 		if b.Len()+len(id)+1 > maxPayload {
 			out = append(out, b.String())
 			b.Reset()
-			b.WriteString(w.prefix)
+			b.WriteString(n.prefix)
 		}
 		b.WriteByte(',')
 		b.WriteString(id)
@@ -174,7 +174,7 @@ func (w *notifier) payloads() []string {
 	if b.Len() > 0 {
 		out = append(out, b.String())
 	}
-	clear(w.unannounced)
+	clear(n.unannounced)
 	return out
 }
 

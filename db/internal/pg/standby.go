@@ -42,11 +42,11 @@ func NewStandby(primary, pool *pgxpool.Pool, maxLag time.Duration, log *slog.Log
 }
 
 // ReadPool returns the standby's pool if the standby is close behind, and otherwise the primary's.
-func (b *Standby) ReadPool() *pgxpool.Pool {
-	if b.usable.Load() {
-		return b.pool
+func (s *Standby) ReadPool() *pgxpool.Pool {
+	if s.usable.Load() {
+		return s.pool
 	}
-	return b.primary
+	return s.primary
 }
 
 // walSample is the primary's WAL position at a time.
@@ -57,28 +57,28 @@ type walSample struct {
 
 // MayLag runs read on the standby if its lag is within the limit. Otherwise, or if that fails, it runs read on the
 // primary, so read may be called twice.
-func (b *Standby) MayLag(ctx context.Context, read func(*pgxpool.Pool) error) error {
-	if b.usable.Load() {
-		err := read(b.pool)
+func (s *Standby) MayLag(ctx context.Context, read func(*pgxpool.Pool) error) error {
+	if s.usable.Load() {
+		err := read(s.pool)
 		if err == nil {
-			return durable.ConfirmReplicaRead(ctx, b.primary)
+			return durable.ConfirmReplicaRead(ctx, s.primary)
 		}
 		if ctx.Err() != nil {
 			return err
 		}
-		b.log.InfoContext(ctx, "a read on the standby failed; retrying on the primary", slog.Any("error", err))
+		s.log.InfoContext(ctx, "a read on the standby failed; retrying on the primary", slog.Any("error", err))
 	}
-	return read(b.primary)
+	return read(s.primary)
 }
 
 // Follow checks the standby's lag until ctx ends.
-func (b *Standby) Follow(ctx context.Context) {
+func (s *Standby) Follow(ctx context.Context) {
 	ticker := time.NewTicker(lagCheckInterval)
 	defer ticker.Stop()
 	for first := true; ; first = false {
-		err := b.checkLag(ctx, b.primary)
-		if was := b.usable.Swap(err == nil); (first || was != (err == nil)) && ctx.Err() == nil {
-			b.log.InfoContext(ctx, "chose the server for lists and searches", slog.Bool("standby", err == nil), slog.Any("error", err))
+		err := s.checkLag(ctx, s.primary)
+		if was := s.usable.Swap(err == nil); (first || was != (err == nil)) && ctx.Err() == nil {
+			s.log.InfoContext(ctx, "chose the server for lists and searches", slog.Bool("standby", err == nil), slog.Any("error", err))
 		}
 		select {
 		case <-ticker.C:
@@ -89,24 +89,24 @@ func (b *Standby) Follow(ctx context.Context) {
 }
 
 // checkLag returns nil if the standby has replayed a position that the primary had within maxLag.
-func (b *Standby) checkLag(ctx context.Context, primary *pgxpool.Pool) error {
+func (s *Standby) checkLag(ctx context.Context, primary *pgxpool.Pool) error {
 	ctx, cancel := context.WithTimeout(ctx, deadline.Of(lagCheckTimeout))
 	defer cancel()
-	replayed, err := replayPosition(ctx, b.pool)
+	replayed, err := replayPosition(ctx, s.pool)
 	if err != nil {
 		return err
 	}
 	now := time.Now() //nolint:forbidigo // an age, measured with the monotonic clock
-	b.samples = slices.DeleteFunc(b.samples, func(p walSample) bool { return now.Sub(p.at) > b.maxLag })
+	s.samples = slices.DeleteFunc(s.samples, func(p walSample) bool { return now.Sub(p.at) > s.maxLag })
 	written, err := primaryPosition(ctx, primary)
 	if err == nil {
-		b.samples = append(b.samples, walSample{at: now, position: written})
+		s.samples = append(s.samples, walSample{at: now, position: written})
 	}
 	switch {
 	case err == nil && replayed > written:
 		return errors.New("the standby is ahead of the primary, so it is not a replica of it")
-	case !slices.ContainsFunc(b.samples, func(p walSample) bool { return p.position <= replayed }):
-		return fmt.Errorf("the standby is more than %s behind, or the primary is unreachable", b.maxLag)
+	case !slices.ContainsFunc(s.samples, func(p walSample) bool { return p.position <= replayed }):
+		return fmt.Errorf("the standby is more than %s behind, or the primary is unreachable", s.maxLag)
 	}
 	return nil
 }

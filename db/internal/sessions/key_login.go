@@ -24,7 +24,7 @@ const keyIssuer = "key"
 const maxKeyLogin = 2048
 
 // FromKey reports whether the session was opened with a personal key. Its Subject is then the key's SHA-256 in hex.
-func (x Session) FromKey() bool { return x.Issuer == keyIssuer }
+func (ses Session) FromKey() bool { return ses.Issuer == keyIssuer }
 
 // OfferKeyLogin returns the token of a login link for the holder of a personal key, and records that in the audit log.
 func (s *Store) OfferKeyLogin(ctx context.Context, by approvals.Actor, keyHash string, life time.Duration) (token string, expires time.Time, err error) {
@@ -50,14 +50,14 @@ func (s *Store) OfferedKeyLogin(ctx context.Context, token string) (Session, err
 		return Session{}, pg.Classify(pgx.ErrNoRows)
 	}
 	expires, _ := strconv.ParseInt(fields[1], 10, 64) // zero has expired
-	x := Session{Person: fields[3], How: "login", Issuer: keyIssuer, Subject: fields[2]}
+	ses := Session{Person: fields[3], How: "login", Issuer: keyIssuer, Subject: fields[2]}
 	err = s.pool.QueryRow(ctx, `SELECT $1::text WHERE clock_timestamp() < $2 AND NOT EXISTS (SELECT FROM console_sessions WHERE id = $1)`,
-		fields[0], time.Unix(expires, 0)).Scan(&x.ID)
-	return x, pg.Classify(err)
+		fields[0], time.Unix(expires, 0)).Scan(&ses.ID)
+	return ses, pg.Classify(err)
 }
 
 // OpenKeySession is [Store.OpenSession] for a session from [Store.OfferedKeyLogin]. It uses up the link, and fails if
 // that has happened before.
-func (s *Store) OpenKeySession(ctx context.Context, x Session, hash []byte, life time.Duration) (Session, error) {
-	return s.openSession(ctx, x.ID, x, hash, life, func(pgx.Tx) error { return nil })
+func (s *Store) OpenKeySession(ctx context.Context, ses Session, hash []byte, life time.Duration) (Session, error) {
+	return s.openSession(ctx, ses.ID, ses, hash, life, func(pgx.Tx) error { return nil })
 }

@@ -39,8 +39,8 @@ const sessionRetention = "7 days"
 
 // OpenSession stores a session that expires after life, and records the login in the audit log. hash is the SHA-256 of
 // the browser's token.
-func (s *Store) OpenSession(ctx context.Context, x Session, hash []byte, life time.Duration) (Session, error) {
-	return s.openSession(ctx, newSessionID(), x, hash, life, func(pgx.Tx) error { return nil })
+func (s *Store) OpenSession(ctx context.Context, ses Session, hash []byte, life time.Duration) (Session, error) {
+	return s.openSession(ctx, newSessionID(), ses, hash, life, func(pgx.Tx) error { return nil })
 }
 
 func newSessionID() string {
@@ -50,46 +50,46 @@ func newSessionID() string {
 }
 
 // openSession runs first and stores the session, in one transaction.
-func (s *Store) openSession(ctx context.Context, id string, x Session, hash []byte, life time.Duration, first func(pgx.Tx) error) (Session, error) {
-	x.ID = id
-	err := s.withEvent(ctx, x.stream(), "session.opened", x.actor(), x.eventData(), func(tx pgx.Tx) (err error) {
+func (s *Store) openSession(ctx context.Context, id string, ses Session, hash []byte, life time.Duration, first func(pgx.Tx) error) (Session, error) {
+	ses.ID = id
+	err := s.withEvent(ctx, ses.stream(), "session.opened", ses.actor(), ses.eventData(), func(tx pgx.Tx) (err error) {
 		if err := first(tx); err != nil {
 			return err
 		}
-		if _, err = tx.Exec(ctx, `DELETE FROM console_sessions WHERE person = $1 AND coalesce(ended_at, expires_at) < now() - $2::interval`, x.Person, sessionRetention); err != nil {
+		if _, err = tx.Exec(ctx, `DELETE FROM console_sessions WHERE person = $1 AND coalesce(ended_at, expires_at) < now() - $2::interval`, ses.Person, sessionRetention); err != nil {
 			return err
 		}
 		rows, err := tx.Query(ctx, `INSERT INTO console_sessions (id, token_hash, person, how, issuer, subject, email, claimed, address, browser, expires_at)
 			VALUES ($1, $2, $3, $4, $5, $6, $7, coalesce($8, '{}'::text[]), $9, $10, clock_timestamp() + $11) RETURNING `+sessionColumns,
-			x.ID, hash, x.Person, x.How, x.Issuer, x.Subject, x.Email, x.Claimed, x.Address, x.Browser, life)
+			ses.ID, hash, ses.Person, ses.How, ses.Issuer, ses.Subject, ses.Email, ses.Claimed, ses.Address, ses.Browser, life)
 		if err != nil {
 			return err
 		}
-		x, err = pgx.CollectExactlyOneRow(rows, pgx.RowToStructByPos[Session])
+		ses, err = pgx.CollectExactlyOneRow(rows, pgx.RowToStructByPos[Session])
 		return err
 	})
-	return x, err
+	return ses, err
 }
 
-func (x Session) stream() string { return "person/" + x.Person }
+func (ses Session) stream() string { return "person/" + ses.Person }
 
-func (x Session) actor() approvals.Actor {
-	return approvals.Actor{Kind: approvals.ActorPerson, Name: x.Person, Via: "console", Ref: x.ID}
+func (ses Session) actor() approvals.Actor {
+	return approvals.Actor{Kind: approvals.ActorPerson, Name: ses.Person, Via: "console", Ref: ses.ID}
 }
 
 // eventData returns the audit event data of a session. It has neither the token nor its hash.
-func (x Session) eventData() map[string]any {
+func (ses Session) eventData() map[string]any {
 	return map[string]any{
-		"session": x.ID, "how": x.How, "issuer": x.Issuer, "subject": x.Subject, "claimed": x.Claimed, "address": x.Address, "browser": x.Browser,
+		"session": ses.ID, "how": ses.How, "issuer": ses.Issuer, "subject": ses.Subject, "claimed": ses.Claimed, "address": ses.Address, "browser": ses.Browser,
 	}
 }
 
 // SessionToken creates the token for a new session: 256 random bits, and a seal over the session's identity. Write
 // access to the table is therefore not enough to log in as another person.
-func (s *Store) SessionToken(x Session) (string, error) {
+func (s *Store) SessionToken(ses Session) (string, error) {
 	random := make([]byte, 32)
 	rand.Read(random)
-	seal, err := s.box.Seal(nil, x.sealContext(random)...)
+	seal, err := s.box.Seal(nil, ses.sealContext(random)...)
 	if err != nil {
 		return "", fmt.Errorf("create a session token: %w", err)
 	}
@@ -97,17 +97,17 @@ func (s *Store) SessionToken(x Session) (string, error) {
 }
 
 // TokenOf reports whether token was created for the identity in x.
-func (s *Store) TokenOf(x Session, token string) bool {
+func (s *Store) TokenOf(ses Session, token string) bool {
 	raw, err := base64.RawURLEncoding.DecodeString(token)
 	if err != nil || len(raw) < 32 {
 		return false
 	}
-	_, err = s.box.Open(raw[32:], x.sealContext(raw[:32])...)
+	_, err = s.box.Open(raw[32:], ses.sealContext(raw[:32])...)
 	return err == nil
 }
 
-func (x Session) sealContext(random []byte) []string {
-	return append([]string{"console_sessions", string(random), x.Person, x.How, x.Issuer, x.Subject, x.Email}, x.Claimed...)
+func (ses Session) sealContext(random []byte) []string {
+	return append([]string{"console_sessions", string(random), ses.Person, ses.How, ses.Issuer, ses.Subject, ses.Email}, ses.Claimed...)
 }
 
 // SessionByToken returns the session with this token hash. It returns CodeNotFound if there is none, or if the session

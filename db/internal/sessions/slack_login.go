@@ -17,7 +17,7 @@ import (
 const slackIssuer = "slack"
 
 // FromSlack reports whether the session was opened with a login link from Slack. Its Subject is then the Slack user id.
-func (x Session) FromSlack() bool { return x.Issuer == slackIssuer }
+func (ses Session) FromSlack() bool { return ses.Issuer == slackIssuer }
 
 // loginContext returns the values that a login link's row is bound to. Login links share slack_link_offers with the
 // links that link an account. The contexts differ, so neither kind can be used as the other.
@@ -63,9 +63,9 @@ func (s *Store) OfferedSlackLogin(ctx context.Context, hash []byte) (Session, er
 
 // OpenSlackSession is [Store.OpenSession] for a session from [Store.OfferedSlackLogin]. It uses up the link with the
 // hash link in the same transaction, and returns CodeNotFound if the link is no longer valid.
-func (s *Store) OpenSlackSession(ctx context.Context, link []byte, x Session, hash []byte, life time.Duration) (Session, error) {
-	return s.openSession(ctx, newSessionID(), x, hash, life, func(tx pgx.Tx) error {
+func (s *Store) OpenSlackSession(ctx context.Context, link []byte, ses Session, hash []byte, life time.Duration) (Session, error) {
+	return s.openSession(ctx, newSessionID(), ses, hash, life, func(tx pgx.Tx) error {
 		return tx.QueryRow(ctx, `DELETE FROM slack_link_offers WHERE token_hash = $1 AND slack_user = $2 AND expires_at > clock_timestamp()
-			RETURNING slack_user`, link, x.Subject).Scan(nil)
+			RETURNING slack_user`, link, ses.Subject).Scan(nil)
 	})
 }

@@ -37,26 +37,26 @@ type Opening struct {
 // chosen instead.
 func accept(req SubmitRequest) (*submission, error) {
 	req.Submission.Call.RecordedQuery = recordedQuery(req)
-	p := &submission{req: req, values: uniqueValues(req)}
-	for _, u := range p.values {
+	sub := &submission{req: req, values: uniqueValues(req)}
+	for _, u := range sub.values {
 		if u.Unreadable != "" { // it may still replay or join a ticket from before the rule
 			req.Plan.Grants, req.Plan.InRun = nil, nil
 			return &submission{req: req, unmet: &approvals.Error{Code: approvals.CodeInvalid, Message: u.Unreadable}}, nil
 		}
 	}
-	p.accepted, p.unmet = approvals.Accept(req.Submission, req.Plan, req.Directory)
+	sub.accepted, sub.unmet = approvals.Accept(req.Submission, req.Plan, req.Directory)
 	replayOnly := req.Plan.Action == "" && req.Plan.Refusal != "" // it is refused only if its key is new
-	if p.unmet != nil && len(req.Candidates) == 0 && !replayOnly {
-		return nil, p.unmet
+	if sub.unmet != nil && len(req.Candidates) == 0 && !replayOnly {
+		return nil, sub.unmet
 	}
 	for _, plan := range req.Candidates {
 		candidate, err := approvals.Accept(req.Submission, plan, req.Directory)
 		if err != nil {
 			return nil, err
 		}
-		p.candidates = append(p.candidates, candidate)
+		sub.candidates = append(sub.candidates, candidate)
 	}
-	return p, nil
+	return sub, nil
 }
 
 // recordedQuery returns the query of a submit without the values that any of its plans redacts, or "" if they redact
@@ -73,8 +73,8 @@ func recordedQuery(req SubmitRequest) string {
 }
 
 // conditional reports whether the submit's plan depends on rows in the database.
-func (p *submission) conditional() bool {
-	return len(p.candidates) > 0 || p.req.Plan.Grants != nil || p.req.Plan.InRun != nil
+func (sub *submission) conditional() bool {
+	return len(sub.candidates) > 0 || sub.req.Plan.Grants != nil || sub.req.Plan.InRun != nil
 }
 
 // choosePlans sets the opening of each submit in fresh, which has the creation times by ticket id.
@@ -107,7 +107,7 @@ func (s *Store) choosePlans(ctx context.Context, tx *Tx, submits []*submission, 
 }
 
 // refuseUnmet refuses a submit for which no plan was chosen, and frees its idempotency key.
-func refuseUnmet(tx *Tx, p *submission) {
-	p.err = cmp.Or(p.err, p.unmet)
-	tx.Queue(`DELETE FROM idempotency_keys WHERE caller = $1 AND route = $2 AND key = $3`, p.req.Submission.Caller, p.req.Key.Route, p.req.Key.Key)
+func refuseUnmet(tx *Tx, sub *submission) {
+	sub.err = cmp.Or(sub.err, sub.unmet)
+	tx.Queue(`DELETE FROM idempotency_keys WHERE caller = $1 AND route = $2 AND key = $3`, sub.req.Submission.Caller, sub.req.Key.Route, sub.req.Key.Key)
 }

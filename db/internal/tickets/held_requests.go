@@ -13,9 +13,9 @@ var insertHeldRequests = pg.NewBulk(`INSERT INTO held_requests (ticket_id, reque
 	`ticket_id text, request_id text, hold_us bigint`)
 
 // queueHeldRequest records that a request waits for its ticket's approval. The submission's id names the request.
-func queueHeldRequest(tx *Tx, p *submission) {
-	if t := p.res.Ticket; p.req.Join.Hold > 0 && !t.Done() {
-		tx.AddRow(insertHeldRequests, t.ID, p.req.Submission.ID, p.req.Join.Hold.Microseconds())
+func queueHeldRequest(tx *Tx, sub *submission) {
+	if t := sub.res.Ticket; sub.req.Join.Hold > 0 && !t.Done() {
+		tx.AddRow(insertHeldRequests, t.ID, sub.req.Submission.ID, sub.req.Join.Hold.Microseconds())
 	}
 }
 

@@ -25,10 +25,10 @@ func presetsOf(config *policy.Config) func(upstream string) string {
 // and bodies. The result tells of other callers' calls, so it must never reach a caller.
 func (s *Store) Histories(ctx context.Context, config *policy.Config, tickets ...approvals.Ticket) (map[string]repeat.History, error) {
 	byValues := make(map[string]*repeat.History)
-	found, err := s.search(ctx, newTargets(tickets, presetsOf(config)), func(b *pgx.Batch, g *target) {
-		g.queueCandidates(b, pathScan)
-		g.queueWrites(b)
-		for _, t := range g.tickets {
+	found, err := s.search(ctx, newTargets(tickets, presetsOf(config)), func(b *pgx.Batch, tg *target) {
+		tg.queueCandidates(b, pathScan)
+		tg.queueWrites(b)
+		for _, t := range tg.tickets {
 			if len(t.Plan.Unique) > 0 {
 				h := &repeat.History{}
 				byValues[t.ID] = h
@@ -58,12 +58,12 @@ func (s *Store) Histories(ctx context.Context, config *policy.Config, tickets ..
 // headers and body. preset is that of its upstream.
 func (s *Store) CallHistory(ctx context.Context, t approvals.Ticket, preset string) (repeat.History, error) {
 	targets := newTargets([]approvals.Ticket{t}, func(string) string { return preset })
-	found, err := s.search(ctx, targets, func(b *pgx.Batch, g *target) {
-		g.queueCandidates(b, historyScan)
+	found, err := s.search(ctx, targets, func(b *pgx.Batch, tg *target) {
+		tg.queueCandidates(b, historyScan)
 		if repeat.SetsState(t.Call) {
-			g.queueWrites(b)
+			tg.queueWrites(b)
 		} else {
-			g.queueNeighbours(b, t.Call.Method)
+			tg.queueNeighbours(b, t.Call.Method)
 		}
 	})
 	if err != nil {
@@ -75,7 +75,7 @@ func (s *Store) CallHistory(ctx context.Context, t approvals.Ticket, preset stri
 // OlderWrites returns [repeat.History.Older] of all the tickets, without the rest of their histories. It decrypts no call.
 func OlderWrites(ctx context.Context, s *Store, tickets ...approvals.Ticket) (ids []string, _ error) {
 	targets := newTargets(tickets, func(string) string { return "" })
-	found, err := s.search(ctx, targets, func(b *pgx.Batch, g *target) { g.queueWrites(b) })
+	found, err := s.search(ctx, targets, func(b *pgx.Batch, tg *target) { tg.queueWrites(b) })
 	if err != nil {
 		return nil, pg.Classify(fmt.Errorf("list the writes before ticket %s: %w", tickets[0].ID, err))
 	}

@@ -53,12 +53,12 @@ const digestsSQL = `SELECT id, caller, upstream, method, path, query, redact, hi
 	WHERE NOT counts OR bytes <= $4`
 
 // queueDigests finds the digests of a target's candidates. It queues a query for those that the cache lacks.
-func (s *Store) queueDigests(b *pgx.Batch, g *target) {
+func (s *Store) queueDigests(b *pgx.Batch, tg *target) {
 	var missing []string
-	since := g.firstSubmit().Add(-repeat.HistoryWindow)
-	for _, id := range g.candidates {
-		if c, known := s.digests.Get(digestKey{id, g.preset}); known && (c.skipped.IsZero() || !c.skipped.After(since)) {
-			g.compare(id, c.digests)
+	since := tg.firstSubmit().Add(-repeat.HistoryWindow)
+	for _, id := range tg.candidates {
+		if c, known := s.digests.Get(digestKey{id, tg.preset}); known && (c.skipped.IsZero() || !c.skipped.After(since)) {
+			tg.compare(id, c.digests)
 		} else {
 			missing = append(missing, id)
 		}
@@ -66,7 +66,7 @@ func (s *Store) queueDigests(b *pgx.Batch, g *target) {
 	if missing == nil {
 		return
 	}
-	b.Queue(digestsSQL, missing, since, len(g.call.Body), digestBytes).Query(func(rows pgx.Rows) error {
+	b.Queue(digestsSQL, missing, since, len(tg.call.Body), digestBytes).Query(func(rows pgx.Rows) error {
 		var (
 			t       approvals.Ticket
 			skipped *time.Time
@@ -76,9 +76,9 @@ func (s *Store) queueDigests(b *pgx.Batch, g *target) {
 		columns := []any{&t.ID, &t.Caller, &t.Call.Upstream, &t.Call.Method, &t.Call.Path, &t.Call.Query, &t.Plan.Redact, &t.Plan.Sensitive, &skipped, &sealed, &key}
 		_, err := pgx.ForEachRow(rows, columns, func() error {
 			if skipped != nil {
-				s.digests.Add(digestKey{t.ID, g.preset}, cachedCall{skipped: *skipped})
+				s.digests.Add(digestKey{t.ID, tg.preset}, cachedCall{skipped: *skipped})
 			} else {
-				g.compare(t.ID, s.cacheDigests(t, sealed, key, g.preset))
+				tg.compare(t.ID, s.cacheDigests(t, sealed, key, tg.preset))
 			}
 			return nil
 		})

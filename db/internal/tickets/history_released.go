@@ -20,7 +20,7 @@ import (
 // Deprecated: Countersign no longer calls this method. Use [Store.Histories].
 func (s *Store) Duplicates(ctx context.Context, config *policy.Config, tickets ...approvals.Ticket) (map[string][]repeat.Duplicate, error) {
 	targets := newTargets(tickets, presetsOf(config))
-	found, err := s.search(ctx, targets, func(b *pgx.Batch, g *target) { g.queueCandidates(b, pathScan) })
+	found, err := s.search(ctx, targets, func(b *pgx.Batch, tg *target) { tg.queueCandidates(b, pathScan) })
 	if err != nil {
 		return nil, pg.Classify(fmt.Errorf("search for duplicates of ticket %s: %w", tickets[0].ID, err))
 	}

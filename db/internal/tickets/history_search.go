@@ -56,12 +56,12 @@ func newTargets(tickets []approvals.Ticket, presetOf func(upstream string) strin
 }
 
 // compare records a candidate if it is a write, or may have the same call as another of the tickets.
-func (g *target) compare(id string, digests repeat.Digests) {
-	if _, isWrite := g.writeDigests[id]; isWrite {
-		g.writeDigests[id] = digests
+func (tg *target) compare(id string, digests repeat.Digests) {
+	if _, isWrite := tg.writeDigests[id]; isWrite {
+		tg.writeDigests[id] = digests
 	}
-	if _, matches := g.groupOf(id, digests); matches {
-		g.matches[id] = digests
+	if _, matches := tg.groupOf(id, digests); matches {
+		tg.matches[id] = digests
 	}
 }
 
@@ -69,10 +69,10 @@ func (g *target) compare(id string, digests repeat.Digests) {
 const writesGroup, uncomparedGroup = -1, -2
 
 // groupOf returns the group of a candidate, if it matches another of the tickets or cannot be compared with one.
-func (g *target) groupOf(id string, digests repeat.Digests) (group int, found bool) {
-	for i := range g.digests {
-		switch own := &g.digests[i]; {
-		case g.tickets[i].ID == id:
+func (tg *target) groupOf(id string, digests repeat.Digests) (group int, found bool) {
+	for i := range tg.digests {
+		switch own := &tg.digests[i]; {
+		case tg.tickets[i].ID == id:
 		case own.Exact == digests.Exact:
 			return 2*i + 1, true
 		case own.Same(digests):
@@ -85,17 +85,17 @@ func (g *target) groupOf(id string, digests repeat.Digests) (group int, found bo
 }
 
 // firstSubmit returns when the oldest of the tickets was submitted.
-func (g *target) firstSubmit() time.Time {
-	return slices.MinFunc(g.tickets, func(a, b approvals.Ticket) int { return a.CreatedAt.Compare(b.CreatedAt) }).CreatedAt
+func (tg *target) firstSubmit() time.Time {
+	return slices.MinFunc(tg.tickets, func(a, b approvals.Ticket) int { return a.CreatedAt.Compare(b.CreatedAt) }).CreatedAt
 }
 
 // addWrites makes the writes candidates, because only their encrypted headers have their accounts.
-func (g *target) addWrites() {
-	g.writeDigests = make(map[string]repeat.Digests)
-	for _, id := range g.writes {
-		g.writeDigests[id] = repeat.Digests{}
+func (tg *target) addWrites() {
+	tg.writeDigests = make(map[string]repeat.Digests)
+	for _, id := range tg.writes {
+		tg.writeDigests[id] = repeat.Digests{}
 	}
-	g.candidates = append(slices.DeleteFunc(g.candidates, func(id string) bool { _, isWrite := g.writeDigests[id]; return isWrite }), g.writes...)
+	tg.candidates = append(slices.DeleteFunc(tg.candidates, func(id string) bool { _, isWrite := tg.writeDigests[id]; return isWrite }), tg.writes...)
 }
 
 // latestCalls selects the calls to a target, newest first. The range keeps the hash in the sort order, which only the
@@ -120,15 +120,15 @@ const candidatesOfPathSQL = `WITH latest AS (SELECT c.ticket_id FROM ` + eachTar
 		WHERE c.upstream = $1 AND c.method = ANY ($2) AND c.path = ANY ($3)) END`
 
 // queueCandidates queues the query for the latest scan calls to the target.
-func (g *target) queueCandidates(b *pgx.Batch, scan int) {
+func (tg *target) queueCandidates(b *pgx.Batch, scan int) {
 	var callers []string
-	for _, t := range g.tickets {
+	for _, t := range tg.tickets {
 		if !slices.Contains(callers, t.Caller) {
 			callers = append(callers, t.Caller)
 		}
 	}
-	b.Queue(candidatesOfPathSQL, g.call.Upstream, []string{g.call.Method}, g.paths, scan, historyScan, callers).
-		QueryRow(func(row pgx.Row) error { return row.Scan(&g.candidates) })
+	b.Queue(candidatesOfPathSQL, tg.call.Upstream, []string{tg.call.Method}, tg.paths, scan, historyScan, callers).
+		QueryRow(func(row pgx.Row) error { return row.Scan(&tg.candidates) })
 }
 
 // writesSQL lists those of the latest $4 tickets of each target that are unfinished, or were approved and submitted after $5.
@@ -138,20 +138,20 @@ const writesSQL = `SELECT ARRAY(SELECT t.id FROM ` + eachTarget + `,
 	WHERE (c.upstream, c.path) = ($1, p.spelling) AND (t.finished_at IS NULL OR t.created_at > $5 AND t.approved_at IS NOT NULL))`
 
 // queueWrites queues the query for the calls that set the state of the target's path, if its own call does.
-func (g *target) queueWrites(b *pgx.Batch) {
-	if repeat.SetsState(g.call) {
-		g.queueNeighbours(b, http.MethodPut, http.MethodPatch, http.MethodDelete)
+func (tg *target) queueWrites(b *pgx.Batch) {
+	if repeat.SetsState(tg.call) {
+		tg.queueNeighbours(b, http.MethodPut, http.MethodPatch, http.MethodDelete)
 	}
 }
 
-func (g *target) queueNeighbours(b *pgx.Batch, methods ...string) {
-	b.Queue(writesSQL, g.call.Upstream, methods, g.paths, historyTickets, g.firstSubmit()).
-		QueryRow(func(row pgx.Row) error { return row.Scan(&g.writes) })
+func (tg *target) queueNeighbours(b *pgx.Batch, methods ...string) {
+	b.Queue(writesSQL, tg.call.Upstream, methods, tg.paths, historyTickets, tg.firstSubmit()).
+		QueryRow(func(row pgx.Row) error { return row.Scan(&tg.writes) })
 }
 
 // withoutSelf removes the target's only ticket from some ids. That usually leaves none, and saves the queries for them.
-func (g *target) withoutSelf(ids []string) []string {
-	return slices.DeleteFunc(ids, func(id string) bool { return len(g.tickets) == 1 && id == g.tickets[0].ID })
+func (tg *target) withoutSelf(ids []string) []string {
+	return slices.DeleteFunc(ids, func(id string) bool { return len(tg.tickets) == 1 && id == tg.tickets[0].ID })
 }
 
 // search finds the other tickets of each target's tickets, in at most three round trips. queue queues the queries that
@@ -223,11 +223,11 @@ const othersSQL = `SELECT` + Columns + `, ranked.part,
 		LATERAL (SELECT * FROM calls WHERE ticket_id = t.id LIMIT 1) c`
 
 // queueOthers queues the query that adds a target's matches and writes to found.
-func (s *Store) queueOthers(b *pgx.Batch, g *target, found map[string]repeat.Found) {
-	ids := g.withoutSelf(g.writes)
+func (s *Store) queueOthers(b *pgx.Batch, tg *target, found map[string]repeat.Found) {
+	ids := tg.withoutSelf(tg.writes)
 	groups := slices.Repeat([]int{writesGroup}, len(ids))
-	for id, digests := range g.matches {
-		group, _ := g.groupOf(id, digests)
+	for id, digests := range tg.matches {
+		group, _ := tg.groupOf(id, digests)
 		ids = append(ids, id)
 		groups = append(groups, group)
 	}
@@ -236,7 +236,7 @@ func (s *Store) queueOthers(b *pgx.Batch, g *target, found map[string]repeat.Fou
 	}
 	b.Queue(othersSQL, ids, groups, historyTickets).Query(func(rows pgx.Rows) error {
 		for rows.Next() {
-			if err := s.addOther(rows, g, found); err != nil {
+			if err := s.addOther(rows, tg, found); err != nil {
 				return err
 			}
 		}
@@ -245,7 +245,7 @@ func (s *Store) queueOthers(b *pgx.Batch, g *target, found map[string]repeat.Fou
 }
 
 // addOther scans a row of othersSQL, and adds it to what was found for each of the target's tickets.
-func (s *Store) addOther(row pgx.Row, g *target, found map[string]repeat.Found) error {
+func (s *Store) addOther(row pgx.Row, tg *target, found map[string]repeat.Found) error {
 	var (
 		x       Row
 		o       repeat.Other
@@ -259,23 +259,23 @@ func (s *Store) addOther(row pgx.Row, g *target, found map[string]repeat.Found) 
 		return err
 	}
 	o.Ticket = x.Ticket()
-	digests := g.matches[o.Ticket.ID]
+	digests := tg.matches[o.Ticket.ID]
 	if group != writesGroup && (key != nil || !o.Ticket.ShreddedAt.IsZero()) { // it may hide more than when it was cached
-		digests = s.cacheDigests(o.Ticket, sealed, key, g.preset)
+		digests = s.cacheDigests(o.Ticket, sealed, key, tg.preset)
 	}
-	for i, t := range g.tickets {
+	for i, t := range tg.tickets {
 		f := found[t.ID]
 		f.Now, f.SetBack = now, orZero(setBack)
 		switch {
 		case t.ID == o.Ticket.ID:
 		case group == writesGroup:
-			o.OtherAccount = g.digests != nil && g.digests[i].OtherAccount(g.writeDigests[o.Ticket.ID])
+			o.OtherAccount = tg.digests != nil && tg.digests[i].OtherAccount(tg.writeDigests[o.Ticket.ID])
 			f.Writes = append(f.Writes, o)
-		case g.digests[i].Same(digests):
-			o.Exact = g.digests[i].Exact == digests.Exact
+		case tg.digests[i].Same(digests):
+			o.Exact = tg.digests[i].Exact == digests.Exact
 			f.Same = append(f.Same, o)
-		case g.digests[i].Uncompared(digests):
-			o.SameShown = g.digests[i].Shown == digests.Shown
+		case tg.digests[i].Uncompared(digests):
+			o.SameShown = tg.digests[i].Shown == digests.Shown
 			f.Uncompared = append(f.Uncompared, o)
 		}
 		found[t.ID] = f

@@ -82,13 +82,13 @@ func (r SubmitRequest) queueKey() [3]string {
 }
 
 // startSubmit queues a submit. A submit that joins waits for an identical one instead of failing.
-func (s *Store) startSubmit(ctx context.Context, p *submission) (<-chan error, error) {
-	if p.req.Join != nil {
-		p.repeat = p.req.repeatRequest()
+func (s *Store) startSubmit(ctx context.Context, sub *submission) (<-chan error, error) {
+	if sub.req.Join != nil {
+		sub.repeat = sub.req.repeatRequest()
 	}
 	for {
-		done, err := s.submits.start(context.WithoutCancel(ctx), p)
-		if p.req.Join == nil || !errors.Is(err, ErrKeyInProgress) {
+		done, err := s.submits.start(context.WithoutCancel(ctx), sub)
+		if sub.req.Join == nil || !errors.Is(err, ErrKeyInProgress) {
 			return done, err
 		}
 		select {
@@ -107,8 +107,8 @@ func (r SubmitRequest) keyBucket() []byte {
 
 // tokenBucket finds the ticket that the same request has opened with an AWS token, once another request has joined it.
 // The upstream knows the call by that token, so a new call with it would only report the first one again.
-func (p *submission) tokenBucket(token string) []byte {
-	sum := repeat.Hash("token", p.req.Submission.Caller, token, string(p.repeat.Digest[:]))
+func (sub *submission) tokenBucket(token string) []byte {
+	sum := repeat.Hash("token", sub.req.Submission.Caller, token, string(sub.repeat.Digest[:]))
 	return sum[:]
 }
 
@@ -121,14 +121,14 @@ func joinFingerprint(digest [32]byte, key approvals.Key) []byte {
 const keyedWaiter = "key:"
 
 // waiterName returns the name under which a submit waits for the ticket with this key.
-func (p *submission) waiterName(key approvals.Key) string {
+func (sub *submission) waiterName(key approvals.Key) string {
 	switch {
-	case p.req.Join.Keyed:
-		return keyedWaiter + key.Commit(approvals.CommitRequest, p.req.keyBucket())
-	case p.repeat.Token != "":
-		return keyedWaiter + key.Commit(approvals.CommitRequest, []byte(p.repeat.Token))
+	case sub.req.Join.Keyed:
+		return keyedWaiter + key.Commit(approvals.CommitRequest, sub.req.keyBucket())
+	case sub.repeat.Token != "":
+		return keyedWaiter + key.Commit(approvals.CommitRequest, []byte(sub.repeat.Token))
 	}
-	return p.req.Submission.ID
+	return sub.req.Submission.ID
 }
 
 // How a candidate was found, in order of precedence.
@@ -163,11 +163,11 @@ type candidate struct {
 }
 
 // earlier returns what the decision needs to know about the ticket.
-func (c *candidate) earlier(p *submission) repeat.Earlier {
+func (c *candidate) earlier(sub *submission) repeat.Earlier {
 	delivery := c.join.delivery(c.now)
 	// A callback does not stop a client's retries.
 	retriesDenial := delivery == provisional && c.state == approvals.Denied
-	calledBack := c.calledBack && !retriesDenial && !p.repeat.OnRepeat
+	calledBack := c.calledBack && !retriesDenial && !sub.repeat.OnRepeat
 	e := repeat.Earlier{
 		State: c.state, Status: orZero(c.result).Status, SameKey: c.found != foundByRequest, Delayed: c.delayed,
 		Opened: c.opened, Sent: orZero(c.sent), Ended: orZero(c.ended),
@@ -175,10 +175,10 @@ func (c *candidate) earlier(p *submission) repeat.Earlier {
 		Delivered: delivery == delivered || calledBack, Incomplete: delivery == provisional,
 		Overwritten: c.later.undo, Buried: c.later.bury, Retries: c.retries, FoundEffective: orZero(c.finding).TookEffect(),
 	}
-	e.InDoubt = approvals.Ticket{State: c.state, Call: p.req.Submission.Call, Result: c.result, Problem: c.problem}.InDoubt(time.Time{})
-	isWaiter := orZero(c.join.waiter) == p.waiterName(c.key)
+	e.InDoubt = approvals.Ticket{State: c.state, Call: sub.req.Submission.Call, Result: c.result, Problem: c.problem}.InDoubt(time.Time{})
+	isWaiter := orZero(c.join.waiter) == sub.waiterName(c.key)
 	e.OtherWaiter = c.join.waiter != nil && !isWaiter
-	awaitsOutcome := e.Connected || (p.repeat.OnRepeat && !e.Delivered)
+	awaitsOutcome := e.Connected || (sub.repeat.OnRepeat && !e.Delivered)
 	if isWaiter && e.Delayed && awaitsOutcome { // a retry with the same AWS token
 		e.SameKey = true
 	}
@@ -222,7 +222,7 @@ const candidatesSQL = `SELECT f.found, t.id, f.fingerprint, ` + encryption.KeyOf
 // joinEarlier gives each submit that repeats a request its earlier ticket, and returns the other submits. It makes no
 // query unless a submit has a Join.
 func (s *Store) joinEarlier(ctx context.Context, tx *Tx, submits []*submission) ([]*submission, error) {
-	joining := slices.DeleteFunc(slices.Clone(submits), func(p *submission) bool { return p.req.Join == nil })
+	joining := slices.DeleteFunc(slices.Clone(submits), func(sub *submission) bool { return sub.req.Join == nil })
 	if len(joining) == 0 {
 		return submits, nil
 	}
@@ -235,7 +235,7 @@ func (s *Store) joinEarlier(ctx context.Context, tx *Tx, submits []*submission) 
 			return nil, err
 		}
 	}
-	rest := slices.DeleteFunc(slices.Clone(submits), func(p *submission) bool { return p.res.Replayed || p.err != nil })
+	rest := slices.DeleteFunc(slices.Clone(submits), func(sub *submission) bool { return sub.res.Replayed || sub.err != nil })
 	return rest, tx.Flush(ctx)
 }
 
@@ -263,22 +263,22 @@ func readCandidates(ctx context.Context, tx *Tx, joining []*submission) ([][]*ca
 
 // buckets returns where the submit's earlier tickets can be. The release with schema 50 did not ignore AWS tokens, so its
 // rows are in another bucket.
-func (p *submission) buckets() [][]byte {
-	out := [][]byte{p.req.keyBucket()}
-	if p.req.Join.Mode == JoinByKey {
+func (sub *submission) buckets() [][]byte {
+	out := [][]byte{sub.req.keyBucket()}
+	if sub.req.Join.Mode == JoinByKey {
 		return out
 	}
-	if p.repeat.Token != "" {
-		former := repeat.Identify(p.req.Submission, "").Bucket
+	if sub.repeat.Token != "" {
+		former := repeat.Identify(sub.req.Submission, "").Bucket
 		out = append(out, former[:])
 	}
-	if p.repeat.Token != "" && !p.req.Join.Keyed {
-		out = append(out, p.tokenBucket(p.repeat.Token))
+	if sub.repeat.Token != "" && !sub.req.Join.Keyed {
+		out = append(out, sub.tokenBucket(sub.repeat.Token))
 	}
-	for _, bucket := range repeat.BoundaryBuckets(p.req.Submission) {
+	for _, bucket := range repeat.BoundaryBuckets(sub.req.Submission) {
 		out = append(out, bucket[:])
 	}
-	return append(out, p.repeat.Bucket[:])
+	return append(out, sub.repeat.Bucket[:])
 }
 
 func scanCandidate(row pgx.CollectableRow) (*candidate, error) {
@@ -288,55 +288,55 @@ func scanCandidate(row pgx.CollectableRow) (*candidate, error) {
 }
 
 // joinOne sets the result of a submit if it joins one of the candidates, or its error if it is refused.
-func (s *Store) joinOne(ctx context.Context, tx *Tx, p *submission, found []*candidate) error {
-	candidates, err := s.sameRequests(ctx, tx, p, found)
-	if err != nil || p.err != nil {
+func (s *Store) joinOne(ctx context.Context, tx *Tx, sub *submission, found []*candidate) error {
+	candidates, err := s.sameRequests(ctx, tx, sub, found)
+	if err != nil || sub.err != nil {
 		return err
 	}
-	match, c, err := s.decideLocked(ctx, tx, p, candidates)
+	match, c, err := s.decideLocked(ctx, tx, sub, candidates)
 	switch {
 	case err != nil:
 		return err
 	case match != repeat.NewCall:
-		return s.joinTicket(ctx, tx, p, c, match)
+		return s.joinTicket(ctx, tx, sub, c, match)
 	case len(found) == 0 || found[0].found != foundByOwnKey:
-	case p.repeat.Denied: // the key stays with its ticket, in case the rules change back
-		p.req.Key = IdempotencyKey{Route: unkeyedRoute, Key: p.req.Submission.ID, Fingerprint: p.req.Key.Fingerprint}
+	case sub.repeat.Denied: // the key stays with its ticket, in case the rules change back
+		sub.req.Key = IdempotencyKey{Route: unkeyedRoute, Key: sub.req.Submission.ID, Fingerprint: sub.req.Key.Fingerprint}
 	default:
-		p.tookKeyOf = found[0]
+		sub.tookKeyOf = found[0]
 		tx.Queue(`DELETE FROM idempotency_keys WHERE caller = $1 AND route = $2 AND key = $3 AND ticket_id = $4`,
-			p.req.Submission.Caller, p.req.Key.Route, p.req.Key.Key, found[0].id)
+			sub.req.Submission.Caller, sub.req.Key.Route, sub.req.Key.Key, found[0].id)
 	}
 	return nil
 }
 
 // sameRequests returns the candidates that the same request opened. It refuses the submit if its key belongs to another
 // request. Only this submit fails then, not its batch.
-func (s *Store) sameRequests(ctx context.Context, tx *Tx, p *submission, found []*candidate) (same []*candidate, err error) {
+func (s *Store) sameRequests(ctx context.Context, tx *Tx, sub *submission, found []*candidate) (same []*candidate, err error) {
 	for _, c := range found {
-		c.key, p.err = encryption.Unwrap(s.box, c.storedKey, c.id)
-		if p.err != nil {
+		c.key, sub.err = encryption.Unwrap(s.box, c.storedKey, c.id)
+		if sub.err != nil {
 			return nil, nil //nolint:nilerr // see above
 		}
-		digest := p.req.Key.Fingerprint
-		if byToken := c.found == foundByJoinedKey && !p.req.Join.Keyed; byToken || c.found == foundByRequest {
-			digest = p.repeat.Digest
+		digest := sub.req.Key.Fingerprint
+		if byToken := c.found == foundByJoinedKey && !sub.req.Join.Keyed; byToken || c.found == foundByRequest {
+			digest = sub.repeat.Digest
 		}
 		matches := bytes.Equal(c.fingerprint, joinFingerprint(digest, c.key)) || bytes.Equal(c.fingerprint, digest[:]) // older keys
 		switch {
-		case c.found != foundByRequest && !matches && !p.repeat.Denied:
-			p.err = &KeyReusedError{c.id}
+		case c.found != foundByRequest && !matches && !sub.repeat.Denied:
+			sub.err = &KeyReusedError{c.id}
 			return nil, nil
-		case c.found == foundByRequest && p.req.Join.Mode == JoinUnknown && c.state != approvals.OutcomeUnknown:
+		case c.found == foundByRequest && sub.req.Join.Mode == JoinUnknown && c.state != approvals.OutcomeUnknown:
 			continue
-		case c.found == foundByRequest && c.former && p.repeat.Token != "": // its fingerprint covers the token
+		case c.found == foundByRequest && c.former && sub.repeat.Token != "": // its fingerprint covers the token
 			t, err := s.ticketIn(ctx, tx, c.id)
 			if err != nil {
 				return nil, err
 			}
-			matches = repeat.IdentifyTicket(t, p.repeat.Preset).Digest == p.repeat.Digest
+			matches = repeat.IdentifyTicket(t, sub.repeat.Preset).Digest == sub.repeat.Digest
 		case c.found == foundByRequest && !matches:
-			matches = slices.ContainsFunc(repeat.OtherDigests(p.repeat), func(other [32]byte) bool {
+			matches = slices.ContainsFunc(repeat.OtherDigests(sub.repeat), func(other [32]byte) bool {
 				return bytes.Equal(c.fingerprint, joinFingerprint(other, c.key))
 			})
 		}
@@ -349,24 +349,24 @@ func (s *Store) sameRequests(ctx context.Context, tx *Tx, p *submission, found [
 
 // decideLocked decides a submit. Before it joins a ticket, it locks the ticket's row in ticket_joins and decides
 // again: the waiter may have been given the outcome in the meantime.
-func (s *Store) decideLocked(ctx context.Context, tx *Tx, p *submission, candidates []*candidate) (repeat.Match, *candidate, error) {
+func (s *Store) decideLocked(ctx context.Context, tx *Tx, sub *submission, candidates []*candidate) (repeat.Match, *candidate, error) {
 	for len(candidates) > 0 {
 		earlier, now := make([]repeat.Earlier, len(candidates)), time.Time{}
 		for i, c := range candidates {
-			earlier[i] = c.earlier(p)
+			earlier[i] = c.earlier(sub)
 			if c.now.After(now) {
 				now = c.now
 			}
 		}
-		match, i := repeat.Decide(p.repeat, earlier, now)
+		match, i := repeat.Decide(sub.repeat, earlier, now)
 		if match == repeat.NewCall {
 			break
 		}
 		c := candidates[i]
-		if c.locked || (c.found != foundByRequest && p.req.Join.Waiting == nil) {
+		if c.locked || (c.found != foundByRequest && sub.req.Join.Waiting == nil) {
 			return match, c, nil
 		}
-		later, err := s.laterWrites(ctx, tx, p, c)
+		later, err := s.laterWrites(ctx, tx, sub, c)
 		if err != nil {
 			return 0, nil, err
 		}
@@ -394,36 +394,36 @@ func (s *Store) ticketIn(ctx context.Context, tx *Tx, id string) (approvals.Tick
 }
 
 // joinTicket gives a submit an earlier ticket, and makes its request the ticket's waiter.
-func (s *Store) joinTicket(ctx context.Context, tx *Tx, p *submission, c *candidate, match repeat.Match) error {
-	switch may, err := mayJoin(ctx, tx, p, c, match); {
+func (s *Store) joinTicket(ctx context.Context, tx *Tx, sub *submission, c *candidate, match repeat.Match) error {
+	switch may, err := mayJoin(ctx, tx, sub, c, match); {
 	case err != nil:
 		return err
 	case !may:
-		p.err = fmt.Errorf("%w: ticket %s", repeat.ErrMayNotJoin, c.id)
+		sub.err = fmt.Errorf("%w: ticket %s", repeat.ErrMayNotJoin, c.id)
 		return nil
 	}
 	t, err := s.ticketIn(ctx, tx, c.id)
 	if err != nil {
 		return err
 	}
-	p.res, p.match = SubmitResult{Ticket: t, Replayed: true}, match
-	earlier := c.earlier(p)
-	caveat := repeat.CaveatOf(p.repeat, match, earlier)
-	if p.req.Join.Keyed && c.found == foundByRequest && caveat == repeat.NoCaveat { // a replay by the key would have no caveat
-		tx.AddRow(insertJoins, t.ID, p.req.keyBucket(), true, p.req.Key.keyedFingerprint(t.Call.Key), nil)
+	sub.res, sub.match = SubmitResult{Ticket: t, Replayed: true}, match
+	earlier := c.earlier(sub)
+	caveat := repeat.CaveatOf(sub.repeat, match, earlier)
+	if sub.req.Join.Keyed && c.found == foundByRequest && caveat == repeat.NoCaveat { // a replay by the key would have no caveat
+		tx.AddRow(insertJoins, t.ID, sub.req.keyBucket(), true, sub.req.Key.keyedFingerprint(t.Call.Key), nil)
 	}
-	if first := repeat.IdentifyTicket(t, p.repeat.Preset).Token; first != "" && first != p.repeat.Token && !p.req.Join.Keyed {
-		tx.AddRow(insertJoins, t.ID, p.tokenBucket(first), true, joinFingerprint(p.repeat.Digest, t.Call.Key), nil)
+	if first := repeat.IdentifyTicket(t, sub.repeat.Preset).Token; first != "" && first != sub.repeat.Token && !sub.req.Join.Keyed {
+		tx.AddRow(insertJoins, t.ID, sub.tokenBucket(first), true, joinFingerprint(sub.repeat.Digest, t.Call.Key), nil)
 	}
-	queueHeldRequest(tx, p)
-	w := p.waiter()
+	queueHeldRequest(tx, sub)
+	w := sub.waiter()
 	if w == nil {
 		return nil
 	}
 	w.Caveat = caveat
-	restartsPause := repeat.RestartsPause(p.repeat, match, earlier, c.now)
+	restartsPause := repeat.RestartsPause(sub.repeat, match, earlier, c.now)
 	if match == repeat.Warn || caveat == repeat.OtherKey { // the outcome stays with the ticket's waiter
-		w.Name, p.res.Waiter = "", w
+		w.Name, sub.res.Waiter = "", w
 		if restartsPause {
 			tx.Queue(`UPDATE ticket_joins SET expires_at = NULL WHERE ticket_id = $1 AND NOT by_key AND `+isNotDelivered, t.ID)
 		}
@@ -438,19 +438,19 @@ func (s *Store) joinTicket(ctx context.Context, tx *Tx, p *submission, c *candid
 		return fmt.Errorf("become the waiter of ticket %s: %w", t.ID, err)
 	}
 	if tag.RowsAffected() > 0 || w.Caveat != repeat.NoCaveat { // the caveat holds even if the row has just expired
-		p.res.Waiter = w
+		sub.res.Waiter = w
 	}
 	return nil
 }
 
 // mayJoin reports whether a request may be given a ticket's result. A credential that cannot read results may only retry
 // its own request: under the same key, or under on_repeat while the call is unsent.
-func mayJoin(ctx context.Context, tx *Tx, p *submission, c *candidate, match repeat.Match) (may bool, err error) {
-	startsCall := p.repeat.OnRepeat && c.sent == nil && !c.state.Final()
-	if p.repeat.MayRead || (match != repeat.Replay && !startsCall) {
-		return p.repeat.MayRead, nil
+func mayJoin(ctx context.Context, tx *Tx, sub *submission, c *candidate, match repeat.Match) (may bool, err error) {
+	startsCall := sub.repeat.OnRepeat && c.sent == nil && !c.state.Final()
+	if sub.repeat.MayRead || (match != repeat.Replay && !startsCall) {
+		return sub.repeat.MayRead, nil
 	}
-	err = tx.QueryRow(ctx, `SELECT EXISTS (SELECT FROM audit_events WHERE ticket_id = $1 AND seq = 1 AND actor_ref = $2)`, c.id, p.req.Submission.Ref).Scan(&may)
+	err = tx.QueryRow(ctx, `SELECT EXISTS (SELECT FROM audit_events WHERE ticket_id = $1 AND seq = 1 AND actor_ref = $2)`, c.id, sub.req.Submission.Ref).Scan(&may)
 	if err != nil {
 		return false, fmt.Errorf("read who opened ticket %s: %w", c.id, err)
 	}
@@ -458,11 +458,11 @@ func mayJoin(ctx context.Context, tx *Tx, p *submission, c *candidate, match rep
 }
 
 // waiter returns the waiter of a submit that has its ticket, or nil if its request does not wait.
-func (p *submission) waiter() *repeat.Waiter {
-	if p.req.Join.Waiting == nil {
+func (sub *submission) waiter() *repeat.Waiter {
+	if sub.req.Join.Waiting == nil {
 		return nil
 	}
-	return &repeat.Waiter{TicketID: p.res.Ticket.ID, RequestID: p.req.Submission.ID, Name: p.waiterName(p.res.Ticket.Call.Key)}
+	return &repeat.Waiter{TicketID: sub.res.Ticket.ID, RequestID: sub.req.Submission.ID, Name: sub.waiterName(sub.res.Ticket.Call.Key)}
 }
 
 var insertJoins = pg.NewBulk(`INSERT INTO ticket_joins ($names, told_waiting, waiting_until)
@@ -470,15 +470,15 @@ var insertJoins = pg.NewBulk(`INSERT INTO ticket_joins ($names, told_waiting, wa
 	`ticket_id text, bucket bytea, by_key boolean, fingerprint bytea, waiter text`)
 
 // queueJoin lets repeats find the ticket that a submit has opened.
-func queueJoin(tx *Tx, p *submission) {
-	if p.req.Join == nil {
+func queueJoin(tx *Tx, sub *submission) {
+	if sub.req.Join == nil {
 		return
 	}
-	if t := p.res.Ticket; p.req.Join.Mode != JoinByKey && !t.Done() {
-		p.res.Waiter = p.waiter()
-		tx.AddRow(insertJoins, t.ID, p.repeat.Bucket[:], false, joinFingerprint(p.repeat.Digest, t.Call.Key), pg.NullText(orZero(p.res.Waiter).Name))
+	if t := sub.res.Ticket; sub.req.Join.Mode != JoinByKey && !t.Done() {
+		sub.res.Waiter = sub.waiter()
+		tx.AddRow(insertJoins, t.ID, sub.repeat.Bucket[:], false, joinFingerprint(sub.repeat.Digest, t.Call.Key), pg.NullText(orZero(sub.res.Waiter).Name))
 	}
-	queueHeldRequest(tx, p)
+	queueHeldRequest(tx, sub)
 }
 
 // joinedData is the data of a [RequestJoined] event.
@@ -491,11 +491,11 @@ type joinedData struct {
 }
 
 // recordJoin writes the event of a submit that joined a ticket.
-func (s *Store) recordJoin(ctx context.Context, tx *Tx, p *submission) error {
-	t := p.res.Ticket
-	data := joinedData{TicketID: t.ID, State: t.State, Justification: p.req.Submission.Justification, TookOver: p.match == repeat.TakeOver}
-	if p.req.Join.Keyed {
-		data.IdempotencyKey = p.req.Key.Key
+func (s *Store) recordJoin(ctx context.Context, tx *Tx, sub *submission) error {
+	t := sub.res.Ticket
+	data := joinedData{TicketID: t.ID, State: t.State, Justification: sub.req.Submission.Justification, TookOver: sub.match == repeat.TakeOver}
+	if sub.req.Join.Keyed {
+		data.IdempotencyKey = sub.req.Key.Key
 	}
-	return auditlog.AppendEvent(ctx, s.auditlog, tx.Tx, TicketStream(t.ID), RequestJoined, p.actor(), data)
+	return auditlog.AppendEvent(ctx, s.auditlog, tx.Tx, TicketStream(t.ID), RequestJoined, sub.actor(), data)
 }

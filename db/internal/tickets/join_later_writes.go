@@ -50,8 +50,8 @@ type laterWrites struct {
 
 // laterWrites searches the calls after that of a candidate. The search costs more the older the candidate is, so it runs
 // only under late_approval: send, and only for a ticket that the submit would otherwise join without its key.
-func (s *Store) laterWrites(ctx context.Context, tx *Tx, p *submission, c *candidate) (found laterWrites, err error) {
-	if p.repeat.OnRepeat || c.found != foundByRequest || c.sent == nil || !c.delayed || c.state == approvals.OutcomeUnknown {
+func (s *Store) laterWrites(ctx context.Context, tx *Tx, sub *submission, c *candidate) (found laterWrites, err error) {
+	if sub.repeat.OnRepeat || c.found != foundByRequest || c.sent == nil || !c.delayed || c.state == approvals.OutcomeUnknown {
 		return found, nil
 	}
 	var (
@@ -59,7 +59,7 @@ func (s *Store) laterWrites(ctx context.Context, tx *Tx, p *submission, c *candi
 		ids, unread []string
 		samePath    int
 	)
-	call := p.req.Submission.Call
+	call := sub.req.Submission.Call
 	rows, _ := tx.Query(ctx, laterWritesSQL, c.id, *c.sent, laterEvents, laterCalls+1) // ForEachRow returns the error
 	_, err = pgx.ForEachRow(rows, []any{&later.Upstream, &later.Method, &later.Path, &later.Query, &ids}, func() error {
 		if later.Upstream == call.Upstream && later.Method == call.Method && later.Path == call.Path {
@@ -68,17 +68,17 @@ func (s *Store) laterWrites(ctx context.Context, tx *Tx, p *submission, c *candi
 		switch {
 		case later.Method == "":
 			found.undo = true
-		case p.repeat.NeedsContent(call, later):
+		case sub.repeat.NeedsContent(call, later):
 			unread = append(unread, ids...)
 		default:
-			found.undo = found.undo || p.repeat.UndoneBy(call, later)
+			found.undo = found.undo || sub.repeat.UndoneBy(call, later)
 		}
 		return nil
 	})
 	found.bury = samePath >= buriedAfter(call)
 	found.undo = found.undo || len(unread) > laterCalls
 	if err == nil && !found.undo && len(unread) > 0 {
-		found.undo, err = s.undoneByContent(ctx, tx, p, unread)
+		found.undo, err = s.undoneByContent(ctx, tx, sub, unread)
 	}
 	if err != nil {
 		return laterWrites{}, fmt.Errorf("look for writes after ticket %s: %w", c.id, err)
@@ -88,7 +88,7 @@ func (s *Store) laterWrites(ctx context.Context, tx *Tx, p *submission, c *candi
 
 // undoneByContent decrypts the calls of some tickets, and reports whether one may have undone that of a submit. A call
 // that cannot be read may have.
-func (s *Store) undoneByContent(ctx context.Context, tx *Tx, p *submission, ids []string) (undone bool, err error) {
+func (s *Store) undoneByContent(ctx context.Context, tx *Tx, sub *submission, ids []string) (undone bool, err error) {
 	var (
 		id     string
 		target approvals.Call
@@ -99,7 +99,7 @@ func (s *Store) undoneByContent(ctx context.Context, tx *Tx, p *submission, ids 
 	_, err = pgx.ForEachRow(rows, []any{&id, &target.Upstream, &target.Method, &target.Path, &target.Query, &sealed, &key}, func() error {
 		if later := target; !undone {
 			readable := sealed != nil && key != nil && encryption.OpenCall(s.box, sealed, key, id, &later) == nil
-			undone = !readable || p.repeat.UndoneBy(p.req.Submission.Call, later)
+			undone = !readable || sub.repeat.UndoneBy(sub.req.Submission.Call, later)
 		}
 		return nil
 	})

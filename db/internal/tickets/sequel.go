@@ -27,11 +27,11 @@ func SubmitWith(ctx context.Context, s *Store, req SubmitRequest, sequel Sequel)
 }
 
 // withSequel appends the submit's sequel, if any, to the first transition of its ticket.
-func (p *submission) withSequel(opened approvals.Transition) approvals.Transition {
-	if p.req.sequel == nil {
+func (sub *submission) withSequel(opened approvals.Transition) approvals.Transition {
+	if sub.req.sequel == nil {
 		return opened
 	}
-	if next := p.req.sequel.Decide(opened.Ticket, p.opening.Now); !next.Empty() {
+	if next := sub.req.sequel.Decide(opened.Ticket, sub.opening.Now); !next.Empty() {
 		return opened.Then(next)
 	}
 	return opened

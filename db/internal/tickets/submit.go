@@ -100,21 +100,21 @@ type submission struct {
 }
 
 // people lists the requesters whose names must mean what the register says. Owners matter only if approvers may be asked.
-func (p *submission) people() []string {
+func (sub *submission) people() []string {
 	var people []string
-	if p.req.Submission.OnBehalfOf != "" {
-		people = append(people, p.req.Submission.OnBehalfOf)
+	if sub.req.Submission.OnBehalfOf != "" {
+		people = append(people, sub.req.Submission.OnBehalfOf)
 	}
-	if len(p.req.Plan.Stages) > 0 {
-		people = append(people, p.req.Plan.Excluded...)
+	if len(sub.req.Plan.Stages) > 0 {
+		people = append(people, sub.req.Plan.Excluded...)
 	}
 	return people
 }
 
 // open returns the first transition of the ticket.
-func (p *submission) open(now time.Time) approvals.Transition {
-	tr := p.opening.Chosen.Open(now)
-	if p.req.Direct {
+func (sub *submission) open(now time.Time) approvals.Transition {
+	tr := sub.opening.Chosen.Open(now)
+	if sub.req.Direct {
 		tr.Effects = slices.DeleteFunc(tr.Effects, func(e approvals.Effect) bool {
 			_, executes := e.(approvals.Execute)
 			return executes
@@ -122,7 +122,7 @@ func (p *submission) open(now time.Time) approvals.Transition {
 	}
 	for i, e := range tr.Effects {
 		if x, executes := e.(approvals.Execute); executes {
-			x.Behind = p.lowPriority
+			x.Behind = sub.lowPriority
 			tr.Effects[i] = x
 		}
 	}
@@ -202,7 +202,7 @@ func (s *Store) openTickets(ctx context.Context, tx *Tx, submits []*submission) 
 	if err != nil || len(admitted) == 0 {
 		return err
 	}
-	hasPeople := slices.ContainsFunc(admitted, func(p *submission) bool { return len(p.people()) > 0 })
+	hasPeople := slices.ContainsFunc(admitted, func(sub *submission) bool { return len(sub.people()) > 0 })
 	readRegister := s.accounts.Pin(tx, &tx.queued, hasPeople)
 	fresh, err := claimKeys(ctx, tx, admitted)
 	if err != nil {
@@ -251,38 +251,38 @@ func (s *Store) openChecked(ctx context.Context, tx *Tx, submits []*submission, 
 }
 
 // insertTicket writes the ticket that a submit opens.
-func (s *Store) insertTicket(ctx context.Context, tx *Tx, p *submission, opened approvals.Transition) error {
+func (s *Store) insertTicket(ctx context.Context, tx *Tx, sub *submission, opened approvals.Transition) error {
 	entries, err := s.sign(audit.Genesis(opened.Ticket.ID), opened.Events)
 	if err != nil {
 		return err
 	}
 	c := &Change{outcome: outcome{Transition: opened, Entries: entries}}
-	p.res.Ticket = c.after()
+	sub.res.Ticket = c.after()
 	plan := opened.Events[0].Data.Created.Plan
-	if err := s.queueTicketInsert(tx, p.res.Ticket, plan); err != nil {
+	if err := s.queueTicketInsert(tx, sub.res.Ticket, plan); err != nil {
 		return err
 	}
-	if err := s.queueCall(tx, p.res.Ticket, plan); err != nil {
+	if err := s.queueCall(tx, sub.res.Ticket, plan); err != nil {
 		return err
 	}
-	queueTrace(tx, p.res.Ticket, p.req.Traceparent)
-	queueJoin(tx, p)
-	queueValues(tx, p)
+	queueTrace(tx, sub.res.Ticket, sub.req.Traceparent)
+	queueJoin(tx, sub)
+	queueValues(tx, sub)
 	return s.record(ctx, tx, c)
 }
 
 // supersede opens a ticket and closes the one that it replaces, both with the time after the lock
 // wait. It locks the key before the ticket. No other transaction locks both, so there is no deadlock.
-func (s *Store) supersede(ctx context.Context, tx *Tx, p *submission) error {
+func (s *Store) supersede(ctx context.Context, tx *Tx, sub *submission) error {
 	var opened approvals.Transition
 	c := &Change{
-		Ref: Ref{ID: p.req.Submission.Supersedes, Caller: p.req.Submission.Caller},
+		Ref: Ref{ID: sub.req.Submission.Supersedes, Caller: sub.req.Submission.Caller},
 		Decide: func(old approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			created := now
-			if p.opening.Chosen.Plan().Budget != nil { // a verifier rejects a use of a budget from before its ticket
-				created = p.opening.Now
+			if sub.opening.Chosen.Plan().Budget != nil { // a verifier rejects a use of a budget from before its ticket
+				created = sub.opening.Now
 			}
-			opened = p.open(created)
+			opened = sub.open(created)
 			if err := old.MayBeReplacedBy(opened.Ticket.Plan); err != nil {
 				return approvals.Transition{}, err
 			}
@@ -292,7 +292,7 @@ func (s *Store) supersede(ctx context.Context, tx *Tx, p *submission) error {
 			if c.Refusal != nil {
 				return c.Refusal // the rollback frees the key
 			}
-			if err := s.insertTicket(ctx, tx, p, opened); err != nil {
+			if err := s.insertTicket(ctx, tx, sub, opened); err != nil {
 				return err
 			}
 			return tx.Flush(ctx) // the old ticket's row refers to the new one

@@ -49,8 +49,8 @@ func newSubmitQueue(workers, size int, log *slog.Logger, commit func(context.Con
 }
 
 // start admits a submit. The channel receives the result of its transaction.
-func (q *submitQueue) start(ctx context.Context, p *submission) (<-chan error, error) {
-	key := p.req.queueKey()
+func (q *submitQueue) start(ctx context.Context, sub *submission) (<-chan error, error) {
+	key := sub.req.queueKey()
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	switch {
@@ -59,7 +59,7 @@ func (q *submitQueue) start(ctx context.Context, p *submission) (<-chan error, e
 	case q.closed:
 		return nil, fmt.Errorf("%w: the store is closed", pg.ErrUnavailable)
 	}
-	wait, ok := q.enqueue(ctx, p)
+	wait, ok := q.enqueue(ctx, sub)
 	if !ok {
 		return nil, ErrOverloaded
 	}
@@ -76,10 +76,10 @@ func (q *submitQueue) start(ctx context.Context, p *submission) (<-chan error, e
 }
 
 // enqueue reserves a place for a submit, and returns the function that waits for its commit.
-func (q *submitQueue) enqueue(ctx context.Context, p *submission) (wait func() error, ok bool) {
-	if p.req.Submission.Supersedes == "" {
-		p.lowPriority = q.rates.add(p.req.Submission.Caller, time.Now()) > heavyCallerSubmits //nolint:forbidigo // a load measure, never stored
-		call, err := q.batches.Add(ctx, p.req.Submission.Caller, p)
+func (q *submitQueue) enqueue(ctx context.Context, sub *submission) (wait func() error, ok bool) {
+	if sub.req.Submission.Supersedes == "" {
+		sub.lowPriority = q.rates.add(sub.req.Submission.Caller, time.Now()) > heavyCallerSubmits //nolint:forbidigo // a load measure, never stored
+		call, err := q.batches.Add(ctx, sub.req.Submission.Caller, sub)
 		return call.Wait, err == nil
 	}
 	select {
@@ -91,7 +91,7 @@ func (q *submitQueue) enqueue(ctx context.Context, p *submission) (wait func() e
 		defer func() { <-q.superseding }()
 		ctx, cancel := context.WithTimeout(ctx, pg.BatchTimeout)
 		defer cancel()
-		return q.commit(ctx, []*submission{p})
+		return q.commit(ctx, []*submission{sub})
 	}, true
 }
 

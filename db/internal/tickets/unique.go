@@ -68,7 +68,7 @@ func (s *Store) lockValues(ctx context.Context, tx *Tx, submits []*submission, f
 // returns in later those that share a digest with one in now. Whether that one opens a ticket is not known yet, so they must
 // be checked again after it.
 func (s *Store) checkValues(ctx context.Context, tx *Tx, submits []*submission) (now, later []*submission, err error) {
-	if !slices.ContainsFunc(submits, func(p *submission) bool { return p.rows.Equal != nil }) {
+	if !slices.ContainsFunc(submits, func(sub *submission) bool { return sub.rows.Equal != nil }) {
 		return submits, nil, nil
 	}
 	if err := tx.Flush(ctx); err != nil { // the locks, or the tickets of the earlier submits
@@ -136,16 +136,16 @@ func (s *Store) checkOwnKeys(ctx context.Context, tx *Tx, call approvals.Call, b
 }
 
 // possibleCopy reports whether a person must see a warning about the submit. No budget, standing approval or run covers it.
-func (p *submission) possibleCopy() bool { return p.suspicion != reservations.Suspicion{} }
+func (sub *submission) possibleCopy() bool { return sub.suspicion != reservations.Suspicion{} }
 
 // withoutBudget returns what a possible copy is opened with. If only a budget would have allowed it, its denial says so.
-func (p *submission) withoutBudget() (approvals.Accepted, error) {
-	plan := p.req.Plan
-	if plan.Action != approvals.ActionDeny || len(p.candidates) == 0 {
-		return p.accepted, nil
+func (sub *submission) withoutBudget() (approvals.Accepted, error) {
+	plan := sub.req.Plan
+	if plan.Action != approvals.ActionDeny || len(sub.candidates) == 0 {
+		return sub.accepted, nil
 	}
-	plan.Reason = strings.TrimSuffix("no budget covers this call, because it may be a copy of another "+p.values[0].Kind+"; "+plan.Reason, "; ")
-	return approvals.Accept(p.req.Submission, plan, p.req.Directory)
+	plan.Reason = strings.TrimSuffix("no budget covers this call, because it may be a copy of another "+sub.values[0].Kind+"; "+plan.Reason, "; ")
+	return approvals.Accept(sub.req.Submission, plan, sub.req.Directory)
 }
 
 var (
@@ -154,15 +154,15 @@ var (
 )
 
 // queueValues stores the values of the ticket that a submit has opened. A call that a rule denies has none.
-func queueValues(tx *Tx, p *submission) {
-	if len(p.res.Ticket.Plan.Unique) == 0 {
+func queueValues(tx *Tx, sub *submission) {
+	if len(sub.res.Ticket.Plan.Unique) == 0 {
 		return
 	}
-	for _, v := range p.rows.Equal {
-		tx.AddRow(insertValues, v.Digest, p.res.Ticket.ID, v.Kind, v.For)
+	for _, v := range sub.rows.Equal {
+		tx.AddRow(insertValues, v.Digest, sub.res.Ticket.ID, v.Kind, v.For)
 	}
-	for _, v := range p.rows.Similar {
-		tx.AddRow(insertSimilar, v.Digest, p.res.Ticket.ID, v.Kind, p.suspicion.RestoreStop)
+	for _, v := range sub.rows.Similar {
+		tx.AddRow(insertSimilar, v.Digest, sub.res.Ticket.ID, v.Kind, sub.suspicion.RestoreStop)
 	}
 }
 
@@ -193,16 +193,16 @@ type refusedData struct {
 }
 
 // collidesWith returns the ticket for which a submit was refused, or zero.
-func (p *submission) collidesWith() unique.Reservation {
-	if duplicate, ok := errors.AsType[*unique.DuplicateError](p.err); ok {
+func (sub *submission) collidesWith() unique.Reservation {
+	if duplicate, ok := errors.AsType[*unique.DuplicateError](sub.err); ok {
 		return duplicate.First
 	}
 	return unique.Reservation{}
 }
 
 // recordDuplicate writes the event of a refused submit, unless its actor just got the same refusal.
-func (s *Store) recordDuplicate(ctx context.Context, tx *Tx, p *submission) error {
-	first, by, actor := p.collidesWith(), p.req.Submission, p.actor()
+func (s *Store) recordDuplicate(ctx context.Context, tx *Tx, sub *submission) error {
+	first, by, actor := sub.collidesWith(), sub.req.Submission, sub.actor()
 	var recent bool
 	err := tx.QueryRow(ctx, `SELECT (SELECT at > clock_timestamp() - $5::interval AND data->>'status' = $6 FROM service_events
 		WHERE stream = $1 AND seq IS NOT NULL AND (type, actor_kind, actor_name) = ($2, $3, $4) ORDER BY seq DESC LIMIT 1) IS true`,

@@ -62,15 +62,15 @@ func (s Subject) begin(room, lines int) *callWriter {
 		return s.beginRun(room)
 	}
 	call := display.Mask(s.Ticket).WithHeaders(s.SetHeaders)
-	e := &callWriter{screen: screen{room: room, ordered: true}, call: call, lines: lines}
+	w := &callWriter{screen: screen{room: room, ordered: true}, call: call, lines: lines}
 	if toolcall.Name(s.Ticket.Call) == "" { // the headers of a tool call only mark it, and are not sent
-		e.listed = call.Headers()
+		w.listed = call.Headers()
 	}
-	e.requestLine(Verb(s.Ticket.Call), s.Address())
-	if e.line = e.out.String(); e.full {
-		e.line += "…"
+	w.requestLine(Verb(s.Ticket.Call), s.Address())
+	if w.line = w.out.String(); w.full {
+		w.line += "…"
 	}
-	return e
+	return w
 }
 
 // reveal writes out the call as far as there is room.
@@ -109,21 +109,21 @@ type callWriter struct {
 }
 
 // requestLine shows the whole address, as it will be called.
-func (e *callWriter) requestLine(verb, address string) {
-	e.write(verb, asciiLine)
-	e.put(" ")
-	e.writeURL(address)
-	query := e.call.Query()
+func (w *callWriter) requestLine(verb, address string) {
+	w.write(verb, asciiLine)
+	w.put(" ")
+	w.writeURL(address)
+	query := w.call.Query()
 	if query == nil {
 		return
 	}
-	e.put("?")
+	w.put("?")
 	for _, p := range query {
 		switch {
 		case !p.Hidden:
-			e.writeURL(p.Text)
-		case e.put(display.Marker):
-			e.queryHidden++
+			w.writeURL(p.Text)
+		case w.put(display.Marker):
+			w.queryHidden++
 		}
 	}
 }
@@ -137,170 +137,170 @@ var routineHeaders = []approvals.Header{
 }
 
 // skipRoutine leaves the routine headers, and any others that are given, to the full view.
-func (e *callWriter) skipRoutine(more ...approvals.Header) {
-	e.listed = slices.DeleteFunc(slices.Clone(e.listed), func(h display.Header) bool {
+func (w *callWriter) skipRoutine(more ...approvals.Header) {
+	w.listed = slices.DeleteFunc(slices.Clone(w.listed), func(h display.Header) bool {
 		shown := approvals.Header{Name: h.Name, Value: h.Value.Text}
 		return slices.Contains(routineHeaders, shown) || slices.Contains(more, shown)
 	})
 }
 
-func (e *callWriter) headers() {
-	for _, h := range e.listed {
-		e.put("\n")
-		e.write(h.Name, asciiLine)
-		e.put(": ")
+func (w *callWriter) headers() {
+	for _, h := range w.listed {
+		w.put("\n")
+		w.write(h.Name, asciiLine)
+		w.put(": ")
 		if h.Value.Hidden {
-			e.put(display.Marker)
+			w.put(display.Marker)
 		} else {
-			e.write(h.Value.Text, oneLine)
+			w.write(h.Value.Text, oneLine)
 		}
 		switch {
-		case e.full:
+		case w.full:
 		case h.Value.Hidden:
-			e.headersHidden++
+			w.headersHidden++
 		default:
-			e.headersShown++
+			w.headersShown++
 		}
 	}
 }
 
-func (e *callWriter) body() {
-	if e.call.BodySize() == 0 {
+func (w *callWriter) body() {
+	if w.call.BodySize() == 0 {
 		return
 	}
-	parts, _ := e.call.Body()
-	e.parts = parts
-	e.put("\n\n")
-	if e.binaryBody() || e.lines != exactly && e.layOutBody(parts) {
+	parts, _ := w.call.Body()
+	w.parts = parts
+	w.put("\n\n")
+	if w.binaryBody() || w.lines != exactly && w.layOutBody(parts) {
 		return
 	}
-	isJSON := e.call.IsJSON()
+	isJSON := w.call.IsJSON()
 	// If the body mixed both line ends, an approver could not tell which line has which.
-	e.crlf = !slices.ContainsFunc(parts, func(p display.Part) bool { return strings.Count(p.Text, "\n") != strings.Count(p.Text, "\r\n") })
+	w.crlf = !slices.ContainsFunc(parts, func(p display.Part) bool { return strings.Count(p.Text, "\n") != strings.Count(p.Text, "\r\n") })
 	for _, p := range parts {
 		switch {
 		case p.Hidden:
-			if e.put(`"` + display.Marker + `"`) {
-				e.bodyHidden++
+			if w.put(`"` + display.Marker + `"`) {
+				w.bodyHidden++
 			}
-		case !e.literal && isJSON:
-			e.bodyShown += e.writeJSON(p.Text)
+		case !w.literal && isJSON:
+			w.bodyShown += w.writeJSON(p.Text)
 		default:
-			e.bodyShown += e.write(p.Text, lines)
+			w.bodyShown += w.write(p.Text, lines)
 		}
 	}
 }
 
 // binaryBody writes a body with its binary data replaced by the size and the hash. It returns false if there is none.
-func (e *callWriter) binaryBody() bool {
-	runs, extracted := e.call.Binary()
+func (w *callWriter) binaryBody() bool {
+	runs, extracted := w.call.Binary()
 	if runs == nil {
 		return false
 	}
-	e.parts = nil
+	w.parts = nil
 	for _, run := range runs {
 		var text string
 		if run.Binary {
 			text = fmt.Sprintf("[binary, %s, SHA-256 %x]", plural.Count(len(run.Bytes), "byte", "bytes"), run.Hash())
-			e.binary++
-			e.put(text)
+			w.binary++
+			w.put(text)
 		} else {
 			text = string(run.Bytes)
-			e.bodyShown += e.write(text, lines)
+			w.bodyShown += w.write(text, lines)
 		}
-		e.parts = append(e.parts, display.Part{Text: text})
+		w.parts = append(w.parts, display.Part{Text: text})
 	}
 	if extracted != "" {
 		text := "\n[text extracted from it, without field names, numbers and flags]\n" + extracted
-		e.write(text, lines)
-		e.parts[len(e.parts)-1].Text += text
-		e.extracted = true
+		w.write(text, lines)
+		w.parts[len(w.parts)-1].Text += text
+		w.extracted = true
 	}
 	return true
 }
 
 // writeJSON is write with \u escapes decoded; see [display.Letters]. It does not scan text that cannot fit.
-func (e *callWriter) writeJSON(text string) (shown int) {
-	within := text[:min(len(text), (e.room+1)*len(`\u00fc`))]
+func (w *callWriter) writeJSON(text string) (shown int) {
+	within := text[:min(len(text), (w.room+1)*len(`\u00fc`))]
 	for _, run := range display.LetterRuns(within) {
 		letters := display.Letters(text[run[0]:run[1]])
 		if letters == text[run[0]:run[1]] || display.ImitatesBetween(text[:run[0]], letters, text[run[1]:]) {
 			continue
 		}
-		if shown += e.write(text[shown:run[0]], lines); e.full {
+		if shown += w.write(text[shown:run[0]], lines); w.full {
 			return shown
 		}
-		before := e.spelled
-		if e.write(letters, lines); e.full {
+		before := w.spelled
+		if w.write(letters, lines); w.full {
 			return shown
 		}
 		// Invisible characters stay escaped, as they were sent.
-		e.letters += utf8.RuneCountInString(letters) - (e.spelled - before)
-		e.spelled, shown = before, run[1]
+		w.letters += utf8.RuneCountInString(letters) - (w.spelled - before)
+		w.spelled, shown = before, run[1]
 	}
-	return shown + e.write(text[shown:], lines)
+	return shown + w.write(text[shown:], lines)
 }
 
 // account summarises what is redacted, cut and escaped.
-func (e *callWriter) account() (out []string) {
-	if e.run {
+func (w *callWriter) account() (out []string) {
+	if w.run {
 		return []string{"Countersign cannot check which command runs"}
 	}
-	if e.bodyShown < e.call.BodySize() || e.bodyHidden > 0 {
-		out = append(out, e.bodyAccount())
+	if w.bodyShown < w.call.BodySize() || w.bodyHidden > 0 {
+		out = append(out, w.bodyAccount())
 	}
-	if n := len(e.listed); n > e.headersShown {
-		text := "headers: " + plural.Number(e.headersShown) + " shown"
-		if e.headersHidden > 0 {
-			text += ", " + plural.Number(e.headersHidden) + " redacted"
+	if n := len(w.listed); n > w.headersShown {
+		text := "headers: " + plural.Number(w.headersShown) + " shown"
+		if w.headersHidden > 0 {
+			text += ", " + plural.Number(w.headersHidden) + " redacted"
 		}
-		if left := n - e.headersShown - e.headersHidden; left > 0 {
+		if left := n - w.headersShown - w.headersHidden; left > 0 {
 			text += ", " + plural.Number(left) + " not shown"
 		}
 		out = append(out, text)
 	}
-	if e.queryHidden > 0 {
-		out = append(out, "query: "+plural.Count(e.queryHidden, "value", "values")+" redacted")
+	if w.queryHidden > 0 {
+		out = append(out, "query: "+plural.Count(w.queryHidden, "value", "values")+" redacted")
 	}
-	return append(out, e.changes()...)
+	return append(out, w.changes()...)
 }
 
 // changes says how the text that is shown differs from the bytes that are sent, or from what the upstream may read.
-func (e *callWriter) changes() (out []string) {
-	if n := e.call.SharedNames(); n > 0 {
+func (w *callWriter) changes() (out []string) {
+	if n := w.call.SharedNames(); n > 0 {
 		out = append(out, plural.Count(n, "name is", "names are")+" in both the query and the body, and the upstream may use either value")
 	}
-	if e.decoded {
+	if w.decoded {
 		out = append(out, "URL encoding decoded")
 	}
-	if e.crlfShown {
+	if w.crlfShown {
 		out = append(out, "lines end in CRLF")
 	}
-	if e.letters > 0 {
-		out = append(out, plural.Count(e.letters, "letter", "letters")+` sent as \u…`)
+	if w.letters > 0 {
+		out = append(out, plural.Count(w.letters, "letter", "letters")+` sent as \u…`)
 	}
-	if e.spelled > 0 {
-		out = append(out, plural.Count(e.spelled, "character", "characters")+` spelled out as \u… or \x…`)
+	if w.spelled > 0 {
+		out = append(out, plural.Count(w.spelled, "character", "characters")+` spelled out as \u… or \x…`)
 	}
 	return out
 }
 
-func (e *callWriter) bodyAccount() string {
-	if e.extracted {
+func (w *callWriter) bodyAccount() string {
+	if w.extracted {
 		return "binary body, shown as its size, its hash and extracted text"
 	}
-	if e.binary > 0 && len(e.parts) == 1 {
+	if w.binary > 0 && len(w.parts) == 1 {
 		return "binary body, shown as its size and hash"
 	}
 	text := "the whole body is shown"
-	if e.bodyShown < e.call.BodySize() {
-		text = "only " + plural.Number(e.bodyShown) + " of the body's " + plural.Number(e.call.BodySize()) + " bytes are shown"
+	if w.bodyShown < w.call.BodySize() {
+		text = "only " + plural.Number(w.bodyShown) + " of the body's " + plural.Number(w.call.BodySize()) + " bytes are shown"
 	}
-	if e.binary > 0 {
-		text += ", " + plural.Count(e.binary, "binary file", "binary files") + " as size and hash"
+	if w.binary > 0 {
+		text += ", " + plural.Count(w.binary, "binary file", "binary files") + " as size and hash"
 	}
-	if e.bodyHidden > 0 {
-		text += ", " + plural.Count(e.bodyHidden, "part", "parts") + " redacted"
+	if w.bodyHidden > 0 {
+		text += ", " + plural.Count(w.bodyHidden, "part", "parts") + " redacted"
 	}
 	return text
 }

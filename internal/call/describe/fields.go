@@ -71,35 +71,35 @@ func (s Subject) InFields(shown func(BodyField) bool) (Excerpt, bool) {
 }
 
 // writeField writes a line from [callWriter.otherFields].
-func (e *callWriter) writeField(line string, isJSON bool) {
+func (w *callWriter) writeField(line string, isJSON bool) {
 	if isJSON {
-		e.writeJSON(line)
+		w.writeJSON(line)
 	} else {
-		e.write(line, oneLine)
+		w.write(line, oneLine)
 	}
 }
 
 // otherFields returns the fields of the body as lines, except those that skip names. It returns false if the body has no
 // fields or cannot be redacted.
-func (e *callWriter) otherFields(skip func(BodyField) bool) (lines []string, ok bool) {
-	parts, understood := e.call.Body()
-	if e.call.BodySize() == 0 || !understood {
+func (w *callWriter) otherFields(skip func(BodyField) bool) (lines []string, ok bool) {
+	parts, understood := w.call.Body()
+	if w.call.BodySize() == 0 || !understood {
 		return nil, understood
 	}
 	for _, p := range parts {
 		if p.Hidden {
-			e.bodyHidden++
+			w.bodyHidden++
 		}
 	}
-	body, _ := e.call.BodyText()
+	body, _ := w.call.BodyText()
 	switch {
-	case e.call.IsJSON():
+	case w.call.IsJSON():
 		ok = display.JSONLeaves(body, func(leaf display.Leaf) {
 			if !skip(BodyField{Variable: "body", Path: leaf.Path, Name: leaf.Name(), JSON: leaf.Value}) {
 				lines = append(lines, leaf.Name()+": "+leaf.Value)
 			}
 		})
-	case e.call.IsForm():
+	case w.call.IsForm():
 		var fields []display.Field
 		fields, ok = display.FormFields(body)
 		for _, f := range fields {

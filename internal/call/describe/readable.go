@@ -7,22 +7,22 @@ import (
 )
 
 // writeURL writes a part of a URL. It decodes percent escapes if the call is being laid out for reading.
-func (e *callWriter) writeURL(text string) {
-	if e.lines != exactly {
+func (w *callWriter) writeURL(text string) {
+	if w.lines != exactly {
 		if decoded := display.URL(text); decoded != text {
-			e.write(decoded, oneLine)
-			e.decoded = true
+			w.write(decoded, oneLine)
+			w.decoded = true
 			return
 		}
 	}
-	e.write(text, asciiLine)
+	w.write(text, asciiLine)
 }
 
 // ReadableAddress returns [Subject.Address] as an [Excerpt] shows it, in at most room units.
 func (s Subject) ReadableAddress(room int) string {
-	e := callWriter{screen: screen{room: room, ordered: true}, lines: 1}
-	e.writeURL(s.Address())
-	return e.out.String()
+	w := callWriter{screen: screen{room: room, ordered: true}, lines: 1}
+	w.writeURL(s.Address())
+	return w.out.String()
 }
 
 // ShortPath returns a path for a title, in at most room units.
@@ -34,68 +34,68 @@ func ShortPath(path string, room int) string {
 }
 
 // layOutBody writes a JSON body indented, or a form decoded. It returns false for any other body.
-func (e *callWriter) layOutBody(parts []display.Part) bool {
+func (w *callWriter) layOutBody(parts []display.Part) bool {
 	switch {
-	case e.call.IsJSON() && e.call.ValidJSON():
-		e.indentJSON(parts)
+	case w.call.IsJSON() && w.call.ValidJSON():
+		w.indentJSON(parts)
 		return true
-	case e.call.IsForm() && !e.call.ValidJSON():
-		return e.decodeForm(parts)
+	case w.call.IsForm() && !w.call.ValidJSON():
+		return w.decodeForm(parts)
 	}
 	return false
 }
 
 // newLine starts an indented line, if the limit allows another.
-func (e *callWriter) newLine(depth int) {
-	if e.linesUsed++; e.linesUsed >= e.lines {
-		e.full = true
+func (w *callWriter) newLine(depth int) {
+	if w.linesUsed++; w.linesUsed >= w.lines {
+		w.full = true
 	}
-	e.put("\n" + strings.Repeat("  ", depth))
+	w.put("\n" + strings.Repeat("  ", depth))
 }
 
 // indentJSON changes only the white space between tokens, so the order and repeated names stay as they are sent.
-func (e *callWriter) indentJSON(parts []display.Part) {
+func (w *callWriter) indentJSON(parts []display.Part) {
 	depth, previous := 0, byte(0)
 	for token := range display.JSONTokens(parts) {
-		if e.full {
+		if w.full {
 			return
 		}
 		if token.Text[0] <= ' ' {
-			e.bodyShown += len(token.Text)
+			w.bodyShown += len(token.Text)
 			continue
 		}
-		depth = e.spaceBetween(previous, token.Text[0], depth)
+		depth = w.spaceBetween(previous, token.Text[0], depth)
 		previous = token.Text[0]
 		if !token.Hidden {
-			e.bodyShown += e.writeJSON(token.Text)
-		} else if e.put(token.Text) {
-			e.bodyHidden++
+			w.bodyShown += w.writeJSON(token.Text)
+		} else if w.put(token.Text) {
+			w.bodyHidden++
 		}
 	}
 }
 
 // spaceBetween writes the white space between two tokens, given their first bytes, and returns the new depth.
-func (e *callWriter) spaceBetween(previous, next byte, depth int) int {
+func (w *callWriter) spaceBetween(previous, next byte, depth int) int {
 	opened, closes := previous == '{' || previous == '[', next == '}' || next == ']'
 	switch {
 	case opened && closes:
 	case opened:
 		depth++
-		e.newLine(depth)
+		w.newLine(depth)
 	case closes:
 		depth--
-		e.newLine(depth)
+		w.newLine(depth)
 	case previous == ',':
-		e.newLine(depth)
+		w.newLine(depth)
 	case previous == ':':
-		e.put(" ")
+		w.put(" ")
 	}
 	return depth
 }
 
 // decodeForm writes one field on each line.
-func (e *callWriter) decodeForm(parts []display.Part) bool {
-	body, _ := e.call.BodyText()
+func (w *callWriter) decodeForm(parts []display.Part) bool {
+	body, _ := w.call.BodyText()
 	fields, ok := display.FormFields(body)
 	if !ok {
 		return false
@@ -103,21 +103,21 @@ func (e *callWriter) decodeForm(parts []display.Part) bool {
 	visible := 0
 	for _, p := range parts {
 		if p.Hidden {
-			e.bodyHidden++
+			w.bodyHidden++
 		} else {
 			visible += len(p.Text)
 		}
 	}
 	for i, f := range fields {
 		if i > 0 {
-			e.newLine(0)
+			w.newLine(0)
 		}
-		if e.write(f.Name+" = "+f.Value, oneLine); e.full {
+		if w.write(f.Name+" = "+f.Value, oneLine); w.full {
 			break
 		}
-		e.bodyShown = min(e.bodyShown+f.Bytes, visible)
+		w.bodyShown = min(w.bodyShown+f.Bytes, visible)
 	}
-	e.decoded = true
+	w.decoded = true
 	return true
 }
 

@@ -24,18 +24,18 @@ func RunTerms(s approvals.RunScope) (heading, text string) {
 
 // beginRun is [Subject.begin] for a run. The writer has no call, so it adds no headers and no body.
 func (s Subject) beginRun(room int) *callWriter {
-	e := &callWriter{screen: screen{room: room, ordered: true}, run: true}
+	w := &callWriter{screen: screen{room: room, ordered: true}, run: true}
 	for i, cover := range s.Ticket.Plan.Run.Covers {
-		e.put(strings.Repeat("\n", min(i, 1)))
-		e.write(cover.String(), oneLine)
+		w.put(strings.Repeat("\n", min(i, 1)))
+		w.write(cover.String(), oneLine)
 	}
 	if len(s.Ticket.Plan.Run.Covers) == 0 {
-		e.put("No call through Countersign is covered.")
+		w.put("No call through Countersign is covered.")
 	}
-	if e.line = e.out.String(); e.full {
-		e.line += "…"
+	if w.line = w.out.String(); w.full {
+		w.line += "…"
 	}
-	return e
+	return w
 }
 
 // RunStatement is what the requester says about a run. It is redacted, but not escaped.

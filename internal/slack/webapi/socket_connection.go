@@ -56,24 +56,24 @@ type connection struct {
 }
 
 func newConnection(s *Socket, conn *websocket.Conn) *connection {
-	l := &connection{s: s, conn: conn, since: s.c.Now(), hello: make(chan struct{}), tired: make(chan struct{}), over: make(chan struct{}), life: -1}
-	l.tire = sync.OnceFunc(func() { close(l.tired) })
+	c := &connection{s: s, conn: conn, since: s.c.Now(), hello: make(chan struct{}), tired: make(chan struct{}), over: make(chan struct{}), life: -1}
+	c.tire = sync.OnceFunc(func() { close(c.tired) })
 	conn.SetReadLimit(maxEnvelope)
 	answer := conn.PingHandler()
 	conn.SetPingHandler(func(data string) error {
-		l.alive()
+		c.alive()
 		return answer(data)
 	})
 	conn.SetPongHandler(func(string) error {
-		l.alive()
+		c.alive()
 		return nil
 	})
-	l.alive()
-	return l
+	c.alive()
+	return c
 }
 
 // alive extends the read deadline.
-func (l *connection) alive() { _ = l.conn.SetReadDeadline(l.s.c.Now().Add(l.s.c.SilentFor)) }
+func (c *connection) alive() { _ = c.conn.SetReadDeadline(c.s.c.Now().Add(c.s.c.SilentFor)) }
 
 // frame is any message from Slack.
 type frame struct {
@@ -87,39 +87,39 @@ type frame struct {
 }
 
 // read handles frames until the connection ends.
-func (l *connection) read(ctx context.Context) {
+func (c *connection) read(ctx context.Context) {
 	defer func() {
-		if l.life >= 0 {
-			l.s.open.Add(-1)
+		if c.life >= 0 {
+			c.s.open.Add(-1)
 		}
-		l.s.countEnded()
-		close(l.over) // after the count, so that Open is current for waiters
+		c.s.countEnded()
+		close(c.over) // after the count, so that Open is current for waiters
 	}()
 	for {
-		_, raw, err := l.conn.ReadMessage()
+		_, raw, err := c.conn.ReadMessage()
 		if err != nil {
-			l.err = fmt.Errorf("read from slack's socket: %w", err)
+			c.err = fmt.Errorf("read from slack's socket: %w", err)
 			return
 		}
-		l.alive()
+		c.alive()
 		var f frame
 		if err := boundedjson.Unmarshal(raw, &f); err != nil {
-			l.s.c.Logger.WarnContext(ctx, "cannot parse a frame from Slack", slog.Int("bytes", len(raw)))
+			c.s.c.Logger.WarnContext(ctx, "cannot parse a frame from Slack", slog.Int("bytes", len(raw)))
 			continue
 		}
-		if l.err = l.take(ctx, f); l.err != nil {
+		if c.err = c.take(ctx, f); c.err != nil {
 			return
 		}
 	}
 }
 
-func (l *connection) take(ctx context.Context, f frame) error {
+func (c *connection) take(ctx context.Context, f frame) error {
 	switch f.Type {
 	case "hello":
 		if f.Connections >= maxAppConnections {
-			l.s.c.Logger.WarnContext(ctx, "Slack will refuse further connections", slog.Any("reason", errTooManyConnections))
+			c.s.c.Logger.WarnContext(ctx, "Slack will refuse further connections", slog.Any("reason", errTooManyConnections))
 		}
-		l.greet(f)
+		c.greet(f)
 	case "disconnect":
 		if f.Reason == "link_disabled" {
 			return ErrSocketOff
@@ -127,34 +127,34 @@ func (l *connection) take(ctx context.Context, f frame) error {
 		if f.Reason == "too_many_websockets" {
 			return errTooManyConnections
 		}
-		l.tire()
+		c.tire()
 	default:
 		if f.ID != "" {
-			l.handle(ctx, f.Envelope)
+			c.handle(ctx, f.Envelope)
 		}
 	}
 	return nil
 }
 
-func (l *connection) greet(f frame) {
-	if l.life >= 0 {
+func (c *connection) greet(f frame) {
+	if c.life >= 0 {
 		return // ignore a second hello
 	}
-	l.life = time.Duration(min(max(f.Debug.Seconds, 0), 7*24*3600)) * time.Second
-	l.appConnections = f.Connections
-	close(l.hello)
-	l.s.open.Add(1)
+	c.life = time.Duration(min(max(f.Debug.Seconds, 0), 7*24*3600)) * time.Second
+	c.appConnections = f.Connections
+	close(c.hello)
+	c.s.open.Add(1)
 }
 
 // greeted waits for hello.
-func (l *connection) greeted(ctx context.Context) error {
+func (c *connection) greeted(ctx context.Context) error {
 	timer := time.NewTimer(greetingFor)
 	defer timer.Stop()
 	select {
-	case <-l.hello:
+	case <-c.hello:
 		return nil
-	case <-l.over:
-		return l.err
+	case <-c.over:
+		return c.err
 	case <-timer.C:
 		return errors.New("slack's socket did not say hello")
 	case <-ctx.Done():
@@ -163,17 +163,17 @@ func (l *connection) greeted(ctx context.Context) error {
 }
 
 // wait returns when the connection should be replaced. The error is nil if it still works.
-func (l *connection) wait(ctx context.Context) error {
+func (c *connection) wait(ctx context.Context) error {
 	var end <-chan time.Time
-	if l.life > 0 {
-		timer := time.NewTimer(l.life / 10 * 9) // Slack's lifetime is approximate
+	if c.life > 0 {
+		timer := time.NewTimer(c.life / 10 * 9) // Slack's lifetime is approximate
 		defer timer.Stop()
 		end = timer.C
 	}
 	select {
-	case <-l.over:
-		return l.err
-	case <-l.tired:
+	case <-c.over:
+		return c.err
+	case <-c.tired:
 	case <-end:
 	case <-ctx.Done():
 	}
@@ -181,43 +181,43 @@ func (l *connection) wait(ctx context.Context) error {
 }
 
 // steady reports whether the connection has lasted for a while.
-func (l *connection) steady() bool { return l.s.c.Now().Sub(l.since) >= steadyAfter }
+func (c *connection) steady() bool { return c.s.c.Now().Sub(c.since) >= steadyAfter }
 
 // ping keeps the connection alive and detects a dead one.
-func (l *connection) ping() {
-	tick := time.NewTicker(l.s.c.PingEvery)
+func (c *connection) ping() {
+	tick := time.NewTicker(c.s.c.PingEvery)
 	defer tick.Stop()
 	for {
 		select {
-		case <-l.over:
+		case <-c.over:
 			return
 		case <-tick.C:
 		}
-		switch err := l.conn.WriteControl(websocket.PingMessage, nil, l.s.c.Now().Add(deadline.Of(writeFor))); {
+		switch err := c.conn.WriteControl(websocket.PingMessage, nil, c.s.c.Now().Add(deadline.Of(writeFor))); {
 		case errors.Is(err, websocket.ErrCloseSent): // retire is still reading
 			return
 		case err != nil:
-			_ = l.conn.Close() // the reader reports it
+			_ = c.conn.Close() // the reader reports it
 			return
 		}
 	}
 }
 
 // handle runs the handler in its own goroutine. At the concurrency limit it blocks the reader.
-func (l *connection) handle(ctx context.Context, e Envelope) {
-	l.received.Add(1)
-	l.s.places <- struct{}{}
-	l.handling.Go(func() {
-		defer l.finished.Add(1)
-		defer func() { <-l.s.places }()
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), l.s.c.HandleFor)
+func (c *connection) handle(ctx context.Context, e Envelope) {
+	c.received.Add(1)
+	c.s.places <- struct{}{}
+	c.handling.Go(func() {
+		defer c.finished.Add(1)
+		defer func() { <-c.s.places }()
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), c.s.c.HandleFor)
 		defer cancel()
-		ack := l.s.handled(ctx, e)
+		ack := c.s.handled(ctx, e)
 		if !ack.Done {
 			return
 		}
-		if err := l.acknowledge(ctx, e, ack); err != nil {
-			l.s.c.Logger.WarnContext(ctx, "cannot acknowledge a request that was handled; Slack may show the user a warning",
+		if err := c.acknowledge(ctx, e, ack); err != nil {
+			c.s.c.Logger.WarnContext(ctx, "cannot acknowledge a request that was handled; Slack may show the user a warning",
 				slog.String("envelope_id", e.ID), slog.Any("error", err))
 		}
 	})
@@ -241,65 +241,65 @@ func FitsAck(payload []byte) bool {
 	return len(payload)+envelope < maxAck
 }
 
-func (l *connection) acknowledge(ctx context.Context, e Envelope, ack Ack) error {
+func (c *connection) acknowledge(ctx context.Context, e Envelope, ack Ack) error {
 	body := map[string]any{"envelope_id": e.ID}
 	if len(ack.Payload) > 0 && e.AcceptsResponse {
 		body["payload"] = json.RawMessage(ack.Payload)
 	}
 	raw, err := json.Marshal(body)
 	if err != nil || len(raw) >= maxAck {
-		l.s.c.Logger.ErrorContext(ctx, "dropped the payload of a Slack acknowledgement", slog.String("envelope_id", e.ID),
+		c.s.c.Logger.ErrorContext(ctx, "dropped the payload of a Slack acknowledgement", slog.String("envelope_id", e.ID),
 			slog.Int("bytes", len(ack.Payload)), slog.Any("error", err))
 		raw = marshal(map[string]any{"envelope_id": e.ID})
 	}
-	l.writing.Lock()
-	defer l.writing.Unlock()
-	if err := l.conn.SetWriteDeadline(l.s.c.Now().Add(deadline.Of(writeFor))); err != nil {
+	c.writing.Lock()
+	defer c.writing.Unlock()
+	if err := c.conn.SetWriteDeadline(c.s.c.Now().Add(deadline.Of(writeFor))); err != nil {
 		return err
 	}
-	return l.conn.WriteMessage(websocket.TextMessage, raw)
+	return c.conn.WriteMessage(websocket.TextMessage, raw)
 }
 
 // retire drains the connection and closes it. Slack never redelivers a click, so the reader runs
 // until Slack's own close frame. An envelope that crosses our close frame is still handled, but
 // cannot be acknowledged. retire does nothing on a nil link.
-func (l *connection) retire() {
-	if l == nil {
+func (c *connection) retire() {
+	if c == nil {
 		return
 	}
-	l.leaving.Do(func() {
-		l.drain()
+	c.leaving.Do(func() {
+		c.drain()
 		bye := websocket.FormatCloseMessage(websocket.CloseNormalClosure, "")
-		if l.conn.WriteControl(websocket.CloseMessage, bye, l.s.c.Now().Add(time.Second)) == nil {
-			l.waitOver(closeFor)
+		if c.conn.WriteControl(websocket.CloseMessage, bye, c.s.c.Now().Add(time.Second)) == nil {
+			c.waitOver(closeFor)
 		}
-		<-l.stopReading()
-		l.handling.Wait()
-		_ = l.conn.Close()
+		<-c.stopReading()
+		c.handling.Wait()
+		_ = c.conn.Close()
 	})
 }
 
 // drain waits until every envelope is handled and none has arrived for idleFor. It gives up after
 // HandleFor.
-func (l *connection) drain() {
-	for range l.s.c.HandleFor/idleFor + 1 {
-		before := l.received.Load()
-		if l.waitOver(idleFor) {
-			l.handling.Wait()
+func (c *connection) drain() {
+	for range c.s.c.HandleFor/idleFor + 1 {
+		before := c.received.Load()
+		if c.waitOver(idleFor) {
+			c.handling.Wait()
 			return
 		}
-		if l.finished.Load() == before && l.received.Load() == before {
+		if c.finished.Load() == before && c.received.Load() == before {
 			return
 		}
 	}
 }
 
 // waitOver reports whether the reader ends within d.
-func (l *connection) waitOver(d time.Duration) bool {
+func (c *connection) waitOver(d time.Duration) bool {
 	timer := time.NewTimer(d)
 	defer timer.Stop()
 	select {
-	case <-l.over:
+	case <-c.over:
 		return true
 	case <-timer.C:
 		return false
@@ -308,14 +308,14 @@ func (l *connection) waitOver(d time.Duration) bool {
 
 // stopReading ends the reader by expiring its deadline. It repeats that, because an arriving
 // frame extends the deadline.
-func (l *connection) stopReading() <-chan struct{} {
+func (c *connection) stopReading() <-chan struct{} {
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
 	for {
-		_ = l.conn.SetReadDeadline(time.Unix(1, 0))
+		_ = c.conn.SetReadDeadline(time.Unix(1, 0))
 		select {
-		case <-l.over:
-			return l.over
+		case <-c.over:
+			return c.over
 		case <-tick.C:
 		}
 	}

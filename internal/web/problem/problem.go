@@ -39,15 +39,15 @@ type Error struct {
 }
 
 // Error implements error.
-func (f *Error) Error() string {
-	if f.Cause != nil {
-		return f.Code + ": " + f.Cause.Error()
+func (e *Error) Error() string {
+	if e.Cause != nil {
+		return e.Code + ": " + e.Cause.Error()
 	}
-	return f.Code + ": " + f.Detail
+	return e.Code + ": " + e.Detail
 }
 
 // Unwrap returns the cause.
-func (f *Error) Unwrap() error { return f.Cause }
+func (e *Error) Unwrap() error { return e.Cause }
 
 // New returns a problem with a formatted detail.
 func New(code, format string, args ...any) *Error {
@@ -60,23 +60,23 @@ func List(code string, items []Item) *Error {
 }
 
 // With adds a response header.
-func (f *Error) With(name, value string) *Error {
-	if f.Header == nil {
-		f.Header = make(http.Header)
+func (e *Error) With(name, value string) *Error {
+	if e.Header == nil {
+		e.Header = make(http.Header)
 	}
-	f.Header.Set(name, value)
-	return f
+	e.Header.Set(name, value)
+	return e
 }
 
 // RetryAfter tells the client when to try again.
-func (f *Error) RetryAfter(d time.Duration) *Error {
-	return f.With("Retry-After", Seconds(d))
+func (e *Error) RetryAfter(d time.Duration) *Error {
+	return e.With("Retry-After", Seconds(d))
 }
 
 // Because sets the cause.
-func (f *Error) Because(err error) *Error {
-	f.Cause = err
-	return f
+func (e *Error) Because(err error) *Error {
+	e.Cause = err
+	return e
 }
 
 // Seconds renders a duration in whole seconds, rounded up, at least 1.
@@ -85,10 +85,10 @@ func Seconds(d time.Duration) string {
 }
 
 // Status returns the HTTP status of the error's code.
-func (f *Error) Status() int { return Kinds[f.Code].Status }
+func (e *Error) Status() int { return Kinds[e.Code].Status }
 
 // Title returns the title of the error's code.
-func (f *Error) Title() string { return Kinds[f.Code].Title }
+func (e *Error) Title() string { return Kinds[e.Code].Title }
 
 // Of classifies any error. An unknown error is an internal one.
 func Of(err error) *Error {

@@ -39,9 +39,9 @@ func CompileSum(text string) (*Sum, []Fault) {
 
 // Amount evaluates the expression to a decimal number that is not negative. Show the error only through
 // [Condition.SplitError].
-func (s *Sum) Amount(q *Input, route *urlpath.Template, path []string) (string, error) {
-	defer q.exactly()()
-	out, err := s.run(q, route, path)
+func (s *Sum) Amount(in *Input, route *urlpath.Template, path []string) (string, error) {
+	defer in.exactly()()
+	out, err := s.run(in, route, path)
 	if err != nil {
 		return "", err
 	}

@@ -25,10 +25,10 @@ var numberTypes = map[string]ref.Type{
 var plainNumber = regexp.MustCompile(`^-?(0|[1-9][0-9]{0,39})(\.[0-9]{1,40})?$`)
 
 // exactly makes it an error to read a number that a double would round, until the returned function is called.
-func (q *Input) exactly() (restore func()) {
-	before := q.ExactNumbers
-	q.ExactNumbers = true
-	return func() { q.ExactNumbers = before }
+func (in *Input) exactly() (restore func()) {
+	before := in.ExactNumbers
+	in.ExactNumbers = true
+	return func() { in.ExactNumbers = before }
 }
 
 // exactConversions makes int(), uint() and double() fail if the result is not the number that they were given. A budget

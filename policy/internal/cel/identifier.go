@@ -37,10 +37,10 @@ func CompileIdentifier(text string) (*Expression, []Fault) {
 }
 
 // Identifier evaluates the expression to a text without surrounding spaces, or to the digits of a whole number.
-func (e *Expression) Identifier(q *Input, route *urlpath.Template, path []string) (string, error) {
-	q.wholeNumbers = true
-	defer func() { q.wholeNumbers = false }()
-	out, err := e.result(q, route, path)
+func (e *Expression) Identifier(in *Input, route *urlpath.Template, path []string) (string, error) {
+	in.wholeNumbers = true
+	defer func() { in.wholeNumbers = false }()
+	out, err := e.result(in, route, path)
 	switch {
 	case e.Absent(err), err == nil && isNull(out):
 		return "", errEmptyIdentifier
@@ -63,12 +63,12 @@ func (e *Expression) Identifier(q *Input, route *urlpath.Template, path []string
 
 // NormalizedIdentifier is [Expression.Identifier] for the call with each of its texts normalized. A function such as
 // upperAscii() then gives one result for all the encodings of a text.
-func (e *Expression) NormalizedIdentifier(q *Input, route *urlpath.Template, path []string) (string, error) {
+func (e *Expression) NormalizedIdentifier(in *Input, route *urlpath.Template, path []string) (string, error) {
 	segments := make([]string, len(path))
 	for i, segment := range path {
 		segments[i] = unique.Normalize(segment)
 	}
-	normalized := q.withCall(q.Call, q.Reading())
+	normalized := in.withCall(in.Call, in.Reading())
 	normalized.normalTexts = true
 	return e.Identifier(normalized, route, segments)
 }

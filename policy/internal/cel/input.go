@@ -64,30 +64,30 @@ type Input struct {
 }
 
 // Reading returns the reading of the call that conditions use.
-func (q *Input) Reading() *request.Reading {
-	if q.reading == nil {
-		q.reading = request.Read(q.Call)
+func (in *Input) Reading() *request.Reading {
+	if in.reading == nil {
+		in.reading = request.Read(in.Call)
 	}
-	return q.reading
+	return in.reading
 }
 
 // Redacted returns the input for a redacted copy of the call.
-func (q *Input) Redacted(call approvals.Call) *Input {
-	return q.withCall(call, q.Reading().Redacted(call))
+func (in *Input) Redacted(call approvals.Call) *Input {
+	return in.withCall(call, in.Reading().Redacted(call))
 }
 
 // withCall returns a copy of the input that has evaluated nothing yet.
-func (q *Input) withCall(call approvals.Call, reading *request.Reading) *Input {
-	out := *q
+func (in *Input) withCall(call approvals.Call, reading *request.Reading) *Input {
+	out := *in
 	out.Call, out.reading, out.spent, out.results = call, reading, 0, nil
 	out.query, out.queryAll, out.form, out.formAll, out.headers = nil, nil, nil, nil, nil
 	return &out
 }
 
 // CacheResults makes later evaluations of the same condition reuse the first result.
-func (q *Input) CacheResults() {
-	if q.results == nil {
-		q.results = make(map[resultKey]result)
+func (in *Input) CacheResults() {
+	if in.results == nil {
+		in.results = make(map[resultKey]result)
 	}
 }
 
@@ -118,27 +118,27 @@ const (
 
 // Eval reports whether a rule's condition is true for a call that matches the rule's path. The error may quote the
 // call, so show it only through [Condition.Describe].
-func (c *Condition) Eval(q *Input, rule int, route *urlpath.Template, path []string) (bool, error) {
+func (c *Condition) Eval(in *Input, rule int, route *urlpath.Template, path []string) (bool, error) {
 	key := resultKey{rule: rule}
-	if q.results != nil && c.anyPath {
+	if in.results != nil && c.anyPath {
 		key.path = urlpath.Join(path)
 	}
-	known, again := q.results[key]
+	known, again := in.results[key]
 	if again {
 		return known.yes, known.err
 	}
-	yes, err := c.evaluate(q, route, path)
-	if q.results != nil {
-		q.results[key] = result{yes: yes, err: err}
+	yes, err := c.evaluate(in, route, path)
+	if in.results != nil {
+		in.results[key] = result{yes: yes, err: err}
 	}
 	return yes, err
 }
 
-func (c *Condition) evaluate(q *Input, route *urlpath.Template, path []string) (bool, error) {
-	out, err := c.run(q, route, path)
+func (c *Condition) evaluate(in *Input, route *urlpath.Template, path []string) (bool, error) {
+	out, err := c.run(in, route, path)
 	switch {
 	case err != nil:
-		return false, c.blameNull(err, q.nulls)
+		return false, c.blameNull(err, in.nulls)
 	case out == types.True:
 		return true, nil
 	case out == types.False:
@@ -148,66 +148,66 @@ func (c *Condition) evaluate(q *Input, route *urlpath.Template, path []string) (
 }
 
 // run evaluates the program and adds its cost to the call's.
-func (c *Condition) run(q *Input, route *urlpath.Template, path []string) (ref.Val, error) {
-	if q.spent >= maxCostOfCall {
+func (c *Condition) run(in *Input, route *urlpath.Template, path []string) (ref.Val, error) {
+	if in.spent >= maxCostOfCall {
 		return nil, errTooCostly
 	}
-	q.route, q.segments, q.loopTests, q.missed, q.nulls = route, path, c.loopTests, nil, nil
-	out, details, err := c.program.Eval(q)
+	in.route, in.segments, in.loopTests, in.missed, in.nulls = route, path, c.loopTests, nil, nil
+	out, details, err := c.program.Eval(in)
 	if cost := details.ActualCost(); cost != nil {
-		q.spent += *cost
+		in.spent += *cost
 	}
 	return out, err
 }
 
 // Parent implements [cel.Activation]: there is none.
-func (q *Input) Parent() cel.Activation { return nil }
+func (in *Input) Parent() cel.Activation { return nil }
 
 // ResolveName implements [cel.Activation].
-func (q *Input) ResolveName(name string) (any, bool) {
-	if q.response != nil {
-		return q.resolveResponse(name)
+func (in *Input) ResolveName(name string) (any, bool) {
+	if in.response != nil {
+		return in.resolveResponse(name)
 	}
-	if q.ToolOnly && !knownWithTool[name] {
+	if in.ToolOnly && !knownWithTool[name] {
 		return types.WrapErr(errNotKnown), true
 	}
 	switch name {
 	case "tool":
-		return q.Tool, true
+		return in.Tool, true
 	case "args":
-		return q.arguments(), true
+		return in.arguments(), true
 	case "method":
-		return q.Call.Method, true
+		return in.Call.Method, true
 	case "path":
-		return "/" + urlpath.Join(q.segments), true
+		return "/" + urlpath.Join(in.segments), true
 	case "vars":
-		return q.route.Values(q.segments), true
+		return in.route.Values(in.segments), true
 	case "query":
-		return once(&q.query, func() any { return parameters("query", q.texts(q.Reading().Query())) }), true
+		return once(&in.query, func() any { return parameters("query", in.texts(in.Reading().Query())) }), true
 	case "query_all":
-		return once(&q.queryAll, func() any { return parameters("query", q.convert(q.Reading().QueryAll())) }), true
+		return once(&in.queryAll, func() any { return parameters("query", in.convert(in.Reading().QueryAll())) }), true
 	case "form":
-		return once(&q.form, func() any { return parameters("form", q.texts(q.Reading().Form())) }), true
+		return once(&in.form, func() any { return parameters("form", in.texts(in.Reading().Form())) }), true
 	case "form_all":
-		return once(&q.formAll, func() any { return parameters("form", q.convert(q.Reading().FormAll())) }), true
+		return once(&in.formAll, func() any { return parameters("form", in.convert(in.Reading().FormAll())) }), true
 	case "graphql.operation":
-		return q.convert(q.Reading().GraphQL().Operation), true
+		return in.convert(in.Reading().GraphQL().Operation), true
 	case "graphql.fields":
-		return q.convert(q.Reading().GraphQL().Fields), true
+		return in.convert(in.Reading().GraphQL().Fields), true
 	case "headers":
-		return once(&q.headers, func() any { return q.texts(q.Reading().Headers()) }), true
+		return once(&in.headers, func() any { return in.texts(in.Reading().Headers()) }), true
 	case "body":
-		return q.convert(q.Reading().Body()), true
+		return in.convert(in.Reading().Body()), true
 	case "preview":
-		return q.preview, q.preview != nil
+		return in.preview, in.preview != nil
 	case "caller.name":
-		return q.Caller, true
+		return in.Caller, true
 	case "caller.owners":
-		return q.Owners, true
+		return in.Owners, true
 	case "on_behalf_of":
-		return once(&q.behalf, q.person), true
+		return once(&in.behalf, in.person), true
 	case "now":
-		return types.Timestamp{Time: q.Now.UTC()}, true
+		return types.Timestamp{Time: in.Now.UTC()}, true
 	}
 	return nil, false
 }
@@ -221,12 +221,12 @@ func once(known *any, find func() any) any {
 
 // person returns on_behalf_of. An account that belongs to exactly one person is replaced by that
 // person's name, so that an alias cannot bypass a condition.
-func (q *Input) person() any {
-	if q.OnBehalfOf == "" {
+func (in *Input) person() any {
+	if in.OnBehalfOf == "" {
 		return ""
 	}
-	if named := q.PeopleNamed(q.OnBehalfOf); len(named) == 1 {
+	if named := in.PeopleNamed(in.OnBehalfOf); len(named) == 1 {
 		return named[0]
 	}
-	return q.OnBehalfOf
+	return in.OnBehalfOf
 }

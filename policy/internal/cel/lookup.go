@@ -15,49 +15,49 @@ import (
 )
 
 // convert returns a value of the call as a CEL value. An absent or ambiguous value becomes an error value.
-func (q *Input) convert(v request.Value) ref.Val {
+func (in *Input) convert(v request.Value) ref.Val {
 	switch v.Kind() {
 	case request.Absent:
 	case request.Ambiguous:
-		if q.numberTexts && q.response != nil && plainNumber.MatchString(v.OutOfRange()) { // an ID can have any length
+		if in.numberTexts && in.response != nil && plainNumber.MatchString(v.OutOfRange()) { // an ID can have any length
 			return types.String(v.OutOfRange())
 		}
 	case request.Null:
-		return jsonNull{of: &lookup{input: q, object: v}}
+		return jsonNull{of: &lookup{input: in, object: v}}
 	case request.Bool:
 		return types.Bool(v.Text() == "true")
 	case request.Int:
 		return types.Int(v.Int())
 	case request.Float:
-		if q.numberTexts && plainNumber.MatchString(v.Text()) {
+		if in.numberTexts && plainNumber.MatchString(v.Text()) {
 			return types.String(v.Text())
 		}
-		if q.ExactNumbers && !v.Exact() {
+		if in.ExactNumbers && !v.Exact() {
 			return types.WrapErr(errNumberRange)
 		}
-		if f := v.Float(); q.wholeNumbers && f == math.Trunc(f) && math.Abs(f) < maxExactInteger {
+		if f := v.Float(); in.wholeNumbers && f == math.Trunc(f) && math.Abs(f) < maxExactInteger {
 			return types.Int(f)
 		}
 		return types.Double(v.Float())
 	case request.String:
-		if q.normalTexts {
+		if in.normalTexts {
 			return types.String(unique.Normalize(v.Text()))
 		}
 		return types.String(v.Text())
 	case request.List:
-		return list{input: q, items: v}
+		return list{input: in, items: v}
 	case request.Object:
-		return &lookup{input: q, object: v}
+		return &lookup{input: in, object: v}
 	}
 	return types.WrapErr(v.Err())
 }
 
 // texts is like convert for the query, the form or the headers, in which an absent name reads as "".
-func (q *Input) texts(v request.Value) ref.Val {
+func (in *Input) texts(v request.Value) ref.Val {
 	if v.Kind() != request.Object {
-		return q.convert(v)
+		return in.convert(v)
 	}
-	return &lookup{input: q, object: v, missing: types.String("")}
+	return &lookup{input: in, object: v, missing: types.String("")}
 }
 
 // jsonNull is null in a body. It is the only scalar that has() accepts: has(body.a.b) is false when a is null and an

@@ -92,20 +92,20 @@ func stringLiterals(e celast.Expr) (out []string) {
 }
 
 // loopMisses reports whether a loop of the running condition misses one of the names of the form or the query.
-func (q *Input) loopMisses(source string, names []string) bool {
-	tests := q.loopTests[source]
+func (in *Input) loopMisses(source string, names []string) bool {
+	tests := in.loopTests[source]
 	if len(tests) == 0 {
 		return false
 	}
-	misses, known := q.missed[source]
+	misses, known := in.missed[source]
 	if !known {
 		misses = slices.ContainsFunc(names, func(name string) bool {
 			return slices.ContainsFunc(tests, func(t request.NameTest) bool { return t.Misses(name) })
 		})
-		if q.missed == nil {
-			q.missed = make(map[string]bool)
+		if in.missed == nil {
+			in.missed = make(map[string]bool)
 		}
-		q.missed[source] = misses
+		in.missed[source] = misses
 	}
 	return misses
 }

@@ -36,7 +36,7 @@ func testWith(test func(name, literal string) bool) func(string) func(string) bo
 }
 
 // collectNames records the literals that a call compares with a name.
-func (k *checker) collectNames(call celast.CallExpr) { eachTest(call, k.addNames) }
+func (ch *checker) collectNames(call celast.CallExpr) { eachTest(call, ch.addNames) }
 
 // eachTest visits the operands of a comparison, both ways, or those of a string function such as startsWith. function
 // is "" for a comparison.
@@ -55,8 +55,8 @@ func eachTest(call celast.CallExpr, visit func(subject, other celast.Expr, funct
 	}
 }
 
-func (k *checker) addNames(subject, other celast.Expr, function string) {
-	subject = k.source(subject)
+func (ch *checker) addNames(subject, other celast.Expr, function string) {
+	subject = ch.source(subject)
 	if call := subject.AsCall(); call.FunctionName() == operators.Index {
 		subject = call.Args()[0]
 	}
@@ -64,17 +64,17 @@ func (k *checker) addNames(subject, other celast.Expr, function string) {
 	if variable != "caller.name" && variable != "caller.owners" && variable != "on_behalf_of" {
 		return
 	}
-	for _, e := range k.choices(other) {
+	for _, e := range ch.choices(other) {
 		if text, ok := literalText(e); ok && (text != "" || variable != "on_behalf_of") {
-			line, col := k.where(e.ID())
-			k.Names = append(k.Names, nameUse{Variable: variable, Function: function, Text: text, Line: line, Col: col})
+			line, col := ch.where(e.ID())
+			ch.Names = append(ch.Names, nameUse{Variable: variable, Function: function, Text: text, Line: line, Col: col})
 		}
 	}
 }
 
 // choices returns an expression, with its elements if it is a list and its keys if it is a map.
-func (k *checker) choices(e celast.Expr) []celast.Expr {
-	e = k.source(e)
+func (ch *checker) choices(e celast.Expr) []celast.Expr {
+	e = ch.source(e)
 	out := append([]celast.Expr{e}, e.AsList().Elements()...)
 	for _, entry := range e.AsMap().Entries() {
 		out = append(out, entry.AsMapEntry().Key())
@@ -83,8 +83,8 @@ func (k *checker) choices(e celast.Expr) []celast.Expr {
 }
 
 // source returns the expression that a macro variable iterates over, or e itself.
-func (k *checker) source(e celast.Expr) celast.Expr {
-	if over, ok := k.ranges[e.AsIdent()]; ok {
+func (ch *checker) source(e celast.Expr) celast.Expr {
+	if over, ok := ch.ranges[e.AsIdent()]; ok {
 		return over
 	}
 	return e

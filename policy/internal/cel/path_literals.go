@@ -21,12 +21,12 @@ type pathTest struct {
 }
 
 // collectPathTests records the literals that a call compares with the path.
-func (k *checker) collectPathTests(call celast.CallExpr) {
+func (ch *checker) collectPathTests(call celast.CallExpr) {
 	eachTest(call, func(subject, other celast.Expr, function string) {
-		if !k.readsPath(subject) {
+		if !ch.readsPath(subject) {
 			return
 		}
-		for _, e := range k.choices(other) {
+		for _, e := range ch.choices(other) {
 			text, literal := literalText(e)
 			if !literal {
 				continue
@@ -36,14 +36,14 @@ func (k *checker) collectPathTests(call celast.CallExpr) {
 				t.passes = NameTests[function](text)
 			}
 			t.atEnd = function == "" || function == overloads.EndsWith
-			k.pathTests = append(k.pathTests, t)
+			ch.pathTests = append(ch.pathTests, t)
 		}
 	})
 }
 
 // readsPath reports whether an expression depends on path or vars.
-func (k *checker) readsPath(e celast.Expr) (found bool) {
-	celast.PreOrderVisit(k.source(e), celast.NewExprVisitor(func(part celast.Expr) {
+func (ch *checker) readsPath(e celast.Expr) (found bool) {
+	celast.PreOrderVisit(ch.source(e), celast.NewExprVisitor(func(part celast.Expr) {
 		found = found || part.AsIdent() == "path" || part.AsIdent() == "vars"
 	}))
 	return found
@@ -107,8 +107,8 @@ var queryText = regexp.MustCompile(`\?[\w-]+=`)
 // EvalLoosely is [Condition.Eval] that also tries the spellings of the path that a template would match, and returns the
 // one that matched. It tries only those that equal a literal of the condition. Any other spelling would make a test such
 // as !path.endsWith(".json") true for every call.
-func (c *Condition) EvalLoosely(q *Input, rule int, route *urlpath.Template, path []string) (spelled []string, yes bool, err error) {
-	if c.losesLiteral(route, q.Written, path) {
+func (c *Condition) EvalLoosely(in *Input, rule int, route *urlpath.Template, path []string) (spelled []string, yes bool, err error) {
+	if c.losesLiteral(route, in.Written, path) {
 		return path, false, nil
 	}
 	spellings, forAll := [][]string{path}, path
@@ -129,7 +129,7 @@ func (c *Condition) EvalLoosely(q *Input, rule int, route *urlpath.Template, pat
 		}
 	}
 	for _, s := range spellings {
-		if yes, err = c.Eval(q, rule, route, s); yes || err != nil {
+		if yes, err = c.Eval(in, rule, route, s); yes || err != nil {
 			return s, yes, err
 		}
 	}

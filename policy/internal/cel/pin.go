@@ -17,13 +17,13 @@ const errNotScalar = inputError("it is an object or a list, not a single value")
 
 // Field returns one value of a call as JSON. name is a variable with its keys, such as "body.customer.id",
 // "body.items.0.sku" or "vars.id". It reads the call as strictly as a condition does. The error never quotes the call.
-func (q *Input) Field(name string, route *urlpath.Template, path []string) (string, error) {
-	return scalarJSON(q.field(name, route, path))
+func (in *Input) Field(name string, route *urlpath.Template, path []string) (string, error) {
+	return scalarJSON(in.field(name, route, path))
 }
 
 // Amount is [Input.Field] for a number that is not negative, or for text that holds one. It returns a decimal number.
-func (q *Input) Amount(name string, route *urlpath.Template, path []string) (string, error) {
-	value := q.field(name, route, path)
+func (in *Input) Amount(name string, route *urlpath.Template, path []string) (string, error) {
+	value := in.field(name, route, path)
 	if _, err := scalarJSON(value); err != nil {
 		return "", err
 	}
@@ -32,15 +32,15 @@ func (q *Input) Amount(name string, route *urlpath.Template, path []string) (str
 
 // field returns one value of a call, or an error value. What the call lacks is an error, although a condition would read
 // it as "".
-func (q *Input) field(name string, route *urlpath.Template, path []string) ref.Val {
-	defer q.exactly()()
-	q.route, q.segments = route, path
+func (in *Input) field(name string, route *urlpath.Template, path []string) ref.Val {
+	defer in.exactly()()
+	in.route, in.segments = route, path
 	root, rest, nested := strings.Cut(name, ".")
-	found, _ := q.ResolveName(root)
+	found, _ := in.ResolveName(root)
 	value := types.DefaultTypeAdapter.NativeToValue(found)
 	switch {
 	case root == "path": // as it is sent: two spellings may name two objects
-		value = types.String(q.Call.Path)
+		value = types.String(in.Call.Path)
 	case (root == "body" || root == "args") && nested:
 		for key := range strings.SplitSeq(rest, ".") {
 			value = member(value, key)

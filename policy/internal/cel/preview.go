@@ -10,11 +10,11 @@ import (
 const errPreview = inputError("the preview is not strict JSON")
 
 // SetPreview sets the variable preview of summaries to a JSON object.
-func (q *Input) SetPreview(object []byte) {
+func (in *Input) SetPreview(object []byte) {
 	if v := request.ParseJSON(object); v.Err() != nil {
-		q.preview = types.WrapErr(errPreview)
+		in.preview = types.WrapErr(errPreview)
 	} else {
-		q.preview = q.convert(v)
+		in.preview = in.convert(v)
 	}
 }
 

@@ -74,9 +74,9 @@ func ResponseInput(r approvals.Result, op preset.Operation) *Input {
 
 // ResultText evaluates an expression from [CompileResult] to at most limit characters. It returns false if the expression
 // fails or gives null.
-func (e *Expression) ResultText(q *Input, limit int) (string, bool) {
-	q.numberTexts, q.response.parsed = e.field, nil // a number alone keeps the digits that the upstream sent
-	out, err := e.result(q, nil, nil)
+func (e *Expression) ResultText(in *Input, limit int) (string, bool) {
+	in.numberTexts, in.response.parsed = e.field, nil // a number alone keeps the digits that the upstream sent
+	out, err := e.result(in, nil, nil)
 	if err != nil || isNull(out) {
 		return "", false
 	}
@@ -97,35 +97,35 @@ func (c *Condition) EvalResponse(r approvals.Result) (bool, error) {
 	return c.evaluate(&Input{response: &response{Result: r}}, nil, nil)
 }
 
-func (q *Input) resolveResponse(name string) (any, bool) {
+func (in *Input) resolveResponse(name string) (any, bool) {
 	switch name {
 	case "response.status":
-		return q.response.Status, true
+		return in.response.Status, true
 	case "response.headers":
 		// Different values of one header are ambiguous. Joined, they would pass a test such as != "failed".
-		distinct := slices.Compact(slices.Clone(q.response.Headers))
+		distinct := slices.Compact(slices.Clone(in.response.Headers))
 		headers := request.Read(approvals.Call{Headers: distinct}).Headers()
-		if q.response.stored {
-			return q.convert(headers), true
+		if in.response.stored {
+			return in.convert(headers), true
 		}
-		return q.texts(headers), true
+		return in.texts(headers), true
 	case "response.body":
-		return once(&q.response.parsed, q.responseBody), true
+		return once(&in.response.parsed, in.responseBody), true
 	}
 	return nil, false
 }
 
-func (q *Input) responseBody() any {
-	if q.response.Truncated {
+func (in *Input) responseBody() any {
+	if in.response.Truncated {
 		return types.WrapErr(errResponseCut)
 	}
-	body := request.ParseJSON(bytes.TrimPrefix(q.response.Body, []byte("\uFEFF")))
-	text := bytes.TrimSpace(q.response.Body)
-	verbatim := q.numberTexts && bytes.IndexAny(text, "-0123456789") == 0 // 4821e07 may be a commit, and no number
+	body := request.ParseJSON(bytes.TrimPrefix(in.response.Body, []byte("\uFEFF")))
+	text := bytes.TrimSpace(in.response.Body)
+	verbatim := in.numberTexts && bytes.IndexAny(text, "-0123456789") == 0 // 4821e07 may be a commit, and no number
 	if body.Err() == nil && !verbatim {
-		return q.convert(body)
+		return in.convert(body)
 	}
-	if q.response.stored && len(text) > 0 {
+	if in.response.stored && len(text) > 0 {
 		return types.String(text)
 	}
 	return types.WrapErr(errResponseJSON)

@@ -62,13 +62,13 @@ func compileScalar(envs formatEnvs, text string) (*Expression, []Fault) {
 
 // Scalar evaluates the expression to a bool or a string. A number becomes its exact decimal string. Scalar returns nil if
 // the expression fails or gives any other value, and for a parameter or header that is absent.
-func (e *Expression) Scalar(q *Input, route *urlpath.Template, path []string) any {
-	q.numberTexts = e.field
-	if q.response != nil {
-		q.response.parsed = nil // its numbers depend on numberTexts
+func (e *Expression) Scalar(in *Input, route *urlpath.Template, path []string) any {
+	in.numberTexts = e.field
+	if in.response != nil {
+		in.response.parsed = nil // its numbers depend on numberTexts
 	}
-	defer func() { q.numberTexts = false }()
-	out, err := e.result(q, route, path)
+	defer func() { in.numberTexts = false }()
+	out, err := e.result(in, route, path)
 	if err != nil || isNull(out) {
 		return nil
 	}

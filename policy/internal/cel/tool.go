@@ -8,9 +8,9 @@ const errNotKnown = inputError("it depends on more than the caller and the tool"
 var knownWithTool = map[string]bool{"tool": true, "method": true, "path": true, "vars": true, "caller.name": true, "caller.owners": true}
 
 // arguments returns the variable args. A tool's arguments are the body of its call. An HTTP call has none.
-func (q *Input) arguments() any {
-	if q.Tool == "" {
-		return q.convert(request.ParseJSON([]byte("{}")))
+func (in *Input) arguments() any {
+	if in.Tool == "" {
+		return in.convert(request.ParseJSON([]byte("{}")))
 	}
-	return q.convert(q.Reading().Body())
+	return in.convert(in.Reading().Body())
 }

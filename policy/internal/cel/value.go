@@ -96,8 +96,8 @@ func compileExpression(envs formatEnvs, text string, checks ...interpreter.Inter
 
 // Format evaluates the expression, and returns its result as text of at most limit characters. Show the error only
 // through [Expression.Explain].
-func (e *Expression) Format(q *Input, route *urlpath.Template, path []string, limit int) (Value, error) {
-	out, err := e.result(q, route, path)
+func (e *Expression) Format(in *Input, route *urlpath.Template, path []string, limit int) (Value, error) {
+	out, err := e.result(in, route, path)
 	if err != nil {
 		return Value{}, err
 	}
@@ -111,12 +111,12 @@ func (e *Expression) Format(q *Input, route *urlpath.Template, path []string, li
 	return v, err
 }
 
-func (e *Expression) result(q *Input, route *urlpath.Template, path []string) (ref.Val, error) {
-	defer q.exactly()()
-	if q.Operation.StripeUnits {
-		return e.stripe().run(q, route, path)
+func (e *Expression) result(in *Input, route *urlpath.Template, path []string) (ref.Val, error) {
+	defer in.exactly()()
+	if in.Operation.StripeUnits {
+		return e.stripe().run(in, route, path)
 	}
-	return e.run(q, route, path)
+	return e.run(in, route, path)
 }
 
 // Absent reports whether an error only means that the call lacks the field which the expression names.
@@ -187,13 +187,13 @@ func isMoneyCall(call celast.CallExpr) bool {
 
 // wholeDivisions reports each division that drops the remainder if the call has a whole number.
 func (c *Condition) wholeDivisions() []Fault {
-	k := checker{Condition: c}
+	ch := checker{Condition: c}
 	celast.PreOrderVisit(c.tree.Expr(), celast.NewExprVisitor(func(e celast.Expr) {
 		if call := e.AsCall(); call.FunctionName() == operators.Divide && !slices.ContainsFunc(call.Args(), c.isDecimal) {
-			k.fault(e, "divide by a decimal such as 100.0, or write "+examples["money"], "this division drops the remainder, so 5050 / 100 is shown as 50")
+			ch.fault(e, "divide by a decimal such as 100.0, or write "+examples["money"], "this division drops the remainder, so 5050 / 100 is shown as 50")
 		}
 	}))
-	return k.faults
+	return ch.faults
 }
 
 // isDecimal reports whether a number is a double for every call. Arithmetic with one double gives a double.

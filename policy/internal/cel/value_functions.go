@@ -197,13 +197,13 @@ func count(args []ref.Val) (string, error) {
 
 // checkCurrencies reports literal currencies that money() would refuse.
 func (c *Condition) checkCurrencies() []Fault {
-	k := checker{Condition: c}
+	ch := checker{Condition: c}
 	celast.PreOrderVisit(c.tree.Expr(), celast.NewExprVisitor(func(e celast.Expr) {
 		if call := e.AsCall(); isMoneyCall(call) {
 			if code, literal := literalText(call.Args()[1]); literal && !currencyPattern.MatchString(code) {
-				k.fault(call.Args()[1], `write a code such as "EUR"`, string(errCurrency))
+				ch.fault(call.Args()[1], `write a code such as "EUR"`, string(errCurrency))
 			}
 		}
 	}))
-	return k.faults
+	return ch.faults
 }

@@ -24,24 +24,24 @@ type generatedConfig struct {
 }
 
 // writePolicy writes the demo configuration to the data directory. It keeps a file that the user has edited.
-func (p *demo) writePolicy() error {
+func (d *demo) writePolicy() error {
 	var b strings.Builder
-	if err := template.Must(template.New("dev.yaml").Parse(configTemplate)).Execute(&b, p.addresses); err != nil {
+	if err := template.Must(template.New("dev.yaml").Parse(configTemplate)).Execute(&b, d.addresses); err != nil {
 		return err
 	}
-	generated, err := p.addFlags(b.String())
+	generated, err := d.addFlags(b.String())
 	if err != nil {
 		return err
 	}
-	text, err := p.keepEdits(generated)
+	text, err := d.keepEdits(generated)
 	if err != nil {
 		return err
 	}
-	if err := replaceFile(p.configPath(), []byte(text)); err != nil {
+	if err := replaceFile(d.configPath(), []byte(text)); err != nil {
 		return err
 	}
-	record, _ := json.Marshal(generatedConfig{Text: generated, Addresses: p.addresses}) // strings always marshal
-	return replaceFile(p.configPath()+".generated", record)
+	record, _ := json.Marshal(generatedConfig{Text: generated, Addresses: d.addresses}) // strings always marshal
+	return replaceFile(d.configPath()+".generated", record)
 }
 
 func replaceFile(path string, content []byte) error {
@@ -56,8 +56,8 @@ var demoPort = regexp.MustCompile(`(127\.0\.0\.1|localhost):\d+`)
 
 // keepEdits returns the edited configuration with this start's ports, or generated if there are no edits. With --fresh,
 // or without a record of the last start, it moves a differing file to a backup.
-func (p *demo) keepEdits(generated string) (string, error) {
-	current, err := os.ReadFile(p.configPath())
+func (d *demo) keepEdits(generated string) (string, error) {
+	current, err := os.ReadFile(d.configPath())
 	if errors.Is(err, os.ErrNotExist) {
 		return generated, nil
 	}
@@ -65,16 +65,16 @@ func (p *demo) keepEdits(generated string) (string, error) {
 		return "", err
 	}
 	var last generatedConfig
-	record, err := os.ReadFile(p.configPath() + ".generated")
+	record, err := os.ReadFile(d.configPath() + ".generated")
 	known := err == nil && json.Unmarshal(record, &last) == nil
 	switch text := string(current); {
 	case text == last.Text, !known && demoPort.ReplaceAllString(text, "") == demoPort.ReplaceAllString(generated, ""):
 		return generated, nil
-	case known && !p.fresh:
-		return p.addFlags(movePorts(addKeys.Replace(text), last.Addresses, p.addresses))
+	case known && !d.fresh:
+		return d.addFlags(movePorts(addKeys.Replace(text), last.Addresses, d.addresses))
 	}
-	p.backup = p.configPath() + ".before"
-	return generated, os.Rename(p.configPath(), p.backup)
+	d.backup = d.configPath() + ".before"
+	return generated, os.Rename(d.configPath(), d.backup)
 }
 
 // addKeys gives bo and chen their keys in a configuration that an earlier version wrote.
@@ -99,38 +99,38 @@ func movePorts(text string, from, to addresses) string {
 }
 
 // addFlags adds what --upstream and --callback name to a configuration.
-func (p *demo) addFlags(text string) (string, error) {
-	text, err := p.addUpstream(text)
-	if err != nil || p.app == nil {
+func (d *demo) addFlags(text string) (string, error) {
+	text, err := d.addUpstream(text)
+	if err != nil || d.app == nil {
 		return text, err
 	}
 	// An entry that an earlier start wrote is replaced, because a test's receiver has a new port each time.
 	before, after, found := strings.Cut(appOrigin.ReplaceAllString(text, "$1"), "origins: [")
 	if !found {
-		return "", fmt.Errorf("--callback: %s has no list origins. Add the receiver to the file yourself", p.configPath())
+		return "", fmt.Errorf("--callback: %s has no list origins. Add the receiver to the file yourself", d.configPath())
 	}
-	return before + "origins: [" + p.app.YAML() + ", " + after, nil
+	return before + "origins: [" + d.app.YAML() + ", " + after, nil
 }
 
 var appOrigin = regexp.MustCompile(`(origins: \[)\{origin: "[^"]*", verification: required(?:, verify: "[^"]*")?\}, `)
 
 // addUpstream adds the API of --upstream and its starter rules to a configuration, unless it has them already.
-func (p *demo) addUpstream(text string) (string, error) {
-	if p.gated == nil {
+func (d *demo) addUpstream(text string) (string, error) {
+	if d.gated == nil {
 		return text, nil
 	}
-	name := p.gated.Name
-	if config, err := policy.ParseUnresolved(p.configPath(), []byte(text)); err == nil {
-		if up, ok := config.Upstream(name); ok && strings.TrimRight(up.BaseURL.String(), "/") == p.gated.URL {
+	name := d.gated.Name
+	if config, err := policy.ParseUnresolved(d.configPath(), []byte(text)); err == nil {
+		if up, ok := config.Upstream(name); ok && strings.TrimRight(up.BaseURL.String(), "/") == d.gated.URL {
 			return text, nil
 		} else if ok {
-			return "", fmt.Errorf("--upstream: %s already has an upstream %s with another URL. Choose another name, or edit the file", p.configPath(), name)
+			return "", fmt.Errorf("--upstream: %s already has an upstream %s with another URL. Choose another name, or edit the file", d.configPath(), name)
 		}
 	}
-	rules := p.gated.Starter(name+"-", "[{name: security, need: [{from: [security], approvals: 1}]}]").Rules() + "\n"
-	for after, addition := range map[string]string{"\nupstreams:\n": p.gated.YAML(), "\nrules:\n": rules, "\n    upstreams: [": fmt.Sprintf("%q, ", name)} {
+	rules := d.gated.Starter(name+"-", "[{name: security, need: [{from: [security], approvals: 1}]}]").Rules() + "\n"
+	for after, addition := range map[string]string{"\nupstreams:\n": d.gated.YAML(), "\nrules:\n": rules, "\n    upstreams: [": fmt.Sprintf("%q, ", name)} {
 		if !strings.Contains(text, after) {
-			return "", fmt.Errorf("--upstream: %s has no line %q. Add the upstream to the file yourself", p.configPath(), strings.TrimSpace(after))
+			return "", fmt.Errorf("--upstream: %s has no line %q. Add the upstream to the file yourself", d.configPath(), strings.TrimSpace(after))
 		}
 		text = strings.Replace(text, after, after+addition, 1)
 	}
@@ -138,7 +138,7 @@ func (p *demo) addUpstream(text string) (string, error) {
 }
 
 // announceUpstream prints how to call the API of --upstream.
-func (p *demo) announceUpstream(w io.Writer) {
+func (d *demo) announceUpstream(w io.Writer) {
 	_, _ = fmt.Fprintf(w, "\n# your API, %s: reads are sent at once, and bo or chen approves the rest\ncurl -i %s/proxy/%s/PATH -H 'Authorization: Bearer %s'\n",
-		p.gated.URL, p.addresses.API, p.gated.Name, p.secrets.APIKey)
+		d.gated.URL, d.addresses.API, d.gated.Name, d.secrets.APIKey)
 }

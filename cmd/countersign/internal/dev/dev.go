@@ -133,15 +133,15 @@ func Run(ctx context.Context, o Options) (err error) {
 	return err
 }
 
-func newDemo(o Options) (p *demo, err error) {
-	p = &demo{fresh: o.Fresh}
+func newDemo(o Options) (d *demo, err error) {
+	d = &demo{fresh: o.Fresh}
 	if o.Upstream != "" {
-		p.gated, err = setup.ParseUpstream(o.Upstream, "", o.Getenv)
+		d.gated, err = setup.ParseUpstream(o.Upstream, "", o.Getenv)
 	}
 	if o.Callback != "" && err == nil {
-		p.app, err = setup.ParseReceiver(o.Callback)
+		d.app, err = setup.ParseReceiver(o.Callback)
 	}
-	return p, err
+	return d, err
 }
 
 func (o Options) prepareDir() (string, error) {
@@ -193,13 +193,13 @@ func checkDeletable(dir string) error {
 }
 
 // open opens the four ports and starts the Slack emulator, the upstream and the receiver.
-func (p *demo) open(ctx context.Context, o Options) error {
-	listeners, err := p.listen(ctx, o.Port)
+func (d *demo) open(ctx context.Context, o Options) error {
+	listeners, err := d.listen(ctx, o.Port)
 	if err != nil {
 		return err
 	}
-	p.listener = listeners[0]
-	p.addresses = addresses{
+	d.listener = listeners[0]
+	d.addresses = addresses{
 		Listen: listeners[0].Addr().String(), API: "http://" + listeners[0].Addr().String(),
 		Console: strings.Replace("http://"+listeners[0].Addr().String(), "127.0.0.1", "localhost", 1),
 		Slack:   "http://" + listeners[1].Addr().String(), Upstream: "http://" + listeners[2].Addr().String(),
@@ -228,27 +228,27 @@ func (p *demo) open(ctx context.Context, o Options) error {
 			people.UserGroups[i].Members = []string{"U02EVA"}
 		}
 	}
-	p.slack = emulator.New(emulator.Config{
-		BotToken: emulator.Secret(p.secrets.BotToken), SigningSecret: emulator.Secret(p.secrets.SigningSecret),
-		Workspace: people, BaseURL: p.addresses.Slack, Logger: o.Log, Scopes: slackapp.Starter().ScopeNames(),
-		InteractionsURL: p.addresses.API + "/slack/interactions", EventsURL: p.addresses.API + "/slack/events", CommandsURL: p.addresses.API + "/slack/commands",
+	d.slack = emulator.New(emulator.Config{
+		BotToken: emulator.Secret(d.secrets.BotToken), SigningSecret: emulator.Secret(d.secrets.SigningSecret),
+		Workspace: people, BaseURL: d.addresses.Slack, Logger: o.Log, Scopes: slackapp.Starter().ScopeNames(),
+		InteractionsURL: d.addresses.API + "/slack/interactions", EventsURL: d.addresses.API + "/slack/events", CommandsURL: d.addresses.API + "/slack/commands",
 	})
-	p.upstream = &demoUpstream{token: p.secrets.UpstreamToken}
-	p.receiver = &demoReceiver{secret: p.secrets.CallbackSecret, now: o.Now}
-	serveDemo(ctx, listeners[1], p.slack)
-	serveDemo(ctx, listeners[2], p.upstream)
-	serveDemo(ctx, listeners[3], p.receiver)
+	d.upstream = &demoUpstream{token: d.secrets.UpstreamToken}
+	d.receiver = &demoReceiver{secret: d.secrets.CallbackSecret, now: o.Now}
+	serveDemo(ctx, listeners[1], d.slack)
+	serveDemo(ctx, listeners[2], d.upstream)
+	serveDemo(ctx, listeners[3], d.receiver)
 	return nil
 }
 
 // listen opens four ports starting at port, or free ones if port is 0. Free ports are saved for the next start, because
 // open tickets are bound to the upstream's address.
-func (p *demo) listen(ctx context.Context, port int) ([]net.Listener, error) {
+func (d *demo) listen(ctx context.Context, port int) ([]net.Listener, error) {
 	if port != 0 {
 		return listenAll(ctx, [4]int{port, port + 1, port + 2, port + 3})
 	}
-	if p.secrets.Ports != [4]int{} {
-		if listeners, err := listenAll(ctx, p.secrets.Ports); err == nil {
+	if d.secrets.Ports != [4]int{} {
+		if listeners, err := listenAll(ctx, d.secrets.Ports); err == nil {
 			return listeners, nil
 		}
 	}
@@ -257,9 +257,9 @@ func (p *demo) listen(ctx context.Context, port int) ([]net.Listener, error) {
 		return nil, err
 	}
 	for i, l := range listeners {
-		p.secrets.Ports[i] = l.Addr().(*net.TCPAddr).Port
+		d.secrets.Ports[i] = l.Addr().(*net.TCPAddr).Port
 	}
-	return listeners, writeSecrets(p.statePath(), p.secrets)
+	return listeners, writeSecrets(d.statePath(), d.secrets)
 }
 
 func listenAll(ctx context.Context, ports [4]int) (out []net.Listener, err error) {
@@ -276,16 +276,16 @@ func listenAll(ctx context.Context, ports [4]int) (out []net.Listener, err error
 	return out, nil
 }
 
-func (p *demo) close() {
-	p.slack.Close()
-	_ = p.listener.Close()
+func (d *demo) close() {
+	d.slack.Close()
+	_ = d.listener.Close()
 }
 
 // stateFile holds the demo's keys and ports, and configFile its policy.
 const stateFile, configFile = "keys.json", "dev.yaml"
 
-func (p *demo) configPath() string { return filepath.Join(p.dir, configFile) }
-func (p *demo) statePath() string  { return filepath.Join(p.dir, stateFile) }
+func (d *demo) configPath() string { return filepath.Join(d.dir, configFile) }
+func (d *demo) statePath() string  { return filepath.Join(d.dir, stateFile) }
 
 // demoTimeout bounds reading a request's headers.
 const demoTimeout = 30 * time.Second

@@ -44,13 +44,13 @@ func TestTheDemoWaivesVerificationForThisMachineOnly(t *testing.T) {
 	t.Parallel()
 	secrets, err := loadSecrets(filepath.Join(t.TempDir(), "keys.json"), false)
 	require.NoError(t, err)
-	p := &demo{dir: t.TempDir(), addresses: addresses{
+	d := &demo{dir: t.TempDir(), addresses: addresses{
 		Listen: "127.0.0.1:1", API: "http://127.0.0.1:1", Slack: "http://127.0.0.1:2", Upstream: "http://127.0.0.1:3", Callback: "http://127.0.0.1:4",
 	}}
-	require.NoError(t, p.writePolicy())
-	config, err := policy.Load(p.configPath(), secrets.getenv)
+	require.NoError(t, d.writePolicy())
+	config, err := policy.Load(d.configPath(), secrets.getenv)
 	require.NoError(t, err)
-	text, err := os.ReadFile(p.configPath())
+	text, err := os.ReadFile(d.configPath())
 	require.NoError(t, err)
 	require.NoError(t, manual.CheckSchema(t, string(text)))
 	require.Empty(t, unreleased.Of(config).Advice())
@@ -86,15 +86,15 @@ func TestDevPrintsOneScreenAndSavesTheRest(t *testing.T) {
 	t.Parallel()
 	secrets, err := loadSecrets(filepath.Join(t.TempDir(), "keys.json"), false)
 	require.NoError(t, err)
-	p := &demo{dir: t.TempDir(), secrets: secrets, backup: "old.yaml", addresses: addresses{Slack: "http://127.0.0.1:2"}}
+	d := &demo{dir: t.TempDir(), secrets: secrets, backup: "old.yaml", addresses: addresses{Slack: "http://127.0.0.1:2"}}
 	var out strings.Builder
-	p.announce(&out, "postgres://demo", false)
+	d.announce(&out, "postgres://demo", false)
 	require.LessOrEqual(t, strings.Count(out.String(), "\n"), 20)
-	for _, want := range []string{p.addresses.Slack, "KEY=" + secrets.APIKey, p.examplesPath()} {
+	for _, want := range []string{d.addresses.Slack, "KEY=" + secrets.APIKey, d.examplesPath()} {
 		require.Contains(t, out.String(), want)
 	}
-	require.NoError(t, p.saveExamples("postgres://demo"))
-	saved, err := os.ReadFile(p.examplesPath())
+	require.NoError(t, d.saveExamples("postgres://demo"))
+	saved, err := os.ReadFile(d.examplesPath())
 	require.NoError(t, err)
 	for _, want := range []string{"postgres://demo", secrets.PersonKey, "/contacts/7", "claude mcp add"} {
 		require.Contains(t, string(saved), want)
@@ -105,19 +105,19 @@ func TestEditedPolicyOfAnEarlierVersionGetsTheNewKeys(t *testing.T) {
 	t.Parallel()
 	secrets, err := loadSecrets(filepath.Join(t.TempDir(), "keys.json"), false)
 	require.NoError(t, err)
-	p := &demo{dir: t.TempDir(), addresses: addresses{
+	d := &demo{dir: t.TempDir(), addresses: addresses{
 		Listen: "127.0.0.1:1", API: "http://127.0.0.1:1", Slack: "http://127.0.0.1:2", Upstream: "http://127.0.0.1:3", Callback: "http://127.0.0.1:4",
 	}}
-	require.NoError(t, p.writePolicy())
-	current, err := os.ReadFile(p.configPath())
+	require.NoError(t, d.writePolicy())
+	current, err := os.ReadFile(d.configPath())
 	require.NoError(t, err)
 	earlier := strings.NewReplacer(", key_sha256: env:DEMO_APPROVER_KEY_SHA256", "", ", key_sha256: env:DEMO_OPERATOR_KEY_SHA256", "").Replace(string(current))
-	require.NoError(t, replaceFile(p.configPath(), []byte(earlier+"# an edit\n")))
+	require.NoError(t, replaceFile(d.configPath(), []byte(earlier+"# an edit\n")))
 
-	require.NoError(t, p.writePolicy())
-	kept, err := os.ReadFile(p.configPath())
+	require.NoError(t, d.writePolicy())
+	kept, err := os.ReadFile(d.configPath())
 	require.NoError(t, err)
 	require.Equal(t, string(current)+"# an edit\n", string(kept))
-	_, err = policy.Load(p.configPath(), secrets.getenv)
+	_, err = policy.Load(d.configPath(), secrets.getenv)
 	require.NoError(t, err)
 }

@@ -17,7 +17,7 @@ func program() string {
 }
 
 // announceMCP prints the configuration that connects common MCP hosts to the demo.
-func (p *demo) announceMCP(w io.Writer) {
+func (d *demo) announceMCP(w io.Writer) {
 	command, _ := json.Marshal(program()) // a string always marshals
 	_, _ = fmt.Fprintf(w, `
 Connect an AI agent, and ask it to refund charge ch_1:
@@ -39,5 +39,5 @@ default_tools_approval_mode = "approve" # Countersign asks the approvers; withou
 
 # Claude Desktop (claude_desktop_config.json), and other hosts that only start programs
 {"mcpServers": {"countersign": {"command": %[3]s, "args": ["mcp", "--server", "%[1]s"], "env": {"COUNTERSIGN_KEY": "%[2]s"}}}}
-`, p.addresses.API, p.secrets.APIKey, command)
+`, d.addresses.API, d.secrets.APIKey, command)
 }

@@ -189,31 +189,31 @@ type reporter struct {
 	counts map[Level]int
 }
 
-func (s *reporter) ok(what string)       { s.add(LevelOK, what, "") }
-func (s *reporter) warn(what, do string) { s.add(LevelWarn, what, do) }
-func (s *reporter) fail(what, do string) { s.add(LevelFail, what, do) }
+func (r *reporter) ok(what string)       { r.add(LevelOK, what, "") }
+func (r *reporter) warn(what, do string) { r.add(LevelWarn, what, do) }
+func (r *reporter) fail(what, do string) { r.add(LevelFail, what, do) }
 
-func (s *reporter) add(level Level, what, do string) {
-	s.put(Finding{Level: level, What: what, Do: do})
+func (r *reporter) add(level Level, what, do string) {
+	r.put(Finding{Level: level, What: what, Do: do})
 }
 
-func (s *reporter) put(f Finding) {
-	if s.counts == nil {
-		s.counts = map[Level]int{}
+func (r *reporter) put(f Finding) {
+	if r.counts == nil {
+		r.counts = map[Level]int{}
 	}
-	s.counts[f.Level]++
-	f.Area = s.area
-	if s.json {
-		_ = json.NewEncoder(termtext.NewWriter(s.out)).Encode(f) // a closed pipe cannot be reported
+	r.counts[f.Level]++
+	f.Area = r.area
+	if r.json {
+		_ = json.NewEncoder(termtext.NewWriter(r.out)).Encode(f) // a closed pipe cannot be reported
 		return
 	}
 	what := f.What
 	if f.Do != "" {
 		what += "; " + f.Do
 	}
-	mark := map[Level]func(string) string{LevelOK: s.style.Good, LevelWarn: s.style.Alert, LevelFail: s.style.Bad}[f.Level]
-	row := []string{fmt.Sprintf("%-4s", f.Level), fmt.Sprintf("%-13s", s.area), termtext.Escape(what)}
-	_, _ = fmt.Fprint(s.out, s.style.Columns("", [][]string{row}, func(_, column int, text string) string {
+	mark := map[Level]func(string) string{LevelOK: r.style.Good, LevelWarn: r.style.Alert, LevelFail: r.style.Bad}[f.Level]
+	row := []string{fmt.Sprintf("%-4s", f.Level), fmt.Sprintf("%-13s", r.area), termtext.Escape(what)}
+	_, _ = fmt.Fprint(r.out, r.style.Columns("", [][]string{row}, func(_, column int, text string) string {
 		if column == 0 {
 			return mark(text)
 		}
@@ -225,9 +225,9 @@ func (s *reporter) put(f Finding) {
 var errChecksFailed = errors.New("some checks failed")
 
 // result returns an error if any check failed.
-func (s *reporter) result() error {
-	if n := s.counts[LevelFail]; n > 0 {
-		return fmt.Errorf("%w: %s, %s", errChecksFailed, plural.Count(n, "failure", "failures"), plural.Count(s.counts[LevelWarn], "warning", "warnings"))
+func (r *reporter) result() error {
+	if n := r.counts[LevelFail]; n > 0 {
+		return fmt.Errorf("%w: %s, %s", errChecksFailed, plural.Count(n, "failure", "failures"), plural.Count(r.counts[LevelWarn], "warning", "warnings"))
 	}
 	return nil
 }

@@ -42,17 +42,17 @@ func (s *Service) newLogWorkers(ctx context.Context, status *db.Log) (*logWorker
 	if err != nil {
 		return nil, err
 	}
-	k := &logWorkers{store: s.Store, status: status, log: c.Log}
-	k.integrator, err = ledger.NewIntegrator(ledger.IntegratorConfig{
+	w := &logWorkers{store: s.Store, status: status, log: c.Log}
+	w.integrator, err = ledger.NewIntegrator(ledger.IntegratorConfig{
 		Log: entries, Known: c.AuditKeys.EventKeys, LogKey: c.AuditKeys.LogKey, Beat: s.Store.BeatLog, Now: c.Now, Logger: c.Log,
 		Grew: func(ctx context.Context) {
-			if k.signer != nil {
-				k.signer.Look(ctx)
+			if w.signer != nil {
+				w.signer.Look(ctx)
 			}
 		},
 	})
 	if err != nil || c.AuditKeys.Checkpoint == nil {
-		return k, err
+		return w, err
 	}
 	if err := OpenCheckpointFile(ctx, c.AuditKeys.File); err != nil {
 		return nil, err
@@ -64,13 +64,13 @@ func (s *Service) newLogWorkers(ctx context.Context, status *db.Log) (*logWorker
 	if err := logkey.Check(ctx, checkpoints, c.AuditKeys.LogKey); err != nil { // the log would stop while calls go on
 		return nil, err
 	}
-	if k.signer, err = NewSigner(checkpoints, c.AuditKeys, c.Policy.Audit, c.Log); err != nil {
+	if w.signer, err = NewSigner(checkpoints, c.AuditKeys, c.Policy.Audit, c.Log); err != nil {
 		return nil, err
 	}
-	if err := k.signer.Certify(ctx); err != nil {
+	if err := w.signer.Certify(ctx); err != nil {
 		return nil, err
 	}
-	return k, s.Store.LookAtLog(ctx)
+	return w, s.Store.LookAtLog(ctx)
 }
 
 func (s *Service) openLog(ctx context.Context, role string, conns int32, own *db.Own) (*db.Log, error) {
@@ -96,14 +96,14 @@ func NewSigner(log *db.Log, keys AuditKeys, config policy.Audit, logger *slog.Lo
 
 // checkAtStart runs one signing round before any call is sent. If the database is older than its published checkpoints,
 // that holds all calls.
-func (k *logWorkers) checkAtStart(ctx context.Context) {
-	if k.signer == nil {
+func (w *logWorkers) checkAtStart(ctx context.Context) {
+	if w.signer == nil {
 		return
 	}
-	if err := k.signer.Round(ctx); err != nil {
-		k.log.WarnContext(ctx, "cannot sign the audit log at startup", slog.Any("error", err))
+	if err := w.signer.Round(ctx); err != nil {
+		w.log.WarnContext(ctx, "cannot sign the audit log at startup", slog.Any("error", err))
 	}
-	_ = k.store.LookAtLog(ctx) // so that the first timers know of a restore stop; a background loop tries again
+	_ = w.store.LookAtLog(ctx) // so that the first timers know of a restore stop; a background loop tries again
 }
 
 // announceLog posts audit log news to audit.publish.channel until ctx ends. The messages go through the Slack outbox
@@ -128,29 +128,29 @@ func (s *Service) announceLog(ctx context.Context) {
 }
 
 // run runs the workers until ctx ends, then flushes.
-func (k *logWorkers) run(ctx context.Context) {
+func (w *logWorkers) run(ctx context.Context) {
 	var running sync.WaitGroup
-	running.Go(func() { k.integrator.Run(ctx) })
-	if k.signer != nil {
-		running.Go(func() { k.signer.Run(ctx) })
+	running.Go(func() { w.integrator.Run(ctx) })
+	if w.signer != nil {
+		running.Go(func() { w.signer.Run(ctx) })
 	}
 	running.Wait()
-	k.flush(context.WithoutCancel(ctx))
+	w.flush(context.WithoutCancel(ctx))
 }
 
 // flush integrates and signs this process's last events, so that a checkpoint covers them while the service is down.
-func (k *logWorkers) flush(ctx context.Context) {
+func (w *logWorkers) flush(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, deadline.Of(flushTimeout))
 	defer cancel()
 	integrating, stop := context.WithTimeout(ctx, deadline.Of(integrateTimeout))
 	defer stop()
-	if err := k.integrator.Settle(integrating); err != nil {
-		k.log.WarnContext(ctx, "cannot add the last events to the audit log at shutdown", slog.Any("error", err))
+	if err := w.integrator.Settle(integrating); err != nil {
+		w.log.WarnContext(ctx, "cannot add the last events to the audit log at shutdown", slog.Any("error", err))
 	}
-	if k.signer == nil {
+	if w.signer == nil {
 		return
 	}
-	if err := k.signer.Settle(ctx); err != nil {
-		k.log.WarnContext(ctx, "cannot sign the audit log at shutdown", slog.Any("error", err))
+	if err := w.signer.Settle(ctx); err != nil {
+		w.log.WarnContext(ctx, "cannot sign the audit log at shutdown", slog.Any("error", err))
 	}
 }

@@ -170,7 +170,7 @@ func needsOperator(err error) bool {
 }
 
 // checkToken calls auth.test now and then, until ctx ends. The client remembers the result.
-func (c *slackApp) checkToken(ctx context.Context) {
+func (a *slackApp) checkToken(ctx context.Context) {
 	tick := time.NewTicker(refusedCheckInterval)
 	defer tick.Stop()
 	for idle := refusedCheckInterval; ; idle += refusedCheckInterval {
@@ -179,8 +179,8 @@ func (c *slackApp) checkToken(ctx context.Context) {
 			return
 		case <-tick.C:
 		}
-		if idle >= tokenCheckInterval || webapi.TokenRefused(c.client) {
-			_, _ = c.client.Auth(ctx) // it logs a failure
+		if idle >= tokenCheckInterval || webapi.TokenRefused(a.client) {
+			_, _ = a.client.Auth(ctx) // it logs a failure
 			idle = 0
 		}
 	}

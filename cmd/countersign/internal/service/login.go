@@ -75,20 +75,20 @@ func (s *Service) consoleLoginEnabled() bool {
 	return s.cfg.DemoLogin || slices.ContainsFunc(s.config.snapshot().Logins(), func(l policy.Login) bool { return l.ClientID != "" })
 }
 
-func (w loginProviders) begin(ctx context.Context, issuer string, a identity.Attempt) (string, error) {
-	return w.verifier.Begin(ctx, w.client(issuer), a)
+func (p loginProviders) begin(ctx context.Context, issuer string, a identity.Attempt) (string, error) {
+	return p.verifier.Begin(ctx, p.client(issuer), a)
 }
 
-func (w loginProviders) finish(ctx context.Context, issuer string, a identity.Attempt, code string) (identity.Identity, error) {
-	return w.verifier.Finish(ctx, w.client(issuer), a, code)
+func (p loginProviders) finish(ctx context.Context, issuer string, a identity.Attempt, code string) (identity.Identity, error) {
+	return p.verifier.Finish(ctx, p.client(issuer), a, code)
 }
 
 // client returns the console's OAuth client for an issuer.
-func (w loginProviders) client(issuer string) identity.Client {
-	c := w.current()
+func (p loginProviders) client(issuer string) identity.Client {
+	c := p.current()
 	for _, l := range c.Logins() {
 		if l.Issuer == issuer {
-			client := identity.Client{Issuer: issuer, ID: l.ClientID, Secret: l.ClientSecret.Reveal(), Redirect: w.console + "/console/login/return"}
+			client := identity.Client{Issuer: issuer, ID: l.ClientID, Secret: l.ClientSecret.Reveal(), Redirect: p.console + "/console/login/return"}
 			if l.Roles != nil {
 				client.Scope = l.Roles.Scope
 			}

@@ -49,56 +49,56 @@ type slackApp struct {
 
 // newSlackApp builds the Slack components. It starts nothing.
 func (s *Service) newSlackApp(ctx context.Context) (_ *slackApp, err error) {
-	c := &slackApp{log: s.cfg.Log, socketChanged: s.requestHeartbeat}
-	if err := c.connect(s); err != nil {
+	a := &slackApp{log: s.cfg.Log, socketChanged: s.requestHeartbeat}
+	if err := a.connect(s); err != nil {
 		return nil, fmt.Errorf("slack: %w", err)
 	}
-	if err := s.openDirectory(ctx, c.client); err != nil {
+	if err := s.openDirectory(ctx, a.client); err != nil {
 		return nil, err
 	}
-	c.people = s.people
+	a.people = s.people
 	key, err := s.Store.Secret(ctx, fingerprintSecret)
 	if err != nil {
 		return nil, err
 	}
 	// The planner, the sender and the handler refer to each other, but only once they run.
-	c.planner, err = notify.NewPlanner(notify.PlannerConfig{
-		Store: s.Store, Policy: c.people.Policy, FingerprintKey: key, PublicURL: s.cfg.pageURL(), Channels: c.isExternal,
-		Members: c.members, Home: c.home, Wake: func() { c.sender.Wake() }, Now: s.cfg.Now, Logger: s.cfg.Log,
+	a.planner, err = notify.NewPlanner(notify.PlannerConfig{
+		Store: s.Store, Policy: a.people.Policy, FingerprintKey: key, PublicURL: s.cfg.pageURL(), Channels: a.isExternal,
+		Members: a.members, Home: a.home, Wake: func() { a.sender.Wake() }, Now: s.cfg.Now, Logger: s.cfg.Log,
 		Permalink: func(ctx context.Context, channel, ts string) (string, error) {
-			return c.client.Permalink(ctx, webapi.Ref{Channel: channel, TS: ts})
+			return a.client.Permalink(ctx, webapi.Ref{Channel: channel, TS: ts})
 		},
 	})
 	if err != nil {
 		return nil, err
 	}
 	sending := notify.SenderConfig{
-		Store: s.Store, Client: c.client, Content: c.planner, Channel: c.people.Channel, PublicURL: s.cfg.pageURL(), Now: s.cfg.Now, Logger: s.cfg.Log,
+		Store: s.Store, Client: a.client, Content: a.planner, Channel: a.people.Channel, PublicURL: s.cfg.pageURL(), Now: s.cfg.Now, Logger: s.cfg.Log,
 	}
 	if s.cfg.TuneSender != nil {
 		s.cfg.TuneSender(&sending)
 	}
-	c.sender, err = notify.NewSender(sending)
+	a.sender, err = notify.NewSender(sending)
 	if err != nil {
 		return nil, err
 	}
-	c.handler, err = interact.New(interact.Config{
-		Store: s.Store, Policy: c.people.Known, Fresh: s.freshForClick, OnCall: s.onCallCheck(), Verifier: c.verifier, Client: c.client, FingerprintKey: key,
-		PublicURL: s.cfg.pageURL(), LoginURL: s.cfg.loginURL(), Console: s.consoleLoginEnabled, Facts: unreleased.Of(c.people), Channels: c,
-		Alarm: func(_ context.Context, what string) { c.sender.Trip(what) }, Now: s.cfg.Now, Logger: s.cfg.Log,
+	a.handler, err = interact.New(interact.Config{
+		Store: s.Store, Policy: a.people.Known, Fresh: s.freshForClick, OnCall: s.onCallCheck(), Verifier: a.verifier, Client: a.client, FingerprintKey: key,
+		PublicURL: s.cfg.pageURL(), LoginURL: s.cfg.loginURL(), Console: s.consoleLoginEnabled, Facts: unreleased.Of(a.people), Channels: a,
+		Alarm: func(_ context.Context, what string) { a.sender.Trip(what) }, Now: s.cfg.Now, Logger: s.cfg.Log,
 	})
-	return c, err
+	return a, err
 }
 
 // connect builds the Web API client and either the request verifier or the socket. The bot token is read from the
 // current configuration on each call.
-func (c *slackApp) connect(s *Service) (err error) {
+func (a *slackApp) connect(s *Service) (err error) {
 	config := s.cfg.Policy.Slack
 	token := func(context.Context, wire.Secret) (wire.Secret, error) {
 		return wire.Secret(s.config.snapshot().Slack.BotToken.Reveal()), nil
 	}
 	if !config.RefreshToken.IsZero() {
-		c.tokens, err = webapi.NewTokens(webapi.TokensConfig{
+		a.tokens, err = webapi.NewTokens(webapi.TokensConfig{
 			Store: directory.TokenStore(s.Store), AppID: config.AppID, ClientID: config.ClientID,
 			ClientSecret: wire.Secret(config.ClientSecret.Reveal()), RefreshToken: wire.Secret(config.RefreshToken.Reveal()),
 			APIURL: config.APIURL, HTTP: s.cfg.SlackHTTP, Now: s.cfg.Now, Logger: s.cfg.Log,
@@ -106,35 +106,35 @@ func (c *slackApp) connect(s *Service) (err error) {
 		if err != nil {
 			return err
 		}
-		token = c.tokens.Token
+		token = a.tokens.Token
 	}
-	c.client, err = webapi.New(webapi.Config{
+	a.client, err = webapi.New(webapi.Config{
 		Tokens: token, APIURL: config.APIURL, HTTP: s.cfg.SlackHTTP, ResponseHosts: config.ResponseHosts, Logger: s.cfg.Log,
 	})
 	if err != nil {
 		return err
 	}
 	if config.Mode != "socket" {
-		c.verifier, err = inbound.NewVerifier(inbound.VerifierConfig{SigningSecrets: signingSecrets(config), Now: s.cfg.Now})
+		a.verifier, err = inbound.NewVerifier(inbound.VerifierConfig{SigningSecrets: signingSecrets(config), Now: s.cfg.Now})
 		return err
 	}
 	plain, secure := egress.SlackSocket(egress.SlackSocketConfig{
 		AllowLoopback: IsLoopbackURL(config.APIURL), Proxy: config.Proxy, ProxyAuthorization: egress.NewSecret(config.ProxyAuthorization.Reveal()),
 	})
-	c.socket, err = webapi.NewSocket(webapi.SocketConfig{
+	a.socket, err = webapi.NewSocket(webapi.SocketConfig{
 		AppToken: wire.Secret(config.AppToken.Reveal()), APIURL: config.APIURL, HTTP: s.cfg.SlackHTTP, Dial: plain, DialTLS: secure,
-		Handle: c.envelope, Now: s.cfg.Now, Logger: s.cfg.Log,
+		Handle: a.envelope, Now: s.cfg.Now, Logger: s.cfg.Log,
 	})
 	if err != nil {
 		return err
 	}
-	webapi.OnGreeting(c.socket, func(ctx context.Context, others int) {
-		c.connected.Store(true)
+	webapi.OnGreeting(a.socket, func(ctx context.Context, others int) {
+		a.connected.Store(true)
 		s.checkAppShared(ctx, others)
-		c.socketChanged()
+		a.socketChanged()
 	})
 	if s.cfg.Workers {
-		s.telemetry.WatchSlackSocket(c.socket.Open)
+		s.telemetry.WatchSlackSocket(a.socket.Open)
 	}
 	return nil
 }
@@ -154,27 +154,27 @@ func signingSecrets(c policy.Slack) (out []wire.Secret) {
 }
 
 // reloaded applies changed signing secrets. It reports whether they are valid.
-func (c *slackApp) reloaded(ctx context.Context, config policy.Slack) (ok bool) {
-	if c.verifier == nil {
+func (a *slackApp) reloaded(ctx context.Context, config policy.Slack) (ok bool) {
+	if a.verifier == nil {
 		return true
 	}
-	err := c.verifier.Rotate(signingSecrets(config))
+	err := a.verifier.Rotate(signingSecrets(config))
 	if err != nil {
-		c.log.ErrorContext(ctx, "new Slack signing secrets rejected; the old ones stay in effect", slog.Any("error", err))
+		a.log.ErrorContext(ctx, "new Slack signing secrets rejected; the old ones stay in effect", slog.Any("error", err))
 	}
 	return err == nil
 }
 
 // httpHandler returns the handler for Slack's HTTP requests, or nil in Socket Mode.
-func (c *slackApp) httpHandler() http.Handler {
-	if c.socket != nil {
+func (a *slackApp) httpHandler() http.Handler {
+	if a.socket != nil {
 		return nil
 	}
-	return c.handler
+	return a.handler
 }
 
-func (c *slackApp) home(ctx context.Context, h db.Home) (render.HomeView, error) {
-	return c.handler.Home(ctx, h)
+func (a *slackApp) home(ctx context.Context, h db.Home) (render.HomeView, error) {
+	return a.handler.Home(ctx, h)
 }
 
 func (s *Service) freshForClick(ctx context.Context, need interact.FreshNeed) (*policy.Config, error) {
@@ -183,8 +183,8 @@ func (s *Service) freshForClick(ctx context.Context, need interact.FreshNeed) (*
 
 // isExternal reports whether a channel is shared with another organisation. A missing channel is not an error here: the
 // attempt to post reports it.
-func (c *slackApp) isExternal(ctx context.Context, name string) (bool, error) {
-	facts, err := c.people.Channel(ctx, name)
+func (a *slackApp) isExternal(ctx context.Context, name string) (bool, error) {
+	facts, err := a.people.Channel(ctx, name)
 	var failure *webapi.Error
 	if errors.As(err, &failure) && failure.Class == webapi.Permanent {
 		return false, nil
@@ -193,29 +193,29 @@ func (c *slackApp) isExternal(ctx context.Context, name string) (bool, error) {
 }
 
 // members lists the members of a channel, given by id or "#name".
-func (c *slackApp) members(ctx context.Context, name string) ([]string, error) {
-	channel, err := c.people.Channel(ctx, name)
+func (a *slackApp) members(ctx context.Context, name string) ([]string, error) {
+	channel, err := a.people.Channel(ctx, name)
 	if err != nil {
 		return nil, err
 	}
 	return webapi.ListAll(ctx, func(string) {}, func(cursor string) ([]string, string, error) {
-		return c.client.ChannelMembers(ctx, channel.ID, cursor)
+		return a.client.ChannelMembers(ctx, channel.ID, cursor)
 	})
 }
 
 // ChannelGone moves the cards of an unusable channel elsewhere.
-func (c *slackApp) ChannelGone(ctx context.Context, id, reason string) error {
-	return errors.Join(c.people.ChannelChanged(ctx, id), c.planner.ChannelGone(ctx, id, reason))
+func (a *slackApp) ChannelGone(ctx context.Context, id, reason string) error {
+	return errors.Join(a.people.ChannelChanged(ctx, id), a.planner.ChannelGone(ctx, id, reason))
 }
 
 // ChannelOpen applies the updates that were held while a channel was archived.
-func (c *slackApp) ChannelOpen(ctx context.Context, id string) error {
-	return errors.Join(c.people.ChannelChanged(ctx, id), c.planner.ChannelOpen(ctx, id))
+func (a *slackApp) ChannelOpen(ctx context.Context, id string) error {
+	return errors.Join(a.people.ChannelChanged(ctx, id), a.planner.ChannelOpen(ctx, id))
 }
 
 // ChannelRenamed follows a channel whose ID has changed.
-func (c *slackApp) ChannelRenamed(ctx context.Context, before, after string) error {
-	return errors.Join(c.people.ChannelChanged(ctx, before), c.planner.ChannelRenamed(ctx, before, after))
+func (a *slackApp) ChannelRenamed(ctx context.Context, before, after string) error {
+	return errors.Join(a.people.ChannelChanged(ctx, before), a.planner.ChannelRenamed(ctx, before, after))
 }
 
 // envelopeKinds maps Socket Mode envelope types to request kinds.
@@ -225,32 +225,32 @@ var envelopeKinds = map[string]interact.Kind{
 
 // envelope passes a Socket Mode request to the handler. A request that cannot be stored is not
 // acknowledged: Slack then redelivers an event, and shows a warning for a click.
-func (c *slackApp) envelope(ctx context.Context, e webapi.Envelope) webapi.Ack {
+func (a *slackApp) envelope(ctx context.Context, e webapi.Envelope) webapi.Ack {
 	kind, known := envelopeKinds[e.Type]
 	if !known {
 		return webapi.Ack{Done: true}
 	}
-	ack := c.handler.Handle(ctx, interact.Envelope{Kind: kind, Transport: interact.TransportSocket, Key: e.ID, Body: e.Payload})
+	ack := a.handler.Handle(ctx, interact.Envelope{Kind: kind, Transport: interact.TransportSocket, Key: e.ID, Body: e.Payload})
 	return webapi.Ack{Done: ack.Status != http.StatusServiceUnavailable, Payload: ack.Body}
 }
 
 // run refreshes the directory until ctx ends. A worker process also sends pending messages,
 // finishes stored requests and listens on the socket.
-func (c *slackApp) run(ctx context.Context, workers bool) {
+func (a *slackApp) run(ctx context.Context, workers bool) {
 	var running sync.WaitGroup
 	defer running.Wait()
-	running.Go(func() { c.people.Run(ctx) })
-	running.Go(func() { c.checkToken(ctx) })
-	if c.tokens != nil {
-		running.Go(func() { c.tokens.Run(ctx) })
+	running.Go(func() { a.people.Run(ctx) })
+	running.Go(func() { a.checkToken(ctx) })
+	if a.tokens != nil {
+		running.Go(func() { a.tokens.Run(ctx) })
 	}
 	if !workers {
 		return
 	}
-	running.Go(func() { _ = c.sender.Run(ctx) }) // Run logs its own errors
-	running.Go(func() { c.handler.Work(ctx) })
-	if c.socket != nil {
-		running.Go(func() { c.listen(ctx) })
+	running.Go(func() { _ = a.sender.Run(ctx) }) // Run logs its own errors
+	running.Go(func() { a.handler.Work(ctx) })
+	if a.socket != nil {
+		running.Go(func() { a.listen(ctx) })
 	}
 }
 
@@ -259,13 +259,13 @@ func (c *slackApp) run(ctx context.Context, workers bool) {
 const firstSocketPause, longestSocketPause = 2 * time.Second, 30 * time.Second
 
 // listen runs Socket Mode until ctx ends. An operator fixes its errors in Slack's settings, so it keeps trying.
-func (c *slackApp) listen(ctx context.Context) {
+func (a *slackApp) listen(ctx context.Context) {
 	var pause time.Duration
 	for ctx.Err() == nil {
-		if err := c.socket.Run(ctx); err != nil {
-			pause = nextSocketPause(pause, c.connected.Swap(false))
-			c.log.ErrorContext(ctx, "Socket Mode failed, and no clicks arrive; trying again", slog.Duration("pause", pause), slog.Any("error", err))
-			c.socketChanged()
+		if err := a.socket.Run(ctx); err != nil {
+			pause = nextSocketPause(pause, a.connected.Swap(false))
+			a.log.ErrorContext(ctx, "Socket Mode failed, and no clicks arrive; trying again", slog.Duration("pause", pause), slog.Any("error", err))
+			a.socketChanged()
 			sleep.For(ctx, pause)
 		}
 	}

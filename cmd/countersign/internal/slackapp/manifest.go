@@ -73,36 +73,36 @@ const rotationRedirect = "https://localhost/"
 // NewManifest requests only the scopes and events that the options need. It omits chat:write.public, so the bot posts
 // only where it was invited. It omits chat:write.customize, which would let the bot impersonate people. It has no link
 // or file scopes.
-func NewManifest(w Options) Manifest {
+func NewManifest(o Options) Manifest {
 	m := Manifest{
 		Metadata: manifestMetadata{MajorVersion: 1},
-		Display:  manifestDisplay{Name: w.Name, Description: "Approve privileged API calls", BackgroundColor: "#1d2433"},
+		Display:  manifestDisplay{Name: o.Name, Description: "Approve privileged API calls", BackgroundColor: "#1d2433"},
 	}
 	home := &m.Features.AppHome
 	home.HomeTabEnabled, home.MessagesTabEnabled = true, true // not read-only, so that /approvals can be typed there
 	m.Features.BotUser.DisplayName, m.Features.BotUser.AlwaysOnline = "countersign", true
 	m.Features.SlashCommands = []manifestCommand{{
-		Command: "/approvals", URL: w.address("/slack/commands"), Description: "Your pending approvals",
+		Command: "/approvals", URL: o.address("/slack/commands"), Description: "Your pending approvals",
 		UsageHint: "[new | mine | show TICKET | away | login | link | help]",
 	}}
-	m.OAuthConfig.Scopes.Bot = w.ScopeNames()
-	if w.Rotation {
+	m.OAuthConfig.Scopes.Bot = o.ScopeNames()
+	if o.Rotation {
 		m.OAuthConfig.RedirectURLs = []string{rotationRedirect}
 	}
-	m.Settings.EventSubscriptions.RequestURL = w.address("/slack/events")
-	m.Settings.EventSubscriptions.BotEvents = w.events()
+	m.Settings.EventSubscriptions.RequestURL = o.address("/slack/events")
+	m.Settings.EventSubscriptions.BotEvents = o.events()
 	m.Settings.Interactivity.IsEnabled = true
-	m.Settings.Interactivity.RequestURL = w.address("/slack/interactions")
-	m.Settings.OrgDeployEnabled, m.Settings.SocketModeEnabled, m.Settings.TokenRotationEnabled = w.Org, w.Socket, w.Rotation
+	m.Settings.Interactivity.RequestURL = o.address("/slack/interactions")
+	m.Settings.OrgDeployEnabled, m.Settings.SocketModeEnabled, m.Settings.TokenRotationEnabled = o.Org, o.Socket, o.Rotation
 	return m
 }
 
 // address returns a request URL, or "" in Socket Mode.
-func (w Options) address(path string) string {
-	if w.Socket {
+func (o Options) address(path string) string {
+	if o.Socket {
 		return ""
 	}
-	return w.URL + path
+	return o.URL + path
 }
 
 // Scope is a bot scope and the feature that needs it.
@@ -113,7 +113,7 @@ type Scope struct {
 }
 
 // Scopes returns the bot scopes for the options. The manifest requests them and the doctor checks them.
-func (w Options) Scopes() []Scope {
+func (o Options) Scopes() []Scope {
 	out := []Scope{
 		{"chat:write", "cards and their updates", true},
 		{"im:write", "direct messages", true},
@@ -122,13 +122,13 @@ func (w Options) Scopes() []Scope {
 		{"channels:read", "checking whether public channels exist, are archived or are shared", true},
 		{"groups:read", "checking whether private channels exist, are archived or are shared", true},
 	}
-	if w.Groups {
+	if o.Groups {
 		out = append(out, Scope{"usergroups:read", "Slack user groups as approvers", true})
 	}
-	if w.Email {
+	if o.Email {
 		out = append(out, Scope{"users:read.email", "people matched by e-mail (slack.match_email)", true})
 	}
-	if w.History {
+	if o.History {
 		for _, scope := range []string{"channels:history", "groups:history", "im:history"} {
 			out = append(out, Scope{scope, "finding a post whose response was lost", false})
 		}
@@ -137,8 +137,8 @@ func (w Options) Scopes() []Scope {
 }
 
 // ScopeNames returns the names of the Scopes.
-func (w Options) ScopeNames() (out []string) {
-	for _, n := range w.Scopes() {
+func (o Options) ScopeNames() (out []string) {
+	for _, n := range o.Scopes() {
 		out = append(out, n.Name)
 	}
 	return out
@@ -146,13 +146,13 @@ func (w Options) ScopeNames() (out []string) {
 
 // events returns the event subscriptions: the Home tab, changes to users, groups and channels, and the removal of the
 // app.
-func (w Options) events() []string {
+func (o Options) events() []string {
 	out := []string{"app_home_opened"}
-	if w.Groups {
+	if o.Groups {
 		out = append(out, "subteam_members_changed", "subteam_updated")
 	}
 	out = append(out, "user_change")
-	if w.Email {
+	if o.Email {
 		out = append(out, "team_join")
 	}
 	return slices.Concat(out, []string{
@@ -178,18 +178,18 @@ const VerifyURL = "Then open Event Subscriptions in the app's settings, and clic
 const RenameCommand = "If another app in the workspace has /approvals, rename the command in this manifest first: Slack gives it to the app that was installed last"
 
 // NextSteps lists the setup steps that remain after the manifest is printed.
-func (w Options) NextSteps() string {
+func (o Options) NextSteps() string {
 	steps := []string{"create the app from it at https://api.slack.com/apps (Create New App, From a manifest) and install it to the workspace. " + RenameCommand}
-	if w.Socket {
+	if o.Socket {
 		steps = append(steps, "Basic Information, App-Level Tokens: create a token with the scope connections:write, for slack.app_token")
 	}
-	if w.Rotation {
+	if o.Rotation {
 		steps = append(steps, "token rotation cannot be switched off again; Client ID and Client Secret are under Basic Information, and docs/reference/approvers.md says how to get the refresh token")
 	}
 	steps = append(steps,
 		"put the Bot User OAuth Token, Signing Secret, App ID and workspace ID into the slack section of the configuration",
 		"/invite the app to each channel that rules name, then run countersign doctor")
-	if !w.Socket {
+	if !o.Socket {
 		steps = append(steps, "start the service. "+VerifyURL)
 	}
 	steps = append(steps, "while the service runs, prove the connection with countersign slack check --full")

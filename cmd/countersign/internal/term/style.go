@@ -21,27 +21,27 @@ func WidthOf(f *os.File) int {
 	return max(width, 0)
 }
 
-func (p Style) with(code, text string) string {
-	if !p.Color || text == "" {
+func (s Style) with(code, text string) string {
+	if !s.Color || text == "" {
 		return text
 	}
 	return "\x1b[" + code + "m" + text + "\x1b[0m"
 }
 
 // Bold emphasises text.
-func (p Style) Bold(text string) string { return p.with("1", text) }
+func (s Style) Bold(text string) string { return s.with("1", text) }
 
 // Dim marks secondary text.
-func (p Style) Dim(text string) string { return p.with("2", text) }
+func (s Style) Dim(text string) string { return s.with("2", text) }
 
 // Good marks a success in green.
-func (p Style) Good(text string) string { return p.with("32", text) }
+func (s Style) Good(text string) string { return s.with("32", text) }
 
 // Bad marks a failure in red.
-func (p Style) Bad(text string) string { return p.with("1;31", text) }
+func (s Style) Bad(text string) string { return s.with("1;31", text) }
 
 // Alert marks a warning in yellow.
-func (p Style) Alert(text string) string { return p.with("1;33", text) }
+func (s Style) Alert(text string) string { return s.with("1;33", text) }
 
 // IsTerminal reports whether f is a character device other than the null device, which cron and CI use for standard
 // input.

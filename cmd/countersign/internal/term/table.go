@@ -28,57 +28,57 @@ var (
 
 // Columns aligns rows into columns, and omits nothing. In a terminal, a cell that does not fit continues on the next
 // line. Words stay whole, so that an ID or a path can be copied. style, if set, colours each line of a cell.
-func (p Style) Columns(indent string, rows [][]string, style func(row, column int, text string) string) string {
-	widths := widest(rows, p.measure)
-	if p.Width > 0 {
-		p.shrink(widths, widest(rows, p.longestWord), len(indent))
+func (s Style) Columns(indent string, rows [][]string, style func(row, column int, text string) string) string {
+	widths := widest(rows, s.measure)
+	if s.Width > 0 {
+		s.shrink(widths, widest(rows, s.longestWord), len(indent))
 	}
-	return p.align(indent, rows, widths, style)
+	return s.align(indent, rows, widths, style)
 }
 
 // List is Columns for a list with a header, whose items can be shown in full elsewhere. In a terminal, it cuts long cells,
 // and omits the last columns if it must. It never cuts an ID, a time or the column STATE.
-func (p Style) List(rows [][]string, style func(row, column int, text string) string) string {
-	if p.Width == 0 {
-		return p.Columns("", rows, style)
+func (s Style) List(rows [][]string, style func(row, column int, text string) string) string {
+	if s.Width == 0 {
+		return s.Columns("", rows, style)
 	}
 	header := rows[0]
-	widths := widest(rows, p.measure)
+	widths := widest(rows, s.measure)
 	least := widest(rows, func(cell string) int { return len(uncut.FindString(cell)) })
 	var wanted []int
 	for i, name := range header {
 		least[i] = max(least[i], len(name))
 		if name == "STATE" {
-			least[i] = widest(rows, p.longestWord)[i]
+			least[i] = widest(rows, s.longestWord)[i]
 		}
 		wanted = append(wanted, max(least[i], min(widths[i], readable)))
 	}
 	n := len(header)
-	for n > mainColumns && total(wanted[:n]) > p.Width {
+	for n > mainColumns && total(wanted[:n]) > s.Width {
 		n--
 	}
-	for n > 1 && total(least[:n]) > p.Width {
+	for n > 1 && total(least[:n]) > s.Width {
 		n--
 	}
-	p.shrink(widths[:n], least, 0)
+	s.shrink(widths[:n], least, 0)
 	shown := make([][]string, len(rows))
 	for r, row := range rows {
 		for i, cell := range row[:n] {
 			if header[i] != "STATE" {
-				cell = p.cut(cell, widths[i])
+				cell = s.cut(cell, widths[i])
 			}
 			shown[r] = append(shown[r], cell)
 		}
 	}
-	text := p.align("", shown, widths, style)
+	text := s.align("", shown, widths, style)
 	if n < len(header) {
 		note := "Not shown: " + strings.Join(header[n:], ", ") + ". To see all, add | cat"
-		text += p.Columns("", [][]string{{note}}, func(_, _ int, line string) string { return p.Dim(line) })
+		text += s.Columns("", [][]string{{note}}, func(_, _ int, line string) string { return s.Dim(line) })
 	}
 	return text
 }
 
-func (p Style) align(indent string, rows [][]string, widths []int, style func(row, column int, text string) string) string {
+func (s Style) align(indent string, rows [][]string, widths []int, style func(row, column int, text string) string) string {
 	var b strings.Builder
 	for r, row := range rows {
 		rest := slices.Clone(row)
@@ -86,8 +86,8 @@ func (p Style) align(indent string, rows [][]string, widths []int, style func(ro
 			line := indent
 			for i := range rest {
 				var cell string
-				cell, rest[i] = p.breakLine(rest[i], widths[i])
-				pad := strings.Repeat(" ", max(widths[i]-p.measure(cell), 0)+gap)
+				cell, rest[i] = s.breakLine(rest[i], widths[i])
+				pad := strings.Repeat(" ", max(widths[i]-s.measure(cell), 0)+gap)
 				if style != nil {
 					cell = style(r, i, cell)
 				}
@@ -100,8 +100,8 @@ func (p Style) align(indent string, rows [][]string, widths []int, style func(ro
 }
 
 // shrink narrows the widest columns until the table fits, or each has its least width.
-func (p Style) shrink(widths, least []int, indent int) {
-	for limit := p.Width; limit > 0 && indent+total(widths) > p.Width; limit-- {
+func (s Style) shrink(widths, least []int, indent int) {
+	for limit := s.Width; limit > 0 && indent+total(widths) > s.Width; limit-- {
 		for i := range widths {
 			widths[i] = min(widths[i], max(limit, least[i]))
 		}
@@ -109,12 +109,12 @@ func (p Style) shrink(widths, least []int, indent int) {
 }
 
 // breakLine splits off the words that fit, and at least one.
-func (p Style) breakLine(text string, room int) (line, rest string) {
-	if p.measure(text) <= room {
+func (s Style) breakLine(text string, room int) (line, rest string) {
+	if s.measure(text) <= room {
 		return text, ""
 	}
 	for _, next := range word.FindAllString(text, -1) {
-		if line != "" && p.measure(strings.TrimRight(line+next, " ")) > room {
+		if line != "" && s.measure(strings.TrimRight(line+next, " ")) > room {
 			break
 		}
 		line += next
@@ -122,11 +122,11 @@ func (p Style) breakLine(text string, room int) (line, rest string) {
 	return strings.TrimRight(line, " "), text[len(line):]
 }
 
-func (p Style) cut(text string, room int) string {
-	if p.measure(text) <= room {
+func (s Style) cut(text string, room int) string {
+	if s.measure(text) <= room {
 		return text
 	}
-	for p.measure(text) >= room {
+	for s.measure(text) >= room {
 		_, size := utf8.DecodeLastRuneInString(text)
 		text = text[:len(text)-size]
 	}
@@ -134,11 +134,11 @@ func (p Style) cut(text string, room int) string {
 }
 
 // measure returns the columns that text takes in a terminal. For a pipe it counts characters.
-func (p Style) measure(text string) (n int) {
+func (s Style) measure(text string) (n int) {
 	for _, r := range text {
 		switch kind := width.LookupRune(r).Kind(); {
-		case p.Width > 0 && unicode.In(r, unicode.Mn, unicode.Me):
-		case p.Width > 0 && (kind == width.EastAsianWide || kind == width.EastAsianFullwidth):
+		case s.Width > 0 && unicode.In(r, unicode.Mn, unicode.Me):
+		case s.Width > 0 && (kind == width.EastAsianWide || kind == width.EastAsianFullwidth):
 			n += 2
 		default:
 			n++
@@ -148,9 +148,9 @@ func (p Style) measure(text string) (n int) {
 }
 
 // longestWord counts no more than an ID, so that one long URL does not widen the other rows.
-func (p Style) longestWord(text string) (n int) {
+func (s Style) longestWord(text string) (n int) {
 	for _, w := range word.FindAllString(text, -1) {
-		n = max(n, p.measure(strings.TrimRight(w, " ")))
+		n = max(n, s.measure(strings.TrimRight(w, " ")))
 	}
 	return min(n, idWidth)
 }
