@@ -15,7 +15,7 @@ linters:
             {pkg: database/sql, desc: the domain knows nothing of storage}]}
         audit-is-pure:
           {list-mode: strict, files: ["**/audit/*.go", "!$test"],
-            allow: [$gostd, countersign/approvals, countersign/internal/account, countersign/internal/concurrency/parallel, golang.org/x/mod, github.com/transparency-dev/formats], deny: [
+            allow: [$gostd, countersign/approvals, countersign/internal/story, countersign/internal/concurrency/parallel, golang.org/x/mod, github.com/transparency-dev/formats], deny: [
             {pkg: net/http, desc: verifying needs no network}, {pkg: database/sql, desc: verifying needs no database}]}
         client-is-light: {list-mode: strict, files: ["**/client/*.go", "!$test"], allow: [$gostd, countersign/audit]}
         health-is-pure:
@@ -72,13 +72,13 @@ linters:
         - {pattern: ^http\.(Client|Transport|DefaultClient|DefaultTransport|Get|Post|Head|PostForm)$, msg: calls go through egress}
         - {pattern: ^approvals\.Call\.(Query|Headers|Body)$, msg: it can hold a hidden value; show display.Mask instead}
         - {pattern: ^approvals\.Ticket\.ForApprovers$, msg: it can hold a hidden value; use Config.ForApprovers}
-        - {pattern: ^approvals\.Ticket\.Tally$, msg: "a screen counts no votes; use account.Of"}
+        - {pattern: ^approvals\.Ticket\.Tally$, msg: "a screen counts no votes; use story.Of"}
     nolintlint: {require-explanation: true, require-specific: true}
     sloglint: {attr-only: true, context: scope, static-msg: true, key-naming-case: snake}
   exclusions:
     rules:
       - {path: ^(egress|client)/|_test\.go$, linters: [forbidigo], text: calls go through egress}
-      - {path: ^(approvals|audit|model|internal/account)/|_test\.go$, linters: [forbidigo], text: counts no votes}
+      - {path: ^(approvals|audit|model|internal/story)/|_test\.go$, linters: [forbidigo], text: counts no votes}
       # Only the code that shows calls to people is kept from their plain values. The form that changes a call needs them.
       - {path-except: ^(console|notify|interact|internal/(actions|slack|outbound/mailer|web/ticketlist|call/(amounts|describe)|text/ruletext))/, linters: [forbidigo], text: hidden value}
       - {path: ^console/change_submit\.go$|_test\.go$, linters: [forbidigo], text: hidden value}

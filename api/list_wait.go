@@ -12,8 +12,8 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/account"
 	"countersign/internal/concurrency/sleep"
+	"countersign/internal/story"
 	"countersign/internal/web/problem"
 	"countersign/internal/web/ticketlist"
 )
@@ -44,7 +44,7 @@ func (l listing) tag(x *exchange.Exchange, tickets []db.Seen, next db.Cursor) st
 func versionsOf(tickets []approvals.Ticket) []db.Seen {
 	out := make([]db.Seen, 0, len(tickets))
 	for _, t := range tickets {
-		out = append(out, db.Seen{Cursor: db.Cursor{CreatedAt: t.CreatedAt, ID: t.ID}, Version: t.Version, Findings: account.Findings(t)})
+		out = append(out, db.Seen{Cursor: db.Cursor{CreatedAt: t.CreatedAt, ID: t.ID}, Version: t.Version, Findings: story.Findings(t)})
 	}
 	return out
 }

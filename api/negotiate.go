@@ -11,7 +11,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"countersign/approvals"
-	"countersign/internal/account"
+	"countersign/internal/story"
 	"countersign/internal/web/problem"
 )
 
@@ -84,7 +84,7 @@ func etag(version int64) string { return `"` + strconv.FormatInt(version, 10) + 
 
 // ticketTag is the entity tag of a ticket: its version, and the number of its findings if it has any.
 func ticketTag(t approvals.Ticket) string {
-	if n := account.Findings(t); n > 0 {
+	if n := story.Findings(t); n > 0 {
 		return fmt.Sprintf(`"%d.%d"`, t.Version, n)
 	}
 	return etag(t.Version)

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/account"
 	"countersign/internal/call/describe"
 	"countersign/internal/facts"
+	"countersign/internal/story"
 	"countersign/internal/web/problem"
 	"countersign/internal/web/ticketlist"
 )
@@ -70,22 +70,22 @@ func (s *Server) renderWaiting(ctx context.Context, t approvals.Ticket) *CallWai
 }
 
 func (s *Server) details(t approvals.Ticket, dir approvals.Directory, told Notification) *TicketDetails {
-	story := account.Of(t, dir, s.store.SetBack())
+	a := story.Of(t, dir, s.store.SetBack())
 	out := &TicketDetails{
-		TicketSummary: s.summary(t, story.WaitingFor...), WaitingFor: orEmpty(story.WaitingFor), Question: question(t.Question, t.Questions),
-		Decisions: make([]Decision, 0, len(story.Votes)), Notification: told, Evidence: s.store.Evidence(t), OnHold: t.OnHold(s.store.Hold()),
+		TicketSummary: s.summary(t, a.WaitingFor...), WaitingFor: orEmpty(a.WaitingFor), Question: question(t.Question, t.Questions),
+		Decisions: make([]Decision, 0, len(a.Votes)), Notification: told, Evidence: s.store.Evidence(t), OnHold: t.OnHold(s.store.Hold()),
 	}
-	if stage, staged := story.Current(); staged { // the API counts stages from 1
+	if stage, staged := a.Current(); staged { // the API counts stages from 1
 		out.Stage = &StageProgress{
-			Name: stage.Name, Index: t.Stage + 1, Of: len(story.Stages), Needed: stage.Needed, Have: stage.Have, Round: stage.Round,
+			Name: stage.Name, Index: t.Stage + 1, Of: len(a.Stages), Needed: stage.Needed, Have: stage.Have, Round: stage.Round,
 		}
 	}
-	for _, vote := range story.Votes {
+	for _, vote := range a.Votes {
 		shown := decision(vote.Decision)
 		shown.Counts = &vote.Counts
 		out.Decisions = append(out.Decisions, shown)
 	}
-	if d := story.BreakGlass; d != nil {
+	if d := a.BreakGlass; d != nil {
 		out.BreakGlass = &GlassBroken{Person: d.Person, Comment: d.Comment, At: Timestamp{d.At}, OwnCall: t.OwnBypass(*d)}
 	}
 	return out
@@ -106,7 +106,7 @@ func (s *Server) summary(t approvals.Ticket, awaited ...string) TicketSummary {
 		Caller: t.Caller, OnBehalfOf: t.OnBehalfOf, RequesterProved: t.Plan.RequesterProof != nil, Names: namesOn(t, dir, awaited...),
 		Upstream: t.Call.Upstream, Method: t.Call.Method, Path: t.Call.Path, RawQuery: t.Call.Query,
 		Justification: t.Justification, Metadata: orEmptyMap(t.Metadata), Callback: callback(t),
-		Summary: callSummary(t.ShownSummary()), ResultTruncated: account.Truncated(t),
+		Summary: callSummary(t.ShownSummary()), ResultTruncated: story.Truncated(t),
 		Rule: t.Plan.Rule, Digest: t.Digest, Fingerprint: approvals.Fingerprint(s.fingerprint, t.Digest),
 		Run: renderRun(t, s.now()), InRun: renderInRun(t),
 		Error:     ticketError(t.ShownProblem().Named(dir)),
@@ -114,7 +114,7 @@ func (s *Server) summary(t approvals.Ticket, awaited ...string) TicketSummary {
 		ApprovedAt: Timestamp{t.ApprovedAt}, ExecuteBy: Timestamp{t.ExecuteBy},
 		ExecutionStartedAt: Timestamp{t.ExecutionStartedAt}, FinishedAt: Timestamp{t.FinishedAt},
 		CancelRequestedAt: Timestamp{t.CancelRequestedAt},
-		NotBefore:         Timestamp{t.NotBefore}, Stalled: stalled(account.StallOf(t), dir),
+		NotBefore:         Timestamp{t.NotBefore}, Stalled: stalled(story.StallOf(t), dir),
 		Supersedes: orNull(t.Supersedes), SupersededBy: orNull(t.SupersededBy),
 		Links: Links{Self: links["self"], Result: links["result"], Events: links["events"], Cancel: links["cancel"]},
 	}
@@ -134,7 +134,7 @@ func namesOn(t approvals.Ticket, dir approvals.Directory, more ...string) (names
 	}
 	slices.Sort(people)
 	for _, stored := range slices.Compact(people) {
-		if shown := account.NameOn(t, dir, stored); shown != stored {
+		if shown := story.NameOn(t, dir, stored); shown != stored {
 			if names == nil {
 				names = make(map[string]string)
 			}
@@ -166,7 +166,7 @@ func orNull(s string) *string {
 }
 
 func callback(t approvals.Ticket) Callback {
-	out := Callback{Events: []CallbackEventType{}, State: account.CallbackOf(t)}
+	out := Callback{Events: []CallbackEventType{}, State: story.CallbackOf(t)}
 	if t.Callback != nil {
 		out.URL = &t.Callback.URL
 		out.Events = append(out.Events, t.Callback.Events...)

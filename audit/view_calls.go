@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/account"
+	"countersign/internal/story"
 )
 
 // TypeChecked is the type of the service event that records an operator's finding about a call that ended in doubt. Its
@@ -32,7 +32,7 @@ func callViewRow(t approvals.Ticket, events []approvals.Event) viewRow {
 	r := viewRow{
 		"query": t.Call.Query, "state": t.State, "send_state": send, "may_have_been_made": nil, "finding": nil, "reason": nil,
 		"requesters": t.Requesters(), "approvers": t.Approvers(), "report": t.Plan.Report,
-		"created_at": BundleTime(t.CreatedAt), "approved_at": timeOrNull(t.ApprovedAt), "sent_at": timeOrNull(account.SentAt(t)), "finished_at": timeOrNull(t.FinishedAt),
+		"created_at": BundleTime(t.CreatedAt), "approved_at": timeOrNull(t.ApprovedAt), "sent_at": timeOrNull(story.SentAt(t)), "finished_at": timeOrNull(t.FinishedAt),
 		"slack_channel": nil, "slack_message": nil, "own_break_glass": slices.ContainsFunc(t.Approvals(), t.OwnBypass),
 	}
 	r.setCall(t)
@@ -42,7 +42,7 @@ func callViewRow(t approvals.Ticket, events []approvals.Event) viewRow {
 	if send == approvals.SendStateNotSent && !t.Done() { // a restore casts doubt on it without an event
 		r["send_state"] = nil
 	}
-	if end := account.EndOf(t); end != nil {
+	if end := story.EndOf(t); end != nil {
 		stored := cmp.Or(t.Problem, &approvals.Problem{})
 		r["may_have_been_made"], r["reason"] = t.InDoubt(time.Time{}), orNull(cmp.Or(end.Reason, stored.Detail))
 	}

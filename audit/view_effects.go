@@ -7,20 +7,20 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/internal/account"
+	"countersign/internal/story"
 )
 
 // effect is what a ticket's events and its findings say about its call.
 type effect struct {
-	now    account.Effect
+	now    story.Effect
 	newest *approvals.Finding
 	// wasYes is true if the call has counted as having taken effect at any time.
 	wasYes bool
 }
 
 func effectOf(t approvals.Ticket) effect {
-	now := account.FinalEffect(t)
-	return effect{now: now, newest: t.NewestFinding(), wasYes: now == account.TookEffect}
+	now := story.FinalEffect(t)
+	return effect{now: now, newest: t.NewestFinding(), wasYes: now == story.TookEffect}
 }
 
 // after returns the effect after a finding, which overrules the rest of its ticket.

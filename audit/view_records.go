@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/internal/account"
+	"countersign/internal/story"
 )
 
 // recordViewRow returns the ticket's row in audit.records, without the columns of [recordEffectColumns].
@@ -13,7 +13,7 @@ func recordViewRow(t approvals.Ticket, events []approvals.Event) viewRow {
 	r := callViewRow(t, events)
 	delete(r, "finding")
 	delete(r, "may_have_been_made")
-	r["justification"], r["report"] = orNull(t.Justification), account.ReportOf(t)
+	r["justification"], r["report"] = orNull(t.Justification), story.ReportOf(t)
 	r["stored_requesters"], r["stored_approvers"] = r["requesters"], r["approvers"]
 	r["requesters"], r["approvers"] = unsigned{}, unsigned{}
 	ids := []any{}

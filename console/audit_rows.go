@@ -10,8 +10,8 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/absence"
-	"countersign/internal/account"
 	"countersign/internal/call/describe"
+	"countersign/internal/story"
 )
 
 // auditRows puts events into words. A ticket's events read as they do on its own page.
@@ -60,7 +60,7 @@ func serviceEntry(e db.AuditEvent) timelineEntry {
 		entry.Who = "Countersign"
 	}
 	if strings.HasPrefix(e.Type, "call.") && facts.Outcome != "" {
-		entry.Text += ", and " + account.Found(approvals.Finding{Outcome: facts.Outcome})
+		entry.Text += ", and " + story.Found(approvals.Finding{Outcome: facts.Outcome})
 	}
 	return entry
 }

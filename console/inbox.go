@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/account"
 	"countersign/internal/call/describe"
 	"countersign/internal/inbox"
 	"countersign/internal/mcp/toolcall"
+	"countersign/internal/story"
 	"countersign/internal/unreleased"
 )
 
@@ -45,7 +45,7 @@ type itemList struct {
 // item is a ticket in a list.
 type item struct {
 	ID, Method, Path, Upstream, Caller, Why string
-	Status                                  account.Status
+	Status                                  story.Status
 	Stage, Stages, Have, Needed             int
 	// Requester names the person on whose behalf the call is made, or is "".
 	Requester string
@@ -181,15 +181,15 @@ func (v *visit) item(t approvals.Ticket) item {
 	shown := v.withPreview(t)
 	i := item{
 		ID: t.ID, Method: t.Call.Method, Path: pathAndQuery(t), Upstream: t.Call.Upstream, Caller: t.Caller, Why: t.Justification,
-		Agent: toolcall.ByAgent(t), Status: account.StatusOf(t, v.now, v.c.Store.SetBack()), At: t.CreatedAt, Note: v.lists().Note(t),
+		Agent: toolcall.ByAgent(t), Status: story.StatusOf(t, v.now, v.c.Store.SetBack()), At: t.CreatedAt, Note: v.lists().Note(t),
 		Title: shown.ShownSummary().Title, Fields: describe.LeadFields(shown),
 	}
-	i.Requester = account.NameOn(t, v.dir(), t.OnBehalfOf)
-	story := v.story(t)
-	if stage, staged := story.Current(); staged && t.State.Open() {
-		i.Stage, i.Stages, i.Have, i.Needed, i.Due = t.Stage+1, len(story.Stages), stage.Have, stage.Needed, t.ExpiresAt
+	i.Requester = story.NameOn(t, v.dir(), t.OnBehalfOf)
+	a := v.story(t)
+	if stage, staged := a.Current(); staged && t.State.Open() {
+		i.Stage, i.Stages, i.Have, i.Needed, i.Due = t.Stage+1, len(a.Stages), stage.Have, stage.Needed, t.ExpiresAt
 	}
-	for _, vote := range story.Votes {
+	for _, vote := range a.Votes {
 		if v.dir().Was(v.name, vote.Person, vote.At) {
 			i.At, i.Verdict = vote.At, verdictNote(vote)
 		}

@@ -11,9 +11,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/account"
 	"countersign/internal/deadline"
 	"countersign/internal/incident"
+	"countersign/internal/story"
 	"countersign/internal/unreleased"
 )
 
@@ -125,7 +125,7 @@ func (v *visit) showOperations(status int, resolved batchResult) error {
 type waitingRow struct {
 	Item item
 	Why  string
-	// Unusual is as in [account.Wait].
+	// Unusual is as in [story.Wait].
 	Unusual bool
 }
 
@@ -142,7 +142,7 @@ func (v *visit) addUnfinishedCalls(page *operationsPage) error {
 			if err != nil {
 				return err
 			}
-			if wait := account.WaitOf(t, delay, v.now); wait != nil {
+			if wait := story.WaitOf(t, delay, v.now); wait != nil {
 				page.Waiting = append(page.Waiting, waitingRow{Item: v.item(t), Why: wait.Text(clock), Unusual: wait.Unusual})
 			} else if t.Plan.Run == nil && v.now.Sub(t.UpdatedAt) >= stuckAfter {
 				page.Stuck = append(page.Stuck, v.item(t))

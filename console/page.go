@@ -14,7 +14,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/internal/account"
+	"countersign/internal/story"
 	"countersign/internal/text/extid"
 	"countersign/policy"
 )
@@ -76,7 +76,7 @@ type frame struct {
 // a name that has changed hands since.
 func (f frame) Who(text string) string {
 	if _, enrolled := extid.Account(text); f.ticket != nil && !enrolled {
-		text = account.NameOn(*f.ticket, f.config.Directory(), text)
+		text = story.NameOn(*f.ticket, f.config.Directory(), text)
 	}
 	text = strings.ReplaceAll(text, approvals.RequestersManager, "the requester's manager")
 	return extid.ReplacePeople(text, func(name string) string { return short(60, f.config.DisplayName(name)) })

@@ -27,8 +27,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/account"
 	"countersign/internal/call/describe"
+	"countersign/internal/story"
 )
 
 // newRelyingParty returns the WebAuthn relying party for the public URL's domain. It returns nil if there is no domain, as
@@ -150,7 +150,7 @@ func (v *visit) passkeys() error {
 		}
 		page.Others = slices.DeleteFunc(page.Others, func(k db.PasskeyEntry) bool { return v.owns(k.Person, k.CreatedAt) })
 		for i, k := range page.Others {
-			page.Others[i].Person = account.NameAt(v.dir(), k.Person, k.CreatedAt)
+			page.Others[i].Person = story.NameAt(v.dir(), k.Person, k.CreatedAt)
 		}
 	}
 	return v.render(http.StatusOK, "passkeys", page)

@@ -7,7 +7,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/account"
+	"countersign/internal/story"
 	"countersign/internal/unreleased"
 )
 
@@ -22,12 +22,12 @@ type doubtRow struct {
 
 // mayResolve reports whether the visitor can record a finding on a ticket.
 func (v *visit) mayResolve(t approvals.Ticket) bool {
-	return account.AwaitsFinding(t) && v.may(operator) && !v.config.Requester(v.name, t)
+	return story.AwaitsFinding(t) && v.may(operator) && !v.config.Requester(v.name, t)
 }
 
 // mayCorrect reports whether the visitor can record a finding that needs a confirmation.
 func (v *visit) mayCorrect(t approvals.Ticket) bool {
-	return t.TakesFinding() && !account.AwaitsFinding(t) && v.may(operator) && !v.config.Requester(v.name, t)
+	return t.TakesFinding() && !story.AwaitsFinding(t) && v.may(operator) && !v.config.Requester(v.name, t)
 }
 
 // callsInDoubt lists the calls that wait for an operator's finding. Beyond maxResolved, it has only their IDs.

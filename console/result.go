@@ -9,10 +9,10 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/account"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
 	"countersign/internal/call/resultbody"
+	"countersign/internal/story"
 	"countersign/internal/text/extid"
 	"countersign/internal/unreleased"
 )
@@ -109,7 +109,7 @@ func (v *visit) addResponse(page *ticketPage, t approvals.Ticket) {
 	}
 	_, refusal := v.resultAccess(t)
 	page.MayRead, page.Sensitive = refusal == nil && t.ShreddedAt.IsZero(), t.Plan.Sensitive
-	page.OnlyStatus = account.Cause(t) == "" && page.Send == "" && !account.Resolved(t)
+	page.OnlyStatus = story.Cause(t) == "" && page.Send == "" && !story.Resolved(t)
 	if !page.MayRead || page.Sensitive || t.Result.Size > maxTree {
 		return
 	}

@@ -8,7 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/account"
+	"countersign/internal/story"
 )
 
 // slackPage shows the visitor's Slack account. For an operator, it also lists the accounts that others have linked.
@@ -31,7 +31,7 @@ func (v *visit) slack() error {
 		case v.owns(l.Person, l.CreatedAt):
 			page.Own = &l
 		case page.Operator:
-			l.Person = account.NameAt(v.dir(), l.Person, l.CreatedAt)
+			l.Person = story.NameAt(v.dir(), l.Person, l.CreatedAt)
 			page.Others = append(page.Others, l)
 		}
 	}

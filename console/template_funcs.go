@@ -9,8 +9,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/account"
 	"countersign/internal/call/describe"
+	"countersign/internal/story"
 	"countersign/internal/text/duration"
 	"countersign/internal/text/plural"
 	"countersign/internal/text/shorten"
@@ -18,10 +18,10 @@ import (
 
 // funcs are the functions that templates can call.
 var funcs = template.FuncMap{
-	"asset": assetURL, "clock": clock, "exact": exact, "iso": iso, "grouped": plural.Number, "bytes": inBytes, "bytes64": func(n int) string { return inBytes(int64(n)) }, "state": account.Word, "tone": toneOf, "statusTone": statusTone,
+	"asset": assetURL, "clock": clock, "exact": exact, "iso": iso, "grouped": plural.Number, "bytes": inBytes, "bytes64": func(n int) string { return inBytes(int64(n)) }, "state": story.Word, "tone": toneOf, "statusTone": statusTone,
 	"plural": plural.Count, "spelled": describe.Spelled, "capital": describe.Capital, "short": short, "via": via, "cut": func(most int, text string) string { return shorten.Runes(text, most) }, "dict": dict, "initial": initial,
 	"grouped64": func(n int64) string { return plural.Number(int(n)) }, "plural64": func(n int64, one, many string) string { return plural.Count(int(n), one, many) },
-	"noun": noun, "shortID": approvals.ShortenID, "path": shortPath, "pathAndQuery": pathAndQuery, "found": account.Found, "finder": account.Finder, "line": describe.DataLine,
+	"noun": noun, "shortID": approvals.ShortenID, "path": shortPath, "pathAndQuery": pathAndQuery, "found": story.Found, "finder": story.Finder, "line": describe.DataLine,
 	"list": func(items ...any) []any { return items }, "budget": describe.BudgetLimit, "budgetUnit": func() string { return describe.BudgetUnit }, "span": duration.TwoUnits, "share": share, "slowest": slowest, "tones": toneWord, "differ": db.Differ, "browser": browserName, "within": within, "tier": tierWords, "spaced": func(code string) string { return strings.ReplaceAll(code, "_", " ") }, "sentence": sentence,
 }
 
@@ -69,7 +69,7 @@ func dict(pairs ...any) (map[string]any, error) {
 }
 
 // statusTone is [toneOf] for a status.
-func statusTone(s account.Status) string {
+func statusTone(s story.Status) string {
 	if s.Caveat {
 		return "doubt"
 	}

@@ -17,7 +17,6 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/account"
 	"countersign/internal/actions"
 	"countersign/internal/actions/briefing"
 	"countersign/internal/actions/checks"
@@ -26,6 +25,7 @@ import (
 	"countersign/internal/call/unique"
 	askform "countersign/internal/form"
 	"countersign/internal/mcp/toolcall"
+	"countersign/internal/story"
 	"countersign/internal/text/plural"
 )
 
@@ -33,9 +33,9 @@ import (
 type ticketPage struct {
 	ID, Fingerprint, Digest, Rule, Caller, OnBehalf, Upstream string
 	State                                                     approvals.State
-	Status                                                    account.Status
+	Status                                                    story.Status
 	// Story is what happened to the ticket. Send is its sentence about whether the call was or will be sent, or "".
-	Story account.Account
+	Story story.Story
 	Send  string
 	// Notification says whether the approvers have a card.
 	Notification actions.Notification
@@ -76,7 +76,7 @@ type ticketPage struct {
 	Questions int
 	Timeline  []timelineEntry
 	Result    *approvals.ResultSummary
-	// Report is [account.ReportOf]. Reportable are the names in it that a finding can set.
+	// Report is [story.ReportOf]. Reportable are the names in it that a finding can set.
 	Report     map[string]any
 	Reportable []string
 	// MayRead is true if the visitor may read the upstream's response. Response is nil if they must open its own page.
@@ -249,17 +249,17 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 	if err != nil {
 		return page, nil, err
 	}
-	sheet, story := v.newSheet(t), v.story(t)
+	sheet, a := v.newSheet(t), v.story(t)
 	page = ticketPage{
 		ID: t.ID, Fingerprint: approvals.Fingerprint(v.c.FingerprintKey, t.Digest), Digest: t.Digest, Rule: t.Plan.Rule, Caller: t.Caller, OnBehalf: t.OnBehalfOf, Upstream: t.Call.Upstream,
 		State: t.State, OnHold: t.OnHold(v.c.Store.Hold()), Version: t.Version, Method: sheet.Method, Path: pathAndQuery(t),
 		CreatedAt: t.CreatedAt, ExpiresAt: t.ExpiresAt, ExecuteBy: t.ExecuteBy, NotBefore: t.NotBefore, Supersedes: t.Supersedes, SupersededBy: t.SupersededBy,
-		Story: story, Send: v.sendText(t, story, delay), Questions: t.Questions,
+		Story: a, Send: v.sendText(t, a, delay), Questions: t.Questions,
 		Finding: t.Finding, Requesters: t.Requesters(), Proof: describe.Proof(t.Plan),
 		Metadata: t.Metadata, Question: t.Question, Result: t.Result, Title: v.withPreview(t).ShownSummary().Title,
-		Report: account.ReportOf(t), Reportable: slices.Sorted(maps.Keys(t.Plan.ResponseReport)),
+		Report: story.ReportOf(t), Reportable: slices.Sorted(maps.Keys(t.Plan.ResponseReport)),
 		Agent:  toolcall.ByAgent(t),
-		Stages: stages(t, story), People: v.people(t), Form: v.form(t, story, sheet),
+		Stages: stages(t, a), People: v.people(t), Form: v.form(t, a, sheet),
 	}
 	if v.may(operator) {
 		page.OwnKey = display.OwnKey(t)
@@ -288,7 +288,7 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 	if page.Run, err = v.runView(t); err != nil {
 		return page, nil, err
 	}
-	if page.Timeline, err = v.timeline(t, story); err != nil {
+	if page.Timeline, err = v.timeline(t, a); err != nil {
 		return page, nil, err
 	}
 	page.Callbacks, err = v.callbacks(t)
@@ -431,7 +431,7 @@ func (v *visit) mayView(t approvals.Ticket) bool {
 
 // people lists the current approvers, first those who can approve.
 func (v *visit) people(t approvals.Ticket) (out []eligible) {
-	if account.Orphaned(t) {
+	if story.Orphaned(t) {
 		return nil
 	}
 	for _, e := range t.Eligible(v.config.Directory().At(v.now)) {
@@ -450,7 +450,7 @@ func (v *visit) people(t approvals.Ticket) (out []eligible) {
 }
 
 // form finds the actions that the visitor may take. It tries each verdict without committing it.
-func (v *visit) form(t approvals.Ticket, story account.Account, s describe.Sheet) form {
+func (v *visit) form(t approvals.Ticket, a story.Story, s describe.Sheet) form {
 	try := func(verdict approvals.Verdict) error {
 		_, err := v.user().Decide(actions.Vote{Decision: approvals.Decision{Verdict: verdict, Stage: t.Stage, Digest: t.Digest, Comment: "-"}})(t, v.now)
 		return err
@@ -463,7 +463,7 @@ func (v *visit) form(t approvals.Ticket, story account.Account, s describe.Sheet
 		Change: v.changeLink(t),
 		Again:  v.againLink(t),
 		Own:    v.config.Requester(v.name, t),
-		Stops:  t.Plan.Run == nil && story.Stoppable || t.ApprovedBy(v.name, v.dir()),
+		Stops:  t.Plan.Run == nil && a.Stoppable || t.ApprovedBy(v.name, v.dir()),
 	}
 	f.Resolve, f.Correct = v.mayResolve(t), v.mayCorrect(t)
 	if !t.State.Open() {
@@ -481,7 +481,7 @@ func (v *visit) form(t approvals.Ticket, story account.Account, s describe.Sheet
 	if errors.As(yes, &why) && !needsPasskey(yes) && s.Obstacle == "" {
 		f.Why = why.Message
 	}
-	f.Consequence = v.consequence(t, story.Stage(t.Stage))
+	f.Consequence = v.consequence(t, a.Stage(t.Stage))
 	return f
 }
 
@@ -501,7 +501,7 @@ func (v *visit) laterStage(t approvals.Ticket) string {
 func needsPasskey(err error) bool { return approvals.ErrorCode(err) == approvals.CodeAssuranceRequired }
 
 // consequence says what the visitor's approval would lead to.
-func (v *visit) consequence(t approvals.Ticket, stage account.Stage) string {
+func (v *visit) consequence(t approvals.Ticket, stage story.Stage) string {
 	left := stage.Needed - stage.Have - 1
 	switch {
 	case left > 0:

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/account"
 	"countersign/internal/call/describe"
+	"countersign/internal/story"
 	"countersign/internal/web/ticketlist"
 	"countersign/policy"
 )
@@ -45,7 +45,7 @@ type ticketListPage struct {
 // ticketRow is a row of the table. Fields are the first of its summary.
 type ticketRow struct {
 	ticketlist.Row
-	Status account.Status
+	Status story.Status
 	Fields []approvals.SummaryField
 }
 
@@ -88,7 +88,7 @@ func (v *visit) ticketList() error {
 	if state := approvals.State(filters.Get("state")); state != "" && !slices.Contains(page.States, state) { // several states
 		page.States = append(page.States, state)
 	}
-	page.Effects = []string{string(account.TookEffect), string(account.NoEffect), string(account.EffectUnknown)}
+	page.Effects = []string{string(story.TookEffect), string(story.NoEffect), string(story.EffectUnknown)}
 	if effect := filters.Get("took_effect"); effect != "" && !slices.Contains(page.Effects, effect) { // several effects
 		page.Effects = append(page.Effects, effect)
 	}

@@ -4,20 +4,20 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/internal/account"
 	"countersign/internal/call/describe"
 	"countersign/internal/facts"
+	"countersign/internal/story"
 	"countersign/internal/text/duration"
 )
 
 // story returns the account of a ticket as of this request.
-func (v *visit) story(t approvals.Ticket) account.Account {
-	return account.Of(t, v.dir(), v.c.Store.SetBack())
+func (v *visit) story(t approvals.Ticket) story.Story {
+	return story.Of(t, v.dir(), v.c.Store.SetBack())
 }
 
 // status returns the status of a ticket. For a run that has ended, it reads how its calls went.
-func (v *visit) status(t approvals.Ticket) (account.Status, error) {
-	status := account.StatusOf(t, v.now, v.c.Store.SetBack())
+func (v *visit) status(t approvals.Ticket) (story.Status, error) {
+	status := story.StatusOf(t, v.now, v.c.Store.SetBack())
 	if t.Plan.Run == nil || !t.Done() {
 		return status, nil
 	}
@@ -34,32 +34,32 @@ func pathAndQuery(t approvals.Ticket) string {
 }
 
 // sendText says whether a call was sent, or when it will be. It returns "" where the rest of the page says so.
-func (v *visit) sendText(t approvals.Ticket, story account.Account, delay approvals.Delay) string {
+func (v *visit) sendText(t approvals.Ticket, a story.Story, delay approvals.Delay) string {
 	upstream := t.Call.Upstream
 	switch {
 	case t.Plan.Run != nil, t.NewestFinding() != nil:
 		return ""
 	case t.State == approvals.OutcomeUnknown:
 		return "It is not retried automatically. An operator must check the records of " + upstream + " and record the outcome here."
-	case story.End != nil && story.Send == approvals.SendStateUnknown:
+	case a.End != nil && a.Send == approvals.SendStateUnknown:
 		return "Check the records of " + upstream + " before the call is submitted again."
 	case t.State == approvals.Expired && t.Plan.Form() == "":
 		return "Nothing was sent. If the call is still needed, " + t.Caller + " must submit it again."
 	case t.State == approvals.Cancelled && t.Ending != nil && t.Ending.By.Kind == approvals.ActorTimer: // its problem says so
 		return ""
-	case story.End != nil && story.Send == approvals.SendStateNotSent && t.State != approvals.Failed: // a failure's problem says so
+	case a.End != nil && a.Send == approvals.SendStateNotSent && t.State != approvals.Failed: // a failure's problem says so
 		return "Nothing was sent."
-	case story.Stoppable && v.now.Before(t.NotBefore):
+	case a.Stoppable && v.now.Before(t.NotBefore):
 		return "The call is approved, and scheduled for " + clock(t.NotBefore) + ". The policy is checked again before it is sent."
-	case story.Stoppable:
-		return account.WaitOf(t, delay, v.now).Text(clock)
+	case a.Stoppable:
+		return story.WaitOf(t, delay, v.now).Text(clock)
 	}
 	return ""
 }
 
 // stageView is a stage's progress.
 type stageView struct {
-	account.Stage
+	story.Stage
 	Number int
 	// Done, Now and Bad mean complete, current and denied. A later stage has none of them.
 	Done, Now, Bad bool
@@ -69,13 +69,13 @@ type stageView struct {
 }
 
 // stages returns the progress of each stage.
-func stages(t approvals.Ticket, story account.Account) (out []stageView) {
-	for i, s := range story.Stages {
+func stages(t approvals.Ticket, a story.Story) (out []stageView) {
+	for i, s := range a.Stages {
 		x := stageView{
 			Stage: s, Number: i + 1,
 			Done: s.Met() && (i < t.Stage || !t.State.Open()), Now: i == t.Stage && t.State.Open(), Bad: s.Refused(),
 		}
-		for _, vote := range story.Votes {
+		for _, vote := range a.Votes {
 			switch {
 			case vote.Stage != i:
 			case vote.Verdict == approvals.Deny:
@@ -97,7 +97,7 @@ func stages(t approvals.Ticket, story account.Account) (out []stageView) {
 }
 
 // verdictNote says what the visitor decided.
-func verdictNote(vote account.Vote) string {
+func verdictNote(vote story.Vote) string {
 	switch {
 	case vote.Verdict == approvals.Deny:
 		return "you denied"

@@ -11,9 +11,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/account"
 	"countersign/internal/call/describe"
 	"countersign/internal/problemtext"
+	"countersign/internal/story"
 	"countersign/internal/text/duration"
 	"countersign/internal/text/plural"
 	"countersign/internal/unreleased"
@@ -61,7 +61,7 @@ func isRoutine(t approvals.Ticket, e approvals.Event) bool {
 }
 
 // timeline returns a ticket's events, the latest first.
-func (v *visit) timeline(t approvals.Ticket, story account.Account) ([]timelineEntry, error) {
+func (v *visit) timeline(t approvals.Ticket, a story.Story) ([]timelineEntry, error) {
 	events, err := v.c.Store.Events(v.ctx(), db.Ref{ID: t.ID}, max(t.Version-maxTimeline, 0), maxTimeline)
 	if err != nil {
 		return nil, err
@@ -75,8 +75,8 @@ func (v *visit) timeline(t approvals.Ticket, story account.Account) ([]timelineE
 			continue
 		}
 		m := v.entry(t, e)
-		if e.Type == approvals.EventExpired && story.End != nil {
-			m.Quote = describe.Spelled(v.dir().WithNames(story.End.Problem.Detail))
+		if e.Type == approvals.EventExpired && a.End != nil {
+			m.Quote = describe.Spelled(v.dir().WithNames(a.End.Problem.Detail))
 		}
 		if !v.may(auditor) {
 			m.Shown = ""
@@ -88,7 +88,7 @@ func (v *visit) timeline(t approvals.Ticket, story account.Account) ([]timelineE
 		return nil, err
 	}
 	for _, f := range findings {
-		out = append(out, timelineEntry{At: f.At, Who: describe.Spelled(f.By.Name), Via: f.By.Via, Text: account.Found(f), Quote: describe.Spelled(f.Reason)})
+		out = append(out, timelineEntry{At: f.At, Who: describe.Spelled(f.By.Name), Via: f.By.Via, Text: story.Found(f), Quote: describe.Spelled(f.Reason)})
 	}
 	if len(findings) > 0 {
 		slices.SortStableFunc(out, func(a, b timelineEntry) int { return a.At.Compare(b.At) })
@@ -178,7 +178,7 @@ func entryOf(e approvals.Event, stages int) timelineEntry {
 		}
 		entry.Text, entry.Tone = fmt.Sprintf("Escalated (tier %d): %s asked %s", d.Number, spelledNames(d.Asked), how), "wait"
 		if len(d.Asked) == 0 {
-			entry.Text, entry.Tone = fmt.Sprintf("Tier %d: %s", d.Number, account.ReachedNoOne), "doubt"
+			entry.Text, entry.Tone = fmt.Sprintf("Tier %d: %s", d.Number, story.ReachedNoOne), "doubt"
 		}
 	case approvals.EventDelegated:
 		entry.Text, entry.Quote = "A delegate was asked", d.Reason
@@ -189,7 +189,7 @@ func entryOf(e approvals.Event, stages int) timelineEntry {
 	case approvals.EventStalled:
 		entry.Text, entry.Quote, entry.Tone = "Not enough approvers are available", d.Reason, "doubt"
 		if problemtext.IsOrphan(d.Reason) {
-			entry.Text = account.StallHeading(d.Reason)
+			entry.Text = story.StallHeading(d.Reason)
 		}
 	case approvals.EventUnstalled:
 		entry.Text = describe.Capital(cmp.Or(d.Reason, "enough approvers are available again"))
@@ -220,7 +220,7 @@ func entryOf(e approvals.Event, stages int) timelineEntry {
 	case approvals.EventSucceeded, approvals.EventFailed, approvals.EventOutcomeUnknown, approvals.EventResolved:
 		entry.outcome(e)
 	case approvals.EventChecked:
-		entry.Text, entry.Quote = account.Found(approvals.Finding{Outcome: d.Outcome}), d.Reason
+		entry.Text, entry.Quote = story.Found(approvals.Finding{Outcome: d.Outcome}), d.Reason
 	case approvals.EventReported:
 		entry.Text, entry.Quote = setValues(d.Report), d.Reason
 		if entry.Who == "" {
@@ -327,7 +327,7 @@ func (entry *timelineEntry) outcome(e approvals.Event) {
 	case approvals.EventOutcomeUnknown:
 		entry.Text, entry.Tone = "The outcome of the call is unknown; an operator must resolve it", "doubt"
 	default:
-		entry.Text, entry.Quote = "resolved it: "+account.Word(e.State), e.Data.Reason
+		entry.Text, entry.Quote = "resolved it: "+story.Word(e.State), e.Data.Reason
 		if r == nil && len(e.Data.Report) > 0 {
 			entry.Text += ", and " + setValues(e.Data.Report)
 		}

@@ -17,7 +17,7 @@ import (
 	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/health"
-	"countersign/internal/account"
+	"countersign/internal/story"
 )
 
 // auditorLogin creates a login that is only a member of the auditor role, and returns its name and URL.
@@ -175,8 +175,8 @@ func TestCallbackStaysDeliveredAfterAFailedRepeat(t *testing.T) {
 	require.Equal(t, before, after)
 	listed, err := f.store.Tickets(t.Context(), db.Filter{Limit: 1})
 	require.NoError(t, err)
-	require.Equal(t, approvals.CallbackDelivered, account.CallbackOf(failed))
-	require.Equal(t, approvals.CallbackDelivered, account.CallbackOf(listed[0]))
+	require.Equal(t, approvals.CallbackDelivered, story.CallbackOf(failed))
+	require.Equal(t, approvals.CallbackDelivered, story.CallbackOf(listed[0]))
 	incidents, err := f.store.Incidents(t.Context())
 	require.NoError(t, err)
 	require.Empty(t, incidents)

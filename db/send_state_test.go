@@ -9,7 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/account"
+	"countersign/internal/story"
 )
 
 func endsWith(kind approvals.OutcomeKind) db.Decide {
@@ -118,7 +118,7 @@ func TestViewsNameWhoStoppedARunOrItsRetries(t *testing.T) {
 	listed, err := f.store.Tickets(t.Context(), db.Filter{Limit: 10}) // a list does not use the ticket cache
 	require.NoError(t, err)
 	for _, x := range listed {
-		end := account.OfFinal(x).End
+		end := story.OfFinal(x).End
 		require.Equal(t, slices.Contains([]string{cancelled.ID, stopped.ID, retried.ID}, x.ID), slices.Contains(end.People, "dora"))
 		require.False(t, end.Resolved)
 	}

@@ -64,7 +64,7 @@ func (s *wholeStore) AwaitingAttempt(ctx context.Context, after string, limit in
 	return execution.AwaitingAttempt(ctx, s.executionStore, after, limit)
 }
 
-func (s *wholeStore) NoteSign(sign incident.Sign) { execution.NoteSign(s.executionStore, sign) }
+func (s *wholeStore) Observe(seen incident.Observation) { execution.Observe(s.executionStore, seen) }
 
 func (s *wholeStore) RetriedDeliveries(ctx context.Context, limit int) ([]Delivery, error) {
 	return callbacks.RetriedDeliveries(ctx, s.callbackStore, limit)

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/internal/slack/refusal"
+	"countersign/internal/actions/refusal"
 	"countersign/internal/slack/render"
 	"countersign/policy"
 )

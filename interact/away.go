@@ -9,8 +9,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/absence"
+	"countersign/internal/actions/refusal"
 	"countersign/internal/slack/inbound"
-	"countersign/internal/slack/refusal"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
 	"countersign/internal/text/extid"

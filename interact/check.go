@@ -10,9 +10,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/actions/refusal"
 	"countersign/internal/call/describe"
 	"countersign/internal/slack/inbound"
-	"countersign/internal/slack/refusal"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
 )

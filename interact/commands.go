@@ -13,9 +13,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/account"
 	"countersign/internal/inbox"
 	"countersign/internal/slack/render"
+	"countersign/internal/story"
 	"countersign/policy"
 )
 
@@ -228,5 +228,5 @@ func approverNames(t approvals.Ticket) (names []string) {
 
 // waitsFor reports whether a person's approval of a ticket would count now.
 func waitsFor(t approvals.Ticket, dir approvals.Directory, person string) bool {
-	return slices.Contains(account.Of(t, dir, time.Time{}).WaitingFor, person) // a restore does not change who is asked
+	return slices.Contains(story.Of(t, dir, time.Time{}).WaitingFor, person) // a restore does not change who is asked
 }

@@ -64,8 +64,8 @@ func (d *Desk) showModal(ctx context.Context, in *interaction, modal render.Moda
 // A dialog that follows an acknowledgement is tried nextAttempts times, nextEvery apart.
 const nextAttempts, nextEvery = 10, 300 * time.Millisecond
 
-// ackNext returns the acknowledgement that replaces a submitted modal by p.next. If a socket cannot carry that, it has only
-// p.userText, and p.next replaces that once Slack shows it.
+// ackNext returns the acknowledgement that replaces a submitted modal by in.next. If a socket cannot carry that, it has only
+// in.userText, and in.next replaces that once Slack shows it.
 func (d *Desk) ackNext(ctx context.Context, in *interaction) []byte {
 	if ack := render.AckView(*in.next); in.transport != TransportSocket || webapi.FitsAck(ack) {
 		return ack

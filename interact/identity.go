@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/actions/refusal"
 	"countersign/internal/slack/inbound"
-	"countersign/internal/slack/refusal"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
 	"countersign/internal/text/extid"

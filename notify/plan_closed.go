@@ -8,7 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/account"
+	"countersign/internal/story"
 )
 
 // A stage can end before its card is posted, because Slack is down or because the approvers use the API. Its channel still
@@ -101,7 +101,7 @@ func (s snapshot) planResolutionNotices() (out []plannedPost) {
 	if !s.ticket.Done() {
 		return nil
 	}
-	end := account.EndOf(s.ticket)
+	end := story.EndOf(s.ticket)
 	for _, p := range s.posts {
 		saidUnknown := p.Kind == db.PostNotice && !p.SentFrom.IsZero() && p.SentFrom.Before(end.At)
 		if end.Resolved && saidUnknown {
@@ -121,7 +121,7 @@ func shreddedLast(tickets ...approvals.Ticket) bool {
 			return false
 		}
 		shredded = latest(shredded, t.ShreddedAt)
-		news = latest(news, account.EndOf(t).At)
+		news = latest(news, story.EndOf(t).At)
 		if t.Finding != nil {
 			news = latest(news, t.Finding.At)
 		}

@@ -7,8 +7,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/account"
 	"countersign/internal/slack/render"
+	"countersign/internal/story"
 )
 
 // findingPrefix begins the name of a message about an operator's finding on a ticket that keeps its state.
@@ -18,14 +18,14 @@ const findingPrefix = "finding/"
 // all requesters if the finding reverses it.
 func (s snapshot) findingRecipients() []string {
 	t := s.ticket
-	if t.Finding == nil || account.Contradicted(t) || t.ShreddedAt.After(t.Finding.At) { // shredding plans an old ticket again
+	if t.Finding == nil || story.Contradicted(t) || t.ShreddedAt.After(t.Finding.At) { // shredding plans an old ticket again
 		return nil
 	}
-	if !t.EndedInDoubt() && !account.Reversed(t) { // it only confirms what they know
+	if !t.EndedInDoubt() && !story.Reversed(t) { // it only confirms what they know
 		return nil
 	}
 	ids := slices.Concat(s.outcomeRecipients(), s.toldUnknown())
-	if account.Reversed(t) && s.tellsOutcomes() {
+	if story.Reversed(t) && s.tellsOutcomes() {
 		ids = append(ids, s.requesterIDs()...)
 	}
 	if s.followed() { // their first message says so, also if they withdrew the request
@@ -43,7 +43,7 @@ func (s snapshot) planFinding() (out []plannedPost) {
 		if !batched || t.Plan.Form() != "" {
 			post := plannedPost{name: s.findingName(id), kind: db.PostOutcome, destination: id, seq: t.Version, priority: priorityProgress}
 			if !s.followed() { // it has the whole outcome, which the next finding changes
-				post.card = s.requesterCard(id, fmt.Sprint(findingPrefix, account.Findings(t)))
+				post.card = s.requesterCard(id, fmt.Sprint(findingPrefix, story.Findings(t)))
 			}
 			out = append(out, post)
 		} else if post, needed := sharedFinding(card, t, id); needed {
@@ -55,7 +55,7 @@ func (s snapshot) planFinding() (out []plannedPost) {
 
 func (s snapshot) findingName(slackUser string) string {
 	name := findingPrefix + s.ticket.ID + "/" + slackUser
-	if n := account.Findings(s.ticket); n > 1 {
+	if n := story.Findings(s.ticket); n > 1 {
 		name += fmt.Sprint("/", n)
 	}
 	return name
@@ -69,7 +69,7 @@ func sharedFinding(card db.Card, t approvals.Ticket, slackUser string) (_ planne
 	return plannedPost{
 		name: fmt.Sprintf("%s%s/%s/%d", findingPrefix, card.Batch, slackUser, period.Unix()), kind: db.PostOutcome,
 		destination: slackUser, seq: t.Version, priority: priorityFinal, due: period.Add(outcomePeriod + outcomeDelay),
-	}, period.After(t.FinishedAt) || account.Reversed(t)
+	}, period.After(t.FinishedAt) || story.Reversed(t)
 }
 
 // findingPost renders a message of [snapshot.planFinding].

@@ -120,7 +120,7 @@ func (s snapshot) disturbs(card db.Card, e approvals.Event) bool {
 	if len(s.dir.Hours) == 0 || e.Type == approvals.EventEscalated || e.Type == approvals.EventAnswered {
 		return false
 	}
-	a := s.account()
+	a := s.story()
 	spared := a.Attendance.Resting
 	if e.Type == approvals.EventReminded {
 		spared = a.Attendance.Unreminded

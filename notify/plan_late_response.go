@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"countersign/db"
-	"countersign/internal/account"
+	"countersign/internal/story"
 )
 
 // lateResponsePrefix begins the name of a message about a response that contradicts an operator's resolution.
@@ -15,11 +15,11 @@ const lateResponsePrefix = "late-response/"
 // told of the resolution.
 func (s snapshot) planLateResponse() (out []plannedPost) {
 	t := s.ticket
-	if !account.Contradicted(t) {
+	if !story.Contradicted(t) {
 		return nil
 	}
 	destinations := slices.Concat(s.outcomeRecipients(), s.toldUnknown())
-	if operators := cmp.Or(s.slack.AlertChannel, account.MentionOn(t, s.dir, t.Ending.By.Name)); operators != "" {
+	if operators := cmp.Or(s.slack.AlertChannel, story.MentionOn(t, s.dir, t.Ending.By.Name)); operators != "" {
 		destinations = append(destinations, operators)
 	}
 	slices.Sort(destinations)

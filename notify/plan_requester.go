@@ -8,9 +8,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/account"
 	"countersign/internal/actions"
 	"countersign/internal/slack/render"
+	"countersign/internal/story"
 )
 
 // Values of slack.tell_requesters.
@@ -156,7 +156,7 @@ func (s snapshot) planOutcome() []plannedPost {
 			continue
 		}
 		w := plannedPost{name: s.outcomeName(id), kind: db.PostOutcome, destination: id, seq: s.ticket.Version, priority: priorityFinal}
-		if s.ticket.State == approvals.OutcomeUnknown || s.ticket.TakesFinding() || s.ticket.EndedInDoubt() || account.Resolved(s.ticket) { // it can still change
+		if s.ticket.State == approvals.OutcomeUnknown || s.ticket.TakesFinding() || s.ticket.EndedInDoubt() || story.Resolved(s.ticket) { // it can still change
 			w.card = s.requesterCard(id, string(s.ticket.State))
 		}
 		if s.followed() {
@@ -178,7 +178,7 @@ func (s snapshot) planStallNotice(e approvals.Event) (out []plannedPost) {
 	var recipients []string
 	switch {
 	case s.ticket.Stalled == nil || s.slack.TellRequesters == tellNothing:
-	case account.NeedsNewRequest(s.ticket):
+	case story.NeedsNewRequest(s.ticket):
 		recipients = s.requesterIDs()
 	case s.ticket.WhyNoManager(s.dir) != "":
 		recipients = s.slackIDs(s.onBehalfOf())
@@ -233,7 +233,7 @@ func (p *Planner) outcomePost(ctx context.Context, s snapshot, post db.Post) (Ou
 		return Outgoing{Message: render.ScheduledFailure(p.view(s, db.Card{})), Version: s.ticket.Version, Priority: post.Priority}, nil
 	case strings.HasPrefix(post.Name, lateResponsePrefix) && s.ticket.Plan.Form() != "" && s.followed() && s.toRequester(post.Destination):
 		return p.requesterMessage(ctx, s, post.Destination), nil
-	case strings.HasPrefix(post.Name, lateResponsePrefix) && account.Contradicted(s.ticket):
+	case strings.HasPrefix(post.Name, lateResponsePrefix) && story.Contradicted(s.ticket):
 		return Outgoing{Message: render.LateResponse(p.view(s, db.Card{})), Version: s.ticket.Version, Priority: post.Priority}, nil
 	case post.Name == s.outcomeName(post.Destination) && post.Handle != "":
 		return p.requesterCardMessage(ctx, s, card), nil

@@ -17,7 +17,7 @@ func (s snapshot) scheduledFailed() bool {
 	if t.NotBefore.IsZero() || !t.Done() || t.State == approvals.Succeeded || t.FinishedAt.Equal(t.CreatedAt) {
 		return false
 	}
-	withdrawn := t.State == approvals.Cancelled && (t.SupersededBy != "" || s.account().End.ByCaller)
+	withdrawn := t.State == approvals.Cancelled && (t.SupersededBy != "" || s.story().End.ByCaller)
 	return !withdrawn
 }
 

@@ -114,7 +114,7 @@ func (s snapshot) usesDMs() bool {
 // reachable returns the Slack ids of up to [maxDirect] approvers who are asked now. rest counts the others: those over
 // the limit and those without an id.
 func (s snapshot) reachable() (ids []string, rest int) {
-	a := s.account()
+	a := s.story()
 	for _, name := range a.WaitingFor {
 		switch id := s.dir.People[name].Slack; {
 		case a.Attendance.Untold[name]:

@@ -13,8 +13,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/account"
 	"countersign/internal/slack/render"
+	"countersign/internal/story"
 	"countersign/internal/unreleased"
 	"countersign/policy"
 )
@@ -192,8 +192,8 @@ type snapshot struct {
 	dead map[uuid.UUID]bool
 }
 
-// account says what happened to the ticket. Planning does not depend on a restore of the database, so it leaves that out.
-func (s snapshot) account() account.Account { return account.Of(s.ticket, s.dir, time.Time{}) }
+// story says what happened to the ticket. Planning does not depend on a restore of the database, so it leaves that out.
+func (s snapshot) story() story.Story { return story.Of(s.ticket, s.dir, time.Time{}) }
 
 func (p *Planner) loadSnapshot(ctx context.Context, ticketID string) (snapshot, error) {
 	all, err := p.loadSnapshots(ctx, []string{ticketID})

@@ -211,7 +211,7 @@ func (s snapshot) unconfirmedByAnother(post db.Post) bool {
 
 // awaits reports whether the ticket is waiting for the approver with this Slack id.
 func (s snapshot) awaits(slackUser string) bool {
-	for _, name := range s.account().WaitingFor {
+	for _, name := range s.story().WaitingFor {
 		if s.dir.People[name].Slack == slackUser {
 			return true
 		}

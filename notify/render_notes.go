@@ -85,7 +85,7 @@ func (s snapshot) concerns(card db.Card, e approvals.Event) bool {
 
 // delegateNeedsNote reports whether a new delegate can still decide, and hears of the ticket in no other way.
 func (s snapshot) delegateNeedsNote(card db.Card, name string) bool {
-	a, id := s.account(), s.dir.People[name].Slack
+	a, id := s.story(), s.dir.People[name].Slack
 	stage, _ := a.Current()
 	members := s.ticket.Directory(s.dir)
 	wasAsked := slices.ContainsFunc(stage.Sets, func(set approvals.SetTally) bool {

@@ -13,7 +13,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/slack/refusal"
+	"countersign/internal/actions/refusal"
 	"countersign/internal/unreleased"
 	"countersign/policy"
 )

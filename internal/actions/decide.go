@@ -11,12 +11,12 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/account"
 	"countersign/internal/actions/briefing"
 	"countersign/internal/actions/checks"
+	"countersign/internal/actions/refusal"
 	"countersign/internal/call/describe"
 	"countersign/internal/problemtext"
-	"countersign/internal/slack/refusal"
+	"countersign/internal/story"
 	"countersign/internal/text/ruletext"
 	"countersign/internal/unreleased"
 	"countersign/policy"
@@ -138,7 +138,7 @@ func (u User) checkBypass(t approvals.Ticket, d approvals.Decision, now time.Tim
 	case today.Action != approvals.ActionApprove:
 		return CannotApprove(strings.TrimSuffix("the current policy denies it: "+today.Reason, ": "))
 	case today.ExpiresIn > 0 && now.After(t.CreatedAt.Add(today.ExpiresIn)):
-		return CannotApprove("its deadline under the current policy has passed; " + account.AskAgain)
+		return CannotApprove("its deadline under the current policy has passed; " + story.AskAgain)
 	case today.BreakGlass.Assurance != approvals.AssuranceNone && d.Assertion == nil && t.Unassured(d) == nil:
 		const text = "the current policy needs a passkey to break the glass, and this older request takes none; wait for its approvers, or submit the call again"
 		return &approvals.Error{Code: approvals.CodeConflict, Message: text}

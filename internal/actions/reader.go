@@ -7,11 +7,11 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/account"
 	"countersign/internal/actions/briefing"
 	"countersign/internal/call/repeat"
 	"countersign/internal/call/unique"
 	"countersign/internal/deadline"
+	"countersign/internal/story"
 	"countersign/policy"
 )
 
@@ -64,7 +64,7 @@ func (r Reader) BriefAll(ctx context.Context, tickets []approvals.Ticket) (map[s
 	out := make(map[string]briefing.Briefing, len(tickets))
 	for _, t := range tickets {
 		f := briefing.Facts{
-			Ticket: r.Shown(t), Account: account.Of(t, dir, r.Store.SetBack()), Directory: dir,
+			Ticket: r.Shown(t), Story: story.Of(t, dir, r.Store.SetBack()), Directory: dir,
 			History: histories[t.ID], Unchecked: !searched, Rejecting: r.Store.RejectedSince(),
 		}
 		if r.Config.Requester(r.Person, t) {

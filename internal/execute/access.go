@@ -74,7 +74,7 @@ func (e *Executor) BeginAccess(ctx context.Context, request accesscall.Request) 
 		a.record, err = e.Store.RecordAccess(ctx, request.Record)
 	}
 	if full, ok := errors.AsType[*db.NoRoomError](err); ok && full.Open {
-		e.noteLoss(&incident.Sign{Upstream: request.Record.Upstream, At: e.Store.Now(), Cause: incident.BreakerOpen})
+		e.noteLoss(&incident.Observation{Upstream: request.Record.Upstream, At: e.Store.Now(), Cause: incident.BreakerOpen})
 	}
 	if err != nil {
 		go a.Release(db.Nothing) // the database may be down, and the client is waiting
@@ -94,7 +94,7 @@ func (a *accessCall) send(ctx context.Context, sink accesscall.Sink) error {
 	u, _ := a.request.Config.Upstream(a.request.Call.Upstream)
 	u.MaxResponseBytes = accessBuffer
 	got = a.e.Sender.Send(ctx, &upstream.Call{Upstream: u, Request: a.request.Call, Reuse: true, Sink: a, StreamEnd: a.e.directCalls.accepting().Done()})
-	a.e.noteLoss(got.Sign)
+	a.e.noteLoss(got.Observation)
 	responded := got.Kind == egress.Answered
 	if responded {
 		a.end(audit.AccessResult{Status: got.Status})
@@ -112,10 +112,10 @@ func (a *accessCall) send(ctx context.Context, sink accesscall.Sink) error {
 	return &accesscall.Failure{Class: got.ErrorClass, Sent: got.Kind != egress.NotSent, Responded: responded}
 }
 
-// noteLoss counts a call without a ticket for its upstream's incident, if the sign is a failure. sign may be nil.
-func (e *Executor) noteLoss(sign *incident.Sign) {
-	if loss := sign.AllowedLoss(); loss != nil {
-		unreleased.Of(e.Store).NoteSign(*loss)
+// noteLoss counts a call without a ticket for its upstream's incident, if the observation is a failure. observation may be nil.
+func (e *Executor) noteLoss(seen *incident.Observation) {
+	if loss := seen.AllowedLoss(); loss != nil {
+		unreleased.Of(e.Store).Observe(*loss)
 	}
 }
 

@@ -28,25 +28,25 @@ func (x *execution) evidence(o approvals.Outcome) attemptEvidence {
 	if o.Kind == approvals.Unknown && x.ticket.Plan.Action == approvals.ActionAllow {
 		e.AllowedRead = x.e.Sender.Reads(x.config, x.ticket)
 	}
-	if x.got.Sign == nil {
+	if x.got.Observation == nil {
 		return e
 	}
 	if !x.call.Approved {
-		e.Sign = x.got.Sign.AllowedLoss()
+		e.Observation = x.got.Observation.AllowedLoss()
 		return e
 	}
-	sign := *x.got.Sign
-	sign.Approved, sign.Success = true, o.Success
+	seen := *x.got.Observation
+	seen.Approved, seen.Success = true, o.Success
 	switch {
 	case o.RateLimited, o.Throttled:
-		sign.Cause = incident.RateLimited
-	case o.Success, o.Final && sign.Cause == incident.Rejected:
-		sign.Cause = ""
+		seen.Cause = incident.RateLimited
+	case o.Success, o.Final && seen.Cause == incident.Rejected:
+		seen.Cause = ""
 	}
 	listed := o.RateLimited || o.Throttled || x.ticket.Plan.RetriesOn(x.got.Status)
 	if listed && len(x.earlier) > 0 && !o.Final && x.ticket.CancelRequestedAt.IsZero() {
-		sign.WaitedSince = x.earlier[0].StartedAt
+		seen.WaitedSince = x.earlier[0].StartedAt
 	}
-	e.Sign = &sign
+	e.Observation = &seen
 	return e
 }

@@ -9,8 +9,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/account"
 	"countersign/internal/concurrency/sleep"
+	"countersign/internal/story"
 	"countersign/internal/unreleased"
 	"countersign/internal/upstream"
 	"countersign/jobs/crashpoint"
@@ -183,8 +183,8 @@ func (x *execution) record(ctx context.Context) {
 	crashpoint.Hit("execute.answered")
 	outcome := x.outcomeOf(ctx, x.got)
 	x.logErrorResponse(ctx, outcome)
-	if outcome.Success && x.got.Sign != nil {
-		x.e.Sender.NoteSuccess(&x.call, x.got.Sign.Began)
+	if outcome.Success && x.got.Observation != nil {
+		x.e.Sender.NoteSuccess(&x.call, x.got.Observation.Began)
 	}
 	x.finish(ctx, outcome, x.evidence(outcome))
 	crashpoint.Hit("execute.recorded")
@@ -239,7 +239,7 @@ func (x *execution) finish(ctx context.Context, outcome approvals.Outcome, evide
 	for {
 		var resolvedAs approvals.State
 		err := x.endCall(ctx, evidence, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-			if account.Resolved(t) {
+			if story.Resolved(t) {
 				resolvedAs = t.State
 				return x.contradiction(t, outcome, now), nil
 			}

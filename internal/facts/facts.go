@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/account"
 	"countersign/internal/call/display"
+	"countersign/internal/story"
 )
 
 // Of returns the facts of a ticket, which needs its decisions but not its headers and body. dir names the people in
@@ -16,14 +16,14 @@ func Of(t approvals.Ticket, dir approvals.Directory, setBack time.Time) approval
 	out := approvals.Facts{
 		State: t.State, SendState: t.SendState(setBack), MayHaveBeenMade: t.InDoubt(setBack),
 		Query: Query(t), Requesters: t.Requesters(), Approvers: t.Approvers(), Finding: t.NewestFinding(),
-		TookEffect: string(account.FinalEffect(t)), Report: account.ReportOf(t),
+		TookEffect: string(story.FinalEffect(t)), Report: story.ReportOf(t),
 	}
-	switch end := account.EndOf(t); {
+	switch end := story.EndOf(t); {
 	case end == nil:
 	case end.Reason != "" && (!end.Resolved || t.Finding == nil):
 		out.Reason = end.Reason
 	case t.Finding != nil:
-		out.Reason = dir.WithNames(account.Settled(t))
+		out.Reason = dir.WithNames(story.Settled(t))
 	case end.Problem != nil:
 		out.Reason = dir.WithNames(end.Problem.Detail)
 	}

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/account"
+	"countersign/internal/story"
 	"countersign/internal/text/plural"
 	"countersign/internal/text/shorten"
 )
@@ -111,7 +111,7 @@ func Hidden(plan approvals.Plan) bool { return len(plan.Redact) > 0 }
 // Answered reports whether a ticket has ended with a response that leaves no doubt about the outcome.
 func Answered(t approvals.Ticket) bool {
 	sent := t.State == approvals.Succeeded || t.State == approvals.Failed
-	return sent && t.Result != nil && !t.InDoubt(time.Time{}) && !account.Overruled(t)
+	return sent && t.Result != nil && !t.InDoubt(time.Time{}) && !story.Overruled(t)
 }
 
 // Changeable reports whether a ticket comes from a form, and has a state in which the form can replace it.
@@ -122,6 +122,6 @@ func Changeable(t approvals.Ticket) bool {
 // Repeatable reports whether a form's ticket has ended without an effect, and still has its values. A replaced request is
 // not repeatable, because it goes on as another ticket.
 func Repeatable(t approvals.Ticket) bool {
-	noEffect := t.Done() && account.EffectOf(t, time.Time{}) == account.NoEffect
+	noEffect := t.Done() && story.EffectOf(t, time.Time{}) == story.NoEffect
 	return t.Plan.Form() != "" && noEffect && t.SupersededBy == "" && t.ShreddedAt.IsZero()
 }

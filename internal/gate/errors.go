@@ -9,8 +9,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/account"
 	"countersign/internal/call/repeat"
+	"countersign/internal/story"
 	"countersign/internal/web/problem"
 	"countersign/policy"
 )
@@ -210,9 +210,9 @@ func (r *Request) Misleading() error {
 	t := r.Ticket
 	statusMisleads := t.Finding != nil && t.State == approvals.Failed && t.Result != nil &&
 		t.Finding.TookEffect() == (t.Result.Status >= http.StatusBadRequest)
-	if account.Overruled(t) || statusMisleads {
+	if story.Overruled(t) || statusMisleads {
 		detail := WhyEnded(t, r.Directory()) + ". The response is at " + TicketPath(t.ID) + "/result"
-		if r.Joined && account.FinalEffect(t) == account.NoEffect {
+		if r.Joined && story.FinalEffect(t) == story.NoEffect {
 			detail += ". To send the call again, use a new idempotency key"
 		}
 		return r.endedError(problem.NoResult, detail)

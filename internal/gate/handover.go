@@ -128,7 +128,7 @@ type failingWriter struct{ err error }
 func (w failingWriter) Write([]byte) (int, error) { return 0, w.err }
 
 // sinkGuard returns the function that wraps the sink of a call which this request sends. That function may run in another
-// goroutine, so it does not read h.Ticket.
+// goroutine, so it does not read r.Ticket.
 func (r *Request) sinkGuard(w Wait) func(context.Context, Sink) Sink {
 	guarded := r.delayed() && !w.Buffers && r.handover() != untracked
 	mustFinish := guarded && r.Ticket.SentOnRepeat() && r.effect() != repeat.Reads

@@ -60,7 +60,7 @@ func (r *Request) observe(e event) state {
 	return r.state
 }
 
-// updateSender decides from h.Ticket who sends its call, and returns that.
+// updateSender decides from r.Ticket who sends its call, and returns that.
 func (r *Request) updateSender() sender {
 	return r.observe(ticketRead{onRepeat: r.Ticket.SentOnRepeat(), sensitive: r.Ticket.Plan.Sensitive, hasWorkers: r.gate.HasWorkers}).sender
 }
@@ -88,7 +88,7 @@ type Wait struct {
 }
 
 // Wait waits for the approval, and then for the call to end. It returns true as soon as w.Receive does. Otherwise
-// h.Ticket says what happened. It is still unfinished if the time ran out, the client left, a newer request took
+// r.Ticket says what happened. It is still unfinished if the time ran out, the client left, a newer request took
 // over or the server is draining. The ticket is never cancelled.
 func (r *Request) Wait(ctx context.Context, w Wait) (responded bool) {
 	if !r.held {
@@ -237,7 +237,7 @@ func (r *Request) stream(w Wait) (responded bool) {
 	return responded
 }
 
-// awaitWhile waits up to length while the ticket is in one of the states. If the wait fails, h.Ticket stays as it is.
+// awaitWhile waits up to length while the ticket is in one of the states. If the wait fails, r.Ticket stays as it is.
 func (r *Request) awaitWhile(ctx context.Context, length time.Duration, states ...approvals.State) {
 	moved := func(_ int64, state approvals.State) bool { return !slices.Contains(states, state) }
 	r.Ticket, r.waitErr = r.gate.AwaitTicket(ctx, r.client, r.Ticket, length, moved)

@@ -2,17 +2,17 @@ package gate
 
 import (
 	"countersign/approvals"
-	"countersign/internal/account"
 	"countersign/internal/problemtext"
+	"countersign/internal/story"
 	"countersign/internal/web/problem"
 )
 
 // WhyEnded tells a waiting client why a ticket ended without success, or returns "".
 func WhyEnded(t approvals.Ticket, dir approvals.Directory) string {
-	end := account.OfFinal(t).End
+	end := story.OfFinal(t).End
 	switch {
 	case t.Finding != nil:
-		return dir.WithNames(account.Settled(t))
+		return dir.WithNames(story.Settled(t))
 	case end == nil || end.Problem == nil:
 		return ""
 	case t.State == approvals.Denied && end.Reason != "":

@@ -11,7 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/account"
+	"countersign/internal/story"
 	"countersign/internal/web/problem"
 )
 
@@ -52,7 +52,7 @@ func hiddenTicket(c *Client, t approvals.Ticket) error {
 	if err := c.Config.Directory().Register.Check(c.Person.Name); err != nil {
 		return err
 	}
-	if why := account.LostByRename(t, c.Config.Directory(), c.Person.Name); why != "" {
+	if why := story.LostByRename(t, c.Config.Directory(), c.Person.Name); why != "" {
 		return problem.New(problem.NotFound, "%s", why)
 	}
 	return problem.NoTicket()
@@ -103,14 +103,14 @@ func (g *Gate) WholeID(ctx context.Context, c *Client, text string) (string, err
 const firstTryWithin = 250 * time.Millisecond
 
 // WaitOf returns why an approved call waits, or nil. If the store fails, it returns what the ticket shows by itself.
-func (g *Gate) WaitOf(ctx context.Context, t approvals.Ticket) *account.Wait {
+func (g *Gate) WaitOf(ctx context.Context, t approvals.Ticket) *story.Wait {
 	now, delay := g.Now(), approvals.Delay(t.OnHold(g.Store.Hold()))
 	if t.AwaitsSend() && now.Sub(t.UpdatedAt).Abs() > firstTryWithin {
 		ctx, cancel := context.WithTimeout(ctx, g.Timeout/3)
 		defer cancel()
 		delay, _ = g.Store.Delay(ctx, t)
 	}
-	return account.WaitOf(t, delay, now)
+	return story.WaitOf(t, delay, now)
 }
 
 // RetentionCutoff returns the earliest finish time of a readable ticket, or the zero time if tickets are kept forever.

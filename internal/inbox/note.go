@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/internal/account"
+	"countersign/internal/story"
 	"countersign/internal/text/shorten"
 )
 
@@ -17,7 +17,7 @@ func (in Inbox) Note(t approvals.Ticket) string {
 	case !t.State.Open():
 		return ""
 	case t.Question == nil && t.Stalled != nil:
-		return account.StallCause(t)
+		return story.StallCause(t)
 	case t.Question == nil:
 		return in.place(t)
 	case in.Directory.Was(in.Person.Name, t.Question.Person, t.Question.AskedAt):

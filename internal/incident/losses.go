@@ -24,16 +24,16 @@ func (l Losses) plus(more Losses) Losses {
 	return Losses{l.Lost + more.Lost, l.InDoubt + more.InDoubt, l.Allowed + more.Allowed, l.AllowedInDoubt + more.AllowedInDoubt}
 }
 
-// losses returns the calls that have ended with a sign.
-func (s Sign) losses() Losses {
+// losses returns the calls that have ended with an observation.
+func (o Observation) losses() Losses {
 	switch {
-	case s.Allowed > 0 && s.InDoubt:
-		return Losses{Allowed: s.Allowed, AllowedInDoubt: s.Allowed}
-	case s.Allowed > 0:
-		return Losses{Allowed: s.Allowed}
-	case s.Ended && s.InDoubt:
+	case o.Allowed > 0 && o.InDoubt:
+		return Losses{Allowed: o.Allowed, AllowedInDoubt: o.Allowed}
+	case o.Allowed > 0:
+		return Losses{Allowed: o.Allowed}
+	case o.Ended && o.InDoubt:
 		return Losses{InDoubt: 1}
-	case s.Ended:
+	case o.Ended:
 		return Losses{Lost: 1}
 	}
 	return Losses{}
@@ -41,19 +41,19 @@ func (s Sign) losses() Losses {
 
 // count adds the calls of a failure to its incident. Without one, they wait in Uncounted, because an incident begins only
 // after some failures.
-func (r Record) count(s Sign) Record {
-	if s.losses() == (Losses{}) {
+func (r Record) count(o Observation) Record {
+	if o.losses() == (Losses{}) {
 		return r
 	}
-	reportedLate := r.continues() && s.At.Before(r.Incident.RecoveredAt)
+	reportedLate := r.continues() && o.At.Before(r.Incident.RecoveredAt)
 	if r.Open || reportedLate {
-		r.Incident.Losses = r.Incident.Losses.plus(s.losses())
+		r.Incident.Losses = r.Incident.Losses.plus(o.losses())
 		return r
 	}
-	r = r.forgetIfOld(s.At)
-	r.Uncounted = r.Uncounted.plus(s.losses())
-	if s.At.After(r.UncountedAt) {
-		r.UncountedAt = s.At
+	r = r.forgetIfOld(o.At)
+	r.Uncounted = r.Uncounted.plus(o.losses())
+	if o.At.After(r.UncountedAt) {
+		r.UncountedAt = o.At
 	}
 	return r
 }

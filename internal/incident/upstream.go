@@ -71,24 +71,24 @@ func (f Failures) class() Cause {
 	return f.Cause.class()
 }
 
-func (f Failures) with(s Sign) Failures {
+func (f Failures) with(o Observation) Failures {
 	before := f.class()
-	f.FirstAt = earlier(f.FirstAt, s.At)
-	if s.Cause == Rejected {
-		f.RejectedAt = earlier(f.RejectedAt, s.At)
+	f.FirstAt = earlier(f.FirstAt, o.At)
+	if o.Cause == Rejected {
+		f.RejectedAt = earlier(f.RejectedAt, o.At)
 	}
-	if !s.At.Before(f.LastAt) {
-		f.LastAt, f.Cause, f.Status = s.At, s.Cause, s.Status
+	if !o.At.Before(f.LastAt) {
+		f.LastAt, f.Cause, f.Status = o.At, o.Cause, o.Status
 	}
 	if f.class() != before {
 		f.Paths = nil
 	}
 	// An allowed call on the path of an approved one does something else, such as a GraphQL query beside a mutation. It
 	// shares only the credential.
-	provable := s.Path != "" && (!s.Approved || s.Cause == Rejected)
-	if provable && !slices.Contains(f.Paths, s.Path) {
+	provable := o.Path != "" && (!o.Approved || o.Cause == Rejected)
+	if provable && !slices.Contains(f.Paths, o.Path) {
 		kept := f.Paths[max(len(f.Paths)-MaxPaths+1, 0):]
-		f.Paths = append(slices.Clone(kept), s.Path)
+		f.Paths = append(slices.Clone(kept), o.Path)
 	}
 	return f
 }
@@ -101,77 +101,77 @@ func (r Record) Active() bool {
 	return r.Failing() || r.InARow != (Losses{}) || r.Uncounted != (Losses{}) || len(r.Suspects) > 0
 }
 
-// After returns the record after a sign.
-func (r Record) After(s Sign) Record {
+// After returns the record after an observation.
+func (r Record) After(o Observation) Record {
 	switch {
-	case s.Allowed > 0:
-		return r.count(s)
-	case s.Cause == "":
-		return r.afterResponse(s)
-	case s.At.Before(r.SucceededAt) && !s.Ended: // its process has reported it late
+	case o.Allowed > 0:
+		return r.count(o)
+	case o.Cause == "":
+		return r.afterResponse(o)
+	case o.At.Before(r.SucceededAt) && !o.Ended: // its process has reported it late
 		return r
-	case s.Cause == BreakerOpen && r.Failing(): // the breaker only repeats earlier failures
+	case o.Cause == BreakerOpen && r.Failing(): // the breaker only repeats earlier failures
 		return r
-	case s.Approved, s.Conclusive, r.Open && s.Cause.class() == r.Failures.class():
-		return r.afterFailure(s)
-	case s.Cause == Rejected:
-		return r.suspect(s)
+	case o.Approved, o.Conclusive, r.Open && o.Cause.class() == r.Failures.class():
+		return r.afterFailure(o)
+	case o.Cause == Rejected:
+		return r.suspect(o)
 	}
 	return r
 }
 
-func (r Record) afterResponse(s Sign) Record {
+func (r Record) afterResponse(o Observation) Record {
 	r.Suspects = maps.Clone(r.Suspects)
-	maps.DeleteFunc(r.Suspects, func(_ string, at time.Time) bool { return at.Before(s.Began) })
-	if s.Approved {
+	maps.DeleteFunc(r.Suspects, func(_ string, at time.Time) bool { return at.Before(o.Began) })
+	if o.Approved {
 		r.InARow = Losses{}
 	}
-	relevant := s.Approved || slices.Contains(r.Failures.Paths, s.Path)
-	recovered := s.Success && relevant && r.Failing() && s.Began.After(r.Failures.LastAt)
+	relevant := o.Approved || slices.Contains(r.Failures.Paths, o.Path)
+	recovered := o.Success && relevant && r.Failing() && o.Began.After(r.Failures.LastAt)
 	if recovered {
-		r = r.recover(s)
+		r = r.recover(o)
 	}
-	failsLately := s.At.Sub(r.Failures.LastAt) <= closeAfter
-	if !failsLately && s.Began.After(r.UncountedAt) {
+	failsLately := o.At.Sub(r.Failures.LastAt) <= closeAfter
+	if !failsLately && o.Began.After(r.UncountedAt) {
 		r = r.forgetUncounted()
 	}
 	return r
 }
 
-func (r Record) recover(s Sign) Record {
-	r.Failures, r.SucceededAt = Failures{}, s.Began
+func (r Record) recover(o Observation) Record {
+	r.Failures, r.SucceededAt = Failures{}, o.Began
 	if r.Open {
 		r.Open = false
-		r.Incident.RecoveredAt = s.At
+		r.Incident.RecoveredAt = o.At
 		r.Severe = r.Severe || r.Incident.Losses.approved() > 0 // the success does not bring those calls back
 	}
 	return r
 }
 
-func (r Record) afterFailure(s Sign) Record {
-	if !r.Open && s.At.Sub(r.Failures.LastAt) > closeAfter { // an old, lone failure does not date the incident
+func (r Record) afterFailure(o Observation) Record {
+	if !r.Open && o.At.Sub(r.Failures.LastAt) > closeAfter { // an old, lone failure does not date the incident
 		r.Failures.FirstAt = time.Time{}
 	}
-	r.Failures = r.Failures.with(s)
-	r.InARow = r.InARow.plus(s.losses())
-	r = r.count(s)
-	waitedInVain := s.WaitedSince.After(r.SucceededAt)
-	severe := s.Ended && (s.Unsent || waitedInVain || r.InARow.approved() >= failuresInARow)
-	if !r.continues() && !severe && s.Cause != Rejected {
+	r.Failures = r.Failures.with(o)
+	r.InARow = r.InARow.plus(o.losses())
+	r = r.count(o)
+	waitedInVain := o.WaitedSince.After(r.SucceededAt)
+	severe := o.Ended && (o.Unsent || waitedInVain || r.InARow.approved() >= failuresInARow)
+	if !r.continues() && !severe && o.Cause != Rejected {
 		return r
 	}
-	r = r.open(r.Failures.FirstAt, s.At)
+	r = r.open(r.Failures.FirstAt, o.At)
 	r.Severe = r.Severe || severe
-	r.Incident.Detail = cmp.Or(r.Incident.Detail, s.Ticket)
+	r.Incident.Detail = cmp.Or(r.Incident.Detail, o.Ticket)
 	return r
 }
 
 // suspect notes the 401 of an allowed call, which may concern only its path.
-func (r Record) suspect(s Sign) Record {
-	if _, known := r.Suspects[s.Path]; known || len(r.Suspects) >= MaxPaths {
+func (r Record) suspect(o Observation) Record {
+	if _, known := r.Suspects[o.Path]; known || len(r.Suspects) >= MaxPaths {
 		return r
 	}
-	suspects := map[string]time.Time{s.Path: s.At}
+	suspects := map[string]time.Time{o.Path: o.At}
 	maps.Copy(suspects, r.Suspects)
 	r.Suspects = suspects
 	return r
@@ -186,7 +186,7 @@ func (r Record) At(now time.Time) Record {
 	}
 	const unauthorized = 401
 	for _, path := range slices.Sorted(maps.Keys(r.Suspects)) {
-		r = r.afterFailure(Sign{At: r.Suspects[path], Path: path, Cause: Rejected, Status: unauthorized})
+		r = r.afterFailure(Observation{At: r.Suspects[path], Path: path, Cause: Rejected, Status: unauthorized})
 	}
 	r.Suspects = nil
 	return r
@@ -222,19 +222,19 @@ func (r Record) With(w Waits, now time.Time) Record {
 	return r
 }
 
-// Lose returns the record after a call has ended while it waited for the upstream. The sign has its ticket, its last
+// Lose returns the record after a call has ended while it waited for the upstream. The observation has its ticket, its last
 // failure's time, and whether it is allowed or in doubt.
-func (r Record) Lose(s Sign) Record {
-	s.Ended, s.Unsent = true, true
+func (r Record) Lose(o Observation) Record {
+	o.Ended, o.Unsent = true, true
 	switch {
-	case s.Allowed > 0:
-		return r.count(s)
-	case r.Failing() && s.At.After(r.SucceededAt):
-		s.At, s.Cause, s.Status = r.Failures.LastAt, r.Failures.Cause, r.Failures.Status
-		s.Approved = true
-		return r.afterFailure(s)
-	case r.continues() && !s.At.Before(r.Incident.Since): // the upstream has recovered too late for this call
-		return r.count(s)
+	case o.Allowed > 0:
+		return r.count(o)
+	case r.Failing() && o.At.After(r.SucceededAt):
+		o.At, o.Cause, o.Status = r.Failures.LastAt, r.Failures.Cause, r.Failures.Status
+		o.Approved = true
+		return r.afterFailure(o)
+	case r.continues() && !o.At.Before(r.Incident.Since): // the upstream has recovered too late for this call
+		return r.count(o)
 	}
 	return r
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// signs has the calls of the tests by name. Those in capitals are approved, and have ended.
-var signs = map[string]Sign{
+// observations has the calls of the tests by name. Those in capitals are approved, and have ended.
+var observations = map[string]Observation{
 	"OK":     {Approved: true, Ended: true, Success: true},
 	"404":    {Approved: true, Ended: true},
 	"R401":   {Approved: true, Cause: Rejected, Status: 401, Path: "write"},
@@ -33,7 +33,7 @@ var signs = map[string]Sign{
 func after(r Record, calls string) (_ Record, now time.Time) {
 	now = start
 	for name := range strings.FieldsSeq(calls) {
-		s := signs[name]
+		s := observations[name]
 		s.Began, s.At = now, now.Add(time.Second)
 		now = now.Add(10 * time.Second)
 		r = r.After(s).At(now)
@@ -80,7 +80,7 @@ func TestUpstreamIncidentFollowsTheEvidence(t *testing.T) {
 func TestSuccessThatBeganBeforeTheFailureIsNoRecovery(t *testing.T) {
 	t.Parallel()
 	r, now := after(Record{}, "R401")
-	require.True(t, r.After(Sign{Approved: true, Success: true, Began: start, At: now}).Open)
+	require.True(t, r.After(Observation{Approved: true, Success: true, Began: start, At: now}).Open)
 }
 
 func TestIncidentClosesAfterAQuietHour(t *testing.T) {
@@ -111,7 +111,7 @@ func TestFailureBeforeTheEndIsAnnouncedContinuesTheIncident(t *testing.T) {
 	t.Parallel()
 	r, _ := after(Record{}, "UNSENT OK")
 	r.Announced = true
-	again := signs["F502"]
+	again := observations["F502"]
 	again.At = start.Add(time.Minute)
 	r = r.After(again)
 	require.True(t, r.Open)
@@ -166,7 +166,7 @@ func TestLossThatIsReportedAfterTheRecoveryStillCounts(t *testing.T) {
 	r, _ := after(Record{}, "R401 R401 OK")
 	r.Announced = true
 	during := start.Add(5 * time.Second)
-	r = r.After(Sign{Allowed: 14, Cause: Rejected, At: during}).Lose(Sign{Ticket: "expired", At: during})
+	r = r.After(Observation{Allowed: 14, Cause: Rejected, At: during}).Lose(Observation{Ticket: "expired", At: during})
 	require.Equal(t, Losses{Lost: 1, Allowed: 14}, r.Incident.Losses)
 	require.False(t, r.Open)
 }
@@ -174,7 +174,7 @@ func TestLossThatIsReportedAfterTheRecoveryStillCounts(t *testing.T) {
 func TestOldFailureOfAnAllowedCallBelongsToNoIncident(t *testing.T) {
 	t.Parallel()
 	r, now := after(Record{}, "lost")
-	rejected := signs["R401"]
+	rejected := observations["R401"]
 	rejected.At = now.Add(closeAfter)
 	require.Zero(t, r.After(rejected).Incident.Losses)
 }

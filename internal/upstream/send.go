@@ -75,7 +75,7 @@ type Call struct {
 	// Caller selects the session of an MCP server. CachedTools lets a tool call rely on a recent list of tools.
 	Caller      string
 	CachedTools bool
-	// Approved means that the call outlasts an outage; see [Sender.OutlastsOutage]. Its ticket then commits [Result.Sign].
+	// Approved means that the call outlasts an outage; see [Sender.OutlastsOutage]. Its ticket then commits [Result.Observation].
 	Approved bool
 	// Success replaces the upstream's successful statuses.
 	Success []approvals.StatusRange
@@ -110,8 +110,8 @@ type Result struct {
 	Health db.CallHealth
 	// ToolFailure says why a tool's response with a 2xx status is not a success.
 	ToolFailure string
-	// Sign is what the last attempt has shown about the upstream, or nil.
-	Sign *incident.Sign
+	// Observation is what the last attempt has shown about the upstream, or nil.
+	Observation *incident.Observation
 
 	toolSink accesscall.Sink
 }
@@ -122,8 +122,8 @@ func (s *Sender) Send(ctx context.Context, c *Call) Result {
 		began := s.cfg.Store.Now()
 		c.checked = false
 		got := s.attempt(ctx, c)
-		got.Sign = s.signOf(ctx, c, got, began)
-		s.noteSign(c, got.Sign)
+		got.Observation = s.observe(ctx, c, got, began)
+		s.remember(c, got.Observation)
 		if got.Status == http.StatusUnauthorized || got.Status == http.StatusForbidden {
 			s.dropCredentials(c.Upstream)
 		}

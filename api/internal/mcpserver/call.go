@@ -15,11 +15,11 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/account"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/gate"
 	"countersign/internal/mcp/mcptool"
 	"countersign/internal/mcp/toolcall"
+	"countersign/internal/story"
 	"countersign/internal/text/shorten"
 	"countersign/internal/web/problem"
 	"countersign/policy"
@@ -243,7 +243,7 @@ func (s *Server) collectOutcome(ctx context.Context, h *gate.Request, response *
 	}
 	how := gate.Handover{Unconfirmed: postOf(ctx).mayHaveGivenUp(s.Gate.Now()), WithResult: response != nil}
 	if response == nil {
-		result := textResult(noResponseText(t, h.Directory()), !account.Succeeded(t))
+		result := textResult(noResponseText(t, h.Directory()), !story.Succeeded(t))
 		if notice := h.DenialNotice(); notice != "" {
 			result.Content = append(result.Content, &mcp.TextContent{Text: notice + "."})
 		}

@@ -16,10 +16,10 @@ import (
 
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
-	"countersign/internal/account"
 	"countersign/internal/call/callcheck"
 	"countersign/internal/gate"
 	"countersign/internal/openapi/openapitool"
+	"countersign/internal/story"
 	"countersign/internal/web/problem"
 	"countersign/policy"
 )
@@ -239,13 +239,13 @@ func (httpTools) result(upstream policy.Upstream, t approvals.Ticket, r approval
 	var head strings.Builder
 	if failed {
 		fmt.Fprintf(&head, "The call was made, but it FAILED: the upstream responded with status %d.", r.Status)
-		if account.EffectOf(t, time.Time{}) != account.TookEffect {
+		if story.EffectOf(t, time.Time{}) != story.TookEffect {
 			head.WriteString(" Read the response before you retry; a retry is a new call.")
 		}
 	} else {
 		fmt.Fprintf(&head, "The call was made. The upstream responded with status %d.", r.Status)
 	}
-	if account.OfFinal(t).Accepted {
+	if story.OfFinal(t).Accepted {
 		head.WriteString(" It has accepted the call, and may not have finished it.")
 	}
 	if r.Truncated {

@@ -14,9 +14,9 @@ import (
 
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
-	"countersign/internal/account"
 	"countersign/internal/gate"
 	"countersign/internal/problemtext"
+	"countersign/internal/story"
 	"countersign/internal/text/duration"
 	"countersign/internal/text/shorten"
 	"countersign/internal/web/problem"
@@ -40,7 +40,7 @@ func withTicket(r *mcp.CallToolResult, t approvals.Ticket) *mcp.CallToolResult {
 	}
 	r.Meta["countersign/ticket"], r.Meta["countersign/state"] = t.ID, t.State
 	if t.Done() {
-		r.Meta["countersign/took_effect"] = account.FinalEffect(t)
+		r.Meta["countersign/took_effect"] = story.FinalEffect(t)
 	}
 	return r
 }
@@ -100,13 +100,13 @@ func notSubmittedText(f *problem.Error) string {
 	return "The call was NOT made: " + f.Detail + ". Do not retry it unchanged."
 }
 
-// account returns the story of a ticket as of now.
-func (s *Server) account(x *exchange.Exchange, t approvals.Ticket) account.Account {
-	return account.Of(t, x.Config.Directory().At(s.Gate.Now()), s.Gate.Store.SetBack())
+// story returns the story of a ticket as of now.
+func (s *Server) story(x *exchange.Exchange, t approvals.Ticket) story.Story {
+	return story.Of(t, x.Config.Directory().At(s.Gate.Now()), s.Gate.Store.SetBack())
 }
 
 // notYetText says that an unfinished ticket's call was not made, or warns if a database restore makes that uncertain.
-func notYetText(a account.Account) string {
+func notYetText(a story.Story) string {
 	if a.Restored {
 		return "The call MAY already have been made, because the database was restored to an earlier state. "
 	}
@@ -115,7 +115,7 @@ func notYetText(a account.Account) string {
 
 // statusText says where an unfinished ticket stands.
 func (s *Server) statusText(ctx context.Context, x *exchange.Exchange, t approvals.Ticket) string {
-	a := s.account(x, t)
+	a := s.story(x, t)
 	notYet, dir := notYetText(a), x.Config.Directory()
 	wait := s.Gate.WaitOf(ctx, t)
 	switch stop := t.OnHold(s.Gate.Store.Hold()); {
@@ -136,7 +136,7 @@ func (s *Server) statusText(ctx context.Context, x *exchange.Exchange, t approva
 }
 
 // neededText says whose approval an open ticket still needs.
-func neededText(t approvals.Ticket, a account.Account) string {
+func neededText(t approvals.Ticket, a story.Story) string {
 	stage, staged := a.Current()
 	if !staged {
 		return "It is waiting for approval."
@@ -146,7 +146,7 @@ func neededText(t approvals.Ticket, a account.Account) string {
 		text += " Waiting for: " + shorten.Bytes(strings.Join(a.WaitingFor, ", "), 2*problem.MaxEcho) + "."
 	}
 	if t.Stalled != nil {
-		text += " It cannot be approved at present: " + account.StallOf(t).Reason + "."
+		text += " It cannot be approved at present: " + story.StallOf(t).Reason + "."
 	}
 	return text
 }
@@ -183,7 +183,7 @@ func uncollectedText(ctx context.Context, h *gate.Request) string {
 
 // withFailure makes the result of a failed or disproved call an error, and says first what the response does not say by itself.
 func withFailure(r *mcp.CallToolResult, t approvals.Ticket, dir approvals.Directory) *mcp.CallToolResult {
-	if t.State == approvals.Succeeded && !account.Succeeded(t) {
+	if t.State == approvals.Succeeded && !story.Succeeded(t) {
 		text := "The call had NO effect, despite the response below: " + gate.WhyEnded(t, dir) + "."
 		r.Content, r.IsError = slices.Insert(r.Content, 0, mcp.Content(&mcp.TextContent{Text: text})), true
 	}
@@ -193,7 +193,7 @@ func withFailure(r *mcp.CallToolResult, t approvals.Ticket, dir approvals.Direct
 	stopped := t.Problem.Code != "upstream_error"
 	unexplained := !r.IsError || problemtext.Read(t.Problem.Detail).DespiteStatus
 	text := "The call FAILED: "
-	if account.EffectOf(t, time.Time{}) == account.TookEffect {
+	if story.EffectOf(t, time.Time{}) == story.TookEffect {
 		text = "The call TOOK EFFECT, so do not retry it. Its ticket FAILED: "
 	}
 	if unexplained || stopped || t.Finding != nil || t.InDoubt(time.Time{}) {
@@ -205,12 +205,12 @@ func withFailure(r *mcp.CallToolResult, t approvals.Ticket, dir approvals.Direct
 
 // noResponseText describes a ticket that ended without a response: whether the call was made, why, and whether to retry.
 func noResponseText(t approvals.Ticket, dir approvals.Directory) string {
-	a := account.OfFinal(t)
+	a := story.OfFinal(t)
 	what, advice := "The call was NOT made. It could not be sent.", "You can retry it; a retry is a new call and may need a new approval."
 	switch {
 	case t.State == approvals.OutcomeUnknown:
 		what, advice = "The outcome is UNKNOWN: the call may or may not have been made.", "Do not retry it. Check the upstream, or ask an operator to resolve the ticket."
-	case t.Finding != nil && account.Succeeded(t):
+	case t.Finding != nil && story.Succeeded(t):
 		what, advice = "The call was made and took effect, but its response is not available.", "Do not retry it."
 	case t.Finding != nil && t.Finding.TookEffect():
 		what, advice = "The call was made and TOOK EFFECT, although its ticket is "+string(t.State)+".", "Do not retry it."

@@ -9,8 +9,8 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/account"
 	"countersign/internal/gate"
+	"countersign/internal/story"
 	"countersign/policy"
 )
 
@@ -99,7 +99,7 @@ func (s *Server) answerQuestion(ctx context.Context, x *exchange.Exchange, _ *mc
 	if err != nil {
 		return nil, err
 	}
-	return withTicket(textResult(notYetText(s.account(x, t))+fmt.Sprintf("Your answer was passed to the approvers. "+
+	return withTicket(textResult(notYetText(s.story(x, t))+fmt.Sprintf("Your answer was passed to the approvers. "+
 		`To get the outcome, call wait_for_ticket with {"ticket": %q}.`, t.ID), false), t), nil
 }
 
@@ -113,7 +113,7 @@ func (s *Server) cancelTicket(ctx context.Context, x *exchange.Exchange, _ *mcp.
 	}
 	t, err := s.changeTicket(ctx, x, a.Ticket, x.User().Cancel(a.Reason))
 	switch {
-	case t.Done() && account.OfFinal(t).Restored:
+	case t.Done() && story.OfFinal(t).Restored:
 		return withTicket(textResult(noResponseText(t, x.Config.Directory()), err != nil), t), nil
 	case err != nil:
 		return nil, err

@@ -99,11 +99,11 @@ func queueEvidence(tx *tickets.Tx, e incident.Evidence, t approvals.Ticket) {
 	if t.AwaitsRetry() {
 		faults.QueueWait(tx.Queue, t.ID)
 	}
-	if e.Sign != nil && (e.Sign.Approved || t.Done()) { // an allowed call counts once, when it ends
-		sign := *e.Sign
-		sign.Ticket, sign.Ended = t.ID, t.Done()
-		sign.InDoubt = t.InDoubt(time.Time{}) && (sign.Approved || !e.AllowedRead)
-		faults.QueueSign(tx.Queue, sign)
+	if e.Observation != nil && (e.Observation.Approved || t.Done()) { // an allowed call counts once, when it ends
+		seen := *e.Observation
+		seen.Ticket, seen.Ended = t.ID, t.Done()
+		seen.InDoubt = t.InDoubt(time.Time{}) && (seen.Approved || !e.AllowedRead)
+		faults.QueueObservation(tx.Queue, seen)
 	}
 	if e.AllowedRead && t.State == approvals.OutcomeUnknown {
 		tx.Queue(`INSERT INTO unanswered_reads (ticket_id) VALUES ($1) ON CONFLICT DO NOTHING`, t.ID)

@@ -48,7 +48,7 @@ func (s *Store) statusLoop(ctx context.Context) {
 		if err := s.LookAtLog(ctx); err != nil && ctx.Err() == nil {
 			s.log.DebugContext(ctx, "cannot read the last checkpoint", slog.Any("error", err))
 		}
-		if err := s.flushSigns(ctx); err != nil && ctx.Err() == nil {
+		if err := s.flushObservations(ctx); err != nil && ctx.Err() == nil {
 			s.log.DebugContext(ctx, "cannot record the failures of upstreams", slog.Any("error", err))
 		}
 		select {

@@ -45,7 +45,7 @@ type Store struct {
 	upstreams    upstreamHistory
 	access       *accessLog
 	pending      pendingCache
-	signs        *faults.Memory
+	observations *faults.Memory
 }
 
 // New returns a Store.
@@ -53,7 +53,7 @@ func New(c Config) *Store {
 	s := &Store{
 		pool: c.Pool, shared: c.Shared, tickets: c.Tickets, signer: c.Signer, signatures: c.Signatures, trusted: c.Trusted, log: c.Logger,
 		clock: newClock(c.Now), killSwitch: &killSwitch{trusted: c.Trusted, log: c.LogKey},
-		signs: faults.NewMemory(),
+		observations: faults.NewMemory(),
 	}
 	s.access = newAccessLog(s)
 	return s

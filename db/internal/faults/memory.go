@@ -16,85 +16,85 @@ import (
 // maxSuccesses is for how many paths a process remembers its latest success.
 const maxSuccesses = 4096
 
-// Memory has this process's latest signs that no ticket commits. It is safe for concurrent use.
+// Memory has this process's latest observations that no ticket commits. It is safe for concurrent use.
 type Memory struct {
-	successes *lru.Cache[signKey, incident.Sign]
+	successes *lru.Cache[pathKey, incident.Observation]
 
 	mu sync.Mutex
-	// responses has the latest sign that is no failure, and failures those since the last flush. Both are by upstream.
-	responses map[string]incident.Sign
-	failures  map[string]map[signKey]incident.Sign
+	// responses has the latest observation that is no failure, and failures those since the last flush. Both are by upstream.
+	responses map[string]incident.Observation
+	failures  map[string]map[pathKey]incident.Observation
 	// losses counts the calls without a ticket that have failed since the last flush, by upstream.
-	losses map[string]incident.Sign
+	losses map[string]incident.Observation
 }
 
-type signKey struct {
+type pathKey struct {
 	upstream, path string
 	cause          incident.Cause
 }
 
 // NewMemory returns an empty Memory.
 func NewMemory() *Memory {
-	successes, _ := lru.New[signKey, incident.Sign](maxSuccesses) // fails only for a size below 1
+	successes, _ := lru.New[pathKey, incident.Observation](maxSuccesses) // fails only for a size below 1
 	return &Memory{
-		successes: successes, responses: make(map[string]incident.Sign),
-		failures: make(map[string]map[signKey]incident.Sign), losses: make(map[string]incident.Sign),
+		successes: successes, responses: make(map[string]incident.Observation),
+		failures: make(map[string]map[pathKey]incident.Observation), losses: make(map[string]incident.Observation),
 	}
 }
 
-// Note remembers a sign until the next flush.
-func (m *Memory) Note(s incident.Sign) {
-	key := signKey{upstream: s.Upstream, path: s.Path, cause: s.Cause}
-	if s.Success {
-		m.successes.Add(key, s)
+// Note remembers an observation until the next flush.
+func (m *Memory) Note(o incident.Observation) {
+	key := pathKey{upstream: o.Upstream, path: o.Path, cause: o.Cause}
+	if o.Success {
+		m.successes.Add(key, o)
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if s.Allowed > 0 {
-		s.Allowed += m.losses[s.Upstream].Allowed
-		m.losses[s.Upstream] = s
+	if o.Allowed > 0 {
+		o.Allowed += m.losses[o.Upstream].Allowed
+		m.losses[o.Upstream] = o
 		return
 	}
-	if s.Cause == "" {
-		if s.Began.After(m.responses[s.Upstream].Began) {
-			m.responses[s.Upstream] = s
+	if o.Cause == "" {
+		if o.Began.After(m.responses[o.Upstream].Began) {
+			m.responses[o.Upstream] = o
 		}
 		return
 	}
-	if m.failures[s.Upstream] == nil {
-		m.failures[s.Upstream] = make(map[signKey]incident.Sign)
+	if m.failures[o.Upstream] == nil {
+		m.failures[o.Upstream] = make(map[pathKey]incident.Observation)
 	}
-	if len(m.failures[s.Upstream]) >= incident.MaxPaths {
+	if len(m.failures[o.Upstream]) >= incident.MaxPaths {
 		key.path = "" // the latest failure of each cause is always kept
 	}
-	m.failures[s.Upstream][key] = s
+	m.failures[o.Upstream][key] = o
 }
 
-// take returns the signs that can matter to the records, and forgets the failures.
-func (m *Memory) take(active Records) (signs []incident.Sign) {
+// take returns the observations that can matter to the records, and forgets the failures.
+func (m *Memory) take(active Records) (observations []incident.Observation) {
 	for name, r := range active {
 		for _, path := range r.Failures.Paths {
-			if s, ok := m.successes.Get(signKey{upstream: name, path: path}); ok {
-				signs = append(signs, s)
+			if o, ok := m.successes.Get(pathKey{upstream: name, path: path}); ok {
+				observations = append(observations, o)
 			}
 		}
 	}
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for _, failures := range m.failures {
-		signs = slices.AppendSeq(signs, maps.Values(failures))
+		observations = slices.AppendSeq(observations, maps.Values(failures))
 	}
-	signs = slices.AppendSeq(signs, maps.Values(m.losses))
+	observations = slices.AppendSeq(observations, maps.Values(m.losses))
 	clear(m.failures)
 	clear(m.losses)
-	return slices.AppendSeq(signs, maps.Values(m.responses))
+	return slices.AppendSeq(observations, maps.Values(m.responses))
 }
 
-// Flush applies the pending signs and those of m. It does not query the database if the status shows that none matters.
+// Flush applies the pending observations and those of m. It does not query the database if the status shows that none matters.
 func (m *Memory) Flush(ctx context.Context, pool *pgxpool.Pool, status Status, now time.Time) error {
-	signs := m.take(status.Active)
-	if !status.Pending && len(status.Active.after(signs, now).changedSince(status.Active)) == 0 {
+	observations := m.take(status.Active)
+	if !status.Pending && len(status.Active.after(observations, now).changedSince(status.Active)) == 0 {
 		return nil
 	}
-	return update(ctx, pool, signs, nil)
+	return update(ctx, pool, observations, nil)
 }

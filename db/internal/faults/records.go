@@ -1,6 +1,6 @@
 // Package faults stores what is known about the failures of each upstream. [incident.Record] decides what it means.
 //
-// An approved call commits its sign with its ticket, so the signs of all processes have one order. The signs of other calls
+// An approved call commits its observation with its ticket, so the observations of all processes have one order. The observations of other calls
 // are many, and matter less: a process keeps them in a [Memory]. Each second, a process applies both to the records.
 package faults
 
@@ -24,7 +24,7 @@ type Records map[string]incident.Record
 
 // Status is what a process reads every second.
 type Status struct {
-	// Active has the records that a success would change. Pending means that committed signs wait to be applied.
+	// Active has the records that a success would change. Pending means that committed observations wait to be applied.
 	Active  Records
 	Pending bool
 }
@@ -32,12 +32,12 @@ type Status struct {
 // StatusColumns selects the fields of a [Status].
 const StatusColumns = `(SELECT jsonb_object_agg(upstream, data) FROM upstream_faults WHERE active), EXISTS (SELECT FROM upstream_signs)`
 
-// QueueSign queues the statement that stores the sign of an approved call. It stores a sign that is no failure only after
+// QueueObservation queues the statement that stores the observation of an approved call. It stores an observation that is no failure only after
 // a failure, so a healthy upstream costs no write.
-func QueueSign(queue func(sql string, args ...any) *pgx.QueuedQuery, s incident.Sign) {
+func QueueObservation(queue func(sql string, args ...any) *pgx.QueuedQuery, o incident.Observation) {
 	queue(`INSERT INTO upstream_signs (upstream, at, data) SELECT $1, $2, $3 WHERE $4
 		OR EXISTS (SELECT FROM upstream_faults WHERE upstream = $1 AND active) OR EXISTS (SELECT FROM upstream_signs WHERE upstream = $1 AND data ? 'cause')`,
-		s.Upstream, s.At, pg.MustJSON(s), s.Cause != "")
+		o.Upstream, o.At, pg.MustJSON(o), o.Cause != "")
 }
 
 // recordsSQL takes what is older than a day for announced, because the table incidents does not keep its rows for ever.
@@ -64,36 +64,36 @@ func QueueRecords(b *pgx.Batch, records Records) {
 	})
 }
 
-// takeSigns deletes and returns the oldest signs. The limit bounds the work after an outage with a long queue.
-const takeSigns = `DELETE FROM upstream_signs WHERE id IN (SELECT id FROM upstream_signs ORDER BY at LIMIT 10000) RETURNING upstream, at, data`
+// takeObservations deletes and returns the oldest observations. The limit bounds the work after an outage with a long queue.
+const takeObservations = `DELETE FROM upstream_signs WHERE id IN (SELECT id FROM upstream_signs ORDER BY at LIMIT 10000) RETURNING upstream, at, data`
 
-func scanSign(row pgx.CollectableRow) (s incident.Sign, err error) {
+func scanObservation(row pgx.CollectableRow) (o incident.Observation, err error) {
 	var upstream string
 	var at time.Time
-	err = row.Scan(&upstream, &at, &s)
-	s.Upstream, s.At = upstream, at
-	return s, err
+	err = row.Scan(&upstream, &at, &o)
+	o.Upstream, o.At = upstream, at
+	return o, err
 }
 
-// update applies the committed signs and those of this process to the records, then calls more, and stores what has changed.
+// update applies the committed observations and those of this process to the records, then calls more, and stores what has changed.
 // more may be nil.
-func update(ctx context.Context, pool *pgxpool.Pool, own []incident.Sign, more func(context.Context, pgx.Tx, Records, time.Time) error) error {
-	ctx = durable.Unconfirmed(ctx) // a failover loses the taking of the signs with their effect
+func update(ctx context.Context, pool *pgxpool.Pool, own []incident.Observation, more func(context.Context, pgx.Tx, Records, time.Time) error) error {
+	ctx = durable.Unconfirmed(ctx) // a failover loses the taking of the observations with their effect
 	err := pgx.BeginFunc(ctx, pool, func(tx pgx.Tx) error {
-		var signs []incident.Sign
+		var observations []incident.Observation
 		var now time.Time
 		before, b := Records{}, &pgx.Batch{}
 		b.Queue(`SELECT pg_advisory_xact_lock(hashtextextended('faults', 0))`)
 		QueueRecords(b, before)
-		b.Queue(takeSigns).Query(func(rows pgx.Rows) (err error) {
-			signs, err = pgx.CollectRows(rows, scanSign)
+		b.Queue(takeObservations).Query(func(rows pgx.Rows) (err error) {
+			observations, err = pgx.CollectRows(rows, scanObservation)
 			return err
 		})
 		b.Queue(`SELECT clock_timestamp()`).QueryRow(func(row pgx.Row) error { return row.Scan(&now) })
 		if err := tx.SendBatch(ctx, b).Close(); err != nil {
 			return err
 		}
-		after := before.after(append(signs, own...), now)
+		after := before.after(append(observations, own...), now)
 		if more != nil {
 			if err := more(ctx, tx, after, now); err != nil {
 				return err
@@ -112,15 +112,15 @@ func update(ctx context.Context, pool *pgxpool.Pool, own []incident.Sign, more f
 	return nil
 }
 
-// after returns a copy with the signs applied, oldest first.
-func (records Records) after(signs []incident.Sign, now time.Time) Records {
+// after returns a copy with the observations applied, oldest first.
+func (records Records) after(observations []incident.Observation, now time.Time) Records {
 	out := Records{}
 	maps.Copy(out, records)
-	slices.SortStableFunc(signs, func(a, b incident.Sign) int { return a.At.Compare(b.At) })
-	for _, s := range signs {
-		r := out[s.Upstream]
-		r.Upstream = s.Upstream
-		out[s.Upstream] = r.After(s)
+	slices.SortStableFunc(observations, func(a, b incident.Observation) int { return a.At.Compare(b.At) })
+	for _, o := range observations {
+		r := out[o.Upstream]
+		r.Upstream = o.Upstream
+		out[o.Upstream] = r.After(o)
 	}
 	for name, r := range out {
 		out[name] = r.At(now)

@@ -35,10 +35,10 @@ func QueueWaitEnd(queue func(sql string, args ...any) *pgx.QueuedQuery, id strin
 	queue(`DELETE FROM call_failures WHERE ticket_id = $1`, id)
 }
 
-// QueueUnsent queues the statement that stores the sign of a call which its upstream keeps from starting.
+// QueueUnsent queues the statement that stores the observation of a call which its upstream keeps from starting.
 func QueueUnsent(queue func(sql string, args ...any) *pgx.QueuedQuery, id string, cause incident.Cause) {
 	queue(`INSERT INTO upstream_signs (upstream, data) SELECT c.upstream, $2`+waitingCall+` AND `+outlastsOutage,
-		id, pg.MustJSON(incident.Sign{Cause: cause, Approved: true, Ticket: id}))
+		id, pg.MustJSON(incident.Observation{Cause: cause, Approved: true, Ticket: id}))
 }
 
 // waitsSQL selects the approved calls that wait, by upstream. No one tries a call under on_repeat while no request waits for it, so only
@@ -83,11 +83,11 @@ func CheckWaits(ctx context.Context, pool *pgxpool.Pool) error {
 }
 
 func applyEnded(ctx context.Context, tx pgx.Tx, records Records) error {
-	var s incident.Sign
+	var o incident.Observation
 	rows, _ := tx.Query(ctx, takeEndedSQL, incident.StuckAfter) // ForEachRow returns the error
-	_, err := pgx.ForEachRow(rows, []any{&s.Upstream, &s.Ticket, &s.At, &s.InDoubt, &s.Allowed}, func() error {
-		if r, ok := records[s.Upstream]; ok {
-			records[s.Upstream] = r.Lose(s)
+	_, err := pgx.ForEachRow(rows, []any{&o.Upstream, &o.Ticket, &o.At, &o.InDoubt, &o.Allowed}, func() error {
+		if r, ok := records[o.Upstream]; ok {
+			records[o.Upstream] = r.Lose(o)
 		}
 		return nil
 	})

@@ -7,7 +7,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/internal/pg"
-	"countersign/internal/account"
+	"countersign/internal/story"
 )
 
 // Change says that a ticket has reached a version.
@@ -23,7 +23,7 @@ type Change struct {
 }
 
 func changeOf(t approvals.Ticket) Change {
-	return Change{ID: t.ID, Version: t.Version, State: t.State, Caller: t.Caller, findings: account.Findings(t)}
+	return Change{ID: t.ID, Version: t.Version, State: t.State, Caller: t.Caller, findings: story.Findings(t)}
 }
 
 // Topic selects one ticket, all tickets of a caller, or all tickets if both fields are empty.

@@ -9,7 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/internal/pg"
-	"countersign/internal/account"
+	"countersign/internal/story"
 )
 
 // selectVersions is the start of the query that a cachedRead compares the cache with.
@@ -61,7 +61,7 @@ func (r *cachedRead) compareVersions(rows pgx.Rows) error {
 	var findings int
 	_, err := pgx.ForEachRow(rows, []any{&id, &version, &head, &findings}, func() error {
 		r.selected = append(r.selected, id)
-		if t, ok := r.tickets[id]; ok && (t.Version != version || !bytes.Equal(t.Head[:], head) || account.Findings(t) != findings) {
+		if t, ok := r.tickets[id]; ok && (t.Version != version || !bytes.Equal(t.Head[:], head) || story.Findings(t) != findings) {
 			delete(r.tickets, id)
 			r.stale = append(r.stale, id)
 		}

@@ -14,8 +14,8 @@ import (
 	"countersign/db/internal/auditlog"
 	"countersign/db/internal/pg"
 	"countersign/db/internal/reservations"
-	"countersign/internal/account"
 	"countersign/internal/call/unique"
+	"countersign/internal/story"
 )
 
 // This file refuses a submit whose unique values another ticket reserves, and finds the possible copies. A batch without
@@ -221,7 +221,7 @@ func (s *Store) Collision(ctx context.Context, t approvals.Ticket, maySee func(a
 	if len(t.Plan.Unique) == 0 {
 		return unique.Reservation{}, nil
 	}
-	r, err := reservations.Collision(ctx, s.pool, t.ID, account.StoppedAsDuplicate(t))
+	r, err := reservations.Collision(ctx, s.pool, t.ID, story.StoppedAsDuplicate(t))
 	if err != nil || r.Ticket == "" {
 		return r, err
 	}

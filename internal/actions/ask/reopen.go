@@ -7,8 +7,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/account"
 	"countersign/internal/form"
+	"countersign/internal/story"
 	"countersign/policy"
 )
 
@@ -60,9 +60,9 @@ func progress(t approvals.Ticket) string {
 	switch {
 	case t.SupersededBy != "":
 		return "this request was already replaced by " + t.SupersededBy
-	case t.Finding != nil && t.Finding.TookEffect() && !account.Succeeded(t):
+	case t.Finding != nil && t.Finding.TookEffect() && !story.Succeeded(t):
 		return text + ", but its call took effect"
-	case account.AwaitsFinding(t):
+	case story.AwaitsFinding(t):
 		return text + ", and its call may have taken effect. Do not ask again until an operator has checked it"
 	}
 	return text

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/account"
 	"countersign/internal/call/repeat"
+	"countersign/internal/story"
 )
 
 // Facts are what a briefing is made from. They must hold only what its reader may see.
@@ -18,7 +18,7 @@ type Facts struct {
 	// Ticket must include the call's headers and body.
 	Ticket approvals.Ticket
 	// Account is that of the ticket. Directory comes from [approvals.Directory.At].
-	Account   account.Account
+	Story     story.Story
 	Directory approvals.Directory
 	// History is empty if Unchecked is set, which means that the search for it did not end.
 	History   repeat.History

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/internal/account"
+	"countersign/internal/story"
 )
 
 // remarks returns what people decided, asked and answered, the most important first. The hash of a list's row covers their
@@ -12,7 +12,7 @@ import (
 func remarks(f Facts) (b Briefing) {
 	t := f.Ticket
 	var votes Briefing
-	for _, vote := range f.Account.Votes {
+	for _, vote := range f.Story.Votes {
 		if vote.Verdict == approvals.GlassBroken {
 			b = append(b, remark(Decision, vote.Person, "", voted(vote), vote.Comment))
 		} else {
@@ -37,7 +37,7 @@ func remarks(f Facts) (b Briefing) {
 	return b
 }
 
-func voted(vote account.Vote) string {
+func voted(vote story.Vote) string {
 	switch {
 	case vote.Verdict == approvals.Deny:
 		return " denied"

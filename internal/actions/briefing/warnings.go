@@ -5,9 +5,9 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/account"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
+	"countersign/internal/story"
 )
 
 // Around returns the warnings about what surrounds an open ticket's call. They need neither its headers nor its body. dir
@@ -46,7 +46,7 @@ func aboutCall(f Facts) Briefing {
 	if describe.HasGap(t) {
 		b = append(b, say(Whitespace, strong("This request contains a long run of whitespace."), plain(" Scroll down and read what follows it.")))
 	}
-	if f.Account.Restored {
+	if f.Story.Restored {
 		b = append(b, say(Restored, strong("This call may already have been sent:"),
 			plain(" the database was restored to an earlier point in time. Check the upstream before you approve.")))
 	}
@@ -64,12 +64,12 @@ func Stall(t approvals.Ticket) Briefing {
 	if t.Stalled == nil {
 		return nil
 	}
-	item := say(Stalled, strong(account.StallHeading(t.Stalled.Reason)+":"), plain(" "), names(t.Stalled.Reason), plain("."))
-	if account.Orphaned(t) {
-		item.Words = append(item.Words, plain(" "+account.AwaitsUndo))
+	item := say(Stalled, strong(story.StallHeading(t.Stalled.Reason)+":"), plain(" "), names(t.Stalled.Reason), plain("."))
+	if story.Orphaned(t) {
+		item.Words = append(item.Words, plain(" "+story.AwaitsUndo))
 	}
-	if account.NeedsNewRequest(t) {
-		item.Words = append(item.Words, plain(" "), strong(describe.Capital(account.AskAgain)+"."))
+	if story.NeedsNewRequest(t) {
+		item.Words = append(item.Words, plain(" "), strong(describe.Capital(story.AskAgain)+"."))
 	}
 	return Briefing{item}
 }

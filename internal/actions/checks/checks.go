@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/internal/account"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
+	"countersign/internal/story"
 )
 
 // Unconfirmed is the [Obstacle] for [describe.Subject.Unconfirmed]. Unlike the others, it may be gone in a moment.
@@ -27,8 +27,8 @@ func Obstacle(s describe.Subject) string {
 		return "the upstream's configuration changed after the call was submitted, so the caller must submit it again"
 	case !redactionsLocated(s):
 		return "the parts that its rule redacts could not be located, so all of it is hidden"
-	case account.Orphaned(t):
-		return account.StallCause(t)
+	case story.Orphaned(t):
+		return story.StallCause(t)
 	case s.Unconfirmed:
 		return Unconfirmed
 	}

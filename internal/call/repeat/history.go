@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/account"
 	"countersign/internal/call/unique"
+	"countersign/internal/story"
 )
 
 // HistoryWindow is how far before its ticket's submit a card looks for a call that was denied or sent.
@@ -160,7 +160,7 @@ func remembers(t, other approvals.Ticket) bool {
 	if f := other.NewestFinding(); f != nil && !plainSuccess && f.At.After(known) {
 		known = f.At
 	}
-	return !other.Done() || account.AwaitsFinding(other) || t.CreatedAt.Sub(known) < HistoryWindow
+	return !other.Done() || story.AwaitsFinding(other) || t.CreatedAt.Sub(known) < HistoryWindow
 }
 
 // shareKind reports whether a rule with unique has compared two tickets.
@@ -205,22 +205,22 @@ func (h *History) addSame(t approvals.Ticket, o Other, setBack time.Time) {
 }
 
 func failedDespiteStatus(t approvals.Ticket) bool {
-	return t.Result != nil && t.Result.Status/100 == 2 && account.EffectOf(t, time.Time{}) == account.NoEffect
+	return t.Result != nil && t.Result.Status/100 == 2 && story.EffectOf(t, time.Time{}) == story.NoEffect
 }
 
 // sentCall describes a ticket whose call may have reached the upstream.
 func sentCall(o Other, setBack time.Time) Past {
 	t := o.Ticket
 	unknown := t.State == approvals.Executing || t.State == approvals.OutcomeUnknown
-	effect := account.EffectOf(t, setBack)
-	failed := effect != account.TookEffect
+	effect := story.EffectOf(t, setBack)
+	failed := effect != story.TookEffect
 	if t.Plan.Run != nil { // a command that failed has had an effect too
 		failed = t.State != approvals.Succeeded
 	}
 	return Past{
 		Status: cmp.Or(t.Result, &approvals.ResultSummary{}).Status,
 		ID:     t.ID, At: sentAt(t), Unknown: unknown, Failed: !unknown && failed, Uncollected: o.Uncollected,
-		MayHaveTakenEffect: !unknown && effect == account.EffectUnknown, NoEffect: !approvedOrEffective(t, setBack),
+		MayHaveTakenEffect: !unknown && effect == story.EffectUnknown, NoEffect: !approvedOrEffective(t, setBack),
 	}
 }
 
@@ -235,7 +235,7 @@ func sentAt(t approvals.Ticket) time.Time {
 // not sent, got only 4xx, or was found to have had no effect.
 func approvedOrEffective(t approvals.Ticket, setBack time.Time) bool {
 	switch {
-	case t.State == approvals.Approved, t.State == approvals.Executing, account.EffectOf(t, setBack) != account.NoEffect:
+	case t.State == approvals.Approved, t.State == approvals.Executing, story.EffectOf(t, setBack) != story.NoEffect:
 		return true
 	case t.Finding != nil:
 		return false
@@ -262,7 +262,7 @@ func (h *History) addWrite(t approvals.Ticket, o Other, same bool, f Found) {
 	case unsent && other.Caller == t.Caller && other.Call.Method == t.Call.Method:
 		h.Nearby = append(h.Nearby, Past{ID: other.ID, At: other.CreatedAt})
 	case overwritten && !unsent && approvedOrEffective(other, f.SetBack):
-		unknown := account.EffectOf(other, f.SetBack) != account.TookEffect
+		unknown := story.EffectOf(other, f.SetBack) != story.TookEffect
 		h.Newer = append(h.Newer, Past{ID: other.ID, At: sentAt(other), Unknown: unknown})
 	}
 }

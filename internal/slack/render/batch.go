@@ -9,12 +9,12 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
-	"countersign/internal/account"
 	"countersign/internal/actions/briefing"
 	"countersign/internal/call/amounts"
 	"countersign/internal/call/describe"
 	"countersign/internal/mcp/toolcall"
 	"countersign/internal/problemtext"
+	"countersign/internal/story"
 	"countersign/internal/text/plural"
 )
 
@@ -74,7 +74,7 @@ func (b Batch) Message() Message {
 		m.Text += b.First.notifying(b.mentions(waiting, View.deciders))
 		value := b.First.carried(b.First.Handle)
 		var buttons []slackgo.BlockElement
-		if slices.ContainsFunc(waiting, func(t approvals.Ticket) bool { return !account.Orphaned(t) }) {
+		if slices.ContainsFunc(waiting, func(t approvals.Ticket) bool { return !story.Orphaned(t) }) {
 			buttons = append(buttons, slackgo.NewButtonBlockElement(ActionApproveBatch, value, plainText("Review and approve…")).WithStyle(slackgo.StylePrimary))
 		}
 		buttons = append(buttons, slackgo.NewButtonBlockElement(ActionDenyBatch, value, plainText("Deny…")).WithStyle(slackgo.StyleDanger))
@@ -113,7 +113,7 @@ func (b Batch) heading(title, sums string, tickets []approvals.Ticket, named int
 		if !v.asking() {
 			line += " (" + strings.ToLower(v.title()) + ")"
 		} else if t.Stalled != nil {
-			line += " (" + account.StallCause(t) + ")"
+			line += " (" + story.StallCause(t) + ")"
 		}
 		lines = append(lines, line)
 	}
@@ -224,8 +224,8 @@ func (b Batch) Note(e approvals.Event) Message {
 		heading, text = b.First.approverChange(e)
 	case approvals.EventStalled:
 		heading, text = "Stalled", b.First.stallNote(e.Data.Reason)
-		if slices.ContainsFunc(b.Tickets, account.NeedsNewRequest) {
-			text += " Where an approval has lapsed, " + account.AskAgain + "."
+		if slices.ContainsFunc(b.Tickets, story.NeedsNewRequest) {
+			text += " Where an approval has lapsed, " + story.AskAgain + "."
 		}
 		if problemtext.IsOrphan(e.Data.Reason) { // it affects only some calls, and asks no one
 			text += " The calls that it affects go on if an operator undoes that edit in time."

@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/account"
 	"countersign/internal/call/amounts"
+	"countersign/internal/story"
 	"countersign/internal/text/plural"
 )
 
@@ -30,14 +30,14 @@ const (
 )
 
 func outcomeOf(t approvals.Ticket) callOutcome {
-	switch effect := account.EffectOf(t, time.Time{}); {
+	switch effect := story.EffectOf(t, time.Time{}); {
 	case !t.Done():
 		return callUnfinished
-	case account.Succeeded(t):
+	case story.Succeeded(t):
 		return callSucceeded
-	case effect == account.TookEffect:
+	case effect == story.TookEffect:
 		return callFailedWithEffect
-	case effect == account.EffectUnknown:
+	case effect == story.EffectUnknown:
 		return callInDoubt
 	case t.State == approvals.Failed, t.State == approvals.Succeeded: // a finding has disproved that success
 		return callFailed
@@ -90,7 +90,7 @@ func (b Batch) outcomes() string {
 		}
 		people["Approvals"] = appendNew(people["Approvals"], v.approversOf(v.Stage))
 		people["Denials"] = appendNew(people["Denials"], v.deniers(v.Stage))
-		switch end := v.account().End; {
+		switch end := v.story().End; {
 		case end == nil:
 		case end.Resolved:
 			people["Resolved"] = appendNew(people["Resolved"], v.people(end.People))
@@ -122,7 +122,7 @@ func (b Batch) toRequester(title string) Message {
 	tickets, named := failuresFirst(b.Tickets)
 	m := b.heading(title, totalsByOutcome(tickets), tickets, named)
 	m.Blocks = append(m.Blocks, section(blockOutcome, b.outcomes()))
-	if slices.ContainsFunc(tickets, account.AwaitsFinding) {
+	if slices.ContainsFunc(tickets, story.AwaitsFinding) {
 		m.Blocks = append(m.Blocks, section(blockWarnings, "*Do not repeat a call in doubt* until an operator has checked it. You will get a message then."))
 	}
 	var links []string

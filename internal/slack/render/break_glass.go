@@ -69,7 +69,7 @@ func (v View) missing(d approvals.Decision) int {
 
 // missingApprovals counts the approvals that the ticket lacks from a stage on.
 func (v View) missingApprovals(from int) (n int) {
-	for i, stage := range v.account().Stages {
+	for i, stage := range v.story().Stages {
 		if i >= from {
 			n += max(stage.Needed-stage.Have, 0)
 		}
@@ -81,7 +81,7 @@ func (v View) missingApprovals(from int) (n int) {
 func (v View) bypassedApprovers(d approvals.Decision) []string {
 	t, asked := v.Ticket, make(map[string]bool)
 	barred := t.Barred(v.Directory)
-	for _, set := range v.account().Stage(d.Stage).Sets {
+	for _, set := range v.story().Stage(d.Stage).Sets {
 		for name := range v.dir().Members(set.From) {
 			asked[name] = !barred[name]
 		}

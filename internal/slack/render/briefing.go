@@ -32,7 +32,7 @@ func (v View) items() briefing.Briefing {
 		return *v.briefing
 	}
 	return briefing.Of(briefing.Facts{
-		Ticket: v.Ticket, Account: v.account(), Directory: v.Directory.At(v.Now), History: v.History, Answered: v.Answered, Rejecting: v.rejecting,
+		Ticket: v.Ticket, Story: v.story(), Directory: v.Directory.At(v.Now), History: v.History, Answered: v.Answered, Rejecting: v.rejecting,
 	})
 }
 

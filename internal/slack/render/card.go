@@ -8,11 +8,11 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
-	"countersign/internal/account"
 	"countersign/internal/actions/briefing"
 	"countersign/internal/actions/checks"
 	"countersign/internal/call/describe"
 	"countersign/internal/mcp/toolcall"
+	"countersign/internal/story"
 	"countersign/internal/text/plural"
 )
 
@@ -189,7 +189,7 @@ func (v View) title() string {
 	t := v.Ticket
 	switch {
 	case v.asking():
-		return describe.Capital(account.Word(t.State))
+		return describe.Capital(story.Word(t.State))
 	case t.State.Open() && t.Stage > v.Stage && v.askedAgain(v.Stage) == "":
 		return fmt.Sprintf("Stage %d complete", v.Stage+1)
 	case t.State.Open():
@@ -197,12 +197,12 @@ func (v View) title() string {
 	case !slices.Contains(approvals.States(), t.State):
 		return "Request"
 	}
-	status := account.StatusOf(t, v.Now, v.SetBack)
+	status := story.StatusOf(t, v.Now, v.SetBack)
 	if v.runFailures != "" {
 		status = status.WithFailedCalls()
 	}
 	title := describe.Capital(status.Text)
-	if v.account().BreakGlass != nil {
+	if v.story().BreakGlass != nil {
 		title += " (glass broken)"
 	}
 	return title
@@ -344,7 +344,7 @@ func (v View) earlierStages() string {
 		if again := v.askedAgain(i); again != "" {
 			stages = append(stages, strings.TrimSpace(again))
 		} else if by := v.approversOf(i); len(by) > 0 {
-			stages = append(stages, fmt.Sprintf("Stage %d (%s) was approved by %s.", i+1, mrkdwn(v.account().Stage(i).Name, roomName), list(by, " and ")))
+			stages = append(stages, fmt.Sprintf("Stage %d (%s) was approved by %s.", i+1, mrkdwn(v.story().Stage(i).Name, roomName), list(by, " and ")))
 		}
 	}
 	text := strings.Join(stages, " ")
@@ -353,7 +353,7 @@ func (v View) earlierStages() string {
 	case v.earlierStageUnmet():
 		text = "An earlier stage has lost an approval, and needs approval again after the last stage."
 	default:
-		text = "The earlier stages were approved by " + list(v.voters(approvals.Approve, func(vote account.Vote) bool { return vote.Counts && vote.Stage < v.Stage }), " and ") + "."
+		text = "The earlier stages were approved by " + list(v.voters(approvals.Approve, func(vote story.Vote) bool { return vote.Counts && vote.Stage < v.Stage }), " and ") + "."
 	}
 	if text == "" {
 		return ""
@@ -424,7 +424,7 @@ func (v View) progress() string {
 
 // untold counts the approvers whom a card does not mention because of their hours, or returns "".
 func (v View) untold() string {
-	n := len(v.account().Attendance.Untold)
+	n := len(v.story().Attendance.Untold)
 	if n == 0 || len(v.Mention) > 0 {
 		return ""
 	}
@@ -433,7 +433,7 @@ func (v View) untold() string {
 
 // votes lists who gave a verdict in this stage, and when. It marks an approval that no longer counts.
 func (v View) votes(verdict approvals.Verdict) (out []string) {
-	for _, vote := range v.account().Votes {
+	for _, vote := range v.story().Votes {
 		if vote.Verdict != verdict || vote.Stage != v.Stage {
 			continue
 		}
@@ -463,7 +463,7 @@ func (v View) notices(shown exhibit) string {
 		return text + "*The upstream's configuration is changing*, so this card cannot show where the call goes. " +
 			"It is updated in a moment. To try again now, click Review…"
 	}
-	if account.Orphaned(v.Ticket) {
+	if story.Orphaned(v.Ticket) {
 		return text + "Until then, you can only deny it."
 	}
 	if shown.obstacle != "" {
@@ -479,7 +479,7 @@ func (v View) notices(shown exhibit) string {
 // unsent says that nothing has been sent, or warns if a database restore makes that uncertain.
 func (v View) unsent() string {
 	switch {
-	case !v.account().Restored:
+	case !v.story().Restored:
 		return "Nothing has been sent."
 	case v.Reader != "" && v.Directory.Was(v.Reader, v.Ticket.OnBehalfOf, v.Ticket.CreatedAt):
 		return restoreWarning
@@ -541,7 +541,7 @@ func (v View) readerDecision() string {
 	if v.Reader == "" {
 		return ""
 	}
-	for _, d := range v.account().Votes {
+	for _, d := range v.story().Votes {
 		if !v.Directory.Was(v.Reader, d.Person, d.At) || d.Stage != v.Stage {
 			continue
 		}
@@ -556,10 +556,10 @@ func (v View) readerDecision() string {
 		case approvals.GlassBroken:
 		}
 	}
-	if account.Orphaned(v.Ticket) {
+	if story.Orphaned(v.Ticket) {
 		return ""
 	}
-	if !slices.Contains(v.account().WaitingFor, v.Reader) {
+	if !slices.Contains(v.story().WaitingFor, v.Reader) {
 		return "*This request is not waiting for your approval.* "
 	}
 	return "*Your decision is needed.* "
@@ -570,10 +570,10 @@ func (v View) stalled() string { return v.inline(briefing.Stall(v.Ticket)) }
 
 // askAgain says what to do if a lapse has left too few approvers, or returns "". It ends with a space.
 func (v View) askAgain() string {
-	if !account.NeedsNewRequest(v.Ticket) {
+	if !story.NeedsNewRequest(v.Ticket) {
 		return ""
 	}
-	return "*" + describe.Capital(account.AskAgain) + ".* "
+	return "*" + describe.Capital(story.AskAgain) + ".* "
 }
 
 // wanted says which decisions need a comment.

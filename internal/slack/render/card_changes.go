@@ -32,7 +32,7 @@ func FactsOf(v View) CardFacts {
 		Awaited:    v.mentionedIDs(),
 		People:     hex.EncodeToString(people[:]),
 		Ownerless:  describe.IsOwnerless(v.Ticket, v.Directory),
-		Unattended: v.account().Attendance.Unattended,
+		Unattended: v.story().Attendance.Unattended,
 	}
 	if base, known := SubjectOf(v).Base(); known {
 		facts.Base = base
@@ -47,7 +47,7 @@ func (v View) mentionedIDs() (ids []string) {
 	for _, group := range v.userGroups() {
 		ids = append(ids, v.Ticket.Plan.Live[group])
 	}
-	for _, name := range v.account().WaitingFor {
+	for _, name := range v.story().WaitingFor {
 		ids = append(ids, v.Directory.SlackID(name))
 	}
 	return slices.DeleteFunc(ids, func(id string) bool { return !slices.Contains(shown, mention(id)) })
@@ -70,7 +70,7 @@ func ChangedSince(v View, before CardFacts) (stale bool, newcomers []string) {
 func (v View) peopleIn(ids []string) (people []string) {
 	groups := slices.DeleteFunc(v.userGroups(), func(name string) bool { return !slices.Contains(ids, v.Ticket.Plan.Live[name]) })
 	members := v.dir().Members(groups)
-	for _, name := range v.account().WaitingFor {
+	for _, name := range v.story().WaitingFor {
 		id := v.Directory.SlackID(name)
 		asMember := members[name] && id != "" && len(people) < maxPeople
 		if asMember || slices.Contains(ids, id) {

@@ -7,8 +7,8 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
-	"countersign/internal/account"
 	"countersign/internal/call/describe"
+	"countersign/internal/story"
 	"countersign/internal/text/plural"
 )
 
@@ -46,9 +46,9 @@ func (v View) stageOf(subject string, tickets ...approvals.Ticket) string {
 	text := fmt.Sprintf("Stage %d (%s) of %s", v.Stage+1, describe.ShortLine(stage.Name, roomName), subject)
 	var by []string
 	for _, t := range tickets {
-		for _, vote := range account.Of(t, v.Directory.At(v.Now), v.SetBack).Votes {
+		for _, vote := range story.Of(t, v.Directory.At(v.Now), v.SetBack).Votes {
 			if vote.Stage == v.Stage && vote.Verdict == approvals.Approve && vote.Counts {
-				by = appendNew(by, []string{account.NameOn(t, v.Directory, vote.Person)})
+				by = appendNew(by, []string{story.NameOn(t, v.Directory, vote.Person)})
 			}
 		}
 	}

@@ -8,9 +8,9 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
-	"countersign/internal/account"
 	"countersign/internal/call/describe"
 	"countersign/internal/form"
+	"countersign/internal/story"
 	"countersign/internal/text/plural"
 )
 
@@ -66,11 +66,11 @@ func (v View) formOutcome() (title, text string) {
 	switch {
 	case !t.State.Open():
 		return v.title(), v.outcome()
-	case account.NeedsNewRequest(t):
+	case story.NeedsNewRequest(t):
 		return "Withdraw and ask again", ":warning: " + lapseOf(v.lapsed()) + "Too few approvers are left. " + askAgain + v.unsent()
 	case t.Stalled != nil:
 		return "Your request", v.stalled() + "Your request expires " + date(t.ExpiresAt) + ". " + v.unsent()
-	case v.account().Attendance.Unattended:
+	case v.story().Attendance.Unattended:
 		return "Your request", v.waitsFor() + "\n:warning: " + describe.Unattended
 	}
 	return "Your request", v.waitsFor()
@@ -107,7 +107,7 @@ func (v View) formValues() slackgo.Block {
 func (v View) formAdvice() string {
 	t, answer := v.Ticket, v.form.Answer
 	var sentences []string
-	if account.AwaitsFinding(t) {
+	if story.AwaitsFinding(t) {
 		sentences = append(sentences, "*Do not ask again* until an operator has checked "+v.upstream()+".")
 	}
 	if describe.ShortText(answer.Text, roomAnswer) != describe.Spelled(answer.Text) {
@@ -147,7 +147,7 @@ func (v View) upstream() string { return "*" + mrkdwn(v.Ticket.Call.Upstream, ro
 
 // changeButton returns the button that opens the form of a ticket, or nil unless the reader can change it that way.
 func (v View) changeButton() []slackgo.BlockElement {
-	if !form.Changeable(v.Ticket) || v.account().Restored || !v.Directory.Was(v.Reader, v.Ticket.OnBehalfOf, v.Ticket.CreatedAt) {
+	if !form.Changeable(v.Ticket) || v.story().Restored || !v.Directory.Was(v.Reader, v.Ticket.OnBehalfOf, v.Ticket.CreatedAt) {
 		return nil
 	}
 	return []slackgo.BlockElement{v.reopenButton(ActionChange, "Change…")}

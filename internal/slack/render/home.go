@@ -164,8 +164,8 @@ func (i HomeItem) blocks(id string, now time.Time) []slackgo.Block {
 		facts.Accessory = slackgo.NewAccessory(review)
 	}
 	blocks := []slackgo.Block{rich(id+":req", v.rowRequest(i.Note)), facts}
-	hasNoCard := v.Ticket.UsesGrant() && v.account().Stoppable
-	mayWithdraw := i.Own && (v.Ticket.State.Open() || v.account().Stoppable)
+	hasNoCard := v.Ticket.UsesGrant() && v.story().Stoppable
+	mayWithdraw := i.Own && (v.Ticket.State.Open() || v.story().Stoppable)
 	mayTakeBack := v.offersStop() && v.Ticket.ApprovedBy(v.Reader, v.Directory)
 	if (hasNoCard || mayWithdraw || mayTakeBack) && ValidHandle(v.Handle) {
 		blocks = append(blocks, slackgo.NewActionBlock(id+":"+blockStop, append(v.changeButton(), v.stopButton())...))

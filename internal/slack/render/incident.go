@@ -9,9 +9,9 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
-	"countersign/internal/account"
 	"countersign/internal/call/describe"
 	"countersign/internal/incident"
+	"countersign/internal/story"
 	"countersign/internal/text/duration"
 )
 
@@ -69,7 +69,7 @@ func withSign(sign string, m Message) Message {
 func ScheduledFailure(v View) Message {
 	v = v.masked()
 	t := v.Ticket
-	what := "a scheduled call of " + t.Caller + " to " + t.Call.Upstream + " ended as " + account.Word(t.State)
+	what := "a scheduled call of " + t.Caller + " to " + t.Call.Upstream + " ended as " + story.Word(t.State)
 	if t.Problem != nil && t.Problem.Code != string(t.State) {
 		what += " (" + t.Problem.Code + ")"
 	}

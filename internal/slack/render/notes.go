@@ -7,9 +7,9 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
-	"countersign/internal/account"
 	"countersign/internal/actions/briefing"
 	"countersign/internal/call/describe"
+	"countersign/internal/story"
 	"countersign/internal/text/plural"
 )
 
@@ -109,7 +109,7 @@ func countQuestions(remarks briefing.Briefing) slackgo.RichTextElement {
 
 // noteEnding quotes why the ticket ended, where the outcome does not say so.
 func (v View) noteEnding(n *noting) {
-	t, end := v.Ticket, v.account().End
+	t, end := v.Ticket, v.story().End
 	if end == nil {
 		return
 	}
@@ -119,7 +119,7 @@ func (v View) noteEnding(n *noting) {
 	cancelled := t.State == approvals.Cancelled
 	byPerson := end.ByCaller || len(end.People) > 0
 	switch {
-	case end.Resolved && t.Finding != nil && !account.Contradicted(t): // a correction replaces it
+	case end.Resolved && t.Finding != nil && !story.Contradicted(t): // a correction replaces it
 	case cancelled && byPerson && t.SupersededBy != "":
 	case cancelled && end.ByCaller:
 		n.add(label("The caller's reason: "), end.Reason)
@@ -129,7 +129,7 @@ func (v View) noteEnding(n *noting) {
 	case t.State == approvals.OutcomeUnknown && len(t.Attempts) == 1 && end.Problem.Code == "no_answer": // the outcome says the same
 	case v.form != nil: // the detail names rules and addresses, and the ticket's page has it
 	case !byPerson, t.State == approvals.Failed, t.State == approvals.OutcomeUnknown:
-		n.add(label("Cause: "), v.Directory.WithNames(account.Cause(t)))
+		n.add(label("Cause: "), v.Directory.WithNames(story.Cause(t)))
 	}
 }
 
@@ -147,11 +147,11 @@ func (v View) byline(before, person, after string) slackgo.RichTextElement {
 
 // named mentions a person in rich text, or shows their name if they have no Slack id.
 func (v View) named(name string) slackgo.RichTextSectionElement {
-	if id := account.MentionOn(v.Ticket, v.Directory, name); personPattern.MatchString(id) {
+	if id := story.MentionOn(v.Ticket, v.Directory, name); personPattern.MatchString(id) {
 		return slackgo.NewRichTextSectionUserElement(id, nil)
 	}
 	if name == "" {
 		name = "unknown"
 	}
-	return bold(describe.ShortLine(account.NameOn(v.Ticket, v.Directory, name), roomName))
+	return bold(describe.ShortLine(story.NameOn(v.Ticket, v.Directory, name), roomName))
 }

@@ -23,7 +23,7 @@ func RepeatNotice(v View) Message {
 			why+", so another run needs a new approval. Have an approver ready for it."
 	}
 	unsent := "Nothing has been sent."
-	if v.account().Restored {
+	if v.story().Restored {
 		unsent = restoreWarning
 	} else if t.AwaitsRetry() {
 		unsent = describe.Capital(t.Attempts.Summary()) + "."

@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/internal/account"
 	"countersign/internal/call/describe"
+	"countersign/internal/story"
 	"countersign/internal/text/plural"
 )
 
@@ -37,11 +37,11 @@ func sentences(texts ...string) string {
 // sign returns the emoji for the outcome of a ticket that has ended.
 func (v View) sign() string {
 	t := v.Ticket
-	incomplete := account.Truncated(t) || v.runFailures != ""
+	incomplete := story.Truncated(t) || v.runFailures != ""
 	switch {
-	case account.Succeeded(t) && !incomplete:
+	case story.Succeeded(t) && !incomplete:
 		return ":white_check_mark:"
-	case account.FinalEffect(t) != account.NoEffect:
+	case story.FinalEffect(t) != story.NoEffect:
 		return ":warning:"
 	case t.State == approvals.Denied:
 		return ":no_entry:"
@@ -55,15 +55,15 @@ func (v View) sign() string {
 
 // finding says who has settled a doubt or corrected the outcome, or returns "".
 func (v View) finding() string {
-	end := v.account().End
+	end := v.story().End
 	switch f := v.Ticket.Finding; {
-	case f != nil && !account.Contradicted(v.Ticket):
-		return fmt.Sprintf("%s checked the upstream %s, and *%s*.", v.person(f.By.Name), date(f.At), account.Found(*f))
+	case f != nil && !story.Contradicted(v.Ticket):
+		return fmt.Sprintf("%s checked the upstream %s, and *%s*.", v.person(f.By.Name), date(f.At), story.Found(*f))
 	case end == nil || !end.Resolved:
 		return ""
 	case f != nil:
 		return fmt.Sprintf("The response arrived late, and Countersign *%s*. %s had resolved the outcome as %s %s.",
-			account.Found(*f), list(v.people(end.People), " and "), v.Ticket.State, date(end.At))
+			story.Found(*f), list(v.people(end.People), " and "), v.Ticket.State, date(end.At))
 	}
 	return fmt.Sprintf("%s resolved the outcome as *%s* %s.", list(v.people(end.People), " and "), v.Ticket.State, date(end.At))
 }
@@ -82,7 +82,7 @@ func (v View) awaitedResolution() string {
 // underWay says what an approved call waits for, or that it is being sent.
 func (v View) underWay() string {
 	t := v.Ticket
-	switch wait := account.WaitOf(t, v.Delay, v.Now); {
+	switch wait := story.WaitOf(t, v.Delay, v.Now); {
 	case v.isRun() && t.Grant != nil:
 		return v.runProgress()
 	case t.State == approvals.Executing && !t.CancelRequestedAt.IsZero() && (wait == nil || !wait.Unusual):
@@ -112,9 +112,9 @@ func (v View) ending() string {
 		return v.cancelled()
 	case t.State == approvals.OutcomeUnknown:
 		return sentences("The call may have been sent, but no response was recorded. It will not be retried.", v.awaitedResolution(), v.approved())
-	case t.State == approvals.Succeeded && !account.Succeeded(t): // its response would contradict the finding
+	case t.State == approvals.Succeeded && !story.Succeeded(t): // its response would contradict the finding
 		return v.approved()
-	case t.State == approvals.Succeeded && account.Truncated(t):
+	case t.State == approvals.Succeeded && story.Truncated(t):
 		return sentences(v.answer(), describe.Truncated, v.approved())
 	}
 	return sentences(v.answer(), v.approved())
@@ -135,9 +135,9 @@ func (v View) elsewhere() string {
 	}
 	if now == v.Stage { // only a message to a requester, because this stage's card is open
 		switch t := v.Ticket; {
-		case account.NeedsNewRequest(t):
+		case story.NeedsNewRequest(t):
 			return ":warning: " + lapseOf(v.lapsed()) + "Too few approvers are left. *Withdraw the request and ask again.* `/approvals mine` lists it. " + v.unsent()
-		case account.Orphaned(t):
+		case story.Orphaned(t):
 			return v.stalled() + v.unsent()
 		case t.Stalled != nil:
 			return v.stalled() + "It goes on if they return in time. To ask again, withdraw it with `/approvals mine`, and make a new request."
@@ -146,7 +146,7 @@ func (v View) elsewhere() string {
 		}
 		return ":leftwards_arrow_with_hook: The earlier approval no longer counts, so the request needs approval again. " + v.unsent()
 	}
-	if account.NeedsNewRequest(v.Ticket) {
+	if story.NeedsNewRequest(v.Ticket) {
 		return cmp.Or(v.askedAgain(v.Stage), lapseOf(v.lapsed())) + v.stalled() + v.unsent()
 	}
 	if now < v.Stage {
@@ -201,8 +201,8 @@ func (v View) approvedEarlier(named ...string) (text string) {
 
 // askedAgain says that a passed stage has lost an approval, or returns "". It ends with a space.
 func (v View) askedAgain(stage int) string {
-	lost := v.voters(approvals.Approve, func(vote account.Vote) bool { return vote.Stage == stage && vote.Lapsed() && !vote.Counts })
-	passed := v.account().Stage(stage)
+	lost := v.voters(approvals.Approve, func(vote story.Vote) bool { return vote.Stage == stage && vote.Lapsed() && !vote.Counts })
+	passed := v.story().Stage(stage)
 	if len(lost) == 0 || passed.Met() {
 		return ""
 	}
@@ -211,7 +211,7 @@ func (v View) askedAgain(stage int) string {
 
 // approvedBy returns "" if every approval has lapsed.
 func (v View) approvedBy() string {
-	a, by := v.account(), v.approvers()
+	a, by := v.story(), v.approvers()
 	switch {
 	case v.Ticket.UsesGrant():
 		return v.grantApproved()
@@ -229,7 +229,7 @@ func (v View) approvedBy() string {
 
 // answer describes the upstream's response, or says why there is none.
 func (v View) answer() string {
-	a, r := v.account(), v.Ticket.Result
+	a, r := v.story(), v.Ticket.Result
 	switch {
 	case a.End.Resolved && v.Ticket.Finding != nil:
 		return ""
@@ -237,7 +237,7 @@ func (v View) answer() string {
 		return "No response was recorded."
 	case r == nil && (a.Restored || v.isRun()):
 		return "The ticket failed" + v.problemCode() + ". " + v.nothingSent()
-	case a.Send == approvals.SendStateNotSent && account.StoppedAsDuplicate(v.Ticket):
+	case a.Send == approvals.SendStateNotSent && story.StoppedAsDuplicate(v.Ticket):
 		return "*" + mrkdwn(describe.Capital(v.Ticket.Problem.Detail), roomReason) + ".*"
 	case a.Send == approvals.SendStateNotSent:
 		return "*Nothing was sent*" + v.problemCode() + "."
@@ -278,7 +278,7 @@ const restoreWarning = "*This call may already have been sent:* the database was
 
 // nothingSent says that a ticket ended before its call was sent, or warns if that is uncertain.
 func (v View) nothingSent() string {
-	notSent := v.account().Send == approvals.SendStateNotSent
+	notSent := v.story().Send == approvals.SendStateNotSent
 	switch {
 	case notSent && v.isRun():
 		return "The command was not started."
@@ -293,10 +293,10 @@ func (v View) nothingSent() string {
 }
 
 func (v View) denied() string {
-	if len(v.account().End.People) == 0 && v.form != nil {
+	if len(v.story().End.People) == 0 && v.form != nil {
 		return "Denied by the current policy. " + v.nothingSent()
 	}
-	if len(v.account().End.People) == 0 {
+	if len(v.story().End.People) == 0 {
 		return "Denied by rule " + code(v.Ticket.Plan.Rule, roomName) + ". " + v.nothingSent()
 	}
 	return "Denied by " + list(v.deniers(v.Ticket.Stage), " and ") + ". " + v.approvedEarlier() + v.nothingSent()
@@ -316,7 +316,7 @@ func (v View) expired() string {
 
 // reached says how far the approvers got, such as "with 1 of 2 approvals, from @bo".
 func (v View) reached() string {
-	a := v.account()
+	a := v.story()
 	if len(a.Votes) == 0 {
 		return "without a decision"
 	}
@@ -336,7 +336,7 @@ func (v View) reached() string {
 
 // undecided names those whose decision was missing at the deadline.
 func (v View) undecided() string {
-	a := v.account()
+	a := v.story()
 	who := v.people(a.Undecided)
 	for _, group := range a.UndecidedGroups {
 		who = append(who, "the rest of *"+mrkdwn(group, roomName)+"*")
@@ -348,7 +348,7 @@ func (v View) undecided() string {
 }
 
 func (v View) cancelled() string {
-	t, end := v.Ticket, v.account().End
+	t, end := v.Ticket, v.story().End
 	who, text := list(v.people(end.People), " and "), "Cancelled."
 	switch {
 	case t.SupersededBy != "" && who != "":
@@ -357,7 +357,7 @@ func (v View) cancelled() string {
 		text = "Superseded by " + v.otherLink(t.SupersededBy) + "."
 	case v.upstreamChanged():
 		text = "Cancelled: the upstream's configuration changed after this call was submitted. " + v.approvedEarlier() + v.nothingSent()
-		if v.account().Send == approvals.SendStateNotSent && v.form == nil {
+		if v.story().Send == approvals.SendStateNotSent && v.form == nil {
 			text += " The caller must submit it again."
 		}
 		return text
@@ -384,7 +384,7 @@ func (v View) callback() string {
 	if !v.Ticket.Done() {
 		return ""
 	}
-	switch account.CallbackOf(v.Ticket) {
+	switch story.CallbackOf(v.Ticket) {
 	case approvals.CallbackPending:
 		if v.Ticket.CallbackRepeated {
 			return " Callback delivered, and being sent again."

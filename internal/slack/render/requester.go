@@ -4,8 +4,8 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
-	"countersign/internal/account"
 	"countersign/internal/call/describe"
+	"countersign/internal/story"
 	"countersign/internal/text/plural"
 )
 
@@ -14,14 +14,14 @@ import (
 func OutcomeNotice(v View) Message {
 	v = v.masked().accounted()
 	title := v.title()
-	if account.NeedsNewRequest(v.Ticket) {
+	if story.NeedsNewRequest(v.Ticket) {
 		title = "Withdraw and ask again"
 	}
 	m := Message{Text: "Your request. " + v.sentenceOf(title), Blocks: []slackgo.Block{
 		header(v.headlineOf(title)),
 		section(blockOutcome, v.outcome()),
 	}}
-	if v.account().Attendance.Unattended {
+	if v.story().Attendance.Unattended {
 		m.Text += ". " + describe.Unattended
 		m.Blocks = append(m.Blocks, section(blockWarnings, ":warning: "+describe.Unattended))
 	}
@@ -44,7 +44,7 @@ func RequestNotice(v View) Message {
 	m := v.ownRequest()
 	switch {
 	case !ValidHandle(v.Handle):
-	case v.Ticket.State.Open() || v.account().Stoppable:
+	case v.Ticket.State.Open() || v.story().Stoppable:
 		m.Blocks = append(m.Blocks, slackgo.NewActionBlock(blockStop, append(buttons.changeButton(), buttons.stopButton())...))
 	case v.form != nil && v.form.Again:
 		m.Blocks = append(m.Blocks, slackgo.NewActionBlock(blockActions, buttons.reopenButton(ActionAgain, "Ask again…")))
@@ -58,7 +58,7 @@ func (v View) ownRequest() Message {
 		return v.formRequest()
 	}
 	m := OutcomeNotice(v)
-	if t := v.Ticket; t.State.Open() && !account.NeedsNewRequest(t) {
+	if t := v.Ticket; t.State.Open() && !story.NeedsNewRequest(t) {
 		m.Text = v.sentenceOf("Your request waits for approval")
 		m.Blocks[0], m.Blocks[1] = header(v.headlineOf("Your request")), section(blockOutcome, v.waitsFor())
 	}
@@ -92,11 +92,11 @@ func RequestLine(v View) Message {
 	switch t := v.Ticket; {
 	case t.Done():
 		return v.line(v.title(), "")
-	case account.Orphaned(t):
-		return v.line("Stalled", describe.Capital(account.StallCause(t))+".")
+	case story.Orphaned(t):
+		return v.line("Stalled", describe.Capital(story.StallCause(t))+".")
 	case t.Stalled != nil:
 		return v.line("Stalled", "Too few approvers are left.")
-	case v.account().Attendance.Unattended:
+	case v.story().Attendance.Unattended:
 		return v.line("May expire", "Its approvers are not at work.")
 	}
 	return v.line("Not finished yet", "")
@@ -106,7 +106,7 @@ func RequestLine(v View) Message {
 func FindingLine(v View) Message {
 	v = v.masked().accounted()
 	f := *v.Ticket.Finding
-	return v.line(v.title(), describe.Capital(account.Finder(f))+" "+account.Found(f)+".")
+	return v.line(v.title(), describe.Capital(story.Finder(f))+" "+story.Found(f)+".")
 }
 
 // line names the state and the title of a request. It links to the ticket's page, and to the message with the details.

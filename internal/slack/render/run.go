@@ -12,8 +12,8 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
-	"countersign/internal/account"
 	"countersign/internal/call/describe"
+	"countersign/internal/story"
 	"countersign/internal/text/plural"
 )
 
@@ -135,7 +135,7 @@ func runCallLines(calls []approvals.Ticket) string {
 }
 
 func succeeded(t approvals.Ticket) int {
-	if account.Succeeded(t) && !account.Truncated(t) {
+	if story.Succeeded(t) && !story.Truncated(t) {
 		return 1
 	}
 	return 0
@@ -144,9 +144,9 @@ func succeeded(t approvals.Ticket) int {
 func callResult(t approvals.Ticket) string {
 	switch {
 	case t.Finding != nil:
-		return account.StatusOf(t, t.FinishedAt, time.Time{}).Text
+		return story.StatusOf(t, t.FinishedAt, time.Time{}).Text
 	case t.Result == nil || t.Result.Status == 0:
-	case account.Truncated(t):
+	case story.Truncated(t):
 		return fmt.Sprintf("%d, %s", t.Result.Status, describe.TruncatedMark)
 	case t.MayHaveTakenEffect():
 		return fmt.Sprintf("%d, may have taken effect", t.Result.Status)

@@ -7,7 +7,7 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
-	"countersign/internal/account"
+	"countersign/internal/story"
 	"countersign/internal/text/plural"
 )
 
@@ -26,7 +26,7 @@ func (v View) offersStop() bool {
 	t := v.Ticket
 	switch {
 	case !t.State.Open():
-		return v.account().Stoppable
+		return v.story().Stoppable
 	case v.Reader != "":
 		return t.ApprovedBy(v.Reader, v.Directory)
 	}
@@ -67,7 +67,7 @@ func (v View) stopModal() ModalView {
 
 // NotStopped tells a user, in plain text, that their stop came after the call was sent or the ticket had ended.
 func NotStopped(v View) string {
-	a := v.account()
+	a := v.story()
 	switch {
 	case a.End == nil:
 		return "It is too late to stop this call: it is being sent. Its card will show the outcome."
@@ -107,7 +107,7 @@ func (b Batch) stopBlocks() (out []slackgo.Block) {
 		if v.Ticket.State.Open() {
 			text = "Waits for more approvals: " + v.shortTitle() + " (" + v.Ticket.ID + ")"
 		}
-		if w := account.WaitOf(v.Ticket, v.Delay, v.Now); w != nil && w.Unusual {
+		if w := story.WaitOf(v.Ticket, v.Delay, v.Now); w != nil && w.Unusual {
 			text += ". It waits because " + w.Why + "."
 		}
 		row := newSection(fmt.Sprintf("%s:%d", blockStop, i), plainText(text))

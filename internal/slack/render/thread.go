@@ -9,9 +9,9 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
-	"countersign/internal/account"
 	"countersign/internal/call/describe"
 	"countersign/internal/problemtext"
+	"countersign/internal/story"
 	"countersign/internal/text/duration"
 )
 
@@ -37,7 +37,7 @@ func Reminder(v View, number int) Message {
 	return v.threadMessage("rem", text, heading)
 }
 
-func (v View) reminded() []string { return v.decidersBut(v.account().Attendance.Unreminded) }
+func (v View) reminded() []string { return v.decidersBut(v.story().Attendance.Unreminded) }
 
 // Escalation renders a ticket.escalated event for a card's thread. It gives the reason and mentions the tier's eligible
 // approvers. v.Ticket must be the ticket after the tier fired.
@@ -60,7 +60,7 @@ func reachedNoOne(e approvals.Data) string {
 	if e.Tier == nil || len(e.Asked) > 0 {
 		return ""
 	}
-	return " " + describe.Capital(account.ReachedNoOne) + "."
+	return " " + describe.Capital(story.ReachedNoOne) + "."
 }
 
 // why returns the reason for an escalation, with its delay.
@@ -128,7 +128,7 @@ func HoursBegan(v View, people []string) Message {
 func (v View) stallNote(reason string) string {
 	heading := "Too few eligible approvers remained"
 	if problemtext.IsOrphan(reason) {
-		heading = account.StallHeading(reason)
+		heading = story.StallHeading(reason)
 	}
 	return ":warning: *" + heading + ":* " + v.mentioning(mrkdwn(orDash(reason), roomReason)) + "."
 }
@@ -138,7 +138,7 @@ func Stalled(v View, reason string) Message {
 	v = v.masked()
 	advice := cmp.Or(v.askAgain(), "It expires unless enough of its approvers return. A person who is added to a listed group now can decide only a new request. ")
 	if problemtext.IsOrphan(reason) {
-		advice = account.AwaitsUndo + " "
+		advice = story.AwaitsUndo + " "
 	}
 	text := v.stallNote(reason) + " " + advice + "The deadline is " + date(v.Ticket.ExpiresAt) + "."
 	if who := v.requesters(); len(who) > 0 {
@@ -152,7 +152,7 @@ func Stalled(v View, reason string) Message {
 func ApproversChanged(v View, e approvals.Event) Message {
 	v = v.masked()
 	heading, text := v.approverChange(e)
-	resting := v.account().Attendance.Resting
+	resting := v.story().Attendance.Resting
 	who := v.waiting(func(name string) bool {
 		return !resting[name] && (e.Type != approvals.EventDelegated || slices.Contains(e.Data.Asked, name))
 	})
@@ -195,7 +195,7 @@ func (v View) requesters() []string {
 	slices.Sort(names)
 	var out []string
 	for _, name := range slices.Compact(names) {
-		if personPattern.MatchString(account.MentionOn(v.Ticket, v.Directory, name)) {
+		if personPattern.MatchString(story.MentionOn(v.Ticket, v.Directory, name)) {
 			out = append(out, v.person(name))
 		}
 	}

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/account"
 	"countersign/internal/actions/briefing"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/repeat"
+	"countersign/internal/story"
 	"countersign/internal/text/extid"
 	"countersign/internal/text/plural"
 )
@@ -82,7 +82,7 @@ type View struct {
 	// masking is set by [View.masked].
 	masking *masking
 	// cached is the ticket's account; see [View.accounted].
-	cached *account.Account
+	cached *story.Story
 	// resolvers is set by [WithResolvers].
 	resolvers []string
 	// briefing, unwarned and mayDeny are set by [Briefed], [Unwarned] and [WithDenial].
@@ -173,10 +173,10 @@ func mention(id string) string {
 // person mentions a person, or shows their name if they have no Slack id.
 func (v View) person(name string) string {
 	spared := v.sparesAbsent && v.away(name)
-	if id := account.MentionOn(v.Ticket, v.Directory, name); personPattern.MatchString(id) && !spared {
+	if id := story.MentionOn(v.Ticket, v.Directory, name); personPattern.MatchString(id) && !spared {
 		return mention(id)
 	}
-	return "*" + mrkdwn(account.NameOn(v.Ticket, v.Directory, name), roomName) + "*"
+	return "*" + mrkdwn(story.NameOn(v.Ticket, v.Directory, name), roomName) + "*"
 }
 
 // mentioning replaces each name like slack:U0123ABCD with a mention. The text is escaped, and Countersign wrote it.
@@ -219,10 +219,10 @@ func listed(items []string) (n int) {
 }
 
 // deciders mentions those who are asked to decide on the ticket.
-func (v View) deciders() []string { return v.decidersBut(v.account().Attendance.Untold) }
+func (v View) deciders() []string { return v.decidersBut(v.story().Attendance.Untold) }
 
 // present is deciders for a later note, which must not disturb people whose working day is over.
-func (v View) present() []string { return v.decidersBut(v.account().Attendance.Resting) }
+func (v View) present() []string { return v.decidersBut(v.story().Attendance.Resting) }
 
 // decidersBut mentions those who may still decide on the ticket, but for some.
 func (v View) decidersBut(some map[string]bool) (out []string) {
@@ -241,7 +241,7 @@ func (v View) decidersBut(some map[string]bool) (out []string) {
 // the stage names the group and all its eligible members are wanted, unless that would ask a member who is needed later.
 func (v View) waiting(wanted func(name string) bool) (out []string) {
 	v = v.accounted()
-	people := v.account().WaitingFor
+	people := v.story().WaitingFor
 	named := make(map[string]bool)
 	for _, group := range v.userGroups() {
 		inside := v.dir().Members([]string{group})
@@ -274,7 +274,7 @@ func (v View) neededLater(people map[string]bool) bool {
 
 // userGroups returns the current stage's groups that are Slack user groups in both the plan and the current configuration.
 func (v View) userGroups() (out []string) {
-	stage, _ := v.account().Current()
+	stage, _ := v.story().Current()
 	for _, set := range stage.Sets {
 		for _, name := range set.From {
 			id := v.Ticket.Plan.Live[name]

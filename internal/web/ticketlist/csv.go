@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"countersign/db"
-	"countersign/internal/account"
 	"countersign/internal/call/describe"
+	"countersign/internal/story"
 	"countersign/internal/text/termtext"
 	"countersign/internal/web/httpstream"
 	"countersign/policy"
@@ -116,7 +116,7 @@ func (r Row) csv() string {
 		text(r.Call.Path), text(r.Plan.Rule), text(r.Justification), text(r.Approved), text(r.Denied), text(through), text(string(r.State)),
 		value(status), text(code), value(waited), value(finished),
 		text(string(r.Facts.SendState)), value(strconv.FormatBool(r.Facts.MayHaveBeenMade)), text(finding), text(r.Facts.Reason),
-		text(r.Facts.Query), text(r.Requesters), text(report), value(strconv.FormatBool(account.Truncated(r.Ticket))),
+		text(r.Facts.Query), text(r.Requesters), text(report), value(strconv.FormatBool(story.Truncated(r.Ticket))),
 	}, ",")
 }
 
@@ -125,7 +125,7 @@ const effectHead = ",took_effect,sent_at,found_at"
 
 func (r Row) effectCells() string {
 	var sent, found string
-	if at := account.SentAt(r.Ticket); !at.IsZero() {
+	if at := story.SentAt(r.Ticket); !at.IsZero() {
 		sent = iso(at)
 	}
 	if r.Finding != nil {

@@ -13,9 +13,9 @@ import (
 	"unicode/utf8"
 
 	"countersign/approvals"
-	"countersign/internal/account"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
+	"countersign/internal/story"
 	"countersign/internal/text/fold"
 	"countersign/internal/text/lenient"
 	"countersign/internal/web/problem"
@@ -104,7 +104,7 @@ func parseStates(values []string) (out []approvals.State, _ error) {
 func parseEffects(text string) (string, error) {
 	words := strings.Fields(strings.ReplaceAll(strings.ToLower(text), ",", " "))
 	for _, word := range words {
-		if !slices.Contains([]account.Effect{account.TookEffect, account.NoEffect, account.EffectUnknown}, account.Effect(word)) {
+		if !slices.Contains([]story.Effect{story.TookEffect, story.NoEffect, story.EffectUnknown}, story.Effect(word)) {
 			return "", &Error{"took_effect", "took_effect cannot be " + problem.Quote(word) + "; use yes, no or unknown"}
 		}
 	}
@@ -128,7 +128,7 @@ func parseTime(name, text string) (time.Time, error) {
 func (q Query) matches(t approvals.Ticket, dir approvals.Directory) bool {
 	return (len(q.States) == 0 || slices.Contains(q.States, t.State)) && // it may have changed during the scan
 		(q.Rule == "" || q.Rule == t.Plan.Rule) && (q.Upstream == "" || q.Upstream == t.Call.Upstream) &&
-		(q.TookEffect == "" || slices.Contains(strings.Fields(q.TookEffect), string(account.FinalEffect(t)))) &&
+		(q.TookEffect == "" || slices.Contains(strings.Fields(q.TookEffect), string(story.FinalEffect(t)))) &&
 		(q.Report == "" || hasReported(t, q.Report)) && (q.Person == "" || q.involves(t, dir)) && q.matchesTexts(t)
 }
 

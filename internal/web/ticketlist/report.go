@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/internal/account"
+	"countersign/internal/story"
 	"countersign/policy"
 )
 
@@ -24,7 +24,7 @@ func ReportNames(config *policy.Config) (names []string) {
 
 // hasReported reports whether a ticket's report has a value.
 func hasReported(t approvals.Ticket, wanted string) bool {
-	for _, value := range account.ReportOf(t) {
+	for _, value := range story.ReportOf(t) {
 		if value != nil && fmt.Sprint(value) == wanted {
 			return true
 		}

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/account"
 	"countersign/internal/facts"
+	"countersign/internal/story"
 	"countersign/internal/text/plural"
 	"countersign/policy"
 )
@@ -18,7 +18,7 @@ type Row struct {
 	Facts approvals.Facts
 	// Finding is that of [approvals.Ticket.NewestFinding].
 	Finding *approvals.Finding
-	Effect  account.Effect
+	Effect  story.Effect
 	Title   string
 	// Requester names the person on whose behalf the call is made.
 	Requester string
@@ -39,11 +39,11 @@ type Row struct {
 func NewRow(t approvals.Ticket, config *policy.Config, now, setBack time.Time) Row {
 	row := Row{
 		Ticket: t, Facts: facts.Of(t, config.Directory(), setBack), Finding: t.NewestFinding(), Title: t.ShownSummary().Title,
-		Requester: account.NameOn(t, config.Directory(), t.OnBehalfOf), Asked: len(t.Plan.Stages) > 0 && !t.UsesGrant(), Effect: account.EffectOf(t, setBack),
+		Requester: story.NameOn(t, config.Directory(), t.OnBehalfOf), Asked: len(t.Plan.Stages) > 0 && !t.UsesGrant(), Effect: story.EffectOf(t, setBack),
 	}
 	var requesters, approved, denied []string
 	for _, person := range row.Facts.Requesters {
-		requesters = append(requesters, account.NameOn(t, config.Directory(), person))
+		requesters = append(requesters, story.NameOn(t, config.Directory(), person))
 	}
 	for _, d := range t.Approvals() {
 		approved = appendNew(approved, decider(d, config))
@@ -78,7 +78,7 @@ func appendNew(names []string, name string) []string {
 // decider names the person of a decision, and the person for whom a delegate stood in.
 func decider(d approvals.Decision, config *policy.Config) string {
 	shown := func(stored string) string {
-		return config.DisplayName(account.NameAt(config.Directory(), stored, d.At))
+		return config.DisplayName(story.NameAt(config.Directory(), stored, d.At))
 	}
 	if d.For == "" {
 		return shown(d.Person)

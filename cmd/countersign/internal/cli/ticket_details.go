@@ -11,10 +11,10 @@ import (
 	"countersign/approvals"
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
-	"countersign/internal/account"
 	"countersign/internal/actions"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/unique"
+	"countersign/internal/story"
 )
 
 // callbackFailure returns the rows about the newest callback of a ticket that is not delivered. It returns none if the key
@@ -223,7 +223,7 @@ func findingLine(t client.Ticket) string {
 	if f == nil {
 		return ""
 	}
-	return withReason(t.Name(f.Person)+" "+account.Found(approvals.Finding{Outcome: approvals.State(f.Outcome)}), f.Reason)
+	return withReason(t.Name(f.Person)+" "+story.Found(approvals.Finding{Outcome: approvals.State(f.Outcome)}), f.Reason)
 }
 
 func questionLabel(q client.Question) string {

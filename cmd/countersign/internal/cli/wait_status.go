@@ -12,8 +12,8 @@ import (
 
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
-	"countersign/internal/account"
 	"countersign/internal/call/describe"
+	"countersign/internal/story"
 	"countersign/internal/text/extid"
 )
 
@@ -91,7 +91,7 @@ func describeEvent(e client.Event) string {
 		return describeQuestion(e)
 	case "ticket.escalated":
 		if len(d.Asked) == 0 {
-			return account.ReachedNoOne
+			return story.ReachedNoOne
 		}
 		return withReason("escalated to "+strings.Join(d.Asked, ", "), d.Reason)
 	case "ticket.reminded":

@@ -13,8 +13,8 @@ import (
 	"countersign/approvals"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/db"
-	"countersign/internal/account"
 	"countersign/internal/history"
+	"countersign/internal/story"
 	"countersign/internal/text/termtext"
 )
 
@@ -91,7 +91,7 @@ func describe(e approvals.Event) string {
 		return fmt.Sprintf("stage %d is complete", *d.Stage+1)
 	case approvals.EventEscalated:
 		if len(d.Asked) == 0 {
-			return account.ReachedNoOne
+			return story.ReachedNoOne
 		}
 		too := " too"
 		if d.Tier.Mode == approvals.ModeReplace {

@@ -5,7 +5,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/directory"
-	"countersign/internal/slack/refusal"
+	"countersign/internal/actions/refusal"
 	"countersign/internal/slack/webapi"
 	"countersign/internal/unreleased"
 )

@@ -34,14 +34,14 @@ func (c Cause) class() Cause {
 
 // Evidence is what an attempt has shown besides its outcome.
 type Evidence struct {
-	// Sign is set for an approved call that has shown something about its upstream, and for an allowed one that it has failed.
-	Sign *Sign
+	// Observation is set for an approved call that has shown something about its upstream, and for an allowed one that it has failed.
+	Observation *Observation
 	// AllowedRead means that a rule allowed the call, and that it is known to change nothing.
 	AllowedRead bool
 }
 
-// Sign is what one attempt has shown about its upstream. Without Success and Cause, it is an ordinary response such as a 404.
-type Sign struct {
+// Observation is what one attempt has shown about its upstream. Without Success and Cause, it is an ordinary response such as a 404.
+type Observation struct {
 	Upstream string `json:"-"`
 	// Began is when the attempt began, and At is when it ended.
 	Began time.Time `json:"began,omitzero"`
@@ -64,16 +64,16 @@ type Sign struct {
 	// after which only the deadline can end the ticket.
 	Unsent      bool      `json:"unsent,omitempty"`
 	WaitedSince time.Time `json:"waited_since,omitzero"`
-	// Allowed counts the other calls that have ended with this failure. Such a sign changes nothing but the counts.
+	// Allowed counts the other calls that have ended with this failure. Such an observation changes nothing but the counts.
 	Allowed int `json:"allowed,omitempty"`
 }
 
-// AllowedLoss returns the sign that counts an allowed call which ends with s. It returns nil if s is nil or no failure.
-func (s *Sign) AllowedLoss() *Sign {
-	if s == nil || s.Cause == "" {
+// AllowedLoss returns the observation that counts an allowed call which ends with o. It returns nil if o is nil or no failure.
+func (o *Observation) AllowedLoss() *Observation {
+	if o == nil || o.Cause == "" {
 		return nil
 	}
-	return &Sign{Upstream: s.Upstream, At: s.At, Cause: s.Cause, Status: s.Status, Allowed: 1}
+	return &Observation{Upstream: o.Upstream, At: o.At, Cause: o.Cause, Status: o.Status, Allowed: 1}
 }
 
 // PathOf returns a digest of a call's path. It includes the method, because an upstream can serve reads while writes fail.

@@ -11,15 +11,15 @@ import (
 	"countersign/internal/incident"
 )
 
-// NoteSign remembers what an attempt has shown about its upstream. It does not query the database. The sign of an approved
+// Observe remembers what an attempt has shown about its upstream. It does not query the database. The observation of an approved
 // call goes to [EndAttempt] instead.
-func NoteSign(s *Store, sign incident.Sign) { s.signs.Note(sign) }
+func Observe(s *Store, seen incident.Observation) { s.observations.Note(seen) }
 
-// flushSigns applies the signs of this process, and those that tickets have committed.
-func (s *Store) flushSigns(ctx context.Context) error {
+// flushObservations applies the observations of this process, and those that tickets have committed.
+func (s *Store) flushObservations(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	return s.signs.Flush(ctx, s.pool, s.currentStatus().faults, s.Now())
+	return s.observations.Flush(ctx, s.pool, s.currentStatus().faults, s.Now())
 }
 
 // Rejection is a call that an upstream has answered with 401.
@@ -31,20 +31,20 @@ type Rejection struct {
 	At time.Time
 }
 
-// NoteResponse is [NoteSign] for a response that is no failure, to a call that began at the given time.
+// NoteResponse is [Observe] for a response that is no failure, to a call that began at the given time.
 func (s *Store) NoteResponse(upstream string, at time.Time) {
-	NoteSign(s, incident.Sign{Upstream: upstream, Began: at, At: at})
+	Observe(s, incident.Observation{Upstream: upstream, Began: at, At: at})
 }
 
-// NoteRejection is [NoteSign] for a 401. It writes the sign at once.
+// NoteRejection is [Observe] for a 401. It writes the observation at once.
 //
 // Deprecated: Countersign no longer calls this method.
 func (s *Store) NoteRejection(ctx context.Context, r Rejection) error {
-	NoteSign(s, incident.Sign{
+	Observe(s, incident.Observation{
 		Upstream: r.Upstream, Began: r.At, At: r.At, Path: incident.PathOf(http.MethodGet, r.Path),
 		Cause: incident.Rejected, Status: http.StatusUnauthorized, Conclusive: r.Conclusive,
 	})
-	return s.flushSigns(ctx)
+	return s.flushObservations(ctx)
 }
 
 // forgetRemovedUpstreams deletes the records of the upstreams that are not in $1, unless a process has another configuration

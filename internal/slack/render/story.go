@@ -4,15 +4,15 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/internal/account"
+	"countersign/internal/story"
 )
 
-// account returns what happened to the ticket. The renderers only put that into words.
-func (v View) account() account.Account {
+// story returns what happened to the ticket. The renderers only put that into words.
+func (v View) story() story.Story {
 	if v.cached != nil {
 		return *v.cached
 	}
-	a := account.Of(v.Ticket, v.Directory.At(v.Now), v.SetBack)
+	a := story.Of(v.Ticket, v.Directory.At(v.Now), v.SetBack)
 	if v.Tally.Needed == 0 || !v.asking() || v.Stage >= len(a.Stages) {
 		return a
 	}
@@ -29,16 +29,16 @@ func (v View) account() account.Account {
 // accounted returns the view with its account cached, because a card is laid out several times. The view's ticket must
 // not change afterwards.
 func (v View) accounted() View {
-	v.cached = new(v.account())
+	v.cached = new(v.story())
 	return v
 }
 
 // tally returns the progress of the view's stage.
-func (v View) tally() approvals.Tally { return v.account().Stage(v.Stage).Tally }
+func (v View) tally() approvals.Tally { return v.story().Stage(v.Stage).Tally }
 
 // voters mentions the people who cast the votes for which wanted is true, once each.
-func (v View) voters(verdict approvals.Verdict, wanted func(account.Vote) bool) (out []string) {
-	for _, vote := range v.account().Votes {
+func (v View) voters(verdict approvals.Verdict, wanted func(story.Vote) bool) (out []string) {
+	for _, vote := range v.story().Votes {
 		if name := v.voter(vote.Decision); vote.Verdict == verdict && wanted(vote) && !slices.Contains(out, name) {
 			out = append(out, name)
 		}
@@ -48,23 +48,23 @@ func (v View) voters(verdict approvals.Verdict, wanted func(account.Vote) bool) 
 
 // approvers mentions the people whose approval counts.
 func (v View) approvers() []string {
-	return v.voters(approvals.Approve, func(vote account.Vote) bool { return vote.Counts })
+	return v.voters(approvals.Approve, func(vote story.Vote) bool { return vote.Counts })
 }
 
 // approversOf mentions the people whose approval counts in a stage.
 func (v View) approversOf(stage int) []string {
-	return v.voters(approvals.Approve, func(vote account.Vote) bool { return vote.Counts && vote.Stage == stage })
+	return v.voters(approvals.Approve, func(vote story.Vote) bool { return vote.Counts && vote.Stage == stage })
 }
 
 // deniers mentions the people who denied a stage.
 func (v View) deniers(stage int) []string {
-	return v.voters(approvals.Deny, func(vote account.Vote) bool { return vote.Stage == stage })
+	return v.voters(approvals.Deny, func(vote story.Vote) bool { return vote.Stage == stage })
 }
 
 // lapsed mentions the people whose approval has stopped counting, and who have not given a new one.
 func (v View) lapsed() []string {
 	counting := v.approvers()
-	all := v.voters(approvals.Approve, func(vote account.Vote) bool { return !vote.Counts })
+	all := v.voters(approvals.Approve, func(vote story.Vote) bool { return !vote.Counts })
 	return slices.DeleteFunc(all, func(name string) bool { return slices.Contains(counting, name) })
 }
 

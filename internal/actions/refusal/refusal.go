@@ -12,8 +12,8 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/account"
 	"countersign/internal/call/describe"
+	"countersign/internal/story"
 	"countersign/internal/text/extid"
 	"countersign/internal/unreleased"
 	"countersign/policy"
@@ -41,14 +41,14 @@ func MayTakeBack(c *policy.Config, t approvals.Ticket, person string) bool {
 }
 
 // AfterLapse is the advice for a refusal of which [NoOneCanDecide] is true.
-const AfterLapse = "An approval no longer counts, and too few approvers are left, so " + account.AskAgain
+const AfterLapse = "An approval no longer counts, and too few approvers are left, so " + story.AskAgain
 
 // NoOneCanDecide reports whether a person was refused on a ticket that a lapse has left without enough approvers.
 func NoOneCanDecide(t approvals.Ticket, code approvals.Code) bool {
 	ofThePerson := []approvals.Code{
 		approvals.CodeNotApprover, approvals.CodeAlreadyDecided, approvals.CodeAway, approvals.CodeSelfApproval, approvals.CodeNotNeeded, approvals.CodeStale,
 	}
-	return account.NeedsNewRequest(t) && slices.Contains(ofThePerson, code)
+	return story.NeedsNewRequest(t) && slices.Contains(ofThePerson, code)
 }
 
 // Explain adds [Advice] to a refusal with the code not_approver, and tells an approver who now denies how to stop the call.
@@ -74,7 +74,7 @@ func Explain(err error, c *policy.Config, t approvals.Ticket, d approvals.Decisi
 // Advice says why a person is not an approver of the current stage, or may not break the glass.
 func Advice(c *policy.Config, t approvals.Ticket, person string, breakGlass bool) string {
 	dir, asked := c.Directory(), askedNames(c, t, breakGlass)
-	renamed := account.LostByRename(t, dir, person)
+	renamed := story.LostByRename(t, dir, person)
 	switch {
 	case dir.Inactive[person] != "":
 		return "You are inactive, because " + dir.Inactive[person] + ". Ask a Slack admin to restore your main account, or ask " +
@@ -175,7 +175,7 @@ func laterStage(t approvals.Ticket, dir approvals.Directory, person string) (int
 
 func askedNames(c *policy.Config, t approvals.Ticket, breakGlass bool) (names []string) {
 	if !breakGlass {
-		stage, _ := account.Of(t, c.Directory(), time.Time{}).Current()
+		stage, _ := story.Of(t, c.Directory(), time.Time{}).Current()
 		for _, set := range stage.Sets {
 			names = append(names, set.From...)
 		}

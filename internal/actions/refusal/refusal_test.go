@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/internal/slack/refusal"
+	"countersign/internal/actions/refusal"
 	"countersign/policy"
 )
 

@@ -1,8 +1,8 @@
-// Package account says what happened to a ticket: who approved and whether it counted, who is still needed, whether the
-// call was sent, and who ended it and why. The API, Slack, mails, the console and MCP only put an [Account] into words.
+// Package story says what happened to a ticket: who approved and whether it counted, who is still needed, whether the
+// call was sent, and who ended it and why. The API, Slack, mails, the console and MCP only put a [Story] into words.
 //
-// Today's directory matters only while approvers may decide. From then on the account depends only on the ticket's events.
-package account
+// Today's directory matters only while approvers may decide. From then on the story depends only on the ticket's events.
+package story
 
 import (
 	"slices"
@@ -14,8 +14,8 @@ import (
 // statusAccepted is HTTP's 202. The verifier imports this package, and must not link net/http.
 const statusAccepted = 202
 
-// Account is the story of one ticket.
-type Account struct {
+// Story has the facts that screens tell of one ticket.
+type Story struct {
 	// Votes are the ticket's decisions, oldest first.
 	Votes []Vote
 	// Stages has one entry for each stage of the plan. It is empty if a grant or a run covered the call.
@@ -75,40 +75,40 @@ type End struct {
 	Problem *approvals.Problem
 }
 
-// Of returns the account of a ticket. dir is the directory as of now; see [approvals.Directory.At]. setBack is when the
+// Of returns the story of a ticket. dir is the directory as of now; see [approvals.Directory.At]. setBack is when the
 // database was last restored, or zero.
-func Of(t approvals.Ticket, dir approvals.Directory, setBack time.Time) Account {
-	a := Account{
+func Of(t approvals.Ticket, dir approvals.Directory, setBack time.Time) Story {
+	s := Story{
 		Stages: stages(t, dir), WaitingFor: t.WaitingFor(dir), Attendance: t.Attendance(dir), End: EndOf(t), current: t.Stage,
 		Send: t.SendState(setBack), Restored: t.MayHaveBeenMade(setBack), Stoppable: t.AwaitsSend(),
 		MayHaveTakenEffect: t.MayHaveTakenEffect(), Accepted: accepted(t) && t.Finding == nil,
 	}
 	for _, d := range t.Decisions {
-		vote := Vote{Decision: d, Counts: a.counts(t, d)}
-		a.Votes = append(a.Votes, vote)
+		vote := Vote{Decision: d, Counts: s.counts(t, d)}
+		s.Votes = append(s.Votes, vote)
 		if vote.Counts && d.Verdict == approvals.GlassBroken {
-			a.BreakGlass = &d
+			s.BreakGlass = &d
 		}
 	}
 	if t.State == approvals.Expired && t.ApprovedAt.IsZero() {
-		a.Undecided, a.UndecidedGroups = t.Undecided()
+		s.Undecided, s.UndecidedGroups = t.Undecided()
 	}
-	return a
+	return s
 }
 
-// OfFinal returns the account of a final ticket, which needs nothing but the ticket.
-func OfFinal(t approvals.Ticket) Account { return Of(t, approvals.Directory{}, time.Time{}) }
+// OfFinal returns the story of a final ticket, which needs nothing but the ticket.
+func OfFinal(t approvals.Ticket) Story { return Of(t, approvals.Directory{}, time.Time{}) }
 
 // Stage returns the stage with an index, or the zero Stage if there is none.
-func (a Account) Stage(index int) Stage {
-	if index < 0 || index >= len(a.Stages) {
+func (s Story) Stage(index int) Stage {
+	if index < 0 || index >= len(s.Stages) {
 		return Stage{}
 	}
-	return a.Stages[index]
+	return s.Stages[index]
 }
 
 // Current returns the stage that the ticket is in, or ended in. It returns false if the call had no stages to pass.
-func (a Account) Current() (Stage, bool) { return a.Stage(a.current), a.current < len(a.Stages) }
+func (s Story) Current() (Stage, bool) { return s.Stage(s.current), s.current < len(s.Stages) }
 
 // Approvers lists the people whose approval counts in the stage, set by set.
 func (s Stage) Approvers() (people []string) {
@@ -135,10 +135,10 @@ func stages(t approvals.Ticket, dir approvals.Directory) (out []Stage) {
 }
 
 // counts needs a.Stages.
-func (a Account) counts(t approvals.Ticket, d approvals.Decision) bool {
+func (s Story) counts(t approvals.Ticket, d approvals.Decision) bool {
 	switch d.Verdict {
 	case approvals.Approve:
-		return slices.Contains(a.Stage(d.Stage).Approvers(), d.Person)
+		return slices.Contains(s.Stage(d.Stage).Approvers(), d.Person)
 	case approvals.GlassBroken:
 		return d.At.Equal(t.ApprovedAt) && !d.Lapsed()
 	case approvals.Deny:

@@ -1,4 +1,4 @@
-package account_test
+package story_test
 
 import (
 	"testing"
@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/internal/account"
+	"countersign/internal/story"
 )
 
 var start = time.Date(2026, 3, 2, 9, 0, 0, 0, time.UTC)
@@ -87,8 +87,8 @@ func expire(t approvals.Ticket) (approvals.Transition, error) { return t.Expire(
 func TestFinishedTicketIgnoresTheDirectory(t *testing.T) {
 	t.Parallel()
 	sent := play(t, 1, approve, begin, finish(approvals.Answered, true))
-	got := account.Of(sent, finance("ana"), start.Add(time.Hour))
-	require.Equal(t, account.Of(sent, everyone, time.Time{}), got)
+	got := story.Of(sent, finance("ana"), start.Add(time.Hour))
+	require.Equal(t, story.Of(sent, everyone, time.Time{}), got)
 	stage, staged := got.Current()
 	require.True(t, staged)
 	require.Equal(t, []any{1, 1, []string{"chen"}}, []any{stage.Have, stage.Needed, stage.Approvers()})
@@ -97,7 +97,7 @@ func TestFinishedTicketIgnoresTheDirectory(t *testing.T) {
 
 func TestOpenTicketFollowsTheDirectory(t *testing.T) {
 	t.Parallel()
-	got := account.Of(play(t, 2, approve), finance("ana", "bo"), time.Time{})
+	got := story.Of(play(t, 2, approve), finance("ana", "bo"), time.Time{})
 	require.Zero(t, got.Stage(0).Have)
 	require.False(t, got.Votes[0].Counts)
 	require.Equal(t, []string{"ana", "bo"}, got.WaitingFor)
@@ -121,9 +121,9 @@ func TestSendState(t *testing.T) {
 		"resolved as succeeded": {approvals.SendStateSent, []step{approve, begin, died, resolve(true)}},
 		"error response":        {approvals.SendStateSent, []step{approve, begin, finish(approvals.Answered, false)}},
 	} {
-		require.Equal(t, c.want, account.Of(play(t, 1, c.steps...), everyone, time.Time{}).Send, name)
+		require.Equal(t, c.want, story.Of(play(t, 1, c.steps...), everyone, time.Time{}).Send, name)
 	}
-	restored := account.Of(play(t, 1), everyone, start.Add(time.Minute))
+	restored := story.Of(play(t, 1), everyone, start.Add(time.Minute))
 	require.Equal(t, approvals.SendStateUnknown, restored.Send)
 	require.True(t, restored.Restored)
 }
@@ -131,21 +131,21 @@ func TestSendState(t *testing.T) {
 func TestEndNamesWhoAndWhy(t *testing.T) {
 	t.Parallel()
 	for detail, c := range map[string]struct {
-		want  account.End
+		want  story.End
 		steps []step
 	}{
 		"withdrawn by the caller: wrong amount": {
-			account.End{ByCaller: true, Reason: "wrong amount"}, []step{cancel(approvals.Actor{Kind: approvals.ActorCaller, Name: "bot"})},
+			story.End{ByCaller: true, Reason: "wrong amount"}, []step{cancel(approvals.Actor{Kind: approvals.ActorCaller, Name: "bot"})},
 		},
-		"withdrawn by olaf: wrong amount": {account.End{People: []string{"olaf"}, Reason: "wrong amount"}, []step{cancel(person("olaf"))}},
-		"stopped by chen: wrong amount":   {account.End{People: []string{"chen"}, Reason: "wrong amount"}, []step{approve, cancel(person("chen"))}},
-		"denied by bo":                    {account.End{People: []string{"bo"}, Reason: "says bo"}, []step{vote("bo", approvals.Deny, everyone)}},
+		"withdrawn by olaf: wrong amount": {story.End{People: []string{"olaf"}, Reason: "wrong amount"}, []step{cancel(person("olaf"))}},
+		"stopped by chen: wrong amount":   {story.End{People: []string{"chen"}, Reason: "wrong amount"}, []step{approve, cancel(person("chen"))}},
+		"denied by bo":                    {story.End{People: []string{"bo"}, Reason: "says bo"}, []step{vote("bo", approvals.Deny, everyone)}},
 		"resolved as failed by dora: checked the ledger": {
-			account.End{People: []string{"dora"}, Reason: "checked the ledger", Resolved: true},
+			story.End{People: []string{"dora"}, Reason: "checked the ledger", Resolved: true},
 			[]step{approve, begin, finish(approvals.Unknown, false), resolve(false)},
 		},
 	} {
-		got := *account.OfFinal(play(t, 1, c.steps...)).End
+		got := *story.OfFinal(play(t, 1, c.steps...)).End
 		require.Equal(t, detail, got.Problem.Detail)
 		c.want.At, c.want.Problem = start, got.Problem
 		require.Equal(t, c.want, got)
@@ -154,10 +154,10 @@ func TestEndNamesWhoAndWhy(t *testing.T) {
 
 func TestExpiredTicketSaysHowFarItGot(t *testing.T) {
 	t.Parallel()
-	got := account.OfFinal(play(t, 2, approve, expire))
+	got := story.OfFinal(play(t, 2, approve, expire))
 	require.Equal(t, "the deadline passed with 1 of 2 approvals; no decision came from ana, bo", got.End.Problem.Detail)
 	require.Equal(t, []string{"ana", "bo"}, got.Undecided)
-	require.Equal(t, "nobody decided in time", account.OfFinal(play(t, 2, expire)).End.Problem.Detail)
+	require.Equal(t, "nobody decided in time", story.OfFinal(play(t, 2, expire)).End.Problem.Detail)
 }
 
 func TestWrongDetailsOfEarlierReleasesAreCorrected(t *testing.T) {
@@ -166,9 +166,9 @@ func TestWrongDetailsOfEarlierReleasesAreCorrected(t *testing.T) {
 		"nobody decided in time":                play(t, 2, approve, expire),
 		"withdrawn by the caller: wrong amount": play(t, 2, cancel(person("olaf"))),
 	} {
-		want := account.OfFinal(ticket)
+		want := story.OfFinal(ticket)
 		ticket.Problem = &approvals.Problem{Code: ticket.Problem.Code, Detail: recorded}
-		require.Equal(t, want, account.OfFinal(ticket))
+		require.Equal(t, want, story.OfFinal(ticket))
 	}
 }
 
@@ -179,7 +179,7 @@ func TestLapsedApprovalStaysUncounted(t *testing.T) {
 	reopened := play(t, 1, approve, reassess)
 	require.Equal(t, approvals.Pending, reopened.State, "an approved ticket asks again at once")
 
-	got := account.Of(play(t, 1, approve, reassess, vote("bo", approvals.Approve, left), cancel(person("bo"))), everyone, time.Time{})
+	got := story.Of(play(t, 1, approve, reassess, vote("bo", approvals.Approve, left), cancel(person("bo"))), everyone, time.Time{})
 	require.Equal(t, []string{"bo"}, got.Stage(0).Approvers())
 	require.Equal(t, []bool{false, true}, []bool{got.Votes[0].Counts, got.Votes[1].Counts})
 }

@@ -12,9 +12,9 @@ import (
 	"countersign/internal/unreleased"
 )
 
-// signOf returns what an attempt has shown about its upstream, or nil if it has shown nothing.
-func (s *Sender) signOf(ctx context.Context, c *Call, got Result, began time.Time) *incident.Sign {
-	sign := &incident.Sign{
+// observe returns what an attempt has shown about its upstream, or nil if it has shown nothing.
+func (s *Sender) observe(ctx context.Context, c *Call, got Result, began time.Time) *incident.Observation {
+	seen := &incident.Observation{
 		Upstream: c.Upstream.Name, Began: began, At: s.cfg.Store.Now(), Path: incident.PathOf(c.Request.Method, c.Request.Path),
 		Success: got.Success, Status: got.Status, Cause: causeOf(got.Status), Unsent: got.Kind == egress.NotSent,
 	}
@@ -22,25 +22,25 @@ func (s *Sender) signOf(ctx context.Context, c *Call, got Result, began time.Tim
 	case class == egress.ErrorInvalid, class == egress.ErrorRefused, class == egress.ErrorCanceled, got.Kind != egress.Answered && ctx.Err() != nil:
 		return nil
 	case class == ToolsUnlisted:
-		sign.Path, sign.Success = incident.PathOf("", ""), got.Err == nil
-		sign.Conclusive = sign.Cause == incident.Rejected
-		if got.Err != nil && sign.Cause == "" {
-			sign.Cause = incident.NoTools
+		seen.Path, seen.Success = incident.PathOf("", ""), got.Err == nil
+		seen.Conclusive = seen.Cause == incident.Rejected
+		if got.Err != nil && seen.Cause == "" {
+			seen.Cause = incident.NoTools
 		}
 	case class == NoCredential:
-		sign.Cause = incident.NoCredential
+		seen.Cause = incident.NoCredential
 	case class == ToolChanged:
-		sign.Cause = incident.ToolChanged
+		seen.Cause = incident.ToolChanged
 	case got.Kind == egress.NotSent:
-		sign.Cause = incident.Unreachable
+		seen.Cause = incident.Unreachable
 	case got.Kind != egress.Answered:
-		sign.Cause = incident.NoResponse
+		seen.Cause = incident.NoResponse
 	case got.Success:
-		sign.Cause = ""
+		seen.Cause = ""
 	case rejectsCredential(ctx, c, got):
-		sign.Cause, sign.Conclusive = incident.Rejected, true // the code names the credential
+		seen.Cause, seen.Conclusive = incident.Rejected, true // the code names the credential
 	}
-	return sign
+	return seen
 }
 
 // causeOf returns "" for a status that concerns only its call.
@@ -71,11 +71,11 @@ func rejectsCredential(ctx context.Context, c *Call, got Result) bool {
 	return preset.RejectsCredential(approvals.Result{Headers: Headers(got.AllHeaders), Body: body[:min(len(body), preset.MaxThrottledBody)]})
 }
 
-// noteSign remembers a sign. An approved call commits its own with its ticket, unless it got no further than a listing of tools.
-func (s *Sender) noteSign(c *Call, sign *incident.Sign) {
-	if sign != nil && (!c.Approved || sign.Conclusive && sign.Unsent) {
-		unreleased.Of(s.cfg.Store).NoteSign(*sign)
-	} else if sign != nil && sign.Cause == "" { // only the ticket knows whether it is a success
-		s.cfg.Store.NoteResponse(sign.Upstream, sign.Began)
+// remember remembers an observation. An approved call commits its own with its ticket, unless it got no further than a listing of tools.
+func (s *Sender) remember(c *Call, seen *incident.Observation) {
+	if seen != nil && (!c.Approved || seen.Conclusive && seen.Unsent) {
+		unreleased.Of(s.cfg.Store).Observe(*seen)
+	} else if seen != nil && seen.Cause == "" { // only the ticket knows whether it is a success
+		s.cfg.Store.NoteResponse(seen.Upstream, seen.Began)
 	}
 }
