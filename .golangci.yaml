@@ -9,13 +9,13 @@ linters:
     depguard:
       rules:               # strict: only what is allowed; a pkg is a prefix unless it ends in $
         approvals-is-pure:
-          {list-mode: strict, files: ["**/approvals/*.go", "**/internal/register/*.go", "**/internal/problemtext/*.go", "!$test"],
-            allow: [$gostd, countersign/internal/register, countersign/internal/problemtext], deny: [
+          {list-mode: strict, files: ["**/approvals/*.go", "**/internal/register/*.go", "**/internal/outcome/*.go", "!$test"],
+            allow: [$gostd, countersign/internal/register, countersign/internal/outcome, countersign/internal/text/extid], deny: [
             {pkg: net/http, desc: the domain knows nothing of transport}, {pkg: log/slog, desc: it returns and does not log},
             {pkg: database/sql, desc: the domain knows nothing of storage}]}
         audit-is-pure:
           {list-mode: strict, files: ["**/audit/*.go", "!$test"],
-            allow: [$gostd, countersign/approvals, countersign/internal/story, countersign/internal/concurrency/parallel, golang.org/x/mod, github.com/transparency-dev/formats], deny: [
+            allow: [$gostd, countersign/approvals, countersign/internal/outcome, countersign/internal/story, countersign/internal/concurrency/parallel, golang.org/x/mod, github.com/transparency-dev/formats], deny: [
             {pkg: net/http, desc: verifying needs no network}, {pkg: database/sql, desc: verifying needs no database}]}
         client-is-light: {list-mode: strict, files: ["**/client/*.go", "!$test"], allow: [$gostd, countersign/audit]}
         health-is-pure:

@@ -10,6 +10,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"countersign/api/internal/reference"
+	"countersign/internal/outcome"
 	"countersign/internal/web/problem"
 )
 
@@ -82,23 +83,23 @@ var problemTexts = map[string]problemHelp{
 	problem.Unavailable:          {"The database or an identity provider cannot be reached, or the request timed out.", retryAdvice},
 	problem.NotReady:             {"The service is starting, or shutting down.", retryAdvice},
 
-	"denied_by_policy":       {"A rule denies this call, or no rule allows it. It was not sent.", "POST /v1/explain shows the rule and the reason."},
-	"approval_stale":         {"The call was not started before its approval expired. It was not sent" + unlessRestored, "Submit again if you still want the call."},
-	"approval_withdrawn":     {"An approver lost the right to approve. Either the rule ends the ticket in that case, or the approval returned too late. The call was not sent" + unlessRestored, "Submit again to get new approvals."},
-	"policy_tightened":       {"The policy became stricter, and the rule ends the ticket in that case. The call was not sent" + unlessRestored, "Submit again under the current policy."},
-	"superseded":             {"The caller replaced this ticket with another. The call was not sent" + unlessRestored, "The ticket's superseded_by field names the new one."},
-	"resolved_as_failed":     {"The outcome was unknown, and an operator found that the call failed.", "The ticket's events have the operator's reason."},
-	"run_failed":             {"The command of a run exited with a status other than 0, as its caller reported.", "Read the command's output. To try again, ask for a new run."},
-	"run_incomplete":         {"The command of a run exited with 0, but the gate had accepted calls from it that were never sent, or that waited for another attempt.", "Check which of its calls were sent. Have the command wait for each call, and ask for a new run."},
-	"run_ended":              {"The run was stopped, reached a limit or became invalid before its command exited.", "Check which of its calls were sent, and ask for a new run."},
-	"run_lost":               {"The process that started a run reported no exit status. The command may have done some or all of its work.", "Check what it did before you ask for a new run."},
-	"upstream_error":         {"The upstream gave a response that does not count as success.", "Read it at the ticket's result. If may_have_been_made is true, check the upstream before you repeat the call."},
-	"request_invalid":        {"The request breaks a rule of the upstream or of HTTP. Nothing was sent.", "Correct the call and submit it again."},
-	"no_answer":              {"The request was sent, and no response arrived. The call may have taken effect.", "Check the upstream before you repeat it."},
-	"worker_lost":            {"The process that sent the call died before it recorded a response. The call may have taken effect.", "Check the upstream before you repeat it."},
-	"trace_lost":             {"The database was restored to an earlier point, and the call may have been sent or cancelled after that point. It is not sent now.", "If the outcome is unknown, check the upstream. Then submit the call again if you still need it."},
-	"tool_changed":           {"The MCP server changed or removed the tool after the call was submitted. Nothing was sent.", "List the tools again, and make a new call."},
-	"credential_unavailable": {"The upstream's credential could not be obtained. Nothing was sent.", "Ask an operator to check the log. It is safe to submit the call again."},
+	outcome.DeniedByPolicy:    {"A rule denies this call, or no rule allows it. It was not sent.", "POST /v1/explain shows the rule and the reason."},
+	outcome.ApprovalStale:     {"The call was not started before its approval expired. It was not sent" + unlessRestored, "Submit again if you still want the call."},
+	outcome.ApprovalWithdrawn: {"An approver lost the right to approve. Either the rule ends the ticket in that case, or the approval returned too late. The call was not sent" + unlessRestored, "Submit again to get new approvals."},
+	outcome.PolicyTightened:   {"The policy became stricter, and the rule ends the ticket in that case. The call was not sent" + unlessRestored, "Submit again under the current policy."},
+	outcome.Superseded:        {"The caller replaced this ticket with another. The call was not sent" + unlessRestored, "The ticket's superseded_by field names the new one."},
+	outcome.ResolvedAsFailed:  {"The outcome was unknown, and an operator found that the call failed.", "The ticket's events have the operator's reason."},
+	outcome.RunFailed:         {"The command of a run exited with a status other than 0, as its caller reported.", "Read the command's output. To try again, ask for a new run."},
+	outcome.RunIncomplete:     {"The command of a run exited with 0, but the gate had accepted calls from it that were never sent, or that waited for another attempt.", "Check which of its calls were sent. Have the command wait for each call, and ask for a new run."},
+	outcome.RunEnded:          {"The run was stopped, reached a limit or became invalid before its command exited.", "Check which of its calls were sent, and ask for a new run."},
+	outcome.RunLost:           {"The process that started a run reported no exit status. The command may have done some or all of its work.", "Check what it did before you ask for a new run."},
+	outcome.UpstreamError:     {"The upstream gave a response that does not count as success.", "Read it at the ticket's result. If may_have_been_made is true, check the upstream before you repeat the call."},
+	outcome.RequestInvalid:    {"The request breaks a rule of the upstream or of HTTP. Nothing was sent.", "Correct the call and submit it again."},
+	outcome.NoResponse:        {"The request was sent, and no response arrived. The call may have taken effect.", "Check the upstream before you repeat it."},
+	outcome.WorkerLost:        {"The process that sent the call died before it recorded a response. The call may have taken effect.", "Check the upstream before you repeat it."},
+	outcome.TraceLost:         {"The database was restored to an earlier point, and the call may have been sent or cancelled after that point. It is not sent now.", "If the outcome is unknown, check the upstream. Then submit the call again if you still need it."},
+	outcome.ToolChanged:       {"The MCP server changed or removed the tool after the call was submitted. Nothing was sent.", "List the tools again, and make a new call."},
+	outcome.NoCredential:      {"The upstream's credential could not be obtained. Nothing was sent.", "Ask an operator to check the log. It is safe to submit the call again."},
 }
 
 // problemTitle returns the title for the problem code of a request or a ticket.

@@ -9,6 +9,7 @@ import (
 	"countersign/approvals"
 	"countersign/internal/call/describe"
 	"countersign/internal/facts"
+	"countersign/internal/outcome"
 	"countersign/internal/story"
 	"countersign/internal/web/problem"
 	"countersign/internal/web/ticketlist"
@@ -195,21 +196,21 @@ func question(q *approvals.Question, number int) *Question {
 
 // errorTitles are the titles of ticket errors. Other codes get a generic title.
 var errorTitles = map[string]string{
-	"denied":             "The call was denied",
-	"denied_by_policy":   "The policy refuses the call",
-	"expired":            "The call was not approved in time",
-	"approval_stale":     "The approval was not used in time",
-	"cancelled":          "The call was withdrawn",
-	"superseded":         "The ticket was superseded",
-	"approval_withdrawn": "An approval is no longer valid",
-	"policy_tightened":   "The current policy does not allow the call as it was approved",
-	"binding_violation":  "The call or its upstream changed after it was submitted",
-	"duplicate_call":     "The call is a duplicate",
-	"run_failed":         "The command failed",
-	"run_incomplete":     "Calls of the run did not finish",
-	"run_ended":          "The run ended before its command",
-	"run_lost":           "The command's outcome was not reported",
-	"resolved_as_failed": "An operator found that the call failed",
+	outcome.Denied:            "The call was denied",
+	outcome.DeniedByPolicy:    "The policy refuses the call",
+	outcome.Expired:           "The call was not approved in time",
+	outcome.ApprovalStale:     "The approval was not used in time",
+	outcome.Cancelled:         "The call was withdrawn",
+	outcome.Superseded:        "The ticket was superseded",
+	outcome.ApprovalWithdrawn: "An approval is no longer valid",
+	outcome.PolicyTightened:   "The current policy does not allow the call as it was approved",
+	outcome.BindingViolation:  "The call or its upstream changed after it was submitted",
+	outcome.DuplicateCall:     "The call is a duplicate",
+	outcome.RunFailed:         "The command failed",
+	outcome.RunIncomplete:     "Calls of the run did not finish",
+	outcome.RunEnded:          "The run ended before its command",
+	outcome.RunLost:           "The command's outcome was not reported",
+	outcome.ResolvedAsFailed:  "An operator found that the call failed",
 }
 
 func ticketError(p *approvals.Problem) *TicketError {

@@ -20,8 +20,8 @@ import (
 	"countersign/db"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/gate"
+	"countersign/internal/outcome"
 	"countersign/internal/postgres/notready"
-	"countersign/internal/problemtext"
 	"countersign/internal/unreleased"
 	"countersign/internal/web/problem"
 )
@@ -192,7 +192,7 @@ func (o laterOperations) StartRun(c echo.Context, id string, _ routes.StartRunPa
 			return approvals.Transition{}, err
 		}
 		if missing := unreleased.Of(config).Missing(t); missing != "" && t.State == approvals.Approved {
-			return approvals.Transition{}, &approvals.Error{Code: approvals.CodeConflict, Message: "the run was not started, because " + problemtext.Orphan + missing}
+			return approvals.Transition{}, &approvals.Error{Code: approvals.CodeConflict, Message: "the run was not started, because " + outcome.Orphan + missing}
 		}
 		start := start
 		start.Unproven = unproven != nil

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"countersign/internal/outcome"
 )
 
 // Verdict is an approver's choice.
@@ -235,7 +237,7 @@ func (c *change) deny(stage int, dir Directory) {
 	}
 	c.record(EventDenied, Denied, Data{
 		Reason:  reason,
-		Problem: &Problem{Code: "denied", Detail: "denied by " + strings.Join(names, ", ")},
+		Problem: &Problem{Code: outcome.Denied, Detail: "denied by " + strings.Join(names, ", ")},
 	})
 }
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"countersign/internal/problemtext"
+	"countersign/internal/outcome"
 )
 
 // Ending says who cancelled a ticket, or which operator resolved its unknown outcome.
@@ -51,11 +51,11 @@ func (t Ticket) ShownProblem() *Problem {
 }
 
 // problemText returns what the text of the ticket's problem says, if it has one.
-func (t Ticket) problemText() problemtext.Facts {
+func (t Ticket) problemText() outcome.Facts {
 	if t.Problem == nil {
-		return problemtext.Facts{}
+		return outcome.Facts{}
 	}
-	return problemtext.Read(t.Problem.Detail)
+	return outcome.Read(t.Problem.Detail)
 }
 
 // ApprovedBy reports whether a person has approved the ticket, also through a delegate or if the approval has lapsed.
@@ -74,7 +74,7 @@ func (t Ticket) StopsIt(person string) bool {
 
 // cancelDetail says who cancelled the call, and why.
 func (t Ticket) cancelDetail(by Actor, reason string) string {
-	detail := problemtext.CallerWithdrew
+	detail := outcome.CallerWithdrew
 	switch {
 	case by.Kind != ActorPerson:
 	case t.StopsIt(by.Name):
@@ -99,7 +99,7 @@ func (t Ticket) lateCancel() Ending {
 // expiryDetail says how far an open ticket got before its deadline.
 func (t Ticket) expiryDetail() string {
 	if len(t.Decisions) == 0 || t.Stage >= len(t.Plan.Stages) {
-		return problemtext.NobodyDecided
+		return outcome.NobodyDecided
 	}
 	tally := t.RecordedTally(t.Stage)
 	detail := fmt.Sprintf("the deadline passed with %d of %d approvals", tally.Have, tally.Needed)

@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"countersign/internal/outcome"
 )
 
 // Code classifies an [Error]. The API renders it as a problem document and Slack as a sentence. A job uses it to
@@ -42,11 +44,11 @@ const (
 	// CodeAssuranceRequired means that the rule requires a passkey signature with an approval.
 	CodeAssuranceRequired Code = "assurance_required"
 	// CodeStalePolicy means that the current policy requires more than was approved.
-	CodeStalePolicy Code = "policy_tightened"
+	CodeStalePolicy Code = outcome.PolicyTightened
 	// CodeDuplicate means that another ticket reserves one of the call's unique values.
-	CodeDuplicate Code = "duplicate_call"
+	CodeDuplicate Code = outcome.DuplicateCall
 	// CodeExpired means that a deadline has passed by the database's clock.
-	CodeExpired Code = "expired"
+	CodeExpired Code = outcome.Expired
 	// CodeNotDue means that a timer came early; see [Error.DueAt].
 	CodeNotDue Code = "not_due"
 	// CodeInvalid means that an argument breaks a limit of the domain.

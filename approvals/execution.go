@@ -1,6 +1,10 @@
 package approvals
 
-import "time"
+import (
+	"time"
+
+	"countersign/internal/outcome"
+)
 
 // OutcomeKind says how an attempt to make the call ended.
 type OutcomeKind string
@@ -142,13 +146,12 @@ func (t Ticket) bound(digest string) bool {
 
 // failBinding ends the ticket because the call differs from the approved one.
 func (c *change) failBinding(digest string) Transition {
-	const code = "binding_violation"
 	if c.ticket.State == Executing {
-		stop := c.ticket.stopRetries(c.actor, code, "the request, its upstream or the policy has changed since; it was not sent again", c.now)
+		stop := c.ticket.stopRetries(c.actor, outcome.BindingViolation, "the request, its upstream or the policy has changed since; it was not sent again", c.now)
 		stop.Events[0].Data.Digest = digest
 		return c.done().Then(stop)
 	}
-	p := &Problem{Code: code, Detail: "the request, its upstream or the policy changed after approval; nothing was sent"}
+	p := &Problem{Code: outcome.BindingViolation, Detail: "the request, its upstream or the policy changed after approval; nothing was sent"}
 	c.record(EventFailed, Failed, Data{Epoch: c.ticket.Epoch, Digest: digest, Problem: p})
 	c.updateCard()
 	return c.done()
@@ -189,7 +192,7 @@ func (t Ticket) FinishExecution(epoch int64, worker string, o Outcome, now time.
 		c.record(outcomeEvents[state], state, data)
 	case !t.CancelRequestedAt.IsZero():
 		if state == Failed { // otherwise the missing response matters more
-			_, data = t.ending(as, as.stopped("cancelled", t.whyCancelled()), false)
+			_, data = t.ending(as, as.stopped(outcome.Cancelled, t.whyCancelled()), false)
 		}
 		c.record(outcomeEvents[state], state, data)
 	default:
@@ -211,15 +214,15 @@ func (as Attempts) problem(o Outcome, r Retries) *Problem {
 	case o.Success, o.Kind == Unknown, as.lastSent().Result == nil && !as.Unanswered():
 		return o.Problem
 	case as.Unanswered():
-		return &Problem{Code: "no_answer", Detail: as.Summary() + ", and no attempt succeeded; the call may have happened"}
+		return &Problem{Code: outcome.NoResponse, Detail: as.Summary() + ", and no attempt succeeded; the call may have happened"}
 	case o.Kind == NotSent:
-		return &Problem{Code: "upstream_error", Detail: as.Summary() + ", and the call could not be sent again"}
+		return &Problem{Code: outcome.UpstreamError, Detail: as.Summary() + ", and the call could not be sent again"}
 	case as.worthRetrying(r) && as.Next(r).RetryAt.IsZero():
 		summary := as.Summary()
 		if o.Throttled && o.Problem != nil { // it says more than the attempts keep
 			summary = o.Problem.Detail
 		}
-		return &Problem{Code: "upstream_error", Detail: summary + ", and the next attempt would come after the deadline"}
+		return &Problem{Code: outcome.UpstreamError, Detail: summary + ", and the next attempt would come after the deadline"}
 	}
 	return o.Problem
 }
@@ -286,7 +289,7 @@ func (t Ticket) Resolve(actor Actor, succeeded bool, reason string, now time.Tim
 	state, data := Succeeded, Data{Epoch: t.Epoch, Reason: reason}
 	if !succeeded {
 		state = Failed
-		data.Problem = &Problem{Code: resolvedAsFailed, Detail: cleanDetail("resolved as failed by " + actor.Name + ": " + reason)}
+		data.Problem = &Problem{Code: outcome.ResolvedAsFailed, Detail: cleanDetail("resolved as failed by " + actor.Name + ": " + reason)}
 	}
 	c := t.change(actor, now)
 	c.record(EventResolved, state, data)
@@ -313,7 +316,7 @@ func (t Ticket) Abandon(epoch int64, now time.Time) (Transition, error) {
 		return c.done(), nil
 	}
 	c.record(EventOutcomeUnknown, OutcomeUnknown, Data{Epoch: epoch, Problem: &Problem{
-		Code: "worker_lost", Detail: "the process sending the call died before it could record a response; the call may have been sent",
+		Code: outcome.WorkerLost, Detail: "the process sending the call died before it could record a response; the call may have been sent",
 	}})
 	c.updateCard()
 	return c.done(), nil

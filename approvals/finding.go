@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"countersign/internal/outcome"
 )
 
 // Finding is what an operator found at the upstream, about a call that has ended. If By is a worker, it is a late response
@@ -29,8 +31,8 @@ func (f Finding) TookEffect() bool { return f.Outcome == Succeeded }
 // EndedInDoubt reports whether the ticket has ended without success in a state that will not change, although its call may
 // have taken effect. An unknown outcome is not such a state, and neither is one that an operator has resolved.
 func (t Ticket) EndedInDoubt() bool {
-	resolved := t.Problem != nil && t.Problem.Code == resolvedAsFailed
-	return t.Done() && t.State != OutcomeUnknown && !resolved && t.InDoubt(time.Time{})
+	resolved := t.Problem != nil && t.Problem.Code == outcome.ResolvedAsFailed
+	return t.Done() && t.State != OutcomeUnknown && !resolved && t.InDoubt(time.Time{}) // its problem records any restore
 }
 
 // RecordFinding is [Ticket.Resolve] for a ticket that [Ticket.EndedInDoubt]. It returns CodeConflict for any other ticket,

@@ -1,6 +1,10 @@
 package approvals
 
-import "time"
+import (
+	"time"
+
+	"countersign/internal/outcome"
+)
 
 // GrantCovers reports whether the grant that was approved on t covers a new call. It must be active, and the call must
 // have the same caller, rule, upstream and pinned values, and stay within the limits. The grant's approvals must meet the
@@ -81,7 +85,7 @@ func (t Ticket) EndGrant(actor Actor, end GrantEnd, dir Directory, now time.Time
 	case t.State == Approved:
 		return c.done().Then(c.ticket.reopen(actor, 0, t.grantGone(end), dir, now)), nil
 	case t.AwaitsRetry():
-		return c.done().Then(c.ticket.stopRetries(actor, "approval_withdrawn", t.grantGone(end), now)), nil
+		return c.done().Then(c.ticket.stopRetries(actor, outcome.ApprovalWithdrawn, t.grantGone(end), now)), nil
 	}
 	return c.done(), nil
 }
@@ -112,9 +116,9 @@ func (t Ticket) recheckGrant(actor Actor, dir Directory, today Plan, now time.Ti
 	}
 	switch {
 	case t.State != Approved:
-		return t.stopRetries(actor, "approval_withdrawn", gone, now), refuse(CodeConflict, "%s", gone)
+		return t.stopRetries(actor, outcome.ApprovalWithdrawn, gone, now), refuse(CodeConflict, "%s", gone)
 	case today.OnStale == StaleEnd && t.Plan.OnStale != StaleEnd:
-		return t.failUnsent(actor, string(CodeStalePolicy), gone+"; nothing was sent", now), refuse(CodeStalePolicy, "%s", gone)
+		return t.failUnsent(actor, outcome.PolicyTightened, gone+"; nothing was sent", now), refuse(CodeStalePolicy, "%s", gone)
 	}
 	return t.reopen(actor, 0, gone, dir, now), refuse(CodeConflict, "%s", gone)
 }

@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"countersign/internal/text/extid"
 )
 
 // An act is stored under a name, and the name can pass to another human. This file says whose act it was. Rights use the
@@ -37,7 +39,7 @@ func (d Directory) barred(stored string, since time.Time) []string {
 // slackAccount returns the stored name of the Slack account that made the decision, or "".
 func (d Decision) slackAccount() string {
 	if _, id, found := strings.Cut(d.Ref, "/"); found && d.Via == "slack" {
-		return accountPrefix + id
+		return extid.Person(id)
 	}
 	return ""
 }
@@ -123,7 +125,7 @@ func (t Ticket) CountedTwice() string {
 	for i, d := range counted {
 		for _, earlier := range counted[:i] {
 			if d.sameAccount(earlier) && d.Person != earlier.Person && t.Plan.sameVote(earlier.Stage, d.Stage) {
-				id := strings.TrimPrefix(d.slackAccount(), accountPrefix)
+				id, _ := extid.Account(d.slackAccount())
 				return "the Slack account " + id + " counted twice, as " + earlier.Person + " and as " + d.Person
 			}
 		}

@@ -3,6 +3,8 @@ package approvals
 import (
 	"slices"
 	"time"
+
+	"countersign/internal/outcome"
 )
 
 // Lapsed reports whether the ticket has recorded that this approval no longer counts.
@@ -146,7 +148,7 @@ func (c *change) recheck(dir Directory, today Plan, now time.Time) (Transition, 
 	before := c.ticket
 	c.recordLapses(dir)
 	if before.State == Approved && c.revives() && before.lacksRecordedApproval() { // it could not reopen
-		failed := c.ticket.failUnsent(c.actor, revivalCode, revivalDetail, now)
+		failed := c.ticket.failUnsent(c.actor, outcome.ApprovalWithdrawn, revivalDetail, now)
 		return c.done().Then(failed), refuse(CodeConflict, "an approval had lapsed for more than a minute")
 	}
 	refusal, err := c.ticket.recheck(c.actor, dir, today, now)

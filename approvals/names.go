@@ -1,20 +1,15 @@
 package approvals
 
 import (
-	"regexp"
 	"slices"
-	"strings"
+
+	"countersign/internal/text/extid"
 )
 
-// A person who is not listed in the configuration is stored under their Slack account, as slack:U0123ABCD. Stored names
-// never change, so one person has two if they are listed later.
-const accountPrefix = "slack:"
-
-var accountName = regexp.MustCompile(`\b` + accountPrefix + `[UW][A-Z0-9]+\b`)
-
-// CurrentName returns the name that the person with a stored name has now.
+// CurrentName returns the name that the person with a stored name has now. A person who is not listed is stored under their
+// Slack account. Stored names never change, so that person has two if they are listed later.
 func (d Directory) CurrentName(stored string) string {
-	account, ok := strings.CutPrefix(stored, accountPrefix)
+	account, ok := extid.Account(stored)
 	if !ok {
 		return stored
 	}
@@ -34,7 +29,7 @@ func (d Directory) Same(a, b string) bool { return a == b || d.CurrentName(a) ==
 func (d Directory) StoredNames(person string) []string {
 	p, out := d.People[person], []string{person}
 	for _, account := range append([]string{p.Slack}, p.Accounts...) {
-		if name := accountPrefix + account; accountName.FindString(name) == name && name != person {
+		if name := extid.Person(account); extid.IsPerson(name) && name != person {
 			out = append(out, name)
 		}
 	}
@@ -44,7 +39,7 @@ func (d Directory) StoredNames(person string) []string {
 // SlackID returns the member ID at which a person gets messages, or "".
 func (d Directory) SlackID(person string) string {
 	name := d.CurrentName(person)
-	if account, unlisted := strings.CutPrefix(name, accountPrefix); unlisted {
+	if account, unlisted := extid.Account(name); unlisted {
 		return account
 	}
 	return d.People[name].Slack
@@ -54,7 +49,7 @@ func (d Directory) SlackID(person string) string {
 // it is marked and cannot pass for a listed person's.
 func (d Directory) DisplayName(stored string) string {
 	name := d.CurrentName(stored)
-	if account, unlisted := strings.CutPrefix(name, accountPrefix); unlisted && d.SlackNames[account] != "" {
+	if account, unlisted := extid.Account(name); unlisted && d.SlackNames[account] != "" {
 		return d.SlackNames[account] + " (Slack)"
 	}
 	return name
@@ -62,10 +57,7 @@ func (d Directory) DisplayName(stored string) string {
 
 // WithNames applies [Directory.DisplayName] to the names in a sentence.
 func (d Directory) WithNames(text string) string {
-	if !strings.Contains(text, accountPrefix) {
-		return text
-	}
-	return accountName.ReplaceAllStringFunc(text, d.DisplayName)
+	return extid.ReplacePeople(text, d.DisplayName)
 }
 
 // Named returns a copy of a problem whose detail is for people to read; see [Directory.WithNames]. p may be nil.

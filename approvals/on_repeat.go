@@ -1,5 +1,7 @@
 package approvals
 
+import "countersign/internal/outcome"
+
 // SentOnRepeat reports whether the call is sent only while a request waits for it; see [Plan.OnRepeat].
 func (t Ticket) SentOnRepeat() bool { return t.Plan.OnRepeat }
 
@@ -13,10 +15,10 @@ func (t Ticket) AwaitsRequest() bool {
 // unusedApproval is the problem of an approved ticket that was not sent before its deadline.
 func (t Ticket) unusedApproval() Problem {
 	if t.Plan.Run != nil {
-		return Problem{Code: "approval_stale", Detail: "approved, but the run was not started in time"}
+		return Problem{Code: outcome.ApprovalStale, Detail: "approved, but the run was not started in time"}
 	}
 	if t.SentOnRepeat() {
-		return Problem{Code: "approval_stale", Detail: "approved, but the request was not repeated in time; nothing was sent"}
+		return Problem{Code: outcome.ApprovalStale, Detail: "approved, but the request was not repeated in time; nothing was sent"}
 	}
-	return Problem{Code: "approval_stale", Detail: "approved, but not started in time"}
+	return Problem{Code: outcome.ApprovalStale, Detail: "approved, but not started in time"}
 }

@@ -3,7 +3,7 @@ package approvals
 import (
 	"time"
 
-	"countersign/internal/problemtext"
+	"countersign/internal/outcome"
 )
 
 // A ticket is an orphan while the configuration lacks its caller or its requester. The edit may be a mistake, so nothing
@@ -13,7 +13,7 @@ import (
 // as "caller payroll", or is "". An open orphan stalls until nothing is missing. It still expires.
 func (t Ticket) ReassessOrphan(missing string, dir Directory, now time.Time) (Transition, error) {
 	waits := t.State.Open() && now.Before(t.ExpiresAt)
-	reason := cleanDetail(problemtext.Orphan + missing)
+	reason := cleanDetail(outcome.Orphan + missing)
 	c := t.change(timer, now)
 	switch {
 	case missing == "" && waits && t.stalledAsOrphan():
@@ -33,5 +33,5 @@ func (t Ticket) ReassessOrphan(missing string, dir Directory, now time.Time) (Tr
 }
 
 func (t Ticket) stalledAsOrphan() bool {
-	return t.Stalled != nil && problemtext.IsOrphan(t.Stalled.Reason)
+	return t.Stalled != nil && outcome.IsOrphan(t.Stalled.Reason)
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"countersign/internal/outcome"
 )
 
 // MaxReopenings limits how often a ticket reopens because an approval is no longer valid. Without it, processes with
@@ -50,12 +52,12 @@ func (t Ticket) recheck(actor Actor, dir Directory, today Plan, now time.Time) (
 	case unmet && t.State == Approved:
 		return t.reopenUnmet(actor, stage, dir, now), refuse(CodeConflict, "stage %d is no longer met", stage+1)
 	case unmet:
-		return t.stopRetries(actor, "approval_withdrawn", "the approvals are no longer valid for a retry", now),
+		return t.stopRetries(actor, outcome.ApprovalWithdrawn, "the approvals are no longer valid for a retry", now),
 			refuse(CodeConflict, "stage %d is no longer met", stage+1)
 	case more != "" && t.State == Approved:
 		return t.tighten(actor, today, more, dir, now), refuse(CodeStalePolicy, "%s", more)
 	case more != "":
-		return t.stopRetries(actor, string(CodeStalePolicy), "the current policy does not allow a retry: "+more, now),
+		return t.stopRetries(actor, outcome.PolicyTightened, "the current policy does not allow a retry: "+more, now),
 			refuse(CodeStalePolicy, "%s", more)
 	case !t.CancelRequestedAt.IsZero():
 		return t.stopCancelled(actor, now), refuse(CodeConflict, "the call was cancelled between its attempts")
@@ -236,7 +238,7 @@ func (t Ticket) mayReopen(now time.Time) bool {
 // often, or its deadline has passed.
 func (t Ticket) reopen(actor Actor, stage int, reason string, dir Directory, now time.Time) Transition {
 	if !t.mayReopen(now) {
-		return t.failUnsent(actor, "approval_withdrawn", reason+"; nothing was sent", now)
+		return t.failUnsent(actor, outcome.ApprovalWithdrawn, reason+"; nothing was sent", now)
 	}
 	c := t.change(actor, now)
 	c.reopen(stage, reason, dir)
@@ -279,7 +281,7 @@ func (t Ticket) tighten(actor Actor, today Plan, why string, dir Directory, now 
 		why += ", and there are too few approvers or the request was reopened too often"
 	}
 	if !ok || t.Plan.OnStale == StaleEnd || today.OnStale == StaleEnd || !now.Before(t.ExpiresAt) {
-		return t.failUnsent(actor, string(CodeStalePolicy), why+"; nothing was sent", now)
+		return t.failUnsent(actor, outcome.PolicyTightened, why+"; nothing was sent", now)
 	}
 	if today.Addition != nil {
 		amendment = t.withoutRepeatedStages(amendment, today, dir)

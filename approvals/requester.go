@@ -1,6 +1,10 @@
 package approvals
 
-import "time"
+import (
+	"time"
+
+	"countersign/internal/outcome"
+)
 
 // RequesterProof says how the person on whose behalf a call is made was identified.
 type RequesterProof struct {
@@ -41,5 +45,5 @@ func (t Ticket) MayBeReplacedBy(other Plan) error {
 // EndForLeaver ends a waiting ticket whose requester is inactive, as the recheck before the send would. why says so. It
 // returns CodeConflict if the ticket is not waiting.
 func (t Ticket) EndForLeaver(why string, now time.Time) (Transition, error) {
-	return t.endWaiting(string(CodeStalePolicy), cleanDetail(why+"; nothing was sent"), now)
+	return t.endWaiting(outcome.PolicyTightened, cleanDetail(why+"; nothing was sent"), now)
 }

@@ -6,13 +6,10 @@ import (
 	"strings"
 	"time"
 
-	"countersign/internal/problemtext"
+	"countersign/internal/outcome"
 )
 
-// traceLost is the problem code of a call that [Ticket.Doubt] has ended.
-const traceLost = "trace_lost"
-
-// dropUnsentClaims removes the parts of a detail that contradict problemtext.Restored.
+// dropUnsentClaims removes the parts of a detail that contradict outcome.Restored.
 var dropUnsentClaims = strings.NewReplacer(
 	"; nothing was sent", "", "; the call was not sent", "", "; submit the call again", "", "the run was not started", "the run was withdrawn",
 	askAgain, "",
@@ -37,11 +34,11 @@ func (t Ticket) Doubt(since, now time.Time) (Transition, error) {
 	c := t.change(actor, now)
 	if !mayBeSentAgain {
 		if !later(t.CreatedAt, t.NotBefore).Before(since) {
-			return t.failUnsent(actor, traceLost, maybeUndone, now), refuse(CodeConflict, "the approval is from before a restore")
+			return t.failUnsent(actor, outcome.TraceLost, maybeUndone, now), refuse(CodeConflict, "the approval is from before a restore")
 		}
 		c = t.restoreSendIntent(actor, cmp.Or(t.Worker, "restore"), now) // that worker may still report a response
 	}
-	c.record(EventOutcomeUnknown, OutcomeUnknown, Data{Epoch: c.ticket.Epoch, Problem: &Problem{Code: traceLost, Detail: maybeSent}})
+	c.record(EventOutcomeUnknown, OutcomeUnknown, Data{Epoch: c.ticket.Epoch, Problem: &Problem{Code: outcome.TraceLost, Detail: maybeSent}})
 	c.updateCard()
 	return c.done(), refuse(CodeConflict, "the call may have been made already")
 }
@@ -71,7 +68,7 @@ func (t Ticket) MayHaveBeenMade(setBack time.Time) bool {
 	case Executing: // the restore may have lost a later attempt, or an earlier one if the call was approved again
 		return dueBefore && t.Plan.Run == nil && (t.AwaitsRetry() || !t.ExecutionStartedAt.Before(setBack))
 	case OutcomeUnknown:
-		return t.Problem != nil && t.Problem.Code == traceLost
+		return t.Problem != nil && t.Problem.Code == outcome.TraceLost
 	case Denied, Expired, Cancelled, Failed:
 		return t.problemText().Restored
 	case Succeeded:
@@ -105,7 +102,7 @@ func (t Ticket) AfterRestore(tr Transition, refusal error, setBack, now time.Tim
 		if e.Data.Reason == p.Detail {
 			e.Data.Reason = dropUnsentClaims.Replace(p.Detail)
 		}
-		p.Detail = cleanDetail(problemtext.Restored + dropUnsentClaims.Replace(p.Detail))
+		p.Detail = cleanDetail(outcome.Restored + dropUnsentClaims.Replace(p.Detail))
 		e.Data.Problem, tr.Ticket.Problem = &p, &p
 		tr.Ticket = tr.Ticket.applyEnding(*e)
 	}

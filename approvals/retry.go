@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"countersign/internal/problemtext"
+	"countersign/internal/outcome"
 )
 
 // A ticket stays executing between its attempts, but holds no claim. Whatever would stop or reopen an approved call ends
@@ -109,7 +109,7 @@ func (as Attempts) Summary() string {
 	case as.lastSent().Throttled:
 		return fmt.Sprintf("the upstream reported a rate limit or an exhausted quota, with status %d", response.Status)
 	}
-	return problemtext.Answered(response.Status)
+	return outcome.Answered(response.Status)
 }
 
 // ending returns the state and the event data with which attempts end the ticket. p says why there is no success.
@@ -129,7 +129,7 @@ func (t Ticket) ending(as Attempts, p *Problem, inconclusive bool) (State, Data)
 	if first >= 0 && !isServerError(as.lastSent().Status()) {
 		detail = fmt.Sprintf("an earlier attempt got %d; %s", as[first].Status(), detail)
 	}
-	data.Problem = &Problem{Code: p.Code, Detail: cleanDetail(problemtext.MayHaveActed + detail)}
+	data.Problem = &Problem{Code: p.Code, Detail: cleanDetail(outcome.MayHaveActed + detail)}
 	return state, data
 }
 
@@ -152,11 +152,11 @@ func (t Ticket) stopRetries(actor Actor, code, why string, now time.Time) Transi
 }
 
 func (t Ticket) stopLate(actor Actor, now time.Time) Transition {
-	return t.stopRetries(actor, "approval_stale", "the time for a retry has passed", now)
+	return t.stopRetries(actor, outcome.ApprovalStale, "the time for a retry has passed", now)
 }
 
 func (t Ticket) stopCancelled(actor Actor, now time.Time) Transition {
-	return t.stopRetries(actor, "cancelled", t.whyCancelled(), now)
+	return t.stopRetries(actor, outcome.Cancelled, t.whyCancelled(), now)
 }
 
 func (t Ticket) whyCancelled() string {
@@ -171,6 +171,6 @@ func (t Ticket) retryUnlisted(today Plan) bool {
 }
 
 func (t Ticket) stopUnlisted(actor Actor, now time.Time) (Transition, error) {
-	const why = problemtext.RetryUnlisted
-	return t.stopRetries(actor, "upstream_error", why, now), refuse(CodeStalePolicy, why)
+	const why = outcome.RetryUnlisted
+	return t.stopRetries(actor, outcome.UpstreamError, why, now), refuse(CodeStalePolicy, why)
 }

@@ -3,6 +3,8 @@ package approvals
 import (
 	"slices"
 	"time"
+
+	"countersign/internal/outcome"
 )
 
 // People give up on a ticket that says it needs an approval, and ask again. If a lapsed approval then completed the old
@@ -14,7 +16,6 @@ const lapseGrace = time.Minute
 
 const (
 	askAgain      = "; ask again if the call is still needed"
-	revivalCode   = "approval_withdrawn"
 	revivalDetail = "a lapsed approval became valid again only after more than a minute, so it does not send the call; nothing was sent" + askAgain
 )
 
@@ -65,5 +66,5 @@ func (t Ticket) lacksRecordedApproval() bool {
 // endRevived cancels an open ticket. The timer is the actor, because no person has withdrawn it.
 func (c *change) endRevived() {
 	c.actor = timer
-	c.cancelUnsent(revivalCode, revivalDetail)
+	c.cancelUnsent(outcome.ApprovalWithdrawn, revivalDetail)
 }

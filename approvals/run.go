@@ -9,6 +9,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"countersign/internal/outcome"
 )
 
 // A run is a ticket that approves a whole command. Its call is never sent: it only describes the command. Starting the
@@ -285,7 +287,7 @@ func (t Ticket) StartRun(actor Actor, s RunStart, dir Directory, today Plan, now
 		return t.refused(actor, "start", refuse(CodeConflict, "a file differs from the approved one; ask for a new run"), now)
 	case today.Run != nil && today.Run.Digest != scope.Digest:
 		const why = "the run's limits, rules or upstreams have changed since it was requested; ask for a new run"
-		return t.failUnsent(actor, string(CodeStalePolicy), why, now), refuse(CodeStalePolicy, why)
+		return t.failUnsent(actor, outcome.PolicyTightened, why, now), refuse(CodeStalePolicy, why)
 	}
 	dir = dir.At(now)
 	c := t.change(actor, now)
@@ -393,7 +395,7 @@ func (u UnfinishedCalls) problem(exit string) *Problem {
 	if u.Attempted > 0 {
 		parts = append(parts, fmt.Sprintf("stopped %d of its calls after an attempt that may have taken effect; read their tickets before you run it again", u.Attempted))
 	}
-	return &Problem{Code: "run_incomplete", Detail: exit + ", but the gate " + strings.Join(parts, ", and ")}
+	return &Problem{Code: outcome.RunIncomplete, Detail: exit + ", but the gate " + strings.Join(parts, ", and ")}
 }
 
 // FinishRunWith is [Ticket.FinishRun] for a run whose calls may be between two attempts.
@@ -412,9 +414,9 @@ func (t Ticket) FinishRunWith(actor Actor, status int, left UnfinishedCalls, now
 	typ, state, data := EventFailed, Failed, Data{Epoch: t.Epoch, ExitStatus: &status}
 	switch exit := fmt.Sprintf("the command exited with status %d", status); {
 	case end != nil && (status != 0 || len(t.Plan.Run.Covers) > 0 || end.runEnd() != RunLost):
-		data.Problem = &Problem{Code: "run_ended", Detail: cleanDetail(exit + ", after the run had ended (" + end.ofRun() + ")")}
+		data.Problem = &Problem{Code: outcome.RunEnded, Detail: cleanDetail(exit + ", after the run had ended (" + end.ofRun() + ")")}
 	case status != 0:
-		data.Problem = &Problem{Code: "run_failed", Detail: exit}
+		data.Problem = &Problem{Code: outcome.RunFailed, Detail: exit}
 	case left != UnfinishedCalls{}:
 		data.Problem = left.problem(exit)
 	default:
@@ -441,7 +443,7 @@ func (c *change) loseRun() Transition {
 	if c.ticket.Grant.Ended != nil {
 		detail = cleanDetail(c.ticket.RunEnded(c.now) + ", and no exit status was reported; the command's outcome is unknown")
 	}
-	c.record(EventOutcomeUnknown, OutcomeUnknown, Data{Epoch: c.ticket.Epoch, Problem: &Problem{Code: "run_lost", Detail: detail}})
+	c.record(EventOutcomeUnknown, OutcomeUnknown, Data{Epoch: c.ticket.Epoch, Problem: &Problem{Code: outcome.RunLost, Detail: detail}})
 	c.notify()
 	c.updateCard()
 	return c.done()

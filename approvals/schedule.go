@@ -1,6 +1,10 @@
 package approvals
 
-import "time"
+import (
+	"time"
+
+	"countersign/internal/outcome"
+)
 
 // Release records that an approved call has reached its scheduled time. It returns CodeNotDue before that time, and
 // CodeConflict if there is nothing to release. After the send deadline it expires the ticket.
@@ -45,7 +49,7 @@ func (t Ticket) Supersede(actor Actor, by string, now time.Time) (Transition, er
 		detail += ", because " + actor.Name + " changed the call"
 	}
 	c := t.change(actor, now)
-	c.record(EventCancelled, Cancelled, Data{SupersededBy: by, Problem: &Problem{Code: "superseded", Detail: detail}})
+	c.record(EventCancelled, Cancelled, Data{SupersededBy: by, Problem: &Problem{Code: outcome.Superseded, Detail: detail}})
 	c.updateCard()
 	return c.done(), nil
 }

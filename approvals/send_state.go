@@ -1,6 +1,10 @@
 package approvals
 
-import "time"
+import (
+	"time"
+
+	"countersign/internal/outcome"
+)
 
 // SendState says whether a ticket's call reached its upstream. For a run, it says whether the command was started.
 type SendState string
@@ -15,16 +19,13 @@ const (
 	SendStateUnknown SendState = "unknown"
 )
 
-// resolvedAsFailed is the problem code of a call that an operator found to have failed. It may still have been sent.
-const resolvedAsFailed = "resolved_as_failed"
-
 // SendState reports whether the call was sent. setBack is as for [Ticket.MayHaveBeenMade].
 func (t Ticket) SendState(setBack time.Time) SendState {
 	if t.Result != nil || t.State == Succeeded || t.started() {
 		return SendStateSent
 	}
 	unanswered := t.State == Executing || t.State == OutcomeUnknown
-	resolved := t.Problem != nil && t.Problem.Code == resolvedAsFailed
+	resolved := t.Problem != nil && t.Problem.Code == outcome.ResolvedAsFailed
 	if unanswered || resolved || t.MayHaveBeenMade(setBack) {
 		return SendStateUnknown
 	}

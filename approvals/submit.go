@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 	"unicode/utf8"
+
+	"countersign/internal/outcome"
 )
 
 // Limits on text that people write. They count characters, as forms do, so text that fits a form is never too long.
@@ -223,7 +225,7 @@ func (c *change) begin(plan Plan) {
 		c.actor = rule
 		c.record(EventDenied, Denied, Data{
 			Reason:  plan.Reason,
-			Problem: &Problem{Code: "denied_by_policy", Detail: plan.Reason},
+			Problem: &Problem{Code: outcome.DeniedByPolicy, Detail: plan.Reason},
 		})
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"countersign/internal/outcome"
 )
 
 // MaxReminders bounds the reminders of one stage.
@@ -208,7 +210,7 @@ func (c *change) escalate(dir Directory, reason string) {
 // Expire ends a ticket that was not decided, or not sent, by its deadline. It returns CodeConflict if the ticket is
 // neither open nor approved, and CodeNotDue before the deadline.
 func (t Ticket) Expire(now time.Time) (Transition, error) {
-	deadline, problem := t.ExpiresAt, Problem{Code: "expired", Detail: t.expiryDetail()}
+	deadline, problem := t.ExpiresAt, Problem{Code: outcome.Expired, Detail: t.expiryDetail()}
 	switch {
 	case t.State == Approved:
 		deadline, problem = t.ExecuteBy, t.unusedApproval()
@@ -263,7 +265,7 @@ func (t Ticket) Cancel(actor Actor, reason string, now time.Time) (Transition, e
 		if t.Plan.Run != nil && actor.Kind == ActorPerson {
 			detail = cleanDetail("the run was not started (" + GrantEnd{State: GrantRevoked, By: actor.Name, Reason: reason}.ofRun() + ")")
 		}
-		c.record(EventCancelled, Cancelled, Data{Reason: reason, Problem: &Problem{Code: "cancelled", Detail: detail}})
+		c.record(EventCancelled, Cancelled, Data{Reason: reason, Problem: &Problem{Code: outcome.Cancelled, Detail: detail}})
 		c.updateCard()
 	case Executing:
 		if t.CancelRequestedAt.IsZero() {

@@ -3,6 +3,8 @@ package approvals
 import (
 	"slices"
 	"time"
+
+	"countersign/internal/outcome"
 )
 
 // Unique is a value that a call must not share with another ticket. The store enforces that.
@@ -56,7 +58,7 @@ func (t Ticket) StopDuplicate(actor Actor, why string, now time.Time) (Transitio
 	case !t.mayAttempt():
 		return Transition{}, refuse(CodeConflict, "nothing to execute: the ticket is %s", t.State)
 	case t.State == Executing:
-		return t.stopRetries(actor, string(CodeDuplicate), "the call is not retried because "+why, now), refusal
+		return t.stopRetries(actor, outcome.DuplicateCall, "the call is not retried because "+why, now), refusal
 	}
-	return t.failUnsent(actor, string(CodeDuplicate), why+"; nothing was sent", now), refusal
+	return t.failUnsent(actor, outcome.DuplicateCall, why+"; nothing was sent", now), refusal
 }

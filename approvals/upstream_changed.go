@@ -1,13 +1,17 @@
 package approvals
 
-import "time"
+import (
+	"time"
+
+	"countersign/internal/outcome"
+)
 
 // EndStranded ends a waiting ticket whose call cannot be sent because its upstream's configuration has changed. An open
 // ticket is cancelled and an approved one fails, both with the problem binding_violation. It returns CodeConflict if
 // the ticket is not waiting, or if a worker has claimed it and will make the same check.
 func (t Ticket) EndStranded(now time.Time) (Transition, error) {
 	const reason = "the upstream's configuration changed after this call was submitted; nothing was sent; submit the call again"
-	return t.endWaiting("binding_violation", reason, now)
+	return t.endWaiting(outcome.BindingViolation, reason, now)
 }
 
 // endWaiting cancels an open ticket, or fails an approved one that no worker has claimed.

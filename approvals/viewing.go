@@ -2,8 +2,9 @@ package approvals
 
 import (
 	"slices"
-	"strings"
 	"time"
+
+	"countersign/internal/text/extid"
 )
 
 // MaxViewers is how many people are recorded as having been shown the whole call.
@@ -78,7 +79,8 @@ func (t Ticket) MayAnswer(person string, dir Directory) bool {
 // Otherwise it returns "". Such a person may answer questions and withdraw the call, and nothing else.
 func (t Ticket) UnlistedRequester(dir Directory) string {
 	admitted := dir.SlackRequesters[t.Caller] || t.Plan.Form() != "" // a form's person may have left their group since
-	if !admitted || !strings.HasPrefix(t.OnBehalfOf, accountPrefix) || len(dir.resolve(t.OnBehalfOf)) > 0 {
+	_, unlisted := extid.Account(t.OnBehalfOf)
+	if !admitted || !unlisted || len(dir.resolve(t.OnBehalfOf)) > 0 {
 		return ""
 	}
 	return t.OnBehalfOf

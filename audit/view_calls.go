@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"countersign/approvals"
 	"countersign/internal/story"
@@ -28,7 +27,7 @@ type Checked struct {
 
 // callViewRow returns the ticket's row in audit.calls, without the finding of a service event.
 func callViewRow(t approvals.Ticket, events []approvals.Event) viewRow {
-	send := t.SendState(time.Time{})
+	send := story.RecordedSend(t)
 	r := viewRow{
 		"query": t.Call.Query, "state": t.State, "send_state": send, "may_have_been_made": nil, "finding": nil, "reason": nil,
 		"requesters": t.Requesters(), "approvers": t.Approvers(), "report": t.Plan.Report,
@@ -44,7 +43,7 @@ func callViewRow(t approvals.Ticket, events []approvals.Event) viewRow {
 	}
 	if end := story.EndOf(t); end != nil {
 		stored := cmp.Or(t.Problem, &approvals.Problem{})
-		r["may_have_been_made"], r["reason"] = t.InDoubt(time.Time{}), orNull(cmp.Or(end.Reason, stored.Detail))
+		r["may_have_been_made"], r["reason"] = story.RecordedDoubt(t), orNull(cmp.Or(end.Reason, stored.Detail))
 	}
 	if firstOf(events, approvals.EventResolved).Type != "" {
 		r["finding"] = t.State

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/outcome"
+	"countersign/internal/story"
 )
 
 // This file computes the rows of the audit.* views from signed events. It is a second
@@ -85,7 +87,7 @@ func ticketViewRow(t approvals.Ticket) viewRow {
 // stopEvent returns the event in which a person or the caller stopped a started run or a call's retries, if that is why
 // the ticket ended.
 func stopEvent(t approvals.Ticket, events []approvals.Event) (approvals.Event, bool) {
-	if t.State == approvals.Cancelled || t.Problem == nil || !slices.Contains([]string{"cancelled", "run_ended", "run_lost"}, t.Problem.Code) {
+	if t.State == approvals.Cancelled || !slices.Contains([]string{outcome.Cancelled, outcome.RunEnded, outcome.RunLost}, story.Code(t)) {
 		return approvals.Event{}, false
 	}
 	for _, e := range events {
@@ -111,7 +113,7 @@ func outcomeViewRow(t approvals.Ticket, events []approvals.Event) viewRow {
 	if stop, ok := stopEvent(t, events); ok {
 		end = stop
 	}
-	send := t.SendState(time.Time{})
+	send := story.RecordedSend(t)
 	r := viewRow{
 		"ticket": t.ID, "state": t.State, "send_state": send, "finished_at": timeOrNull(t.FinishedAt),
 		"ended_by_kind": orNull(end.Actor.Kind), "ended_by": orNull(end.Actor.Name), "reason": orNull(end.Data.Reason),

@@ -10,7 +10,7 @@ import (
 	"countersign/internal/text/duration"
 )
 
-// story returns the account of a ticket as of this request.
+// story returns the story of a ticket as of this request.
 func (v *visit) story(t approvals.Ticket) story.Story {
 	return story.Of(t, v.dir(), v.c.Store.SetBack())
 }

@@ -12,7 +12,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/call/describe"
-	"countersign/internal/problemtext"
+	"countersign/internal/outcome"
 	"countersign/internal/story"
 	"countersign/internal/text/duration"
 	"countersign/internal/text/plural"
@@ -188,7 +188,7 @@ func entryOf(e approvals.Event, stages int) timelineEntry {
 		entry.Text, entry.Quote = "An approval counts again", d.Reason
 	case approvals.EventStalled:
 		entry.Text, entry.Quote, entry.Tone = "Not enough approvers are available", d.Reason, "doubt"
-		if problemtext.IsOrphan(d.Reason) {
+		if outcome.IsOrphan(d.Reason) {
 			entry.Text = story.StallHeading(d.Reason)
 		}
 	case approvals.EventUnstalled:
@@ -341,7 +341,7 @@ func (entry *timelineEntry) outcome(e approvals.Event) {
 	if entry.Quote == "" {
 		entry.problem(e.Data)
 		if r != nil { // the sentence has the status
-			entry.Quote = problemtext.Read(entry.Quote).Beyond(r.Status)
+			entry.Quote = outcome.Read(entry.Quote).Beyond(r.Status)
 		}
 	}
 }

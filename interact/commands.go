@@ -228,5 +228,5 @@ func approverNames(t approvals.Ticket) (names []string) {
 
 // waitsFor reports whether a person's approval of a ticket would count now.
 func waitsFor(t approvals.Ticket, dir approvals.Directory, person string) bool {
-	return slices.Contains(story.Of(t, dir, time.Time{}).WaitingFor, person) // a restore does not change who is asked
+	return slices.Contains(story.OfDecisions(t, dir).WaitingFor, person)
 }

@@ -192,8 +192,8 @@ type snapshot struct {
 	dead map[uuid.UUID]bool
 }
 
-// story says what happened to the ticket. Planning does not depend on a restore of the database, so it leaves that out.
-func (s snapshot) story() story.Story { return story.Of(s.ticket, s.dir, time.Time{}) }
+// story says what happened to the ticket.
+func (s snapshot) story() story.Story { return story.OfDecisions(s.ticket, s.dir) }
 
 func (p *Planner) loadSnapshot(ctx context.Context, ticketID string) (snapshot, error) {
 	all, err := p.loadSnapshots(ctx, []string{ticketID})

@@ -2,10 +2,10 @@ package policy
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/goccy/go-yaml/ast"
 
+	"countersign/internal/text/extid"
 	"countersign/policy/internal/config"
 	"countersign/policy/internal/phrase"
 	"countersign/policy/internal/yamlfile"
@@ -17,7 +17,8 @@ type delegateDraft struct{ person, delegate yamlfile.Word }
 // delegates decodes who stands in for the people who enter their own absence.
 func (d *decoder) delegates(n ast.Node) {
 	d.Mapping(n, func(key string, at yamlfile.Pos, value ast.Node) {
-		pair := delegateDraft{person: yamlfile.Word{Text: strings.TrimPrefix(key, "slack:"), At: at}}
+		person, _ := extid.Account(key) // a listed name stays as it is
+		pair := delegateDraft{person: yamlfile.Word{Text: person, At: at}}
 		d.Label = "the delegate of " + phrase.Shorten(key)
 		d.Word(&pair.delegate)(value)
 		if pair.delegate.Text != "" {

@@ -15,7 +15,7 @@ import (
 	"countersign/internal/actions/checks"
 	"countersign/internal/actions/refusal"
 	"countersign/internal/call/describe"
-	"countersign/internal/problemtext"
+	"countersign/internal/outcome"
 	"countersign/internal/story"
 	"countersign/internal/text/ruletext"
 	"countersign/internal/unreleased"
@@ -111,7 +111,7 @@ func (u User) Decide(v Vote) db.Decide {
 func (u User) obstacle(t approvals.Ticket) string {
 	config := unreleased.Of(u.Config)
 	if missing := config.Missing(t); missing != "" && !config.AccountsOutdated() && !u.Status.Outdated(u.Config.Digest) {
-		return problemtext.Orphan + missing
+		return outcome.Orphan + missing
 	}
 	return checks.Obstacle(WithDestination(describe.Subject{Ticket: t}, u.Status, u.Config))
 }

@@ -12,8 +12,8 @@ import (
 	"countersign/db"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/deadline"
+	"countersign/internal/outcome"
 	"countersign/internal/postgres/notready"
-	"countersign/internal/problemtext"
 	"countersign/internal/unreleased"
 )
 
@@ -117,10 +117,10 @@ func (x *execution) recheck(ctx context.Context) error {
 
 // refusalProblems has the problem code with which each refusal ends a call that has no send intent yet.
 var refusalProblems = map[approvals.Code]string{
-	approvals.CodeStalePolicy:    string(approvals.CodeStalePolicy),
-	approvals.CodeDuplicate:      string(approvals.CodeDuplicate),
-	approvals.CodeConflict:       "approval_withdrawn",
-	approvals.CodeDigestMismatch: "binding_violation",
+	approvals.CodeStalePolicy:    outcome.PolicyTightened,
+	approvals.CodeDuplicate:      outcome.DuplicateCall,
+	approvals.CodeConflict:       outcome.ApprovalWithdrawn,
+	approvals.CodeDigestMismatch: outcome.BindingViolation,
 }
 
 // refusedOutcome returns the outcome of an attempt that has its send intent, and that a later check has stopped.
@@ -130,13 +130,13 @@ func (x *execution) refusedOutcome(ctx context.Context) approvals.Outcome {
 	unchecked := errors.Is(x.err, notready.ErrLogUnchecked)
 	if errors.Is(x.err, db.ErrLogHeld) || unchecked && x.ticket.Plan.Idempotent {
 		const detail = "the database may have been restored to an earlier state; the call may have been sent since, and is not sent again"
-		return approvals.Outcome{Kind: approvals.Unknown, Problem: &approvals.Problem{Code: "trace_lost", Detail: detail}}
+		return approvals.Outcome{Kind: approvals.Unknown, Problem: &approvals.Problem{Code: outcome.TraceLost, Detail: detail}}
 	}
-	problem := approvals.Problem{Code: "approval_stale"}
+	problem := approvals.Problem{Code: outcome.ApprovalStale}
 	why := "it could not be checked in time"
 	switch refusal, refused := errors.AsType[*approvals.Error](x.err); {
 	case x.cancelled:
-		problem.Code = "cancelled"
+		problem.Code = outcome.Cancelled
 		why = "it was cancelled"
 	case errors.Is(x.err, db.ErrHalted):
 		why = "an operator halted all calls"
@@ -146,8 +146,8 @@ func (x *execution) refusedOutcome(ctx context.Context) approvals.Outcome {
 		problem.Code = cmp.Or(refusalProblems[refusal.Code], problem.Code)
 		why = refusal.Message
 	}
-	problem.Detail = fmt.Sprintf("%s, and then a check stopped it (%s); nothing was sent", problemtext.Delayed, why)
-	if problem.Code == "approval_stale" {
+	problem.Detail = fmt.Sprintf("%s, and then a check stopped it (%s); nothing was sent", outcome.Delayed, why)
+	if problem.Code == outcome.ApprovalStale {
 		problem.Detail += "; submit the call again"
 	}
 	return approvals.Outcome{Kind: approvals.NotSent, Problem: &problem}

@@ -16,7 +16,7 @@ import (
 	"countersign/approvals"
 	"countersign/egress"
 	"countersign/internal/call/preset"
-	"countersign/internal/problemtext"
+	"countersign/internal/outcome"
 	"countersign/internal/unreleased"
 	"countersign/internal/upstream"
 )
@@ -25,13 +25,13 @@ import (
 func unsendable(got upstream.Result) *approvals.Problem {
 	switch got.ErrorClass {
 	case egress.ErrorInvalid:
-		return &approvals.Problem{Code: "request_invalid", Detail: "the request is not valid HTTP or the upstream's settings forbid it; nothing was sent"}
+		return &approvals.Problem{Code: outcome.RequestInvalid, Detail: "the request is not valid HTTP or the upstream's settings forbid it; nothing was sent"}
 	case upstream.NoCredential:
-		return &approvals.Problem{Code: "credential_unavailable", Detail: "the upstream's credential could not be read; nothing was sent"}
+		return &approvals.Problem{Code: outcome.NoCredential, Detail: "the upstream's credential could not be read; nothing was sent"}
 	case upstream.ToolsUnlisted:
-		return &approvals.Problem{Code: "upstream_unreachable", Detail: fmt.Sprintf("the MCP server's tools could not be listed (%v); the call was not sent", got.Err)}
+		return &approvals.Problem{Code: outcome.Unreachable, Detail: fmt.Sprintf("the MCP server's tools could not be listed (%v); the call was not sent", got.Err)}
 	case upstream.ToolChanged:
-		return &approvals.Problem{Code: "tool_changed", Detail: got.Err.Error() + "; nothing was sent"}
+		return &approvals.Problem{Code: outcome.ToolChanged, Detail: got.Err.Error() + "; nothing was sent"}
 	}
 	return nil
 }
@@ -46,11 +46,11 @@ func (x *execution) outcomeOf(ctx context.Context, got upstream.Result) approval
 	case p != nil:
 		return failed(approvals.NotSent, p.Code, p.Detail)
 	case got.Kind == egress.NotSent && x.unreachable != nil && x.call.Approved:
-		return failed(approvals.NotSent, "upstream_unreachable", "the upstream could not be reached before the execution deadline; nothing was sent ("+got.ErrorClass+")")
+		return failed(approvals.NotSent, outcome.Unreachable, "the upstream could not be reached before the execution deadline; nothing was sent ("+got.ErrorClass+")")
 	case got.Kind == egress.NotSent:
-		return failed(approvals.NotSent, "upstream_unreachable", "the upstream could not be reached; nothing was sent ("+got.ErrorClass+")")
+		return failed(approvals.NotSent, outcome.Unreachable, "the upstream could not be reached; nothing was sent ("+got.ErrorClass+")")
 	case got.Kind != egress.Answered:
-		return failed(approvals.Unknown, "no_answer", "the request was sent but no response arrived; the call may have happened ("+got.ErrorClass+")")
+		return failed(approvals.Unknown, outcome.NoResponse, "the request was sent but no response arrived; the call may have happened ("+got.ErrorClass+")")
 	}
 	out := approvals.Outcome{Kind: approvals.Answered, Success: got.Success, Result: &approvals.Result{
 		ResultSummary: approvals.ResultSummary{
@@ -62,7 +62,7 @@ func (x *execution) outcomeOf(ctx context.Context, got upstream.Result) approval
 	response := x.fullResponse(ctx, got)
 	out.Result.Report = unreleased.Of(x.e.Policy()).ResponseValues(x.ticket, response)
 	out = x.withRetryAdvice(out, got, response)
-	detail := cmp.Or(got.ToolFailure, problemtext.Answered(got.Status))
+	detail := cmp.Or(got.ToolFailure, outcome.Answered(got.Status))
 	switch {
 	case out.Throttled:
 		out.Success = false
@@ -70,7 +70,7 @@ func (x *execution) outcomeOf(ctx context.Context, got upstream.Result) approval
 	case got.Success:
 		failure, inconclusive := x.call.Upstream.CheckResponse(x.ticket, response)
 		out.Success, out.Inconclusive = failure == "", inconclusive
-		detail += problemtext.But + failure
+		detail += outcome.But + failure
 		if out.Success && preset.StreamBrokeOff(x.call.Upstream.Preset, x.ticket.Call, response) {
 			out.Result.Truncated = true
 		}
@@ -82,7 +82,7 @@ func (x *execution) outcomeOf(ctx context.Context, got upstream.Result) approval
 		detail += " again, although it accepts the credential for other calls"
 	}
 	if !out.Success {
-		out.Problem = &approvals.Problem{Code: "upstream_error", Detail: detail}
+		out.Problem = &approvals.Problem{Code: outcome.UpstreamError, Detail: detail}
 	}
 	if changed {
 		out.Problem.Detail = "the object changed after the approvers saw it, so the upstream refused the call (412); submit it again"

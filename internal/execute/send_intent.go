@@ -10,8 +10,8 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/concurrency/sleep"
+	"countersign/internal/outcome"
 	"countersign/internal/postgres/notready"
-	"countersign/internal/problemtext"
 	"countersign/internal/unreleased"
 	"countersign/internal/upstream"
 	"countersign/jobs/crashpoint"
@@ -173,7 +173,7 @@ func awaitUndo(config *policy.Config, t approvals.Ticket, now time.Time) error {
 	if missing == "" {
 		return nil
 	}
-	return &postponement{reason: approvals.DelayConfig, cause: errors.New(problemtext.Orphan + missing), limit: max(left/2, minPostpone), offer: true}
+	return &postponement{reason: approvals.DelayConfig, cause: errors.New(outcome.Orphan + missing), limit: max(left/2, minPostpone), offer: true}
 }
 
 // decideClaim returns the claim, with the call as the current configuration has it.

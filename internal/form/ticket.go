@@ -3,7 +3,6 @@ package form
 import (
 	"encoding/json"
 	"slices"
-	"time"
 
 	"countersign/approvals"
 	"countersign/internal/story"
@@ -111,7 +110,7 @@ func Hidden(plan approvals.Plan) bool { return len(plan.Redact) > 0 }
 // Answered reports whether a ticket has ended with a response that leaves no doubt about the outcome.
 func Answered(t approvals.Ticket) bool {
 	sent := t.State == approvals.Succeeded || t.State == approvals.Failed
-	return sent && t.Result != nil && !t.InDoubt(time.Time{}) && !story.Overruled(t)
+	return sent && t.Result != nil && !story.RecordedDoubt(t) && !story.Overruled(t)
 }
 
 // Changeable reports whether a ticket comes from a form, and has a state in which the form can replace it.
@@ -122,6 +121,6 @@ func Changeable(t approvals.Ticket) bool {
 // Repeatable reports whether a form's ticket has ended without an effect, and still has its values. A replaced request is
 // not repeatable, because it goes on as another ticket.
 func Repeatable(t approvals.Ticket) bool {
-	noEffect := t.Done() && story.EffectOf(t, time.Time{}) == story.NoEffect
+	noEffect := story.FinalEffect(t) == story.NoEffect
 	return t.Plan.Form() != "" && noEffect && t.SupersededBy == "" && t.ShreddedAt.IsZero()
 }

@@ -10,6 +10,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/call/repeat"
+	"countersign/internal/outcome"
 	"countersign/internal/story"
 	"countersign/internal/web/problem"
 	"countersign/policy"
@@ -18,6 +19,7 @@ import (
 // StillWaiting returns the error for a ticket that has not finished while its request was held.
 func (r *Request) StillWaiting(ctx context.Context) error {
 	t := r.Ticket
+	restored := t.MayHaveBeenMade(r.gate.Store.SetBack())
 	var status string
 	switch {
 	case t.AwaitsRetry() && t.AwaitsRequest():
@@ -25,19 +27,16 @@ func (r *Request) StillWaiting(ctx context.Context) error {
 	case t.AwaitsRetry():
 		status = "the call is approved, and waits for another attempt"
 	case t.SentOnRepeat() && t.State != approvals.Executing:
-		status = onRepeatStatus(t)
-	case t.State == approvals.NeedsInfo && t.Question != nil:
-		status = fmt.Sprintf("the call is still waiting for approval and has not been sent; it will be sent if approved. An approver asks: %q", t.Question.Text)
+		status = onRepeatStatus(t, restored)
 	case t.State.Open():
-		status = "the call is still waiting for approval and has not been sent; it will be sent if approved"
+		status = "the call is still waiting for approval" + notSent("and", restored) + "; it will be sent if approved" + openQuestion(t)
 	case t.State == approvals.Approved:
 		status = "the call is approved but still waiting to be sent; it will be sent as soon as possible"
 	default:
 		status = "the call is being sent, and is still waiting for the upstream's response"
 	}
-	if t.MayHaveBeenMade(r.gate.Store.SetBack()) {
-		status = strings.NewReplacer(" and has not been sent", "", " but has not been sent", "").Replace(status) +
-			". It may already have been sent, because the database was restored to an earlier state"
+	if restored {
+		status += ". It may already have been sent, because the database was restored to an earlier state"
 	}
 	if stop := t.OnHold(r.gate.Store.Hold()); stop != approvals.HoldNone {
 		status += ". No call is sent now, because " + stop.Why()
@@ -157,12 +156,27 @@ func (r *Request) Incomplete(result *approvals.Result) error {
 	return r.endedError(problem.AnswerTruncated, detail)
 }
 
+// notSent returns the clause that a call has not been sent. It returns "" if a restore has made that uncertain.
+func notSent(conjunction string, restored bool) string {
+	if restored {
+		return ""
+	}
+	return " " + conjunction + " has not been sent"
+}
+
+func openQuestion(t approvals.Ticket) string {
+	if t.State != approvals.NeedsInfo || t.Question == nil {
+		return ""
+	}
+	return fmt.Sprintf(". An approver asks: %q", t.Question.Text)
+}
+
 // problemCodes maps the error code of a ticket to the problem that a proxy client gets.
 var problemCodes = map[string]string{
-	"denied": problem.Denied, "denied_by_policy": problem.Denied,
-	"expired": problem.Expired, "approval_stale": problem.Expired,
-	"binding_violation": problem.BindingViolation, "upstream_unreachable": problem.UpstreamUnreachable,
-	"resolved_as_failed": problem.NoResult, "duplicate_call": problem.DuplicateCall,
+	outcome.Denied: problem.Denied, outcome.DeniedByPolicy: problem.Denied,
+	outcome.Expired: problem.Expired, outcome.ApprovalStale: problem.Expired,
+	outcome.BindingViolation: problem.BindingViolation, outcome.Unreachable: problem.UpstreamUnreachable,
+	outcome.ResolvedAsFailed: problem.NoResult, outcome.DuplicateCall: problem.DuplicateCall,
 }
 
 // Directory returns the people as the call's request knows them.
@@ -220,11 +234,11 @@ func (r *Request) Misleading() error {
 	if t.State != approvals.Failed || t.Result == nil || t.Problem == nil || !t.Plan.HasRetryOn() {
 		return nil
 	}
-	inDoubt := t.InDoubt(time.Time{})
-	stopped := t.Problem.Code != "upstream_error" && t.Problem.Code != "approval_stale"
+	inDoubt := story.RecordedDoubt(t)
+	stopped := t.Problem.Code != outcome.UpstreamError && t.Problem.Code != outcome.ApprovalStale
 	refusal := t.Result.Status >= http.StatusBadRequest && t.Result.Status < http.StatusInternalServerError
 	switch {
-	case t.Problem.Code == "cancelled" && !inDoubt:
+	case t.Problem.Code == outcome.Cancelled && !inDoubt:
 		return r.endedError(problem.Cancelled, WhyEnded(t, r.Directory()))
 	case stopped, inDoubt && refusal:
 		return r.endedError(problem.NoResult, WhyEnded(t, r.Directory())+". The last response is at "+TicketPath(t.ID)+"/result")

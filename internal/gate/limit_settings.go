@@ -2,7 +2,7 @@ package gate
 
 import (
 	"countersign/approvals"
-	"countersign/internal/problemtext"
+	"countersign/internal/outcome"
 	"countersign/internal/story"
 	"countersign/internal/web/problem"
 )
@@ -23,13 +23,13 @@ func WhyEnded(t approvals.Ticket, dir approvals.Directory) string {
 
 // withSetting returns the detail of a problem. If a time limit ended the ticket, it adds the name of the setting.
 func withSetting(p approvals.Problem) string {
-	text := problemtext.Read(p.Detail)
+	text := outcome.Read(p.Detail)
 	switch {
-	case p.Code == "expired":
+	case p.Code == outcome.Expired:
 		return p.Detail + " (the rule's expires_in)"
-	case p.Code == "approval_stale" && !text.Outage: // an outage is no time limit
+	case p.Code == outcome.ApprovalStale && !text.Outage: // an outage is no time limit
 		return p.Detail + " (the rule's execute_within)"
-	case p.Code == "no_answer" && text.TimedOut:
+	case p.Code == outcome.NoResponse && text.TimedOut:
 		return p.Detail + "; an operator can raise the upstream's timeout"
 	}
 	return p.Detail

@@ -2,7 +2,6 @@ package gate
 
 import (
 	"context"
-	"fmt"
 	"io"
 	"log/slog"
 	"math/rand/v2"
@@ -146,18 +145,16 @@ func (r *Request) RequestSend(ctx context.Context) {
 }
 
 // onRepeatStatus describes an unsent call that is sent only while a request waits.
-func onRepeatStatus(t approvals.Ticket) string {
-	status := "the call is still waiting for approval and has not been sent"
+func onRepeatStatus(t approvals.Ticket, restored bool) string {
+	status := "the call is still waiting for approval" + notSent("and", restored)
 	when := "within " + duration.InWords(t.Plan.ExecuteWithin) + " after the approval"
 	if t.AwaitsRequest() {
-		status, when = "the call is approved but has not been sent", "before "+t.ExecuteBy.UTC().Format(time.RFC3339)
+		status = "the call is approved" + notSent("but", restored)
+		when = "before " + t.ExecuteBy.UTC().Format(time.RFC3339)
 	}
 	status += "; it is sent only while an identical request waits for it"
 	if repeat.Unrepeatable(t.Call) == "" {
 		status += ". Run the same command again " + when + "; that also repeats any calls that it made before this one"
 	}
-	if t.State == approvals.NeedsInfo && t.Question != nil {
-		status += fmt.Sprintf(". An approver asks: %q", t.Question.Text)
-	}
-	return status
+	return status + openQuestion(t)
 }

@@ -123,7 +123,7 @@ func newListing(v version, recorded map[string]audit.GroupMembers, at time.Time)
 				sources[g.Name] = "no one: no member of the Slack user group " + g.UserGroup + " counted. countersign doctor says why one does not"
 			}
 			for _, person := range members.People {
-				if g.Enroll && strings.HasPrefix(person, "slack:") {
+				if _, unlisted := extid.Account(person); g.Enroll && unlisted {
 					dir.People[person] = approvals.Person{Name: person}
 				}
 			}

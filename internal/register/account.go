@@ -3,6 +3,8 @@ package register
 import (
 	"slices"
 	"strings"
+
+	"countersign/internal/text/extid"
 )
 
 // Kind is a kind of account.
@@ -10,7 +12,7 @@ type Kind string
 
 // The kinds of account. An Address belongs to one entry, but several entries can share a Mailbox.
 const (
-	MemberID Kind = "slack"
+	MemberID Kind = extid.Slack
 	Key      Kind = "key"
 	Login    Kind = "login"
 	Actor    Kind = "actor"

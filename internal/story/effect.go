@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/outcome"
 )
 
 // Effect says whether a call took effect.
@@ -35,27 +36,44 @@ func EffectOf(t approvals.Ticket, setBack time.Time) Effect {
 	return NoEffect
 }
 
-// FinalEffect is the field took_effect. It is "" until the ticket has ended, because a program submits again after a no.
+// noRestore is the setBack of a reader that needs only the ticket's own record. That is enough for a final ticket, whose
+// problem says whether a restore concerns it. The verifier needs no more either, because its twins in SQL do the same.
+var noRestore time.Time
+
+// FinalEffect is the field took_effect, and what a screen asks of a ticket that has ended. It is "" until then, because a
+// program submits again after a no.
 func FinalEffect(t approvals.Ticket) Effect {
 	if !t.Done() {
 		return ""
 	}
-	return EffectOf(t, time.Time{})
+	return EffectOf(t, noRestore)
 }
 
 // Succeeded reports whether a ticket has succeeded, and no finding has disproved that.
 func Succeeded(t approvals.Ticket) bool {
-	return t.State == approvals.Succeeded && EffectOf(t, time.Time{}) == TookEffect
+	return t.State == approvals.Succeeded && FinalEffect(t) == TookEffect
 }
 
 // AwaitsFinding reports whether a ticket has ended, and an operator must still find out whether its call took effect.
-func AwaitsFinding(t approvals.Ticket) bool {
-	return t.Done() && EffectOf(t, time.Time{}) == EffectUnknown
+func AwaitsFinding(t approvals.Ticket) bool { return FinalEffect(t) == EffectUnknown }
+
+// RecordedSend is the released field send_state, as the ticket's events have it.
+func RecordedSend(t approvals.Ticket) approvals.SendState { return t.SendState(noRestore) }
+
+// RecordedDoubt is the released field may_have_been_made, as the ticket's events have it. A finding does not change it.
+func RecordedDoubt(t approvals.Ticket) bool { return t.InDoubt(noRestore) }
+
+// Code returns one of the codes in package outcome, or "" if the ticket has no problem.
+func Code(t approvals.Ticket) string {
+	if t.Problem == nil {
+		return ""
+	}
+	return t.Problem.Code
 }
 
 // SentAt returns when the last attempt began. It is zero if the call never left, or if a restore lost that record.
 func SentAt(t approvals.Ticket) time.Time {
-	if t.SendState(time.Time{}) == approvals.SendStateNotSent {
+	if RecordedSend(t) == approvals.SendStateNotSent {
 		return time.Time{}
 	}
 	return t.ExecutionStartedAt
@@ -63,5 +81,5 @@ func SentAt(t approvals.Ticket) time.Time {
 
 // StoppedAsDuplicate reports whether a ticket has ended because another one reserves its unique value.
 func StoppedAsDuplicate(t approvals.Ticket) bool {
-	return t.Problem != nil && t.Problem.Code == string(approvals.CodeDuplicate)
+	return Code(t) == outcome.DuplicateCall
 }

@@ -2,7 +2,7 @@ package story
 
 import (
 	"countersign/approvals"
-	"countersign/internal/problemtext"
+	"countersign/internal/outcome"
 )
 
 // Found says what became of a call. It follows the finder's name.
@@ -55,7 +55,7 @@ func Findings(t approvals.Ticket) int {
 func Settled(t approvals.Ticket) string {
 	cause := t.Finding.Reason
 	if p := t.ShownProblem(); p != nil && !Resolved(t) {
-		cause = problemtext.Read(p.Detail).WithoutDoubt()
+		cause = outcome.Read(p.Detail).WithoutDoubt()
 	}
 	return cause + "; " + Finder(*t.Finding) + " has since " + Found(*t.Finding)
 }

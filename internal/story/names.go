@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/text/extid"
 )
 
 // NameOn returns a stored name as a ticket's screens show it. It marks the name of an approver or a requester who no longer
@@ -38,7 +39,7 @@ func MentionOn(t approvals.Ticket, dir approvals.Directory, stored string) strin
 	for _, d := range t.Decisions { // the account may also have been replaced, or have moved before the register began
 		_, id, _ := strings.Cut(d.Ref, "/")
 		clicked := d.Person == stored && d.Via == "slack" && dir.Register != nil
-		if clicked && !slices.Contains(dir.StoredNames(stored), "slack:"+id) {
+		if clicked && !slices.Contains(dir.StoredNames(stored), extid.Person(id)) {
 			return ""
 		}
 	}

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/internal/problemtext"
+	"countersign/internal/outcome"
 )
 
 // AskAgain is the advice for a ticket that [NeedsNewRequest].
@@ -31,12 +31,12 @@ func StallOf(t approvals.Ticket) *approvals.Stall {
 
 // Orphaned reports whether an open ticket is stalled because the configuration lacks its caller or its requester.
 func Orphaned(t approvals.Ticket) bool {
-	return t.State.Open() && t.Stalled != nil && problemtext.IsOrphan(t.Stalled.Reason)
+	return t.State.Open() && t.Stalled != nil && outcome.IsOrphan(t.Stalled.Reason)
 }
 
 // StallHeading introduces the reason of a stall.
 func StallHeading(reason string) string {
-	if problemtext.IsOrphan(reason) {
+	if outcome.IsOrphan(reason) {
 		return "Stalled by an edit"
 	}
 	return "Too few eligible approvers remain"

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/problemtext"
+	"countersign/internal/outcome"
 )
 
 // words has the states whose word differs from their name.
@@ -99,5 +99,5 @@ func Cause(t approvals.Ticket) string {
 	case t.Result == nil:
 		return p.Detail
 	}
-	return problemtext.Read(p.Detail).Beyond(t.Result.Status)
+	return outcome.Read(p.Detail).Beyond(t.Result.Status)
 }

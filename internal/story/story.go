@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/outcome"
 )
 
 // statusAccepted is HTTP's 202. The verifier imports this package, and must not link net/http.
@@ -97,7 +98,10 @@ func Of(t approvals.Ticket, dir approvals.Directory, setBack time.Time) Story {
 }
 
 // OfFinal returns the story of a final ticket, which needs nothing but the ticket.
-func OfFinal(t approvals.Ticket) Story { return Of(t, approvals.Directory{}, time.Time{}) }
+func OfFinal(t approvals.Ticket) Story { return Of(t, approvals.Directory{}, noRestore) }
+
+// OfDecisions returns the story for a reader that asks only who decides. A restore does not change that.
+func OfDecisions(t approvals.Ticket, dir approvals.Directory) Story { return Of(t, dir, noRestore) }
 
 // Stage returns the stage with an index, or the zero Stage if there is none.
 func (s Story) Stage(index int) Stage {
@@ -153,7 +157,7 @@ func EndOf(t approvals.Ticket) *End {
 	}
 	out := &End{At: t.FinishedAt, Problem: t.ShownProblem()}
 	stoppedRun := t.Plan.Run != nil && t.Grant != nil && t.Grant.Ended != nil && t.Grant.Ended.By != ""
-	stoppedRetries := t.Problem != nil && t.Problem.Code == "cancelled"
+	stoppedRetries := Code(t) == outcome.Cancelled
 	ended := t.Ending != nil && (!t.Ending.Late || stoppedRetries)
 	switch {
 	case t.State == approvals.Denied:

@@ -9,7 +9,6 @@ import (
 	"net/url"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/go-json-experiment/json/jsontext"
 	"github.com/modelcontextprotocol/go-sdk/mcp"
@@ -239,7 +238,7 @@ func (httpTools) result(upstream policy.Upstream, t approvals.Ticket, r approval
 	var head strings.Builder
 	if failed {
 		fmt.Fprintf(&head, "The call was made, but it FAILED: the upstream responded with status %d.", r.Status)
-		if story.EffectOf(t, time.Time{}) != story.TookEffect {
+		if story.FinalEffect(t) != story.TookEffect {
 			head.WriteString(" Read the response before you retry; a retry is a new call.")
 		}
 	} else {

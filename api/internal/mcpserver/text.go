@@ -15,7 +15,7 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/internal/gate"
-	"countersign/internal/problemtext"
+	"countersign/internal/outcome"
 	"countersign/internal/story"
 	"countersign/internal/text/duration"
 	"countersign/internal/text/shorten"
@@ -190,13 +190,13 @@ func withFailure(r *mcp.CallToolResult, t approvals.Ticket, dir approvals.Direct
 	if t.State != approvals.Failed || t.Problem == nil {
 		return r
 	}
-	stopped := t.Problem.Code != "upstream_error"
-	unexplained := !r.IsError || problemtext.Read(t.Problem.Detail).DespiteStatus
+	stopped := t.Problem.Code != outcome.UpstreamError
+	unexplained := !r.IsError || outcome.Read(t.Problem.Detail).DespiteStatus
 	text := "The call FAILED: "
-	if story.EffectOf(t, time.Time{}) == story.TookEffect {
+	if story.FinalEffect(t) == story.TookEffect {
 		text = "The call TOOK EFFECT, so do not retry it. Its ticket FAILED: "
 	}
-	if unexplained || stopped || t.Finding != nil || t.InDoubt(time.Time{}) {
+	if unexplained || stopped || t.Finding != nil || story.AwaitsFinding(t) {
 		r.Content = slices.Insert(r.Content, 0, mcp.Content(&mcp.TextContent{Text: text + gate.WhyEnded(t, dir) + "."}))
 	}
 	r.IsError = true

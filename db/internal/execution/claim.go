@@ -8,6 +8,7 @@ import (
 	"countersign/db/internal/faults"
 	"countersign/db/internal/tickets"
 	"countersign/internal/incident"
+	"countersign/internal/story"
 )
 
 // DecideClaim computes the transition that claims a ticket; see [Store.Claim].
@@ -102,7 +103,7 @@ func queueEvidence(tx *tickets.Tx, e incident.Evidence, t approvals.Ticket) {
 	if e.Observation != nil && (e.Observation.Approved || t.Done()) { // an allowed call counts once, when it ends
 		seen := *e.Observation
 		seen.Ticket, seen.Ended = t.ID, t.Done()
-		seen.InDoubt = t.InDoubt(time.Time{}) && (seen.Approved || !e.AllowedRead)
+		seen.InDoubt = story.RecordedDoubt(t) && (seen.Approved || !e.AllowedRead)
 		faults.QueueObservation(tx.Queue, seen)
 	}
 	if e.AllowedRead && t.State == approvals.OutcomeUnknown {

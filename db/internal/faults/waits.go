@@ -9,9 +9,9 @@ import (
 
 	"countersign/db/internal/pg"
 	"countersign/internal/incident"
+	"countersign/internal/outcome"
 	"countersign/internal/postgres/durable"
 	"countersign/internal/postgres/riversql"
-	"countersign/internal/problemtext"
 )
 
 // The table call_failures has the calls that wait after a failure of their upstream.
@@ -63,7 +63,7 @@ const takeEndedSQL = `WITH ended AS (DELETE FROM call_failures WHERE ctid = ANY 
 			(NOT ` + outlastsOutage + `)::int AS allowed
 		FROM tickets t JOIN calls c ON c.ticket_id = t.id
 		WHERE t.id = f.ticket_id AND t.approved_at = f.approved_at
-		AND (t.problem->>'code' = 'approval_stale' OR strpos(t.problem->>'detail', '` + problemtext.RetryUnlisted + `') > 0)
+		AND (t.problem->>'code' = 'approval_stale' OR strpos(t.problem->>'detail', '` + outcome.RetryUnlisted + `') > 0)
 		AND (NOT c.plan ? 'on_repeat' OR f.last_at > t.finished_at - $1::interval) OFFSET 0) w
 	WHERE NOT ` + riversql.ExecutePaused + ` AND NOT EXISTS (SELECT FROM audit_status WHERE held) ORDER BY f.ticket_id`
 

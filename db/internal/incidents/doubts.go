@@ -8,7 +8,7 @@ import (
 	"countersign/db/internal/pg"
 	"countersign/db/internal/reservations"
 	"countersign/internal/incident"
-	"countersign/internal/problemtext"
+	"countersign/internal/outcome"
 )
 
 // inDoubt selects the unknown outcomes, and the unresolved calls of the last week that may have taken effect: approved ones
@@ -22,7 +22,7 @@ const inDoubt = `(SELECT t.id, t.finished_at, c.upstream, c.allowed AND (c.metho
 		WHERE state = 'failed' AND cardinality(tiers) > 0 AND finished_at > statement_timestamp() - interval '7 days'
 		UNION ALL SELECT id, state, finished_at, result, problem, grant_state, tiers FROM tickets
 		WHERE state IN ('denied', 'expired', 'cancelled') AND finished_at > statement_timestamp() - interval '7 days'
-		AND starts_with(problem->>'detail', '` + problemtext.Restored + `')
+		AND starts_with(problem->>'detail', '` + outcome.Restored + `')
 		UNION SELECT id, state, finished_at, result, problem, grant_state, tiers FROM tickets t
 		WHERE id = ANY (ARRAY(` + reservations.Unsettled + `)) AND ` + pg.UnindexedState + ` IN ('failed', 'denied', 'expired', 'cancelled')
 	) t, LATERAL (SELECT upstream, method, plan->>'action' = 'allow' AND cardinality(t.tiers) = 0 AND NOT plan ? 'unique' AS allowed

@@ -3,7 +3,6 @@ package tickets
 import (
 	"context"
 	"fmt"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 
@@ -11,6 +10,7 @@ import (
 	"countersign/db/internal/encryption"
 	"countersign/db/internal/pg"
 	"countersign/internal/call/repeat"
+	"countersign/internal/story"
 	"countersign/policy"
 )
 
@@ -31,7 +31,7 @@ func (s *Store) Duplicates(ctx context.Context, config *policy.Config, tickets .
 				other := o.Ticket
 				loose := g.matches[other.ID].Loose
 				recent := found[t.ID].Now.Sub(other.FinishedAt) < repeat.HistoryWindow
-				counts := !other.Done() || recent && other.SendState(time.Time{}) != approvals.SendStateNotSent
+				counts := !other.Done() || recent && story.RecordedSend(other) != approvals.SendStateNotSent
 				if counts && loose == g.digests[i].Loose && loose != [32]byte{} {
 					out[t.ID] = append(out[t.ID], repeat.Duplicate{ID: other.ID, Open: other.State.Open()})
 				}

@@ -16,6 +16,7 @@ import (
 	"countersign/db/internal/encryption"
 	"countersign/db/internal/pg"
 	"countersign/internal/call/repeat"
+	"countersign/internal/story"
 )
 
 // JoinMode says which earlier tickets of the same request a submit may join. The ticket of its own key always counts.
@@ -175,7 +176,7 @@ func (c *candidate) earlier(sub *submission) repeat.Earlier {
 		Delivered: delivery == delivered || calledBack, Incomplete: delivery == provisional,
 		Overwritten: c.later.undo, Buried: c.later.bury, Retries: c.retries, FoundEffective: orZero(c.finding).TookEffect(),
 	}
-	e.InDoubt = approvals.Ticket{State: c.state, Call: sub.req.Submission.Call, Result: c.result, Problem: c.problem}.InDoubt(time.Time{})
+	e.InDoubt = story.RecordedDoubt(approvals.Ticket{State: c.state, Call: sub.req.Submission.Call, Result: c.result, Problem: c.problem})
 	isWaiter := orZero(c.join.waiter) == sub.waiterName(c.key)
 	e.OtherWaiter = c.join.waiter != nil && !isWaiter
 	awaitsOutcome := e.Connected || (sub.repeat.OnRepeat && !e.Delivered)

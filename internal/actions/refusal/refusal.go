@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"countersign/approvals"
 	"countersign/internal/call/describe"
@@ -175,7 +174,7 @@ func laterStage(t approvals.Ticket, dir approvals.Directory, person string) (int
 
 func askedNames(c *policy.Config, t approvals.Ticket, breakGlass bool) (names []string) {
 	if !breakGlass {
-		stage, _ := story.Of(t, c.Directory(), time.Time{}).Current()
+		stage, _ := story.OfDecisions(t, c.Directory()).Current()
 		for _, set := range stage.Sets {
 			names = append(names, set.From...)
 		}

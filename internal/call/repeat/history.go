@@ -184,7 +184,7 @@ func (h *History) addSame(t approvals.Ticket, o Other, setBack time.Time) {
 		p.At, p.DeniedBy = other.FinishedAt, o.DeniedBy
 		h.Denied = append(h.Denied, p)
 	case !o.Exact && counts:
-		h.DuplicateAnswered = failedDespiteStatus(other) && (h.DuplicateAnswered || !h.Duplicate)
+		h.DuplicateAnswered = failedDespiteStatus(other, setBack) && (h.DuplicateAnswered || !h.Duplicate)
 		h.Duplicate = true
 	case !o.Exact && other.State.Open():
 		h.DuplicatesWaiting = append(h.DuplicatesWaiting, p)
@@ -204,8 +204,8 @@ func (h *History) addSame(t approvals.Ticket, o Other, setBack time.Time) {
 	}
 }
 
-func failedDespiteStatus(t approvals.Ticket) bool {
-	return t.Result != nil && t.Result.Status/100 == 2 && story.EffectOf(t, time.Time{}) == story.NoEffect
+func failedDespiteStatus(t approvals.Ticket, setBack time.Time) bool {
+	return t.Result != nil && t.Result.Status/100 == 2 && story.EffectOf(t, setBack) == story.NoEffect
 }
 
 // sentCall describes a ticket whose call may have reached the upstream.

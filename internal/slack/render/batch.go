@@ -13,7 +13,7 @@ import (
 	"countersign/internal/call/amounts"
 	"countersign/internal/call/describe"
 	"countersign/internal/mcp/toolcall"
-	"countersign/internal/problemtext"
+	"countersign/internal/outcome"
 	"countersign/internal/story"
 	"countersign/internal/text/plural"
 )
@@ -193,7 +193,7 @@ func (b Batch) facts(waiting []approvals.Ticket) string {
 // mentions joins the mentions of several tickets.
 func (b Batch) mentions(waiting []approvals.Ticket, of func(View) []string) (who []string) {
 	for _, t := range waiting {
-		who = appendNew(who, of(b.viewOf(t).accounted()))
+		who = appendNew(who, of(b.viewOf(t).withStory()))
 	}
 	return who
 }
@@ -227,7 +227,7 @@ func (b Batch) Note(e approvals.Event) Message {
 		if slices.ContainsFunc(b.Tickets, story.NeedsNewRequest) {
 			text += " Where an approval has lapsed, " + story.AskAgain + "."
 		}
-		if problemtext.IsOrphan(e.Data.Reason) { // it affects only some calls, and asks no one
+		if outcome.IsOrphan(e.Data.Reason) { // it affects only some calls, and asks no one
 			text += " The calls that it affects go on if an operator undoes that edit in time."
 			waiting = nil
 		}

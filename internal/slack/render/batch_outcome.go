@@ -6,7 +6,6 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"countersign/approvals"
 	"countersign/internal/call/amounts"
@@ -30,7 +29,7 @@ const (
 )
 
 func outcomeOf(t approvals.Ticket) callOutcome {
-	switch effect := story.EffectOf(t, time.Time{}); {
+	switch effect := story.FinalEffect(t); {
 	case !t.Done():
 		return callUnfinished
 	case story.Succeeded(t):
@@ -84,7 +83,7 @@ func totalsByOutcome(tickets []approvals.Ticket) string {
 func (b Batch) outcomes() string {
 	counts, people := make(map[string]int), make(map[string][]string)
 	for _, t := range b.Tickets {
-		v := b.viewOf(t).accounted()
+		v := b.viewOf(t).withStory()
 		if !v.asking() {
 			counts[v.title()]++
 		}

@@ -41,7 +41,7 @@ type Row struct {
 // with the row that an approver saw.
 func NewRow(v View) Row {
 	v.Reader = ""
-	v = v.withObstacle().accounted()
+	v = v.withObstacle().withStory()
 	items := v.items()
 	v = Briefed(v, items)
 	inProof := Briefed(v, items.Without(briefing.Asked, briefing.Answer))
@@ -58,7 +58,7 @@ func NewRow(v View) Row {
 	if inProof.noted().cut || r.besideRemarks().cut {
 		r.Approvable = false
 	}
-	r.notice = strings.ReplaceAll(v.notices(shown), "Click Review…", "Open it")
+	r.notice = v.notices(shown, "Open it")
 	for _, f := range v.Ticket.ShownSummary().Fields {
 		r.facts = append(r.facts, describe.ShortLine(f.Label, roomFieldLabel)+": "+orDash(describe.ShortInOrder(f.Value, roomField)))
 	}

@@ -20,7 +20,7 @@ import (
 // any input; see [Lint]. Only a card that is open for decisions can approve, and it does so directly only if it shows
 // the whole request.
 func Card(v View) Message {
-	v = v.masked().accounted()
+	v = v.masked().withStory()
 	m := Message{Text: v.sentence()}
 	if v.asking() {
 		m.Text += v.notifying(v.deciders())
@@ -71,7 +71,7 @@ func (v View) face() (exhibit, []slackgo.RichTextElement) {
 // arrange is [View.face] for a view from [View.callFirst]. Room for answers is reserved from the first question on, so the
 // visible part of the request does not depend on whether the answers were loaded.
 func (v View) arrange() (exhibit, []slackgo.RichTextElement) {
-	v = v.withObstacle().accounted()
+	v = v.withObstacle().withStory()
 	notes, kept := v.notes(), 0
 	if v.Ticket.Questions > 0 {
 		kept = roomAnswers
@@ -126,7 +126,7 @@ func (v View) layOut(shown exhibit, notes []slackgo.RichTextElement) []slackgo.B
 	if len(notes) > 0 {
 		blocks = append(blocks, rich(blockNotes, notes...))
 	}
-	if text := v.notices(shown); text != "" {
+	if text := v.notices(shown, "Click Review…"); text != "" {
 		blocks = append(blocks, section(blockOutcome, text))
 	}
 	blocks = append(blocks, v.peopleBlocks()...)
@@ -454,8 +454,8 @@ func (v View) orPage() string {
 	return ", or view it on " + v.link("its page")
 }
 
-// notices returns what an approver should know beyond the routine, or "".
-func (v View) notices(shown exhibit) string {
+// notices returns what an approver should know beyond the routine, or "". open tells the reader how to reach the full view.
+func (v View) notices(shown exhibit, open string) string {
 	items := v.items().Only(inNotices...)
 	text := v.inline(items.Only(briefing.Stalled)) + v.onRepeat() + v.inline(items.Only(briefing.Budget)) + v.grantNotice() + v.readerDecision()
 	text += v.inline(items.Without(briefing.Stalled, briefing.Budget))
@@ -469,7 +469,7 @@ func (v View) notices(shown exhibit) string {
 	if shown.obstacle != "" {
 		return text + "*This request cannot be approved from here:* " + shown.obstacle + ". You can deny it" + v.orPage() + "."
 	}
-	advice := v.reviewing(shown)
+	advice := v.reviewing(shown, open)
 	if checks.CommentRequired(v.Ticket, v.Stage, approvals.Approve) { // that a denial needs a reason is left to its dialog
 		advice += v.wanted()
 	}
@@ -512,7 +512,7 @@ func (v View) consequence() (text string) {
 }
 
 // reviewing explains why the request must be approved from the full view, if it must.
-func (v View) reviewing(shown exhibit) (text string) {
+func (v View) reviewing(shown exhibit, open string) (text string) {
 	switch {
 	case !shown.Complete:
 		text = " *This request is too long to show here.*"
@@ -521,14 +521,14 @@ func (v View) reviewing(shown exhibit) (text string) {
 		} else if v.masksSecret() {
 			text = " *This card masks a value that may be secret.*"
 		}
-		text += " Click Review… to read all of it and approve."
+		text += " " + open + " to read all of it and approve."
 		if v.Ticket.Plan.BreakGlass != nil {
 			text += " You must also read it there before you can break the glass."
 		}
 	case checks.NeedsFullView(SubjectOf(v)):
-		text = " Click Review… to read the whole request and approve."
+		text = " " + open + " to read the whole request and approve."
 	case v.crowded:
-		text = " *This card has no room for all you must know.* Click Review… to read it and approve."
+		text = " *This card has no room for all you must know.* " + open + " to read it and approve."
 	}
 	if checks.ConfirmMode(v.Confirm) == approvals.ConfirmCode {
 		text += " You will need to type the last four digits of the fingerprint below."

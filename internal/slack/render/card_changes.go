@@ -26,7 +26,7 @@ type CardFacts struct {
 
 // FactsOf returns the facts of the open card of a view, without a hash.
 func FactsOf(v View) CardFacts {
-	v = v.accounted()
+	v = v.withStory()
 	people := sha256.Sum256(encode(v.peopleBlocks()))
 	facts := CardFacts{
 		Awaited:    v.mentionedIDs(),
@@ -56,7 +56,7 @@ func (v View) mentionedIDs() (ids []string) {
 // ChangedSince compares the open card of a view with the facts of its earlier rendering. stale is true if the card must be
 // drawn again. newcomers are the Slack ids of the people whom only the new card would mention, also through a user group.
 func ChangedSince(v View, before CardFacts) (stale bool, newcomers []string) {
-	v = v.accounted()
+	v = v.withStory()
 	now := FactsOf(v)
 	lacksAddress := now.Base != "" && now.Base != before.Base
 	warningsChanged := now.Ownerless != before.Ownerless || now.Unattended != before.Unattended

@@ -9,6 +9,7 @@ import (
 	"countersign/approvals"
 	"countersign/internal/actions/briefing"
 	"countersign/internal/call/describe"
+	"countersign/internal/outcome"
 	"countersign/internal/story"
 	"countersign/internal/text/plural"
 )
@@ -126,7 +127,7 @@ func (v View) noteEnding(n *noting) {
 	case end.Resolved, cancelled && byPerson:
 		n.add(v.byline("Reason from ", end.People[0], ": "), end.Reason)
 	case end.Problem == nil, t.Finding != nil, t.State == approvals.Expired, v.upstreamChanged():
-	case t.State == approvals.OutcomeUnknown && len(t.Attempts) == 1 && end.Problem.Code == "no_answer": // the outcome says the same
+	case t.State == approvals.OutcomeUnknown && len(t.Attempts) == 1 && end.Problem.Code == outcome.NoResponse: // the outcome says the same
 	case v.form != nil: // the detail names rules and addresses, and the ticket's page has it
 	case !byPerson, t.State == approvals.Failed, t.State == approvals.OutcomeUnknown:
 		n.add(label("Cause: "), v.Directory.WithNames(story.Cause(t)))

@@ -8,6 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/call/describe"
+	"countersign/internal/outcome"
 	"countersign/internal/story"
 	"countersign/internal/text/plural"
 )
@@ -376,7 +377,7 @@ func (v View) cancelled() string {
 
 // upstreamChanged reports whether the ticket was cancelled because its upstream was reconfigured.
 func (v View) upstreamChanged() bool {
-	return v.Ticket.State == approvals.Cancelled && v.Ticket.Problem != nil && v.Ticket.Problem.Code == "binding_violation"
+	return v.Ticket.State == approvals.Cancelled && story.Code(v.Ticket) == outcome.BindingViolation
 }
 
 // callback says whether the outcome has reached the caller. That changes, so only a card says it.

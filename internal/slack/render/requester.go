@@ -12,7 +12,7 @@ import (
 // OutcomeNotice renders a request's outcome and comments as a direct message to a requester. Redacted values stay
 // hidden.
 func OutcomeNotice(v View) Message {
-	v = v.masked().accounted()
+	v = v.masked().withStory()
 	title := v.title()
 	if story.NeedsNewRequest(v.Ticket) {
 		title = "Withdraw and ask again"
@@ -40,7 +40,7 @@ func RequestNotice(v View) Message {
 	v = v.masked()
 	buttons := v
 	buttons.Stage = 0
-	v = v.accounted()
+	v = v.withStory()
 	m := v.ownRequest()
 	switch {
 	case !ValidHandle(v.Handle):
@@ -88,7 +88,7 @@ func (v View) waitsFor() string {
 // RequestLine renders the one line that notifies a person of a change to their [RequestNotice], because an edit notifies
 // no one.
 func RequestLine(v View) Message {
-	v = v.masked().accounted()
+	v = v.masked().withStory()
 	switch t := v.Ticket; {
 	case t.Done():
 		return v.line(v.title(), "")
@@ -104,7 +104,7 @@ func RequestLine(v View) Message {
 
 // FindingLine is [RequestLine] for a ticket that has got a finding.
 func FindingLine(v View) Message {
-	v = v.masked().accounted()
+	v = v.masked().withStory()
 	f := *v.Ticket.Finding
 	return v.line(v.title(), describe.Capital(story.Finder(f))+" "+story.Found(f)+".")
 }

@@ -144,7 +144,7 @@ func succeeded(t approvals.Ticket) int {
 func callResult(t approvals.Ticket) string {
 	switch {
 	case t.Finding != nil:
-		return story.StatusOf(t, t.FinishedAt, time.Time{}).Text
+		return story.StatusOf(t, t.FinishedAt, time.Time{}).Text // a finding has settled any doubt from a restore
 	case t.Result == nil || t.Result.Status == 0:
 	case story.Truncated(t):
 		return fmt.Sprintf("%d, %s", t.Result.Status, describe.TruncatedMark)

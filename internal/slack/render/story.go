@@ -26,9 +26,9 @@ func (v View) story() story.Story {
 	return a
 }
 
-// accounted returns the view with its account cached, because a card is laid out several times. The view's ticket must
+// withStory returns the view with its story cached, because a card is laid out several times. The view's ticket must
 // not change afterwards.
-func (v View) accounted() View {
+func (v View) withStory() View {
 	v.cached = new(v.story())
 	return v
 }

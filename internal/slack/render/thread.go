@@ -10,7 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/call/describe"
-	"countersign/internal/problemtext"
+	"countersign/internal/outcome"
 	"countersign/internal/story"
 	"countersign/internal/text/duration"
 )
@@ -127,7 +127,7 @@ func HoursBegan(v View, people []string) Message {
 // stallNote says why a ticket has stalled. A note stays when the stall ends, so it is in the past tense.
 func (v View) stallNote(reason string) string {
 	heading := "Too few eligible approvers remained"
-	if problemtext.IsOrphan(reason) {
+	if outcome.IsOrphan(reason) {
 		heading = story.StallHeading(reason)
 	}
 	return ":warning: *" + heading + ":* " + v.mentioning(mrkdwn(orDash(reason), roomReason)) + "."
@@ -137,7 +137,7 @@ func (v View) stallNote(reason string) string {
 func Stalled(v View, reason string) Message {
 	v = v.masked()
 	advice := cmp.Or(v.askAgain(), "It expires unless enough of its approvers return. A person who is added to a listed group now can decide only a new request. ")
-	if problemtext.IsOrphan(reason) {
+	if outcome.IsOrphan(reason) {
 		advice = story.AwaitsUndo + " "
 	}
 	text := v.stallNote(reason) + " " + advice + "The deadline is " + date(v.Ticket.ExpiresAt) + "."

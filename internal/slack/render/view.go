@@ -81,7 +81,7 @@ type View struct {
 	cachedObstacle *string
 	// masking is set by [View.masked].
 	masking *masking
-	// cached is the ticket's account; see [View.accounted].
+	// cached is the ticket's story; see [View.withStory].
 	cached *story.Story
 	// resolvers is set by [WithResolvers].
 	resolvers []string
@@ -240,7 +240,7 @@ func (v View) decidersBut(some map[string]bool) (out []string) {
 // waiting mentions the eligible approvers for whom wanted is true. It mentions a user group instead of its members if
 // the stage names the group and all its eligible members are wanted, unless that would ask a member who is needed later.
 func (v View) waiting(wanted func(name string) bool) (out []string) {
-	v = v.accounted()
+	v = v.withStory()
 	people := v.story().WaitingFor
 	named := make(map[string]bool)
 	for _, group := range v.userGroups() {

@@ -7,8 +7,11 @@ import (
 	"strings"
 )
 
+// Slack is the kind of a member ID. It starts the stored name of a person who is not listed, as in slack:U0123ABCD.
+const Slack = "slack"
+
 const (
-	personPrefix   = "slack:"
+	personPrefix   = Slack + ":"
 	schedulePrefix = "pagerduty:"
 )
 
@@ -20,8 +23,14 @@ func Account(name string) (string, bool) { return strings.CutPrefix(name, person
 
 var personName = regexp.MustCompile(`\b` + personPrefix + `[UW][A-Z0-9]+\b`)
 
+// IsPerson reports whether a name is that of an enrolled person, with a well-formed member ID.
+func IsPerson(name string) bool { return name != "" && personName.FindString(name) == name }
+
 // ReplacePeople replaces each enrolled person's name in a text.
 func ReplacePeople(text string, replace func(name string) string) string {
+	if !strings.Contains(text, personPrefix) { // much faster than the regular expression
+		return text
+	}
 	return personName.ReplaceAllStringFunc(text, replace)
 }
 

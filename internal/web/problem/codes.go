@@ -3,6 +3,8 @@ package problem
 import (
 	"net/http"
 	"strings"
+
+	"countersign/internal/outcome"
 )
 
 // Problem codes, as clients see them.
@@ -34,15 +36,15 @@ const (
 	KeyInProgress        = "idempotency_in_progress"
 	AlreadyFinal         = "already_final"
 	NoResult             = "no_result"
-	Denied               = "denied"
-	Cancelled            = "cancelled"
-	BindingViolation     = "binding_violation"
+	Denied               = outcome.Denied
+	Cancelled            = outcome.Cancelled
+	BindingViolation     = outcome.BindingViolation
 	CallFailed           = "call_failed"
-	UpstreamUnreachable  = "upstream_unreachable"
+	UpstreamUnreachable  = outcome.Unreachable
 	AnswerTruncated      = "answer_truncated"
 	OutcomeUnknown       = "outcome_unknown"
 	Conflict             = "conflict"
-	Expired              = "expired"
+	Expired              = outcome.Expired
 	AlreadyDecided       = "already_decided"
 	NotNeeded            = "not_needed"
 	NeededLater          = "needed_later"
@@ -60,7 +62,7 @@ const (
 	EndpointDisabled     = "endpoint_disabled"
 	CommentRequired      = "comment_required"
 	PlanUnsatisfiable    = "plan_unsatisfiable"
-	DuplicateCall        = "duplicate_call"
+	DuplicateCall        = outcome.DuplicateCall
 	KeyReused            = "idempotency_key_reused"
 	QuotaExceeded        = "quota_exceeded"
 	Internal             = "internal"

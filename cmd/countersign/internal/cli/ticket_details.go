@@ -14,6 +14,7 @@ import (
 	"countersign/internal/actions"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/unique"
+	"countersign/internal/outcome"
 	"countersign/internal/story"
 )
 
@@ -72,8 +73,7 @@ func formatTicket(p term.Style, t client.Ticket, callback ...[]string) string {
 		add("Report", line)
 	}
 	add("Duplicate", duplicateLine(t))
-	warned := slices.ContainsFunc(t.Warnings, func(w string) bool { return strings.HasPrefix(w, "This call may already have been sent") })
-	if t.MayHaveBeenMade && !t.Done && !warned { // a final ticket's error has the cause
+	if t.MayHaveBeenMade && !t.Done && len(t.Warnings) == 0 { // an approver's warnings say so, and so does a final ticket's error
 		add("Warning", "the database was restored to an earlier state, so this call may already have been sent. Check the upstream first.")
 	}
 	add("On hold", approvals.Hold(t.OnHold).Why())
@@ -124,7 +124,7 @@ func formatTicket(p term.Style, t client.Ticket, callback ...[]string) string {
 	if t.Stalled != nil {
 		add("Stalled", t.Stalled.Reason)
 	}
-	if t.Error != nil && (t.Error.Code != "resolved_as_failed" || t.TookEffect != client.EffectYes) { // a correction replaces it
+	if t.Error != nil && (t.Error.Code != outcome.ResolvedAsFailed || t.TookEffect != client.EffectYes) { // a correction replaces it
 		add("Error", withReason(t.Error.Code, t.Error.Detail))
 	}
 	if t.Error == nil || !strings.Contains(t.Error.Detail, t.Reason) {

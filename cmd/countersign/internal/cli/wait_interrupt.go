@@ -9,6 +9,7 @@ import (
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/internal/deadline"
+	"countersign/internal/outcome"
 )
 
 type interruptFlags struct {
@@ -64,7 +65,7 @@ func (to follower) withdrawTicket(ctx context.Context, env environment, remote *
 			return codedError{reportedError{err}, exitNotDone}
 		}
 	case t.State == client.Cancelled:
-	case t.Error != nil && t.Error.Code == "cancelled":
+	case t.Error != nil && t.Error.Code == outcome.Cancelled:
 		_, _ = fmt.Fprintln(env.stderr, "The cancel stopped the further attempts. An earlier one was made.")
 	default:
 		_, _ = fmt.Fprintf(env.stderr, "The cancel came too late: the ticket has ended as %s.\n", term.Line(string(t.State)))

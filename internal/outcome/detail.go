@@ -1,14 +1,14 @@
-// Package problemtext reads the facts that only the text of a ticket's stored problem has. Released verifiers reject new
-// event fields, so these sentences are the only record of those facts, and they must not change. A caller's text never
-// starts a detail, so a caller cannot imitate them.
-//
-// The SQL functions send_state and ended_in_doubt repeat the first two sentences. audit verify compares their results.
-package problemtext
+package outcome
 
 import (
 	"strconv"
 	"strings"
 )
+
+// Released verifiers reject new event fields, so the sentences below are the only record of their facts. They must not
+// change. A caller's text never starts a detail, so a caller cannot imitate them.
+//
+// The SQL functions send_state and ended_in_doubt repeat the first two sentences. audit verify compares their results.
 
 // These warnings can start a detail, in this order.
 const (
