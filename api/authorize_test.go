@@ -432,12 +432,6 @@ func requirements(op *openapi3.Operation) (out []string) {
 	return out
 }
 
-func TestAnOperationThatIsInNoRowCannotBeRegistered(t *testing.T) {
-	t.Parallel()
-	require.PanicsWithValue(t, "api: add a row to permissions, and x-access to openapi.yaml, for forgottenOperation",
-		func() { api.Guard("forgottenOperation") })
-}
-
 func TestE2ENoOperationTakesFieldsItDoesNotHave(t *testing.T) {
 	t.Parallel()
 	spec, err := loadContract()

@@ -49,7 +49,15 @@ func Routes(s *Server) []string {
 }
 
 // QueryParameters are those that each operation takes.
-func QueryParameters() map[string][]string { return queryParameters }
+func QueryParameters() map[string][]string {
+	out := make(map[string][]string)
+	for name, op := range operationTable {
+		if op.query != "" {
+			out[name] = strings.Fields(op.query)
+		}
+	}
+	return out
+}
 
 // ProblemCodes lists every code.
 func ProblemCodes() []string { return slices.Collect(maps.Keys(problem.Kinds)) }
@@ -109,8 +117,11 @@ type Entitled struct {
 
 // Access is the table of access.
 func Access() map[string]Entitled {
-	out := make(map[string]Entitled, len(permissions))
-	for operation, a := range permissions {
+	out := make(map[string]Entitled)
+	for _, method := range policy.Methods() {
+		out["proxy"+method[:1]+strings.ToLower(method[1:])] = Entitled{Callers: proxySpec.scope}
+	}
+	for operation, a := range operationTable {
 		row := Entitled{Callers: a.scope}
 		for _, r := range a.people {
 			row.People = append(row.People, string(r))
@@ -119,9 +130,6 @@ func Access() map[string]Entitled {
 	}
 	return out
 }
-
-// Guard asks for what stands in front of an operation.
-func Guard(operation string) { (&Server{}).guarded(operation) }
 
 // HeartbeatOf is how often streams of a server show that they are alive.
 func HeartbeatOf(s *Server) time.Duration { return s.heartbeat }

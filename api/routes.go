@@ -72,100 +72,17 @@ func browserToConsole(c echo.Context) error {
 	return c.Redirect(http.StatusFound, "/console/")
 }
 
-// queryParameters lists the query parameters of each operation. An operation that is missing takes none. A test
-// compares it with openapi.yaml.
-var queryParameters = map[string][]string{
-	"listTickets":      {"state", "created_after", "created_before", "caller", "rule", "upstream", "person", "path", "q", "report", "took_effect", "waiting_for", "page_size", "page_token", "wait"},
-	"getTicket":        {"wait"},
-	"getTicketResult":  {"raw", "wait"},
-	"listTicketEvents": {"after", "page_size"},
-	"listEvents":       {"after", "page_size"},
-	"listGrants":       {"page_size", "page_token"},
-	"listAuditEvents":  {"since", "until", "caller", "person", "upstream", "type", "state", "ticket", "stream", "text", "order", "cursor", "page_size", "page_token"},
-	"listRuns":         {"page_size", "page_token"},
-
-	"listCallbackEndpoints":          {"caller", "disabled", "page_size", "page_token"},
-	"getCallbackEndpointStats":       {"since"},
-	"listCallbackEndpointDeliveries": {"state", "since", "until", "page_size", "page_token"},
-	"listDeliveries":                 {"caller", "ticket", "endpoint", "state", "since", "until", "page_size", "page_token"},
-}
-
-// operationMiddlewares returns the middleware of each operation. A test compares it with openapi.yaml, so an operation
-// cannot be left unauthenticated by mistake.
-func (s *Server) operationMiddlewares() map[string][]echo.MiddlewareFunc {
-	return map[string][]echo.MiddlewareFunc{
-		"submitTicket":     s.guarded("submitTicket", s.limitConcurrency, requireKey),
-		"listTickets":      s.guarded("listTickets"),
-		"getTicket":        s.guarded("getTicket"),
-		"getTicketResult":  s.guarded("getTicketResult"),
-		"getTicketReceipt": s.guarded("getTicketReceipt"),
-		"listTicketEvents": s.guarded("listTicketEvents"),
-		"listEvents":       s.guarded("listEvents"),
-		"listAuditEvents":  s.guarded("listAuditEvents"),
-		"cancelTicket":     s.guarded("cancelTicket"),
-		"decideTicket":     s.guarded("decideTicket"),
-		"askTicket":        s.guarded("askTicket"),
-		"answerTicket":     s.guarded("answerTicket", keepIfMatch),
-		"resolveTicket":    s.guarded("resolveTicket"),
-		"listGrants":       s.guarded("listGrants"),
-		"revokeGrant":      s.guarded("revokeGrant"),
-		"haltCalls":        s.guarded("haltCalls"),
-		"resumeCalls":      s.guarded("resumeCalls"),
-		"createLoginLink":  s.guarded("createLoginLink"),
-		"requestRun":       s.guarded("requestRun", s.limitConcurrency, requireKey),
-		"listRuns":         s.guarded("listRuns"),
-		"startRun":         s.guarded("startRun", requireKey),
-		"heartbeatRun":     s.guarded("heartbeatRun"),
-		"finishRun":        s.guarded("finishRun"),
-		"stopRun":          s.guarded("stopRun"),
-		"shredTicket":      s.guarded("shredTicket"),
-		"explainCall":      s.guarded("explainCall", s.limitConcurrency),
-		"jwks":             {},
-		"healthz":          {noStore},
-
-		"listCallbackEndpoints":          s.guarded("listCallbackEndpoints"),
-		"getCallbackEndpoint":            s.guarded("getCallbackEndpoint"),
-		"verifyCallbackEndpoint":         s.guarded("verifyCallbackEndpoint"),
-		"enableCallbackEndpoint":         s.guarded("enableCallbackEndpoint"),
-		"disableCallbackEndpoint":        s.guarded("disableCallbackEndpoint"),
-		"testCallbackEndpoint":           s.guarded("testCallbackEndpoint"),
-		"recoverCallbackEndpoint":        s.guarded("recoverCallbackEndpoint"),
-		"getRecovery":                    s.guarded("getRecovery"),
-		"getCallbackEndpointStats":       s.guarded("getCallbackEndpointStats"),
-		"listCallbackEndpointDeliveries": s.guarded("listCallbackEndpointDeliveries"),
-		"listDeliveries":                 s.guarded("listDeliveries"),
-		"getDelivery":                    s.guarded("getDelivery"),
-		"redeliverDelivery":              s.guarded("redeliverDelivery"),
-		"redeliverDeliveries":            s.guarded("redeliverDeliveries"),
-		"readyz":                         {noStore, s.deadline},
-	}
-}
-
-// guarded returns the middleware of an authenticated operation: authentication, rate limit, authorization, then
-// validation of the request.
-func (s *Server) guarded(operation string, more ...echo.MiddlewareFunc) []echo.MiddlewareFunc {
-	who := permissionOf(operation)
-	return append([]echo.MiddlewareFunc{
-		noStore, s.authenticate, s.rateLimit(who.class), who.authorize,
-		joinLists, s.negotiate(operation), onlyQuery(queryParameters[operation]...), s.deadline,
-	}, more...)
-}
-
 // routeProxy adds the proxy's routes. They are not generated, because the call is read from the raw request and no
 // middleware may consume its parameters or body.
 func (s *Server) routeProxy(e *echo.Echo, c Config) {
 	p := &proxy.Handler{Gate: s.gate, Bodies: s.bodies, BeginAccess: c.BeginAccess, MaxWait: c.MaxWait, Accepted: operations{s}.respondAccepted}
 	for _, method := range policy.Methods() {
-		who := permissionOf(proxyOperation(method))
-		e.Add(method, proxy.Prefix+":upstream/*", p.Serve, noStore, s.authenticate, s.rateLimit(who.class), who.authorize, s.limitConcurrency)
+		e.Add(method, proxy.Prefix+":upstream/*", p.Serve, noStore, s.authenticate, s.rateLimit(proxySpec.class), proxySpec.authorize, s.limitConcurrency)
 	}
 	for _, short := range []string{strings.TrimSuffix(proxy.Prefix, "/"), proxy.Prefix, proxy.Prefix + ":upstream"} {
 		e.RouteNotFound(short, proxy.IncompleteURL)
 	}
 }
-
-// proxyOperation returns the operation id in openapi.yaml for a method.
-func proxyOperation(method string) string { return "proxy" + method[:1] + strings.ToLower(method[1:]) }
 
 // routeMCP adds the MCP endpoints. They follow the Model Context Protocol, so openapi.yaml does not describe them.
 func (s *Server) routeMCP(e *echo.Echo, c Config) {

@@ -15,9 +15,6 @@ import (
 	"countersign/internal/web/problem"
 )
 
-// streams are the operations that offer server-sent events as well as JSON.
-var streams = map[string]bool{"listTicketEvents": true, "listEvents": true}
-
 // acceptEvents chooses between a stream and JSON from the Accept header, and refuses a request that accepts neither.
 func (s *Server) acceptEvents(operation string) echo.MiddlewareFunc {
 	return func(next echo.HandlerFunc) echo.HandlerFunc {
@@ -65,7 +62,7 @@ func (s *Server) recheck(ctx context.Context, x *exchange.Exchange, operation, k
 	if now.Caller.Name != x.Caller.Name || now.Person.Name != x.Person.Name {
 		return nil, errAccessRevoked
 	}
-	if permissionOf(operation).check(now) != nil {
+	if operationTable[operation].check(now) != nil {
 		return nil, errAccessRevoked
 	}
 	return now, nil
@@ -142,17 +139,4 @@ func (s *Server) endStream(x *exchange.Exchange, err error) error {
 		x.WriteErr = err
 	}
 	return nil
-}
-
-// negotiate returns the content negotiation middleware of an operation.
-func (s *Server) negotiate(operation string) echo.MiddlewareFunc {
-	switch {
-	case streams[operation]:
-		return s.acceptEvents(operation)
-	case operation == "listAuditEvents":
-		return s.acceptExport(operation)
-	case operation == "listTickets":
-		return s.acceptTicketList(operation)
-	}
-	return acceptJSON
 }
