@@ -64,7 +64,7 @@ func (v *visit) searchAudit() error {
 	if err := v.addAliases(&filter); err != nil {
 		return err
 	}
-	found, next, err := v.c.Store.AuditEvents(v.ctx(), filter)
+	found, next, err := v.store.AuditEvents(v.ctx(), filter)
 	if err != nil {
 		return err
 	}
@@ -118,7 +118,7 @@ func (v *visit) exportAudit() error {
 
 func (v *visit) addAliases(f *db.AuditFilter) (err error) {
 	f.Register = v.config.Directory().Register
-	f.PersonAliases, err = ticketlist.StoredNames(v.ctx(), v.c.Store, v.config, f.Person)
+	f.PersonAliases, err = ticketlist.StoredNames(v.ctx(), v.store, v.config, f.Person)
 	return err
 }
 
@@ -131,7 +131,7 @@ func (v *visit) auditFilter(kept, q url.Values) (f db.AuditFilter, mistake strin
 		Type: kept.Get("type"), State: approvals.State(kept.Get("state")), Limit: eventsPerPage,
 	}
 	if id := kept.Get("ticket"); id != "" {
-		id, err := v.c.Store.WholeID(v.ctx(), id, v.sees)
+		id, err := v.store.WholeID(v.ctx(), id, v.sees)
 		if err != nil {
 			return f, "The ticket was not found by that ID. Use its whole ID."
 		}

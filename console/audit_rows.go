@@ -16,7 +16,7 @@ import (
 
 // auditRows puts events into words. A ticket's events read as they do on its own page.
 func (v *visit) auditRows(events []db.AuditEvent) ([]auditRow, error) {
-	places, err := v.c.Store.LogPlaces(v.ctx(), events)
+	places, err := v.store.LogPlaces(v.ctx(), events)
 	if err != nil {
 		return nil, err
 	}
@@ -24,7 +24,7 @@ func (v *visit) auditRows(events []db.AuditEvent) ([]auditRow, error) {
 	for _, e := range events {
 		ids = append(ids, strings.TrimPrefix(e.Stream, db.TicketStream("")))
 	}
-	tickets, err := v.c.Store.Outlines(v.ctx(), ids)
+	tickets, err := v.store.Outlines(v.ctx(), ids)
 	if err != nil {
 		return nil, err
 	}

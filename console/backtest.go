@@ -65,7 +65,7 @@ func (v *visit) replay(page *backtestPage) error {
 	test := policy.NewBacktest(policy.BacktestConfig{Candidate: candidate, Current: v.config})
 	asking := hasNewCondition(candidate, v.config)
 	end, n := time.Now().Add(replayTimeout), 0 //nolint:forbidigo // a time limit, not part of a decision
-	err = v.c.Store.RecordedCalls(v.ctx(), v.now.AddDate(0, 0, -days), v.now, func(r db.RecordedCall) error {
+	err = v.store.RecordedCalls(v.ctx(), v.now.AddDate(0, 0, -days), v.now, func(r db.RecordedCall) error {
 		if n++; n > maxReplayed || time.Now().After(end) { //nolint:forbidigo // see above
 			return errReplayLimit
 		}

@@ -84,7 +84,7 @@ func (v *visit) batchList(ctx context.Context, outlines []approvals.Ticket) (bat
 	for _, t := range outlines[:min(len(outlines), maxBatchRows)] {
 		ids = append(ids, t.ID)
 	}
-	tickets, err := v.c.Store.TicketsByID(ctx, ids)
+	tickets, err := v.store.TicketsByID(ctx, ids)
 	if err != nil {
 		return list, err
 	}
@@ -163,7 +163,7 @@ func (v *visit) decideBatch() error {
 		row := selected[t.ID]
 		d := approvals.Decision{Verdict: verdict, Comment: v.typed("comment"), Stage: row.stage, Digest: row.digest}
 		selected := actions.Row{Ticket: t, Decision: d, Proof: row.proof, Subject: v.subject, LayOut: shownRow}
-		tried[t.ID] = rowRefusal(v.approver(t).DecideRow(v.ctx(), v.c.Store, submission, selected))
+		tried[t.ID] = rowRefusal(v.approver(t).DecideRow(v.ctx(), v.store, submission, selected))
 		return tried[t.ID]
 	})
 	word := map[approvals.Verdict]string{approvals.Approve: "approval", approvals.Deny: "denial"}[verdict]
@@ -180,7 +180,7 @@ func (v *visit) decideBatch() error {
 // selectedTickets reads the selected tickets. missing has the ids of those that the visitor cannot see.
 func (v *visit) selectedTickets(selected map[string]selection) (tickets []approvals.Ticket, missing []string, _ error) {
 	for id := range selected {
-		switch t, err := v.c.Store.Ticket(v.ctx(), db.Ref{ID: id}); {
+		switch t, err := v.store.Ticket(v.ctx(), db.Ref{ID: id}); {
 		case approvals.ErrorCode(err) == approvals.CodeNotFound, err == nil && !v.sees(t):
 			missing = append(missing, id)
 		case err != nil:

@@ -13,7 +13,6 @@ import (
 	"countersign/internal/call/describe"
 	"countersign/internal/call/resultbody"
 	"countersign/internal/text/shorten"
-	"countersign/internal/unreleased"
 )
 
 const (
@@ -66,7 +65,7 @@ func (v *visit) callbacks(t approvals.Ticket) (out []callbackView, err error) {
 	if t.Callback == nil {
 		return nil, nil
 	}
-	deliveries, err := v.c.Store.Deliveries(v.ctx(), db.DeliveryFilter{TicketID: t.ID, Limit: maxCallbacks})
+	deliveries, err := v.store.Deliveries(v.ctx(), db.DeliveryFilter{TicketID: t.ID, Limit: maxCallbacks})
 	if err != nil {
 		return nil, err
 	}
@@ -86,7 +85,7 @@ func (v *visit) callbacks(t approvals.Ticket) (out []callbackView, err error) {
 // addPayload adds what a callback sends. It leaves out the result, because auditors see attempts but may not read results.
 func (v *visit) addPayload(view *callbackView, t approvals.Ticket) {
 	_, refusal := v.resultAccess(t)
-	d, err := v.c.Store.DeliveryByID(v.ctx(), view.MessageID)
+	d, err := v.store.DeliveryByID(v.ctx(), view.MessageID)
 	result := resultbody.InCallback(d.Payload)
 	view.Withheld = refusal != nil && (err != nil || result != nil)
 	if result != nil {
@@ -99,7 +98,7 @@ func (v *visit) addPayload(view *callbackView, t approvals.Ticket) {
 }
 
 func (v *visit) addAttempts(view *callbackView) error {
-	attempts, err := v.c.Store.Attempts(v.ctx(), view.MessageID)
+	attempts, err := v.store.Attempts(v.ctx(), view.MessageID)
 	if err != nil {
 		return err
 	}
@@ -112,7 +111,7 @@ func (v *visit) addAttempts(view *callbackView) error {
 		response = strings.ReplaceAll(response, "\r\n", "\n")
 		view.Log = append(view.Log, attemptView{Attempt: a, Response: shorten.Runes(response, maxSnippet)})
 	}
-	endpoint, err := v.c.Store.EndpointByID(v.ctx(), view.EndpointID)
+	endpoint, err := v.store.EndpointByID(v.ctx(), view.EndpointID)
 	if approvals.ErrorCode(err) == approvals.CodeNotFound { // no attempt has created it yet
 		return nil
 	}
@@ -131,7 +130,7 @@ func (v *visit) deliveryRows(deliveries []db.Delivery) ([]deliveryRow, error) {
 	for _, d := range deliveries {
 		ids = append(ids, d.TicketID)
 	}
-	tickets, err := v.c.Store.Outlines(v.ctx(), ids)
+	tickets, err := v.store.Outlines(v.ctx(), ids)
 	var rows []deliveryRow
 	for _, d := range deliveries {
 		if at := slices.IndexFunc(tickets, func(t approvals.Ticket) bool { return t.ID == d.TicketID }); at >= 0 {
@@ -143,11 +142,11 @@ func (v *visit) deliveryRows(deliveries []db.Delivery) ([]deliveryRow, error) {
 
 // failedCallbacks lists the callbacks that will be tried again, and those that were given up.
 func (v *visit) failedCallbacks() (retried, givenUp []deliveryRow, err error) {
-	pending, err := unreleased.Of(v.c.Store).RetriedDeliveries(v.ctx(), maxListed)
+	pending, err := v.store.RetriedDeliveries(v.ctx(), maxListed)
 	if err != nil {
 		return nil, nil, err
 	}
-	exhausted, err := v.c.Store.Deliveries(v.ctx(), db.DeliveryFilter{State: approvals.CallbackExhausted, Limit: maxListed})
+	exhausted, err := v.store.Deliveries(v.ctx(), db.DeliveryFilter{State: approvals.CallbackExhausted, Limit: maxListed})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -167,7 +166,7 @@ func (v *visit) redeliverOnTicket() error {
 	if !v.mayRedeliver(t.Caller) {
 		return errNoRedelivery
 	}
-	d, err := v.c.Store.DeliveryByID(v.ctx(), v.r.PostFormValue("message"))
+	d, err := v.store.DeliveryByID(v.ctx(), v.r.PostFormValue("message"))
 	if err != nil {
 		return err
 	}
@@ -179,7 +178,7 @@ func (v *visit) redeliverOnTicket() error {
 
 // redeliver sends a callback again from the Operations page.
 func (v *visit) redeliver() error {
-	d, err := v.c.Store.DeliveryByID(v.ctx(), v.r.PathValue("id"))
+	d, err := v.store.DeliveryByID(v.ctx(), v.r.PathValue("id"))
 	if err != nil {
 		return err
 	}
@@ -187,7 +186,7 @@ func (v *visit) redeliver() error {
 }
 
 func (v *visit) sendAgain(d db.Delivery, then string) error {
-	if _, err := actions.Redeliver(v.ctx(), v.c.Store, v.config, d, v.actor()); err != nil {
+	if _, err := actions.Redeliver(v.ctx(), v.store, v.config, d, v.actor()); err != nil {
 		return err
 	}
 	return v.redirect(then)

@@ -68,7 +68,7 @@ func (v *visit) change() error {
 	request, err := v.changeRequest(t, typed)
 	var done db.SubmitResult
 	if err == nil {
-		done, err = v.c.Store.Submit(v.ctx(), request)
+		done, err = v.store.Submit(v.ctx(), request)
 		err = v.asking.Refusal(v.ctx(), v.config, v.name, err)
 	}
 	if errors.Is(err, db.ErrKeyInProgress) {

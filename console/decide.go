@@ -14,12 +14,12 @@ import (
 
 // user returns the visitor as package actions knows them.
 func (v *visit) user() actions.User {
-	return actions.User{Actor: v.actor(), Config: v.config, Operator: v.may(operator), Status: v.c.Store, FingerprintKey: v.c.FingerprintKey}
+	return actions.User{Actor: v.actor(), Config: v.config, Operator: v.may(operator), Status: v.store, FingerprintKey: v.c.FingerprintKey}
 }
 
 // reader returns the visitor as the reader of briefings.
 func (v *visit) reader() actions.Reader {
-	return actions.Reader{Store: v.c.Store, Config: v.config, Log: v.c.Logger, Now: v.now, Person: v.name}
+	return actions.Reader{Store: v.store, Config: v.config, Log: v.c.Logger, Now: v.now, Person: v.name}
 }
 
 // approver is user with current PagerDuty data and absences for a ticket.
@@ -62,7 +62,7 @@ func (v *visit) keepShown(t approvals.Ticket) (kept string, err error) {
 	if err != nil || hash != v.r.PostFormValue("rendered") {
 		return "", err
 	}
-	return v.c.Store.KeepRendering(v.ctx(), t.ID, body)
+	return v.store.KeepRendering(v.ctx(), t.ID, body)
 }
 
 // unseen returns a refusal if the visitor's page showed the call differently than it would now.
@@ -113,7 +113,7 @@ func (v *visit) advance(done string, typed form, verb db.Decide) error {
 	if err != nil {
 		return err
 	}
-	t, err := v.c.Store.Advance(v.ctx(), db.Ref{ID: before.ID}, verb)
+	t, err := v.store.Advance(v.ctx(), db.Ref{ID: before.ID}, verb)
 	var refusal *approvals.Error
 	switch {
 	case err == nil:

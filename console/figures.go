@@ -104,7 +104,7 @@ func (v *visit) figures() error {
 	}
 	today := v.now.UTC().Truncate(24 * time.Hour)
 	since := today.AddDate(0, 0, 1-days)
-	counted, err := v.c.Store.Figures(v.ctx(), since)
+	counted, err := v.store.Figures(v.ctx(), since)
 	if err != nil {
 		return err
 	}

@@ -64,7 +64,7 @@ func (v *visit) grantView(t approvals.Ticket) (out grantView, err error) {
 		return out, nil
 	}
 	out.MayRevoke = t.Grant.Ended == nil && v.now.Before(t.Grant.ExpiresAt) && v.config.MayRevoke(v.name, t)
-	uses, err := v.c.Store.GrantUses(v.ctx(), t.ID)
+	uses, err := v.store.GrantUses(v.ctx(), t.ID)
 	uses = slices.DeleteFunc(uses, func(use approvals.Ticket) bool { return !v.config.Sees(v.name, use) })
 	slices.Reverse(uses)
 	out.Uses = v.items(uses[:min(len(uses), maxListed)])
@@ -85,7 +85,7 @@ func (v *visit) revoke() error {
 	if err != nil {
 		return err
 	}
-	if _, err := v.user().Revoke(v.ctx(), v.c.Store, t, v.typed("text")); err != nil {
+	if _, err := v.user().Revoke(v.ctx(), v.store, t, v.typed("text")); err != nil {
 		return err
 	}
 	return v.redirect("/console/t/" + t.ID + "#grant")
@@ -93,7 +93,7 @@ func (v *visit) revoke() error {
 
 // activeGrants lists the standing approvals that the visitor may see and that can still be used.
 func (v *visit) activeGrants(ctx context.Context) (out []item, err error) {
-	owners, err := v.c.Store.Grants(ctx, "")
+	owners, err := v.store.Grants(ctx, "")
 	for _, t := range owners {
 		if t.Grant.State(v.now) == approvals.GrantActive && v.config.Sees(v.name, t) && len(out) < maxOlder {
 			i := v.item(t)

@@ -66,7 +66,7 @@ func (v *visit) inForce() error {
 	err := concurrently(
 		func() (err error) { page.Grants, page.Runs, err = v.grantRows(); return err },
 		func() (err error) { page.Budgets, err = v.budgetRows(); return err },
-		func() (err error) { page.UsedAt, err = v.c.Store.KeyUses(v.ctx()); return err },
+		func() (err error) { page.UsedAt, err = v.store.KeyUses(v.ctx()); return err },
 	)
 	if err != nil {
 		return err
@@ -75,9 +75,9 @@ func (v *visit) inForce() error {
 }
 
 func (v *visit) grantRows() (grants, runs []grantRow, _ error) {
-	all, err := v.c.Store.Grants(v.ctx(), "")
+	all, err := v.store.Grants(v.ctx(), "")
 	for _, t := range all {
-		row := grantRow{ticketlist.NewRow(v.withPreview(t), v.config, v.now, v.c.Store.SetBack()), v.config.MayRevoke(v.name, t)}
+		row := grantRow{ticketlist.NewRow(v.withPreview(t), v.config, v.now, v.store.SetBack()), v.config.MayRevoke(v.name, t)}
 		switch {
 		case t.Running(v.now):
 			runs = append(runs, row)
@@ -100,7 +100,7 @@ func (v *visit) budgetRows() (rows []budgetRow, _ error) {
 	}
 	byRule := make(map[string][]budgetRow)
 	for _, c := range v.config.Callers {
-		used, err := v.c.Store.BudgetsUsed(v.ctx(), c.Name, plans)
+		used, err := v.store.BudgetsUsed(v.ctx(), c.Name, plans)
 		if err != nil {
 			return nil, err
 		}

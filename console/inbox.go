@@ -13,7 +13,6 @@ import (
 	"countersign/internal/inbox"
 	"countersign/internal/mcp/toolcall"
 	"countersign/internal/story"
-	"countersign/internal/unreleased"
 )
 
 // maxListed bounds each list, and maxOlder bounds the lists of past tickets after "Show older".
@@ -80,7 +79,7 @@ func (v *visit) showInbox(status int, result batchResult) error {
 		func() (err error) { asked, err = v.lists().Asked(v.ctx(), maxOlder); return err },
 		func() (err error) { requests, err = v.lists().Requests(v.ctx(), behind); return err },
 		func() error {
-			tickets, err := v.c.Store.DecidedUnder(v.ctx(), v.storedNames(), behind+1)
+			tickets, err := v.store.DecidedUnder(v.ctx(), v.storedNames(), behind+1)
 			tickets = slices.DeleteFunc(tickets, func(t approvals.Ticket) bool { return !t.DecidedBy(v.name, v.dir()) })
 			decided = inbox.First(tickets, behind)
 			return err
@@ -149,7 +148,7 @@ func concurrently(reads ...func() error) error {
 // lists returns the visitor's inbox.
 func (v *visit) lists() inbox.Inbox {
 	dir := v.dir()
-	return inbox.Inbox{Store: unreleased.Of(v.c.Store), Directory: dir, Person: dir.People[v.name]}
+	return inbox.Inbox{Store: v.store, Directory: dir, Person: dir.People[v.name]}
 }
 
 func (v *visit) storedNames() []string { return v.config.Directory().StoredNames(v.name) }
@@ -181,7 +180,7 @@ func (v *visit) item(t approvals.Ticket) item {
 	shown := v.withPreview(t)
 	i := item{
 		ID: t.ID, Method: t.Call.Method, Path: pathAndQuery(t), Upstream: t.Call.Upstream, Caller: t.Caller, Why: t.Justification,
-		Agent: toolcall.ByAgent(t), Status: story.StatusOf(t, v.now, v.c.Store.SetBack()), At: t.CreatedAt, Note: v.lists().Note(t),
+		Agent: toolcall.ByAgent(t), Status: story.StatusOf(t, v.now, v.store.SetBack()), At: t.CreatedAt, Note: v.lists().Note(t),
 		Title: shown.ShownSummary().Title, Fields: describe.LeadFields(shown),
 	}
 	i.Requester = story.NameOn(t, v.dir(), t.OnBehalfOf)

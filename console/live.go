@@ -74,13 +74,13 @@ func (v *visit) live() error {
 		case <-ctx.Done():
 		}
 	}()
-	sub := v.c.Store.Subscribe(db.Topic{Ticket: t.ID})
+	sub := v.store.Subscribe(db.Topic{Ticket: t.ID})
 	defer sub.Close()
 	seen, err := strconv.ParseInt(v.r.URL.Query().Get("v"), 10, 64)
 	if err != nil {
 		seen = t.Version
 	}
-	now, _, err := v.c.Store.Version(ctx, db.Ref{ID: t.ID}) // catches a change from before the subscription
+	now, _, err := v.store.Version(ctx, db.Ref{ID: t.ID}) // catches a change from before the subscription
 	if err != nil {
 		return err
 	}
@@ -101,7 +101,7 @@ func (v *visit) streamChanges(ctx context.Context, sub *db.Subscription, id stri
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-v.c.Store.Closed():
+		case <-v.store.Closed():
 			return nil
 		case <-tick.C:
 			if !v.stillSees(id) || out.Heartbeat() != nil { //nolint:contextcheck // the visit's request holds the context
@@ -129,7 +129,7 @@ func (v *visit) stillSees(id string) bool {
 	if again == nil {
 		return false
 	}
-	t, err := v.c.Store.Ticket(v.ctx(), db.Ref{ID: id})
+	t, err := v.store.Ticket(v.ctx(), db.Ref{ID: id})
 	return err == nil && again.sees(t)
 }
 

@@ -212,7 +212,7 @@ func (v *visit) refuseLogin(actor approvals.Actor, told *failure, why string) er
 		v.c.Logger.WarnContext(v.ctx(), "a login was refused", slog.String("who", actor.Name), slog.String("why", why))
 		return told
 	}
-	if err := v.c.Store.NoteServiceEvent(v.ctx(), "console/logins", "login.refused", actor, facts); err != nil {
+	if err := v.store.NoteServiceEvent(v.ctx(), "console/logins", "login.refused", actor, facts); err != nil {
 		return fmt.Errorf("record a refused login: %w", err)
 	}
 	return told

@@ -48,7 +48,7 @@ func (v *visit) useKeyLogin() error {
 			http.StatusForbidden, "You cannot log in with this key", "The login was refused, because " + why + ". Ask an operator.",
 		}, why)
 	}
-	if err = v.openSessionWith(x, v.takeDestination(), v.c.Store.OpenKeySession); err != nil {
+	if err = v.openSessionWith(x, v.takeDestination(), v.store.OpenKeySession); err != nil {
 		if _, again := v.keyLogin(token); errors.Is(again, errNoKeyLink) {
 			return errNoKeyLink // a concurrent request used it
 		}
@@ -58,7 +58,7 @@ func (v *visit) useKeyLogin() error {
 
 // keyLogin returns the session that a link's token would open.
 func (v *visit) keyLogin(token string) (db.Session, error) {
-	x, err := v.c.Store.OfferedKeyLogin(v.ctx(), token)
+	x, err := v.store.OfferedKeyLogin(v.ctx(), token)
 	if errors.Is(err, &approvals.Error{Code: approvals.CodeNotFound}) {
 		err = errNoKeyLink
 	}

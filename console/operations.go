@@ -14,7 +14,6 @@ import (
 	"countersign/internal/deadline"
 	"countersign/internal/incident"
 	"countersign/internal/story"
-	"countersign/internal/unreleased"
 )
 
 // operationsPage shows the service's health, and what needs an operator.
@@ -76,13 +75,13 @@ func (v *visit) operations() error { return v.showOperations(http.StatusOK, batc
 func (v *visit) showOperations(status int, resolved batchResult) error {
 	page := operationsPage{Resolved: resolved, Operates: v.may(operator), Now: v.now, Notice: operationNotices[v.r.URL.Query().Get("done")]}
 	var err error
-	if page.Incidents, err = v.c.Store.Incidents(v.ctx()); err != nil {
+	if page.Incidents, err = v.store.Incidents(v.ctx()); err != nil {
 		return err
 	}
-	if page.Vitals, err = v.c.Store.Vitals(v.ctx()); err != nil {
+	if page.Vitals, err = v.store.Vitals(v.ctx()); err != nil {
 		return err
 	}
-	if page.Processes, err = v.c.Store.Processes(v.ctx()); err != nil {
+	if page.Processes, err = v.store.Processes(v.ctx()); err != nil {
 		return err
 	}
 	if page.Unknown, page.MoreUnknown, err = v.callsInDoubt(resolved.Selected); err != nil {
@@ -91,7 +90,7 @@ func (v *visit) showOperations(status int, resolved batchResult) error {
 	if err := v.addUnfinishedCalls(&page); err != nil {
 		return err
 	}
-	if page.Endpoints, err = v.c.Store.Endpoints(v.ctx(), db.EndpointFilter{}); err != nil {
+	if page.Endpoints, err = v.store.Endpoints(v.ctx(), db.EndpointFilter{}); err != nil {
 		return err
 	}
 	slices.SortStableFunc(page.Endpoints, func(a, b db.Endpoint) int { return severity(b) - severity(a) })
@@ -106,7 +105,7 @@ func (v *visit) showOperations(status int, resolved batchResult) error {
 		return err
 	}
 	if page.Socket = v.config.Slack.Mode == "socket"; v.config.Slack.Configured() {
-		slack, err := v.c.Store.SlackConnection(v.ctx())
+		slack, err := v.store.SlackConnection(v.ctx())
 		if err != nil {
 			return err
 		}
@@ -132,13 +131,13 @@ type waitingRow struct {
 // addUnfinishedCalls adds the calls that wait, and those that have been executing for too long.
 func (v *visit) addUnfinishedCalls(page *operationsPage) error {
 	for _, state := range []approvals.State{approvals.Executing, approvals.Approved} {
-		tickets, err := v.c.Store.Tickets(v.ctx(), db.Filter{States: []approvals.State{state}, Limit: maxListed})
+		tickets, err := v.store.Tickets(v.ctx(), db.Filter{States: []approvals.State{state}, Limit: maxListed})
 		if err != nil {
 			return err
 		}
 		page.WaitingCut = page.WaitingCut || page.Full(len(tickets))
 		for _, t := range tickets {
-			delay, err := v.c.Store.Delay(v.ctx(), t)
+			delay, err := v.store.Delay(v.ctx(), t)
 			if err != nil {
 				return err
 			}
@@ -159,7 +158,7 @@ func (v *visit) openIncidents() int {
 	}
 	ctx, cancel := context.WithTimeout(v.ctx(), deadline.Of(time.Second))
 	defer cancel()
-	n, _ := unreleased.Of(v.c.Store).OpenIncidents(ctx)
+	n, _ := v.store.OpenIncidents(ctx)
 	return n
 }
 
@@ -222,9 +221,9 @@ func (v *visit) switchEndpoint() error {
 	var err error
 	switch to {
 	case "on":
-		_, err = v.c.Store.EnableEndpoint(v.ctx(), id, v.actor())
+		_, err = v.store.EnableEndpoint(v.ctx(), id, v.actor())
 	case "off":
-		err = v.c.Store.DisableEndpoint(v.ctx(), id, v.actor(), cmp.Or(why, "switched off in the console"))
+		err = v.store.DisableEndpoint(v.ctx(), id, v.actor(), cmp.Or(why, "switched off in the console"))
 	default:
 		return errForm
 	}

@@ -77,7 +77,7 @@ func (u passkeyUser) WebAuthnCredentials() []webauthn.Credential {
 
 // passkeyUser returns the visitor with all their passkeys, or only the confirmed ones.
 func (v *visit) passkeyUser(counting bool) (passkeyUser, error) {
-	keys, err := v.c.Store.Passkeys(v.ctx(), v.name)
+	keys, err := v.store.Passkeys(v.ctx(), v.name)
 	keys = slices.DeleteFunc(keys, func(k db.Passkey) bool { return !v.owns(k.Person, k.CreatedAt) })
 	if counting {
 		keys = slices.DeleteFunc(keys, func(k db.Passkey) bool { return k.ConfirmedAt.IsZero() })
@@ -100,7 +100,7 @@ func (v *visit) challenge(c ceremony, options any) error {
 	if err != nil {
 		return err
 	}
-	id, err := v.c.Store.KeepCeremony(v.ctx(), v.session.ID, raw, ceremonyLife)
+	id, err := v.store.KeepCeremony(v.ctx(), v.session.ID, raw, ceremonyLife)
 	if err != nil {
 		return err
 	}
@@ -110,7 +110,7 @@ func (v *visit) challenge(c ceremony, options any) error {
 
 // takeCeremony reads and deletes the ceremony that the form names, so each challenge works once.
 func (v *visit) takeCeremony() (c ceremony, err error) {
-	raw, err := v.c.Store.TakeCeremony(v.ctx(), v.session.ID, v.r.PostFormValue("ceremony"))
+	raw, err := v.store.TakeCeremony(v.ctx(), v.session.ID, v.r.PostFormValue("ceremony"))
 	if errors.Is(err, &approvals.Error{Code: approvals.CodeNotFound}) {
 		return c, errCeremony
 	}
@@ -141,11 +141,11 @@ func (v *visit) passkeys() error {
 	page.Keys = user.keys
 	page.FormerName = v.dir().Register.FormerName(v.name)
 	if page.Operator {
-		if page.Waiting, err = v.c.Store.Passkeys(v.ctx(), ""); err != nil {
+		if page.Waiting, err = v.store.Passkeys(v.ctx(), ""); err != nil {
 			return err
 		}
 		page.Waiting = slices.DeleteFunc(page.Waiting, func(k db.Passkey) bool { return k.Person == v.name || !v.dir().Register.Had(k.Person, k.CreatedAt) })
-		if page.Others, err = v.c.Store.ConfirmedPasskeys(v.ctx()); err != nil {
+		if page.Others, err = v.store.ConfirmedPasskeys(v.ctx()); err != nil {
 			return err
 		}
 		page.Others = slices.DeleteFunc(page.Others, func(k db.PasskeyEntry) bool { return v.owns(k.Person, k.CreatedAt) })
@@ -210,14 +210,14 @@ func (v *visit) addPasskey() error {
 	if v.session.FromSlack() { // tells the confirming operator that only a Slack account vouches for it
 		label = "[Slack login] " + cut(label, 80)
 	}
-	if _, err := v.c.Store.AddPasskey(v.ctx(), db.Passkey{Person: v.name, Label: label, CredentialID: made.ID, Credential: raw}, v.actor()); err != nil {
+	if _, err := v.store.AddPasskey(v.ctx(), db.Passkey{Person: v.name, Label: label, CredentialID: made.ID, Credential: raw}, v.actor()); err != nil {
 		return err
 	}
 	return v.redirect("/console/passkeys")
 }
 
 func (v *visit) confirmPasskey() error {
-	if err := v.c.Store.ConfirmPasskey(v.ctx(), v.r.PostFormValue("passkey"), v.actor()); err != nil {
+	if err := v.store.ConfirmPasskey(v.ctx(), v.r.PostFormValue("passkey"), v.actor()); err != nil {
 		return err
 	}
 	return v.redirect("/console/passkeys")
@@ -233,7 +233,7 @@ func (v *visit) revokePasskey() error {
 	if !v.roles.Operator && !slices.ContainsFunc(h.keys, func(k db.Passkey) bool { return k.ID == id }) {
 		return errNoPasskey
 	}
-	if err := v.c.Store.RevokePasskey(v.ctx(), id, v.actor()); err != nil {
+	if err := v.store.RevokePasskey(v.ctx(), id, v.actor()); err != nil {
 		return err
 	}
 	return v.redirect("/console/passkeys")
@@ -330,7 +330,7 @@ func (v *visit) saveCounter(u passkeyUser, c *webauthn.Credential) error {
 	}
 	for _, k := range u.keys {
 		if bytes.Equal(k.CredentialID, c.ID) {
-			return v.c.Store.UsedPasskey(v.ctx(), k.ID, raw)
+			return v.store.UsedPasskey(v.ctx(), k.ID, raw)
 		}
 	}
 	return errCeremony

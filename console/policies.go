@@ -66,7 +66,7 @@ func (v *visit) policies() error {
 		}
 		page.Grants = slices.DeleteFunc(page.Grants, func(g grantRow) bool { return g.Caller != page.Try.Caller || g.Plan.Rule != e.Plan.Rule })
 	}
-	if page.Processes, err = v.c.Store.Processes(v.ctx()); err != nil {
+	if page.Processes, err = v.store.Processes(v.ctx()); err != nil {
 		return err
 	}
 	if page.Loaded, err = v.loaded(); err != nil {
@@ -98,7 +98,7 @@ func (v *visit) try(a trialCall) (*policy.Explanation, string) {
 	}
 	call := callcheck.Typed(a.Upstream, a.Method, a.Path, nil, []byte(a.Body))
 	config := v.config
-	used, err := v.c.Store.BudgetsUsed(v.ctx(), caller.Name, config.BudgetPlans(caller, person, call, v.now, time.Time{}))
+	used, err := v.store.BudgetsUsed(v.ctx(), caller.Name, config.BudgetPlans(caller, person, call, v.now, time.Time{}))
 	if err == nil {
 		config, err = config.WithBudgetsUsed(used)
 	}
@@ -119,7 +119,7 @@ func (v *visit) upstreams() (out []string) {
 
 // loaded lists the latest configuration loads.
 func (v *visit) loaded() (out []auditRow, err error) {
-	found, _, err := v.c.Store.AuditEvents(v.ctx(), db.AuditFilter{Streams: []string{configStream}, Limit: 8})
+	found, _, err := v.store.AuditEvents(v.ctx(), db.AuditFilter{Streams: []string{configStream}, Limit: 8})
 	for _, e := range found {
 		out = append(out, auditRow{AuditEvent: e, Entry: serviceEntry(e)})
 	}

@@ -26,7 +26,7 @@ type historyPage struct {
 }
 
 func (v *visit) policyHistory() error {
-	from := v.c.Store.ConfigHistory()
+	from := v.store.ConfigHistory()
 	timeline, err := history.Read(v.ctx(), from)
 	if err != nil {
 		return err
@@ -79,11 +79,11 @@ func (v *visit) policyVersion() error {
 
 // ticketRules shows the version under which a ticket was submitted.
 func (v *visit) ticketRules() error {
-	t, err := v.c.Store.Ticket(v.ctx(), db.Ref{ID: v.r.PathValue("id")})
+	t, err := v.store.Ticket(v.ctx(), db.Ref{ID: v.r.PathValue("id")})
 	if err != nil {
 		return err
 	}
-	timeline, err := history.Read(v.ctx(), v.c.Store.ConfigHistory())
+	timeline, err := history.Read(v.ctx(), v.store.ConfigHistory())
 	if err != nil {
 		return err
 	}
@@ -92,7 +92,7 @@ func (v *visit) ticketRules() error {
 		page.Lost = true
 		return v.renderVersion(page)
 	}
-	recorded, err := v.c.Store.VersionOfTicket(v.ctx(), t.ID)
+	recorded, err := v.store.VersionOfTicket(v.ctx(), t.ID)
 	if err != nil {
 		return err
 	}
@@ -104,7 +104,7 @@ func (v *visit) renderVersion(page versionPage) error {
 	if !versionPattern.MatchString(page.Version) {
 		page.Version = ""
 	}
-	settings, err := v.c.Store.ConfigHistory().Settings(v.ctx(), page.Version)
+	settings, err := v.store.ConfigHistory().Settings(v.ctx(), page.Version)
 	switch {
 	case err != nil:
 		return err

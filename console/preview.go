@@ -24,7 +24,7 @@ func (v *visit) describeCall(s *sheetView, t approvals.Ticket) {
 }
 
 func (v *visit) recordPreviewRead(t approvals.Ticket) error {
-	return actions.RecordPreviewRead(v.ctx(), v.c.Store, v.config, v.actor(), t)
+	return actions.RecordPreviewRead(v.ctx(), v.store, v.config, v.actor(), t)
 }
 
 // previewView is the preview on a ticket's sheet. Its texts are not escaped yet.

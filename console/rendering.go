@@ -39,7 +39,7 @@ func (v *visit) showRendering() error {
 			page.Decisions = append(page.Decisions, d)
 		}
 	}
-	raw, err := v.c.Store.Rendering(v.ctx(), t.ID, page.Hash)
+	raw, err := v.store.Rendering(v.ctx(), t.ID, page.Hash)
 	if err != nil {
 		return err
 	}

@@ -8,7 +8,6 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/story"
-	"countersign/internal/unreleased"
 )
 
 // maxResolved is how many calls in doubt Operations lists with a checkbox.
@@ -32,12 +31,12 @@ func (v *visit) mayCorrect(t approvals.Ticket) bool {
 
 // callsInDoubt lists the calls that wait for an operator's finding. Beyond maxResolved, it has only their IDs.
 func (v *visit) callsInDoubt(selected []string) (rows []doubtRow, more []string, err error) {
-	ids, err := unreleased.Of(v.c.Store).CallsInDoubt(v.ctx())
+	ids, err := v.store.CallsInDoubt(v.ctx())
 	if err != nil || len(ids) == 0 {
 		return nil, nil, err
 	}
 	n := min(len(ids), maxResolved)
-	tickets, err := v.c.Store.Outlines(v.ctx(), ids[:n])
+	tickets, err := v.store.Outlines(v.ctx(), ids[:n])
 	slices.SortFunc(tickets, func(a, b approvals.Ticket) int { return slices.Index(ids, a.ID) - slices.Index(ids, b.ID) })
 	for _, t := range tickets {
 		rows = append(rows, doubtRow{Item: v.item(t), Resolvable: v.mayResolve(t), Selected: slices.Contains(selected, t.ID)})
@@ -66,7 +65,7 @@ func (v *visit) resolve() error {
 	if v.r.PostFormValue("correct") == "true" {
 		record = v.user().Correct
 	}
-	_, err = v.c.Store.Advance(v.ctx(), db.Ref{ID: t.ID}, record(outcome == approvals.Succeeded, v.typed("reason"), report))
+	_, err = v.store.Advance(v.ctx(), db.Ref{ID: t.ID}, record(outcome == approvals.Succeeded, v.typed("reason"), report))
 	switch {
 	case approvals.ErrorCode(err) == approvals.CodeNotOperator:
 		return v.forbidden(operator)
@@ -93,7 +92,7 @@ func (v *visit) resolveSelected() error {
 	tried := make(map[string]error)
 	var failure error
 	for _, id := range ids {
-		_, err := v.c.Store.Advance(v.ctx(), db.Ref{ID: id}, v.user().Resolve(outcome == approvals.Succeeded, reason, nil))
+		_, err := v.store.Advance(v.ctx(), db.Ref{ID: id}, v.user().Resolve(outcome == approvals.Succeeded, reason, nil))
 		tried[id] = rowRefusal(err)
 		if err != nil && approvals.ErrorCode(tried[id]) == "" {
 			failure = err

@@ -68,7 +68,7 @@ func (v *visit) readResult() (t approvals.Ticket, r approvals.Result, headers bo
 	if headers, err = v.resultAccess(t); err != nil {
 		return t, r, false, err
 	}
-	r, err = v.c.Store.ReadResult(v.ctx(), db.Ref{ID: t.ID}, v.actor())
+	r, err = v.store.ReadResult(v.ctx(), db.Ref{ID: t.ID}, v.actor())
 	return t, r, headers, err
 }
 
@@ -113,7 +113,7 @@ func (v *visit) addResponse(page *ticketPage, t approvals.Ticket) {
 	if !page.MayRead || page.Sensitive || t.Result.Size > maxTree {
 		return
 	}
-	r, err := v.c.Store.Result(v.ctx(), db.Ref{ID: t.ID})
+	r, err := v.store.Result(v.ctx(), db.Ref{ID: t.ID})
 	if err != nil { // the response's own page says why
 		return
 	}

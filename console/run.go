@@ -52,12 +52,12 @@ func (v *visit) runView(t approvals.Ticket) (*runView, error) {
 	if !t.Running(v.now) {
 		out.Ending = describe.RunEnding(t, v.now)
 	}
-	failures, err := v.c.Store.RunFailures(v.ctx(), t)
+	failures, err := v.store.RunFailures(v.ctx(), t)
 	if err != nil {
 		return nil, err
 	}
 	out.Failures = describe.RunFailures(failures)
-	calls, err := v.c.Store.GrantUses(v.ctx(), t.ID)
+	calls, err := v.store.GrantUses(v.ctx(), t.ID)
 	calls = slices.DeleteFunc(calls, func(call approvals.Ticket) bool { return !v.config.Sees(v.name, call) })
 	slices.Reverse(calls)
 	out.Calls = v.items(calls[:min(len(calls), maxListed)])

@@ -67,7 +67,7 @@ func (v *visit) loadSession() error {
 		return nil //nolint:nilerr // without a cookie, the visitor is not logged in
 	}
 	hash := sha256.Sum256([]byte(held.Value))
-	x, err := v.c.Store.SessionByToken(v.ctx(), hash[:], sessionIdle)
+	x, err := v.store.SessionByToken(v.ctx(), hash[:], sessionIdle)
 	switch {
 	case errors.Is(err, &approvals.Error{Code: approvals.CodeNotFound}):
 		return nil
@@ -75,7 +75,7 @@ func (v *visit) loadSession() error {
 		return fmt.Errorf("look up the session: %w", err)
 	}
 	token, forms, _ := strings.Cut(held.Value, ".")
-	if !v.c.Store.TokenOf(x, token) {
+	if !v.store.TokenOf(x, token) {
 		v.c.Logger.WarnContext(v.ctx(), "session rejected: its row names a different person than it was created for; check for a "+
 			"changed row or a missing key",
 			slog.String("person", x.Person), slog.String("session", x.ID))
@@ -92,11 +92,11 @@ func (v *visit) loadSession() error {
 	}
 	if why := v.sessionRefusal(x); why != "" {
 		differs := v.dir().Register.Check(x.Person) != nil
-		if newer, err := v.c.Store.NewerConfigs(v.ctx(), v.config.Digest); err != nil || len(newer) > 0 || differs {
+		if newer, err := v.store.NewerConfigs(v.ctx(), v.config.Digest); err != nil || len(newer) > 0 || differs {
 			return err // a newer configuration may list the person, so the session stays for other processes
 		}
 		v.setCookie("session", "", -time.Second)
-		_, err := v.c.Store.EndSessions(v.ctx(), x.Person, x.ID, approvals.Actor{Kind: approvals.ActorPolicy, Name: "console", Via: "console"}, why)
+		_, err := v.store.EndSessions(v.ctx(), x.Person, x.ID, approvals.Actor{Kind: approvals.ActorPolicy, Name: "console", Via: "console"}, why)
 		return err
 	}
 	v.name, v.session, v.csrfSeed = x.Person, x, forms+"."+x.Person
@@ -108,7 +108,7 @@ func (v *visit) loadSession() error {
 	if v.now.Sub(x.SeenAt) < 30*time.Second {
 		return nil // the last use is recorded only to the minute
 	}
-	return v.c.Store.TouchSession(v.ctx(), x.ID)
+	return v.store.TouchSession(v.ctx(), x.ID)
 }
 
 // claimLife is how long a role from an identity provider's claim is valid.
@@ -159,7 +159,7 @@ func (v *visit) sessionRefusal(x db.Session) string {
 
 // openSession creates a session and redirects. The token is always new, which prevents session fixation.
 func (v *visit) openSession(x db.Session, to string) error {
-	return v.openSessionWith(x, to, v.c.Store.OpenSession)
+	return v.openSessionWith(x, to, v.store.OpenSession)
 }
 
 // openSessionWith is openSession with another way to store the session.
@@ -168,11 +168,11 @@ func (v *visit) openSessionWith(x db.Session, to string, store func(context.Cont
 		return register.ErrDiffers
 	}
 	if v.name != "" {
-		if _, err := v.c.Store.EndSessions(v.ctx(), v.name, v.session.ID, v.actor(), "they logged in again"); err != nil {
+		if _, err := v.store.EndSessions(v.ctx(), v.name, v.session.ID, v.actor(), "they logged in again"); err != nil {
 			return err
 		}
 	}
-	token, err := v.c.Store.SessionToken(x)
+	token, err := v.store.SessionToken(x)
 	if err != nil {
 		return fmt.Errorf("log in: %w", err)
 	}
@@ -266,7 +266,7 @@ func (v *visit) csrf() string {
 func (v *visit) refuseForged(why string) error {
 	if v.name != "" {
 		facts := map[string]string{"session": v.session.ID, "path": v.r.URL.Path, "why": why, "origin": describe.Spelled(cut(v.r.Header.Get("Origin"), 200))}
-		if err := v.c.Store.NoteServiceEvent(v.ctx(), "person/"+v.name, "request.forged", v.actor(), facts); err != nil {
+		if err := v.store.NoteServiceEvent(v.ctx(), "person/"+v.name, "request.forged", v.actor(), facts); err != nil {
 			return err
 		}
 	}
@@ -298,7 +298,7 @@ func (v *visit) endSession() error {
 		}
 	}
 	for _, id := range ids {
-		if _, err := v.c.Store.EndSessions(v.ctx(), v.name, id, v.actor(), "they ended it"); err != nil {
+		if _, err := v.store.EndSessions(v.ctx(), v.name, id, v.actor(), "they ended it"); err != nil {
 			return err
 		}
 	}
@@ -307,14 +307,14 @@ func (v *visit) endSession() error {
 
 // sessions lists the sessions that the visitor may see and end. A Slack session sees only Slack sessions.
 func (v *visit) sessions() ([]db.Session, error) {
-	all, err := v.c.Store.Sessions(v.ctx(), v.name, sessionIdle)
+	all, err := v.store.Sessions(v.ctx(), v.name, sessionIdle)
 	all = slices.DeleteFunc(all, func(x db.Session) bool { return !v.owns(x.Person, x.CreatedAt) })
 	return slices.DeleteFunc(all, func(x db.Session) bool { return v.session.FromSlack() && !x.FromSlack() }), err
 }
 
 // logout ends the current session.
 func (v *visit) logout() error {
-	if _, err := v.c.Store.EndSessions(v.ctx(), v.name, v.session.ID, v.actor(), "they logged out"); err != nil {
+	if _, err := v.store.EndSessions(v.ctx(), v.name, v.session.ID, v.actor(), "they logged out"); err != nil {
 		return err
 	}
 	v.setCookie("session", "", -time.Second)

@@ -21,7 +21,7 @@ type slackPage struct {
 }
 
 func (v *visit) slack() error {
-	links, err := v.c.Store.SlackLinks(v.ctx())
+	links, err := v.store.SlackLinks(v.ctx())
 	if err != nil {
 		return err
 	}
@@ -52,7 +52,7 @@ type linkPage struct {
 func (v *visit) showLink() error {
 	token := v.r.PathValue("token")
 	hash := sha256.Sum256([]byte(token))
-	a, err := v.c.Store.OfferedSlackLink(v.ctx(), hash[:])
+	a, err := v.store.OfferedSlackLink(v.ctx(), hash[:])
 	switch {
 	case errors.Is(err, &approvals.Error{Code: approvals.CodeNotFound}):
 		return errNoOffer
@@ -81,7 +81,7 @@ func (v *visit) linkable(id string) error {
 // link links the account of a one-time link to the visitor.
 func (v *visit) link() error {
 	hash := sha256.Sum256([]byte(v.r.PathValue("token")))
-	a, err := v.c.Store.OfferedSlackLink(v.ctx(), hash[:])
+	a, err := v.store.OfferedSlackLink(v.ctx(), hash[:])
 	if err == nil {
 		err = v.linkable(a.User)
 	}
@@ -89,14 +89,14 @@ func (v *visit) link() error {
 		err = v.endFormerLinks(a.User)
 	}
 	if err == nil {
-		_, err = v.c.Store.LinkSlack(v.ctx(), hash[:], v.name, v.dir().People[v.name].Email, v.actor())
+		_, err = v.store.LinkSlack(v.ctx(), hash[:], v.name, v.dir().People[v.name].Email, v.actor())
 	}
 	switch {
 	case errors.Is(err, &approvals.Error{Code: approvals.CodeNotFound}):
 		return errNoOffer
 	case errors.Is(err, errLinked), errors.Is(err, &approvals.Error{Code: approvals.CodeConflict}):
 		facts := map[string]string{"slack_user": a.User, "slack_team": a.Team}
-		if err := v.c.Store.NoteServiceEvent(v.ctx(), "person/"+v.name, "slack.link_refused", v.actor(), facts); err != nil {
+		if err := v.store.NoteServiceEvent(v.ctx(), "person/"+v.name, "slack.link_refused", v.actor(), facts); err != nil {
 			return err
 		}
 		return errLinked
@@ -108,7 +108,7 @@ func (v *visit) link() error {
 
 // endFormerLinks ends the links that would block the visitor's new one, if their people no longer have those names.
 func (v *visit) endFormerLinks(id string) error {
-	links, err := v.c.Store.SlackLinks(v.ctx())
+	links, err := v.store.SlackLinks(v.ctx())
 	if err != nil {
 		return err
 	}
@@ -120,7 +120,7 @@ func (v *visit) endFormerLinks(id string) error {
 		if err := v.dir().Register.Check(l.Person); err != nil {
 			return err
 		}
-		if err := v.c.Store.EndSlackLink(v.ctx(), l.ID, approvals.Actor{Kind: approvals.ActorPolicy, Name: "console", Via: "console"}); err != nil {
+		if err := v.store.EndSlackLink(v.ctx(), l.ID, approvals.Actor{Kind: approvals.ActorPolicy, Name: "console", Via: "console"}); err != nil {
 			return err
 		}
 	}
@@ -128,7 +128,7 @@ func (v *visit) endFormerLinks(id string) error {
 }
 
 func (v *visit) confirmLink() error {
-	if err := v.c.Store.ConfirmSlackLink(v.ctx(), v.r.PostFormValue("link"), v.actor()); err != nil {
+	if err := v.store.ConfirmSlackLink(v.ctx(), v.r.PostFormValue("link"), v.actor()); err != nil {
 		return err
 	}
 	return v.redirect("/console/slack")
@@ -136,7 +136,7 @@ func (v *visit) confirmLink() error {
 
 // unlink removes the visitor's link. An operator can remove anyone's.
 func (v *visit) unlink() error {
-	links, err := v.c.Store.SlackLinks(v.ctx())
+	links, err := v.store.SlackLinks(v.ctx())
 	if err != nil {
 		return err
 	}
@@ -144,7 +144,7 @@ func (v *visit) unlink() error {
 	if !slices.ContainsFunc(links, func(l db.SlackLink) bool { return l.ID == id && (v.owns(l.Person, l.CreatedAt) || v.roles.Operator) }) {
 		return errNoLink
 	}
-	if err := v.c.Store.EndSlackLink(v.ctx(), id, v.actor()); err != nil {
+	if err := v.store.EndSlackLink(v.ctx(), id, v.actor()); err != nil {
 		return err
 	}
 	return v.redirect("/console/slack")

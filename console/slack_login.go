@@ -56,7 +56,7 @@ func (v *visit) useSlackLogin() error {
 		}, why)
 	}
 	err = v.openSessionWith(x, v.takeDestination(), func(ctx context.Context, x db.Session, hash []byte, life time.Duration) (db.Session, error) {
-		return v.c.Store.OpenSlackSession(ctx, link, x, hash, life)
+		return v.store.OpenSlackSession(ctx, link, x, hash, life)
 	})
 	if errors.Is(err, &approvals.Error{Code: approvals.CodeNotFound}) {
 		return errNoLoginLink // a concurrent request used it
@@ -70,7 +70,7 @@ func (v *visit) slackLogin(token string) (db.Session, []byte, error) {
 		return db.Session{}, nil, errNoPage
 	}
 	hash := sha256.Sum256([]byte(token))
-	x, err := v.c.Store.OfferedSlackLogin(v.ctx(), hash[:])
+	x, err := v.store.OfferedSlackLogin(v.ctx(), hash[:])
 	if errors.Is(err, &approvals.Error{Code: approvals.CodeNotFound}) {
 		err = errNoLoginLink
 	}

@@ -139,7 +139,7 @@ type eligible struct {
 
 // ticket shows a ticket's page.
 func (v *visit) ticket() error {
-	switch id, err := v.c.Store.WholeID(v.ctx(), v.r.PathValue("id"), v.sees); {
+	switch id, err := v.store.WholeID(v.ctx(), v.r.PathValue("id"), v.sees); {
 	case err != nil:
 		return err
 	case id != v.r.PathValue("id"):
@@ -207,7 +207,7 @@ func (v *visit) showTicket(status int, t approvals.Ticket, typed form, notice, t
 		return err
 	}
 	page.Notice, page.Trouble = notice, trouble
-	if page.Duplicate, err = v.c.Store.Collision(v.ctx(), t, v.sees); err != nil {
+	if page.Duplicate, err = v.store.Collision(v.ctx(), t, v.sees); err != nil {
 		return err
 	}
 	items, err := v.reader().Brief(v.ctx(), t)
@@ -245,14 +245,14 @@ func (v *visit) showTicket(status int, t approvals.Ticket, typed form, notice, t
 }
 
 func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, err error) {
-	delay, err := v.c.Store.Delay(v.ctx(), t)
+	delay, err := v.store.Delay(v.ctx(), t)
 	if err != nil {
 		return page, nil, err
 	}
 	sheet, a := v.newSheet(t), v.story(t)
 	page = ticketPage{
 		ID: t.ID, Fingerprint: approvals.Fingerprint(v.c.FingerprintKey, t.Digest), Digest: t.Digest, Rule: t.Plan.Rule, Caller: t.Caller, OnBehalf: t.OnBehalfOf, Upstream: t.Call.Upstream,
-		State: t.State, OnHold: t.OnHold(v.c.Store.Hold()), Version: t.Version, Method: sheet.Method, Path: pathAndQuery(t),
+		State: t.State, OnHold: t.OnHold(v.store.Hold()), Version: t.Version, Method: sheet.Method, Path: pathAndQuery(t),
 		CreatedAt: t.CreatedAt, ExpiresAt: t.ExpiresAt, ExecuteBy: t.ExecuteBy, NotBefore: t.NotBefore, Supersedes: t.Supersedes, SupersededBy: t.SupersededBy,
 		Story: a, Send: v.sendText(t, a, delay), Questions: t.Questions,
 		Finding: t.Finding, Requesters: t.Requesters(), Proof: describe.Proof(t.Plan),
@@ -264,13 +264,13 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 	if v.may(operator) {
 		page.OwnKey = display.OwnKey(t)
 	}
-	if page.Notification, err = actions.NotificationOf(v.ctx(), v.c.Store, v.config, t, v.now); err != nil {
+	if page.Notification, err = actions.NotificationOf(v.ctx(), v.store, v.config, t, v.now); err != nil {
 		return page, nil, err
 	}
 	if page.Status, err = v.status(t); err != nil {
 		return page, nil, err
 	}
-	if page.Answer, err = actions.FormAnswer(v.ctx(), v.c.Store, v.config, v.name, t); err != nil {
+	if page.Answer, err = actions.FormAnswer(v.ctx(), v.store, v.config, v.name, t); err != nil {
 		return page, nil, err
 	}
 	v.addResponse(&page, t)
@@ -411,9 +411,9 @@ func (v *visit) recordViewed(t approvals.Ticket, page ticketPage, body []byte) {
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(v.ctx()), requestTimeout)
 	defer cancel()
-	kept, err := v.c.Store.KeepRendering(ctx, t.ID, body)
+	kept, err := v.store.KeepRendering(ctx, t.ID, body)
 	if err == nil {
-		_, err = v.c.Store.Advance(ctx, db.Ref{ID: t.ID}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		_, err = v.store.Advance(ctx, db.Ref{ID: t.ID}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			return t.View(v.actor(), approvals.Viewing{Person: v.name, Digest: page.Digest, Rendered: kept}, v.config.Directory(), now)
 		})
 	}

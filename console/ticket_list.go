@@ -101,12 +101,12 @@ func (v *visit) ticketList() error {
 		page.Mistake = err.Error()
 		return v.render(http.StatusBadRequest, "tickets", page)
 	}
-	found, err := ticketlist.Read(v.ctx(), v.c.Store, r)
+	found, err := ticketlist.Read(v.ctx(), v.store, r)
 	if err != nil {
 		return err
 	}
 	for _, t := range found.Tickets {
-		row := ticketRow{Row: ticketlist.NewRow(t, v.config, v.now, v.c.Store.SetBack()), Fields: describe.LeadFields(t)}
+		row := ticketRow{Row: ticketlist.NewRow(t, v.config, v.now, v.store.SetBack()), Fields: describe.LeadFields(t)}
 		if row.Status, err = v.status(t); err != nil {
 			return err
 		}
@@ -139,7 +139,7 @@ func (v *visit) doubts(q ticketlist.Query, names map[string][]string) (out []str
 			out = append(out, "The current configuration has no "+filter+` "`+name+`".`)
 		}
 	}
-	if known, err := ticketlist.StoredNames(v.ctx(), v.c.Store, v.config, q.Person); q.Person != "" && known == nil && err == nil {
+	if known, err := ticketlist.StoredNames(v.ctx(), v.store, v.config, q.Person); q.Person != "" && known == nil && err == nil {
 		out = append(out, `The current configuration has no person "`+q.Person+`".`)
 	}
 	return out
@@ -181,10 +181,10 @@ func (v *visit) exportTickets() error {
 		return errTooManyStreams
 	}
 	defer v.streams.release(v.name)
-	if err := v.c.Store.NoteServiceEvent(v.ctx(), "audit", ticketlist.Exported, v.actor(), ticketlist.ExportEvent(filters)); err != nil {
+	if err := v.store.NoteServiceEvent(v.ctx(), "audit", ticketlist.Exported, v.actor(), ticketlist.ExportEvent(filters)); err != nil {
 		return err
 	}
-	export := ticketlist.Export{Store: v.c.Store, Request: r, Now: v.now, ReadTimeout: requestTimeout, WriteTimeout: writeTimeout}
+	export := ticketlist.Export{Store: v.store, Request: r, Now: v.now, ReadTimeout: requestTimeout, WriteTimeout: writeTimeout}
 	export.Reports = ticketlist.ReportNames(v.config)
 	err = export.WriteCSV(v.ctx(), v.w, func() (*policy.Config, error) {
 		again := v.refreshed()

@@ -12,16 +12,16 @@ import (
 
 // story returns the story of a ticket as of this request.
 func (v *visit) story(t approvals.Ticket) story.Story {
-	return story.Of(t, v.dir(), v.c.Store.SetBack())
+	return story.Of(t, v.dir(), v.store.SetBack())
 }
 
 // status returns the status of a ticket. For a run that has ended, it reads how its calls went.
 func (v *visit) status(t approvals.Ticket) (story.Status, error) {
-	status := story.StatusOf(t, v.now, v.c.Store.SetBack())
+	status := story.StatusOf(t, v.now, v.store.SetBack())
 	if t.Plan.Run == nil || !t.Done() {
 		return status, nil
 	}
-	failures, err := v.c.Store.RunFailures(v.ctx(), t)
+	failures, err := v.store.RunFailures(v.ctx(), t)
 	if describe.RunFailures(failures) != "" {
 		status = status.WithFailedCalls()
 	}

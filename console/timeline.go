@@ -16,7 +16,6 @@ import (
 	"countersign/internal/story"
 	"countersign/internal/text/duration"
 	"countersign/internal/text/plural"
-	"countersign/internal/unreleased"
 )
 
 // maxTimeline bounds how many events of a ticket its page shows.
@@ -62,7 +61,7 @@ func isRoutine(t approvals.Ticket, e approvals.Event) bool {
 
 // timeline returns a ticket's events, the latest first.
 func (v *visit) timeline(t approvals.Ticket, a story.Story) ([]timelineEntry, error) {
-	events, err := v.c.Store.Events(v.ctx(), db.Ref{ID: t.ID}, max(t.Version-maxTimeline, 0), maxTimeline)
+	events, err := v.store.Events(v.ctx(), db.Ref{ID: t.ID}, max(t.Version-maxTimeline, 0), maxTimeline)
 	if err != nil {
 		return nil, err
 	}
@@ -83,7 +82,7 @@ func (v *visit) timeline(t approvals.Ticket, a story.Story) ([]timelineEntry, er
 		}
 		out = append(out, m)
 	}
-	findings, err := unreleased.Of(v.c.Store).Findings(v.ctx(), t, maxTimeline)
+	findings, err := v.store.Findings(v.ctx(), t, maxTimeline)
 	if err != nil {
 		return nil, err
 	}

@@ -24,7 +24,7 @@ type upstreamRow struct {
 
 func (v *visit) upstreamRows(page operationsPage) (rows []upstreamRow, _ error) {
 	lanes := page.Lanes
-	recent, err := v.c.Store.UpstreamsHealth(v.ctx(), healthTickets)
+	recent, err := v.store.UpstreamsHealth(v.ctx(), healthTickets)
 	if err != nil {
 		return nil, err
 	}
@@ -49,7 +49,7 @@ func (v *visit) upstreamRows(page operationsPage) (rows []upstreamRow, _ error) 
 
 // heldUp lists the lanes that delay calls. The stored state of a breaker means nothing once the breaker is removed.
 func (v *visit) heldUp() (out []db.HeldUp, _ error) {
-	lanes, err := v.c.Store.HeldUp(v.ctx())
+	lanes, err := v.store.HeldUp(v.ctx())
 	for _, l := range lanes {
 		hasBreaker := func(u policy.Upstream) bool {
 			return u.Breaker.Failures > 0 && l.Name == db.Lane{Upstream: u.Name}.Name()

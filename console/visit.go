@@ -148,7 +148,7 @@ func (v *visit) ticketOf() (approvals.Ticket, error) {
 	if !approvals.ValidTicketID(id) {
 		return approvals.Ticket{}, errNoTicket
 	}
-	t, err := v.c.Store.Ticket(v.ctx(), db.Ref{ID: id})
+	t, err := v.store.Ticket(v.ctx(), db.Ref{ID: id})
 	switch {
 	case errors.Is(err, &approvals.Error{Code: approvals.CodeNotFound}):
 		return approvals.Ticket{}, errNoTicket

@@ -11,7 +11,7 @@ const maxHaltedCards = 1000
 
 // announceDelays redraws the cards of calls that wait for a new reason.
 func (r *Runner) announceDelays(ctx context.Context) error {
-	ids, err := r.cfg.Store.TakeNewDelays(ctx, sweepBatch)
+	ids, err := r.store.TakeNewDelays(ctx, sweepBatch)
 	if err != nil || len(ids) == 0 {
 		return err
 	}
@@ -22,11 +22,11 @@ func (r *Runner) announceDelays(ctx context.Context) error {
 func (r *Runner) holdAnnouncer() func(context.Context) error {
 	shown := approvals.HoldNone
 	return func(ctx context.Context) error {
-		hold := r.cfg.Store.Hold()
+		hold := r.store.Hold()
 		if hold == shown {
 			return nil
 		}
-		ids, err := r.cfg.Store.WaitingWithCards(ctx, maxHaltedCards)
+		ids, err := r.store.WaitingWithCards(ctx, maxHaltedCards)
 		if err == nil && len(ids) > 0 {
 			err = r.redraw(ctx, ids)
 		}

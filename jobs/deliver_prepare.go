@@ -20,7 +20,7 @@ func (e *unusableError) Error() string { return e.why }
 // returns an unusableError if a retry would not help.
 func (r *Runner) prepareAttempt(ctx context.Context, config *policy.Config, caller policy.Caller, e policy.Endpoint) (egress.Attempt, error) {
 	a := egress.Attempt{Timeout: e.Timeout}
-	for _, s := range caller.LiveSecrets(r.cfg.Store.Now()) {
+	for _, s := range caller.LiveSecrets(r.store.Now()) {
 		secret, err := egress.ParseSecret(s.Reveal())
 		if err != nil {
 			return a, &unusableError{"the caller's callback secret is invalid"}

@@ -69,7 +69,7 @@ func untilRecorded(ctx context.Context, record func() error) error {
 }
 
 func (r *Runner) recordAttempt(ctx context.Context, c db.DeliveryClaim, e policy.Endpoint, got egress.AttemptResult) (db.Recorded, error) {
-	return r.cfg.Store.RecordAttempt(ctx, recordOf(c, e, got), func(t approvals.Ticket, d db.Delivery, now time.Time) (approvals.Transition, error) {
+	return r.store.RecordAttempt(ctx, recordOf(c, e, got), func(t approvals.Ticket, d db.Delivery, now time.Time) (approvals.Transition, error) {
 		a := attemptOf(c.Delivery, got)
 		if got.Class == egress.Delivered {
 			return t.Delivered(r.id, a, now)
@@ -129,7 +129,7 @@ func recordOf(c db.DeliveryClaim, e policy.Endpoint, got egress.AttemptResult) d
 
 // giveUp ends a delivery that is no longer allowed, without an attempt. Package audit matches the text of why.
 func (r *Runner) giveUp(ctx context.Context, d db.Delivery, why string) error {
-	_, err := advance(ctx, r.cfg.Store, d.TicketID, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	_, err := advance(ctx, r.store, d.TicketID, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return t.DeliveryFailed(r.id, approvals.DeliveryAttempt{Seq: d.Seq, Number: d.Attempts + 1, Error: why}, now)
 	})
 	if err == nil {

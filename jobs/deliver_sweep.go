@@ -19,7 +19,7 @@ const deliveryGrace = 2 * time.Second
 // was full. It also inserts jobs for deliveries that are no longer allowed, which end them.
 func (r *Runner) sweepDeliveries(ctx context.Context) error {
 	return r.enqueueDeliveries(ctx, func(ctx context.Context) ([]db.Waiting, error) {
-		return r.cfg.Store.WaitingDeliveries(ctx, min(deliveryGrace, r.cfg.UndeliveredGrace), sweepBatch, termsOf(r.cfg.Policy()))
+		return r.store.WaitingDeliveries(ctx, min(deliveryGrace, r.cfg.UndeliveredGrace), sweepBatch, termsOf(r.cfg.Policy()))
 	})
 }
 
@@ -38,7 +38,7 @@ func (r *Runner) enqueueDeliveries(ctx context.Context, list func(context.Contex
 
 // freeDeliveries releases the delivery claims of dead workers.
 func (r *Runner) freeDeliveries(ctx context.Context) error {
-	n, err := r.cfg.Store.FreeDeliveries(ctx)
+	n, err := r.store.FreeDeliveries(ctx)
 	if n > 0 {
 		r.log.WarnContext(ctx, "released the callback claims of a dead worker", slog.Int64("deliveries", n))
 	}

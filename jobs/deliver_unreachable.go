@@ -34,7 +34,7 @@ func (u unreachableEndpoints) add(endpointID string, now time.Time) (added bool)
 // passToOthers leaves a callback to another process, if there is one that has not also failed to reach the receiver.
 // Nothing was sent, so the attempt does not count. If passToOthers returns false, it counts.
 func (r *Runner) passToOthers(ctx context.Context, c db.DeliveryClaim) bool {
-	passed, err := r.cfg.Store.PassDelivery(ctx, c.Delivery, r.cfg.Lease)
+	passed, err := r.store.PassDelivery(ctx, c.Delivery, r.cfg.Lease)
 	if err != nil {
 		r.log.WarnContext(ctx, "cannot pass a callback to another process", slog.String("endpoint_id", c.EndpointID), slog.Any("error", err))
 	}

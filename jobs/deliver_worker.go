@@ -13,7 +13,6 @@ import (
 	"countersign/health"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/deadline"
-	"countersign/internal/unreleased"
 	"countersign/jobs/crashpoint"
 	"countersign/policy"
 )
@@ -88,7 +87,7 @@ func (r *Runner) unlisted(ctx context.Context, c db.DeliveryClaim) error {
 		return river.JobSnooze(min(left, unlistedRetry))
 	}
 	if _, known := r.cfg.Policy().Caller(c.Caller); !known && c.Age < missingCallerGrace {
-		return unreleased.Of(r.cfg.Store).PostponeDelivery(ctx, c.Delivery, r.localRetryWait(c.Delivery))
+		return r.store.PostponeDelivery(ctx, c.Delivery, r.localRetryWait(c.Delivery))
 	}
 	return ignoreRefusal(r.giveUp(ctx, c.Delivery, "the caller may not send callbacks there any more"))
 }
@@ -98,7 +97,7 @@ func (r *Runner) requeueDue(ctx context.Context, endpointID string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deadline.Of(requeueTimeout))
 	defer cancel()
 	return r.enqueueDeliveries(ctx, func(ctx context.Context) ([]db.Waiting, error) {
-		return r.cfg.Store.DueAt(ctx, endpointID, requeueJobs)
+		return r.store.DueAt(ctx, endpointID, requeueJobs)
 	})
 }
 
@@ -106,7 +105,7 @@ func (r *Runner) requeueDue(ctx context.Context, endpointID string) error {
 // slot meanwhile.
 func (r *Runner) claimNext(ctx context.Context, endpointID string) (db.DeliveryClaim, error) {
 	c, err := r.claimDelivery(ctx, db.Wanted{EndpointID: endpointID})
-	if err == nil && c.Admission == db.Resting && c.Wait <= maxTokenWait && !c.Endpoint.Health.Open(r.cfg.Store.Now()) {
+	if err == nil && c.Admission == db.Resting && c.Wait <= maxTokenWait && !c.Endpoint.Health.Open(r.store.Now()) {
 		sleep.For(ctx, c.Wait)
 		c, err = r.claimDelivery(ctx, db.Wanted{EndpointID: endpointID})
 	}
@@ -115,7 +114,7 @@ func (r *Runner) claimNext(ctx context.Context, endpointID string) (db.DeliveryC
 
 func (r *Runner) claimDelivery(ctx context.Context, w db.Wanted) (db.DeliveryClaim, error) {
 	terms := termsOf(r.cfg.Policy())
-	return r.cfg.Store.ClaimDelivery(ctx, w, r.id, func(d db.Delivery) db.Terms {
+	return r.store.ClaimDelivery(ctx, w, r.id, func(d db.Delivery) db.Terms {
 		t := terms(d)
 		t.Elsewhere = r.unreachable.is(d.EndpointID, r.cfg.Now())
 		return t
@@ -166,7 +165,7 @@ func (r *Runner) post(ctx context.Context, c db.DeliveryClaim) (waiting bool, er
 	config := r.cfg.Policy()
 	caller, e, ok := endpointOf(config, c.Caller, c.URL)
 	if !ok { // removed since the claim
-		return false, r.cfg.Store.ReleaseDelivery(ctx, c.Delivery, 0)
+		return false, r.store.ReleaseDelivery(ctx, c.Delivery, 0)
 	}
 	got := r.attempt(ctx, config, caller, e, c)
 	crashpoint.Hit("deliver.sent")
@@ -174,11 +173,11 @@ func (r *Runner) post(ctx context.Context, c db.DeliveryClaim) (waiting bool, er
 	defer cancel()
 	switch {
 	case ctx.Err() != nil && got.Class != egress.Delivered: // we cancelled the attempt, so it does not count
-		return false, r.cfg.Store.ReleaseDelivery(detached, c.Delivery, 0)
+		return false, r.store.ReleaseDelivery(detached, c.Delivery, 0)
 	case got.Ours:
 		r.log.WarnContext(ctx, "cannot send a callback because of a local problem; it will be retried", slog.String("ticket_id", c.TicketID),
 			slog.String("endpoint_id", c.EndpointID), slog.String("class", got.ErrorClass), slog.Any("error", got.Cause))
-		return false, r.cfg.Store.ReleaseDelivery(detached, c.Delivery, r.localRetryWait(c.Delivery))
+		return false, r.store.ReleaseDelivery(detached, c.Delivery, r.localRetryWait(c.Delivery))
 	case got.Unreached && r.passToOthers(detached, c):
 		return false, nil
 	}
@@ -188,7 +187,7 @@ func (r *Runner) post(ctx context.Context, c db.DeliveryClaim) (waiting bool, er
 // localRetryWait is the wait after a callback failed for a reason on our side: a tenth of its age. Such a failure is
 // not the receiver's fault, so it never exhausts the callback.
 func (r *Runner) localRetryWait(d db.Delivery) time.Duration {
-	return min(max(r.cfg.Store.Now().Sub(d.CreatedAt)/10, minLocalRetry), maxLocalRetry)
+	return min(max(r.store.Now().Sub(d.CreatedAt)/10, minLocalRetry), maxLocalRetry)
 }
 
 // attempt signs and posts a callback. A failure to prepare it is not charged to the receiver.

@@ -16,7 +16,7 @@ type EndpointNotifier interface {
 
 // alert tells people that an endpoint is failing, at most once per alertEvery.
 func (r *Runner) alert(ctx context.Context, id string) {
-	due, err := r.cfg.Store.AlertEndpoint(ctx, id, alertEvery)
+	due, err := r.store.AlertEndpoint(ctx, id, alertEvery)
 	if err == nil && due {
 		err = r.sendAlert(ctx, id)
 	}
@@ -30,7 +30,7 @@ func (r *Runner) sendAlert(ctx context.Context, id string) error {
 	if !ok {
 		return nil
 	}
-	e, err := r.cfg.Store.EndpointByID(ctx, id)
+	e, err := r.store.EndpointByID(ctx, id)
 	if err != nil {
 		return err
 	}
@@ -40,12 +40,12 @@ func (r *Runner) sendAlert(ctx context.Context, id string) error {
 // reportEndpointTrouble alerts people about newly disabled endpoints and dead letters. It reads them from the database,
 // so a crash does not lose an alert.
 func (r *Runner) reportEndpointTrouble(ctx context.Context) error {
-	pending, err := r.cfg.Store.UntoldEndpoints(ctx, alertEvery, verifyBatch)
+	pending, err := r.store.UntoldEndpoints(ctx, alertEvery, verifyBatch)
 	errs := []error{err}
 	for _, e := range pending {
 		err := r.sendAlert(ctx, e.ID)
 		if err == nil {
-			err = r.cfg.Store.ToldOfEndpoint(ctx, e.ID)
+			err = r.store.ToldOfEndpoint(ctx, e.ID)
 		}
 		errs = append(errs, err)
 	}

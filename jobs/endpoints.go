@@ -44,7 +44,7 @@ func (r *Runner) syncEndpoints(ctx context.Context, before []db.EndpointSpec) ([
 	if before != nil && slices.Equal(specs, before) {
 		return before, nil
 	}
-	return specs, r.cfg.Store.SyncEndpoints(ctx, specs)
+	return specs, r.store.SyncEndpoints(ctx, specs)
 }
 
 func specsOf(config *policy.Config) []db.EndpointSpec {
@@ -70,16 +70,16 @@ func (r *Runner) maintainEndpoints(ctx context.Context, stored *[]db.EndpointSpe
 	}
 	unchanged := slices.Equal(*stored, specs)
 	*stored = specs
-	if work, err := r.cfg.Store.PendingWork(ctx, verifyEvery); unchanged && err == nil && !work.Endpoints {
+	if work, err := r.store.PendingWork(ctx, verifyEvery); unchanged && err == nil && !work.Endpoints {
 		return nil
 	}
-	return r.cfg.Store.Exclusively(ctx, "endpoints", func(ctx context.Context) error {
+	return r.store.Exclusively(ctx, "endpoints", func(ctx context.Context) error {
 		return errors.Join(r.verifyDue(ctx), r.reportEndpointTrouble(ctx))
 	})
 }
 
 func (r *Runner) verifyDue(ctx context.Context) error {
-	due, err := r.cfg.Store.DueVerifications(ctx, verifyBatch)
+	due, err := r.store.DueVerifications(ctx, verifyBatch)
 	if err != nil {
 		return err
 	}
@@ -99,7 +99,7 @@ func (r *Runner) verifyOne(ctx context.Context, e db.Endpoint) error {
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
-	return errors.Join(err, r.cfg.Store.RecordVerification(ctx, e.ID, db.VerificationResult{Err: "Countersign could not send the challenge; see its log", By: by}))
+	return errors.Join(err, r.store.RecordVerification(ctx, e.ID, db.VerificationResult{Err: "Countersign could not send the challenge; see its log", By: by}))
 }
 
 // Verify sends a verification challenge to an endpoint and records the result. Read the endpoint afterwards to see it.
@@ -107,7 +107,7 @@ func (r *Runner) verifyOne(ctx context.Context, e db.Endpoint) error {
 //
 // Errors: CodeNotFound, ErrNotConfigured.
 func (r *Runner) Verify(ctx context.Context, endpointID string) error {
-	e, err := r.cfg.Store.EndpointByID(ctx, endpointID)
+	e, err := r.store.EndpointByID(ctx, endpointID)
 	if err != nil {
 		return err
 	}
@@ -141,7 +141,7 @@ func (r *Runner) verify(ctx context.Context, e db.Endpoint, by approvals.Actor) 
 	case got.Err == egress.ErrBlocked.Error():
 		got.Err += "; to reach a private address, add it to egress.callbacks.allow_prefixes and restart"
 	}
-	return r.cfg.Store.RecordVerification(ctx, e.ID, db.VerificationResult{
+	return r.store.RecordVerification(ctx, e.ID, db.VerificationResult{
 		OK: got.Verified, How: string(got.Method), Rate: got.AllowedRate, Err: got.Err, By: by,
 	})
 }
@@ -190,7 +190,7 @@ func hostOf(public string) string {
 //
 // Errors: CodeNotFound, ErrNotConfigured, ErrNotVerified.
 func (r *Runner) TestEndpoint(ctx context.Context, endpointID, address string) (egress.AttemptResult, error) {
-	e, err := r.cfg.Store.EndpointByID(ctx, endpointID)
+	e, err := r.store.EndpointByID(ctx, endpointID)
 	if err != nil {
 		return egress.AttemptResult{}, err
 	}
@@ -219,7 +219,7 @@ func (r *Runner) TestEndpoint(ctx context.Context, endpointID, address string) (
 
 func (r *Runner) testEvent(e db.Endpoint) (body []byte, messageID string, err error) {
 	body, err = json.Marshal(map[string]any{
-		"type": "endpoint.test", "timestamp": r.cfg.Store.Now().UTC(), "data": map[string]string{"endpoint_id": e.ID, "caller": e.Caller},
+		"type": "endpoint.test", "timestamp": r.store.Now().UTC(), "data": map[string]string{"endpoint_id": e.ID, "caller": e.Caller},
 	})
 	if err != nil {
 		return nil, "", fmt.Errorf("render the test event: %w", err)

@@ -25,14 +25,14 @@ type grantWatch struct {
 
 func (w *grantWatch) run(ctx context.Context) error {
 	config := w.r.cfg.Policy()
-	owners, err := w.r.cfg.Store.Grants(ctx, "")
+	owners, err := w.r.store.Grants(ctx, "")
 	if err != nil {
 		return err
 	}
-	if w.setBack, _, err = w.r.cfg.Store.LastRestoreStop(ctx); err != nil {
+	if w.setBack, _, err = w.r.store.LastRestoreStop(ctx); err != nil {
 		return err
 	}
-	valid, now := make(map[string]*policy.Config, len(owners)), w.r.cfg.Store.Now()
+	valid, now := make(map[string]*policy.Config, len(owners)), w.r.store.Now()
 	for _, t := range owners {
 		if w.valid[t.ID] != config || !t.ShreddedAt.IsZero() || w.restoredSince(t) || !now.Before(t.Grant.ExpiresAt) || t.RunEnd(now) != "" {
 			if failed := w.endIfOver(ctx, t.ID); failed != nil {
@@ -47,7 +47,7 @@ func (w *grantWatch) run(ctx context.Context) error {
 }
 
 func (w *grantWatch) endIfOver(ctx context.Context, id string) error {
-	store := w.r.cfg.Store
+	store := w.r.store
 	t, err := store.Ticket(ctx, db.Ref{ID: id})
 	if err != nil {
 		return err
@@ -74,10 +74,10 @@ func (w *grantWatch) endIfOver(ctx context.Context, id string) error {
 		return nil
 	}
 	if end.State == approvals.GrantInvalid {
-		if err := unreleased.Of(store).RefreshRegister(ctx); err != nil {
+		if err := store.RefreshRegister(ctx); err != nil {
 			return err
 		}
-		if dir.Register.Stored() != unreleased.Of(store).Register().Load() || !dir.Register.Current() {
+		if dir.Register.Stored() != store.Register().Load() || !dir.Register.Current() {
 			return nil // the grant is checked again when this process agrees with the register
 		}
 		newer, err := store.NewerConfigs(ctx, w.r.cfg.Policy().Digest)
@@ -97,7 +97,7 @@ func (w *grantWatch) restoredSince(t approvals.Ticket) bool {
 // endRestoredUses ends the uses of a grant that may have been sent after the backup. The end of the grant would record
 // them as unsent.
 func (w *grantWatch) endRestoredUses(ctx context.Context, id string) error {
-	uses, err := w.r.cfg.Store.GrantUses(ctx, id)
+	uses, err := w.r.store.GrantUses(ctx, id)
 	for _, use := range uses {
 		if use.AwaitsSend() && use.CreatedAt.Before(w.setBack) {
 			err = errors.Join(err, w.r.endRestored(ctx, use.ID, w.setBack))
@@ -107,7 +107,7 @@ func (w *grantWatch) endRestoredUses(ctx context.Context, id string) error {
 }
 
 func (w *grantWatch) end(ctx context.Context, id string, end approvals.GrantEnd, dir approvals.Directory) error {
-	if _, err := w.r.cfg.Store.EndGrant(ctx, db.Ref{ID: id}, approvals.Actor{Kind: approvals.ActorTimer, Name: "timer", Via: "job"}, end, dir); err != nil {
+	if _, err := w.r.store.EndGrant(ctx, db.Ref{ID: id}, approvals.Actor{Kind: approvals.ActorTimer, Name: "timer", Via: "job"}, end, dir); err != nil {
 		return err
 	}
 	w.r.log.InfoContext(ctx, "a standing approval ended", slog.String("ticket_id", id), slog.String("cause", end.String()))
@@ -116,7 +116,7 @@ func (w *grantWatch) end(ctx context.Context, id string, end approvals.GrantEnd,
 
 // announceRunCalls redraws the cards of the runs whose counts of calls have changed.
 func (r *Runner) announceRunCalls(ctx context.Context) error {
-	runs, err := r.cfg.Store.TakeRunsWithNewCounts(ctx)
+	runs, err := r.store.TakeRunsWithNewCounts(ctx)
 	if err != nil || len(runs) == 0 {
 		return err
 	}

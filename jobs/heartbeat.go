@@ -37,7 +37,7 @@ const firstHeartbeatTimeout = 10 * time.Second
 
 // heartbeat tells the other processes that this one is alive.
 func (r *Runner) heartbeat(ctx context.Context) error {
-	if err := r.cfg.Store.Heartbeat(ctx, r.id); err != nil {
+	if err := r.store.Heartbeat(ctx, r.id); err != nil {
 		return err
 	}
 	r.ownHeartbeat.record(r.cfg.Now(), r.cfg.Lease)

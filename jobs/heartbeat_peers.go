@@ -34,7 +34,7 @@ func (s peerHeartbeats) after(beats []db.Beat, now time.Time, lease time.Duratio
 
 // dismissSilent removes the workers that sent no heartbeat for a lease, if this process sent its own throughout.
 func (r *Runner) dismissSilent(ctx context.Context) error {
-	beats, err := r.cfg.Store.Heartbeats(ctx)
+	beats, err := r.store.Heartbeats(ctx)
 	if err != nil {
 		return err
 	}
@@ -53,7 +53,7 @@ func (r *Runner) dismissSilent(ctx context.Context) error {
 }
 
 func (r *Runner) dismiss(ctx context.Context, last db.Beat) error {
-	dismissed, err := r.cfg.Store.Dismiss(ctx, last)
+	dismissed, err := r.store.Dismiss(ctx, last)
 	if dismissed {
 		r.log.WarnContext(ctx, "removed a worker that stopped sending heartbeats", slog.String("worker", last.Worker), slog.Time("heartbeat_at", last.At))
 	}

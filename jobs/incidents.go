@@ -15,7 +15,7 @@ const incidentsEvery = 5 * time.Second
 
 // announceIncidents logs the beginning and the end of each incident. The store queues the Slack messages.
 func (r *Runner) announceIncidents(ctx context.Context) error {
-	began, ended, err := r.cfg.Store.TrackIncidents(ctx, r.cfg.Policy().Slack.AlertChannel)
+	began, ended, err := r.store.TrackIncidents(ctx, r.cfg.Policy().Slack.AlertChannel)
 	attrs := func(i incident.Incident, what string) []slog.Attr {
 		return []slog.Attr{slog.String("kind", string(i.Kind)), slog.String("what", what), slog.Time("since", i.Since)}
 	}
@@ -38,12 +38,12 @@ func (r *Runner) announceIncidents(ctx context.Context) error {
 func (r *Runner) rejectionAnnouncer() func(context.Context) error {
 	var shown map[string]time.Time
 	return func(ctx context.Context) error {
-		rejecting := r.cfg.Store.RejectedSince()
+		rejecting := r.store.RejectedSince()
 		if maps.EqualFunc(rejecting, shown, time.Time.Equal) {
 			return nil
 		}
 		upstreams := slices.AppendSeq(slices.Collect(maps.Keys(shown)), maps.Keys(rejecting))
-		ids, err := r.cfg.Store.OpenAt(ctx, upstreams, maxHaltedCards)
+		ids, err := r.store.OpenAt(ctx, upstreams, maxHaltedCards)
 		if err == nil && len(ids) > 0 {
 			err = r.redraw(ctx, ids)
 		}

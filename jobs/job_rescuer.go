@@ -15,7 +15,7 @@ import (
 // rescueJobs requeues the jobs of dead workers. River's rescuer would take minutes. It would also
 // discard jobs of a kind that only a newer release knows.
 func (r *Runner) rescueJobs(ctx context.Context) error {
-	n, err := r.cfg.Store.RescueJobs(ctx, longestJob+r.executor.LongCallExtra(), kinds)
+	n, err := r.store.RescueJobs(ctx, longestJob+r.executor.LongCallExtra(), kinds)
 	if n > 0 {
 		r.log.InfoContext(ctx, "requeued abandoned jobs", slog.Int64("jobs", n))
 	}
@@ -81,10 +81,10 @@ func (r *Runner) requeueStrayJobs(ctx context.Context) error {
 	if !r.ownHeartbeat.steady(now, r.cfg.Lease) {
 		return nil // after an outage, River may not have recorded the finished jobs yet
 	}
-	ids, err := r.cfg.Store.StrayJobs(ctx, r.id, r.cfg.Lease)
+	ids, err := r.store.StrayJobs(ctx, r.id, r.cfg.Lease)
 	if ids = r.runningJobs.without(ids, now.Add(-r.cfg.Lease)); err != nil || len(ids) == 0 {
 		return err
 	}
 	r.log.WarnContext(ctx, "requeuing jobs that were fetched but never received", slog.Int("jobs", len(ids)))
-	return r.cfg.Store.ReturnJobs(ctx, r.id, r.cfg.Lease, ids)
+	return r.store.ReturnJobs(ctx, r.id, r.cfg.Lease, ids)
 }

@@ -14,7 +14,7 @@ import (
 
 // Halted reports whether the kill switch is on. See [Runner.Halt].
 func (r *Runner) Halted(ctx context.Context) (bool, error) {
-	found, err := r.cfg.Store.Switch(ctx)
+	found, err := r.store.Switch(ctx)
 	return found.Forbids() != nil, err
 }
 
@@ -25,10 +25,10 @@ func (r *Runner) Halt(ctx context.Context, by approvals.Actor, why string) error
 	if err := r.switchQueue(ctx, r.river.QueuePauseTx); err != nil {
 		return fmt.Errorf("halt all calls: %w", err)
 	}
-	if err := r.cfg.Store.NoteServiceEvent(ctx, db.CallsStream, db.CallsHalted, by, map[string]string{"reason": why}); err != nil {
+	if err := r.store.NoteServiceEvent(ctx, db.CallsStream, db.CallsHalted, by, map[string]string{"reason": why}); err != nil {
 		return err
 	}
-	if err := r.cfg.Store.AwaitSwitchReaders(ctx); err != nil {
+	if err := r.store.AwaitSwitchReaders(ctx); err != nil {
 		return fmt.Errorf("calls are halted, but a transaction from before may still start one: %w", err)
 	}
 	return nil
@@ -36,7 +36,7 @@ func (r *Runner) Halt(ctx context.Context, by approvals.Actor, why string) error
 
 // Resume turns the kill switch off. It writes the audit event first.
 func (r *Runner) Resume(ctx context.Context, by approvals.Actor, why string) error {
-	if err := r.cfg.Store.NoteServiceEvent(ctx, db.CallsStream, db.CallsResumed, by, map[string]string{"reason": why}); err != nil {
+	if err := r.store.NoteServiceEvent(ctx, db.CallsStream, db.CallsResumed, by, map[string]string{"reason": why}); err != nil {
 		return err
 	}
 	if err := r.switchQueue(ctx, r.river.QueueResumeTx); err != nil {

@@ -53,11 +53,11 @@ func (r *Runner) loops(endpoints []db.EndpointSpec) []loop {
 		}},
 		{name: "call_queues", wake: r.executor.QueuesDue(), timeout: sweepTimeout, run: r.executor.SweepQueues},
 		{name: "reassess", every: r.cfg.SweepEvery, wake: r.policyChanged, atStart: true, timeout: 2 * sweepTimeout, run: func(ctx context.Context) error {
-			work, err := r.cfg.Store.PendingWork(ctx, r.cfg.SweepEvery)
+			work, err := r.store.PendingWork(ctx, r.cfg.SweepEvery)
 			if err != nil {
 				return err
 			}
-			reassessment.restartIfDue(r.cfg.Policy(), work.Configs, r.cfg.Store.Now())
+			reassessment.restartIfDue(r.cfg.Policy(), work.Configs, r.store.Now())
 			return errors.Join(r.endStranded(ctx, reassessment), r.reassessExclusively(ctx, reassessment))
 		}},
 		{name: "grants", every: r.cfg.SweepEvery, atStart: true, timeout: sweepTimeout, needed: hasGrants, run: (&grantWatch{r: r}).run},
@@ -72,9 +72,9 @@ func (r *Runner) loops(endpoints []db.EndpointSpec) []loop {
 		{name: "redeliver", every: r.cfg.SweepEvery, timeout: sweepTimeout, needed: hasRedeliveries, run: r.redeliver},
 		{name: "reencrypt", every: r.cfg.KeysEvery, timeout: keyCheckTimeout, run: r.scheduleReencryption},
 		// At start too, because the service may have been down for longer than its partitions last.
-		{name: "partitions", every: cleanupEvery, atStart: true, timeout: cleanupTimeout, run: r.cfg.Store.PrepareMonths},
+		{name: "partitions", every: cleanupEvery, atStart: true, timeout: cleanupTimeout, run: r.store.PrepareMonths},
 		{name: "cleanup", every: cleanupEvery, timeout: cleanupTimeout, run: func(ctx context.Context) error {
-			return errors.Join(r.cfg.Store.Forget(ctx, replayKept, db.KeysKept), r.cfg.Store.ForgetWaiting(ctx))
+			return errors.Join(r.store.Forget(ctx, replayKept, db.KeysKept), r.store.ForgetWaiting(ctx))
 		}},
 	}
 }
@@ -112,7 +112,7 @@ func (r *Runner) hasWork(ctx context.Context, l loop) bool {
 	if l.needed == nil {
 		return true
 	}
-	work, err := r.cfg.Store.PendingWork(ctx, 3*l.every) // a frequent loop would otherwise cause queries of its own
+	work, err := r.store.PendingWork(ctx, 3*l.every) // a frequent loop would otherwise cause queries of its own
 	return err != nil || l.needed(work)
 }
 

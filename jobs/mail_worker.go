@@ -13,7 +13,6 @@ import (
 	"countersign/db"
 	"countersign/internal/actions"
 	"countersign/internal/outbound/mailer"
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -116,18 +115,18 @@ func (r *Runner) insertMail(ctx context.Context, jobs []river.InsertManyParams) 
 // mail runs a mail job. Every attempt reads the ticket again, so nothing is sent for a ticket that has closed.
 func (r *Runner) mail(ctx context.Context, args mailArgs) error {
 	ref := db.Ref{ID: args.TicketID}
-	events, err := r.cfg.Store.Events(ctx, ref, args.Seq-1, maxLaterEvents)
+	events, err := r.store.Events(ctx, ref, args.Seq-1, maxLaterEvents)
 	if err != nil || len(events) == 0 {
 		return err
 	}
 	if args.Batch != nil {
 		return r.mailBatch(ctx, args, events[0])
 	}
-	t, err := r.cfg.Store.Ticket(ctx, ref)
+	t, err := r.store.Ticket(ctx, ref)
 	if err != nil {
 		return err
 	}
-	config, now := r.cfg.Policy(), r.cfg.Store.Now()
+	config, now := r.cfg.Policy(), r.store.Now()
 	route, wanted := mailer.Plan(config, t, events[0], events[1:], now)
 	dir := config.Directory().At(now)
 	switch {
@@ -145,12 +144,12 @@ func (r *Runner) mail(ctx context.Context, args mailArgs) error {
 
 // mailBatch mails the tickets of a batch that wait for the person now. The job's own ticket need not be among them.
 func (r *Runner) mailBatch(ctx context.Context, args mailArgs, e approvals.Event) error {
-	config, now, b := r.cfg.Policy(), r.cfg.Store.Now(), args.Batch
+	config, now, b := r.cfg.Policy(), r.store.Now(), args.Batch
 	if wait := b.Due.Sub(now); wait > 0 {
 		return river.JobSnooze(max(wait, minSnooze))
 	}
 	dir := config.Directory().At(now)
-	tickets, err := r.cfg.Store.OpenAtStage(ctx, b.Caller, b.Rule, b.Stage, maxMailedBatch)
+	tickets, err := r.store.OpenAtStage(ctx, b.Caller, b.Rule, b.Stage, maxMailedBatch)
 	tickets = slices.DeleteFunc(tickets, func(t approvals.Ticket) bool { return !slices.Contains(t.WaitingFor(dir), args.Person) })
 	if err != nil || len(tickets) == 0 || !config.SMTP.Configured() {
 		return err
@@ -158,7 +157,7 @@ func (r *Runner) mailBatch(ctx context.Context, args mailArgs, e approvals.Event
 	if !slices.ContainsFunc(tickets, func(t approvals.Ticket) bool { return !disturbs(t, e, args.Person, dir) }) {
 		return deferMail(e, dir, now)
 	}
-	if err := actions.AddCalls(ctx, unreleased.Of(r.cfg.Store), tickets, nil); err != nil {
+	if err := actions.AddCalls(ctx, r.store, tickets, nil); err != nil {
 		return err
 	}
 	return r.sendMail(ctx, config, e, mailer.RenderBatch(config, tickets, args.TicketID, e, dir.People[args.Person], mailer.Route{Fallback: b.Fallback}))
@@ -188,7 +187,7 @@ func (r *Runner) sendMail(ctx context.Context, config *policy.Config, e approval
 		return nil // the address was removed from the configuration
 	}
 	err := r.mailSender.Send(ctx, config, n)
-	if err != nil && r.cfg.Store.Now().Sub(e.At) > slowRetryAfter {
+	if err != nil && r.store.Now().Sub(e.At) > slowRetryAfter {
 		r.log.ErrorContext(ctx, "a mail has failed for hours; run countersign doctor --only smtp", slog.Any("error", err))
 		return river.JobSnooze(slowRetryWait)
 	}
@@ -198,7 +197,7 @@ func (r *Runner) sendMail(ctx context.Context, config *policy.Config, e approval
 // planMail inserts a job for each approver who has an address. A fallback first waits for Slack.
 func (r *Runner) planMail(ctx context.Context, t approvals.Ticket, e approvals.Event, route mailer.Route, dir approvals.Directory) error {
 	if route.Fallback {
-		if wait := route.Due.Sub(r.cfg.Store.Now()); wait > 0 {
+		if wait := route.Due.Sub(r.store.Now()); wait > 0 {
 			return river.JobSnooze(max(wait, minSnooze))
 		}
 		if delivered, err := r.deliveredInSlack(ctx, t, e.Seq); err != nil || delivered {
@@ -236,7 +235,7 @@ func (r *Runner) mailedBatchOf(ctx context.Context, t approvals.Ticket, e approv
 	if !r.cfg.Policy().Batches(t) {
 		return nil, nil
 	}
-	oldest, err := r.cfg.Store.OpenAtStage(ctx, t.Caller, t.Plan.Rule, t.Stage, 1)
+	oldest, err := r.store.OpenAtStage(ctx, t.Caller, t.Plan.Rule, t.Stage, 1)
 	if err != nil {
 		return nil, err
 	}
@@ -247,11 +246,11 @@ func (r *Runner) mailedBatchOf(ctx context.Context, t approvals.Ticket, e approv
 // deliveredInSlack reports whether the current stage has a card in Slack, and one of the event's thread notes, if it
 // has any, was posted or is no longer needed.
 func (r *Runner) deliveredInSlack(ctx context.Context, t approvals.Ticket, seq int64) (bool, error) {
-	cards, err := r.cfg.Store.Notified(ctx, t.ID, t.Stage)
+	cards, err := r.store.Notified(ctx, t.ID, t.Stage)
 	if err != nil || cards.Sent == 0 {
 		return false, err
 	}
-	_, posts, err := r.cfg.Store.Messages(ctx, []string{t.ID})
+	_, posts, err := r.store.Messages(ctx, []string{t.ID})
 	notes := slices.DeleteFunc(posts[t.ID], func(p db.Post) bool { return p.Kind != db.PostNote || p.Seq != seq })
 	done := func(p db.Post) bool { return p.State == db.PostSent || p.State == db.PostDropped }
 	return len(notes) == 0 || slices.ContainsFunc(notes, done), err

@@ -17,7 +17,7 @@ var errOutdated = errors.New("other processes have a newer configuration")
 // outdated reports whether a running process has a newer configuration than config, or config differs from the register of
 // accounts.
 func (r *Runner) outdated(ctx context.Context, config *policy.Config) (bool, error) {
-	newer, err := r.cfg.Store.NewerConfigs(ctx, config.Digest)
+	newer, err := r.store.NewerConfigs(ctx, config.Digest)
 	return len(newer) > 0 || unreleased.Of(config).Latest().Directory().Register.Differs(), err
 }
 
@@ -31,7 +31,7 @@ func (r *Runner) fireTimer(ctx context.Context, id string, verb timerVerb) error
 	if err != nil {
 		return err
 	}
-	_, err = advance(ctx, r.cfg.Store, id, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	_, err = advance(ctx, r.store, id, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		config, err := unreleased.Of(config).Agreed(t)
 		if err != nil && now.Before(t.ExpiresAt) {
 			return approvals.Transition{}, errOutdated

@@ -8,7 +8,7 @@ import (
 
 // pollQueues wakes the queues whose jobs came without a notification, or have become due.
 func (r *Runner) pollQueues(ctx context.Context) error {
-	work, err := r.cfg.Store.PendingWork(ctx, 0)
+	work, err := r.store.PendingWork(ctx, 0)
 	if err != nil {
 		work.Queues = kinds // each kind has its own queue
 	}

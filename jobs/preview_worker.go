@@ -36,7 +36,7 @@ const (
 // preview that cannot be read is recorded as failed, so that people are still asked.
 func (r *Runner) preview(ctx context.Context, args previewArgs) error {
 	var unproven error
-	t, err := r.cfg.Store.AdvanceProven(ctx, db.Ref{ID: args.TicketID}, func(_ approvals.Ticket, why error, _ time.Time) (approvals.Transition, error) {
+	t, err := r.store.AdvanceProven(ctx, db.Ref{ID: args.TicketID}, func(_ approvals.Ticket, why error, _ time.Time) (approvals.Transition, error) {
 		unproven = why
 		return approvals.Transition{}, nil
 	})
@@ -46,14 +46,14 @@ func (r *Runner) preview(ctx context.Context, args previewArgs) error {
 	if unproven != nil { // the path may have been edited
 		return fmt.Errorf("preview ticket %s: %w", t.ID, unproven)
 	}
-	if !r.cfg.Store.Now().Before(t.WakeAt) {
+	if !r.store.Now().Before(t.WakeAt) {
 		return r.fireTimer(ctx, t.ID, approvals.Ticket.Wake)
 	}
 	p, err := r.readPreview(ctx, t)
 	if err != nil {
 		return err
 	}
-	_, err = advance(ctx, r.cfg.Store, t.ID, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	_, err = advance(ctx, r.store, t.ID, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return t.RecordPreview(approvals.Actor{Kind: approvals.ActorWorker, Name: r.id, Via: "job"}, p, now)
 	})
 	return err
@@ -62,7 +62,7 @@ func (r *Runner) preview(ctx context.Context, args previewArgs) error {
 // readPreview applies the checks and limits of a call, and makes the GET. After an error, the job runs again.
 func (r *Runner) readPreview(ctx context.Context, t approvals.Ticket) (approvals.Preview, error) {
 	config := r.cfg.Policy()
-	if config.Digest != t.Plan.PolicyDigest && r.cfg.Store.Now().Sub(t.StageSince) < previewReloadWait {
+	if config.Digest != t.Plan.PolicyDigest && r.store.Now().Sub(t.StageSince) < previewReloadWait {
 		return approvals.Preview{}, river.JobSnooze(previewSnooze)
 	}
 	if why := r.previewObstacle(config, t); why != "" {
@@ -107,7 +107,7 @@ func (r *Runner) previewObstacle(config *policy.Config, t approvals.Ticket) stri
 		return "servers may read the call's path in more than one way"
 	case today.Rule != t.Plan.Rule || today.Preview == nil || today.Preview.Path != t.Plan.Preview.Path,
 		slices.ContainsFunc(today.Redact, func(rule string) bool { return !slices.Contains(t.Plan.Redact, rule) }),
-		!r.cfg.Store.CompatibleUpstream(t.Plan.UpstreamDigest, u.Digest):
+		!r.store.CompatibleUpstream(t.Plan.UpstreamDigest, u.Digest):
 		return "the configuration changed after the call was submitted"
 	}
 	return ""

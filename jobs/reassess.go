@@ -67,7 +67,7 @@ func (r *Runner) reassessExclusively(ctx context.Context, p *reassessPass) error
 	if outdated, err := r.outdated(bounded, p.config); err != nil || outdated {
 		return err
 	}
-	return r.cfg.Store.Exclusively(bounded, "reassess", func(ctx context.Context) error { return r.reassess(ctx, p) })
+	return r.store.Exclusively(bounded, "reassess", func(ctx context.Context) error { return r.reassess(ctx, p) })
 }
 
 // restartIfDue starts a new pass if a configuration has changed or a pass is due.
@@ -93,7 +93,7 @@ func reached(at, now time.Time) bool { return !at.IsZero() && !now.Before(at) }
 func (r *Runner) reassess(ctx context.Context, p *reassessPass) error {
 	for start := r.cfg.Now(); r.cfg.Now().Sub(start) < reassessFor && r.cfg.Policy() == p.config; {
 		began := r.cfg.Now()
-		page, last, err := r.cfg.Store.Open(ctx, p.after, reassessPageSize)
+		page, last, err := r.store.Open(ctx, p.after, reassessPageSize)
 		if err != nil {
 			return err
 		}
@@ -129,7 +129,7 @@ func (r *Runner) finishPass(ctx context.Context, p *reassessPass) {
 		p.next = shift
 	}
 	r.log.InfoContext(ctx, "reassessed open tickets", slog.String("policy", p.config.Digest), slog.Int("looked", p.checked),
-		slog.Int("changed", p.changed), slog.Int("failed", p.failed), slog.Float64("duration_ms", milliseconds(r.cfg.Store.Now().Sub(p.began))))
+		slog.Int("changed", p.changed), slog.Int("failed", p.failed), slog.Float64("duration_ms", milliseconds(r.store.Now().Sub(p.began))))
 }
 
 // missingCardPlanner is a Notifier that can bring the cards of open tickets up to date without an event. It redraws
@@ -174,7 +174,7 @@ func (r *Runner) reassessPage(ctx context.Context, p *reassessPass, page []appro
 
 // databaseTime reads the database's clock through an empty transition.
 func (r *Runner) databaseTime(ctx context.Context, id string) (now time.Time, err error) {
-	_, err = advance(ctx, r.cfg.Store, id, func(_ approvals.Ticket, at time.Time) (approvals.Transition, error) {
+	_, err = advance(ctx, r.store, id, func(_ approvals.Ticket, at time.Time) (approvals.Transition, error) {
 		now = at
 		return approvals.Transition{}, nil
 	})
@@ -200,7 +200,7 @@ func (r *Runner) reassessOne(ctx context.Context, config *policy.Config, t appro
 	if err != nil || tried.Empty() {
 		return false, ignoreRefusal(err)
 	}
-	_, err = advance(ctx, r.cfg.Store, t.ID, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	_, err = advance(ctx, r.store, t.ID, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		tried, err = reassessed(r.cfg.Policy(), t, now)
 		return tried, err
 	})

@@ -13,7 +13,7 @@ import (
 // time, so that approvers are asked again as soon as an approval lapses. start is when this run of the pass began.
 func (r *Runner) reassessApproved(ctx context.Context, p *reassessPass, start time.Time) error {
 	for {
-		ids, err := r.cfg.Store.ApprovedWaiting(ctx, p.waiting, strandedPage)
+		ids, err := r.store.ApprovedWaiting(ctx, p.waiting, strandedPage)
 		if err != nil {
 			return err
 		}
@@ -41,11 +41,11 @@ func (r *Runner) reassessApproved(ctx context.Context, p *reassessPass, start ti
 // reopenIfLapsed reopens one approved ticket that has lost an approval. It first refreshes the approvers, because a user
 // group whose members are not known yet looks empty.
 func (r *Runner) reopenIfLapsed(ctx context.Context, p *reassessPass, id string) error {
-	t, err := r.cfg.Store.Ticket(ctx, db.Ref{ID: id})
-	if err != nil || t.MayHaveBeenMade(r.cfg.Store.SetBack()) { // the restore loop ends such a ticket
+	t, err := r.store.Ticket(ctx, db.Ref{ID: id})
+	if err != nil || t.MayHaveBeenMade(r.store.SetBack()) { // the restore loop ends such a ticket
 		return err
 	}
-	now := r.cfg.Store.Now()
+	now := r.store.Now()
 	if tried, _ := reassessed(p.config, t, now); tried.Empty() {
 		return nil
 	}

@@ -22,7 +22,7 @@ func (r *Runner) endStranded(ctx context.Context, p *reassessPass) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, sweepTimeout)
 	defer cancel()
-	if err := r.cfg.Store.RecordUpstreams(ctx, p.config.Upstreams); err != nil {
+	if err := r.store.RecordUpstreams(ctx, p.config.Upstreams); err != nil {
 		return err
 	}
 	for after := ""; ; {
@@ -45,7 +45,7 @@ func (r *Runner) endStranded(ctx context.Context, p *reassessPass) error {
 // listStranded returns the next page of stranded tickets, or none if a newer configuration is running. It checks that
 // second, so that it also sees a configuration that was loaded while the page was read.
 func (r *Runner) listStranded(ctx context.Context, config *policy.Config, after string) ([]string, error) {
-	ids, err := r.cfg.Store.Stranded(ctx, config.Upstreams, after, strandedPage)
+	ids, err := r.store.Stranded(ctx, config.Upstreams, after, strandedPage)
 	if err != nil || len(ids) == 0 {
 		return nil, err
 	}
@@ -58,7 +58,7 @@ func (r *Runner) listStranded(ctx context.Context, config *policy.Config, after 
 // endStrandedTicket ends one ticket. Only an unavailable database is an error, so one bad ticket does not block the rest.
 func (r *Runner) endStrandedTicket(ctx context.Context, config *policy.Config, id string) error {
 	ended := false
-	_, err := advance(ctx, r.cfg.Store, id, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	_, err := advance(ctx, r.store, id, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		if ended = r.cfg.Policy().Digest == config.Digest; !ended {
 			return approvals.Transition{}, nil // the next pass checks it against the new configuration
 		}

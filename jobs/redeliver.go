@@ -5,7 +5,7 @@ import "context"
 // redeliver continues the bulk redeliveries of callbacks. Their progress is in the database, so any process can do it.
 func (r *Runner) redeliver(ctx context.Context) error {
 	for ctx.Err() == nil {
-		more, err := r.cfg.Store.RecoverOn(ctx)
+		more, err := r.store.RecoverOn(ctx)
 		if ctx.Err() == nil && (err != nil || !more) {
 			return err
 		}

@@ -27,7 +27,7 @@ const (
 
 // scheduleReencryption inserts the reencrypt job once the keyset has a new primary key and every process uses it.
 func (r *Runner) scheduleReencryption(ctx context.Context) error {
-	due, err := r.cfg.Store.ReencryptionDue(ctx, r.cfg.KeysSettled)
+	due, err := r.store.ReencryptionDue(ctx, r.cfg.KeysSettled)
 	if err == nil && due {
 		_, err = r.river.Insert(ctx, ReencryptArgs{}, nil)
 	}

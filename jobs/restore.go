@@ -28,7 +28,7 @@ type restoreWatch struct {
 }
 
 func (w *restoreWatch) run(ctx context.Context) error {
-	store := w.r.cfg.Store
+	store := w.r.store
 	shown := store.SetBack()
 	setBack, stopped, err := store.LastRestoreStop(ctx)
 	if shown.After(setBack) && w.unsureSince.IsZero() {
@@ -69,7 +69,7 @@ func (w *restoreWatch) run(ctx context.Context) error {
 // eachPage passes the ids of the unfinished tickets that were created before one time, and changed since another, to visit.
 func (w *restoreWatch) eachPage(ctx context.Context, before, changedSince time.Time, visit func(ids []string) error) error {
 	for after := ""; ; {
-		ids, err := w.r.cfg.Store.UnfinishedBefore(ctx, before, changedSince, after, sweepBatch)
+		ids, err := w.r.store.UnfinishedBefore(ctx, before, changedSince, after, sweepBatch)
 		if err != nil || len(ids) == 0 {
 			return err
 		}
@@ -82,7 +82,7 @@ func (w *restoreWatch) eachPage(ctx context.Context, before, changedSince time.T
 
 // redraw renders the cards of tickets again, although the tickets have not changed.
 func (r *Runner) redraw(ctx context.Context, ids []string) error {
-	if err := r.cfg.Store.RefreshCards(ctx, ids); err != nil {
+	if err := r.store.RefreshCards(ctx, ids); err != nil {
 		return err
 	}
 	updates := make([]approvals.Effect, 0, len(ids)) // for batches and Home tabs
@@ -95,7 +95,7 @@ func (r *Runner) redraw(ctx context.Context, ids []string) error {
 // endRestored ends a ticket if it was approved before a restore. Only an unavailable database is an error, so one bad
 // ticket does not block the rest.
 func (r *Runner) endRestored(ctx context.Context, id string, setBack time.Time) error {
-	_, err := advance(ctx, r.cfg.Store, id, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	_, err := advance(ctx, r.store, id, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return t.Doubt(setBack, now)
 	})
 	if errors.Is(err, db.ErrUnavailable) || ctx.Err() != nil {

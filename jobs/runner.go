@@ -18,12 +18,14 @@ import (
 	"countersign/internal/deadline"
 	"countersign/internal/execute"
 	"countersign/internal/outbound/mailer"
+	"countersign/internal/store"
 	"countersign/internal/upstream"
 )
 
 // Runner runs the jobs and the background loops of one worker process.
 type Runner struct {
 	cfg      Config
+	store    *store.Store
 	id       string // the worker id in claims, heartbeats and River's jobs
 	log      *slog.Logger
 	river    *river.Client[pgx.Tx]
@@ -60,7 +62,7 @@ func New(c Config) (*Runner, error) {
 		return nil, fmt.Errorf("generate worker id: %w", err)
 	}
 	r := &Runner{
-		cfg: c, id: "worker_" + id.String(), log: c.Logger,
+		cfg: c, store: store.Of(c.Store), id: "worker_" + id.String(), log: c.Logger,
 		failureSlots:  make(semaphore, maxFailureWrites),
 		unreachable:   unreachableEndpoints{newCache[string, time.Time](maxUnreachable)},
 		policyChanged: make(chan struct{}, 1),
@@ -145,7 +147,7 @@ func (r *Runner) Stop(ctx context.Context) error {
 	r.running.Wait()
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), deadline.Of(2*time.Second))
 	defer cancel()
-	return errors.Join(err, r.cfg.Store.Retire(last, r.id))
+	return errors.Join(err, r.store.Retire(last, r.id))
 }
 
 func newCache[K comparable, V any](size int) *lru.Cache[K, V] {

@@ -30,7 +30,7 @@ type sweepLock struct {
 // for as long as its connection lasts, so after one lease this process sweeps without it.
 func (r *Runner) sweepExclusively(ctx context.Context, t *sweepLock) error {
 	locked := false
-	err := r.cfg.Store.Exclusively(ctx, "sweep", func(ctx context.Context) error {
+	err := r.store.Exclusively(ctx, "sweep", func(ctx context.Context) error {
 		locked = true
 		return r.sweep(ctx)
 	})
@@ -57,7 +57,7 @@ func (r *Runner) sweep(ctx context.Context) error {
 		r.executor.SweepOrder(ctx),
 		r.announceDelays(ctx),
 		r.sweepDeliveries(ctx),
-		r.cfg.Store.Promote(ctx, kindExecute, promoteAfter, promotePerSweep),
+		r.store.Promote(ctx, kindExecute, promoteAfter, promotePerSweep),
 		r.dismissSilent(ctx),
 	)
 	// After a restore from backup, live workers may not have sent a heartbeat yet.
@@ -69,13 +69,13 @@ func (r *Runner) sweep(ctx context.Context) error {
 
 // releaseOrphanedClaims releases the claims of dead workers.
 func (r *Runner) releaseOrphanedClaims(ctx context.Context) error {
-	claims, err := r.cfg.Store.Orphans(ctx, sweepBatch)
+	claims, err := r.store.Orphans(ctx, sweepBatch)
 	return errors.Join(err, r.abandon(ctx, r.notExecuting(claims)))
 }
 
 // releaseOwnClaims releases this process's claims that it is no longer executing.
 func (r *Runner) releaseOwnClaims(ctx context.Context) error {
-	claims, err := r.cfg.Store.ClaimsOf(ctx, r.id)
+	claims, err := r.store.ClaimsOf(ctx, r.id)
 	return errors.Join(err, r.abandon(ctx, r.notExecuting(claims)))
 }
 
@@ -93,7 +93,7 @@ func (r *Runner) notExecuting(claims []db.Claim) []db.Claim {
 func (r *Runner) abandon(ctx context.Context, claims []db.Claim) error {
 	var errs []error
 	for _, c := range claims {
-		t, err := advance(ctx, r.cfg.Store, c.TicketID, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		t, err := advance(ctx, r.store, c.TicketID, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			return t.Abandon(c.Epoch, now)
 		})
 		if err == nil {
@@ -106,8 +106,8 @@ func (r *Runner) abandon(ctx context.Context, claims []db.Claim) error {
 }
 
 func (r *Runner) fireOverdueTimers(ctx context.Context) error {
-	ids, err := r.cfg.Store.Overdue(ctx, r.cfg.OverdueGrace, sweepBatch)
-	retries, retriesErr := r.cfg.Store.OverdueRetries(ctx, sweepBatch)
+	ids, err := r.store.Overdue(ctx, r.cfg.OverdueGrace, sweepBatch)
+	retries, retriesErr := r.store.OverdueRetries(ctx, sweepBatch)
 	errs := []error{err, retriesErr}
 	for _, id := range append(ids, retries...) {
 		if err := r.fireTimer(ctx, id, approvals.Ticket.Wake); !errors.Is(err, errOutdated) {
@@ -119,7 +119,7 @@ func (r *Runner) fireOverdueTimers(ctx context.Context) error {
 
 // replaceLostJobs inserts execute jobs for executable tickets that have none.
 func (r *Runner) replaceLostJobs(ctx context.Context) error {
-	ids, err := r.cfg.Store.Unstarted(ctx, r.cfg.UnstartedGrace, sweepBatch)
+	ids, err := r.store.Unstarted(ctx, r.cfg.UnstartedGrace, sweepBatch)
 	if err != nil {
 		return err
 	}

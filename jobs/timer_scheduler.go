@@ -23,7 +23,7 @@ const (
 func (r *Runner) timerScheduler() func(context.Context) error {
 	var last approvals.Ticket
 	return func(ctx context.Context) error {
-		return r.cfg.Store.Exclusively(ctx, "alarm", func(ctx context.Context) error { return r.enqueueDueTimers(ctx, &last) })
+		return r.store.Exclusively(ctx, "alarm", func(ctx context.Context) error { return r.enqueueDueTimers(ctx, &last) })
 	}
 }
 
@@ -31,7 +31,7 @@ func (r *Runner) timerScheduler() func(context.Context) error {
 // job. After a full batch, the next run continues behind last. Timers whose jobs keep failing therefore do not block
 // the others.
 func (r *Runner) enqueueDueTimers(ctx context.Context, last *approvals.Ticket) error {
-	due, err := r.cfg.Store.Due(ctx, *last, timerBatch)
+	due, err := r.store.Due(ctx, *last, timerBatch)
 	if err != nil {
 		return err
 	}

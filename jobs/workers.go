@@ -74,8 +74,8 @@ func (r *Runner) riverConfig() *river.Config {
 // a case in jobFor and a queue in riverConfig.
 func (r *Runner) workers() *river.Workers {
 	notifier := newNotifyWorker(mailingNotifier{r})
-	timers := timerWorker{store: r.cfg.Store, fire: r.fireTimer}
-	keys := reencryptWorker{store: r.cfg.Store, settled: r.cfg.KeysSettled, id: r.id, now: r.cfg.Now, log: r.log}
+	timers := timerWorker{store: r.store, fire: r.fireTimer}
+	keys := reencryptWorker{store: r.store, settled: r.cfg.KeysSettled, id: r.id, now: r.cfg.Now, log: r.log}
 	w := river.NewWorkers()
 	river.AddWorker(w, work(r, notifier.notify))
 	river.AddWorker(w, work(r, notifier.notifyAll))
@@ -101,7 +101,7 @@ type worker[A river.JobArgs] struct {
 }
 
 func work[A river.JobArgs](r *Runner, f func(context.Context, A) error) *worker[A] {
-	return &worker[A]{f: f, dbNow: r.cfg.Store.Now, riverNow: r.riverNow}
+	return &worker[A]{f: f, dbNow: r.store.Now, riverNow: r.riverNow}
 }
 
 // minSnooze keeps a job that is almost due from spinning.

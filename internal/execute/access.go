@@ -15,7 +15,6 @@ import (
 	"countersign/egress"
 	"countersign/internal/call/accesscall"
 	"countersign/internal/incident"
-	"countersign/internal/unreleased"
 	"countersign/internal/upstream"
 	"countersign/policy"
 )
@@ -71,10 +70,10 @@ func (e *Executor) BeginAccess(ctx context.Context, request accesscall.Request) 
 	a := &accessCall{e: e, request: request}
 	a.Admission, err = e.Admit(ctx, request.Config, request.Record.Upstream, request.Record.Caller)
 	if err == nil {
-		a.record, err = e.Store.RecordAccess(ctx, request.Record)
+		a.record, err = e.store.RecordAccess(ctx, request.Record)
 	}
 	if full, ok := errors.AsType[*db.NoRoomError](err); ok && full.Open {
-		e.noteLoss(&incident.Observation{Upstream: request.Record.Upstream, At: e.Store.Now(), Cause: incident.BreakerOpen})
+		e.noteLoss(&incident.Observation{Upstream: request.Record.Upstream, At: e.store.Now(), Cause: incident.BreakerOpen})
 	}
 	if err != nil {
 		go a.Release(db.Nothing) // the database may be down, and the client is waiting
@@ -115,7 +114,7 @@ func (a *accessCall) send(ctx context.Context, sink accesscall.Sink) error {
 // noteLoss counts a call without a ticket for its upstream's incident, if the observation is a failure. observation may be nil.
 func (e *Executor) noteLoss(seen *incident.Observation) {
 	if loss := seen.AllowedLoss(); loss != nil {
-		unreleased.Of(e.Store).Observe(*loss)
+		e.store.Observe(*loss)
 	}
 }
 

@@ -11,7 +11,6 @@ import (
 	"countersign/db"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/story"
-	"countersign/internal/unreleased"
 	"countersign/internal/upstream"
 	"countersign/jobs/crashpoint"
 	"countersign/policy"
@@ -193,7 +192,7 @@ func (x *execution) record(ctx context.Context) {
 
 // receipt returns the approval receipt for the upstream. If there is none, the call is sent without it.
 func (x *execution) receipt() string {
-	receipt, err := x.e.Store.ReceiptBefore(x.ticket)
+	receipt, err := x.e.store.ReceiptBefore(x.ticket)
 	if err != nil || receipt == "" {
 		x.e.Log.Warn("the receipt is unavailable, so the call is sent without it", slog.String("ticket_id", x.id), slog.Any("error", err))
 	}
@@ -264,6 +263,6 @@ func (x *execution) finish(ctx context.Context, outcome approvals.Outcome, evide
 func (x *execution) endCall(ctx context.Context, evidence attemptEvidence, decide db.Decide) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
 	defer cancel()
-	_, err := unreleased.Of(x.e.Store).EndAttempt(ctx, x.id, x.lanes, evidence.health, evidence.Evidence, decide)
+	_, err := x.e.store.EndAttempt(ctx, x.id, x.lanes, evidence.health, evidence.Evidence, decide)
 	return err
 }

@@ -12,6 +12,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/concurrency/ratelimit"
+	"countersign/internal/store"
 	"countersign/internal/upstream"
 	"countersign/policy"
 )
@@ -54,6 +55,8 @@ func (s *SnoozeError) Error() string { return "the call is postponed for " + s.F
 // Executor sends the calls of one process. It is safe for concurrent use.
 type Executor struct {
 	Config
+	store *store.Store
+
 	// MaxPostpone is the longest snooze of a postponed call. BeginTimeout bounds the quick retries to commit a send
 	// intent; late_intent.go takes over after them. DirectTimeout is Timeout for a direct or late call. Tests shorten
 	// them before Start.
@@ -78,7 +81,7 @@ type Executor struct {
 func New(c Config) *Executor {
 	times, _ := lru.New[string, postponedTimes](maxPostponed) // fails only for a size below 1
 	return &Executor{
-		Config: c, MaxPostpone: maxPostpone, BeginTimeout: beginTimeout, DirectTimeout: Timeout, postponed: postponedTickets{times},
+		Config: c, store: store.Of(c.Store), MaxPostpone: maxPostpone, BeginTimeout: beginTimeout, DirectTimeout: Timeout, postponed: postponedTickets{times},
 		jobShares: newShares(maxShare, shareWait), directShares: newShares(min(maxShare, c.Executions), 0), accessShares: newShares(maxAccessCalls, 0),
 		memory: newResponseMemory(), queueTimer: newQueueTimer(), queueLog: ratelimit.New[string](maxLoggedLanes),
 	}

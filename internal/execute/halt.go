@@ -29,7 +29,7 @@ func (e *Executor) callsHalted(ctx context.Context) bool {
 	}
 	ctx, cancel := context.WithTimeout(ctx, deadline.Of(killSwitchTimeout))
 	defer cancel()
-	found, err := e.Store.Switch(ctx)
+	found, err := e.store.Switch(ctx)
 	if err != nil {
 		return true
 	}

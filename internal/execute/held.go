@@ -25,7 +25,7 @@ func (e *Executor) leftToHolder(ctx context.Context, id string) bool {
 	if !slices.ContainsFunc(e.Policy().Upstreams, func(u policy.Upstream) bool { return u.Preset != "" }) {
 		return false
 	}
-	held, err := e.Store.Held(ctx, id, deadline.Of(heldGrace))
+	held, err := e.store.Held(ctx, id, deadline.Of(heldGrace))
 	if err != nil {
 		e.Log.WarnContext(ctx, "cannot tell whether a client is waiting for a call", slog.String("ticket_id", id), slog.Any("error", err))
 	}

@@ -70,7 +70,7 @@ func (x *execution) result(ctx context.Context) result {
 		r.need = needRequest
 	case errors.As(x.err, &refusal):
 		if refusal.Code == approvals.CodeNotDue { // the limit lets the job notice that retry_on was removed
-			r.need, r.snooze = needSnooze, min(max(refusal.DueAt.Sub(e.Store.Now()), minQueueDelay), e.MaxPostpone)
+			r.need, r.snooze = needSnooze, min(max(refusal.DueAt.Sub(e.store.Now()), minQueueDelay), e.MaxPostpone)
 		}
 	case errors.Is(x.err, db.ErrLogHeld), errors.Is(x.err, db.ErrHalted), errors.Is(x.err, notready.ErrEventKeyMissing):
 		e.Log.ErrorContext(ctx, "a call is not made while calls are blocked; it will be retried", slog.String("ticket_id", x.id), slog.Any("error", x.err))

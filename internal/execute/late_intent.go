@@ -14,7 +14,6 @@ import (
 	"countersign/internal/deadline"
 	"countersign/internal/outcome"
 	"countersign/internal/postgres/notready"
-	"countersign/internal/unreleased"
 )
 
 // A call leaves right after its checks. If anything comes between them, such as an outage of the database, the send intent
@@ -40,7 +39,7 @@ func (x *execution) findIntent(ctx context.Context) {
 	var t approvals.Ticket
 	err := x.e.untilAvailable(ctx, func(ctx context.Context) (err error) {
 		// Advance locks the ticket, and so waits for a commit that is still in progress.
-		t, err = x.e.Store.Advance(ctx, db.Ref{ID: x.id}, func(approvals.Ticket, time.Time) (approvals.Transition, error) {
+		t, err = x.e.store.Advance(ctx, db.Ref{ID: x.id}, func(approvals.Ticket, time.Time) (approvals.Transition, error) {
 			return approvals.Transition{}, nil
 		})
 		return err
@@ -61,7 +60,7 @@ func (x *execution) sendLate(ctx context.Context) {
 		if x.err == nil {
 			x.send(x.renew(ctx))
 		}
-		overdue := !x.e.Store.Now().Before(x.ticket.ExecuteBy) && !mayHaveCommitted(x.err) // an outage may hide a restore
+		overdue := !x.e.store.Now().Before(x.ticket.ExecuteBy) && !mayHaveCommitted(x.err) // an outage may hide a restore
 		if !isTemporary(x.err) || x.e.Stopping() || overdue {
 			return
 		}
@@ -101,7 +100,7 @@ func (x *execution) lastCheck(ctx context.Context) error {
 func (x *execution) recheck(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
 	defer cancel()
-	t, err := unreleased.Of(x.e.Store).RecheckIntent(ctx, x.id, func(t approvals.Ticket, verify func() error, now time.Time) (approvals.Transition, error) {
+	t, err := x.e.store.RecheckIntent(ctx, x.id, func(t approvals.Ticket, verify func() error, now time.Time) (approvals.Transition, error) {
 		d, err := x.decide(ctx, decision{}, t, verify, now)
 		return d.transition, err
 	})

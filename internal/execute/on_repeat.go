@@ -19,7 +19,7 @@ var errNoRequest = errors.New("no request is waiting for the call")
 // that cannot use [Executor.Direct]. The permission lasts a few seconds, so the request must renew it while it waits. It
 // works without Start.
 func (e *Executor) RequestSend(ctx context.Context, ticketID string) error {
-	job := Job{TicketID: ticketID, RequestedUntil: e.Store.Now().Add(requestedFor)}
+	job := Job{TicketID: ticketID, RequestedUntil: e.store.Now().Add(requestedFor)}
 	if err := e.Enqueue(ctx, job); err != nil {
 		return fmt.Errorf("ask a worker to send ticket %s: %w", ticketID, err)
 	}

@@ -48,19 +48,19 @@ func (x *execution) mayAwaitOutage(t approvals.Ticket, now time.Time) bool {
 
 // checkOutage postpones a call that was claimed before, while its outage lasts.
 func (x *execution) checkOutage(ctx context.Context, t approvals.Ticket) error {
-	now := x.e.Store.Now()
+	now := x.e.store.Now()
 	if t.Epoch == 0 || !due(t, now) || !x.mayAwaitOutage(t, now) {
 		return nil
 	}
 	u, ok := x.e.Policy().Upstream(t.Call.Upstream)
-	if !ok || !x.e.Store.CompatibleUpstream(t.Plan.UpstreamDigest, u.Digest) {
+	if !ok || !x.e.store.CompatibleUpstream(t.Plan.UpstreamDigest, u.Digest) {
 		return nil // the claim refuses the call
 	}
 	if stopped := x.e.Sender.Stopped(ctx); stopped != nil {
 		return nil //nolint:nilerr // the claim reports the stop, and no program may run during one
 	}
 	postpone := func(reason approvals.Delay, cause error) error {
-		return &postponement{reason: reason, cause: cause, limit: max(untilFinalAttempt(t, x.e.Store.Now()), time.Millisecond), offer: true}
+		return &postponement{reason: reason, cause: cause, limit: max(untilFinalAttempt(t, x.e.store.Now()), time.Millisecond), offer: true}
 	}
 	if err := x.e.Sender.CheckCredentials(ctx, u); err != nil {
 		return postpone(approvals.DelayCredential, err)
@@ -76,5 +76,5 @@ func (x *execution) checkOutage(ctx context.Context, t approvals.Ticket) error {
 
 // metOutage reports whether a claimed call has met an outage, and is to be tried again later.
 func (x *execution) metOutage() bool {
-	return outageOf(x.ticket, x.got) != "" && x.mayAwaitOutage(x.ticket, x.e.Store.Now())
+	return outageOf(x.ticket, x.got) != "" && x.mayAwaitOutage(x.ticket, x.e.store.Now())
 }

@@ -48,7 +48,7 @@ func (e *Executor) postpone(ctx context.Context, id string, p *postponement) res
 		times.offered = now
 	}
 	e.postponed.times.Add(id, times)
-	if err := e.Store.NoteDelay(ctx, id, p.reason); err != nil {
+	if err := e.store.NoteDelay(ctx, id, p.reason); err != nil {
 		e.Log.WarnContext(ctx, "cannot record why a call waits", slog.String("ticket_id", id), slog.Any("error", err))
 	}
 	if p.offer && now.Sub(times.offered) < offerFor {
@@ -59,7 +59,7 @@ func (e *Executor) postpone(ctx context.Context, id string, p *postponement) res
 
 // processesDiffer reports whether the running processes have different configurations or keys.
 func (e *Executor) processesDiffer(ctx context.Context) bool {
-	all, err := e.Store.Processes(ctx)
+	all, err := e.store.Processes(ctx)
 	if err != nil {
 		e.Log.WarnContext(ctx, "cannot check whether other processes have another configuration", slog.Any("error", err))
 	}

@@ -37,14 +37,14 @@ func (x *execution) prepare(ctx context.Context) error {
 	if err != nil || !claimable(t) {
 		return nil // the claim fails in the same way, or the ticket has just changed
 	}
-	if !x.client.mayStart(t, x.e.Store.Now()) {
+	if !x.client.mayStart(t, x.e.store.Now()) {
 		return errNoRequest // without a connection to the upstream
 	}
-	if t.AwaitsRetry() && x.e.Store.Now().Add(dueSoon).Before(t.DueAt()) {
+	if t.AwaitsRetry() && x.e.store.Now().Add(dueSoon).Before(t.DueAt()) {
 		return nil // the claim says how long to wait, or ends the ticket if retry_on was removed
 	}
 	if !direct && t.AwaitsRequest() { // the job started in time, so the work below must not use up the permission
-		x.client.requestedUntil = x.e.Store.Now().Add(freshTimeout)
+		x.client.requestedUntil = x.e.store.Now().Add(freshTimeout)
 	}
 	if err := x.takeShare(ctx, t); err != nil {
 		return err
@@ -64,7 +64,7 @@ func (x *execution) prepare(ctx context.Context) error {
 // takeShare takes a place among this process's calls to the ticket's upstream, and the memory for its response. Or it
 // postpones the call.
 func (x *execution) takeShare(ctx context.Context, t approvals.Ticket) error {
-	now := x.e.Store.Now()
+	now := x.e.store.Now()
 	if !due(t, now) {
 		return nil
 	}
@@ -88,21 +88,21 @@ func (x *execution) takeShare(ctx context.Context, t approvals.Ticket) error {
 // readTicket returns the ticket to prepare for. A ticket that this process has just approved needs no query, because
 // the claim reads it again under its lock.
 func (x *execution) readTicket(ctx context.Context) (approvals.Ticket, error) {
-	if t, ok := x.e.Store.CachedTicket(x.id); ok && claimable(t) && x.e.Store.Now().Sub(t.UpdatedAt) < maxCachedAge {
+	if t, ok := x.e.store.CachedTicket(x.id); ok && claimable(t) && x.e.store.Now().Sub(t.UpdatedAt) < maxCachedAge {
 		return t, nil
 	}
-	return x.e.Store.Ticket(ctx, db.Ref{ID: x.id})
+	return x.e.store.Ticket(ctx, db.Ref{ID: x.id})
 }
 
 // hasStaleConfig reports whether a refusal of the ticket may come only from this process's outdated configuration. Either
 // the ticket comes from a newer one, or this one would take an approval away.
 func (e *Executor) hasStaleConfig(ctx context.Context, t approvals.Ticket) bool {
 	config := e.Policy()
-	reopening, _ := t.Reassess(config.Directory(), e.Store.Now())
+	reopening, _ := t.Reassess(config.Directory(), e.store.Now())
 	if t.Plan.PolicyDigest == config.Digest && reopening.Empty() {
 		return false
 	}
-	newer, err := e.Store.NewerConfigs(ctx, config.Digest)
+	newer, err := e.store.NewerConfigs(ctx, config.Digest)
 	if err != nil {
 		e.Log.WarnContext(ctx, "cannot check whether other processes have a newer configuration", slog.Any("error", err))
 	}

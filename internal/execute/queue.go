@@ -68,7 +68,7 @@ func (e *Executor) dequeue(ctx context.Context, lanes []db.Lane) (out []string, 
 		if l.Pausable {
 			continue // only time makes room in it
 		}
-		ids, err := e.Store.TakeWaiting(bounded, l.Name(), 1)
+		ids, err := e.store.TakeWaiting(bounded, l.Name(), 1)
 		if err != nil {
 			return out, err
 		}
@@ -107,9 +107,9 @@ func (e *Executor) noteQueued(ctx context.Context, full *db.NoRoomError) {
 // rate limit refills or a circuit breaker allows a trial. It also inserts jobs for queued calls past their deadline,
 // which fail them.
 func (e *Executor) SweepQueues(ctx context.Context) error {
-	over, failed := e.Store.TakeOverdue(ctx, sweepBatch)
+	over, failed := e.store.TakeOverdue(ctx, sweepBatch)
 	e.enqueueExecute(ctx, over)
-	lines, now, err := e.Store.Lines(ctx)
+	lines, now, err := e.store.Lines(ctx)
 	errs, config := []error{failed, err}, e.Policy()
 	for _, line := range lines {
 		n, wait := line.Room(upstream.LaneNamed(config, line.Lane), now, sweepBatch)
@@ -117,7 +117,7 @@ func (e *Executor) SweepQueues(ctx context.Context) error {
 		if n == 0 {
 			continue
 		}
-		ids, err := e.Store.TakeWaiting(ctx, line.Lane, n)
+		ids, err := e.store.TakeWaiting(ctx, line.Lane, n)
 		errs = append(errs, err)
 		e.enqueueExecute(ctx, ids)
 	}
@@ -126,7 +126,7 @@ func (e *Executor) SweepQueues(ctx context.Context) error {
 
 // SweepOrder inserts jobs for the calls that waited for an earlier one, if that has ended without a worker.
 func (e *Executor) SweepOrder(ctx context.Context) error {
-	ids, err := e.Store.TakeUnblocked(ctx, sweepBatch)
+	ids, err := e.store.TakeUnblocked(ctx, sweepBatch)
 	e.enqueueExecute(ctx, ids)
 	return err
 }

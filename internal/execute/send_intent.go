@@ -64,7 +64,7 @@ func (x *execution) commit(ctx context.Context) error {
 		}
 		return last.claim.lanes
 	}
-	t, err := x.e.Store.Claim(ctx, x.id, lanes, decide)
+	t, err := x.e.store.Claim(ctx, x.id, lanes, decide)
 
 	// A lost connection may hide a successful commit. Nothing has been sent yet, so it is safe to try again. That locks the
 	// ticket, and so waits for a commit that is still in progress.
@@ -72,7 +72,7 @@ func (x *execution) commit(ctx context.Context) error {
 	defer cancel()
 	for errors.Is(err, db.ErrUnavailable) && (x.stage != unclaimed || last.intent) && retry.Err() == nil {
 		sleep.For(retry, commitRetry)
-		t, err = x.e.Store.Claim(retry, x.id, lanes, decide)
+		t, err = x.e.store.Claim(retry, x.id, lanes, decide)
 		if err == nil && last.intent { // its connection and its credential have waited too
 			err = errLateIntent
 		}
@@ -231,7 +231,7 @@ func (x *execution) refuse(t approvals.Ticket, d decision, refusal error, now ti
 func (x *execution) digest(c claim, t approvals.Ticket, config *policy.Config) string {
 	current, _ := config.Upstream(t.Call.Upstream) // a removed upstream has an empty digest
 	for _, u := range []policy.Upstream{current, c.call.Upstream} {
-		if !x.e.Store.CompatibleUpstream(t.Plan.UpstreamDigest, u.Digest) {
+		if !x.e.store.CompatibleUpstream(t.Plan.UpstreamDigest, u.Digest) {
 			return t.Binding(u.Digest).Digest()
 		}
 	}

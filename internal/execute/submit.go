@@ -24,7 +24,7 @@ const directWithin = 10 * time.Second
 func (e *Executor) SubmitDirect(ctx context.Context, req db.SubmitRequest) (db.SubmitResult, error) {
 	s := req.Submission
 	if !req.Direct || s.Supersedes != "" || len(upstream.Lanes(e.Policy(), s.Call.Upstream, s.Caller)) > 0 {
-		return e.Store.Submit(ctx, req)
+		return e.store.Submit(ctx, req)
 	}
 	d := e.newDirectCall(ctx, s.ID)
 	d.submit = &req
@@ -36,7 +36,7 @@ func (e *Executor) SubmitDirect(ctx context.Context, req db.SubmitRequest) (db.S
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		result, err = e.Store.SubmitAndBegin(ctx, req, d.decideAtOpen)
+		result, err = e.store.SubmitAndBegin(ctx, req, d.decideAtOpen)
 	}()
 	select {
 	case <-ended:
@@ -135,6 +135,6 @@ func (d *directCall) runWithoutClient() {
 
 // awaitSubmit waits for the transaction of a submit that has returned an error. Any send intent of it is late.
 func (x *execution) awaitSubmit(ctx context.Context) error {
-	err := x.e.untilAvailable(ctx, func(ctx context.Context) error { return x.e.Store.AwaitSubmit(ctx, *x.submit) })
+	err := x.e.untilAvailable(ctx, func(ctx context.Context) error { return x.e.store.AwaitSubmit(ctx, *x.submit) })
 	return cmp.Or(err, errLateIntent)
 }

@@ -90,7 +90,7 @@ func (s *Sender) Admit(ctx context.Context, config *policy.Config, upstream, cal
 	u, _ := config.Upstream(upstream)
 	deadline := s.cfg.Now().Add(min(maxAdmitWait, u.Timeout))
 	for poll := minAdmitPoll; ; poll = min(2*poll, maxAdmitPoll) {
-		err := s.cfg.Store.AdmitAccess(ctx, slot)
+		err := s.store.AdmitAccess(ctx, slot)
 		full, isFull := errors.AsType[*db.NoRoomError](err)
 		if !isFull {
 			return slot, err
@@ -110,7 +110,7 @@ func (s *Sender) Admit(ctx context.Context, config *policy.Config, upstream, cal
 func (s *Sender) Release(ctx context.Context, slot db.AccessSlot, health db.CallHealth) bool {
 	for len(slot.Lanes) > 0 && ctx.Err() == nil {
 		bounded, cancel := context.WithTimeout(ctx, releaseTimeout)
-		err := s.cfg.Store.ReleaseAccess(bounded, slot, health)
+		err := s.store.ReleaseAccess(bounded, slot, health)
 		if cancel(); err == nil {
 			return true
 		}

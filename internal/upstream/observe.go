@@ -9,13 +9,12 @@ import (
 	"countersign/egress"
 	"countersign/internal/call/preset"
 	"countersign/internal/incident"
-	"countersign/internal/unreleased"
 )
 
 // observe returns what an attempt has shown about its upstream, or nil if it has shown nothing.
 func (s *Sender) observe(ctx context.Context, c *Call, got Result, began time.Time) *incident.Observation {
 	seen := &incident.Observation{
-		Upstream: c.Upstream.Name, Began: began, At: s.cfg.Store.Now(), Path: incident.PathOf(c.Request.Method, c.Request.Path),
+		Upstream: c.Upstream.Name, Began: began, At: s.store.Now(), Path: incident.PathOf(c.Request.Method, c.Request.Path),
 		Success: got.Success, Status: got.Status, Cause: causeOf(got.Status), Unsent: got.Kind == egress.NotSent,
 	}
 	switch class := got.ErrorClass; {
@@ -74,8 +73,8 @@ func rejectsCredential(ctx context.Context, c *Call, got Result) bool {
 // remember remembers an observation. An approved call commits its own with its ticket, unless it got no further than a listing of tools.
 func (s *Sender) remember(c *Call, seen *incident.Observation) {
 	if seen != nil && (!c.Approved || seen.Conclusive && seen.Unsent) {
-		unreleased.Of(s.cfg.Store).Observe(*seen)
+		s.store.Observe(*seen)
 	} else if seen != nil && seen.Cause == "" { // only the ticket knows whether it is a success
-		s.cfg.Store.NoteResponse(seen.Upstream, seen.Began)
+		s.store.NoteResponse(seen.Upstream, seen.Began)
 	}
 }

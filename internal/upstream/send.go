@@ -23,6 +23,7 @@ import (
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/incident"
 	"countersign/internal/mcp/mcpclient"
+	"countersign/internal/store"
 	"countersign/internal/upstream/credexec"
 	"countersign/internal/upstream/upstreamauth"
 	"countersign/policy"
@@ -51,10 +52,11 @@ type Config struct {
 
 // Sender sends calls. It is safe for concurrent use.
 type Sender struct {
-	cfg  Config
-	auth *upstreamauth.Source
-	mcp  *mcpclient.Client
-	tls  *lru.Cache[tlsKey, TLS]
+	cfg   Config
+	store *store.Store
+	auth  *upstreamauth.Source
+	mcp   *mcpclient.Client
+	tls   *lru.Cache[tlsKey, TLS]
 	// accepted has the last success of an approved call, by upstream.
 	accepted sync.Map
 }
@@ -62,7 +64,7 @@ type Sender struct {
 // New returns a Sender.
 func New(c Config) *Sender {
 	tls, _ := lru.New[tlsKey, TLS](tlsCacheSize) // fails only for a size below 1
-	return &Sender{cfg: c, auth: upstreamauth.New(c.Executor, c.Now), mcp: mcpclient.New(c.Executor, c.Now), tls: tls}
+	return &Sender{cfg: c, store: store.Of(c.Store), auth: upstreamauth.New(c.Executor, c.Now), mcp: mcpclient.New(c.Executor, c.Now), tls: tls}
 }
 
 // Call is a request to an upstream, and how to send it. Only Upstream and Request are required.
@@ -119,7 +121,7 @@ type Result struct {
 // Send sends a call at most once. It retries only what provably was not sent, with a pause that doubles.
 func (s *Sender) Send(ctx context.Context, c *Call) Result {
 	for try := 0; ; try++ {
-		began := s.cfg.Store.Now()
+		began := s.store.Now()
 		c.checked = false
 		got := s.attempt(ctx, c)
 		got.Observation = s.observe(ctx, c, got, began)

@@ -10,8 +10,8 @@ import (
 // Stopped returns an error while calls are halted or under a restore stop, or if that cannot be read. It always reads the
 // kill switch from the database. Call it before a request that commits neither a send intent nor an access record.
 func (s *Sender) Stopped(ctx context.Context) error {
-	state, err := s.cfg.Store.Switch(ctx)
-	switch hold := s.cfg.Store.Hold(); {
+	state, err := s.store.Switch(ctx)
+	switch hold := s.store.Hold(); {
 	case err != nil:
 		return errors.New("the database cannot say whether calls are halted")
 	case state.Forbids() != nil:
