@@ -4,9 +4,8 @@ import (
 	"errors"
 	"time"
 
-	lru "github.com/hashicorp/golang-lru/v2"
-
 	"countersign/internal/concurrency/ratelimit"
+	"countersign/internal/lru"
 	"countersign/internal/slack/webapi"
 )
 
@@ -30,14 +29,12 @@ const (
 type lookupLimits struct {
 	shares *ratelimit.Limiter[share]
 	// pausedUntil has the end of each method's Retry-After. unknownUntil is by address.
-	pausedUntil, unknownUntil *lru.Cache[string, time.Time]
+	pausedUntil, unknownUntil lru.Cache[string, time.Time]
 }
 
 func newLookupLimits() lookupLimits {
 	const methods, shares = 2, 2
-	paused, _ := lru.New[string, time.Time](methods) // fails only for a size below 1
-	unknown, _ := lru.New[string, time.Time](maxUnknown)
-	return lookupLimits{shares: ratelimit.New[share](shares), pausedUntil: paused, unknownUntil: unknown}
+	return lookupLimits{shares: ratelimit.New[share](shares), pausedUntil: lru.New[string, time.Time](methods), unknownUntil: lru.New[string, time.Time](maxUnknown)}
 }
 
 func rateLimited(method string, wait time.Duration) error {

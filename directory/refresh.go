@@ -9,9 +9,8 @@ import (
 	"strings"
 	"time"
 
-	lru "github.com/hashicorp/golang-lru/v2"
-
 	"countersign/internal/deadline"
+	"countersign/internal/lru"
 	"countersign/internal/slack/webapi"
 	"countersign/policy"
 )
@@ -74,9 +73,9 @@ func (s *Source) releaseLease(ctx context.Context) {
 
 // refreshState is the state kept between ticks. Only Run uses it.
 type refreshState struct {
-	notBefore time.Time                     // no Slack calls before this time
-	cleanupAt time.Time                     // when old facts are next deleted
-	tried     *lru.Cache[string, time.Time] // when each user id or email address was last looked up
+	notBefore time.Time                    // no Slack calls before this time
+	cleanupAt time.Time                    // when old facts are next deleted
+	tried     lru.Cache[string, time.Time] // when each user id or email address was last looked up
 	scan      memberScan
 	postponed map[string]bool // the changed users whose lookup has to wait
 	// named and grouped are what recordNames and recordGroups have recorded in full.

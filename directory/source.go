@@ -13,13 +13,13 @@ import (
 	"sync/atomic"
 	"time"
 
-	lru "github.com/hashicorp/golang-lru/v2"
 	"golang.org/x/sync/singleflight"
 
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/absence"
 	"countersign/internal/deadline"
+	"countersign/internal/lru"
 	"countersign/internal/postgres/durable"
 	"countersign/internal/slack/webapi"
 	"countersign/internal/unreleased"
@@ -79,7 +79,7 @@ type Source struct {
 	joining sync.Mutex // serialises rebuilding joined
 	joined  atomic.Pointer[joined]
 
-	channels *lru.Cache[string, cachedChannel] // by the id or name that was looked up
+	channels lru.Cache[string, cachedChannel] // by the id or name that was looked up
 	scan     channelScan
 
 	limits lookupLimits
@@ -114,11 +114,9 @@ func New(c Config) (*Source, error) {
 	c.UsersEvery = cmp.Or(c.UsersEvery, 5*time.Minute)
 	var id [8]byte
 	rand.Read(id[:])
-	channels, _ := lru.New[string, cachedChannel](maxChannels) // fails only for a size below 1
-	tried, _ := lru.New[string, time.Time](maxUsers)
 	return &Source{
-		c: c, store: unreleased.Of(c.Store), holder: "directory_" + hex.EncodeToString(id[:]), state: refreshState{tried: tried, postponed: map[string]bool{}},
-		channels: channels, limits: newLookupLimits(), cache: newFactCache(c.Now), notices: make(chan notice, 256), reloads: make(chan struct{}, 1),
+		c: c, store: unreleased.Of(c.Store), holder: "directory_" + hex.EncodeToString(id[:]), state: refreshState{tried: lru.New[string, time.Time](maxUsers), postponed: map[string]bool{}},
+		channels: lru.New[string, cachedChannel](maxChannels), limits: newLookupLimits(), cache: newFactCache(c.Now), notices: make(chan notice, 256), reloads: make(chan struct{}, 1),
 	}, nil
 }
 

@@ -13,7 +13,7 @@ import (
 	"sync"
 	"sync/atomic"
 
-	lru "github.com/hashicorp/golang-lru/v2"
+	"countersign/internal/lru"
 )
 
 const (
@@ -40,7 +40,7 @@ func limitAttempts(req *http.Request) (*url.URL, error) {
 // connectionPools keeps connections open for requests with Request.Reuse.
 type connectionPools struct {
 	mu         sync.Mutex
-	transports *lru.Cache[poolKey, *http.Transport]
+	transports lru.Cache[poolKey, *http.Transport]
 }
 
 // poolKey has all that decides how a connection is made, so that changed settings never get an old connection.
@@ -52,7 +52,7 @@ type poolKey struct {
 
 func newConnectionPools() *connectionPools {
 	// It fails only for a size below 1.
-	transports, _ := lru.NewWithEvict(maxPools, func(_ poolKey, t *http.Transport) { t.CloseIdleConnections() })
+	transports := lru.NewWithEvict(maxPools, func(_ poolKey, t *http.Transport) { t.CloseIdleConnections() })
 	return &connectionPools{transports: transports}
 }
 

@@ -9,13 +9,13 @@ import (
 	"strings"
 	"time"
 
-	lru "github.com/hashicorp/golang-lru/v2"
 	"golang.org/x/time/rate"
 
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/actions/ask"
 	"countersign/internal/deadline"
+	"countersign/internal/lru"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/webapi"
 	"countersign/internal/unreleased"
@@ -94,7 +94,7 @@ type Desk struct {
 	store      store
 	asking     *ask.Service
 	forgeryLog *rate.Limiter
-	links      *lru.Cache[webapi.Ref, string]
+	links      lru.Cache[webapi.Ref, string]
 }
 
 // New returns a Desk, or an error that names the missing required fields.
@@ -115,6 +115,5 @@ func New(c Config) (*Desk, error) {
 	}
 	c.Budget = cmp.Or(c.Budget, deadline.Of(ackBudget))
 	c.PublicURL = strings.TrimSuffix(c.PublicURL, "/")
-	links, _ := lru.New[webapi.Ref, string](maxPermalinks) // fails only for a size below 1
-	return &Desk{c: c, store: unreleased.Of(c.Store), asking: ask.New(c.Store, c.Now), links: links, forgeryLog: rate.NewLimiter(rate.Every(forgeryEvery), forgeryBurst)}, nil
+	return &Desk{c: c, store: unreleased.Of(c.Store), asking: ask.New(c.Store, c.Now), links: lru.New[webapi.Ref, string](maxPermalinks), forgeryLog: rate.NewLimiter(rate.Every(forgeryEvery), forgeryBurst)}, nil
 }

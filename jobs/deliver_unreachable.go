@@ -5,11 +5,10 @@ import (
 	"log/slog"
 	"time"
 
-	lru "github.com/hashicorp/golang-lru/v2"
-
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/deadline"
+	"countersign/internal/lru"
 )
 
 // unreachableFor is how long this process leaves an endpoint that it cannot reach to other processes.
@@ -17,7 +16,7 @@ const unreachableFor, maxUnreachable = 30 * time.Second, 10_000
 
 // unreachableEndpoints holds the endpoints that this process leaves to others, and until when. Because it fails
 // at once, it would otherwise be the first to claim each of their callbacks, and delay them all.
-type unreachableEndpoints struct{ until *lru.Cache[string, time.Time] }
+type unreachableEndpoints struct{ until lru.Cache[string, time.Time] }
 
 func (u unreachableEndpoints) is(endpointID string, now time.Time) bool {
 	until, _ := u.until.Peek(endpointID)

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/jackc/pgx/v5"
 	"github.com/riverqueue/river"
 
@@ -17,6 +16,7 @@ import (
 	"countersign/db"
 	"countersign/internal/deadline"
 	"countersign/internal/execute"
+	"countersign/internal/lru"
 	"countersign/internal/outbound/mailer"
 	"countersign/internal/store"
 	"countersign/internal/upstream"
@@ -64,7 +64,7 @@ func New(c Config) (*Runner, error) {
 	r := &Runner{
 		cfg: c, store: store.Of(c.Store), id: "worker_" + id.String(), log: c.Logger,
 		failureSlots:  make(semaphore, maxFailureWrites),
-		unreachable:   unreachableEndpoints{newCache[string, time.Time](maxUnreachable)},
+		unreachable:   unreachableEndpoints{lru.New[string, time.Time](maxUnreachable)},
 		policyChanged: make(chan struct{}, 1),
 		riverNow:      time.Now, //nolint:forbidigo // River always uses the system clock
 	}
@@ -148,9 +148,4 @@ func (r *Runner) Stop(ctx context.Context) error {
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), deadline.Of(2*time.Second))
 	defer cancel()
 	return errors.Join(err, r.store.Retire(last, r.id))
-}
-
-func newCache[K comparable, V any](size int) *lru.Cache[K, V] {
-	cache, _ := lru.New[K, V](size) // fails only for a size below 1
-	return cache
 }

@@ -8,8 +8,7 @@ import (
 	"sync"
 	"time"
 
-	lru "github.com/hashicorp/golang-lru/v2"
-
+	"countersign/internal/lru"
 	"countersign/internal/slack/webapi"
 )
 
@@ -22,21 +21,16 @@ const (
 	scopesTTL = 10 * time.Minute
 )
 
-func newChannelCache[V any]() *lru.Cache[string, V] {
-	cache, _ := lru.New[string, V](maxChannels) // fails only for a size below 1
-	return cache
-}
-
 // conversations caches what the sender has learned about conversations: their ids, and whether it can read and edit
 // their messages.
 type conversations struct {
 	client *webapi.Client
 	lookup func(ctx context.Context, name string) (webapi.ConversationFacts, error) // may be nil
 	now    func() time.Time
-	ids    *lru.Cache[string, string] // by destination
+	ids    lru.Cache[string, string] // by destination
 
 	mu         sync.Mutex
-	states     *lru.Cache[string, channelState]
+	states     lru.Cache[string, channelState]
 	unreadable map[string]bool
 	scopes     []string
 	scopesAt   time.Time
@@ -51,7 +45,7 @@ type channelState struct {
 func newConversations(c SenderConfig) *conversations {
 	return &conversations{
 		client: c.Client, lookup: c.Channel, now: c.Now,
-		ids: newChannelCache[string](), states: newChannelCache[channelState](), unreadable: map[string]bool{},
+		ids: lru.New[string, string](maxChannels), states: lru.New[string, channelState](maxChannels), unreadable: map[string]bool{},
 	}
 }
 

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"github.com/google/uuid"
-	lru "github.com/hashicorp/golang-lru/v2"
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/lru"
 	"countersign/internal/slack/render"
 	"countersign/internal/story"
 	"countersign/internal/unreleased"
@@ -57,7 +57,7 @@ type Planner struct {
 	log    *slog.Logger
 	failed failedPosts
 	// members caches the members of channels.
-	members *lru.Cache[string, memberList]
+	members lru.Cache[string, memberList]
 }
 
 // NewPlanner returns a planner. It starts no goroutines.
@@ -71,7 +71,7 @@ func NewPlanner(c PlannerConfig) (*Planner, error) {
 	if c.Wake == nil {
 		c.Wake = func() {}
 	}
-	return &Planner{c: c, store: unreleased.Of(c.Store), log: c.Logger, members: newChannelCache[memberList]()}, nil
+	return &Planner{c: c, store: unreleased.Of(c.Store), log: c.Logger, members: lru.New[string, memberList](maxChannels)}, nil
 }
 
 // Notify queues the messages for events. It plans from the tickets' current state and skips obsolete events.

@@ -4,8 +4,9 @@ import (
 	"sync"
 	"time"
 
-	lru "github.com/hashicorp/golang-lru/v2"
 	"golang.org/x/time/rate"
+
+	"countersign/internal/lru"
 )
 
 // Limits sets the rate of Slack calls. The zero value averages 80% of what Slack allows.
@@ -41,7 +42,7 @@ type limiter struct {
 	mu       sync.Mutex
 	latest   time.Time // the latest time seen; a rate.Limiter refills twice if time goes back
 	methods  map[string]*rate.Limiter
-	channels *lru.Cache[string, *rate.Limiter]
+	channels lru.Cache[string, *rate.Limiter]
 	retryAt  map[string]time.Time // by method, from Slack's Retry-After
 	postRate rate.Limit           // the normal rate of posts
 	speed    float64              // the fraction of postRate that was set at slowedAt
@@ -53,7 +54,7 @@ func newLimiter(limits Limits) *limiter {
 		limits.Scale = 1
 	}
 	l := &limiter{
-		limits: limits, methods: map[string]*rate.Limiter{}, channels: newChannelCache[*rate.Limiter](),
+		limits: limits, methods: map[string]*rate.Limiter{}, channels: lru.New[string, *rate.Limiter](maxChannels),
 		retryAt: map[string]time.Time{}, speed: 1,
 	}
 	for method, n := range callsPerMinute {

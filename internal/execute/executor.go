@@ -7,11 +7,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	lru "github.com/hashicorp/golang-lru/v2"
-
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/concurrency/ratelimit"
+	"countersign/internal/lru"
 	"countersign/internal/store"
 	"countersign/internal/upstream"
 	"countersign/policy"
@@ -79,9 +78,8 @@ type Executor struct {
 
 // New returns an Executor that accepts no direct calls until Start.
 func New(c Config) *Executor {
-	times, _ := lru.New[string, postponedTimes](maxPostponed) // fails only for a size below 1
 	return &Executor{
-		Config: c, store: store.Of(c.Store), MaxPostpone: maxPostpone, BeginTimeout: beginTimeout, DirectTimeout: Timeout, postponed: postponedTickets{times},
+		Config: c, store: store.Of(c.Store), MaxPostpone: maxPostpone, BeginTimeout: beginTimeout, DirectTimeout: Timeout, postponed: postponedTickets{lru.New[string, postponedTimes](maxPostponed)},
 		jobShares: newShares(maxShare, shareWait), directShares: newShares(min(maxShare, c.Executions), 0), accessShares: newShares(maxAccessCalls, 0),
 		memory: newResponseMemory(), queueTimer: newQueueTimer(), queueLog: ratelimit.New[string](maxLoggedLanes),
 	}

@@ -6,10 +6,9 @@ import (
 	"slices"
 	"time"
 
-	lru "github.com/hashicorp/golang-lru/v2"
-
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/lru"
 )
 
 const (
@@ -68,7 +67,7 @@ func (e *Executor) processesDiffer(ctx context.Context) bool {
 
 // postponedTickets has the tickets that this process is postponing.
 type postponedTickets struct {
-	times *lru.Cache[string, postponedTimes]
+	times lru.Cache[string, postponedTimes]
 }
 
 // postponedTimes says when this process first postponed a ticket, and when it last began to offer it to others.

@@ -5,12 +5,11 @@ import (
 	"log/slog"
 	"time"
 
-	lru "github.com/hashicorp/golang-lru/v2"
-
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/call/accesscall"
 	"countersign/internal/call/repeat"
+	"countersign/internal/lru"
 	"countersign/policy"
 )
 
@@ -78,15 +77,14 @@ type Config struct {
 // Gate is safe for concurrent use.
 type Gate struct {
 	Config
-	verified *lru.Cache[string, time.Time] // when each callback endpoint was last found verified
+	verified lru.Cache[string, time.Time] // when each callback endpoint was last found verified
 	waiters  waiters
 }
 
 // New returns a Gate.
 func New(c Config) *Gate {
-	verified, _ := lru.New[string, time.Time](maxVerified) // fails only for a size below 1
 	return &Gate{
-		Config: c, verified: verified,
+		Config: c, verified: lru.New[string, time.Time](maxVerified),
 		waiters: waiters{count: make(map[string]int), cancels: make(map[*context.CancelFunc]struct{})},
 	}
 }

@@ -14,14 +14,13 @@ import (
 	"sync"
 	"time"
 
-	lru "github.com/hashicorp/golang-lru/v2"
-
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/egress"
 	"countersign/internal/call/accesscall"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/incident"
+	"countersign/internal/lru"
 	"countersign/internal/mcp/mcpclient"
 	"countersign/internal/store"
 	"countersign/internal/upstream/credexec"
@@ -56,15 +55,14 @@ type Sender struct {
 	store *store.Store
 	auth  *upstreamauth.Source
 	mcp   *mcpclient.Client
-	tls   *lru.Cache[tlsKey, TLS]
+	tls   lru.Cache[tlsKey, TLS]
 	// accepted has the last success of an approved call, by upstream.
 	accepted sync.Map
 }
 
 // New returns a Sender.
 func New(c Config) *Sender {
-	tls, _ := lru.New[tlsKey, TLS](tlsCacheSize) // fails only for a size below 1
-	return &Sender{cfg: c, store: store.Of(c.Store), auth: upstreamauth.New(c.Executor, c.Now), mcp: mcpclient.New(c.Executor, c.Now), tls: tls}
+	return &Sender{cfg: c, store: store.Of(c.Store), auth: upstreamauth.New(c.Executor, c.Now), mcp: mcpclient.New(c.Executor, c.Now), tls: lru.New[tlsKey, TLS](tlsCacheSize)}
 }
 
 // Call is a request to an upstream, and how to send it. Only Upstream and Request are required.

@@ -4,9 +4,8 @@ import (
 	"bytes"
 	"crypto/ed25519"
 
-	lru "github.com/hashicorp/golang-lru/v2"
-
 	"countersign/audit"
+	"countersign/internal/lru"
 )
 
 // OwnEvents is the size of the signature cache: more than a minute of events at full speed.
@@ -15,7 +14,7 @@ const OwnEvents = 1 << 16
 // Own is the signature cache. It holds the events that this process signed last, by their hash. The signature of such
 // an event needs no verification.
 type Own struct {
-	events *lru.Cache[audit.Hash, signedEvent]
+	events lru.Cache[audit.Hash, signedEvent]
 }
 
 type signedEvent struct {
@@ -25,11 +24,10 @@ type signedEvent struct {
 
 // NewOwn returns a cache for size events. A cache of size 0 stays empty.
 func NewOwn(size int) *Own {
-	events, err := lru.New[audit.Hash, signedEvent](size)
-	if err != nil { // size is 0
+	if size <= 0 {
 		return &Own{}
 	}
-	return &Own{events}
+	return &Own{lru.New[audit.Hash, signedEvent](size)}
 }
 
 // RememberSignature adds an event that this process signed to the cache.

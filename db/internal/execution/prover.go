@@ -1,10 +1,9 @@
 package execution
 
 import (
-	lru "github.com/hashicorp/golang-lru/v2"
-
 	"countersign/approvals"
 	"countersign/db/internal/tickets"
+	"countersign/internal/lru"
 )
 
 const (
@@ -21,7 +20,7 @@ const (
 // must still match the replay of the whole trail. If the table no longer has the last verified event, as after a failover,
 // the prover verifies the trail from its start.
 func Prover(s *Store) tickets.Prover {
-	proofs, _ := lru.New[string, provenTrail](cachedProofs) // fails only for a size below 1
+	proofs := lru.New[string, provenTrail](cachedProofs)
 	return func(tx *tickets.Tx, id string) func(approvals.Ticket) error {
 		cached, isCached := proofs.Get(id)
 		var events ticketEvents

@@ -7,10 +7,10 @@ import (
 	"sync"
 	"time"
 
-	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/internal/incident"
+	"countersign/internal/lru"
 )
 
 // maxSuccesses is for how many paths a process remembers its latest success.
@@ -18,7 +18,7 @@ const maxSuccesses = 4096
 
 // Memory has this process's latest observations that no ticket commits. It is safe for concurrent use.
 type Memory struct {
-	successes *lru.Cache[pathKey, incident.Observation]
+	successes lru.Cache[pathKey, incident.Observation]
 
 	mu sync.Mutex
 	// responses has the latest observation that is no failure, and failures those since the last flush. Both are by upstream.
@@ -35,9 +35,8 @@ type pathKey struct {
 
 // NewMemory returns an empty Memory.
 func NewMemory() *Memory {
-	successes, _ := lru.New[pathKey, incident.Observation](maxSuccesses) // fails only for a size below 1
 	return &Memory{
-		successes: successes, responses: make(map[string]incident.Observation),
+		successes: lru.New[pathKey, incident.Observation](maxSuccesses), responses: make(map[string]incident.Observation),
 		failures: make(map[string]map[pathKey]incident.Observation), losses: make(map[string]incident.Observation),
 	}
 }

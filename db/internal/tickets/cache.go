@@ -4,10 +4,9 @@ import (
 	"context"
 	"time"
 
-	lru "github.com/hashicorp/golang-lru/v2"
-
 	"countersign/approvals"
 	"countersign/db/internal/pg"
+	"countersign/internal/lru"
 )
 
 const (
@@ -24,12 +23,11 @@ const (
 //
 // Readers share the cached values, so they must not modify what a ticket points to.
 type ticketCache struct {
-	*lru.Cache[string, approvals.Ticket]
+	lru.Cache[string, approvals.Ticket]
 }
 
 func newTicketCache() ticketCache {
-	c, _ := lru.New[string, approvals.Ticket](cachedTickets) // fails only for a size below 1
-	return ticketCache{c}
+	return ticketCache{lru.New[string, approvals.Ticket](cachedTickets)}
 }
 
 // add caches a committed ticket, unless it is large or shredded.

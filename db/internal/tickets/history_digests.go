@@ -3,12 +3,12 @@ package tickets
 import (
 	"time"
 
-	lru "github.com/hashicorp/golang-lru/v2"
 	"github.com/jackc/pgx/v5"
 
 	"countersign/approvals"
 	"countersign/db/internal/encryption"
 	"countersign/internal/call/repeat"
+	"countersign/internal/lru"
 )
 
 const (
@@ -29,11 +29,6 @@ type cachedCall struct {
 }
 
 type digestKey struct{ ticketID, preset string }
-
-func newDigestCache() *digestCache {
-	cache, _ := lru.New[digestKey, cachedCall](cachedDigests) // fails only for a size below 1
-	return cache
-}
 
 // digestsSQL reads the tickets $1. It returns the encrypted calls of those that wait, that were denied, failed or sent after
 // $2, or that can have been in doubt, up to $4 bytes in all. Recent calls of about the size $3 come first, so that others

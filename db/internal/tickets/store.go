@@ -14,6 +14,7 @@ import (
 	"countersign/db/internal/pg"
 	"countersign/envelope"
 	"countersign/internal/concurrency/batch"
+	"countersign/internal/lru"
 )
 
 // Config configures a Store. All fields are required.
@@ -50,7 +51,7 @@ type Store struct {
 	log        *slog.Logger
 	quotas     *quotas
 	cache      ticketCache
-	digests    *digestCache
+	digests    digestCache
 	hooks      []Hook // run for every transition
 	choosers   []PlanChooser
 
@@ -64,7 +65,7 @@ func New(c Config) *Store {
 	s := &Store{
 		pool: c.Pool, shared: c.Shared, standby: c.Standby, outbox: c.Outbox, box: c.Box, signer: c.Signer, signatures: c.Signatures,
 		auditlog: c.AuditLog, feed: c.Feed, committed: c.Committed, log: c.Logger, quotas: newQuotas(), cache: newTicketCache(),
-		digests: newDigestCache(), accounts: c.Accounts,
+		digests: lru.New[digestKey, cachedCall](cachedDigests), accounts: c.Accounts,
 	}
 	s.submits = newSubmitQueue(c.Committers, c.Queue, pg.BatchLog(s.log, "submits"), s.commitSubmits)
 	s.changes = s.newChangeBatcher()

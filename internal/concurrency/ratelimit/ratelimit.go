@@ -9,19 +9,18 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/golang-lru/v2/simplelru"
+	"countersign/internal/lru"
 )
 
 // Limiter holds a bucket for each key. It is safe for concurrent use.
 type Limiter[K comparable] struct {
 	mu   sync.Mutex
-	full *simplelru.LRU[K, time.Time]
+	full lru.Cache[K, time.Time]
 }
 
 // New returns a limiter that remembers maxKeys keys. The least recently used key starts again with a full bucket.
 func New[K comparable](maxKeys int) *Limiter[K] {
-	full, _ := simplelru.NewLRU[K, time.Time](max(maxKeys, 1), nil) // fails only for a size below 1
-	return &Limiter[K]{full: full}
+	return &Limiter[K]{full: lru.New[K, time.Time](maxKeys)}
 }
 
 // Result is the outcome of [Limiter.Take].

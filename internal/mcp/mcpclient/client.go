@@ -11,9 +11,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	lru "github.com/hashicorp/golang-lru/v2"
-
 	"countersign/egress"
+	"countersign/internal/lru"
 	"countersign/internal/mcp/toolcall"
 )
 
@@ -25,7 +24,7 @@ type Client struct {
 	executor *egress.Executor
 	now      func() time.Time
 	mu       sync.Mutex
-	servers  *lru.Cache[serverKey, *Server]
+	servers  lru.Cache[serverKey, *Server]
 }
 
 // serverKey includes the caller, because a session may hold state that other callers must not see.
@@ -33,8 +32,7 @@ type serverKey struct{ upstreamDigest, caller string }
 
 // New returns a Client.
 func New(executor *egress.Executor, now func() time.Time) *Client {
-	servers, _ := lru.New[serverKey, *Server](maxServers) // fails only for a size below 1
-	return &Client{executor: executor, now: now, servers: servers}
+	return &Client{executor: executor, now: now, servers: lru.New[serverKey, *Server](maxServers)}
 }
 
 // Server returns a caller's connection to the upstream with this digest.

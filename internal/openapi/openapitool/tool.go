@@ -14,9 +14,8 @@ import (
 	"slices"
 	"strings"
 
-	lru "github.com/hashicorp/golang-lru/v2"
-
 	"countersign/internal/call/callcheck"
+	"countersign/internal/lru"
 	"countersign/internal/openapi/openapidoc"
 )
 
@@ -80,7 +79,7 @@ type Set struct {
 }
 
 // loaded has the last result for each file and prefix. A configuration is loaded again after every edit.
-var loaded, _ = lru.New[[2]string, result](1024) // it fails only for a size below 1
+var loaded = lru.New[[2]string, result](1024)
 
 type result struct {
 	digest [sha256.Size]byte // of the file's content

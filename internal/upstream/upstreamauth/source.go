@@ -15,10 +15,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	lru "github.com/hashicorp/golang-lru/v2"
 	"golang.org/x/sync/singleflight"
 
 	"countersign/egress"
+	"countersign/internal/lru"
 	"countersign/policy"
 )
 
@@ -39,14 +39,13 @@ const (
 type Source struct {
 	executor *egress.Executor
 	now      func() time.Time
-	tokens   *lru.Cache[string, *token]
+	tokens   lru.Cache[string, *token]
 	fetches  singleflight.Group
 }
 
 // New returns a Source that sends its token requests through executor.
 func New(executor *egress.Executor, now func() time.Time) *Source {
-	tokens, _ := lru.New[string, *token](cacheSize) // fails only for a size below 1
-	return &Source{executor: executor, now: now, tokens: tokens}
+	return &Source{executor: executor, now: now, tokens: lru.New[string, *token](cacheSize)}
 }
 
 // Check reports a key in a that cannot be used. It sends no request. a may be nil.

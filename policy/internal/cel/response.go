@@ -8,12 +8,12 @@ import (
 
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/types"
-	lru "github.com/hashicorp/golang-lru/v2"
 
 	"countersign/approvals"
 	"countersign/internal/call/preset"
 	"countersign/internal/call/request"
 	"countersign/internal/call/resultbody"
+	"countersign/internal/lru"
 )
 
 const (
@@ -31,7 +31,7 @@ var responses = sync.OnceValues(func() (*cel.Env, error) {
 })
 
 // successConditions has the compiled conditions by their text, because a ticket's plan outlives its configuration.
-var successConditions, _ = lru.New[string, *Condition](1024) // fails only for a size below 1
+var successConditions = lru.New[string, *Condition](1024)
 
 // CompileSuccess compiles a condition on a response, or returns its faults.
 func CompileSuccess(text string) (*Condition, []Fault) {

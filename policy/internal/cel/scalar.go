@@ -7,8 +7,8 @@ import (
 
 	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/types"
-	lru "github.com/hashicorp/golang-lru/v2"
 
+	"countersign/internal/lru"
 	"countersign/policy/internal/urlpath"
 )
 
@@ -19,7 +19,7 @@ var reportedResponses = withFormats(sync.OnceValues(func() (*cel.Env, error) {
 }))
 
 // responseScalars has the compiled expressions on a response by their text, because a ticket's plan outlives its configuration.
-var responseScalars, _ = lru.New[string, *Expression](1024) // fails only for a size below 1
+var responseScalars = lru.New[string, *Expression](1024)
 
 // CompileScalar compiles an expression of a report, or returns its faults. It reads either the call or the response.
 func CompileScalar(text string) (*Expression, []Fault) {

@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"github.com/hashicorp/golang-lru/v2/simplelru"
+	"countersign/internal/lru"
 )
 
 const (
@@ -24,8 +24,7 @@ const (
 // Limit returns a handler that leaves out the repeats of a warning or an error. A line repeats another if it has the same
 // message and the same error or code. The next line of that cause counts the repeats in its field suppressed.
 func Limit(next slog.Handler) slog.Handler {
-	causes, _ := simplelru.NewLRU[string, *cause](maxCauses, nil) // fails only for a size below 1
-	return handler{Handler: next, history: &history{causes: causes}}
+	return handler{Handler: next, history: &history{causes: lru.New[string, *cause](maxCauses)}}
 }
 
 type handler struct {
@@ -89,7 +88,7 @@ func causeOf(r slog.Record) (key string, first int) {
 // history has the recent causes.
 type history struct {
 	mu     sync.Mutex
-	causes *simplelru.LRU[string, *cause]
+	causes lru.Cache[string, *cause]
 }
 
 type cause struct {
