@@ -3,7 +3,7 @@
 //
 // A request passes the middleware in routes.go (request id, logging, recovery, authentication, limits), is decoded
 // strictly, and reaches a handler. The handler applies an operation of package approvals through the [Store] and
-// renders the result. Handlers make no approval decisions. errors.go maps every error to a problem document and its
+// renders the result. Handlers make no approval decisions. problem.go maps every error to a problem document and its
 // HTTP status.
 //
 // This package is not meant for reuse. Its released names stay.

@@ -13,7 +13,7 @@
 //     (a plain struct, without HTML), and return v.render(http.StatusOK, "name", model).
 //     A returned error becomes an error page; see errors.go.
 //  3. Write templates/name.html with {{define "title"}} and {{define "main"}}. Shared fragments
-//     are in templates/parts.html, and template functions in funcs.go.
+//     are in templates/parts.html, and template functions in template_funcs.go.
 //  4. If the page belongs in the menu, add it to [menu].
 //
 // A form posts to its own route and includes {{template "csrf" .}}. Its handler ends with
@@ -21,7 +21,7 @@
 // static/, and style SVG with attributes.
 //
 // Pages are tested with HTTP requests against a real store (setup_test.go), and with a browser
-// against the whole product (TestE2EBrowserConsole in cmd/countersign). If SCREENSHOTS names a directory,
+// against the whole product (TestE2EBrowserConsole in cmd/countersign/internal/cli). If SCREENSHOTS names a directory,
 // that test saves its screenshots there.
 //
 // This package is not meant for reuse. Its released names stay.

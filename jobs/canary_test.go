@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"countersign/internal/testtools/jobstest"
 )
 
 // canaries are the secrets that must appear nowhere, by name.
@@ -77,7 +79,7 @@ func inBase64(encoding *base64.Encoding, secret string) (out []string) {
 // dump returns each table's rows as text, with binary values unencoded.
 func dump(tb testing.TB, dsn string) map[string][]byte {
 	tb.Helper()
-	conn := superuser(tb, dsn)
+	conn := jobstest.Superuser(tb, dsn)
 	out := make(map[string][]byte)
 	for _, table := range column[string](tb, dsn, `SELECT tablename::text FROM pg_tables WHERE schemaname = 'public' ORDER BY 1`) {
 		queries := []string{fmt.Sprintf(`SELECT convert_to(t::text, 'UTF8') FROM %q t`, table)}
@@ -101,7 +103,7 @@ func dump(tb testing.TB, dsn string) map[string][]byte {
 
 func column[T any](tb testing.TB, dsn, query string, args ...any) (out []T) {
 	tb.Helper()
-	rows, err := superuser(tb, dsn).Query(tb.Context(), query, args...)
+	rows, err := jobstest.Superuser(tb, dsn).Query(tb.Context(), query, args...)
 	require.NoError(tb, err, query)
 	defer rows.Close()
 	for rows.Next() {
@@ -130,8 +132,8 @@ func TestE2ECanaryIsFoundInEverySpellingAndPlace(t *testing.T) {
 	require.Empty(t, birds.found([]byte("cAnary, and nothing else of it")))
 
 	w := setup(t)
-	w.submit(call{})
-	conn := superuser(t, w.url)
+	w.Submit(jobstest.Call{})
+	conn := jobstest.Superuser(t, w.URL)
 	for _, plant := range []string{
 		`INSERT INTO slack_state (name, value) VALUES ('s', jsonb_build_object('x', $1::text))`,
 		`INSERT INTO river_job (kind, state, args, max_attempts, errors) VALUES ('k', 'available', '{}', 1, ARRAY[jsonb_build_object('trace', $1::text)])`,
@@ -143,7 +145,7 @@ func TestE2ECanaryIsFoundInEverySpellingAndPlace(t *testing.T) {
 		require.NoError(t, err, plant)
 	}
 	places := make(map[string][]string)
-	for table, content := range dump(t, w.url) {
+	for table, content := range dump(t, w.URL) {
 		if found := birds.found(content); len(found) > 0 {
 			places[table] = found
 		}

@@ -24,6 +24,7 @@ import (
 	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/egress"
+	"countersign/internal/testtools/jobstest"
 	"countersign/internal/testtools/settle"
 	"countersign/jobs"
 	"countersign/policy"
@@ -104,7 +105,7 @@ type canaryWorld struct {
 	book    *logbook
 	api     string
 	answers []byte // every response of the API
-	space   workspace
+	space   jobstest.Workspace
 }
 
 func setupCanaries(t *testing.T) *canaryWorld {
@@ -114,10 +115,10 @@ func setupCanaries(t *testing.T) *canaryWorld {
 	personal, personalHash, err := policy.NewPersonKey()
 	require.NoError(t, err)
 	bird := func(name string) string { return "cAn/" + name + `<+&"=` + strings.Repeat("7q", 6) }
-	c := &canaryWorld{world: setup(t), key: key, auditor: personal, book: &logbook{}, space: newWorkspace(t)}
+	c := &canaryWorld{world: setup(t), key: key, auditor: personal, book: &logbook{}, space: jobstest.NewWorkspace(t)}
 	c.birds = canaries{
 		"credential of the environment": bird("env"), "credential of a file": bird("file"), "credential of a program": bird("exec"),
-		"password of the proxy": "cAnproxy" + strings.Repeat("8w", 8), "callback secret": strings.TrimPrefix(callbackSecret, "whsec_"),
+		"password of the proxy": "cAnproxy" + strings.Repeat("8w", 8), "callback secret": strings.TrimPrefix(jobstest.CallbackSecret, "whsec_"),
 		"keyset": lastBytes(t, dbtest.Keyset, `"value":"`, `"`), "key for events": lastBytes(t, dbtest.EventKey+"\n", "+f340aa3f+", "\n"),
 		"key for checkpoints": lastBytes(t, dbtest.CheckpointKey+"\n", "+1c11cc9b+", "\n"), "personal key": personal, "API key": key, "Slack's token": "xoxb-cAnary-" + strings.Repeat("9e", 8), "Slack's signing secret": "cAnsigning" + strings.Repeat("6t", 8),
 	}
@@ -129,19 +130,19 @@ func setupCanaries(t *testing.T) *canaryWorld {
 		}
 	}))
 	t.Cleanup(talkative.Close)
-	c.upstream.answers(hostile)
+	c.Upstream.Answers(hostile)
 	text := strings.NewReplacer(
-		"KEY_HASH", hash, "PERSON", personalHash, "UPSTREAM", c.upstream.url(), "RECEIVER", c.receiver.url(), "PROXY_AUTHORIZATION", "PROXY_AUTHORIZATION", "PROXY", talkative.URL,
+		"KEY_HASH", hash, "PERSON", personalHash, "UPSTREAM", c.Upstream.URL(), "RECEIVER", c.Receiver.URL(), "PROXY_AUTHORIZATION", "PROXY_AUTHORIZATION", "PROXY", talkative.URL,
 		"FILE", keep(t, c.birds["credential of a file"]), "PRINTED", keep(t, c.birds["credential of a program"]),
 	).Replace(canaryConfiguration)
 	config, err := policy.Parse("canary.yaml", []byte(text), func(name string) string {
 		return map[string]string{
-			"BOT": c.birds["Slack's token"], "SIGNING": c.birds["Slack's signing secret"], "CALLBACK": callbackSecret,
+			"BOT": c.birds["Slack's token"], "SIGNING": c.birds["Slack's signing secret"], "CALLBACK": jobstest.CallbackSecret,
 			"TOKEN": c.birds["credential of the environment"], "PROXY_AUTHORIZATION": basic,
 		}[name]
 	})
 	require.NoError(t, err)
-	c.config.Store(config)
+	c.Config.Store(config)
 	c.serve(t)
 	return c
 }
@@ -160,22 +161,22 @@ func lastBytes(t *testing.T, text, before, after string) string {
 // serve starts workers and the API, with one shared log.
 func (c *canaryWorld) serve(t *testing.T) {
 	t.Helper()
-	store, err := db.New(db.Config{Pool: c.pool, Outbox: c.outbox, Box: dbtest.Box(t), Signer: dbtest.Signer(t), Logger: c.book.logger()})
+	store, err := db.New(db.Config{Pool: c.Pool, Outbox: c.Outbox, Box: dbtest.Box(t), Signer: dbtest.Signer(t), Logger: c.book.logger()})
 	require.NoError(t, err)
 	t.Cleanup(store.Close)
-	c.store = store
+	c.Store = store
 	var panicked atomic.Bool
-	runner := c.started(c.withSlack(c.space.client()), func(config *jobs.Config) {
+	runner := c.started(c.WithSlack(c.space.Client()), func(config *jobs.Config) {
 		config.Logger = c.book.logger()
 		config.Fresh = func(_ context.Context, t approvals.Ticket) error {
 			if t.Call.Path == "/panic" && panicked.CompareAndSwap(false, true) {
-				panic(fmt.Sprintf("panic %+v %#v", *c.config.Load(), *c.config.Load()))
+				panic(fmt.Sprintf("panic %+v %#v", *c.Config.Load(), *c.Config.Load()))
 			}
 			return nil
 		}
 	})
 	server, err := api.New(api.Config{
-		Store: store, Policy: c.config.Load, Now: wallClock, Version: "test", Logger: c.book.logger(),
+		Store: store, Policy: c.Config.Load, Now: jobstest.WallClock, Version: "test", Logger: c.book.logger(),
 		CheckCall:        func(string, string, []approvals.Header) error { return nil },
 		CheckCallbackURL: func(raw string) (string, error) { return strings.TrimSuffix(raw, "/hook"), nil },
 		Direct:           func(ctx context.Context, id string, sink api.AnswerSink) error { return runner.Direct(ctx, id, sink) },
@@ -188,16 +189,16 @@ func (c *canaryWorld) serve(t *testing.T) {
 
 // asks makes a request as the caller, and records the response with its headers.
 func (c *canaryWorld) asks(method, path, body string, headers ...string) (status int, answer string) {
-	c.tb.Helper()
-	req, err := http.NewRequestWithContext(c.tb.Context(), method, c.api+path, strings.NewReader(body))
-	require.NoError(c.tb, err)
+	c.TB.Helper()
+	req, err := http.NewRequestWithContext(c.TB.Context(), method, c.api+path, strings.NewReader(body))
+	require.NoError(c.TB, err)
 	req.Header.Set("Authorization", "Bearer "+c.key)
 	for pair := range slices.Chunk(headers, 2) {
 		req.Header.Set(pair[0], pair[1])
 	}
-	client := &http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, Timeout: patience}
+	client := &http.Client{CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }, Timeout: jobstest.Patience}
 	resp, err := client.Do(req)
-	require.NoError(c.tb, err)
+	require.NoError(c.TB, err)
 	defer resp.Body.Close() //nolint:errcheck // read to its end
 	got, _ := io.ReadAll(resp.Body)
 	c.answers = fmt.Append(c.answers, resp.Header, string(got), "\n")
@@ -206,20 +207,20 @@ func (c *canaryWorld) asks(method, path, body string, headers ...string) (status
 
 // submits submits a call with a callback, and waits until the callback is delivered.
 func (c *canaryWorld) submits(upstream, method, path string) approvals.Ticket {
-	c.tb.Helper()
+	c.TB.Helper()
 	body, err := json.Marshal(map[string]any{
 		"upstream": upstream, "method": method, "path": path, "justification": "for the test",
-		"callback": map[string]any{"url": c.receiver.url() + "/hook"},
+		"callback": map[string]any{"url": c.Receiver.URL() + "/hook"},
 	})
-	require.NoError(c.tb, err)
+	require.NoError(c.TB, err)
 	status, answer := c.asks(http.MethodPost, "/v1/tickets", string(body), "Content-Type", "application/json", "Idempotency-Key", upstream+method+path)
-	require.Equal(c.tb, http.StatusAccepted, status, answer)
+	require.Equal(c.TB, http.StatusAccepted, status, answer)
 	var made struct{ ID string }
-	require.NoError(c.tb, json.Unmarshal([]byte(answer), &made))
+	require.NoError(c.TB, json.Unmarshal([]byte(answer), &made))
 	if method != http.MethodGet {
-		c.decide(made.ID, "ana", approvals.Approve)
+		c.Decide(made.ID, "ana", approvals.Approve)
 	}
-	x := c.await(made.ID, "final and told", func(x approvals.Ticket) bool {
+	x := c.Await(made.ID, "final and told", func(x approvals.Ticket) bool {
 		return x.State.Final() && x.CallbackState == approvals.CallbackDelivered
 	})
 	for _, view := range []string{"", "/result", "/result?raw=true", "/events"} {
@@ -247,19 +248,19 @@ func TestE2ESecretsAppearInNoOutput(t *testing.T) {
 	}
 	c.asks(http.MethodGet, "/v1/tickets", "", "Authorization", "Bearer "+c.key+"x")
 	c.asks(http.MethodPost, "/v1/tickets", `{"upstream": "`+c.key, "Content-Type", "application/json", "Idempotency-Key", "k")
-	settle.Wait(c.tb, c.url)
+	settle.Wait(c.TB, c.URL)
 	for _, form := range []string{"application/json", "text/csv", "application/x-ndjson"} {
 		status, answer := c.asks(http.MethodGet, "/v1/audit/events", "", "Authorization", "Bearer "+c.auditor, "Accept", form)
 		require.Equal(t, http.StatusOK, status, answer)
 	}
 
 	// The upstream did get them, so there was something to be found.
-	shown := c.upstream.requests()[0].header
+	shown := c.Upstream.Requests()[0].Header
 	require.Equal(t, c.birds["credential of the environment"], shown.Get("X-Env"))
 	require.Equal(t, "Bearer "+c.birds["credential of a file"], shown.Get("Authorization"))
 	require.Equal(t, "v1 "+c.birds["credential of a program"], shown.Get("X-Printed"))
 	require.Contains(t, string(c.answers), "[redacted]")
-	require.NotZero(t, c.number(`SELECT count(*) FROM river_job WHERE errors::text LIKE '%panic%'`), "a job panicked, and River wrote down why")
+	require.NotZero(t, c.Number(`SELECT count(*) FROM river_job WHERE errors::text LIKE '%panic%'`), "a job panicked, and River wrote down why")
 
 	for place, content := range c.sinks() {
 		require.NotEmpty(t, content, place)
@@ -269,24 +270,24 @@ func TestE2ESecretsAppearInNoOutput(t *testing.T) {
 
 // sinks returns all of the service's output.
 func (c *canaryWorld) sinks() map[string][]byte {
-	c.tb.Helper()
+	c.TB.Helper()
 	out := map[string][]byte{"the log": []byte(c.book.text()), "answers of the API": c.answers}
-	for table, content := range dump(c.tb, c.url) {
+	for table, content := range dump(c.TB, c.URL) {
 		out["table "+table] = content
 	}
 	var bundle bytes.Buffer
-	_, err := db.Export(c.tb.Context(), c.pool, dbtest.Box(c.tb), db.Selection{}, audit.NewBundleWriter(&bundle, wallClock()), nil)
-	require.NoError(c.tb, err)
+	_, err := db.Export(c.TB.Context(), c.Pool, dbtest.Box(c.TB), db.Selection{}, audit.NewBundleWriter(&bundle, jobstest.WallClock()), nil)
+	require.NoError(c.TB, err)
 	out["an export of the log"] = bundle.Bytes()
-	for _, r := range c.receiver.requests() {
-		out["callbacks"] = fmt.Append(out["callbacks"], r.header, r.body)
+	for _, r := range c.Receiver.Requests() {
+		out["callbacks"] = fmt.Append(out["callbacks"], r.Header, r.Body)
 	}
 	slack, err := json.Marshal(c.space.Snapshot())
-	require.NoError(c.tb, err)
+	require.NoError(c.TB, err)
 	out["Slack"] = slack
-	config := c.config.Load()
+	config := c.Config.Load()
 	printed, err := json.Marshal(config)
-	require.NoError(c.tb, err)
+	require.NoError(c.TB, err)
 	out["the configuration, printed"] = fmt.Appendf(printed, "%v %+v %#v %+v", *config, *config, *config, config.Upstreams)
 	book := &logbook{}
 	book.logger().Info("crash", slog.Any("config", config), slog.Any("upstreams", config.Upstreams), slog.Any("secret", egress.NewSecret(c.key)))

@@ -14,6 +14,7 @@ import (
 	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/egress"
+	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
 )
 
@@ -24,18 +25,18 @@ func offClocks() map[string]time.Duration {
 
 // runOff starts a runner in a process whose clock is off, River's included.
 func (w *world) runOff(by time.Duration, change ...func(*jobs.Config)) {
-	w.tb.Helper()
-	r := w.runner(append(change, func(c *jobs.Config) {
-		c.Now = func() time.Time { return wallClock().Add(by) }
-		c.Store = dbtest.Store(w.tb, w.pool, w.outbox, func(d *db.Config) { d.Now = c.Now })
-		require.NoError(w.tb, c.Store.ReportProcess(w.tb.Context(), db.Process{ID: db.NewProcessID()}))
+	w.TB.Helper()
+	r := w.Runner(append(change, func(c *jobs.Config) {
+		c.Now = func() time.Time { return jobstest.WallClock().Add(by) }
+		c.Store = dbtest.Store(w.TB, w.Pool, w.Outbox, func(d *db.Config) { d.Now = c.Now })
+		require.NoError(w.TB, c.Store.ReportProcess(w.TB.Context(), db.Process{ID: db.NewProcessID()}))
 		deliverer, err := egress.NewDeliverer(egress.DelivererConfig{Policy: egress.Policy{AllowLoopback: true, AllowHTTP: true}, Now: c.Store.Now})
-		require.NoError(w.tb, err)
-		w.tb.Cleanup(deliverer.Close)
+		require.NoError(w.TB, err)
+		w.TB.Cleanup(deliverer.Close)
 		c.Deliverer = deliverer
 	})...)
-	require.NoError(w.tb, r.SkewRiver())
-	w.startRunner(r)
+	require.NoError(w.TB, r.SkewRiver())
+	w.StartRunner(r)
 }
 
 func TestCallbacksAreStampedWithTheDatabasesTime(t *testing.T) {
@@ -45,11 +46,11 @@ func TestCallbacksAreStampedWithTheDatabasesTime(t *testing.T) {
 			t.Parallel()
 			w := setup(t)
 			w.runOff(off)
-			id := w.submit(call{method: http.MethodPatch}).ID
-			w.awaitTold(id, approvals.Denied, approvals.CallbackDelivered)
-			seconds, err := strconv.ParseInt(w.receiver.requests()[0].header.Get("Webhook-Timestamp"), 10, 64)
+			id := w.Submit(jobstest.Call{Method: http.MethodPatch}).ID
+			w.AwaitTold(id, approvals.Denied, approvals.CallbackDelivered)
+			seconds, err := strconv.ParseInt(w.Receiver.Requests()[0].Header.Get("Webhook-Timestamp"), 10, 64)
 			require.NoError(t, err)
-			require.WithinDuration(t, wallClock(), time.Unix(seconds, 0), time.Minute)
+			require.WithinDuration(t, jobstest.WallClock(), time.Unix(seconds, 0), time.Minute)
 		})
 	}
 }
@@ -58,7 +59,7 @@ func TestCallbacksAreStampedWithTheDatabasesTime(t *testing.T) {
 type mute chan time.Time
 
 func (m mute) Notify(context.Context, ...approvals.Notify) error {
-	m <- wallClock()
+	m <- jobstest.WallClock()
 	return errors.New("mute")
 }
 
@@ -73,7 +74,7 @@ func TestE2EFailedJobIsRetriedOnTimeDespiteClockSkew(t *testing.T) {
 			w := setup(t)
 			attempts := make(mute, 100)
 			w.runOff(off, func(c *jobs.Config) { c.Notifier, c.Lease = attempts, time.Second })
-			w.submit(call{})
+			w.Submit(jobstest.Call{})
 			dbtest.Eventually(t, "its notice has failed twice", func() bool { return len(attempts) >= 2 })
 			first, second := <-attempts, <-attempts
 			require.WithinRange(t, second, first.Add(time.Second), first.Add(time.Minute))
@@ -87,12 +88,12 @@ func TestSnoozedJobReturnsOnTimeDespiteClockSkew(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := setup(t)
-			x := w.submit(call{})
-			w.enqueue(approvals.ExpireAt{TicketID: x.ID})
+			x := w.Submit(jobstest.Call{})
+			w.Enqueue(approvals.ExpireAt{TicketID: x.ID})
 			w.runOff(off)
 			var due time.Time
 			dbtest.Eventually(t, "it is put off", func() bool {
-				return w.pool.QueryRow(t.Context(), `SELECT scheduled_at FROM river_job WHERE kind = 'expire' AND metadata ? 'snoozes' AND state <> 'running'`).Scan(&due) == nil
+				return w.Pool.QueryRow(t.Context(), `SELECT scheduled_at FROM river_job WHERE kind = 'expire' AND metadata ? 'snoozes' AND state <> 'running'`).Scan(&due) == nil
 			})
 			require.WithinDuration(t, x.ExpiresAt, due, time.Minute)
 		})

@@ -24,6 +24,7 @@ import (
 	"countersign/db/dbtest"
 	"countersign/egress"
 	"countersign/envelope"
+	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
 	"countersign/policy"
 	"countersign/slack"
@@ -50,11 +51,11 @@ func crashWorker() {
 }
 
 func work(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
-	config, err := policy.Parse("worker.yaml", []byte(os.Getenv(envConfig)), getenv)
+	config, err := policy.Parse("worker.yaml", []byte(os.Getenv(envConfig)), jobstest.Getenv)
 	if err != nil {
 		return err
 	}
-	pool, err := db.Open(ctx, db.PoolConfig{URL: os.Getenv(envDatabase), MaxConns: 12, Logger: quiet()})
+	pool, err := db.Open(ctx, db.PoolConfig{URL: os.Getenv(envDatabase), MaxConns: 12, Logger: jobstest.Quiet()})
 	if err != nil {
 		return err
 	}
@@ -71,14 +72,14 @@ func work(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 	if err != nil {
 		return err
 	}
-	store, err := db.New(db.Config{Pool: pool, Outbox: outbox, Box: box, Signer: signer, PublicURL: "https://countersign.example.com", Logger: quiet()}) //nolint:contextcheck // the store ends at Close
+	store, err := db.New(db.Config{Pool: pool, Outbox: outbox, Box: box, Signer: signer, PublicURL: "https://countersign.example.com", Logger: jobstest.Quiet()}) //nolint:contextcheck // the store ends at Close
 	if err != nil {
 		return err
 	}
 	defer store.Close()
 	c := jobs.Config{
 		Pool: pool, Store: store, Outbox: outbox, Policy: func() *policy.Config { return config },
-		Lease: crashLease, Now: wallClock, Logger: quiet(),
+		Lease: crashLease, Now: jobstest.WallClock, Logger: jobstest.Quiet(),
 		Schedule: []time.Duration{0, 200 * time.Millisecond, 200 * time.Millisecond},
 	}
 	send, err := outside(&c)
@@ -90,7 +91,7 @@ func work(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 	sending.Go(func() { _ = send(ctx) })
 	defer sending.Wait()
 	defer halt()
-	sweeping(&c)
+	jobstest.Sweeping(&c)
 	r, err := jobs.New(c)
 	if err != nil {
 		return err
@@ -116,11 +117,11 @@ func (nowhere) Head(int, []approvals.Header, int64) io.Writer { return io.Discar
 
 // outside returns a worker process's outbound clients. send runs the Slack sender.
 func outside(c *jobs.Config) (send func(context.Context) error, err error) {
-	if c.Executor, err = egress.NewExecutor(egress.ExecutorConfig{Now: wallClock}); err != nil {
+	if c.Executor, err = egress.NewExecutor(egress.ExecutorConfig{Now: jobstest.WallClock}); err != nil {
 		return nil, err
 	}
 	loopback := egress.Policy{AllowLoopback: true, AllowHTTP: true}
-	if c.Deliverer, err = egress.NewDeliverer(egress.DelivererConfig{Policy: loopback, Now: wallClock}); err != nil {
+	if c.Deliverer, err = egress.NewDeliverer(egress.DelivererConfig{Policy: loopback, Now: jobstest.WallClock}); err != nil {
 		return nil, err
 	}
 	api := os.Getenv(envSlack)
@@ -128,12 +129,12 @@ func outside(c *jobs.Config) (send func(context.Context) error, err error) {
 		return func(context.Context) error { return nil }, nil
 	}
 	client, err := slack.New(slack.Config{
-		Token: slack.Secret(getenv("BOT")), APIURL: api, HTTP: egress.SlackClient(egress.SlackConfig{AllowLoopback: true}),
+		Token: slack.Secret(jobstest.Getenv("BOT")), APIURL: api, HTTP: egress.SlackClient(egress.SlackConfig{AllowLoopback: true}),
 	})
 	if err != nil {
 		return nil, err
 	}
-	c.Notifier, send, err = inSlack(client, c.Store, c.Policy)
+	c.Notifier, send, err = jobstest.InSlack(client, c.Store, c.Policy)
 	return send, err
 }
 
@@ -146,22 +147,22 @@ type process struct {
 
 // start starts a worker process and waits until it works.
 func (w *world) start(env ...string) *process {
-	w.tb.Helper()
+	w.TB.Helper()
 	self, err := os.Executable()
-	require.NoError(w.tb, err)
-	cmd := exec.CommandContext(w.tb.Context(), self) //nolint:gosec // ourselves
-	cmd.Env = append(os.Environ(), workerMark+"=1", envDatabase+"="+w.url, envConfig+"="+w.shape.yaml())
+	require.NoError(w.TB, err)
+	cmd := exec.CommandContext(w.TB.Context(), self) //nolint:gosec // ourselves
+	cmd.Env = append(os.Environ(), workerMark+"=1", envDatabase+"="+w.URL, envConfig+"="+w.Shape.YAML())
 	cmd.Env = append(cmd.Env, env...)
 	cmd.Stderr = os.Stderr
 	stdin, err := cmd.StdinPipe()
-	require.NoError(w.tb, err)
+	require.NoError(w.TB, err)
 	stdout, err := cmd.StdoutPipe()
-	require.NoError(w.tb, err)
-	require.NoError(w.tb, cmd.Start())
+	require.NoError(w.TB, err)
+	require.NoError(w.TB, cmd.Start())
 	line, err := bufio.NewReader(stdout).ReadString('\n')
-	require.NoError(w.tb, err, "the worker begins to work")
-	require.Equal(w.tb, ready, line)
-	return &process{Cmd: cmd, tb: w.tb, stdin: stdin}
+	require.NoError(w.TB, err, "the worker begins to work")
+	require.Equal(w.TB, ready, line)
+	return &process{Cmd: cmd, tb: w.TB, stdin: stdin}
 }
 
 // dies waits until the process has been killed.
@@ -201,34 +202,34 @@ func (p *process) ends() {
 
 // crash has a worker process die at a point while it works on a ticket, and another take
 // over. It returns the ticket once that has settled it.
-func (w *world) crash(point string, c call, approve bool, want approvals.State) approvals.Ticket {
-	w.tb.Helper()
+func (w *world) crash(point string, c jobstest.Call, approve bool, want approvals.State) approvals.Ticket {
+	w.TB.Helper()
 	first := w.start("CRASH=" + point)
-	x := w.submit(c)
+	x := w.Submit(c)
 	if approve {
-		x = w.decide(x.ID, "ana", approvals.Approve)
+		x = w.Decide(x.ID, "ana", approvals.Approve)
 	}
 	first.dies()
 	second := w.start()
-	x = w.awaitTold(x.ID, want, approvals.CallbackDelivered)
+	x = w.AwaitTold(x.ID, want, approvals.CallbackDelivered)
 	w.awaitNoExecuteJobs()
 	second.ends()
-	return w.ticket(x.ID)
+	return w.Ticket(x.ID)
 }
 
 // between puts the claim and the send intent into separate commits, if the crash point lies between them.
-func between(point string) func(*shape) {
+func between(point string) func(*jobstest.Shape) {
 	if point == "execute.claimed" || point == "execute.credentials" {
 		return inTwoSteps
 	}
-	return func(*shape) {}
+	return func(*jobstest.Shape) {}
 }
 
 // report prints the result of a crash point.
 func (w *world) report(point string, x approvals.Ticket) {
-	w.tb.Helper()
-	w.tb.Logf("%-18s %-16s epoch %d  upstream %d  callbacks %d  events %d", point, x.State, x.Epoch,
-		w.upstream.callsOf(x.ID), len(w.receiver.requests()), len(w.requireWhole(x.ID)))
+	w.TB.Helper()
+	w.TB.Logf("%-18s %-16s epoch %d  upstream %d  callbacks %d  events %d", point, x.State, x.Epoch,
+		w.Upstream.CallsOf(x.ID), len(w.Receiver.Requests()), len(w.RequireWhole(x.ID)))
 }
 
 func TestCrashWhileExecuting(t *testing.T) {
@@ -270,15 +271,15 @@ func TestCrashWhileExecuting(t *testing.T) {
 		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			w := setup(t, between(test.point), func(s *shape) { s.idempotent = test.idempotent })
-			x := w.crash(test.point, call{body: `{"n":1}`}, true, test.want)
+			w := setup(t, between(test.point), func(s *jobstest.Shape) { s.Idempotent = test.idempotent })
+			x := w.crash(test.point, jobstest.Call{Body: `{"n":1}`}, true, test.want)
 			w.report(name, x)
-			require.Equal(t, test.calls, w.upstream.callsOf(x.ID))
-			for _, r := range w.upstream.requests() {
-				require.Equal(t, `{"n":1}`, r.body)
+			require.Equal(t, test.calls, w.Upstream.CallsOf(x.ID))
+			for _, r := range w.Upstream.Requests() {
+				require.Equal(t, `{"n":1}`, r.Body)
 			}
-			requireSameMessage(t, w.receiver.requests())
-			w.requireEvents(x.ID, append(append([]approvals.EventType{
+			requireSameMessage(t, w.Receiver.Requests())
+			w.RequireEvents(x.ID, append(append([]approvals.EventType{
 				approvals.EventCreated, approvals.EventDecided, approvals.EventApproved,
 			}, test.events...), approvals.EventCallbackDelivered)...)
 		})
@@ -320,17 +321,17 @@ func TestCrashDuringADirectCall(t *testing.T) {
 			t.Parallel()
 			w := setup(t, between(test.point))
 			first := w.start("CRASH=" + test.point)
-			id := w.submit(call{method: http.MethodGet, direct: true}).ID
+			id := w.Submit(jobstest.Call{Method: http.MethodGet, Direct: true}).ID
 			first.directly(id)
 			first.dies()
 			second := w.start()
-			w.awaitTold(id, test.want, approvals.CallbackDelivered)
+			w.AwaitTold(id, test.want, approvals.CallbackDelivered)
 			w.awaitNoExecuteJobs()
 			second.ends()
-			w.report("direct "+test.point, w.ticket(id))
-			require.Equal(t, test.calls, w.upstream.callsOf(id))
-			requireSameMessage(t, w.receiver.requests())
-			w.requireEvents(id, append(append([]approvals.EventType{approvals.EventCreated, approvals.EventApproved}, test.events...),
+			w.report("direct "+test.point, w.Ticket(id))
+			require.Equal(t, test.calls, w.Upstream.CallsOf(id))
+			requireSameMessage(t, w.Receiver.Requests())
+			w.RequireEvents(id, append(append([]approvals.EventType{approvals.EventCreated, approvals.EventApproved}, test.events...),
 				approvals.EventCallbackDelivered)...)
 		})
 	}
@@ -339,53 +340,53 @@ func TestCrashDuringADirectCall(t *testing.T) {
 func TestCrashDuringAResponseLeavesTheOutcomeUnknown(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	w.upstream.answers(func(rw http.ResponseWriter, r *http.Request) {
+	w.Upstream.Answers(func(rw http.ResponseWriter, r *http.Request) {
 		_, _ = io.WriteString(rw, "the first half")
 		_ = http.NewResponseController(rw).Flush()
 		<-r.Context().Done()
 	})
 	first := w.start()
-	id := w.submit(call{method: http.MethodGet, direct: true}).ID
+	id := w.Submit(jobstest.Call{Method: http.MethodGet, Direct: true}).ID
 	first.directly(id)
-	receive(t, "the call", w.upstream.got)
+	jobstest.Receive(t, "the call", w.Upstream.Got)
 	require.NoError(t, first.Process.Kill())
 	first.dies()
 	second := w.start()
-	w.awaitTold(id, approvals.OutcomeUnknown, approvals.CallbackDelivered)
+	w.AwaitTold(id, approvals.OutcomeUnknown, approvals.CallbackDelivered)
 	w.awaitNoExecuteJobs()
 	second.ends()
-	require.Equal(t, 1, w.upstream.callsOf(id), "and never again")
+	require.Equal(t, 1, w.Upstream.CallsOf(id), "and never again")
 }
 
 func TestCrashZombieOfADirectCall(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	zombie := w.start("CRASH=execute.begun", "CRASH_SIGNAL=STOP")
-	id := w.submit(call{method: http.MethodGet, direct: true}).ID
+	id := w.Submit(jobstest.Call{Method: http.MethodGet, Direct: true}).ID
 	zombie.directly(id)
 	zombie.stops()
 	other := w.start()
-	w.awaitTold(id, approvals.OutcomeUnknown, approvals.CallbackDelivered)
+	w.AwaitTold(id, approvals.OutcomeUnknown, approvals.CallbackDelivered)
 	zombie.goesOn()
-	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 	w.awaitNoExecuteJobs()
 	zombie.ends()
 	other.ends()
-	require.Equal(t, 1, w.upstream.callsOf(id))
-	require.Equal(t, 1, count(w.requireWhole(id), approvals.EventResolved))
+	require.Equal(t, 1, w.Upstream.CallsOf(id))
+	require.Equal(t, 1, jobstest.Count(w.RequireWhole(id), approvals.EventResolved))
 }
 
 func TestCrashFreesItsSlot(t *testing.T) {
 	t.Parallel()
 	w := setup(t, bounded("concurrency: 1"), between("execute.claimed"))
 	first := w.start("CRASH=execute.claimed")
-	id := w.submit(call{method: http.MethodGet}).ID
+	id := w.Submit(jobstest.Call{Method: http.MethodGet}).ID
 	first.dies()
-	waits := w.submit(call{method: http.MethodGet}).ID
+	waits := w.Submit(jobstest.Call{Method: http.MethodGet}).ID
 	second := w.start()
 	for _, x := range []string{id, waits} {
-		w.awaitTold(x, approvals.Succeeded, approvals.CallbackDelivered)
-		require.Equal(t, 1, w.upstream.callsOf(x))
+		w.AwaitTold(x, approvals.Succeeded, approvals.CallbackDelivered)
+		require.Equal(t, 1, w.Upstream.CallsOf(x))
 	}
 	second.ends()
 }
@@ -393,64 +394,64 @@ func TestCrashFreesItsSlot(t *testing.T) {
 func TestCrashAfterACallbackWasSentSendsItAgainAsTheSameMessage(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	x := w.crash("deliver.sent", call{method: "PATCH"}, false, approvals.Denied)
+	x := w.crash("deliver.sent", jobstest.Call{Method: "PATCH"}, false, approvals.Denied)
 	w.report("deliver.sent", x)
-	require.Len(t, w.receiver.requests(), 2)
-	requireSameMessage(t, w.receiver.requests())
-	w.requireEvents(x.ID, approvals.EventCreated, approvals.EventDenied, approvals.EventCallbackDelivered)
+	require.Len(t, w.Receiver.Requests(), 2)
+	requireSameMessage(t, w.Receiver.Requests())
+	w.RequireEvents(x.ID, approvals.EventCreated, approvals.EventDenied, approvals.EventCallbackDelivered)
 }
 
 func TestCrashBeforeACallbackIsSentSendsItOnceAfterwards(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	x := w.crash("deliver.claimed", call{method: "PATCH"}, false, approvals.Denied)
+	x := w.crash("deliver.claimed", jobstest.Call{Method: "PATCH"}, false, approvals.Denied)
 	w.report("deliver.claimed", x)
-	require.Len(t, w.receiver.requests(), 1)
-	w.requireEvents(x.ID, approvals.EventCreated, approvals.EventDenied, approvals.EventCallbackDelivered)
+	require.Len(t, w.Receiver.Requests(), 1)
+	w.RequireEvents(x.ID, approvals.EventCreated, approvals.EventDenied, approvals.EventCallbackDelivered)
 }
 
 func TestCrashDuringACallbackResendsTheSameMessage(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	release := w.receiver.hangs()
+	release := w.Receiver.Hangs()
 	first := w.start()
-	x := w.submit(call{method: "PATCH"})
-	receive(t, "the first attempt", w.receiver.got)
+	x := w.Submit(jobstest.Call{Method: "PATCH"})
+	jobstest.Receive(t, "the first attempt", w.Receiver.Got)
 	require.NoError(t, first.Process.Kill())
 	first.dies()
 	release()
 	second := w.start()
-	x = w.awaitTold(x.ID, approvals.Denied, approvals.CallbackDelivered)
+	x = w.AwaitTold(x.ID, approvals.Denied, approvals.CallbackDelivered)
 	w.awaitNoExecuteJobs()
 	second.ends()
 	w.report("deliver, no reply", x)
-	require.Len(t, w.receiver.requests(), 2)
-	requireSameMessage(t, w.receiver.requests())
-	w.requireEvents(x.ID, approvals.EventCreated, approvals.EventDenied, approvals.EventCallbackDelivered)
+	require.Len(t, w.Receiver.Requests(), 2)
+	requireSameMessage(t, w.Receiver.Requests())
+	w.RequireEvents(x.ID, approvals.EventCreated, approvals.EventDenied, approvals.EventCallbackDelivered)
 }
 
 func TestCrashAfterACardWasPostedLeavesCardsThatActOnOneTicket(t *testing.T) {
 	t.Parallel()
-	w, space := setup(t), newWorkspace(t)
+	w, space := setup(t), jobstest.NewWorkspace(t)
 	inSlack := envSlack + "=" + space.APIURL()
 	first := w.start("CRASH=outbox.posted", inSlack)
-	id := w.submit(call{}).ID
+	id := w.Submit(jobstest.Call{}).ID
 	first.dies()
 	second := w.start(inSlack)
-	all := space.awaitTitles("Approval needed", "Approval needed")
+	all := space.AwaitTitles("Approval needed", "Approval needed")
 	require.Equal(t, all[0].Buttons[0].Value, all[1].Buttons[0].Value, "both copies carry one handle")
-	cards, err := w.store.Cards(t.Context(), id)
+	cards, err := w.Store.Cards(t.Context(), id)
 	require.NoError(t, err)
 	require.Len(t, cards, 1)
 
-	w.decide(id, "ana", approvals.Approve)
-	x := w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	space.awaitTitles("Approval needed", "Succeeded")
+	w.Decide(id, "ana", approvals.Approve)
+	x := w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+	space.AwaitTitles("Approval needed", "Succeeded")
 	w.awaitNoExecuteJobs()
 	second.ends()
 	w.report("outbox.posted", x)
-	require.Equal(t, 1, w.upstream.callsOf(id))
-	require.Equal(t, 1, count(w.requireWhole(id), approvals.EventNotified))
+	require.Equal(t, 1, w.Upstream.CallsOf(id))
+	require.Equal(t, 1, jobstest.Count(w.RequireWhole(id), approvals.EventNotified))
 }
 
 func TestCrashZombie(t *testing.T) {
@@ -474,25 +475,25 @@ func TestCrashZombie(t *testing.T) {
 		}
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			w := setup(t, between(test.point), func(s *shape) { s.idempotent = test.idempotent })
+			w := setup(t, between(test.point), func(s *jobstest.Shape) { s.Idempotent = test.idempotent })
 			zombie := w.start("CRASH="+test.point, "CRASH_SIGNAL=STOP")
-			id := w.approved(call{}).ID
+			id := w.approved(jobstest.Call{}).ID
 			zombie.stops()
 			other := w.start()
-			w.awaitTold(id, test.given, approvals.CallbackDelivered)
+			w.AwaitTold(id, test.given, approvals.CallbackDelivered)
 			zombie.goesOn()
 
-			dbtest.Eventually(t, "the zombie has done what it was at", func() bool { return w.upstream.callsOf(id) == test.calls })
-			w.awaitTold(id, test.final, approvals.CallbackDelivered)
+			dbtest.Eventually(t, "the zombie has done what it was at", func() bool { return w.Upstream.CallsOf(id) == test.calls })
+			w.AwaitTold(id, test.final, approvals.CallbackDelivered)
 			w.awaitNoExecuteJobs()
 			zombie.ends()
 			other.ends()
-			x := w.ticket(id)
+			x := w.Ticket(id)
 			w.report(name, x)
-			require.Equal(t, test.calls, w.upstream.callsOf(id))
-			events := w.requireWhole(id)
-			require.Equal(t, test.resolved, count(events, approvals.EventResolved))
-			require.Equal(t, 1+test.resolved, count(events, approvals.EventCallbackDelivered))
+			require.Equal(t, test.calls, w.Upstream.CallsOf(id))
+			events := w.RequireWhole(id)
+			require.Equal(t, test.resolved, jobstest.Count(events, approvals.EventResolved))
+			require.Equal(t, 1+test.resolved, jobstest.Count(events, approvals.EventCallbackDelivered))
 			if test.resolved > 0 {
 				told := w.callbacks(id)
 				require.Equal(t, string(approvals.EventOutcomeUnknown), told[0].Type)
@@ -507,17 +508,17 @@ func TestCrashBeforeAScheduledCallLosesNothing(t *testing.T) {
 	t.Parallel()
 	w := setupWithClock(t)
 	first := w.start()
-	x := w.approved(call{after: time.Hour})
+	x := w.approved(jobstest.Call{After: time.Hour})
 	require.NoError(t, first.Process.Kill())
 	first.dies()
 	second := w.start()
-	w.skipTo(x.NotBefore.Add(-time.Second))
-	x = w.awaitTold(x.ID, approvals.Succeeded, approvals.CallbackDelivered)
+	w.SkipTo(x.NotBefore.Add(-time.Second))
+	x = w.AwaitTold(x.ID, approvals.Succeeded, approvals.CallbackDelivered)
 	w.awaitNoExecuteJobs()
 	second.ends()
 	w.report("before the hour", x)
-	require.Equal(t, 1, w.upstream.callsOf(x.ID))
+	require.Equal(t, 1, w.Upstream.CallsOf(x.ID))
 	require.False(t, x.ExecutionStartedAt.Before(x.NotBefore))
-	w.requireEvents(x.ID, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventReleased,
+	w.RequireEvents(x.ID, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventReleased,
 		approvals.EventClaimed, approvals.EventExecuting, approvals.EventSucceeded, approvals.EventCallbackDelivered)
 }

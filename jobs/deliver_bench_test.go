@@ -18,6 +18,7 @@ import (
 	"countersign/approvals"
 	"countersign/db/dbtest"
 	"countersign/egress"
+	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
 )
 
@@ -39,7 +40,7 @@ func newReceivers(tb testing.TB, healthy, hung int) *receivers {
 		if json.NewDecoder(r.Body).Decode(&body) == nil && !slices.Contains(c.more, "http://"+r.Host) {
 			c.mu.Lock()
 			defer c.mu.Unlock()
-			c.took = append(c.took, wallClock().Sub(body.Timestamp))
+			c.took = append(c.took, jobstest.WallClock().Sub(body.Timestamp))
 		}
 	}
 	closing := make(chan struct{})
@@ -87,14 +88,14 @@ func crowded(t *testing.T, healthy, hung int) (*world, *receivers) {
 		items = append(items, fmt.Sprintf("{origin: %q, timeout: 10s}", origin))
 	}
 	w.origins(items...)
-	w.run(func(c *jobs.Config) { c.Schedule = egress.DefaultSchedule() })
+	w.Run(func(c *jobs.Config) { c.Schedule = egress.DefaultSchedule() })
 	return w, c
 }
 
 // load submits denied calls at a steady rate, with callbacks to each receiver in turn. It returns how many go to the
 // measured receivers. Other receivers get as many each.
 func (w *world) load(c *receivers, n int, pause time.Duration) (told int) {
-	w.tb.Helper()
+	w.TB.Helper()
 	tick := time.NewTicker(pause)
 	defer tick.Stop()
 	var submitting sync.WaitGroup
@@ -102,11 +103,11 @@ func (w *world) load(c *receivers, n int, pause time.Duration) (told int) {
 		<-tick.C
 		to := c.healthy[i%len(c.healthy)]
 		told++
-		submitting.Go(func() { w.submit(call{method: http.MethodPatch, tell: to}) })
+		submitting.Go(func() { w.Submit(jobstest.Call{Method: http.MethodPatch, Tell: to}) })
 		others := slices.Concat(c.hung, c.more)
 		if every := len(c.healthy) / max(len(others), 1); len(others) > 0 && i%every == 0 {
 			to := others[i/every%len(others)]
-			submitting.Go(func() { w.submit(call{method: http.MethodPatch, tell: to}) })
+			submitting.Go(func() { w.Submit(jobstest.Call{Method: http.MethodPatch, Tell: to}) })
 		}
 	}
 	submitting.Wait()
@@ -144,9 +145,9 @@ func TestE2ECallbacksBesideReceiversThatHang(t *testing.T) {
 		t.Logf("event to callback, %d healthy receivers, %d others, 100/s, %s: median of %d turns p50 %s p99 %s; p99 against this: %.2f",
 			healthy, hung, a.name, turns, median(a.p50), median(a.p99), ratio(arms[0].p99, a.p99))
 	}
-	most := with.number(`SELECT coalesce(max(n), 0) FROM (SELECT count(*) AS n FROM deliveries WHERE claimed_by IS NOT NULL GROUP BY endpoint_id) x`)
+	most := with.Number(`SELECT coalesce(max(n), 0) FROM (SELECT count(*) AS n FROM deliveries WHERE claimed_by IS NOT NULL GROUP BY endpoint_id) x`)
 	require.LessOrEqual(t, most, 4, "places at one endpoint")
-	require.Zero(t, with.number(`SELECT count(*) FROM deliveries WHERE state = $1`, approvals.CallbackExhausted))
+	require.Zero(t, with.Number(`SELECT count(*) FROM deliveries WHERE state = $1`, approvals.CallbackExhausted))
 }
 
 // arm is one of the compared cases.

@@ -14,6 +14,7 @@ import (
 	"countersign/approvals"
 	"countersign/db/dbtest"
 	"countersign/egress"
+	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
 )
 
@@ -26,25 +27,25 @@ func cutOff() *net.Resolver {
 func (w *world) posting(r *net.Resolver) func(*jobs.Config) {
 	return func(c *jobs.Config) {
 		deliverer, err := egress.NewDeliverer(egress.DelivererConfig{
-			Policy: egress.Policy{AllowLoopback: true, AllowHTTP: true, AllowPorts: w.config.Load().Egress.Callbacks.AllowPorts, Resolver: r},
-			Now:    wallClock,
+			Policy: egress.Policy{AllowLoopback: true, AllowHTTP: true, AllowPorts: w.Config.Load().Egress.Callbacks.AllowPorts, Resolver: r},
+			Now:    jobstest.WallClock,
 		})
-		require.NoError(w.tb, err)
-		w.tb.Cleanup(deliverer.Close)
+		require.NoError(w.TB, err)
+		w.TB.Cleanup(deliverer.Close)
 		c.Deliverer = deliverer
 	}
 }
 
 // named gives the receiver a host name.
 func (w *world) named() {
-	w.tb.Helper()
-	here, err := url.Parse(w.receiver.url())
-	require.NoError(w.tb, err)
-	w.reload(func(s *shape) {
-		s.receiver = "http://receiver.test:" + here.Port()
-		s.swap = append(s.swap, "allow_http: true", "allow_http: true, allow_ports: ["+here.Port()+"]")
+	w.TB.Helper()
+	here, err := url.Parse(w.Receiver.URL())
+	require.NoError(w.TB, err)
+	w.Reload(func(s *jobstest.Shape) {
+		s.Receiver = "http://receiver.test:" + here.Port()
+		s.Swap = append(s.Swap, "allow_http: true", "allow_http: true, allow_ports: ["+here.Port()+"]")
 	})
-	w.origins(fmt.Sprintf(`{origin: %q, schedule: [0s, 1h]}`, w.shape.receiver))
+	w.origins(fmt.Sprintf(`{origin: %q, schedule: [0s, 1h]}`, w.Shape.Receiver))
 }
 
 // The failure does not count against the receiver.
@@ -53,17 +54,17 @@ func TestE2EAProcessThatCannotReachAReceiverLeavesItsCallbacksToOthers(t *testin
 	w := setup(t)
 	w.named()
 	resolver, _ := countingResolver(t)
-	w.run(w.posting(cutOff()))
-	w.run(w.posting(resolver))
+	w.Run(w.posting(cutOff()))
+	w.Run(w.posting(resolver))
 	var ids []string
 	for range 30 {
-		ids = append(ids, w.submit(call{method: http.MethodPatch}).ID)
+		ids = append(ids, w.Submit(jobstest.Call{Method: http.MethodPatch}).ID)
 	}
 	for _, id := range ids {
-		w.awaitTold(id, approvals.Denied, approvals.CallbackDelivered)
-		w.requireEvents(id, approvals.EventCreated, approvals.EventDenied, approvals.EventCallbackDelivered)
+		w.AwaitTold(id, approvals.Denied, approvals.CallbackDelivered)
+		w.RequireEvents(id, approvals.EventCreated, approvals.EventDenied, approvals.EventCallbackDelivered)
 	}
-	e := w.endpoint(w.shape.receiver)
+	e := w.endpoint(w.Shape.Receiver)
 	require.Zero(t, e.Failures)
 	require.Zero(t, e.Health.Trips)
 	require.Zero(t, e.FailedAt)
@@ -78,12 +79,12 @@ func TestE2EReceiverThatNoProcessReachesIsPaused(t *testing.T) {
 			w := setup(t)
 			w.named()
 			for range processes {
-				w.run(w.posting(cutOff()))
+				w.Run(w.posting(cutOff()))
 			}
 			for range 12 {
-				w.submit(call{method: http.MethodPatch})
+				w.Submit(jobstest.Call{Method: http.MethodPatch})
 			}
-			dbtest.Eventually(t, "its breaker is open", func() bool { return w.endpoint(w.shape.receiver).Health.Trips > 0 })
+			dbtest.Eventually(t, "its breaker is open", func() bool { return w.endpoint(w.Shape.Receiver).Health.Trips > 0 })
 		})
 	}
 }

@@ -27,6 +27,7 @@ import (
 	"countersign/egress"
 	"countersign/egress/egresstest"
 	"countersign/internal/call/callcheck"
+	"countersign/internal/testtools/jobstest"
 	"countersign/internal/testtools/settle"
 	"countersign/jobs"
 )
@@ -34,19 +35,19 @@ import (
 // by has a runner post callbacks under another policy.
 func (w *world) by(p egress.Policy) func(*jobs.Config) {
 	return func(c *jobs.Config) {
-		w.tb.Helper()
+		w.TB.Helper()
 		var err error
-		c.Deliverer, err = egress.NewDeliverer(egress.DelivererConfig{Policy: p, Version: "test", Timeout: 2 * time.Second, Now: wallClock})
-		require.NoError(w.tb, err)
-		w.tb.Cleanup(c.Deliverer.Close)
+		c.Deliverer, err = egress.NewDeliverer(egress.DelivererConfig{Policy: p, Version: "test", Timeout: 2 * time.Second, Now: jobstest.WallClock})
+		require.NoError(w.TB, err)
+		w.TB.Cleanup(c.Deliverer.Close)
 	}
 }
 
 func TestE2EEndpointSignatureAndTLSFollowItsConfiguration(t *testing.T) {
 	t.Parallel()
 	certificate, key, ours := identity(t)
-	receiver := serve(t)
-	private := httptest.NewUnstartedServer(http.HandlerFunc(receiver.handle))
+	receiver := jobstest.Serve(t)
+	private := httptest.NewUnstartedServer(http.HandlerFunc(receiver.Handle))
 	private.TLS = &tls.Config{ClientAuth: tls.RequireAndVerifyClientCert, ClientCAs: ours, MinVersion: tls.VersionTLS12}
 	private.StartTLS()
 	t.Cleanup(private.Close)
@@ -54,58 +55,58 @@ func TestE2EEndpointSignatureAndTLSFollowItsConfiguration(t *testing.T) {
 	text := "whsk_" + base64.StdEncoding.EncodeToString(bytes.Repeat([]byte("k"), 32))
 
 	w := setup(t)
-	w.reload(func(s *shape) {
-		s.swap = append(s.swap, "\negress:", "\nsigning: {keys: [\"file:"+keep(t, text)+"\"]}\negress:")
+	w.Reload(func(s *jobstest.Shape) {
+		s.Swap = append(s.Swap, "\negress:", "\nsigning: {keys: [\"file:"+keep(t, text)+"\"]}\negress:")
 	})
 	w.origins(fmt.Sprintf(`{origin: %q, signature: ed25519, ca: "file:%s", certificate: {certificate: "file:%s", key: "file:%s"}}`,
-		private.URL, keep(t, string(authority)), keep(t, certificate), keep(t, key)), fmt.Sprintf("%q", w.receiver.url()))
-	w.run()
-	told, plain := w.submit(call{method: http.MethodGet, tell: private.URL}).ID, w.submit(call{method: http.MethodGet}).ID
-	w.awaitTold(told, approvals.Succeeded, approvals.CallbackDelivered)
-	w.awaitTold(plain, approvals.Succeeded, approvals.CallbackDelivered)
+		private.URL, keep(t, string(authority)), keep(t, certificate), keep(t, key)), fmt.Sprintf("%q", w.Receiver.URL()))
+	w.Run()
+	told, plain := w.Submit(jobstest.Call{Method: http.MethodGet, Tell: private.URL}).ID, w.Submit(jobstest.Call{Method: http.MethodGet}).ID
+	w.AwaitTold(told, approvals.Succeeded, approvals.CallbackDelivered)
+	w.AwaitTold(plain, approvals.Succeeded, approvals.CallbackDelivered)
 
 	signer, err := egress.ParseSigningKey(text)
 	require.NoError(t, err)
-	require.Len(t, receiver.requests(), 1)
-	r := receiver.requests()[0]
+	require.Len(t, receiver.Requests(), 1)
+	r := receiver.Requests()[0]
 	requireSigned(t, r) // by the secret as well
 	public := []egress.PublicKey{signer.PublicKey()}
-	require.NoError(t, egress.VerifyEd25519(public, r.header, []byte(r.body), wallClock(), 5*time.Minute))
-	require.Error(t, egress.VerifyEd25519(public, r.header, []byte(r.body+" "), wallClock(), 5*time.Minute))
-	require.NotContains(t, w.receiver.requests()[0].header.Get("Webhook-Signature"), "v1a,", "who did not ask for it")
-	w.requireWhole(told)
+	require.NoError(t, egress.VerifyEd25519(public, r.Header, []byte(r.Body), jobstest.WallClock(), 5*time.Minute))
+	require.Error(t, egress.VerifyEd25519(public, r.Header, []byte(r.Body+" "), jobstest.WallClock(), 5*time.Minute))
+	require.NotContains(t, w.Receiver.Requests()[0].Header.Get("Webhook-Signature"), "v1a,", "who did not ask for it")
+	w.RequireWhole(told)
 
-	w.shape.swap = nil
+	w.Shape.Swap = nil
 	w.origins(fmt.Sprintf(`{origin: %q, ca: "file:%s"}`, private.URL, keep(t, string(authority)))) // without our certificate
-	refused := w.submit(call{method: http.MethodGet, tell: private.URL}).ID
-	w.awaitTold(refused, approvals.Succeeded, approvals.CallbackExhausted)
-	require.Len(t, receiver.requests(), 1)
+	refused := w.Submit(jobstest.Call{Method: http.MethodGet, Tell: private.URL}).ID
+	w.AwaitTold(refused, approvals.Succeeded, approvals.CallbackExhausted)
+	require.Len(t, receiver.Requests(), 1)
 }
 
 func TestACallbackCarriesAsMuchOfTheResultAsItsEndpointWants(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	const size = 40 << 10
-	w.upstream.answers(func(rw http.ResponseWriter, _ *http.Request) {
+	w.Upstream.Answers(func(rw http.ResponseWriter, _ *http.Request) {
 		rw.Header().Set("Content-Type", "text/plain")
 		_, _ = io.WriteString(rw, strings.Repeat("x", size))
 	})
-	full, thin := serve(t), serve(t)
-	w.origins(fmt.Sprintf("%q", w.receiver.url()), fmt.Sprintf("{origin: %q, payload: full}", full.url()), fmt.Sprintf("{origin: %q, payload: thin}", thin.url()))
-	w.run()
+	full, thin := jobstest.Serve(t), jobstest.Serve(t)
+	w.origins(fmt.Sprintf("%q", w.Receiver.URL()), fmt.Sprintf("{origin: %q, payload: full}", full.URL()), fmt.Sprintf("{origin: %q, payload: thin}", thin.URL()))
+	w.Run()
 	for name, c := range map[string]struct {
-		to      *server
+		to      *jobstest.Server
 		plan    func(*approvals.Plan)
 		omitted any
 	}{
-		"auto":            {w.receiver, nil, "too_large"},
+		"auto":            {w.Receiver, nil, "too_large"},
 		"full":            {full, nil, nil},
 		"thin":            {thin, nil, "thin"},
 		"full, sensitive": {full, func(p *approvals.Plan) { p.Sensitive = true }, "sensitive"},
 	} {
-		id := w.submit(call{method: http.MethodGet, tell: c.to.url(), plan: c.plan}).ID
-		w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-		all := c.to.requests()
+		id := w.Submit(jobstest.Call{Method: http.MethodGet, Tell: c.to.URL(), Plan: c.plan}).ID
+		w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+		all := c.to.Requests()
 		r := all[len(all)-1]
 		requireSigned(t, r)
 		var body struct {
@@ -116,14 +117,14 @@ func TestACallbackCarriesAsMuchOfTheResultAsItsEndpointWants(t *testing.T) {
 				Links    struct{ Result string }
 			}
 		}
-		require.NoError(t, json.Unmarshal([]byte(r.body), &body), name)
+		require.NoError(t, json.Unmarshal([]byte(r.Body), &body), name)
 		require.Equal(t, id, body.Data.TicketID, name)
 		require.Equal(t, c.omitted, body.Data.Omitted, name)
 		require.NotEmpty(t, body.Data.Links.Result, name)
 		require.Equal(t, c.omitted == nil, body.Data.Result != nil, name)
-		require.Equal(t, c.omitted == nil, strings.Contains(r.body, strings.Repeat("x", size)), name)
+		require.Equal(t, c.omitted == nil, strings.Contains(r.Body, strings.Repeat("x", size)), name)
 		d := w.delivery(id)
-		require.Equal(t, string(d.Payload), r.body, name)
+		require.Equal(t, string(d.Payload), r.Body, name)
 	}
 }
 
@@ -134,9 +135,9 @@ func TestE2EANameThatCannotBeResolvedIsTriedBySchedule(t *testing.T) {
 	nowhere := &net.Resolver{PreferGo: true, Dial: func(context.Context, string, string) (net.Conn, error) {
 		return nil, errors.New("no resolver")
 	}}
-	w.run(w.by(egress.Policy{Resolver: nowhere}))
-	id := w.submit(call{method: http.MethodGet, tell: "https://receiver.invalid"}).ID
-	w.awaitTold(id, approvals.Succeeded, approvals.CallbackExhausted)
+	w.Run(w.by(egress.Policy{Resolver: nowhere}))
+	id := w.Submit(jobstest.Call{Method: http.MethodGet, Tell: "https://receiver.invalid"}).ID
+	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackExhausted)
 	require.Len(t, w.attempts(id), 4)
 	a := w.attempt(id, 1)
 	require.Equal(t, []any{egress.ErrorDNS, "the name could not be resolved", 0}, []any{a.Class, a.Error, a.Status})
@@ -147,15 +148,15 @@ func TestBlockedDestinationFailsAtOnceWithoutAffectingHealth(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	log := &logbook{}
-	w.run(w.by(egress.Policy{AllowHTTP: true}), func(c *jobs.Config) { c.Logger = log.logger() }) // not loopback, as it was at the start
-	id := w.submit(call{method: http.MethodGet}).ID
-	w.awaitTold(id, approvals.Succeeded, approvals.CallbackExhausted)
+	w.Run(w.by(egress.Policy{AllowHTTP: true}), func(c *jobs.Config) { c.Logger = log.logger() }) // not loopback, as it was at the start
+	id := w.Submit(jobstest.Call{Method: http.MethodGet}).ID
+	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackExhausted)
 	require.Len(t, w.attempts(id), 1)
 	a := w.attempt(id, 1)
 	require.Equal(t, []any{egress.ErrorBlocked, "destination is not allowed"}, []any{a.Class, a.Error})
 	require.Empty(t, a.Address, "no address is said")
-	require.Zero(t, w.endpoint(w.receiver.url()).Failures, "nothing was sent there")
-	require.Empty(t, w.receiver.requests())
+	require.Zero(t, w.endpoint(w.Receiver.URL()).Failures, "nothing was sent there")
+	require.Empty(t, w.Receiver.Requests())
 	dbtest.Eventually(t, "the dead letter is in the log", func() bool {
 		return strings.Contains(log.text(), `"msg":"callback failed permanently; redeliver it once the endpoint works"`)
 	})
@@ -167,37 +168,37 @@ func TestE2EProxyFailureDoesNotCountAndIsRetriedLater(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	down := &url.URL{Scheme: "http", Host: egresstest.Refusing(t)}
-	r := w.runner(sweeping, w.by(egress.Policy{AllowLoopback: true, AllowHTTP: true, Proxy: down}))
+	r := w.Runner(jobstest.Sweeping, w.by(egress.Policy{AllowLoopback: true, AllowHTTP: true, Proxy: down}))
 	require.NoError(t, r.Start(t.Context()))
-	id := w.submit(call{method: http.MethodGet}).ID
-	w.awaitState(id, approvals.Succeeded)
+	id := w.Submit(jobstest.Call{Method: http.MethodGet}).ID
+	w.AwaitState(id, approvals.Succeeded)
 	dbtest.Eventually(t, "put off", func() bool {
 		d := w.delivery(id)
 		return d.ClaimedBy == "" && d.NextAttemptAt.Sub(d.CreatedAt) > 29*time.Second
 	})
-	conn := superuser(t, w.url)
+	conn := jobstest.Superuser(t, w.URL)
 	_, err := conn.Exec(t.Context(), `SET session_replication_role = replica`)
 	require.NoError(t, err)
 	_, err = conn.Exec(t.Context(), `UPDATE deliveries SET created_at = now() - interval '1 hour', next_attempt_at = now()`)
 	require.NoError(t, err)
 	dbtest.Eventually(t, "put off for longer", func() bool {
 		d := w.delivery(id)
-		return d.ClaimedBy == "" && d.NextAttemptAt.Sub(wallClock()) > 4*time.Minute
+		return d.ClaimedBy == "" && d.NextAttemptAt.Sub(jobstest.WallClock()) > 4*time.Minute
 	})
-	require.Equal(t, approvals.CallbackPending, w.ticket(id).CallbackState)
-	settle.Wait(w.tb, w.url)
+	require.Equal(t, approvals.CallbackPending, w.Ticket(id).CallbackState)
+	settle.Wait(w.TB, w.URL)
 	require.Empty(t, w.attempts(id), "it is our fault")
-	e := w.endpoint(w.receiver.url())
+	e := w.endpoint(w.Receiver.URL())
 	require.Zero(t, e.Failures)
 	require.Zero(t, e.Health.Trips)
-	w.halt(r)
+	w.Halt(r)
 
 	address, connected, _ := proxy(t)
 	up, err := url.Parse(address)
 	require.NoError(t, err)
-	w.sql(`UPDATE deliveries SET next_attempt_at = now()`)
-	w.run(sweeping, w.by(egress.Policy{AllowLoopback: true, AllowHTTP: true, Proxy: up}))
-	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+	w.SQL(`UPDATE deliveries SET next_attempt_at = now()`)
+	w.Run(jobstest.Sweeping, w.by(egress.Policy{AllowLoopback: true, AllowHTTP: true, Proxy: up}))
+	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 	require.Len(t, w.attempts(id), 1)
 	require.EqualValues(t, 1, connected.Load())
 }
@@ -205,104 +206,104 @@ func TestE2EProxyFailureDoesNotCountAndIsRetriedLater(t *testing.T) {
 func TestE2EPendingCallbacksAreSentWhenTheEndpointIsEnabled(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	w.run(func(c *jobs.Config) { c.SweepEvery = time.Hour }) // nobody else finds it
-	e := w.endpoint(w.receiver.url())
-	require.NoError(t, w.store.DisableEndpoint(t.Context(), e.ID, dora(), "it is being moved"))
+	w.Run(func(c *jobs.Config) { c.SweepEvery = time.Hour }) // nobody else finds it
+	e := w.endpoint(w.Receiver.URL())
+	require.NoError(t, w.Store.DisableEndpoint(t.Context(), e.ID, dora(), "it is being moved"))
 	var ids []string
 	for range 20 { // more than are woken
-		ids = append(ids, w.submit(call{method: http.MethodGet}).ID)
+		ids = append(ids, w.Submit(jobstest.Call{Method: http.MethodGet}).ID)
 	}
 	for _, id := range ids {
-		w.awaitState(id, approvals.Succeeded)
+		w.AwaitState(id, approvals.Succeeded)
 	}
-	settle.Wait(w.tb, w.url)
-	require.Empty(t, w.receiver.requests())
-	_, err := w.store.EnableEndpoint(t.Context(), e.ID, dora())
+	settle.Wait(w.TB, w.URL)
+	require.Empty(t, w.Receiver.Requests())
+	_, err := w.Store.EnableEndpoint(t.Context(), e.ID, dora())
 	require.NoError(t, err)
 	for _, id := range ids {
-		w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+		w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 	}
 }
 
 func TestE2EDeadLetterAlertsAreRateLimitedAcrossProcesses(t *testing.T) {
 	t.Parallel()
-	w, space := setup(t), newWorkspace(t)
-	w.reload(func(s *shape) {
-		s.swap = append(s.swap, "callbacks: {verification", `callbacks: {alert: "#approvals", verification`)
+	w, space := setup(t), jobstest.NewWorkspace(t)
+	w.Reload(func(s *jobstest.Shape) {
+		s.Swap = append(s.Swap, "callbacks: {verification", `callbacks: {alert: "#approvals", verification`)
 	})
-	w.receiver.answers(header(http.StatusBadRequest, "Webhook-Delivery", "abort-message"))
-	r := w.runner()
+	w.Receiver.Answers(header(http.StatusBadRequest, "Webhook-Delivery", "abort-message"))
+	r := w.Runner()
 	var ids []string
 	giveUp := func() {
 		t.Helper()
-		ids = append(ids, w.submit(call{method: http.MethodGet}).ID)
-		w.awaitTold(ids[len(ids)-1], approvals.Succeeded, approvals.CallbackExhausted)
+		ids = append(ids, w.Submit(jobstest.Call{Method: http.MethodGet}).ID)
+		w.AwaitTold(ids[len(ids)-1], approvals.Succeeded, approvals.CallbackExhausted)
 	}
 	// While another process has the lock for alerts, this process exhausts two callbacks and dies.
-	require.NoError(t, w.store.Exclusively(t.Context(), "endpoints", func(ctx context.Context) error {
+	require.NoError(t, w.Store.Exclusively(t.Context(), "endpoints", func(ctx context.Context) error {
 		require.NoError(t, r.Start(ctx))
 		giveUp()
 		giveUp()
-		w.halt(r) //nolint:contextcheck // it stops in its own time
+		w.Halt(r) //nolint:contextcheck // it stops in its own time
 		return nil
 	}))
-	first := w.endpoint(w.receiver.url()).DeadLetterAt
+	first := w.endpoint(w.Receiver.URL()).DeadLetterAt
 	require.False(t, first.IsZero())
-	w.run(w.withSlack(space.client()))
-	all := space.awaitTitles("A callback could not be delivered")
-	require.Contains(t, all[0].Text, callerName)
-	dbtest.Eventually(t, "it is noted that people were told", func() bool { return w.endpoint(w.receiver.url()).DeadLetterAt.IsZero() })
+	w.Run(w.WithSlack(space.Client()))
+	all := space.AwaitTitles("A callback could not be delivered")
+	require.Contains(t, all[0].Text, jobstest.CallerName)
+	dbtest.Eventually(t, "it is noted that people were told", func() bool { return w.endpoint(w.Receiver.URL()).DeadLetterAt.IsZero() })
 	giveUp()
-	require.False(t, w.endpoint(w.receiver.url()).DeadLetterAt.IsZero())
-	untold, err := w.store.UntoldEndpoints(t.Context(), time.Hour, 10)
+	require.False(t, w.endpoint(w.Receiver.URL()).DeadLetterAt.IsZero())
+	untold, err := w.Store.UntoldEndpoints(t.Context(), time.Hour, 10)
 	require.NoError(t, err)
 	require.Empty(t, untold, "not within the hour")
-	require.Equal(t, 1, w.number(`SELECT count(*) FROM slack_outbox`))
-	require.Equal(t, []string{db.EndpointDeadLetter, db.EndpointDeadLetter}, w.endpointEvents(w.endpoint(w.receiver.url()).ID))
+	require.Equal(t, 1, w.Number(`SELECT count(*) FROM slack_outbox`))
+	require.Equal(t, []string{db.EndpointDeadLetter, db.EndpointDeadLetter}, w.endpointEvents(w.endpoint(w.Receiver.URL()).ID))
 
 	// An hour has passed. As in a burst, the third dead letter came in the same second as the first.
-	w.sql(`UPDATE callback_endpoints SET alerted_at = now() - interval '61 minutes', dead_letter_at = $1`, first.Add(time.Microsecond))
-	space.awaitTitles("A callback could not be delivered", "A callback could not be delivered")
+	w.SQL(`UPDATE callback_endpoints SET alerted_at = now() - interval '61 minutes', dead_letter_at = $1`, first.Add(time.Microsecond))
+	space.AwaitTitles("A callback could not be delivered", "A callback could not be delivered")
 }
 
 func TestE2EFailedVerificationLogsItsReason(t *testing.T) {
 	t.Parallel()
 	w, log := setup(t), &logbook{}
-	w.reload(func(s *shape) { s.swap = append(s.swap, "verification: waived, ", "") })
-	w.receiver.answers(header(http.StatusFound, "Location", "/elsewhere"))
-	w.origins(fmt.Sprintf(`{origin: %q, verify: /verify}`, w.receiver.url()))
-	w.run(func(c *jobs.Config) { c.Logger = log.logger() })
-	dbtest.Eventually(t, "asked in vain", func() bool { return w.endpoint(w.receiver.url()).VerifyTries > 0 })
+	w.Reload(func(s *jobstest.Shape) { s.Swap = append(s.Swap, "verification: waived, ", "") })
+	w.Receiver.Answers(header(http.StatusFound, "Location", "/elsewhere"))
+	w.origins(fmt.Sprintf(`{origin: %q, verify: /verify}`, w.Receiver.URL()))
+	w.Run(func(c *jobs.Config) { c.Logger = log.logger() })
+	dbtest.Eventually(t, "asked in vain", func() bool { return w.endpoint(w.Receiver.URL()).VerifyTries > 0 })
 	require.Contains(t, log.text(), `"verified":false,"class":"http_status","reason":"the receiver answered with a redirect, which is not followed","status":302`)
 }
 
 func TestE2EReceiverThatIgnoresItsChallengeIsToldSo(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	w.reload(func(s *shape) { s.swap = append(s.swap, "verification: waived, ", "") })
-	w.receiver.status(http.StatusOK)
-	w.origins(fmt.Sprintf(`{origin: %q, verify: /verify}`, w.receiver.url()))
-	w.run()
-	dbtest.Eventually(t, "asked in vain", func() bool { return w.endpoint(w.receiver.url()).VerifyTries > 0 })
-	require.Equal(t, callcheck.IgnoredChallenge, w.endpoint(w.receiver.url()).VerifyError)
+	w.Reload(func(s *jobstest.Shape) { s.Swap = append(s.Swap, "verification: waived, ", "") })
+	w.Receiver.Status(http.StatusOK)
+	w.origins(fmt.Sprintf(`{origin: %q, verify: /verify}`, w.Receiver.URL()))
+	w.Run()
+	dbtest.Eventually(t, "asked in vain", func() bool { return w.endpoint(w.Receiver.URL()).VerifyTries > 0 })
+	require.Equal(t, callcheck.IgnoredChallenge, w.endpoint(w.Receiver.URL()).VerifyError)
 }
 
 func TestAnEndpointMayHaveWholeRequestsSigned(t *testing.T) {
 	t.Parallel()
 	text := "whsk_" + base64.StdEncoding.EncodeToString(bytes.Repeat([]byte("m"), 32))
 	w := setup(t)
-	w.reload(func(s *shape) {
-		s.swap = append(s.swap, "\negress:", "\nsigning: {keys: [\"file:"+keep(t, text)+"\"]}\negress:")
+	w.Reload(func(s *jobstest.Shape) {
+		s.Swap = append(s.Swap, "\negress:", "\nsigning: {keys: [\"file:"+keep(t, text)+"\"]}\negress:")
 	})
-	w.origins(fmt.Sprintf(`{origin: %q, message_signature: rfc9421}`, w.receiver.url()))
-	w.run()
-	w.awaitTold(w.submit(call{method: http.MethodGet}).ID, approvals.Succeeded, approvals.CallbackDelivered)
+	w.origins(fmt.Sprintf(`{origin: %q, message_signature: rfc9421}`, w.Receiver.URL()))
+	w.Run()
+	w.AwaitTold(w.Submit(jobstest.Call{Method: http.MethodGet}).ID, approvals.Succeeded, approvals.CallbackDelivered)
 	signer, err := egress.ParseSigningKey(text)
 	require.NoError(t, err)
-	r := w.receiver.requests()[0]
+	r := w.Receiver.Requests()[0]
 	requireSigned(t, r) // by the secret as well
-	require.NotContains(t, r.header.Get("Webhook-Signature"), "v1a,", "who did not ask for it")
-	v, err := client.NewVerifier(client.CallbackConfig{ReceivedAt: w.receiver.url(), PublicKeys: []string{signer.PublicKey().String()}, Now: wallClock})
+	require.NotContains(t, r.Header.Get("Webhook-Signature"), "v1a,", "who did not ask for it")
+	v, err := client.NewVerifier(client.CallbackConfig{ReceivedAt: w.Receiver.URL(), PublicKeys: []string{signer.PublicKey().String()}, Now: jobstest.WallClock})
 	require.NoError(t, err)
-	require.NoError(t, v.VerifyRequest(&http.Request{Method: r.method, RequestURI: r.path, Header: r.header}, []byte(r.body)))
+	require.NoError(t, v.VerifyRequest(&http.Request{Method: r.Method, RequestURI: r.Path, Header: r.Header}, []byte(r.Body)))
 }

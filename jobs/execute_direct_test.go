@@ -16,6 +16,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
 )
 
@@ -61,20 +62,20 @@ func (s *sink) seen() (heads, status int, body string) {
 
 // started starts a runner that is stopped at the end of the test.
 func (w *world) started(change ...func(*jobs.Config)) *jobs.Runner {
-	w.tb.Helper()
-	r := w.runner(change...)
-	require.NoError(w.tb, r.Start(w.tb.Context()))
-	w.tb.Cleanup(func() { w.halt(r) })
+	w.TB.Helper()
+	r := w.Runner(change...)
+	require.NoError(w.TB, r.Start(w.TB.Context()))
+	w.TB.Cleanup(func() { w.Halt(r) })
 	return r
 }
 
 // outright is an allowed direct call.
-var outright = call{method: http.MethodGet, direct: true}
+var outright = jobstest.Call{Method: http.MethodGet, Direct: true}
 
 func (w *world) result(id string) approvals.Result {
-	w.tb.Helper()
-	got, err := w.store.Result(w.tb.Context(), db.Ref{ID: id})
-	require.NoError(w.tb, err)
+	w.TB.Helper()
+	got, err := w.Store.Result(w.TB.Context(), db.Ref{ID: id})
+	require.NoError(w.TB, err)
 	return got
 }
 
@@ -83,7 +84,7 @@ func TestDirectCallStreamsAndRecordsTheResponse(t *testing.T) {
 	w := setup(t)
 	rest := make(chan struct{})
 	first := strings.Repeat("a", 4000) + " " // what could be the beginning of a credential is held back
-	w.upstream.answers(func(rw http.ResponseWriter, r *http.Request) {
+	w.Upstream.Answers(func(rw http.ResponseWriter, r *http.Request) {
 		rw.Header().Set("Content-Type", "text/plain")
 		rw.WriteHeader(http.StatusNonAuthoritativeInfo)
 		_, _ = io.WriteString(rw, first)
@@ -95,13 +96,13 @@ func TestDirectCallStreamsAndRecordsTheResponse(t *testing.T) {
 		_, _ = io.WriteString(rw, "second")
 	})
 	r := w.started()
-	id, s := w.submit(outright).ID, newSink()
+	id, s := w.Submit(outright).ID, newSink()
 	made := make(chan error, 1)
 	go func() { made <- r.Direct(t.Context(), id, s) }()
-	require.NotEmpty(t, receive(t, "the beginning of the answer", s.came))
-	require.Equal(t, approvals.Executing, w.ticket(id).State, "the upstream has not said everything")
+	require.NotEmpty(t, jobstest.Receive(t, "the beginning of the answer", s.came))
+	require.Equal(t, approvals.Executing, w.Ticket(id).State, "the upstream has not said everything")
 	close(rest)
-	require.NoError(t, receive(t, "the end of the call", made))
+	require.NoError(t, jobstest.Receive(t, "the end of the call", made))
 
 	heads, status, body := s.seen()
 	require.Equal(t, []any{1, 203, first + "second"}, []any{heads, status, body})
@@ -109,83 +110,83 @@ func TestDirectCallStreamsAndRecordsTheResponse(t *testing.T) {
 	got := w.result(id)
 	require.Equal(t, first+"second", string(got.Body))
 	require.Equal(t, 203, got.Status)
-	require.Equal(t, approvals.Succeeded, w.ticket(id).State, "it is recorded when Direct returns")
-	require.Zero(t, w.number(`SELECT count(*) FROM river_job WHERE kind = 'execute'`), "no job was needed")
-	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	require.Equal(t, 1, w.upstream.callsOf(id))
-	w.requireEvents(id, approvals.EventCreated, approvals.EventApproved, approvals.EventClaimed, approvals.EventExecuting,
+	require.Equal(t, approvals.Succeeded, w.Ticket(id).State, "it is recorded when Direct returns")
+	require.Zero(t, w.Number(`SELECT count(*) FROM river_job WHERE kind = 'execute'`), "no job was needed")
+	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+	require.Equal(t, 1, w.Upstream.CallsOf(id))
+	w.RequireEvents(id, approvals.EventCreated, approvals.EventApproved, approvals.EventClaimed, approvals.EventExecuting,
 		approvals.EventSucceeded, approvals.EventCallbackDelivered)
 }
 
 func TestDirectCallIsRecordedAfterTheClientLeaves(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	release := w.upstream.hangs()
+	release := w.Upstream.Hangs()
 	r := w.started()
-	id, s := w.submit(outright).ID, newSink()
+	id, s := w.Submit(outright).ID, newSink()
 	s.refuses = true
 	ctx, leave := context.WithCancel(t.Context())
 	made := make(chan error, 1)
 	go func() { made <- r.Direct(ctx, id, s) }()
-	receive(t, "the call", w.upstream.got)
+	jobstest.Receive(t, "the call", w.Upstream.Got)
 	leave()
 	release()
-	require.ErrorIs(t, receive(t, "the end of the call", made), jobs.ErrIncomplete)
-	require.Equal(t, approvals.Succeeded, w.ticket(id).State)
+	require.ErrorIs(t, jobstest.Receive(t, "the end of the call", made), jobs.ErrIncomplete)
+	require.Equal(t, approvals.Succeeded, w.Ticket(id).State)
 	require.Equal(t, `{"ok":"late"}`, string(w.result(id).Body))
-	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	w.requireWhole(id)
+	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+	w.RequireWhole(id)
 }
 
 func TestE2EDirectCallToAnUnreachableUpstreamFails(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	w.reload(func(s *shape) { s.upstream = "http://127.0.0.1:" + refusingPort(t) })
+	w.Reload(func(s *jobstest.Shape) { s.Upstream = "http://127.0.0.1:" + refusingPort(t) })
 	r := w.started()
-	id, s := w.submit(outright).ID, newSink()
+	id, s := w.Submit(outright).ID, newSink()
 	require.NoError(t, r.Direct(t.Context(), id, s))
 	heads, _, _ := s.seen()
 	require.Zero(t, heads)
-	x := w.ticket(id)
+	x := w.Ticket(id)
 	require.Equal(t, approvals.Failed, x.State)
 	require.Equal(t, "upstream_unreachable", x.Problem.Code)
-	w.requireWhole(id)
+	w.RequireWhole(id)
 }
 
 func TestCallThatCannotBeMadeDirectlyIsLeftToOthers(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	stopped := w.runner()
-	require.ErrorIs(t, stopped.Direct(t.Context(), w.submit(call{}).ID, newSink()), jobs.ErrNotDirect, "of a runner that was not started")
-	early := w.submit(outright)
+	stopped := w.Runner()
+	require.ErrorIs(t, stopped.Direct(t.Context(), w.Submit(jobstest.Call{}).ID, newSink()), jobs.ErrNotDirect, "of a runner that was not started")
+	early := w.Submit(outright)
 	require.ErrorIs(t, stopped.Direct(t.Context(), early.ID, newSink()), jobs.ErrNotDirect)
-	require.NotZero(t, w.number(`SELECT count(*) FROM river_job WHERE kind = 'execute' AND args->>'ticket_id' = $1`, early.ID), "it has a job now")
+	require.NotZero(t, w.Number(`SELECT count(*) FROM river_job WHERE kind = 'execute' AND args->>'ticket_id' = $1`, early.ID), "it has a job now")
 
 	r := w.started()
 	require.ErrorIs(t, r.Direct(t.Context(), missing, newSink()), jobs.ErrNotDirect)
-	pending := w.submit(call{})
+	pending := w.Submit(jobstest.Call{})
 	require.ErrorIs(t, r.Direct(t.Context(), pending.ID, newSink()), jobs.ErrNotDirect)
-	require.Equal(t, approvals.Pending, w.ticket(pending.ID).State)
+	require.Equal(t, approvals.Pending, w.Ticket(pending.ID).State)
 
-	release := w.upstream.hangs()
-	busy := w.submit(call{method: http.MethodGet})
-	dbtest.Eventually(t, "a job is at the call", func() bool { return w.upstream.callsOf(busy.ID) == 1 })
+	release := w.Upstream.Hangs()
+	busy := w.Submit(jobstest.Call{Method: http.MethodGet})
+	dbtest.Eventually(t, "a job is at the call", func() bool { return w.Upstream.CallsOf(busy.ID) == 1 })
 	require.ErrorIs(t, r.Direct(t.Context(), busy.ID, newSink()), jobs.ErrNotDirect, "this process has it")
 	release()
-	w.awaitTold(busy.ID, approvals.Succeeded, approvals.CallbackDelivered)
-	w.awaitTold(early.ID, approvals.Succeeded, approvals.CallbackDelivered)
+	w.AwaitTold(busy.ID, approvals.Succeeded, approvals.CallbackDelivered)
+	w.AwaitTold(early.ID, approvals.Succeeded, approvals.CallbackDelivered)
 	w.awaitNoExecuteJobs()
-	require.Equal(t, 1, w.upstream.callsOf(busy.ID))
-	require.Equal(t, 1, w.upstream.callsOf(early.ID))
+	require.Equal(t, 1, w.Upstream.CallsOf(busy.ID))
+	require.Equal(t, 1, w.Upstream.CallsOf(early.ID))
 }
 
 func TestConcurrentDirectCallsSendOnce(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	one := w.started()
-	pool := dbtest.PoolOf(t, w.url)
-	other := w.started(func(c *jobs.Config) { c.Pool, c.Store = pool, dbtest.Store(t, pool, w.outbox) })
-	id := w.submit(outright).ID
+	pool := dbtest.PoolOf(t, w.URL)
+	other := w.started(func(c *jobs.Config) { c.Pool, c.Store = pool, dbtest.Store(t, pool, w.Outbox) })
+	id := w.Submit(outright).ID
 	var calls sync.WaitGroup
 	got := make(chan error, 8)
 	for i := range 8 {
@@ -203,50 +204,50 @@ func TestConcurrentDirectCallsSendOnce(t *testing.T) {
 	}
 	require.Equal(t, 1, made)
 	w.awaitNoExecuteJobs()
-	require.Equal(t, 1, w.upstream.callsOf(id))
-	require.Equal(t, 1, count(w.requireWhole(id), approvals.EventExecuting))
+	require.Equal(t, 1, w.Upstream.CallsOf(id))
+	require.Equal(t, 1, jobstest.Count(w.RequireWhole(id), approvals.EventExecuting))
 }
 
 func TestStopDrainsDirectCallsAndRefusesNewOnes(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	release := w.upstream.hangs()
-	r := w.runner()
+	release := w.Upstream.Hangs()
+	r := w.Runner()
 	require.NoError(t, r.Start(t.Context()))
-	id := w.submit(outright).ID
+	id := w.Submit(outright).ID
 	made := make(chan error, 1)
 	go func() { made <- r.Direct(t.Context(), id, newSink()) }()
-	receive(t, "the call", w.upstream.got)
+	jobstest.Receive(t, "the call", w.Upstream.Got)
 	stopped := make(chan struct{})
 	go func() {
 		defer close(stopped)
-		w.halt(r)
+		w.Halt(r)
 	}()
 	dbtest.Eventually(t, "no other is taken", func() bool {
 		return errors.Is(r.Direct(t.Context(), missing, newSink()), jobs.ErrNotDirect)
 	})
-	require.Equal(t, approvals.Executing, w.ticket(id).State)
+	require.Equal(t, approvals.Executing, w.Ticket(id).State)
 	release()
-	receive(t, "the end of Stop", stopped)
-	require.NoError(t, receive(t, "the end of the call", made))
-	require.Equal(t, approvals.Succeeded, w.ticket(id).State)
+	jobstest.Receive(t, "the end of Stop", stopped)
+	require.NoError(t, jobstest.Receive(t, "the end of the call", made))
+	require.Equal(t, approvals.Succeeded, w.Ticket(id).State)
 }
 
 func TestForcedStopRecordsADirectCallAsUnknown(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	w.upstream.hangs()
-	r := w.runner()
+	w.Upstream.Hangs()
+	r := w.Runner()
 	require.NoError(t, r.Start(t.Context()))
-	id := w.submit(outright).ID
+	id := w.Submit(outright).ID
 	made := make(chan error, 1)
 	go func() { made <- r.Direct(t.Context(), id, newSink()) }()
-	receive(t, "the call", w.upstream.got)
+	jobstest.Receive(t, "the call", w.Upstream.Got)
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
 	require.ErrorIs(t, r.Stop(ctx), context.DeadlineExceeded, "an end that is not in good order is said")
-	require.NoError(t, receive(t, "the end of the call", made))
-	x := w.ticket(id)
+	require.NoError(t, jobstest.Receive(t, "the end of the call", made))
+	x := w.Ticket(id)
 	require.Equal(t, approvals.OutcomeUnknown, x.State)
 	require.Equal(t, "no_answer", x.Problem.Code)
 }
@@ -254,9 +255,9 @@ func TestForcedStopRecordsADirectCallAsUnknown(t *testing.T) {
 func TestSweepFindsAnUnsentDirectCall(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	id := w.submit(outright).ID
-	require.Zero(t, w.number(`SELECT count(*) FROM river_job WHERE kind = 'execute'`))
-	w.run(sweeping)
-	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	require.Equal(t, 1, w.upstream.callsOf(id))
+	id := w.Submit(outright).ID
+	require.Zero(t, w.Number(`SELECT count(*) FROM river_job WHERE kind = 'execute'`))
+	w.Run(jobstest.Sweeping)
+	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+	require.Equal(t, 1, w.Upstream.CallsOf(id))
 }

@@ -14,6 +14,7 @@ import (
 	"countersign/approvals"
 	"countersign/db/dbtest"
 	"countersign/directory"
+	"countersign/internal/testtools/jobstest"
 	"countersign/internal/testtools/settle"
 	"countersign/jobs"
 	"countersign/policy"
@@ -30,7 +31,7 @@ type company struct {
 	asked  atomic.Int64 // how often Slack was asked
 }
 
-func withGroup(t *testing.T, change ...func(*shape)) *company {
+func withGroup(t *testing.T, change ...func(*jobstest.Shape)) *company {
 	t.Helper()
 	c := &company{world: setup(t, change...)}
 	users := []emulator.User{{ID: "U0ANA", Name: "ana"}, {ID: "U0BO", Name: "bo"}, {ID: "U0CHEN", Name: "chen"}}
@@ -44,15 +45,15 @@ func withGroup(t *testing.T, change ...func(*shape)) *company {
 	t.Cleanup(srv.Close)
 	t.Cleanup(c.Close)
 	c.SetBaseURL(srv.URL)
-	yaml := strings.Replace(c.shape.yaml(), "{name: security, members: [ana, bo, chen]}", "{name: security, slack_usergroup: S0SECURITY}", 1)
-	config, err := policy.Parse("test.yaml", []byte(yaml), getenv)
+	yaml := strings.Replace(c.Shape.YAML(), "{name: security, members: [ana, bo, chen]}", "{name: security, slack_usergroup: S0SECURITY}", 1)
+	config, err := policy.Parse("test.yaml", []byte(yaml), jobstest.Getenv)
 	require.NoError(t, err)
-	c.config.Store(config)
+	c.Config.Store(config)
 	client, err := slack.New(slack.Config{Token: "xoxb-emulator", APIURL: srv.URL + "/api/", HTTP: srv.Client()}) //nolint:gosec // made up
 	require.NoError(t, err)
 	c.source, err = directory.New(directory.Config{
-		Store: c.store, Client: client, Policy: c.config.Load, ClickBudget: patience, ClaimBudget: patience,
-		Now: func() time.Time { return wallClock().Add(time.Duration(c.ahead.Load())) }, Logger: quiet(),
+		Store: c.Store, Client: client, Policy: c.Config.Load, ClickBudget: jobstest.Patience, ClaimBudget: jobstest.Patience,
+		Now: func() time.Time { return jobstest.WallClock().Add(time.Duration(c.ahead.Load())) }, Logger: jobstest.Quiet(),
 	})
 	require.NoError(t, err)
 	t.Cleanup(c.source.Wait)
@@ -74,29 +75,29 @@ func (c *company) members(ids ...string) {
 
 // later advances the clock until all cached Slack data is too old.
 func (c *company) later() {
-	c.tb.Helper()
+	c.TB.Helper()
 	c.ahead.Add(int64(2 * directory.MaxAge))
-	c.sql(`UPDATE slack_users SET read_at = read_at - interval '1 minute'`)
-	c.sql(`UPDATE slack_groups SET read_at = read_at - interval '1 minute'`)
+	c.SQL(`UPDATE slack_users SET read_at = read_at - interval '1 minute'`)
+	c.SQL(`UPDATE slack_groups SET read_at = read_at - interval '1 minute'`)
 }
 
 // asks submits a call under the current Slack data.
 func (c *company) asks() string {
-	c.tb.Helper()
-	config, err := c.source.Fresh(c.tb.Context(), nil, []string{"S0SECURITY"})
-	require.NoError(c.tb, err)
-	c.config.Store(config) // what request builds a plan from
-	defer func() { c.config.Store(config.With(policy.Facts{})) }()
-	return c.submit(call{}).ID
+	c.TB.Helper()
+	config, err := c.source.Fresh(c.TB.Context(), nil, []string{"S0SECURITY"})
+	require.NoError(c.TB, err)
+	c.Config.Store(config) // what request builds a plan from
+	defer func() { c.Config.Store(config.With(policy.Facts{})) }()
+	return c.Submit(jobstest.Call{}).ID
 }
 
 // clicks approves as a click in Slack does, with fresh data on everyone concerned.
 func (c *company) clicks(id, person, account string) approvals.Ticket {
-	c.tb.Helper()
-	config, err := c.source.Fresh(c.tb.Context(), []string{account}, []string{"S0SECURITY"})
-	require.NoError(c.tb, err)
+	c.TB.Helper()
+	config, err := c.source.Fresh(c.TB.Context(), []string{account}, []string{"S0SECURITY"})
+	require.NoError(c.TB, err)
 	actor := approvals.Actor{Kind: approvals.ActorPerson, Name: person, Via: "slack", Ref: "T0EMULATOR/" + account}
-	return c.advance(id, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	return c.world.Advance(id, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		d := approvals.Decision{Person: person, Verdict: approvals.Approve, Stage: t.Stage, Digest: t.Digest}
 		return t.Decide(actor, d, config.Directory(), now)
 	})
@@ -111,10 +112,10 @@ func TestMemberRemovedBetweenDecisionAndQuorumDoesNotCount(t *testing.T) {
 	c.later()
 	require.Equal(t, approvals.Pending, c.clicks(id, "bo", "U0BO").State, "one of two: ana does not count any more")
 	require.Equal(t, approvals.Approved, c.clicks(id, "chen", "U0CHEN").State)
-	c.run(c.asking)
-	c.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	require.Equal(t, 1, c.upstream.callsOf(id))
-	c.requireWhole(id)
+	c.Run(c.asking)
+	c.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+	require.Equal(t, 1, c.Upstream.CallsOf(id))
+	c.RequireWhole(id)
 }
 
 func TestE2EApproverRemovedBeforeTheClaimIsDetected(t *testing.T) {
@@ -131,13 +132,13 @@ func TestE2EApproverRemovedBeforeTheClaimIsDetected(t *testing.T) {
 			require.Equal(t, approvals.Approved, c.clicks(id, "ana", "U0ANA").State)
 			leaves(c)
 			c.later()
-			c.run(c.asking)
-			c.awaitState(id, approvals.Pending)
-			settle.Wait(c.tb, c.url)
-			require.Empty(t, c.upstream.requests())
-			events := c.requireWhole(id)
-			require.Zero(t, count(events, approvals.EventClaimed))
-			require.Equal(t, 1, count(events, approvals.EventReopened))
+			c.Run(c.asking)
+			c.AwaitState(id, approvals.Pending)
+			settle.Wait(c.TB, c.URL)
+			require.Empty(t, c.Upstream.Requests())
+			events := c.RequireWhole(id)
+			require.Zero(t, jobstest.Count(events, approvals.EventClaimed))
+			require.Equal(t, 1, jobstest.Count(events, approvals.EventReopened))
 		})
 	}
 }
@@ -160,40 +161,40 @@ func TestE2EApprovedCallWaitsForSlackAndThenGoesOn(t *testing.T) {
 			c.later()
 			c.SetOutage(true)
 			before := c.asked.Load()
-			c.run(c.asking)
+			c.Run(c.asking)
 			dbtest.Eventually(t, "Slack is asked, and again", func() bool { return c.asked.Load() >= before+4 })
-			require.Equal(t, approvals.Approved, c.ticket(id).State)
-			require.Empty(t, c.upstream.requests())
+			require.Equal(t, approvals.Approved, c.Ticket(id).State)
+			require.Empty(t, c.Upstream.Requests())
 			test.meanwhile(c)
 			c.SetOutage(false)
-			c.awaitState(id, test.state)
-			settle.Wait(c.tb, c.url)
-			require.Equal(t, test.calls, c.upstream.callsOf(id))
-			c.requireWhole(id)
+			c.AwaitState(id, test.state)
+			settle.Wait(c.TB, c.URL)
+			require.Equal(t, test.calls, c.Upstream.CallsOf(id))
+			c.RequireWhole(id)
 		})
 	}
 }
 
 func TestE2ECallWhoseApproversCannotBeConfirmedExpires(t *testing.T) {
 	t.Parallel()
-	c := withGroup(t, func(s *shape) { s.more = "execute_within: 3s" })
+	c := withGroup(t, func(s *jobstest.Shape) { s.More = "execute_within: 3s" })
 	id := c.asks()
 	c.clicks(id, "ana", "U0ANA")
 	c.later()
 	c.SetOutage(true)
-	c.run(c.asking)
-	x := c.awaitTold(id, approvals.Expired, approvals.CallbackDelivered)
+	c.Run(c.asking)
+	x := c.AwaitTold(id, approvals.Expired, approvals.CallbackDelivered)
 	require.Equal(t, "approval_stale", x.Problem.Code)
-	require.Empty(t, c.upstream.requests())
-	require.Zero(t, count(c.requireWhole(id), approvals.EventClaimed))
+	require.Empty(t, c.Upstream.Requests())
+	require.Zero(t, jobstest.Count(c.RequireWhole(id), approvals.EventClaimed))
 }
 
 func TestCallThatNeedsNoSlackDataDoesNotWaitForSlack(t *testing.T) {
 	t.Parallel()
 	c := withGroup(t)
 	c.SetOutage(true)
-	c.run(c.asking)
-	id := c.submit(call{method: http.MethodGet}).ID // which a rule allows
-	c.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+	c.Run(c.asking)
+	id := c.Submit(jobstest.Call{Method: http.MethodGet}).ID // which a rule allows
+	c.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 	require.Zero(t, c.asked.Load())
 }

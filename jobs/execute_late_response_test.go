@@ -10,6 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
+	"countersign/internal/testtools/jobstest"
 	"countersign/internal/testtools/settle"
 )
 
@@ -30,27 +31,27 @@ func TestE2EResponseAfterAResolutionIsAFindingIfItContradicts(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			w, space := setup(t), newWorkspace(t)
+			w, space := setup(t), jobstest.NewWorkspace(t)
 			respond := make(chan struct{})
-			w.upstream.answers(func(rw http.ResponseWriter, r *http.Request) {
+			w.Upstream.Answers(func(rw http.ResponseWriter, r *http.Request) {
 				select {
 				case <-respond:
 					rw.WriteHeader(test.status)
 				case <-r.Context().Done():
 				}
 			})
-			w.run(w.withSlack(space.client()))
-			id := w.submit(call{behalf: "dora"}).ID
-			w.await(id, "posted", func(x approvals.Ticket) bool { return x.Version > 1 })
-			w.decide(id, "ana", approvals.Approve)
-			dbtest.Eventually(t, "the call is sent", func() bool { return w.upstream.callsOf(id) == 1 })
-			w.advance(id, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) { return x.Abandon(x.Epoch, now) })
-			w.awaitTold(id, approvals.OutcomeUnknown, approvals.CallbackDelivered)
-			w.advance(id, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+			w.Run(w.WithSlack(space.Client()))
+			id := w.Submit(jobstest.Call{Behalf: "dora"}).ID
+			w.Await(id, "posted", func(x approvals.Ticket) bool { return x.Version > 1 })
+			w.Decide(id, "ana", approvals.Approve)
+			dbtest.Eventually(t, "the call is sent", func() bool { return w.Upstream.CallsOf(id) == 1 })
+			w.Advance(id, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) { return x.Abandon(x.Epoch, now) })
+			w.AwaitTold(id, approvals.OutcomeUnknown, approvals.CallbackDelivered)
+			w.Advance(id, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 				return x.Resolve(operator, test.resolved == approvals.Succeeded, "I read the ledger", now)
 			})
-			w.awaitTold(id, test.resolved, approvals.CallbackDelivered)
-			auditor := superuser(t, w.url)
+			w.AwaitTold(id, test.resolved, approvals.CallbackDelivered)
+			auditor := jobstest.Superuser(t, w.URL)
 			viewRow := func() (row string) {
 				require.NoError(t, auditor.QueryRow(t.Context(), `SELECT c::text FROM audit.calls c`).Scan(&row))
 				return row
@@ -58,20 +59,20 @@ func TestE2EResponseAfterAResolutionIsAFindingIfItContradicts(t *testing.T) {
 			before := viewRow()
 
 			close(respond)
-			settle.Wait(t, w.url)
-			w.enqueue(approvals.UpdateCard{TicketID: id}) // it must not repeat the announcement
-			settle.Wait(t, w.url)
+			settle.Wait(t, w.URL)
+			w.Enqueue(approvals.UpdateCard{TicketID: id}) // it must not repeat the announcement
+			settle.Wait(t, w.URL)
 
-			got := w.ticket(id)
+			got := w.Ticket(id)
 			require.Equal(t, test.resolved, got.State)
 			require.Nil(t, got.Result)
 			require.Equal(t, before, viewRow())
 			require.Len(t, w.callbacks(id), 2)
-			incidents, err := w.store.Incidents(t.Context())
+			incidents, err := w.Store.Incidents(t.Context())
 			require.NoError(t, err)
 			require.Empty(t, incidents)
-			w.requireWhole(id)
-			space.awaitTitles(test.title)
+			w.RequireWhole(id)
+			space.AwaitTitles(test.title)
 			var told []string
 			for _, user := range []string{"U0DORA", "U0HAL"} {
 				for _, m := range space.Messages(space.DM(user)) {
@@ -90,7 +91,7 @@ func TestE2EResponseAfterAResolutionIsAFindingIfItContradicts(t *testing.T) {
 			for _, m := range space.Messages(space.DM("U0DORA")) {
 				require.NotContains(t, m.Text, "No response was recorded")
 			}
-			history, err := w.store.CallHistory(t.Context(), w.submit(call{}), "")
+			history, err := w.Store.CallHistory(t.Context(), w.Submit(jobstest.Call{}), "")
 			require.NoError(t, err)
 			require.Equal(t, test.found == approvals.Failed, history.Sent[0].Failed, "the warning on the card of a repeat")
 		})

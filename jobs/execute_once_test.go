@@ -16,6 +16,7 @@ import (
 	"countersign/approvals"
 	"countersign/db/dbtest"
 	"countersign/egress"
+	"countersign/internal/testtools/jobstest"
 	"countersign/internal/testtools/settle"
 	"countersign/jobs"
 )
@@ -23,61 +24,61 @@ import (
 func TestFiftyJobsForOneTicketMakeOneCall(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	id := w.approved(call{}).ID
+	id := w.approved(jobstest.Call{}).ID
 	for range 50 {
-		w.enqueue(approvals.Execute{TicketID: id})
+		w.Enqueue(approvals.Execute{TicketID: id})
 	}
-	w.run()
-	w.run() // and a second worker to race for it
-	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+	w.Run()
+	w.Run() // and a second worker to race for it
+	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 	w.awaitNoExecuteJobs()
-	require.Equal(t, 1, w.upstream.callsOf(id))
-	w.requireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
+	require.Equal(t, 1, w.Upstream.CallsOf(id))
+	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
 		approvals.EventExecuting, approvals.EventSucceeded, approvals.EventCallbackDelivered)
 }
 
 // second makes another process on the same database: a store, a pool and a runner of its own.
 func (w *world) second(change ...func(*jobs.Config)) {
-	w.tb.Helper()
-	pool := dbtest.PoolOf(w.tb, w.url)
-	w.run(append([]func(*jobs.Config){func(c *jobs.Config) {
-		c.Pool, c.Store = pool, dbtest.Store(w.tb, pool, w.outbox)
+	w.TB.Helper()
+	pool := dbtest.PoolOf(w.TB, w.URL)
+	w.Run(append([]func(*jobs.Config){func(c *jobs.Config) {
+		c.Pool, c.Store = pool, dbtest.Store(w.TB, pool, w.Outbox)
 	}}, change...)...)
 }
 
 func TestE2ETwoProcessesSendEachOfAHundredCallsOnce(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	w.run()
+	w.Run()
 	w.second()
 	var ids []string
 	for range 100 {
-		ids = append(ids, w.submit(call{method: http.MethodGet}).ID)
+		ids = append(ids, w.Submit(jobstest.Call{Method: http.MethodGet}).ID)
 	}
 	for _, id := range ids {
-		w.enqueue(approvals.Execute{TicketID: id}) // each with a second job
+		w.Enqueue(approvals.Execute{TicketID: id}) // each with a second job
 	}
 	for _, id := range ids {
-		w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-		require.Equal(t, 1, w.upstream.callsOf(id))
-		require.Equal(t, 1, count(w.requireWhole(id), approvals.EventExecuting))
+		w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+		require.Equal(t, 1, w.Upstream.CallsOf(id))
+		require.Equal(t, 1, jobstest.Count(w.RequireWhole(id), approvals.EventExecuting))
 	}
-	require.Len(t, w.upstream.requests(), 100)
-	require.Len(t, w.receiver.requests(), 100)
+	require.Len(t, w.Upstream.Requests(), 100)
+	require.Len(t, w.Receiver.Requests(), 100)
 }
 
 func TestE2ESilentUpstreamLeavesTheOutcomeUnknown(t *testing.T) {
 	t.Parallel()
-	w := setup(t, func(s *shape) { s.timeout = dbtest.Stretch(300 * time.Millisecond) })
-	w.upstream.hangs()
-	w.run(sweeping)
-	id := w.approved(call{}).ID
-	x := w.awaitTold(id, approvals.OutcomeUnknown, approvals.CallbackDelivered)
+	w := setup(t, func(s *jobstest.Shape) { s.Timeout = dbtest.Stretch(300 * time.Millisecond) })
+	w.Upstream.Hangs()
+	w.Run(jobstest.Sweeping)
+	id := w.approved(jobstest.Call{}).ID
+	x := w.AwaitTold(id, approvals.OutcomeUnknown, approvals.CallbackDelivered)
 	require.Equal(t, "no_answer", x.Problem.Code)
-	w.enqueue(approvals.Execute{TicketID: id})
-	settle.Wait(w.tb, w.url)
-	require.Equal(t, 1, w.upstream.callsOf(id), "a call in doubt is never made again")
-	w.requireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
+	w.Enqueue(approvals.Execute{TicketID: id})
+	settle.Wait(w.TB, w.URL)
+	require.Equal(t, 1, w.Upstream.CallsOf(id), "a call in doubt is never made again")
+	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
 		approvals.EventExecuting, approvals.EventOutcomeUnknown, approvals.EventCallbackDelivered)
 }
 
@@ -87,20 +88,20 @@ func TestE2EUpstreamThatRefusesConnectionsIsTriedForSecondsAndNothingIsSent(t *t
 	w := setup(t)
 	port := refusingPort(t)
 	resolver, dials := countingResolver(t)
-	w.reload(func(s *shape) { s.upstream = "http://upstream.test:" + port })
-	w.run(func(c *jobs.Config) {
-		executor, err := egress.NewExecutor(egress.ExecutorConfig{Policy: egress.Policy{Resolver: resolver}, Now: wallClock})
+	w.Reload(func(s *jobstest.Shape) { s.Upstream = "http://upstream.test:" + port })
+	w.Run(func(c *jobs.Config) {
+		executor, err := egress.NewExecutor(egress.ExecutorConfig{Policy: egress.Policy{Resolver: resolver}, Now: jobstest.WallClock})
 		require.NoError(t, err)
 		c.Executor = executor
 	})
-	id := w.submit(call{method: http.MethodGet}).ID
-	x := w.awaitTold(id, approvals.Failed, approvals.CallbackDelivered)
+	id := w.Submit(jobstest.Call{Method: http.MethodGet}).ID
+	x := w.AwaitTold(id, approvals.Failed, approvals.CallbackDelivered)
 	require.Equal(t, "upstream_unreachable", x.Problem.Code)
 	require.Nil(t, x.Result)
 	require.GreaterOrEqual(t, dials(), 3)
 	require.Contains(t, x.Problem.Detail, "the upstream could not be reached; nothing was sent")
 	require.Equal(t, "upstream_unreachable", w.callbacks(id)[0].Data.Error.Code)
-	w.requireEvents(id, approvals.EventCreated, approvals.EventApproved, approvals.EventClaimed,
+	w.RequireEvents(id, approvals.EventCreated, approvals.EventApproved, approvals.EventClaimed,
 		approvals.EventExecuting, approvals.EventFailed, approvals.EventCallbackDelivered)
 }
 
@@ -184,56 +185,56 @@ func countingResolver(tb testing.TB) (*net.Resolver, func() int) {
 func TestStatusOutsideTheSuccessSetFails(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	w.upstream.status(http.StatusServiceUnavailable)
-	w.run()
-	id := w.approved(call{}).ID
-	x := w.awaitTold(id, approvals.Failed, approvals.CallbackDelivered)
+	w.Upstream.Status(http.StatusServiceUnavailable)
+	w.Run()
+	id := w.approved(jobstest.Call{}).ID
+	x := w.AwaitTold(id, approvals.Failed, approvals.CallbackDelivered)
 	require.Equal(t, "upstream_error", x.Problem.Code)
 	require.Equal(t, 503, x.Result.Status)
 	require.Equal(t, 503, w.callbacks(id)[0].Data.Result.Status)
-	settle.Wait(w.tb, w.url)
-	require.Equal(t, 1, w.upstream.callsOf(id), "an answer is an answer: never asked again")
-	w.requireWhole(id)
+	settle.Wait(w.TB, w.URL)
+	require.Equal(t, 1, w.Upstream.CallsOf(id), "an answer is an answer: never asked again")
+	w.RequireWhole(id)
 }
 
 func TestE2EIdempotentCallIsRetriedWithTheSameKey(t *testing.T) {
 	t.Parallel()
-	w := setup(t, func(s *shape) { s.idempotent, s.timeout = true, 300*time.Millisecond })
-	w.upstream.hangs()
-	w.run()
-	id := w.approved(call{body: `{"n":1}`}).ID
-	receive(t, "the first try", w.upstream.got)
-	w.upstream.status(http.StatusOK)
-	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	calls := w.upstream.requests()
+	w := setup(t, func(s *jobstest.Shape) { s.Idempotent, s.Timeout = true, 300*time.Millisecond })
+	w.Upstream.Hangs()
+	w.Run()
+	id := w.approved(jobstest.Call{Body: `{"n":1}`}).ID
+	jobstest.Receive(t, "the first try", w.Upstream.Got)
+	w.Upstream.Status(http.StatusOK)
+	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+	calls := w.Upstream.Requests()
 	require.Len(t, calls, 2)
-	require.Equal(t, id, calls[0].ticket())
-	require.Equal(t, id, calls[1].ticket())
-	require.Equal(t, calls[0].body, calls[1].body)
-	w.requireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
+	require.Equal(t, id, calls[0].Ticket())
+	require.Equal(t, id, calls[1].Ticket())
+	require.Equal(t, calls[0].Body, calls[1].Body)
+	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
 		approvals.EventExecuting, approvals.EventClaimReleased, approvals.EventClaimed, approvals.EventExecuting,
 		approvals.EventSucceeded, approvals.EventCallbackDelivered)
 }
 
 func TestE2ECallChangedAfterApprovalIsNotSent(t *testing.T) {
 	t.Parallel()
-	for name, change := range map[string]func(*shape){
-		"another address":        func(s *shape) { s.upstream = "http://127.0.0.1:1" },
-		"another credential":     func(s *shape) { s.credential = "env:OTHER_TOKEN" },
-		"declared idempotent":    func(s *shape) { s.idempotent = true },
-		"a header it had is not": func(s *shape) { s.headers = "accept" },
+	for name, change := range map[string]func(*jobstest.Shape){
+		"another address":        func(s *jobstest.Shape) { s.Upstream = "http://127.0.0.1:1" },
+		"another credential":     func(s *jobstest.Shape) { s.Credential = "env:OTHER_TOKEN" },
+		"declared idempotent":    func(s *jobstest.Shape) { s.Idempotent = true },
+		"a header it had is not": func(s *jobstest.Shape) { s.Headers = "accept" },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			w := setup(t, func(s *shape) { s.headers = "x-tenant" })
-			id := w.approved(call{header: approvals.Header{Name: "X-Tenant", Value: "acme"}}).ID
-			w.reload(change)
+			w := setup(t, func(s *jobstest.Shape) { s.Headers = "x-tenant" })
+			id := w.approved(jobstest.Call{Header: approvals.Header{Name: "X-Tenant", Value: "acme"}}).ID
+			w.Reload(change)
 			w.blockStrandedCheck()
-			w.run()
-			x := w.awaitTold(id, approvals.Failed, approvals.CallbackDelivered)
+			w.Run()
+			x := w.AwaitTold(id, approvals.Failed, approvals.CallbackDelivered)
 			require.Equal(t, "binding_violation", x.Problem.Code)
-			require.Empty(t, w.upstream.requests())
-			w.requireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved,
+			require.Empty(t, w.Upstream.Requests())
+			w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved,
 				approvals.EventClaimed, approvals.EventFailed, approvals.EventCallbackDelivered)
 		})
 	}
@@ -242,81 +243,74 @@ func TestE2ECallChangedAfterApprovalIsNotSent(t *testing.T) {
 func TestInvalidRequestFailsWithoutARetry(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	w.run(sweeping)
+	w.Run(jobstest.Sweeping)
 	// The API refuses this at submit, but the test bypasses the API.
-	id := w.approved(call{header: approvals.Header{Name: "X-Forwarded-For", Value: "10.0.0.1"}}).ID
-	x := w.awaitTold(id, approvals.Failed, approvals.CallbackDelivered)
+	id := w.approved(jobstest.Call{Header: approvals.Header{Name: "X-Forwarded-For", Value: "10.0.0.1"}}).ID
+	x := w.AwaitTold(id, approvals.Failed, approvals.CallbackDelivered)
 	require.Equal(t, "request_invalid", x.Problem.Code)
-	require.Empty(t, w.upstream.requests())
-	w.requireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
+	require.Empty(t, w.Upstream.Requests())
+	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
 		approvals.EventExecuting, approvals.EventFailed, approvals.EventCallbackDelivered)
 }
 
 func TestCallThatIsCancelledBeforeItsClaimIsNeverSent(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	id := w.approved(call{}).ID
-	w.cancel(id)
-	w.run()
-	w.awaitTold(id, approvals.Cancelled, approvals.CallbackDelivered)
-	settle.Wait(w.tb, w.url)
-	require.Empty(t, w.upstream.requests())
-	w.requireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved,
+	id := w.approved(jobstest.Call{}).ID
+	w.Cancel(id)
+	w.Run()
+	w.AwaitTold(id, approvals.Cancelled, approvals.CallbackDelivered)
+	settle.Wait(w.TB, w.URL)
+	require.Empty(t, w.Upstream.Requests())
+	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved,
 		approvals.EventCancelled, approvals.EventCallbackDelivered)
-}
-
-func (w *world) cancel(id string) {
-	w.tb.Helper()
-	w.advance(id, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		return x.Cancel(approvals.Actor{Kind: approvals.ActorCaller, Name: callerName, Via: "api"}, "changed my mind", now)
-	})
 }
 
 func TestCancelWhileExecutingKeepsTheRealOutcome(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	release := w.upstream.hangs()
-	w.run()
-	id := w.approved(call{}).ID
-	receive(t, "the call", w.upstream.got)
-	w.cancel(id)
+	release := w.Upstream.Hangs()
+	w.Run()
+	id := w.approved(jobstest.Call{}).ID
+	jobstest.Receive(t, "the call", w.Upstream.Got)
+	w.Cancel(id)
 	release()
-	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	require.Equal(t, 1, count(w.requireWhole(id), approvals.EventCancelRequested))
+	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+	require.Equal(t, 1, jobstest.Count(w.RequireWhole(id), approvals.EventCancelRequested))
 }
 
 func TestRemovedOriginGetsNoCallbacks(t *testing.T) {
 	t.Parallel()
-	for name, change := range map[string]func(*shape){
-		"the origin was struck":   func(s *shape) { s.otherOrigin = true },
-		"the origin is elsewhere": func(s *shape) { s.receiver = "http://127.0.0.1:2" },
+	for name, change := range map[string]func(*jobstest.Shape){
+		"the origin was struck":   func(s *jobstest.Shape) { s.OtherOrigin = true },
+		"the origin is elsewhere": func(s *jobstest.Shape) { s.Receiver = "http://127.0.0.1:2" },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := setup(t)
-			id := w.approved(call{}).ID
-			w.reload(change)
-			w.run()
-			w.awaitTold(id, approvals.Succeeded, approvals.CallbackExhausted)
-			require.Empty(t, w.receiver.requests())
-			require.Len(t, w.upstream.requests(), 1, "a lost callback never changes the outcome")
-			w.requireWhole(id)
+			id := w.approved(jobstest.Call{}).ID
+			w.Reload(change)
+			w.Run()
+			w.AwaitTold(id, approvals.Succeeded, approvals.CallbackExhausted)
+			require.Empty(t, w.Receiver.Requests())
+			require.Len(t, w.Upstream.Requests(), 1, "a lost callback never changes the outcome")
+			w.RequireWhole(id)
 		})
 	}
 }
 
 func TestE2EWakeUpThatComesWhileItsTicketIsBusyIsNotLost(t *testing.T) {
 	t.Parallel()
-	w := setup(t, func(s *shape) { s.idempotent, s.timeout = true, 1500*time.Millisecond })
-	w.upstream.hangs()
-	w.run(func(c *jobs.Config) { c.UnstartedGrace = time.Hour }) // no sweep makes up for it
-	id := w.approved(call{}).ID
-	receive(t, "the first try", w.upstream.got)
+	w := setup(t, func(s *jobstest.Shape) { s.Idempotent, s.Timeout = true, 1500*time.Millisecond })
+	w.Upstream.Hangs()
+	w.Run(func(c *jobs.Config) { c.UnstartedGrace = time.Hour }) // no sweep makes up for it
+	id := w.approved(jobstest.Call{}).ID
+	jobstest.Receive(t, "the first try", w.Upstream.Got)
 	// Another process releases the claim, so its job arrives while this process has the ticket locked.
-	w.advance(id, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) { return x.Abandon(x.Epoch, now) })
-	w.upstream.status(http.StatusOK)
-	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	require.Equal(t, 2, w.upstream.callsOf(id))
-	require.Equal(t, int64(2), w.ticket(id).Epoch)
-	w.requireWhole(id)
+	w.Advance(id, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) { return x.Abandon(x.Epoch, now) })
+	w.Upstream.Status(http.StatusOK)
+	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+	require.Equal(t, 2, w.Upstream.CallsOf(id))
+	require.Equal(t, int64(2), w.Ticket(id).Epoch)
+	w.RequireWhole(id)
 }

@@ -7,12 +7,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/internal/testtools/jobstest"
 )
 
 // useReleasedLanes gives all waiting calls the lanes that release 0.6.0 gives them.
 func (w *world) useReleasedLanes() {
-	w.tb.Helper()
-	require.Equal(w.tb, 1, w.number(`UPDATE call_order o
+	w.TB.Helper()
+	require.Equal(w.TB, 1, w.Number(`UPDATE call_order o
 		SET lane = 'order/' || encode(sha256(convert_to(c.upstream || ' ' || c.path || '?' || c.query, 'UTF8')), 'hex')
 		FROM calls c WHERE c.ticket_id = o.ticket_id RETURNING 1`))
 }
@@ -21,20 +22,20 @@ func (w *world) useReleasedLanes() {
 func blockedPut(t *testing.T, path string) (w *world, id string) {
 	t.Helper()
 	w = setup(t, upstreamWith("idempotent: true, retry_on: [503]"))
-	w.upstream.limits(http.StatusServiceUnavailable, "Retry-After", "600")
-	w.run(sweeping)
-	id = w.awaitRetry(w.approved(call{method: http.MethodPut, path: path}).ID).ID
-	w.upstream.status(http.StatusOK)
+	w.Upstream.Limits(http.StatusServiceUnavailable, "Retry-After", "600")
+	w.Run(jobstest.Sweeping)
+	id = w.awaitRetry(w.approved(jobstest.Call{Method: http.MethodPut, Path: path}).ID).ID
+	w.Upstream.Status(http.StatusOK)
 	return w, id
 }
 
 func TestE2ESpellingsOfOneURLKeepTheirOrder(t *testing.T) {
 	t.Parallel()
 	w, first := blockedPut(t, "/customers/a%40b.example")
-	second := w.approved(call{method: http.MethodPut, path: "/customers/a@b.example"}).ID
+	second := w.approved(jobstest.Call{Method: http.MethodPut, Path: "/customers/a@b.example"}).ID
 	w.awaitDelay(second, approvals.DelayOrder)
 	w.withdraw(first)
-	w.awaitState(second, approvals.Succeeded)
+	w.AwaitState(second, approvals.Succeeded)
 }
 
 func TestE2ECallsKeepTheirOrderAcrossAnUpgrade(t *testing.T) {
@@ -42,10 +43,10 @@ func TestE2ECallsKeepTheirOrderAcrossAnUpgrade(t *testing.T) {
 	const path = "/customers/cus_A1"
 	w, first := blockedPut(t, path)
 	w.useReleasedLanes()
-	second := w.approved(call{method: http.MethodPut, path: path}).ID
+	second := w.approved(jobstest.Call{Method: http.MethodPut, Path: path}).ID
 	w.awaitDelay(second, approvals.DelayOrder)
 
 	w.useReleasedLanes() // as if the second call had also been approved before the upgrade
 	w.withdraw(first)
-	w.awaitState(second, approvals.Succeeded)
+	w.AwaitState(second, approvals.Succeeded)
 }

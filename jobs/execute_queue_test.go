@@ -18,27 +18,28 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
 )
 
 // bounded gives the upstream of a shape further fields.
-func bounded(fields string) func(*shape) {
-	return func(s *shape) { s.swap = append(s.swap, ", idempotent: ", ", "+fields+", idempotent: ") }
+func bounded(fields string) func(*jobstest.Shape) {
+	return func(s *jobstest.Shape) { s.Swap = append(s.Swap, ", idempotent: ", ", "+fields+", idempotent: ") }
 }
 
 // beside adds an upstream that every caller may use.
-func beside(name, url string) func(*shape) {
-	return func(s *shape) {
-		s.swap = append(
-			s.swap, "upstreams: [billing]", "upstreams: [billing, "+name+"]",
+func beside(name, url string) func(*jobstest.Shape) {
+	return func(s *jobstest.Shape) {
+		s.Swap = append(
+			s.Swap, "upstreams: [billing]", "upstreams: [billing, "+name+"]",
 			"\nrules:", "\n  - {name: "+name+", base_url: \""+url+"\"}\nrules:\n  - {name: all-of-"+name+", match: {upstream: "+name+"}, action: allow}")
 	}
 }
 
 // withCaller adds a caller.
-func withCaller(name string) func(*shape) {
-	return func(s *shape) {
-		s.swap = append(s.swap, "\npeople:", "\n  - {name: "+name+", key_sha256: "+strings.Repeat("cd", 32)+", owners: [dora], upstreams: [billing]}\npeople:")
+func withCaller(name string) func(*jobstest.Shape) {
+	return func(s *jobstest.Shape) {
+		s.Swap = append(s.Swap, "\npeople:", "\n  - {name: "+name+", key_sha256: "+strings.Repeat("cd", 32)+", owners: [dora], upstreams: [billing]}\npeople:")
 	}
 }
 
@@ -52,9 +53,9 @@ type crowd struct {
 }
 
 // gather makes a server block every request until let.
-func gather(s *server) *crowd {
+func gather(s *jobstest.Server) *crowd {
 	c := &crowd{gates: make(map[string]chan struct{})}
-	s.answers(func(rw http.ResponseWriter, r *http.Request) {
+	s.Answers(func(rw http.ResponseWriter, r *http.Request) {
 		gate := c.enter(r.Header.Get("Idempotency-Key"))
 		select {
 		case <-gate:
@@ -62,7 +63,7 @@ func gather(s *server) *crowd {
 			_, _ = io.WriteString(rw, "done")
 		case <-r.Context().Done():
 			c.leave()
-		case <-s.closing:
+		case <-s.Closing:
 			c.leave()
 		}
 	})
@@ -117,41 +118,41 @@ func (c *crowd) arrived(tb testing.TB, n int) []string {
 }
 
 func (w *world) waiting(lane string) int {
-	w.tb.Helper()
-	return w.number(`SELECT count(*) FROM lane_waiting WHERE lane = $1`, lane)
+	w.TB.Helper()
+	return w.Number(`SELECT count(*) FROM lane_waiting WHERE lane = $1`, lane)
 }
 
 func TestE2ESlowCallsDoNotBlockAnotherUpstream(t *testing.T) {
 	t.Parallel()
-	fast := serve(t)
-	w := setup(t, bounded("concurrency: 4"), beside("fast", fast.url()), func(s *shape) { s.timeout = 50 * time.Second })
-	slow := gather(w.upstream)
+	fast := jobstest.Serve(t)
+	w := setup(t, bounded("concurrency: 4"), beside("fast", fast.URL()), func(s *jobstest.Shape) { s.Timeout = 50 * time.Second })
+	slow := gather(w.Upstream)
 	few := func(c *jobs.Config) { c.Executions = 8 } // less than the slow calls by far
-	w.run(few)
+	w.Run(few)
 	w.second(few)
 	var slowly, quickly []string
 	for range 20 {
-		slowly = append(slowly, w.submit(call{method: http.MethodGet, quiet: true}).ID)
+		slowly = append(slowly, w.Submit(jobstest.Call{Method: http.MethodGet, Quiet: true}).ID)
 	}
 	slow.arrived(t, 4)
 	for range 20 {
-		quickly = append(quickly, w.submit(call{method: http.MethodGet, to: "fast", quiet: true}).ID)
+		quickly = append(quickly, w.Submit(jobstest.Call{Method: http.MethodGet, To: "fast", Quiet: true}).ID)
 	}
 	for _, id := range quickly {
-		w.awaitState(id, approvals.Succeeded)
+		w.AwaitState(id, approvals.Succeeded)
 	}
 	dbtest.Eventually(t, "all others wait for the slow one", func() bool { return w.waiting("upstream/billing") == 16 })
 	for _, id := range slowly {
-		x := w.ticket(id)
+		x := w.Ticket(id)
 		require.Contains(t, []approvals.State{approvals.Approved, approvals.Executing}, x.State)
 		if x.State == approvals.Approved {
-			require.Equal(t, []approvals.EventType{approvals.EventCreated, approvals.EventApproved}, w.trail(id), "waiting is no event")
+			require.Equal(t, []approvals.EventType{approvals.EventCreated, approvals.EventApproved}, w.Trail(id), "waiting is no event")
 		}
 	}
 	slow.let("")
 	for _, id := range slowly {
-		w.awaitState(id, approvals.Succeeded)
-		require.Equal(t, 1, w.upstream.callsOf(id))
+		w.AwaitState(id, approvals.Succeeded)
+		require.Equal(t, 1, w.Upstream.CallsOf(id))
 	}
 	most, _ := slow.seen()
 	require.Equal(t, 4, most, "at a time, over both processes")
@@ -160,41 +161,41 @@ func TestE2ESlowCallsDoNotBlockAnotherUpstream(t *testing.T) {
 func TestE2EHungUpstreamWithoutLimitsDoesNotBlockAnother(t *testing.T) {
 	t.Parallel()
 	const share, workers = 256, 512
-	fast := serve(t)
-	w := setup(t, beside("fast", fast.url()), func(s *shape) { s.timeout = 5 * time.Minute })
-	hung := gather(w.upstream)
+	fast := jobstest.Serve(t)
+	w := setup(t, beside("fast", fast.URL()), func(s *jobstest.Shape) { s.Timeout = 5 * time.Minute })
+	hung := gather(w.Upstream)
 	var stuck []string
 	for range workers + 10 {
-		stuck = append(stuck, w.submit(call{method: http.MethodGet, quiet: true}).ID)
+		stuck = append(stuck, w.Submit(jobstest.Call{Method: http.MethodGet, Quiet: true}).ID)
 	}
-	r := w.runner()
+	r := w.Runner()
 	r.PostponeBriefly()
-	w.startRunner(r)
+	w.StartRunner(r)
 	hung.arrived(t, share)
 
-	w.awaitState(w.submit(call{method: http.MethodGet, to: "fast", quiet: true}).ID, approvals.Succeeded)
+	w.AwaitState(w.Submit(jobstest.Call{Method: http.MethodGet, To: "fast", Quiet: true}).ID, approvals.Succeeded)
 	most, _ := hung.seen()
 	require.Equal(t, share, most)
 
 	hung.let("")
 	for _, id := range stuck {
-		w.awaitState(id, approvals.Succeeded)
-		require.Equal(t, 1, w.upstream.callsOf(id))
+		w.AwaitState(id, approvals.Succeeded)
+		require.Equal(t, 1, w.Upstream.CallsOf(id))
 	}
 }
 
 func TestE2EFreedSlotGoesToTheCallerWithFewestCalls(t *testing.T) {
 	t.Parallel()
 	w := setup(t, bounded("concurrency: 2"), withCaller("other-bot"))
-	slow := gather(w.upstream)
-	w.run(slowly) // not by the sweeper
+	slow := gather(w.Upstream)
+	w.Run(slowly) // not by the sweeper
 	var greedy, modest []string
 	for range 5 {
-		greedy = append(greedy, w.submit(call{method: http.MethodGet, quiet: true}).ID)
+		greedy = append(greedy, w.Submit(jobstest.Call{Method: http.MethodGet, Quiet: true}).ID)
 	}
 	first := slow.arrived(t, 2)
 	for range 2 {
-		modest = append(modest, w.submit(call{method: http.MethodGet, quiet: true, caller: "other-bot"}).ID)
+		modest = append(modest, w.Submit(jobstest.Call{Method: http.MethodGet, Quiet: true, Caller: "other-bot"}).ID)
 	}
 	dbtest.Eventually(t, "five wait", func() bool { return w.waiting("upstream/billing") == 5 })
 	slow.let(first[0])
@@ -203,8 +204,8 @@ func TestE2EFreedSlotGoesToTheCallerWithFewestCalls(t *testing.T) {
 	third := slow.arrived(t, 4)[3]
 	slow.let("")
 	for _, id := range append(greedy, modest...) {
-		w.awaitState(id, approvals.Succeeded)
-		require.Equal(t, 1, w.upstream.callsOf(id))
+		w.AwaitState(id, approvals.Succeeded)
+		require.Equal(t, 1, w.Upstream.CallsOf(id))
 	}
 	require.NotContains(t, first, third)
 	require.Contains(t, append(greedy, modest[1]), third)
@@ -214,80 +215,80 @@ func TestE2EFreedSlotGoesToTheCallerWithFewestCalls(t *testing.T) {
 
 func TestE2ECallerConcurrencyLimitHolds(t *testing.T) {
 	t.Parallel()
-	fast := serve(t)
-	w := setup(t, beside("fast", fast.url()), func(s *shape) {
-		s.swap = append(s.swap, "owners: [dora]", "limits: {executing: 2}, owners: [dora]")
+	fast := jobstest.Serve(t)
+	w := setup(t, beside("fast", fast.URL()), func(s *jobstest.Shape) {
+		s.Swap = append(s.Swap, "owners: [dora]", "limits: {executing: 2}, owners: [dora]")
 	})
-	slow := gather(w.upstream)
-	w.run(slowly)
+	slow := gather(w.Upstream)
+	w.Run(slowly)
 	for range 2 {
-		w.submit(call{method: http.MethodGet, quiet: true})
+		w.Submit(jobstest.Call{Method: http.MethodGet, Quiet: true})
 	}
 	slow.arrived(t, 2)
-	id := w.submit(call{method: http.MethodGet, to: "fast", quiet: true}).ID
+	id := w.Submit(jobstest.Call{Method: http.MethodGet, To: "fast", Quiet: true}).ID
 	dbtest.Eventually(t, "it waits for the caller's own calls", func() bool { return w.waiting("caller/payroll-bot") == 1 })
-	require.Zero(t, fast.callsOf(id))
+	require.Zero(t, fast.CallsOf(id))
 	slow.let("")
-	w.awaitState(id, approvals.Succeeded)
-	require.Equal(t, 1, fast.callsOf(id))
+	w.AwaitState(id, approvals.Succeeded)
+	require.Equal(t, 1, fast.CallsOf(id))
 }
 
 func TestE2EDirectCallAtALimitIsQueued(t *testing.T) {
 	t.Parallel()
 	w := setup(t, bounded("concurrency: 1"))
-	slow := gather(w.upstream)
+	slow := gather(w.Upstream)
 	r := w.started(slowly)
-	first := w.submit(outright).ID
+	first := w.Submit(outright).ID
 	made := make(chan error, 1)
 	go func() { made <- r.Direct(t.Context(), first, newSink()) }()
 	slow.arrived(t, 1)
-	second := w.submit(outright).ID
+	second := w.Submit(outright).ID
 	var full *db.NoRoomError
 	err := r.Direct(t.Context(), second, newSink())
 	require.ErrorIs(t, err, jobs.ErrNotDirect)
 	require.ErrorAs(t, err, &full)
-	require.Equal(t, approvals.Approved, w.ticket(second).State)
+	require.Equal(t, approvals.Approved, w.Ticket(second).State)
 	slow.let("")
-	require.NoError(t, receive(t, "the first call", made))
-	w.awaitState(second, approvals.Succeeded)
+	require.NoError(t, jobstest.Receive(t, "the first call", made))
+	w.AwaitState(second, approvals.Succeeded)
 }
 
 func TestE2ERateSpreadsCallsOverTime(t *testing.T) {
 	t.Parallel()
 	w := setup(t, bounded("rate: 5/s"))
-	w.run(slowly) // not by the sweeper
-	began := wallClock()
+	w.Run(slowly) // not by the sweeper
+	began := jobstest.WallClock()
 	var ids []string
 	for range 15 {
-		ids = append(ids, w.submit(call{method: http.MethodGet, quiet: true}).ID)
+		ids = append(ids, w.Submit(jobstest.Call{Method: http.MethodGet, Quiet: true}).ID)
 	}
 	for _, id := range ids {
-		w.awaitState(id, approvals.Succeeded)
+		w.AwaitState(id, approvals.Succeeded)
 	}
-	require.GreaterOrEqual(t, wallClock().Sub(began), 1900*time.Millisecond, "five at once, and ten more at five a second")
+	require.GreaterOrEqual(t, jobstest.WallClock().Sub(began), 1900*time.Millisecond, "five at once, and ten more at five a second")
 }
 
 func TestE2EBreakerQueuesCallsUntilTheUpstreamRecovers(t *testing.T) {
 	t.Parallel()
 	w := setup(t, bounded("breaker: {failures: 3, within: 1m, for: 1s}"))
 	told := &logbook{}
-	w.upstream.statuses(503, 503, 503, 503, 200) // the fourth is the first trial
-	w.run(func(c *jobs.Config) { c.Logger = told.logger() })
+	w.Upstream.Statuses(503, 503, 503, 503, 200) // the fourth is the first trial
+	w.Run(func(c *jobs.Config) { c.Logger = told.logger() })
 	for range 3 {
-		w.awaitState(w.submit(call{method: http.MethodGet, quiet: true}).ID, approvals.Failed)
+		w.AwaitState(w.Submit(jobstest.Call{Method: http.MethodGet, Quiet: true}).ID, approvals.Failed)
 	}
 	var ids []string
 	for range 5 {
-		ids = append(ids, w.submit(call{method: http.MethodGet, quiet: true}).ID)
+		ids = append(ids, w.Submit(jobstest.Call{Method: http.MethodGet, Quiet: true}).ID)
 	}
 	failed := 0
 	for _, id := range ids {
-		x := w.await(id, "final", func(x approvals.Ticket) bool { return x.State.Final() })
+		x := w.Await(id, "final", func(x approvals.Ticket) bool { return x.State.Final() })
 		if x.State == approvals.Failed {
 			failed++
 		}
-		require.Equal(t, 1, w.upstream.callsOf(id))
-		w.requireWhole(id)
+		require.Equal(t, 1, w.Upstream.CallsOf(id))
+		w.RequireWhole(id)
 	}
 	require.Equal(t, 1, failed, "the first trial and no other")
 	require.Equal(t, 1, strings.Count(told.text(), "calls are queued behind a limit"), "said once a minute")
@@ -296,28 +297,28 @@ func TestE2EBreakerQueuesCallsUntilTheUpstreamRecovers(t *testing.T) {
 func TestE2ECallQueuedBehindABreakerExpires(t *testing.T) {
 	t.Parallel()
 	w := setupWithClock(t, bounded("breaker: {failures: 1, within: 1m, for: 1h}"))
-	w.upstream.status(http.StatusBadGateway)
-	w.run()
-	w.awaitState(w.submit(call{method: http.MethodGet, quiet: true}).ID, approvals.Failed)
-	id := w.submit(call{method: http.MethodGet, quiet: true, plan: func(p *approvals.Plan) { p.ExecuteWithin = 2 * time.Minute }}).ID
-	dbtest.Eventually(t, "the call is queued", func() bool { return w.number(`SELECT count(*) FROM lane_waiting`) == 1 })
-	w.skipTo(w.ticket(id).ExecuteBy)
-	w.awaitState(id, approvals.Expired)
-	require.Zero(t, w.upstream.callsOf(id))
-	w.requireEvents(id, approvals.EventCreated, approvals.EventApproved, approvals.EventExpired)
+	w.Upstream.Status(http.StatusBadGateway)
+	w.Run()
+	w.AwaitState(w.Submit(jobstest.Call{Method: http.MethodGet, Quiet: true}).ID, approvals.Failed)
+	id := w.Submit(jobstest.Call{Method: http.MethodGet, Quiet: true, Plan: func(p *approvals.Plan) { p.ExecuteWithin = 2 * time.Minute }}).ID
+	dbtest.Eventually(t, "the call is queued", func() bool { return w.Number(`SELECT count(*) FROM lane_waiting`) == 1 })
+	w.SkipTo(w.Ticket(id).ExecuteBy)
+	w.AwaitState(id, approvals.Expired)
+	require.Zero(t, w.Upstream.CallsOf(id))
+	w.RequireEvents(id, approvals.EventCreated, approvals.EventApproved, approvals.EventExpired)
 }
 
 func TestE2ERetryQueuedBehindABreakerEndsAsUnknown(t *testing.T) {
 	t.Parallel()
-	w := setupWithClock(t, bounded("breaker: {failures: 1, within: 1m, for: 1h}"), func(s *shape) { s.idempotent, s.timeout = true, 200*time.Millisecond })
-	w.upstream.hangs()
-	w.run()
-	id := w.submit(call{method: http.MethodGet, quiet: true, plan: func(p *approvals.Plan) { p.ExecuteWithin = 5 * time.Minute }}).ID
-	dbtest.Eventually(t, "the call is queued", func() bool { return w.number(`SELECT count(*) FROM lane_waiting`) == 1 })
-	w.skipTo(w.ticket(id).ExecuteBy)
-	w.awaitState(id, approvals.OutcomeUnknown)
-	require.Equal(t, 1, w.upstream.callsOf(id), "the breaker let it try no more")
-	w.requireEvents(id, approvals.EventCreated, approvals.EventApproved, approvals.EventClaimed, approvals.EventExecuting,
+	w := setupWithClock(t, bounded("breaker: {failures: 1, within: 1m, for: 1h}"), func(s *jobstest.Shape) { s.Idempotent, s.Timeout = true, 200*time.Millisecond })
+	w.Upstream.Hangs()
+	w.Run()
+	id := w.Submit(jobstest.Call{Method: http.MethodGet, Quiet: true, Plan: func(p *approvals.Plan) { p.ExecuteWithin = 5 * time.Minute }}).ID
+	dbtest.Eventually(t, "the call is queued", func() bool { return w.Number(`SELECT count(*) FROM lane_waiting`) == 1 })
+	w.SkipTo(w.Ticket(id).ExecuteBy)
+	w.AwaitState(id, approvals.OutcomeUnknown)
+	require.Equal(t, 1, w.Upstream.CallsOf(id), "the breaker let it try no more")
+	w.RequireEvents(id, approvals.EventCreated, approvals.EventApproved, approvals.EventClaimed, approvals.EventExecuting,
 		approvals.EventClaimReleased, approvals.EventOutcomeUnknown)
 }
 
@@ -325,10 +326,10 @@ func TestE2EDeadWorkerFreesItsSlot(t *testing.T) {
 	t.Parallel()
 	w := setup(t, bounded("concurrency: 1"))
 	dead := w.claimedByTheDead(true)
-	id := w.submit(call{method: http.MethodGet, quiet: true}).ID
-	w.run(sweeping, shortLease)
-	w.awaitState(dead, approvals.OutcomeUnknown)
-	w.awaitState(id, approvals.Succeeded)
+	id := w.Submit(jobstest.Call{Method: http.MethodGet, Quiet: true}).ID
+	w.Run(jobstest.Sweeping, shortLease)
+	w.AwaitState(dead, approvals.OutcomeUnknown)
+	w.AwaitState(id, approvals.Succeeded)
 }
 
 // statements counts what a pool is asked.
@@ -388,25 +389,25 @@ func (s *statements) forget() {
 
 // counted is a pool that counts.
 func (w *world) counted() (*pgxpool.Pool, *statements) {
-	w.tb.Helper()
+	w.TB.Helper()
 	asked := &statements{}
-	config := w.pool.Config()
+	config := w.Pool.Config()
 	config.ConnConfig.Tracer = asked
-	pool, err := pgxpool.NewWithConfig(w.tb.Context(), config)
-	require.NoError(w.tb, err)
-	w.tb.Cleanup(pool.Close)
+	pool, err := pgxpool.NewWithConfig(w.TB.Context(), config)
+	require.NoError(w.TB, err)
+	w.TB.Cleanup(pool.Close)
 	return pool, asked
 }
 
 func TestE2EQueuedCallsDoNotPoll(t *testing.T) {
 	t.Parallel()
 	w := setup(t, bounded("concurrency: 1"))
-	slow := gather(w.upstream)
+	slow := gather(w.Upstream)
 	pool, asked := w.counted()
-	w.run(sweeping, func(c *jobs.Config) { c.Pool, c.Store = pool, dbtest.Store(t, pool, w.outbox) })
+	w.Run(jobstest.Sweeping, func(c *jobs.Config) { c.Pool, c.Store = pool, dbtest.Store(t, pool, w.Outbox) })
 	var ids []string
 	for range 30 {
-		ids = append(ids, w.submit(call{method: http.MethodGet, quiet: true}).ID)
+		ids = append(ids, w.Submit(jobstest.Call{Method: http.MethodGet, Quiet: true}).ID)
 	}
 	dbtest.Eventually(t, "all but one wait", func() bool { return w.waiting("upstream/billing") == 29 })
 	w.idleBut(1)
@@ -416,15 +417,15 @@ func TestE2EQueuedCallsDoNotPoll(t *testing.T) {
 		"nobody is woken, claimed or looked at for nothing")
 	slow.let("")
 	for _, id := range ids {
-		w.awaitState(id, approvals.Succeeded)
+		w.AwaitState(id, approvals.Succeeded)
 	}
 }
 
 // idleBut waits until at most n jobs are running and none is about to start.
 func (w *world) idleBut(n int) {
-	w.tb.Helper()
-	dbtest.Eventually(w.tb, "the other jobs are done", func() bool {
-		return w.number(`SELECT count(*) FROM river_job WHERE state IN ('available', 'running', 'retryable')`) <= n
+	w.TB.Helper()
+	dbtest.Eventually(w.TB, "the other jobs are done", func() bool {
+		return w.Number(`SELECT count(*) FROM river_job WHERE state IN ('available', 'running', 'retryable')`) <= n
 	})
 }
 
@@ -457,15 +458,15 @@ func TestE2EStatementsOfACall(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			w := setup(t, func(s *shape) { s.swap = append(s.swap, ", idempotent: ", ", "+fields+"idempotent: ") })
+			w := setup(t, func(s *jobstest.Shape) { s.Swap = append(s.Swap, ", idempotent: ", ", "+fields+"idempotent: ") })
 			pool, asked := w.counted()
 			r := w.started(slowly, func(c *jobs.Config) {
-				c.Pool, c.Store = pool, dbtest.Store(t, pool, w.outbox)
+				c.Pool, c.Store = pool, dbtest.Store(t, pool, w.Outbox)
 				c.AlarmEvery, c.Lease = time.Hour, time.Hour
 			})
-			outright := call{method: http.MethodGet, direct: true, quiet: true}
-			require.NoError(t, r.Direct(t.Context(), w.submit(outright).ID, newSink())) // opens the lane
-			id := w.submit(outright).ID
+			outright := jobstest.Call{Method: http.MethodGet, Direct: true, Quiet: true}
+			require.NoError(t, r.Direct(t.Context(), w.Submit(outright).ID, newSink())) // opens the lane
+			id := w.Submit(outright).ID
 			asked.forget()
 			require.NoError(t, r.Direct(t.Context(), id, newSink()))
 			ours := asked.with(" tickets", " upstream_lanes", " lane_waiting", " audit_events", " results", "clock_timestamp")

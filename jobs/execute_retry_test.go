@@ -12,112 +12,95 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
+	"countersign/internal/testtools/jobstest"
 )
 
 // upstreamWith replaces the upstream's further settings.
-func upstreamWith(settings string) func(*shape) {
-	return func(s *shape) { s.swap = []string{"idempotent: false", settings} }
-}
-
-// limits makes the server respond with a status and pairs of headers.
-func (s *server) limits(status int, pairs ...string) {
-	s.answers(func(rw http.ResponseWriter, _ *http.Request) {
-		for i := 0; i < len(pairs); i += 2 {
-			rw.Header().Set(pairs[i], pairs[i+1])
-		}
-		rw.WriteHeader(status)
-		_, _ = io.WriteString(rw, "slow down")
-	})
-}
-
-func (s *server) order() (ids []string) {
-	for _, r := range s.requests() {
-		ids = append(ids, r.ticket())
-	}
-	return ids
+func upstreamWith(settings string) func(*jobstest.Shape) {
+	return func(s *jobstest.Shape) { s.Swap = []string{"idempotent: false", settings} }
 }
 
 func (w *world) awaitRetry(id string) approvals.Ticket {
-	w.tb.Helper()
-	return w.await(id, "between attempts", approvals.Ticket.AwaitsRetry)
+	w.TB.Helper()
+	return w.Await(id, "between attempts", approvals.Ticket.AwaitsRetry)
 }
 
 func (w *world) awaitDelay(id string, want approvals.Delay) {
-	w.tb.Helper()
-	dbtest.Eventually(w.tb, "the call waits because "+want.Why(), func() bool {
-		got, err := w.store.Delay(w.tb.Context(), w.ticket(id))
-		require.NoError(w.tb, err)
+	w.TB.Helper()
+	dbtest.Eventually(w.TB, "the call waits because "+want.Why(), func() bool {
+		got, err := w.Store.Delay(w.TB.Context(), w.Ticket(id))
+		require.NoError(w.TB, err)
 		return got == want
 	})
 }
 
 func (w *world) withdraw(id string) {
-	w.tb.Helper()
-	w.advance(id, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		return t.Cancel(approvals.Actor{Kind: approvals.ActorCaller, Name: callerName}, "", now)
+	w.TB.Helper()
+	w.Advance(id, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		return t.Cancel(approvals.Actor{Kind: approvals.ActorCaller, Name: jobstest.CallerName}, "", now)
 	})
 }
 
 func TestRateLimitPausesOnlyApprovedCalls(t *testing.T) {
 	t.Parallel()
 	w := setup(t, upstreamWith("retry_on: [429], concurrency: 1, response_headers: []"))
-	w.upstream.limits(http.StatusTooManyRequests, "Retry-After", "600")
-	w.run(sweeping)
-	first := w.awaitRetry(w.approved(call{}).ID)
+	w.Upstream.Limits(http.StatusTooManyRequests, "Retry-After", "600")
+	w.Run(jobstest.Sweeping)
+	first := w.awaitRetry(w.approved(jobstest.Call{}).ID)
 	require.Equal(t, 10*time.Minute, first.RetryAt().Sub(first.UpdatedAt))
-	w.requireWhole(first.ID)
-	second := w.approved(call{method: http.MethodPost}).ID
+	w.RequireWhole(first.ID)
+	second := w.approved(jobstest.Call{Method: http.MethodPost}).ID
 	w.awaitDelay(second, approvals.DelayPaused)
-	w.awaitState(w.submit(call{method: http.MethodGet, quiet: true}).ID, approvals.Failed)
+	w.AwaitState(w.Submit(jobstest.Call{Method: http.MethodGet, Quiet: true}).ID, approvals.Failed)
 
 	w.withdraw(first.ID)
-	w.awaitTold(first.ID, approvals.Failed, approvals.CallbackDelivered)
+	w.AwaitTold(first.ID, approvals.Failed, approvals.CallbackDelivered)
 	require.Equal(t, "slow down", string(w.result(first.ID).Body))
-	require.Contains(t, w.receiver.requests()[0].body, "slow down")
-	require.Zero(t, w.upstream.callsOf(second))
+	require.Contains(t, w.Receiver.Requests()[0].Body, "slow down")
+	require.Zero(t, w.Upstream.CallsOf(second))
 
-	w.reload(upstreamWith("concurrency: 1, response_headers: []"))
-	w.awaitState(second, approvals.Failed)
-	require.Equal(t, 1, w.upstream.callsOf(second))
+	w.Reload(upstreamWith("concurrency: 1, response_headers: []"))
+	w.AwaitState(second, approvals.Failed)
+	require.Equal(t, 1, w.Upstream.CallsOf(second))
 }
 
 func TestE2EGitHubsRateLimitCountsAs429(t *testing.T) {
 	t.Parallel()
 	w := setup(t, upstreamWith("retry_on: [429], preset: github"))
-	w.run()
-	w.upstream.limits(http.StatusForbidden, "X-Ratelimit-Remaining", "7", "X-Ratelimit-Reset", "1000000300")
-	w.awaitState(w.approved(call{}).ID, approvals.Failed)
+	w.Run()
+	w.Upstream.Limits(http.StatusForbidden, "X-Ratelimit-Remaining", "7", "X-Ratelimit-Reset", "1000000300")
+	w.AwaitState(w.approved(jobstest.Call{}).ID, approvals.Failed)
 	theirs := time.Unix(1_000_000_000, 0).UTC().Format(http.TimeFormat)
-	w.upstream.limits(http.StatusForbidden, "X-Ratelimit-Remaining", "0", "X-Ratelimit-Reset", "1000000300", "Date", theirs)
-	x := w.awaitRetry(w.approved(call{}).ID)
+	w.Upstream.Limits(http.StatusForbidden, "X-Ratelimit-Remaining", "0", "X-Ratelimit-Reset", "1000000300", "Date", theirs)
+	x := w.awaitRetry(w.approved(jobstest.Call{}).ID)
 	require.Equal(t, 5*time.Minute, x.RetryAt().Sub(x.UpdatedAt))
 }
 
 func TestE2EBreakersTrialsUseUpNoApproval(t *testing.T) {
 	t.Parallel()
 	w := setup(t, upstreamWith("idempotent: true, retry_on: [5xx], concurrency: 1, breaker: {failures: 1, within: 1m, for: 2s}"))
-	w.upstream.status(http.StatusServiceUnavailable)
-	first, second := w.approved(call{method: http.MethodPost}).ID, w.approved(call{method: http.MethodPost}).ID
-	w.run()
+	w.Upstream.Status(http.StatusServiceUnavailable)
+	first, second := w.approved(jobstest.Call{Method: http.MethodPost}).ID, w.approved(jobstest.Call{Method: http.MethodPost}).ID
+	w.Run()
 	w.awaitDelay(second, approvals.DelayBreaker)
-	w.upstream.statuses(http.StatusServiceUnavailable, http.StatusOK)
-	w.awaitState(first, approvals.Succeeded)
-	w.awaitState(second, approvals.Succeeded)
+	w.Upstream.Statuses(http.StatusServiceUnavailable, http.StatusOK)
+	w.AwaitState(first, approvals.Succeeded)
+	w.AwaitState(second, approvals.Succeeded)
 }
 
 func TestE2EHaltEndsARetryAtItsDeadline(t *testing.T) {
 	t.Parallel()
 	w := setup(t, upstreamWith("retry_on: [429]"))
 	halted := make(chan struct{})
-	w.upstream.answers(func(rw http.ResponseWriter, _ *http.Request) { <-halted; rw.WriteHeader(http.StatusTooManyRequests) })
+	w.Upstream.Answers(func(rw http.ResponseWriter, _ *http.Request) { <-halted; rw.WriteHeader(http.StatusTooManyRequests) })
 	r := w.started()
-	id := w.approved(call{plan: func(p *approvals.Plan) { p.ExecuteWithin = 5 * time.Second }}).ID
-	receive(t, "the first attempt", w.upstream.got)
+	id := w.approved(jobstest.Call{Plan: func(p *approvals.Plan) { p.ExecuteWithin = 5 * time.Second }}).ID
+	jobstest.Receive(t, "the first attempt", w.Upstream.Got)
 	err := r.Halt(t.Context(), approvals.Actor{Kind: approvals.ActorPerson, Name: "olga", Via: "console"}, "a test")
 	close(halted)
 	require.NoError(t, err)
-	w.awaitState(id, approvals.Failed)
-	require.Equal(t, []int{1, http.StatusTooManyRequests}, []int{w.upstream.callsOf(id), w.result(id).Status})
+	w.AwaitState(id, approvals.Failed)
+	require.Equal(t, []int{1, http.StatusTooManyRequests}, []int{w.Upstream.CallsOf(id), w.result(id).Status})
 }
 
 func TestCallsAreSentInTheOrderOfTheirApproval(t *testing.T) {
@@ -126,19 +109,19 @@ func TestCallsAreSentInTheOrderOfTheirApproval(t *testing.T) {
 		t.Run(method, func(t *testing.T) {
 			t.Parallel()
 			w := setup(t, upstreamWith(settings))
-			w.submit(call{method: method})
-			w.approved(call{method: method, after: time.Hour})
-			w.approved(call{method: method, plan: func(p *approvals.Plan) { p.OnRepeat = true }})
-			last := w.submit(call{method: method}).ID
+			w.Submit(jobstest.Call{Method: method})
+			w.approved(jobstest.Call{Method: method, After: time.Hour})
+			w.approved(jobstest.Call{Method: method, Plan: func(p *approvals.Plan) { p.OnRepeat = true }})
+			last := w.Submit(jobstest.Call{Method: method}).ID
 			var want []string
 			for n := range 7 {
-				want = append(want, w.approved(call{method: method, body: strconv.Itoa(n)}).ID)
+				want = append(want, w.approved(jobstest.Call{Method: method, Body: strconv.Itoa(n)}).ID)
 			}
-			w.decide(last, "ana", approvals.Approve)
-			w.run()
+			w.Decide(last, "ana", approvals.Approve)
+			w.Run()
 			w.second()
-			w.awaitState(last, approvals.Succeeded)
-			require.Equal(t, append(want, last), w.upstream.order())
+			w.AwaitState(last, approvals.Succeeded)
+			require.Equal(t, append(want, last), w.Upstream.Order())
 		})
 	}
 }
@@ -146,57 +129,57 @@ func TestCallsAreSentInTheOrderOfTheirApproval(t *testing.T) {
 func TestE2EWaitingCallHoldsUpOnlyItsOwnPath(t *testing.T) {
 	t.Parallel()
 	w := setup(t, upstreamWith("idempotent: true, retry_on: [503], concurrency: 1"))
-	w.upstream.limits(http.StatusServiceUnavailable, "Retry-After", "600")
-	w.run()
-	first := w.awaitRetry(w.approved(call{method: http.MethodPut}).ID).ID
-	w.upstream.status(http.StatusOK)
-	second := w.approved(call{method: http.MethodDelete}).ID
+	w.Upstream.Limits(http.StatusServiceUnavailable, "Retry-After", "600")
+	w.Run()
+	first := w.awaitRetry(w.approved(jobstest.Call{Method: http.MethodPut}).ID).ID
+	w.Upstream.Status(http.StatusOK)
+	second := w.approved(jobstest.Call{Method: http.MethodDelete}).ID
 	w.awaitDelay(second, approvals.DelayOrder)
-	other := w.approved(call{method: http.MethodPost}).ID
-	w.awaitState(other, approvals.Succeeded)
+	other := w.approved(jobstest.Call{Method: http.MethodPost}).ID
+	w.AwaitState(other, approvals.Succeeded)
 	w.withdraw(first)
-	w.awaitState(second, approvals.Succeeded)
-	require.Equal(t, []string{first, other, second}, w.upstream.order())
-	require.Zero(t, w.number(`SELECT count(*) FROM call_order`))
+	w.AwaitState(second, approvals.Succeeded)
+	require.Equal(t, []string{first, other, second}, w.Upstream.Order())
+	require.Zero(t, w.Number(`SELECT count(*) FROM call_order`))
 }
 
 func TestE2EGitHubsSecondaryLimitNeedsNoHeader(t *testing.T) {
 	t.Parallel()
 	w := setup(t, upstreamWith("retry_on: [429], preset: github"))
-	w.upstream.answers(func(rw http.ResponseWriter, _ *http.Request) {
+	w.Upstream.Answers(func(rw http.ResponseWriter, _ *http.Request) {
 		rw.WriteHeader(http.StatusForbidden)
 		_, _ = io.WriteString(rw, `{"message":"You have exceeded a secondary rate limit."}`)
 	})
-	w.run()
-	x := w.awaitRetry(w.approved(call{}).ID)
+	w.Run()
+	x := w.awaitRetry(w.approved(jobstest.Call{}).ID)
 	require.Equal(t, time.Minute, x.RetryAt().Sub(x.UpdatedAt))
 }
 
 func TestE2EGitHubsSecondaryLimitMayBeCompressed(t *testing.T) {
 	t.Parallel()
-	w := setup(t, upstreamWith("retry_on: [429], preset: github"), func(s *shape) {
-		s.swap = append(s.swap, `, credentials: {header: Authorization, value: "env:BILLING_TOKEN"}`, "") // with credentials, every body is decoded
+	w := setup(t, upstreamWith("retry_on: [429], preset: github"), func(s *jobstest.Shape) {
+		s.Swap = append(s.Swap, `, credentials: {header: Authorization, value: "env:BILLING_TOKEN"}`, "") // with credentials, every body is decoded
 	})
-	w.upstream.answers(func(rw http.ResponseWriter, _ *http.Request) {
+	w.Upstream.Answers(func(rw http.ResponseWriter, _ *http.Request) {
 		rw.Header().Set("Content-Encoding", "gzip")
 		rw.WriteHeader(http.StatusForbidden)
 		body := gzip.NewWriter(rw)
 		_, _ = io.WriteString(body, `{"message":"You have exceeded a secondary rate limit."}`)
 		_ = body.Close()
 	})
-	w.run()
-	w.awaitRetry(w.approved(call{}).ID)
+	w.Run()
+	w.awaitRetry(w.approved(jobstest.Call{}).ID)
 }
 
 func TestLongRetryAfterPausesOtherCallsForAMinute(t *testing.T) {
 	t.Parallel()
 	w := setup(t, upstreamWith("retry_on: [429]"))
-	w.upstream.limits(http.StatusTooManyRequests, "Retry-After", "86400")
-	w.run()
-	first := w.approved(call{}).ID
-	w.awaitState(first, approvals.Failed)
-	w.awaitDelay(w.approved(call{method: http.MethodPost}).ID, approvals.DelayPaused)
-	queues, _, err := w.store.Lines(t.Context())
+	w.Upstream.Limits(http.StatusTooManyRequests, "Retry-After", "86400")
+	w.Run()
+	first := w.approved(jobstest.Call{}).ID
+	w.AwaitState(first, approvals.Failed)
+	w.awaitDelay(w.approved(jobstest.Call{Method: http.MethodPost}).ID, approvals.DelayPaused)
+	queues, _, err := w.Store.Lines(t.Context())
 	require.NoError(t, err)
-	require.WithinDuration(t, w.ticket(first).FinishedAt.Add(time.Minute), queues[0].Health.PausedUntil, 30*time.Second)
+	require.WithinDuration(t, w.Ticket(first).FinishedAt.Add(time.Minute), queues[0].Health.PausedUntil, 30*time.Second)
 }

@@ -13,29 +13,30 @@ import (
 	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/internal/postgres/durable"
+	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
 )
 
-var allowedCall = call{method: http.MethodGet, direct: true, quiet: true}
+var allowedCall = jobstest.Call{Method: http.MethodGet, Direct: true, Quiet: true}
 
 // requireSentOnce waits for the end of an allowed call.
 func (w *world) requireSentOnce(id string) {
-	w.tb.Helper()
-	w.await(id, "done", approvals.Ticket.Done)
-	w.requireEvents(id, approvals.EventCreated, approvals.EventApproved, approvals.EventClaimed, approvals.EventExecuting, approvals.EventSucceeded)
-	require.Equal(w.tb, 1, w.upstream.callsOf(id))
+	w.TB.Helper()
+	w.Await(id, "done", approvals.Ticket.Done)
+	w.RequireEvents(id, approvals.EventCreated, approvals.EventApproved, approvals.EventClaimed, approvals.EventExecuting, approvals.EventSucceeded)
+	require.Equal(w.TB, 1, w.Upstream.CallsOf(id))
 }
 
 func TestSubmitDirectCommitsTheIntentWithTheTicket(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	r, request, s := w.started(), w.request(allowedCall), newSink()
+	r, request, s := w.started(), w.Request(allowedCall), newSink()
 	res, err := r.SubmitDirect(t.Context(), request)
 	require.NoError(t, err)
 	id := res.Ticket.ID
 	require.Equal(t, approvals.Executing, res.Ticket.State)
 
-	request.Submission.ID = w.request(allowedCall).Submission.ID
+	request.Submission.ID = w.Request(allowedCall).Submission.ID
 	again, err := r.SubmitDirect(t.Context(), request)
 	require.NoError(t, err)
 	require.Equal(t, []any{true, id}, []any{again.Replayed, again.Ticket.ID})
@@ -44,29 +45,29 @@ func TestSubmitDirectCommitsTheIntentWithTheTicket(t *testing.T) {
 	heads, status, _ := s.seen()
 	require.Equal(t, []int{1, http.StatusOK}, []int{heads, status})
 	w.requireSentOnce(id)
-	require.Len(t, w.upstream.requests(), 1)
-	require.Equal(t, 2, w.number(`SELECT count(DISTINCT xmin::text) FROM audit_events WHERE ticket_id = $1`, id), "transactions")
+	require.Len(t, w.Upstream.Requests(), 1)
+	require.Equal(t, 2, w.Number(`SELECT count(DISTINCT xmin::text) FROM audit_events WHERE ticket_id = $1`, id), "transactions")
 }
 
 func TestE2ESubmittedCallIsSentEvenIfDirectIsNeverCalled(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	res, err := w.started(sweeping).SubmitDirect(t.Context(), w.request(allowedCall))
+	res, err := w.started(jobstest.Sweeping).SubmitDirect(t.Context(), w.Request(allowedCall))
 	require.NoError(t, err)
 	w.requireSentOnce(res.Ticket.ID)
 }
 
 func TestSubmitDirectLeavesOtherCallsToDirect(t *testing.T) {
 	t.Parallel()
-	for name, change := range map[string]func(*shape){
+	for name, change := range map[string]func(*jobstest.Shape){
 		"a credential program": inTwoSteps,
-		"a limit":              func(s *shape) { s.swap = []string{"idempotent: false", "concurrency: 1"} },
+		"a limit":              func(s *jobstest.Shape) { s.Swap = []string{"idempotent: false", "concurrency: 1"} },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := setup(t, change)
 			r := w.started()
-			res, err := r.SubmitDirect(t.Context(), w.request(allowedCall))
+			res, err := r.SubmitDirect(t.Context(), w.Request(allowedCall))
 			require.NoError(t, err)
 			require.Equal(t, approvals.Approved, res.Ticket.State)
 			require.NoError(t, r.Direct(t.Context(), res.Ticket.ID, newSink()))
@@ -78,15 +79,15 @@ func TestSubmitDirectLeavesOtherCallsToDirect(t *testing.T) {
 func TestE2ESubmitDirectCommitsNoIntentThatItMayNotSend(t *testing.T) {
 	t.Parallel()
 	for name, prepare := range map[string]func(*world) *jobs.Runner{
-		"no workers": func(w *world) *jobs.Runner { return w.runner() },
+		"no workers": func(w *world) *jobs.Runner { return w.Runner() },
 		"a stricter policy": func(w *world) *jobs.Runner {
-			w.reload(func(s *shape) { s.asked = true })
+			w.Reload(func(s *jobstest.Shape) { s.Asked = true })
 			return w.started()
 		},
 		"a halt": func(w *world) *jobs.Runner {
 			r := w.started()
-			dbtest.Eventually(w.tb, "the halt", func() bool {
-				return r.Halt(w.tb.Context(), approvals.Actor{Kind: approvals.ActorPerson, Name: "olga", Via: "console"}, "a test") == nil
+			dbtest.Eventually(w.TB, "the halt", func() bool {
+				return r.Halt(w.TB.Context(), approvals.Actor{Kind: approvals.ActorPerson, Name: "olga", Via: "console"}, "a test") == nil
 			})
 			return r
 		},
@@ -94,12 +95,12 @@ func TestE2ESubmitDirectCommitsNoIntentThatItMayNotSend(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := setup(t)
-			request := w.request(allowedCall)
+			request := w.Request(allowedCall)
 			res, err := prepare(w).SubmitDirect(t.Context(), request)
 			require.NoError(t, err)
 			require.Equal(t, approvals.Approved, res.Ticket.State)
-			require.Zero(t, count(w.requireWhole(res.Ticket.ID), approvals.EventClaimed))
-			require.Empty(t, w.upstream.requests())
+			require.Zero(t, jobstest.Count(w.RequireWhole(res.Ticket.ID), approvals.EventClaimed))
+			require.Empty(t, w.Upstream.Requests())
 		})
 	}
 }
@@ -123,20 +124,20 @@ func (o slowOutbox) Enqueue(ctx context.Context, tx pgx.Tx, effects []approvals.
 func TestE2ECommitAfterTheRequestHasEndedStartsTheCall(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	outbox := slowOutbox{w.outbox, make(chan struct{}, 1), make(chan struct{})}
-	r := w.started(func(c *jobs.Config) { c.Store = dbtest.Store(t, w.pool, outbox) })
-	request := w.request(allowedCall)
+	outbox := slowOutbox{w.Outbox, make(chan struct{}, 1), make(chan struct{})}
+	r := w.started(func(c *jobs.Config) { c.Store = dbtest.Store(t, w.Pool, outbox) })
+	request := w.Request(allowedCall)
 	ctx, leave := context.WithCancel(t.Context())
 	go func() { <-outbox.reached; leave() }()
 	_, err := r.SubmitDirect(ctx, request)
 
 	brief, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
 	defer cancel()
-	waited := w.store.AwaitSubmit(brief, request)
+	waited := w.Store.AwaitSubmit(brief, request)
 	close(outbox.proceed)
 	require.ErrorIs(t, err, context.Canceled)
 	require.Error(t, waited, "the transaction has not ended")
-	require.NoError(t, w.store.AwaitSubmit(t.Context(), request))
+	require.NoError(t, w.Store.AwaitSubmit(t.Context(), request))
 	w.requireSentOnce(request.Submission.ID)
 }
 
@@ -146,19 +147,19 @@ func TestE2ESubmitDirectSendsOnlyIfItsLostCommitSucceeded(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := setup(t)
-			pool := dbtest.PoolOf(t, newWire(t, w.url, string(approvals.EventExecuting), persist, 1).url)
-			r := w.runner(func(c *jobs.Config) { c.Store = dbtest.Store(t, pool, w.outbox) })
+			pool := dbtest.PoolOf(t, newWire(t, w.URL, string(approvals.EventExecuting), persist, 1).url)
+			r := w.Runner(func(c *jobs.Config) { c.Store = dbtest.Store(t, pool, w.Outbox) })
 			require.NoError(t, r.Start(t.Context()))
-			request := w.request(allowedCall)
+			request := w.Request(allowedCall)
 			_, err := r.SubmitDirect(t.Context(), request)
-			w.halt(r) // waits for the call
+			w.Halt(r) // waits for the call
 			require.ErrorIs(t, err, db.ErrUnavailable)
 			if persist {
 				w.requireSentOnce(request.Submission.ID)
 				return
 			}
-			require.Empty(t, w.upstream.requests())
-			require.Zero(t, w.number(`SELECT count(*) FROM idempotency_keys`))
+			require.Empty(t, w.Upstream.Requests())
+			require.Zero(t, w.Number(`SELECT count(*) FROM idempotency_keys`))
 		})
 	}
 }
@@ -166,12 +167,12 @@ func TestE2ESubmitDirectSendsOnlyIfItsLostCommitSucceeded(t *testing.T) {
 func TestE2ELostCommitUnderOnRepeatSendsNothing(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	pool := dbtest.PoolOf(t, newWire(t, w.url, string(approvals.EventExecuting), true, 1).url)
-	r := w.started(func(c *jobs.Config) { c.Store = dbtest.Store(t, pool, w.outbox) })
-	request := w.request(allowedCall)
+	pool := dbtest.PoolOf(t, newWire(t, w.URL, string(approvals.EventExecuting), true, 1).url)
+	r := w.started(func(c *jobs.Config) { c.Store = dbtest.Store(t, pool, w.Outbox) })
+	request := w.Request(allowedCall)
 	request.Plan.OnRepeat = true
 	_, err := r.SubmitDirect(t.Context(), request)
 	require.ErrorIs(t, err, durable.ErrCommitUnknown)
-	w.awaitState(request.Submission.ID, approvals.Failed)
-	require.Empty(t, w.upstream.requests())
+	w.AwaitState(request.Submission.ID, approvals.Failed)
+	require.Empty(t, w.Upstream.Requests())
 }

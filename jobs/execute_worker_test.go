@@ -24,6 +24,7 @@ import (
 	"countersign/credential"
 	"countersign/db/dbtest"
 	"countersign/internal/outbound/dial"
+	"countersign/internal/testtools/jobstest"
 	"countersign/internal/testtools/settle"
 	"countersign/jobs"
 )
@@ -36,62 +37,56 @@ func keep(tb testing.TB, content string) (path string) {
 	return path
 }
 
-// authorizations returns the credentials that a server received.
-func (s *server) authorizations() (out []string) {
-	for _, r := range s.requests() {
-		out = append(out, r.header.Get("Authorization"))
-	}
-	return out
-}
-
 func TestCredentialProgramRunsForTheCallAndIsCached(t *testing.T) {
 	t.Parallel()
 	file := keep(t, "first\n")
-	w := setup(t, func(s *shape) {
-		s.credential = "exec:/bin/cat " + file
-		s.swap = append(s.swap, "value: \"exec:", "prefix: \"Bearer \", cache: 1m, value: \"exec:")
+	w := setup(t, func(s *jobstest.Shape) {
+		s.Credential = "exec:/bin/cat " + file
+		s.Swap = append(s.Swap, "value: \"exec:", "prefix: \"Bearer \", cache: 1m, value: \"exec:")
 	})
 	var clock atomic.Int64
 	credentials, err := credential.New(credential.Config{Now: func() time.Time { return time.Unix(clock.Load(), 0) }})
 	require.NoError(t, err)
-	w.run(func(c *jobs.Config) { c.Credentials = credentials })
-	calls := func() { w.awaitState(w.submit(call{method: http.MethodGet, quiet: true}).ID, approvals.Succeeded) }
+	w.Run(func(c *jobs.Config) { c.Credentials = credentials })
+	calls := func() {
+		w.AwaitState(w.Submit(jobstest.Call{Method: http.MethodGet, Quiet: true}).ID, approvals.Succeeded)
+	}
 	calls()
 	require.NoError(t, os.WriteFile(file, []byte("second\n"), 0o600))
 	calls()
 	clock.Add(30)
-	w.upstream.status(http.StatusUnauthorized)
-	w.awaitState(w.submit(call{method: http.MethodGet, quiet: true}).ID, approvals.Failed)
-	w.upstream.status(http.StatusOK)
+	w.Upstream.Status(http.StatusUnauthorized)
+	w.AwaitState(w.Submit(jobstest.Call{Method: http.MethodGet, Quiet: true}).ID, approvals.Failed)
+	w.Upstream.Status(http.StatusOK)
 	calls()
-	require.Equal(t, []string{"Bearer first", "Bearer first", "Bearer first", "Bearer second"}, w.upstream.authorizations(),
+	require.Equal(t, []string{"Bearer first", "Bearer first", "Bearer first", "Bearer second"}, w.Upstream.Authorizations(),
 		"it is read again when it was refused")
 }
 
 func TestE2ECallWithoutItsCredentialIsNotMade(t *testing.T) {
 	t.Parallel()
-	w := setup(t, func(s *shape) { s.credential = "exec:/bin/false" })
-	w.run()
-	id := w.submit(call{method: http.MethodGet}).ID
-	x := w.awaitTold(id, approvals.Failed, approvals.CallbackDelivered)
+	w := setup(t, func(s *jobstest.Shape) { s.Credential = "exec:/bin/false" })
+	w.Run()
+	id := w.Submit(jobstest.Call{Method: http.MethodGet}).ID
+	x := w.AwaitTold(id, approvals.Failed, approvals.CallbackDelivered)
 	require.Equal(t, "credential_unavailable", x.Problem.Code)
-	require.Empty(t, w.upstream.requests())
-	w.requireEvents(id, approvals.EventCreated, approvals.EventApproved, approvals.EventClaimed, approvals.EventExecuting,
+	require.Empty(t, w.Upstream.Requests())
+	w.RequireEvents(id, approvals.EventCreated, approvals.EventApproved, approvals.EventClaimed, approvals.EventExecuting,
 		approvals.EventFailed, approvals.EventCallbackDelivered)
 }
 
 func TestE2EProgramIsNotRunUntilThereIsACallToMake(t *testing.T) {
 	t.Parallel()
 	mark := filepath.Join(t.TempDir(), "it-ran")
-	w := setup(t, func(s *shape) { s.credential = "exec:/usr/bin/touch " + mark })
-	require.NoError(t, jobs.CheckUpstreams(w.config.Load()))
-	w.run()
-	id := w.submit(call{quiet: true}).ID
-	w.decide(id, "ana", approvals.Deny)
-	w.awaitState(id, approvals.Denied)
-	settle.Wait(w.tb, w.url)
+	w := setup(t, func(s *jobstest.Shape) { s.Credential = "exec:/usr/bin/touch " + mark })
+	require.NoError(t, jobs.CheckUpstreams(w.Config.Load()))
+	w.Run()
+	id := w.Submit(jobstest.Call{Quiet: true}).ID
+	w.Decide(id, "ana", approvals.Deny)
+	w.AwaitState(id, approvals.Denied)
+	settle.Wait(w.TB, w.URL)
 	require.NoFileExists(t, mark)
-	w.approved(call{quiet: true})
+	w.approved(jobstest.Call{Quiet: true})
 	dbtest.Eventually(t, "the program has run", func() bool {
 		_, err := os.Stat(mark)
 		return err == nil
@@ -100,30 +95,30 @@ func TestE2EProgramIsNotRunUntilThereIsACallToMake(t *testing.T) {
 
 func TestRuleDefinesSuccess(t *testing.T) {
 	t.Parallel()
-	w := setup(t, func(s *shape) {
-		s.swap = append(s.swap, "methods: [GET]}, action: allow}", "methods: [GET]}, action: allow, success: [404, 2xx]}")
+	w := setup(t, func(s *jobstest.Shape) {
+		s.Swap = append(s.Swap, "methods: [GET]}, action: allow}", "methods: [GET]}, action: allow, success: [404, 2xx]}")
 	})
-	w.run()
-	w.upstream.status(http.StatusNotFound)
-	w.awaitState(w.submit(call{method: http.MethodGet, quiet: true}).ID, approvals.Succeeded)
-	w.awaitState(w.approved(call{quiet: true}).ID, approvals.Failed)
-	w.upstream.status(http.StatusConflict)
-	w.awaitState(w.submit(call{method: http.MethodGet, quiet: true}).ID, approvals.Failed)
+	w.Run()
+	w.Upstream.Status(http.StatusNotFound)
+	w.AwaitState(w.Submit(jobstest.Call{Method: http.MethodGet, Quiet: true}).ID, approvals.Succeeded)
+	w.AwaitState(w.approved(jobstest.Call{Quiet: true}).ID, approvals.Failed)
+	w.Upstream.Status(http.StatusConflict)
+	w.AwaitState(w.Submit(jobstest.Call{Method: http.MethodGet, Quiet: true}).ID, approvals.Failed)
 }
 
 func TestE2EEveryAttemptCarriesTheKeyThatTheCallerChose(t *testing.T) {
 	t.Parallel()
-	w := setup(t, func(s *shape) { s.idempotent, s.timeout = true, 300*time.Millisecond })
-	w.upstream.hangs()
-	w.run()
-	id := w.approved(call{header: approvals.Header{Name: "Idempotency-Key", Value: "of-the-caller"}}).ID
-	receive(t, "the first try", w.upstream.got)
-	w.upstream.status(http.StatusOK)
-	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	calls := w.upstream.requests()
+	w := setup(t, func(s *jobstest.Shape) { s.Idempotent, s.Timeout = true, 300*time.Millisecond })
+	w.Upstream.Hangs()
+	w.Run()
+	id := w.approved(jobstest.Call{Header: approvals.Header{Name: "Idempotency-Key", Value: "of-the-caller"}}).ID
+	jobstest.Receive(t, "the first try", w.Upstream.Got)
+	w.Upstream.Status(http.StatusOK)
+	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+	calls := w.Upstream.Requests()
 	require.Len(t, calls, 2)
 	for _, c := range calls {
-		require.Equal(t, []string{"of-the-caller"}, c.header.Values("Idempotency-Key"))
+		require.Equal(t, []string{"of-the-caller"}, c.Header.Values("Idempotency-Key"))
 	}
 }
 
@@ -133,7 +128,7 @@ func identity(tb testing.TB) (certificate, key string, pool *x509.CertPool) {
 	private, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	require.NoError(tb, err)
 	template := &x509.Certificate{
-		SerialNumber: big.NewInt(1), NotAfter: wallClock().Add(time.Hour), ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+		SerialNumber: big.NewInt(1), NotAfter: jobstest.WallClock().Add(time.Hour), ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, &private.PublicKey, private)
 	require.NoError(tb, err)
@@ -156,17 +151,17 @@ func TestE2EUpstreamWithAPrivateCAGetsTheClientCertificate(t *testing.T) {
 	t.Cleanup(private.Close)
 	authority := pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: private.Certificate().Raw})
 
-	w := setup(t, func(s *shape) { s.upstream = private.URL })
-	w.run()
-	stranger := w.submit(call{method: http.MethodGet, quiet: true}).ID
-	x := w.await(stranger, "final", func(x approvals.Ticket) bool { return x.State.Final() })
+	w := setup(t, func(s *jobstest.Shape) { s.Upstream = private.URL })
+	w.Run()
+	stranger := w.Submit(jobstest.Call{Method: http.MethodGet, Quiet: true}).ID
+	x := w.Await(stranger, "final", func(x approvals.Ticket) bool { return x.State.Final() })
 	require.Equal(t, approvals.Failed, x.State, "an authority that nobody knows is not trusted")
 
-	w.reload(bounded("ca: \"file:" + keep(t, string(authority)) + "\", certificate: {certificate: \"file:" + keep(t, certificate) +
+	w.Reload(bounded("ca: \"file:" + keep(t, string(authority)) + "\", certificate: {certificate: \"file:" + keep(t, certificate) +
 		"\", key: \"file:" + keep(t, key) + "\"}"))
-	require.NoError(t, jobs.CheckUpstreams(w.config.Load()))
-	id := w.submit(call{method: http.MethodGet, quiet: true}).ID
-	w.awaitState(id, approvals.Succeeded)
+	require.NoError(t, jobs.CheckUpstreams(w.Config.Load()))
+	id := w.Submit(jobstest.Call{Method: http.MethodGet, Quiet: true}).ID
+	w.AwaitState(id, approvals.Succeeded)
 	require.Equal(t, "hello", string(w.result(id).Body))
 }
 
@@ -202,29 +197,29 @@ func TestUpstreamIsReachedThroughItsProxy(t *testing.T) {
 	t.Parallel()
 	url, connected, shown := proxy(t)
 	w := setup(t, bounded("proxy: \""+url+"\", proxy_authorization: \"file:"+keep(t, "Basic b3BlbjpzZXNhbWU=")+"\""))
-	w.run()
-	w.awaitState(w.submit(call{method: http.MethodGet, quiet: true}).ID, approvals.Succeeded)
+	w.Run()
+	w.AwaitState(w.Submit(jobstest.Call{Method: http.MethodGet, Quiet: true}).ID, approvals.Succeeded)
 	require.EqualValues(t, 1, connected.Load())
 	require.Equal(t, "Basic b3BlbjpzZXNhbWU=", shown.Load())
-	require.Len(t, w.upstream.requests(), 1)
-	require.Empty(t, w.upstream.requests()[0].header.Get("Proxy-Authorization"), "only the proxy is told")
+	require.Len(t, w.Upstream.Requests(), 1)
+	require.Empty(t, w.Upstream.Requests()[0].Header.Get("Proxy-Authorization"), "only the proxy is told")
 }
 
 // Both events are in the trail, from one commit.
 func TestReadyCallCommitsClaimAndIntentTogether(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
-		shape   func(*shape)
+		shape   func(*jobstest.Shape)
 		commits int
-	}{"at hand": {func(*shape) {}, 1}, "printed by a program": {inTwoSteps, 2}, "with a lane": {bounded("concurrency: 1"), 1}} {
+	}{"at hand": {func(*jobstest.Shape) {}, 1}, "printed by a program": {inTwoSteps, 2}, "with a lane": {bounded("concurrency: 1"), 1}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := setup(t, test.shape)
-			id := w.approved(call{}).ID
-			w.run()
-			w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-			require.Equal(t, 1, w.upstream.callsOf(id))
-			require.Equal(t, test.commits, w.number(`SELECT count(DISTINCT tx) FROM audit_events WHERE ticket_id = $1 AND type IN ('ticket.claimed', 'ticket.executing')`, id))
+			id := w.approved(jobstest.Call{}).ID
+			w.Run()
+			w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+			require.Equal(t, 1, w.Upstream.CallsOf(id))
+			require.Equal(t, test.commits, w.Number(`SELECT count(DISTINCT tx) FROM audit_events WHERE ticket_id = $1 AND type IN ('ticket.claimed', 'ticket.executing')`, id))
 		})
 	}
 }

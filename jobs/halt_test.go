@@ -13,6 +13,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
+	"countersign/internal/testtools/jobstest"
 )
 
 var haltingOperator = approvals.Actor{Kind: approvals.ActorPerson, Name: "olga", Via: "api"}
@@ -21,8 +22,8 @@ var haltingOperator = approvals.Actor{Kind: approvals.ActorPerson, Name: "olga",
 func TestHaltWaitsForTransactionsThatSawTheSwitchOff(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	r := w.runner() // no worker has created the queue
-	tx, err := w.pool.Begin(t.Context())
+	r := w.Runner() // no worker has created the queue
+	tx, err := w.Pool.Begin(t.Context())
 	require.NoError(t, err)
 	defer tx.Rollback(t.Context()) //nolint:errcheck // it may have ended
 	_, err = tx.Exec(t.Context(), `SELECT FROM river_queue`)
@@ -31,7 +32,7 @@ func TestHaltWaitsForTransactionsThatSawTheSwitchOff(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- r.Halt(ctx, haltingOperator, "a leak") }()
 	dbtest.Eventually(t, "the event", func() bool {
-		noted, err := w.store.ServiceEvents(t.Context(), "calls", 0, 10)
+		noted, err := w.Store.ServiceEvents(t.Context(), "calls", 0, 10)
 		return err == nil && len(noted) == 1
 	})
 	time.AfterFunc(200*time.Millisecond, giveUp) // long enough for a halt that does not wait
@@ -51,38 +52,38 @@ func TestHaltStopsToolListingInEveryProcess(t *testing.T) {
 		sdk.ServeHTTP(rw, r)
 	}))
 	t.Cleanup(server.Close)
-	w := setup(t, func(s *shape) {
-		s.upstream = server.URL
-		s.swap = []string{"idempotent: false", "protocol: mcp", "methods: [GET]", "tool: read", "methods: [PATCH]", "tool: patch"}
+	w := setup(t, func(s *jobstest.Shape) {
+		s.Upstream = server.URL
+		s.Swap = []string{"idempotent: false", "protocol: mcp", "methods: [GET]", "tool: read", "methods: [PATCH]", "tool: patch"}
 	})
-	warm, cold := w.runner(), w.runner()
-	known, err := warm.ListTools(t.Context(), "billing", callerName, "")
+	warm, cold := w.Runner(), w.Runner()
+	known, err := warm.ListTools(t.Context(), "billing", jobstest.CallerName, "")
 	require.NoError(t, err)
 	require.NoError(t, cold.Halt(t.Context(), haltingOperator, "a leak"))
 	before := requests.Load()
 
-	listed, err := warm.ListTools(t.Context(), "billing", callerName, "")
+	listed, err := warm.ListTools(t.Context(), "billing", jobstest.CallerName, "")
 	require.NoError(t, err)
 	require.Equal(t, known, listed, "agents keep their tools")
-	_, err = cold.ListTools(t.Context(), "billing", callerName, "erase")
+	_, err = cold.ListTools(t.Context(), "billing", jobstest.CallerName, "erase")
 	require.ErrorContains(t, err, "halted")
-	require.Empty(t, cold.ToolInstructions(t.Context(), "billing", callerName))
+	require.Empty(t, cold.ToolInstructions(t.Context(), "billing", jobstest.CallerName))
 	require.Equal(t, before, requests.Load())
 
 	require.NoError(t, warm.Resume(t.Context(), haltingOperator, ""))
-	_, err = cold.ListTools(t.Context(), "billing", callerName, "erase")
+	_, err = cold.ListTools(t.Context(), "billing", jobstest.CallerName, "erase")
 	require.NoError(t, err)
 }
 
 func TestHaltStopsTheNextPreview(t *testing.T) {
 	t.Parallel()
-	w := setup(t, func(s *shape) { s.more = `preview: {path: "/customers/42"}` })
+	w := setup(t, func(s *jobstest.Shape) { s.More = `preview: {path: "/customers/42"}` })
 	w.started()
 	preview := func() {
-		w.await(w.submit(call{quiet: true}).ID, "previewed", func(t approvals.Ticket) bool { return !t.AwaitsPreview() })
+		w.Await(w.Submit(jobstest.Call{Quiet: true}).ID, "previewed", func(t approvals.Ticket) bool { return !t.AwaitsPreview() })
 	}
 	preview()
-	require.NoError(t, w.runner().Halt(t.Context(), haltingOperator, "a leak"))
+	require.NoError(t, w.Runner().Halt(t.Context(), haltingOperator, "a leak"))
 	preview()
-	require.Len(t, w.upstream.requests(), 1)
+	require.Len(t, w.Upstream.Requests(), 1)
 }

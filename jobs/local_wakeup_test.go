@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
 )
 
@@ -17,27 +18,27 @@ func onlyWhenTold(c *jobs.Config) { c.PollEvery, c.SweepEvery = time.Hour, time.
 func TestE2EAJobThatCloselyFollowsAnotherWaitsForNoPoll(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	w.run(onlyWhenTold)
+	w.Run(onlyWhenTold)
 	for range 10 {
-		first, second := w.submit(call{}).ID, w.submit(call{}).ID
-		w.decide(first, "ana", approvals.Approve)
-		w.decide(second, "ana", approvals.Approve)
-		w.awaitState(first, approvals.Succeeded)
-		w.awaitState(second, approvals.Succeeded)
+		first, second := w.Submit(jobstest.Call{}).ID, w.Submit(jobstest.Call{}).ID
+		w.Decide(first, "ana", approvals.Approve)
+		w.Decide(second, "ana", approvals.Approve)
+		w.AwaitState(first, approvals.Succeeded)
+		w.AwaitState(second, approvals.Succeeded)
 	}
 }
 
 func TestE2EAProcessWhoseWorkersHaveStoppedTellsTheOthersOfItsJobs(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	own := w.runner()
+	own := w.Runner()
 	require.NoError(t, own.Start(t.Context()))
-	w.halt(own)
+	w.Halt(own)
 	elsewhere, err := jobs.NewOutbox()
 	require.NoError(t, err)
-	w.run(onlyWhenTold, func(c *jobs.Config) { c.Outbox = elsewhere })
+	w.Run(onlyWhenTold, func(c *jobs.Config) { c.Outbox = elsewhere })
 	for range 5 {
-		w.awaitState(w.approved(call{}).ID, approvals.Succeeded)
-		w.sql(`SELECT pg_sleep(0.01)`) // River's own cooldown
+		w.AwaitState(w.approved(jobstest.Call{}).ID, approvals.Succeeded)
+		w.SQL(`SELECT pg_sleep(0.01)`) // River's own cooldown
 	}
 }

@@ -10,6 +10,7 @@ import (
 	"go.uber.org/goleak"
 
 	"countersign/db/dbtest"
+	"countersign/internal/testtools/jobstest"
 )
 
 // asWorker, where the build has it, turns the process into one of the crash tests' workers.
@@ -20,7 +21,7 @@ func TestMain(m *testing.M) {
 		asWorker()
 		return
 	}
-	slog.SetDefault(quiet())
+	slog.SetDefault(jobstest.Quiet())
 	dbtest.Main(leakChecked{m})
 }
 

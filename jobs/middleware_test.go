@@ -13,6 +13,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
+	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
 )
 
@@ -46,9 +47,9 @@ func (l *lines) of(t *testing.T, msg string) (out []map[string]any) {
 func TestOneLineIsLoggedPerJob(t *testing.T) {
 	t.Parallel()
 	w, log := setup(t), &lines{}
-	id := w.submit(call{method: http.MethodGet}).ID // allowed: it is made at once
-	w.run(func(c *jobs.Config) { c.Logger = slog.New(slog.NewJSONHandler(log, nil)) })
-	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+	id := w.Submit(jobstest.Call{Method: http.MethodGet}).ID // allowed: it is made at once
+	w.Run(func(c *jobs.Config) { c.Logger = slog.New(slog.NewJSONHandler(log, nil)) })
+	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 	var got map[string]any
 	dbtest.Eventually(t, "the line of its call", func() bool {
 		n := 0

@@ -16,6 +16,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
 )
 
@@ -131,13 +132,13 @@ func TestE2ELostCommitStillSendsOnceAndRecordsTheOutcome(t *testing.T) {
 	for _, test := range []struct {
 		name  string
 		event approvals.EventType
-		shape func(*shape)
+		shape func(*jobstest.Shape)
 	}{
 		{"claim", approvals.EventClaimed, inTwoSteps},
 		{"begin", approvals.EventExecuting, inTwoSteps},
-		{"claim and begin", approvals.EventExecuting, func(*shape) {}},
-		{"finish", approvals.EventSucceeded, func(*shape) {}},
-		{"delivery", approvals.EventCallbackDelivered, func(*shape) {}},
+		{"claim and begin", approvals.EventExecuting, func(*jobstest.Shape) {}},
+		{"finish", approvals.EventSucceeded, func(*jobstest.Shape) {}},
+		{"delivery", approvals.EventCallbackDelivered, func(*jobstest.Shape) {}},
 	} {
 		for _, persist := range []bool{false, true} {
 			name := test.name + ", not persisted"
@@ -147,18 +148,18 @@ func TestE2ELostCommitStillSendsOnceAndRecordsTheOutcome(t *testing.T) {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
 				w := setup(t, test.shape)
-				wire := newWire(t, w.url, string(test.event), persist, 2)
+				wire := newWire(t, w.URL, string(test.event), persist, 2)
 				pool := dbtest.PoolOf(t, wire.url)
-				w.run(sweeping, func(c *jobs.Config) { c.Pool, c.Store = pool, dbtest.Store(t, pool, w.outbox) })
-				id := w.approved(call{}).ID
-				w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+				w.Run(jobstest.Sweeping, func(c *jobs.Config) { c.Pool, c.Store = pool, dbtest.Store(t, pool, w.Outbox) })
+				id := w.approved(jobstest.Call{}).ID
+				w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 				require.NotZero(t, wire.made.Load(), "the connection was cut")
-				require.Equal(t, 1, w.upstream.callsOf(id))
-				requireSameMessage(t, w.receiver.requests())
-				events := w.requireWhole(id)
-				require.Equal(t, 1, count(events, approvals.EventExecuting))
-				require.Equal(t, 1, count(events, approvals.EventSucceeded))
-				require.Equal(t, 1, count(events, approvals.EventCallbackDelivered))
+				require.Equal(t, 1, w.Upstream.CallsOf(id))
+				requireSameMessage(t, w.Receiver.Requests())
+				events := w.RequireWhole(id)
+				require.Equal(t, 1, jobstest.Count(events, approvals.EventExecuting))
+				require.Equal(t, 1, jobstest.Count(events, approvals.EventSucceeded))
+				require.Equal(t, 1, jobstest.Count(events, approvals.EventCallbackDelivered))
 			})
 		}
 	}
@@ -167,17 +168,17 @@ func TestE2ELostCommitStillSendsOnceAndRecordsTheOutcome(t *testing.T) {
 func TestE2EOneCallPerTicketWhileSessionsAreTerminated(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	pool := dbtest.PoolOf(t, w.url)
-	w.upstream.answers(func(http.ResponseWriter, *http.Request) {
+	pool := dbtest.PoolOf(t, w.URL)
+	w.Upstream.Answers(func(http.ResponseWriter, *http.Request) {
 		timer := time.NewTimer(30 * time.Millisecond) // so that many are in flight at a time
 		<-timer.C
 	})
 	var ids []string
 	for range 40 {
-		ids = append(ids, w.submit(call{method: http.MethodGet}).ID)
+		ids = append(ids, w.Submit(jobstest.Call{Method: http.MethodGet}).ID)
 	}
-	w.run(sweeping, func(c *jobs.Config) { c.Pool, c.Store, c.Executions = pool, dbtest.Store(t, pool, w.outbox), 4 })
-	conn := superuser(t, w.url)
+	w.Run(jobstest.Sweeping, func(c *jobs.Config) { c.Pool, c.Store, c.Executions = pool, dbtest.Store(t, pool, w.Outbox), 4 })
+	conn := jobstest.Superuser(t, w.URL)
 	for seen := -1; seen < len(ids); {
 		before := seen
 		dbtest.Eventually(t, "a few more tickets are done", func() bool { // new connections are expensive
@@ -190,18 +191,18 @@ func TestE2EOneCallPerTicketWhileSessionsAreTerminated(t *testing.T) {
 	}
 	for _, id := range ids {
 		dbtest.Eventually(t, id+" is delivered", func() bool {
-			x, err := w.store.Ticket(t.Context(), db.Ref{ID: id})
+			x, err := w.Store.Ticket(t.Context(), db.Ref{ID: id})
 			return err == nil && x.State == approvals.Succeeded && x.CallbackState == approvals.CallbackDelivered
 		})
-		require.Equal(t, 1, w.upstream.callsOf(id))
-		require.Equal(t, 1, count(w.requireWhole(id), approvals.EventExecuting))
+		require.Equal(t, 1, w.Upstream.CallsOf(id))
+		require.Equal(t, 1, jobstest.Count(w.RequireWhole(id), approvals.EventExecuting))
 	}
 }
 
 // surely reads a number, and retries while the database is unavailable.
 func (w *world) surely(query string) (n int) {
-	w.tb.Helper()
-	dbtest.Eventually(w.tb, query, func() bool { return w.pool.QueryRow(w.tb.Context(), query).Scan(&n) == nil })
+	w.TB.Helper()
+	dbtest.Eventually(w.TB, query, func() bool { return w.Pool.QueryRow(w.TB.Context(), query).Scan(&n) == nil })
 	return n
 }
 
@@ -210,15 +211,15 @@ func TestE2ERetriedCallCommitsANewIntentDespiteLostCommits(t *testing.T) {
 	for name, persist := range map[string]bool{"not persisted": false, "yet persisted": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			w := setup(t, func(s *shape) { s.idempotent = true })
+			w := setup(t, func(s *jobstest.Shape) { s.Idempotent = true })
 			id := w.claimedByTheDead(true) // in doubt: executing already
-			wire := newWire(t, w.url, string(approvals.EventExecuting), persist, 1)
+			wire := newWire(t, w.URL, string(approvals.EventExecuting), persist, 1)
 			pool := dbtest.PoolOf(t, wire.url)
-			w.run(sweeping, shortLease, func(c *jobs.Config) { c.Pool, c.Store = pool, dbtest.Store(t, pool, w.outbox) })
-			w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+			w.Run(jobstest.Sweeping, shortLease, func(c *jobs.Config) { c.Pool, c.Store = pool, dbtest.Store(t, pool, w.Outbox) })
+			w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 			require.NotZero(t, wire.made.Load(), "the connection was cut")
-			require.Equal(t, 1, w.upstream.callsOf(id))
-			require.Equal(t, 2, count(w.requireWhole(id), approvals.EventExecuting), "the dead worker's and one for the call that was made")
+			require.Equal(t, 1, w.Upstream.CallsOf(id))
+			require.Equal(t, 2, jobstest.Count(w.RequireWhole(id), approvals.EventExecuting), "the dead worker's and one for the call that was made")
 		})
 	}
 }

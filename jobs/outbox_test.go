@@ -16,6 +16,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
 )
 
@@ -59,11 +60,11 @@ type jobRow struct {
 }
 
 func (w *world) jobRows() []jobRow {
-	w.tb.Helper()
-	rows, err := w.pool.Query(w.tb.Context(), `SELECT kind, queue, state::text, octet_length(args::text), args FROM river_job ORDER BY id`)
-	require.NoError(w.tb, err)
+	w.TB.Helper()
+	rows, err := w.Pool.Query(w.TB.Context(), `SELECT kind, queue, state::text, octet_length(args::text), args FROM river_job ORDER BY id`)
+	require.NoError(w.TB, err)
 	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[jobRow])
-	require.NoError(w.tb, err)
+	require.NoError(w.TB, err)
 	return out
 }
 
@@ -76,7 +77,7 @@ func TestEveryEffectBecomesAJobThatHasAWorkerAndAQueueOfItsOwn(t *testing.T) {
 	require.ElementsMatch(t, effectTypes(t), named, "an effect that this test does not know")
 
 	w := setup(t)
-	w.enqueue(oneOfEach(time.Time{})...)
+	w.Enqueue(oneOfEach(time.Time{})...)
 	queues := make(map[string]bool)
 	for _, j := range w.jobRows() {
 		require.Equal(t, j.Kind, j.Queue)
@@ -85,17 +86,17 @@ func TestEveryEffectBecomesAJobThatHasAWorkerAndAQueueOfItsOwn(t *testing.T) {
 	}
 	require.Len(t, queues, len(named))
 
-	w.run()
+	w.Run()
 	dbtest.Eventually(t, "a worker takes every kind", func() bool {
-		return w.number(`SELECT count(*) FROM river_job WHERE state = 'completed'`) == len(named)
+		return w.Number(`SELECT count(*) FROM river_job WHERE state = 'completed'`) == len(named)
 	})
-	require.Zero(t, w.number(`SELECT count(*) FROM river_job WHERE errors IS NOT NULL`), "a job for a missing ticket is a quiet no-op")
+	require.Zero(t, w.Number(`SELECT count(*) FROM river_job WHERE errors IS NOT NULL`), "a job for a missing ticket is a quiet no-op")
 }
 
 func TestJobArgumentsAreIdsAndSmall(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	w.enqueue(oneOfEach(time.Time{})...)
+	w.Enqueue(oneOfEach(time.Time{})...)
 	allowed := map[string]bool{"ticket_id": true, "seq": true, "stage": true, "number": true, "tier": true}
 	for _, j := range w.jobRows() {
 		require.LessOrEqual(t, j.Bytes, 200, "arguments of %s", j.Kind)
@@ -109,12 +110,12 @@ func TestJobArgumentsAreIdsAndSmall(t *testing.T) {
 func TestTimersWaitInTheirTicketAndRetriesAsJobs(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	at := wallClock().Add(time.Hour).Truncate(time.Microsecond)
-	w.enqueue(oneOfEach(at)...)
-	scheduled := w.number(`SELECT count(*) FROM river_job WHERE state = 'scheduled' AND scheduled_at = $1`, at)
+	at := jobstest.WallClock().Add(time.Hour).Truncate(time.Microsecond)
+	w.Enqueue(oneOfEach(at)...)
+	scheduled := w.Number(`SELECT count(*) FROM river_job WHERE state = 'scheduled' AND scheduled_at = $1`, at)
 	require.Equal(t, 2, scheduled, "execute, deliver")
-	require.Zero(t, w.number(`SELECT count(*) FROM river_job WHERE kind IN ('remind', 'escalate', 'expire', 'release')`))
-	require.Equal(t, 2, w.number(`SELECT count(*) FROM river_job WHERE state = 'available'`), "notify, update_card")
+	require.Zero(t, w.Number(`SELECT count(*) FROM river_job WHERE kind IN ('remind', 'escalate', 'expire', 'release')`))
+	require.Equal(t, 2, w.Number(`SELECT count(*) FROM river_job WHERE state = 'available'`), "notify, update_card")
 }
 
 // The database's clock decides when a job is due, so it must also set the time. A process's clock may be minutes ahead.
@@ -124,7 +125,7 @@ func TestAJobIsDueAtOnceWhateverTheClockOfItsProcessSays(t *testing.T) {
 	outbox, err := jobs.NewOutbox()
 	require.NoError(t, err)
 	for _, n := range []int{1, 50} { // inserted one way and the other
-		require.NoError(t, pgx.BeginFunc(t.Context(), w.pool, func(tx pgx.Tx) error {
+		require.NoError(t, pgx.BeginFunc(t.Context(), w.Pool, func(tx pgx.Tx) error {
 			require.NoError(t, outbox.Enqueue(t.Context(), tx, slices.Repeat([]approvals.Effect{approvals.Execute{TicketID: missing}}, n)))
 			var due int
 			require.NoError(t, tx.QueryRow(t.Context(), `SELECT count(*) FROM river_job WHERE state = 'available' AND scheduled_at = now() AND created_at = now()`).Scan(&due))
@@ -139,14 +140,14 @@ var errRolledBack = errors.New("rolled back")
 func TestATransactionThatRollsBackLeavesNoJob(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	err := pgx.BeginFunc(t.Context(), w.pool, func(tx pgx.Tx) error {
-		require.NoError(t, w.outbox.Enqueue(t.Context(), tx, oneOfEach(time.Time{})))
+	err := pgx.BeginFunc(t.Context(), w.Pool, func(tx pgx.Tx) error {
+		require.NoError(t, w.Outbox.Enqueue(t.Context(), tx, oneOfEach(time.Time{})))
 		return errRolledBack
 	})
 	require.ErrorIs(t, err, errRolledBack)
 	require.Empty(t, w.jobRows())
 
-	_, err = w.store.Advance(t.Context(), db.Ref{ID: missing}, func(approvals.Ticket, time.Time) (approvals.Transition, error) {
+	_, err = w.Store.Advance(t.Context(), db.Ref{ID: missing}, func(approvals.Ticket, time.Time) (approvals.Transition, error) {
 		t.Error("a verb was called for a missing ticket")
 		return approvals.Transition{}, nil
 	})
@@ -157,7 +158,7 @@ func TestATransactionThatRollsBackLeavesNoJob(t *testing.T) {
 func TestNotificationsOfOneCommitShareAJob(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	w.enqueue(
+	w.Enqueue(
 		approvals.UpdateCard{TicketID: missing}, approvals.Notify{TicketID: missing, Seq: 1}, approvals.UpdateCard{TicketID: missing},
 		approvals.UpdateCard{TicketID: "tkt_other"}, approvals.Notify{TicketID: "tkt_other", Seq: 3}, approvals.UpdateCard{TicketID: missing},
 	)
@@ -171,7 +172,7 @@ func TestNotificationsOfOneCommitShareAJob(t *testing.T) {
 			map[string]any{"ticket_id": missing, "seq": 1.0}, map[string]any{"ticket_id": "tkt_other", "seq": 3.0},
 		}},
 	}, told)
-	w.enqueue() // nothing is no error
+	w.Enqueue() // nothing is no error
 }
 
 func TestNewNamesTheMissingFields(t *testing.T) {
@@ -183,5 +184,5 @@ func TestNewNamesTheMissingFields(t *testing.T) {
 func TestARunnerThatWasNeverStartedStopsAtOnce(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	w.halt(w.runner())
+	w.Halt(w.Runner())
 }

@@ -4,19 +4,21 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"countersign/internal/testtools/jobstest"
 )
 
 func TestNotificationJobsNeedSlackOrMail(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	w.runner()
+	w.Runner()
 	const notifications = `SELECT count(*) FROM river_job WHERE queue IN ('notify', 'update_card')`
-	w.approved(call{})
-	before := w.number(notifications)
+	w.approved(jobstest.Call{})
+	before := w.Number(notifications)
 	require.NotZero(t, before)
 
-	w.reload(func(s *shape) { s.swap = []string{"slack: {bot_token", "# slack: {bot_token"} })
-	w.approved(call{})
-	require.Equal(t, before, w.number(notifications))
-	require.Equal(t, 2, w.number(`SELECT count(*) FROM river_job WHERE kind = 'execute'`))
+	w.Reload(func(s *jobstest.Shape) { s.Swap = []string{"slack: {bot_token", "# slack: {bot_token"} })
+	w.approved(jobstest.Call{})
+	require.Equal(t, before, w.Number(notifications))
+	require.Equal(t, 2, w.Number(`SELECT count(*) FROM river_job WHERE kind = 'execute'`))
 }

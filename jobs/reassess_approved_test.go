@@ -7,19 +7,20 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/internal/testtools/jobstest"
 )
 
 func TestScheduledCallAsksAgainWhenItsApproverLeaves(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	r := w.runs(slowly)
-	left, stays := w.submit(call{after: time.Hour}).ID, w.submit(call{after: time.Hour}).ID
-	w.decide(stays, "bo", approvals.Approve)
-	w.decide(left, "ana", approvals.Approve)
-	w.reload(func(s *shape) { s.members = "bo, chen" })
+	left, stays := w.Submit(jobstest.Call{After: time.Hour}).ID, w.Submit(jobstest.Call{After: time.Hour}).ID
+	w.Decide(stays, "bo", approvals.Approve)
+	w.Decide(left, "ana", approvals.Approve)
+	w.Reload(func(s *jobstest.Shape) { s.Members = "bo, chen" })
 	r.PolicyChanged()
-	x := w.await(left, "reopened", func(x approvals.Ticket) bool { return x.State == approvals.Pending })
+	x := w.Await(left, "reopened", func(x approvals.Ticket) bool { return x.State == approvals.Pending })
 	require.True(t, x.Decisions[0].Lapsed())
-	require.Equal(t, approvals.Approved, w.decide(left, "chen", approvals.Approve).State)
-	require.Zero(t, count(w.requireWhole(stays), approvals.EventReopened))
+	require.Equal(t, approvals.Approved, w.Decide(left, "chen", approvals.Approve).State)
+	require.Zero(t, jobstest.Count(w.RequireWhole(stays), approvals.EventReopened))
 }

@@ -11,33 +11,34 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
 )
 
 // missed makes n callbacks that were given up.
 func (w *world) missed(n int) (ids []string) {
-	w.tb.Helper()
-	w.receiver.status(http.StatusInternalServerError)
-	r := w.runner(func(c *jobs.Config) { c.Schedule = []time.Duration{0} })
-	require.NoError(w.tb, r.Start(w.tb.Context()), "start the runner")
+	w.TB.Helper()
+	w.Receiver.Status(http.StatusInternalServerError)
+	r := w.Runner(func(c *jobs.Config) { c.Schedule = []time.Duration{0} })
+	require.NoError(w.TB, r.Start(w.TB.Context()), "start the runner")
 	for range n {
-		ids = append(ids, w.submit(call{method: http.MethodGet}).ID)
+		ids = append(ids, w.Submit(jobstest.Call{Method: http.MethodGet}).ID)
 	}
 	for _, id := range ids {
-		w.awaitTold(id, approvals.Succeeded, approvals.CallbackExhausted)
+		w.AwaitTold(id, approvals.Succeeded, approvals.CallbackExhausted)
 	}
-	w.halt(r)
-	w.receiver.status(http.StatusOK)
+	w.Halt(r)
+	w.Receiver.Status(http.StatusOK)
 	return ids
 }
 
 func (w *world) recovery() db.Recovery {
-	w.tb.Helper()
-	r, err := w.store.BeginRecovery(w.tb.Context(), db.Recovery{
-		EndpointID: w.endpoint(w.receiver.url()).ID, Until: wallClock().Add(time.Hour),
+	w.TB.Helper()
+	r, err := w.Store.BeginRecovery(w.TB.Context(), db.Recovery{
+		EndpointID: w.endpoint(w.Receiver.URL()).ID, Until: jobstest.WallClock().Add(time.Hour),
 		States: []approvals.CallbackState{approvals.CallbackExhausted}, Actor: dora(),
 	})
-	require.NoError(w.tb, err, "begin a recovery")
+	require.NoError(w.TB, err, "begin a recovery")
 	return r
 }
 
@@ -50,28 +51,28 @@ func TestE2EARecoveryGoesOnWhereAnotherProcessStopped(t *testing.T) {
 
 	// Newest first: the second is as far as the first process comes.
 	var third string
-	require.NoError(t, w.pool.QueryRow(t.Context(), `SELECT ticket_id FROM deliveries ORDER BY created_at DESC, message_id DESC OFFSET 2 LIMIT 1`).Scan(&third))
-	hold := dbtest.Hold(t, w.pool, `SELECT FROM tickets WHERE id = $1 FOR UPDATE`, third)
+	require.NoError(t, w.Pool.QueryRow(t.Context(), `SELECT ticket_id FROM deliveries ORDER BY created_at DESC, message_id DESC OFFSET 2 LIMIT 1`).Scan(&third))
+	hold := dbtest.Hold(t, w.Pool, `SELECT FROM tickets WHERE id = $1 FOR UPDATE`, third)
 	ctx, die := context.WithCancel(t.Context())
 	stopped := make(chan error, 1)
 	go func() {
-		_, err := w.store.RecoverOn(ctx)
+		_, err := w.Store.RecoverOn(ctx)
 		stopped <- err
 	}()
 	dbtest.Eventually(t, "two are due again", func() bool {
-		return w.number(`SELECT redelivered FROM recoveries WHERE id = $1`, r.ID) == 2
+		return w.Number(`SELECT redelivered FROM recoveries WHERE id = $1`, r.ID) == 2
 	})
 	die()
 	require.Error(t, <-stopped)
 	require.NoError(t, hold.Commit(t.Context()))
 
-	w.run(sweeping)
+	w.Run(jobstest.Sweeping)
 	for _, id := range ids {
-		w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-		require.Equal(t, 1, count(w.events(id), approvals.EventRedeliveryRequested), "each is asked for once")
+		w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+		require.Equal(t, 1, jobstest.Count(w.Events(id), approvals.EventRedeliveryRequested), "each is asked for once")
 	}
 	dbtest.Eventually(t, "it is finished", func() bool {
-		now, err := w.store.Recovery(t.Context(), r.ID)
+		now, err := w.Store.Recovery(t.Context(), r.ID)
 		if err == nil {
 			r = now
 		}
@@ -88,15 +89,15 @@ func TestARecoveryStopsWhenItsEndpointIsDisabled(t *testing.T) {
 	w := setup(t)
 	ids := w.missed(1)
 	r := w.recovery()
-	require.NoError(t, w.store.DisableEndpoint(t.Context(), r.EndpointID, dora(), "it is moved"))
-	more, err := w.store.RecoverOn(t.Context())
+	require.NoError(t, w.Store.DisableEndpoint(t.Context(), r.EndpointID, dora(), "it is moved"))
+	more, err := w.Store.RecoverOn(t.Context())
 	require.NoError(t, err)
 	require.False(t, more)
-	r, err = w.store.Recovery(t.Context(), r.ID)
+	r, err = w.Store.Recovery(t.Context(), r.ID)
 	require.NoError(t, err)
 	require.Equal(t, []any{0, "the endpoint was disabled"}, []any{r.Redelivered, r.Stopped})
-	require.Equal(t, approvals.CallbackExhausted, w.ticket(ids[0]).CallbackState)
-	_, err = w.store.BeginRecovery(t.Context(), r)
+	require.Equal(t, approvals.CallbackExhausted, w.Ticket(ids[0]).CallbackState)
+	_, err = w.Store.BeginRecovery(t.Context(), r)
 	require.ErrorIs(t, err, db.ErrEndpointDisabled)
 }
 
@@ -104,16 +105,16 @@ func TestE2ECallbacksRepeatTheTraceContextOfTheSubmit(t *testing.T) {
 	t.Parallel()
 	const trace = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01"
 	w := setup(t)
-	w.receiver.status(http.StatusInternalServerError)
-	w.run()
-	request := w.request(call{method: http.MethodGet})
+	w.Receiver.Status(http.StatusInternalServerError)
+	w.Run()
+	request := w.Request(jobstest.Call{Method: http.MethodGet})
 	request.Traceparent = trace
-	got, err := w.store.Submit(t.Context(), request)
+	got, err := w.Store.Submit(t.Context(), request)
 	require.NoError(t, err)
-	w.awaitTold(got.Ticket.ID, approvals.Succeeded, approvals.CallbackExhausted)
-	for _, r := range w.receiver.requests() {
-		require.Equal(t, []string{trace}, r.header.Values("Traceparent"), "every attempt has it")
+	w.AwaitTold(got.Ticket.ID, approvals.Succeeded, approvals.CallbackExhausted)
+	for _, r := range w.Receiver.Requests() {
+		require.Equal(t, []string{trace}, r.Header.Values("Traceparent"), "every attempt has it")
 	}
-	w.submit(call{method: http.MethodGet})
-	require.Equal(t, 1, w.number(`SELECT count(*) FROM traces`), "who sends none costs none")
+	w.Submit(jobstest.Call{Method: http.MethodGet})
+	require.Equal(t, 1, w.Number(`SELECT count(*) FROM traces`), "who sends none costs none")
 }

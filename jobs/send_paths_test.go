@@ -18,6 +18,7 @@ import (
 	"countersign/db"
 	"countersign/internal/call/accesscall"
 	"countersign/internal/mcp/toolcall"
+	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
 )
 
@@ -38,17 +39,17 @@ func (s *toolServer) define(description string) {
 
 // submitTool opens the ticket of a call to erase, as the server defines it now.
 func (w *world) submitTool(r *jobs.Runner) string {
-	w.tb.Helper()
-	tools, err := r.ListTools(w.tb.Context(), "billing", callerName, "")
-	require.NoError(w.tb, err)
-	config, request := w.config.Load(), w.request(call{quiet: true})
-	caller, _ := config.Caller(callerName)
+	w.TB.Helper()
+	tools, err := r.ListTools(w.TB.Context(), "billing", jobstest.CallerName, "")
+	require.NoError(w.TB, err)
+	config, request := w.Config.Load(), w.Request(jobstest.Call{Quiet: true})
+	caller, _ := config.Caller(jobstest.CallerName)
 	request.Submission.Call = toolcall.New("billing", "erase", tools[0].Digest, nil)
-	request.Plan = config.Plan(caller, "", request.Submission.Call, wallClock())
+	request.Plan = config.Plan(caller, "", request.Submission.Call, jobstest.WallClock())
 	request.Plan.OnRepeat = true // so that the test decides when it is sent
-	res, err := w.store.Submit(w.tb.Context(), request)
-	require.NoError(w.tb, err)
-	return w.decide(res.Ticket.ID, "ana", approvals.Approve).ID
+	res, err := w.Store.Submit(w.TB.Context(), request)
+	require.NoError(w.TB, err)
+	return w.Decide(res.Ticket.ID, "ana", approvals.Approve).ID
 }
 
 func TestE2EToolCallIsSentOnlyWithItsSubmittedDefinition(t *testing.T) {
@@ -64,9 +65,9 @@ func TestE2EToolCallIsSentOnlyWithItsSubmittedDefinition(t *testing.T) {
 		sdk.ServeHTTP(rw, r)
 	}))
 	t.Cleanup(server.Close)
-	w := setup(t, func(s *shape) {
-		s.upstream = server.URL
-		s.swap = []string{"idempotent: false", "protocol: mcp", "methods: [GET]", "tool: read", "methods: [PATCH]", "tool: patch"}
+	w := setup(t, func(s *jobstest.Shape) {
+		s.Upstream = server.URL
+		s.Swap = []string{"idempotent: false", "protocol: mcp", "methods: [GET]", "tool: read", "methods: [PATCH]", "tool: patch"}
 	})
 	r := w.started()
 	sent, changed, down := w.submitTool(r), w.submitTool(r), w.submitTool(r)
@@ -74,64 +75,64 @@ func TestE2EToolCallIsSentOnlyWithItsSubmittedDefinition(t *testing.T) {
 	_, status, body := w.repeat(r, sent).seen()
 	require.Equal(t, http.StatusOK, status)
 	require.Contains(t, body, "erased")
-	require.Equal(t, approvals.Succeeded, w.ticket(sent).State)
+	require.Equal(t, approvals.Succeeded, w.Ticket(sent).State)
 
 	tools.define("second")
 	heads, _, _ := w.repeat(r, changed).seen()
 	require.Zero(t, heads)
-	require.Equal(t, "tool_changed", w.ticket(changed).Problem.Code)
+	require.Equal(t, "tool_changed", w.Ticket(changed).Problem.Code)
 
 	tools.down.Store(true)
 	for range 3 {
 		require.ErrorIs(t, r.Direct(t.Context(), down, newSink()), jobs.ErrNotDirect)
 	}
-	require.Equal(t, approvals.Approved, w.ticket(down).State, "an approved call outlasts an outage")
-	require.EqualValues(t, 1, w.ticket(down).Epoch, "later attempts add no events")
-	_, err := r.ListTools(t.Context(), "billing", callerName, "")
+	require.Equal(t, approvals.Approved, w.Ticket(down).State, "an approved call outlasts an outage")
+	require.EqualValues(t, 1, w.Ticket(down).Epoch, "later attempts add no events")
+	_, err := r.ListTools(t.Context(), "billing", jobstest.CallerName, "")
 	require.Error(t, err)
 	require.EqualValues(t, 1, tools.calls.Load())
 
 	tools.define("first")
 	tools.down.Store(false)
 	w.repeat(r, down)
-	require.Equal(t, approvals.Succeeded, w.ticket(down).State)
+	require.Equal(t, approvals.Succeeded, w.Ticket(down).State)
 }
 
 func TestE2EPreviewIsReadWithCredentialsAndGuardsTheCall(t *testing.T) {
 	t.Parallel()
-	w := setup(t, func(s *shape) {
-		s.more = `preview: {path: "/customers/42", if_match: true}`
-		s.swap = []string{"idempotent: false", "concurrency: 1"}
+	w := setup(t, func(s *jobstest.Shape) {
+		s.More = `preview: {path: "/customers/42", if_match: true}`
+		s.Swap = []string{"idempotent: false", "concurrency: 1"}
 	})
-	w.upstream.answers(func(rw http.ResponseWriter, r *http.Request) {
+	w.Upstream.Answers(func(rw http.ResponseWriter, r *http.Request) {
 		if rw.Header().Set("Etag", `"v1"`); r.Method != http.MethodGet {
 			rw.WriteHeader(http.StatusPreconditionFailed)
 		}
 		_, _ = io.WriteString(rw, `{"name":"Ada"}`)
 	})
-	w.run()
-	id := w.submit(call{quiet: true}).ID
-	w.await(id, "previewed", func(t approvals.Ticket) bool { return !t.AwaitsPreview() })
-	w.decide(id, "ana", approvals.Approve)
-	w.awaitState(id, approvals.Failed)
-	require.Contains(t, w.ticket(id).Problem.Detail, "the object changed")
-	sent := w.upstream.requests()
+	w.Run()
+	id := w.Submit(jobstest.Call{Quiet: true}).ID
+	w.Await(id, "previewed", func(t approvals.Ticket) bool { return !t.AwaitsPreview() })
+	w.Decide(id, "ana", approvals.Approve)
+	w.AwaitState(id, approvals.Failed)
+	require.Contains(t, w.Ticket(id).Problem.Detail, "the object changed")
+	sent := w.Upstream.Requests()
 	require.Len(t, sent, 2)
-	require.Equal(t, []string{"GET", "Bearer first", `"v1"`}, []string{sent[0].method, sent[0].header.Get("Authorization"), sent[1].header.Get("If-Match")})
+	require.Equal(t, []string{"GET", "Bearer first", `"v1"`}, []string{sent[0].Method, sent[0].Header.Get("Authorization"), sent[1].Header.Get("If-Match")})
 }
 
 func TestAccessCallIsStreamedAndCountsForTheBreaker(t *testing.T) {
 	t.Parallel()
-	w := setup(t, func(s *shape) {
-		s.swap = []string{"idempotent: false", "concurrency: 1, breaker: {failures: 1, within: 1m, for: 10m}"}
+	w := setup(t, func(s *jobstest.Shape) {
+		s.Swap = []string{"idempotent: false", "concurrency: 1, breaker: {failures: 1, within: 1m, for: 10m}"}
 	})
 	r := w.started()
 	request := accesscall.Request{
-		Config: w.config.Load(), Call: approvals.Call{Upstream: "billing", Method: http.MethodGet, Path: "/a"},
-		Record: audit.AccessRecord{Caller: callerName, Upstream: "billing", Method: http.MethodGet, Path: "/a", Rule: "read-only"},
+		Config: w.Config.Load(), Call: approvals.Call{Upstream: "billing", Method: http.MethodGet, Path: "/a"},
+		Record: audit.AccessRecord{Caller: jobstest.CallerName, Upstream: "billing", Method: http.MethodGet, Path: "/a", Rule: "read-only"},
 	}
 	for _, want := range []int{http.StatusOK, http.StatusServiceUnavailable} {
-		w.upstream.status(want)
+		w.Upstream.Status(want)
 		access, err := r.BeginAccess(t.Context(), request)
 		require.NoError(t, err)
 		s := newSink()
@@ -143,7 +144,7 @@ func TestAccessCallIsStreamedAndCountsForTheBreaker(t *testing.T) {
 	var full *db.NoRoomError
 	require.ErrorAs(t, err, &full)
 	require.True(t, full.Open)
-	require.Equal(t, "Bearer first", w.upstream.requests()[0].header.Get("Authorization"))
+	require.Equal(t, "Bearer first", w.Upstream.Requests()[0].Header.Get("Authorization"))
 }
 
 func TestE2EUnansweredReadOnlyToolIsNoIncident(t *testing.T) {
@@ -160,20 +161,20 @@ func TestE2EUnansweredReadOnlyToolIsNoIncident(t *testing.T) {
 		sdk.ServeHTTP(rw, r)
 	}))
 	t.Cleanup(server.Close)
-	w := setup(t, func(s *shape) {
-		s.upstream = server.URL
-		s.swap = []string{"idempotent: false", "protocol: mcp", "methods: [GET]", "tool: read", "methods: [PATCH]", "tool: patch"}
+	w := setup(t, func(s *jobstest.Shape) {
+		s.Upstream = server.URL
+		s.Swap = []string{"idempotent: false", "protocol: mcp", "methods: [GET]", "tool: read", "methods: [PATCH]", "tool: patch"}
 	})
-	listed, err := w.started().ListTools(t.Context(), "billing", callerName, "")
+	listed, err := w.started().ListTools(t.Context(), "billing", jobstest.CallerName, "")
 	require.NoError(t, err)
-	config, request := w.config.Load(), w.request(call{quiet: true})
-	caller, _ := config.Caller(callerName)
+	config, request := w.Config.Load(), w.Request(jobstest.Call{Quiet: true})
+	caller, _ := config.Caller(jobstest.CallerName)
 	request.Submission.Call = toolcall.New("billing", "read", listed[0].Digest, nil)
-	request.Plan = config.Plan(caller, "", request.Submission.Call, wallClock())
-	res, err := w.store.Submit(t.Context(), request)
+	request.Plan = config.Plan(caller, "", request.Submission.Call, jobstest.WallClock())
+	res, err := w.Store.Submit(t.Context(), request)
 	require.NoError(t, err)
-	w.awaitState(res.Ticket.ID, approvals.OutcomeUnknown)
-	list, err := w.store.Incidents(t.Context())
+	w.AwaitState(res.Ticket.ID, approvals.OutcomeUnknown)
+	list, err := w.Store.Incidents(t.Context())
 	require.NoError(t, err)
 	require.Empty(t, list)
 }

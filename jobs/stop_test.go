@@ -10,126 +10,127 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
+	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
 )
 
 func TestE2EStopWaitsForARunningCall(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	release := w.upstream.hangs()
-	r := w.runner()
+	release := w.Upstream.Hangs()
+	r := w.Runner()
 	require.NoError(t, r.Start(t.Context()))
-	id := w.approved(call{}).ID
-	receive(t, "the call", w.upstream.got)
+	id := w.approved(jobstest.Call{}).ID
+	jobstest.Receive(t, "the call", w.Upstream.Got)
 
 	stopped := make(chan struct{})
 	go func() {
 		defer close(stopped)
-		w.halt(r)
+		w.Halt(r)
 	}()
 	// It starts no new call while it waits for the running one.
 	dbtest.Eventually(t, "no queue is worked any more", func() bool {
-		probe := w.number(`SELECT count(*) FROM river_job WHERE kind = 'expire' AND state = 'available'`)
-		w.enqueue(approvals.ExpireAt{TicketID: missing})
+		probe := w.Number(`SELECT count(*) FROM river_job WHERE kind = 'expire' AND state = 'available'`)
+		w.Enqueue(approvals.ExpireAt{TicketID: missing})
 		return probe > 20
 	})
-	require.Equal(t, approvals.Executing, w.ticket(id).State)
+	require.Equal(t, approvals.Executing, w.Ticket(id).State)
 	release()
-	receive(t, "the end of Stop", stopped)
-	require.Equal(t, approvals.Succeeded, w.ticket(id).State)
-	require.Zero(t, w.number(`SELECT count(*) FROM workers`), "a worker that has stopped is forgotten")
+	jobstest.Receive(t, "the end of Stop", stopped)
+	require.Equal(t, approvals.Succeeded, w.Ticket(id).State)
+	require.Zero(t, w.Number(`SELECT count(*) FROM workers`), "a worker that has stopped is forgotten")
 
-	w.run() // the callback is for the next process
-	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	require.Equal(t, 1, w.upstream.callsOf(id))
-	w.requireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
+	w.Run() // the callback is for the next process
+	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+	require.Equal(t, 1, w.Upstream.CallsOf(id))
+	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
 		approvals.EventExecuting, approvals.EventSucceeded, approvals.EventCallbackDelivered)
 }
 
 func TestForcedStopRecordsUnknownAndDoesNotResend(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	w.upstream.hangs()
-	r := w.runner()
+	w.Upstream.Hangs()
+	r := w.Runner()
 	require.NoError(t, r.Start(t.Context()))
-	id := w.approved(call{}).ID
-	receive(t, "the call", w.upstream.got)
+	id := w.approved(jobstest.Call{}).ID
+	jobstest.Receive(t, "the call", w.Upstream.Got)
 
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
 	require.ErrorIs(t, r.Stop(ctx), context.DeadlineExceeded, "an end that is not in good order is said")
-	x := w.ticket(id)
+	x := w.Ticket(id)
 	require.Equal(t, approvals.OutcomeUnknown, x.State)
 	require.Equal(t, "no_answer", x.Problem.Code)
 
-	w.upstream.status(http.StatusOK)
-	w.run(sweeping, shortLease)
-	w.enqueue(approvals.Execute{TicketID: id})
-	w.awaitTold(id, approvals.OutcomeUnknown, approvals.CallbackDelivered)
+	w.Upstream.Status(http.StatusOK)
+	w.Run(jobstest.Sweeping, shortLease)
+	w.Enqueue(approvals.Execute{TicketID: id})
+	w.AwaitTold(id, approvals.OutcomeUnknown, approvals.CallbackDelivered)
 	w.awaitNoExecuteJobs()
-	require.Equal(t, 1, w.upstream.callsOf(id))
-	w.requireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
+	require.Equal(t, 1, w.Upstream.CallsOf(id))
+	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
 		approvals.EventExecuting, approvals.EventOutcomeUnknown, approvals.EventCallbackDelivered)
 }
 
 func TestE2EForcedStopLeavesTheCallbackToTheNextProcess(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	w.receiver.hangs()
-	r := w.runner()
+	w.Receiver.Hangs()
+	r := w.Runner()
 	require.NoError(t, r.Start(t.Context()))
-	id := w.submit(call{method: http.MethodPatch}).ID
-	receive(t, "the callback", w.receiver.got)
+	id := w.Submit(jobstest.Call{Method: http.MethodPatch}).ID
+	jobstest.Receive(t, "the callback", w.Receiver.Got)
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
 	require.ErrorIs(t, r.Stop(ctx), context.DeadlineExceeded)
-	require.Equal(t, approvals.CallbackPending, w.ticket(id).CallbackState)
+	require.Equal(t, approvals.CallbackPending, w.Ticket(id).CallbackState)
 
-	w.receiver.status(http.StatusOK)
-	w.run()
-	w.awaitTold(id, approvals.Denied, approvals.CallbackDelivered)
-	requireSameMessage(t, w.receiver.requests())
-	require.Len(t, w.receiver.requests(), 2)
+	w.Receiver.Status(http.StatusOK)
+	w.Run()
+	w.AwaitTold(id, approvals.Denied, approvals.CallbackDelivered)
+	requireSameMessage(t, w.Receiver.Requests())
+	require.Len(t, w.Receiver.Requests(), 2)
 	require.Len(t, w.attempts(id), 1, "what we cut off ourselves is not charged to the receiver")
 }
 
 func TestE2EStopDuringAnIdempotentCallLetsTheNextProcessMakeItAgain(t *testing.T) {
 	t.Parallel()
-	w := setup(t, func(s *shape) { s.idempotent = true })
-	w.upstream.hangs()
-	r := w.runner()
+	w := setup(t, func(s *jobstest.Shape) { s.Idempotent = true })
+	w.Upstream.Hangs()
+	r := w.Runner()
 	require.NoError(t, r.Start(t.Context()))
-	id := w.approved(call{}).ID
-	receive(t, "the call", w.upstream.got)
+	id := w.approved(jobstest.Call{}).ID
+	jobstest.Receive(t, "the call", w.Upstream.Got)
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
 	require.ErrorIs(t, r.Stop(ctx), context.DeadlineExceeded)
-	w.upstream.status(http.StatusOK)
-	w.run()
-	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	require.Equal(t, 2, w.upstream.callsOf(id), "both with the ticket's id as their key")
-	w.requireWhole(id)
+	w.Upstream.Status(http.StatusOK)
+	w.Run()
+	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+	require.Equal(t, 2, w.Upstream.CallsOf(id), "both with the ticket's id as their key")
+	w.RequireWhole(id)
 }
 
 func TestRunnerGoesOnWhenTheContextOfItsStartEnds(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	r := w.runner()
+	r := w.Runner()
 	ctx, cancel := context.WithCancel(t.Context())
 	require.NoError(t, r.Start(ctx))
 	cancel()
-	id := w.submit(call{method: http.MethodGet}).ID
-	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	w.halt(r)
-	w.halt(r) // a second time is no error
+	id := w.Submit(jobstest.Call{Method: http.MethodGet}).ID
+	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+	w.Halt(r)
+	w.Halt(r) // a second time is no error
 }
 
 // The frozen process has a lock on an endpoint.
 func TestE2EStartDoesNotWaitForAFrozenProcess(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	w.run()
-	tx := dbtest.Hold(t, w.pool, `SELECT FROM callback_endpoints FOR UPDATE`)
+	w.Run()
+	tx := dbtest.Hold(t, w.Pool, `SELECT FROM callback_endpoints FOR UPDATE`)
 	w.second()
 	require.NoError(t, tx.Rollback(t.Context()))
 }
@@ -138,8 +139,8 @@ func TestE2EStartFailsWithoutItsDatabase(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	var c jobs.Config
-	r := w.runner(func(x *jobs.Config) { c = *x })
+	r := w.Runner(func(x *jobs.Config) { c = *x })
 	c.Pool.Close()
 	require.Error(t, r.Start(t.Context()))
-	w.halt(r)
+	w.Halt(r)
 }

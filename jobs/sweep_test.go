@@ -1,66 +1,65 @@
 package jobs_test
 
 import (
-	"context"
 	"net/http"
 	"testing"
 	"time"
 
-	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/internal/testtools/jobstest"
 	"countersign/internal/testtools/settle"
 	"countersign/jobs"
 )
 
 // lost deletes every job of a kind, as if River had forgotten it.
 func (w *world) lost(kind string) {
-	w.tb.Helper()
-	require.NotZero(w.tb, w.sql(`DELETE FROM river_job WHERE kind = $1`, kind), "there was no job to lose")
+	w.TB.Helper()
+	require.NotZero(w.TB, w.SQL(`DELETE FROM river_job WHERE kind = $1`, kind), "there was no job to lose")
 }
 
 func TestE2ETicketGoesOnWhenItsJobIsLost(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
 		kind  string
-		call  call
+		call  jobstest.Call
 		until func(approvals.Ticket) bool
 	}{
 		{
 			"expire",
-			call{plan: func(p *approvals.Plan) { p.ExpiresIn = 500 * time.Millisecond }},
+			jobstest.Call{Plan: func(p *approvals.Plan) { p.ExpiresIn = 500 * time.Millisecond }},
 			func(x approvals.Ticket) bool { return x.State == approvals.Expired },
 		},
 		{
 			"remind",
-			call{plan: func(p *approvals.Plan) { p.Stages[0].RemindEvery = 300 * time.Millisecond }},
+			jobstest.Call{Plan: func(p *approvals.Plan) { p.Stages[0].RemindEvery = 300 * time.Millisecond }},
 			func(x approvals.Ticket) bool { return x.Reminders >= 1 },
 		},
 		{
 			"escalate",
-			call{plan: func(p *approvals.Plan) {
+			jobstest.Call{Plan: func(p *approvals.Plan) {
 				p.Stages[0].Escalate = []approvals.Tier{{After: 300 * time.Millisecond, To: []string{"chen"}, Mode: approvals.ModeAdd}}
 			}},
 			func(x approvals.Ticket) bool { return x.Tiers[0] == 1 },
 		},
-		{"execute", call{method: http.MethodGet}, func(x approvals.Ticket) bool { return x.State == approvals.Succeeded }},
-		{"deliver", call{method: http.MethodPatch}, func(x approvals.Ticket) bool { return x.CallbackState == approvals.CallbackDelivered }},
+		{"execute", jobstest.Call{Method: http.MethodGet}, func(x approvals.Ticket) bool { return x.State == approvals.Succeeded }},
+		{"deliver", jobstest.Call{Method: http.MethodPatch}, func(x approvals.Ticket) bool { return x.CallbackState == approvals.CallbackDelivered }},
 	} {
 		t.Run(test.kind, func(t *testing.T) {
 			t.Parallel()
 			w := setup(t)
-			id := w.submit(test.call).ID
+			id := w.Submit(test.call).ID
 			if test.kind == "execute" || test.kind == "deliver" {
 				w.lost(test.kind)
 			}
 			// A timer has no job before it is due, so losing it means that the scheduler does not run.
-			w.run(sweeping, func(c *jobs.Config) { c.AlarmEvery = time.Hour })
-			w.await(id, "where it should be without its job", test.until)
-			w.requireWhole(id)
-			require.LessOrEqual(t, w.upstream.callsOf(id), 1)
+			w.Run(jobstest.Sweeping, func(c *jobs.Config) { c.AlarmEvery = time.Hour })
+			w.Await(id, "where it should be without its job", test.until)
+			w.RequireWhole(id)
+			require.LessOrEqual(t, w.Upstream.CallsOf(id), 1)
 		})
 	}
 }
@@ -68,13 +67,13 @@ func TestE2ETicketGoesOnWhenItsJobIsLost(t *testing.T) {
 func TestE2ENextAttemptOfADeliveryIsMadeWhenItsJobIsLost(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	w.receiver.statuses(500, 200)
-	w.run(sweeping, func(c *jobs.Config) { c.Schedule = []time.Duration{0, 3 * time.Second} })
-	id := w.submit(call{method: http.MethodPatch}).ID
-	w.await(id, "tried once", func(approvals.Ticket) bool { return count(w.events(id), approvals.EventCallbackFailed) == 1 })
-	w.sql(`DELETE FROM river_job WHERE kind = 'deliver' AND state = 'scheduled'`)
-	w.awaitTold(id, approvals.Denied, approvals.CallbackDelivered)
-	requireSameMessage(t, w.receiver.requests())
+	w.Receiver.Statuses(500, 200)
+	w.Run(jobstest.Sweeping, func(c *jobs.Config) { c.Schedule = []time.Duration{0, 3 * time.Second} })
+	id := w.Submit(jobstest.Call{Method: http.MethodPatch}).ID
+	w.Await(id, "tried once", func(approvals.Ticket) bool { return jobstest.Count(w.Events(id), approvals.EventCallbackFailed) == 1 })
+	w.SQL(`DELETE FROM river_job WHERE kind = 'deliver' AND state = 'scheduled'`)
+	w.AwaitTold(id, approvals.Denied, approvals.CallbackDelivered)
+	requireSameMessage(t, w.Receiver.Requests())
 	require.Len(t, w.attempts(id), 2)
 }
 
@@ -83,19 +82,19 @@ const deadWorker = "worker_dead"
 // claimedByTheDead returns a ticket whose worker claimed it and died after one heartbeat. sent says whether it had
 // committed the send intent.
 func (w *world) claimedByTheDead(sent bool) string {
-	w.tb.Helper()
-	require.NoError(w.tb, w.store.Heartbeat(w.tb.Context(), deadWorker))
-	config := w.config.Load()
+	w.TB.Helper()
+	require.NoError(w.TB, w.Store.Heartbeat(w.TB.Context(), deadWorker))
+	config := w.Config.Load()
 	dir := config.Directory()
-	x := w.approved(call{})
-	w.sql(`UPDATE river_job SET state = 'running', attempt = 1, attempted_at = now(), attempted_by = $1
+	x := w.approved(jobstest.Call{})
+	w.SQL(`UPDATE river_job SET state = 'running', attempt = 1, attempted_at = now(), attempted_by = $1
 		WHERE kind = 'execute' AND args @> jsonb_build_object('ticket_id', $2::text)`, []string{deadWorker}, x.ID)
-	x = w.advance(x.ID, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	x = w.Advance(x.ID, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Claim(deadWorker, dir, config.Today(x), now)
 	})
 	if sent {
 		up, _ := config.Upstream("billing")
-		w.advance(x.ID, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		w.Advance(x.ID, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			return x.BeginExecution(x.Epoch, deadWorker, x.Binding(up.Digest).Digest(), dir, config.Today(x), now)
 		})
 	}
@@ -108,10 +107,10 @@ func TestE2EUnsentClaimOfADeadWorkerIsExecutedByAnother(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	id := w.claimedByTheDead(false)
-	w.run(sweeping, shortLease)
-	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	require.Equal(t, 1, w.upstream.callsOf(id))
-	w.requireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
+	w.Run(jobstest.Sweeping, shortLease)
+	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+	require.Equal(t, 1, w.Upstream.CallsOf(id))
+	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
 		approvals.EventClaimReleased, approvals.EventClaimed, approvals.EventExecuting, approvals.EventSucceeded,
 		approvals.EventCallbackDelivered)
 }
@@ -120,55 +119,55 @@ func TestE2ESentClaimOfADeadWorkerLeavesTheOutcomeUnknown(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	id := w.claimedByTheDead(true)
-	w.run(sweeping, shortLease)
-	x := w.awaitTold(id, approvals.OutcomeUnknown, approvals.CallbackDelivered)
+	w.Run(jobstest.Sweeping, shortLease)
+	x := w.AwaitTold(id, approvals.OutcomeUnknown, approvals.CallbackDelivered)
 	require.Equal(t, "worker_lost", x.Problem.Code)
-	settle.Wait(w.tb, w.url)
-	require.Zero(t, w.upstream.callsOf(id), "what may have been sent is never sent again")
+	settle.Wait(w.TB, w.URL)
+	require.Zero(t, w.Upstream.CallsOf(id), "what may have been sent is never sent again")
 	require.Equal(t, "worker_lost", w.callbacks(id)[0].Data.Error.Code)
-	w.requireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
+	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
 		approvals.EventExecuting, approvals.EventOutcomeUnknown, approvals.EventCallbackDelivered)
 }
 
 func TestE2ESentClaimOfADeadWorkerIsRetriedIfIdempotent(t *testing.T) {
 	t.Parallel()
-	w := setup(t, func(s *shape) { s.idempotent = true })
+	w := setup(t, func(s *jobstest.Shape) { s.Idempotent = true })
 	id := w.claimedByTheDead(true)
-	w.run(sweeping, shortLease)
-	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	require.Equal(t, 1, w.upstream.callsOf(id), "with the ticket's id as its key")
-	require.Equal(t, int64(2), w.ticket(id).Epoch)
-	w.requireWhole(id)
+	w.Run(jobstest.Sweeping, shortLease)
+	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+	require.Equal(t, 1, w.Upstream.CallsOf(id), "with the ticket's id as its key")
+	require.Equal(t, int64(2), w.Ticket(id).Epoch)
+	w.RequireWhole(id)
 }
 
 func TestE2EClaimOfALivingWorkerIsNotTaken(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	release := w.upstream.hangs()
-	w.run(shortLease, sweeping)
-	id := w.approved(call{}).ID
-	receive(t, "the call", w.upstream.got)
-	w.second(shortLease, sweeping)
+	release := w.Upstream.Hangs()
+	w.Run(shortLease, jobstest.Sweeping)
+	id := w.approved(jobstest.Call{}).ID
+	jobstest.Receive(t, "the call", w.Upstream.Got)
+	w.second(shortLease, jobstest.Sweeping)
 	dbtest.Eventually(t, "three leases pass", func() bool {
-		return w.number(`SELECT count(*) FROM tickets WHERE id = $1 AND execution_started_at < clock_timestamp() - interval '4500 ms'`, id) == 1
+		return w.Number(`SELECT count(*) FROM tickets WHERE id = $1 AND execution_started_at < clock_timestamp() - interval '4500 ms'`, id) == 1
 	})
-	require.Equal(t, approvals.Executing, w.ticket(id).State)
+	require.Equal(t, approvals.Executing, w.Ticket(id).State)
 	release()
-	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	require.Equal(t, 1, w.upstream.callsOf(id))
-	require.Zero(t, count(w.requireWhole(id), approvals.EventClaimReleased))
+	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+	require.Equal(t, 1, w.Upstream.CallsOf(id))
+	require.Zero(t, jobstest.Count(w.RequireWhole(id), approvals.EventClaimReleased))
 }
 
 func TestE2EDatabaseStallMarksNoWorkerDead(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	release := w.upstream.hangs()
-	w.run(shortLease, sweeping)
-	w.second(shortLease, sweeping)
-	id := w.approved(call{}).ID
-	receive(t, "the call", w.upstream.got)
+	release := w.Upstream.Hangs()
+	w.Run(shortLease, jobstest.Sweeping)
+	w.second(shortLease, jobstest.Sweeping)
+	id := w.approved(jobstest.Call{}).ID
+	jobstest.Receive(t, "the call", w.Upstream.Got)
 
-	conn := superuser(t, w.url)
+	conn := jobstest.Superuser(t, w.URL)
 	for range 3 {
 		tx, err := conn.Begin(t.Context())
 		require.NoError(t, err)
@@ -178,37 +177,37 @@ func TestE2EDatabaseStallMarksNoWorkerDead(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, tx.Rollback(t.Context()))
 		dbtest.Eventually(t, "everybody is heard again", func() bool {
-			return w.number(`SELECT count(*) FROM workers WHERE heartbeat_at > clock_timestamp() - interval '1 s'`) == 2
+			return w.Number(`SELECT count(*) FROM workers WHERE heartbeat_at > clock_timestamp() - interval '1 s'`) == 2
 		})
 	}
-	require.Equal(t, approvals.Executing, w.ticket(id).State)
+	require.Equal(t, approvals.Executing, w.Ticket(id).State)
 	release()
-	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	w.requireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
+	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
 		approvals.EventExecuting, approvals.EventSucceeded, approvals.EventCallbackDelivered)
 }
 
 func TestE2EDatabaseClockJumpKeepsLiveClaims(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	release := w.upstream.hangs()
-	w.run(shortLease)
-	id := w.approved(call{}).ID
-	receive(t, "the call", w.upstream.got)
-	w.second(shortLease, sweeping)
+	release := w.Upstream.Hangs()
+	w.Run(shortLease)
+	id := w.approved(jobstest.Call{}).ID
+	jobstest.Receive(t, "the call", w.Upstream.Got)
+	w.second(shortLease, jobstest.Sweeping)
 
-	conn := superuser(t, w.url)
+	conn := jobstest.Superuser(t, w.URL)
 	for range 5 { // an hour ahead, every heartbeat is an hour old
 		_, err := conn.Exec(t.Context(), `UPDATE workers SET heartbeat_at = heartbeat_at - interval '1 hour'`)
 		require.NoError(t, err)
 		dbtest.Eventually(t, "everybody is heard again", func() bool {
-			return w.number(`SELECT count(*) FROM workers WHERE heartbeat_at > clock_timestamp() - interval '1 s'`) == 2
+			return w.Number(`SELECT count(*) FROM workers WHERE heartbeat_at > clock_timestamp() - interval '1 s'`) == 2
 		})
 	}
-	require.Equal(t, approvals.Executing, w.ticket(id).State)
+	require.Equal(t, approvals.Executing, w.Ticket(id).State)
 	release()
-	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	require.Zero(t, count(w.requireWhole(id), approvals.EventOutcomeUnknown))
+	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+	require.Zero(t, jobstest.Count(w.RequireWhole(id), approvals.EventOutcomeUnknown))
 }
 
 // The clock always jumps at the worst moment: after the worker's heartbeat, and unnoticed by the sweeper's.
@@ -219,21 +218,21 @@ func TestE2EWorkerWithHeartbeatsKeepsItsClaim(t *testing.T) {
 			t.Parallel()
 			w := setup(t)
 			dead := w.claimedByTheDead(true)
-			release := w.upstream.hangs()
-			w.run(shortLease, func(c *jobs.Config) { c.SweepEvery = time.Hour })
-			id := w.approved(call{method: http.MethodPost}).ID // a DELETE would wait for the dead worker's
-			receive(t, "the call", w.upstream.got)
-			_, err := superuser(t, w.url).Exec(t.Context(), `
+			release := w.Upstream.Hangs()
+			w.Run(shortLease, func(c *jobs.Config) { c.SweepEvery = time.Hour })
+			id := w.approved(jobstest.Call{Method: http.MethodPost}).ID // a DELETE would wait for the dead worker's
+			jobstest.Receive(t, "the call", w.Upstream.Got)
+			_, err := jobstest.Superuser(t, w.URL).Exec(t.Context(), `
 				CREATE FUNCTION jump() RETURNS trigger LANGUAGE plpgsql AS $$
 					BEGIN NEW.heartbeat_at = NEW.heartbeat_at - interval '`+jump+`'; RETURN NEW; END $$;
-				CREATE TRIGGER jump BEFORE UPDATE ON workers FOR EACH ROW WHEN (NEW.id = '`+w.ticket(id).Worker+`') EXECUTE FUNCTION jump()`)
+				CREATE TRIGGER jump BEFORE UPDATE ON workers FOR EACH ROW WHEN (NEW.id = '`+w.Ticket(id).Worker+`') EXECUTE FUNCTION jump()`)
 			require.NoError(t, err)
-			w.second(shortLease, sweeping)
-			w.awaitState(dead, approvals.OutcomeUnknown) // so the sweeper has had time to decide
-			require.Equal(t, approvals.Executing, w.ticket(id).State)
+			w.second(shortLease, jobstest.Sweeping)
+			w.AwaitState(dead, approvals.OutcomeUnknown) // so the sweeper has had time to decide
+			require.Equal(t, approvals.Executing, w.Ticket(id).State)
 			release()
-			w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-			require.Equal(t, 1, w.upstream.callsOf(id))
+			w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+			require.Equal(t, 1, w.Upstream.CallsOf(id))
 		})
 	}
 }
@@ -243,51 +242,42 @@ func TestE2ENewProcessWaitsForHeartbeatsBeforeItSweeps(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	id := w.claimedByTheDead(true)
-	w.sql(`UPDATE workers SET heartbeat_at = heartbeat_at - interval '1 hour'`)
-	w.run(sweeping, func(c *jobs.Config) { c.Lease, c.AlarmEvery = 10*time.Minute, time.Hour })
+	w.SQL(`UPDATE workers SET heartbeat_at = heartbeat_at - interval '1 hour'`)
+	w.Run(jobstest.Sweeping, func(c *jobs.Config) { c.Lease, c.AlarmEvery = 10*time.Minute, time.Hour })
 	for range 2 { // only a sweep ends them, and the first sweep is over when the second does
-		w.awaitState(w.submit(call{plan: func(p *approvals.Plan) { p.ExpiresIn = 50 * time.Millisecond }}).ID, approvals.Expired)
+		w.AwaitState(w.Submit(jobstest.Call{Plan: func(p *approvals.Plan) { p.ExpiresIn = 50 * time.Millisecond }}).ID, approvals.Expired)
 	}
-	require.Equal(t, approvals.Executing, w.ticket(id).State)
+	require.Equal(t, approvals.Executing, w.Ticket(id).State)
 }
 
 func TestE2EADeadWorkerIsFoundAlthoughTheDatabasesClockWasSetBack(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	id := w.claimedByTheDead(false)
-	_, err := superuser(t, w.url).Exec(t.Context(), `UPDATE workers SET heartbeat_at = heartbeat_at + interval '1 hour'`)
+	_, err := jobstest.Superuser(t, w.URL).Exec(t.Context(), `UPDATE workers SET heartbeat_at = heartbeat_at + interval '1 hour'`)
 	require.NoError(t, err)
-	w.run(sweeping, shortLease)
-	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	require.Equal(t, 1, w.upstream.callsOf(id))
-}
-
-// superuser connects past the service's role.
-func superuser(tb testing.TB, url string) *pgx.Conn {
-	tb.Helper()
-	conn, err := pgx.Connect(tb.Context(), url)
-	require.NoError(tb, err)
-	tb.Cleanup(func() { _ = conn.Close(context.WithoutCancel(tb.Context())) })
-	return conn
+	w.Run(jobstest.Sweeping, shortLease)
+	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+	require.Equal(t, 1, w.Upstream.CallsOf(id))
 }
 
 func TestRunningJobsOfDeadWorkersAreGivenToOthers(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	space := newWorkspace(t)
-	asked := w.submit(call{}).ID
-	allowed := w.submit(call{method: http.MethodGet}).ID
-	denied := w.submit(call{method: http.MethodPatch}).ID
-	taken := w.sql(`UPDATE river_job SET state = 'running', attempt = 1, attempted_at = now(), attempted_by = $1
+	space := jobstest.NewWorkspace(t)
+	asked := w.Submit(jobstest.Call{}).ID
+	allowed := w.Submit(jobstest.Call{Method: http.MethodGet}).ID
+	denied := w.Submit(jobstest.Call{Method: http.MethodPatch}).ID
+	taken := w.SQL(`UPDATE river_job SET state = 'running', attempt = 1, attempted_at = now(), attempted_by = $1
 		WHERE kind IN ('notify', 'execute', 'deliver')`, []string{"worker_before", deadWorker})
 	require.Equal(t, int64(3), taken)
 	// The graces are long: only the rescue can do it.
-	w.run(shortLease, w.withSlack(space.client()), func(c *jobs.Config) { c.SweepEvery = 100 * time.Millisecond })
-	space.awaitTitles("Approval needed")
-	w.awaitTold(allowed, approvals.Succeeded, approvals.CallbackDelivered)
-	w.awaitTold(denied, approvals.Denied, approvals.CallbackDelivered)
+	w.Run(shortLease, w.WithSlack(space.Client()), func(c *jobs.Config) { c.SweepEvery = 100 * time.Millisecond })
+	space.AwaitTitles("Approval needed")
+	w.AwaitTold(allowed, approvals.Succeeded, approvals.CallbackDelivered)
+	w.AwaitTold(denied, approvals.Denied, approvals.CallbackDelivered)
 	for _, id := range []string{asked, allowed, denied} {
-		w.requireWhole(id)
+		w.RequireWhole(id)
 	}
 }
 
@@ -297,16 +287,16 @@ func TestE2ETwoSweepersDoEverythingOnce(t *testing.T) {
 	short := func(p *approvals.Plan) { p.ExpiresIn = 200 * time.Millisecond }
 	var expiring, allowed, denied, unsent, sent []string
 	for range 10 {
-		expiring = append(expiring, w.submit(call{plan: short}).ID)
-		allowed = append(allowed, w.submit(call{method: http.MethodGet}).ID)
-		denied = append(denied, w.submit(call{method: http.MethodPatch}).ID)
+		expiring = append(expiring, w.Submit(jobstest.Call{Plan: short}).ID)
+		allowed = append(allowed, w.Submit(jobstest.Call{Method: http.MethodGet}).ID)
+		denied = append(denied, w.Submit(jobstest.Call{Method: http.MethodPatch}).ID)
 		unsent = append(unsent, w.claimedByTheDead(false))
 		sent = append(sent, w.claimedByTheDead(true))
 	}
-	w.sql(`DELETE FROM river_job`)
-	w.run(sweeping, shortLease)
-	w.second(sweeping, shortLease)
-	w.second(sweeping, shortLease)
+	w.SQL(`DELETE FROM river_job`)
+	w.Run(jobstest.Sweeping, shortLease)
+	w.second(jobstest.Sweeping, shortLease)
+	w.second(jobstest.Sweeping, shortLease)
 	for _, group := range []struct {
 		ids   []string
 		state approvals.State
@@ -320,9 +310,9 @@ func TestE2ETwoSweepersDoEverythingOnce(t *testing.T) {
 		{sent, approvals.OutcomeUnknown, approvals.EventOutcomeUnknown, 0},
 	} {
 		for _, id := range group.ids {
-			w.awaitTold(id, group.state, approvals.CallbackDelivered)
-			require.Equal(t, 1, count(w.requireWhole(id), group.event))
-			require.Equal(t, group.calls, w.upstream.callsOf(id))
+			w.AwaitTold(id, group.state, approvals.CallbackDelivered)
+			require.Equal(t, 1, jobstest.Count(w.RequireWhole(id), group.event))
+			require.Equal(t, group.calls, w.Upstream.CallsOf(id))
 		}
 	}
 }
@@ -330,13 +320,13 @@ func TestE2ETwoSweepersDoEverythingOnce(t *testing.T) {
 func TestProcessReleasesItsOwnStrayClaim(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	w.run(func(c *jobs.Config) { c.SweepEvery = 100 * time.Millisecond }) // its lease is long, and no other process would take it
+	w.Run(func(c *jobs.Config) { c.SweepEvery = 100 * time.Millisecond }) // its lease is long, and no other process would take it
 	var worker string
-	require.NoError(t, w.pool.QueryRow(t.Context(), `SELECT id FROM workers`).Scan(&worker))
+	require.NoError(t, w.Pool.QueryRow(t.Context(), `SELECT id FROM workers`).Scan(&worker))
 
 	// Approved and claimed in its name without a job, as after a commit whose reply was lost.
-	jobless := dbtest.Store(t, w.pool, &dbtest.Outbox{})
-	req := w.request(call{method: http.MethodGet})
+	jobless := dbtest.Store(t, w.Pool, &dbtest.Outbox{})
+	req := w.Request(jobstest.Call{Method: http.MethodGet})
 	res, err := jobless.Submit(t.Context(), req)
 	require.NoError(t, err)
 	id := res.Ticket.ID
@@ -344,44 +334,44 @@ func TestProcessReleasesItsOwnStrayClaim(t *testing.T) {
 		return x.Claim(worker, req.Directory, x.Plan, now)
 	})
 	require.NoError(t, err)
-	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	require.Equal(t, 1, w.upstream.callsOf(id))
-	require.Equal(t, 1, count(w.requireWhole(id), approvals.EventClaimReleased))
+	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+	require.Equal(t, 1, w.Upstream.CallsOf(id))
+	require.Equal(t, 1, jobstest.Count(w.RequireWhole(id), approvals.EventClaimReleased))
 }
 
 func TestE2EStuckSweepDoesNotBlockOtherProcesses(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	stuck := superuser(t, w.url)
+	stuck := jobstest.Superuser(t, w.URL)
 	_, err := stuck.Exec(t.Context(), `SELECT pg_advisory_lock(hashtextextended('countersign/sweep', 0))`)
 	require.NoError(t, err)
-	id := w.submit(call{plan: func(p *approvals.Plan) { p.ExpiresIn = 200 * time.Millisecond }}).ID
+	id := w.Submit(jobstest.Call{Plan: func(p *approvals.Plan) { p.ExpiresIn = 200 * time.Millisecond }}).ID
 	orphan := w.claimedByTheDead(true)
-	w.sql(`DELETE FROM river_job`)
-	w.run(sweeping, shortLease)
-	w.awaitTold(id, approvals.Expired, approvals.CallbackDelivered)
-	w.awaitTold(orphan, approvals.OutcomeUnknown, approvals.CallbackDelivered)
+	w.SQL(`DELETE FROM river_job`)
+	w.Run(jobstest.Sweeping, shortLease)
+	w.AwaitTold(id, approvals.Expired, approvals.CallbackDelivered)
+	w.AwaitTold(orphan, approvals.OutcomeUnknown, approvals.CallbackDelivered)
 }
 
 // The database shows the job as running in a live process, which never received it.
 func TestE2EJobWhoseFetchWasLostIsRescued(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	id := w.approved(call{}).ID
-	w.sql(`DELETE FROM river_job`)
-	w.run(shortLease, func(c *jobs.Config) { c.SweepEvery = 100 * time.Millisecond })
-	w.sql(`INSERT INTO river_job (kind, queue, state, args, max_attempts, attempt, attempted_by, attempted_at)
+	id := w.approved(jobstest.Call{}).ID
+	w.SQL(`DELETE FROM river_job`)
+	w.Run(shortLease, func(c *jobs.Config) { c.SweepEvery = 100 * time.Millisecond })
+	w.SQL(`INSERT INTO river_job (kind, queue, state, args, max_attempts, attempt, attempted_by, attempted_at)
 		SELECT 'execute', 'execute', 'running', jsonb_build_object('ticket_id', $1::text), 5, 1, ARRAY[w.id], now() FROM workers w`, id)
-	w.awaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	require.Equal(t, 1, w.upstream.callsOf(id))
-	w.requireWhole(id)
+	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+	require.Equal(t, 1, w.Upstream.CallsOf(id))
+	w.RequireWhole(id)
 }
 
 // The service was stopped for longer than its partitions last.
 func TestMissingPartitionsAreCreatedAtStart(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	conn := superuser(t, w.url)
+	conn := jobstest.Superuser(t, w.URL)
 	months := func() (n int) {
 		require.NoError(t, conn.QueryRow(t.Context(), `SELECT count(*) FROM audit_months()`).Scan(&n))
 		return n
@@ -391,6 +381,6 @@ func TestMissingPartitionsAreCreatedAtStart(t *testing.T) {
 	require.NoError(t, conn.QueryRow(t.Context(), `SELECT month::text FROM audit_months() ORDER BY until DESC LIMIT 1`).Scan(&last))
 	_, err := conn.Exec(t.Context(), `ALTER TABLE audit_events DETACH PARTITION `+last+`; DROP TABLE `+last)
 	require.NoError(t, err)
-	w.run()
+	w.Run()
 	dbtest.Eventually(t, "the last month is there again", func() bool { return months() == before })
 }

@@ -1,4 +1,4 @@
-package slack_test
+package inbound_test
 
 import (
 	"encoding/json"
@@ -9,7 +9,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/stretchr/testify/require"
 
-	"countersign/slack"
+	"countersign/internal/slack/inbound"
 )
 
 // commandForm is a slash command as Slack sends it.
@@ -21,14 +21,14 @@ func commandForm() url.Values {
 	}
 }
 
-var wantCommand = slack.Command{
-	Name: "/approvals", Text: "show " + ticketID, User: slack.User{ID: "U02BO"}, TeamID: "T0ACME", AppID: "A0CS", Channel: "D01BO",
+var wantCommand = inbound.Command{
+	Name: "/approvals", Text: "show " + ticketID, User: inbound.User{ID: "U02BO"}, TeamID: "T0ACME", AppID: "A0CS", Channel: "D01BO",
 	TriggerID: "1.2.3", ResponseURL: "https://hooks.slack.com/commands/T0ACME/1/abc",
 }
 
 func TestParseCommandReadsFields(t *testing.T) {
 	t.Parallel()
-	got, err := slack.ParseCommand([]byte(commandForm().Encode()))
+	got, err := inbound.ParseCommand([]byte(commandForm().Encode()))
 	require.NoError(t, err)
 	require.Empty(t, cmp.Diff(wantCommand, got))
 	grid := commandForm()
@@ -36,7 +36,7 @@ func TestParseCommandReadsFields(t *testing.T) {
 	grid.Set("is_enterprise_install", "true")
 	grid.Del("team_id")
 	grid.Del("text")
-	got, err = slack.ParseCommand([]byte(grid.Encode()))
+	got, err = inbound.ParseCommand([]byte(grid.Encode()))
 	require.NoError(t, err)
 	require.Equal(t, []string{"E0ORG", "", ""}, []string{got.EnterpriseID, got.TeamID, got.Text})
 	require.True(t, got.EnterpriseInstall)
@@ -50,22 +50,22 @@ func TestParseCommandJSONReadsTheSameFromAnEnvelope(t *testing.T) {
 	}
 	raw, err := json.Marshal(flat)
 	require.NoError(t, err)
-	got, err := slack.ParseCommandJSON(raw)
+	got, err := inbound.ParseCommandJSON(raw)
 	require.NoError(t, err)
 	require.Empty(t, cmp.Diff(wantCommand, got))
 	flat["is_enterprise_install"] = false
 	flat["enterprise_id"] = nil
 	raw, err = json.Marshal(flat)
 	require.NoError(t, err)
-	got, err = slack.ParseCommandJSON(raw)
+	got, err = inbound.ParseCommandJSON(raw)
 	require.NoError(t, err)
 	require.Empty(t, cmp.Diff(wantCommand, got))
 	for name, raw := range map[string]string{
 		"nothing": "", "a list": "[]", "null": "null", "a number": `{"text":1}`, "an object": `{"text":{}}`, "twice": `{"text":"a","TEXT":"b"}`,
-		"no user": `{"command":"/approvals","team_id":"T1","api_app_id":"A1"}`, "too long": `"` + strings.Repeat("x", slack.MaxInteraction) + `"`,
+		"no user": `{"command":"/approvals","team_id":"T1","api_app_id":"A1"}`, "too long": `"` + strings.Repeat("x", inbound.MaxInteraction) + `"`,
 	} {
-		got, err := slack.ParseCommandJSON([]byte(raw))
-		require.ErrorIs(t, err, slack.ErrMalformed, name)
+		got, err := inbound.ParseCommandJSON([]byte(raw))
+		require.ErrorIs(t, err, inbound.ErrMalformed, name)
 		require.Zero(t, got, name)
 	}
 }
@@ -82,11 +82,11 @@ func TestParseCommandRefusesWhatItCannotTrust(t *testing.T) {
 		"nothing":            nil,
 		"bad escape":         []byte("command=%zz"),
 		"semicolon":          append([]byte("a=1;"), commandForm().Encode()...),
-		"too long":           append([]byte(commandForm().Encode()), make([]byte, slack.MaxInteraction)...),
+		"too long":           append([]byte(commandForm().Encode()), make([]byte, inbound.MaxInteraction)...),
 		"no command":         set("command", ""),
 		"no slash":           set("command", "approvals"),
 		"a long command":     set("command", "/"+strings.Repeat("a", 40)),
-		"a long text":        set("text", strings.Repeat("x", slack.MaxCommandText+1)),
+		"a long text":        set("text", strings.Repeat("x", inbound.MaxCommandText+1)),
 		"invalid UTF-8":      set("text", "\xff"),
 		"no user":            set("user_id", ""),
 		"an impossible user": set("user_id", "U1> <!channel"),
@@ -97,13 +97,13 @@ func TestParseCommandRefusesWhatItCannotTrust(t *testing.T) {
 		"odd org":            set("enterprise_id", "E<>"),
 		"odd flag":           set("is_enterprise_install", "maybe"),
 	} {
-		got, err := slack.ParseCommand(raw)
-		require.ErrorIs(t, err, slack.ErrMalformed, name)
+		got, err := inbound.ParseCommand(raw)
+		require.ErrorIs(t, err, inbound.ErrMalformed, name)
 		require.Zero(t, got, name)
 	}
 	for _, field := range []string{"user_id", "team_id", "command", "text", "api_app_id", "channel_id", "response_url", "trigger_id", "enterprise_id", "is_enterprise_install"} {
-		_, err := slack.ParseCommand(with(func(f url.Values) { f[field] = []string{f.Get(field), ""} }))
-		require.ErrorIs(t, err, slack.ErrMalformed, field)
+		_, err := inbound.ParseCommand(with(func(f url.Values) { f[field] = []string{f.Get(field), ""} }))
+		require.ErrorIs(t, err, inbound.ErrMalformed, field)
 	}
 }
 
@@ -113,10 +113,10 @@ func FuzzCommand(f *testing.F) {
 	f.Add([]byte("command=/x&command=/y&user_id=U1&team_id=T1&api_app_id=A1"))
 	f.Add([]byte(`{"command":"/approvals","user_id":"U1","team_id":"T1","api_app_id":"A1","is_enterprise_install":true}`))
 	f.Fuzz(func(t *testing.T, raw []byte) {
-		for _, parse := range []func([]byte) (slack.Command, error){slack.ParseCommand, slack.ParseCommandJSON} {
+		for _, parse := range []func([]byte) (inbound.Command, error){inbound.ParseCommand, inbound.ParseCommandJSON} {
 			got, err := parse(raw)
 			if err != nil {
-				require.ErrorIs(t, err, slack.ErrMalformed)
+				require.ErrorIs(t, err, inbound.ErrMalformed)
 				require.Zero(t, got)
 				continue
 			}
@@ -124,7 +124,7 @@ func FuzzCommand(f *testing.F) {
 			require.NotEmpty(t, got.AppID)
 			require.NotEmpty(t, got.TeamID+got.EnterpriseID)
 			require.Equal(t, byte('/'), got.Name[0])
-			require.LessOrEqual(t, len(got.Text), slack.MaxCommandText)
+			require.LessOrEqual(t, len(got.Text), inbound.MaxCommandText)
 		}
 	})
 }

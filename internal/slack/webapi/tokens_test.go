@@ -1,4 +1,4 @@
-package slack_test
+package webapi_test
 
 import (
 	"context"
@@ -15,7 +15,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/slack"
+	"countersign/internal/slack/render"
+	"countersign/internal/slack/webapi"
+	"countersign/internal/slack/wire"
 	"countersign/slack/emulator"
 )
 
@@ -31,13 +33,13 @@ type memoryTokens struct {
 	fail   int // how many puts fail before one succeeds
 }
 
-func (s *memoryTokens) SlackTokens(context.Context, string) (slack.SealedTokens, error) {
+func (s *memoryTokens) SlackTokens(context.Context, string) (webapi.SealedTokens, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slack.SealedTokens{Sealed: s.sealed, Left: s.until.Sub(s.now())}, nil
+	return webapi.SealedTokens{Sealed: s.sealed, Left: s.until.Sub(s.now())}, nil
 }
 
-func (s *memoryTokens) PutSlackTokens(_ context.Context, _ string, t slack.SealedTokens, before []byte) (bool, error) {
+func (s *memoryTokens) PutSlackTokens(_ context.Context, _ string, t webapi.SealedTokens, before []byte) (bool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if s.fail > 0 {
@@ -111,24 +113,24 @@ func rotating(t *testing.T) *rotation {
 }
 
 // process returns the token manager of another process, and a client that uses it.
-func (r *rotation) process(change ...func(*slack.TokensConfig)) (*slack.Tokens, *slack.Client) {
+func (r *rotation) process(change ...func(*webapi.TokensConfig)) (*webapi.Tokens, *webapi.Client) {
 	r.t.Helper()
 	log := slog.New(slog.NewTextHandler(r.log, &slog.HandlerOptions{Level: slog.LevelDebug}))
-	c := slack.TokensConfig{ //nolint:gosec // made up
+	c := webapi.TokensConfig{ //nolint:gosec // made up
 		Store: r.shelf, AppID: "A0EMULATOR", ClientID: "emulator-client", ClientSecret: "emulator-client-secret", RefreshToken: firstRefresh,
 		APIURL: r.srv.URL + "/api/", HTTP: r.srv.Client(), Now: r.emu.Now, Logger: log, Every: 5 * time.Millisecond,
 	}
 	for _, f := range change {
 		f(&c)
 	}
-	tokens, err := slack.NewTokens(c)
+	tokens, err := webapi.NewTokens(c)
 	require.NoError(r.t, err)
-	client, err := slack.New(slack.Config{Tokens: tokens.Token, APIURL: c.APIURL, HTTP: c.HTTP, Logger: log})
+	client, err := webapi.New(webapi.Config{Tokens: tokens.Token, APIURL: c.APIURL, HTTP: c.HTTP, Logger: log})
 	require.NoError(r.t, err)
 	return tokens, client
 }
 
-func (r *rotation) token(tokens *slack.Tokens) string {
+func (r *rotation) token(tokens *webapi.Tokens) string {
 	r.t.Helper()
 	token, err := tokens.Token(r.t.Context(), "")
 	require.NoError(r.t, err)
@@ -177,7 +179,7 @@ func TestExpiredTokenIsRenewedOnceAndTheCallMadeOnceMore(t *testing.T) {
 	require.NoError(t, err)
 	// Slack's clock is ahead of ours: the token expires before its time.
 	r.emu.AddFault(emulator.Fault{Method: "chat.postMessage", Kind: emulator.ErrorReply, Error: "token_expired"})
-	ref, err := client.Post(t.Context(), channel, slack.Card(pendingView(t)), slack.PostOptions{})
+	ref, err := client.Post(t.Context(), channel, render.Card(pendingView(t)), webapi.PostOptions{})
 	require.NoError(t, err)
 	require.Len(t, r.emu.Messages(channel), 1)
 	require.NotEmpty(t, ref.TS)
@@ -185,7 +187,7 @@ func TestExpiredTokenIsRenewedOnceAndTheCallMadeOnceMore(t *testing.T) {
 	// A token that stays expired needs an operator.
 	r.emu.AddFault(emulator.Fault{Method: "users.info", Kind: emulator.ErrorReply, Error: "token_expired", Times: 2})
 	_, err = client.UserInfo(t.Context(), "U0ANA")
-	requireCode(t, err, slack.App, "token_expired")
+	requireCode(t, err, webapi.App, "token_expired")
 }
 
 func TestManyProcessesRenewOnce(t *testing.T) {
@@ -242,9 +244,9 @@ func TestLostRefreshIsRepeatedWithinGracePeriod(t *testing.T) {
 	require.Error(t, err)
 	r.emu.Advance(time.Hour)
 	_, err = client.Auth(t.Context())
-	requireCode(t, err, slack.App, "no_token")
+	requireCode(t, err, webapi.App, "no_token")
 	require.Contains(t, err.Error(), "invalid_refresh_token")
-	var said *slack.Error
+	var said *webapi.Error
 	require.ErrorAs(t, err, &said)
 	require.Equal(t, []string{"oauth.v2.access: invalid_refresh_token"}, said.Details, "what the log tells the operator")
 }
@@ -276,7 +278,7 @@ func TestNewConfiguredRefreshTokenIsUsed(t *testing.T) {
 	first := r.token(tokens)
 	again := rotating(t) // reinstalled, with another initial token
 	again.shelf = r.shelf
-	_, client := again.process(func(c *slack.TokensConfig) {
+	_, client := again.process(func(c *webapi.TokensConfig) {
 		c.HTTP = replacing{again.srv.Client(), "xoxe-1-second", firstRefresh}
 		c.RefreshToken = "xoxe-1-second"
 	})
@@ -288,7 +290,7 @@ func TestNewConfiguredRefreshTokenIsUsed(t *testing.T) {
 
 // replacing rewrites one string in each request.
 type replacing struct {
-	doer        slack.Doer
+	doer        webapi.Doer
 	said, heard string
 }
 
@@ -309,9 +311,9 @@ func TestSealedTokensAreBoundToAppAndSecret(t *testing.T) {
 	tokens, _ := r.process()
 	first := r.token(tokens)
 	sealed := append([]byte{}, r.shelf.sealed...)
-	for name, change := range map[string]func(*slack.TokensConfig){
-		"another secret": func(c *slack.TokensConfig) { c.ClientSecret = "other" },
-		"another app":    func(c *slack.TokensConfig) { c.AppID = "A0OTHER" },
+	for name, change := range map[string]func(*webapi.TokensConfig){
+		"another secret": func(c *webapi.TokensConfig) { c.ClientSecret = "other" },
+		"another app":    func(c *webapi.TokensConfig) { c.AppID = "A0OTHER" },
 	} {
 		r.emu.AddFault(emulator.Fault{Method: "oauth.v2.access", Kind: emulator.ServerError})
 		other, _ := r.process(change)
@@ -340,12 +342,12 @@ func TestWithoutATokenNothingIsSent(t *testing.T) {
 	srv := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) { t.Error("it was sent") }))
 	t.Cleanup(srv.Close)
 	for _, answer := range []error{errors.New("no database"), nil} {
-		client, err := slack.New(slack.Config{
-			APIURL: srv.URL, HTTP: srv.Client(), Tokens: func(context.Context, slack.Secret) (slack.Secret, error) { return "", answer },
+		client, err := webapi.New(webapi.Config{
+			APIURL: srv.URL, HTTP: srv.Client(), Tokens: func(context.Context, wire.Secret) (wire.Secret, error) { return "", answer },
 		})
 		require.NoError(t, err)
 		for method, err := range calls(t, client) {
-			requireCode(t, err, slack.Retryable, "no_token")
+			requireCode(t, err, webapi.Retryable, "no_token")
 			require.ErrorContains(t, err, "no token", method)
 		}
 	}
@@ -359,16 +361,16 @@ func TestATokenThatIsReplacedIsUsedFromTheNextCallOn(t *testing.T) {
 		_, _ = io.WriteString(w, `{"ok":false,"error":"x","needed":"`+strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer ")+`"}`) //nolint:gosec // a test's own server
 	}))
 	t.Cleanup(srv.Close)
-	var token slack.Secret
-	client, err := slack.New(slack.Config{
-		APIURL: srv.URL, HTTP: srv.Client(), Tokens: func(context.Context, slack.Secret) (slack.Secret, error) { return token, nil },
+	var token wire.Secret
+	client, err := webapi.New(webapi.Config{
+		APIURL: srv.URL, HTTP: srv.Client(), Tokens: func(context.Context, wire.Secret) (wire.Secret, error) { return token, nil },
 	})
 	require.NoError(t, err)
-	for _, token = range []slack.Secret{"plain-canary-1", "xoxb-canary-2", "plain-canary-1"} {
+	for _, token = range []wire.Secret{"plain-canary-1", "xoxb-canary-2", "plain-canary-1"} {
 		_, err := client.Auth(t.Context())
 		require.Equal(t, "Bearer "+string(token), <-seen)
 		require.NotContains(t, fmt.Sprintf("%+v %v", err, client), "canary")
-		var e *slack.Error
+		var e *webapi.Error
 		require.ErrorAs(t, err, &e)
 		require.NotContains(t, strings.Join(e.Details, " "), "canary")
 	}
@@ -376,6 +378,6 @@ func TestATokenThatIsReplacedIsUsedFromTheNextCallOn(t *testing.T) {
 
 func TestNewTokensSaysWhatIsMissing(t *testing.T) {
 	t.Parallel()
-	_, err := slack.NewTokens(slack.TokensConfig{})
+	_, err := webapi.NewTokens(webapi.TokensConfig{})
 	require.Error(t, err)
 }

@@ -1,4 +1,4 @@
-package slack_test
+package webapi_test
 
 import (
 	"context"
@@ -12,11 +12,11 @@ import (
 	"github.com/gorilla/websocket"
 	"github.com/stretchr/testify/require"
 
-	"countersign/slack"
+	"countersign/internal/slack/webapi"
 )
 
 // one keeps a single connection, so that a test knows which.
-func one(c *slack.SocketConfig) { c.Connections = 1 }
+func one(c *webapi.SocketConfig) { c.Connections = 1 }
 
 type websocketDial struct{}
 

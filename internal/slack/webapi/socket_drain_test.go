@@ -1,4 +1,4 @@
-package slack_test
+package webapi_test
 
 import (
 	"context"
@@ -8,19 +8,19 @@ import (
 	"github.com/gorilla/websocket"
 	"github.com/stretchr/testify/require"
 
-	"countersign/slack"
+	"countersign/internal/slack/webapi"
 )
 
 func TestSocketReadsARetiringConnectionUntilItIsIdle(t *testing.T) {
 	t.Parallel()
 	w := startSocketServer(t)
 	begun, release := make(chan struct{}), make(chan struct{})
-	s, _ := socketTo(t, w.url, func(_ context.Context, e slack.Envelope) slack.Ack {
+	s, _ := socketTo(t, w.url, func(_ context.Context, e webapi.Envelope) webapi.Ack {
 		if e.ID == "slow" {
 			close(begun)
 			<-release
 		}
-		return slack.Ack{Done: true}
+		return webapi.Ack{Done: true}
 	}, one)
 	running(t, s)
 	defer close(release)
@@ -42,9 +42,9 @@ func TestSocketHandlesAClickThatCrossesItsCloseFrame(t *testing.T) {
 		_ = conn.WriteMessage(websocket.TextMessage, []byte(`{"envelope_id":"crossing","type":"interactive","payload":{}}`))
 	}
 	handled := make(chan string, 1)
-	s, _ := socketTo(t, w.url, func(_ context.Context, e slack.Envelope) slack.Ack {
+	s, _ := socketTo(t, w.url, func(_ context.Context, e webapi.Envelope) webapi.Ack {
 		handled <- e.ID
-		return slack.Ack{Done: true}
+		return webapi.Ack{Done: true}
 	}, one)
 	stop := running(t, s)
 	w.accept()
@@ -56,7 +56,7 @@ func TestSocketHandlesAClickThatCrossesItsCloseFrame(t *testing.T) {
 func TestSocketLogsTheConnectionLimitAndConnectsWhenThereIsRoom(t *testing.T) {
 	t.Parallel()
 	emu, api := socketMode(t)
-	others, othersLog := socketTo(t, api, acked, func(c *slack.SocketConfig) { c.Connections = 10 })
+	others, othersLog := socketTo(t, api, acked, func(c *webapi.SocketConfig) { c.Connections = 10 })
 	stopOthers := running(t, others)
 	until(t, "ten connections", func() bool { return emu.Sockets() == 10 && others.Open() == 10 })
 	require.Contains(t, othersLog.String(), "limit of 10")

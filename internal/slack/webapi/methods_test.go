@@ -1,4 +1,4 @@
-package slack_test
+package webapi_test
 
 import (
 	"encoding/json"
@@ -14,12 +14,13 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/slack"
+	"countersign/internal/slack/render"
+	"countersign/internal/slack/webapi"
 	"countersign/slack/emulator"
 )
 
 // company is a workspace with people, channels and groups of every kind, and a client.
-func company(t *testing.T, c emulator.Config) (*emulator.Server, *slack.Client) {
+func company(t *testing.T, c emulator.Config) (*emulator.Server, *webapi.Client) {
 	t.Helper()
 	c.Workspace = emulator.Workspace{
 		Users: []emulator.User{
@@ -43,13 +44,13 @@ func company(t *testing.T, c emulator.Config) (*emulator.Server, *slack.Client) 
 			{ID: "S0OLD", Handle: "old", Name: "Old", Disabled: true, Members: []string{"U0ANA"}},
 		},
 	}
-	c.Scopes = append(emulator.DefaultScopes(), append(slack.HistoryScopes(), "users:read.email")...)
+	c.Scopes = append(emulator.DefaultScopes(), append(webapi.HistoryScopes(), "users:read.email")...)
 	emu := emulator.New(c)
 	srv := httptest.NewServer(emu)
 	t.Cleanup(srv.Close)
 	t.Cleanup(emu.Close)
 	emu.SetBaseURL(srv.URL)
-	client, err := slack.New(slack.Config{Token: emulatorToken, APIURL: srv.URL + "/api/", HTTP: srv.Client()})
+	client, err := webapi.New(webapi.Config{Token: emulatorToken, APIURL: srv.URL + "/api/", HTTP: srv.Client()})
 	require.NoError(t, err)
 	return emu, client
 }
@@ -57,7 +58,7 @@ func company(t *testing.T, c emulator.Config) (*emulator.Server, *slack.Client) 
 func TestUserInfoSaysWhoMayNotAct(t *testing.T) {
 	t.Parallel()
 	_, client := company(t, emulator.Config{})
-	for id, want := range map[string]slack.UserFacts{
+	for id, want := range map[string]webapi.UserFacts{
 		"U0ANA":    {TeamID: "T0EMULATOR", Name: "Ana", Email: "ana@example.com", EmailConfirmed: true},
 		"U0GUEST":  {TeamID: "T0EMULATOR", Name: "g", EmailConfirmed: true, Guest: true},
 		"U0SINGLE": {TeamID: "T0EMULATOR", Name: "s", EmailConfirmed: true, Guest: true},
@@ -73,17 +74,17 @@ func TestUserInfoSaysWhoMayNotAct(t *testing.T) {
 		require.Equal(t, want, got, id)
 	}
 	_, err := client.UserInfo(t.Context(), "U0NOBODY")
-	requireCode(t, err, slack.Permanent, "user_not_found")
+	requireCode(t, err, webapi.Permanent, "user_not_found")
 	got, err := client.UserByEmail(t.Context(), "ANA@example.com")
 	require.NoError(t, err)
 	require.Equal(t, "U0ANA", got.ID)
 	_, err = client.UserByEmail(t.Context(), "nobody@example.com")
-	requireCode(t, err, slack.Permanent, "users_not_found")
+	requireCode(t, err, webapi.Permanent, "users_not_found")
 }
 
-func requireCode(t *testing.T, err error, class slack.Class, code string) {
+func requireCode(t *testing.T, err error, class webapi.Class, code string) {
 	t.Helper()
-	var e *slack.Error
+	var e *webapi.Error
 	require.ErrorAs(t, err, &e)
 	require.Equal(t, class, e.Class)
 	require.Equal(t, code, e.Code)
@@ -96,7 +97,7 @@ func TestUserInfoKnowsTheOrganisationOfAGrid(t *testing.T) {
 	for _, id := range []string{"U1", "W1"} { // belongs to both
 		got, err := client.UserInfo(t.Context(), id)
 		require.NoError(t, err)
-		require.Equal(t, slack.UserFacts{ID: id, TeamID: "T2", EnterpriseID: "E1", Teams: []string{"T1", "T2"}}, got)
+		require.Equal(t, webapi.UserFacts{ID: id, TeamID: "T2", EnterpriseID: "E1", Teams: []string{"T1", "T2"}}, got)
 	}
 }
 
@@ -105,7 +106,7 @@ func TestUserGroupsAreListedWithTheirMembersDisabledOnesToo(t *testing.T) {
 	_, client := company(t, emulator.Config{})
 	got, err := client.UserGroups(t.Context())
 	require.NoError(t, err)
-	require.Equal(t, []slack.GroupFacts{
+	require.Equal(t, []webapi.GroupFacts{
 		{ID: "S0ONCALL", TeamID: "T0EMULATOR", Handle: "oncall", Name: "On call", Members: []string{"U0ANA", "U0GONE"}},
 		{ID: "S0OLD", TeamID: "T0EMULATOR", Handle: "old", Name: "Old", Members: []string{"U0ANA"}, Disabled: true},
 	}, got)
@@ -128,7 +129,7 @@ func TestTokenOfAnOrganisationNamesTheWorkspace(t *testing.T) {
 func TestConversationsSayWhereACardCanGo(t *testing.T) {
 	t.Parallel()
 	_, client := company(t, emulator.Config{})
-	for id, want := range map[string]slack.ConversationFacts{
+	for id, want := range map[string]webapi.ConversationFacts{
 		"C0OPEN": {ID: "C0OPEN", Name: "open", Member: true},
 		"C0OLD":  {ID: "C0OLD", Name: "old", Member: true, Archived: true},
 		"C0OUT":  {ID: "C0OUT", Name: "out", Member: true, ExternallyShared: true},
@@ -142,13 +143,13 @@ func TestConversationsSayWhereACardCanGo(t *testing.T) {
 		require.Equal(t, want, got)
 	}
 	_, err := client.Conversation(t.Context(), "G0PRIV")
-	requireCode(t, err, slack.Permanent, "channel_not_found")
+	requireCode(t, err, webapi.Permanent, "channel_not_found")
 	_, ok, err := client.ConversationNamed(t.Context(), "priv")
 	require.NoError(t, err)
 	require.False(t, ok, "the bot is not in it")
 	all, err := client.Conversations(t.Context())
 	require.NoError(t, err)
-	require.True(t, slices.ContainsFunc(all, func(f slack.ConversationFacts) bool { return f.ID == "C0OPEN" }))
+	require.True(t, slices.ContainsFunc(all, func(f webapi.ConversationFacts) bool { return f.ID == "C0OPEN" }))
 }
 
 func TestPaginationIsBounded(t *testing.T) {
@@ -177,7 +178,7 @@ func TestPaginationIsBounded(t *testing.T) {
 	last = -1
 	pages.Store(0)
 	_, err = client.Conversations(t.Context())
-	requireCode(t, err, slack.Retryable, "too_many_pages")
+	requireCode(t, err, webapi.Retryable, "too_many_pages")
 	require.EqualValues(t, 50, pages.Load())
 }
 
@@ -187,28 +188,28 @@ func TestOpenDirectAndPermalink(t *testing.T) {
 	dm, err := client.OpenDirect(t.Context(), "U0ANA")
 	require.NoError(t, err)
 	require.Equal(t, emu.DM("U0ANA"), dm)
-	ref, err := client.Post(t.Context(), dm, slack.Card(pendingView(t)), slack.PostOptions{})
+	ref, err := client.Post(t.Context(), dm, render.Card(pendingView(t)), webapi.PostOptions{})
 	require.NoError(t, err)
 	link, err := client.Permalink(t.Context(), ref)
 	require.NoError(t, err)
 	require.Contains(t, link, dm)
 	for user, code := range map[string]string{"U0GONE": "user_disabled", "U0ROBOT": "cannot_dm_bot", "U0NOBODY": "user_not_found"} {
 		_, err := client.OpenDirect(t.Context(), user)
-		requireCode(t, err, slack.Permanent, code)
+		requireCode(t, err, webapi.Permanent, code)
 	}
-	_, err = client.Permalink(t.Context(), slack.Ref{Channel: dm, TS: "1.1"})
-	requireCode(t, err, slack.Permanent, "message_not_found")
+	_, err = client.Permalink(t.Context(), webapi.Ref{Channel: dm, TS: "1.1"})
+	requireCode(t, err, webapi.Permanent, "message_not_found")
 }
 
 // mark is the metadata that posts carry.
-func mark(id string) slack.PostOptions {
-	return slack.PostOptions{Metadata: &slack.Metadata{EventType: "countersign_post", Payload: map[string]string{"outbox_id": id}}}
+func mark(id string) webapi.PostOptions {
+	return webapi.PostOptions{Metadata: &webapi.Metadata{EventType: "countersign_post", Payload: map[string]string{"outbox_id": id}}}
 }
 
 func TestFindByMetadataFindsWhatWasPosted(t *testing.T) {
 	t.Parallel()
 	emu, client := company(t, emulator.Config{})
-	m := slack.Card(pendingView(t))
+	m := render.Card(pendingView(t))
 	start := emu.Now().Add(-time.Minute)
 	first, err := client.Post(t.Context(), "C0OPEN", m, mark("one"))
 	require.NoError(t, err)
@@ -217,7 +218,7 @@ func TestFindByMetadataFindsWhatWasPosted(t *testing.T) {
 	second, err := client.Post(t.Context(), "C0OPEN", m, reply)
 	require.NoError(t, err)
 
-	find := func(thread, typ, value string, oldest time.Time) (slack.Ref, bool) {
+	find := func(thread, typ, value string, oldest time.Time) (webapi.Ref, bool) {
 		ref, ok, err := client.FindByMetadata(t.Context(), "C0OPEN", thread, oldest, typ, "outbox_id", value)
 		require.NoError(t, err)
 		return ref, ok
@@ -268,7 +269,7 @@ func TestFindByMetadataFailsIfIncomplete(t *testing.T) {
 		_, _ = io.WriteString(w, `{"ok":true,"user_id":"U1","team_id":"T1","messages":[{"ts":"1.1"}],"response_metadata":{"next_cursor":"more"}}`)
 	})
 	_, _, err := client.FindByMetadata(t.Context(), "C1", "", time.Unix(1, 0), "x", "outbox_id", "one")
-	requireCode(t, err, slack.Retryable, "too_many_pages")
+	requireCode(t, err, webapi.Retryable, "too_many_pages")
 	require.EqualValues(t, 11, pages.Load(), "who we are, and ten pages")
 }
 
@@ -285,9 +286,9 @@ func TestRespondMessageShowsAWholeMessage(t *testing.T) {
 		_, _ = io.WriteString(w, "ok")
 	}))
 	t.Cleanup(srv.Close)
-	client, err := slack.New(slack.Config{Token: canary, APIURL: srv.URL, HTTP: srv.Client()})
+	client, err := webapi.New(webapi.Config{Token: canary, APIURL: srv.URL, HTTP: srv.Client()})
 	require.NoError(t, err)
-	m := slack.Card(pendingView(t))
+	m := render.Card(pendingView(t))
 	require.NoError(t, client.RespondMessage(t.Context(), srv.URL+"/actions/1", m, true))
 	got := <-bodies
 	require.Equal(t, "ephemeral", got["response_type"])
@@ -296,23 +297,6 @@ func TestRespondMessageShowsAWholeMessage(t *testing.T) {
 	require.Len(t, got["blocks"], len(m.Blocks))
 	require.NoError(t, client.RespondMessage(t.Context(), srv.URL+"/actions/1", m, false))
 	require.Equal(t, "in_channel", (<-bodies)["response_type"])
-	requireCode(t, client.RespondMessage(t.Context(), srv.URL+"/actions/1", slack.Message{}, true), slack.Permanent, "refused_here")
-	requireCode(t, client.RespondMessage(t.Context(), "https://evil.example/", m, true), slack.Permanent, "refused_here")
-}
-
-func TestRotateRefusesTheOldSecretAtOnce(t *testing.T) {
-	t.Parallel()
-	v := verifier(t, start, "old")
-	by := func(secret string) error { return v.Verify(captured(secret)) }
-	require.NoError(t, by("old"))
-	require.NoError(t, v.Rotate([]slack.Secret{"new", "old"}))
-	require.NoError(t, by("old"))
-	require.NoError(t, by("new"))
-	require.Error(t, v.Rotate(nil))
-	require.Error(t, v.Rotate([]slack.Secret{"a", "b", "c"}))
-	require.Error(t, v.Rotate([]slack.Secret{""}))
-	require.NoError(t, by("new"), "what was refused has changed nothing")
-	require.NoError(t, v.Rotate([]slack.Secret{"new"}))
-	require.ErrorIs(t, by("old"), slack.ErrUnauthentic)
-	require.NoError(t, by("new"))
+	requireCode(t, client.RespondMessage(t.Context(), srv.URL+"/actions/1", render.Message{}, true), webapi.Permanent, "refused_here")
+	requireCode(t, client.RespondMessage(t.Context(), "https://evil.example/", m, true), webapi.Permanent, "refused_here")
 }

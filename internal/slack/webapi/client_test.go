@@ -1,4 +1,4 @@
-package slack_test
+package webapi_test
 
 import (
 	"context"
@@ -19,19 +19,19 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/egress/egresstest"
+	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
-	"countersign/slack"
 	"countersign/slack/emulator"
 )
 
 const canary = "xoxb-canary-4711"
 
 // clientFor returns a client whose calls all go to one handler.
-func clientFor(t *testing.T, handler http.HandlerFunc) *slack.Client {
+func clientFor(t *testing.T, handler http.HandlerFunc) *webapi.Client {
 	t.Helper()
 	srv := httptest.NewServer(handler)
 	t.Cleanup(srv.Close)
-	client, err := slack.New(slack.Config{Token: canary, APIURL: srv.URL + "/api", HTTP: srv.Client()})
+	client, err := webapi.New(webapi.Config{Token: canary, APIURL: srv.URL + "/api", HTTP: srv.Client()})
 	require.NoError(t, err)
 	return client
 }
@@ -48,15 +48,15 @@ func saying(status int, body string, headers ...string) http.HandlerFunc {
 }
 
 // calls make each call of the API once.
-func calls(t *testing.T, c *slack.Client) map[string]error {
+func calls(t *testing.T, c *webapi.Client) map[string]error {
 	t.Helper()
 	v := pendingView(t)
-	_, posted := c.Post(t.Context(), channel, slack.Card(v), slack.PostOptions{})
+	_, posted := c.Post(t.Context(), channel, render.Card(v), webapi.PostOptions{})
 	_, asked := c.Auth(t.Context())
 	all := map[string]error{
 		"chat.postMessage": posted, "auth.test": asked,
-		"chat.update": c.Update(t.Context(), slack.Ref{Channel: channel, TS: "1.1"}, slack.Card(v)),
-		"views.open":  c.OpenView(t.Context(), "1.2.3", slack.DenyModal(v)),
+		"chat.update": c.Update(t.Context(), webapi.Ref{Channel: channel, TS: "1.1"}, render.Card(v)),
+		"views.open":  c.OpenView(t.Context(), "1.2.3", render.DenyModal(v)),
 	}
 	for method, f := range methods(v) {
 		all[method] = f(t.Context(), c)
@@ -65,23 +65,23 @@ func calls(t *testing.T, c *slack.Client) map[string]error {
 }
 
 // methods are the calls that read or that may be made twice.
-func methods(v slack.View) map[string]func(context.Context, *slack.Client) error {
+func methods(v render.View) map[string]func(context.Context, *webapi.Client) error {
 	drop := func(_ any, err error) error { return err }
-	return map[string]func(context.Context, *slack.Client) error{
-		"views.update": func(ctx context.Context, c *slack.Client) error {
-			return c.UpdateView(ctx, "V1", "1.h", slack.DenyModal(v))
+	return map[string]func(context.Context, *webapi.Client) error{
+		"views.update": func(ctx context.Context, c *webapi.Client) error {
+			return c.UpdateView(ctx, "V1", "1.h", render.DenyModal(v))
 		},
-		"views.publish": func(ctx context.Context, c *slack.Client) error {
-			return c.PublishHome(ctx, "U0ANA", slack.HomeView{Type: "home"})
+		"views.publish": func(ctx context.Context, c *webapi.Client) error {
+			return c.PublishHome(ctx, "U0ANA", render.HomeView{Type: "home"})
 		},
-		"users.info":          func(ctx context.Context, c *slack.Client) error { return drop(c.UserInfo(ctx, "U0ANA")) },
-		"users.lookupByEmail": func(ctx context.Context, c *slack.Client) error { return drop(c.UserByEmail(ctx, "ana@example.com")) },
-		"usergroups.list":     func(ctx context.Context, c *slack.Client) error { return drop(c.UserGroups(ctx)) },
-		"conversations.info":  func(ctx context.Context, c *slack.Client) error { return drop(c.Conversation(ctx, channel)) },
-		"conversations.list":  func(ctx context.Context, c *slack.Client) error { return drop(c.Conversations(ctx)) },
-		"conversations.open":  func(ctx context.Context, c *slack.Client) error { return drop(c.OpenDirect(ctx, "U0ANA")) },
-		"chat.getPermalink": func(ctx context.Context, c *slack.Client) error {
-			return drop(c.Permalink(ctx, slack.Ref{Channel: channel, TS: "1.1"}))
+		"users.info":          func(ctx context.Context, c *webapi.Client) error { return drop(c.UserInfo(ctx, "U0ANA")) },
+		"users.lookupByEmail": func(ctx context.Context, c *webapi.Client) error { return drop(c.UserByEmail(ctx, "ana@example.com")) },
+		"usergroups.list":     func(ctx context.Context, c *webapi.Client) error { return drop(c.UserGroups(ctx)) },
+		"conversations.info":  func(ctx context.Context, c *webapi.Client) error { return drop(c.Conversation(ctx, channel)) },
+		"conversations.list":  func(ctx context.Context, c *webapi.Client) error { return drop(c.Conversations(ctx)) },
+		"conversations.open":  func(ctx context.Context, c *webapi.Client) error { return drop(c.OpenDirect(ctx, "U0ANA")) },
+		"chat.getPermalink": func(ctx context.Context, c *webapi.Client) error {
+			return drop(c.Permalink(ctx, webapi.Ref{Channel: channel, TS: "1.1"}))
 		},
 	}
 }
@@ -92,44 +92,44 @@ func TestErrorsAreClassified(t *testing.T) {
 	for _, c := range []struct {
 		name         string
 		answer       http.HandlerFunc
-		post, others slack.Class
+		post, others webapi.Class
 		code         string
 	}{
-		{"unknown channel", word("channel_not_found"), slack.Permanent, slack.Permanent, "channel_not_found"},
-		{"not in channel", word("not_in_channel"), slack.Permanent, slack.Permanent, "not_in_channel"},
-		{"archived", word("is_archived"), slack.Permanent, slack.Permanent, "is_archived"},
-		{"restricted", word("restricted_action_thread_locked"), slack.Permanent, slack.Permanent, "restricted_action_thread_locked"},
-		{"edit window", word("edit_window_closed"), slack.Permanent, slack.Permanent, "edit_window_closed"},
-		{"expired trigger", word("expired_trigger_id"), slack.Permanent, slack.Permanent, "expired_trigger_id"},
-		{"unheard of", word("brand_new_error"), slack.Permanent, slack.Permanent, "brand_new_error"},
-		{"revoked", word("token_revoked"), slack.App, slack.App, "token_revoked"},
-		{"inactive", word("account_inactive"), slack.App, slack.App, "account_inactive"},
-		{"bad token", word("invalid_auth"), slack.App, slack.App, "invalid_auth"},
-		{"scope", word("missing_scope"), slack.App, slack.App, "missing_scope"},
-		{"internal", word("internal_error"), slack.Ambiguous, slack.Retryable, "internal_error"},
-		{"fatal", word("fatal_error"), slack.Ambiguous, slack.Retryable, "fatal_error"},
-		{"duplicate", word("duplicate_message"), slack.Ambiguous, slack.Retryable, "duplicate_message"},
-		{"slow Slack", word("request_timeout"), slack.Ambiguous, slack.Retryable, "request_timeout"},
-		{"update failed", word("update_failed"), slack.Retryable, slack.Retryable, "update_failed"},
-		{"limited in words", word("ratelimited"), slack.RateLimited, slack.RateLimited, "ratelimited"},
-		{"limited", saying(429, `{"ok":false}`, "Retry-After", "7"), slack.RateLimited, slack.RateLimited, "ratelimited"},
-		{"limited, no time", saying(429, `{"ok":false,"error":"message_limit_exceeded"}`), slack.RateLimited, slack.RateLimited, "http_429"},
-		{"limited, odd time", saying(429, "", "Retry-After", "soon"), slack.RateLimited, slack.RateLimited, "ratelimited"},
-		{"silent no", saying(200, `{"ok":false}`), slack.Ambiguous, slack.Retryable, "empty_answer"},
-		{"empty object", saying(200, `{}`), slack.Ambiguous, slack.Retryable, "empty_answer"},
-		{"HTML", saying(200, "<!doctype html><p>Maintenance"), slack.Ambiguous, slack.Retryable, "bad_answer"},
-		{"a list", saying(200, "[]"), slack.Ambiguous, slack.Retryable, "bad_answer"},
-		{"too long", saying(200, `{"ok":true,"x":"`+strings.Repeat("x", 8<<20)+`"}`), slack.Ambiguous, slack.Retryable, "bad_answer"},
-		{"500", saying(500, "oops"), slack.Ambiguous, slack.Retryable, "http_500"},
-		{"503 in HTML", saying(503, "<html>"), slack.Ambiguous, slack.Retryable, "http_503"},
-		{"403 of a proxy", saying(403, "<html>"), slack.Retryable, slack.Retryable, "http_403"},
-		{"302", saying(302, ""), slack.Retryable, slack.Retryable, "http_302"},
-		{"dropped", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, slack.Ambiguous, slack.Retryable, "network"},
+		{"unknown channel", word("channel_not_found"), webapi.Permanent, webapi.Permanent, "channel_not_found"},
+		{"not in channel", word("not_in_channel"), webapi.Permanent, webapi.Permanent, "not_in_channel"},
+		{"archived", word("is_archived"), webapi.Permanent, webapi.Permanent, "is_archived"},
+		{"restricted", word("restricted_action_thread_locked"), webapi.Permanent, webapi.Permanent, "restricted_action_thread_locked"},
+		{"edit window", word("edit_window_closed"), webapi.Permanent, webapi.Permanent, "edit_window_closed"},
+		{"expired trigger", word("expired_trigger_id"), webapi.Permanent, webapi.Permanent, "expired_trigger_id"},
+		{"unheard of", word("brand_new_error"), webapi.Permanent, webapi.Permanent, "brand_new_error"},
+		{"revoked", word("token_revoked"), webapi.App, webapi.App, "token_revoked"},
+		{"inactive", word("account_inactive"), webapi.App, webapi.App, "account_inactive"},
+		{"bad token", word("invalid_auth"), webapi.App, webapi.App, "invalid_auth"},
+		{"scope", word("missing_scope"), webapi.App, webapi.App, "missing_scope"},
+		{"internal", word("internal_error"), webapi.Ambiguous, webapi.Retryable, "internal_error"},
+		{"fatal", word("fatal_error"), webapi.Ambiguous, webapi.Retryable, "fatal_error"},
+		{"duplicate", word("duplicate_message"), webapi.Ambiguous, webapi.Retryable, "duplicate_message"},
+		{"slow Slack", word("request_timeout"), webapi.Ambiguous, webapi.Retryable, "request_timeout"},
+		{"update failed", word("update_failed"), webapi.Retryable, webapi.Retryable, "update_failed"},
+		{"limited in words", word("ratelimited"), webapi.RateLimited, webapi.RateLimited, "ratelimited"},
+		{"limited", saying(429, `{"ok":false}`, "Retry-After", "7"), webapi.RateLimited, webapi.RateLimited, "ratelimited"},
+		{"limited, no time", saying(429, `{"ok":false,"error":"message_limit_exceeded"}`), webapi.RateLimited, webapi.RateLimited, "http_429"},
+		{"limited, odd time", saying(429, "", "Retry-After", "soon"), webapi.RateLimited, webapi.RateLimited, "ratelimited"},
+		{"silent no", saying(200, `{"ok":false}`), webapi.Ambiguous, webapi.Retryable, "empty_answer"},
+		{"empty object", saying(200, `{}`), webapi.Ambiguous, webapi.Retryable, "empty_answer"},
+		{"HTML", saying(200, "<!doctype html><p>Maintenance"), webapi.Ambiguous, webapi.Retryable, "bad_answer"},
+		{"a list", saying(200, "[]"), webapi.Ambiguous, webapi.Retryable, "bad_answer"},
+		{"too long", saying(200, `{"ok":true,"x":"`+strings.Repeat("x", 8<<20)+`"}`), webapi.Ambiguous, webapi.Retryable, "bad_answer"},
+		{"500", saying(500, "oops"), webapi.Ambiguous, webapi.Retryable, "http_500"},
+		{"503 in HTML", saying(503, "<html>"), webapi.Ambiguous, webapi.Retryable, "http_503"},
+		{"403 of a proxy", saying(403, "<html>"), webapi.Retryable, webapi.Retryable, "http_403"},
+		{"302", saying(302, ""), webapi.Retryable, webapi.Retryable, "http_302"},
+		{"dropped", func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) }, webapi.Ambiguous, webapi.Retryable, "network"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			for method, err := range calls(t, clientFor(t, c.answer)) {
-				var e *slack.Error
+				var e *webapi.Error
 				require.ErrorAs(t, err, &e, method)
 				want := c.others
 				if method == "chat.postMessage" {
@@ -138,7 +138,7 @@ func TestErrorsAreClassified(t *testing.T) {
 				require.Equal(t, want, e.Class, "%s: %v", method, err)
 				require.Equal(t, c.code, e.Code, method)
 				require.Equal(t, method, e.Method)
-				require.Equal(t, e.Class == slack.RateLimited, e.RetryAfter > 0, method)
+				require.Equal(t, e.Class == webapi.RateLimited, e.RetryAfter > 0, method)
 			}
 		})
 	}
@@ -148,7 +148,7 @@ func TestRetryAfterIsBounded(t *testing.T) {
 	t.Parallel()
 	for header, want := range map[string]time.Duration{"7": 7 * time.Second, "99999999": time.Hour, "0": time.Minute, "-3": time.Minute} {
 		_, err := clientFor(t, saying(429, "", "Retry-After", header)).Auth(t.Context())
-		var e *slack.Error
+		var e *webapi.Error
 		require.ErrorAs(t, err, &e)
 		require.Equal(t, want, e.RetryAfter, header)
 	}
@@ -156,19 +156,19 @@ func TestRetryAfterIsBounded(t *testing.T) {
 
 func TestUnsentCallIsRetryable(t *testing.T) {
 	t.Parallel()
-	client, err := slack.New(slack.Config{Token: canary, APIURL: "http://" + egresstest.Refusing(t), HTTP: http.DefaultClient})
+	client, err := webapi.New(webapi.Config{Token: canary, APIURL: "http://" + egresstest.Refusing(t), HTTP: http.DefaultClient})
 	require.NoError(t, err)
 	for method, err := range calls(t, client) {
-		var e *slack.Error
+		var e *webapi.Error
 		require.ErrorAs(t, err, &e)
-		require.Equal(t, slack.Retryable, e.Class, method)
+		require.Equal(t, webapi.Retryable, e.Class, method)
 	}
 	done, cancel := context.WithCancel(t.Context())
 	cancel()
-	_, err = client.Post(done, channel, slack.Card(pendingView(t)), slack.PostOptions{})
-	var e *slack.Error
+	_, err = client.Post(done, channel, render.Card(pendingView(t)), webapi.PostOptions{})
+	var e *webapi.Error
 	require.ErrorAs(t, err, &e)
-	require.Equal(t, slack.Retryable, e.Class)
+	require.Equal(t, webapi.Retryable, e.Class)
 	require.ErrorIs(t, err, context.Canceled)
 }
 
@@ -184,12 +184,12 @@ func TestEveryCallHasADeadline(t *testing.T) {
 	}))
 	t.Cleanup(srv.Close)
 	t.Cleanup(func() { close(release) })
-	client, err := slack.New(slack.Config{Token: canary, APIURL: srv.URL, HTTP: srv.Client(), Timeout: 50 * time.Millisecond})
+	client, err := webapi.New(webapi.Config{Token: canary, APIURL: srv.URL, HTTP: srv.Client(), Timeout: 50 * time.Millisecond})
 	require.NoError(t, err)
 	all := calls(t, client)
 	all["response_url"] = client.Respond(t.Context(), srv.URL+"/actions/1", "x")
 	for method, err := range all {
-		var e *slack.Error
+		var e *webapi.Error
 		require.ErrorAs(t, err, &e)
 		require.Equal(t, "timeout", e.Code, method)
 		require.ErrorIs(t, err, context.DeadlineExceeded)
@@ -207,7 +207,7 @@ func TestClientNeverRetries(t *testing.T) {
 			mu.Unlock()
 			answer(w, r)
 		})
-		_, err := client.Post(t.Context(), channel, slack.Card(pendingView(t)), slack.PostOptions{})
+		_, err := client.Post(t.Context(), channel, render.Card(pendingView(t)), webapi.PostOptions{})
 		require.Error(t, err)
 		mu.Lock()
 		require.Equal(t, 1, n)
@@ -238,7 +238,7 @@ func TestTheTokenIsInNoErrorAndNoLog(t *testing.T) {
 		func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) },
 	} {
 		srv := httptest.NewServer(answer)
-		client, err := slack.New(slack.Config{
+		client, err := webapi.New(webapi.Config{
 			Token: canary, APIURL: srv.URL, HTTP: srv.Client(),
 			Logger: slog.New(slog.NewTextHandler(writer(func(p []byte) (int, error) {
 				mu.Lock()
@@ -311,12 +311,12 @@ func TestPostSendsItsOptionsAndUnfurlsNothing(t *testing.T) {
 		forms <- r.PostForm
 		_, _ = io.WriteString(w, `{"ok":true,"channel":"D1","ts":"1.2"}`)
 	})
-	m := slack.Card(pendingView(t))
-	ref, err := client.Post(t.Context(), "#billing", m, slack.PostOptions{
-		ThreadTS: "1.1", Broadcast: true, ClientMsgID: "c9a1", Metadata: &slack.Metadata{EventType: "card", Payload: map[string]string{"h": "x"}},
+	m := render.Card(pendingView(t))
+	ref, err := client.Post(t.Context(), "#billing", m, webapi.PostOptions{
+		ThreadTS: "1.1", Broadcast: true, ClientMsgID: "c9a1", Metadata: &webapi.Metadata{EventType: "card", Payload: map[string]string{"h": "x"}},
 	})
 	require.NoError(t, err)
-	require.Equal(t, slack.Ref{Channel: "D1", TS: "1.2"}, ref)
+	require.Equal(t, webapi.Ref{Channel: "D1", TS: "1.2"}, ref)
 	form := <-forms
 	for name, want := range map[string]string{
 		"channel": "#billing", "text": m.Text, "thread_ts": "1.1", "reply_broadcast": "true", "client_msg_id": "c9a1", "unfurl_links": "false",
@@ -329,33 +329,33 @@ func TestPostSendsItsOptionsAndUnfurlsNothing(t *testing.T) {
 func TestInvalidCallIsNotSent(t *testing.T) {
 	t.Parallel()
 	client := clientFor(t, func(http.ResponseWriter, *http.Request) { t.Error("it was sent") })
-	good := slack.Card(pendingView(t))
-	_, tooMuch := client.Post(t.Context(), channel, good, slack.PostOptions{Metadata: &slack.Metadata{Payload: map[string]string{"x": strings.Repeat("x", 500)}}})
-	_, bad := client.Post(t.Context(), channel, slack.Message{}, slack.PostOptions{})
-	view := slack.DenyModal(pendingView(t))
+	good := render.Card(pendingView(t))
+	_, tooMuch := client.Post(t.Context(), channel, good, webapi.PostOptions{Metadata: &webapi.Metadata{Payload: map[string]string{"x": strings.Repeat("x", 500)}}})
+	_, bad := client.Post(t.Context(), channel, render.Message{}, webapi.PostOptions{})
+	view := render.DenyModal(pendingView(t))
 	for name, err := range map[string]error{
 		"metadata": tooMuch, "empty": bad, "no trigger": client.OpenView(t.Context(), "", view),
-		"update": client.Update(t.Context(), slack.Ref{Channel: channel, TS: "1.1"}, slack.Message{Blocks: good.Blocks}),
+		"update": client.Update(t.Context(), webapi.Ref{Channel: channel, TS: "1.1"}, render.Message{Blocks: good.Blocks}),
 	} {
-		var e *slack.Error
+		var e *webapi.Error
 		require.ErrorAs(t, err, &e, name)
-		require.Equal(t, slack.Permanent, e.Class, name)
+		require.Equal(t, webapi.Permanent, e.Class, name)
 		require.Equal(t, "refused_here", e.Code, name)
 	}
 }
 
 func TestNewSaysWhatIsMissing(t *testing.T) {
 	t.Parallel()
-	for _, cfg := range []slack.Config{
+	for _, cfg := range []webapi.Config{
 		{HTTP: http.DefaultClient},
 		{Token: canary},
 		{Token: canary, HTTP: http.DefaultClient, APIURL: "slack.com/api"},
 		{Token: canary, HTTP: http.DefaultClient, APIURL: "ftp://slack.com/api"},
 	} {
-		_, err := slack.New(cfg)
+		_, err := webapi.New(cfg)
 		require.Error(t, err)
 	}
-	_, err := slack.New(slack.Config{Token: canary, HTTP: http.DefaultClient})
+	_, err := webapi.New(webapi.Config{Token: canary, HTTP: http.DefaultClient})
 	require.NoError(t, err)
 }
 
@@ -378,7 +378,7 @@ func (h *hosts) Do(r *http.Request) (*http.Response, error) {
 func TestRespondOnlyCallsSlackAndWithoutTheToken(t *testing.T) {
 	t.Parallel()
 	h := &hosts{}
-	client, err := slack.New(slack.Config{Token: canary, APIURL: "http://127.0.0.1:8065/api/", HTTP: h, ResponseHosts: []string{"hooks.slack-gov.com"}})
+	client, err := webapi.New(webapi.Config{Token: canary, APIURL: "http://127.0.0.1:8065/api/", HTTP: h, ResponseHosts: []string{"hooks.slack-gov.com"}})
 	require.NoError(t, err)
 	good := []string{
 		"https://hooks.slack.com/actions/T1/2/abc", "https://HOOKS.slack.com/actions/T1/2/abc", "http://127.0.0.1:8065/actions/x",
@@ -396,9 +396,9 @@ func TestRespondOnlyCallsSlackAndWithoutTheToken(t *testing.T) {
 		"https://hooks.slack.com%2f@evil.example/", "https://ehooks.slack.com/x", "https://hooks.slack.com/" + strings.Repeat("x", 3000),
 	} {
 		err := client.Respond(t.Context(), u, "x")
-		var e *slack.Error
+		var e *webapi.Error
 		require.ErrorAs(t, err, &e, u)
-		require.Equal(t, slack.Permanent, e.Class, u)
+		require.Equal(t, webapi.Permanent, e.Class, u)
 	}
 	require.Len(t, h.urls, len(good))
 }
@@ -407,21 +407,21 @@ func TestRespondClassifiesErrors(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		answer http.HandlerFunc
-		class  slack.Class
+		class  webapi.Class
 		code   string
 	}{
 		{saying(200, "ok"), "", ""},
 		{saying(200, `{"ok":true}`), "", ""},
-		{saying(404, "used_url"), slack.Permanent, "used_url"},
-		{saying(404, `{"ok":false,"error":"expired_url"}`), slack.Permanent, "expired_url"},
-		{saying(404, "<html>"), slack.Permanent, "unreadable_code"},
-		{saying(429, "rate_limited"), slack.RateLimited, "http_429"},
-		{saying(500, "server_error"), slack.Ambiguous, "http_500"},
-		{saying(200, "<html>"), slack.Ambiguous, "bad_answer"},
-		{saying(200, `{"ok":false}`), slack.Ambiguous, "bad_answer"},
+		{saying(404, "used_url"), webapi.Permanent, "used_url"},
+		{saying(404, `{"ok":false,"error":"expired_url"}`), webapi.Permanent, "expired_url"},
+		{saying(404, "<html>"), webapi.Permanent, "unreadable_code"},
+		{saying(429, "rate_limited"), webapi.RateLimited, "http_429"},
+		{saying(500, "server_error"), webapi.Ambiguous, "http_500"},
+		{saying(200, "<html>"), webapi.Ambiguous, "bad_answer"},
+		{saying(200, `{"ok":false}`), webapi.Ambiguous, "bad_answer"},
 	} {
 		srv := httptest.NewServer(c.answer)
-		client, err := slack.New(slack.Config{Token: canary, APIURL: srv.URL, HTTP: srv.Client()})
+		client, err := webapi.New(webapi.Config{Token: canary, APIURL: srv.URL, HTTP: srv.Client()})
 		require.NoError(t, err)
 		err = client.Respond(t.Context(), srv.URL+"/actions/1", "x")
 		srv.Close()
@@ -429,7 +429,7 @@ func TestRespondClassifiesErrors(t *testing.T) {
 			require.NoError(t, err)
 			continue
 		}
-		var e *slack.Error
+		var e *webapi.Error
 		require.ErrorAs(t, err, &e)
 		require.Equal(t, c.class, e.Class, err)
 		require.Equal(t, c.code, e.Code)
@@ -440,24 +440,24 @@ func TestRespondClassifiesErrors(t *testing.T) {
 func TestAgainstTheEmulatorsFaults(t *testing.T) {
 	t.Parallel()
 	emu, client := workspace(t)
-	m := slack.Card(pendingView(t))
-	for kind, want := range map[emulator.FaultKind]slack.Class{
-		emulator.RateLimited: slack.RateLimited, emulator.ServerError: slack.Ambiguous, emulator.ErrorReply: slack.Ambiguous,
-		emulator.SilentFailure: slack.Ambiguous, emulator.HTML: slack.Ambiguous, emulator.CommitThenDrop: slack.Ambiguous, emulator.Drop: slack.Ambiguous,
+	m := render.Card(pendingView(t))
+	for kind, want := range map[emulator.FaultKind]webapi.Class{
+		emulator.RateLimited: webapi.RateLimited, emulator.ServerError: webapi.Ambiguous, emulator.ErrorReply: webapi.Ambiguous,
+		emulator.SilentFailure: webapi.Ambiguous, emulator.HTML: webapi.Ambiguous, emulator.CommitThenDrop: webapi.Ambiguous, emulator.Drop: webapi.Ambiguous,
 	} {
 		emu.AddFault(emulator.Fault{Method: "chat.postMessage", Kind: kind, RetryAfter: 3})
 		before := len(emu.Messages(channel))
-		_, err := client.Post(t.Context(), channel, m, slack.PostOptions{})
-		var e *slack.Error
+		_, err := client.Post(t.Context(), channel, m, webapi.PostOptions{})
+		var e *webapi.Error
 		require.ErrorAs(t, err, &e, kind)
 		require.Equal(t, want, e.Class, kind)
 		require.Equal(t, kind == emulator.CommitThenDrop, len(emu.Messages(channel)) > before, kind)
 	}
 	emu.SetAuthError("token_revoked")
 	_, err := client.Auth(t.Context())
-	var e *slack.Error
+	var e *webapi.Error
 	require.ErrorAs(t, err, &e)
-	require.Equal(t, slack.App, e.Class)
+	require.Equal(t, webapi.App, e.Class)
 
 	emu.SetAuthError("")
 	for _, scope := range []string{"commands", "chat:write"} {

@@ -1,4 +1,4 @@
-package slack_test
+package inbound_test
 
 import (
 	"encoding/json"
@@ -11,15 +11,17 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/slack"
+	"countersign/internal/slack/inbound"
+	"countersign/internal/slack/webapi"
+	"countersign/internal/slack/wire"
 	"countersign/slack/emulator"
 )
 
 const signingSecret = "emulator-signing-secret"
 
-func verifier(t *testing.T, now time.Time, secrets ...slack.Secret) *slack.Verifier {
+func verifier(t *testing.T, now time.Time, secrets ...wire.Secret) *inbound.Verifier {
 	t.Helper()
-	v, err := slack.NewVerifier(slack.VerifierConfig{SigningSecrets: secrets, Now: func() time.Time { return now }})
+	v, err := inbound.NewVerifier(inbound.VerifierConfig{SigningSecrets: secrets, Now: func() time.Time { return now }})
 	require.NoError(t, err)
 	return v
 }
@@ -51,12 +53,12 @@ func TestVerifyRefusesABodyWithAnyByteChanged(t *testing.T) {
 		for _, flip := range []byte{0x01, 0x20, 0x80, 0xff} {
 			forged := append([]byte{}, raw...)
 			forged[i] ^= flip
-			require.ErrorIs(t, v.Verify(header, forged), slack.ErrUnauthentic, "byte %d", i)
+			require.ErrorIs(t, v.Verify(header, forged), inbound.ErrUnauthentic, "byte %d", i)
 		}
 	}
-	require.ErrorIs(t, v.Verify(header, append(raw, '&')), slack.ErrUnauthentic)
-	require.ErrorIs(t, v.Verify(header, raw[:len(raw)-1]), slack.ErrUnauthentic)
-	require.ErrorIs(t, v.Verify(header, nil), slack.ErrUnauthentic)
+	require.ErrorIs(t, v.Verify(header, append(raw, '&')), inbound.ErrUnauthentic)
+	require.ErrorIs(t, v.Verify(header, raw[:len(raw)-1]), inbound.ErrUnauthentic)
+	require.ErrorIs(t, v.Verify(header, nil), inbound.ErrUnauthentic)
 }
 
 func TestVerifyRefusesAnyChangedCharacterOfItsHeaders(t *testing.T) {
@@ -69,7 +71,7 @@ func TestVerifyRefusesAnyChangedCharacterOfItsHeaders(t *testing.T) {
 			forged := []byte(value)
 			forged[i] ^= 1
 			header.Set(name, string(forged))
-			require.ErrorIs(t, v.Verify(header, raw), slack.ErrUnauthentic, "%s %d", name, i)
+			require.ErrorIs(t, v.Verify(header, raw), inbound.ErrUnauthentic, "%s %d", name, i)
 		}
 	}
 }
@@ -81,7 +83,7 @@ func TestVerifyAcceptsFiveMinutesEitherWayAndNoMore(t *testing.T) {
 		err := verifier(t, start.Add(time.Duration(seconds)*time.Second), signingSecret).Verify(header, raw)
 		require.Equal(t, ok, err == nil, "%d s: %v", seconds, err)
 	}
-	require.ErrorIs(t, verifier(t, start.Add(300*time.Second+time.Nanosecond), signingSecret).Verify(header, raw), slack.ErrUnauthentic)
+	require.ErrorIs(t, verifier(t, start.Add(300*time.Second+time.Nanosecond), signingSecret).Verify(header, raw), inbound.ErrUnauthentic)
 }
 
 func TestVerifyWantsBothHeadersExactlyOnce(t *testing.T) {
@@ -90,11 +92,11 @@ func TestVerifyWantsBothHeadersExactlyOnce(t *testing.T) {
 	for _, name := range []string{"X-Slack-Signature", "X-Slack-Request-Timestamp"} {
 		header, raw := captured(signingSecret)
 		header.Add(name, header.Get(name))
-		require.ErrorIs(t, v.Verify(header, raw), slack.ErrUnauthentic, "%s twice", name)
+		require.ErrorIs(t, v.Verify(header, raw), inbound.ErrUnauthentic, "%s twice", name)
 		header.Del(name)
-		require.ErrorIs(t, v.Verify(header, raw), slack.ErrUnauthentic, "%s missing", name)
+		require.ErrorIs(t, v.Verify(header, raw), inbound.ErrUnauthentic, "%s missing", name)
 		header.Set(name, "")
-		require.ErrorIs(t, v.Verify(header, raw), slack.ErrUnauthentic, "%s empty", name)
+		require.ErrorIs(t, v.Verify(header, raw), inbound.ErrUnauthentic, "%s empty", name)
 	}
 }
 
@@ -105,7 +107,7 @@ func TestVerifyTakesPlainDigitsOnlyAsATimestamp(t *testing.T) {
 	for _, stamp := range []string{"+" + at, "-" + at, " " + at, at + " ", "0x5f", at + ".0", at + "e0", strings.Repeat("9", 30), "０", "", "0"} {
 		header := emulator.New(emulator.Config{}).Sign(raw, start)
 		header.Set("X-Slack-Request-Timestamp", stamp)
-		require.ErrorIs(t, verifier(t, start, signingSecret).Verify(header, raw), slack.ErrUnauthentic, stamp)
+		require.ErrorIs(t, verifier(t, start, signingSecret).Verify(header, raw), inbound.ErrUnauthentic, stamp)
 	}
 }
 
@@ -124,7 +126,7 @@ func TestVerifyErrorNamesTheFailedCheck(t *testing.T) {
 		header, raw := captured(signingSecret)
 		change(header)
 		err := verifier(t, start, signingSecret).Verify(header, raw)
-		require.ErrorIs(t, err, slack.ErrUnauthentic, want)
+		require.ErrorIs(t, err, inbound.ErrUnauthentic, want)
 		require.ErrorContains(t, err, want)
 	}
 }
@@ -132,14 +134,14 @@ func TestVerifyErrorNamesTheFailedCheck(t *testing.T) {
 func TestRotatedSecretsCountFromTheNextRequestOn(t *testing.T) {
 	t.Parallel()
 	v := verifier(t, start, "old")
-	next := []slack.Secret{"new", "old"}
+	next := []wire.Secret{"new", "old"}
 	require.NoError(t, v.Rotate(next))
 	next[0] = "theirs" // whose slice it is must not matter
 	for secret, ok := range map[string]bool{"new": true, "old": true, "theirs": false} {
 		header, raw := captured(secret)
 		require.Equal(t, ok, v.Verify(header, raw) == nil, secret)
 	}
-	require.ErrorContains(t, v.Rotate([]slack.Secret{"newer", ""}), "signing secret 2 is empty")
+	require.ErrorContains(t, v.Rotate([]wire.Secret{"newer", ""}), "signing secret 2 is empty")
 	header, raw := captured("new")
 	require.NoError(t, v.Verify(header, raw), "with an error nothing has changed")
 }
@@ -156,11 +158,11 @@ func TestVerifyAcceptsEitherSecretDuringRotation(t *testing.T) {
 func TestAVerifierNeedsOneOrTwoRealSecretsAndAClock(t *testing.T) {
 	t.Parallel()
 	now := func() time.Time { return start }
-	for _, secrets := range [][]slack.Secret{nil, {""}, {"a", ""}, {"a", "b", "c"}} {
-		_, err := slack.NewVerifier(slack.VerifierConfig{SigningSecrets: secrets, Now: now})
+	for _, secrets := range [][]wire.Secret{nil, {""}, {"a", ""}, {"a", "b", "c"}} {
+		_, err := inbound.NewVerifier(inbound.VerifierConfig{SigningSecrets: secrets, Now: now})
 		require.Error(t, err)
 	}
-	_, err := slack.NewVerifier(slack.VerifierConfig{SigningSecrets: []slack.Secret{"a"}})
+	_, err := inbound.NewVerifier(inbound.VerifierConfig{SigningSecrets: []wire.Secret{"a"}})
 	require.Error(t, err)
 }
 
@@ -168,24 +170,24 @@ func TestReplayKeyTellsRequestsApart(t *testing.T) {
 	t.Parallel()
 	one, _ := captured("a")
 	two, _ := captured("b")
-	require.Regexp(t, `^[0-9a-f]{64}$`, slack.ReplayKey(one))
-	require.Equal(t, slack.ReplayKey(one), slack.ReplayKey(one.Clone()))
-	require.NotEqual(t, slack.ReplayKey(one), slack.ReplayKey(two))
+	require.Regexp(t, `^[0-9a-f]{64}$`, inbound.ReplayKey(one))
+	require.Equal(t, inbound.ReplayKey(one), inbound.ReplayKey(one.Clone()))
+	require.NotEqual(t, inbound.ReplayKey(one), inbound.ReplayKey(two))
 	later := one.Clone()
 	later.Set("X-Slack-Request-Timestamp", "1")
-	require.NotEqual(t, slack.ReplayKey(one), slack.ReplayKey(later))
+	require.NotEqual(t, inbound.ReplayKey(one), inbound.ReplayKey(later))
 }
 
 func TestSecretsNeverShow(t *testing.T) {
 	t.Parallel()
-	const canary = slack.Secret("xoxb-canary")
+	const canary = wire.Secret("xoxb-canary")
 	var log strings.Builder
 	slog.New(slog.NewJSONHandler(&log, nil)).Info("x", slog.Any("token", canary))
-	coded, err := json.Marshal(map[string]any{"token": canary, "cfg": slack.Config{Token: canary}.Token})
+	coded, err := json.Marshal(map[string]any{"token": canary, "cfg": webapi.Config{Token: canary}.Token})
 	require.NoError(t, err)
 	shown := log.String() + string(coded)
 	for _, verb := range []string{"%v", "%+v", "%#v", "%s", "%q", "%x", "%d", "%T %v"} {
-		shown += fmt.Sprintf(verb, canary) + fmt.Sprintf(verb, struct{ S slack.Secret }{canary}) + fmt.Sprintf(verb, []slack.Secret{canary})
+		shown += fmt.Sprintf(verb, canary) + fmt.Sprintf(verb, struct{ S wire.Secret }{canary}) + fmt.Sprintf(verb, []wire.Secret{canary})
 	}
 	v := verifier(t, start, canary)
 	shown += fmt.Sprintf("%v %+v %#v %s", v, v, *v, *v)
@@ -214,7 +216,24 @@ func FuzzSignatureHeader(f *testing.F) {
 			require.NoError(t, err)
 			return
 		}
-		require.ErrorIs(t, err, slack.ErrUnauthentic)
+		require.ErrorIs(t, err, inbound.ErrUnauthentic)
 		require.NotContains(t, err.Error(), signingSecret)
 	})
+}
+
+func TestRotateRefusesTheOldSecretAtOnce(t *testing.T) {
+	t.Parallel()
+	v := verifier(t, start, "old")
+	by := func(secret string) error { return v.Verify(captured(secret)) }
+	require.NoError(t, by("old"))
+	require.NoError(t, v.Rotate([]wire.Secret{"new", "old"}))
+	require.NoError(t, by("old"))
+	require.NoError(t, by("new"))
+	require.Error(t, v.Rotate(nil))
+	require.Error(t, v.Rotate([]wire.Secret{"a", "b", "c"}))
+	require.Error(t, v.Rotate([]wire.Secret{""}))
+	require.NoError(t, by("new"), "what was refused has changed nothing")
+	require.NoError(t, v.Rotate([]wire.Secret{"new"}))
+	require.ErrorIs(t, by("old"), inbound.ErrUnauthentic)
+	require.NoError(t, by("new"))
 }

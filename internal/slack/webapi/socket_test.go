@@ -1,4 +1,4 @@
-package slack_test
+package webapi_test
 
 import (
 	"context"
@@ -16,16 +16,16 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/egress"
-	"countersign/slack"
+	"countersign/internal/slack/webapi"
 	"countersign/slack/emulator"
 )
 
 // socketTo returns a socket to a server, and what it logs.
-func socketTo(t *testing.T, api string, handle func(context.Context, slack.Envelope) slack.Ack, change ...func(*slack.SocketConfig)) (*slack.Socket, *logged) {
+func socketTo(t *testing.T, api string, handle func(context.Context, webapi.Envelope) webapi.Ack, change ...func(*webapi.SocketConfig)) (*webapi.Socket, *logged) {
 	t.Helper()
 	log := &logged{}
 	plain, secure := egress.SlackSocket(egress.SlackSocketConfig{AllowLoopback: true})
-	c := slack.SocketConfig{ //nolint:gosec // made up
+	c := webapi.SocketConfig{ //nolint:gosec // made up
 		AppToken: "xapp-emulator", APIURL: api, HTTP: http.DefaultClient, Dial: plain, DialTLS: secure, Handle: handle,
 		Now: wallClock, Retry: 10 * time.Millisecond,
 		Logger: slog.New(slog.NewTextHandler(log, &slog.HandlerOptions{Level: slog.LevelDebug})),
@@ -33,7 +33,7 @@ func socketTo(t *testing.T, api string, handle func(context.Context, slack.Envel
 	for _, f := range change {
 		f(&c)
 	}
-	s, err := slack.NewSocket(c)
+	s, err := webapi.NewSocket(c)
 	require.NoError(t, err)
 	return s, log
 }
@@ -43,7 +43,7 @@ func wallClock() time.Time {
 }
 
 // running runs a socket until the test ends or stop is called. stop returns the result of Run.
-func running(t *testing.T, s *slack.Socket) (stop func() error) {
+func running(t *testing.T, s *webapi.Socket) (stop func() error) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(context.WithoutCancel(t.Context()))
 	done := make(chan error, 1)
@@ -85,22 +85,22 @@ func socketMode(t *testing.T) (*emulator.Server, string) {
 	return emu, srv.URL + "/api/"
 }
 
-func acked(context.Context, slack.Envelope) slack.Ack { return slack.Ack{Done: true} }
+func acked(context.Context, webapi.Envelope) webapi.Ack { return webapi.Ack{Done: true} }
 
 func TestSocketDeliversAndAcknowledgesWhatWasHandled(t *testing.T) {
 	t.Parallel()
 	emu, api := socketMode(t)
-	got := make(chan slack.Envelope, 10)
-	s, log := socketTo(t, api, func(_ context.Context, e slack.Envelope) slack.Ack {
+	got := make(chan webapi.Envelope, 10)
+	s, log := socketTo(t, api, func(_ context.Context, e webapi.Envelope) webapi.Ack {
 		got <- e
-		return slack.Ack{Done: true, Payload: []byte(`{"text":"hello there"}`)}
+		return webapi.Ack{Done: true, Payload: []byte(`{"text":"hello there"}`)}
 	})
 	stop := running(t, s)
 	until(t, "two connections", func() bool { return emu.Sockets() == 2 && s.Open() == 2 })
 	_, err := emu.Slash(t.Context(), "U0BOT", channel, "/approvals", "mine")
 	require.NoError(t, err)
 	e := soon(t, "the command", got)
-	require.Equal(t, slack.EnvelopeCommand, e.Type)
+	require.Equal(t, webapi.EnvelopeCommand, e.Type)
 	require.NotEmpty(t, e.ID)
 	require.True(t, e.AcceptsResponse)
 	require.Contains(t, string(e.Payload), "/approvals")
@@ -115,9 +115,9 @@ func TestSocketAcknowledgesNothingBeforeItIsHandled(t *testing.T) {
 	t.Parallel()
 	w := startSocketServer(t)
 	release := make(chan struct{})
-	s, _ := socketTo(t, w.url, func(context.Context, slack.Envelope) slack.Ack {
+	s, _ := socketTo(t, w.url, func(context.Context, webapi.Envelope) webapi.Ack {
 		<-release
-		return slack.Ack{Done: true}
+		return webapi.Ack{Done: true}
 	}, one)
 	running(t, s)
 	c := w.accept()
@@ -136,11 +136,11 @@ func TestSocketAcknowledgesNothingBeforeItIsHandled(t *testing.T) {
 func TestSocketDoesNotAcknowledgeUnstoredRequests(t *testing.T) {
 	t.Parallel()
 	w := startSocketServer(t)
-	s, log := socketTo(t, w.url, func(_ context.Context, e slack.Envelope) slack.Ack {
+	s, log := socketTo(t, w.url, func(_ context.Context, e webapi.Envelope) webapi.Ack {
 		if e.ID == "panics" {
 			panic("at the disco")
 		}
-		return slack.Ack{Done: e.ID == "safe"}
+		return webapi.Ack{Done: e.ID == "safe"}
 	}, one)
 	stop := running(t, s)
 	c := w.accept()
@@ -170,8 +170,8 @@ func TestSocketOmitsOversizedResponse(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := startSocketServer(t)
-			s, _ := socketTo(t, w.url, func(context.Context, slack.Envelope) slack.Ack {
-				return slack.Ack{Done: true, Payload: []byte(c.payload)}
+			s, _ := socketTo(t, w.url, func(context.Context, webapi.Envelope) webapi.Ack {
+				return webapi.Ack{Done: true, Payload: []byte(c.payload)}
 			}, one)
 			running(t, s)
 			conn := w.accept()
@@ -215,10 +215,10 @@ func TestSocketFinishesRequestsOnReplacedConnection(t *testing.T) {
 	t.Parallel()
 	w := startSocketServer(t)
 	release, begun := make(chan struct{}), make(chan struct{})
-	s, _ := socketTo(t, w.url, func(context.Context, slack.Envelope) slack.Ack {
+	s, _ := socketTo(t, w.url, func(context.Context, webapi.Envelope) webapi.Ack {
 		close(begun)
 		<-release
-		return slack.Ack{Done: true}
+		return webapi.Ack{Done: true}
 	}, one)
 	running(t, s)
 	first := w.accept()
@@ -234,9 +234,9 @@ func TestSocketReconnectsAfterFailures(t *testing.T) {
 	t.Parallel()
 	emu, api := socketMode(t)
 	var n atomic.Int64
-	s, _ := socketTo(t, api, func(context.Context, slack.Envelope) slack.Ack {
+	s, _ := socketTo(t, api, func(context.Context, webapi.Envelope) webapi.Ack {
 		n.Add(1)
-		return slack.Ack{Done: true}
+		return webapi.Ack{Done: true}
 	})
 	running(t, s)
 	for i := range 3 {
@@ -260,7 +260,7 @@ func TestSocketDropsSilentConnection(t *testing.T) {
 	t.Parallel()
 	w := startSocketServer(t)
 	w.deaf = true
-	s, log := socketTo(t, w.url, acked, one, func(c *slack.SocketConfig) { c.PingEvery, c.SilentFor = 10*time.Millisecond, 100*time.Millisecond })
+	s, log := socketTo(t, w.url, acked, one, func(c *webapi.SocketConfig) { c.PingEvery, c.SilentFor = 10*time.Millisecond, 100*time.Millisecond })
 	running(t, s)
 	w.accept()
 	w.accept()
@@ -279,7 +279,7 @@ func TestSocketStopsWhenOnlyAnOperatorCanHelp(t *testing.T) {
 			t.Cleanup(srv.Close)
 			s, _ := socketTo(t, srv.URL, acked)
 			err := soonErr(t, s)
-			var said *slack.Error
+			var said *webapi.Error
 			require.ErrorAs(t, err, &said)
 			require.Equal(t, code, said.Code)
 		})
@@ -293,9 +293,9 @@ func TestSocketStopsWhenOnlyAnOperatorCanHelp(t *testing.T) {
 		until(t, "connections", func() bool { return emu.Sockets() == 2 })
 		emu.SetSocketMode(false)
 		err := soon(t, "the socket ends", done)
-		require.ErrorIs(t, err, slack.ErrSocketOff)
-		require.ErrorIs(t, soonErr(t, s), slack.ErrSocketOff, "Slack's warning")
-		require.ErrorIs(t, s.Problem(), slack.ErrSocketOff)
+		require.ErrorIs(t, err, webapi.ErrSocketOff)
+		require.ErrorIs(t, soonErr(t, s), webapi.ErrSocketOff, "Slack's warning")
+		require.ErrorIs(t, s.Problem(), webapi.ErrSocketOff)
 	})
 }
 
@@ -314,7 +314,9 @@ func TestLargeAcknowledgementArrives(t *testing.T) {
 	t.Parallel()
 	emu, api := socketMode(t)
 	large := `{"text":"` + strings.Repeat("x", 19_700) + `"}`
-	s, _ := socketTo(t, api, func(context.Context, slack.Envelope) slack.Ack { return slack.Ack{Done: true, Payload: []byte(large)} })
+	s, _ := socketTo(t, api, func(context.Context, webapi.Envelope) webapi.Ack {
+		return webapi.Ack{Done: true, Payload: []byte(large)}
+	})
 	running(t, s)
 	until(t, "both connections", func() bool { return s.Open() == 2 })
 	got, err := emu.SendEnvelope(t.Context(), map[string]any{"envelope_id": "e1", "type": "slash_commands", "accepts_response_payload": true})
@@ -322,7 +324,7 @@ func TestLargeAcknowledgementArrives(t *testing.T) {
 	require.JSONEq(t, large, string(got))
 }
 
-func soonErr(t *testing.T, s *slack.Socket) error {
+func soonErr(t *testing.T, s *webapi.Socket) error {
 	t.Helper()
 	done := make(chan error, 1)
 	go func() { done <- s.Run(t.Context()) }()
@@ -384,14 +386,14 @@ func TestSocketHandlesABoundedNumberAtOnce(t *testing.T) {
 	var mu sync.Mutex
 	var most int64
 	release := make(chan struct{})
-	s, _ := socketTo(t, w.url, func(context.Context, slack.Envelope) slack.Ack {
+	s, _ := socketTo(t, w.url, func(context.Context, webapi.Envelope) webapi.Ack {
 		n := now.Add(1)
 		defer now.Add(-1)
 		mu.Lock()
 		most = max(most, n)
 		mu.Unlock()
 		<-release
-		return slack.Ack{Done: true}
+		return webapi.Ack{Done: true}
 	}, one)
 	running(t, s)
 	c := w.accept()
@@ -424,9 +426,9 @@ func TestSocketSurvivesMalformedFrames(t *testing.T) {
 
 func TestNewSocketSaysWhatIsMissing(t *testing.T) {
 	t.Parallel()
-	_, err := slack.NewSocket(slack.SocketConfig{})
+	_, err := webapi.NewSocket(webapi.SocketConfig{})
 	require.Error(t, err)
-	_, err = slack.NewSocket(slack.SocketConfig{
+	_, err = webapi.NewSocket(webapi.SocketConfig{
 		DialTLS: (&websocketDial{}).dial, Handle: acked, Now: wallClock, HTTP: http.DefaultClient,
 	})
 	require.Error(t, err, "without a token")

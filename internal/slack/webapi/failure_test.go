@@ -1,4 +1,4 @@
-package slack_test
+package webapi_test
 
 import (
 	"net/http"
@@ -7,23 +7,24 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/slack"
+	"countersign/internal/slack/render"
+	"countersign/internal/slack/webapi"
 )
 
 // codes lists Slack's error codes by their class for a post and for other calls.
-var codes = map[[2]slack.Class]string{
-	{slack.Permanent, slack.Permanent}: `channel_not_found not_in_channel is_archived is_inactive restricted_action restricted_action_read_only_channel
+var codes = map[[2]webapi.Class]string{
+	{webapi.Permanent, webapi.Permanent}: `channel_not_found not_in_channel is_archived is_inactive restricted_action restricted_action_read_only_channel
 		restricted_action_thread_only_channel restricted_action_non_threadable_channel restricted_action_thread_locked no_permission user_not_found
 		users_not_found messages_tab_disabled cant_update_message message_not_found edit_window_closed invalid_blocks invalid_blocks_format msg_too_long
 		msg_blocks_too_long metadata_too_large no_text invalid_arguments ekm_access_denied expired_trigger_id exchanged_trigger_id invalid_trigger_id
 		hash_conflict not_found view_too_large cannot_dm_bot user_disabled block_mismatch thread_not_found no_such_subteam team_access_not_granted unheard_of`,
-	{slack.App, slack.App}: `invalid_auth not_authed account_inactive token_revoked token_expired missing_scope not_allowed_token_type
+	{webapi.App, webapi.App}: `invalid_auth not_authed account_inactive token_revoked token_expired missing_scope not_allowed_token_type
 		org_login_required accesslimited enterprise_is_restricted invalid_refresh_token invalid_client_id bad_client_secret
 		token_rotation_not_enabled invalid_grant`,
-	{slack.RateLimited, slack.RateLimited}: `ratelimited rate_limited message_limit_exceeded`,
-	{slack.Ambiguous, slack.Retryable}: `internal_error fatal_error service_unavailable request_timeout duplicate_message duplicate_message_not_found
+	{webapi.RateLimited, webapi.RateLimited}: `ratelimited rate_limited message_limit_exceeded`,
+	{webapi.Ambiguous, webapi.Retryable}: `internal_error fatal_error service_unavailable request_timeout duplicate_message duplicate_message_not_found
 		duplicate_channel_not_found`,
-	{slack.Retryable, slack.Retryable}: `team_added_to_org update_failed external_channel_migrating`,
+	{webapi.Retryable, webapi.Retryable}: `team_added_to_org update_failed external_channel_migrating`,
 }
 
 func TestErrorCodesAreClassified(t *testing.T) {
@@ -33,10 +34,10 @@ func TestErrorCodesAreClassified(t *testing.T) {
 			t.Run(word, func(t *testing.T) {
 				t.Parallel()
 				client := clientFor(t, saying(http.StatusOK, `{"ok":false,"error":"`+word+`"}`))
-				_, posted := client.Post(t.Context(), channel, slack.Card(pendingView(t)), slack.PostOptions{})
+				_, posted := client.Post(t.Context(), channel, render.Card(pendingView(t)), webapi.PostOptions{})
 				_, asked := client.UserInfo(t.Context(), "U0ANA")
 				for i, err := range []error{posted, asked} {
-					var e *slack.Error
+					var e *webapi.Error
 					require.ErrorAs(t, err, &e)
 					require.Equal(t, classes[i], e.Class, e.Method)
 					require.Equal(t, word, e.Code)
@@ -55,10 +56,10 @@ func TestMissingResponseDataIsAnError(t *testing.T) {
 			continue // these need only ok
 		}
 		err := f(t.Context(), yes)
-		var e *slack.Error
+		var e *webapi.Error
 		require.ErrorAs(t, err, &e, method)
 		require.Equal(t, "empty_answer", e.Code, method)
-		require.Equal(t, slack.Retryable, e.Class, method)
+		require.Equal(t, webapi.Retryable, e.Class, method)
 	}
 }
 
@@ -78,9 +79,9 @@ func TestMalformedIDIsNotSent(t *testing.T) {
 		_, user := client.UserInfo(t.Context(), id)
 		_, conversation := client.Conversation(t.Context(), id)
 		_, direct := client.OpenDirect(t.Context(), id)
-		home := client.PublishHome(t.Context(), id, slack.HomeView{})
+		home := client.PublishHome(t.Context(), id, render.HomeView{})
 		for _, err := range []error{user, conversation, direct, home} {
-			var e *slack.Error
+			var e *webapi.Error
 			require.ErrorAs(t, err, &e)
 			require.Equal(t, "refused_here", e.Code)
 		}

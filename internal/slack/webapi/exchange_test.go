@@ -1,4 +1,4 @@
-package slack_test
+package webapi_test
 
 import (
 	"io"
@@ -14,11 +14,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/slack"
+	"countersign/internal/slack/render"
+	"countersign/internal/slack/webapi"
 )
 
 // searcherFor is clientFor for a client that searches history. Its auth.test always succeeds.
-func searcherFor(t *testing.T, handler http.HandlerFunc) *slack.Client {
+func searcherFor(t *testing.T, handler http.HandlerFunc) *webapi.Client {
 	t.Helper()
 	return clientFor(t, func(w http.ResponseWriter, r *http.Request) {
 		if path.Base(r.URL.Path) == "auth.test" {
@@ -37,7 +38,7 @@ func everyMethod(t *testing.T, handler http.HandlerFunc) map[string]func() error
 	srv := httptest.NewServer(handler)
 	t.Cleanup(srv.Close)
 	now := func() time.Time { return start }
-	tokens, err := slack.NewTokens(slack.TokensConfig{
+	tokens, err := webapi.NewTokens(webapi.TokensConfig{
 		Store: &memoryTokens{now: now}, AppID: "A1", ClientID: "id", ClientSecret: "s3cret", RefreshToken: firstRefresh,
 		APIURL: srv.URL, HTTP: srv.Client(), Now: now,
 	})
@@ -52,16 +53,16 @@ func everyMethod(t *testing.T, handler http.HandlerFunc) map[string]func() error
 		"apps.connections.open": func() error { return client.CheckSocketMode(ctx) },
 		"auth.test":             func() error { return second(client.Auth(ctx)) },
 		"bots.info":             func() error { return second(client.AppID(ctx, "B1")) },
-		"chat.postMessage":      func() error { return second(client.Post(ctx, channel, slack.Card(v), slack.PostOptions{})) },
-		"chat.update":           func() error { return client.Update(ctx, slack.Ref{Channel: channel, TS: "1.1"}, slack.Card(v)) },
+		"chat.postMessage":      func() error { return second(client.Post(ctx, channel, render.Card(v), webapi.PostOptions{})) },
+		"chat.update":           func() error { return client.Update(ctx, webapi.Ref{Channel: channel, TS: "1.1"}, render.Card(v)) },
 		"conversations.history": func() error { return search("") },
 		"conversations.members": func() error { return third(client.ChannelMembers(ctx, channel, "next")) },
 		"conversations.replies": func() error { return search("1.1") },
 		"oauth.v2.access":       func() error { return second(tokens.Token(ctx, "")) },
 		"users.conversations":   func() error { return third(client.JoinedChannels(ctx, "", "")) },
 		"users.list":            func() error { return third(client.Users(ctx, "", "")) },
-		"views.open":            func() error { return client.OpenView(ctx, "1.2.3", slack.DenyModal(v)) },
-		"views.push":            func() error { return client.PushView(ctx, "1.2.3", slack.DenyModal(v)) },
+		"views.open":            func() error { return client.OpenView(ctx, "1.2.3", render.DenyModal(v)) },
+		"views.push":            func() error { return client.PushView(ctx, "1.2.3", render.DenyModal(v)) },
 	}
 	for method, call := range methods(v) {
 		all[method] = func() error { return call(ctx, client) }
@@ -102,9 +103,9 @@ func TestResponseWithNeitherOKNorErrorIsRefused(t *testing.T) {
 	for method, call := range everyMethod(t, respond) {
 		t.Run(method, func(t *testing.T) {
 			t.Parallel()
-			class := slack.Retryable
+			class := webapi.Retryable
 			if method == "chat.postMessage" {
-				class = slack.Ambiguous
+				class = webapi.Ambiguous
 			}
 			requireCode(t, call(), class, "empty_answer")
 		})
@@ -116,7 +117,7 @@ func TestEveryMethodKeepsTheDetailsOfAnError(t *testing.T) {
 	respond := saying(http.StatusOK, `{"ok":false,"error":"missing_scope","needed":"a:read","provided":"b:read",
 		"errors":[{"of":"an unknown form"}],"response_metadata":{"messages":["why"]}}`)
 	for method, call := range everyMethod(t, respond) {
-		want := &slack.Error{Class: slack.App, Method: method, Code: "missing_scope", Details: []string{"why", "needed: a:read", "provided: b:read"}}
+		want := &webapi.Error{Class: webapi.App, Method: method, Code: "missing_scope", Details: []string{"why", "needed: a:read", "provided: b:read"}}
 		require.Equal(t, want, call())
 	}
 }
@@ -129,7 +130,7 @@ func TestEveryMethodBoundsRetryAfterAndDoesNotRetry(t *testing.T) {
 		saying(http.StatusTooManyRequests, "", "Retry-After", "9999999999")(w, r) // overflows a Duration
 	}
 	for method, call := range everyMethod(t, respond) {
-		var e *slack.Error
+		var e *webapi.Error
 		require.ErrorAs(t, call(), &e, method)
 		require.Equal(t, time.Hour, e.RetryAfter, method)
 		require.EqualValues(t, 1, requests.Swap(0), method)
@@ -148,7 +149,7 @@ func TestUnknownContentCannotFailASearch(t *testing.T) {
 	for _, thread := range []string{"", "1.1"} {
 		ref, _, err := client.FindByMetadata(t.Context(), channel, thread, start, "card", "blocks", "one")
 		require.NoError(t, err)
-		require.Equal(t, slack.Ref{Channel: channel, TS: "5.5"}, ref)
+		require.Equal(t, webapi.Ref{Channel: channel, TS: "5.5"}, ref)
 	}
 }
 
@@ -160,7 +161,7 @@ func TestListedChannelsKeepTheirFacts(t *testing.T) {
 		{"id":"C3","is_org_shared":true,"is_private":true,"properties":{"tabs":"of an unknown form"}}]}`))
 	got, err := client.Conversations(t.Context())
 	require.NoError(t, err)
-	require.Equal(t, []slack.ConversationFacts{
+	require.Equal(t, []webapi.ConversationFacts{
 		{ID: "C1", ExternallyShared: true},
 		{ID: "C2", ExternallyShared: true},
 		{ID: "C3", OrgShared: true, Private: true},
@@ -170,7 +171,7 @@ func TestListedChannelsKeepTheirFacts(t *testing.T) {
 func TestListThatWouldTakeTooMuchMemoryIsRefused(t *testing.T) {
 	t.Parallel()
 	calls := everyMethod(t, saying(http.StatusOK, `{"ok":true,"messages":[`+strings.Repeat(`{"ts":"1.1"},`, 20_000)+`{}]}`))
-	requireCode(t, calls["conversations.history"](), slack.Retryable, "bad_answer")
+	requireCode(t, calls["conversations.history"](), webapi.Retryable, "bad_answer")
 }
 
 func TestMethodsSendTheirArguments(t *testing.T) {

@@ -1,4 +1,4 @@
-package slack_test
+package inbound_test
 
 import (
 	"encoding/json"
@@ -9,7 +9,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/stretchr/testify/require"
 
-	"countersign/slack"
+	"countersign/internal/slack/inbound"
+	"countersign/internal/slack/render"
 )
 
 const clickJSON = `{"type":"block_actions","user":{"id":"U02BO","username":"bo","name":"bo","team_id":"T0ACME"},"api_app_id":"A0CS","token":"deprecated",
@@ -35,19 +36,19 @@ const homeJSON = `{"type":"block_actions","user":{"id":"U02BO","team_id":"T0ACME
 
 func formOf(payload string) []byte { return []byte(url.Values{"payload": {payload}}.Encode()) }
 
-func parse(t *testing.T, payload string) slack.Interaction {
+func parse(t *testing.T, payload string) inbound.Interaction {
 	t.Helper()
-	got, err := slack.ParseInteraction(formOf(payload))
+	got, err := inbound.ParseInteraction(formOf(payload))
 	require.NoError(t, err)
 	return got
 }
 
 func TestParseInteractionReadsAClick(t *testing.T) {
 	t.Parallel()
-	want := slack.Interaction{
-		Type: slack.BlockActions, TeamID: "T0ACME", AppID: "A0CS", User: slack.User{ID: "U02BO", TeamID: "T0ACME"},
-		Surface: slack.SurfaceMessage, Channel: "C01BILLING", MessageTS: "1795447197.000001", ThreadTS: "1795447100.000001",
-		ActionID: slack.ActionApprove, Handle: handle, TriggerID: "13345224609.738474920.8088930838d88f008e0",
+	want := inbound.Interaction{
+		Type: inbound.BlockActions, TeamID: "T0ACME", AppID: "A0CS", User: inbound.User{ID: "U02BO", TeamID: "T0ACME"},
+		Surface: inbound.SurfaceMessage, Channel: "C01BILLING", MessageTS: "1795447197.000001", ThreadTS: "1795447100.000001",
+		ActionID: render.ActionApprove, Handle: handle, TriggerID: "13345224609.738474920.8088930838d88f008e0",
 		ResponseURL: "https://hooks.slack.com/actions/T0ACME/1/abc",
 	}
 	require.Empty(t, cmp.Diff(want, parse(t, clickJSON)))
@@ -58,22 +59,22 @@ func TestParseInteractionReadsADenyModal(t *testing.T) {
 	got := parse(t, submissionJSON)
 	require.Equal(t, "Not before <the> audit", got.Typed())
 	require.Equal(t, handle, got.Handle)
-	require.Equal(t, slack.CallbackDeny, got.View.CallbackID)
+	require.Equal(t, render.CallbackDeny, got.View.CallbackID)
 	require.Equal(t, "V01", got.View.ID)
 	require.Empty(t, got.View.State["opts"])
 	closed := parse(t, strings.Replace(submissionJSON, "view_submission", "view_closed", 1))
-	require.Equal(t, slack.ViewClosed, closed.Type)
+	require.Equal(t, inbound.ViewClosed, closed.Type)
 }
 
 func TestParseInteractionReadsAButtonOfAModal(t *testing.T) {
 	t.Parallel()
-	want := slack.Interaction{
-		Type: slack.BlockActions, TeamID: "T0ACME", EnterpriseID: "E0ORG", EnterpriseInstall: true, AppID: "A0CS", User: slack.User{ID: "U02BO", TeamID: "T0ACME"},
-		Surface: slack.SurfaceModal, ActionID: slack.ActionNext, Handle: reviewHandle, TriggerID: "1.2.3",
-		View: slack.ModalState{ID: "V01", CallbackID: slack.CallbackView, Hash: "156.abc", State: map[string]map[string]string{}},
+	want := inbound.Interaction{
+		Type: inbound.BlockActions, TeamID: "T0ACME", EnterpriseID: "E0ORG", EnterpriseInstall: true, AppID: "A0CS", User: inbound.User{ID: "U02BO", TeamID: "T0ACME"},
+		Surface: inbound.SurfaceModal, ActionID: render.ActionNext, Handle: reviewHandle, TriggerID: "1.2.3",
+		View: inbound.ModalState{ID: "V01", CallbackID: render.CallbackView, Hash: "156.abc", State: map[string]map[string]string{}},
 	}
 	require.Empty(t, cmp.Diff(want, parse(t, pageJSON)))
-	bare, err := slack.ParseInteractionJSON([]byte(pageJSON))
+	bare, err := inbound.ParseInteractionJSON([]byte(pageJSON))
 	require.NoError(t, err)
 	require.Equal(t, want, bare)
 }
@@ -81,7 +82,7 @@ func TestParseInteractionReadsAButtonOfAModal(t *testing.T) {
 func TestParseInteractionReadsAButtonOfAHomeTab(t *testing.T) {
 	t.Parallel()
 	got := parse(t, homeJSON)
-	require.Equal(t, []string{string(slack.SurfaceHome), slack.ActionView, handle, "V02", "", ""},
+	require.Equal(t, []string{string(inbound.SurfaceHome), render.ActionView, handle, "V02", "", ""},
 		[]string{string(got.Surface), got.ActionID, got.Handle, got.View.ID, got.Channel, got.MessageTS})
 }
 
@@ -98,18 +99,18 @@ func TestParseInteractionRefusesViewsThatContradictThemselves(t *testing.T) {
 		"a review, shortened": {`"value":"` + reviewHandle, `"value":"` + reviewHandle[:33]},
 	} {
 		require.Contains(t, pageJSON, edit[0], name)
-		_, err := slack.ParseInteraction(formOf(strings.Replace(pageJSON, edit[0], edit[1], 1)))
-		require.ErrorIs(t, err, slack.ErrMalformed, name)
+		_, err := inbound.ParseInteraction(formOf(strings.Replace(pageJSON, edit[0], edit[1], 1)))
+		require.ErrorIs(t, err, inbound.ErrMalformed, name)
 	}
 }
 
 func TestASubmissionOfAReviewCarriesItsHandle(t *testing.T) {
 	t.Parallel()
-	got := parse(t, strings.NewReplacer(handle, reviewHandle, "cs.deny", slack.CallbackApprove, `"reason"`, `"comment"`).Replace(submissionJSON))
+	got := parse(t, strings.NewReplacer(handle, reviewHandle, "cs.deny", render.CallbackApprove, `"reason"`, `"comment"`).Replace(submissionJSON))
 	require.Equal(t, []string{reviewHandle, "Not before <the> audit"}, []string{got.Handle, got.Typed()})
-	require.True(t, slack.ValidReview(got.Handle))
-	require.False(t, slack.ValidHandle(got.Handle))
-	require.Equal(t, slack.SurfaceModal, got.Surface)
+	require.True(t, render.ValidReview(got.Handle))
+	require.False(t, render.ValidHandle(got.Handle))
+	require.Equal(t, inbound.SurfaceModal, got.Surface)
 }
 
 func TestParseInteractionReadsAGridOrganisation(t *testing.T) {
@@ -139,7 +140,7 @@ func TestParseInteractionRefusesWhatItCannotTrust(t *testing.T) {
 		"payload behind semicolon": append([]byte("a=1;"), formOf(clickJSON)...),
 		"bad escape":               []byte("payload=%zz"),
 		"JSON as the body":         []byte(clickJSON),
-		"too long":                 append(formOf(clickJSON), make([]byte, slack.MaxInteraction)...),
+		"too long":                 append(formOf(clickJSON), make([]byte, inbound.MaxInteraction)...),
 		"data after the JSON":      formOf(clickJSON + "{}"),
 		"not an object":            formOf(`"block_actions"`),
 		"null":                     formOf("null"),
@@ -172,8 +173,8 @@ func TestParseInteractionRefusesWhatItCannotTrust(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			got, err := slack.ParseInteraction(raw)
-			require.ErrorIs(t, err, slack.ErrMalformed)
+			got, err := inbound.ParseInteraction(raw)
+			require.ErrorIs(t, err, inbound.ErrMalformed)
 			require.Zero(t, got)
 		})
 	}
@@ -181,7 +182,7 @@ func TestParseInteractionRefusesWhatItCannotTrust(t *testing.T) {
 
 func TestParseInteractionIgnoresOtherParameters(t *testing.T) {
 	t.Parallel()
-	got, err := slack.ParseInteraction(append([]byte("Payload=x&token=y&"), formOf(clickJSON)...))
+	got, err := inbound.ParseInteraction(append([]byte("Payload=x&token=y&"), formOf(clickJSON)...))
 	require.NoError(t, err)
 	require.Equal(t, handle, got.Handle)
 }
@@ -193,17 +194,17 @@ func FuzzForm(f *testing.F) {
 	f.Add([]byte("payload=%7B%7D"))
 	f.Add([]byte("payload={\"type\":\"view_closed\"}&payload="))
 	f.Fuzz(func(t *testing.T, raw []byte) {
-		got, err := slack.ParseInteraction(raw)
+		got, err := inbound.ParseInteraction(raw)
 		if err != nil {
-			require.ErrorIs(t, err, slack.ErrMalformed)
+			require.ErrorIs(t, err, inbound.ErrMalformed)
 			require.Zero(t, got)
 			return
 		}
-		require.True(t, slack.ValidHandle(got.Handle) || slack.ValidReview(got.Handle))
+		require.True(t, render.ValidHandle(got.Handle) || render.ValidReview(got.Handle))
 		require.NotEmpty(t, got.User.ID)
 		require.NotEmpty(t, got.AppID)
 		require.NotEmpty(t, got.TeamID+got.EnterpriseID)
-		again, err := slack.ParseInteraction(raw)
+		again, err := inbound.ParseInteraction(raw)
 		require.NoError(t, err)
 		require.Equal(t, got, again)
 	})
@@ -215,16 +216,16 @@ func FuzzInteraction(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, payload string) {
-		got, err := slack.ParseInteraction(formOf(payload))
-		bare, again := slack.ParseInteractionJSON([]byte(payload))
+		got, err := inbound.ParseInteraction(formOf(payload))
+		bare, again := inbound.ParseInteractionJSON([]byte(payload))
 		require.Equal(t, got, bare, "the same by either transport")
 		if err == nil {
 			require.NoError(t, again)
-			require.True(t, slack.ValidHandle(got.Handle) || slack.ValidReview(got.Handle))
-			require.Contains(t, []slack.Surface{slack.SurfaceMessage, slack.SurfaceModal, slack.SurfaceHome}, got.Surface)
+			require.True(t, render.ValidHandle(got.Handle) || render.ValidReview(got.Handle))
+			require.Contains(t, []inbound.Surface{inbound.SurfaceMessage, inbound.SurfaceModal, inbound.SurfaceHome}, got.Surface)
 			return
 		}
-		require.ErrorIs(t, err, slack.ErrMalformed)
-		require.ErrorIs(t, again, slack.ErrMalformed)
+		require.ErrorIs(t, err, inbound.ErrMalformed)
+		require.ErrorIs(t, again, inbound.ErrMalformed)
 	})
 }

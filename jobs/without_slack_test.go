@@ -1,0 +1,23 @@
+package jobs_test
+
+import (
+	"net/http"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/internal/testtools/jobstest"
+)
+
+func TestTicketsAreExecutedWithoutSlack(t *testing.T) {
+	t.Parallel()
+	w := setup(t)
+	w.Run()
+	id := w.approved(jobstest.Call{Method: http.MethodPost, Body: "{}"}).ID
+	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
+	cards, err := w.Store.Cards(t.Context(), id)
+	require.NoError(t, err)
+	require.Equal(t, []db.Card{}, append([]db.Card{}, cards...))
+}
