@@ -6,7 +6,6 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/admission"
 	"countersign/api/internal/exchange"
 	"countersign/internal/web/problem"
 )
@@ -16,7 +15,7 @@ func (s *Server) limitConcurrency(next echo.HandlerFunc) echo.HandlerFunc {
 	return func(c echo.Context) error {
 		ctx := c.Request().Context()
 		x := exchange.Of(ctx)
-		who, limit := x.Principal(), cmp.Or(x.Caller.Limits.Submitting, admission.DefaultLimit)
+		who, limit := x.Principal(), cmp.Or(x.Caller.Limits.Submitting, defaultSubmitting)
 		if !s.submitting.Acquire(ctx, who, limit) {
 			return problem.New(problem.Overloaded, "too many submits are waiting, because at most %d are handled at once (the caller's limits.submitting); "+
 				"nothing was done, try again", limit).RetryAfter(time.Second)

@@ -13,7 +13,6 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/admission"
 	"countersign/api/internal/exchange"
 	"countersign/api/internal/proxy"
 	"countersign/api/internal/stream"
@@ -158,7 +157,7 @@ type Server struct {
 	logStopped     func() bool
 	failedLogins   authFailureLog
 	limiter        *ratelimit.Limiter[bucket]
-	submitting     admission.Limiter
+	submitting     submitSlots
 	bodies         exchange.Bodies
 	heartbeat      time.Duration
 	streamWrite    time.Duration

@@ -15,7 +15,6 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/call/callcheck"
-	"countersign/internal/call/unsupported"
 	"countersign/internal/text/plural"
 	"countersign/internal/web/problem"
 	"countersign/policy"
@@ -51,7 +50,7 @@ func compareHeaders(a, b approvals.Header) int { return strings.Compare(a.Name, 
 // CheckSendable refuses a call that cannot be sent as it is. The error lists the items already
 // found, then those found here. Written has the header names as the caller spelled them.
 func (g *Gate) CheckSendable(upstream policy.Upstream, call approvals.Call, items []problem.Item, written map[string]string) error {
-	if why := unsupported.Feature(upstream.Preset, call); why != "" {
+	if why := callcheck.Unsupported(upstream.Preset, call); why != "" {
 		return problem.Unsupported(why)
 	}
 	if limit := upstream.MaxBody; limit > 0 && int64(len(call.Body)) > limit {

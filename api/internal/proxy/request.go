@@ -11,8 +11,8 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/call/callcheck"
 	"countersign/internal/call/preset"
-	"countersign/internal/call/unsupported"
 	"countersign/internal/gate"
 	"countersign/internal/web/problem"
 	"countersign/policy"
@@ -57,7 +57,7 @@ func (h *Handler) readRequest(c echo.Context, x *exchange.Exchange) (plannedCall
 	if err != nil {
 		return plannedCall{}, err
 	}
-	if why := unsupported.SensitiveStream(upstream.Preset, call, request.Plan, upstream.Timeout); why != "" {
+	if why := callcheck.UnsupportedStream(upstream.Preset, call, request.Plan, upstream.Timeout); why != "" {
 		return plannedCall{}, problem.Unsupported(why)
 	}
 	return plannedCall{request: request, upstream: upstream, wait: wait}, nil

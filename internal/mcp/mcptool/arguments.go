@@ -9,8 +9,7 @@ import (
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
-	"countersign/internal/openapi/schemanull"
-	"countersign/internal/openapi/schemapattern"
+	"countersign/internal/openapi/schemacheck"
 	"countersign/internal/text/boundedjson"
 	"countersign/internal/text/jsonedit"
 )
@@ -45,7 +44,7 @@ func WithoutNulls(definition json.RawMessage, arguments []byte) ([]byte, error) 
 		return arguments, nil
 	}
 	value, wrong := validateArguments(definition, arguments)
-	return jsonedit.WithoutMembers(arguments, schemanull.Rejected(wrong, value))
+	return jsonedit.WithoutMembers(arguments, schemacheck.RejectedNulls(wrong, value))
 }
 
 // validateArguments returns the decoded arguments, and a failure if they certainly do not fit the schema.
@@ -118,7 +117,7 @@ func (v *validation) validate(schema *jsonschema.Schema, value any) (wrong *json
 }
 
 func (v *validation) pattern(text string) (jsonschema.Regexp, error) {
-	if compiled, err := schemapattern.Compile(text); err == nil {
+	if compiled, err := schemacheck.CompilePattern(text); err == nil {
 		return compiled, nil
 	}
 	return unknownPattern{v, text}, nil

@@ -13,8 +13,7 @@ import (
 	"golang.org/x/text/language"
 	"golang.org/x/text/message"
 
-	"countersign/internal/openapi/schemanull"
-	"countersign/internal/openapi/schemapattern"
+	"countersign/internal/openapi/schemacheck"
 	"countersign/internal/text/jsonedit"
 )
 
@@ -32,7 +31,7 @@ func newChecker(text json.RawMessage) checker {
 		const address = "urn:countersign:arguments"
 		var s any // its numbers are rounded like those of the values
 		c := jsonschema.NewCompiler()
-		c.UseRegexpEngine(func(source string) (jsonschema.Regexp, error) { return schemapattern.Compile(source) })
+		c.UseRegexpEngine(func(source string) (jsonschema.Regexp, error) { return schemacheck.CompilePattern(source) })
 		c.UseLoader(jsonschema.SchemeURLLoader{})
 		if err := errors.Join(json.Unmarshal(text, &s), c.AddResource(address, s)); err != nil {
 			return nil, err
@@ -57,7 +56,7 @@ func (c checker) check(raw json.RawMessage, name string, omitNulls bool) (json.R
 	if !ok {
 		return raw, err
 	}
-	if nulls := schemanull.Rejected(invalid, value); omitNulls && len(nulls) > 0 {
+	if nulls := schemacheck.RejectedNulls(invalid, value); omitNulls && len(nulls) > 0 {
 		if raw, err = jsonedit.WithoutMembers(raw, nulls); err != nil {
 			return nil, err
 		}

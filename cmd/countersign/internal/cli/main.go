@@ -17,7 +17,6 @@ import (
 	"github.com/alecthomas/kong"
 	"github.com/lmittmann/tint"
 
-	"countersign/cmd/countersign/internal/lograte"
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/internal/postgres/pgurl"
@@ -222,7 +221,7 @@ func (f logFlags) logger(env environment) (*slog.Logger, error) {
 		return nil, usageError{fmt.Errorf("--log-format: %q is neither text nor json", format)}
 	}
 	if level > slog.LevelDebug {
-		handler = lograte.Limit(handler)
+		handler = limitRepeats(handler)
 	}
 	return slog.New(telemetry.Traced(handler)), nil
 }

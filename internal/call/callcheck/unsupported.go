@@ -1,7 +1,4 @@
-// Package unsupported recognises features of usual clients that cannot work through the gate. Refusing their first request
-// by name spares approvers a card for a call that would fail anyway. This is no security boundary: a call that is not
-// recognised goes to the rules as usual.
-package unsupported
+package callcheck
 
 import (
 	"net/http"
@@ -25,8 +22,10 @@ var podStreamCommands = map[string]string{
 	"exec": "kubectl exec and kubectl cp are", "attach": "kubectl attach is", "portforward": "kubectl port-forward is",
 }
 
-// Feature says which unsupported feature a call belongs to, and what to do instead. It returns "" for any other call.
-func Feature(preset string, call approvals.Call) string {
+// Unsupported says which unsupported feature a call belongs to, and what to do instead. It returns "" for any other call.
+// Refusing a client's first request by name spares approvers a card for a call that would fail anyway. This is no security
+// boundary: a call that is not recognised goes to the rules as usual.
+func Unsupported(preset string, call approvals.Call) string {
 	if lfsPath.MatchString(call.Path) {
 		return "Git LFS is not supported, because its files do not pass through Countersign. " +
 			"Set GIT_LFS_SKIP_SMUDGE=1 to clone without them, or point lfs.url at the server itself"
@@ -37,9 +36,9 @@ func Feature(preset string, call approvals.Call) string {
 	return ""
 }
 
-// SensitiveStream says why a call cannot be made under its plan, or returns "". A sensitive rule stores the whole response
+// UnsupportedStream says why a call cannot be made under its plan, or returns "". A sensitive rule stores the whole response
 // before the client gets any of it, so a stream must end within the upstream's timeout.
-func SensitiveStream(preset string, call approvals.Call, plan approvals.Plan, timeout time.Duration) string {
+func UnsupportedStream(preset string, call approvals.Call, plan approvals.Plan, timeout time.Duration) string {
 	if preset != "kubernetes" || call.Method != http.MethodGet || !plan.Sensitive || plan.Action == approvals.ActionDeny {
 		return ""
 	}

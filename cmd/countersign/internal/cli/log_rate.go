@@ -1,5 +1,4 @@
-// Package lograte keeps one cause from flooding the log.
-package lograte
+package cli
 
 import (
 	"context"
@@ -21,19 +20,19 @@ const (
 	maxCauses, maxCause = 1024, 1024
 )
 
-// Limit returns a handler that leaves out the repeats of a warning or an error. A line repeats another if it has the same
+// limitRepeats returns a handler that leaves out the repeats of a warning or an error. A line repeats another if it has the same
 // message and the same error or code. The next line of that cause counts the repeats in its field suppressed.
-func Limit(next slog.Handler) slog.Handler {
-	return handler{Handler: next, history: &history{causes: lru.New[string, *cause](maxCauses)}}
+func limitRepeats(next slog.Handler) slog.Handler {
+	return repeatHandler{Handler: next, history: &logHistory{causes: lru.New[string, *cause](maxCauses)}}
 }
 
-type handler struct {
+type repeatHandler struct {
 	slog.Handler
-	history *history
+	history *logHistory
 }
 
 // Handle implements [slog.Handler].
-func (h handler) Handle(ctx context.Context, r slog.Record) error {
+func (h repeatHandler) Handle(ctx context.Context, r slog.Record) error {
 	if r.Level < slog.LevelWarn {
 		return h.Handler.Handle(ctx, r)
 	}
@@ -51,13 +50,13 @@ func (h handler) Handle(ctx context.Context, r slog.Record) error {
 }
 
 // WithAttrs implements [slog.Handler].
-func (h handler) WithAttrs(attrs []slog.Attr) slog.Handler {
-	return handler{h.Handler.WithAttrs(attrs), h.history}
+func (h repeatHandler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return repeatHandler{h.Handler.WithAttrs(attrs), h.history}
 }
 
 // WithGroup implements [slog.Handler].
-func (h handler) WithGroup(name string) slog.Handler {
-	return handler{h.Handler.WithGroup(name), h.history}
+func (h repeatHandler) WithGroup(name string) slog.Handler {
+	return repeatHandler{h.Handler.WithGroup(name), h.history}
 }
 
 // varying matches the ids, ports and durations in an error. It leaves statuses, which have three digits.
@@ -85,8 +84,8 @@ func causeOf(r slog.Record) (key string, first int) {
 	return r.Message + where + why, first
 }
 
-// history has the recent causes.
-type history struct {
+// logHistory has the recent causes.
+type logHistory struct {
 	mu     sync.Mutex
 	causes lru.Cache[string, *cause]
 }
@@ -97,7 +96,7 @@ type cause struct {
 }
 
 // admit reports whether a line is logged, and how many of its cause were left out since the last.
-func (h *history) admit(key string, first int, now time.Time) (suppressed int, logged bool) {
+func (h *logHistory) admit(key string, first int, now time.Time) (suppressed int, logged bool) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	c, known := h.causes.Get(key)

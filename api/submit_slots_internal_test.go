@@ -1,4 +1,4 @@
-package admission_test
+package api
 
 import (
 	"context"
@@ -8,12 +8,11 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/api/internal/admission"
 	"countersign/internal/deadline"
 )
 
 // enqueue starts n requests and returns once they all wait or have returned.
-func enqueue(ctx context.Context, l *admission.Limiter, n, limit int) chan bool {
+func enqueue(ctx context.Context, l *submitSlots, n, limit int) chan bool {
 	results := make(chan bool, n)
 	for range n {
 		go func() { results <- l.Acquire(ctx, "busy", limit) }()
@@ -25,9 +24,9 @@ func enqueue(ctx context.Context, l *admission.Limiter, n, limit int) chan bool 
 func TestFullQueueRefusesOnlyThatCaller(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		var l admission.Limiter
+		var l submitSlots
 		require.Len(t, enqueue(t.Context(), &l, 2, 2), 2)
-		results := enqueue(t.Context(), &l, admission.QueueLength+1, 2)
+		results := enqueue(t.Context(), &l, submitQueueLength+1, 2)
 		require.Len(t, results, 1)
 		require.False(t, <-results, "the request beyond the queue is refused at once")
 		require.True(t, l.Acquire(t.Context(), "other", 2))
@@ -36,7 +35,7 @@ func TestFullQueueRefusesOnlyThatCaller(t *testing.T) {
 		synctest.Wait()
 		require.Len(t, results, 1)
 		require.True(t, <-results, "the slot goes to a waiting request")
-		for range admission.QueueLength - 1 {
+		for range submitQueueLength - 1 {
 			require.False(t, <-results, "the others time out")
 		}
 	})
@@ -45,7 +44,7 @@ func TestFullQueueRefusesOnlyThatCaller(t *testing.T) {
 func TestCancelledRequestTakesNoSlot(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		var l admission.Limiter
+		var l submitSlots
 		require.True(t, l.Acquire(t.Context(), "busy", 1))
 		ctx, cancel := context.WithCancel(t.Context())
 		results := enqueue(ctx, &l, 1, 1)
@@ -59,7 +58,7 @@ func TestCancelledRequestTakesNoSlot(t *testing.T) {
 func TestLoweredLimitAppliesAsSlotsAreReleased(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		var l admission.Limiter
+		var l submitSlots
 		require.Len(t, enqueue(t.Context(), &l, 2, 2), 2)
 		results := enqueue(t.Context(), &l, 1, 1)
 		l.Release("busy")
@@ -72,19 +71,19 @@ func TestLoweredLimitAppliesAsSlotsAreReleased(t *testing.T) {
 
 func TestFloodingCallerGetsFewerSlotsOnlyBesideAnother(t *testing.T) {
 	t.Parallel()
-	const limit = admission.DefaultLimit
+	const limit = defaultSubmitting
 	for name, c := range map[string]struct {
 		otherAgo       time.Duration
 		waiting, slots int
 	}{
-		"flood beside another caller": {time.Second, admission.QueueLength + 1, admission.FloodLimit},
-		"flood alone":                 {admission.ActiveFor, admission.QueueLength + 1, limit},
-		"burst that fits the queue":   {time.Second, admission.QueueLength, limit},
+		"flood beside another caller": {time.Second, submitQueueLength + 1, floodLimit},
+		"flood alone":                 {activeFor, submitQueueLength + 1, limit},
+		"burst that fits the queue":   {time.Second, submitQueueLength, limit},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			synctest.Test(t, func(t *testing.T) {
-				var l admission.Limiter
+				var l submitSlots
 				require.True(t, l.Acquire(t.Context(), "other", limit))
 				time.Sleep(c.otherAgo) //nolint:forbidigo // the bubble's clock
 				require.Len(t, enqueue(t.Context(), &l, limit, limit), limit)
@@ -96,7 +95,7 @@ func TestFloodingCallerGetsFewerSlotsOnlyBesideAnother(t *testing.T) {
 				synctest.Wait()
 				require.Len(t, results, refused+c.slots)
 
-				time.Sleep(deadline.Of(admission.MaxWait)) //nolint:forbidigo // the bubble's clock
+				time.Sleep(deadline.Of(submitQueueWait)) //nolint:forbidigo // the bubble's clock
 				synctest.Wait()
 				require.Len(t, enqueue(t.Context(), &l, limit-c.slots, limit), limit-c.slots, "an empty queue ends the flood")
 			})

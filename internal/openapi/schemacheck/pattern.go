@@ -1,5 +1,5 @@
-// Package schemapattern compiles the patterns of JSON Schema, which are written for ECMAScript.
-package schemapattern
+// Package schemacheck adapts the validation of JSON Schema to what documents and models really write.
+package schemacheck
 
 import "regexp"
 
@@ -24,8 +24,8 @@ type Pattern struct {
 // String returns the pattern as it was written.
 func (p Pattern) String() string { return p.source }
 
-// Compile accepts the syntax of RE2, but \s and \S know Unicode's spaces.
-func Compile(source string) (Pattern, error) {
+// CompilePattern accepts the syntax of RE2, but \s and \S know Unicode's spaces.
+func CompilePattern(source string) (Pattern, error) {
 	if _, err := regexp.Compile(source); err != nil {
 		return Pattern{}, err
 	}

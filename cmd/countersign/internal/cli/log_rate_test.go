@@ -1,4 +1,4 @@
-package lograte
+package cli
 
 import (
 	"fmt"
@@ -13,7 +13,7 @@ import (
 func TestOneCauseDoesNotFloodTheLog(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
-	h, at := Limit(slog.NewTextHandler(&out, nil)), time.Date(2026, 12, 1, 9, 0, 0, 0, time.UTC)
+	h, at := limitRepeats(slog.NewTextHandler(&out, nil)), time.Date(2026, 12, 1, 9, 0, 0, 0, time.UTC)
 	write := func(n int, level slog.Level, attrs func(i int) []any) string {
 		out.Reset()
 		for i := range n {

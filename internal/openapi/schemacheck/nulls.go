@@ -1,8 +1,4 @@
-// Package schemanull finds the members of a JSON value whose null stands for "absent". Many hosts and models write null
-// for every optional argument that they do not use.
-//
-// A null that the schema allows has a meaning of its own, such as "clear this field", so it is never reported.
-package schemanull
+package schemacheck
 
 import (
 	"slices"
@@ -15,10 +11,13 @@ import (
 	"countersign/internal/text/jsonedit"
 )
 
-// Rejected returns the null properties that a failed validation of value complains about. Of alternative schemas, it
+// RejectedNulls returns the null properties that a failed validation of value complains about. Of alternative schemas, it
 // follows the one that comes closest to accepting the value. Validate the value again without these properties, because
 // one may be required.
-func Rejected(failure *jsonschema.ValidationError, value any) []jsonedit.Path {
+//
+// Many hosts and models write null for every optional argument that they do not use. A null that the schema allows has a
+// meaning of its own, such as "clear this field", so it is never reported.
+func RejectedNulls(failure *jsonschema.ValidationError, value any) []jsonedit.Path {
 	if failure == nil {
 		return nil
 	}
