@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"countersign/approvals"
 	"countersign/audit"
@@ -43,8 +42,7 @@ func (l *Log) AddCheckpoint(ctx context.Context, prev int64, c audit.Checkpoint,
 	_, err := l.pool.Exec(ctx, `INSERT INTO audit_checkpoints (size, prev_size, root, note, at)
 		VALUES ($1, $2, $3, $4, greatest(clock_timestamp(), (SELECT at FROM audit_checkpoints WHERE size = $2)))`,
 		c.Size, prev, c.Root[:], note)
-	var pgErr *pgconn.PgError
-	if errors.As(err, &pgErr) && pgErr.Code == "23505" {
+	if pg.HasCode(err, pg.UniqueViolation) {
 		return ErrNotNext
 	}
 	return pg.Classify(err)
@@ -74,12 +72,7 @@ func (l *Log) Certify(ctx context.Context, key audit.PublicKey, certificate stri
 
 // Continuations returns, in order, the notes that continued the log under a new origin.
 func (l *Log) Continuations(ctx context.Context) ([]string, error) {
-	rows, err := l.pool.Query(ctx, `SELECT note FROM audit_continuations ORDER BY length(origin), origin`)
-	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("read continuations: %w", err))
-	}
-	out, err := pgx.CollectRows(rows, pgx.RowTo[string])
-	return out, pg.Classify(err)
+	return pg.All(ctx, l.pool, "read continuations", pgx.RowTo[string], `SELECT note FROM audit_continuations ORDER BY length(origin), origin`)
 }
 
 // Continue continues the log under a new origin, and clears the hold on upstream calls.

@@ -69,8 +69,7 @@ func (l *Log) Integrate(ctx context.Context, keys audit.Keyring, limit int) (don
 	})
 	if err != nil {
 		done = 0
-		var pgErr *pgconn.PgError
-		if errors.As(err, &pgErr) && pgErr.Code == "23505" {
+		if pgErr, ok := errors.AsType[*pgconn.PgError](err); ok && pgErr.Code == pg.UniqueViolation {
 			return 0, fmt.Errorf("%w: a pending event is already in the log: %s", audit.ErrTree, pgErr.Detail)
 		}
 		if errors.Is(err, audit.ErrTree) || errors.Is(err, ErrTurnTaken) {

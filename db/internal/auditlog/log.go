@@ -101,7 +101,7 @@ func (l *Log) Compared(ctx context.Context) error {
 func (l *Log) Troubles(ctx context.Context) ([]Trouble, error) { return troubles(ctx, l.pool) }
 
 func troubles(ctx context.Context, q pg.Querier) ([]Trouble, error) {
-	rows, err := q.Query(ctx, `WITH status AS MATERIALIZED (
+	return pg.All(ctx, q, "read the status of the audit log", pgx.RowToStructByPos[Trouble], `WITH status AS MATERIALIZED (
 			SELECT part, red_since, coalesce(reason, '') AS reason, coalesce(held, false) AS held,
 				greatest(passed_at, pg_postmaster_start_time()) AS heard_at,
 				part = 'signer' AND held IS NOT TRUE AND `+CallsBlocked+` AS blocked,
@@ -113,11 +113,6 @@ func troubles(ctx context.Context, q pg.Querier) ([]Trouble, error) {
 			ELSE reason END, held, blocked OR overdue
 		FROM (SELECT *, not_compared AND heard_at < clock_timestamp() - `+compareGrace+` AS overdue FROM status) s
 		WHERE red_since IS NOT NULL OR blocked OR overdue ORDER BY part`)
-	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("read the status of the audit log: %w", err))
-	}
-	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Trouble])
-	return out, pg.Classify(err)
 }
 
 // LogTroubles is [Log.Troubles] for the service.
@@ -134,14 +129,10 @@ func ReadTiles(ctx context.Context, q pg.Querier, ids []audit.TileID) ([]audit.T
 	for i, id := range ids {
 		levels[i], numbers[i] = id.Level, id.N
 	}
-	rows, err := q.Query(ctx, `SELECT coalesce(t.hashes, '') FROM unnest($1::int[], $2::bigint[]) WITH ORDINALITY AS u(level, n, place)
+	hashes, err := pg.All(ctx, q, "read tiles", pgx.RowTo[[]byte], `SELECT coalesce(t.hashes, '') FROM unnest($1::int[], $2::bigint[]) WITH ORDINALITY AS u(level, n, place)
 		LEFT JOIN audit_tiles t ON t.level = u.level AND t.n = u.n ORDER BY u.place`, levels, numbers)
 	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("read tiles: %w", err))
-	}
-	hashes, err := pgx.CollectRows(rows, pgx.RowTo[[]byte])
-	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("read tiles: %w", err))
+		return nil, err
 	}
 	out := make([]audit.Tile, len(ids))
 	for i := range ids {
@@ -158,13 +149,9 @@ func (l *Log) Size(ctx context.Context) (size int64, err error) {
 
 // Keys returns the event keys that the log's key has certified.
 func (l *Log) Keys(ctx context.Context, log audit.PublicKey) ([]audit.PublicKey, error) {
-	rows, err := l.pool.Query(ctx, `SELECT certificate FROM audit_keys`)
+	certificates, err := pg.All(ctx, l.pool, "read the event keys", pgx.RowTo[string], `SELECT certificate FROM audit_keys`)
 	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("read the event keys: %w", err))
-	}
-	certificates, err := pgx.CollectRows(rows, pgx.RowTo[string])
-	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("read the event keys: %w", err))
+		return nil, err
 	}
 	var out []audit.PublicKey
 	for _, text := range certificates {

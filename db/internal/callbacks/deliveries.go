@@ -129,30 +129,20 @@ type DeliveryFilter struct {
 
 // Deliveries lists deliveries without their payloads. It sorts by message id, which starts with the creation time.
 func (s *Store) Deliveries(ctx context.Context, f DeliveryFilter) ([]Delivery, error) {
-	rows, err := s.pool.Query(ctx, `SELECT `+deliveryColumns+fromDeliveries+`
+	return pg.All(ctx, s.pool, "list deliveries", scanDelivery, `SELECT `+deliveryColumns+fromDeliveries+`
 		WHERE ($1 = '' OR t.caller = $1) AND ($2 = '' OR d.endpoint_id = $2) AND ($3 = '' OR d.ticket_id = $3) AND ($4 = '' OR d.state = $4)
 		AND d.created_at >= coalesce($5::timestamptz, '-infinity') -- deliveries_since is only for those who ask by time
 		AND ($6::timestamptz IS NULL OR d.created_at < $6)
 		AND d.message_id < coalesce(nullif($7, ''), 'n') -- behind every id
 		ORDER BY d.message_id DESC LIMIT $8`,
 		f.Caller, f.EndpointID, f.TicketID, string(f.State), pg.Null(f.Since), pg.Null(f.Until), f.After, f.Limit)
-	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("list deliveries: %w", err))
-	}
-	out, err := pgx.CollectRows(rows, scanDelivery)
-	return out, pg.Classify(err)
 }
 
 // RetriedDeliveries lists the newest deliveries that are pending after an attempt or for a failing endpoint, without their payloads.
 func RetriedDeliveries(ctx context.Context, s *Store, limit int) ([]Delivery, error) {
-	rows, err := s.pool.Query(ctx, `SELECT `+deliveryColumns+fromDeliveries+`
+	return pg.All(ctx, s.pool, "list retried deliveries", scanDelivery, `SELECT `+deliveryColumns+fromDeliveries+`
 		WHERE d.state = 'pending' AND (d.attempts > 0 OR d.endpoint_id IN (SELECT id FROM callback_endpoints WHERE failing_since IS NOT NULL))
 		ORDER BY d.created_at DESC, d.message_id DESC LIMIT $1`, limit)
-	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("list retried deliveries: %w", err))
-	}
-	out, err := pgx.CollectRows(rows, scanDelivery)
-	return out, pg.Classify(err)
 }
 
 // Attempt is one try to send a delivery, and its result.
@@ -179,14 +169,9 @@ const fieldSnippet = "snippet"
 
 // Attempts lists the attempts of a message in order. The list is empty if the message does not exist.
 func (s *Store) Attempts(ctx context.Context, messageID string) ([]Attempt, error) {
-	rows, err := s.pool.Query(ctx, `SELECT a.ticket_id, a.seq, a.number, a.at, a.trigger, a.status, a.error, a.class, a.address, a.duration_ms,
+	return pg.All(ctx, s.pool, "list attempts", s.scanAttempt, `SELECT a.ticket_id, a.seq, a.number, a.at, a.trigger, a.status, a.error, a.class, a.address, a.duration_ms,
 		coalesce(a.dns_ms, 0), coalesce(a.connect_ms, 0), coalesce(a.tls_ms, 0), coalesce(a.first_byte_ms, 0), a.next_at, a.snippet,
 		`+encryption.KeyOf+fromDeliveries+`JOIN delivery_attempts a ON (a.ticket_id, a.seq) = (d.ticket_id, d.seq) WHERE d.message_id = $1 ORDER BY a.number`, messageID)
-	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("list attempts: %w", err))
-	}
-	out, err := pgx.CollectRows(rows, s.scanAttempt)
-	return out, pg.Classify(err)
 }
 
 func (s *Store) scanAttempt(r pgx.CollectableRow) (Attempt, error) {

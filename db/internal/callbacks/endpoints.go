@@ -163,12 +163,7 @@ func (s *Store) Endpoints(ctx context.Context, f EndpointFilter) ([]Endpoint, er
 }
 
 func (s *Store) endpoints(ctx context.Context, which string, args ...any) ([]Endpoint, error) {
-	rows, err := s.pool.Query(ctx, `SELECT `+endpointColumns+` FROM callback_endpoints e `+which, args...)
-	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("list endpoints: %w", err))
-	}
-	out, err := pgx.CollectRows(rows, scanEndpoint)
-	return out, pg.Classify(err)
+	return pg.All(ctx, s.pool, "list endpoints", scanEndpoint, `SELECT `+endpointColumns+` FROM callback_endpoints e `+which, args...)
 }
 
 // EndpointStats has an endpoint's current backlog, and its totals since a given time.

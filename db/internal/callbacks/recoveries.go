@@ -87,12 +87,7 @@ func (s *Store) BeginRecovery(ctx context.Context, r Recovery) (Recovery, error)
 
 // Recovery reads a recovery. It returns CodeNotFound if there is none. Finished ones are deleted after a month.
 func (s *Store) Recovery(ctx context.Context, id string) (Recovery, error) {
-	rows, err := s.pool.Query(ctx, `SELECT `+recoveryColumns+` FROM recoveries WHERE id = $1`, id)
-	if err != nil {
-		return Recovery{}, pg.Classify(fmt.Errorf("read recovery %s: %w", id, err))
-	}
-	r, err := pgx.CollectExactlyOneRow(rows, scanRecovery)
-	return r, pg.Classify(err)
+	return pg.One(ctx, s.pool, "read recovery "+id, scanRecovery, `SELECT `+recoveryColumns+` FROM recoveries WHERE id = $1`, id)
 }
 
 // RecoverOn processes one batch of each unfinished recovery, so a large one does not delay the others. It reports
@@ -117,12 +112,7 @@ func (s *Store) RecoverOn(ctx context.Context) (more bool, err error) {
 }
 
 func (s *Store) unfinishedRecoveries(ctx context.Context) ([]Recovery, error) {
-	rows, err := s.pool.Query(ctx, `SELECT `+recoveryColumns+` FROM recoveries WHERE finished_at IS NULL ORDER BY id LIMIT 100`)
-	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("list recoveries: %w", err))
-	}
-	out, err := pgx.CollectRows(rows, scanRecovery)
-	return out, pg.Classify(err)
+	return pg.All(ctx, s.pool, "list recoveries", scanRecovery, `SELECT `+recoveryColumns+` FROM recoveries WHERE finished_at IS NULL ORDER BY id LIMIT 100`)
 }
 
 // recoverNextBatch redelivers the next batch, newest first. It ends the recovery after the last batch.

@@ -37,7 +37,7 @@ func (s *Store) WaitingDeliveries(ctx context.Context, grace time.Duration, limi
 			ids, slots = append(ids, o.endpoint.ID), append(slots, n)
 		}
 	}
-	rows, err := s.pool.Query(ctx, `SELECT ticket_id, seq FROM (
+	return pg.All(ctx, s.pool, "list waiting deliveries", pgx.RowToStructByPos[Waiting], `SELECT ticket_id, seq FROM (
 			SELECT d.ticket_id, d.seq, d.next_attempt_at, row_number() OVER (PARTITION BY r.id ORDER BY d.next_attempt_at) AS turn
 			FROM unnest($2::text[], $3::integer[]) AS r(id, room)
 			CROSS JOIN LATERAL (SELECT * FROM deliveries d WHERE d.endpoint_id = r.id AND `+dueUnclaimed+` ORDER BY d.next_attempt_at LIMIT r.room) d
@@ -45,11 +45,6 @@ func (s *Store) WaitingDeliveries(ctx context.Context, grace time.Duration, limi
 			(SELECT d.ticket_id, d.seq, d.next_attempt_at, row_number() OVER (ORDER BY d.next_attempt_at)
 			FROM deliveries d WHERE d.endpoint_id IS NULL AND `+dueUnclaimed+` ORDER BY d.next_attempt_at LIMIT $4) -- older ones
 		) w ORDER BY turn, next_attempt_at LIMIT $4`, grace, ids, slots, limit)
-	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("list waiting deliveries: %w", err))
-	}
-	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Waiting])
-	return out, pg.Classify(err)
 }
 
 // minFailingSample is the smallest sample of failing endpoints.
@@ -68,13 +63,8 @@ func sampleFailing(backlogged []backloggedEndpoint) []backloggedEndpoint {
 // DueAt lists up to n unclaimed due deliveries of an endpoint, longest-due first. It does not check whether the
 // endpoint accepts them; ClaimDelivery does.
 func (s *Store) DueAt(ctx context.Context, endpointID string, n int) ([]Waiting, error) {
-	rows, err := s.pool.Query(ctx, `SELECT ticket_id, seq FROM deliveries d WHERE endpoint_id = $2 AND `+dueUnclaimed+`
+	return pg.All(ctx, s.pool, "list the due deliveries of "+endpointID, pgx.RowToStructByPos[Waiting], `SELECT ticket_id, seq FROM deliveries d WHERE endpoint_id = $2 AND `+dueUnclaimed+`
 		ORDER BY next_attempt_at LIMIT $3`, time.Duration(0), endpointID, n)
-	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("list the due deliveries of %s: %w", endpointID, err))
-	}
-	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Waiting])
-	return out, pg.Classify(err)
 }
 
 // dueUnclaimed matches a delivery d that is unclaimed and has been due for longer than $1. It uses statement_timestamp,

@@ -2,7 +2,6 @@ package execution
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -33,12 +32,7 @@ type Beat struct {
 
 // Heartbeats lists the latest heartbeat of each worker that is neither retired nor dismissed.
 func (s *Store) Heartbeats(ctx context.Context) ([]Beat, error) {
-	rows, err := s.pool.Query(ctx, `SELECT id, heartbeat_at, clock_timestamp() - heartbeat_at FROM workers ORDER BY id`)
-	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("list heartbeats: %w", err))
-	}
-	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Beat])
-	return out, pg.Classify(err)
+	return pg.All(ctx, s.pool, "list heartbeats", pgx.RowToStructByPos[Beat], `SELECT id, heartbeat_at, clock_timestamp() - heartbeat_at FROM workers ORDER BY id`)
 }
 
 // Dismiss deletes a worker that stopped sending heartbeats, so that the sweepers release its claims. If last is not its

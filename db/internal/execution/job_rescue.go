@@ -2,7 +2,6 @@ package execution
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -19,25 +18,15 @@ type Claim struct {
 
 // Orphans lists claims whose worker was retired or dismissed, or never sent a heartbeat.
 func (s *Store) Orphans(ctx context.Context, limit int) ([]Claim, error) {
-	rows, err := s.pool.Query(ctx, `SELECT t.id, t.epoch FROM tickets t LEFT JOIN workers w ON w.id = t.claimed_by
+	return pg.All(ctx, s.pool, "list orphans", pgx.RowToStructByPos[Claim], `SELECT t.id, t.epoch FROM tickets t LEFT JOIN workers w ON w.id = t.claimed_by
 		WHERE t.state IN ('approved', 'executing') AND t.claimed_by IS NOT NULL AND w.id IS NULL AND NOT `+RunAlive("'0'")+`
 		ORDER BY t.updated_at LIMIT $1`, limit)
-	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("list orphans: %w", err))
-	}
-	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Claim])
-	return out, pg.Classify(err)
 }
 
 // ClaimsOf lists the claims a worker holds.
 func (s *Store) ClaimsOf(ctx context.Context, worker string) ([]Claim, error) {
-	rows, err := s.pool.Query(ctx, `SELECT id, epoch FROM tickets
+	return pg.All(ctx, s.pool, "list claims", pgx.RowToStructByPos[Claim], `SELECT id, epoch FROM tickets
 		WHERE state IN ('approved', 'executing') AND claimed_by = $1 ORDER BY updated_at`, worker)
-	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("list claims: %w", err))
-	}
-	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Claim])
-	return out, pg.Classify(err)
 }
 
 // RescueJobs requeues running jobs and returns their number. It takes all jobs whose worker is gone, and jobs of the

@@ -2,7 +2,6 @@ package execution
 
 import (
 	"context"
-	"fmt"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -65,14 +64,9 @@ func (s *Store) Processes(ctx context.Context) ([]Process, error) { return Proce
 
 // Processes is [Store.Processes] without a Store.
 func Processes(ctx context.Context, pool *pgxpool.Pool) ([]Process, error) {
-	rows, err := pool.Query(ctx, `SELECT id, host, pid, version, works, config, config_at, started_at, seen_at,
+	return pg.All(ctx, pool, "list processes", pgx.RowToStructByPos[Process], `SELECT id, host, pid, version, works, config, config_at, started_at, seen_at,
 			CASE WHEN starts_with(accounts, config) THEN accounts ELSE '' END FROM processes
 		WHERE seen_at > clock_timestamp() - $1::interval ORDER BY started_at, id`, ProcessSeen)
-	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("list processes: %w", err))
-	}
-	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Process])
-	return out, pg.Classify(err)
 }
 
 const newerConfigs = `WITH c AS (SELECT config, min(config_at) AS since FROM processes WHERE seen_at > clock_timestamp() - $2::interval GROUP BY config)
@@ -81,12 +75,7 @@ const newerConfigs = `WITH c AS (SELECT config, min(config_at) AS since FROM pro
 // NewerConfigs lists the digests of the configurations that running processes first loaded after config. If there are
 // any, a process that still has config is out of date.
 func (s *Store) NewerConfigs(ctx context.Context, config string) ([]string, error) {
-	rows, err := s.pool.Query(ctx, newerConfigs, config, ProcessSeen)
-	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("list newer configurations: %w", err))
-	}
-	out, err := pgx.CollectRows(rows, pgx.RowTo[string])
-	return out, pg.Classify(err)
+	return pg.All(ctx, s.pool, "list newer configurations", pgx.RowTo[string], newerConfigs, config, ProcessSeen)
 }
 
 // Differ reports whether the processes have different configurations.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5"
@@ -59,11 +60,24 @@ func Classify(err error) error {
 	return err
 }
 
-// NotMigrated reports whether err means that a table is missing or that the role may not access it.
-func NotMigrated(err error) bool {
-	var pg *pgconn.PgError
-	return errors.As(err, &pg) && (pg.Code == "42P01" || pg.Code == "42501")
+// The SQLSTATE codes that the store tells apart.
+const (
+	UniqueViolation       = "23505"
+	SerializationFailure  = "40001"
+	Deadlock              = "40P01"
+	InsufficientPrivilege = "42501"
+	UndefinedTable        = "42P01"
+	LockNotAvailable      = "55P03"
+)
+
+// HasCode reports whether Postgres has refused a statement with one of the codes.
+func HasCode(err error, codes ...string) bool {
+	refusal, ok := errors.AsType[*pgconn.PgError](err)
+	return ok && slices.Contains(codes, refusal.Code)
 }
+
+// NotMigrated reports whether err means that a table is missing or that the role may not access it.
+func NotMigrated(err error) bool { return HasCode(err, UndefinedTable, InsufficientPrivilege) }
 
 // Unavailable reports whether err means that the database is unreachable or cannot serve requests.
 func Unavailable(err error) bool {
@@ -74,7 +88,7 @@ func Unavailable(err error) bool {
 	if errors.As(err, &pg) {
 		// A terminated session, a lock or statement timeout (nothing was written), a connection exception, a shutdown,
 		// or exhausted connections or resources.
-		return pg.SeverityUnlocalized == "FATAL" || pg.Code == "55P03" || pg.Code == "57014" || strings.HasPrefix(pg.Code, "08") ||
+		return pg.SeverityUnlocalized == "FATAL" || pg.Code == LockNotAvailable || pg.Code == "57014" || strings.HasPrefix(pg.Code, "08") ||
 			strings.HasPrefix(pg.Code, "57P") || strings.HasPrefix(pg.Code, "53")
 	}
 	var connect *pgconn.ConnectError
@@ -89,8 +103,7 @@ func Unavailable(err error) bool {
 func Retry(ctx context.Context, f func() error) error {
 	for attempt := 1; ; attempt++ {
 		err := f()
-		var pg *pgconn.PgError
-		if attempt == 3 || ctx.Err() != nil || !errors.As(err, &pg) || (pg.Code != "40001" && pg.Code != "40P01") {
+		if attempt == 3 || ctx.Err() != nil || !HasCode(err, SerializationFailure, Deadlock) {
 			return err
 		}
 	}

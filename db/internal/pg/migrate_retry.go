@@ -2,7 +2,6 @@ package pg
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -10,7 +9,6 @@ import (
 
 	"github.com/golang-migrate/migrate/v4"
 	"github.com/golang-migrate/migrate/v4/database"
-	"github.com/jackc/pgx/v5/pgconn"
 )
 
 const (
@@ -23,8 +21,7 @@ const (
 
 // lockConflict reports whether err is a lock timeout or a deadlock. Both roll the transaction back.
 func lockConflict(err error) bool {
-	pg, ok := errors.AsType[*pgconn.PgError](withoutSQL(err))
-	return ok && (pg.Code == "55P03" || pg.Code == "40P01")
+	return HasCode(withoutSQL(err), LockNotAvailable, Deadlock)
 }
 
 // retryLockConflicts repeats attempt while it conflicts with other sessions, such as a backup or the running service.

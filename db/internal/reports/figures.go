@@ -144,12 +144,7 @@ type HeldUp struct {
 
 // HeldUp lists the upstreams and callers that have an open circuit breaker or queued calls.
 func (s *Store) HeldUp(ctx context.Context) ([]HeldUp, error) {
-	rows, err := s.pool.Query(ctx, `SELECT l.name, l.health, coalesce(w.n, 0)
+	return pg.All(ctx, s.pool, "list lanes", pgx.RowToStructByPos[HeldUp], `SELECT l.name, l.health, coalesce(w.n, 0)
 		FROM upstream_lanes l LEFT JOIN (SELECT lane, count(*) AS n FROM lane_waiting GROUP BY lane) w ON w.lane = l.name
 		WHERE w.n > 0 OR l.health ? 'open_until' ORDER BY l.name LIMIT 200`)
-	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("list lanes: %w", err))
-	}
-	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[HeldUp])
-	return out, pg.Classify(err)
 }

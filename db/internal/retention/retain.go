@@ -257,8 +257,7 @@ func dropMonth(ctx context.Context, pool *pgxpool.Pool) (more bool, err error) {
 
 // isLockFailure reports whether err is a lock timeout or a deadlock.
 func isLockFailure(err error) bool {
-	var pg *pgconn.PgError
-	return errors.As(err, &pg) && (pg.Code == "55P03" || pg.Code == "40P01")
+	return pg.HasCode(err, pg.LockNotAvailable, pg.Deadlock)
 }
 
 // asShredder runs a one-row query as [ShredderRole], and then returns to the service's role.
@@ -281,7 +280,7 @@ func retentionError(err error) error {
 		return nil
 	case errors.As(err, &pgErr) && (pgErr.Code == "55000" || pgErr.Code == "22023"): // raised by retain_from
 		return errors.New(pgErr.Message)
-	case errors.As(err, &pgErr) && pgErr.Code == "42501":
+	case pg.HasCode(err, pg.InsufficientPrivilege):
 		return ErrMayNotRetain
 	}
 	return pg.Classify(fmt.Errorf("delete old tickets: %w", err))

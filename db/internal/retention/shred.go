@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"countersign/db/internal/pg"
 	"countersign/db/internal/tickets"
@@ -43,8 +42,7 @@ func destroy(ctx context.Context, tx pgx.Tx, ticketID string) error {
 	b.Queue(`UPDATE idempotency_keys SET fingerprint = sha256(uuid_send(gen_random_uuid())) WHERE ticket_id = $1`, ticketID)
 	b.Queue(`SET LOCAL ROLE ` + pg.AppRole)
 	err := tx.SendBatch(ctx, b).Close()
-	var pg *pgconn.PgError
-	if errors.As(err, &pg) && pg.Code == "42501" {
+	if pg.HasCode(err, pg.InsufficientPrivilege) {
 		return fmt.Errorf("%w: %w", ErrMayNotShred, err)
 	}
 	if err != nil {

@@ -61,18 +61,14 @@ func scanPasskey(r pgx.CollectableRow) (Passkey, error) {
 // Passkeys lists a person's unrevoked passkeys. With person "", it lists all that await confirmation. A passkey with an
 // invalid seal is returned as unconfirmed.
 func (s *Store) Passkeys(ctx context.Context, person string) ([]Passkey, error) {
-	rows, err := s.pool.Query(ctx, `SELECT `+passkeyColumns+` FROM passkeys WHERE revoked_at IS NULL
+	out, err := pg.All(ctx, s.pool, "list passkeys", scanPasskey, `SELECT `+passkeyColumns+` FROM passkeys WHERE revoked_at IS NULL
 		AND (person = $1 OR ($1 = '' AND confirmed_at IS NULL)) ORDER BY created_at, id LIMIT 200`, person)
-	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("list passkeys: %w", err))
-	}
-	out, err := pgx.CollectRows(rows, scanPasskey)
 	for i, k := range out {
 		if !encryption.VerifyOwner(s.box, k.seal, k.sealContext()) {
 			out[i].ConfirmedAt, out[i].ConfirmedBy = time.Time{}, ""
 		}
 	}
-	return out, pg.Classify(err)
+	return out, err
 }
 
 // AddPasskey stores an unconfirmed passkey, and records it with its public key in the audit log.

@@ -113,13 +113,8 @@ func (ses Session) sealContext(random []byte) []string {
 // SessionByToken returns the session with this token hash. It returns CodeNotFound if there is none, or if the session
 // has ended, expired or been unused for idle.
 func (s *Store) SessionByToken(ctx context.Context, hash []byte, idle time.Duration) (Session, error) {
-	rows, err := s.pool.Query(ctx, `SELECT `+sessionColumns+` FROM console_sessions
+	return pg.One(ctx, s.pool, "find session", pgx.RowToStructByPos[Session], `SELECT `+sessionColumns+` FROM console_sessions
 		WHERE token_hash = $1 AND ended_at IS NULL AND expires_at > clock_timestamp() AND seen_at > clock_timestamp() - $2::interval`, hash, idle)
-	if err != nil {
-		return Session{}, pg.Classify(fmt.Errorf("find session: %w", err))
-	}
-	x, err := pgx.CollectExactlyOneRow(rows, pgx.RowToStructByPos[Session])
-	return x, pg.Classify(err)
 }
 
 // TouchSession records that a session is in use. It writes at most once a minute.
@@ -131,14 +126,9 @@ func (s *Store) TouchSession(ctx context.Context, id string) error {
 
 // Sessions lists a person's active sessions, most recently used first.
 func (s *Store) Sessions(ctx context.Context, person string, idle time.Duration) ([]Session, error) {
-	rows, err := s.pool.Query(ctx, `SELECT `+sessionColumns+` FROM console_sessions
+	return pg.All(ctx, s.pool, "list sessions", pgx.RowToStructByPos[Session], `SELECT `+sessionColumns+` FROM console_sessions
 		WHERE person = $1 AND ended_at IS NULL AND expires_at > clock_timestamp() AND seen_at > clock_timestamp() - $2::interval
 		ORDER BY seen_at DESC, id`, person, idle)
-	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("list sessions: %w", err))
-	}
-	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Session])
-	return out, pg.Classify(err)
 }
 
 // EndSessions ends the person's session with this id, or all their sessions if id is "". It records the actor and the

@@ -186,15 +186,11 @@ func scanSlackLink(r pgx.CollectableRow) (SlackLink, error) {
 // SlackLinks lists the links that block a new one, unconfirmed ones first. A link with an invalid seal is returned as
 // unconfirmed.
 func (s *Store) SlackLinks(ctx context.Context) ([]SlackLink, error) {
-	rows, err := s.pool.Query(ctx, `SELECT `+slackLinkColumns+` FROM slack_links WHERE NOT free ORDER BY confirmed_at IS NOT NULL, person`)
-	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("list linked Slack accounts: %w", err))
-	}
-	out, err := pgx.CollectRows(rows, scanSlackLink)
+	out, err := pg.All(ctx, s.pool, "list linked Slack accounts", scanSlackLink, `SELECT `+slackLinkColumns+` FROM slack_links WHERE NOT free ORDER BY confirmed_at IS NOT NULL, person`)
 	for i, l := range out {
 		if !encryption.VerifyOwner(s.box, l.seal, l.sealContext()) {
 			out[i].ConfirmedAt, out[i].ConfirmedBy = time.Time{}, ""
 		}
 	}
-	return out, pg.Classify(err)
+	return out, err
 }

@@ -158,12 +158,7 @@ func (s *Store) CloseBatch(ctx context.Context, handle, failure string) error {
 
 // BatchCards lists the cards of a batch, including the first, oldest ticket first.
 func (s *Store) BatchCards(ctx context.Context, batch string) ([]Card, error) {
-	rows, err := s.pool.Query(ctx, `SELECT `+cardColumns+` FROM cards WHERE batch = $1 AND batch <> '' ORDER BY ticket_id`, batch)
-	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("list the cards of a batch: %w", err))
-	}
-	out, err := pgx.CollectRows(rows, scanCard)
-	return out, pg.Classify(err)
+	return pg.All(ctx, s.pool, "list the cards of a batch", scanCard, `SELECT `+cardColumns+` FROM cards WHERE batch = $1 AND batch <> '' ORDER BY ticket_id`, batch)
 }
 
 // SharedCardShown records that a batch's message includes a shared card. It commits the transition that record returns

@@ -275,22 +275,12 @@ const cardsOf = `WHERE ticket_id = $1 ORDER BY stage, created_at`
 //
 // Deprecated: Countersign no longer calls this method. Use [Store.Messages].
 func (s *Store) Cards(ctx context.Context, ticketID string) ([]Card, error) {
-	rows, err := s.pool.Query(ctx, `SELECT `+cardColumns+` FROM cards `+cardsOf, ticketID)
-	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("list cards: %w", err))
-	}
-	out, err := pgx.CollectRows(rows, scanCard)
-	return out, pg.Classify(err)
+	return pg.All(ctx, s.pool, "list cards", scanCard, `SELECT `+cardColumns+` FROM cards `+cardsOf, ticketID)
 }
 
 // CardByHandle returns the card that a button belongs to, or CodeNotFound for an unknown handle.
 func (s *Store) CardByHandle(ctx context.Context, handle string) (Card, error) {
-	rows, err := s.pool.Query(ctx, `SELECT `+cardColumns+` FROM cards WHERE handle = $1`, handle)
-	if err != nil {
-		return Card{}, pg.Classify(fmt.Errorf("read card: %w", err))
-	}
-	c, err := pgx.CollectExactlyOneRow(rows, scanCard)
-	return c, pg.Classify(err)
+	return pg.One(ctx, s.pool, "read card", scanCard, `SELECT `+cardColumns+` FROM cards WHERE handle = $1`, handle)
 }
 
 // Place is a Slack message that shows a card: the card's own message or a copy.

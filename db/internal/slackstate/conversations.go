@@ -14,14 +14,9 @@ import (
 // OpenCardsIn lists the cards in a conversation that show the current stage of an open ticket, newest ticket first. It
 // finds open tickets through the timer index, which stays small.
 func (s *Store) OpenCardsIn(ctx context.Context, conversation string, limit int) ([]Card, error) {
-	rows, err := s.pool.Query(ctx, `SELECT `+cardColumns+` FROM cards
+	return pg.All(ctx, s.pool, "list open cards in a conversation", scanCard, `SELECT `+cardColumns+` FROM cards
 		WHERE (ticket_id, stage) IN (SELECT id, stage FROM tickets WHERE wake_at IS NOT NULL AND state IN ('pending', 'needs_info'))
 		AND kind = 'card' AND posted_to = $1 ORDER BY ticket_id DESC LIMIT $2`, conversation, limit)
-	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("list open cards in a conversation: %w", err))
-	}
-	out, err := pgx.CollectRows(rows, scanCard)
-	return out, pg.Classify(err)
 }
 
 // maxRecheckedTickets is how many open tickets DoubtCards considers.

@@ -88,14 +88,10 @@ func (s *Store) ForgetHome(ctx context.Context, user string) error {
 // CardsFor lists the posted stage cards of some tickets, and one user's personal cards for them. The result is keyed by
 // ticket, in stage order.
 func (s *Store) CardsFor(ctx context.Context, tickets []string, user string) (map[string][]Card, error) {
-	rows, err := s.pool.Query(ctx, `SELECT `+cardColumns+` FROM cards WHERE ticket_id = ANY($1)
+	all, err := pg.All(ctx, s.pool, "list the cards of tickets", scanCard, `SELECT `+cardColumns+` FROM cards WHERE ticket_id = ANY($1)
 		AND ((kind = 'card' AND ts <> '') OR (kind = 'personal' AND slack_user = $2)) ORDER BY ticket_id, stage, created_at`, tickets, user)
 	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("list the cards of tickets: %w", err))
-	}
-	all, err := pgx.CollectRows(rows, scanCard)
-	if err != nil {
-		return nil, pg.Classify(err)
+		return nil, err
 	}
 	out := make(map[string][]Card, len(tickets))
 	for _, c := range all {

@@ -58,16 +58,12 @@ const inboundLease = 15 * time.Second
 // DueInbound leases unfinished requests that are older than olderThan for 15 seconds, oldest first. It skips those from
 // before a restore stop: the lost database may have counted one and sent its call.
 func (s *Store) DueInbound(ctx context.Context, olderThan time.Duration, limit int) ([]Inbound, error) {
-	rows, err := s.pool.Query(ctx, `UPDATE slack_inbound SET lease_until = clock_timestamp() + $3::interval, attempts = attempts + 1
+	out, err := pg.All(ctx, s.pool, "list unfinished Slack requests", pgx.RowToStructByPos[Inbound], `UPDATE slack_inbound SET lease_until = clock_timestamp() + $3::interval, attempts = attempts + 1
 		WHERE replay_key = ANY (ARRAY(SELECT replay_key FROM slack_inbound
 			WHERE state = 'received' AND at <= clock_timestamp() - $1::interval AND (lease_until IS NULL OR lease_until < clock_timestamp())
 				AND at >= coalesce((SELECT held_since FROM audit_status WHERE part = 'signer'), '-infinity')
 			ORDER BY at LIMIT $2 FOR UPDATE SKIP LOCKED))
 		RETURNING replay_key, kind, transport, body, attempts, at`, olderThan, limit, inboundLease)
-	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("list unfinished Slack requests: %w", err))
-	}
-	out, err := pgx.CollectRows(rows, pgx.RowToStructByPos[Inbound])
 	for i, in := range out {
 		var openErr error
 		if out[i].Body, openErr = s.box.Open(in.Body, in.sealContext()...); openErr != nil {
@@ -76,7 +72,7 @@ func (s *Store) DueInbound(ctx context.Context, olderThan time.Duration, limit i
 		}
 	}
 	slices.SortFunc(out, func(a, b Inbound) int { return a.At.Compare(b.At) }) // RETURNING has no defined order
-	return out, pg.Classify(err)
+	return out, err
 }
 
 // FinishInbound records the one-word outcome of a request and deletes its body. It does not change a finished request.

@@ -271,12 +271,7 @@ func (s *Store) posts(ctx context.Context, which string, args ...any) ([]Post, e
 }
 
 func readPosts(ctx context.Context, pool *pgxpool.Pool, sql string, args ...any) ([]Post, error) {
-	rows, err := pool.Query(ctx, sql, args...)
-	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("list posts: %w", err))
-	}
-	out, err := pgx.CollectRows(rows, scanPost)
-	return out, pg.Classify(err)
+	return pg.All(ctx, pool, "list posts", scanPost, sql, args...)
 }
 
 // ClaimPost leases a due post for sending. If the lease expires, the post counts as possibly sent. It returns false if

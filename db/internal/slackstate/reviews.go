@@ -36,25 +36,15 @@ const reviewColumns = `handle, card, ticket_id, stage, digest, person, slack_tea
 func (s *Store) OpenReview(ctx context.Context, r Review) (Review, error) {
 	var b [16]byte
 	rand.Read(b[:])
-	rows, err := s.pool.Query(ctx, `INSERT INTO slack_reviews
+	return pg.One(ctx, s.pool, "open review", pgx.RowToStructByPos[Review], `INSERT INTO slack_reviews
 		(handle, card, ticket_id, stage, digest, person, slack_team, slack_user, pages, rendered)
 		VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10) RETURNING `+reviewColumns,
 		"v_"+hex.EncodeToString(b[:]), r.Card, r.TicketID, r.Stage, r.Digest, r.Person, r.SlackTeam, r.SlackUser, r.Pages, r.Rendered)
-	if err != nil {
-		return Review{}, pg.Classify(fmt.Errorf("open review: %w", err))
-	}
-	r, err = pgx.CollectExactlyOneRow(rows, pgx.RowToStructByPos[Review])
-	return r, pg.Classify(err)
 }
 
 // ReviewByHandle returns a review, or CodeNotFound for an unknown handle.
 func (s *Store) ReviewByHandle(ctx context.Context, handle string) (Review, error) {
-	rows, err := s.pool.Query(ctx, `SELECT `+reviewColumns+` FROM slack_reviews WHERE handle = $1`, handle)
-	if err != nil {
-		return Review{}, pg.Classify(fmt.Errorf("read review: %w", err))
-	}
-	r, err := pgx.CollectExactlyOneRow(rows, pgx.RowToStructByPos[Review])
-	return r, pg.Classify(err)
+	return pg.One(ctx, s.pool, "read review", pgx.RowToStructByPos[Review], `SELECT `+reviewColumns+` FROM slack_reviews WHERE handle = $1`, handle)
 }
 
 // TurnPage moves a review to the next or previous page, and returns its current state. Pages cannot be skipped: nothing

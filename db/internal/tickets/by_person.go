@@ -3,11 +3,8 @@ package tickets
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/jackc/pgx/v5"
 
 	"countersign/approvals"
 	"countersign/db/internal/pg"
@@ -42,12 +39,7 @@ const outlineColumns = listColumns + `,
 const fromOpenTickets = From + `WHERE t.state IN ('pending', 'needs_info') `
 
 func (s *Store) queryOutlines(ctx context.Context, op, sql string, args ...any) ([]approvals.Ticket, error) {
-	rows, err := s.pool.Query(ctx, `SELECT`+outlineColumns+sql, args...)
-	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("%s: %w", op, err))
-	}
-	out, err := pgx.CollectRows(rows, s.scanListed)
-	return out, pg.Classify(err)
+	return pg.All(ctx, s.pool, op, s.scanListed, `SELECT`+outlineColumns+sql, args...)
 }
 
 // OpenNaming lists open tickets on which a person may have to decide, earliest expiry first. Their plans name the
