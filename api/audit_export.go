@@ -83,19 +83,12 @@ const (
 func (s streamed) VisitListAuditEventsResponse(w http.ResponseWriter) error { return s(w) }
 
 // VisitListAuditEventsResponse writes the response.
-func (res response) VisitListAuditEventsResponse(w http.ResponseWriter) error { return res.write(w) }
+func (r response) VisitListAuditEventsResponse(w http.ResponseWriter) error { return r.write(w) }
 
 // exportAudit streams every matching event. The export is recorded in the audit log before the first byte, and fails if
 // it cannot be recorded.
 func (o operations) exportAudit(ctx context.Context, x *exchange.Exchange, f db.AuditFilter, filters any) streamed {
-	return func(w http.ResponseWriter) error {
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		leave, err := o.gate.BeginWait(x.Client, cancel)
-		if err != nil {
-			return err
-		}
-		defer leave()
+	return o.streaming(ctx, x, func(ctx context.Context, w http.ResponseWriter) error {
 		media, _, _ := strings.Cut(x.Export, ";")
 		what := map[string]any{"format": media, "filters": filters}
 		if err := o.recordExport(ctx, x, auditExported, what); err != nil {
@@ -116,7 +109,7 @@ func (o operations) exportAudit(ctx context.Context, x *exchange.Exchange, f db.
 			x.Abort, x.WriteErr = true, err
 		}
 		return nil
-	}
+	})
 }
 
 // ExportAudit streams every matching event as CSV, for a person whom the console has authenticated. It calls still

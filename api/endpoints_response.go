@@ -3,63 +3,51 @@ package api
 import "net/http"
 
 // VisitListCallbackEndpointsResponse writes the response.
-func (res response) VisitListCallbackEndpointsResponse(w http.ResponseWriter) error {
-	return res.write(w)
-}
+func (r response) VisitListCallbackEndpointsResponse(w http.ResponseWriter) error { return r.write(w) }
 
 // VisitGetCallbackEndpointResponse writes the response.
-func (res response) VisitGetCallbackEndpointResponse(w http.ResponseWriter) error {
-	return res.write(w)
-}
+func (r response) VisitGetCallbackEndpointResponse(w http.ResponseWriter) error { return r.write(w) }
 
 // VisitVerifyCallbackEndpointResponse writes the response.
-func (res response) VisitVerifyCallbackEndpointResponse(w http.ResponseWriter) error {
-	return res.write(w)
-}
+func (r response) VisitVerifyCallbackEndpointResponse(w http.ResponseWriter) error { return r.write(w) }
 
 // VisitEnableCallbackEndpointResponse writes the response.
-func (res response) VisitEnableCallbackEndpointResponse(w http.ResponseWriter) error {
-	return res.write(w)
-}
+func (r response) VisitEnableCallbackEndpointResponse(w http.ResponseWriter) error { return r.write(w) }
 
 // VisitDisableCallbackEndpointResponse writes the response.
-func (res response) VisitDisableCallbackEndpointResponse(w http.ResponseWriter) error {
-	return res.write(w)
+func (r response) VisitDisableCallbackEndpointResponse(w http.ResponseWriter) error {
+	return r.write(w)
 }
 
 // VisitTestCallbackEndpointResponse writes the response.
-func (res response) VisitTestCallbackEndpointResponse(w http.ResponseWriter) error {
-	return res.write(w)
-}
+func (r response) VisitTestCallbackEndpointResponse(w http.ResponseWriter) error { return r.write(w) }
 
 // VisitRecoverCallbackEndpointResponse writes the response.
-func (res response) VisitRecoverCallbackEndpointResponse(w http.ResponseWriter) error {
-	return res.write(w)
+func (r response) VisitRecoverCallbackEndpointResponse(w http.ResponseWriter) error {
+	return r.write(w)
 }
 
 // VisitGetRecoveryResponse writes the response.
-func (res response) VisitGetRecoveryResponse(w http.ResponseWriter) error { return res.write(w) }
+func (r response) VisitGetRecoveryResponse(w http.ResponseWriter) error { return r.write(w) }
 
 // VisitGetCallbackEndpointStatsResponse writes the response.
-func (res response) VisitGetCallbackEndpointStatsResponse(w http.ResponseWriter) error {
-	return res.write(w)
+func (r response) VisitGetCallbackEndpointStatsResponse(w http.ResponseWriter) error {
+	return r.write(w)
 }
 
 // VisitListCallbackEndpointDeliveriesResponse writes the response.
-func (res response) VisitListCallbackEndpointDeliveriesResponse(w http.ResponseWriter) error {
-	return res.write(w)
+func (r response) VisitListCallbackEndpointDeliveriesResponse(w http.ResponseWriter) error {
+	return r.write(w)
 }
 
 // VisitListDeliveriesResponse writes the response.
-func (res response) VisitListDeliveriesResponse(w http.ResponseWriter) error { return res.write(w) }
+func (r response) VisitListDeliveriesResponse(w http.ResponseWriter) error { return r.write(w) }
 
 // VisitGetDeliveryResponse writes the response.
-func (res response) VisitGetDeliveryResponse(w http.ResponseWriter) error { return res.write(w) }
+func (r response) VisitGetDeliveryResponse(w http.ResponseWriter) error { return r.write(w) }
 
 // VisitRedeliverDeliveryResponse writes the response.
-func (res response) VisitRedeliverDeliveryResponse(w http.ResponseWriter) error { return res.write(w) }
+func (r response) VisitRedeliverDeliveryResponse(w http.ResponseWriter) error { return r.write(w) }
 
 // VisitRedeliverDeliveriesResponse writes the response.
-func (res response) VisitRedeliverDeliveriesResponse(w http.ResponseWriter) error {
-	return res.write(w)
-}
+func (r response) VisitRedeliverDeliveriesResponse(w http.ResponseWriter) error { return r.write(w) }

@@ -45,21 +45,14 @@ func (o operations) exportTickets(ctx context.Context, x *exchange.Exchange, l l
 	l.PreviewsFor, l.MayLag = l.person, true
 	filters := listFilters(p)
 	maps.DeleteFunc(filters, func(_ string, values []string) bool { return slices.Equal(values, []string{""}) || len(values) == 0 })
-	return streamed(func(w http.ResponseWriter) error {
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		leave, err := o.gate.BeginWait(x.Client, cancel)
-		if err != nil {
-			return err
-		}
-		defer leave()
+	return o.streaming(ctx, x, func(ctx context.Context, w http.ResponseWriter) error {
 		if err := o.recordExport(ctx, x, ticketlist.Exported, ticketlist.ExportEvent(filters)); err != nil {
 			return err
 		}
 		w.Header().Set("Cache-Control", "no-store")
 		w.Header().Set("Vary", "Accept")
 		export := ticketlist.Export{Store: o.store, Request: l.Request, Now: o.now(), ReadTimeout: stream.ReadTimeout, WriteTimeout: o.streamWrite}
-		err = export.WriteCSV(ctx, w, func() (*policy.Config, error) {
+		err := export.WriteCSV(ctx, w, func() (*policy.Config, error) {
 			again, err := x.Reauthenticate(ctx)
 			if err != nil || l.Viewer == "" && !again.SeesAll() {
 				return nil, errAccessRevoked

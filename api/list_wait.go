@@ -129,7 +129,7 @@ func listNotModified(tag string, wait exchange.Wait) response {
 	return res
 }
 
-func (res response) setETag(tag string) {
-	res.header.Set("Cache-Control", "private, no-cache")
-	res.header["ETag"] = []string{tag} // the RFC's spelling; Set would write "Etag"
+func (r response) setETag(tag string) {
+	r.header.Set("Cache-Control", "private, no-cache")
+	r.header["ETag"] = []string{tag} // the RFC's spelling; Set would write "Etag"
 }

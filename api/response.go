@@ -38,67 +38,67 @@ var buffers = sync.Pool{New: func() any { return new(bytes.Buffer) }}
 
 const largestBuffer = 64 << 10
 
-func (res response) write(w http.ResponseWriter) error {
+func (r response) write(w http.ResponseWriter) error {
 	body := buffers.Get().(*bytes.Buffer) //nolint:forcetypeassert // the pool holds nothing else
 	defer func() {
 		if body.Reset(); body.Cap() <= largestBuffer {
 			buffers.Put(body)
 		}
 	}()
-	if res.body != nil {
-		if err := json.NewEncoder(body).Encode(res.body); err != nil {
+	if r.body != nil {
+		if err := json.NewEncoder(body).Encode(r.body); err != nil {
 			return err
 		}
 		w.Header().Set("Content-Type", "application/json")
 		w.Header().Set("Content-Length", strconv.Itoa(body.Len())) // avoids chunked encoding
 	}
-	maps.Copy(w.Header(), res.header)
-	w.WriteHeader(res.status)
+	maps.Copy(w.Header(), r.header)
+	w.WriteHeader(r.status)
 	_, err := w.Write(body.Bytes())
 	return err
 }
 
 // VisitSubmitTicketResponse writes the response.
-func (res response) VisitSubmitTicketResponse(w http.ResponseWriter) error { return res.write(w) }
+func (r response) VisitSubmitTicketResponse(w http.ResponseWriter) error { return r.write(w) }
 
 // VisitGetTicketResponse writes the response.
-func (res response) VisitGetTicketResponse(w http.ResponseWriter) error { return res.write(w) }
+func (r response) VisitGetTicketResponse(w http.ResponseWriter) error { return r.write(w) }
 
 // VisitCancelTicketResponse writes the response.
-func (res response) VisitCancelTicketResponse(w http.ResponseWriter) error { return res.write(w) }
+func (r response) VisitCancelTicketResponse(w http.ResponseWriter) error { return r.write(w) }
 
 // VisitGetTicketResultResponse writes the response.
-func (res response) VisitGetTicketResultResponse(w http.ResponseWriter) error { return res.write(w) }
+func (r response) VisitGetTicketResultResponse(w http.ResponseWriter) error { return r.write(w) }
 
 // VisitGetTicketReceiptResponse writes the response.
-func (res response) VisitGetTicketReceiptResponse(w http.ResponseWriter) error { return res.write(w) }
+func (r response) VisitGetTicketReceiptResponse(w http.ResponseWriter) error { return r.write(w) }
 
 // VisitListTicketsResponse writes the response.
-func (res response) VisitListTicketsResponse(w http.ResponseWriter) error { return res.write(w) }
+func (r response) VisitListTicketsResponse(w http.ResponseWriter) error { return r.write(w) }
 
 // VisitListTicketEventsResponse writes the response.
-func (res response) VisitListTicketEventsResponse(w http.ResponseWriter) error { return res.write(w) }
+func (r response) VisitListTicketEventsResponse(w http.ResponseWriter) error { return r.write(w) }
 
 // VisitListEventsResponse writes the response.
-func (res response) VisitListEventsResponse(w http.ResponseWriter) error { return res.write(w) }
+func (r response) VisitListEventsResponse(w http.ResponseWriter) error { return r.write(w) }
 
 // VisitDecideTicketResponse writes the response.
-func (res response) VisitDecideTicketResponse(w http.ResponseWriter) error { return res.write(w) }
+func (r response) VisitDecideTicketResponse(w http.ResponseWriter) error { return r.write(w) }
 
 // VisitAskTicketResponse writes the response.
-func (res response) VisitAskTicketResponse(w http.ResponseWriter) error { return res.write(w) }
+func (r response) VisitAskTicketResponse(w http.ResponseWriter) error { return r.write(w) }
 
 // VisitAnswerTicketResponse writes the response.
-func (res response) VisitAnswerTicketResponse(w http.ResponseWriter) error { return res.write(w) }
+func (r response) VisitAnswerTicketResponse(w http.ResponseWriter) error { return r.write(w) }
 
 // VisitResolveTicketResponse writes the response.
-func (res response) VisitResolveTicketResponse(w http.ResponseWriter) error { return res.write(w) }
+func (r response) VisitResolveTicketResponse(w http.ResponseWriter) error { return r.write(w) }
 
 // VisitShredTicketResponse writes the response.
-func (res response) VisitShredTicketResponse(w http.ResponseWriter) error { return res.write(w) }
+func (r response) VisitShredTicketResponse(w http.ResponseWriter) error { return r.write(w) }
 
 // VisitExplainCallResponse writes the response.
-func (res response) VisitExplainCallResponse(w http.ResponseWriter) error { return res.write(w) }
+func (r response) VisitExplainCallResponse(w http.ResponseWriter) error { return r.write(w) }
 
 // ticketResponse renders a ticket for the client, with the usual ticket headers.
 func (s *Server) ticketResponse(ctx context.Context, x *exchange.Exchange, status int, t approvals.Ticket) (response, error) {
@@ -151,22 +151,22 @@ func (s *Server) withTicketHeaders(t approvals.Ticket, status int, body any) res
 	return res
 }
 
-func (res response) setRetryAfter(seconds int) {
+func (r response) setRetryAfter(seconds int) {
 	if seconds > 0 {
-		res.header.Set("Retry-After", strconv.Itoa(seconds))
+		r.header.Set("Retry-After", strconv.Itoa(seconds))
 	}
 }
 
 // setWaitApplied reports the granted wait in Preference-Applied.
-func (res response) setWaitApplied(w exchange.Wait) {
-	res.header.Set("Vary", "Prefer")
+func (r response) setWaitApplied(w exchange.Wait) {
+	r.header.Set("Vary", "Prefer")
 	if applied := w.Applied(); applied != "" {
-		res.header.Set("Preference-Applied", applied)
+		r.header.Set("Preference-Applied", applied)
 	}
 }
 
 // setLocation tells the client where to poll the ticket.
-func (res response) setLocation(id string) { res.header.Set("Location", gate.TicketPath(id)) }
+func (r response) setLocation(id string) { r.header.Set("Location", gate.TicketPath(id)) }
 
 // privateResponse returns a 200 that shared caches must not store.
 func privateResponse(body any) response {

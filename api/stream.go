@@ -50,6 +50,20 @@ func (s *Server) reauthenticator(c echo.Context, x *exchange.Exchange, operation
 	return func(ctx context.Context) (*exchange.Exchange, error) { return s.recheck(ctx, x, operation, key, ip) }
 }
 
+// streaming returns a response that counts as one of the client's waiting requests while write runs.
+func (o operations) streaming(ctx context.Context, x *exchange.Exchange, write func(context.Context, http.ResponseWriter) error) streamed {
+	return func(w http.ResponseWriter) error {
+		ctx, cancel := context.WithCancel(ctx)
+		defer cancel()
+		leave, err := o.gate.BeginWait(x.Client, cancel)
+		if err != nil {
+			return err
+		}
+		defer leave()
+		return write(ctx, w)
+	}
+}
+
 // recheck authenticates a stream's client against the current configuration.
 func (s *Server) recheck(ctx context.Context, x *exchange.Exchange, operation, key, ip string) (*exchange.Exchange, error) {
 	now := &exchange.Exchange{Client: &gate.Client{Config: s.policy()}}

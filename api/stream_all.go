@@ -64,21 +64,14 @@ func (o operations) listEvents(ctx context.Context, caller, after string, size i
 
 // streamAll streams the events of one caller's tickets, or of all tickets if caller is "".
 func (o operations) streamAll(ctx context.Context, x *exchange.Exchange, caller, lastID string) streamed {
-	return func(w http.ResponseWriter) error {
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		leave, err := o.gate.BeginWait(x.Client, cancel)
-		if err != nil {
-			return err
-		}
-		defer leave()
+	return o.streaming(ctx, x, func(ctx context.Context, w http.ResponseWriter) error {
 		if o.gate.Drained() {
 			return o.sendEmptyStream(w)
 		}
 		sub := o.store.Subscribe(db.Topic{Caller: caller})
 		defer sub.Close()
 		return o.runFeed(ctx, x, w, sub, caller, lastID)
-	}
+	})
 }
 
 func (o operations) runFeed(ctx context.Context, x *exchange.Exchange, w http.ResponseWriter, sub *db.Subscription, caller, lastID string) error {

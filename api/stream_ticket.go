@@ -28,21 +28,14 @@ func (o operations) streamTicket(ctx context.Context, x *exchange.Exchange, ref 
 	if err != nil {
 		return nil, err
 	}
-	return func(w http.ResponseWriter) error {
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		leave, err := o.gate.BeginWait(x.Client, cancel)
-		if err != nil {
-			return err
-		}
-		defer leave()
+	return o.streaming(ctx, x, func(ctx context.Context, w http.ResponseWriter) error {
 		if o.gate.Drained() {
 			return o.sendEmptyStream(w)
 		}
 		t := &ticketStream{o: o, x: x, ref: ref, after: after, sub: o.store.Subscribe(db.Topic{Ticket: ref.ID})}
 		defer t.sub.Close()
 		return t.run(ctx, w)
-	}, nil
+	}), nil
 }
 
 // parseLastID parses a Last-Event-ID, which is a sequence number.

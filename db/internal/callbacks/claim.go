@@ -11,6 +11,7 @@ import (
 	"countersign/db/internal/execution"
 	"countersign/db/internal/pg"
 	"countersign/health"
+	"countersign/internal/concurrency/sleep"
 	"countersign/internal/deadline"
 )
 
@@ -166,7 +167,7 @@ func (s *Store) claimCommitted(ctx context.Context, c DeliveryClaim) (committed 
 		if s.pool.SendBatch(ctx, b).Close() == nil {
 			return committed
 		}
-		pg.Pause(ctx, claimCheckTimeout/50)
+		sleep.For(ctx, claimCheckTimeout/50)
 	}
 	return false
 }

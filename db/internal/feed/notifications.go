@@ -15,6 +15,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/internal/pg"
+	"countersign/internal/concurrency/sleep"
 	"countersign/internal/postgres/durable"
 )
 
@@ -142,7 +143,7 @@ func (s *Store) announceLoop(ctx context.Context) {
 				s.log.WarnContext(ctx, "cannot notify other processes of ticket changes; they will find them at their next resync", slog.Any("error", err))
 			}
 		}
-		pg.Pause(ctx, announcePause)
+		sleep.For(ctx, announcePause)
 	}
 }
 
@@ -184,7 +185,7 @@ func (s *Store) Listen(ctx context.Context) {
 	for ctx.Err() == nil {
 		if err := s.listen(ctx); err != nil && ctx.Err() == nil {
 			s.log.WarnContext(ctx, "lost the connection for change notifications; reconnecting", slog.Any("error", err))
-			pg.Pause(ctx, time.Second)
+			sleep.For(ctx, time.Second)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"countersign/db/internal/pg"
+	"countersign/internal/concurrency/sleep"
 )
 
 const (
@@ -69,7 +70,7 @@ func (s *Store) resyncAfterError(ctx context.Context, err error) {
 		return
 	}
 	s.log.WarnContext(ctx, "cannot read changed tickets; retrying", slog.Any("error", err))
-	pg.Pause(ctx, time.Second)
+	sleep.For(ctx, time.Second)
 	s.notifier.hub.requestResync()
 }
 

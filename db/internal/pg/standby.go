@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"countersign/internal/concurrency/sleep"
 	"countersign/internal/deadline"
 	"countersign/internal/postgres/durable"
 )
@@ -148,7 +149,7 @@ func Behind(ctx context.Context, primary, standby *pgxpool.Pool) (time.Duration,
 		if replayed, err = replayPosition(ctx, standby); replayed >= written {
 			break
 		}
-		Pause(ctx, 10*time.Millisecond)
+		sleep.For(ctx, 10*time.Millisecond)
 	}
 	return time.Since(began), err //nolint:forbidigo // a duration, measured with the monotonic clock
 }

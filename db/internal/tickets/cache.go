@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db/internal/pg"
+	"countersign/internal/concurrency/sleep"
 	"countersign/internal/lru"
 )
 
@@ -50,7 +50,7 @@ func (s *Store) CachedTicket(id string) (approvals.Ticket, bool) { return s.cach
 // purgeLoop empties the cache periodically until ctx ends.
 func (c ticketCache) purgeLoop(ctx context.Context) {
 	for ctx.Err() == nil {
-		pg.Pause(ctx, purgeCacheEvery)
+		sleep.For(ctx, purgeCacheEvery)
 		c.Purge()
 	}
 }

@@ -18,13 +18,6 @@ func (w *callWriter) writeURL(text string) {
 	w.write(text, asciiLine)
 }
 
-// ReadableAddress returns [Subject.Address] as an [Excerpt] shows it, in at most room units.
-func (s Subject) ReadableAddress(room int) string {
-	w := callWriter{screen: screen{room: room, ordered: true}, lines: 1}
-	w.writeURL(s.Address())
-	return w.out.String()
-}
-
 // ShortPath returns a path for a title, in at most room units.
 func ShortPath(path string, room int) string {
 	if decoded := display.URL(path); decoded != path {

@@ -130,8 +130,5 @@ func (t Template) Regroup(path []string) []string {
 	return append(out, path...)
 }
 
-// IsLiteral reports whether the template has a literal at a position.
-func (t Template) IsLiteral(at int) bool { return at < len(t.segs) && !t.segs[at].variable }
-
 // TakesRest reports whether the template matches any number of segments from a position on.
 func (t Template) TakesRest(at int) bool { return !t.IsSet || t.rest && at >= len(t.segs)-1 }
