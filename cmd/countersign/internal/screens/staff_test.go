@@ -50,7 +50,7 @@ func company(t *testing.T) *history {
 server: {public_url: %q}
 slack: {bot_token: env:BOT_TOKEN, signing_secrets: [env:SIGNING_SECRET], api_url: %q, team_ids: [T0EMULATOR], app_id: A0EMULATOR, channel: C0CARDS}
 encryption: {keyset: env:KEYSET}
-upstreams: [{name: billing, base_url: %q}]
+upstreams: [{name: access, base_url: %q}]
 `, w.url, w.slack.APIURL(), w.upstream)
 		require.NoError(t, os.WriteFile(w.path, []byte(example), 0o600))
 	})
@@ -64,11 +64,11 @@ func departmentID(n int) string {
 func managerOf(n int) string   { return append([]string{"max", "eve"}, fmt.Sprint("boss", n))[min(n, 2)] }
 func employee(n, i int) string { return fmt.Sprintf("staff%dx%02d", n, i) }
 
-// refundFor submits a refund, and makes it the history's ticket.
-func (h *history) refundFor(who string) (status int, body string) {
-	h.name = h.text("refund")
+// roleFor submits a call for a new role, and makes it the history's ticket.
+func (h *history) roleFor(who string) (status int, body string) {
+	h.name = h.text("role")
 	var got ticket
-	call := fields{"upstream": "billing", "method": "POST", "path": "/refunds", "body": fields{"for": who}, "on_behalf_of": who}
+	call := fields{"upstream": "access", "method": "POST", "path": "/roles", "body": fields{"for": who}, "on_behalf_of": who}
 	status, body = h.request("bot", http.MethodPost, "/v1/tickets", call, &got)
 	h.id = got.ID
 	return status, body
@@ -111,7 +111,7 @@ func TestE2EStaffExampleOfTheGuide(t *testing.T) {
 	h := company(t)
 	sam := employee(0, 0)
 	h.eventually(func(c *assert.CollectT) { // the service first reads the user groups
-		status, body := h.refundFor(sam + "@example.com")
+		status, body := h.roleFor(sam + "@example.com")
 		assert.Equal(c, http.StatusAccepted, status, body)
 	})
 
@@ -122,11 +122,11 @@ func TestE2EStaffExampleOfTheGuide(t *testing.T) {
 	h.press("max", "cs.approve", "", "")
 	h.awaitState("succeeded")
 	h.awaitMessage(sam, "Succeeded")
-	calls, _, _ := h.w.received("refunds")
-	require.Equal(t, []string{strings.TrimPrefix(h.w.upstream, "http://") + `/refunds {"for":"` + sam + `@example.com"}`}, calls)
+	calls, _, _ := h.w.received("roles")
+	require.Equal(t, []string{strings.TrimPrefix(h.w.upstream, "http://") + `/roles {"for":"` + sam + `@example.com"}`}, calls)
 
 	// Sam withdraws a request, which no colleague can see.
-	h.refundFor(slackID(sam))
+	h.roleFor(slackID(sam))
 	var home emulator.View
 	h.eventually(func(c *assert.CollectT) {
 		_, err := h.w.slack.OpenHome(t.Context(), slackID(sam))
@@ -160,21 +160,21 @@ func TestE2EStaffExampleOfTheGuide(t *testing.T) {
 		"zed@example.com": "of a person in the Slack workspace",
 		"U0NOBODY":        "of a person in the Slack workspace",
 	} {
-		status, body := h.refundFor(who)
+		status, body := h.roleFor(who)
 		require.Equal(t, http.StatusUnprocessableEntity, status, body)
 		require.Contains(t, body, why)
 	}
 
 	for n := range departments {
 		for i := range staffPerDepartment {
-			status, body := h.refundFor(employee(n, i) + "@example.com")
+			status, body := h.roleFor(employee(n, i) + "@example.com")
 			require.Equal(t, http.StatusAccepted, status, body)
 			require.Contains(t, body, fmt.Sprintf(`"waiting_for":[%q]`, managerOf(n)))
 		}
 	}
 
 	// Sam changes team, and learns that only a new request reaches the new manager.
-	h.refundFor(slackID(sam))
+	h.roleFor(slackID(sam))
 	h.w.setMembers(departmentID(0))
 	h.w.setMembers(departmentID(1), sam)
 	h.awaitMessage(sam, "the new one can decide only on a new request")
