@@ -4031,6 +4031,8 @@ CREATE INDEX tickets_claimed ON public.tickets USING btree (claimed_by) WHERE (c
 
 CREATE INDEX tickets_ended_restored ON public.tickets USING btree (finished_at) WHERE ((state = ANY (ARRAY['denied'::text, 'expired'::text, 'cancelled'::text])) AND starts_with((problem ->> 'detail'::text), 'the call may already have been sent, because the database was restored to an earlier state; '::text));
 
+CREATE INDEX tickets_failed_allowed ON public.tickets USING btree (finished_at) WHERE ((state = 'failed'::text) AND (cardinality(tiers) = 0) AND (starts_with((problem ->> 'detail'::text), 'the call may have taken effect, so check the upstream before you repeat it; '::text) OR starts_with((problem ->> 'detail'::text), 'the call may already have been sent, because the database was restored to an earlier state; '::text)));
+
 CREATE INDEX tickets_failed_approved ON public.tickets USING btree (finished_at) WHERE ((state = 'failed'::text) AND (cardinality(tiers) > 0));
 
 CREATE INDEX tickets_finished ON public.tickets USING btree (state COLLATE "C", caller COLLATE "C", created_at, id) WHERE (finished_at IS NOT NULL);

@@ -7,5 +7,5 @@ LANGUAGE sql STABLE STRICT PARALLEL SAFE SECURITY DEFINER SET search_path = pg_c
         ORDER BY s.seq DESC LIMIT 1), stored)
 $$;
 DROP FUNCTION IF EXISTS renamed_to(text);
-DROP INDEX IF EXISTS tickets_by_end, tickets_by_report, calls_by_report, calls_by_path, service_events_renames;
+DROP INDEX IF EXISTS tickets_by_end, tickets_by_report, tickets_failed_allowed, calls_by_report, calls_by_path, service_events_renames;
 COMMIT;

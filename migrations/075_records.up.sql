@@ -3,6 +3,10 @@ BEGIN;
 
 CREATE INDEX IF NOT EXISTS tickets_by_end ON tickets (finished_at) WHERE finished_at IS NOT NULL;
 CREATE INDEX IF NOT EXISTS tickets_by_report ON tickets USING gin (jsonb_path_query_array(reported, '$.*') jsonb_path_ops) WHERE reported IS NOT NULL;
+-- For the console's list of calls in doubt. An allowed call that succeeds, or that certainly had no effect, gets no entry.
+CREATE INDEX IF NOT EXISTS tickets_failed_allowed ON tickets (finished_at) WHERE state = 'failed' AND cardinality(tiers) = 0 AND (
+    starts_with(problem->>'detail', 'the call may have taken effect, so check the upstream before you repeat it; ')
+    OR starts_with(problem->>'detail', 'the call may already have been sent, because the database was restored to an earlier state; '));
 CREATE INDEX IF NOT EXISTS calls_by_report ON calls USING gin (jsonb_path_query_array(plan->'report', '$.*') jsonb_path_ops) WHERE plan ? 'report';
 -- A path can be too long for a B-tree. Only audit.records has this collation, so the service's own queries keep their plans.
 CREATE INDEX IF NOT EXISTS calls_by_path ON calls USING spgist (path COLLATE "C");

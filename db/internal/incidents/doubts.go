@@ -15,7 +15,9 @@ import (
 // that failed, and those that ended unsent after a restore. An allowed read is harmless: it changed nothing, whatever
 // became of it. A call that reserves a unique value is listed whatever its age and its rule are.
 // Each part of the union repeats the condition of an index.
-const inDoubt = `(SELECT t.id, t.finished_at, c.upstream, c.allowed AND (c.method IN ('GET', 'HEAD', 'OPTIONS')
+const inDoubt = doubtCandidates + doubtFilter
+
+const doubtCandidates = `(SELECT t.id, t.finished_at, c.upstream, c.allowed, c.allowed AND (c.method IN ('GET', 'HEAD', 'OPTIONS')
 		OR EXISTS (SELECT FROM unanswered_reads WHERE ticket_id = t.id)) AS harmless FROM (
 		(SELECT id, state, finished_at, result, problem, grant_state, tiers FROM tickets WHERE state = 'outcome_unknown' ORDER BY finished_at DESC LIMIT 50000)
 		UNION ALL SELECT id, state, finished_at, result, problem, grant_state, tiers FROM tickets
@@ -24,8 +26,16 @@ const inDoubt = `(SELECT t.id, t.finished_at, c.upstream, c.allowed AND (c.metho
 		WHERE state IN ('denied', 'expired', 'cancelled') AND finished_at > statement_timestamp() - interval '7 days'
 		AND starts_with(problem->>'detail', '` + outcome.Restored + `')
 		UNION SELECT id, state, finished_at, result, problem, grant_state, tiers FROM tickets t
-		WHERE id = ANY (ARRAY(` + reservations.Unsettled + `)) AND ` + pg.UnindexedState + ` IN ('failed', 'denied', 'expired', 'cancelled')
-	) t, LATERAL (SELECT upstream, method, plan->>'action' = 'allow' AND cardinality(t.tiers) = 0 AND NOT plan ? 'unique' AS allowed
+		WHERE id = ANY (ARRAY(` + reservations.Unsettled + `)) AND ` + pg.UnindexedState + ` IN ('failed', 'denied', 'expired', 'cancelled')`
+
+// failedAllowed adds the allowed calls of the last week that failed in doubt. They raise no incident of this kind, because
+// their upstream's incident counts them.
+const failedAllowed = ` UNION (SELECT id, state, finished_at, result, problem, grant_state, tiers FROM tickets
+		WHERE state = 'failed' AND cardinality(tiers) = 0 AND finished_at > statement_timestamp() - interval '7 days'
+		AND (starts_with(problem->>'detail', '` + outcome.MayHaveActed + `') OR starts_with(problem->>'detail', '` + outcome.Restored + `'))
+		ORDER BY finished_at DESC LIMIT 50000)`
+
+const doubtFilter = `) t, LATERAL (SELECT upstream, method, plan->>'action' = 'allow' AND cardinality(t.tiers) = 0 AND NOT plan ? 'unique' AS allowed
 		FROM calls WHERE ticket_id = t.id OFFSET 0) c
 	WHERE CASE WHEN t.state = 'outcome_unknown' THEN true
 		WHEN t.problem->>'code' = 'resolved_as_failed' THEN false
@@ -44,8 +54,8 @@ func scanDoubts(row pgx.CollectableRow) (incident.Incident, error) {
 	return i, err
 }
 
-// CallsInDoubt lists the tickets that wait for an operator's resolution, newest first. Allowed reads come last, because they
-// raise no incident.
+// CallsInDoubt lists the tickets that wait for an operator's resolution, newest first. Allowed calls follow the others,
+// because an outage can leave thousands of them. Allowed reads come last.
 func CallsInDoubt(ctx context.Context, s *Store) ([]string, error) {
-	return pg.QueryIDs(ctx, s.pool, `SELECT id FROM `+inDoubt+` ORDER BY harmless, finished_at DESC, id`)
+	return pg.QueryIDs(ctx, s.pool, `SELECT id FROM `+doubtCandidates+failedAllowed+doubtFilter+` ORDER BY allowed, harmless, finished_at DESC, id`)
 }
