@@ -1118,8 +1118,8 @@ paths:
         approvers were shown become unreadable forever. The record of decisions and actions remains, and its proofs stay
         valid. Pending callbacks are abandoned.
 
-        The ticket must be final and not `outcome_unknown`. Only operators may do this (403 `not_operator`), and not if they
-        count as the requester (403 `self_approval`).
+        The ticket must be final, and its `took_effect` must not be `unknown`. Only operators may do this (403 `not_operator`),
+        and not if they count as the requester (403 `self_approval`).
       security:
         - person: []
       requestBody:

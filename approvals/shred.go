@@ -6,7 +6,7 @@ import "time"
 // The same transaction deletes the ticket's key. The events and their proofs remain valid. A pending callback is
 // abandoned. reason must not be empty.
 //
-// It returns CodeConflict if the ticket is not final, if its outcome is unknown (the operator may need the data to
+// It returns CodeConflict if the ticket is not final, if its call is in doubt (the operator may need the data to
 // resolve it), or if it predates per-ticket keys. It returns CodeShredded if the ticket was already shredded.
 func (t Ticket) Shred(actor Actor, reason string, now time.Time) (Transition, error) {
 	if reason == "" {
@@ -20,7 +20,7 @@ func (t Ticket) Shred(actor Actor, reason string, now time.Time) (Transition, er
 		return Transition{}, refuse(CodeShredded, "the ticket's data was already destroyed")
 	case !t.State.Final():
 		return Transition{}, refuse(CodeConflict, "the ticket has not ended: it is %s", t.State)
-	case t.State == OutcomeUnknown:
+	case t.State == OutcomeUnknown, t.EndedInDoubt() && t.Finding == nil:
 		return Transition{}, refuse(CodeConflict, "the call's outcome is unknown: resolve it first")
 	case t.Call.Key.IsZero():
 		return Transition{}, refuse(CodeConflict, "the ticket predates per-ticket keys, so its data cannot be shredded separately: "+

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"countersign/approvals"
 	"countersign/db"
 )
 
@@ -44,4 +45,27 @@ func TestOnlyOldFinishedTicketsWithAKeyAreShreddable(t *testing.T) {
 	left, err = f.store.Unshredded(t.Context(), border)
 	require.NoError(t, err)
 	require.Zero(t, left.Due)
+}
+
+func TestFailedCallInDoubtIsShreddedOnlyAfterItsFinding(t *testing.T) {
+	t.Parallel()
+	f := setup(t)
+	inDoubt, refused := f.failedCall(t, approvals.ActionApprove, "POST", 502), f.failedCall(t, approvals.ActionApprove, "POST", 404)
+	border := time.Now().Add(time.Hour)
+	requireLeft := func(want db.Unshredded, due ...string) {
+		t.Helper()
+		ids, err := f.store.Shreddable(t.Context(), border, "", 10)
+		require.NoError(t, err)
+		require.ElementsMatch(t, due, ids)
+		left, err := f.store.Unshredded(t.Context(), border)
+		require.NoError(t, err)
+		require.Equal(t, want, left)
+	}
+	requireLeft(db.Unshredded{Due: 1, InDoubt: 1}, refused)
+	_, err := f.store.Advance(t.Context(), db.Ref{ID: inDoubt}, verbs["Shred"].do)
+	require.ErrorContains(t, err, "resolve it first")
+
+	f.advance(t, inDoubt, finding(false))
+	requireLeft(db.Unshredded{Due: 2}, inDoubt, refused)
+	f.advance(t, inDoubt, verbs["Shred"].do)
 }

@@ -52,10 +52,12 @@ func destroy(ctx context.Context, tx pgx.Tx, ticketID string) error {
 }
 
 // fromUnshreddedBefore selects the unshredded tickets created before $1. $2 is an upper bound for their ids.
-const fromUnshreddedBefore = ` FROM tickets t WHERE t.created_at < $1 AND t.id < $2 AND t.shredded_at IS NULL`
+const fromUnshreddedBefore = ` FROM tickets t, LATERAL (SELECT t.state = 'outcome_unknown' OR t.state <> 'succeeded'
+		AND EXISTS (SELECT FROM audit.effects WHERE ticket = t.id AND took_effect = 'unknown' OFFSET 0) AS in_doubt OFFSET 0) d
+	WHERE t.created_at < $1 AND t.id < $2 AND t.shredded_at IS NULL`
 
 // shreddable is the SQL condition that approvals.Ticket.Shred accepts ticket t.
-const shreddable = `t.finished_at IS NOT NULL AND t.state <> 'outcome_unknown' AND EXISTS (SELECT FROM ticket_keys k WHERE k.ticket_id = t.id)`
+const shreddable = `t.finished_at IS NOT NULL AND NOT d.in_doubt AND EXISTS (SELECT FROM ticket_keys k WHERE k.ticket_id = t.id)`
 
 // Shreddable lists, in order, the ids of tickets that were created before a time and can be shredded. after is the last
 // id of the previous page, or "" for the first page.
@@ -70,7 +72,7 @@ type Unshredded struct {
 	Due int64 `json:"due"`
 	// Open have not ended.
 	Open int64 `json:"open"`
-	// InDoubt have an unknown outcome, which an operator must resolve.
+	// InDoubt may or may not have taken effect, which an operator must resolve.
 	InDoubt int64 `json:"in_doubt"`
 	// Keyless predate ticket keys. Their data can be removed only by deleting the ticket.
 	Keyless int64 `json:"keyless"`
@@ -78,9 +80,9 @@ type Unshredded struct {
 
 // Unshredded counts the tickets that Shreddable lists, and those that it omits.
 func (s *Store) Unshredded(ctx context.Context, before time.Time) (u Unshredded, err error) {
-	err = s.pool.QueryRow(ctx, `SELECT count(*) FILTER (WHERE `+shreddable+`), count(*) FILTER (WHERE t.finished_at IS NULL AND t.state <> 'outcome_unknown'),
-		count(*) FILTER (WHERE t.state = 'outcome_unknown'),
-		count(*) FILTER (WHERE t.finished_at IS NOT NULL AND t.state <> 'outcome_unknown' AND NOT EXISTS (SELECT FROM ticket_keys k WHERE k.ticket_id = t.id))`+fromUnshreddedBefore,
+	err = s.pool.QueryRow(ctx, `SELECT count(*) FILTER (WHERE `+shreddable+`), count(*) FILTER (WHERE t.finished_at IS NULL AND NOT d.in_doubt),
+		count(*) FILTER (WHERE d.in_doubt),
+		count(*) FILTER (WHERE t.finished_at IS NOT NULL AND NOT d.in_doubt AND NOT EXISTS (SELECT FROM ticket_keys k WHERE k.ticket_id = t.id))`+fromUnshreddedBefore,
 		before, tickets.FirstTicketID(before.Add(tickets.MaxIDClockSkew))).Scan(&u.Due, &u.Open, &u.InDoubt, &u.Keyless)
 	if err != nil {
 		return u, pg.Classify(fmt.Errorf("count unshredded tickets: %w", err))

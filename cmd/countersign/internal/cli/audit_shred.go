@@ -35,8 +35,8 @@ justifications, metadata, decisions, comments and proofs stay. Pending callbacks
   countersign audit shred --before 365d --reason "kept for a year" --dry-run
   countersign audit shred --before 365d --reason "kept for a year"
 
-Open tickets and those in the state outcome_unknown are skipped. If a named ticket is skipped, the
-command says why, shreds the others, and then fails. So it does for one that was shredded earlier.
+Open tickets are skipped, and so are calls in doubt until they are resolved. If a named ticket is
+skipped, the command says why, shreds the others, and then fails. So it does for one that was shredded earlier.
 With --before, run it again to continue an interrupted run. Backups contain the keys until the
 backups are deleted.
 
@@ -191,7 +191,7 @@ func (c auditShredCmd) report(env environment, before time.Time, done int64, lef
 		why string
 	}{
 		{left.Open, "are still open"},
-		{left.InDoubt, "have an unknown outcome: run countersign resolve"},
+		{left.InDoubt, "are in doubt: list them with countersign tickets --took-effect unknown, and run countersign resolve"},
 		{left.Keyless, "predate per-ticket keys: delete them with countersign audit retain"},
 	} {
 		if kept.n > 0 {
