@@ -36,9 +36,8 @@ justifications, metadata, decisions, comments and proofs stay. Pending callbacks
   countersign audit shred --before 365d --reason "kept for a year"
 
 Open tickets are skipped, and so are calls in doubt until they are resolved. If a named ticket is
-skipped, the command says why, shreds the others, and then fails. So it does for one that was shredded earlier.
-With --before, run it again to continue an interrupted run. Backups contain the keys until the
-backups are deleted.
+skipped, the command says why, shreds the others, and then fails. To continue an interrupted run,
+run it again. Backups contain the keys until the backups are deleted.
 
 It connects directly to the database, uses the configured keys, and records the local user's name.
 The database login must be a member of countersign_app and of countersign_shredder.`
@@ -137,15 +136,17 @@ func (c auditShredCmd) one(env environment, store *db.Store, id string) error {
 	} else {
 		_, err = store.Advance(env.ctx, ref, c.shred)
 	}
-	if err != nil {
+	text := "the data of %s is destroyed; its decisions and events stay in the audit log\n"
+	switch {
+	case approvals.ErrorCode(err) == approvals.CodeShredded:
+		text, done = "the data of %s was already destroyed\n", 0
+	case err != nil:
 		return err
+	case c.DryRun:
+		text = "the data of %s would be destroyed (dry run)\n"
 	}
 	if c.JSON {
 		return json.NewEncoder(env.stdout).Encode(map[string]any{"ticket": id, "shredded": done, "dry_run": c.DryRun})
-	}
-	text := "the data of %s is destroyed; its decisions and events stay in the audit log\n"
-	if c.DryRun {
-		text = "the data of %s would be destroyed (dry run)\n"
 	}
 	_, err = fmt.Fprintf(env.stdout, text, id)
 	return err

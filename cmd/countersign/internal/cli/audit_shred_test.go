@@ -44,6 +44,8 @@ func TestE2EShredCommandDestroysOldTicketData(t *testing.T) {
 
 	require.Contains(t, shred(old), "the data of "+old+" is destroyed")
 	require.Equal(t, 410, result(old))
+	require.Contains(t, shred(old), "was already destroyed", "a second run succeeds")
+	require.Contains(t, shred(old, "--json"), `"shredded":0`)
 	require.Equal(t, 200, result(another), "nobody asked for that yet")
 	var got struct {
 		Shredded int
@@ -65,7 +67,7 @@ func TestE2EShredCommandDestroysOldTicketData(t *testing.T) {
 	require.Equal(t, 200, result(young))
 	several := refused(old, open, young+"\r\n"+last, last)
 	require.Equal(t, exitFailed, several.code)
-	require.Regexp(t, `(?s)`+old+` is skipped: .*already destroyed.*`+open+` is skipped: .*has not ended.*skipped 2 of 4 tickets`, several.stderr.String())
+	require.Regexp(t, `(?s)`+open+` is skipped: .*has not ended.*skipped 1 of 4 tickets`, several.stderr.String())
 	require.Equal(t, []int{410, 410}, []int{result(young), result(last)}, "a skipped ticket stops no other")
 	refused().requireRefused(t, exitUsage, "--before")
 	refused(old, "--before", "1d").requireRefused(t, exitUsage, "--before")
