@@ -13,6 +13,7 @@ import (
 	"net/url"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -647,6 +648,20 @@ func TestE2ESubmitWithoutAResponseExplainsHowToRetry(t *testing.T) {
 	require.Len(t, ticketID.FindAllString(o.run(t, "bot", "tickets").stdout.String(), -1), 1, "it is the ticket of the first run")
 	refused := o.run(t, "bot", "submit", "crm", "POST", "/a")
 	require.NotContains(t, refused.stderr.String(), "a ticket may have been created", "what was refused opened none")
+}
+
+func TestEmptyIdempotencyKeyGetsAWarning(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewServer(http.NotFoundHandler())
+	t.Cleanup(server.Close)
+	env := map[string]string{"COUNTERSIGN_URL": server.URL, "COUNTERSIGN_KEY": apiKey}
+	for _, args := range [][]string{{"submit", "billing", "POST", "/refunds"}, {"run", "deploy", "--", "true"}} {
+		stderr := func(flags ...string) string {
+			return command(t, env, slices.Concat(args[:1], flags, args[1:])...).stderr.String()
+		}
+		require.Equal(t, 1, strings.Count(stderr("--idempotency-key", ""), "warning: --idempotency-key is empty"), args)
+		require.NotContains(t, stderr("--idempotency-key", "job-7")+stderr(), "warning", args)
+	}
 }
 
 func TestAWaitAtAnAddressThatNeverAnswersEnds(t *testing.T) {

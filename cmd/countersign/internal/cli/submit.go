@@ -2,6 +2,7 @@ package cli
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
@@ -32,7 +33,7 @@ type submitCmd struct {
 	OnBehalfOf     *string  `help:"Person the call is for, who then cannot approve it." placeholder:"PERSON"`
 	NotBefore      string   `help:"Earliest time to send the call, in RFC 3339 format." placeholder:"TIME"`
 	Supersedes     string   `help:"Earlier ticket that this one replaces." placeholder:"ID"`
-	IdempotencyKey string   `help:"Key that makes repeating the command safe. Default: a random key." placeholder:"KEY"`
+	IdempotencyKey *string  `help:"Key that makes repeating the command safe. Default: a random key." placeholder:"KEY"`
 	Wait           bool     `help:"Wait until the ticket ends and print the upstream's response body." short:"w"`
 	Upstream       string   `arg:"" help:"Name of the upstream."`
 	Method         string   `arg:"" help:"HTTP method."`
@@ -62,9 +63,8 @@ func (c submitCmd) Run(env environment) error {
 		return err
 	}
 	call.OnBehalfOf = requesterOf(env, c.OnBehalfOf)
-	if call.IdempotencyKey == "" {
-		call.IdempotencyKey = rand.Text()
-	}
+	key := idempotencyKeyOf(env, c.IdempotencyKey)
+	call.IdempotencyKey = cmp.Or(key, rand.Text())
 	to := follower{json: c.JSON, lines: env.stderr, body: !c.JSON, submitted: true, interruptFlags: c.interruptFlags}
 	ctx, stop := to.lasting(env.ctx) // only a submit that returns has a ticket to withdraw
 	defer stop()
@@ -72,8 +72,11 @@ func (c submitCmd) Run(env environment) error {
 	if err != nil && to.CancelOnInterrupt && ctx.Err() != nil {
 		_, _ = fmt.Fprintln(env.stderr, "Nothing was withdrawn, so the call may still be sent. Look for it with countersign tickets, and cancel it.")
 	}
+	if err != nil && key == "" {
+		err = repeatable(err, call.IdempotencyKey)
+	}
 	if err != nil {
-		return withExitCode(c.repeatable(err, call.IdempotencyKey))
+		return withExitCode(err)
 	}
 	if t.Earlier {
 		_, _ = fmt.Fprintf(env.stderr, "This is the earlier ticket for this key, from %s. This command made no new call. To make one, use another --idempotency-key.\n",
@@ -108,12 +111,23 @@ func requesterOf(env environment, flag *string) string {
 	return *flag
 }
 
+// idempotencyKeyOf returns the value of --idempotency-key. An empty one gets a warning, as in [requesterOf].
+func idempotencyKeyOf(env environment, flag *string) string {
+	if flag == nil {
+		return ""
+	}
+	if *flag == "" {
+		_, _ = fmt.Fprintln(env.stderr, "countersign: warning: --idempotency-key is empty, so running this command again opens a second ticket.")
+	}
+	return *flag
+}
+
 // repeatable adds the generated key to an error after which a ticket may exist. Running the command again without that
 // key would open a second ticket.
-func (c submitCmd) repeatable(err error, key string) error {
+func repeatable(err error, key string) error {
 	var problem *client.ProblemError
 	refused := errors.As(err, &problem) && problem.Status < http.StatusInternalServerError
-	if c.IdempotencyKey != "" || refused {
+	if refused {
 		return err
 	}
 	return fmt.Errorf("%w; a ticket may have been created anyway: to avoid a duplicate, run the command again with --idempotency-key %s", err, key)
@@ -138,7 +152,7 @@ func (c submitCmd) call(env environment) (client.Call, error) {
 	path, rawQuery, _ := strings.Cut(c.Path, "?")
 	call := client.Call{
 		Upstream: c.Upstream, Method: strings.ToUpper(c.Method), Path: path, Justification: c.Why,
-		CallbackURL: c.Callback, CallbackEvents: c.CallbackEvent, Supersedes: c.Supersedes, IdempotencyKey: c.IdempotencyKey,
+		CallbackURL: c.Callback, CallbackEvents: c.CallbackEvent, Supersedes: c.Supersedes,
 	}
 	var errs []error
 	var err error
