@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
@@ -137,6 +138,27 @@ func TestReportValuesOfTheResponse(t *testing.T) {
 	} {
 		c := ruled(t, fmt.Sprintf(`{name: a, match: {}, action: allow, redact: [body.card.number], report: {v: %q}}`, tt.expression))
 		require.Equal(t, tt.want, responseValues(c, c, tt.body)["v"], "%s of %s", tt.expression, tt.body)
+	}
+}
+
+func TestReportThatDependsOnARedactedValueIsNull(t *testing.T) {
+	t.Parallel()
+	const body = `{"key":"card","card":{"number":"4242"},"items":[{"number":"4242","brand":"visa"}],"pins":["4242"]}`
+	for expression, want := range map[string]any{
+		`body.items.exists(i, i.number == '4242')`:                      nil,
+		`body.items.all(i, i.number != '4242')`:                         nil,
+		`size(body.items.filter(i, i.number.startsWith('42')))`:         nil,
+		`body.pins.exists(p, p == '4242')`:                              nil,
+		`'4242' in body.pins`:                                           nil,
+		`size(body['ca' + 'rd'].number)`:                                nil,
+		`body.items.exists(i, i.brand == 'visa')`:                       true,
+		`body.items.exists(i, i.number == '4242' || i.brand == 'visa')`: true,
+	} {
+		c := ruled(t, fmt.Sprintf(`{name: a, match: {}, action: allow, redact: [body.card.number, "body.items.*.number", "body.pins.*"], report: {call: %q, response: %q}}`,
+			expression, strings.ReplaceAll(expression, "body", "response.body")))
+		ofCall, _ := reports(c, postCall("application/json", "", body))
+		assert.Equal(t, want, ofCall["call"], expression)
+		assert.Equal(t, want, responseValues(c, c, body)["response"], expression)
 	}
 }
 

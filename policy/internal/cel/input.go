@@ -40,6 +40,8 @@ type Input struct {
 	wholeNumbers bool
 	// normalTexts makes the call's texts read as in [unique.Normalize].
 	normalTexts bool
+	// redactedFails makes it an error to read a text in which something is redacted.
+	redactedFails bool
 	// route is the template of the rule whose condition is being evaluated, and segments the
 	// path that it matched.
 	route    *urlpath.Template
@@ -113,6 +115,7 @@ const (
 	errMixedTypes  = inputError("a value is compared with one of another type")
 	errDivision    = inputError("it divides by zero")
 	errTooCostly   = inputError("it costs too much to evaluate")
+	errRedacted    = inputError("a value is redacted")
 	errNoAnswer    = inputError("it is neither true nor false")
 )
 

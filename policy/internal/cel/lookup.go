@@ -5,11 +5,13 @@ import (
 	"math"
 	"reflect"
 	"slices"
+	"strings"
 
 	"cel.dev/cel-go/common/types"
 	"cel.dev/cel-go/common/types/ref"
 	"cel.dev/cel-go/common/types/traits"
 
+	"countersign/internal/call/display"
 	"countersign/internal/call/request"
 	"countersign/internal/call/unique"
 )
@@ -40,6 +42,9 @@ func (in *Input) convert(v request.Value) ref.Val {
 		}
 		return types.Double(v.Float())
 	case request.String:
+		if in.redactedFails && strings.Contains(v.Text(), display.Marker) {
+			return types.WrapErr(errRedacted)
+		}
 		if in.normalTexts {
 			return types.String(unique.Normalize(v.Text()))
 		}

@@ -61,13 +61,13 @@ func compileScalar(envs formatEnvs, text string) (*Expression, []Fault) {
 }
 
 // Scalar evaluates the expression to a bool or a string. A number becomes its exact decimal string. Scalar returns nil if
-// the expression fails or gives any other value, and for a parameter or header that is absent.
+// the expression fails, depends on a redacted value or gives any other value, and for a parameter or header that is absent.
 func (e *Expression) Scalar(in *Input, route *urlpath.Template, path []string) any {
-	in.numberTexts = e.field
+	in.numberTexts, in.redactedFails = e.field, true
 	if in.response != nil {
 		in.response.parsed = nil // its numbers depend on numberTexts
 	}
-	defer func() { in.numberTexts = false }()
+	defer func() { in.numberTexts, in.redactedFails = false, false }()
 	out, err := e.result(in, route, path)
 	if err != nil || isNull(out) {
 		return nil
