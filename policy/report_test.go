@@ -162,6 +162,12 @@ func TestReportThatDependsOnARedactedValueIsNull(t *testing.T) {
 	}
 }
 
+func TestReportCanTellASuccessFromAnError(t *testing.T) {
+	t.Parallel()
+	c := ruled(t, `{name: a, match: {}, action: allow, report: {id: "response.status < 300 ? response.body.id : null", error: "response.status >= 400 ? response.body.id : null"}}`)
+	require.Equal(t, map[string]any{"id": "po_1"}, responseValues(c, c, `{"id":"po_1"}`))
+}
+
 func TestGuardedResponseGivesNoValue(t *testing.T) {
 	t.Parallel()
 	const body = `{"id":"po_1"}`
