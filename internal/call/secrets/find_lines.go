@@ -62,6 +62,10 @@ func (f *finder) secretAfter(text string, at int) (from, to int) {
 		indent := len(before) - strings.LastIndexByte(before, '\n') - 1
 		return from, from + indentedBlock(rest, indent)
 	}
+	// The quotes can be around the whole field, as in curl -H "Authorization: Bearer x" URL.
+	if start > 0 && strings.ContainsRune(`"'`, rune(text[start-1])) && start+len(name) == at {
+		return from, from + untilQuote(line, text[start-1])
+	}
 	return from, from + len(line)
 }
 

@@ -54,6 +54,20 @@ func TestMasksOnlyTheSecretOfABody(t *testing.T) {
 	require.Equal(t, "tls:\n  private_key: [masked]\n  host: db\n", string(masked.Call.Body))
 }
 
+func TestMaskEndsWithTheQuotesAroundAField(t *testing.T) {
+	t.Parallel()
+	for script, want := range map[string]string{
+		`curl -H "Authorization: Bearer hunter22" https://host/delete-all`: `curl -H "Authorization: [masked]" https://host/delete-all`,
+		`curl -H 'X-Api-Key: hunter22' -H 'Accept: a' /b; rm -r c`:         `curl -H 'X-Api-Key: [masked]' -H 'Accept: a' /b; rm -r c`,
+		`env "PASSWORD=it's \"a\" b" ./wipe`:                               `env "PASSWORD=[masked]" ./wipe`,
+		`"password": correct"horse`:                                        `"password": [masked]`,
+		`password: correct "horse" staple`:                                 `password: [masked]`,
+	} {
+		masked, _ := secrets.Mask(approvals.Ticket{Call: approvals.RunRequest{Command: []string{"sh", "-c", script}}.Call("deploy")})
+		require.JSONEq(t, string(approvals.RunRequest{Command: []string{"sh", "-c", want}}.Call("deploy").Body), string(masked.Call.Body))
+	}
+}
+
 func TestLeavesOrdinaryCallsComplete(t *testing.T) {
 	t.Parallel()
 	for _, ticket := range []approvals.Ticket{
