@@ -266,6 +266,17 @@ func TestE2EInForce(t *testing.T) {
 	require.Contains(t, plain(olga.get("/console/operations")), "last call failed worker lost")
 }
 
+func TestResolvedCallStaysAFaultOfItsUpstream(t *testing.T) {
+	t.Parallel()
+	h := setup(t)
+	for _, tookEffect := range []bool{false, true} {
+		h.advance(t, h.unknownOutcome(t), func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+			return x.Resolve(approvals.Actor{Kind: approvals.ActorPerson, Name: "olga", Via: "api"}, tookEffect, "by the ledger", now)
+		})
+	}
+	require.Regexp(t, "last call failed no answer .* 2 of 2 calls", plain(h.as(t, "olga").get("/console/operations")))
+}
+
 func TestOperationsShowSlackAsAllProcessesSeeIt(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
