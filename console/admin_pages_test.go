@@ -96,6 +96,19 @@ func TestAuditReadsAsSentences(t *testing.T) {
 	require.Regexp(t, `(?s)<code>ticket.succeeded</code>.*?<code>[0-9a-f]{64}</code>`, page, "the evidence is folded")
 }
 
+func TestAuditTellsAFindingFromItsNoticeToTheCaller(t *testing.T) {
+	t.Parallel()
+	h := setup(t)
+	h.advance(t, h.withResponse(t, "{}"), func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		olga := approvals.Actor{Kind: approvals.ActorPerson, Name: "olga", Via: "api"}
+		tr, err := x.Correct(olga, false, "it bounced", now)
+		return tr.WithFindingCallback(x, olga, now), err
+	})
+	page := plain(h.as(t, "vera").get("/console/audit"))
+	require.Equal(t, 1, strings.Count(page, "found that the call had no effect"))
+	require.Contains(t, page, "olga recorded the finding for the caller")
+}
+
 func TestAuditSearch(t *testing.T) {
 	t.Parallel()
 	h := setup(t)

@@ -219,7 +219,7 @@ func entryOf(e approvals.Event, stages int) timelineEntry {
 	case approvals.EventSucceeded, approvals.EventFailed, approvals.EventOutcomeUnknown, approvals.EventResolved:
 		entry.outcome(e)
 	case approvals.EventChecked:
-		entry.Text, entry.Quote = story.Found(approvals.Finding{Outcome: d.Outcome}), d.Reason
+		entry.Text = "recorded the finding for the caller"
 	case approvals.EventReported:
 		entry.Text, entry.Quote = setValues(d.Report), d.Reason
 		if entry.Who == "" {
