@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"countersign/client"
@@ -324,6 +325,12 @@ func (c callbacksDeliveriesCmd) Run(env environment) error {
 	}
 	if c.JSON {
 		return nil
+	}
+	if stdoutStyle(env).Width > 0 { // a narrow terminal omits the last columns, and a script relies on their order in a pipe
+		ticket := slices.Index(rows[0], "TICKET")
+		for i, row := range rows {
+			rows[i] = slices.Concat(row[:1], row[ticket:ticket+1], row[1:ticket], row[ticket+1:])
+		}
 	}
 	return table(env, rows)
 }

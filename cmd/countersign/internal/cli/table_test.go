@@ -79,3 +79,15 @@ func TestNarrowListSaysThatAFailedCallMayHaveTakenEffect(t *testing.T) {
 	env := map[string]string{"COUNTERSIGN_URL": server.URL, "COUNTERSIGN_KEY": apiKey, "NO_COLOR": "1"}
 	require.Regexp(t, `(?s)failed, may.*POST pay /refunds.*effect`, strings.Join(onScreen(t, env, 80, "tickets"), "\n"))
 }
+
+func TestNarrowListOfDeliveriesKeepsBothIDs(t *testing.T) {
+	t.Parallel()
+	const message, ticket = "msg_01jd8xk3r4f6v8w9y0z1a2b3c4", "tkt_01jd8xk3r4f6v8w9y0z1a2b3c5"
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = io.WriteString(w, `{"items":[{"id":"`+message+`","ticket_id":"`+ticket+`","state":"delivered","type":"ticket.succeeded"}]}`)
+	}))
+	t.Cleanup(server.Close)
+	env := map[string]string{"COUNTERSIGN_URL": server.URL, "COUNTERSIGN_KEY": apiKey, "NO_COLOR": "1"}
+	require.Equal(t, []string{message, ticket, "delivered"}, strings.Fields(onScreen(t, env, 80, "callbacks", "deliveries")[1]))
+	require.Regexp(t, `^ID +STATE +ATTEMPTS +AGE +TYPE +TICKET +TO\n`, command(t, env, "callbacks", "deliveries").stdout.String())
+}
