@@ -131,10 +131,12 @@ func TestEqualAndSimilarValues(t *testing.T) {
 		{"body.a", "AC-1", "\u0410\u0421-1", "similar"},
 		{"body.a", "İST-1", "ıst-1", "similar"},
 		{"body.a", "٠١٢٩", "129", "similar"},
+		{"body.a", "Ü1", "U1", "similar"},
+		{"body.a", "Société-É7", "SOCIETE E7", "similar"},
 		{"body.a", "m²", "m2", ""},
 		{"body.a", "100", "10", ""},
 		{"body.a", "101", "11", ""},
-		{"body.a", "Ü1", "U1", ""},
+		{"body.a", "ガ1", "カ1", ""},
 	} {
 		c := parse(t, ruledSections([]string{uniqueRule(fmt.Sprintf("%q", tt.by)), `{name: rest, match: {}, action: allow}`}))
 		spellings := func(value string) *approvals.Spellings {

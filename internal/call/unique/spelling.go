@@ -63,14 +63,18 @@ func Normalize(text string) string {
 	}, width.Fold.String(text)))
 }
 
-// latinTwins replaces the Cyrillic and Greek letters whose capitals look like Latin ones, and the two Turkish forms of i.
+// latinTwins replaces the Cyrillic and Greek letters whose capitals look like Latin ones, and the Turkish i without a dot.
 var latinTwins = strings.NewReplacer(
 	"а", "a", "в", "b", "е", "e", "і", "i", "ј", "j", "к", "k", "м", "m", "н", "h", "о", "o", "р", "p", "с", "c", "ѕ", "s", "т", "t", "у", "y", "х", "x",
 	"α", "a", "β", "b", "ε", "e", "ζ", "z", "η", "h", "ι", "i", "κ", "k", "μ", "m", "ν", "n", "ο", "o", "ρ", "p", "τ", "t", "υ", "y", "χ", "x",
-	"ı", "i", "i\u0307", "i")
+	"ı", "i")
 
-// fold drops the case of a text, and the script of its digits and of its letters that look alike.
+// accents leaves out the marks of other scripts, such as Thai vowels, which tell words apart.
+var accents = regexp.MustCompile(`[\x{0300}-\x{036f}]`)
+
+// fold drops the case and the accents of a text, and the script of its digits and of its letters that look alike.
 func fold(text string) string {
+	text = accents.ReplaceAllString(norm.NFD.String(cases.Fold().String(text)), "")
 	return strings.Map(func(r rune) rune {
 		if !unicode.IsDigit(r) {
 			return r
@@ -80,7 +84,7 @@ func fold(text string) string {
 			zero--
 		}
 		return '0' + (r-zero)%10
-	}, latinTwins.Replace(norm.NFC.String(cases.Fold().String(text))))
+	}, latinTwins.Replace(norm.NFC.String(text)))
 }
 
 // lettersAndDigits drops spaces, punctuation and symbols.
