@@ -150,3 +150,12 @@ func TestLettersThatImitateLatinAreSpelledOut(t *testing.T) {
 	titled := refundView(t, "{}", func(s *approvals.Submission, _ *approvals.Plan) { s.Summary.Title = "Pay cus_\u0430cme" })
 	require.Contains(t, render.Card(titled).Text, `Pay cus_\u0430cme`)
 }
+
+func TestDeniedCardNamesItsDenierOnce(t *testing.T) {
+	t.Parallel()
+	ticket := decided(t, submitted(t, submission(), plan()), "bo", approvals.Approve, "fine by me")
+	ticket = decided(t, ticket, "chen", approvals.Deny, "not before the audit")
+	text := runText(t, render.Card(viewOf(ticket, 0)))
+	require.Equal(t, 1, strings.Count(text, "U02CHEN"), text)
+	requireInOrder(t, text, "Denied by <@U02CHEN>", " approved", "fine by me", "Reason for the denial: ", "not before the audit")
+}

@@ -73,8 +73,17 @@ func (v View) noted() *noting {
 	if v.form != nil {
 		remarks = remarks.Without(briefing.AddedRules)
 	}
+	if last := len(remarks.Without(briefing.AddedRules)) - 1; last >= 0 && v.endedBySoleDenier() {
+		remarks[last].Words = []briefing.Span{{Text: "Reason for the denial: "}} // the outcome names the denier
+	}
 	v.noteRemarks(n, remarks)
 	return n
+}
+
+// endedBySoleDenier reports whether one person has denied the ticket, and has cast its last vote.
+func (v View) endedBySoleDenier() bool {
+	votes := v.story().Votes
+	return v.Ticket.State == approvals.Denied && len(v.deniers(v.Ticket.Stage)) == 1 && votes[len(votes)-1].Verdict == approvals.Deny
 }
 
 // noteRemarks quotes remarks. The closed questions get a heading that counts them.
