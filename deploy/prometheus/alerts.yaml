@@ -101,7 +101,7 @@ groups:
         expr: max(countersign_configurations) > 1 unless on () max(countersign_incidents{kind="config_rejected"}) > 0
         for: 10m
         labels: {severity: ticket}
-        annotations: {summary: "Processes have {{ $value }} different configurations, so the same call can match different rules", runbook: "docs/runbook.md#different-configurations"}
+        annotations: {summary: "Processes have {{ $value }} different configurations, so the same call can match different rules", runbook: "docs/runbook.md#configurations-differ"}
       - alert: CountersignQueueOld
         expr: >-
           max by (queue) (countersign_queue_oldest_seconds) > 120
