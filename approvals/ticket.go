@@ -9,6 +9,9 @@ import (
 
 // Ticket is one privileged call and its state. A zero time means "not yet". Tickets are values: verbs return a
 // [Transition] and do not modify their receiver.
+//
+// doctor --deep compares a stored ticket with the replay of its events. So an event must set each field, or
+// [Ticket.Folded] must clear it.
 type Ticket struct {
 	ID            string
 	Caller        string
@@ -188,8 +191,8 @@ func (c *change) done() Transition {
 	return Transition{Ticket: c.ticket, Events: c.events, Effects: c.effects}
 }
 
-// apply returns the ticket after one event. It is the only code that changes a ticket, and must depend only on its
-// arguments.
+// apply returns the ticket after one event. It is the only code that changes what [Ticket.Folded] keeps, and must
+// depend only on its arguments.
 func (t Ticket) apply(e Event) Ticket {
 	t.Version, t.State, t.UpdatedAt = e.Seq, e.State, e.At
 	if e.Type.final() && t.Callback != nil {

@@ -290,3 +290,18 @@ func fromJSON(t *testing.T, raw []byte, out any) {
 	t.Helper()
 	require.NoError(t, json.Unmarshal(raw, out), "decode %s", raw)
 }
+
+// advance changes a ticket directly, as a worker or another interface would.
+func (h *fixture) advance(t *testing.T, id string, verb db.Decide) {
+	t.Helper()
+	_, err := h.store.Advance(t.Context(), db.Ref{ID: id}, verb)
+	require.NoError(t, err, "advance ticket %s", id)
+}
+
+func (h *fixture) vote(t *testing.T, id, person string, verdict approvals.Verdict) {
+	t.Helper()
+	h.advance(t, id, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		d := approvals.Decision{Person: person, Verdict: verdict, Stage: x.Stage, Digest: x.Digest, Comment: "as agreed"}
+		return x.Decide(approvals.Actor{Kind: approvals.ActorPerson, Name: person, Via: "api"}, d, h.policy().Directory(), now)
+	})
+}

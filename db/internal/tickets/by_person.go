@@ -27,14 +27,6 @@ func (s *Store) DecidedUnder(ctx context.Context, names []string, limit int) ([]
 		ORDER BY mine.decided_at DESC, t.id DESC`, names, limit)
 }
 
-// outlineColumns select a ticket with its decisions. They omit the call's headers and body, and the comments of approvals.
-const outlineColumns = listColumns + `,
-	coalesce((SELECT json_agg(json_build_object(
-		'person', d.person, 'for', d.in_place_of, 'verdict', d.verdict, 'stage', d.stage, 'digest', d.digest,
-		'at', d.at, 'groups', d.groups, 'via', d.via, 'ref', d.ref, 'message_ts', d.message_ts,
-		'comment', CASE WHEN d.verdict = 'deny' THEN d.comment END, 'assertion', CASE WHEN d.assertion IS NOT NULL THEN '{}'::jsonb END, 'grant', d.grant_terms) ORDER BY d.seq)
-		FROM decisions d WHERE d.ticket_id = t.id), '[]'), ` + uncounted
-
 // fromOpenTickets selects the open tickets. Its condition matches a partial index.
 const fromOpenTickets = From + `WHERE t.state IN ('pending', 'needs_info') `
 

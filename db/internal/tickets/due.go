@@ -36,7 +36,7 @@ const (
 // Due lists tickets whose timer is due, longest waiting first, without headers, bodies or decisions. after is the last
 // ticket of the previous page, or the zero ticket for the first page.
 func (s *Store) Due(ctx context.Context, after approvals.Ticket, limit int) ([]approvals.Ticket, error) {
-	rows, err := s.pool.Query(ctx, `SELECT`+listColumns+From+`
+	rows, err := s.pool.Query(ctx, `SELECT`+rowColumns+From+`
 		WHERE t.wake_at <= statement_timestamp() AND (t.wake_at, t.id) > ($2, $3)
 		ORDER BY t.wake_at, t.id LIMIT $1`, limit, after.WakeAt, after.ID) // unlike clock_timestamp, statement_timestamp can use an index
 	if err != nil {

@@ -129,11 +129,12 @@ func collectRows[T any](ctx context.Context, pool *pgxpool.Pool, sql string, arg
 	return pgx.CollectRows(rows, scan)
 }
 
-// Tickets lists tickets without the headers and bodies of their calls and without their decisions.
+// Tickets lists tickets without the headers and bodies of their calls and without their decisions. The console's list,
+// GET /v1/tickets and the spreadsheet use [Store.ScanTickets] instead.
 func (s *Store) Tickets(ctx context.Context, f Filter) (out []approvals.Ticket, err error) {
 	page, order, args := pageSQL(f)
 	err = s.readList(ctx, f, func(pool *pgxpool.Pool) (err error) {
-		out, err = collectRows(ctx, pool, `SELECT`+listColumns+From+`JOIN `+page+` ON p.id = t.id`+order, args, s.scanListed)
+		out, err = collectRows(ctx, pool, `SELECT`+rowColumns+From+`JOIN `+page+` ON p.id = t.id`+order, args, s.scanListed)
 		return err
 	})
 	return out, err

@@ -33,8 +33,17 @@ const Columns = `
 const callbackRepeated = `CASE WHEN t.callback_state IN ('pending', 'exhausted') AND t.callback_seq > 0 AND t.version > t.callback_seq + 1
 	THEN EXISTS (SELECT FROM delivery_attempts a WHERE a.ticket_id = t.id AND a.seq = t.callback_seq AND a.status BETWEEN 200 AND 299 OFFSET 0) ELSE false END`
 
-// listColumns add the key of a ticket that has a summary or a preview to Columns. scanListed reads them.
-const listColumns = Columns + `, CASE WHEN t.summary IS NOT NULL OR t.preview IS NOT NULL THEN ` + encryption.KeyOf + ` END`
+// rowColumns add the key of a ticket that has a summary or a preview to Columns. scanListed reads them.
+const rowColumns = Columns + `, CASE WHEN t.summary IS NOT NULL OR t.preview IS NOT NULL THEN ` + encryption.KeyOf + ` END`
+
+// outlineColumns select a ticket with its decisions. They omit the call's headers and body, and the comments of approvals.
+// The list of tickets reads them.
+const outlineColumns = rowColumns + `,
+	coalesce((SELECT json_agg(json_build_object(
+		'person', d.person, 'for', d.in_place_of, 'verdict', d.verdict, 'stage', d.stage, 'digest', d.digest,
+		'at', d.at, 'groups', d.groups, 'via', d.via, 'ref', d.ref, 'message_ts', d.message_ts,
+		'comment', CASE WHEN d.verdict = 'deny' THEN d.comment END, 'assertion', CASE WHEN d.assertion IS NOT NULL THEN '{}'::jsonb END, 'grant', d.grant_terms) ORDER BY d.seq)
+		FROM decisions d WHERE d.ticket_id = t.id), '[]'), ` + uncounted
 
 // FullColumns add the headers, the body and the decisions to Columns. ScanFull reads them.
 const FullColumns = Columns + `, c.headers, c.body, c.sealed, ` + encryption.KeyOf + `,
@@ -168,13 +177,14 @@ func (r *Row) Decrypt(box *envelope.Box, sealedCall []byte, wrappedKey encryptio
 	return t, err
 }
 
-// scanListed scans listColumns, followed by the decisions if the query selects them. A summary that cannot be decrypted
+// scanListed scans rowColumns, followed by the decisions if the query selects them. A summary that cannot be decrypted
 // is left out, so that one damaged row does not fail a list. Reading that ticket reports the damage.
 func (s *Store) scanListed(r pgx.CollectableRow) (approvals.Ticket, error) {
 	var x Row
 	var wrappedKey encryption.KeptKey
 	targets := append(x.Targets(), &wrappedKey, &x.T.Decisions, &x.T.Uncounted)
-	if err := r.Scan(targets[:len(r.FieldDescriptions())]...); err != nil {
+	selected := min(len(r.FieldDescriptions()), len(targets)) // pgx refuses a column without a target
+	if err := r.Scan(targets[:selected]...); err != nil {
 		return approvals.Ticket{}, err
 	}
 	t := x.Ticket()

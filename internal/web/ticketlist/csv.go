@@ -77,7 +77,7 @@ func (e Export) WriteCSV(ctx context.Context, w http.ResponseWriter, authorize f
 	}
 }
 
-// ticketsHead names the values of [Row.csv].
+// ticketsHead names the values of [Row.csv]. A new column goes to the end of effectHead, so that no released one moves.
 const ticketsHead = "ticket,created_at,title,caller,on_behalf_of,upstream,method,path,rule,justification," +
 	"approved_by,denied_by,approved_through,state,status,error,waited_seconds,finished_at," +
 	"send_state,may_have_been_made,finding,reason,query,requesters,report,result_truncated"

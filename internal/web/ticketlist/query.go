@@ -1,4 +1,4 @@
-// Package ticketlist filters and searches tickets, for the console and for GET /v1/tickets.
+// Package ticketlist is the list of tickets: its filters, its rows and its spreadsheet, for the console and GET /v1/tickets.
 //
 // Indexes serve the state, the caller and the time. The other filters are checked ticket by ticket, on what the viewer
 // is shown, so a filter cannot reveal a hidden value.
