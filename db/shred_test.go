@@ -51,7 +51,7 @@ func TestFailedCallInDoubtIsShreddedOnlyAfterItsFinding(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	inDoubt, refused := f.failedCall(t, approvals.ActionApprove, "POST", 502), f.failedCall(t, approvals.ActionApprove, "POST", 404)
-	border := time.Now().Add(time.Hour)
+	border := time.Now().Add(time.Hour) //nolint:forbidigo // compared with the database's clock, on this machine
 	requireLeft := func(want db.Unshredded, due ...string) {
 		t.Helper()
 		ids, err := f.store.Shreddable(t.Context(), border, "", 10)

@@ -17,11 +17,6 @@ func setup(tb testing.TB, change ...func(*jobstest.Shape)) *world {
 	return &world{jobstest.Setup(tb, change...)}
 }
 
-func setupOn(tb testing.TB, url string, change ...func(*jobstest.Shape)) *world {
-	tb.Helper()
-	return &world{jobstest.SetupOn(tb, url, change...)}
-}
-
 func setupWithClock(tb testing.TB, change ...func(*jobstest.Shape)) *world {
 	tb.Helper()
 	return &world{jobstest.SetupWithClock(tb, change...)}
