@@ -499,6 +499,9 @@ func TestE2EShreddingPostsNothingForADeletedCard(t *testing.T) {
 			for _, id := range ids {
 				s.deny(id)
 			}
+			// A batch's outcome waits for the end of its period, which could otherwise come after the count below.
+			_, err := dbtest.PoolOf(t, s.url).Exec(t.Context(), `UPDATE slack_outbox SET due_at = now() WHERE state = 'queued'`)
+			require.NoError(t, err)
 			settle.Wait(s.tb, s.url)
 			for _, m := range s.channel("approvals") {
 				require.True(t, s.space.Delete(m.Channel, m.TS))
