@@ -24,6 +24,7 @@ var Releases = []Release{
 	{"0.8.0", "858443b3", 67},
 	{"0.9.0", "f875b92d", 68},
 	{"0.10.0", "9258ab10", 71},
+	{"0.11.0", "19634281", 75},
 }
 
 // LastRelease returns the newest release.
