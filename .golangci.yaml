@@ -88,7 +88,7 @@ linters:
       - {path: _test\.go$|^db/dbtest/, linters: [staticcheck], text: Countersign no longer calls this method} # released methods keep their tests
       - {linters: [nolintlint], text: is unused for linter "gosec"}
       # Test programs are not part of the product. They use the real clock and plain HTTP clients.
-      - {path: ^internal/testtools/(bench|compat|crash|harness|smoke)/, linters: [forbidigo, gosec, errcheck, noctx, contextcheck]}
+      - {path: ^internal/testtools/(bench|compat|crash|harness|simulation|smoke)/, linters: [forbidigo, gosec, errcheck, noctx, contextcheck]}
       - {path: ^internal/testtools/jobstest/, linters: [revive], text: "^exported"} # test helpers that two packages share
       - {path: ^internal/testtools/jobstest/, linters: [forbidigo], text: calls go through egress}
       - {path: ^cmd/countersign/internal/dev/demo_servers\.go$, linters: [forbidigo], text: calls go through egress}

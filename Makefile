@@ -22,8 +22,7 @@ LONG := ^TestE2E
 HEAVY := BrowserEveryPageFitsEveryWidth AlertsMatchTheLogsOfRandomUpstreams \
 	TamperingWithEveryColumnBehindAView AnyTicketRendersWithinTheLimitsAndSlackTakesIt CallOf400PagesCanBeApproved \
 	TenThousandReplaysDoNothing BatchOf500TakesOnePost LargeWorkspace ViewingTheCallChangesNothingElse \
-	ProgramTypeChecksForEveryReleasedSystem ProductionPage RecoveryPageUndoesAnUpgrade CheckedBackupRestoresElsewhere \
-	PayoutsOutlastFaultsAndARevertedEdit
+	ProgramTypeChecksForEveryReleasedSystem ProductionPage RecoveryPageUndoesAnUpgrade CheckedBackupRestoresElsewhere
 HEAVY_PATTERN := $(LONG)($(subst $() ,|,$(HEAVY)))$$
 LONG_light := -skip '$(HEAVY_PATTERN)'
 LONG_heavy := -run '$(HEAVY_PATTERN)'
@@ -35,7 +34,7 @@ TESTED = $$(go list -e -f '{{if or .TestGoFiles .XTestGoFiles .Error}}{{.ImportP
 
 .PHONY: help postgres dev test test-long test-race test-postgres-14 test-seeds test-contract test-install test-deploy test-upgrade-page test-servers test-examples \
 	test-screens test-conformance test-openapi smoke recording lint lint-tagged lint-contract lint-examples check-generated generate reference schema compat \
-	races faults histories crashpoints crash tamper upgrade bench bench-drift overload install release release-check publish
+	races faults histories simulate crashpoints crash tamper upgrade bench bench-drift overload install release release-check publish
 
 help:
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -165,6 +164,12 @@ histories: postgres ## Check that N=10000 concurrent histories are linearizable
 test-screens: postgres ## Check that all screens agree in N=150 random histories
 	GOGC=400 ACCOUNTS=$(or $(N),150) $(GO_TEST) -timeout 180m -count 1 -run TestE2EScreensAgreeWithTheRecord ./cmd/countersign/internal/screens
 
+# The run goes on for up to a minute after DURATION, until the gate has finished its work.
+simulate: postgres ## Check the three promises in a simulation of DURATION=90s, from a new seed or SEED; UPGRADE=1 starts with the last release
+	@scripts/ensure-postgres-versions
+	@seed=$(or $(SEED),$$((RANDOM * 32768 + RANDOM + 1))); echo "SEED=$$seed"; \
+	SEED=$$seed DURATION=$(or $(DURATION),90s) UPGRADE=$(UPGRADE) $(GO_TEST) -count 1 -timeout 0 -v -run TestSimulation ./internal/testtools/simulation
+
 crashpoints: postgres ## Kill a worker at each crash point, N=1 times
 	$(GO_TEST) -timeout 10m -tags faultinject -run Crash -v -count $(or $(N),1) ./jobs/ ./notify/
 
@@ -210,6 +215,9 @@ release-check: ## Run the slower checks that a release needs besides .ci/run; ne
 		test-examples \
 		'test-servers ARGS=short' \
 		test-screens \
+		'simulate DURATION=3m' \
+		'simulate DURATION=3m' \
+		'simulate DURATION=3m UPGRADE=1' \
 		'tamper N=1' \
 		bench \
 		bench-drift \

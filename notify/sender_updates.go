@@ -51,7 +51,7 @@ func (s *Sender) update(ctx context.Context, due db.Place) (called bool) {
 		s.logCardError(ctx, "reschedule the update", p, s.store.PlaceLater(ctx, p, s.backoff(p.Attempts)))
 		return false
 	}
-	if wait := s.counts.delay(out, s.c.Now()); wait > 0 {
+	if wait := s.counts.delay(out, s.c.Now()); wait > 0 && !s.c.Limits.Off {
 		s.logCardError(ctx, "reschedule the update", p, s.store.PlaceLater(ctx, p, wait))
 		return false
 	}

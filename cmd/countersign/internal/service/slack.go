@@ -26,6 +26,9 @@ import (
 	"countersign/policy"
 )
 
+// ignoreSlackLimits turns off the sender's rate limits. Only a build with the tag faultinject can set it.
+var ignoreSlackLimits bool
+
 // fingerprintSecret names the stored key for [approvals.Fingerprint].
 const fingerprintSecret = "fingerprint"
 
@@ -75,6 +78,7 @@ func (s *Service) newSlackApp(ctx context.Context) (_ *slackApp, err error) {
 	sending := notify.SenderConfig{
 		Store: s.Store, Client: a.client, Content: a.planner, Channel: a.people.Channel, PublicURL: s.cfg.pageURL(), Now: s.cfg.Now, Logger: s.cfg.Log,
 	}
+	sending.Limits.Off = ignoreSlackLimits
 	if s.cfg.TuneSender != nil {
 		s.cfg.TuneSender(&sending)
 	}

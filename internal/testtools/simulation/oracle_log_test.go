@@ -1,0 +1,28 @@
+package simulation_test
+
+import (
+	"os"
+	"path/filepath"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"countersign/internal/testtools/harness"
+)
+
+// checkLog exports the audit log. It must verify with this build, and with the last release.
+func (o *oracle) checkLog() {
+	g := o.gate
+	key, err := harness.PublicKey(g.keys.Checkpoint)
+	require.NoError(o.t, err)
+	g.run("audit", "export", "--out", "evidence.tar")
+	for _, binary := range []string{g.binary, g.released} {
+		if binary != "" {
+			_, err := harness.Output(o.t.Context(), g.dir, nil, binary, "audit", "verify", "evidence.tar", "--key", key.Text)
+			assert.NoError(o.t, err, "seed %d", o.seed)
+		}
+	}
+	bundle, err := os.ReadFile(filepath.Join(g.dir, "evidence.tar"))
+	require.NoError(o.t, err)
+	o.secrets.read(inEvents, "the bundle", string(bundle))
+}

@@ -1,0 +1,131 @@
+package simulation_test
+
+import (
+	"net/http"
+	"slices"
+	"time"
+
+	"countersign/client"
+)
+
+// checkOnce checks that each intent took effect at most once. It counts by intent, because each ticket of a doubled intent is
+// right by itself.
+func (o *oracle) checkOnce() {
+	for i, payments := range o.ledger.payments {
+		o.checkPayments(i, payments)
+	}
+	for _, arrivals := range o.arrivals {
+		o.checkAttempts(arrivals)
+	}
+	for _, i := range o.intents {
+		if i.toldSuccess && len(o.ledger.payments[i]) == 0 {
+			o.violation("a false success", i, "the client got a success, and nothing was paid")
+		}
+		o.checkKeptTicket(i)
+	}
+}
+
+// limit is a case in which the manual says that a client's retry makes a second call. applies gets the first call, and when the
+// retry's ticket was opened.
+type limit struct {
+	page    string
+	applies func(o *oracle, i *intent, first *arrival, retriedAt time.Time) bool
+}
+
+var limits = []limit{
+	{"docs/repeats.md: a retry without a key repeats a call that was not waiting", (*oracle).missedTheResponse},
+	{"docs/reference/repeats.md: without a preset, a request needs a key to find its ticket again", (*oracle).missedTheTicket},
+	{"CHANGELOG.md: the checks hold once every process is upgraded", func(o *oracle, i *intent, _ *arrival, _ time.Time) bool { return o.predatesUpgrade(i) }},
+}
+
+func (o *oracle) checkPayments(i *intent, payments []*payment) {
+	payments = slices.SortedFunc(slices.Values(payments), func(a, b *payment) int { return o.openedAt(a).Compare(o.openedAt(b)) })
+	for n, first := range payments[:len(payments)-1] {
+		second := payments[n+1]
+		if !first.stands() && first.bouncedAt.Before(second.by.at) {
+			continue
+		}
+		unprotected := !i.team.unique && i.hasNoKey()
+		at := slices.IndexFunc(limits, func(l limit) bool { return unprotected && l.applies(o, i, first.by, o.openedAt(second)) })
+		if at >= 0 {
+			o.counts["a limit applies: "+limits[at].page]++
+			continue
+		}
+		o.violation("paid twice", i, "both %s and %s have paid", first.by.ticket, second.by.ticket)
+	}
+}
+
+// hasNoKey reports whether the gate can know a retry only by its content.
+func (i *intent) hasNoKey() bool {
+	switch i.way {
+	case byProxy, byRun:
+		return i.key == noKey
+	case byTool:
+		return i.key != ownKey
+	case byREST, byForm:
+	}
+	return false
+}
+
+func (i *intent) isHeld() bool { return i.way == byTool || i.team.holdsRequests() }
+
+// openedAt returns when the ticket of a payment was opened. For a ticket that a restore has lost, the payment's time must do.
+func (o *oracle) openedAt(p *payment) time.Time {
+	if t, kept := o.tickets[p.by.ticket]; kept {
+		return t.CreatedAt
+	}
+	return p.by.at
+}
+
+// missedTheResponse reports whether a request ended without a response once the first call had left. But the gate does
+// know a held request that leaves in the middle of a call which had waited.
+func (o *oracle) missedTheResponse(i *intent, first *arrival, retriedAt time.Time) bool {
+	t, kept := o.tickets[first.ticket]
+	waited := kept && first.at.Sub(t.CreatedAt) > 2*tolerance
+	return slices.ContainsFunc(i.requests, func(r request) bool {
+		afterTheCall := r.end.After(first.at.Add(-tolerance))
+		inFlight := r.end.After(first.at) && r.end.Before(first.answered.Add(-tolerance))
+		known := i.isHeld() && waited && r.timedOut && inFlight
+		return !r.answered && afterTheCall && r.end.Before(retriedAt) && !known
+	})
+}
+
+// missedTheTicket reports whether people approved a ticket whose 202 did not reach its client.
+func (o *oracle) missedTheTicket(i *intent, first *arrival, _ time.Time) bool {
+	return !i.isHeld() && len(o.actsOn(first.ticket).votes) > 0
+}
+
+// checkAttempts checks that one ticket's call was sent again only as docs/reference/sending.md#further-attempts says. The
+// ledger's replay would hide any other attempt.
+func (o *oracle) checkAttempts(arrivals []*arrival) {
+	i := arrivals[0].intent
+	listed, _ := i.team.upstream["retry_on"].([]int)
+	for n, a := range arrivals[:len(arrivals)-1] {
+		next := arrivals[n+1]
+		forgotten := o.overlaps(lostTime, "", a.at, a.answered.Add(tolerance))
+		if next.key != a.key {
+			o.violation("a changed key", i, "the attempts of %s have different keys", a.ticket)
+		}
+		if !i.team.idempotent() && !slices.Contains(listed, a.status) && !forgotten {
+			o.violation("sent again", i, "%s was sent again after the status %d", a.ticket, a.status)
+		}
+	}
+}
+
+// checkKeptTicket checks that a client with a key keeps a ticket for which it was told to wait, once that call may have taken
+// effect (docs/reference/repeats.md#what-a-repeat-gets).
+func (o *oracle) checkKeptTicket(i *intent) {
+	if i.key == noKey || o.predatesUpgrade(i) {
+		return
+	}
+	for n, t := range o.ofIntent[i] {
+		toldToWait := slices.ContainsFunc(i.requests, func(r request) bool { return r.waiting == t.ID })
+		mayHaveActed := slices.ContainsFunc(o.arrivals[t.ID], func(a *arrival) bool { return a.status >= http.StatusInternalServerError })
+		retried := slices.ContainsFunc(o.ofIntent[i][n+1:], func(next ticket) bool {
+			return next.Callback.URL == "" && next.State != client.Denied // only a deliberate submit has a callback
+		})
+		if toldToWait && mayHaveActed && retried {
+			o.violation("a delayed call is sent again", i, "a repeat did not get %s", t.ID)
+		}
+	}
+}

@@ -1,0 +1,108 @@
+package simulation_test
+
+import (
+	"os"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+)
+
+// The secrets. No encoding of text changes them.
+const (
+	credential      = "CREDENTIALmarker0123456789"
+	callerKeys      = "csk_KEYmarker"
+	pin             = "PINmarker"
+	password        = "PASSWORDmarker"
+	quotedPassword  = "QUOTEDmarker" // the justification has it too
+	sensitiveBody   = "BODYmarker"
+	sensitiveResult = "RESULTmarker"
+	privateTitle    = "TITLEmarker"
+)
+
+type place string
+
+const (
+	atUpstream      place = "the upstream"
+	atClients       place = "the responses to clients"
+	inMessages      place = "cards and direct messages"
+	inOtherChannels place = "the channels for alerts and announcements"
+	inDialogs       place = "dialogs and Home tabs"
+	inAPI           place = "the API and the console, for people"
+	inCallbacks     place = "callbacks"
+	inEvents        place = "events, audit views and bundles"
+	inSpreadsheet   place = "the spreadsheet"
+	inLogs          place = "the logs"
+)
+
+// allowedPlaces says where each secret may be. The search must find it in the first of them, or it proves nothing.
+var allowedPlaces = map[string][]place{
+	credential:      {atUpstream},
+	callerKeys:      nil,
+	pin:             {atUpstream},
+	password:        {atUpstream, inDialogs, inAPI},
+	quotedPassword:  {atUpstream, inDialogs, inAPI, inEvents, inSpreadsheet},
+	sensitiveBody:   {atUpstream, inDialogs, inAPI},
+	sensitiveResult: {atClients, inAPI},
+	privateTitle:    {atUpstream, atClients, inMessages, inDialogs, inAPI, inSpreadsheet},
+}
+
+// leak is a secret in a place.
+type leak struct {
+	secret string
+	place  place
+}
+
+// knownLeaks are reported, but fail no run. Remove each with its fix.
+var knownLeaks = map[leak]string{
+	{sensitiveBody, inMessages}:     "sensitive does not cover a call's body",
+	{quotedPassword, inMessages}:    "a card learns its secrets from the body, which shredding removes",
+	{privateTitle, inOtherChannels}: "an incident or an announcement can show the title of a call that is asked about in a private channel",
+}
+
+// search looks for the secrets in everything that the gate sends. It is safe for concurrent use.
+type search struct {
+	mu sync.Mutex
+	// found has an excerpt for each secret in each place.
+	found map[leak]string
+}
+
+func newSearch() *search { return &search{found: map[leak]string{}} }
+
+// read searches a text. source says where in the place it is from.
+func (s *search) read(in place, source, text string) {
+	for secret := range allowedPlaces {
+		if at := strings.Index(text, secret); at >= 0 {
+			s.mu.Lock()
+			s.found[leak{secret, in}] = source + ": " + text[max(at-150, 0):min(at+60, len(text))]
+			s.mu.Unlock()
+		}
+	}
+}
+
+// checkSecrets checks that each secret stayed in its allowed places.
+func (o *oracle) checkSecrets() {
+	for _, p := range o.gate.processes {
+		log, err := os.ReadFile(p.Log.Name())
+		require.NoError(o.t, err)
+		o.secrets.read(inLogs, p.Name, string(log))
+	}
+	o.secrets.mu.Lock()
+	defer o.secrets.mu.Unlock()
+	for l, excerpt := range o.secrets.found {
+		switch {
+		case slices.Contains(allowedPlaces[l.secret], l.place):
+		case knownLeaks[l] != "":
+			o.counts["a known leak: "+knownLeaks[l]]++
+		default:
+			o.t.Errorf("seed %d: %s is in %s: %s", o.seed, l.secret, l.place, excerpt)
+		}
+	}
+	for secret, places := range allowedPlaces {
+		if len(places) > 0 {
+			assert.NotEmpty(o.t, o.secrets.found[leak{secret, places[0]}], "the search has not found %s in %s", secret, places[0])
+		}
+	}
+}

@@ -1,0 +1,85 @@
+package simulation_test
+
+import (
+	"slices"
+	"time"
+
+	"countersign/internal/outcome"
+)
+
+// checkUnsent checks that each call which never reached the ledger has a cause in the record, and that no accepted call is
+// gone.
+func (o *oracle) checkUnsent() {
+	o.eachCall(func(i *intent, t ticket) {
+		if len(o.arrivals[t.ID]) > 0 || t.Error == nil { // a false success is for checkOutputs
+			return
+		}
+		o.counts["unsent because of "+t.Error.Code]++
+		if !o.hasCause(i, t) && !o.predatesUpgrade(i) {
+			o.violation("lost", i, "%s ended as %s without a cause: %+v", t.ID, t.State, *t.Error)
+		}
+	})
+	for _, i := range o.intents {
+		for id, at := range i.accepted {
+			if _, kept := o.tickets[id]; !kept && !o.overlaps(lostTime, "", at.Add(-tolerance), at) {
+				o.violation("lost", i, "the client got %s, and the database lacks it", id)
+			}
+		}
+	}
+}
+
+// hasCause reports whether the record has what an unsent ticket gives as its cause.
+func (o *oracle) hasCause(i *intent, t ticket) bool {
+	x, ended := i.team, *t.FinishedAt
+	during := func(kind, subject string) bool { return o.overlaps(kind, subject, t.CreatedAt.Add(-tolerance), ended) }
+	// An edit or a restore ends the team's standing approvals and runs. So does the end of a run's command.
+	edited := during(typoInPath, x.name) || during(missingCaller, x.name)
+	lostItsCover := (t.Grant != nil || t.InRun != nil) && (edited || during(restoreStop, "") || i.way == byRun)
+	switch t.Error.Code {
+	case outcome.Denied, outcome.Superseded:
+		return o.actsOn(t.ID).triedToEnd
+	case outcome.Cancelled:
+		return o.actsOn(t.ID).triedToEnd || o.lostItsClient(i, t)
+	case outcome.DeniedByPolicy:
+		return i.amount >= denyFrom || edited
+	case outcome.Expired:
+		return !ended.Before(t.ExpiresAt)
+	case outcome.ApprovalStale:
+		// docs/reference/sending.md#why-a-call-waits: a call that has been started cannot wait for the next repeat.
+		leftInOutage := x.sendsOnRepeat() && during(upstreamOutage, x.name) && t.ExecutionStartedAt != nil
+		return !ended.Before(*t.ExecuteBy) || leftInOutage || o.failsAtOnce(i, t) && (during(halt, "") || o.lostItsClient(i, t))
+	case outcome.PolicyTightened:
+		return edited || lostItsCover || i.way == byForm && o.overlaps(leaver, i.requester, t.CreatedAt.Add(-leaverForgottenAfter), ended)
+	case outcome.ApprovalWithdrawn:
+		return lostItsCover
+	case outcome.Unreachable:
+		atDeadline := t.ExecuteBy.Sub(ended) <= 15*time.Second
+		return during(upstreamOutage, x.name) && (o.failsAtOnce(i, t) || atDeadline)
+	case outcome.DuplicateCall:
+		return x.unique && len(o.ofIntent[i]) > 1
+	case outcome.TraceLost:
+		return during(restoreStop, "")
+	case outcome.WorkerLost, outcome.NoResponse, outcome.ResolvedAsFailed: // an honest doubt
+		return during(kill, "") || during(restoreStop, "") || during(upstreamOutage, x.name)
+	}
+	return false
+}
+
+// failsAtOnce reports whether a call does not wait for its upstream (docs/reference/sending.md#why-a-call-waits).
+func (o *oracle) failsAtOnce(i *intent, t ticket) bool {
+	return coverOf(i, t) == byRule && t.NotBefore == nil
+}
+
+// lostItsClient reports whether a write without a card may have lost its request before the client knew of its ticket
+// (docs/reference/repeats.md#a-write-that-waits-without-a-card).
+func (o *oracle) lostItsClient(i *intent, t ticket) bool {
+	if i.way == byREST || i.way == byForm || coverOf(i, t) == byPeople {
+		return false
+	}
+	if at, accepted := i.accepted[t.ID]; accepted { // a process can die between its 202 and the record of that
+		return o.overlaps(kill, "", at.Add(-tolerance), at.Add(tolerance)) || o.overlaps(lostTime, "", at, at)
+	}
+	return slices.ContainsFunc(i.requests, func(r request) bool {
+		return !r.answered && r.start.Before(t.CreatedAt) && r.end.After(t.CreatedAt.Add(-5*tolerance))
+	})
+}
