@@ -12,6 +12,7 @@ import (
 	"countersign/internal/call/repeat"
 	"countersign/internal/call/unique"
 	"countersign/internal/gate"
+	"countersign/internal/unreleased"
 	"countersign/internal/web/ticketlist"
 	"countersign/policy"
 )
@@ -120,6 +121,14 @@ func completeStore(s Store) store {
 		return complete
 	}
 	return releasedStore{s}
+}
+
+// waitStore returns nil for an outside program's Store.
+func waitStore(s Store) gate.WaitStore {
+	if own, ok := s.(*db.Store); ok {
+		return unreleased.Of(own)
+	}
+	return nil
 }
 
 // releasedStore fails each method of laterStore.

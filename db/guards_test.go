@@ -495,6 +495,7 @@ var privileges = []string{
 	"countersign_app: INSERT SELECT UPDATE on tickets",
 	"countersign_app: DELETE INSERT SELECT on traces",
 	"countersign_app: DELETE INSERT SELECT on held_requests",
+	"countersign_app: DELETE INSERT SELECT UPDATE on request_waits",
 	"countersign_app: DELETE INSERT SELECT on run_heartbeats",
 	"countersign_app: UPDATE on run_heartbeats.heartbeat_at",
 	"countersign_app: INSERT SELECT UPDATE on key_uses",

@@ -3049,6 +3049,15 @@ COMMENT ON COLUMN public.recoveries.refused IS 'How many were skipped because th
 
 COMMENT ON COLUMN public.recoveries.stopped IS 'Why it stopped early; empty if it did not.';
 
+CREATE TABLE public.request_waits (
+    ticket_id text NOT NULL COLLATE pg_catalog."C",
+    tied_until timestamp with time zone
+);
+
+COMMENT ON TABLE public.request_waits IS 'Writes through the proxy or a tool that passed without a card, and are either tied to their request or delayed.';
+
+COMMENT ON COLUMN public.request_waits.tied_until IS 'The lease of the only request that may send the call. After that time, the call is withdrawn. Null if the call is delayed: any worker may send it, and a repeat joins it.';
+
 CREATE TABLE public.unique_values (
     digest bytea NOT NULL,
     ticket_id text NOT NULL COLLATE pg_catalog."C",
@@ -3756,6 +3765,9 @@ ALTER TABLE ONLY public.recoveries
 ALTER TABLE public.slack_renderings
     ADD CONSTRAINT rendering_is_sealed CHECK (((sealed IS NOT NULL) AND (body = '\x'::bytea))) NOT VALID;
 
+ALTER TABLE ONLY public.request_waits
+    ADD CONSTRAINT request_waits_pkey PRIMARY KEY (ticket_id);
+
 ALTER TABLE public.results
     ADD CONSTRAINT result_is_sealed CHECK (((sealed IS NOT NULL) AND (headers = '[]'::jsonb) AND (body = '\x'::bytea))) NOT VALID;
 
@@ -4175,6 +4187,9 @@ ALTER TABLE ONLY public.passkey_ceremonies
 
 ALTER TABLE ONLY public.recoveries
     ADD CONSTRAINT recoveries_endpoint_id_fkey FOREIGN KEY (endpoint_id) REFERENCES public.callback_endpoints(id);
+
+ALTER TABLE ONLY public.request_waits
+    ADD CONSTRAINT request_waits_ticket_id_fkey FOREIGN KEY (ticket_id) REFERENCES public.tickets(id) ON DELETE CASCADE DEFERRABLE INITIALLY DEFERRED;
 
 ALTER TABLE ONLY public.results
     ADD CONSTRAINT results_ticket_id_fkey FOREIGN KEY (ticket_id) REFERENCES public.tickets(id);

@@ -16,6 +16,7 @@ import (
 	"countersign/db/internal/slackstate"
 	"countersign/db/internal/tickets"
 	"countersign/internal/absence"
+	"countersign/internal/call/repeat"
 	"countersign/internal/incident"
 	"countersign/internal/register"
 	"countersign/internal/unreleased"
@@ -146,4 +147,24 @@ func (s *wholeStore) Announce(ctx context.Context, calls []BatchCard) error {
 
 func (s *wholeStore) AnnouncedCalls(ctx context.Context, handle string) (others, unsuccessful int, err error) {
 	return slackstate.AnnouncedCalls(ctx, s.slackStore, handle)
+}
+
+func (*wholeStore) WithTie(r SubmitRequest) SubmitRequest { return tickets.WithTie(r) }
+
+func (*wholeStore) Ties(r SubmitRequest, t approvals.Ticket) bool { return tickets.Ties(r, t) }
+
+func (s *wholeStore) TieOf(ctx context.Context, id string) (repeat.Tie, error) {
+	return tickets.TieOf(ctx, s.ticketStore, id)
+}
+
+func (s *wholeStore) RenewTie(ctx context.Context, id string) error {
+	return tickets.RenewTie(ctx, s.ticketStore, id)
+}
+
+func (s *wholeStore) BreakTie(ctx context.Context, id string) error {
+	return tickets.BreakTie(ctx, s.ticketStore, id)
+}
+
+func (s *wholeStore) MarkDelayed(ctx context.Context, id string) error {
+	return tickets.MarkDelayed(ctx, s.ticketStore, id)
 }

@@ -8,6 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/call/accesscall"
+	"countersign/internal/call/repeat"
 )
 
 var (
@@ -31,7 +32,7 @@ type Sink = accesscall.Sink
 // ticket's outcome. ErrIncomplete means that the outcome is recorded but the body was cut short. ErrNotDirect means
 // that the call was not made here and sink was not called.
 //
-// No job takes over a call that awaits a request, so its request must call Direct again after ErrNotDirect. If people
+// No job takes over a call that awaits a request or is tied to one, so its request must call Direct again after ErrNotDirect. If people
 // approved that call, it is not started after ctx has ended.
 //
 // If [Executor.SubmitDirect] has committed the send intent, Direct continues from there.
@@ -55,7 +56,7 @@ func (e *Executor) Direct(ctx context.Context, ticketID string, sink Sink) error
 	if r.attempted {
 		return r.err
 	}
-	if r.need.needsJob() {
+	if r.need.needsJob() && d.tie != repeat.Tied {
 		e.enqueueExecute(ctx, []string{ticketID})
 	}
 	return errors.Join(ErrNotDirect, r.err)

@@ -9,6 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/call/repeat"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/story"
 	"countersign/internal/upstream"
@@ -48,6 +49,9 @@ type execution struct {
 	staleConfig bool  // see [Executor.hasStaleConfig]
 	// connectedUnder is the configuration under which call.Conn was opened.
 	connectedUnder *policy.Config
+	// tie says who may send the call. tieUnread means that this is not known, so a call that may be tied is not sent.
+	tie       repeat.Tie
+	tieUnread bool
 
 	// lastDecision is that of the latest transaction, which may not have been committed.
 	lastDecision decision
@@ -106,9 +110,11 @@ func (x *execution) run(ctx context.Context) result {
 		x.send(ctx)
 	}
 
-	// 4. A commit that failed may still have stored the send intent. Such a call starts over, with the same checks.
+	// 4. A commit that failed may still have stored the send intent. Such a call starts over, with the same checks. So
+	// does one whose upstream went away just after that commit.
 	x.findIntent(ctx)
 	x.sendLate(ctx)
+	x.awaitUpstream(ctx)
 
 	// 5. Commit the outcome. Without a send intent nothing was sent, so only the claim is released.
 	if x.stage == begun {

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"time"
-
-	"countersign/approvals"
 )
 
 // requestedFor is how long after RequestSend a worker may still start the call.
@@ -24,16 +22,6 @@ func (e *Executor) RequestSend(ctx context.Context, ticketID string) error {
 		return fmt.Errorf("ask a worker to send ticket %s: %w", ticketID, err)
 	}
 	return nil
-}
-
-// mayStart reports whether a ticket's call may start for this client. Without the gate, a call is made even if its client
-// leaves at once. So the direct attempt of a call that needed no approval goes on, once it has begun.
-func (c client) mayStart(t approvals.Ticket, now time.Time) bool {
-	if !t.AwaitsRequest() {
-		return true
-	}
-	allowedDirect := c.direct && len(t.Decisions) == 0 && !t.AwaitsRetry()
-	return allowedDirect || c.waits(now)
 }
 
 // waits reports whether a request is waiting for the call.

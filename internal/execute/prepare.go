@@ -26,7 +26,7 @@ const (
 )
 
 // prepare does the slow work that may fail, before anything is locked or committed. It returns errNoRequest, a
-// *postponement or nil.
+// *postponement, an error of the store, or nil.
 func (x *execution) prepare(ctx context.Context) error {
 	direct := x.client.direct
 	x.freshness.notNeeded = x.e.Fresh == nil
@@ -34,16 +34,20 @@ func (x *execution) prepare(ctx context.Context) error {
 	defer cancel()
 	t, err := x.readTicket(bounded)
 	x.freshness.cause = err
+	x.tieUnread = true
 	if err != nil || !claimable(t) {
 		return nil // the claim fails in the same way, or the ticket has just changed
 	}
-	if !x.client.mayStart(t, x.e.store.Now()) {
-		return errNoRequest // without a connection to the upstream
+	if err := x.readTie(bounded, t); err != nil {
+		return err
+	}
+	if err := x.checkRequest(t, x.e.store.Now()); err != nil {
+		return cmp.Or(x.withdrawIfLeft(bounded), err) // without a connection to the upstream
 	}
 	if t.AwaitsRetry() && x.e.store.Now().Add(dueSoon).Before(t.DueAt()) {
 		return nil // the claim says how long to wait, or ends the ticket if retry_on was removed
 	}
-	if !direct && t.AwaitsRequest() { // the job started in time, so the work below must not use up the permission
+	if !direct && x.awaitsRequest(t) { // the job started in time, so the work below must not use up the permission
 		x.client.requestedUntil = x.e.store.Now().Add(freshTimeout)
 	}
 	if err := x.takeShare(ctx, t); err != nil {

@@ -111,11 +111,10 @@ func (x *execution) decide(ctx context.Context, previous decision, t approvals.T
 		return decision{claim: previous.claim, intent: true}, errLateIntent
 	}
 
-	// 2. With late_approval: on_repeat, a request must be waiting. The caller and the requester must be known. The data
-	// on the approvers must be fresh, and agree with the register of accounts.
-	clientGaveUp := x.stage == begun && t.AwaitsRequest() && !x.client.waits(now)
-	if clientGaveUp || !x.client.mayStart(t, now) {
-		return decision{}, errNoRequest
+	// 2. A tied call needs its request, and so does one under on_repeat. The caller and the requester must be known. The
+	// data on the approvers must be fresh, and agree with the register of accounts.
+	if err := x.checkRequest(t, now); err != nil {
+		return decision{}, err
 	}
 	config, differs := unreleased.Of(x.e.Policy()).Agreed(t)
 	if later := awaitUndo(config, t, now); later != nil {

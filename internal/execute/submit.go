@@ -10,6 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/call/repeat"
 	"countersign/internal/upstream"
 )
 
@@ -50,6 +51,9 @@ func (e *Executor) SubmitDirect(ctx context.Context, req db.SubmitRequest) (db.S
 		go d.runWithoutClient()
 	case last.intent && t.ID == d.id && d.hasOwnIntent(last.claim, t):
 		d.adopt(last, t)
+		if e.store.Ties(req, t) { // its quick retries end when its client leaves
+			d.tie = repeat.Tied
+		}
 		e.keepSubmitted(d)
 	default: // Direct takes all steps itself
 		d.close(ctx)

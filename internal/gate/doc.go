@@ -21,6 +21,8 @@
 // A row in held_requests makes the execute job leave the call to the request, for up to 5 s. The request's sender only
 // says who tries. The claim decides who sends, so a wrong value cannot send a call twice.
 //
+// A write that passes without a card is tied to its request until a retry can find its ticket (tie.go).
+//
 // # Who gets the outcome
 //
 // A ticket has one waiter, and a join replaces it. Each second, [Request.Wait] checks that ticket_joins still names its

@@ -58,7 +58,9 @@ type Sink = accesscall.Sink
 type Config struct {
 	Store Store
 	// IDs is nil if the store cannot resolve short ids.
-	IDs              IDStore
+	IDs IDStore
+	// Waits is nil for an outside program's store. No call is then tied to its request.
+	Waits            WaitStore
 	CheckCall        func(path, rawQuery string, headers []approvals.Header) error
 	CheckCallbackURL func(raw string) (origin string, err error)
 	WithRequester    func(ctx context.Context, config *policy.Config, who string) (*policy.Config, error)

@@ -41,8 +41,12 @@ type Request struct {
 	canStream bool
 	// resumed means that the client named the ticket. arrivedLate means that the ticket had ended before this request.
 	resumed, arrivedLate bool
-	// postponed means that a halt or a limit has delayed a call that awaits a request, or that has retry_on.
-	postponed bool
+	// postponed means that the call has had to wait. marked means that the store knows it as delayed.
+	postponed, marked bool
+	// tied means that only this request may send the call; see tie.go.
+	tied bool
+	// responded means that the client got the response of a call that this request sent.
+	responded bool
 	// waiter is the request's place at its ticket, unless its handover is untracked.
 	waiter repeat.Waiter
 
@@ -62,7 +66,8 @@ func (r *Request) observe(e event) state {
 
 // updateSender decides from r.Ticket who sends its call, and returns that.
 func (r *Request) updateSender() sender {
-	return r.observe(ticketRead{onRepeat: r.Ticket.SentOnRepeat(), sensitive: r.Ticket.Plan.Sensitive, hasWorkers: r.gate.HasWorkers}).sender
+	needsRequest := r.Ticket.SentOnRepeat() || r.isTied()
+	return r.observe(ticketRead{onRepeat: needsRequest, sensitive: r.Ticket.Plan.Sensitive, hasWorkers: r.gate.HasWorkers}).sender
 }
 
 func (r *Request) handover() handover {
@@ -91,9 +96,16 @@ type Wait struct {
 // r.Ticket says what happened. It is still unfinished if the time ran out, the client left, a newer request took
 // over or the server is draining. The ticket is never cancelled.
 func (r *Request) Wait(ctx context.Context, w Wait) (responded bool) {
-	if !r.held {
-		return r.waitUnheld(ctx, w)
+	defer r.keepTie(ctx)()
+	if r.held {
+		r.responded = r.waitHeld(ctx, w)
+	} else {
+		r.responded = r.waitUnheld(ctx, w)
 	}
+	return r.responded
+}
+
+func (r *Request) waitHeld(ctx context.Context, w Wait) (responded bool) {
 	if r.waiter.Caveat == repeat.OtherKey {
 		return false
 	}
@@ -107,7 +119,7 @@ func (r *Request) Wait(ctx context.Context, w Wait) (responded bool) {
 		if r.Ticket.State.Open() || r.TakenOver() {
 			return false
 		}
-		if r.awaitOutcome(ctx, w, deadline) {
+		if r.awaitOutcome(ctx, w, deadline, startGrace) {
 			return true
 		}
 		if !r.Ticket.State.Open() { // an approval can lapse, which reopens the ticket
@@ -117,15 +129,15 @@ func (r *Request) Wait(ctx context.Context, w Wait) (responded bool) {
 }
 
 // awaitOutcome waits for each attempt of an approved call to start and to end. It waits for a start until the deadline,
-// and for an attempt in flight as long as that may take. It returns true as soon as w.Receive does.
-func (r *Request) awaitOutcome(ctx context.Context, w Wait, deadline time.Time) (responded bool) {
-	inFlight, graceEnd := r.Upstream.Timeout+RecordingGrace, r.gate.Now().Add(startGrace)
+// or for grace, and for an attempt in flight as long as that may take. It returns true as soon as w.Receive does.
+func (r *Request) awaitOutcome(ctx context.Context, w Wait, deadline time.Time, grace time.Duration) (responded bool) {
+	inFlight, graceEnd := r.Upstream.Timeout+RecordingGrace, r.gate.Now().Add(grace)
 	for {
 		version := r.Ticket.Version
 		if r.awaitStart(ctx, w, deadline, graceEnd) {
 			return true
 		}
-		if !r.Ticket.Plan.HasRetryOn() {
+		if !r.followsAttempts() {
 			r.awaitWhile(ctx, inFlight, approvals.Executing)
 			return false
 		}
@@ -139,6 +151,9 @@ func (r *Request) awaitOutcome(ctx context.Context, w Wait, deadline time.Time) 
 	}
 }
 
+// followsAttempts reports whether the request must look at its ticket between two attempts.
+func (r *Request) followsAttempts() bool { return r.Ticket.Plan.HasRetryOn() || r.isTied() }
+
 func changedSince(t approvals.Ticket) WaitCondition {
 	return func(version int64, _ approvals.State) bool { return version != t.Version }
 }
@@ -147,6 +162,9 @@ func changedSince(t approvals.Ticket) WaitCondition {
 func (r *Request) waitUnheld(ctx context.Context, w Wait) (responded bool) {
 	if r.send(ctx, w) {
 		return true
+	}
+	if r.tied {
+		return r.awaitOutcome(ctx, w, r.gate.Now().Add(w.For), r.Upstream.Timeout)
 	}
 	var grace time.Duration
 	if r.Ticket.Plan.Action == approvals.ActionAllow || r.Ticket.UsesGrant() {

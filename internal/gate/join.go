@@ -88,5 +88,7 @@ func (r *Request) ReplaysFailure() bool {
 	if !r.Joined || join == nil || !join.Keyed || t.State != approvals.Failed || t.Result == nil {
 		return false
 	}
-	return !repeat.SendsAgain(*join.Waiting, repeat.Earlier{State: t.State, Status: t.Result.Status, Delayed: len(t.Decisions) > 0})
+	// The store gives a request a failed ticket only if it would do so again.
+	delayed := len(t.Decisions) > 0 || r.marked || r.arrivedLate
+	return !repeat.SendsAgain(*join.Waiting, repeat.Earlier{State: t.State, Status: t.Result.Status, Delayed: delayed})
 }

@@ -64,6 +64,7 @@ func (r *Request) TellToRepeat(ctx context.Context) (joins bool) {
 	if ctx.Err() != nil {
 		return false // the client has left, and is told nothing
 	}
+	r.markDelayed(ctx)
 	if r.handover() == untracked {
 		hasChosenKey := r.submit.Join != nil && r.submit.Join.Waiting.Key == repeat.ChosenKey
 		return hasChosenKey || r.Ticket.State.Open()
@@ -74,6 +75,7 @@ func (r *Request) TellToRepeat(ctx context.Context) (joins bool) {
 // Close ends the request's part in its ticket. broken means that the client did not get the whole response. A repeat can
 // then still join the ticket.
 func (r *Request) Close(ctx context.Context, broken bool) {
+	r.leave(ctx)
 	settled := r.Ticket.Done() && r.Ticket.State != approvals.OutcomeUnknown
 	r.endLease(ctx, closed{broken: broken, clientLeft: ctx.Err() != nil, delayed: r.delayed(), postponed: r.postponed, settled: settled})
 }

@@ -52,23 +52,31 @@ func submitOf(c *Client, r SubmitParams) db.SubmitRequest {
 
 // started returns the condition that the ticket's next attempt may have started.
 func (r *Request) started() WaitCondition {
-	if r.Ticket.AwaitsRetry() && r.Ticket.Plan.HasRetryOn() {
+	if r.Ticket.AwaitsRetry() && r.followsAttempts() {
 		return changedSince(r.Ticket)
 	}
 	return func(_ int64, state approvals.State) bool { return state != approvals.Approved }
 }
 
-// awaitStart waits for an attempt to start, until the time that the client asked for, or until graceEnd. No worker starts
-// a call that awaits a request, so this request keeps trying: a halt or a limit may refuse it at first. It returns true as
+// awaitStart waits for an attempt to start, until the time that the client asked for, or until graceEnd. It returns true as
 // soon as w.Receive does.
 func (r *Request) awaitStart(ctx context.Context, w Wait, asked, graceEnd time.Time) (responded bool) {
-	if !r.Ticket.AwaitsRequest() {
-		r.awaitWithGrace(ctx, asked.Sub(r.gate.Now()), graceEnd.Sub(r.gate.Now()), r.started())
-		return false
+	if r.mustSend() {
+		responded = r.keepTrying(ctx, w, asked, graceEnd)
+		leftToWorkers := r.Ticket.AwaitsSend() && !r.mustSend()
+		if responded || !leftToWorkers {
+			return responded
+		}
 	}
+	r.awaitWithGrace(ctx, asked.Sub(r.gate.Now()), graceEnd.Sub(r.gate.Now()), r.started())
+	return false
+}
+
+// keepTrying is awaitStart for a call that no worker starts without this request. A halt or a limit may refuse it at first.
+func (r *Request) keepTrying(ctx context.Context, w Wait, asked, graceEnd time.Time) (responded bool) {
 	deadline := slices.MaxFunc([]time.Time{asked, graceEnd}, time.Time.Compare)
 	var permitted time.Time // until when a worker may start the call
-	for pause := minSendRetry; r.Ticket.AwaitsRequest() && ctx.Err() == nil && !r.gate.Drained(); pause = min(2*pause, maxSendRetry) {
+	for pause := minSendRetry; r.mustSend() && ctx.Err() == nil && !r.gate.Drained(); pause = min(2*pause, maxSendRetry) {
 		var err error
 		sendsItself := r.updateSender() == byWaiterOnly
 		switch remaining := deadline.Sub(r.gate.Now()); {
@@ -86,8 +94,8 @@ func (r *Request) awaitStart(ctx context.Context, w Wait, asked, graceEnd time.T
 		}
 		r.Ticket, err = r.gate.AwaitTicket(ctx, r.client, r.Ticket, jitter(pause), r.started())
 		hadItsTurn := sendsItself || pause == maxSendRetry || r.stopped() // a worker needs a moment even if nothing is in the way
-		if ctx.Err() == nil && r.Ticket.AwaitsRequest() && hadItsTurn {
-			r.postponed = true
+		if ctx.Err() == nil && r.mustSend() && hadItsTurn {
+			r.noteWait(ctx)
 		}
 		now := r.gate.Now()
 		if overdue := now.After(asked) && now.After(permitted); err != nil || overdue && r.blocked(ctx) {
@@ -134,7 +142,7 @@ func (noSink) Head(int, []approvals.Header, int64) io.Writer { return failingWri
 
 // RequestSend lets a worker send the call in the next few seconds, if it awaits a request.
 func (r *Request) RequestSend(ctx context.Context) {
-	if !r.Ticket.AwaitsRequest() {
+	if !r.mustSend() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.gate.Timeout)

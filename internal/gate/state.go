@@ -24,9 +24,9 @@ const (
 	byOpener
 	// byWaiter: the job leaves the call to the request for as long as that waits. After that, the job sends it.
 	byWaiter
-	// byWaiterOnly: late_approval is on_repeat. The request sends the call, and no job does so after it has left.
+	// byWaiterOnly: late_approval is on_repeat, or the call is tied. The request sends the call, and no job does so after it has left.
 	byWaiterOnly
-	// byRequestedWorker: late_approval is on_repeat, but this process has no workers. The request asks one while it waits.
+	// byRequestedWorker is byWaiterOnly, but this process has no workers. The request asks one while it waits.
 	byRequestedWorker
 )
 
@@ -69,8 +69,9 @@ type (
 	// ticketRead: the request is about to act on its ticket. A plan can differ from the one that the request was given,
 	// because the ticket is older, or because a budget or a grant covers it.
 	ticketRead struct {
-		onRepeat, sensitive bool
-		hasWorkers          bool // this process can send the call
+		onRepeat   bool // the call needs a waiting request, also because it is tied to one
+		sensitive  bool
+		hasWorkers bool // this process can send the call
 	}
 	// replaced: the store names a newer request as the waiter.
 	replaced struct{}

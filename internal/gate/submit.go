@@ -250,6 +250,9 @@ func (g *Gate) submit(ctx context.Context, c *Client, p SubmitParams) (*Request,
 	}
 	r.state = firstState(p, r.canStream, p.Held && r.submit.Join != nil)
 	r.submit.Direct = r.state.sender == byOpener
+	if r.needsTie() {
+		r.submit = g.Waits.WithTie(r.submit)
+	}
 	if r.state.sender == byWaiter {
 		r.submit.Join.Hold = p.StreamsAfter
 	}
@@ -273,6 +276,10 @@ func (g *Gate) submit(ctx context.Context, c *Client, p SubmitParams) (*Request,
 		r.endHold(ctx)
 		r.Close(ctx, true)
 		return nil, &db.KeyReusedError{Ticket: t.ID} // the key's fingerprint does not cover headers
+	}
+	r.tied = r.needsTie() && g.Waits.Ties(r.submit, t)
+	if r.Joined && !r.tied && t.AwaitsSend() { // the request that opened the ticket may be gone
+		r.markDelayed(ctx)
 	}
 	c.Ticket, c.Replayed = t.ID, result.Replayed
 	return r, nil

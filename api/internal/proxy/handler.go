@@ -1,6 +1,7 @@
 package proxy
 
 import (
+	"net/http"
 	"strings"
 	"time"
 
@@ -82,5 +83,18 @@ func (h *Handler) Serve(c echo.Context) error {
 	case held:
 		return withHelmAdvice(c.Request(), request.StillWaiting(ctx))
 	}
-	return request.Failure(h.Accepted(c, request.Ticket, f.wait))
+	return request.Failure(h.accept(c, request, f.wait))
+}
+
+// accept responds with the ticket. A call that is tied to the request goes on only if that response has left.
+func (h *Handler) accept(c echo.Context, request *gate.Request, wait exchange.Wait) error {
+	ctx := c.Request().Context()
+	clientWaits := ctx.Err() == nil
+	if err := h.Accepted(c, request.Ticket, wait); err != nil {
+		return err
+	}
+	if clientWaits && http.NewResponseController(c.Response().Writer).Flush() == nil {
+		request.Accepted(ctx)
+	}
+	return nil
 }

@@ -14,7 +14,7 @@ import (
 // KeysKept is how long an Idempotency-Key stays valid after its ticket has ended.
 const KeysKept = 24 * time.Hour
 
-// Forget deletes expired rows: Slack replay records older than replay, the idempotency keys and joins of tickets that
+// Forget deletes expired rows: Slack replay records older than replay, the idempotency keys, joins and waits of tickets that
 // ended more than key ago, held requests of dead processes, budget uses a day after their window,
 // recoveries that finished 30 days ago, and trace contexts that
 // no callback needs. It also marks the unique values whose tickets are no longer in doubt.
@@ -24,6 +24,7 @@ func (s *Store) Forget(ctx context.Context, replay, key time.Duration) error {
 		s.deleteExpired(ctx, "slack_inbound", `x.at < `+ago, replay),
 		s.deleteExpired(ctx, "idempotency_keys", `x.created_at < `+ago+` AND `+ticketEnd+` < `+ago, key),
 		s.deleteExpired(ctx, "ticket_joins", ticketEnd+` < `+ago, key),
+		s.deleteExpired(ctx, "request_waits", ticketEnd+` < `+ago, key),
 		s.deleteExpired(ctx, "held_requests", `x.expires_at < `+ago, time.Minute),
 		s.deleteExpired(ctx, "budget_uses", `x.expires_at < `+ago, 24*time.Hour),
 		s.deleteExpired(ctx, "recoveries", `x.finished_at < `+ago, 30*24*time.Hour),

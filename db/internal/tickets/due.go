@@ -29,7 +29,7 @@ const (
 			EXCEPT ` + riversql.TicketsWithExecuteJob + `
 			EXCEPT SELECT ticket_id FROM lane_waiting))
 		AND NOT (t.state = 'approved' AND t.released_at IS NULL AND c.not_before IS NOT NULL AND c.not_before > t.approved_at)
-		AND NOT ` + AwaitsRequestSQL + `
+		AND NOT ` + AwaitsRequestSQL + ` AND NOT ` + isTied + `
 		ORDER BY t.updated_at LIMIT $2`
 )
 

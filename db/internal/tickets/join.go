@@ -156,6 +156,7 @@ type candidate struct {
 	opened      time.Time
 	sent, ended *time.Time
 	delayed     bool
+	queued      bool // it has waited for its turn, and has not ended
 	retries     bool
 	later       laterWrites
 	calledBack  bool
@@ -207,7 +208,7 @@ const calledBack = `(t.finished_at IS NOT NULL AND t.callback_state = 'delivered
 // A call needed approval if its ticket is open or has decisions. An older release did not record that it told a client
 // to repeat; it did so when a call had not started after ten seconds.
 const candidatesSQL = `SELECT f.found, t.id, f.fingerprint, ` + encryption.KeyOf + `, f.told_waiting IS NULL, clock_timestamp(),
-		t.state, t.result, t.problem, ` + pg.Finding + `, t.created_at, d.sent, t.finished_at, d.delayed,
+		t.state, t.result, t.problem, ` + pg.Finding + `, t.created_at, d.sent, t.finished_at, d.delayed, d.queued,
 		(SELECT plan ?| '{retry_on,retry_throttled}' FROM calls WHERE ticket_id = t.id), ` + calledBack + `, f.waiter, f.waiting_until, f.expires_at
 	FROM (SELECT 0 AS found, ticket_id, fingerprint, false AS told_waiting, NULL AS waiter, NULL::timestamptz AS waiting_until, NULL::timestamptz AS expires_at
 			FROM idempotency_keys WHERE caller = $1 AND route = $2 AND key = $3
@@ -216,8 +217,9 @@ const candidatesSQL = `SELECT f.found, t.id, f.fingerprint, ` + encryption.KeyOf
 		LATERAL (SELECT * FROM tickets t WHERE t.id = f.ticket_id AND t.caller = $1 LIMIT 1) t,
 		LATERAL (SELECT ` + sentAt + ` AS sent, t.state IN ('pending', 'needs_info')
 			OR coalesce(f.told_waiting, coalesce(t.execution_started_at, t.finished_at, clock_timestamp()) > t.created_at + interval '10 seconds')
-			OR EXISTS (SELECT FROM decisions x WHERE x.ticket_id = t.id OFFSET 0) AS delayed OFFSET 0) d
-	WHERE f.found < 2 OR t.state = 'outcome_unknown' OR coalesce(f.expires_at > clock_timestamp(), d.delayed)
+			OR EXISTS (SELECT FROM decisions x WHERE x.ticket_id = t.id OFFSET 0) OR ` + isDelayed + ` AS delayed,
+			t.finished_at IS NULL AND coalesce(t.execution_started_at, clock_timestamp()) > t.created_at + $5::interval AS queued OFFSET 0) d
+	WHERE f.found < 2 OR t.state = 'outcome_unknown' OR d.queued OR coalesce(f.expires_at > clock_timestamp(), d.delayed)
 	ORDER BY f.found, t.id`
 
 // joinEarlier gives each submit that repeats a request its earlier ticket, and returns the other submits. It makes no
@@ -253,7 +255,7 @@ func readCandidates(ctx context.Context, tx *Tx, joining []*submission) ([][]*ca
 	tx.Queue(`SELECT pg_advisory_xact_lock(l) FROM unnest($1::bigint[]) AS u(l)`, locks)
 	out := make([][]*candidate, len(joining))
 	for i, p := range joining {
-		tx.Queue(candidatesSQL, p.req.Submission.Caller, p.req.Key.Route, p.req.Key.Key, p.buckets()).
+		tx.Queue(candidatesSQL, p.req.Submission.Caller, p.req.Key.Route, p.req.Key.Key, p.buckets(), departureWithin).
 			Query(func(rows pgx.Rows) (err error) {
 				out[i], err = pgx.CollectRows(rows, scanCandidate)
 				return err
@@ -284,7 +286,7 @@ func (sub *submission) buckets() [][]byte {
 
 func scanCandidate(row pgx.CollectableRow) (*candidate, error) {
 	c := &candidate{}
-	ticket := []any{&c.found, &c.id, &c.fingerprint, &c.storedKey, &c.former, &c.now, &c.state, &c.result, &c.problem, &c.finding, &c.opened, &c.sent, &c.ended, &c.delayed, &c.retries, &c.calledBack}
+	ticket := []any{&c.found, &c.id, &c.fingerprint, &c.storedKey, &c.former, &c.now, &c.state, &c.result, &c.problem, &c.finding, &c.opened, &c.sent, &c.ended, &c.delayed, &c.queued, &c.retries, &c.calledBack}
 	return c, row.Scan(append(ticket, c.join.targets()...)...)
 }
 
@@ -300,6 +302,8 @@ func (s *Store) joinOne(ctx context.Context, tx *Tx, sub *submission, found []*c
 		return err
 	case match != repeat.NewCall:
 		return s.joinTicket(ctx, tx, sub, c, match)
+	case !sub.looksAgain && slices.ContainsFunc(candidates, (*candidate).mayHaveLostClient):
+		sub.err = errLookAgain
 	case len(found) == 0 || found[0].found != foundByOwnKey:
 	case sub.repeat.Denied: // the key stays with its ticket, in case the rules change back
 		sub.req.Key = IdempotencyKey{Route: unkeyedRoute, Key: sub.req.Submission.ID, Fingerprint: sub.req.Key.Fingerprint}
@@ -309,6 +313,16 @@ func (s *Store) joinOne(ctx context.Context, tx *Tx, sub *submission, found []*c
 			sub.req.Submission.Caller, sub.req.Key.Route, sub.req.Key.Key, found[0].id)
 	}
 	return nil
+}
+
+// A client that has timed out can retry before its first request has recorded that it left. So a submit that finds the
+// same call queued, and its request still connected, waits for departureWithin and looks again.
+const departureWithin = 250 * time.Millisecond
+
+var errLookAgain = errors.New("the request of the same call may just have ended")
+
+func (c *candidate) mayHaveLostClient() bool {
+	return c.found == foundByRequest && c.queued && !c.delayed && c.join.connected(c.now)
 }
 
 // sameRequests returns the candidates that the same request opened. It refuses the submit if its key belongs to another

@@ -19,6 +19,7 @@ import (
 	"countersign/db/internal/pg"
 	"countersign/db/internal/reservations"
 	"countersign/internal/call/repeat"
+	"countersign/internal/concurrency/sleep"
 )
 
 // IdempotencyKey is a caller's key for a request, with the digest of that request.
@@ -65,6 +66,7 @@ type SubmitRequest struct {
 	Run string
 
 	sequel *Sequel // set by SubmitWith
+	tied   bool    // set by WithTie
 }
 
 // SubmitResult is the ticket that a submit opened or found.
@@ -88,6 +90,8 @@ type submission struct {
 	// repeat describes a submit that has a Join, and match says how it got an earlier ticket.
 	repeat repeat.Request
 	match  repeat.Match
+	// looksAgain is set after errLookAgain.
+	looksAgain bool
 	// tookKeyOf is the ticket from which this retry has taken the idempotency key, or nil.
 	tookKeyOf *candidate
 	// values are its unique values. rows and suspicion are set once its key has turned out to be new.
@@ -114,7 +118,7 @@ func (sub *submission) people() []string {
 // open returns the first transition of the ticket.
 func (sub *submission) open(now time.Time) approvals.Transition {
 	tr := sub.opening.Chosen.Open(now)
-	if sub.req.Direct {
+	if sub.req.Direct || Ties(sub.req, tr.Ticket) {
 		tr.Effects = slices.DeleteFunc(tr.Effects, func(e approvals.Effect) bool {
 			_, executes := e.(approvals.Execute)
 			return executes
@@ -146,11 +150,22 @@ func (s *Store) Submit(ctx context.Context, req SubmitRequest) (SubmitResult, er
 	if err != nil {
 		return SubmitResult{}, err
 	}
+	result, err := s.runSubmit(ctx, p)
+	if errors.Is(err, errLookAgain) {
+		sleep.For(ctx, departureWithin)
+		p.looksAgain = true
+		return s.runSubmit(ctx, p)
+	}
+	return result, err
+}
+
+// runSubmit queues a submit, and waits for its transaction.
+func (s *Store) runSubmit(ctx context.Context, p *submission) (SubmitResult, error) {
 	done, err := s.startSubmit(ctx, p)
 	if err != nil {
 		return SubmitResult{}, err
 	}
-	if req.sequel != nil {
+	if p.req.sequel != nil {
 		ctx = context.WithoutCancel(ctx)
 	}
 	select {
@@ -267,6 +282,7 @@ func (s *Store) insertTicket(ctx context.Context, tx *Tx, sub *submission, opene
 	}
 	queueTrace(tx, sub.res.Ticket, sub.req.Traceparent)
 	queueJoin(tx, sub)
+	queueTie(tx, sub)
 	queueValues(tx, sub)
 	return s.record(ctx, tx, c)
 }

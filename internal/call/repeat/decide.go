@@ -107,7 +107,8 @@ type Earlier struct {
 	FoundEffective bool
 	// SameKey means that the request's key opened or joined the ticket.
 	SameKey bool
-	// Delayed means that the call needed people's approval, or that a client was told that it was still waiting.
+	// Delayed means that the call needed people's approval, or has waited for an outage, a halt or a retry. So is one that
+	// waited for its turn until its client left, or was told to wait.
 	Delayed bool
 	// Connected means that a request still waits for the outcome. Keyed means that it has a key.
 	Connected, Keyed bool

@@ -1,0 +1,93 @@
+package tickets
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+
+	"countersign/approvals"
+	"countersign/db/internal/pg"
+	"countersign/internal/call/repeat"
+)
+
+// This file stores whether a call is tied to its request, or delayed. repeat/tie.go explains both.
+
+const (
+	// isDelayed tests that a request has recorded a delay of the call of ticket t.
+	isDelayed = `EXISTS (SELECT FROM request_waits w WHERE w.ticket_id = t.id AND w.tied_until IS NULL OFFSET 0)`
+	// isTied tests that only a request may send the call of ticket t.
+	isTied = `EXISTS (SELECT FROM request_waits w WHERE w.ticket_id = t.id AND w.tied_until > clock_timestamp() OFFSET 0)`
+)
+
+// WithTie returns a submit whose call is tied to its request, if it passes without a card.
+func WithTie(r SubmitRequest) SubmitRequest {
+	r.tied = true
+	return r
+}
+
+// Ties reports whether a submit has tied the call of a ticket to its request.
+func Ties(r SubmitRequest, t approvals.Ticket) bool {
+	return r.tied && t.ID == r.Submission.ID && repeat.MayBeTied(t)
+}
+
+var insertTies = pg.NewBulk(`INSERT INTO request_waits (ticket_id, tied_until)
+	SELECT ticket_id, clock_timestamp() + interval '`+repeat.Lease.String()+`' FROM $rows`, `ticket_id text`)
+
+// queueTie stores the tie of the ticket that a submit has opened. A call whose only attempt has begun needs none.
+func queueTie(tx *Tx, sub *submission) {
+	t := sub.res.Ticket
+	onlyAttemptBegun := t.State == approvals.Executing && !t.Plan.Idempotent && !t.Plan.HasRetryOn()
+	if Ties(sub.req, t) && !onlyAttemptBegun {
+		tx.AddRow(insertTies, t.ID)
+	}
+}
+
+// TieOf reads who may send a ticket's call.
+func TieOf(ctx context.Context, s *Store, id string) (repeat.Tie, error) {
+	var lasts bool
+	err := s.pool.QueryRow(ctx, `SELECT tied_until > clock_timestamp() FROM request_waits WHERE ticket_id = $1 AND tied_until IS NOT NULL`, id).Scan(&lasts)
+	switch {
+	case errors.Is(err, pgx.ErrNoRows):
+		return repeat.Untied, nil
+	case err != nil:
+		return repeat.Tied, pg.Classify(fmt.Errorf("read whether a request waits for ticket %s: %w", id, err))
+	case lasts:
+		return repeat.Tied, nil
+	}
+	return repeat.Broken, nil
+}
+
+// RenewTie records that the request of a tied call still waits.
+func RenewTie(ctx context.Context, s *Store, id string) error {
+	_, err := s.pool.Exec(ctx, `UPDATE request_waits SET tied_until = clock_timestamp() + $2::interval
+		WHERE ticket_id = $1 AND tied_until > clock_timestamp()`, id, repeat.Lease)
+	return pg.Classify(err)
+}
+
+// BreakTie records that the request of a tied call has ended. A job then withdraws the call.
+func BreakTie(ctx context.Context, s *Store, id string) error {
+	return s.endTie(ctx, id, `UPDATE request_waits SET tied_until = '-infinity' WHERE ticket_id = $1 AND tied_until IS NOT NULL`)
+}
+
+// MarkDelayed records that a call is delayed. If it was tied, a job now sends it.
+func MarkDelayed(ctx context.Context, s *Store, id string) error {
+	return s.endTie(ctx, id, `INSERT INTO request_waits AS w (ticket_id) VALUES ($1)
+		ON CONFLICT (ticket_id) DO UPDATE SET tied_until = NULL WHERE w.tied_until IS NOT NULL`)
+}
+
+// endTie runs a statement, and enqueues an execute job in the same transaction if it has changed a row.
+func (s *Store) endTie(ctx context.Context, id, sql string) error {
+	err := s.inTicketTx(ctx, s.pool, true, func(ctx context.Context, tx *Tx) error {
+		changed, err := tx.Exec(ctx, sql, id)
+		if err != nil || changed.RowsAffected() == 0 {
+			return err
+		}
+		return s.outbox.Enqueue(ctx, tx.Tx, []approvals.Effect{approvals.Execute{TicketID: id}})
+	})
+	if err != nil {
+		return pg.Classify(fmt.Errorf("record the wait for ticket %s: %w", id, err))
+	}
+	return nil
+}

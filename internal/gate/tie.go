@@ -1,0 +1,127 @@
+package gate
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"countersign/approvals"
+	"countersign/db"
+	"countersign/internal/call/repeat"
+)
+
+// This file keeps a client's retry of a write without a card from becoming a second call. repeat/tie.go has the rule.
+
+// WaitStore records whether a call is tied to its request, or delayed. Package tickets documents the methods.
+type WaitStore interface {
+	WithTie(r db.SubmitRequest) db.SubmitRequest
+	Ties(r db.SubmitRequest, t approvals.Ticket) bool
+	RenewTie(ctx context.Context, id string) error
+	BreakTie(ctx context.Context, id string) error
+	MarkDelayed(ctx context.Context, id string) error
+}
+
+// needsTie reports whether a retry of the request could miss its ticket. The retry of a request that is not held finds it by
+// its key.
+func (r *Request) needsTie() bool {
+	if r.gate.Waits == nil {
+		return false
+	}
+	if r.held {
+		return r.submit.Join != nil && r.effect() != repeat.Reads
+	}
+	return retryIsNewWrite(r.submit)
+}
+
+// mustSend reports whether the call waits, and no worker sends it without this request.
+func (r *Request) mustSend() bool {
+	return r.Ticket.AwaitsRequest() || (r.isTied() && r.Ticket.AwaitsSend())
+}
+
+// isTied is false once people are asked after all.
+func (r *Request) isTied() bool { return r.tied && repeat.MayBeTied(r.Ticket) }
+
+// keepTie renews the tie's lease until stop is called.
+func (r *Request) keepTie(ctx context.Context) (stop func()) {
+	if !r.tied {
+		return func() {}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	id := r.Ticket.ID
+	go func() {
+		ticker := time.NewTicker(repeat.Lease / 4)
+		defer ticker.Stop()
+		for {
+			select {
+			case <-ctx.Done():
+				return
+			case <-ticker.C:
+				r.gate.recordWait(ctx, id, r.gate.Waits.RenewTie)
+			}
+		}
+	}()
+	return cancel
+}
+
+// noteWait runs when a try has not sent the call. An outage, a halt or a retry makes the call delayed at once.
+func (r *Request) noteWait(ctx context.Context) {
+	r.postponed = true
+	if !r.held || !r.mayBeMarked() {
+		return
+	}
+	bounded, cancel := context.WithTimeout(ctx, r.gate.Timeout/3)
+	defer cancel()
+	reason, _ := r.gate.Store.Delay(bounded, r.Ticket) // after an error, the next try asks again
+	if r.Ticket.AwaitsRetry() || repeat.DelaysAtOnce(reason) {
+		r.markDelayed(ctx)
+	}
+}
+
+// mayBeMarked reports whether the store must be told if the call becomes delayed.
+func (r *Request) mayBeMarked() bool {
+	return !r.marked && r.needsTie() && repeat.LacksCard(r.Ticket)
+}
+
+// markDelayed lets a repeat join the ticket, and any worker send its call.
+func (r *Request) markDelayed(ctx context.Context) {
+	if r.mayBeMarked() && r.gate.recordWait(ctx, r.Ticket.ID, r.gate.Waits.MarkDelayed) {
+		r.marked, r.postponed = true, true
+		r.tied = false
+	}
+}
+
+// Accepted records that the client of a request that is not held has got the 202 with its ticket.
+func (r *Request) Accepted(ctx context.Context) { r.markDelayed(ctx) }
+
+// leave runs when the request ends. If its call has waited, a held request leaves it to a repeat. Any other tied call is
+// withdrawn, unless it has left.
+func (r *Request) leave(ctx context.Context) {
+	if r.responded || !r.mayBeMarked() {
+		return
+	}
+	if r.held && (r.postponed || r.hasWaited(ctx)) {
+		r.markDelayed(ctx)
+	}
+	if r.tied {
+		r.gate.recordWait(ctx, r.Ticket.ID, r.gate.Waits.BreakTie)
+	}
+}
+
+// hasWaited reads the ticket again, because the client may have left during a try, which can have several attempts.
+func (r *Request) hasWaited(ctx context.Context) bool {
+	bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.gate.Timeout/3)
+	defer cancel()
+	t, err := r.gate.Store.Ticket(bounded, db.Ref{ID: r.Ticket.ID})
+	return err == nil && (t.AwaitsSend() || len(t.Attempts) > 1)
+}
+
+// recordWait changes a ticket's wait, even if the client has left. If that fails, the lease ends, and the call is withdrawn.
+func (g *Gate) recordWait(ctx context.Context, id string, change func(context.Context, string) error) (recorded bool) {
+	bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), g.Timeout/3)
+	defer cancel()
+	err := change(bounded, id)
+	if err != nil {
+		g.Log.WarnContext(ctx, "cannot record the wait of a request", slog.String("ticket_id", id), slog.Any("error", err))
+	}
+	return err == nil
+}

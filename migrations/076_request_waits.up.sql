@@ -1,0 +1,14 @@
+-- Records what a write that passed without a card means for the request that waits for it, and for that request's retries.
+BEGIN;
+
+CREATE TABLE IF NOT EXISTS request_waits (
+    ticket_id  text COLLATE "C" PRIMARY KEY REFERENCES tickets ON DELETE CASCADE DEFERRABLE INITIALLY DEFERRED,
+    tied_until timestamptz
+);
+COMMENT ON TABLE request_waits IS 'Writes through the proxy or a tool that passed without a card, and are either tied to their request or delayed.';
+COMMENT ON COLUMN request_waits.tied_until IS 'The lease of the only request that may send the call. After that time, the call is withdrawn. Null if the call is delayed: any worker may send it, and a repeat joins it.';
+
+ALTER TABLE request_waits OWNER TO countersign_owner;
+GRANT SELECT, INSERT, UPDATE, DELETE ON request_waits TO countersign_app;
+
+COMMIT;
