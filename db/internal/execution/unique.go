@@ -15,7 +15,11 @@ import (
 //
 // It needs no lock of its own. Submits let only one unfinished ticket have a value, and a finding that commits during the
 // check is as good as one just after it.
-type uniqueCheck struct{ other unique.Original }
+type uniqueCheck struct {
+	other unique.Original
+	// bounced has the similar tickets whose success a finding has disproved.
+	bounced []approvals.Ticket
+}
 
 // guard adds the check's query to a change. A ticket that is known to have no unique values needs none.
 func (u *uniqueCheck) guard(s *Store, c *tickets.Change) {
@@ -24,6 +28,7 @@ func (u *uniqueCheck) guard(s *Store, c *tickets.Change) {
 		read(tx)
 		if t, cached := s.tickets.CachedTicket(c.Ref.ID); !cached || len(t.Plan.Unique) > 0 {
 			reservations.QueueAtSend(tx.Queue, c.Ref.ID, &u.other)
+			tickets.QueueBounced(s.tickets, tx, c.Ref.ID, &u.bounced)
 		}
 	}
 }
@@ -49,6 +54,8 @@ func (u *uniqueCheck) whyStop(t approvals.Ticket) string {
 		return unique.Reservation{Kind: u.other.Kind, Status: u.other.Status}.Fact()
 	case u.other.Ticket != "" && covered:
 		return "a similar " + u.other.Kind + " took effect on another ticket, so this call must be submitted again for a person to approve"
+	case slices.ContainsFunc(u.bounced, func(other approvals.Ticket) bool { return tickets.ReusesKey(t.Call, other) }):
+		return tickets.BouncedKey + ", so submit the call again with a new Idempotency-Key header"
 	}
 	return ""
 }

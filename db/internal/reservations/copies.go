@@ -30,11 +30,24 @@ func originalsOf(others string) string {
 			LIMIT 1) s`
 }
 
+// followsRestoreStop tests that a call replaces or repeats one that was submitted during a restore stop, and was never sent.
+// No approver has then ruled out that the restore lost the same call.
+const followsRestoreStop = `EXISTS (SELECT FROM similar_values v WHERE (v.ticket_id = $1 OR v.digest = ANY ($3)) AND v.in_restore_stop
+	AND (SELECT execution_started_at IS NULL FROM tickets WHERE id = v.ticket_id))`
+
+// bouncedOf selects those of some tickets for which the upstream may have stored a success that a finding has disproved. They
+// got a 2xx, or an operator had found that they took effect.
+func bouncedOf(others string) string {
+	return `SELECT o.ticket_id FROM ` + others + `, LATERAL (SELECT state, result FROM tickets WHERE id = o.ticket_id OFFSET 0) t
+		WHERE newest_finding(o.ticket_id)->>'outcome' = 'failed' AND ((t.result->>'status')::integer / 100 = 2 OR t.state = 'succeeded'
+			OR EXISTS (SELECT FROM findings f WHERE f.stream = ('ticket/' || o.ticket_id) COLLATE "default" AND f.outcome = 'succeeded' OFFSET 0))`
+}
+
 var (
 	alikeValues = alike(`$2`, `$3`)
 	alikeTicket = alike(`ARRAY(SELECT digest FROM unique_values WHERE ticket_id = $1)`, `ARRAY(SELECT digest FROM similar_values WHERE ticket_id = $1)`)
 
-	isCopySQL = `SELECT EXISTS (` + originalsOf(alikeValues) + `), EXISTS (SELECT FROM audit_status WHERE held)`
+	isCopySQL = `SELECT EXISTS (` + originalsOf(alikeValues) + `), EXISTS (SELECT FROM audit_status WHERE held) OR ` + followsRestoreStop
 	// originalsSQL has a few tickets of each status, and a row without a ticket for a restore stop.
 	originalsSQL = `SELECT kind, status, ticket_id, equal, others FROM (
 			SELECT *, row_number() OVER (PARTITION BY kind, status ORDER BY ticket_id DESC) AS n, count(*) OVER (PARTITION BY kind, status) - 1 AS others
@@ -47,9 +60,9 @@ var (
 		WHERE (newest_finding(o.ticket_id)->>'at')::timestamptz > (SELECT created_at FROM tickets WHERE id = $1)
 			AND EXISTS (SELECT FROM reservations r WHERE r.ticket_id = o.ticket_id AND r.kind = o.kind OFFSET 0)
 		ORDER BY 4 DESC LIMIT 1`
-	// bouncedSQL selects the tickets whose 2xx a finding has disproved.
-	bouncedSQL = `SELECT o.ticket_id FROM ` + alikeValues + `, LATERAL (SELECT result FROM tickets WHERE id = o.ticket_id OFFSET 0) t
-		WHERE (t.result->>'status')::integer / 100 = 2 AND newest_finding(o.ticket_id)->>'outcome' = 'failed'`
+	bouncedSQL = bouncedOf(alikeValues)
+	// BouncedBeside selects the bounced tickets whose values are equal or similar to those of the ticket $1.
+	BouncedBeside = bouncedOf(alikeTicket)
 )
 
 // Suspicion says why a new call is a possible copy. It is zero if the call is none.
@@ -88,7 +101,7 @@ func QueueAtSend(queue Queue, id string, into *unique.Original) {
 	})
 }
 
-// QueueBounced lists the tickets with equal or similar values that got a 2xx, and were then found to have had no effect.
+// QueueBounced lists the tickets with equal or similar values that seemed to take effect, and were then found to have had none.
 func QueueBounced(queue Queue, v Values, into *[]string) {
 	queue(bouncedSQL, "", digestsOf(v.Equal), digestsOf(v.Similar)).Query(func(rows pgx.Rows) (err error) {
 		*into, err = pgx.CollectRows(rows, pgx.RowTo[string])

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"countersign/approvals"
 	"countersign/db/internal/auditlog"
 	"countersign/db/internal/pg"
@@ -118,21 +120,41 @@ func ownKeys(call approvals.Call) (keys []string) {
 	return keys
 }
 
-// checkOwnKeys refuses a call that has the idempotency key of a bounced one. The upstream would do nothing, and replay the
-// 2xx that a finding has disproved.
+// checkOwnKeys refuses a call that has the idempotency key of a bounced one.
 func (s *Store) checkOwnKeys(ctx context.Context, tx *Tx, call approvals.Call, bounced []string) error {
 	for _, id := range bounced {
 		t, err := s.ticketIn(ctx, tx, id)
 		if err != nil {
 			return err
 		}
-		sent := append(ownKeys(t.Call), t.ID) // a call without a key is sent with its ticket's id
-		if t.Call.Upstream == call.Upstream && slices.ContainsFunc(ownKeys(call), func(key string) bool { return slices.Contains(sent, key) }) {
-			return &approvals.Error{Code: approvals.CodeInvalid, Message: "an earlier call with this Idempotency-Key got a 2xx, but was found to have had no effect. " +
-				"The upstream would only repeat that response, so nothing was sent. Give the call a new Idempotency-Key header"}
+		if ReusesKey(call, t) {
+			return &approvals.Error{Code: approvals.CodeInvalid, Message: BouncedKey + ", so nothing was sent. Give the call a new Idempotency-Key header"}
 		}
 	}
 	return nil
+}
+
+// BouncedKey says why a call is not sent with the idempotency key of a bounced one.
+const BouncedKey = "an earlier call with this Idempotency-Key seemed to succeed, but was found to have had no effect. " +
+	"The upstream would only repeat that response"
+
+// ReusesKey reports whether a call has an idempotency key with which the call of another ticket was sent. The upstream would do
+// nothing, and replay its response.
+func ReusesKey(call approvals.Call, other approvals.Ticket) bool {
+	sent := append(ownKeys(other.Call), other.ID) // a call without a key is sent with its ticket's id
+	return other.Call.Upstream == call.Upstream && slices.ContainsFunc(ownKeys(call), func(key string) bool { return slices.Contains(sent, key) })
+}
+
+// QueueBounced reads the bounced tickets whose values are equal or similar to those of the ticket id.
+func QueueBounced(s *Store, tx *Tx, id string, into *[]approvals.Ticket) {
+	sql := `SELECT` + FullColumns + From + `WHERE t.id = ANY (ARRAY(` + reservations.BouncedBeside + `))`
+	tx.Queue(sql, id).Query(func(rows pgx.Rows) (err error) {
+		*into, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (approvals.Ticket, error) {
+			t, _, err := ScanFull(s.box, row)
+			return t, err
+		})
+		return err
+	})
 }
 
 // possibleCopy reports whether a person must see a warning about the submit. No budget, standing approval or run covers it.

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -155,4 +156,52 @@ func TestE2EReplayOfABouncedCallSaysToUseANewKey(t *testing.T) {
 	status, body = post("invoice-50-of-january-again")
 	require.Equal(t, http.StatusOK, status, body)
 	require.Equal(t, []int{50, 50}, n.payments())
+}
+
+func (n *refundWorld) withOwnKey(amount any, status int, key string) fields {
+	return fields{
+		"upstream": "billing", "method": "POST", "path": "/refunds", "headers": fields{"Idempotency-Key": key},
+		"body": fields{"amount": amount, "status": status, "pays": true},
+	}
+}
+
+// The upstream has stored a success under the key, although the gate got a 502.
+func TestE2EKeyOfAPayoutThatBouncedAfterADoubtIsNotSentAgain(t *testing.T) {
+	t.Parallel()
+	n := newUniqueWorld(t)
+	first := n.approve(n.ticket(n.open("bot00", n.withOwnKey(700, http.StatusBadGateway, "payout-700"))))
+	n.awaitTicket(first, `"took_effect":"unknown"`)
+	n.requireCommand("", "resolve", first, "succeeded", "--reason", "it is in the ledger")
+	similar := n.open("bot00", n.withOwnKey("0700", http.StatusOK, "payout-700"))
+	n.requireCommand("had no effect", "resolve", first, "failed", "--correct", "--reason", "it bounced")
+
+	n.name = "a-key-for-the-replacement"
+	status, body := n.request("bot00", http.MethodPost, "/v1/tickets", n.withOwnKey(700, http.StatusOK, "payout-700"), nil)
+	require.Equal(t, http.StatusUnprocessableEntity, status, body)
+	require.Contains(t, body, "Give the call a new Idempotency-Key")
+	n.awaitTicket(n.approve(n.ticket(similar)), "with a new Idempotency-Key")
+	require.Equal(t, "not_sent", n.ticket(similar)["send_state"])
+
+	n.awaitTicket(n.approve(n.ticket(n.open("bot00", n.withOwnKey(700, http.StatusOK, "payout-700-again")))), `"took_effect":"yes"`)
+	require.Equal(t, []int{700, 700}, n.payments())
+}
+
+func TestE2EReplacementOfACopyFromARestoreStopKeepsItsWarning(t *testing.T) {
+	t.Parallel()
+	n := newUniqueWorld(t)
+	superuser, err := pgx.Connect(t.Context(), n.w.superuserURL(t))
+	require.NoError(t, err)
+	defer func() { _ = superuser.Close(t.Context()) }()
+	id := n.ask(refund{Amount: 700, Status: http.StatusOK, Pays: true})
+	_, err = superuser.Exec(t.Context(), `UPDATE similar_values SET in_restore_stop = true`)
+	require.NoError(t, err)
+	call := fields{"upstream": "billing", "method": "POST", "path": "/refunds", "body": refund{Amount: 50, Status: http.StatusOK, Pays: true}}
+	for range 2 {
+		call["supersedes"] = id
+		id = n.open("bot00", call)
+		_, seen := n.request(operator, http.MethodGet, "/v1/tickets/"+id, nil, nil)
+		require.Regexp(t, `"state":"pending"`, seen, "no budget covers it")
+		require.Contains(t, seen, "Possible copy")
+	}
+	require.Empty(t, n.payments())
 }
