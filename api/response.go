@@ -16,6 +16,7 @@ import (
 	"countersign/internal/actions"
 	"countersign/internal/call/display"
 	"countersign/internal/gate"
+	"countersign/internal/unreleased"
 )
 
 // operations implements the interface that is generated from openapi.yaml.
@@ -125,6 +126,9 @@ func (s *Server) ticketResponse(ctx context.Context, x *exchange.Exchange, statu
 	if x.Person.Name != "" {
 		redact(&details.TicketSummary, t)
 		details.Call = shownCall(t)
+		if untold := unreleased.Of(x.Config).UntoldFinding(t); untold != "" {
+			details.Warnings = append(details.Warnings, untold)
+		}
 		if x.User().Operator {
 			details.UpstreamKey = display.OwnKey(t)
 		}

@@ -16,6 +16,16 @@ type wholeConfig struct{ *Config }
 
 func (*wholeConfig) Wrap(c *Config) *wholeConfig { return &wholeConfig{c} }
 
+// UntoldFinding returns a warning if a ticket's caller gets no callback for its finding because the configuration lacks that
+// caller. Otherwise it returns "".
+func (c *wholeConfig) UntoldFinding(t approvals.Ticket) string {
+	if _, known := c.Caller(t.Caller); known || t.Finding == nil || t.Finding.HasCallback {
+		return ""
+	}
+	return "The configuration lacks the caller " + t.Caller + ", so it is not told of this finding. " +
+		"If the caller returns, record the finding again with resolve --correct."
+}
+
 // ReportFinding adds ticket.checked to a transition with a finding, if the ticket's caller has callbacks.findings.
 func (c *wholeConfig) ReportFinding(t approvals.Ticket, tr approvals.Transition, by approvals.Actor, now time.Time) approvals.Transition {
 	if caller, _ := c.Caller(t.Caller); caller.CallbackFindings {

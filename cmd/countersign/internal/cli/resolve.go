@@ -96,6 +96,9 @@ func (c resolveCmd) Run(env environment) error {
 		if err := c.printState(env, t); err != nil {
 			return err
 		}
+		for _, warning := range t.Warnings {
+			_, _ = fmt.Fprintf(env.stderr, "countersign: %s: warning: %s\n", term.Line(id), term.Line(warning))
+		}
 		if len(c.Report) > 0 && !c.JSON {
 			_, _ = fmt.Fprintln(env.stdout, "report: "+term.Line(strings.Join(reportLines(t), ", ")))
 		}
