@@ -99,12 +99,18 @@ func (s *Source) refreshChanged(ctx context.Context, n notice) {
 		if err = s.fetchOne(ctx, n.key); err != nil {
 			err = errors.Join(err, s.store.OutdateSlackFact(ctx, db.SlackGroups, n.key.id))
 		}
-	case slices.Contains(s.watched(), n.key.id):
+	case slices.Contains(s.watched(), n.key.id), s.mayBeRequester(n.key.id):
 		err = s.refreshChangedUser(ctx, n)
 	}
 	if err != nil && ctx.Err() == nil {
 		s.c.Logger.WarnContext(ctx, "cannot refresh a changed Slack user or group", slog.String("id", n.key.id), slog.Any("error", err))
 	}
+}
+
+// mayBeRequester reports whether a caller may have named an account in on_behalf_of. Its submit has fetched that account.
+func (s *Source) mayBeRequester(id string) bool {
+	_, known := s.User(id)
+	return known && len(s.c.Policy().Directory().SlackRequesters) > 0
 }
 
 // refreshChangedUser looks a user up, or postpones that. Events can arrive late, so their data does not replace a lookup.

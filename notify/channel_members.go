@@ -2,9 +2,12 @@ package notify
 
 import (
 	"context"
+	"slices"
 	"time"
 
+	"countersign/db"
 	"countersign/internal/deadline"
+	"countersign/internal/slack/render"
 )
 
 const (
@@ -17,6 +20,54 @@ const (
 type memberList struct {
 	ids []string
 	at  time.Time
+}
+
+// mentioned returns the Slack ids of those whom a new message in the channel of the current stage tells of a ticket, if
+// [snapshot.planInPerson] needs them. A ticket that joins a batch only edits its message, so that message must already have
+// asked them.
+func (p *Planner) mentioned(ctx context.Context, s snapshot) []string {
+	members := p.inChannel(ctx, s)
+	if len(members) == 0 {
+		return nil
+	}
+	posted := s
+	for _, card := range s.liveCards(s.ticket.Stage) {
+		if card.SlackUser != "" || !card.Shared() {
+			continue
+		}
+		first, err := p.store.CardByHandle(ctx, card.Batch)
+		if err == nil {
+			posted.ticket, err = p.store.Ticket(ctx, db.Ref{ID: first.TicketID})
+		}
+		if err != nil || posted.ticket.Stage != card.Stage {
+			return nil
+		}
+	}
+	ids := render.Mentioned(p.view(posted, db.Card{TicketID: posted.ticket.ID, Stage: posted.ticket.Stage}))
+	return slices.DeleteFunc(ids, func(id string) bool { return !slices.Contains(members, id) })
+}
+
+// askJoinersInPerson plans the direct messages of tickets that have turned out to join a batch. A snapshot does not know that
+// until the ticket has its card.
+func (p *Planner) askJoinersInPerson(ctx context.Context, planned []outboxUpdate) error {
+	var ids []string
+	for _, o := range planned {
+		if o.snapshot.batched && len(o.snapshot.mentioned) > 0 && len(o.posts) > 0 {
+			ids = append(ids, o.snapshot.ticket.ID)
+		}
+	}
+	if len(ids) == 0 {
+		return nil
+	}
+	snapshots, err := p.loadSnapshots(ctx, ids)
+	if err != nil {
+		return err
+	}
+	var updates []outboxUpdate
+	for _, s := range snapshots {
+		updates = append(updates, outboxUpdate{snapshot: s, posts: s.planInPerson()})
+	}
+	return p.enqueueAll(ctx, updates)
 }
 
 // inChannel returns the members of the channel that has the card of the current stage, if [snapshot.planInPerson] needs

@@ -26,8 +26,8 @@ const (
 	outcomePeriod, outcomeDelay = 20 * time.Second, 3 * time.Second
 )
 
-// joinBatches creates the planned cards of batched tickets, each in its batch. A call with a grave warning about other
-// tickets gets a card of its own, because a list cannot approve it.
+// joinBatches creates the planned cards of batched tickets, each in its batch. A call with a grave warning gets a
+// card of its own, because a list cannot approve it.
 func (p *Planner) joinBatches(ctx context.Context, all []outboxUpdate) error {
 	var cards []db.BatchCard
 	tickets := make(map[string]approvals.Ticket)
@@ -53,7 +53,7 @@ func (p *Planner) joinBatches(ctx context.Context, all []outboxUpdate) error {
 	}
 	cards = slices.DeleteFunc(cards, func(c db.BatchCard) bool {
 		id := c.Post.TicketID
-		return briefing.OfHistory(tickets[id], histories[id]).Graves() != 0
+		return slices.Concat(briefing.OfHistory(tickets[id], histories[id]), briefing.OfLeaver(tickets[id], config.Directory())).Graves() != 0
 	})
 	if len(cards) == 0 {
 		return nil

@@ -59,7 +59,10 @@ func (p *Planner) reassessCards(ctx context.Context, snapshots []snapshot) error
 			updates = append(updates, outboxUpdate{snapshot: s, posts: posts})
 		}
 	}
-	if err := p.enqueueAll(ctx, updates); err != nil || len(redraw) == 0 {
+	if err := p.enqueueAll(ctx, updates); err != nil {
+		return err
+	}
+	if err := p.askJoinersInPerson(ctx, updates); err != nil || len(redraw) == 0 {
 		return err
 	}
 	defer p.c.Wake()

@@ -229,6 +229,8 @@ func (p *Planner) outcomePost(ctx context.Context, s snapshot, post db.Post) (Ou
 		return p.batchOutcomePost(ctx, s, post)
 	case strings.HasPrefix(post.Name, findingPrefix):
 		return p.findingPost(ctx, s, post)
+	case strings.HasPrefix(post.Name, leaverPrefix):
+		return Outgoing{Message: render.LeaverNotice(p.view(s, db.Card{Stage: lastStage(s.ticket)})), Version: s.ticket.Version, Priority: post.Priority}, nil
 	case strings.HasPrefix(post.Name, scheduledPrefix):
 		return Outgoing{Message: render.ScheduledFailure(p.view(s, db.Card{})), Version: s.ticket.Version, Priority: post.Priority}, nil
 	case strings.HasPrefix(post.Name, lateResponsePrefix) && s.ticket.Plan.Form() != "" && s.followed() && s.toRequester(post.Destination):

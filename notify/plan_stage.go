@@ -76,12 +76,13 @@ func (s snapshot) planStage() []plannedPost {
 	return append(out, s.planInPerson()...)
 }
 
-// planInPerson plans a card for each approver who is asked in person and is not in the stage's channel, up to [maxDirect].
+// planInPerson plans a card for each approver who is asked in person, up to [maxDirect]. It leaves out those whom a
+// message in the stage's channel notifies.
 func (s snapshot) planInPerson() (out []plannedPost) {
 	untold := s.ticket.Attendance(s.dir).Untold
 	for _, name := range s.ticket.AskedInPerson(s.dir) {
 		id := s.dir.SlackID(name)
-		if id != "" && !untold[name] && !slices.Contains(s.inChannel, id) && len(out) < maxDirect {
+		if id != "" && !untold[name] && !slices.Contains(s.mentioned, id) && len(out) < maxDirect {
 			out = append(out, s.cardFor(id))
 		}
 	}

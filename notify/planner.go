@@ -101,6 +101,9 @@ func (p *Planner) Notify(ctx context.Context, events ...approvals.Notify) error 
 		if err := p.enqueueAll(ctx, updates); err != nil {
 			return err
 		}
+		if err := p.askJoinersInPerson(ctx, updates); err != nil {
+			return err
+		}
 		var opened []approvals.Ticket
 		for _, e := range loaded {
 			s := snapshots[e.TicketID]
@@ -128,7 +131,8 @@ func (p *Planner) Changed(ctx context.Context, ticketIDs ...string) error {
 		var updates []outboxUpdate
 		for _, s := range snapshots {
 			closed, obsolete := s.planClosedCards()
-			posts := slices.Concat(closed, s.planOutcome(), s.planScheduledAlert(), s.planRepeatNotice(), s.planResolutionNotices(), s.planLateResponse(), s.planFinding())
+			posts := slices.Concat(closed, s.planOutcome(), s.planScheduledAlert(), s.planRepeatNotice(), s.planResolutionNotices(), s.planLateResponse(),
+				s.planFinding(), s.planLeaverNotices())
 			if shreddedLast(s.ticket) {
 				posts, obsolete = nil, nil
 			}
@@ -184,8 +188,8 @@ type snapshot struct {
 	dir approvals.Directory
 	// batched is set if the ticket's rule puts its calls in batches.
 	batched bool
-	// inChannel has the Slack ids of those who see the stage's card in its channel. It is set only where it matters.
-	inChannel []string
+	// mentioned has the Slack ids of those whom a message in the stage's channel notifies. It is set only where it matters.
+	mentioned []string
 	// runFailures counts the calls of a run that did not succeed.
 	runFailures map[approvals.State]int
 	// dead marks posts that have failed for good, even if posts does not show that yet.
@@ -231,7 +235,7 @@ func (p *Planner) loadSnapshots(ctx context.Context, ticketIDs []string) (map[st
 
 func (p *Planner) newSnapshot(ctx context.Context, config *policy.Config, dir approvals.Directory, t approvals.Ticket, cards []db.Card, posts []db.Post) snapshot {
 	s := snapshot{ticket: t, cards: cards, posts: posts, slack: config.Slack, dir: dir, batched: config.Batches(t)}
-	s.inChannel = p.inChannel(ctx, s)
+	s.mentioned = p.mentioned(ctx, s)
 	return s
 }
 

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"countersign/approvals"
+	"countersign/internal/outcome"
 )
 
 // Leaver says why a ticket's call must not be sent, if it is a person's own request and that person is inactive. Otherwise
@@ -15,7 +16,7 @@ func (c *Config) Leaver(t approvals.Ticket) string {
 		person = c.directory.CurrentName(t.OnBehalfOf)
 	}
 	if why := c.directory.Inactive[person]; why != "" {
-		return "its requester " + person + " is inactive, because " + why
+		return "its requester " + person + outcome.RequesterInactive + why
 	}
 	return ""
 }

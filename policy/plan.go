@@ -2,6 +2,7 @@ package policy
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -130,8 +131,20 @@ func (c *Config) AtSend(t approvals.Ticket, now time.Time) approvals.Plan {
 			today = then
 		}
 	}
+	if today.Action == approvals.ActionDeny && today.Reason == noRule && t.Plan.PolicyDigest != c.Digest {
+		today.Reason = c.nameEdit(t.Plan.Rule)
+	}
 	upstream, _ := c.Upstream(t.Call.Upstream)
 	return upstream.withRetryOn(today) // also if the rules no longer ask people
+}
+
+// nameEdit says that an edit has left a call without a rule. The edit may be reverted before anyone reads that.
+func (c *Config) nameEdit(rule string) string {
+	edit := "an edit of the configuration"
+	if c.Revision != "" {
+		edit += " (revision " + c.Revision + ")"
+	}
+	return fmt.Sprintf("after %s, rule %q no longer matches it, and no other rule does", edit, rule)
 }
 
 // today is [Config.Today] without the check that the person still exists.

@@ -108,7 +108,7 @@ func (c *Config) SlackRefusal(u SlackUser) string {
 	case u.Bot:
 		return "this Slack account is a bot"
 	case u.Guest:
-		return "this Slack account is a guest"
+		return extid.IsGuest
 	case u.Stranger:
 		return "this Slack account is a member of another organisation"
 	case u.Invited:
@@ -270,12 +270,12 @@ func (c *Config) inactive(f Facts) map[string]string {
 			}
 		}
 	}
-	if len(c.Forms) == 0 {
+	if len(c.Forms) == 0 && len(c.directory.SlackRequesters) == 0 {
 		return out
 	}
 	listed := c.accounts()
-	for id, u := range f.Users { // such an account is no longer enrolled, but may have submitted a form
-		if why := c.SlackRefusal(u); why != "" && listed[id] == "" {
+	for id, u := range f.Users { // such an account is not enrolled, but may have submitted a form, or be in on_behalf_of
+		if why := c.SlackRefusal(u); why != "" && listed[id] == "" && (u.Deleted || len(c.Forms) > 0) {
 			out[extid.Person(id)] = why
 		}
 	}

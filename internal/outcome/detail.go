@@ -29,6 +29,8 @@ const (
 	Delayed = "the start of the call was delayed"
 	// RetryUnlisted is in the cause of a call whose retries a new configuration has stopped.
 	RetryUnlisted = "its retry_on no longer allows another attempt"
+	// RequesterInactive is in the cause of a person's own request that has ended because they have left.
+	RequesterInactive = " is inactive, because "
 	// But follows a successful status, and introduces why the call failed nevertheless.
 	But = ", but "
 )
@@ -38,6 +40,11 @@ const Orphan = "the configuration lacks its "
 
 // IsOrphan reports whether the reason of a stall is a missing caller or requester.
 func IsOrphan(reason string) bool { return strings.HasPrefix(reason, Orphan) }
+
+// IsLeaver reports whether a detail says that a call has ended because its requester is inactive.
+func IsLeaver(detail string) bool {
+	return strings.Contains(detail, "its requester ") && strings.Contains(detail, RequesterInactive)
+}
 
 // Answered returns the cause of a call that failed with a status.
 func Answered(status int) string { return "the upstream answered " + strconv.Itoa(status) }

@@ -38,6 +38,8 @@ const (
 	Unchecked
 	// OtherWrite means that a different call waits for the same method and path.
 	OtherWrite
+	// Leaver means that the person in on_behalf_of is inactive.
+	Leaver
 	Credential
 	Ownerless
 	Unattended
@@ -83,10 +85,11 @@ const (
 	graveDenied
 	graveOverwrite
 	graveUnchecked
+	graveLeaver
 )
 
 // graveNames are in block ids and hidden fields, so they must not change.
-var graveNames = []string{"effect", "denied", "overwrite", "unchecked"}
+var graveNames = []string{"effect", "denied", "overwrite", "unchecked", "leaver"}
 
 // graves has each grave kind of item, with its gist.
 var graves = map[Kind]struct {
@@ -105,6 +108,7 @@ var graves = map[Kind]struct {
 	Denied:         {graveDenied, "The same call was denied."},
 	Overwrites:     {graveOverwrite, "This call may overwrite a newer one."},
 	Unchecked:      {graveUnchecked, "Countersign could not check other tickets."},
+	Leaver:         {graveLeaver, "The requester is inactive."},
 }
 
 // Grave reports whether items of the kind are grave warnings.

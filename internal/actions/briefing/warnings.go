@@ -8,11 +8,13 @@ import (
 	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
 	"countersign/internal/story"
+	"countersign/internal/text/extid"
 )
 
 // Around returns the warnings about what surrounds an open ticket's call. They need neither its headers nor its body. dir
 // and rejecting are as in [Facts].
 func Around(t approvals.Ticket, dir approvals.Directory, rejecting map[string]time.Time) (b Briefing) {
+	b = OfLeaver(t, dir)
 	upstreams := []string{t.Call.Upstream}
 	if t.Plan.Run != nil {
 		for _, cover := range t.Plan.Run.Covers {
@@ -30,6 +32,17 @@ func Around(t approvals.Ticket, dir approvals.Directory, rejecting map[string]ti
 		b = append(b, say(Unattended, plain(describe.Unattended)))
 	}
 	return b
+}
+
+// OfLeaver returns the warning that the person for whom a call is made is inactive, if that is so. The call goes on, because
+// a leaver's refund may still be owed.
+func OfLeaver(t approvals.Ticket, dir approvals.Directory) Briefing {
+	why := dir.Inactive[dir.CurrentName(t.OnBehalfOf)]
+	if why == "" || why == extid.IsGuest {
+		return nil
+	}
+	return Briefing{say(Leaver, strong("The requester is inactive:"), plain(" "+why+". Approve only if the call is still right for "),
+		Span{Style: Person, Text: t.OnBehalfOf}, plain("."))}
 }
 
 // aboutCall returns the items that follow from an open ticket alone. The hash of a list's row covers the words of some.

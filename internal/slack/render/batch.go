@@ -71,7 +71,7 @@ func (b Batch) Message() Message {
 	m.Blocks = append(slices.Concat(m.Blocks, b.stopBlocks(), b.grantBlocks()), contextLine(blockFacts, b.facts(waiting)))
 	if len(waiting) > 0 {
 		m.Blocks = addIfFits(m.Blocks, blockWarnings, b.warnings(waiting))
-		m.Text += b.First.notifying(b.mentions(waiting, View.deciders))
+		m.Text += b.First.notifying(b.mentions(b.ownerFirst(waiting), View.deciders))
 		value := b.First.carried(b.First.Handle)
 		var buttons []slackgo.BlockElement
 		if slices.ContainsFunc(waiting, func(t approvals.Ticket) bool { return !story.Orphaned(t) }) {
@@ -190,6 +190,16 @@ func (b Batch) facts(waiting []approvals.Ticket) string {
 	return text + " · " + b.waitingFor(waiting)
 }
 
+// ownerFirst moves the ticket that owns the message to the front. Its approvers get no direct message, so the message must
+// have room to mention them.
+func (b Batch) ownerFirst(waiting []approvals.Ticket) []approvals.Ticket {
+	at := slices.IndexFunc(waiting, func(t approvals.Ticket) bool { return t.ID == b.First.Ticket.ID })
+	if at < 0 {
+		return waiting
+	}
+	return slices.Concat(waiting[at:at+1], waiting[:at], waiting[at+1:])
+}
+
 // mentions joins the mentions of several tickets.
 func (b Batch) mentions(waiting []approvals.Ticket, of func(View) []string) (who []string) {
 	for _, t := range waiting {
@@ -232,7 +242,7 @@ func (b Batch) Note(e approvals.Event) Message {
 			waiting = nil
 		}
 	case approvals.EventReopened, approvals.EventTightened:
-		heading, text = "Reopened", ":leftwards_arrow_with_hook: Approval was needed again: "+b.First.mentioning(prose(orDash(e.Data.Reason), roomReason))+"."
+		heading, text = "Reopened", ":leftwards_arrow_with_hook: Approval was needed again: "+b.First.mentioning(prose(orDash(e.Data.Reason)))+"."
 	}
 	calls := plural.Count(len(b.Tickets), "call", "calls") + " from " + mrkdwn(b.First.Ticket.Caller, roomName)
 	if len(waiting) > 0 {

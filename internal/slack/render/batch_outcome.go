@@ -16,6 +16,9 @@ import (
 // maxNamedFailures is how many calls a batch's message names if more than maxPreviewed did not succeed.
 const maxNamedFailures = 15
 
+// maxCauses is how many edits or changes of staff a batch's message names.
+const maxCauses = 2
+
 // callOutcome groups the calls of a batch. Those that need attention come first.
 type callOutcome int
 
@@ -82,8 +85,12 @@ func totalsByOutcome(tickets []approvals.Ticket) string {
 // outcomes counts the tickets that are past the stage by their state, and names who decided or ended them.
 func (b Batch) outcomes() string {
 	counts, people := make(map[string]int), make(map[string][]string)
+	var causes []string
 	for _, t := range b.Tickets {
 		v := b.viewOf(t).withStory()
+		if why := v.whyStopped(); why != "" {
+			causes = appendNew(causes, []string{why})
+		}
 		if !v.asking() {
 			counts[v.title()]++
 		}
@@ -108,7 +115,8 @@ func (b Batch) outcomes() string {
 			parts = append(parts, what+" by "+list(people[what], " and "))
 		}
 	}
-	return strings.Join(parts, " · ")
+	lines := []string{strings.Join(parts, " · ")}
+	return strings.Join(append(lines, causes[:min(len(causes), maxCauses)]...), "\n")
 }
 
 // Outcome renders one direct message to a requester about tickets that have finished.

@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"slices"
 
+	"countersign/internal/actions/briefing"
 	"countersign/internal/call/describe"
 )
 
@@ -19,9 +20,10 @@ type CardFacts struct {
 	People string `json:"people"`
 	// Base is the upstream's address, or "" if the process that drew the card had another configuration.
 	Base string `json:"base"`
-	// Ownerless and Unattended are the warnings of those names in package describe.
+	// Ownerless, Unattended and Leaver are the warnings of those names in package briefing.
 	Ownerless  bool `json:"ownerless"`
 	Unattended bool `json:"unattended"`
+	Leaver     bool `json:"leaver,omitempty"`
 }
 
 // FactsOf returns the facts of the open card of a view, without a hash.
@@ -33,6 +35,7 @@ func FactsOf(v View) CardFacts {
 		People:     hex.EncodeToString(people[:]),
 		Ownerless:  describe.IsOwnerless(v.Ticket, v.Directory),
 		Unattended: v.story().Attendance.Unattended,
+		Leaver:     briefing.OfLeaver(v.Ticket, v.Directory) != nil,
 	}
 	if base, known := SubjectOf(v).Base(); known {
 		facts.Base = base
@@ -59,7 +62,7 @@ func ChangedSince(v View, before CardFacts) (stale bool, newcomers []string) {
 	v = v.withStory()
 	now := FactsOf(v)
 	lacksAddress := now.Base != "" && now.Base != before.Base
-	warningsChanged := now.Ownerless != before.Ownerless || now.Unattended != before.Unattended
+	warningsChanged := now.Ownerless != before.Ownerless || now.Unattended != before.Unattended || now.Leaver != before.Leaver
 	mentioned := func(id string) bool { return slices.Contains(before.Awaited, id) }
 	added := slices.DeleteFunc(now.Awaited, mentioned)
 	newcomers = slices.DeleteFunc(v.peopleIn(added), mentioned)

@@ -166,7 +166,7 @@ func (v View) grantEnd() string {
 		text = "It was revoked by " + v.person(end.By)
 	}
 	if end.Reason != "" {
-		text += ": " + prose(v.Directory.WithNames(end.Reason), roomReason)
+		text += ": " + prose(v.Directory.WithNames(end.Reason))
 	}
 	return text + "."
 }

@@ -33,9 +33,9 @@ func code(text string, room int) string {
 
 // prose is [mrkdwn] for a sentence that a person may have written. Slack has no escape for its formatting characters, so
 // a text with one is shown as code.
-func prose(text string, room int) string {
+func prose(text string) string {
 	if strings.ContainsAny(text, "*_~`") {
-		return code(text, room)
+		return code(text, roomReason)
 	}
-	return mrkdwn(text, room)
+	return mrkdwn(text, roomReason)
 }

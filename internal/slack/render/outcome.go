@@ -240,6 +240,8 @@ func (v View) answer() string {
 		return "The ticket failed" + v.problemCode() + ". " + v.nothingSent()
 	case a.Send == approvals.SendStateNotSent && story.StoppedAsDuplicate(v.Ticket):
 		return "*" + mrkdwn(describe.Capital(v.Ticket.Problem.Detail), roomReason) + ".*"
+	case v.whyStopped() != "":
+		return v.whyStopped()
 	case a.Send == approvals.SendStateNotSent:
 		return "*Nothing was sent*" + v.problemCode() + "."
 	case r == nil:
@@ -265,6 +267,15 @@ func (v View) answer() string {
 		}
 	}
 	return text
+}
+
+// whyStopped says which edit of the configuration or change of staff has ended an unsent call, or returns "".
+func (v View) whyStopped() string {
+	t := v.Ticket
+	if story.Code(t) != outcome.PolicyTightened || v.story().Send != approvals.SendStateNotSent {
+		return ""
+	}
+	return v.mentioning(prose(describe.Capital(t.Problem.Detail))) + "."
 }
 
 func (v View) problemCode() string {
@@ -362,6 +373,8 @@ func (v View) cancelled() string {
 			text += " The caller must submit it again."
 		}
 		return text
+	case v.whyStopped() != "":
+		return sentences(v.whyStopped(), strings.TrimSpace(v.approvedEarlier()))
 	case end.ByCaller:
 		text = "Cancelled by the caller."
 	case who != "" && !t.StopsIt(end.People[0]):

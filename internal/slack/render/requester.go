@@ -1,6 +1,8 @@
 package render
 
 import (
+	"slices"
+
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
@@ -32,6 +34,15 @@ func OutcomeNotice(v View) Message {
 	}
 	m.Blocks = append(m.Blocks, contextLine(blockHash, foot))
 	return m
+}
+
+// LeaverNotice renders a direct message to an approver, about a call that has ended because its requester is inactive.
+func LeaverNotice(v View) Message {
+	v = v.masked().withStory()
+	const title = "A call that you approved has ended"
+	text := sentences(v.outcome(), "Its requester can no longer be told. If the call is still needed, someone else must ask for it.")
+	blocks := slices.Concat([]slackgo.Block{header(v.headlineOf(title)), section(blockOutcome, text)}, v.closedRequest())
+	return Message{Text: v.sentenceOf(title), Blocks: append(blocks, contextLine(blockHash, v.requestedBy()+" · "+v.footer()))}
 }
 
 // RequestNotice renders a person's own request as a direct message, which follows it to its outcome. The buttons have the

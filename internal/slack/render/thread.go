@@ -172,7 +172,7 @@ func (v View) approverChange(e approvals.Event) (heading, text string) {
 func AskedAgain(v View, reason string) Message {
 	v = v.masked()
 	now := v.Ticket.Stage
-	text := ":leftwards_arrow_with_hook: This request needed approval again: " + v.mentioning(prose(orDash(reason), roomReason)) + "."
+	text := ":leftwards_arrow_with_hook: This request needed approval again: " + v.mentioning(prose(orDash(reason))) + "."
 	if now >= 0 && now < len(v.Ticket.Plan.Stages) {
 		text += fmt.Sprintf(" Stage %d of %d was opened", now+1, len(v.Ticket.Plan.Stages))
 		if channel := v.Ticket.Plan.Stages[now].Channel; now != v.Stage && channel != "" {

@@ -257,12 +257,23 @@ func (v View) waiting(wanted func(name string) bool) (out []string) {
 		}
 		out = append(out, mention(v.Ticket.Plan.Live[group]))
 	}
-	for _, name := range people {
+	for _, name := range v.inPersonLast(people) {
 		if wanted(name) && !named[name] {
 			out = append(out, v.person(name))
 		}
 	}
 	return out
+}
+
+// inPersonLast orders more people than a message mentions. Those who are asked in person come last, because they get a direct
+// message if they are left out.
+func (v View) inPersonLast(people []string) []string {
+	if len(people) <= maxPeople {
+		return people
+	}
+	inPerson := v.Ticket.AskedInPerson(v.dir())
+	others := slices.DeleteFunc(slices.Clone(people), func(name string) bool { return slices.Contains(inPerson, name) })
+	return append(others, slices.DeleteFunc(inPerson, func(name string) bool { return !slices.Contains(people, name) })...)
 }
 
 // neededLater reports whether one of the people must keep their vote for a later stage.

@@ -10,6 +10,9 @@ import (
 // Slack is the kind of a member ID. It starts the stored name of a person who is not listed, as in slack:U0123ABCD.
 const Slack = "slack"
 
+// IsGuest is why a guest's account may not act. A caller may still submit calls for that account.
+const IsGuest = "this Slack account is a guest"
+
 const (
 	personPrefix   = Slack + ":"
 	schedulePrefix = "pagerduty:"

@@ -177,6 +177,10 @@ var briefingCases = map[briefing.Kind]briefingCase{
 			p.decide("dev00", id, "approve", nil)
 		}
 	}},
+	briefing.Leaver: {name: "leaver", want: "The requester is inactive", call: fields{"on_behalf_of": "fay00"}, then: func(p *played) {
+		p.deactivate("fay00", true)
+		p.undo = func() { p.deactivate("fay00", false) }
+	}},
 	briefing.Ownerless: {name: "ownerless", want: "All owners of this caller are inactive", caller: "bot02", then: func(p *played) { p.deactivate("gus00", true) }},
 	briefing.Unattended: {
 		name: "unattended", want: "not at work before its deadline", rule: "expires_in: 2h", stage: "{from: [weekly], approvals: 2}",
