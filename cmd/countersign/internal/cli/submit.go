@@ -58,6 +58,8 @@ func (c submitCmd) Run(env environment) error {
 	if err != nil {
 		return usageError{err}
 	}
+	env, release := c.catchHangup(env)
+	defer release()
 	remote, err := c.connect(env)
 	if err != nil {
 		return err

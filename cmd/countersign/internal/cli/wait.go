@@ -39,6 +39,8 @@ func (c waitCmd) Run(env environment) error {
 	if c.CancelOnTimeout && c.Timeout <= 0 {
 		return usageError{errors.New("--cancel-on-timeout needs --timeout")}
 	}
+	env, stop := c.catchHangup(env)
+	defer stop()
 	remote, err := c.connect(env)
 	if err != nil {
 		return err

@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os/signal"
+	"syscall"
 	"time"
 
 	"countersign/client"
@@ -13,8 +15,18 @@ import (
 )
 
 type interruptFlags struct {
-	CancelOnInterrupt bool `help:"Cancel the ticket if SIGINT or SIGTERM ends the wait."`
+	CancelOnInterrupt bool `help:"Cancel the ticket if SIGINT, SIGTERM or SIGHUP ends the wait."`
 	CancelOnTimeout   bool `help:"Cancel the ticket if --timeout ends the wait."`
+}
+
+// catchHangup makes SIGHUP end the wait like the other signals, if the ticket is then to be cancelled. Under nohup, the signal
+// stays ignored.
+func (f interruptFlags) catchHangup(env environment) (_ environment, stop func()) {
+	if !f.CancelOnInterrupt || env.sharesProcess || signal.Ignored(syscall.SIGHUP) {
+		return env, func() {}
+	}
+	env.ctx, stop = signal.NotifyContext(env.ctx, syscall.SIGHUP)
+	return env, stop
 }
 
 // interruptGrace is how long a command goes on after a signal. CI systems kill a cancelled job after 7.5 to 10 s.
