@@ -731,7 +731,8 @@ paths:
         may be repeated after a reconnect: deduplicate by `ticket_id` and `sequence`. A `reset` event means that your cursor
         is not in the available history: read the tickets again.
 
-        Cursors are opaque and valid for one database. Events of different tickets are not ordered.
+        Cursors are opaque and valid for one database. Events are not ordered, not even those of one ticket. To keep a
+        ticket's latest state, ignore an event whose `sequence` is lower than one that you have seen for that ticket.
       parameters:
         - name: after
           in: query
@@ -3786,7 +3787,7 @@ components:
             warnings:
               type: array
               items: {type: string}
-              description: The warnings of an open ticket's card, the changes from a request that it replaces, and where to see its preview. Only a person who reads the ticket gets them. They change without a new `version`.
+              description: The warnings of an open ticket's card, the changes from a request that it replaces, and where to see its preview. An ended ticket has one if its caller is not told of a finding. Only a person who reads the ticket gets them. They change without a new `version`.
             minor_warnings:
               type: array
               items: {type: string}

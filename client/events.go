@@ -112,7 +112,8 @@ func (c *Client) Events(ctx context.Context, id string, after int64) iter.Seq2[E
 }
 
 // AllEvents streams the events of all visible tickets after a cursor, or from now if the cursor is empty. An event may
-// arrive more than once; deduplicate by TicketID and Sequence. Keep Event.Cursor to resume later.
+// arrive more than once, or after a later event of its ticket, so compare TicketID and Sequence. Keep Event.Cursor to resume
+// later.
 func (c *Client) AllEvents(ctx context.Context, cursor string) iter.Seq2[Event, error] {
 	return func(yield func(Event, error) bool) { c.stream(ctx, "/v1/events", cursor, yield) }
 }
