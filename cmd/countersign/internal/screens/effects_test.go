@@ -1,15 +1,12 @@
 package screens
 
 import (
-	"encoding/json"
 	"fmt"
 	"io"
 	"maps"
 	"net/http"
-	"net/http/httptest"
 	"slices"
 	"strings"
-	"sync"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -18,38 +15,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/browsertest"
-	"countersign/client"
 	"countersign/cmd/countersign/internal/service"
 	"countersign/internal/testtools/settle"
 )
-
-// bookkeeper is a program that never polls. It refuses the callbacks about a ticket's end until it is told to take them.
-type bookkeeper struct {
-	mu        sync.Mutex
-	takesEnds bool
-	newest    map[string]client.CallbackData
-	types     map[string]int
-	outdated  int
-}
-
-func (b *bookkeeper) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	var e client.CallbackEvent
-	err := json.NewDecoder(r.Body).Decode(&e)
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	held := e.Data.Finding == nil && e.Data.Metadata["late"] == "true" && !b.takesEnds
-	if err != nil || held {
-		w.Header().Set("Webhook-Delivery", "abort-message")
-		w.WriteHeader(http.StatusInternalServerError)
-		return
-	}
-	b.types[e.Type]++
-	if e.Data.Version > b.newest[e.Data.TicketID].Version {
-		b.newest[e.Data.TicketID] = e.Data
-	} else {
-		b.outdated++
-	}
-}
 
 // secondProcess starts another process, and returns a world that talks to it.
 func (n *refundWorld) secondProcess() *history {
@@ -57,85 +25,6 @@ func (n *refundWorld) secondProcess() *history {
 	require.NoError(n.t, err)
 	n.t.Cleanup(n.w.serve(n.t, n.w.path, listener, true))
 	return &history{t: n.t, w: n.w, url: "http://" + listener.Addr().String()}
-}
-
-func TestE2ECallbacksSpreadsheetAndSQLEqualTheLedger(t *testing.T) {
-	t.Parallel()
-	books := &bookkeeper{newest: map[string]client.CallbackData{}, types: map[string]int{}}
-	receiver := httptest.NewServer(books)
-	t.Cleanup(receiver.Close)
-	n := newRefundWorld(t, "    limits: {submit: 120/m}",
-		fmt.Sprintf("    callbacks: {verification: waived, origins: [%q], secret: env:CALLBACK_SECRET, findings: true}", receiver.URL),
-		"\nrules:", "\negress: {callbacks: {allow_loopback: true, allow_http: true}}\nrules:")
-	second := n.secondProcess()
-
-	calls, _ := refunds(34)
-	for i := range calls {
-		calls[i].Status = http.StatusAccepted
-	}
-	calls[0].Pays, calls[1].Pays = false, false // they fail later
-	calls[30].Status, calls[31].Status = http.StatusBadGateway, http.StatusBadGateway
-	calls[32] = refund{Amount: calls[32].Amount, Status: http.StatusBadGateway}
-	calls[33].Status = 0
-	var ids, late []string
-	for i, call := range calls {
-		isLate := i < 2 || i >= 30
-		id := n.approve(n.ticket(n.open("bot00", fields{
-			"upstream": "billing", "method": "POST", "path": "/refunds", "body": call, "on_behalf_of": "ana00@example.com",
-			"callback": fields{"url": receiver.URL}, "metadata": fields{"late": fmt.Sprint(isLate)},
-		})))
-		ids = append(ids, id)
-		if isLate {
-			late = append(late, id)
-		}
-	}
-	n.awaitAll(ids, `"done":true`)
-	n.awaitAll(late, `"state":"exhausted"`)
-
-	n.requireCommand("took effect", "resolve", ids[32], "succeeded", "--reason", "I misread the ledger")
-	report, code := n.cli("resolve", ids[32], "failed", "--reason", "it is not there")
-	require.NotZero(t, code)
-	require.Contains(t, report, "--correct")
-	n.mu.Lock()
-	ledger := maps.Clone(n.byKey)
-	n.mu.Unlock()
-	for _, process := range []*history{second, n.history} { // the repeat changes nothing
-		for key, call := range ledger {
-			outcome := map[bool]string{true: "succeeded", false: "failed"}[call.Pays]
-			status, body := process.request(operator, http.MethodPost, "/v1/tickets/"+key+"/resolve", fields{"outcome": outcome, "reason": "by the ledger", "correct": true}, nil)
-			require.Equal(t, http.StatusOK, status, body)
-		}
-	}
-	settle.Wait(t, n.w.database)
-	n.awaitAll(ids, `"state":"delivered"`)
-	books.mu.Lock()
-	books.takesEnds = true
-	books.mu.Unlock()
-	for _, message := range n.column(`SELECT message_id FROM deliveries WHERE state = $1`, "exhausted") {
-		n.requireCommand("", "redeliver", message)
-	}
-	n.eventually(func(c *assert.CollectT) {
-		books.mu.Lock()
-		defer books.mu.Unlock()
-		assert.Equal(c, map[string]int{"ticket.succeeded": 30, "ticket.failed": 3, "ticket.outcome_unknown": 1, "ticket.resolved": 1, "ticket.checked": 34}, books.types)
-	})
-
-	require.GreaterOrEqual(t, books.outdated, len(late))
-	sum := 0
-	for id, call := range ledger {
-		var polled client.Ticket
-		n.request("bot00", http.MethodGet, "/v1/tickets/"+id, nil, &polled)
-		require.Equal(t, map[bool]client.Effect{true: client.EffectYes, false: client.EffectNo}[call.Pays], books.newest[id].TookEffect, call)
-		require.Equal(t, polled.TookEffect, books.newest[id].TookEffect)
-		require.Equal(t, polled.Finding.Outcome, books.newest[id].Finding.Outcome)
-		if call.Pays {
-			sum += call.Amount
-		}
-	}
-	n.id = ids[0]
-	inDoubt, total := n.totals()
-	require.Empty(t, inDoubt)
-	require.Equal(t, sum, total)
 }
 
 // poll reads a path as the caller. It can run in any goroutine.

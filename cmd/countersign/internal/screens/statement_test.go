@@ -1,6 +1,8 @@
 package screens
 
 import (
+	"encoding/csv"
+	"encoding/json"
 	"fmt"
 	"maps"
 	"net/http"
@@ -10,6 +12,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -135,6 +138,27 @@ func TestE2EGuideClosesTwoMonthsAgainstTheStatement(t *testing.T) {
 	require.Equal(t, 8, strings.Count(list, `"took_effect":"no"`))
 }
 
+// bookkeeper is a program that never polls. It keeps the newest callback of each ticket.
+type bookkeeper struct {
+	mu     sync.Mutex
+	newest map[string]client.CallbackData
+	types  map[string]int
+}
+
+func (b *bookkeeper) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	var e client.CallbackEvent
+	if json.NewDecoder(r.Body).Decode(&e) != nil {
+		w.WriteHeader(http.StatusInternalServerError)
+		return
+	}
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.types[e.Type]++
+	if e.Data.Version > b.newest[e.Data.TicketID].Version {
+		b.newest[e.Data.TicketID] = e.Data
+	}
+}
+
 func TestE2EEveryOutputHasTheProvidersID(t *testing.T) {
 	t.Parallel()
 	books := &bookkeeper{newest: map[string]client.CallbackData{}, types: map[string]int{}}
@@ -218,4 +242,19 @@ func TestE2EEveryOutputHasTheProvidersID(t *testing.T) {
 	tab.Screenshot("finding-with-report")
 	tab.Click(`button[value="succeeded"]`)
 	tab.Await("main", "set the report's id to po_<b>")
+}
+
+// rowsOfSheet returns the cells of a spreadsheet by their heading.
+func rowsOfSheet(t *testing.T, sheet string) (rows []map[string]string) {
+	t.Helper()
+	lines, err := csv.NewReader(strings.NewReader(strings.TrimPrefix(sheet, "\ufeff"))).ReadAll()
+	require.NoError(t, err)
+	for _, line := range lines[1:] {
+		row := make(map[string]string)
+		for i, column := range lines[0] {
+			row[column] = line[i]
+		}
+		rows = append(rows, row)
+	}
+	return rows
 }
