@@ -106,7 +106,7 @@ func drawTeams(seed seed) (teams []*team) {
 	deal(d, teams, func(x *team, on bool) { x.private = on }, false, false, true)
 	deal(d, teams, func(x *team, n int) { x.stages = n }, 1, 1, 2)
 	deal(d, teams, func(x *team, n int) { x.quorum = n }, 1, 1, 2)
-	deal(d, teams, func(x *team, to []string) { x.escalation = to }, nil, nil, oncall, crowd)
+	deal(d, teams, func(x *team, to []string) { x.escalation = to }, nil, nil, nil, nil, nil, oncall, oncall, crowd)
 	deal(d, teams, func(x *team, calls int) { x.budget, x.budgetCalls = object{"calls": calls, "per": "1h"}, calls }, 8, 1000, 1000)
 	deal(d, teams, func(x *team, bySum bool) {
 		if bySum {

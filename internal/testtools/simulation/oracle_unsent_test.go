@@ -7,6 +7,9 @@ import (
 	"countersign/internal/outcome"
 )
 
+// reloadWithin is how long a busy process may go on with an edit that was reverted.
+const reloadWithin = 10 * time.Second
+
 // checkUnsent checks that each call which never reached the ledger has a cause in the record, and that no accepted call is
 // gone.
 func (o *oracle) checkUnsent() {
@@ -33,7 +36,7 @@ func (o *oracle) hasCause(i *intent, t ticket) bool {
 	x, ended := i.team, *t.FinishedAt
 	during := func(kind, subject string) bool { return o.overlaps(kind, subject, t.CreatedAt.Add(-tolerance), ended) }
 	// An edit or a restore ends the team's standing approvals and runs. So does the end of a run's command.
-	edited := during(typoInPath, x.name) || during(missingCaller, x.name)
+	edited := o.overlaps(typoInPath, x.name, t.CreatedAt.Add(-reloadWithin), ended) || o.overlaps(missingCaller, x.name, t.CreatedAt.Add(-reloadWithin), ended)
 	lostItsCover := (t.Grant != nil || t.InRun != nil) && (edited || during(restoreStop, "") || i.way == byRun)
 	switch t.Error.Code {
 	case outcome.Denied, outcome.Superseded:

@@ -179,6 +179,7 @@ var briefingCases = map[briefing.Kind]briefingCase{
 	}},
 	briefing.Leaver: {name: "leaver", want: "The requester is inactive", call: fields{"on_behalf_of": "fay00"}, then: func(p *played) {
 		p.deactivate("fay00", true)
+		p.awaitTicket(p.id, p.c.want)
 		p.undo = func() { p.deactivate("fay00", false) }
 	}},
 	briefing.Ownerless: {name: "ownerless", want: "All owners of this caller are inactive", caller: "bot02", then: func(p *played) { p.deactivate("gus00", true) }},
