@@ -91,6 +91,9 @@ func (u User) DecideRow(ctx context.Context, store RowStore, s *Submission, r Ro
 		tr, err := checks.DecideRow(locked, r.LayOut(locked), u.Actor, d, r.Proof)
 		repeated := err == nil && tr.Empty()
 		refusedForCertain := err != nil && !u.OnCallUnknown
+		if leaver := briefing.OfLeaver(t, u.Config.Directory()); leaver != nil && !repeated && d.Verdict == approvals.Approve {
+			return u.Decide(Vote{Decision: d, Screen: &Screen{Current: leaver}})(t, now) // it asks for a fresh screen
+		}
 		if repeated || refusedForCertain {
 			return tr, err
 		}
