@@ -29,10 +29,11 @@ func LacksCard(t approvals.Ticket) bool {
 	return passed && len(t.Decisions) == 0 && t.Plan.Run == nil
 }
 
-// MayBeTied reports whether a ticket's call can be tied to its request. One under on_repeat needs no tie, because it is never
-// sent without a request.
+// MayBeTied reports whether a ticket's call can be tied to its request. Under on_repeat, no call is sent without a request
+// anyway, except for a further attempt at an idempotent upstream without retry_on.
 func MayBeTied(t approvals.Ticket) bool {
-	return LacksCard(t) && !t.SentOnRepeat() && t.NotBefore.IsZero() && EffectOf(t.Call) != Reads
+	alwaysAwaitsRequest := t.SentOnRepeat() && (t.Plan.HasRetryOn() || !t.Plan.Idempotent)
+	return LacksCard(t) && !alwaysAwaitsRequest && t.NotBefore.IsZero() && EffectOf(t.Call) != Reads
 }
 
 // DelaysAtOnce reports whether a reason to wait makes a call delayed while its client is still there. A turn in a queue does

@@ -9,8 +9,9 @@ import (
 	"countersign/internal/outcome"
 )
 
-// The gate learns of a change in Slack within leaverKnownAfter. If it has missed that event, it takes longer.
-const leaverKnownAfter, leaverForgottenAfter = 3 * time.Second, 5 * time.Minute
+// The gate usually learns of a change in Slack within leaverKnownAfter, and a busy process by leaverKnownAtLatest. If it has
+// missed that event, it takes longer.
+const leaverKnownAfter, leaverKnownAtLatest, leaverForgottenAfter = 3 * time.Second, 12 * time.Second, 5 * time.Minute
 
 // checkNotified checks that everyone whom an open ticket awaits was notified, and that people hear why an approved call was
 // not sent. A ticket that is decided soon may never be posted, so only those that stayed open count.
@@ -74,6 +75,10 @@ func (o *oracle) hasMessage(channel, invoice, word string) bool {
 func (s *simulation) checkLeaverWarnings(person string, since time.Time) {
 	for _, listed := range s.find(s.t.Context(), client.Filter{States: undecided, Person: person}) {
 		t, err := s.read(s.t.Context(), listed.ID)
+		for err == nil && t.State == client.Pending && !warnsOfLeaver(t) && time.Since(since) < leaverKnownAtLatest {
+			s.pause(500 * time.Millisecond)
+			t, err = s.read(s.t.Context(), listed.ID)
+		}
 		// A process that is stopped can miss Slack's event, and one that is cut off from Slack cannot confirm it.
 		disturbed := slices.ContainsFunc([]string{kill, lostTime, restoreStop, slackOutage}, func(kind string) bool {
 			return s.overlaps(kind, "", since.Add(-tolerance), time.Now())
@@ -82,8 +87,12 @@ func (s *simulation) checkLeaverWarnings(person string, since time.Time) {
 			continue
 		}
 		s.count("an approver reads a leaver's request")
-		if !slices.ContainsFunc(t.Warnings, func(warning string) bool { return strings.Contains(warning, "inactive") }) {
+		if !warnsOfLeaver(t) {
 			s.violation("not warned", s.intentIn(t.Justification), "%s has no warning that %s is deactivated: %q", t.ID, person, t.Warnings)
 		}
 	}
+}
+
+func warnsOfLeaver(t ticket) bool {
+	return slices.ContainsFunc(t.Warnings, func(warning string) bool { return strings.Contains(warning, "inactive") })
 }

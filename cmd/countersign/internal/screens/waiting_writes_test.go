@@ -3,6 +3,7 @@ package screens
 import (
 	"context"
 	"fmt"
+	"io"
 	"net"
 	"net/http"
 	"os"
@@ -145,6 +146,28 @@ func TestE2ERetryAfterAKillOfTheHoldingProcessTakesEffectOnce(t *testing.T) {
 			i.requirePayments(1)
 		})
 	}
+}
+
+// The gate cannot know that the first attempt has not arrived, so the ticket ends in doubt.
+func TestE2EIdempotentWriteIsNotSentAgainAfterAKillOfItsRequest(t *testing.T) {
+	t.Parallel()
+	i := newBudgetWorld(t, "timeout: 30s")
+	var arrived atomic.Int64
+	i.withUpstream("preset: generic, late_approval: on_repeat, idempotent: true", func(_ http.ResponseWriter, r *http.Request) {
+		_, _ = io.Copy(io.Discard, r.Body)
+		if arrived.Add(1) == 1 {
+			<-r.Context().Done()
+		}
+	})
+	process := i.startProgram()
+	var held sync.WaitGroup
+	held.Go(func() { assert.Zero(t, payByProxy(t.Context(), "http://"+process.Addr, "extra", "")) })
+	i.eventually(func(c *assert.CollectT) { assert.Positive(c, arrived.Load()) })
+	process.Kill()
+	held.Wait()
+	i.awaitRow(`NOT EXISTS (SELECT FROM tickets WHERE finished_at IS NULL)`)
+	require.EqualValues(t, 1, arrived.Load())
+	i.awaitRow(`EXISTS (SELECT FROM audit.effects WHERE took_effect = 'unknown')`)
 }
 
 func TestE2EKeyKeepsADelayedWriteThatEndsInDoubt(t *testing.T) {
