@@ -3051,12 +3051,18 @@ COMMENT ON COLUMN public.recoveries.stopped IS 'Why it stopped early; empty if i
 
 CREATE TABLE public.request_waits (
     ticket_id text NOT NULL COLLATE pg_catalog."C",
-    tied_until timestamp with time zone
+    tied_until timestamp with time zone,
+    client_left boolean DEFAULT false NOT NULL,
+    overtaken boolean DEFAULT false NOT NULL
 );
 
 COMMENT ON TABLE public.request_waits IS 'Writes through the proxy or a tool that passed without a card, and are either tied to their request or delayed.';
 
 COMMENT ON COLUMN public.request_waits.tied_until IS 'The lease of the only request that may send the call. After that time, the call is withdrawn. Null if the call is delayed: any worker may send it, and a repeat joins it.';
+
+COMMENT ON COLUMN public.request_waits.client_left IS 'The call is delayed only because its client left while it waited.';
+
+COMMENT ON COLUMN public.request_waits.overtaken IS 'An identical request opened its own ticket while this call was tied. That may be a retry, so the call is withdrawn if its client has left.';
 
 CREATE TABLE public.unique_values (
     digest bytea NOT NULL,

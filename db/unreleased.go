@@ -165,6 +165,10 @@ func (s *wholeStore) BreakTie(ctx context.Context, id string) error {
 	return tickets.BreakTie(ctx, s.ticketStore, id)
 }
 
+func (s *wholeStore) LeaveToRepeat(ctx context.Context, id string) error {
+	return tickets.LeaveToRepeat(ctx, s.ticketStore, id)
+}
+
 func (s *wholeStore) MarkDelayed(ctx context.Context, id string) error {
 	return tickets.MarkDelayed(ctx, s.ticketStore, id)
 }

@@ -19,6 +19,7 @@ type WaitStore interface {
 	RenewTie(ctx context.Context, id string) error
 	BreakTie(ctx context.Context, id string) error
 	MarkDelayed(ctx context.Context, id string) error
+	LeaveToRepeat(ctx context.Context, id string) error
 }
 
 // needsTie reports whether a retry of the request could miss its ticket. The retry of a request that is not held finds it by
@@ -83,8 +84,11 @@ func (r *Request) mayBeMarked() bool {
 }
 
 // markDelayed lets a repeat join the ticket, and any worker send its call.
-func (r *Request) markDelayed(ctx context.Context) {
-	if r.mayBeMarked() && r.gate.recordWait(ctx, r.Ticket.ID, r.gate.Waits.MarkDelayed) {
+func (r *Request) markDelayed(ctx context.Context) { r.untie(ctx, WaitStore.MarkDelayed) }
+
+func (r *Request) untie(ctx context.Context, change func(WaitStore, context.Context, string) error) {
+	record := func(ctx context.Context, id string) error { return change(r.gate.Waits, ctx, id) }
+	if r.mayBeMarked() && r.gate.recordWait(ctx, r.Ticket.ID, record) {
 		r.marked, r.postponed = true, true
 		r.tied = false
 	}
@@ -100,7 +104,7 @@ func (r *Request) leave(ctx context.Context) {
 		return
 	}
 	if r.held && (r.postponed || r.hasWaited(ctx)) {
-		r.markDelayed(ctx)
+		r.untie(ctx, WaitStore.LeaveToRepeat)
 	}
 	if r.tied {
 		r.gate.recordWait(ctx, r.Ticket.ID, r.gate.Waits.BreakTie)

@@ -304,6 +304,10 @@ func (s *Store) joinOne(ctx context.Context, tx *Tx, sub *submission, found []*c
 		return s.joinTicket(ctx, tx, sub, c, match)
 	case !sub.looksAgain && slices.ContainsFunc(candidates, (*candidate).mayHaveLostClient):
 		sub.err = errLookAgain
+		return nil
+	}
+	queueOvertaken(tx, candidates)
+	switch {
 	case len(found) == 0 || found[0].found != foundByOwnKey:
 	case sub.repeat.Denied: // the key stays with its ticket, in case the rules change back
 		sub.req.Key = IdempotencyKey{Route: unkeyedRoute, Key: sub.req.Submission.ID, Fingerprint: sub.req.Key.Fingerprint}

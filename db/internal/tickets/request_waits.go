@@ -15,8 +15,10 @@ import (
 // This file stores whether a call is tied to its request, or delayed. repeat/tie.go explains both.
 
 const (
+	// mayBeRetried tests that the client of the wait w has left, and that its retry may have opened another ticket.
+	mayBeRetried = `(w.client_left AND w.overtaken)`
 	// isDelayed tests that a request has recorded a delay of the call of ticket t.
-	isDelayed = `EXISTS (SELECT FROM request_waits w WHERE w.ticket_id = t.id AND w.tied_until IS NULL OFFSET 0)`
+	isDelayed = `EXISTS (SELECT FROM request_waits w WHERE w.ticket_id = t.id AND w.tied_until IS NULL AND NOT ` + mayBeRetried + ` OFFSET 0)`
 	// isTied tests that only a request may send the call of ticket t.
 	isTied = `EXISTS (SELECT FROM request_waits w WHERE w.ticket_id = t.id AND w.tied_until > clock_timestamp() OFFSET 0)`
 )
@@ -47,7 +49,8 @@ func queueTie(tx *Tx, sub *submission) {
 // TieOf reads who may send a ticket's call.
 func TieOf(ctx context.Context, s *Store, id string) (repeat.Tie, error) {
 	var lasts bool
-	err := s.pool.QueryRow(ctx, `SELECT tied_until > clock_timestamp() FROM request_waits WHERE ticket_id = $1 AND tied_until IS NOT NULL`, id).Scan(&lasts)
+	err := s.pool.QueryRow(ctx, `SELECT coalesce(tied_until > clock_timestamp(), false) FROM request_waits w
+		WHERE ticket_id = $1 AND (tied_until IS NOT NULL OR `+mayBeRetried+`)`, id).Scan(&lasts)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows):
 		return repeat.Untied, nil
@@ -75,6 +78,21 @@ func BreakTie(ctx context.Context, s *Store, id string) error {
 func MarkDelayed(ctx context.Context, s *Store, id string) error {
 	return s.endTie(ctx, id, `INSERT INTO request_waits AS w (ticket_id) VALUES ($1)
 		ON CONFLICT (ticket_id) DO UPDATE SET tied_until = NULL WHERE w.tied_until IS NOT NULL`)
+}
+
+// LeaveToRepeat is [MarkDelayed] for a call whose client has left. If its retry came first, a job withdraws the call instead.
+func LeaveToRepeat(ctx context.Context, s *Store, id string) error {
+	return s.endTie(ctx, id, `INSERT INTO request_waits AS w (ticket_id, client_left) VALUES ($1, true)
+		ON CONFLICT (ticket_id) DO UPDATE SET tied_until = NULL, client_left = true WHERE w.tied_until IS NOT NULL`)
+}
+
+// queueOvertaken records that a submit opens its own ticket beside the same calls that wait for their turn.
+func queueOvertaken(tx *Tx, same []*candidate) {
+	for _, c := range same {
+		if c.found == foundByRequest && c.queued && !c.delayed {
+			tx.Queue(`UPDATE request_waits SET overtaken = true WHERE ticket_id = $1 AND NOT overtaken`, c.id)
+		}
+	}
 }
 
 // endTie runs a statement, and enqueues an execute job in the same transaction if it has changed a row.

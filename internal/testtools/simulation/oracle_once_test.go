@@ -78,10 +78,10 @@ func (o *oracle) openedAt(p *payment) time.Time {
 }
 
 // missedTheResponse reports whether a request ended without a response once the first call had left. But the gate does
-// know a held request that leaves in the middle of a call which had waited.
+// know a held request that leaves in the middle of a call which had waited for its upstream.
 func (o *oracle) missedTheResponse(i *intent, first *arrival, retriedAt time.Time) bool {
 	t, kept := o.tickets[first.ticket]
-	waited := kept && first.at.Sub(t.CreatedAt) > 2*tolerance
+	waited := kept && o.covers(upstreamOutage, i.team.name, t.CreatedAt, t.CreatedAt.Add(3*tolerance))
 	return slices.ContainsFunc(i.requests, func(r request) bool {
 		afterTheCall := r.end.After(first.at.Add(-tolerance))
 		inFlight := r.end.After(first.at) && r.end.Before(first.answered.Add(-tolerance))

@@ -208,6 +208,36 @@ func TestE2EParallelIdenticalWritesStaySeparateCalls(t *testing.T) {
 	}
 }
 
+// A busy gate can get a retry before it has recorded that the first request has ended.
+func TestE2EQueuedWriteIsWithdrawnIfItsRetryCameBeforeItsClientLeft(t *testing.T) {
+	t.Parallel()
+	i := newBudgetWorld(t, "timeout: 30s")
+	var arrived atomic.Int64
+	free := make(chan struct{})
+	i.withUpstream("preset: generic, late_approval: send, concurrency: 1", func(_ http.ResponseWriter, r *http.Request) {
+		arrived.Add(1)
+		select {
+		case <-free:
+		case <-r.Context().Done():
+		}
+	})
+	var requests sync.WaitGroup
+	requests.Go(func() { assert.Equal(t, http.StatusOK, payByProxy(t.Context(), i.w.url, "extra", "another-payout")) })
+	i.eventually(func(c *assert.CollectT) { assert.Positive(c, arrived.Load()) })
+
+	first, leave := context.WithCancel(t.Context())
+	defer leave()
+	requests.Go(func() { payByProxy(first, i.w.url, "extra", "") })
+	i.awaitRow(`count(*) = 2 AND max(created_at) < clock_timestamp() - interval '1 second' FROM tickets`)
+	requests.Go(func() { assert.Equal(t, http.StatusOK, payByProxy(t.Context(), i.second, "extra", "")) })
+	i.awaitRow(`count(*) = 3 FROM tickets`)
+	leave()
+	i.awaitRow(`EXISTS (SELECT FROM tickets WHERE state = 'cancelled')`)
+	close(free)
+	requests.Wait()
+	require.EqualValues(t, 2, arrived.Load())
+}
+
 func TestE2ECallWaitsIfItsUpstreamGoesAwayAtTheClaim(t *testing.T) {
 	t.Parallel()
 	i := newIncidentWorld(t)
