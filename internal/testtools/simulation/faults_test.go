@@ -214,7 +214,6 @@ func (s *simulation) restore() {
 	endStop := s.begin(restoreStop, "")
 	g.database = g.spare
 	g.run("restore", "backup.dump")
-	s.receiver.forgetVersions()
 	s.follower.restart()
 	s.locked(func() {
 		for _, a := range s.acts {

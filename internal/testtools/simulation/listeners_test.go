@@ -19,17 +19,17 @@ import (
 
 // This file has the two programs that only listen: the receiver of callbacks, and a follower of /v1/events.
 
-// receiver keeps the final callback with the highest version of each ticket, as docs/callers.md says.
+// receiver keeps the newest final callback of each ticket. A restore can lower its version (docs/reference/callbacks.md#order).
 type receiver struct {
 	url  string
 	down atomic.Bool
 
 	mu     sync.Mutex
-	newest map[string]client.CallbackData
+	newest map[string]client.CallbackEvent
 }
 
 func newReceiver(s *simulation) *receiver {
-	r := &receiver{newest: map[string]client.CallbackData{}}
+	r := &receiver{newest: map[string]client.CallbackEvent{}}
 	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, request *http.Request) {
 		body, err := io.ReadAll(request.Body)
 		if err != nil || r.down.Load() {
@@ -40,8 +40,9 @@ func newReceiver(s *simulation) *receiver {
 		assert.NoError(s.t, json.Unmarshal(body, &e))
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		if e.Data.Done && e.Data.Version > r.newest[e.Data.TicketID].Version {
-			r.newest[e.Data.TicketID] = e.Data
+		kept := r.newest[e.Data.TicketID]
+		if e.Data.Done && (e.Timestamp.After(kept.Timestamp) || e.Timestamp.Equal(kept.Timestamp) && e.Data.Version > kept.Data.Version) {
+			r.newest[e.Data.TicketID] = e
 		}
 	}))
 	s.t.Cleanup(server.Close)
@@ -49,20 +50,10 @@ func newReceiver(s *simulation) *receiver {
 	return r
 }
 
-// forgetVersions is step 5 of docs/recovery.md#3-catch-up.
-func (r *receiver) forgetVersions() {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	for id, data := range r.newest {
-		data.Version = 0
-		r.newest[id] = data
-	}
-}
-
 func (r *receiver) of(id string) client.CallbackData {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return r.newest[id]
+	return r.newest[id].Data
 }
 
 func (s *simulation) allDelivered() (left []string) {

@@ -44,7 +44,7 @@ func (o *oracle) hasCause(i *intent, t ticket) bool {
 	case outcome.Cancelled:
 		return o.actsOn(t.ID).triedToEnd || o.lostItsClient(i, t)
 	case outcome.DeniedByPolicy:
-		return i.amount >= denyFrom || edited
+		return i.amount >= denyFrom || edited || o.lostItsRun(i)
 	case outcome.Expired:
 		return !ended.Before(t.ExpiresAt)
 	case outcome.ApprovalStale:
@@ -64,6 +64,16 @@ func (o *oracle) hasCause(i *intent, t ticket) bool {
 		return during(restoreStop, "")
 	case outcome.WorkerLost, outcome.NoResponse, outcome.ResolvedAsFailed: // an honest doubt
 		return during(kill, "") || during(restoreStop, "") || during(upstreamOutage, x.name)
+	}
+	return false
+}
+
+// lostItsRun reports whether a person or a restore may have ended the run of an intent.
+func (o *oracle) lostItsRun(i *intent) bool {
+	for _, t := range o.tickets {
+		if t.Run != nil && o.intentIn(t.Justification) == i && (o.actsOn(t.ID).triedToEnd || o.restoredSince(i)) {
+			return true
+		}
 	}
 	return false
 }
