@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"countersign/approvals"
@@ -45,6 +46,8 @@ type Request struct {
 	postponed, marked bool
 	// tied means that only this request may send the call; see tie.go.
 	tied bool
+	// noticeable means that the client has waited until a retry would notice its call.
+	noticeable atomic.Bool
 	// responded means that the client got the response of a call that this request sent.
 	responded bool
 	// waiter is the request's place at its ticket, unless its handover is untracked.
@@ -97,6 +100,7 @@ type Wait struct {
 // over or the server is draining. The ticket is never cancelled.
 func (r *Request) Wait(ctx context.Context, w Wait) (responded bool) {
 	defer r.keepTie(ctx)()
+	defer r.watchAge(ctx)()
 	if r.held {
 		r.responded = r.waitHeld(ctx, w)
 	} else {

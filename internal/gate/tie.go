@@ -42,6 +42,15 @@ func (r *Request) mustSend() bool {
 // isTied is false once people are asked after all.
 func (r *Request) isTied() bool { return r.tied && repeat.MayBeTied(r.Ticket) }
 
+// watchAge records whether the client is still there when a retry would notice its call.
+func (r *Request) watchAge(ctx context.Context) (stop func()) {
+	if !r.mayBeMarked() {
+		return func() {}
+	}
+	timer := time.AfterFunc(repeat.QueuedAfter, func() { r.noticeable.Store(ctx.Err() == nil) })
+	return func() { timer.Stop() }
+}
+
 // keepTie renews the tie's lease until stop is called.
 func (r *Request) keepTie(ctx context.Context) (stop func()) {
 	if !r.tied {
@@ -103,10 +112,11 @@ func (r *Request) leave(ctx context.Context) {
 	if r.responded || !r.mayBeMarked() {
 		return
 	}
-	if r.held && (r.postponed || r.hasWaited(ctx)) {
+	unnoticed := !r.Joined && ctx.Err() != nil && !r.noticeable.Load() // its retry may have opened a ticket, and not said so
+	if r.held && !unnoticed && (r.postponed || r.hasWaited(ctx)) {
 		r.untie(ctx, WaitStore.LeaveToRepeat)
 	}
-	if r.tied {
+	if r.tied || unnoticed && r.Ticket.AwaitsRequest() {
 		r.gate.recordWait(ctx, r.Ticket.ID, r.gate.Waits.BreakTie)
 	}
 }

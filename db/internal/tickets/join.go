@@ -216,8 +216,9 @@ const candidatesSQL = `SELECT f.found, t.id, f.fingerprint, ` + encryption.KeyOf
 			FROM ticket_joins WHERE bucket = ANY($4)) f,
 		LATERAL (SELECT * FROM tickets t WHERE t.id = f.ticket_id AND t.caller = $1 LIMIT 1) t,
 		LATERAL (SELECT ` + sentAt + ` AS sent, t.state IN ('pending', 'needs_info')
-			OR coalesce(f.told_waiting, coalesce(t.execution_started_at, t.finished_at, clock_timestamp()) > t.created_at + interval '10 seconds')
-			OR EXISTS (SELECT FROM decisions x WHERE x.ticket_id = t.id OFFSET 0) OR ` + isDelayed + ` AS delayed,
+			OR EXISTS (SELECT FROM decisions x WHERE x.ticket_id = t.id OFFSET 0)
+			OR (coalesce(f.told_waiting, coalesce(t.execution_started_at, t.finished_at, clock_timestamp()) > t.created_at + interval '10 seconds')
+				OR ` + isDelayed + `) AND NOT (t.execution_started_at IS NULL AND ` + isAbandoned + `) AS delayed,
 			t.finished_at IS NULL AND coalesce(t.execution_started_at, clock_timestamp()) > t.created_at + $5::interval AS queued OFFSET 0) d
 	WHERE f.found < 2 OR t.state = 'outcome_unknown' OR d.queued OR coalesce(f.expires_at > clock_timestamp(), d.delayed)
 	ORDER BY f.found, t.id`
@@ -306,7 +307,7 @@ func (s *Store) joinOne(ctx context.Context, tx *Tx, sub *submission, found []*c
 		sub.err = errLookAgain
 		return nil
 	}
-	queueOvertaken(tx, candidates)
+	queueOvertaken(tx, sub, candidates)
 	switch {
 	case len(found) == 0 || found[0].found != foundByOwnKey:
 	case sub.repeat.Denied: // the key stays with its ticket, in case the rules change back
@@ -321,7 +322,7 @@ func (s *Store) joinOne(ctx context.Context, tx *Tx, sub *submission, found []*c
 
 // A client that has timed out can retry before its first request has recorded that it left. So a submit that finds the
 // same call queued, and its request still connected, waits for departureWithin and looks again.
-const departureWithin = 250 * time.Millisecond
+const departureWithin = repeat.QueuedAfter
 
 var errLookAgain = errors.New("the request of the same call may just have ended")
 

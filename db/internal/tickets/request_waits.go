@@ -19,6 +19,8 @@ const (
 	mayBeRetried = `(w.client_left AND w.overtaken)`
 	// isDelayed tests that a request has recorded a delay of the call of ticket t.
 	isDelayed = `EXISTS (SELECT FROM request_waits w WHERE w.ticket_id = t.id AND w.tied_until IS NULL AND NOT ` + mayBeRetried + ` OFFSET 0)`
+	// isAbandoned tests that no repeat may join ticket t, because its client's retry may be another call already.
+	isAbandoned = `EXISTS (SELECT FROM request_waits w WHERE w.ticket_id = t.id AND ` + mayBeRetried + ` OFFSET 0)`
 	// isTied tests that only a request may send the call of ticket t.
 	isTied = `EXISTS (SELECT FROM request_waits w WHERE w.ticket_id = t.id AND w.tied_until > clock_timestamp() OFFSET 0)`
 )
@@ -69,9 +71,10 @@ func RenewTie(ctx context.Context, s *Store, id string) error {
 	return pg.Classify(err)
 }
 
-// BreakTie records that the request of a tied call has ended. A job then withdraws the call.
+// BreakTie records that a request has ended, and that no repeat may join its unsent call. If it was tied, a job withdraws it.
 func BreakTie(ctx context.Context, s *Store, id string) error {
-	return s.endTie(ctx, id, `UPDATE request_waits SET tied_until = '-infinity' WHERE ticket_id = $1 AND tied_until IS NOT NULL`)
+	return s.endTie(ctx, id, `INSERT INTO request_waits AS w (ticket_id, client_left, overtaken) VALUES ($1, true, true)
+		ON CONFLICT (ticket_id) DO UPDATE SET tied_until = NULL, client_left = true, overtaken = true WHERE w.tied_until IS NOT NULL`)
 }
 
 // MarkDelayed records that a call is delayed. If it was tied, a job now sends it.
@@ -86,12 +89,17 @@ func LeaveToRepeat(ctx context.Context, s *Store, id string) error {
 		ON CONFLICT (ticket_id) DO UPDATE SET tied_until = NULL, client_left = true WHERE w.tied_until IS NOT NULL`)
 }
 
-// queueOvertaken records that a submit opens its own ticket beside the same calls that wait for their turn.
-func queueOvertaken(tx *Tx, same []*candidate) {
+// queueOvertaken records that a submit opens its own ticket beside the same calls that wait for their turn. A call
+// under on_repeat has no tie. Its own request can still send it, but no later one.
+func queueOvertaken(tx *Tx, sub *submission, same []*candidate) {
 	for _, c := range same {
-		if c.found == foundByRequest && c.queued && !c.delayed {
-			tx.Queue(`UPDATE request_waits SET overtaken = true WHERE ticket_id = $1 AND NOT overtaken`, c.id)
+		if c.found != foundByRequest || !c.queued || c.delayed {
+			continue
 		}
+		if sub.repeat.OnRepeat && c.state == approvals.Approved {
+			tx.Queue(`INSERT INTO request_waits (ticket_id, client_left) VALUES ($1, true) ON CONFLICT DO NOTHING`, c.id)
+		}
+		tx.Queue(`UPDATE request_waits SET overtaken = true WHERE ticket_id = $1 AND NOT overtaken`, c.id)
 	}
 }
 

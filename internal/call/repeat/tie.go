@@ -1,6 +1,8 @@
 package repeat
 
 import (
+	"time"
+
 	"countersign/approvals"
 )
 
@@ -10,6 +12,9 @@ import (
 //   - The call becomes delayed, so that a retry joins its ticket, or its client has got the 202 with that ticket. Any worker may
 //     then send it.
 //   - The request ends before that, or its process dies. The call is withdrawn, so that the retry is the only call.
+
+// QueuedAfter is the age from which a retry notices an identical call that has not started.
+const QueuedAfter = 250 * time.Millisecond
 
 // Tie says who may send a call.
 type Tie int

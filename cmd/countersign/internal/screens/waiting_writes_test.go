@@ -44,6 +44,7 @@ func payByProxy(ctx context.Context, url, upstream, key string) int {
 	if err != nil {
 		return 0
 	}
+	_, _ = io.Copy(io.Discard, response.Body)
 	_ = response.Body.Close()
 	return response.StatusCode
 }
@@ -209,12 +210,22 @@ func TestE2EParallelIdenticalWritesStaySeparateCalls(t *testing.T) {
 }
 
 // A busy gate can get a retry before it has recorded that the first request has ended.
-func TestE2EQueuedWriteIsWithdrawnIfItsRetryCameBeforeItsClientLeft(t *testing.T) {
+func TestE2EQueuedWriteIsNotSentIfItsRetryCameBeforeItsClientLeft(t *testing.T) {
 	t.Parallel()
+	for _, late := range []string{"send", "on_repeat"} {
+		t.Run(late, func(t *testing.T) {
+			t.Parallel()
+			playOvertakenWrite(t, late)
+		})
+	}
+}
+
+func playOvertakenWrite(t *testing.T, late string) {
+	t.Helper()
 	i := newBudgetWorld(t, "timeout: 30s")
 	var arrived atomic.Int64
 	free := make(chan struct{})
-	i.withUpstream("preset: generic, late_approval: send, concurrency: 1", func(_ http.ResponseWriter, r *http.Request) {
+	i.withUpstream("preset: generic, concurrency: 1, late_approval: "+late, func(_ http.ResponseWriter, r *http.Request) {
 		arrived.Add(1)
 		select {
 		case <-free:
@@ -232,10 +243,15 @@ func TestE2EQueuedWriteIsWithdrawnIfItsRetryCameBeforeItsClientLeft(t *testing.T
 	requests.Go(func() { assert.Equal(t, http.StatusOK, payByProxy(t.Context(), i.second, "extra", "")) })
 	i.awaitRow(`count(*) = 3 FROM tickets`)
 	leave()
-	i.awaitRow(`EXISTS (SELECT FROM tickets WHERE state = 'cancelled')`)
+	i.awaitRow(`EXISTS (SELECT FROM ticket_joins WHERE told_waiting)`)
 	close(free)
 	requests.Wait()
 	require.EqualValues(t, 2, arrived.Load())
+
+	require.Equal(t, http.StatusOK, payByProxy(t.Context(), i.w.url, "extra", ""))
+	var tickets int
+	require.NoError(t, i.w.pool.QueryRow(t.Context(), `SELECT count(*) FROM tickets`).Scan(&tickets))
+	require.Equal(t, 4, tickets, "a later request does not revive the call")
 }
 
 func TestE2ECallWaitsIfItsUpstreamGoesAwayAtTheClaim(t *testing.T) {
