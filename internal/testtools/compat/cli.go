@@ -95,7 +95,7 @@ func sampleValue(placeholder string) string {
 		return ""
 	case "=TIME", "=DURATION":
 		return " 1s"
-	case "=RULE=AMOUNT":
+	case "=RULE=AMOUNT", "=NAME=VALUE":
 		return " rule=1"
 	default:
 		return " 1"
