@@ -112,13 +112,21 @@ func (r *Request) leave(ctx context.Context) {
 	if r.responded || !r.mayBeMarked() {
 		return
 	}
-	unnoticed := !r.Joined && ctx.Err() != nil && !r.noticeable.Load() // its retry may have opened a ticket, and not said so
-	if r.held && !unnoticed && (r.postponed || r.hasWaited(ctx)) {
+	leftEarly := r.leftBeforeNotice(ctx)
+	mayBeJoined := r.held && !leftEarly
+	if mayBeJoined && (r.postponed || r.hasWaited(ctx)) {
 		r.untie(ctx, WaitStore.LeaveToRepeat)
 	}
-	if r.tied || unnoticed && r.Ticket.AwaitsRequest() {
+	repeatWouldSendTwice := leftEarly && r.Ticket.AwaitsRequest()
+	if r.tied || repeatWouldSendTwice {
 		r.gate.recordWait(ctx, r.Ticket.ID, r.gate.Waits.BreakTie)
 	}
+}
+
+// leftBeforeNotice reports whether the client left while its call was too young for a retry to notice. That retry may have its
+// own ticket, without any record that it overtook this one.
+func (r *Request) leftBeforeNotice(ctx context.Context) bool {
+	return !r.Joined && ctx.Err() != nil && !r.noticeable.Load()
 }
 
 // hasWaited reads the ticket again, because the client may have left during a try, which can have several attempts.

@@ -72,6 +72,7 @@ func RenewTie(ctx context.Context, s *Store, id string) error {
 }
 
 // BreakTie records that a request has ended, and that no repeat may join its unsent call. If it was tied, a job withdraws it.
+// The call counts as overtaken, because a retry may have opened its own ticket without noticing this one.
 func BreakTie(ctx context.Context, s *Store, id string) error {
 	return s.endTie(ctx, id, `INSERT INTO request_waits AS w (ticket_id, client_left, overtaken) VALUES ($1, true, true)
 		ON CONFLICT (ticket_id) DO UPDATE SET tied_until = NULL, client_left = true, overtaken = true WHERE w.tied_until IS NOT NULL`)

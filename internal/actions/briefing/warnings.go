@@ -35,7 +35,7 @@ func Around(t approvals.Ticket, dir approvals.Directory, rejecting map[string]ti
 }
 
 // OfLeaver returns the warning that the person for whom a call is made is inactive, if that is so. The call goes on, because
-// a leaver's refund may still be owed.
+// a leaver may still have a right to a refund.
 func OfLeaver(t approvals.Ticket, dir approvals.Directory) Briefing {
 	why := dir.Inactive[dir.CurrentName(t.OnBehalfOf)]
 	if why == "" || why == extid.IsGuest {
