@@ -38,20 +38,23 @@ var limits = []limit{
 	{"CHANGELOG.md: the checks hold once every process is upgraded", func(o *oracle, i *intent, _ *arrival, _ time.Time) bool { return o.predatesUpgrade(i) }},
 }
 
+// checkPayments checks that each payment replaces one that has bounced. A retry that a limit excuses replaces none. It can still
+// wait when the first payment bounces, and then pays beside the replacement.
 func (o *oracle) checkPayments(i *intent, payments []*payment) {
 	payments = slices.SortedFunc(slices.Values(payments), func(a, b *payment) int { return o.openedAt(a).Compare(o.openedAt(b)) })
-	for n, first := range payments[:len(payments)-1] {
-		second := payments[n+1]
-		if !first.stands() && first.bouncedAt.Before(second.by.at) {
-			continue
-		}
-		unprotected := !i.team.unique && i.hasNoKey()
-		at := slices.IndexFunc(limits, func(l limit) bool { return unprotected && l.applies(o, i, first.by, o.openedAt(second)) })
-		if at >= 0 {
+	unprotected := !i.team.unique && i.hasNoKey()
+	intended := payments[0]
+	for n, next := range payments[1:] {
+		bouncedBefore := func(t time.Time) bool { return !intended.stands() && intended.bouncedAt.Before(t) }
+		at := slices.IndexFunc(limits, func(l limit) bool { return unprotected && l.applies(o, i, payments[n].by, o.openedAt(next)) })
+		switch {
+		case at >= 0 && !bouncedBefore(o.openedAt(next)):
 			o.counts["a limit applies: "+limits[at].page]++
-			continue
+		case bouncedBefore(next.by.at):
+			intended = next
+		default:
+			o.violation("paid twice", i, "both %s and %s have paid", intended.by.ticket, next.by.ticket)
 		}
-		o.violation("paid twice", i, "both %s and %s have paid", first.by.ticket, second.by.ticket)
 	}
 }
 
