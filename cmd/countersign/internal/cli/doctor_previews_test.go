@@ -12,20 +12,21 @@ import (
 func TestE2EDoctorWarnsWhenARequesterCanReadPreviews(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
-		preview, member string
-		public          bool
-		want            string
+		preview, member, rule string
+		public                bool
+		want                  string
 	}{
 		"an owner is a member":      {member: "U02ANA", want: "its requesters can read them: ana"},
 		"the channel is public":     {public: true, want: "which is public"},
 		"another person is in it":   {member: "U02DEV", want: "calls on their behalf: dev"},
 		"only approvers are in it":  {},
 		"it stays in the full view": {preview: ", full_view_only: true", member: "U02ANA", public: true},
+		"its rule is sensitive":     {rule: "    sensitive: true\n", member: "U02ANA", public: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := newClinic(t)
-			c.replace(t, "    stages:", "    preview: {path: /account"+test.preview+"}\n    stages:")
+			c.replace(t, "    stages:", test.rule+"    preview: {path: /account"+test.preview+"}\n    stages:")
 			c.replace(t, "groups:", "  - {name: dev, slack: U02DEV}\ngroups:")
 			c.emu.UpdateChannel("C03SECURITY", func(ch *emulator.Channel) {
 				if ch.Private = !test.public; test.member != "" {

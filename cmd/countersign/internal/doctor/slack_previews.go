@@ -50,7 +50,7 @@ func (x *slackChecker) checkPreviews(ctx context.Context) {
 
 // previewChannels lists the channels whose cards show a rule's previews.
 func previewChannels(c *policy.Config, r policy.Rule) (names []string) {
-	if r.Preview == nil || r.Preview.FullViewOnly {
+	if r.Preview == nil || r.Preview.FullViewOnly || r.Sensitive {
 		return nil
 	}
 	for _, s := range r.Stages {
