@@ -1561,6 +1561,7 @@ type SentEventType string
 
 // ShownCall The rest of the call as it will be sent, with `[redacted]` for the parts that its rule hides. Only people get this
 // field. If `complete` is false, part of the call cannot be shown; do not approve based on it.
+// Under a `sensitive` rule, each response with a body is first recorded as `body.read`.
 type ShownCall struct {
 	Body string `json:"body"`
 

@@ -124,6 +124,9 @@ func (s *Server) ticketResponse(ctx context.Context, x *exchange.Exchange, statu
 		}
 	}
 	if x.Person.Name != "" {
+		if err := actions.RecordBodyRead(ctx, s.store, x.Actor(), t); err != nil {
+			return response{}, err
+		}
 		redact(&details.TicketSummary, t)
 		details.Call = shownCall(t)
 		if untold := unreleased.Of(x.Config).UntoldFinding(t); untold != "" {

@@ -110,6 +110,7 @@ var serviceEvents = map[string]string{ //nolint:gosec // no secret
 	"passkey.registered":              "added a passkey",
 	"passkey.revoked":                 "revoked a passkey",
 	"person.named":                    "recorded a person's name",
+	"body.read":                       "read a sensitive body",
 	"preview.read":                    "read a sensitive preview",
 	"process.started":                 "started a process",
 	"process.stopped":                 "stopped a process",

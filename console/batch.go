@@ -49,7 +49,7 @@ func (v *visit) splitBatches(ctx context.Context, waiting []approvals.Ticket) (l
 	groups := make(map[string][]approvals.Ticket)
 	keyOf := func(t approvals.Ticket) string { return fmt.Sprintf("%q %q %d", t.Caller, t.Plan.Rule, t.Stage) }
 	for _, t := range waiting {
-		if v.config.Batches(t) {
+		if v.batches(t) {
 			groups[keyOf(t)] = append(groups[keyOf(t)], t)
 		}
 	}
@@ -63,11 +63,20 @@ func (v *visit) splitBatches(ctx context.Context, waiting []approvals.Ticket) (l
 			}
 			listed[key], lists = true, append(lists, list)
 		}
-		if !listed[key] || !v.config.Batches(t) {
+		if !listed[key] || !v.batches(t) {
 			rest = append(rest, t)
 		}
 	}
 	return lists, rest, nil
+}
+
+// batches is [policy.Config.Batches] for a ticket that was read without its body.
+func (v *visit) batches(t approvals.Ticket) bool {
+	hasBody := slices.Contains([]string{http.MethodPost, http.MethodPut, http.MethodPatch}, t.Call.Method)
+	if t.Plan.Sensitive && hasBody {
+		return false
+	}
+	return v.config.Batches(t)
 }
 
 // shownRow lays out a ticket as Slack's list does. A row is approvable only if the card has room for the whole call, and its

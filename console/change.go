@@ -43,6 +43,9 @@ func (v *visit) editCall() error {
 	case !v.changeable(t):
 		return v.redirect("/console/t/" + t.ID)
 	}
+	if err := v.recordView(t); err != nil {
+		return err
+	}
 	return v.showChange(http.StatusOK, t, draftOf(t), "")
 }
 

@@ -36,7 +36,12 @@ func (v *visit) openForm() error {
 		if t, err = v.ticketOf(); err != nil {
 			return err
 		}
-		sheet, err = reopen(v.config, v.name, t, sheet.ID)
+		if sheet, err = reopen(v.config, v.name, t, sheet.ID); err != nil {
+			return formFailure(err)
+		}
+		if err := v.recordView(t); err != nil {
+			return err
+		}
 	}
 	if err != nil {
 		return formFailure(err)

@@ -15,7 +15,7 @@ func (v *visit) withPreview(t approvals.Ticket) approvals.Ticket {
 	return v.config.ForApprovers(v.name, t)
 }
 
-// describeCall adds the summary and the preview to a sheet. A page has that sheet only after [visit.recordPreviewRead].
+// describeCall adds the summary and the preview to a sheet. A page has that sheet only after [visit.recordView].
 func (v *visit) describeCall(s *sheetView, t approvals.Ticket) {
 	s.describe(actions.InFullView(v.config, v.name, t))
 	if unreleased.Of(v.config).WithholdsPreview(v.name, t) && !v.config.Requester(v.name, t) {
@@ -23,8 +23,8 @@ func (v *visit) describeCall(s *sheetView, t approvals.Ticket) {
 	}
 }
 
-func (v *visit) recordPreviewRead(t approvals.Ticket) error {
-	return actions.RecordPreviewRead(v.ctx(), v.store, v.config, v.actor(), t)
+func (v *visit) recordView(t approvals.Ticket) error {
+	return actions.RecordView(v.ctx(), v.store, v.config, v.actor(), t)
 }
 
 // previewView is the preview on a ticket's sheet. Its texts are not escaped yet.

@@ -46,7 +46,7 @@ func (v *visit) showRendering() error {
 	if page.Withheld = unreleased.Of(v.config).WithholdsPreview(v.name, t); page.Withheld {
 		return v.render(http.StatusOK, "rendering", page)
 	}
-	if err := v.recordPreviewRead(t); err != nil {
+	if err := v.recordView(t); err != nil {
 		return err
 	}
 	var kept struct{ HTML string }

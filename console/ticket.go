@@ -236,7 +236,7 @@ func (v *visit) showTicket(status int, t approvals.Ticket, typed form, notice, t
 		page.Form.HasKey = len(h.keys) > 0
 	}
 	page.Form.Comment, page.Form.Text, page.Form.Similar = typed.Comment, typed.Text, typed.Similar
-	if err := v.recordPreviewRead(t); err != nil {
+	if err := v.recordView(t); err != nil {
 		return err
 	}
 	v.shown = &t

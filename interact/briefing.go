@@ -28,11 +28,10 @@ func (d *Desk) brief(ctx context.Context, in *interaction) (err error) {
 	return err
 }
 
-// briefedView is [Desk.view] for a dialog from which the user can approve. It has a sensitive preview too, so such a dialog
-// opens only after [Desk.recordPreviewRead].
+// briefedView is [Desk.view] for a dialog from which the user can approve. Such a dialog can show a sensitive preview or
+// body, so it opens only after [Desk.recordView].
 func (d *Desk) briefedView(in *interaction, t approvals.Ticket) render.View {
-	v := render.Briefed(d.view(in, t), in.briefing)
-	v.Ticket = actions.InFullView(in.config, in.actor.Name, t)
+	v := render.Briefed(d.view(in, actions.InFullView(in.config, in.actor.Name, t)), in.briefing)
 	if in.unwarned {
 		v = render.Unwarned(v)
 	}
@@ -42,8 +41,8 @@ func (d *Desk) briefedView(in *interaction, t approvals.Ticket) render.View {
 	return v
 }
 
-func (d *Desk) recordPreviewRead(ctx context.Context, in *interaction, t approvals.Ticket) error {
-	if err := actions.RecordPreviewRead(ctx, d.store, in.config, in.actor, t); err != nil {
+func (d *Desk) recordView(ctx context.Context, in *interaction, t approvals.Ticket) error {
+	if err := actions.RecordView(ctx, d.store, in.config, in.actor, t); err != nil {
 		return fmt.Errorf("%w: %w", errDialogFailed, err)
 	}
 	return nil

@@ -236,13 +236,17 @@ func orPlaceholder(text string) string {
 }
 
 // handleApprove handles a card's Approve button. It records the approval, or opens the full view if the request must be
-// approved from there, or the card lacked a grave warning.
+// approved from there, or the card lacked a grave warning. A user who may only break the glass needs that view too.
 func (d *Desk) handleApprove(ctx context.Context, in *interaction) error {
-	reading := false
+	reading, offer := false, render.ReviewApprove
 	t, err := d.advance(ctx, in, func(t approvals.Ticket, _ time.Time) (approvals.Transition, error) {
 		tr, err := d.evaluate(in, t, "")
 		v := d.view(in, t)
 		needsReview := in.ActionID == render.ActionSimilar || in.Unconfirmed || render.NeedsReview(v)
+		offer = render.ReviewApprove
+		if needsReview && !actions.Permitted(err) && d.mayDecide(in, t, approvals.GlassBroken) {
+			offer, err = render.ReviewOnly, nil
+		}
 		reading = actions.IsUnwarned(err) || actions.Permitted(err) && needsReview
 		in.unwarned = reading && !needsReview
 		if !reading {
@@ -256,7 +260,7 @@ func (d *Desk) handleApprove(ctx context.Context, in *interaction) error {
 	if err != nil || !reading {
 		return err
 	}
-	return d.openReview(ctx, in, t, render.ReviewApprove)
+	return d.openReview(ctx, in, t, offer)
 }
 
 // handleOpenModal opens a button's modal. An unauthorised user is refused now, with an audit event, and does not type a
@@ -277,7 +281,7 @@ func (d *Desk) handleOpenModal(ctx context.Context, in *interaction) error {
 	case in.ActionID == render.ActionStop: // its words depend on the user
 		v.Reader = in.actor.Name
 	case in.ActionID == render.ActionBreakGlass:
-		if err := d.recordPreviewRead(ctx, in, t); err != nil {
+		if err := d.recordView(ctx, in, t); err != nil {
 			return err
 		}
 		v = d.briefedView(in, t)
@@ -326,9 +330,11 @@ func (d *Desk) subject(in *interaction, t approvals.Ticket) describe.Subject {
 
 // viewOf adds the card's own facts to a subject.
 func (d *Desk) viewOf(in *interaction, s describe.Subject) render.View {
+	var offer *approvals.GrantOffer
+	s.Pinned, offer = in.config.GrantScope(s.Ticket)
 	v := render.NewView(s)
 	reader, _ := in.dir.BySlack(in.card.SlackUser)
 	v.Handle, v.PublicURL, v.Reader = in.card.Handle, d.c.PublicURL, reader.Name
-	v.Pinned, v.GrantOffer = in.config.GrantScope(s.Ticket)
+	v.GrantOffer = offer
 	return v
 }

@@ -92,6 +92,9 @@ func (d *Desk) handleReopen(ctx context.Context, in *interaction) error {
 	if form.Hidden(in.ticket.Plan) {
 		return d.openModal(ctx, in, render.FormInConsole(d.view(in, in.ticket), in.ActionID), nil)
 	}
+	if err := d.recordView(ctx, in, in.ticket); err != nil {
+		return err
+	}
 	return d.openModal(ctx, in, render.FormModal(sheet), nil)
 }
 

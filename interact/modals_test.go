@@ -307,3 +307,13 @@ func TestAFullViewThatDoesNotOpenNamesReview(t *testing.T) {
 	require.Nil(t, o.mustClick(t, bo, c, slack.ActionApprove).OpenedView)
 	o.requireEphemeral(t, bo, "Please click Review again") // its card has no Approve
 }
+
+func TestReviewOpensForAPersonWhoMayOnlyBreakTheGlass(t *testing.T) {
+	t.Parallel()
+	o := setup(t)
+	c := o.ask(t, strings.Replace(withGlass, "{", `{"query":"password=hunter22",`, 1))
+	view := o.openModal(t, bo, c, slack.ActionApprove)
+	require.Contains(t, view.Text, "hunter22")
+	o.mustSubmitModal(t, bo, o.openModal(t, bo, c, slack.ActionBreakGlass).ID, slack.CommentBlock, "production is down")
+	o.trail(t, c.ticket, approvals.EventViewed, approvals.EventGlassBroken, approvals.EventApproved)
+}

@@ -61,7 +61,7 @@ func (in *interaction) viewing(digest, rendered string, pages int) approvals.Vie
 
 // openReview stores the rendering of all pages and opens the first.
 func (d *Desk) openReview(ctx context.Context, in *interaction, t approvals.Ticket, offer render.ReviewOffer) error {
-	if err := d.recordPreviewRead(ctx, in, t); err != nil {
+	if err := d.recordView(ctx, in, t); err != nil {
 		return err
 	}
 	whole := render.NewReview(d.briefedView(in, t))

@@ -139,7 +139,11 @@ func (r *Runner) mail(ctx context.Context, args mailArgs) error {
 	case disturbs(t, events[0], args.Person, dir):
 		return deferMail(events[0], dir, now)
 	}
-	return r.sendMail(ctx, config, events[0], mailer.Render(config, t, events[0], dir.People[args.Person], route))
+	replaced, err := actions.Replaced(ctx, r.store, t)
+	if err != nil {
+		return err
+	}
+	return r.sendMail(ctx, config, events[0], mailer.Render(config, t, events[0], dir.People[args.Person], route, replaced...))
 }
 
 // mailBatch mails the tickets of a batch that wait for the person now. The job's own ticket need not be among them.
@@ -160,7 +164,12 @@ func (r *Runner) mailBatch(ctx context.Context, args mailArgs, e approvals.Event
 	if err := actions.AddCalls(ctx, r.store, tickets, nil); err != nil {
 		return err
 	}
-	return r.sendMail(ctx, config, e, mailer.RenderBatch(config, tickets, args.TicketID, e, dir.People[args.Person], mailer.Route{Fallback: b.Fallback}))
+	replaced, err := actions.Replaced(ctx, r.store, tickets[0])
+	if err != nil {
+		return err
+	}
+	route := mailer.Route{Fallback: b.Fallback}
+	return r.sendMail(ctx, config, e, mailer.RenderBatch(config, tickets, args.TicketID, e, dir.People[args.Person], route, replaced...))
 }
 
 // disturbs reports whether the mail of an event must spare a person, because they are outside their working hours.

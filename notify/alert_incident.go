@@ -3,7 +3,6 @@ package notify
 import (
 	"context"
 	"log/slog"
-	"slices"
 
 	"countersign/approvals"
 	"countersign/internal/incident"
@@ -25,14 +24,6 @@ func (p *Planner) incidentPost(ctx context.Context, id string, ended bool) (Outg
 	if err != nil { // the message matters more than its titles
 		p.log.WarnContext(ctx, "cannot read the tickets of an incident", slog.Any("error", err))
 	}
-	return Outgoing{Message: render.IncidentBegan(i.Incident, p.c.PublicURL, slices.DeleteFunc(tickets, p.confidential)...)}, nil
-}
-
-// confidential reports whether the alert channel must not see a ticket's title: its rule is sensitive, or asks its
-// approvers in another place than the default channel.
-func (p *Planner) confidential(t approvals.Ticket) bool {
-	slack := p.c.Policy().Slack
-	return t.Plan.Sensitive || slices.ContainsFunc(t.Plan.Stages, func(s approvals.Stage) bool {
-		return s.Channel == "" || s.Channel != slack.Channel && s.Channel != slack.AlertChannel
-	})
+	titled := p.titledIn(p.c.Policy().Slack.AlertChannel, tickets)
+	return Outgoing{Message: render.IncidentBegan(i.Incident, p.c.PublicURL, titled...)}, nil
 }

@@ -12,6 +12,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/actions"
 	"countersign/internal/lru"
 	"countersign/internal/slack/render"
 	"countersign/internal/story"
@@ -192,6 +193,8 @@ type snapshot struct {
 	mentioned []string
 	// runFailures counts the calls of a run that did not succeed.
 	runFailures map[approvals.State]int
+	// replaced has the ticket that this one superseded, if any.
+	replaced []approvals.Ticket
 	// dead marks posts that have failed for good, even if posts does not show that yet.
 	dead map[uuid.UUID]bool
 }
@@ -202,9 +205,14 @@ func (s snapshot) story() story.Story { return story.OfDecisions(s.ticket, s.dir
 func (p *Planner) loadSnapshot(ctx context.Context, ticketID string) (snapshot, error) {
 	all, err := p.loadSnapshots(ctx, []string{ticketID})
 	s := all[ticketID]
-	if err == nil { // only rendering needs them
-		s.runFailures, err = p.store.RunFailures(ctx, s.ticket)
+	if err != nil {
+		return s, err
 	}
+	// Only rendering needs the rest.
+	if s.runFailures, err = p.store.RunFailures(ctx, s.ticket); err != nil {
+		return s, err
+	}
+	s.replaced, err = actions.Replaced(ctx, p.store, s.ticket)
 	return s, err
 }
 

@@ -136,8 +136,10 @@ func (p *Planner) stageCard(ctx context.Context, s snapshot, card db.Card) (Outg
 	if err != nil {
 		return Outgoing{}, err
 	}
+	if s.ticket.Preview != nil { // no other message shows it
+		v = render.WithTicket(v, reader.Shown(s.ticket))
+	}
 	v = render.Briefed(v, items)
-	v.Ticket = reader.Shown(s.ticket) // no other message shows the preview
 	if v.Delay, err = p.store.Delay(ctx, s.ticket); err != nil {
 		return Outgoing{}, err
 	}
@@ -250,11 +252,13 @@ func (p *Planner) view(s snapshot, card db.Card) render.View {
 		Ticket: s.ticket, Directory: config.Directory(), Now: p.c.Now(), Stage: card.Stage,
 		Fingerprint: approvals.Fingerprint(p.c.FingerprintKey, s.ticket.Digest), Confirm: config.Confirm(s.ticket), SetBack: p.store.SetBack(),
 	}
-	v := render.NewView(actions.WithDestination(subject, p.store, config))
+	var offer *approvals.GrantOffer
+	subject.Pinned, offer = config.GrantScope(s.ticket)
+	v := render.WithReplaced(render.NewView(actions.WithDestination(subject, p.store, config)), s.replaced)
 	v = render.WithRunFailures(render.WithRejecting(v, p.store.RejectedSince()), s.runFailures)
 	v.Handle, v.PublicURL = card.Handle, p.c.PublicURL
 	v.Matches = ruletext.Matches(config, s.ticket)
-	v.Pinned, v.GrantOffer = config.GrantScope(s.ticket)
+	v.GrantOffer = offer
 	reader, _ := v.Directory.BySlack(card.SlackUser)
 	v.Reader = reader.Name
 	if s.ticket.State == approvals.OutcomeUnknown {

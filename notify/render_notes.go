@@ -152,8 +152,8 @@ func (p *Planner) announcementPost(ctx context.Context, s snapshot, post db.Post
 	if e.Data.Decision == nil {
 		return Outgoing{}, ErrOver
 	}
-	message, _ := p.note(s, e, db.Card{TicketID: s.ticket.ID, Stage: e.Data.Decision.Stage})
-	return Outgoing{Message: message, Version: s.ticket.Version, Priority: post.Priority}, nil
+	v := p.viewIn(post.Destination, s, db.Card{TicketID: s.ticket.ID, Stage: e.Data.Decision.Stage})
+	return Outgoing{Message: render.GlassBroken(v, *e.Data.Decision), Version: s.ticket.Version, Priority: post.Priority}, nil
 }
 
 // noticePost renders the current card as a thread reply below a card that can no longer be edited.

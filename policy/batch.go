@@ -4,14 +4,18 @@ import (
 	"slices"
 
 	"countersign/approvals"
+	"countersign/internal/call/display"
 	"countersign/policy/internal/yamlfile"
 )
 
 // Batches reports whether a ticket is listed with similar ones for a common decision. The current configuration
 // decides, because batching changes only how approvers are asked. A ticket whose plan or current rule needs a typed code
-// or a passkey is never batched. Neither is one with a preview, which needs a card of its own. Only the call's
-// exact rule can batch it.
+// or a passkey is never batched. Neither is one with a preview or a sensitive body, which needs a card of its own. Only the
+// call's exact rule can batch it.
 func (c *Config) Batches(t approvals.Ticket) bool {
+	if display.HasSensitiveBody(t) {
+		return false
+	}
 	i := slices.IndexFunc(c.Rules, func(r Rule) bool { return r.Batch && r.Name == t.Plan.Rule })
 	return i >= 0 && t.Plan.Action == approvals.ActionApprove && t.Plan.Preview == nil && !namesAddedRule(t.Plan) &&
 		!needsProof(t.Plan.Confirm, t.Plan.Stages) && !needsProof(c.Rules[i].Confirm, c.Rules[i].Stages)

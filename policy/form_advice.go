@@ -38,6 +38,7 @@ func (d *decoder) adviseOnForms(c *Config) (out Problems) {
 		a.checkCurrency()
 		a.checkRules(reach)
 		a.checkOwnCalls(c)
+		a.checkErasable(c.rulesOfForm(a.Form))
 		a.checkResultHeaders(c)
 		for _, r := range reach.asking {
 			a.checkSummary(r, reach.stripe)

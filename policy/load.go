@@ -185,7 +185,8 @@ func (d *decoder) finish(order map[string]int) (*Config, error) {
 	c := d.build()
 	c.warnings = yamlfile.SortProblems(d.Warnings, order)
 	absences := d.adviseOnAbsences(c, time.Now()) //nolint:forbidigo // advice never decides whether a file loads
-	c.advice = yamlfile.SortProblems(slices.Concat(d.adviseOnForms(c), d.adviseOnMemberIDs(c), d.adviseOnDelegates(c), absences), order)
+	c.advice = yamlfile.SortProblems(slices.Concat(d.adviseOnForms(c), d.adviseOnSensitiveBatches(c), d.adviseOnSensitiveBudgets(c),
+		d.adviseOnMemberIDs(c), d.adviseOnDelegates(c), absences), order)
 	return c, nil
 }
 

@@ -49,7 +49,7 @@ func (c *Config) Summarize(plan approvals.Plan, s approvals.Submission, now time
 func (c *wholeConfig) BudgetSummary(budgeted, next approvals.Plan, s approvals.Submission, now time.Time) *approvals.Summary {
 	_, hasOwn := c.rules.summaries[exactRuleOf(budgeted)]
 	_, inherits := c.rules.summaries[exactRuleOf(next)]
-	exposes := next.Sensitive && !budgeted.Sensitive // an announcement would show the title
+	exposes := next.Sensitive && !budgeted.Sensitive // lists would show the title
 	if hasOwn || !inherits || exposes {
 		return c.Summarize(budgeted, s, now)
 	}

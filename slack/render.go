@@ -20,7 +20,9 @@ func AnswerModal(v View) slackgo.ModalViewRequest { return render.AnswerModal(v)
 
 // AnswerRequest renders a question as a direct message to a requester. It has an Answer button while the question is
 // open, and shows the answer afterwards.
-func AnswerRequest(v View, q approvals.Question) Message { return render.AnswerRequest(v, q) }
+func AnswerRequest(v View, q approvals.Question) Message {
+	return render.AnswerRequest(render.Masked(v), q)
+}
 
 // Batch is the input for rendering a message that several tickets share.
 type Batch = render.Batch
@@ -47,16 +49,16 @@ func CommentRequired(t approvals.Ticket, stage int, verdict approvals.Verdict) b
 
 // Offers reports whether the card has a button or a menu item for action and shows enough for that action. It is false for Approve and
 // Break glass if the card does not show the whole request. Approve then only opens the full view.
-func Offers(v View, action string) bool { return render.Offers(v, action) }
+func Offers(v View, action string) bool { return render.Offers(render.Masked(v), action) }
 
 // Card renders a ticket's card, in every state and for every copy. It is pure, and stays within Block Kit's limits for
 // any input; see [Lint]. Only a card that is open for decisions has buttons, and it approves directly only if it shows
 // the whole request.
-func Card(v View) Message { return render.Card(v) }
+func Card(v View) Message { return render.Card(render.Masked(v)) }
 
 // Plain renders a minimal card, for when Slack rejects the normal one with invalid_blocks. It shows only the request
 // line, so it has no Approve button.
-func Plain(v View) Message { return render.Plain(v) }
+func Plain(v View) Message { return render.Plain(render.Masked(v)) }
 
 // The action ids of buttons. The action id selects the operation, and the handle alone selects the request.
 const (
@@ -104,7 +106,9 @@ type EndpointTrouble = render.EndpointTrouble
 
 // GlassBroken renders the announcement of a break-glass approval, for a card's thread or another channel. It shows who
 // broke the glass, the call, the reason and the number of bypassed approvals, and mentions the bypassed approvers.
-func GlassBroken(v View, d approvals.Decision) Message { return render.GlassBroken(v, d) }
+func GlassBroken(v View, d approvals.Decision) Message {
+	return render.GlassBroken(render.Masked(v), d)
+}
 
 const (
 	// ActionSimilar opens the full view, in which an approval can also cover similar calls.
@@ -118,11 +122,11 @@ const (
 // GrantUsed renders a use of a standing approval for the thread of the card on which it was approved. use is the ticket
 // that it covered.
 func GrantUsed(v View, use approvals.Ticket, number int) Message {
-	return render.GrantUsed(v, use, number)
+	return render.GrantUsed(render.Masked(v), use, number)
 }
 
 // GrantEnded renders the end of a standing approval for the thread of the card on which it was approved.
-func GrantEnded(v View) Message { return render.GrantEnded(v) }
+func GrantEnded(v View) Message { return render.GrantEnded(render.Masked(v)) }
 
 // ValidHandle reports whether h has the format of a card's handle: "h_" and 128 random bits in hex. It does not check
 // that the handle exists.
@@ -257,7 +261,7 @@ const Moved = "its upstream is configured otherwise than when it was submitted, 
 
 // OutcomeNotice renders a request's outcome and comments as a direct message to a requester. Redacted values stay
 // hidden.
-func OutcomeNotice(v View) Message { return render.OutcomeNotice(v) }
+func OutcomeNotice(v View) Message { return render.OutcomeNotice(render.Masked(v)) }
 
 // Size limits of a review.
 const (
@@ -284,10 +288,10 @@ func NewReview(v View) Review { return render.NewReview(v) }
 
 // NeedsReview reports whether the request must be approved from the full view. That is so if the confirmation mode
 // demands it, a comment is required, or the card cannot show the whole request.
-func NeedsReview(v View) bool { return render.NeedsReview(v) }
+func NeedsReview(v View) bool { return render.NeedsReview(render.Masked(v)) }
 
 // ShowsAll reports whether the card is open for decisions and shows the whole request, apart from redacted values.
-func ShowsAll(v View) bool { return render.ShowsAll(v) }
+func ShowsAll(v View) bool { return render.ShowsAll(render.Masked(v)) }
 
 // Saying returns a plain-text message without mentions or links. It has a block, so it can be the reply to a command.
 func Saying(text string) Message { return render.Saying(text) }
@@ -335,25 +339,25 @@ func Show(t approvals.Ticket) Shown { return describe.Show(t) }
 
 // Reminder renders a reminder for a card's thread. number counts from 1. It mentions the pending approvers, because
 // editing a card notifies no one.
-func Reminder(v View, number int) Message { return render.Reminder(v, number) }
+func Reminder(v View, number int) Message { return render.Reminder(render.Masked(v), number) }
 
 // Escalation renders a ticket.escalated event for a card's thread. It gives the reason and mentions the tier's eligible
 // approvers. v.Ticket must be the ticket after the tier fired.
-func Escalation(v View, e approvals.Data) Message { return render.Escalation(v, e) }
+func Escalation(v View, e approvals.Data) Message { return render.Escalation(render.Masked(v), e) }
 
 // Asked renders a question for a card's thread. It mentions the known requesters.
-func Asked(v View, q approvals.Question) Message { return render.Asked(v, q) }
+func Asked(v View, q approvals.Question) Message { return render.Asked(render.Masked(v), q) }
 
 // Answered renders an answer for a card's thread. It mentions the approver who asked.
 func Answered(v View, q approvals.Question, by approvals.Actor) Message {
-	return render.Answered(v, q, by)
+	return render.Answered(render.Masked(v), q, by)
 }
 
 // Stalled renders the thread note that too few approvers remain to complete the ticket.
-func Stalled(v View, reason string) Message { return render.Stalled(v, reason) }
+func Stalled(v View, reason string) Message { return render.Stalled(render.Masked(v), reason) }
 
 // AskedAgain renders the thread note that explains why and where an approved ticket needs approval again.
-func AskedAgain(v View, reason string) Message { return render.AskedAgain(v, reason) }
+func AskedAgain(v View, reason string) Message { return render.AskedAgain(render.Masked(v), reason) }
 
 // Transcript converts the output of [Message.JSON] or [Review.JSON] to plain paragraphs. It omits buttons and inputs.
 func Transcript(raw []byte) ([]string, error) { return describe.Transcript(raw) }

@@ -16,17 +16,13 @@ type CallStore interface {
 // maxAddedCalls bounds the calls that [AddCalls] reads, in bytes.
 const maxAddedCalls = 8 << 20
 
-// AddCalls adds their calls to the tickets of a list whose summaries a message will quote. Only the call tells which of a
-// summary's values are secrets. A ticket whose call is beyond the limit loses the texts of its summary instead.
-// quoted names the tickets whose summary or values it quotes. If quoted is nil, those are all that have a summary.
+// AddCalls adds their calls to the tickets of a list that a message will quote. Only the call tells which of a ticket's texts
+// have a secret. A ticket whose call is beyond the limit loses its justification and the texts of its summary instead.
+// quoted names the tickets that the message quotes. If quoted is nil, those are all.
 func AddCalls(ctx context.Context, store CallStore, tickets []approvals.Ticket, quoted func(id string) bool) error {
 	var ids []string
 	for _, t := range tickets {
-		wanted := t.Summary != nil
-		if quoted != nil {
-			wanted = quoted(t.ID)
-		}
-		if wanted {
+		if quoted == nil || quoted(t.ID) {
 			ids = append(ids, t.ID)
 		}
 	}
@@ -43,10 +39,18 @@ func AddCalls(ctx context.Context, store CallStore, tickets []approvals.Ticket, 
 	}
 	for i, t := range tickets {
 		if at := slices.IndexFunc(whole, func(w approvals.Ticket) bool { return w.ID == t.ID }); at >= 0 {
-			tickets[i].Call = whole[at].Call
-		} else if t.Summary != nil && slices.Contains(ids, t.ID) {
-			tickets[i].Summary = &approvals.Summary{Numbers: t.Summary.Numbers, Redactions: t.Summary.Redactions}
+			tickets[i].Call, tickets[i].Summary, tickets[i].ShreddedAt = whole[at].Call, whole[at].Summary, whole[at].ShreddedAt
+		} else if slices.Contains(ids, t.ID) {
+			tickets[i] = withoutTexts(t)
 		}
 	}
 	return nil
+}
+
+func withoutTexts(t approvals.Ticket) approvals.Ticket {
+	t.Justification, t.Preview = "", nil
+	if t.Summary != nil {
+		t.Summary = &approvals.Summary{Numbers: t.Summary.Numbers, Redactions: t.Summary.Redactions}
+	}
+	return t
 }

@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"countersign/approvals"
+	"countersign/internal/call/display"
 	"countersign/internal/unreleased"
 	"countersign/policy"
 )
@@ -18,7 +19,7 @@ func WithPreview(c *policy.Config, person string, t approvals.Ticket) approvals.
 	return c.ForApprovers(person, t)
 }
 
-// InFullView is [WithPreview] with a sensitive preview too. Call [RecordPreviewRead] before you show it.
+// InFullView is [WithPreview] with a sensitive preview too. Call [RecordView] before you show it.
 func InFullView(c *policy.Config, person string, t approvals.Ticket) approvals.Ticket {
 	if t.Preview == nil || !c.Sees(person, t) {
 		return t
@@ -31,18 +32,30 @@ type ServiceLog interface {
 	NoteServiceEvent(ctx context.Context, stream, typ string, actor approvals.Actor, data any) error
 }
 
-// previewRead is the type of the service event that records who saw the preview of a sensitive call.
-const previewRead = "preview.read"
+// The types of the service events that record who saw a sensitive call. A view of the preview has the body too.
+const previewRead, bodyRead = "preview.read", "body.read"
 
-// RecordPreviewRead records that a person is about to see a sensitive preview. It does nothing if [InFullView] shows them
-// none. After an error, the preview must not be shown.
-func RecordPreviewRead(ctx context.Context, log ServiceLog, c *policy.Config, by approvals.Actor, t approvals.Ticket) error {
-	if !unreleased.Of(c).ReadsSensitivePreview(by.Name, t) {
+// RecordView records that a person is about to see the full view of a sensitive call, in one event. It does nothing if the
+// call has no body, and [InFullView] shows them no preview. After an error, neither must be shown.
+func RecordView(ctx context.Context, log ServiceLog, c *policy.Config, by approvals.Actor, t approvals.Ticket) error {
+	if unreleased.Of(c).ReadsSensitivePreview(by.Name, t) {
+		return recordRead(ctx, log, previewRead, by, t, t.PreviewDigest)
+	}
+	return RecordBodyRead(ctx, log, by, t)
+}
+
+// RecordBodyRead is [RecordView] for a screen without the preview.
+func RecordBodyRead(ctx context.Context, log ServiceLog, by approvals.Actor, t approvals.Ticket) error {
+	if !display.HasSensitiveBody(t) {
 		return nil
 	}
-	what := map[string]string{"ticket_id": t.ID, "digest": t.PreviewDigest}
-	if err := log.NoteServiceEvent(ctx, "ticket/"+t.ID, previewRead, by, what); err != nil {
-		return fmt.Errorf("record the read of the preview of ticket %s: %w", t.ID, err)
+	return recordRead(ctx, log, bodyRead, by, t, t.Digest)
+}
+
+func recordRead(ctx context.Context, log ServiceLog, typ string, by approvals.Actor, t approvals.Ticket, digest string) error {
+	what := map[string]string{"ticket_id": t.ID, "digest": digest}
+	if err := log.NoteServiceEvent(ctx, "ticket/"+t.ID, typ, by, what); err != nil {
+		return fmt.Errorf("record the view of ticket %s: %w", t.ID, err)
 	}
 	return nil
 }

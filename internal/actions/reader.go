@@ -148,16 +148,36 @@ func (r Reader) original(o unique.Original, t, other approvals.Ticket) unique.Or
 	return o
 }
 
-// replaced returns the ticket that an open ticket superseded, or nil. Retention may have deleted it.
+// replaced returns the ticket that an open ticket superseded, or nil.
 func (r Reader) replaced(ctx context.Context, t approvals.Ticket) (*approvals.Ticket, error) {
-	if t.Supersedes == "" || !t.State.Open() {
+	if !t.State.Open() {
 		return nil, nil
 	}
-	old, err := r.Store.Ticket(ctx, db.Ref{ID: t.Supersedes})
-	if approvals.ErrorCode(err) == approvals.CodeNotFound {
+	old, err := Replaced(ctx, r.Store, t)
+	if len(old) == 0 {
+		return nil, err
+	}
+	return &old[0], nil
+}
+
+// TicketStore reads a ticket with its call.
+type TicketStore interface {
+	Ticket(ctx context.Context, ref db.Ref) (approvals.Ticket, error)
+}
+
+// Replaced returns the ticket that t superseded, if there is one. A ticket that retention has deleted counts as shredded.
+func Replaced(ctx context.Context, store TicketStore, t approvals.Ticket) ([]approvals.Ticket, error) {
+	if t.Supersedes == "" {
 		return nil, nil
 	}
-	return &old, err
+	old, err := store.Ticket(ctx, db.Ref{ID: t.Supersedes})
+	switch {
+	case approvals.ErrorCode(err) == approvals.CodeNotFound:
+		old = approvals.Ticket{ID: t.Supersedes, ShreddedAt: t.CreatedAt}
+	case err != nil:
+		return nil, err
+	}
+	return []approvals.Ticket{old}, nil
 }
 
 // EventStore reads a ticket's events.

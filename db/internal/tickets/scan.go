@@ -1,6 +1,7 @@
 package tickets
 
 import (
+	"net/http"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -10,6 +11,7 @@ import (
 	"countersign/db/internal/encryption"
 	"countersign/db/internal/pg"
 	"countersign/envelope"
+	"countersign/internal/call/display"
 )
 
 // Columns select a ticket and its call, without the headers, the body and the decisions.
@@ -191,6 +193,9 @@ func (s *Store) scanListed(r pgx.CollectableRow) (approvals.Ticket, error) {
 	if key, err := encryption.Unwrap(s.box, wrappedKey, t.ID); err == nil {
 		_ = encryption.OpenSummary(x.summary, key, &t)
 		_ = encryption.OpenPreview(x.preview, key, &t)
+	}
+	if t.Plan.Sensitive && t.Call.Method != http.MethodGet { // it may have a body, and a list records no view
+		t = display.WithoutCopiedFields(t)
 	}
 	return t, nil
 }

@@ -10,6 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/call/repeat"
+	"countersign/internal/call/secrets"
 	"countersign/internal/story"
 )
 
@@ -45,6 +46,20 @@ func Of(f Facts) Briefing {
 		return slices.Concat(OfHistory(t, repeat.History{Newer: f.History.Newer}), remarks(f))
 	}
 	return remarks(f)
+}
+
+// Masked returns the briefing for a message. found are the secrets of its ticket.
+func Masked(b Briefing, found secrets.Found) Briefing {
+	b = slices.Clone(b)
+	for i, item := range b {
+		switch {
+		case item.comparison != nil:
+			b[i] = item.comparison.item(item.comparison.forMessage(found))
+		case item.Kind != AddedRules: // it quotes the configuration
+			b[i].Quote = found.Scrub(item.Quote)
+		}
+	}
+	return b
 }
 
 // Graves returns the grave kinds that the briefing has.

@@ -22,6 +22,9 @@ type Item struct {
 	MoreChanges int
 	// Copy is set if the same call waits on an earlier ticket, or if another caller's can differ only in a hidden value.
 	Copy bool
+
+	// comparison is what Changes were made from.
+	comparison *comparison
 }
 
 // Span is a part of an item's words. No text is escaped.

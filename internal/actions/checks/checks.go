@@ -71,5 +71,6 @@ func NeedsFullView(s describe.Subject) bool {
 	mode := ConfirmMode(s.Confirm)
 	confirmsThere := mode == approvals.ConfirmModal || mode == approvals.ConfirmCode
 	restored := s.Ticket.MayHaveBeenMade(s.SetBack)
-	return confirmsThere || restored || CommentRequired(s.Ticket, s.Stage, approvals.Approve) || s.Ticket.PreviewInFullViewOnly()
+	showsMore := s.Ticket.PreviewInFullViewOnly() || display.HasSensitiveBody(s.Ticket)
+	return confirmsThere || restored || showsMore || CommentRequired(s.Ticket, s.Stage, approvals.Approve)
 }

@@ -23,6 +23,10 @@ type finder struct {
 	// values are the decoded secrets. count goes on beyond maxValues.
 	values []string
 	count  int
+	// cards are the values that are numbers of payment cards.
+	cards []string
+	// plain has the short numbers of the fields that are not secret.
+	plain  map[string]bool
 	nested int
 	// names caches [finder.namesSecret], because a large body repeats its names.
 	names map[string]bool
@@ -71,19 +75,49 @@ func (f *finder) namesSecret(name string) bool {
 	return f.names[name]
 }
 
-// holdsSecret reports whether a field must be masked, and then remembers its value.
-func (f *finder) holdsSecret(name, value string) bool {
+// field returns what replaces the value of a field, if it is a secret. It then remembers the value.
+func (f *finder) field(name, value string) (masked string, secret bool) {
 	named := f.namesSecret(name) && isSecret(name, value)
-	secret := named || slices.ContainsFunc(f.known, func(known string) bool { return quotes(value, known) })
-	if secret {
+	switch {
+	case !named && isCardNumber(name, value):
 		f.remember(value)
+		if len(f.cards) < maxValues {
+			f.cards = append(f.cards, value)
+		}
+		return lastFour(value), true
+	case named, slices.ContainsFunc(f.known, func(known string) bool { return value == known || quotes(value, known) }):
+		f.remember(value)
+		return maskOf(value, f.cards), true
+	case isShortNumber(value):
+		if f.plain == nil {
+			f.plain = make(map[string]bool)
+		}
+		f.plain[value] = true
 	}
-	return secret
+	return value, false
+}
+
+// maskOf returns what replaces a secret.
+func maskOf(secret string, cards []string) string {
+	if slices.Contains(cards, secret) {
+		return lastFour(secret)
+	}
+	return Marker
+}
+
+// quoted writes a text as JSON. Unlike json.Marshal, it keeps &, < and >.
+func quoted(text string) string {
+	var out strings.Builder
+	encoder := json.NewEncoder(&out)
+	encoder.SetEscapeHTML(false)
+	_ = encoder.Encode(text) // a string always encodes
+	return strings.TrimSuffix(out.String(), "\n")
 }
 
 // text masks the secrets in JSON, or in any other text.
 func (f *finder) text(text string) string {
-	if f.nested >= maxNested || !strings.ContainsAny(text, ":=>") {
+	mayHaveSecret := strings.ContainsAny(text, ":=>") || mayHaveCommand(text)
+	if f.nested >= maxNested || !mayHaveSecret {
 		return text
 	}
 	f.nested++
@@ -94,20 +128,42 @@ func (f *finder) text(text string) string {
 			return apply(text, w.edits)
 		}
 	}
-	return apply(text, f.inLines(text))
+	return apply(text, append(f.inLines(text), f.inCommands(text)...))
 }
 
 // pairs masks the secrets in a query or a form.
 func (f *finder) pairs(raw string) string {
 	pairs := strings.Split(raw, "&")
-	for i, pair := range pairs {
+	secretPairs := make(map[string]string)
+	for _, pair := range pairs {
 		name, value, _ := strings.Cut(pair, "=")
-		decoded := request.UnescapeLoosely(value)
-		if f.holdsSecret(request.UnescapeLoosely(name), decoded) || f.text(decoded) != decoded {
-			pairs[i] = name + "=" + Marker
+		parent, member := lastStep(request.UnescapeLoosely(name))
+		if isOneOf(pairNames, member) && f.namesSecret(request.UnescapeLoosely(value)) {
+			secretPairs[parent] = "." + request.UnescapeLoosely(value)
+		}
+	}
+	for i, pair := range pairs {
+		escapedName, value, _ := strings.Cut(pair, "=")
+		name, decoded := request.UnescapeLoosely(escapedName), request.UnescapeLoosely(value)
+		if parent, member := lastStep(name); isOneOf(pairValues, member) {
+			name += secretPairs[parent]
+		}
+		if masked, secret := f.field(name, decoded); secret {
+			pairs[i] = escapedName + "=" + masked
+			if value != decoded { // a text can quote either
+				f.remember(value)
+			}
+		} else if f.text(decoded) != decoded {
+			pairs[i] = escapedName + "=" + Marker
 		}
 	}
 	return strings.Join(pairs, "&")
+}
+
+// lastStep splits the name of a form's field, such as variables[0][key] or Parameters.1.Name, before its last step.
+func lastStep(name string) (parent, member string) {
+	at := strings.LastIndexAny(name, ".[") + 1
+	return name[:at], strings.TrimSuffix(name[at:], "]")
 }
 
 // jsonWalker finds the secrets of a JSON text by their offsets, so that the rest stays exactly as it is sent.
@@ -127,11 +183,12 @@ func (w *jsonWalker) value(first request.Token, name string) bool {
 	}
 	w.end = first.To
 	value := w.decoded(first.From, first.To)
-	if w.holdsSecret(name, value) {
-		w.edits = append(w.edits, edit{first.From, first.To, quotedMarker})
-	} else if masked := w.text(value); masked != value {
-		quoted, _ := json.Marshal(masked) // a string always marshals
-		w.edits = append(w.edits, edit{first.From, first.To, string(quoted)})
+	masked, secret := w.field(name, value)
+	if !secret {
+		masked = w.text(value)
+	}
+	if secret || masked != value {
+		w.edits = append(w.edits, edit{first.From, first.To, quoted(masked)})
 	}
 	return true
 }
@@ -182,7 +239,9 @@ func (w *jsonWalker) children(object bool, name string) bool {
 // afterFlag reads an item of a list, which can be a command line. There a flag such as --password names the next word.
 func afterFlag(flag, item string) (name, nextFlag string) {
 	switch {
-	case !strings.HasPrefix(item, "--"):
+	case slices.Contains(curlUserFlags, flag) && strings.Contains(item, ":") && strings.Trim(item, "0123456789:") != "": // not uid:gid
+		return "password", ""
+	case !strings.HasPrefix(item, "--") && item != "-u":
 		return flag, ""
 	case strings.Contains(item, "="):
 		return "", ""

@@ -8,7 +8,11 @@ import (
 // maxName bounds the name of a field in a text, and maxUserInfo the user and the password of a URL. Both are in bytes.
 const maxName, maxUserInfo = 100, 500
 
-var urlPassword = regexp.MustCompile(`^://[^/@:\s"]*:([^/\s"]+)@`)
+var (
+	urlPassword = regexp.MustCompile(`^://[^/@:\s"]*:([^/\s"]+)@`)
+	// formPart matches the name and the first line of a multipart form's part.
+	formPart = regexp.MustCompile(`form-data; name="?([^"\r\n;]+)"?\r\n\r\n([^\r\n]*)`)
+)
 
 // inLines finds the secrets of a text that is neither JSON nor a form. It knows name=value, name: value, <name>value, the
 // parts of a multipart form, and the password of a URL. That covers YAML, XML, GraphQL, command lines and files of settings.
@@ -23,6 +27,28 @@ func (f *finder) inLines(text string) (edits []edit) {
 			edits = append(edits, edit{from, to, Marker})
 		}
 		at = max(at, to-1)
+	}
+	return append(edits, f.inPairedParts(text)...)
+}
+
+// inPairedParts finds the value of a multipart form whose other part gives it the name of a secret.
+func (f *finder) inPairedParts(text string) (edits []edit) {
+	if !strings.Contains(text, "form-data; ") {
+		return nil
+	}
+	named := false
+	for _, part := range formPart.FindAllStringSubmatchIndex(text, maxValues) {
+		_, member := lastStep(text[part[2]:part[3]])
+		named = named || isOneOf(pairNames, member) && f.namesSecret(text[part[4]:part[5]])
+		if from := part[4]; isOneOf(pairValues, member) {
+			edits = append(edits, edit{from, from + until(text[from:], "\r\n--"), Marker})
+		}
+	}
+	if !named {
+		return nil
+	}
+	for _, e := range edits {
+		f.remember(text[e.from:e.to])
 	}
 	return edits
 }

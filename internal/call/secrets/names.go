@@ -92,7 +92,7 @@ func isBlank(value string) bool {
 
 // In {"name": "DB_PASSWORD", "value": "…"}, one member names the field and another has its value.
 var (
-	pairNames  = []string{"name", "key", "path", "field", "parameterkey", "parametername"}
+	pairNames  = []string{"name", "key", "path", "field", "type", "parameterkey", "parametername"}
 	pairValues = []string{"value", "values", "parametervalue"}
 )
 

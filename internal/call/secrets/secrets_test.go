@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
@@ -118,4 +119,73 @@ func TestAnyTextIsUnchangedOrCountsAsMasked(t *testing.T) {
 		masked, found := secrets.Mask(ticketWith(rapid.SampledFrom([]string{jsonType, formType, "text/plain"}).Draw(t, "type"), body))
 		require.True(t, found.Masks || string(masked.Call.Body) == body)
 	})
+}
+
+func TestMasksSecretsInCommandsAndPairs(t *testing.T) {
+	t.Parallel()
+	const part = "--b\r\nContent-Disposition: form-data; name="
+	for _, c := range [][2]string{
+		{jsonType, `{"sql": "ALTER ROLE app WITH PASSWORD 'hunter22' VALID UNTIL 'infinity'"}`},
+		{jsonType, `{"sql": "create user a identified with caching_sha2_password by 'hunter22'"}`},
+		{"text/plain", `CREATE USER a IDENTIFIED BY "hunter22"`},
+		{jsonType, `{"script": "curl -sS -u a:hunter22 'https://host/a?b=1&c=<2>'"}`},
+		{"text/plain", "curl https://host \\\n  --user 'a:hunter22' -v"},
+		{"text/plain", `SET PASSWORD FOR 'a'@'b' = 'hunter22' REPLACE 'hunter22'`},
+		{"text/plain", `SELECT PASSWORD('hunter22')`},
+		{"text/plain", `ALTER ROLE a PASSWORD $$hunter22$$`},
+		{"text/plain", `ALTER USER a IDENTIFIED BY hunter22;`},
+		{"text/plain", `curl https://host -u hunter22: -d amount`},
+		{formType, `key=DEPLOY_TOKEN&value=hunter22`},
+		{formType, `v[0][value]=hunter22&v[0][key]=DB_PASSWORD&v[1][key]=MODE&v[1][value]=on`},
+		{"multipart/form-data; boundary=b", part + "\"key\"\r\n\r\nDEPLOY_TOKEN\r\n" + part + "\"value\"\r\n\r\nhunter22\r\n--b--\r\n"},
+		{jsonType, `{"type": "password", "value": "hunter22"}`},
+	} {
+		masked, found := secrets.Mask(ticketWith(c[0], c[1]))
+		require.Equal(t, strings.ReplaceAll(c[1], "hunter22", secrets.Marker), string(masked.Call.Body))
+		require.True(t, found.Masks, c[1])
+	}
+	masked, _ := secrets.Mask(ticketWith(jsonType, `["curl", "-u", "a:hunter22", "https://host"]`))
+	require.NotContains(t, string(masked.Call.Body), "hunter22")
+	for _, body := range []string{`{"run": "docker run -u 1000:1000 app"}`, `["docker", "-u", "1000:1000"]`, `{"type": "text", "value": "x"}`, `{"number": "4242424242424243"}`, `{"note": "identified by phone"}`} {
+		_, found := secrets.Mask(ticketWith(jsonType, body))
+		require.False(t, found.Masks, body)
+	}
+}
+
+func TestCardKeepsItsLastDigitsAndItsCodeMasksNoAmount(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"card_number", "cardNumber", "number", "credit_card"} {
+		ticket := ticketWith(jsonType, `{"`+name+`": "4111 1111 1111 1111", "cvc": "737", "amount": 737}`)
+		ticket.Justification = "order 737, card 4111-111111111111"
+		ticket.Summary = &approvals.Summary{
+			Title:  "Pay 737.00 EUR with 4111 1111 1111 1111",
+			Fields: []approvals.SummaryField{{Label: "Amount", Value: "737"}, {Label: "CVC", Value: "737"}},
+		}
+		masked, _ := secrets.Mask(ticket)
+		require.JSONEq(t, `{"`+name+`": "[masked]1111", "cvc": "[masked]", "amount": 737}`, string(masked.Call.Body))
+		require.Equal(t, "Pay 737.00 EUR with [masked]1111", masked.Summary.Title)
+		require.Equal(t, []approvals.SummaryField{{Label: "Amount", Value: "737"}, {Label: "CVC", Value: secrets.Marker}}, masked.Summary.Fields)
+		require.Equal(t, "order 737, card [masked]1111", masked.Justification)
+	}
+}
+
+func TestMasksAQuoteThatIsCutOrEscaped(t *testing.T) {
+	t.Parallel()
+	ticket := ticketWith(formType, `password=hunter%2622-long`)
+	ticket.Summary = &approvals.Summary{Title: "Set hunt… now"}
+	ticket.Justification = "sent hunter%2622-long by curl -u a:other"
+	masked, _ := secrets.Mask(ticket)
+	require.Equal(t, "Set [masked] now", masked.Summary.Title)
+	require.Equal(t, "sent [masked] by curl -u a:[masked]", masked.Justification)
+}
+
+func TestMasksTheSecretsOfAReplacedTicket(t *testing.T) {
+	t.Parallel()
+	old, ticket := ticketWith(jsonType, `{"password": "hunter22"}`), ticketWith(jsonType, `{"password": "other"}`)
+	ticket.Summary, ticket.Justification = &approvals.Summary{Title: "Rotate"}, "hunter22 has leaked"
+	masked, _ := secrets.Mask(ticket, old)
+	require.Equal(t, "[masked] has leaked", masked.Justification)
+	masked, _ = secrets.Mask(ticket, approvals.Ticket{ShreddedAt: time.Unix(1, 0)})
+	require.Equal(t, secrets.Marker, masked.Justification)
+	require.Equal(t, "Rotate", masked.Summary.Title)
 }

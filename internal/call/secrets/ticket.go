@@ -8,28 +8,18 @@ import (
 	"countersign/approvals"
 	"countersign/internal/call/display"
 	"countersign/internal/call/request"
+	"countersign/internal/form"
 )
 
-// Found are the secrets of one ticket.
-type Found struct {
-	// Masks reports whether a value is masked that an approver must see.
-	Masks bool
-
-	values []string
-	// overflow means that there are more secrets than values.
-	overflow bool
-}
-
-// Mask returns a copy of a ticket for a message. The copy no longer matches its digest. Without the call's body, its
-// secrets are not found in the summary.
-func Mask(t approvals.Ticket) (approvals.Ticket, Found) {
+// Mask returns a copy of a ticket for a message, without its secrets and without a sensitive body. The copy no longer
+// matches its digest. The ticket must include its call, because only that tells which of its texts quote a secret.
+// Shredding destroys the call, so a shredded ticket loses all texts that could.
+//
+// replaced is the ticket that t superseded, if the message has texts that people wrote. Those can quote its secrets too.
+func Mask(t approvals.Ticket, replaced ...approvals.Ticket) (approvals.Ticket, Found) {
 	f := &finder{}
-	for name, value := range t.Call.FormValues {
-		if isSecret(name, value) {
-			f.known = append(f.known, value)
-			f.remember(value)
-		}
-	}
+	f.learnForm(t.Call.FormValues)
+	sensitive := display.HasSensitiveBody(t)
 	t.Call = f.call(t)
 	masks := f.count > 0
 	if p := t.ShownPreview(); p == t.Preview && p != nil {
@@ -38,33 +28,82 @@ func Mask(t approvals.Ticket) (approvals.Ticket, Found) {
 		t.Preview = &masked
 	}
 	found := f.found()
-	if t.Callback != nil { // its query is no part of the call, so approvers miss nothing
-		callback := *t.Callback
-		if address, query, ok := strings.Cut(callback.URL, "?"); ok {
-			callback.URL = address + "?" + new(finder).pairs(query)
-		}
-		t.Callback = &callback
+	if sensitive {
+		t, found.Sensitive = withoutBody(t), true
+	}
+	if !t.ShreddedAt.IsZero() {
+		t.Justification, t.Call.Query, found.unknown = "", "", true
 	}
 	shown := t.ShownSummary()
-	t.Summary = found.summary(t.Summary)
-	if t.Preview != nil {
-		p := *t.Preview
-		p.Summary = found.summary(p.Summary)
-		t.Preview = &p
-	}
+	t = found.summaries(t)
 	masked := t.ShownSummary()
-	found.Masks = masks || masked.Title != shown.Title || !slices.Equal(masked.Fields, shown.Fields)
-	t.Justification = found.Scrub(t.Justification)
-	t.Call.FormValues = maps.Clone(t.Call.FormValues)
-	for name, value := range t.Call.FormValues {
-		t.Call.FormValues[name] = found.Scrub(value)
+	found.Masks = masks || sensitive || masked.Title != shown.Title || !slices.Equal(masked.Fields, shown.Fields)
+	for _, old := range replaced {
+		_, inOld := Mask(old)
+		found = found.With(inOld)
 	}
-	return t, found
+	return found.texts(t), found
 }
 
-func (f *finder) found() Found {
-	slices.SortFunc(f.values, func(a, b string) int { return len(b) - len(a) }) // one can contain another
-	return Found{values: f.values, overflow: f.count > len(f.values)}
+// learnForm remembers the secrets among a form's values, which its call can have under any name.
+func (f *finder) learnForm(values map[string]string) {
+	var known []string
+	for name, value := range values {
+		if _, secret := f.field(name, value); secret {
+			known = append(known, value)
+		}
+	}
+	f.known = slices.DeleteFunc(known, func(value string) bool { return f.plain[value] })
+}
+
+// withoutBody removes a call's body, and what a form has copied of it.
+func withoutBody(t approvals.Ticket) approvals.Ticket {
+	record, kept := form.RecordOf(t)
+	t.Call.Body, t.Call.FormValues = nil, nil
+	if kept { // a card says what the form shows of the response
+		record.Values = nil
+		form.Keep(&t.Call, record)
+	}
+	return display.WithoutCopiedFields(t)
+}
+
+// summaries masks the texts that a rule has made of a ticket's call.
+func (found Found) summaries(t approvals.Ticket) approvals.Ticket {
+	t.Summary = found.summary(t.Summary)
+	t.Preview = changed(t.Preview, func(p *approvals.Preview) { p.Summary = found.summary(p.Summary) })
+	return t
+}
+
+// texts masks the other texts of a ticket that can quote a secret.
+func (found Found) texts(t approvals.Ticket) approvals.Ticket {
+	t.Justification = found.Scrub(t.Justification)
+	t.Question = changed(t.Question, func(q *approvals.Question) { *q = found.Question(*q) })
+	t.Ending = changed(t.Ending, func(e *approvals.Ending) { e.Reason = found.Scrub(e.Reason) })
+	t.Finding = changed(t.Finding, func(f *approvals.Finding) { f.Reason = found.Scrub(f.Reason) })
+	t.Callback = changed(t.Callback, func(c *approvals.Callback) { // its query is no part of the call, so approvers miss nothing
+		if address, query, ok := strings.Cut(c.URL, "?"); ok {
+			c.URL = address + "?" + new(finder).pairs(query)
+		}
+	})
+	t.Decisions = slices.Clone(t.Decisions)
+	for i := range t.Decisions {
+		t.Decisions[i].Comment = found.Scrub(t.Decisions[i].Comment)
+	}
+	t.Call.FormValues = maps.Clone(t.Call.FormValues)
+	for name, value := range t.Call.FormValues {
+		t.Call.FormValues[name] = found.Field(name, value)
+	}
+	return t
+}
+
+// changed returns a changed copy of a value, or nil for nil.
+func changed[T any](value *T, change func(*T)) *T {
+	if value == nil {
+		return nil
+	}
+	out := *value
+	change(&out)
+	return &out
 }
 
 // call masks what the rule's redactions leave of a call.
@@ -101,22 +140,26 @@ func (f *finder) preview(p approvals.Preview) approvals.Preview {
 
 // Changes masks the secrets in a list of changes, whose values are JSON that may be cut.
 func (found Found) Changes(changes []approvals.FieldChange) []approvals.FieldChange {
-	f := &finder{values: slices.Clone(found.values)}
+	f := &finder{values: slices.Clone(found.values), cards: slices.Clone(found.cards)}
 	return f.changes(changes, changes)
 }
 
 // changes masks both sides of each change of a secret. The name of a pair's value is among its siblings.
 func (f *finder) changes(changes, siblings []approvals.FieldChange) []approvals.FieldChange {
-	inCall := Found{values: slices.Clone(f.values)}
+	inCall := Found{values: slices.Clone(f.values), cards: slices.Clone(f.cards)}
 	changes = slices.Clone(changes)
 	for i := range changes {
 		c := &changes[i]
 		name := c.Name + namedBy(c.Name, siblings)
-		replaced := slices.Contains(inCall.values, unquoted(c.New)) // so the old value was a secret too
+		replaced := slices.Contains(inCall.values, unquoted(c.New)) && !isShortNumber(unquoted(c.New)) // so the old value was a secret too
 		for _, side := range []*string{&c.Old, &c.New} {
-			if value := unquoted(*side); f.holdsSecret(name, value) || replaced && !isBlank(value) {
+			value := unquoted(*side)
+			switch masked, secret := f.field(name, value); {
+			case secret:
+				*side = quoted(masked)
+			case replaced && !isBlank(value):
 				*side = quotedMarker
-			} else {
+			default:
 				*side = inCall.Scrub(f.text(*side))
 			}
 		}
@@ -136,53 +179,4 @@ func namedBy(path string, siblings []approvals.FieldChange) (name string) {
 		}
 	}
 	return name
-}
-
-// summary masks a summary, which may be nil.
-func (found Found) summary(s *approvals.Summary) *approvals.Summary {
-	if s == nil {
-		return nil
-	}
-	out := *s
-	out.Title, out.Fields = found.Scrub(s.Title), slices.Clone(s.Fields)
-	for i := range out.Fields {
-		out.Fields[i].Value = found.Scrub(out.Fields[i].Value)
-	}
-	return &out
-}
-
-// minQuoted is the length below which a secret counts only as a whole text, and probe the length by which a longer one is found.
-const minQuoted, probe = 3, 12
-
-// quotes reports whether a text has a secret, or its beginning.
-func quotes(text, secret string) bool {
-	return text == secret || len(secret) >= minQuoted && strings.Contains(text, secret[:min(len(secret), probe)])
-}
-
-// Scrub masks the ticket's secrets wherever a text quotes them. If one was cut or changed, it masks the rest of the text.
-func (found Found) Scrub(text string) string {
-	if found.overflow && text != "" {
-		return Marker
-	}
-	for _, secret := range found.values {
-		if !quotes(text, secret) {
-			continue
-		}
-		text = strings.ReplaceAll(text, secret, Marker)
-		if len(secret) > probe {
-			if before, _, cut := strings.Cut(text, secret[:probe]); cut {
-				text = before + Marker
-			}
-		}
-	}
-	return text
-}
-
-// Pins masks the secrets among the pinned values of a standing approval.
-func (found Found) Pins(pins []approvals.PinnedValue) []approvals.PinnedValue {
-	pins = slices.Clone(pins)
-	for i := range pins {
-		pins[i].Value = found.Changes([]approvals.FieldChange{{Name: pins[i].Field, New: pins[i].Value}})[0].New
-	}
-	return pins
 }

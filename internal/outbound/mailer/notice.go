@@ -36,12 +36,12 @@ type Notice struct {
 }
 
 // Render returns the notice of an event for a person. It has no body, query or header of the call, and nothing that
-// grants access. The summary comes first, because a list of mails shows only their beginning.
-func Render(c *policy.Config, t approvals.Ticket, e approvals.Event, to approvals.Person, route Route) Notice {
+// grants access. The summary comes first, because a list of mails shows only their beginning. replaced is as for [secrets.Mask].
+func Render(c *policy.Config, t approvals.Ticket, e approvals.Event, to approvals.Person, route Route, replaced ...approvals.Ticket) Notice {
 	if !t.PreviewInFullViewOnly() {
 		t = c.ForApprovers(to.Name, t)
 	}
-	t, _ = secrets.Mask(t)
+	t, _ = secrets.Mask(t, replaced...)
 	prefix, request := wording(e, route, "This request")
 	details, call := summaryFields(t.ShownSummary()), field("Call", callOf(t))
 	if run := t.Plan.Run; run != nil {
@@ -55,15 +55,18 @@ func Render(c *policy.Config, t approvals.Ticket, e approvals.Event, to approval
 }
 
 // RenderBatch returns one notice for all tickets of a batch that wait for a person. e is the event that caused it, on
-// the ticket with the ID ticketID.
-func RenderBatch(c *policy.Config, tickets []approvals.Ticket, ticketID string, e approvals.Event, to approvals.Person, route Route) Notice {
+// the ticket with the ID ticketID. replaced is that of the first ticket.
+func RenderBatch(c *policy.Config, tickets []approvals.Ticket, ticketID string, e approvals.Event, to approvals.Person, route Route,
+	replaced ...approvals.Ticket,
+) Notice {
 	id := fmt.Sprintf("%s.%d.%x", ticketID, e.Seq, to.Name)
 	first := slices.MinFunc(tickets, func(a, b approvals.Ticket) int { return a.ExpiresAt.Compare(b.ExpiresAt) })
 	if len(tickets) == 1 {
-		single := Render(c, first, e, to, route)
+		single := Render(c, first, e, to, route, replaced...)
 		single.ID = id
 		return single
 	}
+	tickets = masked(tickets)
 	heading := plural.Count(len(tickets), "call", "calls") + " from " + first.Caller
 	totals, without := amounts.Totals(tickets)
 	if len(totals) > 0 && without > 0 {
@@ -72,7 +75,6 @@ func RenderBatch(c *policy.Config, tickets []approvals.Ticket, ticketID string, 
 	body := heading + "\n" + field("Total", strings.Join(totals, "; "))
 	amounts.Sort(tickets)
 	for _, t := range tickets[:min(len(tickets), maxListed)] {
-		t, _ = secrets.Mask(t)
 		body += "- " + oneLine(title(t), maxSubject) + " (" + t.ID + ")\n"
 	}
 	if rest := len(tickets) - maxListed; rest > 0 {
@@ -82,6 +84,15 @@ func RenderBatch(c *policy.Config, tickets []approvals.Ticket, ticketID string, 
 	body += "\n" + request + link(c, "") + field("Rule", first.Plan.Rule) + field("Stage", first.Plan.Stages[first.Stage].Name) +
 		field("The first expires", first.ExpiresAt.UTC().Format(timeFormat)) + footer
 	return Notice{ID: id, To: to.Email, Subject: subject(prefix, heading), Body: body}
+}
+
+// masked returns the tickets as a mail may show them.
+func masked(tickets []approvals.Ticket) []approvals.Ticket {
+	out := make([]approvals.Ticket, len(tickets))
+	for i, t := range tickets {
+		out[i], _ = secrets.Mask(t)
+	}
+	return out
 }
 
 // wording returns the subject's prefix, and the paragraph that asks for a decision on what.

@@ -12,7 +12,6 @@ import (
 // Announcement tells a channel of a call that a rule has allowed or denied, and counts the others that followed it. It has no
 // body and no query. Of a sensitive call, it names only the rule.
 func Announcement(v View, others, unsuccessful int) Message {
-	v = v.masked().withStory()
 	t := v.Ticket
 	headline := v.headline()
 	if t.Plan.Sensitive {

@@ -24,7 +24,7 @@ func AnswerModal(v View) slackgo.ModalViewRequest {
 // AnswerRequest renders a question as a direct message to a requester. It has an Answer button while the question is
 // open, and shows the answer afterwards.
 func AnswerRequest(v View, q approvals.Question) Message {
-	v = v.masked()
+	q = v.secrets().Question(q)
 	title := "Question about your request"
 	said := []slackgo.RichTextElement{v.byline("", q.Person, " asks: "), quote(describe.ShortText(orDash(q.Text), roomThread))}
 	if q.Answer != "" {

@@ -45,9 +45,9 @@ func (b Batch) Waiting() []approvals.Ticket {
 }
 
 func (b Batch) viewOf(t approvals.Ticket) View {
-	v := b.First
-	v.Ticket, v.Tally = t, approvals.Tally{}
-	return v
+	v := b.First.inFull()
+	v.Tally, v.Pinned = approvals.Tally{}, nil
+	return WithTicket(v, t)
 }
 
 // Message renders the shared message: the count, the totals, the largest calls, and what became of the others. No
@@ -103,7 +103,7 @@ func (b Batch) heading(title, sums string, tickets []approvals.Ticket, named int
 	}
 	var lines []string
 	for _, t := range tickets[:min(len(tickets), named)] {
-		v := b.viewOf(t).masked()
+		v := b.viewOf(t)
 		line := "• " + v.shortTitle()
 		if lead := describe.Lead(v.Ticket, roomInline); lead != "" {
 			line += factSeparator + lead

@@ -13,6 +13,7 @@ import (
 	"countersign/internal/actions/briefing"
 	"countersign/internal/actions/checks"
 	"countersign/internal/call/describe"
+	"countersign/internal/call/display"
 	"countersign/internal/mcp/toolcall"
 	"countersign/internal/text/extid"
 )
@@ -41,10 +42,13 @@ type Row struct {
 // with the row that an approver saw.
 func NewRow(v View) Row {
 	v.Reader = ""
+	if v = v.inFull(); display.HasSensitiveBody(v.Ticket) { // a list records no view
+		v = Masked(v)
+	}
 	v = v.withObstacle().withStory()
 	items := v.items()
-	v = Briefed(v, items)
-	inProof := Briefed(v, items.Without(briefing.Asked, briefing.Answer))
+	v = v.withItems(items)
+	inProof := v.withItems(items.Without(briefing.Asked, briefing.Answer))
 	shown, notes := inProof.face()
 	if short, ok := v.inFields(); shown.Complete && ok && short.Complete {
 		shown = short

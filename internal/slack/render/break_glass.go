@@ -14,11 +14,13 @@ import (
 // GlassBroken renders the announcement of a break-glass approval, for a card's thread or another channel. It shows who
 // broke the glass, the call, the reason and the number of bypassed approvals, and mentions the bypassed approvers.
 func GlassBroken(v View, d approvals.Decision) Message {
-	v = v.masked()
 	n := v.missing(d)
 	request := []slackgo.RichTextElement{preformatted(SubjectOf(v).Line(roomLine))}
+	if v.untitled {
+		request[0] = slackgo.NewRichTextSection(literal("The call is not shown in this channel."))
+	}
 	if d.Comment != "" {
-		request = append(request, label("Reason: "), quote(describe.ShortText(d.Comment, roomThread)))
+		request = append(request, label("Reason: "), quote(describe.ShortText(v.secrets().Scrub(d.Comment), roomThread)))
 	}
 	title := "Glass broken by " + mrkdwn(v.Directory.DisplayName(d.Person), roomName)
 	if v.Ticket.OwnBypass(d) {

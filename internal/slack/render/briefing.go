@@ -20,12 +20,6 @@ const (
 	blockWarning = "warn"
 )
 
-// Briefed returns the view with the briefing of its ticket.
-func Briefed(v View, b briefing.Briefing) View {
-	v.briefing = &b
-	return v
-}
-
 // items returns the view's briefing. Without [Briefed], it is made from the view's own fields.
 func (v View) items() briefing.Briefing {
 	if v.briefing != nil {

@@ -20,7 +20,7 @@ import (
 // any input; see [Lint]. Only a card that is open for decisions can approve, and it does so directly only if it shows
 // the whole request.
 func Card(v View) Message {
-	v = v.masked().withStory()
+	v = v.withStory()
 	m := Message{Text: v.sentence()}
 	if v.asking() {
 		m.Text += v.notifying(v.deciders())
@@ -53,7 +53,7 @@ func textOf(blocks []slackgo.Block) int {
 
 // askingBlocks returns the blocks of a card that is open for decisions.
 func (v View) askingBlocks() []slackgo.Block {
-	v = Briefed(v, v.items()).callFirst()
+	v = v.withItems(v.items()).callFirst()
 	shown, notes := v.arrange()
 	blocks, whole := v.withRest(v.layOut(shown, notes), blockVotes)
 	if !whole || v.noted().cut {
@@ -65,7 +65,7 @@ func (v View) askingBlocks() []slackgo.Block {
 
 // face returns the request as the card shows it, and the notes.
 func (v View) face() (exhibit, []slackgo.RichTextElement) {
-	return Briefed(v, v.items()).callFirst().arrange()
+	return v.withItems(v.items()).callFirst().arrange()
 }
 
 // arrange is [View.face] for a view from [View.callFirst]. Room for answers is reserved from the first question on, so the
@@ -162,7 +162,6 @@ func (v View) peopleBlocks() []slackgo.Block {
 // Plain renders a minimal card, for when Slack rejects the normal one with invalid_blocks. It uses only Slack's oldest
 // blocks. It shows only the request line, so it has no Approve button.
 func Plain(v View) Message {
-	v = v.masked()
 	oldSection := func(id string, text *slackgo.TextBlockObject) slackgo.Block {
 		return slackgo.NewSectionBlock(text, nil, nil, slackgo.SectionBlockOptionBlockID(id))
 	}
@@ -212,19 +211,31 @@ func (v View) headline() string { return v.headlineOf(v.title()) }
 
 // headlineOf returns the plain-text header: title, and the summary's title or else method, upstream and path.
 func (v View) headlineOf(title string) string {
-	if summary := v.summaryTitle(min(roomTitle, maxHeaderText-describe.Units(title+": "))); summary != "" {
-		return title + ": " + summary
+	return title + ": " + v.callTitle(maxHeaderText-describe.Units(title+": "))
+}
+
+// callTitle names the call in at most room units. Without its title, that is only its rule.
+func (v View) callTitle(room int) string {
+	if v.untitled {
+		return "a call under the rule " + describe.ShortLine(v.Ticket.Plan.Rule, roomName)
+	}
+	if summary := v.summaryTitle(min(roomTitle, room)); summary != "" {
+		return summary
 	}
 	c := v.Ticket.Call
-	text := title + ": " + describe.ShortASCII(describe.Verb(c), 10) + " · " + describe.ShortLine(c.Upstream, 30) + " "
-	return text + describe.Object(c, min(roomTitlePath, maxHeaderText-describe.Units(text)))
+	text := describe.ShortASCII(describe.Verb(c), 10) + " · " + describe.ShortLine(c.Upstream, 30) + " "
+	return text + describe.Object(c, min(roomTitlePath, room-describe.Units(text)))
 }
 
 // sentence is the fallback text for notifications and screen readers.
 func (v View) sentence() string { return v.sentenceOf(v.title()) }
 
 func (v View) sentenceOf(title string) string {
-	if summary := v.summaryTitle(roomTitle); summary != "" {
+	summary := v.summaryTitle(roomTitle)
+	if v.untitled {
+		summary = v.callTitle(roomTitle)
+	}
+	if summary != "" {
 		return fmt.Sprintf("%s: %s, requested by %s", title, entities.Replace(summary), mrkdwn(v.Ticket.Caller, roomName))
 	}
 	c := v.Ticket.Call
@@ -516,9 +527,12 @@ func (v View) reviewing(shown exhibit, open string) (text string) {
 	switch {
 	case !shown.Complete:
 		text = " *This request is too long to show here.*"
-		if shown.Omitted > 0 {
+		switch {
+		case v.lacksBody():
+			text = " *The body is sensitive, so it is not shown here.*"
+		case shown.Omitted > 0:
 			text = " *The summary leaves out " + plural.Count(shown.Omitted, "field", "fields") + ".*"
-		} else if v.masksSecret() {
+		case v.masksSecret():
 			text = " *This card masks a value that may be secret.*"
 		}
 		text += " " + open + " to read all of it and approve."

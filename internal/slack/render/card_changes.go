@@ -85,7 +85,6 @@ func (v View) peopleIn(ids []string) (people []string) {
 
 // NowAwaited renders the thread note for people who have become able to approve, given by their Slack ids.
 func NowAwaited(v View, ids []string) Message {
-	v = v.masked()
 	who := make([]string, 0, len(ids))
 	for _, id := range ids {
 		who = append(who, mention(id))

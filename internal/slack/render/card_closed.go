@@ -46,9 +46,12 @@ func (v View) closedRequest(more ...slackgo.RichTextElement) []slackgo.Block {
 	v.Moved, v.Unconfirmed, v.cachedObstacle = false, false, nil // they only prevent an approval
 	v = v.withObstacle()
 	shown, small := v.closedCall()
+	if v.lacksBody() {
+		small = append(small, "The body is sensitive, and is not shown.")
+	}
 	request := arranged(v.summaryFields(), shown, more)
 	if len(request) == 0 { // Slack refuses an edit that removes the rich text of a message
-		request, small = append(request, preformatted(small[0])), nil
+		request, small = append(request, preformatted(small[0])), small[1:]
 	}
 	blocks := []slackgo.Block{rich(blockRequest, request...)}
 	if len(small) > 0 {

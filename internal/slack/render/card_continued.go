@@ -15,7 +15,6 @@ import (
 // Continued renders the card of a stage as one line, because a later stage's card in its conversation has the outcome. Two
 // cards with the same outcome would look like two calls.
 func Continued(v View) Message {
-	v = v.masked()
 	text := v.stageOf(v.shortTitle(), v.Ticket) + ". The card of a later stage has the outcome · "
 	id := approvals.ShortenID(v.Ticket.ID)
 	ticket := literal(id)

@@ -199,10 +199,10 @@ func Submitted(s form.Sheet, t approvals.Ticket, other bool) string {
 		text = "You had already submitted this form with other values, as " + t.ID + ". This submit changed nothing."
 	}
 	text += " Type /approvals mine to follow, change or withdraw it.\n"
-	if form.Hidden(t.Plan) {
+	t, found := secrets.Mask(t)
+	if form.Hidden(t.Plan) || found.Sensitive {
 		return text
 	}
-	t, _ = secrets.Mask(t)
 	for _, f := range s.Fields {
 		text += "\n" + f.Caption() + ": " + describe.ShortLine(f.Shown(t.Call.FormValues[f.Name]), 100)
 	}

@@ -35,12 +35,6 @@ type FormView struct {
 	Again bool
 }
 
-// WithForm returns the view for the requester of a form's ticket.
-func WithForm(v View, f FormView) View {
-	v.form = &f
-	return v
-}
-
 // formRequest renders the message that follows a form's request, without its buttons.
 func (v View) formRequest() Message {
 	title, outcome := v.formOutcome()
@@ -96,6 +90,9 @@ func (v View) formValues() slackgo.Block {
 		fields = append(fields, approvals.SummaryField{Label: value.Label, Value: text})
 	}
 	elements := labelled(fields)
+	if v.lacksBody() {
+		elements = append(elements, sentence("Your values are sensitive, so they are not shown here."))
+	}
 	if more := len(v.form.Values) - len(fields); more > 0 {
 		elements = append(elements, sentence("…and "+plural.Number(more)+" more"))
 	}

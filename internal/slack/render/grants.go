@@ -130,7 +130,7 @@ func (b Batch) grantBlocks() (out []slackgo.Block) {
 		g, id := v.Ticket.Grant, fmt.Sprintf("%s:%d", blockGrant, i)
 		text := "*Standing approval* " + v.otherLink(g.ID) + " until " + date(g.ExpiresAt) + ": " + grantUsage(g) + "."
 		var scope []string
-		for _, p := range v.masked().Pinned {
+		for _, p := range Masked(v).Pinned {
 			scope = append(scope, describe.PinInWords(p))
 		}
 		if scope != nil {
@@ -187,9 +187,7 @@ func (v View) grantApproved() string {
 // GrantUsed renders a use of a standing approval for the thread of the card on which it was approved. use is the ticket
 // that it covered.
 func GrantUsed(v View, use approvals.Ticket, number int) Message {
-	covered := v
-	covered.Ticket = use
-	covered = covered.masked()
+	covered := WithTicket(v, use)
 	heading := fmt.Sprintf("Similar call %s of %s", plural.Number(number), plural.Number(v.Ticket.Grant.Terms.Calls))
 	text := ":repeat: " + heading + " was approved without asking: " + v.otherLink(use.ID)
 	if covered.scheduled() {
@@ -203,7 +201,6 @@ func GrantUsed(v View, use approvals.Ticket, number int) Message {
 
 // GrantEnded renders the end of a standing approval for the thread of the card on which it was approved.
 func GrantEnded(v View) Message {
-	v = v.masked()
 	text := fmt.Sprintf(":lock: The standing approval covered %s. %s It covers no further calls.",
 		plural.Count(v.Ticket.Grant.Used, "call", "calls"), v.grantEnd())
 	return v.threadMessage(blockGrant, text, "Standing approval ended")

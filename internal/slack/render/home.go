@@ -152,7 +152,7 @@ const (
 
 // blocks renders a row: what is asked, its status, and the buttons that the reader has.
 func (i HomeItem) blocks(id string, now time.Time) []slackgo.Block {
-	v := i.View
+	v := Masked(i.View)
 	v.Now = now
 	if i.Permalink != "" {
 		v.Permalink = i.Permalink
@@ -175,7 +175,6 @@ func (i HomeItem) blocks(id string, now time.Time) []slackgo.Block {
 
 // rowRequest has the title or the request line, and below it the first fields or else the justification.
 func (v View) rowRequest(note string) slackgo.RichTextElement {
-	v = v.masked()
 	name := v.summaryTitle(roomTitle)
 	if name == "" {
 		name = describe.ShortASCII(describe.Verb(v.Ticket.Call), 10) + " " + v.shortTarget(roomTitlePath)

@@ -33,7 +33,7 @@ func IncidentBegan(i incident.Incident, console string, titled ...approvals.Tick
 	for _, id := range incident.Named(i) {
 		name, page := id, v.pageOf(id)
 		if at := slices.IndexFunc(titled, func(t approvals.Ticket) bool { return t.ID == id }); at >= 0 {
-			name = cmp.Or(View{Ticket: titled[at]}.masked().summaryTitle(roomTitle), id)
+			name = cmp.Or(WithTicket(v, titled[at]).summaryTitle(roomTitle), id)
 		}
 		if page == "" && name != id {
 			name += " (" + id + ")"
@@ -67,7 +67,6 @@ func withSign(sign string, m Message) Message {
 
 // ScheduledFailure renders the end of a scheduled call that did not succeed, and whose requesters cannot be told.
 func ScheduledFailure(v View) Message {
-	v = v.masked()
 	t := v.Ticket
 	what := "a scheduled call of " + t.Caller + " to " + t.Call.Upstream + " ended as " + story.Word(t.State)
 	if t.Problem != nil && t.Problem.Code != string(t.State) {
@@ -79,7 +78,6 @@ func ScheduledFailure(v View) Message {
 
 // LateResponse renders the finding of a response that contradicts an operator's resolution.
 func LateResponse(v View) Message {
-	v = v.masked()
 	t := v.Ticket
 	effect, advice := "had no effect", "Ask again if the call is still needed."
 	if t.Finding.TookEffect() {

@@ -53,6 +53,7 @@ func AskModal(v View) slackgo.ModalViewRequest {
 
 // BreakGlassModal explains the effect of breaking the glass, and asks for a reason.
 func BreakGlassModal(v View) slackgo.ModalViewRequest {
+	v = v.inFull()
 	text := ":rotating_light: *You are approving this call alone.* This bypasses " +
 		plural.Count(v.missingApprovals(v.Ticket.Stage), "required approval", "required approvals") + ". The call is sent"
 	if hour := v.hour(); hour != "" {
@@ -67,7 +68,7 @@ func BreakGlassModal(v View) slackgo.ModalViewRequest {
 	text += "."
 	m := v.modal(CallbackBreakGlass, "Break glass", "Break glass", section(blockOutcome, text),
 		typing(CommentBlock, "Why it cannot wait (announced and kept in the audit log)", MaxReason, true))
-	v = Briefed(v, v.items())
+	v = v.withItems(v.items())
 	m.Blocks.BlockSet = slices.Insert(m.Blocks.BlockSet, 1, slices.Concat(v.dialogPreview(), v.otherBlocks())...)
 	m.Blocks.BlockSet = append(v.warningBlocks(v.items()), m.Blocks.BlockSet...)
 	return m

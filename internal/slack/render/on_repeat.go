@@ -10,7 +10,6 @@ import (
 
 // RepeatNotice tells a requester to run their command again, because the approved call awaits a request.
 func RepeatNotice(v View) Message {
-	v = v.masked()
 	t := v.Ticket
 	title, advice := "Approved, run it again", "*Run the same command again before "+date(t.ExecuteBy)+".* The call from *"+
 		mrkdwn(t.Caller, roomName)+"* is sent only when the same request comes again."

@@ -65,7 +65,7 @@ var doneTexts = map[string]string{
 
 // Done tells a user who had to wait, in plain text, what their action has done and to which request.
 func Done(v View, action string) string {
-	request := v.masked().shortTitle() + " (" + v.Ticket.ID + ")"
+	request := v.shortTitle() + " (" + v.Ticket.ID + ")"
 	if IsList(action) {
 		request = "the selected calls from " + describe.ShortLine(v.Ticket.Caller, roomName)
 	}

@@ -32,7 +32,7 @@ func (v View) obstacle() string {
 	if v.cachedObstacle != nil {
 		return *v.cachedObstacle
 	}
-	return checks.Obstacle(SubjectOf(v.unmasked()))
+	return checks.Obstacle(SubjectOf(v.inFull()))
 }
 
 // withObstacle returns the view with its obstacle cached, because the body may be large and is rendered several times.

@@ -14,7 +14,7 @@ import (
 // OutcomeNotice renders a request's outcome and comments as a direct message to a requester. Redacted values stay
 // hidden.
 func OutcomeNotice(v View) Message {
-	v = v.masked().withStory()
+	v = v.withStory()
 	title := v.title()
 	if story.NeedsNewRequest(v.Ticket) {
 		title = "Withdraw and ask again"
@@ -38,7 +38,7 @@ func OutcomeNotice(v View) Message {
 
 // LeaverNotice renders a direct message to an approver, about a call that has ended because its requester is inactive.
 func LeaverNotice(v View) Message {
-	v = v.masked().withStory()
+	v = v.withStory()
 	const title = "A call that you approved has ended"
 	text := sentences(v.outcome(), "Its requester can no longer be told. If the call is still needed, someone else must ask for it.")
 	blocks := slices.Concat([]slackgo.Block{header(v.headlineOf(title)), section(blockOutcome, text)}, v.closedRequest())
@@ -48,7 +48,6 @@ func LeaverNotice(v View) Message {
 // RequestNotice renders a person's own request as a direct message, which follows it to its outcome. The buttons have the
 // handle of v, whose card must be of stage 0.
 func RequestNotice(v View) Message {
-	v = v.masked()
 	buttons := v
 	buttons.Stage = 0
 	v = v.withStory()
@@ -99,7 +98,7 @@ func (v View) waitsFor() string {
 // RequestLine renders the one line that notifies a person of a change to their [RequestNotice], because an edit notifies
 // no one.
 func RequestLine(v View) Message {
-	v = v.masked().withStory()
+	v = v.withStory()
 	switch t := v.Ticket; {
 	case t.Done():
 		return v.line(v.title(), "")
@@ -115,7 +114,7 @@ func RequestLine(v View) Message {
 
 // FindingLine is [RequestLine] for a ticket that has got a finding.
 func FindingLine(v View) Message {
-	v = v.masked().withStory()
+	v = v.withStory()
 	f := *v.Ticket.Finding
 	return v.line(v.title(), describe.Capital(story.Finder(f))+" "+story.Found(f)+".")
 }

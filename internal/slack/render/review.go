@@ -50,7 +50,7 @@ type reviewPage struct {
 
 // NewReview lays out the whole request of a view.
 func NewReview(v View) Review {
-	v = v.unmasked()
+	v = v.inFull()
 	subject := SubjectOf(v)
 	call := subject.Exact(MaxReviewPages * pageBytes)
 	r := Review{view: v, account: call.Account, obstacle: v.obstacle()}
@@ -104,7 +104,7 @@ func (r Review) Modal(handle string, page int, offer ReviewOffer) slackgo.ModalV
 		offer = ReviewOnly
 	}
 	last := at == len(r.pages)-1
-	r.view = Briefed(r.view, r.view.items())
+	r.view = r.view.withItems(r.view.items())
 	blocks := slices.Concat(r.view.warningBlocks(r.view.items().BesideCall()), r.content(at), r.view.otherBlocks())
 	m := slackgo.ModalViewRequest{
 		Type: slackgo.VTModal, CallbackID: CallbackView, Title: plainText("Full request"), Close: plainText("Close"),
@@ -221,7 +221,7 @@ func ShowsAll(v View) bool {
 	if !v.asking() {
 		return false
 	}
-	shown, _ := v.masked().face()
+	shown, _ := v.face()
 	return shown.Complete
 }
 

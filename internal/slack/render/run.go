@@ -94,7 +94,6 @@ func (v View) runBlocks() (out []slackgo.Block) {
 
 // RunEnded renders the end of a run for the thread of its card. calls are the tickets that it covered, oldest first.
 func RunEnded(v View, calls []approvals.Ticket) Message {
-	v = v.masked()
 	list := v.runReason()
 	if len(calls) > 0 {
 		list = append(list, preformatted(runCallLines(calls)))

@@ -4,53 +4,120 @@ import (
 	"slices"
 
 	"countersign/approvals"
+	"countersign/internal/actions/briefing"
 	"countersign/internal/call/secrets"
 )
 
-// masking is what [View.masked] has done to a view.
+// This file decides what a message may show. A view from [NewView] is masked already, and so is all that is added to it. A
+// renderer therefore needs no care. A dialog, which only one person reads, calls [View.inFull].
+
+// masking is what [Masked] has done to a view.
 type masking struct {
 	secrets.Found
-	// whole is the ticket with its secrets.
-	whole approvals.Ticket
+	// These are the view's fields with their secrets.
+	ticket   approvals.Ticket
+	pinned   []approvals.PinnedValue
+	answered []approvals.Question
+	briefing *briefing.Briefing
 }
 
-// masked returns the view for a message, without the ticket's secrets. A dialog has them, because only one person reads it.
-func (v View) masked() View {
+// Masked returns a view without its ticket's secrets and sensitive body. Only a view that a released program has built by
+// hand needs it.
+func Masked(v View) View {
 	if v.masking != nil {
 		return v
 	}
-	m := &masking{whole: v.Ticket}
-	v.masking = m
-	v.Ticket, m.Found = secrets.Mask(m.whole)
-	v.Pinned = m.Pins(v.Pinned)
+	m := &masking{ticket: v.Ticket, pinned: v.Pinned, answered: v.Answered}
+	v.masking, v.cached = m, nil
+	v.Ticket, m.Found = secrets.Mask(m.ticket, v.replaced...)
+	v.Pinned, v.Answered = m.Pins(v.Pinned), slices.Clone(v.Answered)
+	for i, q := range v.Answered {
+		v.Answered[i] = m.Question(q)
+	}
 	if v.briefing != nil {
-		items := slices.Clone(*v.briefing)
-		for i := range items {
-			items[i].Changes = m.Changes(items[i].Changes)
-		}
-		v.briefing = &items
+		v = Briefed(v, *v.briefing)
 	}
 	if v.form != nil {
-		form := *v.form
-		form.Values = slices.Clone(form.Values)
-		for i := range form.Values {
-			form.Values[i].Text = m.Scrub(form.Values[i].Text)
-		}
-		v.form = &form
+		v = WithForm(v, *v.form)
 	}
 	return v
 }
 
-// unmasked returns the view with the ticket as it is stored.
-func (v View) unmasked() View {
-	if v.masking != nil {
-		v.Ticket, v.masking = v.masking.whole, nil
+// inFull returns the view with all that [Masked] has left out. Record the view of a sensitive body before you show it.
+func (v View) inFull() View {
+	if m := v.masking; m != nil {
+		v.Ticket, v.Pinned, v.Answered, v.briefing = m.ticket, m.pinned, m.answered, m.briefing
+		v.masking, v.cached = nil, nil
 	}
 	return v
+}
+
+// WithTicket returns a masked view with another ticket.
+func WithTicket(v View, t approvals.Ticket) View {
+	v = v.inFull()
+	v.Ticket, v.cached, v.cachedObstacle = t, nil, nil
+	return Masked(v)
+}
+
+// WithReplaced returns a view whose texts also lack the secrets of the ticket that its own superseded.
+func WithReplaced(v View, replaced []approvals.Ticket) View {
+	if len(replaced) == 0 {
+		return v
+	}
+	v = v.inFull()
+	v.replaced = replaced
+	return Masked(v)
+}
+
+// Briefed returns the view with the briefing of its ticket.
+func Briefed(v View, b briefing.Briefing) View {
+	v.briefing = &b
+	if v.masking != nil {
+		m := *v.masking
+		m.briefing = &b
+		v.masking, v.briefing = &m, new(briefing.Masked(b, m.Found))
+	}
+	return v
+}
+
+// withItems returns the view with a part of its own [View.items], which need no further masking.
+func (v View) withItems(items briefing.Briefing) View {
+	v.briefing = &items
+	return v
+}
+
+// WithForm returns the view for the requester of a form's ticket.
+func WithForm(v View, f FormView) View {
+	f.Values = slices.Clone(f.Values)
+	if v.lacksBody() {
+		f.Values = nil
+	}
+	for i, value := range f.Values {
+		f.Values[i].Text = v.secrets().Field(value.Label, value.Text)
+	}
+	v.form = &f
+	return v
+}
+
+// Untitled returns the view for a channel in which the ticket's title must not appear. Its messages name the rule instead.
+func Untitled(v View) View {
+	v.untitled = true
+	return v
+}
+
+// secrets masks a text that comes from an event, and not from the view.
+func (v View) secrets() secrets.Found {
+	if v.masking == nil {
+		return secrets.Found{}
+	}
+	return v.masking.Found
 }
 
 // masksSecret reports whether the view lacks a value that an approver must see.
-func (v View) masksSecret() bool { return v.masking != nil && v.masking.Masks }
+func (v View) masksSecret() bool { return v.secrets().Masks }
+
+// lacksBody reports whether the view leaves out a sensitive body.
+func (v View) lacksBody() bool { return v.secrets().Sensitive }
 
 // NamedIn returns the ids of the tickets whose summaries a message about a batch can quote. Their secrets are found only if
 // the batch has their calls.

@@ -102,7 +102,6 @@ func (b Batch) stoppableTickets() []approvals.Ticket {
 // stopBlocks lists the calls of a batch that have an approval and are not sent yet, each with a Stop button.
 func (b Batch) stopBlocks() (out []slackgo.Block) {
 	for i, v := range b.stoppable {
-		v = v.masked()
 		text := "Approved: " + v.shortTitle() + " (" + v.Ticket.ID + ")"
 		if v.Ticket.State.Open() {
 			text = "Waits for more approvals: " + v.shortTitle() + " (" + v.Ticket.ID + ")"

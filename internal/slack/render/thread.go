@@ -28,7 +28,6 @@ func (v View) pleaseDecide(who []string) string {
 // Reminder renders a reminder for a card's thread. number counts from 1. It mentions the pending approvers, because
 // editing a card notifies no one.
 func Reminder(v View, number int) Message {
-	v = v.masked()
 	heading := fmt.Sprintf("Reminder %d", number)
 	text := ":bell: " + heading + "." + v.pleaseDecide(v.reminded())
 	if tally := v.tally(); tally.Needed > 1 {
@@ -42,7 +41,6 @@ func (v View) reminded() []string { return v.decidersBut(v.story().Attendance.Un
 // Escalation renders a ticket.escalated event for a card's thread. It gives the reason and mentions the tier's eligible
 // approvers. v.Ticket must be the ticket after the tier fired.
 func Escalation(v View, e approvals.Data) Message {
-	v = v.masked()
 	stage, _ := v.stage()
 	heading := fmt.Sprintf("Escalation %d", e.Number)
 	if e.Number >= 1 && e.Number <= len(stage.Escalate) {
@@ -88,7 +86,7 @@ func Asked(v View, q approvals.Question) Message { return AskedWith(v, q, true) 
 
 // AskedWith is [Asked] for requesters who may get no direct message.
 func AskedWith(v View, q approvals.Question, direct bool) Message {
-	v = v.masked()
+	q = v.secrets().Question(q)
 	text := ":question: " + v.person(q.Person) + " asked "
 	otherwise := "with " + code("POST /v1/tickets/"+v.Ticket.ID+"/answers", 80) + "."
 	if v.Ticket.Plan.Form() != "" {
@@ -107,7 +105,7 @@ func AskedWith(v View, q approvals.Question, direct bool) Message {
 
 // Answered renders an answer for a card's thread. It mentions the approver who asked.
 func Answered(v View, q approvals.Question, by approvals.Actor) Message {
-	v = v.masked()
+	q = v.secrets().Question(q)
 	name := "*" + mrkdwn(by.Name, roomName) + "*"
 	if by.Kind == approvals.ActorPerson {
 		name = v.person(by.Name)
@@ -119,7 +117,6 @@ func Answered(v View, q approvals.Question, by approvals.Actor) Message {
 
 // HoursBegan renders the thread note for approvers whose working hours have begun. It stands for all tickets of a batch.
 func HoursBegan(v View, people []string) Message {
-	v = v.masked()
 	who := v.waiting(func(name string) bool { return slices.Contains(people, name) })
 	return v.threadMessage("hours", ":bell: Working hours began."+v.pleaseDecide(who), "Approval needed")
 }
@@ -135,7 +132,6 @@ func (v View) stallNote(reason string) string {
 
 // Stalled renders the thread note that no one can complete the ticket now.
 func Stalled(v View, reason string) Message {
-	v = v.masked()
 	advice := cmp.Or(v.askAgain(), "It expires unless enough of its approvers return. A person who is added to a listed group now can decide only a new request. ")
 	if outcome.IsOrphan(reason) {
 		advice = story.AwaitsUndo + " "
@@ -150,7 +146,6 @@ func Stalled(v View, reason string) Message {
 // ApproversChanged renders a ticket.delegated or ticket.approval_lapsed event for a card's thread. It mentions the new
 // delegates, or else everyone who can approve now.
 func ApproversChanged(v View, e approvals.Event) Message {
-	v = v.masked()
 	heading, text := v.approverChange(e)
 	resting := v.story().Attendance.Resting
 	who := v.waiting(func(name string) bool {
@@ -170,7 +165,6 @@ func (v View) approverChange(e approvals.Event) (heading, text string) {
 
 // AskedAgain renders the thread note that explains why and where an approved ticket needs approval again.
 func AskedAgain(v View, reason string) Message {
-	v = v.masked()
 	now := v.Ticket.Stage
 	text := ":leftwards_arrow_with_hook: This request needed approval again: " + v.mentioning(prose(orDash(reason))) + "."
 	if now >= 0 && now < len(v.Ticket.Plan.Stages) {

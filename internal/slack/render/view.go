@@ -79,8 +79,12 @@ type View struct {
 
 	// cachedObstacle is set by [View.withObstacle].
 	cachedObstacle *string
-	// masking is set by [View.masked].
+	// masking is set by [Masked].
 	masking *masking
+	// replaced is set by [WithReplaced].
+	replaced []approvals.Ticket
+	// untitled is set by [Untitled].
+	untitled bool
 	// cached is the ticket's story; see [View.withStory].
 	cached *story.Story
 	// resolvers is set by [WithResolvers].
@@ -107,13 +111,13 @@ func WithRejecting(v View, upstreams map[string]time.Time) View {
 	return v
 }
 
-// NewView returns the view of a subject, with no fields set that only Slack needs.
+// NewView returns the masked view of a subject, with no fields set that only Slack needs.
 func NewView(s describe.Subject) View {
-	return View{
+	return Masked(View{
 		Ticket: s.Ticket, Stage: s.Stage, Directory: s.Directory, Now: s.Now, SetBack: s.SetBack,
 		BaseURL: s.BaseURL, SetHeaders: s.SetHeaders, Moved: s.Moved, Unconfirmed: s.Unconfirmed,
 		Fingerprint: s.Fingerprint, Confirm: s.Confirm, Matches: s.Matches, Pinned: s.Pinned,
-	}
+	})
 }
 
 // SubjectOf is the inverse of [NewView]. View cannot embed a subject, because released programs set its fields by name.

@@ -175,7 +175,7 @@ func (r *Rule) addSending(p policy.Rule) {
 	for _, name := range slices.Sorted(maps.Keys(p.Report)) {
 		r.Facts = append(r.Facts, Fact{Label: "Report", Text: name + ":", Code: p.Report[name]})
 	}
-	r.add("Sensitive", words(p.Sensitive, "Callbacks leave out the result, and cards the preview. Each read of either is recorded."))
+	r.add("Sensitive", words(p.Sensitive, "Callbacks leave out the result, and messages the body and the preview. Each read of them is recorded."))
 	r.add("Announce", words(p.Announce != "", "Its calls are announced in "+p.Announce+"."))
 	r.add("Record", words(p.Record == policy.RecordAccess, "Calls through the proxy get an access record instead of a ticket."))
 }

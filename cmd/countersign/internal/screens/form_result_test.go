@@ -31,6 +31,8 @@ func serveRefund(w http.ResponseWriter, body []byte) {
 	case "ch_doubt":
 		w.WriteHeader(http.StatusBadGateway)
 		_, _ = io.WriteString(w, `{"error": {"message": "try again"}}`)
+	case "ch_dropped":
+		panic(http.ErrAbortHandler)
 	case "ch_long":
 		_, _ = io.WriteString(w, `{"id": "re_81", "lines": "`+strings.Repeat("x", 2<<20)+`"}`)
 	case "ch_link":

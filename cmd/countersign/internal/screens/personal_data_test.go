@@ -44,7 +44,7 @@ func newRecordsWorld(t *testing.T, pairs ...string) *formWorld {
 	w.log = slog.NewTextHandler(&f.lines, &slog.HandlerOptions{Level: slog.LevelDebug})
 	crm := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
-		_, _ = fmt.Fprintf(w, `{"id": %q, "name": "Ada %s", "address": "3 %[2]s Lane"}`, filepath.Base(r.URL.Path), recordValue)
+		_, _ = fmt.Fprintf(w, `{"id": %q, "name": "Ada %s", "address": "3 %[2]s Lane", "phone": "old-%[2]s"}`, filepath.Base(r.URL.Path), recordValue)
 	}))
 	t.Cleanup(crm.Close)
 	workspace := emulator.Workspace{UserGroups: []emulator.UserGroup{{ID: supportGroup, Handle: "support", Members: []string{sam, slackID("kim")}}}}
@@ -272,7 +272,7 @@ func TestE2ESensitivePreviewIsShownOnlyOnceItsViewIsRecorded(t *testing.T) {
 	}
 	f.pressApprove("bo", f.team.channel(0), f.id)
 	dbtest.Eventually(t, "the refusal", func() bool {
-		return strings.Contains(f.lines.String(), "record the read of the preview") && len(f.w.slack.Ephemerals(slackID("bo"))) > 1
+		return strings.Contains(f.lines.String(), "record the view of ticket") && len(f.w.slack.Ephemerals(slackID("bo"))) > 1
 	})
 	require.NotContains(t, f.inSlack(), recordValue)
 }

@@ -75,3 +75,31 @@ func TestE2EFormsSecretStaysOutOfMessages(t *testing.T) {
 	f.following(sam, id, "^Succeeded")
 	require.NotContains(t, f.inSlack(), "hunter")
 }
+
+func TestE2EQuotedSecretStaysMaskedWhenItsTicketIsReplacedAndShredded(t *testing.T) {
+	t.Parallel()
+	f := newCardWorld(t, "", userRules)
+	channel := f.team.channel(0)
+	rotate := func(password string, more ...any) string {
+		more = append(more, "body", fields{"password": password}, "justification", "rotate to "+password, "on_behalf_of", "eve")
+		return f.call("POST", "/hooks", more...)["id"].(string)
+	}
+	first := rotate("hunter-old")
+	f.card(channel, "rotate to [masked]")
+	second := rotate("hunter-new", "supersedes", first)
+	f.card(channel, "justification: rotate to [masked] → rotate to [masked]")
+	f.post(keyOf("bo00"), "/v1/tickets/"+second+"/questions", fields{"question": "why hunter-new, and not hunter-old?"})
+	f.post(keyOf("bot-office"), "/v1/tickets/"+second+"/answers", fields{"answer": "hunter-new is longer"})
+	f.card(channel, "[masked] is longer")
+	f.post(keyOf("bot-office"), "/v1/tickets/"+second+"/cancel", fields{"reason": "hunter-new has leaked"})
+	f.card(channel, "[masked] has leaked")
+	f.slash(slackID("eve"), "mine")
+	require.NotContains(t, f.inSlack(), "hunter")
+
+	for _, id := range []string{first, second} {
+		f.post(keyOf(operator), "/v1/tickets/"+id+"/shred", fields{"reason": "it has leaked"})
+	}
+	f.awaitMessage(channel, "rotate to", 0)
+	f.slash(slackID("eve"), "mine")
+	require.NotContains(t, f.inSlack(), "hunter")
+}

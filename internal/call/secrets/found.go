@@ -1,0 +1,131 @@
+package secrets
+
+import (
+	"slices"
+	"strings"
+
+	"countersign/approvals"
+)
+
+// Found are the secrets of one ticket. Its methods mask them in texts that are not part of the ticket.
+type Found struct {
+	// Masks reports whether a value is masked that an approver must see. Sensitive means that the whole body is left out.
+	Masks, Sensitive bool
+
+	// values, cards and plain are those of the [finder].
+	values, cards []string
+	plain         map[string]bool
+	// unknown means that there may be more secrets than values.
+	unknown bool
+}
+
+func (f *finder) found() Found {
+	return Found{values: longestFirst(f.values), cards: f.cards, plain: f.plain, unknown: f.count > len(f.values)}
+}
+
+// longestFirst sorts secrets, because one can contain another.
+func longestFirst(values []string) []string {
+	slices.SortFunc(values, func(a, b string) int { return len(b) - len(a) })
+	return values
+}
+
+// With adds the secrets of another ticket.
+func (found Found) With(other Found) Found {
+	found.values, found.cards = longestFirst(slices.Concat(found.values, other.values)), slices.Concat(found.cards, other.cards)
+	found.unknown = found.unknown || other.unknown
+	return found
+}
+
+// minQuoted is the length below which a secret counts only as a whole text, and probe the length by which a longer one is found.
+const minQuoted, probe = 3, 12
+
+// quotes reports whether a text has a secret, or its beginning.
+func quotes(text, secret string) bool {
+	if isShortNumber(secret) {
+		return false
+	}
+	return text == secret || len(secret) >= minQuoted && strings.Contains(text, secret[:min(len(secret), probe)])
+}
+
+// Scrub masks the ticket's secrets wherever a text quotes them. If one was cut or changed, it masks the rest of the text.
+func (found Found) Scrub(text string) string {
+	if found.unknown && text != "" {
+		return Marker
+	}
+	text = apply(text, new(finder).inCommands(text))
+	text = withoutCards(text, found.cards)
+	for _, secret := range found.values {
+		text = withoutCutStart(text, secret)
+		if !quotes(text, secret) {
+			continue
+		}
+		text = strings.ReplaceAll(text, secret, maskOf(secret, found.cards))
+		if len(secret) > probe {
+			if before, _, cut := strings.Cut(text, secret[:probe]); cut {
+				text = before + Marker
+			}
+		}
+	}
+	return text
+}
+
+// withoutCutStart masks the start of a secret that ends in an ellipsis, as in a title that was shortened.
+func withoutCutStart(text, secret string) string {
+	if !strings.Contains(text, ellipsis) {
+		return text
+	}
+	for n := min(len(secret)-1, probe); n >= minQuoted; n-- {
+		text = strings.ReplaceAll(text, secret[:n]+ellipsis, Marker)
+	}
+	return text
+}
+
+const ellipsis = "…"
+
+// Field is [Found.Scrub] for a labelled value. A short number is masked if the label names a secret, or if no other field of
+// the call has that number.
+func (found Found) Field(label, value string) string {
+	if !isShortNumber(value) || !slices.Contains(found.values, value) {
+		return found.Scrub(value)
+	}
+	if isSecret(label, value) || !found.plain[value] {
+		return Marker
+	}
+	return value
+}
+
+// Question masks a question and its answer.
+func (found Found) Question(q approvals.Question) approvals.Question {
+	q.Text, q.Answer = found.Scrub(q.Text), found.Scrub(q.Answer)
+	return q
+}
+
+// summary masks a summary, which may be nil.
+func (found Found) summary(s *approvals.Summary) *approvals.Summary {
+	return changed(s, func(s *approvals.Summary) {
+		showsSecret := slices.ContainsFunc(s.Shows, func(path []string) bool { return isSecret(strings.Join(path, "."), "any") })
+		s.Title, s.Fields = found.Scrub(s.Title), slices.Clone(s.Fields)
+		for _, secret := range found.values {
+			if showsSecret && isShortNumber(secret) && !found.plain[secret] {
+				s.Title = strings.ReplaceAll(s.Title, secret, Marker)
+			}
+		}
+		for i, field := range s.Fields {
+			s.Fields[i].Value = found.Field(field.Label, field.Value)
+		}
+	})
+}
+
+// Pins masks the secrets among the pinned values of a standing approval. It leaves out the values of a sensitive body.
+func (found Found) Pins(pins []approvals.PinnedValue) []approvals.PinnedValue {
+	pins = slices.Clone(pins)
+	for i, pin := range pins {
+		part, _, _ := strings.Cut(pin.Field, ".")
+		if found.Sensitive && !slices.Contains([]string{"vars", "path", "query", "headers"}, part) {
+			pins[i].Value = ""
+		} else {
+			pins[i].Value = found.Changes([]approvals.FieldChange{{Name: pin.Field, New: pin.Value}})[0].New
+		}
+	}
+	return pins
+}
