@@ -3909,6 +3909,8 @@ CREATE INDEX announced_calls_by_message ON public.announced_calls USING btree (h
 
 CREATE INDEX announced_calls_by_series ON public.announced_calls USING btree (series, created_at) WHERE (series IS NOT NULL);
 
+CREATE INDEX announced_calls_recent ON public.announced_calls USING btree (created_at) WHERE (series IS NOT NULL);
+
 CREATE INDEX audit_events_at_idx ON ONLY public.audit_events USING btree (at);
 
 CREATE INDEX audit_events_tx ON ONLY public.audit_events USING brin (tx) WITH (pages_per_range='16', autosummarize='on');

@@ -16,6 +16,7 @@ import (
 	"countersign/db/internal/slackstate"
 	"countersign/db/internal/tickets"
 	"countersign/internal/absence"
+	"countersign/internal/announced"
 	"countersign/internal/call/repeat"
 	"countersign/internal/incident"
 	"countersign/internal/register"
@@ -145,7 +146,7 @@ func (s *wholeStore) Announce(ctx context.Context, calls []BatchCard) error {
 	return slackstate.Announce(ctx, s.slackStore, calls)
 }
 
-func (s *wholeStore) AnnouncedCalls(ctx context.Context, handle string) (others, unsuccessful int, err error) {
+func (s *wholeStore) AnnouncedCalls(ctx context.Context, handle string) (announced.Calls, error) {
 	return slackstate.AnnouncedCalls(ctx, s.slackStore, handle)
 }
 

@@ -4,7 +4,9 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+	"slices"
 
+	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/slack/render"
 )
@@ -20,15 +22,15 @@ func (p *Planner) announce(ctx context.Context, snapshots map[string]snapshot) e
 	bySeries := make(map[string][]db.BatchCard)
 	for _, s := range snapshots {
 		t := s.ticket
-		if t.Plan.Announce == "" || shreddedLast(t) {
+		if t.Plan.Announce == "" {
 			continue
 		}
 		series := fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q", t.Plan.Rule, t.Caller, t.Plan.Announce)))
-		bySeries[series] = append(bySeries[series], db.BatchCard{
-			Key:  series,
-			Card: db.NewCard{TicketID: t.ID, Kind: cardAnnouncement, Channel: string(cardAnnouncement), Digest: t.Digest},
-			Post: db.Post{Name: announcedPrefix + t.ID, TicketID: t.ID, Kind: db.PostOutcome, Destination: t.Plan.Announce, Priority: priorityProgress},
-		})
+		call := db.BatchCard{Key: series, Card: db.NewCard{TicketID: t.ID, Kind: cardAnnouncement, Channel: string(cardAnnouncement), Digest: t.Digest}}
+		if !shreddedLast(t) { // otherwise only its title is removed
+			call.Post = db.Post{Name: announcedPrefix + t.ID, TicketID: t.ID, Kind: db.PostOutcome, Destination: t.Plan.Announce, Priority: priorityProgress}
+		}
+		bySeries[series] = append(bySeries[series], call)
 	}
 	for _, calls := range bySeries {
 		if err := p.store.Announce(ctx, calls); err != nil {
@@ -41,15 +43,47 @@ func (p *Planner) announce(ctx context.Context, snapshots map[string]snapshot) e
 // announcement renders the message of an announcement. The card must have been read before this call, so that no later
 // call is missed. Its edits wait for each other, because a flood of calls must not delay the cards that need a decision.
 func (p *Planner) announcement(ctx context.Context, s snapshot, card db.Card) (Outgoing, error) {
-	others, unsuccessful, err := p.store.AnnouncedCalls(ctx, card.Handle)
+	calls, err := p.store.AnnouncedCalls(ctx, card.Handle)
 	if err != nil {
 		return Outgoing{}, err
 	}
-	message := render.Announcement(p.view(s, card), others, unsuccessful)
-	return Outgoing{Message: message, Version: card.Desired, Priority: priorityProgress, onlyCounts: true}, nil
+	channel := s.announcementChannel()
+	various, err := p.readSome(ctx, calls.Various)
+	if err != nil {
+		return Outgoing{}, err
+	}
+	message := render.Announcement(p.viewIn(channel, s, card), calls, p.titledIn(channel, various))
+	return Outgoing{Message: message, Version: card.Desired, Priority: priorityProgress, onlyCounts: true, mustAppear: calls.Recent}, nil
 }
 
-// announcementFallback posts an announcement that its channel has refused to the fallback channel.
+// maxAnnouncedBytes bounds the calls that an announcement reads for their titles.
+const maxAnnouncedBytes = 8 << 20
+
+// readSome reads the first of some tickets with their calls, in the order of ids.
+func (p *Planner) readSome(ctx context.Context, ids []string) ([]approvals.Ticket, error) {
+	if len(ids) == 0 {
+		return nil, nil
+	}
+	within, err := p.store.FirstWithin(ctx, ids, maxAnnouncedBytes)
+	if err != nil {
+		return nil, err
+	}
+	tickets, err := p.store.TicketsByID(ctx, within)
+	slices.SortFunc(tickets, func(a, b approvals.Ticket) int { return slices.Index(ids, a.ID) - slices.Index(ids, b.ID) })
+	return tickets, err
+}
+
+// announcementChannel returns where the announcement of the snapshot's ticket is posted.
+func (s snapshot) announcementChannel() string {
+	if at := slices.IndexFunc(s.posts, func(post db.Post) bool { return post.Name == fallbackName(s.ticket.ID) }); at >= 0 {
+		return s.posts[at].Destination
+	}
+	return s.ticket.Plan.Announce
+}
+
+func fallbackName(ticket string) string { return announcedPrefix + ticket + "/fallback" }
+
+// announcementFallback posts an announcement that its channel has refused to the fallback channel. The refusal is also an incident.
 func (p *Planner) announcementFallback(ctx context.Context, s snapshot, post db.Post, attrs []any) error {
 	p.log.WarnContext(ctx, "cannot announce a call in its rule's channel", attrs...)
 	to := s.slack.FallbackChannel
@@ -57,6 +91,6 @@ func (p *Planner) announcementFallback(ctx context.Context, s snapshot, post db.
 		return nil
 	}
 	return p.enqueue(ctx, s, []plannedPost{{
-		name: announcedPrefix + s.ticket.ID + "/fallback", kind: db.PostOutcome, handle: post.Handle, destination: to, priority: priorityProgress,
+		name: fallbackName(s.ticket.ID), kind: db.PostOutcome, handle: post.Handle, destination: to, priority: priorityProgress,
 	}})
 }

@@ -59,6 +59,8 @@ type Outgoing struct {
 	facts *render.CardFacts
 	// onlyCounts is true if the message differs from the one in Slack only by a count of calls.
 	onlyCounts bool
+	// mustAppear is true if a new message must replace one that Slack refuses to edit.
+	mustAppear bool
 }
 
 // SenderConfig configures a [Sender].

@@ -45,6 +45,9 @@ func (s *Sender) recordShared(ctx context.Context, out Outgoing, channel, ts str
 // needsRepost reports whether a message that Slack refuses to edit must be replaced. That is so if it was deleted while
 // open, or if it lacks tickets that joined its batch.
 func needsRepost(p db.Place, out Outgoing, code string) bool {
+	if out.mustAppear {
+		return !p.Copy
+	}
 	open := out.Keep || (out.batch != nil && out.batch.open)
 	return !p.Copy && ((code == "message_not_found" && open) || len(out.batch.unrecorded(p.TS)) > 0)
 }

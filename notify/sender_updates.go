@@ -127,17 +127,19 @@ func (s *Sender) reopenChannel(ctx context.Context, channel string) {
 // repostPrefix begins the name of a post that replaces a deleted message.
 const repostPrefix = "again/"
 
-// repost queues a new message for an open card that was deleted in Slack.
+// repost queues a new message for an open card that was deleted in Slack, or for an announcement that cannot be edited.
 func (s *Sender) repost(ctx context.Context, p db.Place) error {
 	s.log.WarnContext(ctx, "a card was deleted in slack and is posted again", slog.String("ticket_id", p.Card.TicketID),
 		slog.String("channel", p.Channel), slog.String("ts", p.TS))
 	defer s.Wake()
-	return s.persist(ctx, func() error {
-		return s.store.RepostCard(ctx, p, db.Post{
-			Name: repostPrefix + p.Card.Handle + "/" + p.TS, TicketID: p.Card.TicketID, Kind: db.PostCard,
-			Handle: p.Card.Handle, Destination: p.Channel, Priority: priorityNew,
-		})
-	})
+	post := db.Post{
+		Name: repostPrefix + p.Card.Handle + "/" + p.TS, TicketID: p.Card.TicketID, Kind: db.PostCard,
+		Handle: p.Card.Handle, Destination: p.Channel, Priority: priorityNew,
+	}
+	if p.Card.Kind == cardAnnouncement {
+		post.Name, post.Kind, post.Priority = announcedPrefix+post.Name, db.PostOutcome, priorityProgress
+	}
+	return s.persist(ctx, func() error { return s.store.RepostCard(ctx, p, post) })
 }
 
 // noticePrefix begins the name of the reply below a card that cannot be edited.

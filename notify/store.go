@@ -8,6 +8,7 @@ import (
 	"countersign/db"
 	"countersign/internal/absence"
 	"countersign/internal/actions"
+	"countersign/internal/announced"
 	"countersign/internal/incident"
 	"countersign/policy"
 )
@@ -18,7 +19,7 @@ type plannerStore interface {
 	actions.CallStore
 	AbsenceEvent(ctx context.Context, account string, seq int64) (absence.Event, error)
 	Announce(ctx context.Context, calls []db.BatchCard) error
-	AnnouncedCalls(ctx context.Context, handle string) (others, unsuccessful int, err error)
+	AnnouncedCalls(ctx context.Context, handle string) (announced.Calls, error)
 	BatchCards(ctx context.Context, batch string) ([]db.Card, error)
 	OlderWrites(ctx context.Context, tickets ...approvals.Ticket) ([]string, error)
 	OpenRepeats(ctx context.Context, config *policy.Config, tickets ...approvals.Ticket) (map[string][]string, error)

@@ -50,6 +50,10 @@ groups:
         expr: max(countersign_incidents{kind="calls_postponed"}) > 0
         labels: {severity: ticket}
         annotations: {summary: "Approved calls wait, because the configuration lacks their caller or requester", runbook: "docs/runbook.md#an-edit-postpones-calls"}
+      - alert: CountersignAnnouncementRefused
+        expr: max(countersign_incidents{kind="announcement_refused"}) > 0
+        labels: {severity: ticket}
+        annotations: {summary: "Slack refuses a rule's announcements", runbook: "docs/runbook.md#an-announcement-is-refused"}
       - alert: CountersignConfigDiffers
         expr: max(countersign_incidents{kind="config_differs"}) > 0
         labels: {severity: ticket}

@@ -1,6 +1,6 @@
 // Package incident names the faults that need an operator, and puts them into words. Doctor, the console, the metrics, the
-// log and Slack all use it. The words name an upstream, a rule, a person, a caller, an endpoint or a ticket, and hold
-// nothing else of the configuration or of a call.
+// log and Slack all use it. The words name an upstream, a rule, a person, a caller, an endpoint, a channel or a ticket, and
+// hold nothing else of the configuration or of a call.
 package incident
 
 import "time"
@@ -23,13 +23,15 @@ const (
 	CallsPostponed     Kind = "calls_postponed"
 	RuleUnsatisfiable  Kind = "rule_unsatisfiable"
 	LogStopped         Kind = "log_stopped"
+	// NotAnnounced has a channel as its subject, and Slack's reason as its detail.
+	NotAnnounced Kind = "announcement_refused"
 )
 
 // Kinds lists every kind.
 func Kinds() []Kind {
 	return []Kind{
 		ConfigRejected, SlackToken, CredentialRejected, UpstreamFailing, ReceiverFailing, CallbacksGivenUp, CallsInDoubt,
-		CallsStopped, CallsHalted, RuleUnsatisfiable, LogStopped, ConfigDiffers, CallsPostponed,
+		CallsStopped, CallsHalted, RuleUnsatisfiable, LogStopped, ConfigDiffers, CallsPostponed, NotAnnounced,
 	}
 }
 
@@ -113,7 +115,7 @@ func (i Incident) Unrecovered() bool { return i.OfUpstream() && i.RecoveredAt.Is
 
 // Ongoing reports whether something still fails. Otherwise the incident is intended, or is what a fault has left behind.
 func (i Incident) Ongoing() bool {
-	return i.Kind != CallbacksGivenUp && i.Kind != CallsInDoubt && i.Kind != CallsHalted
+	return i.Kind != CallbacksGivenUp && i.Kind != CallsInDoubt && i.Kind != CallsHalted && i.Kind != NotAnnounced
 }
 
 // SilencesSlack reports whether no message can be posted while the incident lasts.

@@ -37,6 +37,10 @@ func (i Incident) Words() Words {
 			" waiting, as when it lacks their caller or requester. They end unsent at their deadline",
 			"undo the edit on every machine, or cancel those tickets",
 			"no call waits for the configuration any longer; each has gone on, or has ended")
+	case NotAnnounced:
+		return words("an-announcement-is-refused", "Slack refused an announcement in "+i.Subject+" ("+i.Detail+"), so that channel has missed calls",
+			"invite the app to that channel, or correct the rule's announce; the incident ends with the next announcement there, or after a day",
+			"an announcement has reached "+i.Subject+" again, or the last refusal is more than a day old")
 	case SlackToken:
 		do := "install the app again with all its scopes, and set the new token; until then, decide in the console or from a shell"
 		if i.Subject == AppToken {

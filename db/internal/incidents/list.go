@@ -61,8 +61,16 @@ const (
 			AND (SELECT shredded_at IS NULL FROM tickets WHERE id = a.ticket_id) OFFSET 0) d
 		GROUP BY 2`
 
+	// A message that replaces another names its channel by the ID, which the rule need not do.
+	notAnnounced = `(WITH posts AS (
+			SELECT o.* FROM announced_calls a, LATERAL (SELECT destination, channel, state, reason, done_at FROM slack_outbox WHERE handle = a.handle OFFSET 0) o
+			WHERE a.series IS NOT NULL AND a.created_at > statement_timestamp() - interval '1 day')
+		SELECT '` + string(incident.NotAnnounced) + `', destination, min(done_at), count(*), max(reason) FROM posts refused
+		WHERE state = 'dead' AND NOT EXISTS (SELECT FROM posts WHERE state = 'sent' AND done_at > refused.done_at AND refused.destination IN (destination, channel))
+		GROUP BY destination)`
+
 	listSQL = ofProcesses + ` UNION ALL ` + restoreStop + ` UNION ALL ` + halted + ` UNION ALL ` + receiverFailing +
-		` UNION ALL ` + callbacksGivenUp + ` UNION ALL ` + logStopped + ` UNION ALL ` + postponed + ` ORDER BY 3`
+		` UNION ALL ` + callbacksGivenUp + ` UNION ALL ` + logStopped + ` UNION ALL ` + postponed + ` UNION ALL ` + notAnnounced + ` ORDER BY 3`
 )
 
 // Incidents lists what needs an operator now, oldest first. It reads only the database, so every process gets the same list.

@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"countersign/db/internal/pg"
+	"countersign/internal/announced"
 )
 
 // An announcement is a card that names one call of a rule and a caller, and counts those that follow it. Like the first card
@@ -18,12 +19,14 @@ import (
 const announceWindow = 10 * time.Minute
 
 // openAnnouncement returns the newest announcement of a series if it still counts calls. One that waits for Slack does, so an
-// outage ends with one message and not with a flood.
+// outage ends with one message and not with a flood. One that Slack has refused, or that cannot be edited, does not.
 const openAnnouncement = `SELECT a.handle FROM (SELECT handle FROM announced_calls WHERE series = $1 ORDER BY created_at DESC LIMIT 1) a
-	WHERE EXISTS (SELECT FROM slack_outbox o WHERE o.handle = a.handle AND (o.done_at IS NULL OR o.done_at > clock_timestamp() - $2::interval))`
+	JOIN cards c ON c.handle = a.handle AND c.frozen = ''
+	WHERE EXISTS (SELECT FROM slack_outbox o WHERE o.handle = a.handle
+		AND (o.done_at IS NULL OR o.state = 'sent' AND o.ts = c.ts AND o.done_at > clock_timestamp() - $2::interval))`
 
 // Announce adds calls of one series, which is their Key, to its open announcement. Without one, the first call starts a new
-// announcement with its Card and Post. A call that was announced before only refreshes its message.
+// announcement with its Card and Post. A call that was announced before, or has no Post, only refreshes its message.
 func Announce(ctx context.Context, s *Store, calls []BatchCard) error {
 	err := pg.Retry(ctx, func() error {
 		return pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error { return announce(ctx, tx, calls) })
@@ -40,14 +43,17 @@ func announce(ctx context.Context, tx pgx.Tx, calls []BatchCard) error {
 		return err
 	}
 	byTicket := make(map[string]BatchCard, len(calls))
-	ids := make([]string, 0, len(calls))
+	var ids, posted []string
 	for _, c := range calls {
 		byTicket[c.Card.TicketID] = c
 		ids = append(ids, c.Card.TicketID)
+		if c.Post.Name != "" {
+			posted = append(posted, c.Card.TicketID)
+		}
 	}
 	var fresh []string
 	err := tx.QueryRow(ctx, `SELECT ARRAY(SELECT id FROM unnest($1::text[]) id
-		WHERE NOT EXISTS (SELECT FROM announced_calls a WHERE a.ticket_id = id OFFSET 0) ORDER BY id COLLATE "C")`, ids).Scan(&fresh)
+		WHERE NOT EXISTS (SELECT FROM announced_calls a WHERE a.ticket_id = id OFFSET 0) ORDER BY id COLLATE "C")`, posted).Scan(&fresh)
 	if err != nil {
 		return err
 	}
@@ -80,11 +86,25 @@ func queueAnnouncement(b *pgx.Batch, handle string, first BatchCard) error {
 	return QueuePostsIn(b, []Post{post})
 }
 
-// AnnouncedCalls counts the calls of an announcement after its first, and those of them that were allowed but have ended
-// without success.
-func AnnouncedCalls(ctx context.Context, s *Store, handle string) (others, unsuccessful int, err error) {
-	err = s.pool.QueryRow(ctx, `SELECT count(*), count(*) FILTER (WHERE
-			(SELECT state FROM tickets WHERE id = a.ticket_id) IN ('failed', 'outcome_unknown', 'expired', 'cancelled'))
-		FROM announced_calls a WHERE handle = $1 AND series IS NULL`, handle).Scan(&others, &unsuccessful)
-	return others, unsuccessful, pg.Classify(err)
+// maxVarious is how many calls of an announcement are candidates for its titles.
+const maxVarious = 30
+
+// announcedCallsSQL orders the candidates so that many calls of one kind hide no other. Each method gets a place before any
+// gets a second, and within a method each path does. Writes come before reads.
+const announcedCallsSQL = `WITH later AS (
+		SELECT a.ticket_id AS id, c.method, row_number() OVER (PARTITION BY c.method, c.upstream, c.path ORDER BY a.ticket_id) AS of_path,
+			(SELECT took_effect FROM audit.effects WHERE ticket = a.ticket_id AND t.state <> 'denied') AS effect
+		FROM announced_calls a,
+			LATERAL (SELECT state FROM tickets WHERE id = a.ticket_id OFFSET 0) t,
+			LATERAL (SELECT method, upstream, path FROM calls WHERE ticket_id = a.ticket_id OFFSET 0) c
+		WHERE a.handle = $1 AND a.series IS NULL)
+	SELECT count(*), count(*) FILTER (WHERE effect = 'no'), count(*) FILTER (WHERE effect = 'unknown'),
+		ARRAY(SELECT id FROM later ORDER BY row_number() OVER (PARTITION BY method ORDER BY of_path, id), method IN ('GET', 'HEAD', 'OPTIONS'), id LIMIT $2),
+		EXISTS (SELECT FROM announced_calls WHERE handle = $1 AND created_at > clock_timestamp() - interval '1 hour')
+	FROM later`
+
+// AnnouncedCalls reads what an announcement says of the calls after its first.
+func AnnouncedCalls(ctx context.Context, s *Store, handle string) (a announced.Calls, err error) {
+	err = s.pool.QueryRow(ctx, announcedCallsSQL, handle, maxVarious).Scan(&a.Others, &a.NoEffect, &a.InDoubt, &a.Various, &a.Recent)
+	return a, pg.Classify(err)
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"countersign/slack/emulator"
 )
 
 const announcingRules = `  - {name: forbidden, match: {path: "/admin/{id}"}, action: deny, announce: C0STAGE200}
@@ -53,4 +55,72 @@ func TestE2ERulesAnnounceTheirCalls(t *testing.T) {
 
 	f.call("POST", "/lost")
 	f.card(f.team.channel(0), "rule lost")
+}
+
+func TestE2EAnnouncementListsTitlesAndCountsByEffect(t *testing.T) {
+	t.Parallel()
+	f := newFormWorld(t, "rules:\n", "rules:\n"+announcingRules)
+	channel := f.team.channel(1)
+	for i := range 40 {
+		f.call("GET", fmt.Sprint("/admin/", i), "body", nil)
+	}
+	f.call("DELETE", "/admin/prod", "body", nil)
+	text := f.card(channel, "40 more calls").Text
+	require.Contains(t, text, "• DELETE · billing /admin/prod")
+	require.Equal(t, 5, strings.Count(text, "billing /admin/"), text)
+	require.NotContains(t, text, "Of those", "a denial is no failure")
+
+	f.call("POST", "/people/ada")
+	doubted := f.call("POST", "/people/bo", "body", fields{"charge": "ch_doubt"})["id"].(string)
+	require.NotContains(t, f.card(channel, "Of those, 1 is in doubt.").Text, "/people")
+	f.post(keyOf(operator), "/v1/tickets/"+doubted+"/resolve", fields{"outcome": "succeeded", "reason": "it is there"})
+	f.awaitMessage(channel, "Of those", 0)
+}
+
+func TestE2ERefusedOrDeletedAnnouncementSwallowsNoLaterCall(t *testing.T) {
+	t.Parallel()
+	f := newFormWorld(t, "rules:\n", "rules:\n"+announcingRules, "app_id: A0EMULATOR,", "app_id: A0EMULATOR, alert_channel: C0STAGE100,")
+	channel := f.team.channel(1)
+	var members []string
+	f.w.slack.UpdateChannel(channel, func(c *emulator.Channel) { members, c.Members, c.Private = c.Members, []string{sam}, true })
+	f.call("POST", "/admin/1")
+	f.card("C0STAGE100", "Slack refused an announcement in "+channel)
+
+	f.w.slack.UpdateChannel(channel, func(c *emulator.Channel) { c.Members = members })
+	f.call("POST", "/admin/2")
+	require.True(t, f.w.slack.Delete(channel, f.card(channel, "/admin/2").TS))
+	report, _ := f.cli("doctor", "--config", f.w.path, "--only", "incidents", "--json")
+	require.NotContains(t, report, "announcement_refused")
+
+	f.call("POST", "/admin/3")
+	f.card(channel, "/admin/3")
+	f.call("POST", "/admin/4")
+	f.card(channel, "/admin/4")
+	require.Len(t, f.said(channel), 1)
+}
+
+func TestE2EPrivateTitleStaysInItsChannel(t *testing.T) {
+	t.Parallel()
+	const rules = `  - {name: bonus, match: {path: /bonus}, action: allow, budget: {calls: 2, per: 1h}, announce: C0STAGE100}
+  - {name: tip, match: {path: /tip}, action: allow, budget: {calls: 2, per: 1h}, announce: C0STAGE200}
+  - name: payroll
+    match: {methods: [POST]}
+    summary: {title: "Pay {{ body.name }}"}
+    break_glass: {from: [bo00], announce: C0STAGE100}
+    stages: [{name: hr, need: [{from: [bo00], approvals: 1}], notify: {channel: C0STAGE200}}]
+`
+	f := newFormWorld(t, "rules:\n", "rules:\n"+rules, "app_id: A0EMULATOR,", "app_id: A0EMULATOR, alert_channel: C0STAGE100,")
+	public, private := f.team.channel(0), f.team.channel(1)
+	f.call("POST", "/tip", "body", fields{"name": "Ada"})
+	f.card(private, "Succeeded: Pay Ada")
+
+	doubted := f.call("POST", "/bonus", "body", fields{"name": "Ada", "charge": "ch_dropped"})["id"].(string)
+	f.call("POST", "/bonus", "body", fields{"name": "Adam"})
+	f.awaitMessage(public, "a call under the rule bonus.*1 more call", 1)
+	require.Contains(t, f.card(public, "may or may not have taken effect").Text, doubted)
+
+	asked := f.call("POST", "/salary", "body", fields{"name": "Ada"})
+	f.post(keyOf("bo00"), "/v1/tickets/"+asked["id"].(string)+"/decisions", fields{"verdict": "break_glass", "digest": asked["digest"], "stage": 1, "comment": "payday"})
+	f.card(public, "Glass broken: a call under the rule payroll")
+	require.NotRegexp(t, "Ada|salary", strings.Join(f.said(public), "\n"))
 }

@@ -1,0 +1,3 @@
+BEGIN;
+DROP INDEX IF EXISTS announced_calls_recent;
+COMMIT;
