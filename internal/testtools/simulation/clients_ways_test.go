@@ -127,6 +127,7 @@ func (p *program) payByForm(ctx context.Context) {
 	page, _ := p.send(ctx, browser, http.MethodGet, path, http.Header{}, "")
 	values := url.Values{
 		"field.invoice": {p.invoice}, "field.supplier": {p.team.supplier()}, "field.amount": {strconv.Itoa(p.amount)}, "field._why": {p.justification()},
+		"field.note": {p.body().Note},
 	}
 	for _, input := range hiddenInput.FindAllStringSubmatch(page.body, -1) {
 		values.Set(input[1], input[2])

@@ -273,10 +273,13 @@ func (x *team) form() object {
 			{"name": "invoice", "label": "Invoice", "type": "text"},
 			{"name": "supplier", "label": "Supplier", "type": "text"},
 			{"name": "amount", "label": "Amount", "type": "integer"},
+			{"name": "note", "label": "Note", "type": "text", "optional": true},
 		},
 		"call": object{
 			"upstream": x.name, "method": "POST", "path": payouts,
-			"body": object{"invoice": "{{ fields.invoice }}", "amount": "{{ fields.amount }}", "supplier": "{{ fields.supplier }}"},
+			"body": object{
+				"invoice": "{{ fields.invoice }}", "amount": "{{ fields.amount }}", "supplier": "{{ fields.supplier }}", "note": "{{ fields.note }}",
+			},
 		},
 	}
 }

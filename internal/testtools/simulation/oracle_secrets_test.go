@@ -27,10 +27,11 @@ type place string
 const (
 	atUpstream      place = "the upstream"
 	atClients       place = "the responses to clients"
-	inMessages      place = "cards and direct messages"
+	inMessages      place = "cards, direct messages and Home tabs"
 	inOtherChannels place = "the channels for alerts and announcements"
-	inDialogs       place = "dialogs and Home tabs"
+	inDialogs       place = "dialogs"
 	inAPI           place = "the API and the console, for people"
+	inLists         place = "the lists of tickets"
 	inCallbacks     place = "callbacks"
 	inEvents        place = "events, audit views and bundles"
 	inSpreadsheet   place = "the spreadsheet"
@@ -43,23 +44,16 @@ var allowedPlaces = map[string][]place{
 	callerKeys:      nil,
 	pin:             {atUpstream},
 	password:        {atUpstream, inDialogs, inAPI},
-	quotedPassword:  {atUpstream, inDialogs, inAPI, inEvents, inSpreadsheet},
+	quotedPassword:  {atUpstream, inDialogs, inAPI, inLists, inEvents, inSpreadsheet},
 	sensitiveBody:   {atUpstream, inDialogs, inAPI},
 	sensitiveResult: {atClients, inAPI},
-	privateTitle:    {atUpstream, atClients, inMessages, inDialogs, inAPI, inSpreadsheet},
+	privateTitle:    {atUpstream, atClients, inMessages, inDialogs, inAPI, inLists, inSpreadsheet},
 }
 
 // leak is a secret in a place.
 type leak struct {
 	secret string
 	place  place
-}
-
-// knownLeaks are reported, but fail no run. Remove each with its fix.
-var knownLeaks = map[leak]string{
-	{sensitiveBody, inMessages}:     "sensitive does not cover a call's body",
-	{quotedPassword, inMessages}:    "a card learns its secrets from the body, which shredding removes",
-	{privateTitle, inOtherChannels}: "an incident or an announcement can show the title of a call that is asked about in a private channel",
 }
 
 // search looks for the secrets in everything that the gate sends. It is safe for concurrent use.
@@ -92,11 +86,7 @@ func (o *oracle) checkSecrets() {
 	o.secrets.mu.Lock()
 	defer o.secrets.mu.Unlock()
 	for l, excerpt := range o.secrets.found {
-		switch {
-		case slices.Contains(allowedPlaces[l.secret], l.place):
-		case knownLeaks[l] != "":
-			o.counts["a known leak: "+knownLeaks[l]]++
-		default:
+		if !slices.Contains(allowedPlaces[l.secret], l.place) {
 			o.t.Errorf("seed %d: %s is in %s: %s", o.seed, l.secret, l.place, excerpt)
 		}
 	}

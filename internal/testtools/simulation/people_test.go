@@ -46,6 +46,7 @@ func (s *simulation) find(ctx context.Context, filter client.Filter) (out []tick
 		if err != nil {
 			break
 		}
+		s.secrets.read(inLists, t.ID, string(t.Raw))
 		out = append(out, t)
 	}
 	return out
@@ -159,12 +160,27 @@ func (s *simulation) looksPaid(i *intent, t ticket) bool {
 	return false
 }
 
-// click approves the newest card that names an invoice, if it has that button.
+// click approves the newest card that names an invoice, if it has that button. If the button opens the full view, the person
+// approves there.
 func (s *simulation) click(ctx context.Context, i *intent, person string) error {
 	for _, m := range slices.Backward(s.slack.Messages(i.team.channel())) {
 		if _, offered := m.Button("cs.approve"); offered && strings.Contains(m.Text, i.invoice) {
 			s.count("a click in Slack")
-			_, err := s.slack.Click(ctx, slackID(person), m.Channel, m.TS, "cs.approve", true)
+			if _, err := s.slack.Click(ctx, slackID(person), m.Channel, m.TS, "cs.approve", true); err != nil {
+				return err
+			}
+			return s.approveInFullView(ctx, i, person)
+		}
+	}
+	return nil
+}
+
+func (s *simulation) approveInFullView(ctx context.Context, i *intent, person string) error {
+	sleep.For(ctx, time.Second) // for the dialog
+	for _, view := range slices.Backward(s.slack.OpenViews(slackID(person))) {
+		if strings.Contains(view.Text, `"`+i.invoice+`"`) {
+			s.count("an approval in the full view")
+			_, err := s.slack.SubmitView(ctx, slackID(person), view.ID, nil)
 			return err
 		}
 	}

@@ -61,7 +61,7 @@ func newWorkspace(s *simulation) *workspace {
 
 func placeInSlack(method, body string) place {
 	switch {
-	case !strings.HasSuffix(method, "chat.postMessage") && !strings.HasSuffix(method, "chat.update"):
+	case strings.Contains(method, "views.") && !strings.HasSuffix(method, "views.publish"):
 		return inDialogs
 	case strings.Contains(body, alertChannel), strings.Contains(body, announceChannel):
 		return inOtherChannels
