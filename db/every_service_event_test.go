@@ -36,7 +36,7 @@ func plainEvents(ticket string) map[string][]string {
 		"key/ci":           {"key.astray"},
 		"person/Zoë":       {"login.link_issued", "request.forged", "session.ended", "session.opened", "slack.link_refused"},
 		"process":          {"process.started", "process.stopped"},
-		"ticket/" + ticket: {"preview.read", "request.duplicate_refused", "request.joined", "result.read"},
+		"ticket/" + ticket: {"body.read", "preview.read", "request.duplicate_refused", "request.joined", "result.read"},
 	}
 }
 
