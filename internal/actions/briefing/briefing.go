@@ -55,6 +55,8 @@ func Masked(b Briefing, found secrets.Found) Briefing {
 		switch {
 		case item.comparison != nil:
 			b[i] = item.comparison.item(item.comparison.forMessage(found))
+		case item.Kind == Answer:
+			b[i].Quote = found.ForRequester().Scrub(item.Quote)
 		case item.Kind != AddedRules: // it quotes the configuration
 			b[i].Quote = found.Scrub(item.Quote)
 		}

@@ -81,7 +81,7 @@ func (c *comparison) forMessage(found secrets.Found) []approvals.FieldChange {
 	if len(shown.differences) < len(c.differences) {
 		changed = slices.Insert(changed, 0, approvals.FieldChange{Name: "body", Old: sensitiveValue, New: "(changed)"})
 	}
-	return found.With(foundInOld).Changes(changed)
+	return found.With(foundInOld).ForRequester().Changes(changed)
 }
 
 // item lists some of the comparison's changes.

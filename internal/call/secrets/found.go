@@ -15,6 +15,8 @@ type Found struct {
 	// values, cards and plain are those of the [finder].
 	values, cards []string
 	plain         map[string]bool
+	// redacted are the secrets that the rule hides from everyone.
+	redacted []string
 	// unknown means that there may be more secrets than values.
 	unknown bool
 }
@@ -32,7 +34,14 @@ func longestFirst(values []string) []string {
 // With adds the secrets of another ticket.
 func (found Found) With(other Found) Found {
 	found.values, found.cards = longestFirst(slices.Concat(found.values, other.values)), slices.Concat(found.cards, other.cards)
-	found.unknown = found.unknown || other.unknown
+	found.redacted, found.unknown = slices.Concat(found.redacted, other.redacted), found.unknown || other.unknown
+	return found
+}
+
+// ForRequester returns the secrets to mask in what the requester wrote, which include the redacted ones. In an approver's text,
+// such a mask would confirm a guess.
+func (found Found) ForRequester() Found {
+	found.values = longestFirst(slices.Concat(found.values, found.redacted))
 	return found
 }
 
@@ -96,7 +105,7 @@ func (found Found) Field(label, value string) string {
 
 // Question masks a question and its answer.
 func (found Found) Question(q approvals.Question) approvals.Question {
-	q.Text, q.Answer = found.Scrub(q.Text), found.Scrub(q.Answer)
+	q.Text, q.Answer = found.Scrub(q.Text), found.ForRequester().Scrub(q.Answer)
 	return q
 }
 

@@ -189,3 +189,14 @@ func TestMasksTheSecretsOfAReplacedTicket(t *testing.T) {
 	require.Equal(t, secrets.Marker, masked.Justification)
 	require.Equal(t, "Rotate", masked.Summary.Title)
 }
+
+func TestMasksARedactedSecretOnlyInTheRequestersTexts(t *testing.T) {
+	t.Parallel()
+	ticket := ticketWith(jsonType, `{"password": "hunter22"}`, "body.password")
+	ticket.Justification = "rotate to hunter22"
+	masked, found := secrets.Mask(ticket)
+	require.Equal(t, "rotate to [masked]", masked.Justification)
+	require.False(t, found.Masks)
+	guess := found.Question(approvals.Question{Text: "is it hunter22?", Answer: "it is hunter22"})
+	require.Equal(t, approvals.Question{Text: "is it hunter22?", Answer: "it is [masked]"}, guess, "a mask must not confirm an approver's guess")
+}

@@ -19,7 +19,7 @@ import (
 func Mask(t approvals.Ticket, replaced ...approvals.Ticket) (approvals.Ticket, Found) {
 	f := &finder{}
 	f.learnForm(t.Call.FormValues)
-	sensitive := display.HasSensitiveBody(t)
+	sensitive, redacted := display.HasSensitiveBody(t), redactedSecrets(t)
 	t.Call = f.call(t)
 	masks := f.count > 0
 	if p := t.ShownPreview(); p == t.Preview && p != nil {
@@ -28,6 +28,7 @@ func Mask(t approvals.Ticket, replaced ...approvals.Ticket) (approvals.Ticket, F
 		t.Preview = &masked
 	}
 	found := f.found()
+	found.redacted = redacted
 	if sensitive {
 		t, found.Sensitive = withoutBody(t), true
 	}
@@ -43,6 +44,17 @@ func Mask(t approvals.Ticket, replaced ...approvals.Ticket) (approvals.Ticket, F
 		found = found.With(inOld)
 	}
 	return found.texts(t), found
+}
+
+// redactedSecrets returns the secrets of a call without its redactions, or nil if it has no redactions.
+func redactedSecrets(t approvals.Ticket) []string {
+	if len(t.Plan.Redact) == 0 {
+		return nil
+	}
+	f := &finder{}
+	t.Plan.Redact, t.Call.RecordedQuery = nil, ""
+	f.call(t)
+	return f.values
 }
 
 // learnForm remembers the secrets among a form's values, which its call can have under any name.
@@ -76,7 +88,7 @@ func (found Found) summaries(t approvals.Ticket) approvals.Ticket {
 
 // texts masks the other texts of a ticket that can quote a secret.
 func (found Found) texts(t approvals.Ticket) approvals.Ticket {
-	t.Justification = found.Scrub(t.Justification)
+	t.Justification = found.ForRequester().Scrub(t.Justification)
 	t.Question = changed(t.Question, func(q *approvals.Question) { *q = found.Question(*q) })
 	t.Ending = changed(t.Ending, func(e *approvals.Ending) { e.Reason = found.Scrub(e.Reason) })
 	t.Finding = changed(t.Finding, func(f *approvals.Finding) { f.Reason = found.Scrub(f.Reason) })

@@ -70,7 +70,7 @@ func (s *search) read(in place, source, text string) {
 	for secret := range allowedPlaces {
 		if at := strings.Index(text, secret); at >= 0 {
 			s.mu.Lock()
-			s.found[leak{secret, in}] = source + ": " + text[max(at-150, 0):min(at+60, len(text))]
+			s.found[leak{secret, in}] = source + ": " + text[max(at-1000, 0):min(at+500, len(text))]
 			s.mu.Unlock()
 		}
 	}
