@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 	"time"
@@ -116,6 +117,28 @@ func (p *Planner) compareCards(s snapshot) (stale bool, notes []plannedPost) {
 		notes = append(notes, s.planNewcomerNotes(card, newcomers, p.c.Now())...)
 	}
 	return stale, notes
+}
+
+// tellReturners queues the note for approvers whose absence has ended, before any redraw of a card. That would name them
+// without notifying them, and a reassessment would then find no one new.
+func (p *Planner) tellReturners(ctx context.Context, s snapshot, card db.Card) error {
+	now := p.c.Now()
+	returned := func(a approvals.Absence) bool { return a.Until.After(postedAt(card)) && !a.Until.After(now) }
+	anyReturned := slices.ContainsFunc(slices.Concat(slices.Collect(maps.Values(s.dir.Away)), slices.Collect(maps.Values(s.dir.Entered))), returned)
+	if !anyReturned || card.Facts == "" || !s.decidable(card) {
+		return nil
+	}
+	_, newcomers := compareCard(p.view(s, card), card)
+	newcomers = slices.DeleteFunc(newcomers, func(id string) bool {
+		person, _ := s.dir.BySlack(id)
+		noted := slices.ContainsFunc(s.posts, func(post db.Post) bool { return post.Handle == card.Handle && slices.Contains(newcomersOf(post), id) })
+		hasReturned := returned(s.dir.Away[person.Name]) || returned(s.dir.Entered[person.Name])
+		return noted || !hasReturned
+	})
+	if notes := s.planNewcomerNotes(card, newcomers, now); len(notes) > 0 {
+		return p.enqueue(ctx, s, notes)
+	}
+	return nil
 }
 
 // planNewcomerNotes plans the notes to new approvers below a card. Processes that notice the same change plan the same

@@ -94,6 +94,13 @@ func TestE2ECardFollowsItsApproversWithoutAnEvent(t *testing.T) {
 	for name, end := range map[string]func(*changingStation){
 		"a reload ends the absence": func(s *changingStation) { s.reload(everyone, "[ana, bo]") },
 		"the absence runs out":      func(s *changingStation) { s.ahead.Store(int64(40 * time.Minute)) },
+		"the card is redrawn first": func(s *changingStation) {
+			s.ahead.Store(int64(40 * time.Minute))
+			open, _, err := s.store.Open(s.tb.Context(), "", 50)
+			require.NoError(s.tb, err)
+			require.NoError(s.tb, s.store.RefreshCards(s.tb.Context(), []string{open[0].ID, open[1].ID}))
+			settle.Wait(s.tb, s.url)
+		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -113,6 +113,11 @@ func (p *Planner) currentCard(ctx context.Context, s snapshot, card db.Card) (Ou
 	case card.Kind == cardAnnouncement:
 		return p.announcement(ctx, s, card)
 	}
+	if stored, found := s.card(card.Handle); found {
+		if err := p.tellReturners(ctx, s, stored); err != nil {
+			return Outgoing{}, err
+		}
+	}
 	return p.stageCard(ctx, s, card)
 }
 
