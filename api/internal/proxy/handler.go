@@ -89,7 +89,8 @@ func (h *Handler) Serve(c echo.Context) error {
 // accept responds with the ticket. A call that is tied to the request goes on only if that response has left.
 func (h *Handler) accept(c echo.Context, request *gate.Request, wait exchange.Wait) error {
 	ctx := c.Request().Context()
-	clientWaits := ctx.Err() == nil
+	var clientWaits bool
+	c.Response().Before(func() { clientWaits = ctx.Err() == nil }) // rendering takes time, and a client may hang up once it has read
 	if err := h.Accepted(c, request.Ticket, wait); err != nil {
 		return err
 	}
