@@ -16,10 +16,12 @@ import (
 // requestEnded is the reason for which a call with a broken tie is withdrawn.
 const requestEnded = "its request ended before the call was sent, and a retry could not have found this ticket"
 
-// readTie reads whether the call is tied to a request.
+// readTie reads whether the call is tied to a request. A call under on_repeat has no tie, but it counts as broken once a
+// retry has overtaken it.
 func (x *execution) readTie(ctx context.Context, t approvals.Ticket) (err error) {
 	x.tie = repeat.Untied
-	if repeat.MayBeTied(t) {
+	mayBeOvertaken := t.AwaitsRequest() && repeat.LacksCard(t) && x.e.store.Now().Sub(t.CreatedAt) >= repeat.QueuedAfter
+	if repeat.MayBeTied(t) || mayBeOvertaken {
 		x.tie, err = x.e.store.TieOf(ctx, t.ID)
 	}
 	x.tieUnread = err != nil
@@ -39,7 +41,7 @@ func (x *execution) isTied(t approvals.Ticket) bool {
 func (x *execution) checkRequest(t approvals.Ticket, now time.Time) error {
 	// Without the gate, a call is made even if its client leaves at once. So the first try of an untied call goes on.
 	firstTry := x.stage != begun && !t.AwaitsRetry()
-	goesOnAlone := firstTry && x.client.direct && len(t.Decisions) == 0 && !x.isTied(t)
+	goesOnAlone := firstTry && x.client.direct && len(t.Decisions) == 0 && x.tie == repeat.Untied
 	switch {
 	case x.tieUnread && repeat.MayBeTied(t):
 		return errors.New("it is not known whether a request waits for the call")

@@ -242,10 +242,22 @@ func playOvertakenWrite(t *testing.T, late string) {
 	i.awaitRow(`count(*) = 2 AND max(created_at) < clock_timestamp() - interval '1 second' FROM tickets`)
 	requests.Go(func() { assert.Equal(t, http.StatusOK, payByProxy(t.Context(), i.second, "extra", "")) })
 	i.awaitRow(`count(*) = 3 FROM tickets`)
+
+	// The first request's next try waits for this lock, and so outlasts its client.
+	lock, err := i.w.pool.Begin(t.Context())
+	require.NoError(t, err)
+	_, err = lock.Exec(t.Context(), `SELECT FROM tickets WHERE id = (SELECT id FROM tickets ORDER BY created_at OFFSET 1 LIMIT 1) FOR NO KEY UPDATE`)
+	require.NoError(t, err)
+	i.awaitRow(`EXISTS (SELECT FROM pg_locks l JOIN pg_stat_activity a USING (pid) WHERE NOT granted AND datname = current_database())`)
 	leave()
 	i.awaitRow(`EXISTS (SELECT FROM ticket_joins WHERE told_waiting)`)
 	close(free)
+	if late == "on_repeat" { // otherwise the retry waits for the first call to be withdrawn
+		requests.Wait()
+	}
+	require.NoError(t, lock.Rollback(t.Context()))
 	requests.Wait()
+	sleep.For(t.Context(), time.Second)
 	require.EqualValues(t, 2, arrived.Load())
 
 	require.Equal(t, http.StatusOK, payByProxy(t.Context(), i.w.url, "extra", ""))
