@@ -69,7 +69,8 @@ func (a *formAdviser) checkErasable(rules []Rule) {
 	redacted := display.NewRedaction(redactions(rules))
 	for _, use := range a.uses {
 		part, _, _ := strings.Cut(use.place, ".")
-		inLog := part == "path" || part == "query" && !redacted.Hides(use.place)
+		inPlainQuery := part == "query" && !redacted.Hides(use.place)
+		inLog := part == "path" || inPlainQuery
 		for _, f := range a.Fields {
 			if inLog && mayBePersonal(f) && slices.Contains(use.Fields, "fields."+f.Name) {
 				a.advise(use.at, "send it in the body, or give the field a pattern that admits only an ID",

@@ -42,7 +42,8 @@ type Row struct {
 // with the row that an approver saw.
 func NewRow(v View) Row {
 	v.Reader = ""
-	if v = v.inFull(); display.HasSensitiveBody(v.Ticket) { // a list records no view
+	v = v.inFull()
+	if display.HasSensitiveBody(v.Ticket) { // a list records no view
 		v = Masked(v)
 	}
 	v = v.withObstacle().withStory()
