@@ -8,6 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/announced"
+	"countersign/internal/story"
 	"countersign/internal/text/plural"
 )
 
@@ -67,7 +68,18 @@ func (v View) otherTitles(tickets []approvals.Ticket) (lines []slackgo.RichTextE
 			return append(lines, slackgo.NewRichTextSection(literal("and others")))
 		}
 		titles = append(titles, title)
-		lines = append(lines, slackgo.NewRichTextSection(literal("• "), linked(title, v.pageOf(t.ID))))
+		lines = append(lines, slackgo.NewRichTextSection(literal("• "), linked(title+shortfall(t), v.pageOf(t.ID))))
 	}
 	return lines
+}
+
+// shortfall marks a call that the count has as failed or in doubt.
+func shortfall(t approvals.Ticket) string {
+	switch effect := story.FinalEffect(t); {
+	case effect == story.EffectUnknown:
+		return " (in doubt)"
+	case effect == story.NoEffect && t.State != approvals.Denied:
+		return " (did not succeed)"
+	}
+	return ""
 }

@@ -77,6 +77,19 @@ func TestE2EAnnouncementListsTitlesAndCountsByEffect(t *testing.T) {
 	f.awaitMessage(channel, "Of those", 0)
 }
 
+func TestE2EAnnouncementMarksTheCallsThatDidNotSucceed(t *testing.T) {
+	t.Parallel()
+	f := newFormWorld(t, "rules:\n", "rules:\n  - {name: members, match: {path: \"/members/{name}\"}, action: allow, announce: C0STAGE200}\n")
+	channel := f.team.channel(1)
+	f.call("POST", "/members/first")
+	f.card(channel, "/members/first")
+	for _, charge := range []string{"ch_1", "ch_refunded", "ch_doubt"} {
+		f.call("POST", "/members/"+charge, "body", fields{"charge": charge})
+	}
+	f.card(channel, "/members/ch_refunded (did not succeed)")
+	require.NotContains(t, f.card(channel, "/members/ch_doubt (in doubt)").Text, "/members/ch_1 (")
+}
+
 func TestE2ERefusedOrDeletedAnnouncementSwallowsNoLaterCall(t *testing.T) {
 	t.Parallel()
 	f := newFormWorld(t, "rules:\n", "rules:\n"+announcingRules, "app_id: A0EMULATOR,", "app_id: A0EMULATOR, alert_channel: C0STAGE100,")
