@@ -4388,6 +4388,11 @@ components:
               description: |
                 The caller that this is sent to. If you verify `v1a` signatures, compare it with your own name: the same
                 keys sign the callbacks of all callers.
+            upstream: {type: string, description: "As in the ticket. A callback that a release before 0.12.0 prepared lacks it, and the next four fields."}
+            method: {type: string}
+            path: {type: string}
+            rule: {type: string}
+            form: {type: string, description: "The name of the form that made the call, or empty."}
             state: {$ref: "#/components/schemas/State"}
             done: {type: boolean}
             send_state: {type: string, enum: [not_sent, sent, unknown], description: "As in the ticket. A callback that a release before 0.5.0 prepared lacks it."}

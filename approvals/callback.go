@@ -48,6 +48,11 @@ type callbackData struct {
 	// Caller is the recipient. One key signs for all callers, so without this field a caller could replay its own event
 	// to another.
 	Caller       string            `json:"caller"`
+	Upstream     string            `json:"upstream"`
+	Method       string            `json:"method"`
+	Path         string            `json:"path"`
+	Rule         string            `json:"rule"`
+	Form         string            `json:"form"`
 	State        State             `json:"state"`
 	Done         bool              `json:"done"`
 	SendState    SendState         `json:"send_state"`
@@ -188,6 +193,7 @@ func (t Ticket) CallbackWithFacts(e Event, r *Result, base string, evidence Evid
 		Metadata: t.Metadata, Links: Links(t.ID, base), Error: e.Data.Problem,
 		Reason: reasonOf(e), SupersededBy: e.Data.SupersededBy, ExitStatus: e.Data.ExitStatus, Evidence: evidence,
 		SendState: facts.SendState,
+		Upstream:  t.Call.Upstream, Method: t.Call.Method, Path: t.Call.Path, Rule: t.Plan.Rule, Form: t.Plan.Form(),
 	}
 	if data.Done {
 		data.MayHaveBeenMade, data.Reason = facts.MayHaveBeenMade, cmp.Or(facts.Reason, data.Reason)

@@ -43,6 +43,9 @@ type Callback struct {
 	Events []EventType `json:"events,omitempty"`
 	// Payload says how much of a result callbacks carry: [PayloadFull], [PayloadThin], or "" for small results only.
 	Payload string `json:"payload,omitempty"`
+	// Default means that the configuration named the callback, and the submit did not. Its receiver need not be the client,
+	// so its delivery does not prove that the client has the outcome.
+	Default bool `json:"default,omitempty"`
 }
 
 func (c *Callback) wants(typ EventType) bool {
@@ -86,6 +89,8 @@ type Submission struct {
 	Justification  string
 	Metadata       map[string]string
 	Callback       *Callback
+	// Reads means that the call changes nothing. If a rule allows it, it gets no default callback.
+	Reads bool
 	// Summary is the evaluated summary of the call's rule, or nil.
 	Summary *Summary
 	// NotBefore is the earliest time to send the call. Zero means as soon as it is approved.
@@ -138,9 +143,7 @@ func Accept(s Submission, plan Plan, dir Directory) (Accepted, error) {
 	if err := plan.checkUnique(); err != nil {
 		return Accepted{}, err
 	}
-	if s.Callback != nil && len(s.Callback.Events) == 0 {
-		s.Callback = &Callback{URL: s.Callback.URL, Payload: s.Callback.Payload} // an empty list becomes nil, as it does in storage
-	}
+	s.Callback = s.callbackUnder(plan)
 	if s.Supersedes != "" && !ValidTicketID(s.Supersedes) {
 		return Accepted{}, refuse(CodeInvalid, "supersedes is not the id of a ticket")
 	}
@@ -163,6 +166,22 @@ func Accept(s Submission, plan Plan, dir Directory) (Accepted, error) {
 	offer := plan.Grants
 	plan.Grants = offer.freeze(s.Call.Key)
 	return Accepted{submission: s, plan: plan, dir: dir, firstStageShort: plan.firstStageShort(dir), offer: offer}, nil
+}
+
+// callbackUnder returns the callback that a submission keeps under a plan, or nil.
+func (s Submission) callbackUnder(plan Plan) *Callback {
+	if s.Callback == nil {
+		return nil
+	}
+	allowedRead := s.Reads && plan.Action == ActionAllow
+	if s.Callback.Default && allowedRead {
+		return nil
+	}
+	kept := *s.Callback
+	if len(kept.Events) == 0 {
+		kept.Events = nil // as it is in storage
+	}
+	return &kept
 }
 
 // Open opens the ticket.

@@ -75,6 +75,8 @@ func events() map[string]approvals.Event {
 	wired := *created
 	wired.Callback = &approvals.Callback{URL: "https://hooks.example.com/x", Payload: approvals.PayloadThin}
 	wired.Plan.Success, wired.Plan.Sensitive = []approvals.StatusRange{{From: 200, To: 299}, {From: 404, To: 404}}, true
+	defaulted := *created
+	defaulted.Callback = &approvals.Callback{URL: "https://hooks.example.com/x", Payload: approvals.PayloadThin, Default: true}
 	retried := *created
 	retried.Plan.RetryOn, retried.Plan.SuccessWhen = []approvals.StatusRange{{From: 429, To: 429}}, "response.body.ok == true"
 	reported := *created
@@ -221,6 +223,7 @@ func events() map[string]approvals.Event {
 			Stage: ptr(1), Amendment: &approvals.Amendment{Round: 1, Rule: "r", PolicyDigest: "p2", Stages: later.Plan.Stages, Reason: "the books are closed"},
 		}),
 		"created_retried": event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &retried}),
+		"created_default": event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &defaulted}),
 		"created_wired":   event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &wired}),
 		"created_keyed":   event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &keyed}),
 		"shredded":        event(9, approvals.EventShredded, approvals.Cancelled, approvals.Data{Reason: "asked for erasure"}),

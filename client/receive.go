@@ -43,6 +43,12 @@ type CallbackData struct {
 	Question     *Question         `json:"question"`
 	Reason       string            `json:"reason"`
 	SupersededBy string            `json:"superseded_by"`
+	// Upstream, Method, Path and Rule are as in [Ticket]. Form is the form that made the call, or "".
+	Upstream string `json:"upstream"`
+	Method   string `json:"method"`
+	Path     string `json:"path"`
+	Rule     string `json:"rule"`
+	Form     string `json:"form"`
 	// TookEffect, MayHaveBeenMade, Query, Requesters, Approvers and Report are as in [Ticket]. Only a final event has them.
 	TookEffect      Effect         `json:"took_effect,omitempty"`
 	MayHaveBeenMade bool           `json:"may_have_been_made"`

@@ -61,7 +61,7 @@ func (v *visit) changeRequest(t approvals.Ticket, typed draft) (db.SubmitRequest
 	}
 	s := approvals.Submission{
 		ID: approvals.TicketID(id), Caller: t.Caller, OnBehalfOf: v.name, Author: v.actor(), Supersedes: t.ID, Call: call,
-		Justification: typed.Justification, Metadata: t.Metadata, Callback: t.Callback,
+		Justification: typed.Justification, Metadata: t.Metadata, Callback: unreleased.Of(v.config).CallbackFor(caller, call, t.Callback),
 	}
 	if caller.Person != "" {
 		s.RequesterProof = approvals.OwnRequest(caller.Person, "")

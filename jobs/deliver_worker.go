@@ -78,7 +78,10 @@ func (r *Runner) deliver(ctx context.Context, args DeliverArgs) error {
 	if c.Admission == db.Unlisted {
 		return r.unlisted(ctx, c)
 	}
-	return nil
+	if c.Admission == db.Shut && c.Endpoint.Verification == db.Unverified { // no submit has waited for a default callback's challenge
+		_, err = r.store.WantVerification(ctx, c.Endpoint.Caller, c.Endpoint.Origin, c.URL)
+	}
+	return err
 }
 
 // unlisted handles a callback whose origin this process's configuration lacks.

@@ -54,6 +54,10 @@ func specsOf(config *policy.Config) []db.EndpointSpec {
 			spec := db.EndpointSpec{Caller: c.Name, Origin: e.Origin, Waived: e.Waived}
 			if e.Verify != "" {
 				spec.ProbeURL = e.Origin + e.Verify
+			} else if c.DefaultCallback != nil {
+				if _, ofDefault, _ := endpointOf(config, c.Name, c.DefaultCallback.URL); ofDefault.Origin == e.Origin {
+					spec.ProbeURL = c.DefaultCallback.URL
+				}
 			}
 			out = append(out, spec)
 		}
@@ -141,9 +145,13 @@ func (r *Runner) verify(ctx context.Context, e db.Endpoint, by approvals.Actor) 
 	case got.Err == egress.ErrBlocked.Error():
 		got.Err += "; to reach a private address, add it to egress.callbacks.allow_prefixes and restart"
 	}
-	return r.store.RecordVerification(ctx, e.ID, db.VerificationResult{
+	err = r.store.RecordVerification(ctx, e.ID, db.VerificationResult{
 		OK: got.Verified, How: string(got.Method), Rate: got.AllowedRate, Err: got.Err, By: by,
 	})
+	if err == nil && got.Verified {
+		_ = r.requeueDue(ctx, e.ID) // otherwise the sweep finds them
+	}
+	return err
 }
 
 // challengeNotSent is the result of a challenge that could not be sent.

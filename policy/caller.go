@@ -4,6 +4,8 @@ import (
 	"net/netip"
 	"slices"
 	"time"
+
+	"countersign/approvals"
 )
 
 // Caller is a client that may submit calls.
@@ -31,6 +33,8 @@ type Caller struct {
 	CallbackSecrets []CallbackSecret
 	// CallbackFindings means that each finding on its tickets has the event and the callback ticket.checked.
 	CallbackFindings bool `json:",omitempty"`
+	// DefaultCallback is the callback of each ticket whose submit names none, or nil.
+	DefaultCallback *approvals.Callback `json:",omitempty"`
 	// AlertChannel is the Slack channel for alerts about its endpoints. If it is "", the owners get direct messages.
 	AlertChannel string
 }

@@ -224,6 +224,7 @@ func (d *decoder) checkCallers() {
 			d.checkKeyUpstreams(k, c)
 		}
 		d.checkEndpoints(c)
+		d.checkDefaultCallback(c)
 		d.checkCallerPerson(*c, people)
 		if c.keyless && !slices.ContainsFunc(d.draft.forms, func(f formDraft) bool { return f.Caller == c.name.Text }) {
 			d.Problem(c.at, "", "a caller needs key_sha256, keys or login: without one it cannot authenticate")

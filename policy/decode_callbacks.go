@@ -59,6 +59,7 @@ func (d *decoder) callbacks(c *callerDraft) yamlfile.Field {
 			"secret":       d.Secret(&one, signingKey),
 			"secrets":      d.callbackSecrets(c),
 			"verification": d.Choice(&verification, verificationRequired, verificationWaived),
+			"default":      d.defaultCallback(c),
 			"findings":     d.Boolean(&c.findings),
 			"alert":        d.Channel(&c.alert),
 		}, required...)

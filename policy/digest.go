@@ -118,6 +118,7 @@ type canonicalCaller struct {
 	AlertChannel string              `json:",omitempty"`
 	Requesters   string              `json:",omitempty"`
 	Person       string              `json:",omitempty"`
+	Callback     *approvals.Callback `json:",omitempty"`
 }
 
 // canonicalEndpoint omits an endpoint's concurrency and rate.
@@ -151,7 +152,7 @@ func (e Endpoint) canonical() canonicalEndpoint {
 func (c Caller) canonical() canonicalCaller {
 	out := canonicalCaller{
 		Name: c.Name, Owners: sorted(c.Owners), Upstreams: sorted(c.Upstreams), Origins: sorted(c.Origins), AlertChannel: c.AlertChannel,
-		Logins: slices.Clone(c.Logins), Requesters: c.Requesters, Person: c.Person,
+		Logins: slices.Clone(c.Logins), Requesters: c.Requesters, Person: c.Person, Callback: c.DefaultCallback,
 	}
 	for _, s := range c.CallbackSecrets {
 		out.CallbackSecrets = append(out.CallbackSecrets, s.Ref())

@@ -43,6 +43,7 @@ type callerDraft struct {
 	secrets    []CallbackSecret
 	alert      yamlfile.Word
 	findings   bool
+	callback   *defaultCallbackDraft
 	requesters yamlfile.Word
 	person     yamlfile.Word
 	// keyless is set if the caller has neither a key nor a login.

@@ -246,7 +246,7 @@ func (d *decoder) buildCaller(c callerDraft) Caller {
 	out := Caller{
 		Name: c.name.Text, Owners: yamlfile.Texts(c.owners), Upstreams: yamlfile.Texts(c.upstreams), Limits: c.limits,
 		CallbackSecrets: c.secrets, AlertChannel: c.alert.Text, Requesters: c.requesters.Text, Person: c.person.Text,
-		CallbackFindings: c.findings,
+		CallbackFindings: c.findings, DefaultCallback: c.callback.build(),
 	}
 	for _, k := range c.keys {
 		out.Keys = append(out.Keys, k.CallerKey)

@@ -29,6 +29,7 @@ var settingNames = map[string]string{ //nolint:gosec // names of settings, not c
 	"Endpoint.Waived": "verification=waived", "Endpoint.Ed25519": "signature=ed25519", "Endpoint.MessageSignature": "message_signature=rfc9421",
 	"Upstream.Digest": "-", "Upstream.RetryThrottled": "-", "Upstream.MaxResponseBytes": "max_response", "OAuth2Auth.SecretInBody": "client_auth=body",
 	"Auth.GitHubApp": "github_app", "settings.PagerDuty": "pagerduty", "Field.Help": "hint", "Field.Lines": "multiline", "Caller.CallbackFindings": "findings",
+	"Caller.DefaultCallback": "default", "Callback.Default": "-",
 }
 
 // settingField is an exported field of a struct.

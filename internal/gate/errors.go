@@ -104,7 +104,7 @@ func (r *Request) JoinTerms() string {
 		return "until the call is sent"
 	case join.Waiting.OnRepeat:
 		return "only while a write is still running"
-	case t.Callback != nil:
+	case t.Callback != nil && !t.Callback.Default:
 		return "only until the call ends; after that, take the result from the callback, because a repeat may be a new call"
 	case r.effect() != repeat.Adds:
 		return fmt.Sprintf("until the result is fetched, for at most %.0f minutes after the call is sent, and not after a later write that may have changed its object",

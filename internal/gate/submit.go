@@ -56,6 +56,10 @@ func (g *Gate) Prepare(ctx context.Context, c *Client, call approvals.Call, body
 // Plan evaluates the policy for a submission.
 func (g *Gate) Plan(c *Client, submission approvals.Submission, key db.IdempotencyKey, via Via) db.SubmitRequest {
 	now := g.Now()
+	if c.Caller.DefaultCallback != nil {
+		submission.Reads = reads(c, submission.Call)
+		submission.Callback = unreleased.Of(c.Config).CallbackFor(c.Caller, submission.Call, submission.Callback)
+	}
 	plan := c.Config.PlanAt(c.Caller, submission.OnBehalfOf, submission.Call, now, submission.NotBefore)
 	if c.Run != nil {
 		plan = c.Config.InRun(plan, c.Caller.Name, approvals.RunRef{ID: c.Run.ID, Name: c.Run.Plan.Run.Name})
@@ -83,8 +87,10 @@ func (g *Gate) Plan(c *Client, submission approvals.Submission, key db.Idempoten
 }
 
 func allowedRead(c *Client, plan approvals.Plan, call approvals.Call) bool {
-	return plan.Action == approvals.ActionAllow && (IsRead(call.Method) || c.Config.Reads(call))
+	return plan.Action == approvals.ActionAllow && reads(c, call)
 }
+
+func reads(c *Client, call approvals.Call) bool { return IsRead(call.Method) || c.Config.Reads(call) }
 
 // excludeRunRequesters makes the requesters of a run count as requesters of each call with its key, whomever the call names.
 func excludeRunRequesters(c *Client, plan approvals.Plan) approvals.Plan {

@@ -76,7 +76,7 @@ func (i Incident) Words() Words {
 			"add an approver, name a delegate who is not one already, or change the rule", "no running process finds too few approvers for "+i.Subject)
 	case ReceiverFailing:
 		return words("callbacks", fmt.Sprintf("%s fails, and has %s", receiver, plural.Count(i.Count, "pending callback", "pending callbacks")),
-			"repair the receiver, then run countersign callbacks enable "+i.Subject,
+			"repair the receiver, then run countersign callbacks enable "+i.Subject+", or callbacks verify if it has never answered its challenge",
 			receiver+" works again, was disabled, or has no pending callback left")
 	case CallbacksGivenUp:
 		return words("callbacks-given-up", fmt.Sprintf("Countersign gave up %s to %s", plural.Count(i.Count, "callback", "callbacks"), receiver),

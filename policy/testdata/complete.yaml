@@ -172,6 +172,7 @@ callers:
       verification: required
       alert: "#jobs-alerts"
       findings: true
+      default: {url: "https://hooks.example.com/countersign", events: [ticket.approved], payload: auto}
       origins:
         - https://jobs.example.com:8443
         - origin: https://hooks.example.com

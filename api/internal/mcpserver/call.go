@@ -15,6 +15,7 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/call/repeat"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/gate"
 	"countersign/internal/mcp/mcptool"
@@ -103,6 +104,9 @@ func (s *Server) submitTool(ctx context.Context, r *post, params *mcp.CallToolPa
 		via = gate.ViaServerTool
 	}
 	request := s.Gate.Plan(x.Client, submission, gate.CallKey(key, submission), via)
+	if c.effect == repeat.Reads { // its server marks the tool as read-only
+		request.Submission.Reads = true
+	}
 	if err := x.LimitSubmit(request); err != nil {
 		return nil, err
 	}

@@ -24,7 +24,8 @@ import (
 // asks for a callback, supersedes a ticket or may count against a budget, and if this process cannot stream its response.
 func (h *Handler) recordsAccess(c echo.Context, x *exchange.Exchange, f plannedCall) bool {
 	s := &f.request.Submission
-	return h.BeginAccess != nil && s.Callback == nil && s.Supersedes == "" && len(f.request.Candidates) == 0 && f.request.Plan.Refusal == "" &&
+	namesCallback := s.Callback != nil && !s.Callback.Default
+	return h.BeginAccess != nil && !namesCallback && s.Supersedes == "" && len(f.request.Candidates) == 0 && f.request.Plan.Refusal == "" &&
 		c.Request().ProtoAtLeast(1, 1) && x.Config.RecordsAccess(f.request.Plan, s.Call)
 }
 

@@ -98,6 +98,9 @@ type VerificationResult struct {
 // verifyBackoff has the wait after each failed verification. The last one repeats.
 var verifyBackoff = []time.Duration{time.Minute, 5 * time.Minute, 30 * time.Minute, 24 * time.Hour}
 
+// verifyAwaited is the longest wait while callbacks are pending.
+const verifyAwaited = time.Minute
+
 // RecordVerification stores the result of a verification request. A verified endpoint stays verified after a failure.
 // It returns CodeNotFound if there is no such endpoint.
 func (s *Store) RecordVerification(ctx context.Context, id string, v VerificationResult) error {
@@ -107,7 +110,9 @@ func (s *Store) RecordVerification(ctx context.Context, id string, v Verificatio
 		}
 		wait := verifyBackoff[min(e.VerifyTries, len(verifyBackoff)-1)]
 		_, err := tx.Exec(ctx, `UPDATE callback_endpoints SET verify_tries = verify_tries + 1, verify_error = $2, verify_asked_at = clock_timestamp(),
-			verify_due_at = CASE WHEN verification = 'unverified' THEN clock_timestamp() + $3::interval END WHERE id = $1`, id, v.Err, wait)
+			verify_due_at = CASE WHEN verification = 'unverified' THEN clock_timestamp() + least($3::interval,
+				(SELECT $4::interval FROM deliveries WHERE endpoint_id = $1 AND state = 'pending' LIMIT 1)) END
+			WHERE id = $1`, id, v.Err, wait, verifyAwaited)
 		if err != nil {
 			return err
 		}

@@ -47,10 +47,13 @@ const (
 		AND d.reason = '` + string(approvals.DelayConfig) + `' AND d.approved_at < statement_timestamp() - interval '10 seconds' HAVING count(*) > 0`
 
 	// A person who has disabled an endpoint knows of it.
-	receiverFailing = `SELECT '` + string(incident.ReceiverFailing) + `', e.id COLLATE "default", e.failing_since, d.pending, e.caller
+	// An unverified receiver gets no attempts, so it fails since its oldest pending callback.
+	receiverFailing = `SELECT '` + string(incident.ReceiverFailing) + `', e.id COLLATE "default", d.since, d.pending, e.caller
 		FROM callback_endpoints e, LATERAL (
-			SELECT count(*) AS pending FROM (SELECT FROM deliveries WHERE endpoint_id = e.id AND state = 'pending' LIMIT 50000) d) d
-		WHERE e.failing_since <= statement_timestamp() - interval '10 minutes' AND d.pending > 0
+			SELECT count(*) AS pending, coalesce(e.failing_since, min(created_at)) AS since
+			FROM (SELECT created_at FROM deliveries WHERE endpoint_id = e.id AND state = 'pending' LIMIT 50000) d) d
+		WHERE (e.failing_since IS NOT NULL OR e.verification = 'unverified')
+		AND d.since <= statement_timestamp() - interval '10 minutes' AND d.pending > 0
 		AND (e.disabled_at IS NULL OR starts_with(e.disabled_by, 'worker_'))`
 
 	callbacksGivenUp = `SELECT '` + string(incident.CallbacksGivenUp) + `', d.id COLLATE "default", min(a.at), count(*), min(d.caller)

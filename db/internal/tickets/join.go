@@ -199,8 +199,10 @@ func orZero[T any](p *T) (value T) {
 const sentAt = `CASE WHEN send_state(t.state, t.result, t.problem, t.grant_state, t.id) <> 'not_sent'
 	THEN coalesce(t.execution_started_at, t.finished_at) END`
 
-// calledBack is true if a callback has delivered the outcome of ticket t. That of an earlier event does not count.
-const calledBack = `(t.finished_at IS NOT NULL AND t.callback_state = 'delivered')`
+// calledBack is true if a callback has delivered the outcome of ticket t to its client. That of an earlier event does not
+// count. Nor does a default callback, of which the client knows nothing.
+const calledBack = `(t.finished_at IS NOT NULL AND t.callback_state = 'delivered'
+	AND NOT (SELECT named.callback_default FROM calls named WHERE named.ticket_id = t.id))`
 
 // candidatesSQL lists the candidates of one submit, oldest first. It leaves out the calls that passed at once, of which
 // there can be many.

@@ -118,13 +118,13 @@ func changedViewers(before, after approvals.Ticket) *string {
 var (
 	insertCalls = pg.NewBulk(`INSERT INTO calls
 		(ticket_id, upstream, method, path, query, headers, body, sealed, digest, on_behalf_of, justification, metadata,
-		 callback_url, callback_events, callback_payload, plan, not_before, supersedes)
+		 callback_url, callback_events, callback_payload, callback_default, plan, not_before, supersedes)
 		SELECT ticket_id, upstream, method, path, query, '[]', '', sealed, digest, on_behalf_of, justification, metadata,
-		 callback_url, string_to_array(callback_events, ','), callback_payload, plan, not_before, supersedes
+		 callback_url, string_to_array(callback_events, ','), callback_payload, callback_default, plan, not_before, supersedes
 		FROM $rows`, `
 		ticket_id text, upstream text, method text, path text, query text, sealed bytea,
 		digest text, on_behalf_of text, justification text, metadata jsonb,
-		callback_url text, callback_events text, callback_payload text, plan jsonb, not_before timestamptz, supersedes text`)
+		callback_url text, callback_events text, callback_payload text, callback_default boolean, plan jsonb, not_before timestamptz, supersedes text`)
 	insertTicketKeys = pg.NewBulk(`INSERT INTO ticket_keys ($names) SELECT * FROM $rows`, `ticket_id text, key bytea`)
 )
 
@@ -145,8 +145,9 @@ func (s *Store) queueCall(tx *Tx, t approvals.Ticket, submitted approvals.Plan) 
 	var url *string
 	var events []string
 	var payload string
+	var byDefault bool
 	if t.Callback != nil {
-		url, payload = &t.Callback.URL, t.Callback.Payload
+		url, payload, byDefault = &t.Callback.URL, t.Callback.Payload, t.Callback.Default
 		for _, e := range t.Callback.Events {
 			events = append(events, string(e))
 		}
@@ -154,7 +155,7 @@ func (s *Store) queueCall(tx *Tx, t approvals.Ticket, submitted approvals.Plan) 
 	tx.AddRow(insertCalls,
 		t.ID, t.Call.Upstream, t.Call.Method, t.Call.Path, t.Folded().Call.Query, sealed,
 		t.Digest, t.OnBehalfOf, t.Justification, metadata,
-		url, strings.Join(events, ","), payload, pg.MustJSON(submitted), pg.Null(t.NotBefore), pg.NullText(t.Supersedes))
+		url, strings.Join(events, ","), payload, byDefault, pg.MustJSON(submitted), pg.Null(t.NotBefore), pg.NullText(t.Supersedes))
 	tx.AddRow(insertTicketKeys, t.ID, key)
 	return nil
 }

@@ -21,7 +21,7 @@ const Columns = `
 	t.released_at, t.epoch, t.claimed_by, t.execution_started_at, t.finished_at, t.cancel_requested_at, t.superseded_by, t.shredded_at,
 	t.result, t.problem, t.callback_state, t.callback_seq, t.refusals, t.viewers, t.grant_state, t.head_hash,
 	c.upstream, c.method, c.path, c.query, c.digest, c.on_behalf_of, c.justification, c.metadata, c.callback_url,
-	c.callback_events, c.callback_payload, c.not_before, c.supersedes, coalesce(t.amended_plan, c.plan), t.summary_hmac, t.summary,
+	c.callback_events, c.callback_payload, c.callback_default, c.not_before, c.supersedes, coalesce(t.amended_plan, c.plan), t.summary_hmac, t.summary,
 	t.preview_hmac, t.preview, t.lapses, t.reported,
 	CASE WHEN t.state = 'cancelled' OR t.cancel_requested_at IS NOT NULL OR t.state IN ('succeeded', 'failed') AND t.result IS NULL
 		THEN ticket_ending(t.id) END,
@@ -69,6 +69,7 @@ type Row struct {
 	paused, pausedHours int64 // in microseconds
 	callbackURL         *string
 	callbackPayload     string
+	callbackDefault     bool
 	events              []approvals.EventType
 	times               [9]*time.Time
 	texts               [5]*string
@@ -86,7 +87,7 @@ func (r *Row) Targets() []any {
 		&r.times[3], &t.Epoch, &r.texts[0], &r.times[4], &r.times[5], &r.times[6], &r.texts[1], &r.times[8],
 		&t.Result, &t.Problem, &t.CallbackState, &t.CallbackSeq, &t.Refusals, &t.Viewers, &t.Grant, &r.head,
 		&t.Call.Upstream, &t.Call.Method, &t.Call.Path, &t.Call.Query, &t.Digest, &t.OnBehalfOf, &t.Justification,
-		&t.Metadata, &r.callbackURL, &r.events, &r.callbackPayload, &r.times[7], &r.texts[2], &t.Plan,
+		&t.Metadata, &r.callbackURL, &r.events, &r.callbackPayload, &r.callbackDefault, &r.times[7], &r.texts[2], &t.Plan,
 		&r.texts[3], &r.summary, &r.texts[4], &r.preview, &r.lapses, &t.Reported, &t.Ending, &r.attemptEvents, &t.Finding, &t.ExcludedLater,
 		&t.CallbackRepeated,
 	}
@@ -126,7 +127,7 @@ func (r *Row) Ticket() approvals.Ticket {
 		t.Metadata = nil
 	}
 	if r.callbackURL != nil {
-		t.Callback = &approvals.Callback{URL: *r.callbackURL, Payload: r.callbackPayload}
+		t.Callback = &approvals.Callback{URL: *r.callbackURL, Payload: r.callbackPayload, Default: r.callbackDefault}
 		if len(r.events) > 0 {
 			t.Callback.Events = r.events
 		}

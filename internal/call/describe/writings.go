@@ -1,6 +1,10 @@
 package describe
 
-import "slices"
+import (
+	"slices"
+
+	"countersign/approvals"
+)
 
 // The headings of the requester's texts. The last three are those of a run.
 const (
@@ -46,7 +50,7 @@ func (s Subject) Writings() (all []Writing) {
 		behalf.Heading = HeadingOnBehalfProved
 	}
 	all = append(all, Writing{HeadingWhy, t.Justification, lines}, behalf, Writing{HeadingDisclosure, Disclosure(t), oneLine})
-	if t.Callback != nil {
+	if t.Callback != nil && t.Callback.Payload != approvals.PayloadThin && !t.Plan.Sensitive {
 		all = append(all, Writing{HeadingResultTo, t.Callback.URL, asciiLine})
 	}
 	return slices.DeleteFunc(all, func(w Writing) bool { return w.text == "" })

@@ -35,6 +35,8 @@ type team struct {
 	upstream, caller, ask object
 	// stage has drawn keys of the first stage.
 	stage object
+	// defaultCallback has the drawn keys of its caller's default callback. It is nil without one.
+	defaultCallback object
 
 	unique, sensitive, announces, private, asksManager bool
 	stages, quorum                                     int
@@ -119,6 +121,8 @@ func drawTeams(seed seed) (teams []*team) {
 			delete(x.ask, "grants")
 		}
 	}, false, false, true)
+	deal(d, teams, func(x *team, keys object) { x.defaultCallback = keys },
+		nil, object{}, object{"payload": "auto"}, object{"payload": "full", "events": []string{"ticket.created", "ticket.approved"}})
 	return teams
 }
 
@@ -184,6 +188,9 @@ func peopleOf(teams []*team, backAt time.Time) (people []object) {
 	return people
 }
 
+// defaultHook is the path of the default callbacks.
+const defaultHook = "/default"
+
 func teamSections(teams []*team, receiver string) object {
 	var upstreams, callers, rules, forms, runs []object
 	for _, x := range teams {
@@ -196,12 +203,15 @@ func teamSections(teams []*team, receiver string) object {
 		if x.edit == missingCaller {
 			continue
 		}
+		callbacks := object{
+			"verification": "waived", "secret": "env:CALLBACK_SECRET", "findings": true,
+			"origins": object{"origin": receiver, "schedule": append([]string{"0s"}, slices.Repeat([]string{"2s"}, 19)...)},
+		}
+		if x.defaultCallback != nil {
+			callbacks["default"] = with(x.defaultCallback, object{"url": receiver + defaultHook})
+		}
 		callers = append(callers, with(x.caller, object{
-			"name": x.name, "key_sha256": hashOf(callerKey(x)), "owners": owner, "upstreams": x.name,
-			"callbacks": object{
-				"verification": "waived", "secret": "env:CALLBACK_SECRET", "findings": true,
-				"origins": object{"origin": receiver, "schedule": append([]string{"0s"}, slices.Repeat([]string{"2s"}, 19)...)},
-			},
+			"name": x.name, "key_sha256": hashOf(callerKey(x)), "owners": owner, "upstreams": x.name, "callbacks": callbacks,
 		}))
 		forms = append(forms, x.form())
 		if !x.asksManager {

@@ -125,7 +125,7 @@ func (o *oracle) checkKeptTicket(i *intent) {
 		toldToWait := slices.ContainsFunc(i.requests, func(r request) bool { return r.waiting == t.ID })
 		mayHaveActed := slices.ContainsFunc(o.arrivals[t.ID], func(a *arrival) bool { return a.status >= http.StatusInternalServerError })
 		retried := slices.ContainsFunc(o.ofIntent[i][n+1:], func(next ticket) bool {
-			return next.Callback.URL == "" && next.State != client.Denied // only a deliberate submit has a callback
+			return next.Callback.URL != o.receiver.url && next.State != client.Denied // only a deliberate submit names a callback
 		})
 		if toldToWait && mayHaveActed && retried {
 			o.violation("a delayed call is sent again", i, "a repeat did not get %s", t.ID)

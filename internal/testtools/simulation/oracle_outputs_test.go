@@ -26,6 +26,9 @@ func (o *oracle) checkOutputs() {
 	}
 	o.eachCall(func(i *intent, t ticket) {
 		outputs["the ticket"][t.ID] = t.TookEffect
+		if t.Callback.URL == "" && i.team.defaultCallback != nil && t.Method != http.MethodGet {
+			o.violation("no default callback", i, "%s has no callback", t.ID)
+		}
 		if t.Callback.URL != "" && !o.actsOn(t.ID).shredded {
 			outputs["the callback"][t.ID] = o.receiver.of(t.ID).TookEffect
 		}

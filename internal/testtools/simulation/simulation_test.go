@@ -69,6 +69,11 @@ func TestSimulation(t *testing.T) {
 func newSimulation(t *testing.T, seed seed, upgrades bool) *simulation {
 	t.Helper()
 	s := &simulation{t: t, seed: seed, record: newRecord(), teams: drawTeams(seed), secrets: newSearch()}
+	if upgrades {
+		for _, x := range s.teams {
+			x.defaultCallback = nil // the last release refuses the key
+		}
+	}
 	s.gate = newInstallation(t)
 	s.ledger = newLedger(s)
 	s.slack = newWorkspace(s)

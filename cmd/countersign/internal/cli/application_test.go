@@ -62,7 +62,7 @@ func TestE2EFirstSubmitAfterInitGetsItsCallback(t *testing.T) {
 	require.NoError(t, err)
 	startReceiver(string(secret))
 
-	r = command(t, env, "submit", "shop", "POST", "/orders", "--callback", hook, "--json")
+	r = command(t, env, "submit", "shop", "POST", "/orders", "--json") // init has made the hook the default
 	require.Equal(t, 0, r.code, r.stderr)
 	ticket := document(t, r.stdout.String())
 	r = command(t, env, "approve", ticket["id"].(string), "--yes", "--digest", ticket["digest"].(string))

@@ -42,7 +42,7 @@ func callbackFailure(env environment, remote *client.Client, t client.Ticket) (r
 		if next := listed.NextAttemptAt; next != nil && next.After(env.now()) {
 			rows = append(rows, []string{"  next attempt", formatLocal(*next)})
 		} else if listed.State == string(approvals.CallbackPending) {
-			rows = append(rows, []string{"  next attempt", "due now, unless countersign callbacks list shows that the receiver is resting or disabled"})
+			rows = append(rows, []string{"  next attempt", "due now, unless countersign callbacks list shows that the receiver is unverified, resting or disabled"})
 		}
 		break
 	}

@@ -96,6 +96,11 @@ func (in *installation) checkReceiver(context.Context) (err error) {
 
 // printReceiverSteps prints the way to the first callback.
 func (in *installation) printReceiverSteps() {
+	flag := ""
+	if in.Receiver.Verify == "" {
+		in.printf("\nA URL with a query cannot be the default callback, so each submit must name it.\n")
+		flag = " --callback '" + strings.ReplaceAll(in.Receiver.URL, "'", "%27") + "'"
+	}
 	in.printf(`
 Your receiver verifies callbacks with the secret in %s. Start it, such as with:
 
@@ -103,9 +108,9 @@ Your receiver verifies callbacks with the secret in %s. Start it, such as with:
 
 Then make a call that needs approval. Replace PATH with a path of the API:
 
-  countersign submit %s POST /PATH --callback '%s'
+  countersign submit %s POST /PATH%s
 
-`, callbackSecretFile, in.API.Name, strings.ReplaceAll(in.Receiver.URL, "'", "%27"))
+`, callbackSecretFile, in.API.Name, flag)
 }
 
 // NewCallbackSecret generates a secret in the format of Standard Webhooks.

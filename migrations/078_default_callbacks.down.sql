@@ -1,0 +1,3 @@
+BEGIN;
+ALTER TABLE calls DROP COLUMN IF EXISTS callback_default;
+COMMIT;
