@@ -2,13 +2,13 @@ package notify
 
 import (
 	"cmp"
-	"slices"
 
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/form"
 	"countersign/internal/slack/render"
 	"countersign/internal/text/extid"
+	"countersign/internal/unreleased"
 )
 
 // formView returns what the requester of a form's ticket is shown of the form, but for its answer. It returns false for
@@ -24,9 +24,9 @@ func (p *Planner) formView(s snapshot) (render.FormView, bool) {
 		record = form.Record{Title: cmp.Or(f.Title, t.Plan.Form()), Values: form.Values(f.Fields, t.Call.FormValues)}
 	}
 	person := s.dir.CurrentName(t.OnBehalfOf)
-	readers := config.Operators
+	readers := unreleased.Of(config).ReachableOperators()
 	if _, unlisted := extid.Account(person); !unlisted && len(config.Logins()) > 0 {
-		readers = append(slices.Clip(readers), person)
+		readers = append(readers, person)
 	}
 	return render.FormView{
 		Title: record.Title, Values: record.Values,

@@ -211,7 +211,8 @@ func (c *Config) knowsRequester(name string) bool {
 }
 
 // checkEnroll reports the listed people who could be enrolled a second time, because nothing ties them to a Slack
-// account. That is an error for a person who approves or owns a caller. An operator who does neither has no vote.
+// account. That is an error for a person who approves or owns a caller. An operator who does neither has no vote,
+// and nor has a program with the role of an auditor.
 func (d *decoder) checkEnroll() {
 	setting := d.unlistedSetting()
 	if setting == "" {
@@ -226,13 +227,30 @@ func (d *decoder) checkEnroll() {
 		switch {
 		case slices.Contains(involved, p.name.Text):
 			report = d.Problem
-		case slices.Contains(yamlfile.Texts(d.draft.operators), p.name.Text), len(p.actors) > 0 && setting != enrollSetting:
+		case slices.Contains(yamlfile.Texts(d.draft.operators), p.name.Text), len(p.actors) > 0 && setting != enrollSetting, d.isProgram(p):
 			continue
 		case len(p.actors) > 0:
 			hint += ", or else they can approve their own jobs; give a bot an address that no person has"
 		}
 		report(p.at, hint, "with %s, the Slack account of %q would count as a second person", setting, p.name.Text)
 	}
+}
+
+// isProgram reports whether a person who neither approves nor owns a caller is a program: an auditor or an operator who has
+// only a key, and may fill in no form.
+func (d *decoder) isProgram(p personDraft) bool {
+	names := []string{p.name.Text}
+	for _, g := range d.draft.groups {
+		if slices.Contains(yamlfile.Texts(g.members), p.name.Text) {
+			names = append(names, g.name.Text)
+		}
+	}
+	listedIn := func(list []yamlfile.Word) bool {
+		return slices.ContainsFunc(list, func(w yamlfile.Word) bool { return slices.Contains(names, w.Text) })
+	}
+	onlyKey := len(p.keys) > 0 && len(p.logins) == 0 && len(p.actors) == 0
+	requests := slices.ContainsFunc(d.draft.forms, func(f formDraft) bool { return listedIn(f.users) })
+	return onlyKey && !requests && listedIn(slices.Concat(d.draft.operators, d.draft.auditors))
 }
 
 const enrollSetting = "enroll: true"
@@ -250,9 +268,6 @@ func (d *decoder) unlistedSetting() string {
 
 // approversAndOwners lists the names that own a caller or can be asked to approve.
 func (d *decoder) approversAndOwners() (names []string) {
-	for _, g := range d.draft.groups {
-		names = append(append(names, g.manager.Text), yamlfile.Texts(g.members)...)
-	}
 	for _, c := range d.draft.callers {
 		names = append(append(names, c.person.Text), yamlfile.Texts(c.owners)...)
 	}
@@ -268,6 +283,14 @@ func (d *decoder) approversAndOwners() (names []string) {
 	}
 	for _, pair := range d.draft.delegates {
 		names = append(names, pair.delegate.Text)
+	}
+	roles := yamlfile.Texts(slices.Concat(d.draft.operators, d.draft.auditors))
+	for _, g := range d.draft.groups {
+		onlyGivesRole := slices.Contains(roles, g.name.Text) && !slices.Contains(names, g.name.Text)
+		names = append(names, g.manager.Text)
+		if !onlyGivesRole {
+			names = append(names, yamlfile.Texts(g.members)...)
+		}
 	}
 	return names
 }

@@ -1,6 +1,7 @@
 package policy
 
 import (
+	"slices"
 	"time"
 
 	"countersign/approvals"
@@ -24,6 +25,15 @@ func (c *wholeConfig) UntoldFinding(t approvals.Ticket) string {
 	}
 	return "The configuration lacks the caller " + t.Caller + ", so it is not told of this finding. " +
 		"If the caller returns, record the finding again with resolve --correct."
+}
+
+// ReachableOperators returns the operators whom advice may name. One with neither a Slack account nor an address is a program.
+func (c *wholeConfig) ReachableOperators() []string {
+	dir := c.Directory()
+	return slices.DeleteFunc(approvals.Names(dir.Members(c.Operators)), func(name string) bool {
+		p := dir.People[name]
+		return p.Slack == "" && p.Email == "" && len(p.Accounts) == 0
+	})
 }
 
 // ReportFinding adds ticket.checked to a transition with a finding, if the ticket's caller has callbacks.findings.

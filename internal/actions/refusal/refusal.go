@@ -263,7 +263,7 @@ func Unlisted(c *policy.Config, id string, t approvals.Ticket) string {
 
 // Operator returns a phrase for an operator, with a few of their names.
 func Operator(c *policy.Config) string {
-	names := approvals.Names(c.Directory().Members(c.Operators))
+	names := unreleased.Of(c).ReachableOperators()
 	if len(names) == 0 {
 		return "a Countersign operator"
 	}
