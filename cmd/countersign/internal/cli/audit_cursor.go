@@ -2,13 +2,18 @@ package cli
 
 import (
 	"bytes"
+	"crypto/tls"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
+	"net"
+	"net/http"
 	"os"
 	"strings"
 
 	"countersign/client"
+	"countersign/cmd/countersign/internal/term"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/fileowner"
 )
@@ -23,8 +28,12 @@ func (c auditTailCmd) follow(env environment, remote *client.Client) error {
 	cursor = strings.TrimSpace(cursor)
 	filter := c.filter()
 	filter.PageSize = 200
+	var away outage
 	for {
 		events, next, err := remote.FollowAudit(env.ctx, filter, cursor)
+		if !c.Once && away.waits(env, err) {
+			continue
+		}
 		switch {
 		case env.ctx.Err() != nil:
 			return nil //nolint:nilerr // a signal is the normal end
@@ -46,6 +55,37 @@ func (c auditTailCmd) follow(env environment, remote *client.Client) error {
 		}
 		cursor = next
 	}
+}
+
+// outage is true while the service is away.
+type outage bool
+
+// waits reports whether a request must be tried again, because the service is away. It then pauses. It says when an outage
+// begins and ends.
+func (o *outage) waits(env environment, err error) bool {
+	away := err != nil && env.ctx.Err() == nil && isOutage(err)
+	switch {
+	case away && !bool(*o):
+		_, _ = fmt.Fprintf(env.stderr, "The service is not available, so this command waits for it: %s\n", term.Line(err.Error()))
+	case err == nil && bool(*o):
+		_, _ = fmt.Fprintln(env.stderr, "The service is back.")
+	}
+	*o = outage(away)
+	if away {
+		sleep.For(env.ctx, tailInterval)
+	}
+	return away
+}
+
+// isOutage reports whether a request can fail like this while the service restarts.
+func isOutage(err error) bool {
+	if problem, responded := errors.AsType[*client.ProblemError](err); responded {
+		return problem.Status >= http.StatusInternalServerError || problem.Status == http.StatusTooManyRequests
+	}
+	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	_, ofNetwork := errors.AsType[net.Error](err)
+	disconnected := ofNetwork || errors.Is(err, io.ErrUnexpectedEOF)
+	return disconnected && !untrusted
 }
 
 // printPage writes the events at once, so that a kill leaves no half line. It syncs them if they go to a file.

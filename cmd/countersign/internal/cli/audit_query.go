@@ -149,7 +149,7 @@ type auditTailCmd struct {
 // Help is shown below the flags.
 func (auditTailCmd) Help() string {
 	return `Prints ticket and service events as they happen, until Ctrl-C. It needs an auditor's or an
-operator's key.
+operator's key. While the service restarts, it waits.
 
 For a log shipper, add --cursor. It misses no event, however it is stopped. After a kill, it can
 print up to 200 events again; their stream and sequence identify them.
@@ -212,6 +212,9 @@ func (c auditTailCmd) Run(env environment) error {
 			filter.Since = time.Time{}
 		}
 		for e, err := range remote.AuditEvents(env.ctx, filter) {
+			if t.away.waits(env, err) {
+				break
+			}
 			if err == nil {
 				err = t.printOnce(e, true)
 			}
@@ -236,6 +239,7 @@ type tail struct {
 	shown map[eventKey]time.Time
 	// first and last are the times of the oldest and newest event seen. Older events are ignored.
 	first, last time.Time
+	away        outage
 }
 
 func (t *tail) printOnce(e client.AuditEvent, show bool) error {
