@@ -66,6 +66,7 @@ info:
     ### Waiting
     Every response with `done: false`, including 200 and 202, has a `Retry-After` that says when to poll again, in seconds.
     A long poll is better: `Prefer: wait=30` (RFC 7240) or `?wait=30s` delays the response for up to 60 seconds.
+    With `?wait=60s&fields=state,took_effect,result`, one request waits and returns the upstream's response.
 
     ### The proxy
     At `ANY /proxy/{upstream}/{path}`, the request itself is the call. Give an existing client
@@ -248,6 +249,7 @@ paths:
       parameters:
         - {$ref: "#/components/parameters/IdempotencyKey"}
         - {$ref: "#/components/parameters/Prefer"}
+        - {$ref: "#/components/parameters/Fields"}
       requestBody:
         required: true
         content:
@@ -379,7 +381,7 @@ paths:
         Lists a caller's own tickets, or those that a person may see. Items are summaries; read a ticket for its decisions
         and progress. Only an empty `next_page_token` marks the end. Unknown parameters are refused.
 
-        With `rule`, `upstream`, `person`, `path`, `q`, `took_effect`, `waiting_for` or a `report` value that thousands of
+        With `rule`, `upstream`, `person`, `path`, `q`, `took_effect`, `waiting_for` or a `report` or `metadata` value that thousands of
         tickets have, at most 20,000 tickets are examined per page. That limit always applies to people who do not see every ticket.
         A page that ends there has `searched_back_to`, and may be short or empty.
 
@@ -460,6 +462,11 @@ paths:
           schema: {type: string, pattern: "^[0-9]{1,9}s?$", examples: [30s]}
         - {$ref: "#/components/parameters/Prefer"}
         - {$ref: "#/components/parameters/IfNoneMatch"}
+        - {$ref: "#/components/parameters/Fields"}
+        - name: metadata
+          in: query
+          description: Only tickets whose `metadata` has exactly this key and value. The key ends at the first colon.
+          schema: {type: string, maxLength: 600, examples: ["invoice:12"]}
       responses:
         "200":
           description: |
@@ -501,6 +508,9 @@ paths:
       tags: [tickets]
       summary: Read a ticket, or wait for it
       description: |
+        One request waits for the outcome and returns the upstream's response: `?wait=60s&fields=id,state,took_effect,result`.
+        Repeat it while `took_effect` is null.
+
         The status is 200 whatever the outcome of the call. With `If-None-Match`, it is 304 while the version is unchanged.
 
         To wait, send `Prefer: wait=30` or `?wait=30s`. The query takes precedence, and the maximum is 60 seconds. Without
@@ -513,6 +523,7 @@ paths:
           schema: {type: string, pattern: "^[0-9]{1,9}s?$", examples: [30s]}
         - {$ref: "#/components/parameters/Prefer"}
         - {$ref: "#/components/parameters/IfNoneMatch"}
+        - {$ref: "#/components/parameters/Fields"}
       responses:
         "200":
           description: The ticket's current state.
@@ -2659,6 +2670,16 @@ components:
       required: true
       description: The delivery's id, which is also its `webhook-id`.
       schema: {type: string, maxLength: 64, examples: [msg_01jd8xk3r4f6v8w9y0z1a2b3c4]}
+    Fields:
+      name: fields
+      in: query
+      description: |
+        Limits each ticket to these fields, which are separated by commas. A field that the schema requires is then left
+        out unless you name it. An unknown name is refused.
+
+        On one ticket, you can also name `result`, which adds `result_omitted`. It needs the scope `read`, and has the
+        rules of access and the effects of the result endpoint.
+      schema: {type: string, maxLength: 2000, examples: ["id,state,took_effect"]}
     IdempotencyKey:
       name: Idempotency-Key
       in: header
@@ -3803,6 +3824,17 @@ components:
             may_have_been_made: {type: boolean, description: "As in the summary."}
             duplicate: {$ref: "#/components/schemas/Duplicate"}
             waiting: {$ref: "#/components/schemas/CallWait"}
+            result:
+              description: The upstream's response, or null. A ticket has it only if `fields` names it.
+              oneOf:
+                - {$ref: "#/components/schemas/Result"}
+                - {type: "null"}
+            result_omitted:
+              type: [string, "null"]
+              description: |
+                Comes with `result`, and says why that is null although the upstream responded. `too_large`: it has over
+                256 KiB, so read it at `links.result`. `erased`: it was shredded, or is past its retention. `forbidden`: you
+                may not read it. `unavailable`: a submit could not read it, so poll the ticket.
             on_hold:
               type: string
               enum: ["", halted, log_held, log_unseen]
@@ -4271,6 +4303,16 @@ components:
         path: {type: string}
         query: {type: string, description: "The call's query, with `[redacted]` for each hidden value."}
         justification: {type: string}
+        ticket_id: {type: string, description: "The ticket that the event is about. A read of its result is in a service stream, and has it too."}
+        rule: {type: string, description: "The rule of the ticket."}
+        requesters: {type: array, items: {type: string}, description: "As in the ticket."}
+        report:
+          $ref: "#/components/schemas/Report"
+          description: The ticket's report as it was at this event.
+        names:
+          type: object
+          additionalProperties: {type: string}
+          description: The name to show for each person in this event, where it differs from the stored one.
         data:
           type: object
           additionalProperties: true

@@ -153,7 +153,7 @@ func (o operations) writeExport(ctx context.Context, x *exchange.Exchange, out *
 		if err != nil {
 			return count, err
 		}
-		if err := writeEvents(exportFormats[x.Export], out, found); err != nil {
+		if err := writeEvents(exportFormats[x.Export], out, found, o.policy().Directory()); err != nil {
 			return count, err
 		}
 		count += len(found)
@@ -170,10 +170,10 @@ func (o operations) auditPage(ctx context.Context, f db.AuditFilter) ([]db.Audit
 	return o.store.AuditEvents(ctx, f)
 }
 
-func writeEvents(as *exportFormat, out *httpstream.Writer, found []db.AuditEvent) error {
+func writeEvents(as *exportFormat, out *httpstream.Writer, found []db.AuditEvent, dir approvals.Directory) error {
 	var line strings.Builder
 	for _, e := range found {
-		shown, err := renderAuditEvent(e)
+		shown, err := renderAuditEvent(e, dir)
 		if err != nil {
 			return err
 		}

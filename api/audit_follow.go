@@ -41,7 +41,7 @@ func (o operations) followAudit(ctx context.Context, x *exchange.Exchange, f db.
 	if next.Size > 0 {
 		out.NextCursor = fmt.Sprintf("%d-%x", next.Size, next.Hash)
 	}
-	return auditPage(out, found)
+	return auditPage(x, out, found)
 }
 
 func parseLogCursor(text string) (c db.LogCursor, ok bool) {

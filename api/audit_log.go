@@ -13,6 +13,7 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/story"
 	"countersign/internal/web/problem"
 	"countersign/internal/web/ticketlist"
 )
@@ -72,14 +73,14 @@ func (o operations) listAudit(ctx context.Context, x *exchange.Exchange, f db.Au
 			return nil, err
 		}
 	}
-	return auditPage(out, found)
+	return auditPage(x, out, found)
 }
 
 // auditPage completes a page with its events.
-func auditPage(out AuditEventList, events []db.AuditEvent) (ListAuditEventsResponseObject, error) {
+func auditPage(x *exchange.Exchange, out AuditEventList, events []db.AuditEvent) (ListAuditEventsResponseObject, error) {
 	out.Items = make([]AuditEvent, 0, len(events))
 	for _, e := range events {
-		shown, err := renderAuditEvent(e)
+		shown, err := renderAuditEvent(e, x.Config.Directory())
 		if err != nil {
 			return nil, err
 		}
@@ -128,17 +129,20 @@ func auditFilter(p ListAuditEventsParams, export bool) (db.AuditFilter, error) {
 	return f, nil
 }
 
-func renderAuditEvent(e db.AuditEvent) (AuditEvent, error) {
+func renderAuditEvent(e db.AuditEvent, dir approvals.Directory) (AuditEvent, error) {
 	out := AuditEvent{
 		At: Timestamp{e.At}, Stream: e.Stream, Sequence: e.Seq, Type: e.Type, Actor: actorOf(e.Actor), State: string(e.State),
 		Caller: e.Caller, Upstream: e.Upstream, Method: e.Method, Path: e.Path, Query: e.Query, Justification: e.Justification,
 		Data: e.Data, Hash: hex.EncodeToString(e.Hash),
+		TicketID: e.TicketID, Rule: e.Rule, Requesters: e.Requesters, Report: e.Report,
 	}
 	if !e.OfTicket() {
+		out.Names = namesIn(e, approvals.Data{}, dir)
 		return out, nil
 	}
 	var data approvals.Data
 	err := json.Unmarshal(e.Data, &data)
+	out.Names = namesIn(e, data, dir)
 	if err == nil {
 		out.Data, err = json.Marshal(renderData(data))
 	}
@@ -146,6 +150,27 @@ func renderAuditEvent(e db.AuditEvent) (AuditEvent, error) {
 		return out, fmt.Errorf("read the data of event %s/%d: %w", e.Stream, e.Seq, err)
 	}
 	return out, nil
+}
+
+// namesIn returns the names to show for the people in an event, where they differ from the stored ones.
+func namesIn(e db.AuditEvent, data approvals.Data, dir approvals.Directory) map[string]string {
+	people := slices.Concat(e.Requesters, data.Asked)
+	if e.Actor.Kind == approvals.ActorPerson {
+		people = append(people, e.Actor.Name)
+	}
+	if d := data.Decision; d != nil {
+		people = append(people, d.Person, d.For)
+	}
+	if q := data.Question; q != nil {
+		people = append(people, q.Person)
+	}
+	names := make(map[string]string)
+	for _, stored := range people {
+		if shown := dir.DisplayName(story.NameAt(dir, stored, e.At)); shown != stored {
+			names[stored] = shown
+		}
+	}
+	return names
 }
 
 // encodeAuditCursor encodes a position in the audit log for a page token.

@@ -317,6 +317,8 @@ func TestTicketHasExactlyTheDocumentedFields(t *testing.T) {
 	delete(want, "reads")
 	delete(want, "upstream_key")
 	delete(want, "duplicate")
+	delete(want, "result") // only with fields
+	delete(want, "result_omitted")
 	id := b.submit(t, deletion).id(t)
 	fields := func(r reply) map[string]bool {
 		got := make(map[string]bool)

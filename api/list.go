@@ -33,6 +33,9 @@ func (o operations) ListTickets(ctx context.Context, r ListTicketsRequestObject)
 	if !x.SeesAll() {
 		l.EndedSince = o.gate.RetentionCutoff(x.Client)
 	}
+	if x.Export != "" && l.fields != nil {
+		return nil, problem.BadParameter("fields", "a spreadsheet has fixed columns; leave out fields")
+	}
 	if x.Export != "" {
 		return o.exportTickets(ctx, x, l, r.Params)
 	}
@@ -45,7 +48,7 @@ func (o operations) ListTickets(ctx context.Context, r ListTicketsRequestObject)
 	if err != nil {
 		return nil, err
 	}
-	known, err := parseETags("If-None-Match", r.Params.IfNoneMatch)
+	known, err := l.fields.known(r.Params.IfNoneMatch)
 	if err != nil {
 		return nil, err
 	}
@@ -59,7 +62,7 @@ func (o operations) ListTickets(ctx context.Context, r ListTicketsRequestObject)
 			return nil, err
 		}
 		if known.has(tag) {
-			return listNotModified(tag, wait), nil
+			return listNotModified(l.fields.tag(tag), wait), nil
 		}
 	}
 	return o.listResponse(ctx, x, l, wait)
@@ -88,8 +91,12 @@ func (o operations) listResponse(ctx context.Context, x *exchange.Exchange, l li
 			return nil, err
 		}
 	}
-	a := privateResponse(out)
-	a.setETag(l.tag(x, versionsOf(page.Tickets), page.Next))
+	body, err := l.fields.ofList(out)
+	if err != nil {
+		return nil, err
+	}
+	a := privateResponse(body)
+	a.setETag(l.fields.tag(l.tag(x, versionsOf(page.Tickets), page.Next)))
 	a.setWaitApplied(wait)
 	return a, nil
 }
@@ -103,13 +110,15 @@ type listing struct {
 	waitingForMe bool
 	// empty means that no ticket can match.
 	empty bool
+	// fields limits each item.
+	fields fields
 }
 
 // listFilters returns the filters of a list by their names.
 func listFilters(p ListTicketsParams) url.Values {
 	return url.Values{
 		"q": {p.Q}, "state": p.State, "rule": {p.Rule}, "upstream": {p.Upstream}, "caller": {p.Caller}, "person": {p.Person}, "path": {p.Path},
-		"report": {p.Report}, "took_effect": {p.TookEffect}, "created_after": {p.CreatedAfter}, "created_before": {p.CreatedBefore},
+		"report": {p.Report}, "metadata": {p.Metadata}, "took_effect": {p.TookEffect}, "created_after": {p.CreatedAfter}, "created_before": {p.CreatedBefore},
 	}
 }
 
@@ -129,6 +138,10 @@ func listingOf(x *exchange.Exchange, p ListTicketsParams) (listing, error) {
 		l.Viewer = l.person
 	}
 	if l.Size, err = parsePage(p.PageSize); err != nil {
+		return listing{}, err
+	}
+	l.fields, err = parseFields(p.Fields, listedFields)
+	if err != nil {
 		return listing{}, err
 	}
 	return l, l.filterWaitingFor(p.WaitingFor)

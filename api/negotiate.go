@@ -125,9 +125,10 @@ func (e etags) has(tag string) bool {
 	return e.any || slices.ContainsFunc(e.tags, func(t string) bool { return strings.TrimPrefix(t, "W/") == tag })
 }
 
-// strong compares as If-Match does. A client may have made its tag from the version.
+// strong compares as If-Match does. A client may have made its tag from the version, or have it from a poll for some fields.
 func (e etags) strong(t approvals.Ticket) bool {
-	return e.any || slices.Contains(e.tags, ticketTag(t)) || slices.Contains(e.tags, etag(t.Version))
+	matches := func(tag string) bool { return wholeTag(tag) == ticketTag(t) || tag == etag(t.Version) }
+	return e.any || slices.ContainsFunc(e.tags, matches)
 }
 
 func badHeader(name, detail string) *problem.Error {

@@ -246,10 +246,23 @@ type AuditEvent struct {
 	Hash          string `json:"hash,omitempty"`
 	Justification string `json:"justification,omitempty"`
 	Method        string `json:"method,omitempty"`
-	Path          string `json:"path,omitempty"`
+
+	// Names The name to show for each person in this event, where it differs from the stored one.
+	Names map[string]string `json:"names,omitempty"`
+	Path  string            `json:"path,omitempty"`
 
 	// Query The call's query, with `[redacted]` for each hidden value.
 	Query string `json:"query,omitempty"`
+
+	// Report The values of the rule's `report`, by name; absent if it has none. A number is an exact decimal string. A value from
+	// the response is null until the ticket is `done`. A finding can set it later.
+	Report Report `json:"report,omitempty"`
+
+	// Requesters As in the ticket.
+	Requesters []string `json:"requesters,omitempty"`
+
+	// Rule The rule of the ticket.
+	Rule string `json:"rule,omitempty"`
 
 	// Sequence The event's number in its stream, from 1 and without gaps. 0 for events that predate numbering.
 	Sequence int64 `json:"sequence"`
@@ -259,6 +272,9 @@ type AuditEvent struct {
 
 	// Stream A ticket's id, or one of the service's own streams, such as `config`.
 	Stream string `json:"stream"`
+
+	// TicketID The ticket that the event is about. A read of its result is in a service stream, and has it too.
+	TicketID string `json:"ticket_id,omitempty"`
 
 	// Type An `EventType` of a ticket, or the type of a service event.
 	Type string `json:"type"`
@@ -1906,6 +1922,9 @@ type DeliveryID = string
 // EndpointID Examples: end_01jd8xk3r4f6v8w9y0z1a2b3c4
 type EndpointID = string
 
+// Fields Examples: id,state,took_effect
+type Fields = string
+
 // IdempotencyKey Examples: "8e03978e-40d5-43e8-bc93-6894a57f9324"
 type IdempotencyKey = string
 
@@ -2118,6 +2137,16 @@ type ListTicketsParams struct {
 	// Wait How long to wait for a change, in seconds, such as `30` or `30s`. More than 60 means 60.
 	Wait string `form:"wait,omitempty" json:"wait,omitempty"`
 
+	// Fields Limits each ticket to these fields, which are separated by commas. A field that the schema requires is then left
+	// out unless you name it. An unknown name is refused.
+	//
+	// On one ticket, you can also name `result`, which adds `result_omitted`. It needs the scope `read`, and has the
+	// rules of access and the effects of the result endpoint.
+	Fields Fields `form:"fields,omitempty" json:"fields,omitempty"`
+
+	// Metadata Only tickets whose `metadata` has exactly this key and value. The key ends at the first colon.
+	Metadata string `form:"metadata,omitempty" json:"metadata,omitempty"`
+
 	// Prefer `wait=N` (RFC 7240) delays the response for up to N seconds, at most 60. `respond-async` is accepted and has no effect.
 	Prefer Prefer `json:"Prefer,omitempty"`
 
@@ -2127,6 +2156,13 @@ type ListTicketsParams struct {
 
 // SubmitTicketParams defines parameters for SubmitTicket.
 type SubmitTicketParams struct {
+	// Fields Limits each ticket to these fields, which are separated by commas. A field that the schema requires is then left
+	// out unless you name it. An unknown name is refused.
+	//
+	// On one ticket, you can also name `result`, which adds `result_omitted`. It needs the scope `read`, and has the
+	// rules of access and the effects of the result endpoint.
+	Fields Fields `form:"fields,omitempty" json:"fields,omitempty"`
+
 	// IdempotencyKey 1 to 255 printable ASCII characters, bare or as a Structured Fields string (`"8e03978e-…"`). Choose a new key for
 	// each call, and reuse it for retries. Keys are scoped to the caller.
 	IdempotencyKey IdempotencyKey `json:"Idempotency-Key"`
@@ -2139,6 +2175,13 @@ type SubmitTicketParams struct {
 type GetTicketParams struct {
 	// Wait How long to wait, in seconds, such as `30` or `30s`. More than 60 means 60.
 	Wait string `form:"wait,omitempty" json:"wait,omitempty"`
+
+	// Fields Limits each ticket to these fields, which are separated by commas. A field that the schema requires is then left
+	// out unless you name it. An unknown name is refused.
+	//
+	// On one ticket, you can also name `result`, which adds `result_omitted`. It needs the scope `read`, and has the
+	// rules of access and the effects of the result endpoint.
+	Fields Fields `form:"fields,omitempty" json:"fields,omitempty"`
 
 	// Prefer `wait=N` (RFC 7240) delays the response for up to N seconds, at most 60. `respond-async` is accepted and has no effect.
 	Prefer Prefer `json:"Prefer,omitempty"`
@@ -2968,6 +3011,20 @@ func (w *ServerInterfaceWrapper) ListTickets(ctx echo.Context) error {
 		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter wait: %s", err))
 	}
 
+	// ------------- Optional query parameter "fields" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "fields", ctx.QueryParams(), &params.Fields, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter fields: %s", err))
+	}
+
+	// ------------- Optional query parameter "metadata" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "metadata", ctx.QueryParams(), &params.Metadata, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter metadata: %s", err))
+	}
+
 	headers := ctx.Request().Header
 	// ------------- Optional header parameter "Prefer" -------------
 	if valueList, found := headers[http.CanonicalHeaderKey("Prefer")]; found {
@@ -3011,6 +3068,12 @@ func (w *ServerInterfaceWrapper) SubmitTicket(ctx echo.Context) error {
 
 	// Parameter object where we will unmarshal all parameters from the context
 	var params SubmitTicketParams
+	// ------------- Optional query parameter "fields" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "fields", ctx.QueryParams(), &params.Fields, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter fields: %s", err))
+	}
 
 	headers := ctx.Request().Header
 	// ------------- Required header parameter "Idempotency-Key" -------------
@@ -3069,6 +3132,13 @@ func (w *ServerInterfaceWrapper) GetTicket(ctx echo.Context) error {
 	err = runtime.BindQueryParameterWithOptions("form", true, false, "wait", ctx.QueryParams(), &params.Wait, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
 	if err != nil {
 		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter wait: %s", err))
+	}
+
+	// ------------- Optional query parameter "fields" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "fields", ctx.QueryParams(), &params.Fields, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter fields: %s", err))
 	}
 
 	headers := ctx.Request().Header

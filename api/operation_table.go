@@ -40,9 +40,9 @@ var proxySpec = operationSpec{scope: policy.ScopeSubmit, class: submits}
 // operationTable has a row for each authenticated operation. Tests compare it with openapi.yaml and try every role, so an
 // operation cannot be left unauthenticated by mistake.
 var operationTable = map[string]operationSpec{
-	"submitTicket":     {scope: policy.ScopeSubmit, class: submits, limited: true, before: requireKey},
-	"listTickets":      {scope: policy.ScopeRead, people: []role{anyPerson}, offers: ticketSheet, query: "state created_after created_before caller rule upstream person path q report took_effect waiting_for page_size page_token wait"},
-	"getTicket":        {scope: policy.ScopeRead, people: ticketReaders, query: "wait"},
+	"submitTicket":     {scope: policy.ScopeSubmit, class: submits, limited: true, before: requireKey, query: "fields"},
+	"listTickets":      {scope: policy.ScopeRead, people: []role{anyPerson}, offers: ticketSheet, query: "state created_after created_before caller rule upstream person path q report took_effect waiting_for page_size page_token wait fields metadata"},
+	"getTicket":        {scope: policy.ScopeRead, people: ticketReaders, query: "wait fields"},
 	"getTicketResult":  {scope: policy.ScopeRead, people: resultReaders, query: "raw wait"},
 	"getTicketReceipt": {scope: policy.ScopeRead, people: ticketReaders},
 	"listTicketEvents": {scope: policy.ScopeRead, people: ticketReaders, offers: eventStream, query: "after page_size"},

@@ -45,6 +45,9 @@ func filterHash(l listing) []byte {
 	if q.Report != "" || q.TookEffect != "" {
 		_, _ = fmt.Fprintf(h, " %q %q", q.Report, q.TookEffect)
 	}
+	if q.Metadata != "" {
+		_, _ = fmt.Fprintf(h, " metadata %q", q.Metadata)
+	}
 	return h.Sum(nil)
 }
 

@@ -103,6 +103,16 @@ func (r response) VisitExplainCallResponse(w http.ResponseWriter) error { return
 
 // ticketResponse renders a ticket for the client, with the usual ticket headers.
 func (s *Server) ticketResponse(ctx context.Context, x *exchange.Exchange, status int, t approvals.Ticket) (response, error) {
+	if x.Person.Name != "" {
+		if err := actions.RecordBodyRead(ctx, s.store, x.Actor(), t); err != nil {
+			return response{}, err
+		}
+	}
+	return s.unrecordedResponse(ctx, x, status, t)
+}
+
+// unrecordedResponse is [Server.ticketResponse] for a client who will not get the call's body.
+func (s *Server) unrecordedResponse(ctx context.Context, x *exchange.Exchange, status int, t approvals.Ticket) (response, error) {
 	told, err := actions.NotificationOf(ctx, s.store, x.Config, t, s.now())
 	if err != nil {
 		return response{}, err
@@ -124,9 +134,6 @@ func (s *Server) ticketResponse(ctx context.Context, x *exchange.Exchange, statu
 		}
 	}
 	if x.Person.Name != "" {
-		if err := actions.RecordBodyRead(ctx, s.store, x.Actor(), t); err != nil {
-			return response{}, err
-		}
 		redact(&details.TicketSummary, t)
 		details.Call = shownCall(t)
 		if untold := unreleased.Of(x.Config).UntoldFinding(t); untold != "" {

@@ -27,13 +27,8 @@ func (o operations) GetTicketResult(ctx context.Context, r GetTicketResultReques
 	if err != nil {
 		return nil, err
 	}
-	if err := o.mayReadResult(ctx, x, ref); err != nil {
+	if err := o.checkResultReader(ctx, x, ref); err != nil {
 		return nil, err
-	}
-	if x.SeesAll() && !x.IsOperator() { // an auditor keeps the ticket, but not the result of their own call
-		if err := o.gate.CheckRetention(ctx, x.Client, ref); err != nil {
-			return nil, err
-		}
 	}
 	version, state, err := o.gate.Await(ctx, x.Client, ref, wait.Length, func(_ int64, state approvals.State) bool { return state.Final() })
 	if err != nil {
@@ -48,6 +43,17 @@ func (o operations) GetTicketResult(ctx context.Context, r GetTicketResultReques
 		return o.notDone(ctx, x, ref)
 	}
 	return o.storedResult(ctx, ref, version, state, raw, known)
+}
+
+// checkResultReader returns a refusal unless a client who sees a ticket may also read its result.
+func (o operations) checkResultReader(ctx context.Context, x *exchange.Exchange, ref db.Ref) error {
+	if err := o.mayReadResult(ctx, x, ref); err != nil {
+		return err
+	}
+	if x.SeesAll() && !x.IsOperator() { // an auditor keeps the ticket, but not the result of their own call
+		return o.gate.CheckRetention(ctx, x.Client, ref)
+	}
+	return nil
 }
 
 // storedResult responds with the result of a ticket that is done.

@@ -3,6 +3,7 @@ package api
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"net/http"
 	"net/url"
 
@@ -12,11 +13,43 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/gate"
+	"countersign/policy"
 )
 
 // SubmitTicket opens a ticket for a call, or returns the one that the Idempotency-Key opened before.
 func (o operations) SubmitTicket(ctx context.Context, r SubmitTicketRequestObject) (SubmitTicketResponseObject, error) {
 	x := exchange.Of(ctx)
+	wanted, err := parseFields(r.Params.Fields, ticketFields)
+	if err != nil {
+		return nil, err
+	}
+	if wanted.haveResult() {
+		if err := x.NeedScope(policy.ScopeRead); err != nil {
+			return nil, err
+		}
+	}
+	t, wait, err := o.openTicket(ctx, x, r)
+	if err != nil {
+		return nil, err
+	}
+	a, err := o.submitResponse(ctx, x, t, x.Replayed, wait)
+	if err != nil {
+		return nil, err
+	}
+	result, unread := o.readInline(ctx, x, wanted, t)
+	if unread != nil {
+		o.log.WarnContext(ctx, "cannot add the result to a submit's ticket", slog.String("ticket_id", t.ID), slog.Any("error", unread))
+		result = omittedResult(omittedUnavailable)
+	}
+	err = a.limitTo(wanted, t, result)
+	if unread != nil {
+		a.setETag(ticketTag(t)) // a poll for the result must not get a 304
+	}
+	return a, err
+}
+
+// openTicket returns the ticket of a submit, after the wait that was granted.
+func (o operations) openTicket(ctx context.Context, x *exchange.Exchange, r SubmitTicketRequestObject) (approvals.Ticket, exchange.Wait, error) {
 	request, err := o.prepare(ctx, x, *r.Body)
 	if err != nil {
 		return o.replayOrRefuse(ctx, x, err)
@@ -33,7 +66,7 @@ func (o operations) SubmitTicket(ctx context.Context, r SubmitTicketRequestObjec
 	x.Ticket, x.Replayed = t.ID, result.Replayed
 	wait, err := exchange.ParseWait("", r.Params.Prefer, o.maxWait)
 	if err != nil {
-		return nil, err
+		return t, wait, err
 	}
 	if wait.Length > 0 && !t.Done() {
 		x.Release() // a waiting request does not count as load
@@ -41,18 +74,18 @@ func (o operations) SubmitTicket(ctx context.Context, r SubmitTicketRequestObjec
 			wait = exchange.Wait{} // the ticket exists, and the client must learn its id
 		}
 	}
-	return o.submitResponse(ctx, x, t, result.Replayed, wait)
+	return t, wait, nil
 }
 
 // replayOrRefuse returns the ticket that an identical submit opened earlier, or else the refusal. The configuration may
 // have changed since, and a client that missed the first response must not conclude that there is no ticket.
-func (o operations) replayOrRefuse(ctx context.Context, x *exchange.Exchange, refusal error) (SubmitTicketResponseObject, error) {
+func (o operations) replayOrRefuse(ctx context.Context, x *exchange.Exchange, refusal error) (approvals.Ticket, exchange.Wait, error) {
 	t, found := o.submittedBefore(ctx, x)
 	if !found || x.MayCall(t.Call) != nil {
-		return nil, refusal
+		return approvals.Ticket{}, exchange.Wait{}, refusal
 	}
 	x.Ticket, x.Replayed = t.ID, true
-	return o.submitResponse(ctx, x, t, true, exchange.Wait{})
+	return t, exchange.Wait{}, nil
 }
 
 // submittedBefore returns the ticket of an identical request with the same key. Releases up to 0.4.0 bound the key to

@@ -22,7 +22,11 @@ func (o operations) GetTicket(ctx context.Context, r GetTicketRequestObject) (Ge
 	if err != nil {
 		return nil, err
 	}
-	known, err := parseETags("If-None-Match", r.Params.IfNoneMatch)
+	wanted, err := parseFields(r.Params.Fields, ticketFields)
+	if err != nil {
+		return nil, err
+	}
+	known, err := wanted.known(r.Params.IfNoneMatch)
 	if err != nil {
 		return nil, err
 	}
@@ -33,7 +37,7 @@ func (o operations) GetTicket(ctx context.Context, r GetTicketRequestObject) (Ge
 		}
 		if known.has(tag) {
 			res := response{status: http.StatusNotModified, header: make(http.Header)}
-			res.setETag(tag)
+			res.setETag(wanted.tag(tag))
 			res.setRetryAfter(o.retryAfterOf(ctx, ref, state))
 			res.setWaitApplied(wait)
 			return res, nil
@@ -43,17 +47,29 @@ func (o operations) GetTicket(ctx context.Context, r GetTicketRequestObject) (Ge
 	if err != nil {
 		return nil, fmt.Errorf("read ticket %s: %w", ref.ID, err)
 	}
-	a, err := o.ticketResponse(ctx, x, http.StatusOK, t)
+	a, err := o.polledResponse(ctx, x, t, wanted)
 	if err != nil {
 		return nil, err
 	}
-	if details, ok := a.body.(*TicketDetails); ok {
-		if err := o.addBriefing(ctx, x, t, details); err != nil {
-			return nil, err
-		}
+	result, err := o.readInline(ctx, x, wanted, t)
+	if err != nil {
+		return nil, err
 	}
 	a.setWaitApplied(wait)
-	return a, nil
+	err = a.limitTo(wanted, t, result)
+	return a, err
+}
+
+// polledResponse renders a ticket with its briefing. It records a person's view of the body only if they will get that.
+func (o operations) polledResponse(ctx context.Context, x *exchange.Exchange, t approvals.Ticket, wanted fields) (response, error) {
+	if !wanted.showBody() {
+		return o.unrecordedResponse(ctx, x, http.StatusOK, t)
+	}
+	a, err := o.ticketResponse(ctx, x, http.StatusOK, t)
+	if details, ok := a.body.(*TicketDetails); ok {
+		err = o.addBriefing(ctx, x, t, details)
+	}
+	return a, err
 }
 
 // awaitTag waits until a ticket's tag is not among the known ones, or without any until it is done. The version is enough

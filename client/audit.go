@@ -30,6 +30,13 @@ type AuditEvent struct {
 	Path          string `json:"path"`
 	Query         string `json:"query"`
 	Justification string `json:"justification"`
+	// TicketID, Rule, Requesters and Report are those of the ticket that the event is about. Report is as it was then.
+	TicketID   string         `json:"ticket_id"`
+	Rule       string         `json:"rule"`
+	Requesters []string       `json:"requesters"`
+	Report     map[string]any `json:"report"`
+	// Names has the name to show for each person in the event, where it differs from the stored one.
+	Names map[string]string `json:"names"`
 	// Data holds the event's details. For a ticket's event it decodes as EventData.
 	Data json.RawMessage `json:"data"`
 	// Hash is the hash that the stream's next event links to.

@@ -32,6 +32,8 @@ type Filter struct {
 	Search string
 	// Report matches the tickets whose report has exactly this value.
 	Report string
+	// Metadata is a key, a colon and a value, such as "invoice:12". It matches the tickets with exactly that pair.
+	Metadata string
 	// TookEffect matches the finished tickets with any of these effects. Empty matches all tickets.
 	TookEffect []Effect
 	// Mine matches the tickets that the authenticated person can decide on now. It is for people only.
@@ -56,7 +58,7 @@ func (f Filter) query() url.Values {
 	}
 	for name, text := range map[string]string{
 		"caller": f.Caller, "rule": f.Rule, "upstream": f.Upstream, "person": f.Person, "path": f.Path, "q": f.Search,
-		"report": f.Report, "took_effect": strings.Join(effects, ","),
+		"report": f.Report, "metadata": f.Metadata, "took_effect": strings.Join(effects, ","),
 	} {
 		if text != "" {
 			q.Set(name, text)

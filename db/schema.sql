@@ -762,6 +762,7 @@ CREATE TABLE public.calls (
     supersedes text COLLATE pg_catalog."C",
     callback_payload text DEFAULT ''::text NOT NULL,
     sealed bytea,
+    callback_default boolean DEFAULT false NOT NULL,
     CONSTRAINT calls_callback_payload_check CHECK ((callback_payload = ANY (ARRAY[''::text, 'full'::text, 'thin'::text]))),
     CONSTRAINT calls_digest_check CHECK (((octet_length(digest) = 64) AND (encode(decode(digest, 'hex'::text), 'hex'::text) = digest)))
 )
@@ -780,6 +781,8 @@ COMMENT ON COLUMN public.calls.supersedes IS 'The ticket of the same caller that
 COMMENT ON COLUMN public.calls.callback_payload IS 'How much of a result its callbacks carry: empty for small results only, full for all, thin for none.';
 
 COMMENT ON COLUMN public.calls.sealed IS 'Headers and body, encrypted with the ticket''s key. The columns headers and body are then empty. Null in older rows.';
+
+COMMENT ON COLUMN public.calls.callback_default IS 'The callback is the caller''s default. Its delivery does not prove that the client has the outcome.';
 
 CREATE TABLE public.decisions (
     ticket_id text NOT NULL COLLATE pg_catalog."C",
@@ -3922,6 +3925,8 @@ CREATE INDEX call_delays_to_announce ON public.call_delays USING btree (announce
 CREATE INDEX call_order_by_lane ON public.call_order USING btree (lane, ready_at, ticket_id) WHERE (lane IS NOT NULL);
 
 CREATE INDEX call_order_by_upstream ON public.call_order USING btree (upstream, ready_at, ticket_id);
+
+CREATE INDEX calls_by_metadata ON public.calls USING gin (metadata jsonb_path_ops) WHERE (metadata <> '{}'::jsonb);
 
 CREATE INDEX calls_by_path ON public.calls USING spgist (path COLLATE "C");
 

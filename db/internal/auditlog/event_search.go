@@ -65,6 +65,10 @@ type AuditEvent struct {
 	Caller, Upstream, Method, Path, Justification string
 	// Query is the query of the ticket's call, without its hidden values.
 	Query string
+	// TicketID, Rule, Requesters and Report are those of the ticket. Report has no value that came after the event.
+	TicketID, Rule string
+	Requesters     []string
+	Report         map[string]any
 }
 
 // OfTicket reports whether e is a ticket event. Its Data is then an [approvals.Data].
@@ -143,16 +147,18 @@ const scanSQL = `WITH looked AS MATERIALIZED (
 )
 SELECT l.at, l.stream, l.seq, l.total, m.found IS NOT NULL, l.type, l.actor_kind, l.actor_name, l.actor_via, l.state, l.data, l.hash,
 	coalesce(m.caller, ''), coalesce(m.upstream, ''), coalesce(m.method, ''), coalesce(m.path, ''), coalesce(m.justification, ''),
-	coalesce(m.query, ''), m.redact
+	coalesce(m.query, ''), m.redact, coalesce(m.id, ''), coalesce(m.plan->>'rule', ''), m.plan->'excluded', m.plan->'report', m.plan->'response_report',
+	` + reportEvents + `
 FROM numbered l LEFT JOIN LATERAL (
-	SELECT true AS found, t.caller, c.upstream, c.method, c.path, c.justification, c.query, coalesce(t.amended_plan, c.plan)->'redact' AS redact
-	FROM tickets t JOIN calls c ON c.ticket_id = t.id
-	WHERE l.likely AND l.state <> '' AND t.id = l.stream AND ($8 = '' OR t.caller = $8) AND ($9 = '' OR c.upstream = $9)
+	SELECT true AS found, t.id, t.finished_at, whose.caller, c.upstream, c.method, c.path, c.justification, c.query, c.plan,
+		coalesce(t.amended_plan, c.plan)->'redact' AS redact
+	FROM (SELECT CASE WHEN l.state <> '' THEN l.stream WHEN l.stream LIKE 'ticket/%%' THEN substr(l.stream, 8) END AS id OFFSET 0) about
+	LEFT JOIN tickets t ON t.id = about.id LEFT JOIN calls c ON c.ticket_id = t.id,
+	LATERAL (SELECT CASE WHEN l.stream LIKE 'endpoint/%%' THEN (SELECT caller FROM callback_endpoints WHERE id = substr(l.stream, 10)) END AS caller) e,
+	LATERAL (SELECT coalesce(e.caller, CASE WHEN l.state = '' AND l.actor_kind = 'caller' THEN l.actor_name END, t.caller) AS caller) whose
+	WHERE l.likely AND (l.state = '' OR t.id IS NOT NULL) AND ($8 = '' OR whose.caller = $8) AND ($9 = '' OR c.upstream = $9)
 		AND ($10 = '' OR strpos(lower(c.justification COLLATE "C"), $10) > 0 OR c.justification ~ '[^\x01-\x7f]')
-	UNION ALL
-	SELECT true, coalesce(e.caller, CASE l.actor_kind WHEN 'caller' THEN l.actor_name END), NULL, NULL, NULL, NULL, NULL, NULL
-	FROM (SELECT) one LEFT JOIN callback_endpoints e ON e.id = substr(l.stream, 10) AND l.stream LIKE 'endpoint/%%'
-	WHERE l.likely AND l.state = '' AND $9 = '' AND $10 = '' AND ($8 = '' OR coalesce(e.caller, CASE l.actor_kind WHEN 'caller' THEN l.actor_name END) = $8)
+	OFFSET 0
 ) m ON true
 WHERE m.found OR l.n = l.total ORDER BY l.n LIMIT $14`
 
@@ -192,9 +198,11 @@ func scanEvents(ctx context.Context, pool *pgxpool.Pool, f AuditFilter, limit, s
 	var total int
 	var matches bool
 	var redact []string
+	var report reportSource
 	_, err = pgx.ForEachRow(rows, []any{
 		&e.At, &e.Stream, &e.Seq, &total, &matches, &e.Type, &e.Actor.Kind, &e.Actor.Name, &e.Actor.Via, &e.State, &e.Data, &e.Hash,
 		&e.Caller, &e.Upstream, &e.Method, &e.Path, &e.Justification, &e.Query, &redact,
+		&e.TicketID, &e.Rule, &e.Requesters, &report.plan.Report, &report.plan.ResponseReport, &report.events,
 	}, func() error {
 		if len(out) == limit {
 			return nil
@@ -205,9 +213,10 @@ func scanEvents(ctx context.Context, pool *pgxpool.Pool, f AuditFilter, limit, s
 		byPerson := person == "" || fold.Text(e.Actor.Name) == person || f.Register.Acted(f.PersonAliases, e.Actor.Name, e.At)
 		if matches && hasText && byPerson {
 			e.Query = display.NewRedaction(redact).Query(e.Query) // old releases recorded some hidden values
+			e.Report = report.values()
 			out = append(out, e)
 		}
-		e.Data, e.Hash = nil, nil // so that the next scan does not reuse the buffers
+		e.Data, e.Hash, e.Requesters, report = nil, nil, nil, reportSource{} // so that the next scan does not reuse the buffers
 		return nil
 	})
 	return out, last, total == size || len(out) == limit, err

@@ -23,10 +23,10 @@ import (
 )
 
 // Parameters are the names of the filters in a URL.
-var Parameters = []string{"q", "state", "rule", "upstream", "caller", "person", "path", "report", "took_effect", "created_after", "created_before"}
+var Parameters = []string{"q", "state", "rule", "upstream", "caller", "person", "path", "report", "metadata", "took_effect", "created_after", "created_before"}
 
-// maxValue bounds the characters of a filter.
-const maxValue = 200
+// maxValue bounds the characters of a filter. maxMetadata has room for any key and value.
+const maxValue, maxMetadata = 200, 600
 
 // Query is a set of filters. A ticket must match all of them, and an empty one matches every ticket.
 type Query struct {
@@ -49,6 +49,8 @@ type Unindexed struct {
 	Path, Text string
 	// Report is a whole value of the ticket's report. An index finds a rare one, for a reader who sees every ticket.
 	Report string
+	// Metadata is a key, a colon and the key's whole value. An index finds a rare pair, as for Report.
+	Metadata string
 	// TookEffect has the wanted values of took_effect, separated by spaces.
 	TookEffect string
 }
@@ -62,13 +64,20 @@ func (e *Error) Error() string { return e.Message }
 func Parse(values url.Values) (q Query, err error) {
 	get := func(name string) string { return strings.TrimSpace(values.Get(name)) }
 	for _, name := range Parameters {
-		if text := get(name); utf8.RuneCountInString(text) > maxValue || !utf8.ValidString(text) || strings.ContainsRune(text, 0) {
-			return q, &Error{name, fmt.Sprintf("%s must be text of at most %d characters", name, maxValue)}
+		limit := maxValue
+		if name == "metadata" {
+			limit = maxMetadata
+		}
+		if text := get(name); utf8.RuneCountInString(text) > limit || !utf8.ValidString(text) || strings.ContainsRune(text, 0) {
+			return q, &Error{name, fmt.Sprintf("%s must be text of at most %d characters", name, limit)}
 		}
 	}
 	q.Caller = get("caller")
 	q.Unindexed = Unindexed{Rule: get("rule"), Upstream: get("upstream"), Person: get("person"), Path: fold.Text(get("path")), Text: fold.Text(get("q"))}
-	q.Report = get("report")
+	q.Report, q.Metadata = get("report"), get("metadata")
+	if q.Metadata != "" && !strings.Contains(q.Metadata, ":") {
+		return q, &Error{"metadata", "metadata must be a key, a colon and a value, such as invoice:12"}
+	}
 	if q.TookEffect, err = parseEffects(get("took_effect")); err != nil {
 		return q, err
 	}
@@ -129,7 +138,17 @@ func (q Query) matches(t approvals.Ticket, dir approvals.Directory) bool {
 	return (len(q.States) == 0 || slices.Contains(q.States, t.State)) && // it may have changed during the scan
 		(q.Rule == "" || q.Rule == t.Plan.Rule) && (q.Upstream == "" || q.Upstream == t.Call.Upstream) &&
 		(q.TookEffect == "" || slices.Contains(strings.Fields(q.TookEffect), string(story.FinalEffect(t)))) &&
-		(q.Report == "" || hasReported(t, q.Report)) && (q.Person == "" || q.involves(t, dir)) && q.matchesTexts(t)
+		(q.Report == "" || hasReported(t, q.Report)) && (q.Person == "" || q.involves(t, dir)) && q.matchesTexts(t) &&
+		q.matchesMetadata(t)
+}
+
+func (q Query) matchesMetadata(t approvals.Ticket) bool {
+	if q.Metadata == "" {
+		return true
+	}
+	key, wanted, _ := strings.Cut(q.Metadata, ":")
+	value, has := t.Metadata[key]
+	return has && value == wanted
 }
 
 // Decisions returns the decisions that count for a ticket: its own, or those of the grant or run that approved it.

@@ -26,6 +26,7 @@ type ticketsCmd struct {
 	Path       string   `help:"Only calls whose path contains this text." placeholder:"TEXT"`
 	Search     string   `help:"Only tickets with all these words in their summary, justification, path, query or metadata." placeholder:"WORDS"`
 	Report     *string  `help:"Only tickets whose report has exactly this value, such as the provider's ID." placeholder:"VALUE"`
+	Metadata   []string `help:"Only tickets whose metadata has exactly this key and value, such as invoice:12." placeholder:"KEY:VALUE" sep:"none"`
 	TookEffect []string `help:"Only finished tickets whose call took effect: yes, no or unknown. May be repeated or comma-separated." placeholder:"EFFECT" completes:"yes,no,unknown"`
 	Since      string   `help:"Only tickets submitted since: a time, a date (in UTC), or an age (12h, 7d)." placeholder:"TIME" aliases:"created-after"`
 	Until      string   `help:"Only tickets submitted before: a time, a date (in UTC), or an age." placeholder:"TIME" aliases:"created-before"`
@@ -61,6 +62,7 @@ func (ticketsCmd) Help() string {
   countersign tickets --mine
   countersign tickets --search cus_42 --since 30d
   countersign tickets --report po_93on
+  countersign tickets --metadata invoice:12
   countersign tickets --state pending,needs_info --json
   countersign tickets --csv --since 2026-03-01 --until 2026-04-01 > march.csv
   countersign tickets tkt_01jd8xk3r4f6v8w9y0z1a2b3c4
@@ -121,6 +123,16 @@ func (c ticketsCmd) filter(now time.Time) (filter client.Filter, err error) {
 		if filter.Report = strings.TrimSpace(*c.Report); filter.Report == "" { // a script would take the first of all tickets for its match
 			return filter, errors.New("--report is empty")
 		}
+	}
+	if len(c.Metadata) > 1 {
+		return filter, errors.New("give --metadata only once")
+	}
+	for _, pair := range c.Metadata {
+		at := strings.IndexAny(pair, ":=") // submit takes name=value
+		if at < 0 {
+			return filter, errors.New("--metadata must be a key, a colon and a value, such as invoice:12")
+		}
+		filter.Metadata = pair[:at] + ":" + pair[at+1:]
 	}
 	for _, e := range c.TookEffect {
 		filter.TookEffect = append(filter.TookEffect, client.Effect(e))

@@ -84,7 +84,7 @@ DB='%[6]s' # the database
 T=$(%[10]s | cut -d'"' -f4)
 
 # 2. approve it in Slack as bo, and poll for the result
-curl -s "$URL/v1/tickets/$T/result?wait=60s" -H "Authorization: Bearer $KEY"
+curl -s "$URL/v1/tickets/$T?wait=60s&fields=state,took_effect,result" -H "Authorization: Bearer $KEY"
 
 # 3. see the signed callback; for your own receiver, restart with countersign dev --callback URL
 curl -s $RECEIVER/received

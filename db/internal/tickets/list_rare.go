@@ -15,6 +15,21 @@ const (
 	inResponseReport = `t.reported IS NOT NULL AND jsonb_path_query_array(t.reported, '$.*') @> ANY(@values::jsonb[])`
 )
 
+// inMetadata holds if a call has @metadata. The index calls_by_metadata serves it.
+const inMetadata = `c.metadata <> '{}' AND c.metadata @> @metadata::jsonb`
+
+// indexSearches returns a query of ticket ids for each filter that has an index. A Viewer gets none, because the time of a
+// search would tell them about tickets that they may not see.
+func (n Narrowing) indexSearches() (queries []string) {
+	if n.Report != "" && n.Viewer == "" {
+		queries = append(queries, `SELECT c.ticket_id FROM calls c WHERE `+inCallReport+` UNION ALL SELECT t.id FROM tickets t WHERE `+inResponseReport)
+	}
+	if n.Metadata != nil && n.Viewer == "" {
+		queries = append(queries, `SELECT c.ticket_id FROM calls c WHERE `+inMetadata)
+	}
+	return queries
+}
+
 // maxRare is how many tickets can have a rare value. Each page sorts them all, so a scan in order is cheaper for a common one.
 const maxRare = 2_000
 
@@ -27,13 +42,12 @@ func reportValues(text string) []string {
 	return values
 }
 
-// findRare is [pageSQL] for the tickets whose report has one of @values. It adds their ids to args. It returns "" if they
+// findRare is [pageSQL] for the tickets that a search finds. It adds their ids to args. It returns "" if they
 // are too many.
-func findRare(ctx context.Context, pool *pgxpool.Pool, f Filter, args pgx.NamedArgs) (page string, err error) {
+func findRare(ctx context.Context, pool *pgxpool.Pool, f Filter, search string, args pgx.NamedArgs) (page string, err error) {
 	args["rare"], args["states"] = maxRare+1, f.States
 	// Without MATERIALIZED, Postgres could expect that a scan of the whole table soon reaches the limit.
-	found := `WITH found (id) AS MATERIALIZED (
-			SELECT c.ticket_id FROM calls c WHERE ` + inCallReport + ` UNION ALL SELECT t.id FROM tickets t WHERE ` + inResponseReport + `)
+	found := `WITH found (id) AS MATERIALIZED (` + search + `)
 		SELECT id FROM found` + when(f.Caller != "", ` WHERE (SELECT t.caller FROM tickets t WHERE t.id = found.id) = @caller`) + ` LIMIT @rare`
 	ids, err := collectRows(ctx, pool, found, args, pgx.RowTo[string])
 	if err != nil || len(ids) > maxRare {

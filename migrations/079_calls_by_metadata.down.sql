@@ -1,0 +1,3 @@
+BEGIN;
+DROP INDEX IF EXISTS calls_by_metadata;
+COMMIT;
