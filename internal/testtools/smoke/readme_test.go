@@ -63,12 +63,15 @@ func TestE2EReadmeFollowsOneRefund(t *testing.T) {
 	require.Len(t, steps, 4)
 	submit, poll, callback, query := steps[0].Code+"\n", steps[1].Code, steps[2].Code, steps[3].Code
 
-	const pending = `^\{"id":"(tkt_\w+)","state":"pending","done":false,`
-	id := find(pending, shell(submit))
+	const pending = `^\{"id":"(tkt_\w+)","state":"pending"`
+	printed := shell(submit)
+	id := find(pending, printed)
 	variables += "T=" + id + "\n"
 	chat := slack(find(`(http://\S+)/#U02BO`, output()))
 	chat.click(t, bo, chat.card(t, id, 1, "[Approve]"), "approve")
-	require.Regexp(t, `(?s)"done":true.*"took_effect":"yes".*"id":"re_1"`, shell(poll))
+	printed += shell(poll)
+	require.Regexp(t, `"state":"succeeded","took_effect":"yes".*"id":"re_1"`, printed)
+	require.Less(t, len(printed+shell(query)), 1500)
 	dbtest.Eventually(t, "the callback arrives", func() bool { return strings.Contains(output(), "signature verified") })
 	require.Regexp(t, `"ticket_id":"`+id+`","verified":true.*"took_effect":"yes"`, shell(callback))
 	require.Contains(t, shell(query), find(`\n( \{ana\} .*)`, readme))
@@ -83,5 +86,5 @@ func TestE2EReadmeFollowsOneRefund(t *testing.T) {
 	big := find(pending, shell(strings.Replace(submit, "4900", "250000", 1)))
 	chat.card(t, big, 1, "Approval needed: Refund 2,500.00 EUR", "0 of 2 approvals from security")
 	sample := strings.Replace(submit, `"'$CHARGE'", "amount": 4900`, `"ch_test_failed"`, 1) // of docs/testing.md
-	require.Contains(t, shell(sample), `"rule":"test-value-sent"`)
+	require.Contains(t, shell(strings.Replace(sample, "fields=id,", "fields=id,rule,", 1)), `"rule":"test-value-sent"`)
 }
