@@ -64,6 +64,7 @@ func (s roleServer) status(t *testing.T, method, path, body string) int {
 }
 
 func (s roleServer) hasEve(t *testing.T) bool {
+	t.Helper()
 	return s.status(t, http.MethodGet, "/teams/2/members/eve", "") == http.StatusOK
 }
 
