@@ -272,4 +272,5 @@ func (s *simulation) upgrade() {
 		assert.NoError(s.t, p.Start(s.t.Context()))
 	}
 	s.locked(func() { s.upgradedAt = time.Now() })
+	s.secrets.forgetMessages()
 }

@@ -1,6 +1,7 @@
 package simulation_test
 
 import (
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -74,6 +75,13 @@ func (s *search) read(in place, source, text string) {
 			s.mu.Unlock()
 		}
 	}
+}
+
+// forgetMessages drops what Slack has got so far. The last release still posts sensitive bodies and private titles.
+func (s *search) forgetMessages() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	maps.DeleteFunc(s.found, func(l leak, _ string) bool { return l.place == inMessages || l.place == inOtherChannels })
 }
 
 // checkSecrets checks that each secret stayed in its allowed places.
