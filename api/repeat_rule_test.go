@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"net/http"
+	"net/http/httptest"
 	"strings"
 	"testing"
 	"time"
@@ -271,12 +272,9 @@ func givesAgentTheResult(t *testing.T, w *holdWorld) {
 		method: "POST", path: "/mcp", header: headers("Content-Type", "application/json", "Accept", rpcAccept),
 		body: `{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"api_request","arguments":` + arguments + `}}`,
 	})
-	go func() {
-		if response, err := (&http.Transport{}).RoundTrip(request.WithContext(ctx)); err == nil {
-			_, _ = io.Copy(io.Discard, response.Body)
-			_ = response.Body.Close()
-		}
-	}()
+	// Over a connection, the gate could respond before it sees that the client has left.
+	request.RemoteAddr = "127.0.0.1:1"
+	go w.a.server.Handler().ServeHTTP(httptest.NewRecorder(), request.WithContext(ctx))
 	dbtest.Eventually(t, "a ticket", func() bool { return len(w.tickets(t, "/agent")) == 1 })
 	id := w.tickets(t, "/agent")[0]
 	w.b.approve(t, id, "bo")
