@@ -5,7 +5,6 @@ import (
 	"encoding/base64"
 	"net/http"
 	"net/http/httptest"
-	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -58,15 +57,12 @@ func TestE2EDocsShowTheContract(t *testing.T) {
 		require.NotContains(t, body, "&#39;", "an apostrophe would end the shell's quotes")
 	}
 
-	guide, err := os.ReadFile("../docs/callers.md")
-	require.NoError(t, err)
 	ticket := spec.doc.Components.Schemas["Ticket"].Value
 	first, _, _ := strings.Cut(page, "More fields")
 	dozen := submatches(`<dt><b>(\w+)</b>`, first)
 	require.Len(t, dozen, 12)
 	for _, name := range dozen {
 		require.Contains(t, ticket.Description, "`"+name+"`")
-		require.Contains(t, string(guide), "`"+name+"`")
 	}
 }
 

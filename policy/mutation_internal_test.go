@@ -105,6 +105,9 @@ var harmless = map[string][]string{
 		"Caller.Keys.Networks", "Caller.Logins[]", "Caller.Logins.Issuer", "Caller.Logins.Subject", "Caller.Logins.Claims",
 		"Caller.Logins.Requester", "Caller.Requesters",
 	},
+	"a ticket gets its callback at the submit, and the call does not depend on it": {
+		"Caller.DefaultCallback", "Caller.DefaultCallback.URL", "Caller.DefaultCallback.Events", "Caller.DefaultCallback.Payload", "Caller.DefaultCallback.Default",
+	},
 	"callbacks come after the call, and use the configuration at that time": {
 		"Caller.AlertChannel", "Caller.CallbackFindings", "Caller.Origins", "Caller.CallbackSecrets[]", "Caller.CallbackSecrets.Secret", "Caller.CallbackSecrets.Until",
 		"Caller.Endpoints[]", "Caller.Endpoints.Origin", "Caller.Endpoints.Verify", "Caller.Endpoints.Waived", "Caller.Endpoints.Payload", "Caller.Endpoints.Ed25519",

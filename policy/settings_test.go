@@ -64,7 +64,8 @@ func TestE2EEachFieldOfTheConfigurationIsOneChange(t *testing.T) {
 		case reflect.Struct:
 			for field, value := range v.Fields() {
 				skipped := slices.Contains(derived, field.Name) || path == "" && slices.Contains(perProcess, field.Name)
-				if field.IsExported() && !skipped {
+				alwaysSet := strings.HasSuffix(path, ".DefaultCallback") && field.Name == "Default"
+				if field.IsExported() && !skipped && !alwaysSet {
 					visit(path+"."+field.Name, value)
 				}
 			}
