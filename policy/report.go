@@ -3,6 +3,7 @@ package policy
 import (
 	"fmt"
 	"maps"
+	"net/url"
 	"slices"
 	"strings"
 	"time"
@@ -91,6 +92,7 @@ func (c *wholeConfig) ResponseValues(t approvals.Ticket, r approvals.Result) (va
 	hidden := display.NewRedaction(slices.Concat(redact, u.api().PreviewSecrets(urlpath.Segments(t.Call.Path), text)))
 	body, readable := hidden.OfResponse().Preview(text)
 	r.Body, r.Truncated = body, r.Truncated || !isText || !readable
+	r.Headers = reportedHeaders(r.Headers)
 	q := cel.ResponseInput(r, c.operation(t.Call))
 	for _, name := range slices.Sorted(maps.Keys(t.Plan.ResponseReport)) {
 		e, _ := cel.CompileScalar(t.Plan.ResponseReport[name])
@@ -102,6 +104,22 @@ func (c *wholeConfig) ResponseValues(t approvals.Ticket, r approvals.Result) (va
 		}
 	}
 	return values
+}
+
+// reportedHeaders returns only the Location, without its query, fragment and user, which can hold tokens.
+func reportedHeaders(headers []approvals.Header) (out []approvals.Header) {
+	for _, h := range headers {
+		if !strings.EqualFold(h.Name, "Location") {
+			continue
+		}
+		u, err := url.Parse(h.Value)
+		if err != nil {
+			continue
+		}
+		u.User, u.RawQuery, u.ForceQuery, u.Fragment = nil, "", false, ""
+		out = append(out, approvals.Header{Name: h.Name, Value: u.String()})
+	}
+	return out
 }
 
 // reportValue evaluates an expression on a redacted input, or returns nil.

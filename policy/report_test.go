@@ -85,14 +85,16 @@ func TestInvalidReportsAreRefused(t *testing.T) {
 		eleven = append(eleven, fmt.Sprintf("v%d: body.a", i))
 	}
 	for settings, want := range map[string]string{
-		"action: allow, report: {" + strings.Join(eleven, ", ") + "}": "at most 10",
-		`action: allow, preview: {path: /a}, report: {v: preview.a}`:  "cannot read the preview",
-		`action: allow, report: {v: "response.headers['a']"}`:         "only response.status and response.body",
-		`action: allow, report: {v: "response.body.a + body.a"}`:      "only response.status and response.body",
-		`action: allow, report: {v: "[1]"}`:                           "must give a text",
-		`action: allow, report: {v: "{{ body.a }}"}`:                  "not a template",
-		`action: allow, record: access, report: {v: query.a}`:         "report",
-		`continue: true, redact: [body.a], report: {v: query.b}`:      "report",
+		"action: allow, report: {" + strings.Join(eleven, ", ") + "}":     "at most 10",
+		`action: allow, preview: {path: /a}, report: {v: preview.a}`:      "cannot read the preview",
+		`action: allow, report: {v: "response.headers['a']"}`:             "other headers can hold tokens",
+		`action: allow, report: {v: "response.headers[response.body.a]"}`: "other headers can hold tokens",
+		`action: allow, report: {v: result.body.id}`:                      `write "response." in place of "result."`,
+		`action: allow, report: {v: "response.body.a + body.a"}`:          "only response.status, response.body and",
+		`action: allow, report: {v: "[1]"}`:                               "must give a text",
+		`action: allow, report: {v: "{{ body.a }}"}`:                      "not a template",
+		`action: allow, record: access, report: {v: query.a}`:             "report",
+		`continue: true, redact: [body.a], report: {v: query.b}`:          "report",
 	} {
 		_, err := policy.Parse("config.yaml", []byte(sections(ruledSections([]string{"{name: a, match: {methods: [GET]}, " + settings + "}"}))), getenv)
 		require.ErrorContains(t, err, want, settings)
@@ -107,7 +109,9 @@ func responseValues(submitted, sent *policy.Config, body string) map[string]any 
 	call := amountCall("5")
 	plan, budgeted := submitted.WithReports(submitted.Plan(bot, "", call, noon), budgetPlans(submitted, call), approvals.Submission{Caller: "bot", Call: call}, noon)
 	t := approvals.Ticket{Caller: "bot", Call: call, Plan: append(budgeted, plan)[0], CreatedAt: noon}
-	return unreleased.Of(sent).ResponseValues(t, approvals.Result{ResultSummary: approvals.ResultSummary{Status: 201}, Body: []byte(body)})
+	return unreleased.Of(sent).ResponseValues(t, approvals.Result{ResultSummary: approvals.ResultSummary{Status: 201}, Body: []byte(body), Headers: []approvals.Header{
+		{Name: "Location", Value: "https://user:secret@bank.example/payouts/po_7?token=secret#secret"}, {Name: "Set-Cookie", Value: "secret"},
+	}})
 }
 
 func TestReportValuesOfTheResponse(t *testing.T) {
@@ -131,6 +135,11 @@ func TestReportValuesOfTheResponse(t *testing.T) {
 		{`size(response.body.card.number)`, `{"card":{"number":"4242"}}`, nil},
 		{`response.body[response.body.a].number`, `{"a":"card","card":{"number":"4242"}}`, nil},
 		{`response.body.card.brand`, `{"card":{"number":"4242","brand":"visa"}}`, "visa"},
+		{`response.body.id`, `{"id":"po_1","_id":"po_1","ID":2}`, "po_1"},
+		{`response.body.id`, `{"_id":"po_1"}`, nil},
+		{`response.body.id`, `{"id":"po_1","id":"po_2"}`, nil},
+		{`response.headers.location`, ``, "https://bank.example/payouts/po_7"},
+		{`response.headers["location"].split("/")[4]`, ``, "po_7"},
 		{`response.body.data.id`, `{"data":{"id":"po_1"}}`, "po_1"},
 		{`response.body.structuredContent.card.number`, `{"structuredContent":{"card":{"number":"4242"}}}`, nil},
 		{`size(response.body.data[0].card.number)`, `{"data":[{"card":{"number":"4242"}}]}`, nil},

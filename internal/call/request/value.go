@@ -118,6 +118,14 @@ func (v Value) Get(name string) Value {
 	return v.object.get(name)
 }
 
+// Exactly is [Value.Get] without regard to other spellings of the name.
+func (v Value) Exactly(name string) Value {
+	if v.object == nil {
+		return v.noMember()
+	}
+	return v.object.get(name)
+}
+
 func (v Value) noMember() Value {
 	if v.kind == Ambiguous {
 		return v

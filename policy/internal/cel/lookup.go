@@ -110,6 +110,9 @@ func (l *lookup) Get(key ref.Val) ref.Val {
 		return types.MaybeNoSuchOverloadErr(key)
 	}
 	v := l.object.Get(string(name))
+	if l.input.exactNames() && errors.Is(v.Err(), request.ErrRepeated) {
+		v = l.object.Exactly(string(name))
+	}
 	if v.Kind() == request.Absent && l.missing != nil {
 		return l.missing
 	}

@@ -3,7 +3,6 @@ package cel
 import (
 	"bytes"
 	"slices"
-	"strings"
 	"sync"
 
 	"cel.dev/cel-go/cel"
@@ -42,26 +41,16 @@ func CompileSuccess(text string) (*Condition, []Fault) {
 	if c != nil {
 		successConditions.Add(text, c)
 	}
-	for i, f := range faults {
-		if strings.HasPrefix(f.Message, "unknown name") {
-			faults[i].Hint = "success_when can read response.status, response.headers and response.body"
-		}
-	}
-	return c, faults
+	return c, withNameHint(faults, "success_when can read response.status, response.headers and response.body")
 }
 
-// results has the environment of the texts in a form's result.
+// results has the environment of the texts in a form's result, and of a report's values from the response.
 var results = withFormats(responses)
 
 // CompileResult compiles an expression in a form's result, or returns its faults.
 func CompileResult(text string) (*Expression, []Fault) {
 	e, faults := compileExpression(results, text, exactConversions)
-	for i, f := range faults {
-		if strings.HasPrefix(f.Message, "unknown name") {
-			faults[i].Hint = "a result can read response.status, response.headers and response.body"
-		}
-	}
-	return e, faults
+	return e, withNameHint(faults, "a result can read response.status, response.headers and response.body")
 }
 
 // ResponseInput returns the input of expressions from [CompileResult]. op is that of the call.
@@ -91,6 +80,10 @@ type response struct {
 	// stored is set for a form's result. Its body can be plain text, and a missing header may only not have been kept.
 	stored bool
 }
+
+// exactNames reports whether a name is read although the object has another spelling of it, such as _id beside id. No server
+// reads a response that is only reported or shown.
+func (in *Input) exactNames() bool { return in.response != nil && in.response.stored }
 
 // EvalResponse evaluates a condition from [CompileSuccess]. Show its error only through [Condition.Describe].
 func (c *Condition) EvalResponse(r approvals.Result) (bool, error) {

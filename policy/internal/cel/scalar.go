@@ -1,22 +1,21 @@
 package cel
 
 import (
+	"fmt"
+	"regexp"
 	"slices"
 	"strings"
-	"sync"
 
-	"cel.dev/cel-go/cel"
 	"cel.dev/cel-go/common/types"
 
 	"countersign/internal/lru"
 	"countersign/policy/internal/urlpath"
 )
 
-// reportedResponses has the environment of a report's values that read the response. It has no headers, because they can
-// carry a session or a token.
-var reportedResponses = withFormats(sync.OnceValues(func() (*cel.Env, error) {
-	return newEnv(cel.Variable("response.status", cel.IntType), cel.Variable("response.body", cel.DynType))
-}))
+const reportable = "a value from the response can read only response.status, response.body and response.headers.location"
+
+// otherName matches what people write in place of "response.".
+var otherName = regexp.MustCompile(`(?:^|[^\w.])((?:result|res|resp|reply)\.)`)
 
 // responseScalars has the compiled expressions on a response by their text, because a ticket's plan outlives its configuration.
 var responseScalars = lru.New[string, *Expression](1024)
@@ -28,19 +27,31 @@ func CompileScalar(text string) (*Expression, []Fault) {
 	}
 	e, faults := compileScalar(summaries, text)
 	if !slices.ContainsFunc(faults, func(f Fault) bool { return f.Hint == beforeTheResponse }) {
+		if other := otherName.FindStringSubmatch(text); other != nil {
+			faults = withNameHint(faults, fmt.Sprintf(`write "response." in place of %q`, other[1]))
+		}
 		return e, faults
 	}
-	e, faults = compileScalar(reportedResponses, text)
+	e, faults = compileScalar(results, text)
+	if e == nil {
+		return nil, withNameHint(faults, reportable)
+	}
+	if e.AnyHeader || slices.ContainsFunc(e.Headers, func(name string) bool { return name != "location" }) {
+		return nil, []Fault{{Line: 1, Message: "other headers can hold tokens, and a report is never erased", Hint: reportable}}
+	}
+	e.OfResponse = true
+	responseScalars.Add(text, e)
+	return e, nil
+}
+
+// withNameHint sets the hint of each fault about an unknown name.
+func withNameHint(faults []Fault, hint string) []Fault {
 	for i, f := range faults {
 		if strings.HasPrefix(f.Message, "unknown name") {
-			faults[i].Hint = "a value from the response can read only response.status and response.body"
+			faults[i].Hint = hint
 		}
 	}
-	if e != nil {
-		e.OfResponse = true
-		responseScalars.Add(text, e)
-	}
-	return e, faults
+	return faults
 }
 
 func compileScalar(envs formatEnvs, text string) (*Expression, []Fault) {
