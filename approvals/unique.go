@@ -17,8 +17,11 @@ type Unique struct {
 	Hash [32]byte `json:"-"`
 	// Spellings finds the calls that spell the value differently. It can be nil, and it is nil on a ticket.
 	Spellings *Spellings `json:"-"`
-	// Unreadable says why the call has no such value, or is "". No ticket is opened for that call, unless it is denied.
+	// Unreadable says why the call has no such value, or is "". No ticket is opened for that call, unless it is denied
+	// or Ask is set.
 	Unreadable string `json:"-"`
+	// Ask makes an equal or unreadable value a possible copy, instead of refusing the call. It is false on a ticket.
+	Ask bool `json:"-"`
 }
 
 // Spellings has the hashes of a value's normal forms. Two calls are equal, or similar, if they share a hash in that list.
@@ -27,7 +30,7 @@ type Spellings struct{ Equal, Similar [][32]byte }
 // checkUnique refuses a call whose unique values cannot be read.
 func (p Plan) checkUnique() error {
 	for _, u := range p.Unique {
-		if u.Unreadable != "" && p.Action != ActionDeny {
+		if u.Unreadable != "" && !u.Ask && p.Action != ActionDeny {
 			return refuse(CodeInvalid, "%s", u.Unreadable)
 		}
 	}

@@ -20,7 +20,11 @@ func (f fixture) originals(t *testing.T, x approvals.Ticket) []unique.Original {
 	t.Helper()
 	histories, err := f.store.Histories(t.Context(), &policy.Config{}, x)
 	require.NoError(t, err)
-	return histories[x.ID].Originals
+	originals := histories[x.ID].Originals
+	for i := range originals {
+		originals[i].At = time.Time{}
+	}
+	return originals
 }
 
 func smallPayout(t *testing.T, invoice string) db.SubmitRequest {
@@ -76,7 +80,7 @@ func TestOnlyAPersonsDenialWithinForMakesAPossibleCopy(t *testing.T) {
 	for invoice, want := range map[string]unique.Original{"a": {Ticket: byRelease, Equal: true}, "B": {Ticket: deny("b")}} {
 		again := submitted(t, f.store, smallPayout(t, invoice)).Ticket
 		require.Equal(t, approvals.Pending, again.State)
-		want.Kind, want.Status = "payout", unique.Denied
+		want.Kind, want.Status, want.DeniedBy, want.Reason = "payout", unique.Denied, "bo", "seen"
 		require.Equal(t, []unique.Original{want}, f.originals(t, again))
 	}
 }

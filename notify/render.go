@@ -137,7 +137,7 @@ func (p *Planner) stageCard(ctx context.Context, s snapshot, card db.Card) (Outg
 		plain := func() render.Message { return render.Plain(v) }
 		return Outgoing{Message: render.Continued(v), Version: s.ticket.Version, Priority: priorityProgress, Plain: plain, onlyCounts: s.onlyCounts(card, v.Now)}, nil
 	}
-	reader := actions.Reader{Store: p.store, Config: p.c.Policy(), Log: p.log, Now: v.Now, Person: v.Reader, Card: true}
+	reader := actions.Reader{Store: p.store, Config: p.c.Policy(), Log: p.log, Now: v.Now, Person: v.Reader, Card: true, Stage: card.Stage}
 	items, err := reader.Brief(ctx, s.ticket)
 	if err != nil {
 		return Outgoing{}, err

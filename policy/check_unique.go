@@ -30,7 +30,11 @@ func (d *decoder) checkUnique() {
 			kinds[r.Unique.Kind] = r
 			d.checkUniqueOrder(i)
 			d.warnOfUniqueValues(r)
-			d.warnOfNoOperator(r)
+			if r.Unique.asks() {
+				d.warnOfUnaskedCopies(i)
+			} else {
+				d.warnOfNoOperator(r)
+			}
 		}
 	}
 }
@@ -63,6 +67,46 @@ func (d *decoder) checkUniqueOrder(i int) {
 			return
 		}
 	}
+}
+
+// warnOfUnaskedCopies warns if a copy under a rule with copies: ask may reach no person.
+func (d *decoder) warnOfUnaskedCopies(i int) {
+	r, asked := &d.draft.rules[i], false
+	for j := range d.draft.rules {
+		other := &d.draft.rules[j]
+		if other.broken || other.Budget != nil || !r.mayOverlap(other) {
+			continue
+		}
+		hasStages := other.Action == approvals.ActionApprove
+		switch {
+		case hasStages && d.takesAllCalls(other, r):
+			return
+		case hasStages:
+			asked = true
+		case other.Action == approvals.ActionAllow && !other.Continue:
+			d.Warn(r.uniqueAt, "give that rule a budget, and follow it with a rule that has stages",
+				"rule %q allows these calls, so it sends a copy without asking anyone", other.Name)
+			return
+		}
+	}
+	if !asked {
+		d.Warn(r.uniqueAt, "add a rule with stages for these calls", "no rule asks about these calls, so a copy is denied")
+	}
+}
+
+// takesAllCalls reports whether a rule matches every call of r.
+func (d *decoder) takesAllCalls(rule, r *ruleDraft) bool {
+	methods := r.Match.Methods
+	if len(methods) == 0 {
+		methods = []string{"POST", "PUT", "PATCH", "DELETE"} // the copy of a read does no harm
+	}
+	callers := slices.DeleteFunc(slices.Clone(d.draft.callers), func(c callerDraft) bool { return !r.matchesCaller(c) })
+	return rule.spans(r) && rule.covers(r, methods, callers)
+}
+
+// matchesCaller reports whether a caller can submit a call that the rule matches. The rule must name its upstream.
+func (r *ruleDraft) matchesCaller(c callerDraft) bool {
+	return mayShare(r.Match.Callers, []string{c.name.Text}) && slices.Contains(yamlfile.Texts(c.upstreams), r.Match.Upstream)
 }
 
 // warnOfUniqueValues warns about values that can differ for the same call, or that cover only a part of it.
@@ -108,8 +152,7 @@ func (d *decoder) warnOfNoOperator(r *ruleDraft) {
 		return
 	}
 	for _, c := range d.draft.callers {
-		submits := mayShare(r.Match.Callers, []string{c.name.Text}) && slices.Contains(yamlfile.Texts(c.upstreams), r.Match.Upstream)
-		if submits && includes(dir.Owners[c.name.Text], operators) {
+		if r.matchesCaller(c) && includes(dir.Owners[c.name.Text], operators) {
 			d.Warn(r.uniqueAt, "add an operator who does not own that caller",
 				"every operator owns the caller %q, so no one can free a %s of it that is in doubt", c.name.Text, r.Unique.Kind)
 		}

@@ -90,7 +90,7 @@ var harmless = map[string][]string{
 	},
 	"a ticket keeps the preview that people were shown":   {"Rule.Preview", "Rule.Preview.Path", "Rule.Preview.NoIfMatch", "Rule.Preview.FullViewOnly"},
 	"a report is made at the submit, and decides nothing": {"Rule.Report"},
-	"a ticket keeps the unique values of its submit":      {"Rule.Unique", "Rule.Unique.Kind", "Rule.Unique.By", "Rule.Unique.For"},
+	"a ticket keeps the unique values of its submit":      {"Rule.Unique", "Rule.Unique.Kind", "Rule.Unique.By", "Rule.Unique.For", "Rule.Unique.Copies"},
 	"a ticket keeps the summary that people were shown": {
 		"Rule.Summary", "Rule.Summary.Title", "Rule.Summary.Fields[]", "Rule.Summary.Fields.Label", "Rule.Summary.Fields.Value",
 	},

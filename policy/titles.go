@@ -15,6 +15,11 @@ func (c *wholeConfig) ShowsTitleIn(t approvals.Ticket, channel string) bool {
 	if !known || plan.Sensitive || t.Plan.Sensitive {
 		return false
 	}
+	return c.planShowsTitleIn(plan, channel)
+}
+
+// planShowsTitleIn is [wholeConfig.ShowsTitleIn] for a plan that is not sensitive.
+func (c *Config) planShowsTitleIn(plan approvals.Plan, channel string) bool {
 	hasCard := func(s approvals.Stage) bool { return s.Channel == channel }
 	hasOwnPlace := func(s approvals.Stage) bool {
 		return s.Channel == "" || !slices.Contains([]string{c.Slack.Channel, c.Slack.AlertChannel}, s.Channel)
@@ -43,4 +48,35 @@ func (c *Config) planOfTitle(t approvals.Ticket) (_ approvals.Plan, known bool) 
 		return approvals.Plan{}, false
 	}
 	return c.planAt(caller, t.OnBehalfOf, t.Call, t.CreatedAt, t.NotBefore), true
+}
+
+// ShowsTitleBeside reports whether the title of the ticket other may appear on the cards that t has in some of its stages.
+// other must include its call.
+func (c *wholeConfig) ShowsTitleBeside(other, t approvals.Ticket, stages []approvals.Stage) bool {
+	plan, known := c.planOfTitle(other)
+	if !known || plan.Sensitive || other.Plan.Sensitive || other.Caller != t.Caller {
+		return false
+	}
+	other.Plan.Stages, other.Plan.BreakGlass = plan.Stages, plan.BreakGlass
+	for _, stage := range stages {
+		sameFallback := slices.ContainsFunc(plan.Stages, func(s approvals.Stage) bool { return s.Fallback == stage.Fallback })
+		switch {
+		case len(plan.Stages) == 0:
+		case stage.Channel == "":
+			if !c.AsksAllOf(other, t) {
+				return false
+			}
+		case !c.planShowsTitleIn(plan, stage.Channel):
+			return false
+		case stage.Fallback != "" && !sameFallback && !c.planShowsTitleIn(plan, stage.Fallback):
+			return false
+		}
+	}
+	return true
+}
+
+// AsksAllOf reports whether the ticket other asks everyone whom t asks. The approvers of t can then open it.
+func (*wholeConfig) AsksAllOf(other, t approvals.Ticket) bool {
+	otherManager := t.Plan.AsksManager() && other.OnBehalfOf != t.OnBehalfOf
+	return !otherManager && includes(other.Plan.Asks(), t.Plan.Asks())
 }

@@ -26,9 +26,16 @@ type Unique struct {
 	By []string
 	// For is how long a ticket keeps its values after its call took effect.
 	For time.Duration
+	// Copies is "ask" if a person decides on a call with equal values. It is "" if that call is refused.
+	Copies string `json:",omitempty"`
 
 	by []*cel.Expression
 }
+
+// askCopies is the value of copies that refuses nothing.
+const askCopies = "ask"
+
+func (u *Unique) asks() bool { return u.Copies == askCopies }
 
 // uniqueValues evaluates unique for each rule of a call, and for each reading of its path.
 func (c *Config) uniqueValues(m ruleMatch, q *cel.Input) (out []approvals.Unique) {
@@ -43,16 +50,16 @@ func (c *Config) uniqueValues(m ruleMatch, q *cel.Input) (out []approvals.Unique
 // uniqueValue hashes the values of one rule: as 0.10.0 did, so that its digests still count, and in their other spellings.
 func (c *Config) uniqueValue(x match, q *cel.Input) approvals.Unique {
 	r, route := &c.Rules[x.rule], &c.rules.paths[x.rule]
-	out := approvals.Unique{Kind: r.Unique.Kind, For: r.Unique.For}
+	out := approvals.Unique{Kind: r.Unique.Kind, For: r.Unique.For, Ask: r.Unique.asks()}
 	var values, normalized []string
 	for i, e := range r.Unique.by {
-		value, err := e.Identifier(q, route, x.path)
+		value, err := e.Identifier(q, route, x.path, out.Ask)
 		if err != nil {
 			out.Unreadable = fmt.Sprintf("rule %q needs %s to find duplicates of this call: %s. Correct that value, and submit the call again",
 				r.Name, r.Unique.By[i], e.Explain(err))
 			return out
 		}
-		other, err := e.NormalizedIdentifier(q, route, x.path)
+		other, err := e.NormalizedIdentifier(q, route, x.path, out.Ask)
 		if err != nil { // the expression looks for a character that is gone
 			other = value
 		}
@@ -61,6 +68,9 @@ func (c *Config) uniqueValue(x match, q *cel.Input) approvals.Unique {
 	}
 	out.Hash = unique.Hash(out.Kind, values)
 	out.Spellings = unique.Spellings(out.Kind, values, normalized)
+	if out.Ask {
+		unique.AddAmounts(out.Spellings, out.Kind, normalized)
+	}
 	return out
 }
 
@@ -68,7 +78,7 @@ func (c *Config) uniqueValue(x match, q *cel.Input) approvals.Unique {
 func (d *summaryDecoder) unique(r *ruleDraft) yamlfile.Field {
 	return d.WithPos(&r.uniqueAt, func(n ast.Node) {
 		u := &Unique{}
-		var kind yamlfile.Word
+		var kind, copies yamlfile.Word
 		by := func(value ast.Node) {
 			switch text, ok := d.source(value); {
 			case !ok:
@@ -80,10 +90,14 @@ func (d *summaryDecoder) unique(r *ruleDraft) yamlfile.Field {
 			}
 		}
 		d.Object(n, "unique", yamlfile.Fields{
-			"kind": d.name(&kind),
-			"by":   d.CappedList("by", maxUniqueValues, by),
-			"for":  d.Duration(&u.For, time.Second, maxUniqueFor),
+			"kind":   d.name(&kind),
+			"by":     d.CappedList("by", maxUniqueValues, by),
+			"for":    d.Duration(&u.For, time.Second, maxUniqueFor),
+			"copies": d.Choice(&copies, "refuse", askCopies),
 		}, "kind", "by", "for")
+		if copies.Text == askCopies {
+			u.Copies = askCopies
+		}
 		u.Kind, r.Unique = kind.Text, u
 	})
 }

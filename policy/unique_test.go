@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -133,6 +134,15 @@ func TestEqualAndSimilarValues(t *testing.T) {
 		{"body.a", "٠١٢٩", "129", "similar"},
 		{"body.a", "Ü1", "U1", "similar"},
 		{"body.a", "Société-É7", "SOCIETE E7", "similar"},
+		{"body.a", "Nº 102", "N° 102", "similar"},
+		{"body.a", "Nº 102", "No. 102", "similar"},
+		{"body.a", "№ 102", "N° 102", "similar"},
+		{"body.a", "Łódź", "Lodz", "similar"},
+		{"body.a", "Søren", "SOREN", "similar"},
+		{"body.a", "Đà Nẵng Æ", "Da Nang AE", "similar"},
+		{"body.a", "Müller", "Mueller", "similar"},
+		{"body.a", "INV-104", "INVー104", "similar"},
+		{"body.a", "Oʼ Neil", "O'Neil", "similar"},
 		{"body.a", "m²", "m2", ""},
 		{"body.a", "100", "10", ""},
 		{"body.a", "101", "11", ""},
@@ -157,6 +167,49 @@ func TestHashesOfSpellingsAreStable(t *testing.T) {
 	hash := func(text string) [32]byte { return sha256.Sum256(fmt.Appendf(nil, "payout\n%d:%s", len(text), text)) }
 	want := &approvals.Spellings{Equal: [][32]byte{hash("R 01-02")}, Similar: [][32]byte{hash("r12"), hash("r102")}}
 	require.Equal(t, want, explainPost(c, `{"a":"R\u00a001-02"}`).Plan.Unique[0].Spellings)
+	want = &approvals.Spellings{Equal: [][32]byte{hash("Ø1")}, Similar: [][32]byte{hash("ø1"), hash("o1"), hash("oe1")}}
+	require.Equal(t, want, explainPost(c, `{"a":"Ø1"}`).Plan.Unique[0].Spellings, "0.11.0 stored only the first")
+}
+
+func askingRule(by string) string {
+	return strings.Replace(uniqueRule(by), "400d", "400d, copies: ask", 1)
+}
+
+func TestCopiesThatAskCompareAmounts(t *testing.T) {
+	t.Parallel()
+	asks := parse(t, ruledSections([]string{askingRule("body.a"), askRule}))
+	value := func(c *policy.Config, a string) approvals.Unique {
+		e := explainPost(c, `{"a":`+a+`}`)
+		require.Empty(t, e.Problem, a)
+		return e.Plan.Unique[0]
+	}
+	for pair, want := range map[[2]string]bool{
+		{"231.85", "231.850"}: true, {"12.5", `"12.50"`}: true, {"100", `"100.00"`}: true, {"100", "100.0"}: true, {"0.1", "1e-1"}: true,
+		{"12.5", "125"}: false, {"1.05", "1.5"}: false, {"1.005", "1.05"}: false, {"23.185", "231.85"}: false,
+	} {
+		a, b := value(asks, pair[0]).Spellings, value(asks, pair[1]).Spellings
+		require.Equal(t, want, slices.ContainsFunc(a.Similar, func(hash [32]byte) bool { return slices.Contains(b.Similar, hash) }), pair)
+	}
+	require.NotEmpty(t, value(asks, "null").Unreadable)
+
+	refuses := parse(t, ruledSections([]string{uniqueRule("body.a"), askRule}))
+	for _, a := range []string{"7", `"INV-07"`, `"2027.10"`} {
+		before, after := value(refuses, a), value(asks, a)
+		require.Equal(t, before.Hash, after.Hash, a)
+		require.Equal(t, before.Spellings.Equal, after.Spellings.Equal, a)
+		require.Subset(t, after.Spellings.Similar, before.Spellings.Similar, a)
+	}
+}
+
+func TestCheckWarnsOfACopyThatAsksNoOne(t *testing.T) {
+	t.Parallel()
+	warnings := func(rules ...string) string {
+		return fmt.Sprint(parse(t, ruledSections(append([]string{askingRule("body.a")}, rules...))).Warnings())
+	}
+	const small = `{name: small, match: {upstream: billing, when: "body.amount < 5"}, action: allow}`
+	require.Contains(t, warnings(small, askRule), `rule "small" allows these calls`)
+	require.Contains(t, warnings(budgetRule("small", dailySum)), "a copy is denied")
+	require.NotContains(t, warnings(budgetRule("small", dailySum), askRule, `{name: rest, match: {}, action: allow}`), "copy")
 }
 
 func TestCheckWarnsOfWhatUniqueMisses(t *testing.T) {

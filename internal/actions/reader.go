@@ -9,7 +9,6 @@ import (
 	"countersign/db"
 	"countersign/internal/actions/briefing"
 	"countersign/internal/call/repeat"
-	"countersign/internal/call/unique"
 	"countersign/internal/deadline"
 	"countersign/internal/story"
 	"countersign/policy"
@@ -34,6 +33,8 @@ type Reader struct {
 	Person string
 	// Card is set if the screen is a message in Slack.
 	Card bool
+	// Stage is that of the card, for the readers of a channel.
+	Stage int
 }
 
 // Shown returns a ticket with its preview visible, if the reader may see that.
@@ -62,6 +63,7 @@ func (r Reader) BriefAll(ctx context.Context, tickets []approvals.Ticket) (map[s
 	}
 	dir := r.Config.Directory().At(r.Now)
 	out := make(map[string]briefing.Briefing, len(tickets))
+	others := otherTickets{Reader: r, read: make(map[string]approvals.Ticket)}
 	for _, t := range tickets {
 		f := briefing.Facts{
 			Ticket: r.Shown(t), Story: story.Of(t, dir, r.Store.SetBack()), Directory: dir,
@@ -74,13 +76,14 @@ func (r Reader) BriefAll(ctx context.Context, tickets []approvals.Ticket) (map[s
 		if f.Answered, err = ClosedQuestions(ctx, r.Store, t); err != nil {
 			return nil, err
 		}
-		if f.History.Originals, err = r.originals(ctx, t, f.History.Originals); err != nil {
+		if f.History.Originals, err = others.originals(ctx, t, f.History.Originals); err != nil {
 			return nil, err
 		}
 		if f.Replaced, err = r.replaced(ctx, t); err != nil {
 			return nil, err
 		}
 		out[t.ID] = briefing.Of(f)
+		out[t.ID].LinkOnly(func(id string) bool { return others.opens(ctx, t, id) })
 	}
 	return out, nil
 }
@@ -111,41 +114,6 @@ func (r Reader) search(ctx context.Context, tickets []approvals.Ticket) (_ map[s
 		r.Log.WarnContext(ctx, "cannot search for the same call on other tickets", slog.String("ticket_id", searched[0].ID), slog.Any("error", err))
 	}
 	return histories, err == nil
-}
-
-// originals returns what the reader may know of the tickets that t may be a copy of.
-func (r Reader) originals(ctx context.Context, t approvals.Ticket, found []unique.Original) (out []unique.Original, _ error) {
-	for _, o := range found {
-		if o.Status != unique.Lost {
-			other, err := r.Store.Ticket(ctx, db.Ref{ID: o.Ticket})
-			if err != nil && approvals.ErrorCode(err) != approvals.CodeNotFound {
-				return nil, err
-			}
-			o = r.original(o, t, other)
-		}
-		out = append(out, o)
-	}
-	return out, nil
-}
-
-// original adds the reason of a denial, or removes the ticket's id. A channel is told of its caller's tickets, and of a
-// reason only under the same rule, because another rule may have another channel.
-func (r Reader) original(o unique.Original, t, other approvals.Ticket) unique.Original {
-	named := r.Config.Sees(r.Person, other)
-	quoted := named
-	if r.Person == "" {
-		named = other.Caller == t.Caller
-		quoted = named && other.Plan.Rule == t.Plan.Rule
-	}
-	if !named {
-		o.Ticket = ""
-	}
-	for _, d := range other.Decisions {
-		if quoted && o.Status == unique.Denied && d.Verdict == approvals.Deny && d.Comment != "" {
-			o.DeniedBy, o.Reason = d.Person, d.Comment
-		}
-	}
-	return o
 }
 
 // replaced returns the ticket that an open ticket superseded, or nil.

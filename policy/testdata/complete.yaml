@@ -345,7 +345,7 @@ rules:
   - name: one-payout-per-invoice
     match: {upstream: billing, methods: [POST], path: /payouts}
     continue: true
-    unique: {kind: payout, by: [body.invoice], for: 400d}
+    unique: {kind: payout, by: [body.invoice], for: 400d, copies: refuse}
     stages: [{name: payout, need: [{from: [security], approvals: 1}]}]
     expires_in: 48h
     execute_within: 1h

@@ -2,7 +2,7 @@
 //
 // Each such ticket has a row in unique_values for each of its values. The view reservations derives from the ticket's effect
 // whether the row counts, so no transition or finding has to update it. The rows in similar_values refuse no call: they make
-// one a possible copy.
+// one a possible copy. So do the rows of a call under copies: ask. Of two tickets, the later one's mode says whether they collide.
 package reservations
 
 import (
@@ -21,18 +21,26 @@ import (
 // Queue adds a query to a batch.
 type Queue func(sql string, args ...any) *pgx.QueuedQuery
 
-// firstOf selects the most serious reservation of some digests, by any ticket other than $1.
-func firstOf(digests string) string {
+// firstOf selects the most serious reservation of some digests, by a ticket other than $1 that meets a condition.
+func firstOf(digests, condition string) string {
 	return `SELECT r.*, (SELECT plan ? 'on_repeat' FROM calls WHERE ticket_id = r.ticket_id) FROM (
-		SELECT kind, status, ticket_id, caller FROM reservations WHERE digest = ANY (` + digests + `) AND ticket_id <> $1
+		SELECT kind, status, ticket_id, caller FROM reservations r WHERE digest = ANY (` + digests + `) AND ticket_id <> $1 AND ` + condition + `
 		ORDER BY status <> 'took_effect', status <> 'in_doubt', ticket_id LIMIT 1) r`
 }
 
+const (
+	// asks tests that the reservation r was made under copies: ask.
+	asks = `(SELECT asks FROM unique_values u WHERE (u.digest, u.ticket_id) = (r.digest, r.ticket_id))`
+	// collides leaves out a later ticket under copies: ask, whose approvers were told of the ticket $1.
+	collides = `(ticket_id < $1 OR NOT ` + asks + `)`
+)
+
 var (
-	ofDigestsSQL = firstOf(`$2`)
-	ofTicketSQL  = firstOf(`ARRAY(SELECT digest FROM unique_values WHERE ticket_id = $1)`)
+	ofDigestsSQL = firstOf(`$2`, `true`)
+	ofTicketSQL  = firstOf(`ARRAY(SELECT digest FROM unique_values WHERE ticket_id = $1 AND NOT asks)`, collides)
 	// collisionSQL leaves out a ticket that has freed its values, unless $2 is set.
-	collisionSQL = firstOf(`ARRAY(SELECT digest FROM reservations WHERE ticket_id = $1 UNION SELECT digest FROM unique_values WHERE ticket_id = $1 AND $2)`)
+	collisionSQL = firstOf(`ARRAY(SELECT digest FROM unique_values WHERE ticket_id = $1 AND NOT asks
+		AND ($2 OR digest IN (SELECT digest FROM reservations WHERE ticket_id = $1)))`, collides)
 )
 
 // scanInto leaves r zero if there is no row.
@@ -48,7 +56,7 @@ func scanInto(r *unique.Reservation) func(pgx.Row) error {
 
 // QueueOfValues reads a ticket that reserves one of a new call's values. It ignores the ticket except, which may be "".
 func QueueOfValues(queue Queue, v Values, except string, into *unique.Reservation) {
-	queue(ofDigestsSQL, except, digestsOf(v.Equal)).QueryRow(scanInto(into))
+	queue(ofDigestsSQL, except, v.refusing()).QueryRow(scanInto(into))
 }
 
 // QueueOfTicket reads another ticket that reserves a value of the ticket id.
@@ -84,7 +92,8 @@ func Settle(ctx context.Context, pool *pgxpool.Pool) error {
 func CheckFree(ctx context.Context, tx pgx.Tx, firstKept string) error {
 	var id, kind string
 	var until *time.Time
-	err := tx.QueryRow(ctx, `SELECT ticket_id, kind, until FROM reservations WHERE ticket_id < $1 ORDER BY until DESC NULLS FIRST LIMIT 1`, firstKept).Scan(&id, &kind, &until)
+	err := tx.QueryRow(ctx, `SELECT ticket_id, kind, until FROM reservations r WHERE ticket_id < $1 AND NOT `+asks+`
+		ORDER BY until DESC NULLS FIRST LIMIT 1`, firstKept).Scan(&id, &kind, &until)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows):
 		return nil

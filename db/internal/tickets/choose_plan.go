@@ -39,7 +39,7 @@ func accept(req SubmitRequest) (*submission, error) {
 	req.Submission.Call.RecordedQuery = recordedQuery(req)
 	sub := &submission{req: req, values: uniqueValues(req)}
 	for _, u := range sub.values {
-		if u.Unreadable != "" { // it may still replay or join a ticket from before the rule
+		if u.Unreadable != "" && !u.Ask { // it may still replay or join a ticket from before the rule
 			req.Plan.Grants, req.Plan.InRun = nil, nil
 			return &submission{req: req, unmet: &approvals.Error{Code: approvals.CodeInvalid, Message: u.Unreadable}}, nil
 		}

@@ -171,7 +171,7 @@ func (sub *submission) withoutBudget() (approvals.Accepted, error) {
 }
 
 var (
-	insertValues  = pg.NewBulk(`INSERT INTO unique_values ($names) SELECT * FROM $rows`, `digest bytea, ticket_id text, kind text, kept_for interval`)
+	insertValues  = pg.NewBulk(`INSERT INTO unique_values ($names) SELECT * FROM $rows`, `digest bytea, ticket_id text, kind text, kept_for interval, asks boolean, unreadable boolean`)
 	insertSimilar = pg.NewBulk(`INSERT INTO similar_values ($names) SELECT * FROM $rows`, `digest bytea, ticket_id text, kind text, in_restore_stop boolean`)
 )
 
@@ -181,7 +181,7 @@ func queueValues(tx *Tx, sub *submission) {
 		return
 	}
 	for _, v := range sub.rows.Equal {
-		tx.AddRow(insertValues, v.Digest, sub.res.Ticket.ID, v.Kind, v.For)
+		tx.AddRow(insertValues, v.Digest, sub.res.Ticket.ID, v.Kind, v.For, v.Asks, v.Unreadable)
 	}
 	for _, v := range sub.rows.Similar {
 		tx.AddRow(insertSimilar, v.Digest, sub.res.Ticket.ID, v.Kind, sub.suspicion.RestoreStop)

@@ -64,10 +64,23 @@ func Masked(b Briefing, found secrets.Found) Briefing {
 	return b
 }
 
+// LinkOnly turns the link to each ticket that the reader cannot open into plain code.
+func (b Briefing) LinkOnly(opens func(id string) bool) {
+	for _, item := range b {
+		for _, words := range append([][]Span{item.Words}, item.List...) {
+			for i, s := range words {
+				if s.Style == Ticket && !opens(s.Text) {
+					words[i].Style = Code
+				}
+			}
+		}
+	}
+}
+
 // Graves returns the grave kinds that the briefing has.
 func (b Briefing) Graves() (g Graves) {
 	for _, item := range b {
-		g |= graves[item.Kind].grave
+		g |= item.graves()
 	}
 	return g
 }
@@ -75,7 +88,7 @@ func (b Briefing) Graves() (g Graves) {
 // Lacking returns the first grave warning whose kind a screen has not drawn.
 func (b Briefing) Lacking(drawn Graves) (_ Item, found bool) {
 	for _, item := range b {
-		if graves[item.Kind].grave&^drawn != 0 {
+		if item.graves()&^drawn != 0 {
 			return item, true
 		}
 	}

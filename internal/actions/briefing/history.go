@@ -9,7 +9,6 @@ import (
 	"countersign/approvals"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/repeat"
-	"countersign/internal/call/unique"
 	"countersign/internal/text/plural"
 )
 
@@ -41,8 +40,9 @@ func WithoutDuplicates(paragraphs []string) (out []string) {
 	return out
 }
 
-// OfHistory returns the warnings about other tickets, the grave ones first.
+// OfHistory returns the items about other tickets, the grave warnings first.
 func OfHistory(t approvals.Ticket, h repeat.History) (b Briefing) {
+	h = withoutOriginals(h)
 	harmless, sent := split(h.Sent, func(p repeat.Past) bool { return p.NoEffect })
 	sent, effective := split(sent, func(p repeat.Past) bool { return p.Failed || p.Unknown })
 	byPeople, byRules := split(h.Denied, func(p repeat.Past) bool { return len(p.DeniedBy) > 0 })
@@ -50,9 +50,6 @@ func OfHistory(t approvals.Ticket, h repeat.History) (b Briefing) {
 		b = append(b, say(Collides, plain(describe.Capital(h.Collision.Fact())+". If you approve this call, it fails instead of being sent.")))
 	}
 	b = append(b, possibleCopies(h.Originals)...)
-	byPeople = slices.DeleteFunc(byPeople, func(p repeat.Past) bool {
-		return slices.ContainsFunc(h.Originals, func(o unique.Original) bool { return o.Ticket == p.ID })
-	})
 	if len(h.Newer) > 0 {
 		b = append(b, about(Overwrites, "This call may overwrite a newer one. A newer call to this path "+newerState(h.Newer[0]), h.Newer[:1]))
 	}
@@ -92,7 +89,7 @@ func OfHistory(t approvals.Ticket, h repeat.History) (b Briefing) {
 	if len(h.Unsent) > 0 {
 		b = append(b, about(Failed, "The same call was not sent. It failed", h.Unsent))
 	}
-	return b
+	return append(b, bounces(h.Originals)...)
 }
 
 // split returns the tickets that pass a test, and the others.

@@ -29,7 +29,8 @@ const (
 	DuplicateWaits
 	// Collides means that another ticket reserves one of the call's unique values.
 	Collides
-	// PossibleCopy means that a ticket with similar values reserves them, and DeniedCopy that a person has denied one.
+	// PossibleCopy means that a ticket with equal or similar values reserves them, or may exist. DeniedCopy means that none
+	// does, but that a person has denied or stopped one.
 	PossibleCopy
 	DeniedCopy
 	// Uncompared means that a hidden value prevents the comparison with another call.
@@ -62,6 +63,8 @@ const (
 	Answer
 	// AddedRules says which rules apply besides the exact one.
 	AddedRules
+	// Bounced means that each ticket with equal or similar values has bounced.
+	Bounced
 
 	// Kinds is the number of kinds.
 	Kinds
@@ -73,7 +76,7 @@ func (k Kind) Warning() bool { return k < Preview }
 // InCall reports whether a screen that lays out the whole call has such an item already.
 func (k Kind) InCall() bool { return k == Preview || k == SharedName || k == Disclosure }
 
-// Remark reports whether the kind quotes a colleague, the requester or the policy.
+// Remark reports whether the kind quotes a colleague, the requester, the policy or a finding.
 func (k Kind) Remark() bool { return k >= Decision }
 
 // Graves is a set of the grave kinds of warning. An approval counts only if its screen had each one that holds.
@@ -104,7 +107,7 @@ var graves = map[Kind]struct {
 	DuplicateSent:  {graveEffect, "The same call is approved or may have taken effect."},
 	Collides:       {graveEffect, "This call is a duplicate, and will not be sent."},
 	PossibleCopy:   {graveEffect, "This call may be a copy of another."},
-	DeniedCopy:     {graveDenied, "This call may be a copy of a denied one."},
+	DeniedCopy:     {graveDenied, "This call may be a copy of a denied or stopped one."},
 	Denied:         {graveDenied, "The same call was denied."},
 	Overwrites:     {graveOverwrite, "This call may overwrite a newer one."},
 	Unchecked:      {graveUnchecked, "Countersign could not check other tickets."},

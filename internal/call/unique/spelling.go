@@ -28,24 +28,61 @@ func Hash(kind string, values []string) [32]byte {
 
 // Spellings returns the hashes of the normal forms of a call's values. Each list is one reading of them.
 func Spellings(kind string, lists ...[]string) *approvals.Spellings {
-	hashes := func(forms ...func(string) string) (out [][32]byte) {
-		for _, values := range lists {
-			for _, form := range forms {
-				spelled := make([]string, len(values))
-				for i, value := range values {
-					spelled[i] = form(Normalize(value))
-				}
-				if hash := Hash(kind, spelled); !slices.Contains(out, hash) {
-					out = append(out, hash)
-				}
-			}
-		}
-		return out
+	out := &approvals.Spellings{}
+	for _, values := range lists {
+		out.Equal = withForm(out.Equal, kind, values, strings.TrimSpace)
+		out.Similar = withSimilarForms(out.Similar, kind, values)
 	}
-	// 2027-042 is similar to both 2027-42 and 2027042, so the zeros go once before the punctuation and once after it.
-	zerosFirst := func(text string) string { return lettersAndDigits(withoutLeadingZeros(fold(text))) }
-	zerosLast := func(text string) string { return withoutLeadingZeros(lettersAndDigits(fold(text))) }
-	return &approvals.Spellings{Equal: hashes(strings.TrimSpace), Similar: hashes(zerosFirst, zerosLast)}
+	return out
+}
+
+// AddAmounts makes the values similar to those that have the same amounts, such as "12.50" and 12.5.
+func AddAmounts(s *approvals.Spellings, kind string, values []string) {
+	amounts := make([]string, len(values))
+	for i, value := range values {
+		amounts[i] = Amount(value)
+	}
+	s.Similar = withSimilarForms(s.Similar, kind, amounts)
+}
+
+var decimal = regexp.MustCompile(`^(-?[0-9]+)\.([0-9]+)$`)
+
+// Amount spells a decimal number so that no normal form drops its point or its zeros, because 1.05 is not similar to 1.5 or
+// to 105. It returns any other text unchanged.
+func Amount(text string) string {
+	parts := decimal.FindStringSubmatch(text)
+	if parts == nil {
+		return text
+	}
+	fraction := strings.TrimRight(parts[2], "0")
+	if fraction == "" {
+		return parts[1]
+	}
+	return parts[1] + "point" + strings.ReplaceAll(fraction, "0", "zero")
+}
+
+// withSimilarForms adds the hashes that similar values share. A new spelling needs a further form, so that the stored ones
+// keep counting.
+func withSimilarForms(hashes [][32]byte, kind string, values []string) [][32]byte {
+	for _, letters := range []func(string) string{fold, bareLetters, spelledOut} {
+		// 2027-042 is similar to both 2027-42 and 2027042, so the zeros go once before the punctuation and once after it.
+		hashes = withForm(hashes, kind, values, func(text string) string { return lettersAndDigits(withoutLeadingZeros(letters(text))) })
+		hashes = withForm(hashes, kind, values, func(text string) string { return withoutLeadingZeros(lettersAndDigits(letters(text))) })
+	}
+	return hashes
+}
+
+// withForm adds the hash of one normal form, unless it is there already.
+func withForm(hashes [][32]byte, kind string, values []string, form func(string) string) [][32]byte {
+	spelled := make([]string, len(values))
+	for i, value := range values {
+		spelled[i] = form(Normalize(value))
+	}
+	hash := Hash(kind, spelled)
+	if slices.Contains(hashes, hash) {
+		return hashes
+	}
+	return append(hashes, hash)
 }
 
 // Normalize returns one spelling for the texts that no reader could tell apart. It does not use NFKC, because ² is not 2.
@@ -86,6 +123,27 @@ func fold(text string) string {
 		return '0' + (r-zero)%10
 	}, latinTwins.Replace(norm.NFC.String(text)))
 }
+
+// plainLatin replaces the Latin letters that have no accent to drop, and the signs in Nº and №.
+var plainLatin = strings.NewReplacer(
+	"ł", "l", "ŀ", "l", "ø", "o", "đ", "d", "ð", "d", "ħ", "h", "ŧ", "t", "ŋ", "n", "ə", "e", "þ", "th", "æ", "ae", "œ", "oe", "ĳ", "ij",
+	"º", "-", "ª", "-", "№", "n")
+
+// bareLetters is fold without the strokes of letters. It also takes a modifier letter, such as ー or ʼ, for punctuation.
+func bareLetters(text string) string {
+	return strings.Map(func(r rune) rune {
+		if unicode.Is(unicode.Lm, r) {
+			return '-'
+		}
+		return r
+	}, plainLatin.Replace(fold(text)))
+}
+
+// twoLetters has the spellings that people use if a keyboard lacks a character.
+var twoLetters = strings.NewReplacer("ä", "ae", "ö", "oe", "ü", "ue", "ø", "oe", "å", "aa", "nº", "no", "n°", "no", "№", "no")
+
+// spelledOut is bareLetters with Müller as Mueller, and Nº as No.
+func spelledOut(text string) string { return bareLetters(twoLetters.Replace(strings.ToLower(text))) }
 
 // lettersAndDigits drops spaces, punctuation and symbols.
 func lettersAndDigits(text string) string {

@@ -2,7 +2,10 @@
 // call collides, and words that for every interface. The view reservations in the database alone decides which tickets reserve a value.
 package unique
 
-import "errors"
+import (
+	"errors"
+	"time"
+)
 
 // Status says why a ticket reserves a value.
 type Status string
@@ -16,22 +19,30 @@ const (
 
 // The further statuses of an [Original].
 const (
-	// Denied means by a person.
-	Denied Status = "denied"
+	// Denied means by a person. Stopped means by a person other than a requester or an owner.
+	Denied  Status = "denied"
+	Stopped Status = "stopped"
+	// Bounced means that the call had counted as having taken effect. That alone makes no call a possible copy.
+	Bounced Status = "bounced"
 	// Lost stands for any ticket that a restore has lost.
 	Lost Status = "lost"
+	// Unreadable stands for any ticket, because the call lacks a value to compare.
+	Unreadable Status = "unreadable"
 )
 
-// Original is a ticket that a call may be a copy of.
+// Original is a ticket whose values are equal or similar to those of a call.
 type Original struct {
 	Kind   string
 	Status Status
 	// Equal is false if the values are only similar.
 	Equal bool
-	// Others counts the other originals of this kind and status.
+	// At is when the ticket was opened.
+	At time.Time
+	// Others is set if this stands for so many further tickets. Only Status is then known.
 	Others int
-	// Ticket is "" for a reader who may not see it. So are DeniedBy and Reason, which only a denied ticket has.
-	Ticket, DeniedBy, Reason string
+	// Each of these is "" for a reader who may not see it. DeniedBy denied or stopped the call. Reason is theirs, or that of
+	// the bounce.
+	Ticket, Title, DeniedBy, Reason string
 }
 
 // Did says what became of a call that reserves its values.

@@ -163,7 +163,9 @@ func sharedWarnings(rows []Row) briefing.Briefing {
 }
 
 func hasItem(items briefing.Briefing, wanted briefing.Item) bool {
-	return slices.ContainsFunc(items, func(item briefing.Item) bool { return slices.Equal(item.Words, wanted.Words) })
+	return slices.ContainsFunc(items, func(item briefing.Item) bool {
+		return slices.Equal(item.Words, wanted.Words) && slices.EqualFunc(item.List, wanted.List, slices.Equal)
+	})
 }
 
 // factSeparator stands between the facts on one line.

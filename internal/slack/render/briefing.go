@@ -53,11 +53,26 @@ func (v View) warning(item briefing.Item) string {
 	switch {
 	case item.Kind == briefing.Budget, item.Kind == briefing.Restored: // the hash of a row covers them without an icon
 		text = ""
+	case item.Kind == briefing.Bounced:
+		text = ""
 	case item.Kind.Grave():
 		text = ":rotating_light: "
 	}
-	for _, s := range item.Words {
+	text += v.spans(item.Words)
+	for _, line := range item.List {
+		text += "\n• " + v.spans(line)
+	}
+	return text
+}
+
+// spans lays out words as mrkdwn.
+func (v View) spans(words []briefing.Span) (text string) {
+	for _, s := range words {
 		switch s.Style {
+		case briefing.Quoted:
+			text += prose(s.Text)
+		case briefing.Date:
+			text += date(s.At)
 		case briefing.Plain:
 			text += mrkdwn(s.Text, roomReason)
 		case briefing.Strong:
@@ -100,6 +115,7 @@ var inNotices = []briefing.Kind{
 func (v View) withRest(blocks []slackgo.Block, above string) (_ []slackgo.Block, whole bool) {
 	_, rest := v.items().BesideCall().Without(inNotices...).Split(briefing.Kind.Remark)
 	warnings, others := rest.Split(briefing.Kind.Warning)
+	warnings = append(warnings, v.items().Only(briefing.Bounced)...) // it changes as they do
 	text, whole := v.warningLines(warnings, min(roomMessage-textOf(blocks), maxSectionText))
 	if text != "" {
 		at := slices.IndexFunc(blocks, func(b slackgo.Block) bool { return b.ID() == above })
@@ -149,10 +165,23 @@ func (v View) plainWarnings(warnings briefing.Briefing) (out []slackgo.RichTextE
 		if item.Kind.Grave() {
 			style = bold
 		}
+		if item.List != nil {
+			out = append(out, slackgo.NewRichTextSection(bold("Warning: "), style(item.Heading(v.Directory)), v.listed(item)))
+			continue
+		}
 		text := describe.ShortLine(item.Sentence(v.Directory), 2*roomReason)
 		out = append(out, slackgo.NewRichTextSection(bold("Warning: "), style(text)))
 	}
 	return out
+}
+
+// listed lays out an item's list as rich text, below its heading.
+func (v View) listed(item briefing.Item) slackgo.RichTextSectionElement {
+	text := ""
+	for _, line := range item.Listed(v.Directory) {
+		text += "\n• " + describe.ShortLine(line, 2*roomReason)
+	}
+	return literal(text)
 }
 
 // Unwarned returns a view whose dialog says that an approval did not count, because its screen lacked a warning.

@@ -103,6 +103,9 @@ func (v View) noteRemarks(n *noting, remarks briefing.Briefing) {
 				words = append(words, bold(s.Text))
 			}
 		}
+		if item.List != nil { // in a list of calls, a bold heading would read as that of the next row
+			words = []slackgo.RichTextSectionElement{bold("Note: "), literal(item.Heading(v.Directory)), v.listed(item)}
+		}
 		n.add(slackgo.NewRichTextSection(words...), item.Quote)
 	}
 }

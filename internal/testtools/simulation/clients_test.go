@@ -256,6 +256,11 @@ func (p *program) poll(ctx context.Context, id string) {
 // foundByOperator reports whether the operator has looked at a ticket. They make mistakes, which are not the gate's.
 func (s *simulation) foundByOperator(id string) bool { return s.actsOn(id).finding != "" }
 
+func (p *program) wasStopped() (stopped bool) {
+	p.locked(func() { stopped = !p.stoppedAt.IsZero() })
+	return stopped
+}
+
 func (p *program) accept(id string) { p.locked(func() { p.accepted[id] = time.Now() }) }
 
 func (p *program) told(success bool) {
@@ -269,7 +274,7 @@ func (p *program) followUp(ctx context.Context) {
 	if len(paid) == 1 && paid[0].by.status != http.StatusOK {
 		bounces = p.dice.percent(60) // a bounce after a doubt has more ways to go wrong
 	}
-	guarded := p.team.unique && p.amount >= budgetFrom // a plain allow rule sends a possible copy
+	guarded := p.team.comparesInvoices() && p.amount >= budgetFrom // a plain allow rule sends a possible copy
 	switch {
 	case bounces:
 		if !p.bounceAndRecord(ctx, paid[0]) {
@@ -280,7 +285,7 @@ func (p *program) followUp(ctx context.Context) {
 			call.Header["Idempotency-Key"] += "-again"
 		}
 		p.submit(ctx, call)
-	case guarded && p.dice.percent(25):
+	case guarded && (p.dice.percent(25) || p.wasStopped()):
 		call, body := p.call("-careless"), p.body()
 		body.Invoice = oneOf(p.dice, p.invoice, strings.ToLower(strings.Replace(p.invoice, "-", " ", 1)))
 		call.Body, call.Header = []byte(encode(body)), nil

@@ -39,7 +39,9 @@ type team struct {
 	defaultCallback object
 
 	unique, sensitive, announces, private, asksManager bool
-	stages, quorum                                     int
+	// copiesAsk gives the team a check of its invoices with copies: ask, beside any that refuses.
+	copiesAsk      bool
+	stages, quorum int
 	// budget is the budget's own key. budgetCalls is the most calls that it can cover.
 	budget      object
 	budgetCalls int
@@ -54,6 +56,7 @@ func (x *team) channel() string         { return "C0" + strings.ToUpper(x.name) 
 func (x *team) requesters() []string    { return []string{"sam-" + x.name, "sue-" + x.name} }
 func (x *team) holdsRequests() bool     { return x.upstream["preset"] != nil }
 func (x *team) idempotent() bool        { return x.upstream["idempotent"] != nil }
+func (x *team) comparesInvoices() bool  { return x.unique || x.copiesAsk }
 func (x *team) rule(kind string) string { return x.name + "-" + kind }
 
 // sendsOnRepeat reports whether some calls of the team are sent only while a request waits for them.
@@ -123,6 +126,7 @@ func drawTeams(seed seed) (teams []*team) {
 	}, false, false, true)
 	deal(d, teams, func(x *team, keys object) { x.defaultCallback = keys },
 		nil, object{}, object{"payload": "auto"}, object{"payload": "full", "events": []string{"ticket.created", "ticket.approved"}})
+	deal(d, teams, func(x *team, on bool) { x.copiesAsk = on }, false, true)
 	return teams
 }
 
@@ -260,7 +264,14 @@ func (x *team) rules() []object {
 	if x.edit == missingCaller {
 		delete(ask["match"].(object), "caller")
 	}
-	return []object{read, guard, deny, allow, budget, ask}
+	rules := []object{read, guard}
+	if x.copiesAsk {
+		rules = append(rules, object{
+			"name": x.rule("copies"), "match": writes("body.amount >= %d", budgetFrom), "continue": true,
+			"unique": object{"kind": x.rule("invoice"), "by": []string{"body.invoice", "double(body.amount) / 8.0"}, "for": "400d", "copies": "ask"},
+		})
+	}
+	return append(rules, deny, allow, budget, ask)
 }
 
 func (x *team) stageList() []object {

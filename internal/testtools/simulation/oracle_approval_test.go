@@ -43,6 +43,7 @@ func (o *oracle) checkApprovals() {
 		if !o.approved(i, t, arrivals[len(arrivals)-1].at) {
 			o.violation("sent without approval", i, "%s passed by %s", t.ID, coverOf(i, t))
 		}
+		o.checkCopyOfAStop(i, t)
 		if coverOf(i, t) != byBudget {
 			return
 		}
@@ -55,6 +56,19 @@ func (o *oracle) checkApprovals() {
 		o.checkArrival(a)
 	}
 	o.checkOrder()
+}
+
+// checkCopyOfAStop checks that a person approved a call that was submitted after its invoice had been stopped.
+func (o *oracle) checkCopyOfAStop(i *intent, t ticket) {
+	guarded := i.team.comparesInvoices() && i.amount >= budgetFrom
+	afterStop := !i.stoppedAt.IsZero() && t.CreatedAt.After(i.stoppedAt)
+	if !guarded || !afterStop || o.restoredSince(i) || o.predatesUpgrade(i) {
+		return
+	}
+	o.counts["a stopped invoice is submitted again, and sent"]++
+	if coverOf(i, t) != byPeople {
+		o.violation("sent without approval", i, "%s repeats a stopped call, and passed by %s", t.ID, coverOf(i, t))
+	}
 }
 
 func (o *oracle) approved(i *intent, t ticket, at time.Time) bool {

@@ -82,7 +82,8 @@ func (s *simulation) violation(kind string, i *intent, format string, args ...an
 		lines = append(lines, line{at, "    " + strings.Join(row[1:], " ")})
 	}
 	slices.SortStableFunc(lines, func(a, b line) int { return a.at.Compare(b.at) })
-	story := fmt.Sprintf("seed %d, %s of %s: upstream %s, rule %s, unique %t\n", s.seed, i.invoice, i.team.name, encode(i.team.upstream), encode(i.team.ask), i.team.unique)
+	story := fmt.Sprintf("seed %d, %s of %s: upstream %s, rule %s, unique %t, copies ask %t\n", s.seed, i.invoice, i.team.name, encode(i.team.upstream), encode(i.team.ask),
+		i.team.unique, i.team.copiesAsk)
 	for _, l := range lines {
 		story += clock(l.at) + " " + l.text + "\n"
 	}

@@ -59,7 +59,7 @@ func (o *oracle) hasCause(i *intent, t ticket) bool {
 		atDeadline := t.ExecuteBy.Sub(ended) <= 15*time.Second
 		return during(upstreamOutage, x.name) && (o.failsAtOnce(i, t) || atDeadline)
 	case outcome.DuplicateCall:
-		return x.unique && len(o.ofIntent[i]) > 1
+		return x.comparesInvoices() && len(o.ofIntent[i]) > 1
 	case outcome.TraceLost:
 		return during(restoreStop, "")
 	case outcome.WorkerLost, outcome.NoResponse, outcome.ResolvedAsFailed: // an honest doubt

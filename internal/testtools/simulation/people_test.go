@@ -138,9 +138,13 @@ func (s *simulation) act(ctx context.Context, i *intent, t ticket, person string
 	case h == clicks:
 		err = s.click(ctx, i, person)
 	default:
+		id := t.ID
 		t, err = approver.Decide(ctx, t.ID, client.Approve, t.Digest, stage, "")
 		if h == stops && err == nil && t.State == client.Approved {
 			err = s.end(i, t.ID, func() (ticket, error) { return approver.Cancel(ctx, t.ID, "on second thought") })
+			if !s.actsOn(id).endedAt.IsZero() {
+				s.locked(func() { i.stoppedAt = time.Now() })
+			}
 		}
 	}
 	s.count("approvers " + string(h))
@@ -152,7 +156,7 @@ func (s *simulation) act(ctx context.Context, i *intent, t ticket, person string
 func (s *simulation) looksPaid(i *intent, t ticket) bool {
 	for _, warning := range t.Warnings {
 		mayBeCopy := strings.HasPrefix(warning, "Possible copy") || strings.Contains(warning, "restored")
-		undecidable := strings.Contains(warning, "a similar") && !strings.Contains(warning, "denied")
+		undecidable := strings.Contains(warning, "waiting") || strings.Contains(warning, "in doubt") || strings.Contains(warning, "took effect")
 		if mayBeCopy && (undecidable || len(s.ledger.standing(i)) > 0) {
 			return true
 		}

@@ -47,7 +47,9 @@ type intent struct {
 	accepted map[string]time.Time
 	// toldSuccess means that the client got the upstream's success.
 	toldSuccess bool
-	story       []line
+	// stoppedAt is when the gate confirmed an approver's stop of one of its tickets, or zero.
+	stoppedAt time.Time
+	story     []line
 }
 
 // request is one request of a client that has reached a process.

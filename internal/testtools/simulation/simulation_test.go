@@ -71,7 +71,7 @@ func newSimulation(t *testing.T, seed seed, upgrades bool) *simulation {
 	s := &simulation{t: t, seed: seed, record: newRecord(), teams: drawTeams(seed), secrets: newSearch()}
 	if upgrades {
 		for _, x := range s.teams {
-			x.defaultCallback = nil // the last release refuses the key
+			x.defaultCallback, x.copiesAsk = nil, false // the last release refuses those keys
 		}
 	}
 	s.gate = newInstallation(t)

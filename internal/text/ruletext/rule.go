@@ -163,7 +163,11 @@ func (r *Rule) addSending(p policy.Rule) {
 	}
 	r.add("Idempotency key", words(p.KeyRequired, "Required."))
 	if u := p.Unique; u != nil {
-		r.addCode("Unique", "A second "+u.Kind+" is refused while the first waits or is in doubt, and for "+duration.AllUnits(u.For)+
+		fate := " is refused"
+		if u.Copies != "" {
+			fate = " needs a person's approval"
+		}
+		r.addCode("Unique", "A second "+u.Kind+fate+" while the first waits or is in doubt, and for "+duration.AllUnits(u.For)+
 			" after it took effect. Calls are compared by", strings.Join(u.By, ", "))
 	}
 	var statuses []string

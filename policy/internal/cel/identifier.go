@@ -36,8 +36,9 @@ func CompileIdentifier(text string) (*Expression, []Fault) {
 	return e, nil
 }
 
-// Identifier evaluates the expression to a text without surrounding spaces, or to the digits of a whole number.
-func (e *Expression) Identifier(in *Input, route *urlpath.Template, path []string) (string, error) {
+// Identifier evaluates the expression to a text without surrounding spaces, or to the digits of a whole number. If decimals
+// is set, any other number gives its [unique.Amount].
+func (e *Expression) Identifier(in *Input, route *urlpath.Template, path []string, decimals bool) (string, error) {
 	in.wholeNumbers = true
 	defer func() { in.wholeNumbers = false }()
 	out, err := e.result(in, route, path)
@@ -53,6 +54,8 @@ func (e *Expression) Identifier(in *Input, route *urlpath.Template, path []strin
 	switch text = asSeen(text); {
 	case err != nil:
 		return "", err
+	case isNumber(out) && decimals:
+		return unique.Amount(text), nil
 	case isNumber(out) && strings.Contains(text, "."):
 		return "", errNoIdentifier
 	case strings.TrimSpace(unique.Normalize(text)) == "":
@@ -63,14 +66,14 @@ func (e *Expression) Identifier(in *Input, route *urlpath.Template, path []strin
 
 // NormalizedIdentifier is [Expression.Identifier] for the call with each of its texts normalized. A function such as
 // upperAscii() then gives one result for all the encodings of a text.
-func (e *Expression) NormalizedIdentifier(in *Input, route *urlpath.Template, path []string) (string, error) {
+func (e *Expression) NormalizedIdentifier(in *Input, route *urlpath.Template, path []string, decimals bool) (string, error) {
 	segments := make([]string, len(path))
 	for i, segment := range path {
 		segments[i] = unique.Normalize(segment)
 	}
 	normalized := in.withCall(in.Call, in.Reading())
 	normalized.normalTexts = true
-	return e.Identifier(normalized, route, segments)
+	return e.Identifier(normalized, route, segments, decimals)
 }
 
 // asSeen is the spelling that 0.10.0 hashed. It must never change; see [unique.Normalize] for today's.

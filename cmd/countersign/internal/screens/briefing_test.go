@@ -128,14 +128,24 @@ var briefingCases = map[briefing.Kind]briefingCase{
 		},
 	},
 	briefing.PossibleCopy: {
-		name: "similar", want: `Possible copy:\W+a similar bill took effect`, call: fields{"body": fields{"amount": "007"}},
+		name: "similar", want: `(?s)Possible copy of:.*a similar bill · \W?took effect`, call: fields{"body": fields{"amount": "007"}},
 		before: `{name: similar, match: {upstream: billing, path: "/similar/{rest...}"}, continue: true, unique: {kind: bill, by: [path, body.amount], for: 1d}}`,
 		then:   func(p *played) { p.quorum(p.same("bot01", fields{"body": fields{"amount": 7}}), "succeeded") },
 	},
 	briefing.DeniedCopy: {
-		name: "rejected", want: `a similar order was denied on .*tkt_.*wrote: “as agreed”`, call: fields{"body": fields{"amount": "A-1"}},
+		name: "rejected", want: `a similar order · \W?denied\W? by .*: “as agreed” · \W?tkt_`, call: fields{"body": fields{"amount": "A-1"}},
 		before: `{name: rejected, match: {upstream: billing, path: "/rejected/{rest...}"}, continue: true, unique: {kind: order, by: [path, body.amount], for: 1d}}`,
 		then:   func(p *played) { p.decide("chen00", p.same("", fields{"body": fields{"amount": "a1"}}), "deny", nil) },
+	},
+	briefing.Bounced: {
+		name: "bounced", want: `(?s)This call may replace:.*the same wage · \W?bounced\W?: “account closed”`,
+		before: `{name: bounced, match: {upstream: billing, path: "/bounced/{rest...}"}, continue: true, unique: {kind: wage, by: [path], for: 1d}}`,
+		open: func(p *played) string {
+			first := p.same("", fields{"body": fields{"amount": 1}})
+			p.quorum(first, "succeeded")
+			p.requireCommand("", "resolve", first, "failed", "--correct", "--reason", "account closed")
+			return p.same("", nil)
+		},
 	},
 	briefing.Uncompared: {name: "uncompared", want: "A hidden value prevents the comparison", rule: "redact: [body.amount]", open: func(p *played) string {
 		p.same("bot01", nil)

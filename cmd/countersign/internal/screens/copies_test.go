@@ -46,21 +46,21 @@ func TestE2EPossibleCopyIsNamedOnlyToThoseWhoMaySeeIt(t *testing.T) {
 	again := b.bill("bot00", "/pay/list/out", "A-1") // it gets a card of its own, because no list can approve it
 	b.eventually(func(c *assert.CollectT) {
 		card := b.card(c, b.team.channel(0), again).Text
-		assert.Contains(c, card, "the same payout was denied on another ticket.")
+		assert.Contains(c, card, "the same payout · denied · its details are not shown here")
 		assert.NotContains(c, card, "goods")
 	})
 	seenBy := func(reader string) string {
 		_, body := b.request(reader, http.MethodGet, "/v1/tickets/"+again, nil, nil)
 		return body
 	}
-	require.Regexp(t, "denied on "+denied+". chen00 wrote: “the goods", seenBy("chen00"))
-	require.Contains(t, seenBy("bo00"), "denied on another ticket")
+	require.Regexp(t, "denied by chen00: “the goods.*” · "+denied, seenBy("chen00"))
+	require.Contains(t, seenBy("bo00"), "denied · its details are not shown here")
 	for _, reader := range []string{"bo00", "bot00"} {
 		require.NotRegexp(t, denied+"|goods", seenBy(reader), reader)
 	}
 	b.decide("chen00", again, "deny", fields{"comment": "a typo"})
 	again = b.bill("bot00", "/pay/card/out", "a1")
-	require.Regexp(t, "“a typo” chen00 wrote on "+denied+": “the goods", seenBy("chen00"))
+	require.Regexp(t, "“the goods.*"+denied+"; .*“a typo”", seenBy("chen00"))
 	tab := browsertest.Open(t, b.w.url+"/console/t/"+again, browsertest.Size{Width: 390, Height: 900})
 	tab.Click(`button[value="chen00"]`)
 	tab.Await("main", "the goods <never> arrived")
