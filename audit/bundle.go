@@ -90,6 +90,8 @@ type Manifest struct {
 	EffectsView bool `json:"effects_view,omitempty"`
 	// RecordsView is set if they include audit.records.
 	RecordsView bool `json:"records_view,omitempty"`
+	// MoreRecordsView is set if they include its columns approved_through and metadata, in a part of their own.
+	MoreRecordsView bool `json:"more_records_view,omitempty"`
 	// Allowances is set if the bundle holds the stored state of grants and budgets.
 	Allowances bool `json:"allowances,omitempty"`
 }

@@ -7,8 +7,8 @@ import (
 )
 
 // viewsVersion is [Manifest].Views for the views and columns that this build exports and checks.
-// Raise it when a column is added, and keep checking bundles of the earlier versions. Released verifiers refuse a later
-// version, so a new view gets a field in the manifest instead.
+// Released verifiers refuse a later version, and take an unknown column for tampering. So a new view or column gets a part
+// of its own, and a field in the manifest.
 const viewsVersion = 1
 
 // The views in schema audit.
@@ -30,11 +30,14 @@ const (
 	configHistoryView  = "config_history"
 	configVersionsView = "config_versions"
 	groupHistoryView   = "group_history"
+
+	// moreRecordsView is no view, but the part with the last columns of audit.records.
+	moreRecordsView = "more_records"
 )
 
 var viewNames = []string{
 	ticketsView, outcomesView, decisionsView, approvalsView, executionsView, deliveriesView, timelineView, loadView, accessView, peopleView,
-	configHistoryView, configVersionsView, groupHistoryView, callsView, effectsView, recordsView,
+	configHistoryView, configVersionsView, groupHistoryView, callsView, effectsView, recordsView, moreRecordsView,
 }
 
 // viewPart is the directory of a bundle that holds the rows of a view.
@@ -63,7 +66,7 @@ type BundleViewRow struct {
 func (w *BundleWriter) BeginViews() {
 	w.written.Views = viewsVersion
 	w.written.ApprovalsView, w.written.OutcomesView, w.written.PeopleView, w.written.HistoryViews = true, true, true, true
-	w.written.CallsView, w.written.EffectsView, w.written.RecordsView = true, true, true
+	w.written.CallsView, w.written.EffectsView, w.written.RecordsView, w.written.MoreRecordsView = true, true, true, true
 }
 
 // ViewRow adds a row of a view, which is named without its schema. Rows must be sorted like events:

@@ -96,7 +96,7 @@ func (c *viewCheck) ticket(t *trail) {
 	c.events = nil
 	if t.unreplayable || t.badHead {
 		c.incomplete = true
-		for _, name := range []string{ticketsView, callsView, effectsView, recordsView, outcomesView, decisionsView, approvalsView, executionsView, deliveriesView} {
+		for _, name := range []string{ticketsView, callsView, effectsView, recordsView, moreRecordsView, outcomesView, decisionsView, approvalsView, executionsView, deliveriesView} {
 			c.readers[name].skip(key)
 		}
 		return
@@ -120,7 +120,7 @@ func (c *viewCheck) ticket(t *trail) {
 		c.readers[callsView].expect(key, row)
 	}
 	c.effects.ticket(t.ticket, viewRow{"ticket": t.ticket.ID})
-	c.records.ticket(t.ticket, recordViewRow(t.ticket, events))
+	c.checkRecord(t.ticket, events)
 	c.readers[executionsView].expect(key, executionViewRows(t.ticket, events)...)
 	var rows []viewRow
 	for _, d := range replayDeliveries(t.ticket, events) {
@@ -130,6 +130,19 @@ func (c *viewCheck) ticket(t *trail) {
 		rows = append(rows, d.viewRow(t.ticket))
 	}
 	c.readers[deliveriesView].expect(key, rows...)
+}
+
+// checkRecord checks a ticket's row in audit.records. Release 0.11.0 exports every column of a newer schema in one part.
+func (c *viewCheck) checkRecord(t approvals.Ticket, events []approvals.Event) {
+	want, more := recordViewRow(t, events), moreRecordsViewRow(t)
+	row := c.readers[recordsView].peek()
+	switch {
+	case c.v.b.Manifest.MoreRecordsView:
+		c.readers[moreRecordsView].expect(rowKey{name: t.ID}, more)
+	case row != nil && row.Columns["approved_through"] != nil:
+		maps.Copy(want, more)
+	}
+	c.records.ticket(t, want)
 }
 
 // finish checks the totals, and reports the rows that are left over.
@@ -251,6 +264,9 @@ func (r *viewReader) unexpected(row *BundleViewRow) {
 
 func (r *viewReader) report(key rowKey, detail string) {
 	f := Finding{Class: ClassView, Stream: key.name, Seq: key.seq, Detail: fmt.Sprintf("audit.%s: %s", r.view, detail)}
+	if r.view == moreRecordsView {
+		f.Detail = fmt.Sprintf("audit.%s: %s", recordsView, detail)
+	}
 	if (r.view == loadView || r.view == peopleView) && key.name != "" {
 		f.Stream, f.Detail = "", fmt.Sprintf("audit.%s, person %.100q: %s", r.view, key.name, detail)
 	}

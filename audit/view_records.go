@@ -24,6 +24,11 @@ func recordViewRow(t approvals.Ticket, events []approvals.Event) viewRow {
 	return r
 }
 
+// moreRecordsViewRow returns the ticket's row in [moreRecordsView].
+func moreRecordsViewRow(t approvals.Ticket) viewRow {
+	return viewRow{"ticket": t.ID, "approved_through": orNull(story.ThroughOf(t).String()), "metadata": metadataOf(t)}
+}
+
 // recordEffectColumns returns the columns of audit.records that a finding changes.
 func recordEffectColumns(e effect) viewRow {
 	r := effectColumns(e)

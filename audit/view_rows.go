@@ -59,7 +59,7 @@ func (r viewRow) setProblem(p *approvals.Problem) {
 // the call never left.
 func ticketViewRow(t approvals.Ticket) viewRow {
 	r := viewRow{
-		"state": t.State, "justification": t.Justification, "on_behalf_of": orNull(t.OnBehalfOf), "metadata": map[string]string{},
+		"state": t.State, "justification": t.Justification, "on_behalf_of": orNull(t.OnBehalfOf), "metadata": metadataOf(t),
 		"stage": nil, "stages": len(t.Plan.Stages), "created_at": BundleTime(t.CreatedAt), "expires_at": BundleTime(t.ExpiresAt),
 		"approved_at": timeOrNull(t.ApprovedAt), "sent_at": timeOrNull(t.ExecutionStartedAt), "finished_at": timeOrNull(t.FinishedAt),
 		"approved_after": interval(t.CreatedAt, t.ApprovedAt), "finished_after": interval(t.CreatedAt, t.FinishedAt),
@@ -69,9 +69,6 @@ func ticketViewRow(t approvals.Ticket) viewRow {
 	}
 	r.setCall(t)
 	r.setProblem(t.Problem)
-	if t.Metadata != nil {
-		r["metadata"] = t.Metadata
-	}
 	if t.FinishedAt.IsZero() && t.ApprovedAt.IsZero() && len(t.Plan.Stages) > 0 {
 		r["stage"] = t.Stage + 1
 	}
@@ -323,4 +320,12 @@ func (r viewRow) setServiceEvent(record Record) {
 		}
 		return
 	}
+}
+
+// metadataOf returns a ticket's column metadata, which is never null.
+func metadataOf(t approvals.Ticket) map[string]string {
+	if t.Metadata == nil {
+		return map[string]string{}
+	}
+	return t.Metadata
 }

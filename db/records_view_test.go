@@ -2,6 +2,7 @@ package db_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -99,21 +100,40 @@ func TestRecordsViewHasTodaysTruthAndIsVerified(t *testing.T) {
 	require.Contains(t, details, "audit.records: reversed_at is null")
 }
 
-func TestGuideNamesEachLineThatDoesNotMatch(t *testing.T) {
+func TestRecordsViewSaysHowACallWasApproved(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	for id, amount := range map[string]any{"po_1": "0.1", "po_2": "0.2", "po_3": "9007199254740993", "po_4": "a lot", "po_5": "7"} {
-		f.payout(t, amount, sendingSteps("ana", 200, id))
+	breaks := func(name string) string {
+		p := plan(stage(2))
+		p.BreakGlass = &approvals.BreakGlass{From: []string{name}, OwnCalls: true}
+		id := f.submit(t, p).ID
+		f.advance(t, id, verbs["Decide"].do, votes(name, approvals.GlassBroken, directory))
+		return id
 	}
-	f.payout(t, "1", sendingSteps("bo", 402, ""))
-	f.payout(t, "20", sendingSteps("bo", 502, ""))
-	f.payout(t, "4000", sendingSteps("bo", 502, ""), finds(false))
-	f.payout(t, "5", sendingSteps("bo", 502, ""), finds(true), corrects(false))
-	conn := asRole(t, f.url, "countersign_auditor")
-	exec(t, conn, `CREATE TEMP TABLE statement (id text, amount numeric)`)
-	exec(t, conn, `INSERT INTO statement VALUES ('po_1', 0.10), ('po_2', 0.2), ('po_2', 0.2), ('po_3', 9007199254740993), ('po_5', 8)`)
-	require.ElementsMatch(t, []string{
-		"cancels out 5", "cancels out -5", "in doubt 20", "matches po_1 0.1", "matches po_3 9007199254740993", "only in Countersign po_4", "only in Countersign po_5 7",
-		"only in the statement po_5 8", "repeated po_2 0.2", "repeated po_2 0.2",
-	}, queryTexts(t, conn, `SELECT concat_ws(' ', result, id, amount) FROM (`+monthQuery(t, f.store.Now().AddDate(0, 0, -1))+`) q`))
+	covered := request(t, plan())
+	granted(t, f.store, &covered)
+	inRun := request(t, eventful())
+	inRun.Plan.InRun = &approvals.RunRef{ID: prepare(t, f.store, verbs["UseRun"]), Name: "deploy", Digest: "scope"}
+	inRun.Submission.Caller = runCaller.Name
+	want := map[string]string{
+		f.payout(t, "1", sendingSteps("bo", 200, "po_1")): "none",
+		breaks("chen"):                           "break glass",
+		breaks("dora"):                           "break glass on their own call",
+		submitted(t, f.store, covered).Ticket.ID: "standing approval",
+		submitted(t, f.store, inRun).Ticket.ID:   "run",
+	}
+	auditor := asRole(t, f.url, "countersign_auditor")
+	for id, through := range want {
+		require.Equal(t, []string{through + " 991"},
+			queryTexts(t, auditor, `SELECT coalesce(approved_through, 'none') || ' ' || (metadata->>'case') FROM audit.records WHERE ticket = $1`, id))
+	}
+	root := superuser(t, f.url)
+	entered(t, root)
+	require.Empty(t, verify(t, exported(t, f, db.Selection{})).Findings)
+
+	definition := strings.TrimSuffix(queryTexts(t, root, `SELECT pg_get_viewdef('audit.records')`)[0], ";")
+	exec(t, root, `CREATE OR REPLACE VIEW audit.records AS `+strings.ReplaceAll(definition, `'break glass'`, `''`))
+	findings := verify(t, exported(t, f, db.Selection{})).Findings
+	require.Len(t, findings, 1)
+	require.Contains(t, findings[0].Detail, `audit.records: approved_through is null, but the signed events say "break glass"`)
 }

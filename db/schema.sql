@@ -1937,7 +1937,36 @@ CREATE VIEW audit.records WITH (security_barrier='true') AS
            FROM unnest(k.approvers) a(person)) AS approver_slack_ids,
     k.requesters AS stored_requesters,
     k.approvers AS stored_approvers,
-    e.found_by AS stored_found_by
+    e.found_by AS stored_found_by,
+    ( SELECT NULLIF(concat_ws(', '::text,
+                CASE
+                    WHEN t.covered THEN
+                    CASE
+                        WHEN (t.grant_state ? 'run'::text) THEN 'run'::text
+                        ELSE 'standing approval'::text
+                    END
+                    ELSE NULL::text
+                END,
+                CASE
+                    WHEN bool_or(((t.plan -> 'excluded'::text) ? a.person)) THEN 'break glass on their own call'::text
+                    WHEN (count(*) > 0) THEN 'break glass'::text
+                    ELSE NULL::text
+                END), ''::text) AS "nullif"
+           FROM ( SELECT d.person,
+                    d.verdict
+                   FROM ( SELECT x.person,
+                            x.verdict,
+                            row_number() OVER (ORDER BY x.seq) AS "position"
+                           FROM public.decisions x
+                          WHERE (x.ticket_id = t.id)) d
+                  WHERE ((NOT t.covered) AND ((t.lapses ->> (d."position")::text) IS NULL))
+                UNION ALL
+                 SELECT (g.approval ->> 'person'::text),
+                    (g.approval ->> 'verdict'::text)
+                   FROM jsonb_array_elements((t.grant_state -> 'approvals'::text)) g(approval)
+                  WHERE t.covered) a
+          WHERE (a.verdict = 'break_glass'::text)) AS approved_through,
+    t.metadata
    FROM ((( SELECT x.id,
             x.caller,
             x.state,
@@ -1950,6 +1979,9 @@ CREATE VIEW audit.records WITH (security_barrier='true') AS
             c.path,
             c.justification,
             c.plan,
+            c.metadata,
+            x.lapses,
+            ((((x.grant_state ->> 'id'::text) <> x.id) AND (NOT (COALESCE(x.amended_plan, c.plan) ? 'reopened'::text))) IS TRUE) AS covered,
             NULL::timestamp with time zone AS reversed_at
            FROM (public.tickets x
              JOIN public.calls c ON ((c.ticket_id = x.id)))
@@ -1968,6 +2000,9 @@ CREATE VIEW audit.records WITH (security_barrier='true') AS
             c.path,
             c.justification,
             c.plan,
+            c.metadata,
+            x.lapses,
+            ((((x.grant_state ->> 'id'::text) <> x.id) AND (NOT (COALESCE(x.amended_plan, c.plan) ? 'reopened'::text))) IS TRUE) AS covered,
             r.at
            FROM ((public.reversals r
              JOIN public.tickets x ON ((x.id = r.ticket)))
@@ -2068,6 +2103,10 @@ COMMENT ON COLUMN audit.records.stored_requesters IS 'The requesters under the n
 COMMENT ON COLUMN audit.records.stored_approvers IS 'The approvers under the names that the events have signed.';
 
 COMMENT ON COLUMN audit.records.stored_found_by IS 'The operator under the name that the event has signed.';
+
+COMMENT ON COLUMN audit.records.approved_through IS 'standing approval, run, break glass, or break glass on their own call, as in the spreadsheet; otherwise null.';
+
+COMMENT ON COLUMN audit.records.metadata IS 'The caller''s own keys and values.';
 
 CREATE VIEW audit.tickets WITH (security_barrier='true') AS
  SELECT t.id AS ticket,
@@ -3073,6 +3112,8 @@ CREATE TABLE public.unique_values (
     kind text NOT NULL,
     kept_for interval NOT NULL,
     settled boolean DEFAULT false NOT NULL,
+    asks boolean DEFAULT false NOT NULL,
+    unreadable boolean DEFAULT false NOT NULL,
     CONSTRAINT unique_values_digest_check CHECK ((length(digest) = 32))
 );
 
@@ -3083,6 +3124,10 @@ COMMENT ON COLUMN public.unique_values.digest IS 'An HMAC-SHA256 of the kind and
 COMMENT ON COLUMN public.unique_values.kept_for IS 'The rule''s for, as it was at the submit.';
 
 COMMENT ON COLUMN public.unique_values.settled IS 'The ticket has ended and is not in doubt. It is set late, and only shortens the search for calls in doubt.';
+
+COMMENT ON COLUMN public.unique_values.asks IS 'The rule had copies: ask at the submit, so no other ticket refuses this one.';
+
+COMMENT ON COLUMN public.unique_values.unreadable IS 'The call lacks a value under copies: ask. The digest is random.';
 
 CREATE VIEW public.reservations AS
  SELECT u.digest,
@@ -3487,6 +3532,20 @@ CREATE TABLE public.slack_users (
 );
 
 COMMENT ON TABLE public.slack_users IS 'Cached Slack users, with the time of the lookup.';
+
+CREATE VIEW public.stops AS
+ SELECT e.ticket_id AS ticket,
+    e.actor_name AS person,
+    COALESCE((e.data ->> 'reason'::text), ''::text) AS reason
+   FROM public.audit_events e
+  WHERE ((e.actor_kind = 'person'::text) AND ((e.type = 'ticket.cancel_requested'::text) OR ((e.type = 'ticket.cancelled'::text) AND (NOT (e.data ? 'superseded_by'::text)))) AND (NOT (EXISTS ( SELECT
+           FROM (public.tickets t
+             JOIN public.calls c ON ((c.ticket_id = t.id))),
+            LATERAL jsonb_array_elements_text((COALESCE(t.amended_plan, c.plan) -> 'excluded'::text)) requester(value)
+          WHERE ((t.id = e.ticket_id) AND ((e.actor_name = requester.value) OR (e.actor_name = public.renamed_to(requester.value))))
+         OFFSET 0))));
+
+COMMENT ON VIEW public.stops IS 'The cancels by a person other than a requester or an owner, whatever the ticket''s final state.';
 
 CREATE TABLE public.ticket_joins (
     ticket_id text NOT NULL COLLATE pg_catalog."C",

@@ -241,7 +241,7 @@ func TestE2ETamperingWithViewDefinitions(t *testing.T) {
 	}
 	definition := strings.TrimSuffix(queryTexts(t, w.conn, `SELECT pg_get_viewdef('audit.tickets')`)[0], ";")
 	exec(t, w.conn, `CREATE OR REPLACE VIEW audit.tickets AS SELECT *, NULL::text AS added FROM (`+definition+`) v`)
-	requireFinding(t, w.verify(t, db.Selection{}), `the column "added" is not backed by signed events`, "a new column")
+	require.Empty(t, w.verify(t, db.Selection{}).Findings, "an export leaves out the columns of a newer schema")
 }
 
 // TestE2ETamperingWithEveryColumnBehindAView edits each column that a view reads, one row at a time with TAMPER set and

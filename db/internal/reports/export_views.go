@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -17,25 +18,36 @@ import (
 )
 
 // exportedView is a view in schema audit, with the SQL for the key and number of a row; see audit.BundleViewRow.
-type exportedView struct{ name, key, seq string }
+// A bundle gets only the listed columns, because a verifier would take one of a newer schema for tampering.
+type exportedView struct{ name, key, seq, columns string }
 
 var exportedViews = []exportedView{
-	{"tickets", "v.ticket", "NULL"},
-	{"calls", "v.ticket", "NULL"},
-	{"effects", "v.ticket", "NULL"},
-	{"records", "v.ticket", "NULL"},
-	{"outcomes", "v.ticket", "NULL"},
-	{"decisions", "v.ticket", "NULL"},
-	{"approvals", "v.ticket", "NULL"},
-	{"executions", "v.ticket", "NULL"},
-	{"deliveries", "v.ticket", "NULL"},
-	{"timeline", "v.stream", "v.sequence"},
-	{"approver_load", "v.person", "NULL"},
-	{"access", "v.stream", "v.sequence"},
-	{"people", "v.person", "NULL"},
-	{"config_history", "'config'", "v.sequence"},
-	{"config_versions", "v.version", "NULL"},
-	{"group_history", "'group/' || v.group_name", "v.sequence"},
+	{"tickets", "v.ticket", "NULL", `ticket caller state upstream method path rule justification on_behalf_of metadata stage stages created_at expires_at
+		approved_at sent_at finished_at approved_after finished_after glass_broken refusals question stalled superseded_by problem
+		problem_detail callback digest policy_digest`},
+	{"calls", "v.ticket", "NULL", `ticket caller upstream method path query rule state send_state may_have_been_made finding reason requesters approvers report
+		created_at approved_at sent_at finished_at slack_channel slack_message own_break_glass`},
+	{"effects", "v.ticket", "NULL", `ticket took_effect finding finding_reason found_by found_at`},
+	{"records", "v.ticket", "NULL", `ticket caller upstream method path query rule justification requesters approvers took_effect report created_at approved_at
+		sent_at finished_at reversed_at finding finding_reason found_by found_at state send_state reason own_break_glass
+		slack_channel slack_message approver_slack_ids stored_requesters stored_approvers stored_found_by`},
+	{"more_records", "v.ticket", "NULL", `ticket approved_through metadata`},
+	{"outcomes", "v.ticket", "NULL", `ticket state send_state finished_at ended_by_kind ended_by reason`},
+	{"decisions", "v.ticket", "NULL", `ticket person verdict comment at after stage stage_name in_place_of groups via caller upstream method path rule state digest
+		shown slack_team slack_user slack_channel slack_message`},
+	{"approvals", "v.ticket", "NULL", `ticket sent_at state caller upstream method path rule basis approved_on person in_place_of stage at lapsed_at`},
+	{"executions", "v.ticket", "NULL", `ticket attempt sent_at outcome ended_at took status size result_digest problem problem_detail resolved_as resolved_by
+		resolved_at caller upstream method path rule digest`},
+	{"deliveries", "v.ticket", "NULL", `message ticket caller event receiver state attempts created_at next_attempt_at last_attempt_at last_status last_error
+		delivered_after`},
+	{"timeline", "v.stream", "v.sequence", `at ticket stream sequence event who_kind who via state stage refusal said caller upstream hash`},
+	{"approver_load", "v.person", "NULL", `person open decisions approvals denials glass_broken median fastest last_at`},
+	{"access", "v.stream", "v.sequence", `record at caller credential on_behalf_of upstream method path rule justification metadata status error duration policy_digest
+		stream sequence`},
+	{"people", "v.person", "NULL", `person name listed_as since`},
+	{"config_history", "'config'", "v.sequence", `sequence since version cause host policy_digest`},
+	{"config_versions", "v.version", "NULL", `version revision settings`},
+	{"group_history", "'group/' || v.group_name", "v.sequence", `group_name sequence since slack_usergroup accounts people`},
 }
 
 // wholeLogViews cannot be checked against a selection, so only a full export has their rows.
@@ -50,6 +62,8 @@ var releasedRows = map[string]string{
 	"deliveries": `(SELECT d.*, CASE WHEN ` + failedRepeat + ` THEN 'exhausted' ELSE d.state END AS state,
 		CASE WHEN ` + failedRepeat + ` THEN NULL ELSE d.delivered_after END AS delivered_after FROM audit.deliveries d)`,
 	"calls": `(SELECT v.*, CASE WHEN ` + doubtedLate + ` THEN ` + firstFinding + ` ELSE v.finding END AS finding FROM audit.calls v)`,
+	// Released verifiers ignore this part, which has the columns that they do not know.
+	"more_records": `(SELECT ticket, approved_through, metadata FROM audit.records)`,
 }
 
 // doubtedLate holds if a late response has ended the unknown outcome of v.ticket, but left its effect in doubt. audit.calls
@@ -90,7 +104,7 @@ func (x *export) views(ctx context.Context, s Selection) error {
 	x.to.BeginViews()
 	for _, view := range exportedViews {
 		for _, q := range x.viewQueries(view, s) {
-			if err := x.view(ctx, view.name, q); err != nil {
+			if err := x.view(ctx, view, q); err != nil {
 				return err
 			}
 		}
@@ -135,10 +149,11 @@ func (x *export) viewQueries(view exportedView, s Selection) []statement {
 
 // view writes the rows of one query. An edited value can make a view fail, for example in a cast.
 // The bundle records that failure for verification to report, and the export goes on.
-func (x *export) view(ctx context.Context, name string, q statement) error {
+func (x *export) view(ctx context.Context, view exportedView, q statement) error {
+	name, columns := view.name, strings.Fields(view.columns)
 	err := pgx.BeginFunc(ctx, x.tx, func(pgx.Tx) error { // a savepoint
 		return x.eachRow(ctx, q.sql, q.args, func(rows pgx.Rows) error {
-			row, err := scanViewRow(rows)
+			row, err := scanViewRow(rows, columns)
 			if err != nil {
 				return fmt.Errorf("read audit.%s: %w", name, err)
 			}
@@ -151,7 +166,7 @@ func (x *export) view(ctx context.Context, name string, q statement) error {
 	return err
 }
 
-func scanViewRow(rows pgx.Rows) (row audit.BundleViewRow, err error) {
+func scanViewRow(rows pgx.Rows, columns []string) (row audit.BundleViewRow, err error) {
 	values, err := rows.Values()
 	if err != nil {
 		return row, err
@@ -160,6 +175,9 @@ func scanViewRow(rows pgx.Rows) (row audit.BundleViewRow, err error) {
 	row.Seq, _ = values[1].(int64)
 	row.Columns = make(map[string]json.RawMessage, len(values))
 	for i, field := range rows.FieldDescriptions()[2:] {
+		if !slices.Contains(columns, field.Name) {
+			continue
+		}
 		if row.Columns[field.Name], err = json.Marshal(bundleValue(values[i+2])); err != nil {
 			return row, fmt.Errorf("column %s: %w", field.Name, err)
 		}

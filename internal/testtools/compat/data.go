@@ -64,6 +64,7 @@ func checkData(ctx context.Context, b *builds) ([]string, error) {
 		}, u.featureChecks, []dataCheck{
 			{"the release's bundle and receipt", u.checkOldEvidence},
 			{"audit export", u.checkExport},
+			{"the release's exporter", u.checkReleasedExporter},
 			{"the release's verifier", u.checkReleasedVerifier},
 			{"invariants", u.checkInvariants},
 			{"the release's backup", u.checkBackup},

@@ -53,6 +53,18 @@ func (u *upgrade) checkExport(ctx context.Context) error {
 	return u.verify(ctx, "current.tar")
 }
 
+// checkReleasedExporter verifies a bundle that the release exports from the new schema, with the columns that it does not know.
+func (u *upgrade) checkReleasedExporter(ctx context.Context) error {
+	if !u.release.AtLeast("0.11.0") {
+		return nil
+	}
+	const bundle = "by-the-release.tar"
+	if err := u.export(ctx, u.builds.released, bundle); err != nil {
+		return err
+	}
+	return u.verify(ctx, bundle)
+}
+
 // checkReleasedVerifier has the release verify a new bundle, as an auditor does who has not upgraded yet. The bundle has
 // a call that never left and a callback whose repeat failed, which the current views show differently. It also has
 // corrections. Releases before the fourth reject its new events.

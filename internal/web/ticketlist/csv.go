@@ -103,17 +103,10 @@ func (r Row) csv() string {
 		raw, _ := json.Marshal(r.Facts.Report) // texts, booleans and nulls always encode
 		report = string(raw)
 	}
-	through := r.Through
-	if r.BrokeGlass {
-		through = strings.TrimPrefix(through+", break glass", ", ")
-	}
-	if r.OwnCall {
-		through += " on their own call"
-	}
 	value := termtext.CSVField
 	return strings.Join([]string{
 		text(r.ID), value(iso(r.CreatedAt)), text(r.Title), text(r.Caller), text(r.Requester), text(r.Call.Upstream), text(r.Call.Method),
-		text(r.Call.Path), text(r.Plan.Rule), text(r.Justification), text(r.Approved), text(r.Denied), text(through), text(string(r.State)),
+		text(r.Call.Path), text(r.Plan.Rule), text(r.Justification), text(r.Approved), text(r.Denied), text(r.Through.String()), text(string(r.State)),
 		value(status), text(code), value(waited), value(finished),
 		text(string(r.Facts.SendState)), value(strconv.FormatBool(r.Facts.MayHaveBeenMade)), text(finding), text(r.Facts.Reason),
 		text(r.Facts.Query), text(r.Requesters), text(report), value(strconv.FormatBool(story.Truncated(r.Ticket))),

@@ -24,12 +24,9 @@ type Row struct {
 	Requester string
 	// Requesters names those of Facts.
 	Requesters string
-	// Approved and Denied name those who decided so. Through is "standing approval" or "run" if one approved the call.
-	Approved, Denied, Through string
-	// BrokeGlass is true if someone approved in place of the rule's approvers.
-	BrokeGlass bool
-	// OwnCall is true if that was a requester.
-	OwnCall bool
+	// Approved and Denied name those who decided so.
+	Approved, Denied string
+	Through          story.Through
 	// Asked is true if people were asked. Waited is then the time from the submit to the decision, the end or now.
 	Asked  bool
 	Waited time.Duration
@@ -47,8 +44,6 @@ func NewRow(t approvals.Ticket, config *policy.Config, now, setBack time.Time) R
 	}
 	for _, d := range t.Approvals() {
 		approved = appendNew(approved, decider(d, config))
-		row.BrokeGlass = row.BrokeGlass || d.Verdict == approvals.GlassBroken
-		row.OwnCall = row.OwnCall || t.OwnBypass(d)
 	}
 	for _, d := range t.Decisions {
 		if d.Verdict == approvals.Deny {
@@ -56,13 +51,9 @@ func NewRow(t approvals.Ticket, config *policy.Config, now, setBack time.Time) R
 		}
 	}
 	row.Requesters, row.Approved, row.Denied = plural.People(requesters), plural.People(approved), plural.People(denied)
-	switch {
-	case row.Asked:
+	row.Through = story.ThroughOf(t)
+	if row.Asked {
 		row.Waited = max(cmp.Or(t.ApprovedAt, t.FinishedAt, now).Sub(t.CreatedAt), 0)
-	case t.UsesGrant() && t.Grant.Run != nil:
-		row.Through = "run"
-	case t.UsesGrant():
-		row.Through = "standing approval"
 	}
 	return row
 }

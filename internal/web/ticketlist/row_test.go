@@ -19,7 +19,7 @@ func TestRowNamesOnlyTheDecisionsThatCount(t *testing.T) {
 		{Person: "cy", For: "bo", Verdict: approvals.Approve},
 	}}, &policy.Config{}, time.Unix(2, 0), time.Time{})
 	require.Equal(t, "ana, cy for bo", row.Approved)
-	require.False(t, row.BrokeGlass)
+	require.False(t, row.Through.BrokeGlass)
 }
 
 func TestCommaInANameIsNoSecondApprover(t *testing.T) {
