@@ -18,15 +18,16 @@ import (
 	"countersign/db/dbtest"
 )
 
-// monthQuery returns the guide's query that closes a month, for the month of from.
+// monthQuery returns the query of the script that closes a month, for the month of from.
 func monthQuery(tb testing.TB, from time.Time) string {
 	tb.Helper()
-	guide, err := os.ReadFile("../docs/audit.md")
+	script, err := os.ReadFile("../examples/close-month.sql")
 	require.NoError(tb, err)
-	query := regexp.MustCompile(`(?s)WITH payouts .*?;`).Find(guide)
+	query := regexp.MustCompile(`(?s)WITH payouts .*?;`).Find(script)
 	require.NotNil(tb, query)
 	quoted := func(at time.Time) string { return "'" + at.Format(time.RFC3339) + "'" }
-	return strings.NewReplacer(":'from'", quoted(from), ":'until'", quoted(from.AddDate(0, 1, 0)), ";", "").Replace(string(query))
+	return strings.NewReplacer(":'from'", quoted(from), ":'until'", quoted(from.AddDate(0, 1, 0)), ";", "",
+		":'upstream'", "'bank'", ":'path'", "'/payouts'", ":'days'", "5", ":sign", "1").Replace(string(query))
 }
 
 // manualQueries returns the queries of the manual that read the audit views, by their page and their position on it.
@@ -160,4 +161,8 @@ func BenchmarkQueriesOfTheManual(b *testing.B) {
 		large, _ := p.measure(b, query, 5)
 		b.Logf("%-28s %10v, then %10v: %.2f times", name, small[name].Round(time.Microsecond), large.Round(time.Microsecond), float64(large)/float64(small[name]))
 	}
+	_, err := p.auditor.Exec(b.Context(), `INSERT INTO statement VALUES ('po_outside', 100)`) // only such a line is looked up in every month
+	require.NoError(b, err)
+	withLookup, _ := p.measure(b, manualQueries(b)["close a month"], 5)
+	b.Logf("close a month with an unknown ID: %v", withLookup.Round(time.Microsecond))
 }

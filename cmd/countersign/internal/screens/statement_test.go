@@ -43,7 +43,7 @@ func (n *refundWorld) pay(call refund, more fields) string {
 	return n.approve(n.ticket(n.open("bot00", request)))
 }
 
-// closeMonth runs the guide's script with psql, as an auditor, for the time between two instants. It runs it twice in one
+// closeMonth runs examples/close-month.sql with psql, as an auditor, for the time between two instants. It runs it twice in one
 // session, and returns how many lines have each result, and the total.
 func (n *refundWorld) closeMonth(from, until time.Time, amounts []int) (results map[string]int, total string) {
 	statement := "id,amount\r\n"
@@ -51,11 +51,11 @@ func (n *refundWorld) closeMonth(from, until time.Time, amounts []int) (results 
 		statement += fmt.Sprintf("%s,%d\r\n", providerID(max(amount, -amount)), amount)
 	}
 	n.writeFile("statement.csv", statement)
-	guide, err := os.ReadFile("../../../../docs/audit.md")
+	text, err := os.ReadFile("../../../../examples/close-month.sql")
 	require.NoError(n.t, err)
-	script := strings.NewReplacer("2027-03-01T00:00Z", from.Format(time.RFC3339Nano), "2027-04-01T00:00Z", until.Format(time.RFC3339Nano), "'bank'", "'billing'").
-		Replace(regexp.MustCompile(`(?s)\\set from.*ORDER BY result, id;`).FindString(string(guide)))
-	cmd := exec.CommandContext(n.t.Context(), "psql", "-XAtq", "-v", "ON_ERROR_STOP=1", n.w.superuserURL(n.t)) //nolint:gosec // our own database
+	script := string(text)
+	cmd := exec.CommandContext(n.t.Context(), "psql", "-XAtq", n.w.superuserURL(n.t), "-v", "upstream=billing", "-v", "path=/payouts", //nolint:gosec // our own database
+		"-v", "from="+from.Format(time.RFC3339Nano), "-v", "until="+until.Format(time.RFC3339Nano))
 	cmd.Dir, cmd.Stdin = filepath.Dir(n.w.path), strings.NewReader("SET SESSION AUTHORIZATION countersign_auditor;\n\\o /dev/null\n"+script+"\n\\o\n"+script)
 	out, err := cmd.CombinedOutput()
 	require.NoError(n.t, err, "%s", out)
