@@ -50,4 +50,5 @@ func TestE2ETheLogIsVerifiedAsThePageSays(t *testing.T) {
 		}
 	}
 	require.Equal(t, 2, verified)
+	dateCheckpoints(t, dir)
 }
