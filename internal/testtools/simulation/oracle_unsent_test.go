@@ -50,7 +50,8 @@ func (o *oracle) hasCause(i *intent, t ticket) bool {
 	case outcome.ApprovalStale:
 		// docs/reference/sending.md#why-a-call-waits: a call that has been started cannot wait for the next repeat.
 		leftInOutage := x.sendsOnRepeat() && during(upstreamOutage, x.name) && t.ExecutionStartedAt != nil
-		return !ended.Before(*t.ExecuteBy) || leftInOutage || o.failsAtOnce(i, t) && (during(halt, "") || o.lostItsClient(i, t))
+		halted := o.failsAtOnce(i, t) && during(halt, "")
+		return !ended.Before(*t.ExecuteBy) || leftInOutage || halted || o.lostItsClient(i, t)
 	case outcome.PolicyTightened:
 		return edited || lostItsCover || i.way == byForm && o.overlaps(leaver, i.requester, t.CreatedAt.Add(-leaverForgottenAfter), ended)
 	case outcome.ApprovalWithdrawn:
