@@ -75,7 +75,7 @@ func newPastPayouts(tb testing.TB, perMonth int) *pastPayouts {
 	}
 	return &pastPayouts{
 		admin: connect(`SET session_replication_role = replica`), original: opened.Ticket.ID, perMonth: perMonth,
-		auditor: connect(`SET SESSION AUTHORIZATION countersign_auditor; CREATE TEMP TABLE statement (id text, amount numeric)`),
+		auditor: connect(`SET SESSION AUTHORIZATION countersign_auditor; SET jit = off; CREATE TEMP TABLE statement (id text, amount numeric)`),
 	}
 }
 

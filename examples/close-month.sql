@@ -87,7 +87,8 @@ BEGIN
 END $$;
 ANALYZE statement;
 
--- 3. Compare.
+-- 3. Compare. Compiling this query would take longer than running it.
+SET jit = off;
 WITH payouts AS NOT MATERIALIZED (
     SELECT ticket, took_effect, finished_at, reversed_at, report->>'id' AS id, upper(report->>'currency') AS currency,
         substring(report->>'amount' FROM '^-?[0-9]+(?:[.][0-9]+)?$')::numeric AS amount

@@ -76,7 +76,8 @@ func (r Reader) BriefAll(ctx context.Context, tickets []approvals.Ticket) (map[s
 		if f.Answered, err = ClosedQuestions(ctx, r.Store, t); err != nil {
 			return nil, err
 		}
-		if f.History.Originals, err = others.originals(ctx, t, f.History.Originals); err != nil {
+		f.History.Originals, err = others.originals(ctx, t, f.History.Originals)
+		if err != nil {
 			return nil, err
 		}
 		if f.Replaced, err = r.replaced(ctx, t); err != nil {
