@@ -142,7 +142,7 @@ func (l *ledger) submitAgain(ctx context.Context, n int) error {
 		_, err := l.offer(ctx, n+1, body, http.StatusUnprocessableEntity)
 		return err
 	}
-	want := "a similar payout took effect on tkt_"
+	want := "a similar payout · took effect · tkt_"
 	if denied {
 		want = "the goods never arrived"
 	}
