@@ -189,6 +189,8 @@ func (releasedStore) FollowLog(context.Context, db.AuditFilter, db.LogCursor) ([
 	return nil, db.LogCursor{}, errReleasedStore
 }
 
+func (releasedStore) RefreshCards(context.Context, []string) error { return errReleasedStore }
+
 func (releasedStore) EndHold(context.Context, string, string) error { return errReleasedStore }
 
 func (releasedStore) CallHistory(context.Context, approvals.Ticket, string) (repeat.History, error) {

@@ -31,7 +31,7 @@ const maxListedBytes = 1 << 20
 
 // handleBatch opens the list of a batch, or decides on the tickets that were selected in it.
 func (d *Desk) handleBatch(ctx context.Context, in *interaction) error {
-	all, err := d.store.BatchCards(ctx, in.card.Handle)
+	all, err := d.batchCards(ctx, in)
 	if err != nil {
 		return err
 	}

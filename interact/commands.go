@@ -13,7 +13,6 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/inbox"
 	"countersign/internal/slack/render"
 	"countersign/internal/story"
 	"countersign/policy"
@@ -120,7 +119,13 @@ func (d *Desk) listWaiting(ctx context.Context, v viewer) (render.Message, strin
 	if err != nil {
 		return render.Message{}, "", err
 	}
-	return d.list(ctx, v, "Waiting for you", waiting)
+	requests, err := d.inbox(v).Requests(ctx, render.MaxListing)
+	if err != nil {
+		return render.Message{}, "", err
+	}
+	waiting.Tickets = append(d.inbox(v).TakeUnanswered(&requests), waiting.Tickets...)
+	items, more, err := d.waitingItems(ctx, v, waiting.Tickets, render.MaxListing, d.commandLinkTimeout())
+	return listing(v, "Waiting for you", items, more, waiting.Cut), outcomeListed, err
 }
 
 func (d *Desk) listRequests(ctx context.Context, v viewer) (render.Message, string, error) {
@@ -128,19 +133,16 @@ func (d *Desk) listRequests(ctx context.Context, v viewer) (render.Message, stri
 	if err != nil {
 		return render.Message{}, "", err
 	}
-	return d.list(ctx, v, "Your requests", requests)
+	items, err := d.items(ctx, v, requests.Tickets, d.commandLinkTimeout())
+	return listing(v, "Your requests", items, 0, requests.Cut), outcomeListed, err
 }
 
-func (d *Desk) list(ctx context.Context, v viewer, title string, l inbox.List) (render.Message, string, error) {
-	items, err := d.items(ctx, v, l.Tickets[:min(len(l.Tickets), render.MaxListing)], d.commandLinkTimeout())
-	if err != nil {
-		return render.Message{}, "", err
+// listing renders rows, and counts more tickets. cut means that there are further ones, which were not counted.
+func listing(v viewer, title string, items []render.HomeItem, more int, cut bool) render.Message {
+	if cut {
+		return render.FirstOfMany(title, items, v.now)
 	}
-	if l.Cut {
-		return render.FirstOfMany(title, items, v.now), outcomeListed, nil
-	}
-	items = append(items, make([]render.HomeItem, len(l.Tickets)-len(items))...) // counted, not shown
-	return render.Listing(title, items, v.now), outcomeListed, nil
+	return render.Listing(title, append(items, make([]render.HomeItem, more)...), v.now)
 }
 
 func (d *Desk) hasRequests(ctx context.Context, v viewer) bool {

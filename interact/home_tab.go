@@ -117,14 +117,17 @@ func (d *Desk) Home(ctx context.Context, h db.Home) (render.HomeView, error) {
 			tab.Notice = ""
 		}
 	}
+	waiting.Tickets = append(in.TakeUnanswered(&requests), waiting.Without(asked).Tickets...)
 	tab.FurtherWaiting, tab.FurtherAsked, tab.OlderRequests = waiting.Cut, asked.Cut, requests.Cut
+	if tab.Waiting, tab.More.Waiting, err = d.waitingItems(ctx, v, waiting.Tickets, render.MaxHomeWaiting, deadline.Of(homeLinkTimeout)); err != nil {
+		return render.HomeView{}, err
+	}
 	for _, part := range []struct {
 		tickets []approvals.Ticket
 		most    int
 		items   *[]render.HomeItem
 		more    *int
 	}{
-		{waiting.Tickets, render.MaxHomeWaiting, &tab.Waiting, &tab.More.Waiting},
 		{asked.Tickets, render.MaxHomeAsked, &tab.Asked, &tab.More.Asked},
 		{requests.Tickets, render.MaxHomeRequests, &tab.Requests, &tab.More.Requests},
 	} {

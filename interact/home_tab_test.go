@@ -32,10 +32,10 @@ func TestHomeTabListsOwnTickets(t *testing.T) {
 	o.mustSubmitModal(t, bo, o.emu.OpenViews(bo)[0].ID, slack.QuestionBlock, "which customer is that?")
 
 	mine := o.home(t, bo)
-	require.Contains(t, mine.Text, "Waiting for you (2)")
+	require.Contains(t, mine.Text, "Waiting for you (1)")
 	require.Contains(t, mine.Text, "Questions you asked (1)")
 	require.Contains(t, mine.Text, "Your question: “which customer is that?”")
-	require.Contains(t, mine.Text, "Your requests (0)")
+	require.NotContains(t, mine.Text, "Your requests")
 	require.Contains(t, mine.Text, "Approval needed · Requested by payroll")
 	links := fmt.Sprint(mine.Parts)
 	for _, c := range []card{refund, staged} {
@@ -43,10 +43,10 @@ func TestHomeTabListsOwnTickets(t *testing.T) {
 	}
 
 	o.mustClick(t, chen, refund, slack.ActionApprove)
-	require.Contains(t, o.home(t, bo).Text, "Waiting for you (1)")
+	require.Contains(t, o.home(t, bo).Text, "Waiting for you (0)")
 	owners := o.home(t, ana)
-	require.Contains(t, owners.Text, "Waiting for you (0)")
-	require.Contains(t, owners.Text, "Your requests (2)")
+	require.Contains(t, owners.Text, "Waiting for you (1)")
+	require.Contains(t, owners.Text, "Your requests (1)")
 	require.Contains(t, owners.Text, "Needs your answer: “which customer is that?”")
 }
 
@@ -110,7 +110,7 @@ func TestHomeTabWaitsForUserData(t *testing.T) {
 	o.clock.move(time.Hour)
 	_, err = o.facts.Fresh(t.Context(), []string{bo}, nil)
 	require.NoError(t, err)
-	require.Contains(t, o.home(t, ana).Text, "Your requests (0)")
+	require.Contains(t, o.home(t, ana).Text, "Waiting for you (0)")
 	view, err := o.handler.Home(t.Context(), db.Home{SlackUser: bo, SlackTeam: "T0EMULATOR"})
 	require.NoError(t, err)
 	require.NotContains(t, fmt.Sprint(view), "Waiting for you")

@@ -225,7 +225,7 @@ func (in *interaction) actionValid() bool {
 	case action == render.ActionChange, action == render.ActionAgain:
 		return in.Type == inbound.BlockActions && in.card.Kind != db.CardStage
 	case batchVerdicts[action] != "":
-		return in.card.Batch == in.card.Handle
+		return in.card.Batch == in.card.Handle || in.card.Kind == db.CardPersonal
 	}
 	switch in.card.Kind {
 	case db.CardStage:

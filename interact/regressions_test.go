@@ -76,14 +76,14 @@ func TestHandlesAreOpaque(t *testing.T) {
 	require.NotEqual(t, first.handle, second.handle, "the same call twice")
 }
 
-func TestDialogShowsWholeFingerprint(t *testing.T) {
+func TestOnlyADialogThatApprovesHasTheFingerprint(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, withGlass)
 	fingerprint := fingerprint(o.ticket(t, c.ticket))
 	for user, action := range map[string]string{chen: slack.ActionAsk, bo: slack.ActionBreakGlass} {
 		view := o.openModal(t, user, c, action)
-		require.Contains(t, view.Text, fingerprint)
+		require.Equal(t, action == slack.ActionBreakGlass, strings.Contains(view.Text, fingerprint), action)
 		require.Contains(t, view.Text, "DELETE https://billing.internal/v1/glass")
 	}
 }

@@ -62,7 +62,7 @@ func TestE2EBatchSharesOneMessage(t *testing.T) {
 	s := newBatchStation(t)
 	s.send()
 	lone := s.submit("#approvals").ID
-	require.Contains(t, s.onlyMessage("approvals"), "DELETE · billing /customers/42", "a lone call has an ordinary card")
+	require.Contains(t, s.onlyMessage("approvals"), "DELETE billing /customers/42", "a lone call has an ordinary card")
 
 	ids := append(s.submitMany("#approvals", 29), lone)
 	require.Contains(t, s.onlyMessage("approvals"), "30 calls from payroll-bot")

@@ -97,7 +97,7 @@ func TestE2EBreakGlassIsBroadcastAfterTheDecision(t *testing.T) {
 	require.Len(t, space.Loud(), 1)
 	for _, m := range []emulator.Message{all[1], space.Loud()[0]} {
 		for _, words := range []string{
-			"Glass broken: DELETE · billing /customers/42", "/customers/42", "> Production is <!channel> down",
+			"Glass broken: DELETE billing /customers/42", "/customers/42", "> Production is <!channel> down",
 			"2 approvals were bypassed", "Bypassed approvers: @ana and @bo",
 		} {
 			require.Contains(t, m.Text, words)

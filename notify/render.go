@@ -149,6 +149,13 @@ func (p *Planner) stageCard(ctx context.Context, s snapshot, card db.Card) (Outg
 	if v.Delay, err = p.store.Delay(ctx, s.ticket); err != nil {
 		return Outgoing{}, err
 	}
+	if s.ticket.SentOnRepeat() && s.decidable(card) {
+		waits, err := p.store.RequesterWaits(ctx, s.ticket.ID)
+		if err != nil {
+			return Outgoing{}, err
+		}
+		v = render.WithWaitingRequester(v, waits)
+	}
 	out := Outgoing{
 		Message: render.Card(v), Version: s.ticket.Version, Keep: s.decidable(card), Priority: updatePriority(s.ticket),
 		Plain: func() render.Message { return render.Plain(v) }, onlyCounts: s.onlyCounts(card, v.Now),

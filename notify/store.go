@@ -44,6 +44,7 @@ type plannerStore interface {
 	QueuePosts(ctx context.Context, posts []db.Post) error
 	RefreshCards(ctx context.Context, ticketIDs []string) error
 	ReopenConversation(ctx context.Context, conversation string, reasons []string) (int64, error)
+	RequesterWaits(ctx context.Context, ticketID string) (bool, error)
 	Result(ctx context.Context, ref db.Ref) (approvals.Result, error)
 	RunFailures(ctx context.Context, t approvals.Ticket) (map[approvals.State]int, error)
 	Delay(ctx context.Context, t approvals.Ticket) (approvals.Delay, error)

@@ -149,9 +149,9 @@ func TestEveryoneWhoWasToldUnknownHearsTheResolution(t *testing.T) {
 	s.resolve(id)
 	settle.Wait(s.tb, s.url)
 	require.Len(t, s.direct("U0DORA"), 2, "an edit alone notifies no one")
-	require.Regexp(t, `^Succeeded: POST · billing /limits · tkt_\S+$`, s.direct("U0DORA")[0].Text)
+	require.Regexp(t, `^Succeeded: POST billing /limits · tkt_\S+$`, s.direct("U0DORA")[0].Text)
 	for _, m := range append(s.channel("approvals"), s.direct("U0DORA")[1]) {
-		require.Contains(t, m.Text, "@chen resolved the outcome as succeeded")
+		require.Contains(t, m.Text, "found that the call took effect")
 		require.Contains(t, m.Text, "it is in the ledger")
 		require.NotContains(t, m.Text, "unknown")
 	}

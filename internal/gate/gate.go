@@ -37,6 +37,7 @@ type JoinStore interface {
 	RenewWaiter(ctx context.Context, w repeat.Waiter) (current bool, err error)
 	Deliver(ctx context.Context, w repeat.Waiter, errorFor time.Duration) (current bool, err error)
 	Depart(ctx context.Context, w repeat.Waiter, how repeat.Departure) error
+	RefreshCards(ctx context.Context, ticketIDs []string) error
 	EndHold(ctx context.Context, ticketID, requestID string) error
 	CallHistory(ctx context.Context, t approvals.Ticket, preset string) (repeat.History, error)
 }

@@ -100,6 +100,11 @@ func (r *Request) endLease(ctx context.Context, e event) (recorded bool) {
 	err := r.gate.Store.Depart(bounded, r.waiter, how)
 	if err != nil {
 		r.gate.Log.WarnContext(ctx, "cannot record that a request has ended", slog.String("ticket_id", r.waiter.TicketID), slog.Any("error", err))
+		return false
 	}
-	return err == nil
+	if r.Ticket.SentOnRepeat() && r.Ticket.State.Open() {
+		// The card now says what happens to a late approval. If this fails, its confirmation still does.
+		_ = r.gate.Store.RefreshCards(bounded, []string{r.Ticket.ID})
+	}
+	return true
 }

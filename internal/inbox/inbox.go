@@ -147,6 +147,18 @@ func (in Inbox) Requests(ctx context.Context, limit int) (List, error) {
 	return list, nil
 }
 
+// TakeUnanswered removes the tickets that wait for the person's answer from their requests, and returns them.
+func (in Inbox) TakeUnanswered(requests *List) (unanswered []approvals.Ticket) {
+	requests.Tickets = slices.DeleteFunc(requests.Tickets, func(t approvals.Ticket) bool {
+		if t.State != approvals.NeedsInfo || in.awaited(t) {
+			return false
+		}
+		unanswered = append(unanswered, t)
+		return true
+	})
+	return unanswered
+}
+
 // unfinishedFirst keeps the order of the tickets that have not ended, and puts the others behind them, the newest first.
 func unfinishedFirst(a, b approvals.Ticket) int {
 	switch {
@@ -158,6 +170,12 @@ func unfinishedFirst(a, b approvals.Ticket) int {
 		return -1
 	}
 	return 0
+}
+
+// Without returns the list without the tickets of another, so that a page has each ticket once.
+func (l *List) Without(other List) List {
+	rest := slices.DeleteFunc(slices.Clone(l.Tickets), func(t approvals.Ticket) bool { return other.has(t.ID) })
+	return List{Tickets: rest, Cut: l.Cut}
 }
 
 func (l *List) has(id string) bool {

@@ -13,6 +13,14 @@ func Found(f approvals.Finding) string {
 	return "found that the call had no effect"
 }
 
+// Resolution is [Found] for an operator who has resolved an unknown outcome to a state.
+func Resolution(state approvals.State) string { return Found(approvals.Finding{Outcome: state}) }
+
+// FoundEffective reports whether a call has failed, and a finding says that it took effect. Screens lead with the finding.
+func FoundEffective(t approvals.Ticket) bool {
+	return t.State == approvals.Failed && t.Finding != nil && t.Finding.TookEffect()
+}
+
 // Finder says who made a finding, without a person's name.
 func Finder(f approvals.Finding) string {
 	if f.By.Kind == approvals.ActorWorker {

@@ -25,8 +25,10 @@ func Word(s approvals.State) string {
 
 // Status is a ticket's state in a heading or a row.
 type Status struct {
+	// State gives the status its colour.
 	State approvals.State
-	// Text is the state's word, followed by whatever the word alone would hide. A disproved success is "no effect".
+	// Text is the state's word, followed by whatever the word alone would hide. A disproved success is "no effect", and a
+	// disproved failure is "took effect".
 	Text string
 	// Caveat is true if the call may have had, or had, another effect than the state suggests.
 	Caveat bool
@@ -41,6 +43,8 @@ func StatusOf(t approvals.Ticket, now, setBack time.Time) Status {
 	case t.Finding != nil && Succeeded(t):
 		s.Text += ", and took effect"
 		s.Caveat = false
+	case FoundEffective(t):
+		s = Status{State: approvals.Succeeded, Text: "took effect"}
 	case t.Finding != nil && t.Finding.TookEffect():
 		s.Text += ", but took effect"
 	case t.Finding != nil && t.State == approvals.Succeeded:

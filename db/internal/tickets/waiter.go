@@ -70,3 +70,13 @@ func (s *Store) Collect(ctx context.Context, ticketID string, until time.Time) e
 	}
 	return nil
 }
+
+// RequesterWaits reports whether a request is connected to a ticket, and none has given up on it.
+func (s *Store) RequesterWaits(ctx context.Context, ticketID string) (waits bool, err error) {
+	err = s.pool.QueryRow(ctx, `SELECT EXISTS (SELECT FROM ticket_joins
+		WHERE ticket_id = $1 AND waiting_until > clock_timestamp() AND told_waiting IS NOT true)`, ticketID).Scan(&waits)
+	if err != nil {
+		return false, pg.Classify(fmt.Errorf("look for a request that waits for ticket %s: %w", ticketID, err))
+	}
+	return waits, nil
+}

@@ -62,6 +62,8 @@ func (b Batch) Message() Message {
 		title := "No longer waiting"
 		if slices.ContainsFunc(listed, func(t approvals.Ticket) bool { return t.State == approvals.Executing || t.State.Open() }) { // it may wait for a retry, or for another stage
 			title = "Decided, not finished"
+		} else if shared := b.sharedTitle(); shared != "" {
+			title = shared
 		}
 		m = b.heading(title, totalsByOutcome(listed), listed, named)
 	}
@@ -81,6 +83,18 @@ func (b Batch) Message() Message {
 		m.Blocks = append(m.Blocks, slackgo.NewActionBlock(blockActions, buttons...))
 	}
 	return m
+}
+
+// sharedTitle returns the status that all tickets have, or "".
+func (b Batch) sharedTitle() (title string) {
+	for i, t := range b.Tickets {
+		own := b.viewOf(t).title()
+		if i > 0 && own != title {
+			return ""
+		}
+		title = own
+	}
+	return title
 }
 
 // warnings returns [briefing.Around] for the first of the tickets that has any.

@@ -13,7 +13,7 @@ func TestBatchSaysWhetherItsCallsHaveFinished(t *testing.T) {
 	t.Parallel()
 	views := states(t)
 	done := views["succeeded"]
-	for state, title := range map[string]string{"executing": "Decided, not finished", "succeeded": "No longer waiting"} {
+	for state, title := range map[string]string{"executing": "Decided, not finished", "succeeded": "Succeeded"} {
 		batch := render.Batch{First: done, Tickets: []approvals.Ticket{done.Ticket, views[state].Ticket}}
 		require.Contains(t, string(batch.Message().JSON()), title)
 	}

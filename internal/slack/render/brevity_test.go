@@ -157,5 +157,36 @@ func TestDeniedCardNamesItsDenierOnce(t *testing.T) {
 	ticket = decided(t, ticket, "chen", approvals.Deny, "not before the audit")
 	text := runText(t, render.Card(viewOf(ticket, 0)))
 	require.Equal(t, 1, strings.Count(text, "U02CHEN"), text)
-	requireInOrder(t, text, "Denied by <@U02CHEN>", " approved", "fine by me", "Reason for the denial: ", "not before the audit")
+	requireInOrder(t, text, "“not before the audit”", "Denied by <@U02CHEN>", "<@U02BO> had approved")
+}
+
+func TestOpenCardWithoutASummaryHasItsPathOnce(t *testing.T) {
+	t.Parallel()
+	card := inOrder(t, render.Card(pendingView(t, nil)).Blocks)
+	require.Equal(t, 1, strings.Count(card, "/customers/42"), card)
+	requireInOrder(t, card, "DELETE billing-admin /customers/42?hard=true", `"gdpr erasure"`, "to https://billing.internal/v1")
+
+	long := "/customers/" + strings.Repeat("4", 100)
+	card = inOrder(t, render.Card(pendingView(t, func(s *approvals.Submission, _ *approvals.Plan) { s.Call.Path = long })).Blocks)
+	require.Contains(t, card, "DELETE https://billing.internal/v1"+long+"?hard=true", "the headline cannot hold it")
+}
+
+func TestFinishedCardHasTwoLinesOrKeepsItsCall(t *testing.T) {
+	t.Parallel()
+	open := refundView(t, "{"+refundFields+"}", func(s *approvals.Submission, _ *approvals.Plan) { s.Callback = nil })
+	v := viewOf(finished(t, executing(t, approved(t, open.Ticket, "bo", "chen")), answered(200, true)), 0)
+	lines := strings.Split(inOrder(t, render.Card(v).Blocks), "\n")
+	require.Len(t, lines, 2)
+	require.Equal(t, "✅ Succeeded: "+refundTitle+" · Charge: ch_1", lines[0])
+	require.Contains(t, lines[1], "Approved by <@U02BO> and <@U02CHEN> · for *payroll-bot*")
+
+	v = states(t)["succeeded"]
+	require.NotContains(t, inOrder(t, render.Card(v).Blocks), "gdpr erasure")
+	v.PublicURL = ""
+	require.Contains(t, inOrder(t, render.Card(v).Blocks), "gdpr erasure")
+}
+
+func TestCardWaitsForTheRequesterWhileAQuestionIsOpen(t *testing.T) {
+	t.Parallel()
+	require.Contains(t, inOrder(t, render.Card(states(t)["needs_info"]).Blocks), "waiting for the requester's answer")
 }

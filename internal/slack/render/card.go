@@ -27,6 +27,10 @@ func Card(v View) Message {
 		m.Blocks = v.askingBlocks()
 		return m
 	}
+	if v.Ticket.Done() {
+		m.Blocks = v.finishedBlocks()
+		return m
+	}
 	m.Blocks = v.closedBlocks()
 	return m
 }
@@ -55,6 +59,7 @@ func textOf(blocks []slackgo.Block) int {
 func (v View) askingBlocks() []slackgo.Block {
 	v = v.withItems(v.items()).callFirst()
 	shown, notes := v.arrange()
+	shown = v.belowHeadline(shown)
 	blocks, whole := v.withRest(v.layOut(shown, notes), blockVotes)
 	if !whole || v.noted().cut {
 		v.crowded = true
@@ -72,6 +77,7 @@ func (v View) face() (exhibit, []slackgo.RichTextElement) {
 // visible part of the request does not depend on whether the answers were loaded.
 func (v View) arrange() (exhibit, []slackgo.RichTextElement) {
 	v = v.withObstacle().withStory()
+	v.requesterWaits = false // it changes while the card is open
 	notes, kept := v.notes(), 0
 	if v.Ticket.Questions > 0 {
 		kept = roomAnswers
@@ -115,6 +121,9 @@ func (v View) size(shown exhibit, notes []slackgo.RichTextElement) int {
 func (v View) layOut(shown exhibit, notes []slackgo.RichTextElement) []slackgo.Block {
 	words, _ := v.words()
 	request, call := arranged(v.summaryFields(), shown, words), shown.Call
+	if shown.base != "" {
+		call = []string{shown.base}
+	}
 	if len(request) == 0 { // Slack refuses an edit that removes the rich text of a message
 		request, call = append(request, preformatted(call[0])), call[1:]
 	}
@@ -222,9 +231,40 @@ func (v View) callTitle(room int) string {
 	if summary := v.summaryTitle(min(roomTitle, room)); summary != "" {
 		return summary
 	}
+	if line := v.namedLine(); line != "" && describe.Units(line) <= room {
+		return line
+	}
 	c := v.Ticket.Call
-	text := describe.ShortASCII(describe.Verb(c), 10) + " · " + describe.ShortLine(c.Upstream, 30) + " "
+	text := describe.ShortASCII(describe.Verb(c), 10) + " " + describe.ShortLine(c.Upstream, 30) + " "
 	return text + describe.Object(c, min(roomTitlePath, room-describe.Units(text)))
+}
+
+// namedLine returns the whole request line, with the upstream's name in place of its base URL. It returns "" if the line is
+// too long for a headline, or is not that of an HTTP call to a known address.
+func (v View) namedLine() string {
+	c, subject := v.Ticket.Call, SubjectOf(v)
+	base, known := subject.Base()
+	rest, found := strings.CutPrefix(subject.Line(roomLine), c.Method+" "+base)
+	if !known || !found || describe.Units(rest) > roomTitlePath {
+		return ""
+	}
+	return c.Method + " " + describe.ShortLine(c.Upstream, roomName) + " " + rest
+}
+
+// belowHeadline leaves out the request line if the headline has all of it. Only the base URL remains, in small print.
+func (v View) belowHeadline(shown exhibit) exhibit {
+	named := v.namedLine()
+	if named == "" || v.headline() != v.title()+": "+named || !shown.Complete {
+		return shown
+	}
+	base, _ := SubjectOf(v).Base()
+	if shown.Call != nil {
+		shown.Call = append([]string{"to " + base}, shown.Call[1:]...)
+		return shown
+	}
+	_, rest, _ := strings.Cut(shown.Text, "\n")
+	shown.Text, shown.base = strings.TrimPrefix(rest, "\n"), "to "+base
+	return shown
 }
 
 // sentence is the fallback text for notifications and screen readers.
@@ -243,14 +283,19 @@ func (v View) sentenceOf(title string) string {
 		entities.Replace(describe.Object(c, 200)), mrkdwn(c.Upstream, roomName), mrkdwn(v.Ticket.Caller, roomName))
 }
 
-// requestedBy names the caller and the person whom it acts for, and says if it is an agent.
-func (v View) requestedBy() string {
-	text := "Requested by *" + mrkdwn(v.Ticket.Caller, roomName) + "*"
+func (v View) requestedBy() string { return "Requested by " + v.requester() }
+
+// requester names the caller and the person whom it acts for, and says if it is an agent.
+func (v View) requester() string {
+	text := "*" + mrkdwn(v.Ticket.Caller, roomName) + "*"
 	if toolcall.ByAgent(v.Ticket) {
 		text += " (an AI agent)"
 	}
 	if !v.knowsRequester() {
 		return text
+	}
+	if v.brief { // the card already says "for" before the caller
+		return text + " (" + v.person(v.Ticket.OnBehalfOf) + ")"
 	}
 	text += " for " + v.person(v.Ticket.OnBehalfOf)
 	if v.Ticket.Plan.Personal() {
@@ -382,8 +427,7 @@ func (v View) earlierStageUnmet() bool {
 	return false
 }
 
-// count is "1 of 2 approvals from security". It names the stage only if there are several, and counts each of up to three
-// sets.
+// count is "1 of 2 approvals". It names the stage only if there are several, and counts each of up to three sets.
 func (v View) count() string {
 	tally := v.tally()
 	text := fmt.Sprintf("%d of %s", tally.Have, plural.Count(tally.Needed, "approval", "approvals"))
@@ -391,9 +435,6 @@ func (v View) count() string {
 	for _, set := range tally.Sets {
 		from := strings.ReplaceAll(strings.Join(set.From, " or "), approvals.RequestersManager, "the requester's manager")
 		sets = append(sets, fmt.Sprintf("%d of %d from %s", len(set.By), set.Approvals, mrkdwn(from, roomName)))
-		if len(tally.Sets) == 1 && !slices.ContainsFunc(set.From, v.isPerson) { // the card mentions people anyway
-			text += " from " + mrkdwn(from, roomName)
-		}
 	}
 	if len(sets) > 1 && len(sets) <= 3 {
 		text += " (" + strings.Join(sets, ", ") + ")"
@@ -401,36 +442,40 @@ func (v View) count() string {
 	if len(v.Ticket.Plan.Stages) < 2 {
 		return text
 	}
-	place := "*" + describe.Capital(v.place()) + "*"
-	if stage, _ := v.stage(); !strings.HasSuffix(text, " from "+mrkdwn(stage.Name, roomName)) {
-		place += " (" + mrkdwn(stage.Name, roomName) + ")"
-	}
-	return place + ": " + text
+	stage, _ := v.stage()
+	return "*" + describe.Capital(v.place()) + "* (" + mrkdwn(stage.Name, roomName) + "): " + text
 }
 
-// isPerson reports whether a name in a rule is that of one person.
-func (v View) isPerson(name string) bool {
-	_, listed := v.Directory.People[name]
-	return listed
-}
-
-// progress is "1 of 2 approvals from security: @bo (15:16) · waiting for @chen · expires …".
+// progress is "1 of 2 approvals: @bo (15:16) · waiting for @chen · expires …". A single approval needs no count.
 func (v View) progress() string {
 	tally := v.tally()
-	lines := []string{v.count()}
-	if by := v.votes(approvals.Approve); len(by) > 0 {
-		lines[0] += ": " + list(by, "")
+	parts := []string{v.count()}
+	by := v.votes(approvals.Approve)
+	if len(by) > 0 {
+		parts[0] += ": " + list(by, "")
 	}
 	if tally.Denials > 0 {
-		lines = append(lines, fmt.Sprintf("denied by %d of %d: %s", tally.Denials, tally.DenialsNeeded, list(v.votes(approvals.Deny), "")))
+		parts = append(parts, fmt.Sprintf("denied by %d of %d: %s", tally.Denials, tally.DenialsNeeded, list(v.votes(approvals.Deny), "")))
 	}
-	waiting := "no eligible approver"
-	if who := v.deciders(); len(who) > 0 {
-		waiting = "waiting for " + list(who, "") + v.untold()
-	} else if why := v.Ticket.WhyNoManager(v.Directory.At(v.Now)); why != "" && v.Ticket.Stalled == nil {
-		waiting += ": " + v.mentioning(mrkdwn(why, roomReason))
+	awaited, untouched := v.awaited(), len(by)+tally.Denials == 0
+	if untouched && tally.Needed == 1 && len(v.Ticket.Plan.Stages) == 1 && len(v.deciders()) > 0 {
+		parts, awaited = nil, "Now "+awaited
 	}
-	return strings.Join(append(lines, waiting, "expires "+date(v.Ticket.ExpiresAt)), " · ")
+	return strings.Join(append(parts, awaited, "expires "+date(v.Ticket.ExpiresAt)), factSeparator)
+}
+
+// awaited says whom an open card waits for.
+func (v View) awaited() string {
+	who := v.deciders()
+	switch why := v.Ticket.WhyNoManager(v.Directory.At(v.Now)); {
+	case v.Ticket.Question != nil && len(who) > 0:
+		return "waiting for the requester's answer" + factSeparator + list(who, "") + " can still decide"
+	case len(who) > 0:
+		return "waiting for " + list(who, "") + v.untold()
+	case why != "" && v.Ticket.Stalled == nil:
+		return "no eligible approver: " + v.mentioning(mrkdwn(why, roomReason))
+	}
+	return "no eligible approver"
 }
 
 // untold counts the approvers whom a card does not mention because of their hours, or returns "".
@@ -575,6 +620,9 @@ func (v View) readerDecision() string {
 	}
 	if !slices.Contains(v.story().WaitingFor, v.Reader) {
 		return "*This request is not waiting for your approval.* "
+	}
+	if v.Ticket.Question != nil {
+		return ""
 	}
 	return "*Your decision is needed.* "
 }

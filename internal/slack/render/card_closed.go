@@ -13,11 +13,10 @@ import (
 	"countersign/internal/text/plural"
 )
 
-// closedBlocks returns the blocks of a card that is not open for decisions. It is no taller than the open card, because it
-// stays in its channel for good. The ticket's page has what it leaves out.
+// closedBlocks returns the blocks of a card that is not open for decisions, although its ticket has not ended.
 func (v View) closedBlocks() []slackgo.Block {
 	blocks := slices.Concat(
-		[]slackgo.Block{header(v.headline()), section(blockOutcome, v.outcome()+v.callback())},
+		[]slackgo.Block{header(v.headline()), section(blockOutcome, v.outcome())},
 		v.closedRequest(v.background()...),
 		v.grantBlocks(),
 		[]slackgo.Block{contextLine(blockHash, v.requestedBy()+" · "+v.footer())},
@@ -26,11 +25,16 @@ func (v View) closedBlocks() []slackgo.Block {
 	if !v.Ticket.State.Open() { // the card of its current stage has the warnings
 		blocks, _ = v.withRest(blocks, blockRequest)
 	}
-	if p := v.Ticket.ShownPreview(); p != nil && p.Compared {
-		changes, _ := v.cardPreview()
-		blocks = addIfFits(blocks, blockPreview, changes)
+	return v.withChanges(blocks)
+}
+
+// withChanges adds the changes that a preview has found.
+func (v View) withChanges(blocks []slackgo.Block) []slackgo.Block {
+	if p := v.Ticket.ShownPreview(); p == nil || !p.Compared {
+		return blocks
 	}
-	return blocks
+	changes, _ := v.cardPreview()
+	return addIfFits(blocks, blockPreview, changes)
 }
 
 // background returns the start of the justification, or nil if there is none.
@@ -43,12 +47,7 @@ func (v View) background() []slackgo.RichTextElement {
 
 // closedRequest shows the call of a ticket that is past this card's stage, followed by more, and the notes on it.
 func (v View) closedRequest(more ...slackgo.RichTextElement) []slackgo.Block {
-	v.Moved, v.Unconfirmed, v.cachedObstacle = false, false, nil // they only prevent an approval
-	v = v.withObstacle()
 	shown, small := v.closedCall()
-	if v.lacksBody() {
-		small = append(small, "The body is sensitive, and is not shown.")
-	}
 	request := arranged(v.summaryFields(), shown, more)
 	if len(request) == 0 { // Slack refuses an edit that removes the rich text of a message
 		request, small = append(request, preformatted(small[0])), small[1:]
@@ -65,6 +64,15 @@ func (v View) closedRequest(more ...slackgo.RichTextElement) []slackgo.Block {
 
 // closedCall returns what the summary leaves out of the call, and the small print about it. A long body is cut.
 func (v View) closedCall() (shown exhibit, small []string) {
+	v.Moved, v.Unconfirmed, v.cachedObstacle = false, false, nil // they only prevent an approval
+	shown, small = v.withObstacle().closedExhibit()
+	if v.lacksBody() {
+		small = append(small, "The body is sensitive, and is not shown.")
+	}
+	return shown, small
+}
+
+func (v View) closedExhibit() (shown exhibit, small []string) {
 	line := SubjectOf(v).Line(roomLine)
 	if v.isRun() || v.obstacle() != "" {
 		shown.Text = line

@@ -19,6 +19,7 @@ func confirmationOf(t require.TestingT, v render.View) string {
 	require.NoError(t, render.Lint(m))
 	confirm := block(m, "act").(*slackgo.ActionBlock).Elements.ElementSet[0].(*slackgo.ButtonBlockElement).Confirm
 	require.Equal(t, slackgo.PlainTextType, confirm.Text.Type)
+	require.NotContains(t, confirm.Text.Text, "\n", "Slack draws one paragraph")
 	return confirm.Text.Text
 }
 
@@ -33,22 +34,22 @@ func TestConfirmationWithoutASummaryHasTheValues(t *testing.T) {
 	t.Parallel()
 	const json, long = "application/json", "a long note "
 	for _, c := range []struct{ contentType, query, body, want string }{
-		{json, "", `{"charge":"ch_big","amount":250000}`, "amount: 250000\ncharge: \"ch_big\""},
-		{json, "", `{"note":"` + strings.Repeat(long, 30) + `","to":{"name":"M\u00fcller"}}`, "to.name: \"Müller\"\n+ 1 more value on the card"},
-		{"application/x-www-form-urlencoded", "", "charge=ch_big&amount=250000", "amount = 250000\ncharge = ch_big"},
-		{json, "", `{"items":[{"qty":2}],"to":"DE89","amount":"9.00"}`, "amount: \"9.00\"\nto: \"DE89\"\nitems[0].qty: 2"},
-		{json, "force=true&count=12", "", "count = 12\nforce = true"},
+		{json, "", `{"charge":"ch_big","amount":250000}`, "amount: 250000 · charge: \"ch_big\""},
+		{json, "", `{"note":"` + strings.Repeat(long, 30) + `","to":{"name":"M\u00fcller"}}`, "to.name: \"Müller\" · + 1 more value on the card"},
+		{"application/x-www-form-urlencoded", "", "charge=ch_big&amount=250000", "amount = 250000 · charge = ch_big"},
+		{json, "", `{"items":[{"qty":2}],"to":"DE89","amount":"9.00"}`, "amount: \"9.00\" · to: \"DE89\" · items[0].qty: 2"},
+		{json, "force=true&count=12", "", "count = 12 · force = true"},
 		{"text/plain", "", "refund all\nof it", "refund all↵of it"},
 	} {
 		v := pendingView(t, withPost(c.contentType, c.query, c.body))
-		require.Equal(t, "POST billing.internal/v1/refunds\n"+c.want+"\nRequested by payroll-bot for ana\nfingerprint "+v.Fingerprint, confirmationOf(t, v))
+		require.Equal(t, "POST billing.internal/v1/refunds · "+c.want+" · Requested by payroll-bot for ana · fingerprint "+v.Fingerprint, confirmationOf(t, v))
 	}
 }
 
 func TestFullConfirmationKeepsTheFingerprint(t *testing.T) {
 	t.Parallel()
 	v := pendingView(t, withBody(`{"a":"`+strings.Repeat("x", 110)+`","b":"`+strings.Repeat("y", 110)+`"}`))
-	require.Regexp(t, `\na: "x+"\nX-Api-Token: \[redacted\]\n\+ 1 more value on the card\n(.*\n)?fingerprint `+v.Fingerprint+`$`, confirmationOf(t, v))
+	require.Regexp(t, ` · a: "x+" · X-Api-Token: \[redacted\] · \+ 1 more value on the card · (.* · )?fingerprint `+v.Fingerprint+`$`, confirmationOf(t, v))
 }
 
 func TestConfirmationShowsEachValueWholeOrCountsIt(t *testing.T) {
@@ -60,7 +61,7 @@ func TestConfirmationShowsEachValueWholeOrCountsIt(t *testing.T) {
 		}
 		got := confirmationOf(r, pendingView(t, withPost("application/json", "", "{"+strings.Join(members, ",")+"}")))
 		shown, counted := 0, 0
-		for _, line := range strings.Split(got, "\n")[1:] {
+		for _, line := range strings.Split(got, " · ")[1:] {
 			if n, _ := fmt.Sscanf(line, "+ %d more", &counted); n == 0 && strings.Contains(line, ": ") {
 				require.Contains(r, lines, line)
 				shown++

@@ -41,7 +41,7 @@ func TestConfirmationDialogHasTheGraveWarning(t *testing.T) {
 	require.NotContains(t, string(render.Card(v).JSON()), "WARNING")
 	v.History = repeat.History{Duplicate: true, Denied: []repeat.Past{{DeniedBy: []string{"bo"}}}}
 	card := render.Card(v)
-	require.Regexp(t, `"confirm":.*"WARNING: The same call is approved or may have taken effect. The card has more.\\nDELETE`, string(card.JSON()))
+	require.Regexp(t, `"confirm":.*"WARNING: The same call is approved or may have taken effect. The card has more. · DELETE`, string(card.JSON()))
 	require.NoError(t, render.Lint(card))
 }
 

@@ -107,13 +107,13 @@ func (h HomeTab) parts() []homePart {
 		id: "a", title: "Questions you asked",
 		items: h.Asked, more: h.More.Asked, most: MaxHomeAsked, cut: h.FurtherAsked,
 	}, {
-		id: homeRequests, title: "Your requests", empty: "You have no requests. Calls made on your behalf, or by a caller you own, appear here.",
+		id: homeRequests, title: "Your requests",
 		items: h.Requests, more: h.More.Requests, most: MaxHomeRequests, cut: h.OlderRequests,
 	}}
 }
 
 func (p homePart) blocks(now time.Time) []slackgo.Block {
-	all := len(p.items) + max(p.more, 0)
+	all := requestsIn(p.items) + max(p.more, 0)
 	if all == 0 && p.empty == "" {
 		return nil
 	}
@@ -136,8 +136,8 @@ func (p homePart) blocks(now time.Time) []slackgo.Block {
 	switch {
 	case p.cut:
 		blocks = append(blocks, contextLine(p.id+":more", thereAreMore))
-	case all > len(items):
-		blocks = append(blocks, contextLine(p.id+":more", "…and "+plural.Number(all-len(items))+" more. "+inConsole))
+	case all > requestsIn(items):
+		blocks = append(blocks, contextLine(p.id+":more", "…and "+plural.Number(all-requestsIn(items))+" more. "+inConsole))
 	case all == 0:
 		blocks = append(blocks, contextLine(p.id+":none", p.empty))
 	}
@@ -156,6 +156,9 @@ func (i HomeItem) blocks(id string, now time.Time) []slackgo.Block {
 	v.Now = now
 	if i.Permalink != "" {
 		v.Permalink = i.Permalink
+	}
+	if v.batch != nil {
+		return v.batchRow(id, i.Handle)
 	}
 	facts := newSection(id, ours(v.rowStatus()))
 	if ValidHandle(i.Handle) {

@@ -26,7 +26,7 @@ func IncidentBegan(i incident.Incident, console string, titled ...approvals.Tick
 	}
 	small := "Since " + date(i.Since)
 	if page := v.consolePage("/operations"); page != "" {
-		small += " · <" + page + "|Open Operations>"
+		small += " · <" + page + "|Open System>"
 	}
 	m := withSign("🚨", alert(title, words.What, small, "To do: "+words.Do+"."))
 	var rows []slackgo.RichTextElement
@@ -41,7 +41,7 @@ func IncidentBegan(i incident.Incident, console string, titled ...approvals.Tick
 		rows = append(rows, slackgo.NewRichTextSection(linked(name, page)))
 	}
 	if len(rows) == incident.MaxDoubts && i.Count > len(rows) {
-		rows = append(rows, slackgo.NewRichTextSection(literal("The console's Operations page lists any others.")))
+		rows = append(rows, slackgo.NewRichTextSection(literal("The console's System page lists any others.")))
 	}
 	if rows != nil {
 		m.Blocks = slices.Insert(m.Blocks, 2, rich(blockRequest, rows...))

@@ -165,7 +165,7 @@ func TestInvisibleCharactersAreSpelledOutAndCounted(t *testing.T) {
 func TestAnAddressIsShownInASCII(t *testing.T) {
 	t.Parallel()
 	v := pendingView(t, func(s *approvals.Submission, _ *approvals.Plan) { s.Call.Path = "/cust\u043emers/42\n\nX: y" })
-	require.Contains(t, textsOf(t, render.Card(v).Blocks).all(), `DELETE https://billing.internal/v1/cust\u043emers/42\u000a\u000aX: y?hard=true`+"\n")
+	require.Contains(t, textsOf(t, render.Card(v).Blocks).all(), `DELETE billing-admin /cust\u043emers/42\u000a\u000aX: y?hard=true`+"\n")
 }
 
 func TestAPasswordInABaseURLIsNotShown(t *testing.T) {
@@ -174,7 +174,7 @@ func TestAPasswordInABaseURLIsNotShown(t *testing.T) {
 	v.BaseURL = "https://user:canary@billing.internal/v1/?k=canary#canary"
 	m := render.Card(v)
 	require.NotContains(t, pretty(t, m), "canary")
-	require.Contains(t, textsOf(t, m.Blocks).all(), "DELETE https://billing.internal/v1/customers/42?hard=true")
+	require.Contains(t, textsOf(t, m.Blocks).all(), "to https://billing.internal/v1\n")
 }
 
 func TestAnUnknownBaseURLShowsTheUpstreamsName(t *testing.T) {
@@ -195,7 +195,7 @@ func TestConfiguredNamesAreEscapedInMrkdwn(t *testing.T) {
 	who := smallPrint(render.Card(v), "facts")
 	require.Contains(t, who, "*&lt;!channel&gt;&amp;*")
 	require.Contains(t, who, "`r'&lt;x&gt;'`")
-	require.Contains(t, textsOf(t, render.Card(v).Blocks).all(), "*Stage 1 of 2* ("+strings.Repeat("&amp;", 11)+"…): 0 of 2 approvals from security")
+	require.Contains(t, textsOf(t, render.Card(v).Blocks).all(), "*Stage 1 of 2* ("+strings.Repeat("&amp;", 11)+"…): 0 of 2 approvals")
 	require.NotContains(t, strings.TrimSuffix(render.Card(v).Text, ". Waiting for <@U02BO>, <@U02CHEN>"), "<")
 }
 

@@ -19,8 +19,7 @@ func TestClosedCardMarksALapsedApproval(t *testing.T) {
 	p := plan()
 	p.OnStale = approvals.StaleEnd
 	failed, _ := changed(t, approved(t, submitted(t, submission(), p), "bo", "chen"), without("bo", "chen"), p)
-	require.Contains(t, textsOf(t, render.Card(viewOf(failed, 0)).Blocks).all(),
-		":x: *Nothing was sent* (`approval_withdrawn`). The approvals of <@U02BO> and <@U02CHEN> no longer count.")
+	requireInOrder(t, cardText(t, viewOf(failed, 0)), "*Nothing was sent* (`approval_withdrawn`).", "The approvals of <@U02BO> and <@U02CHEN> no longer count")
 }
 
 func TestNoMessageAsksAnApproverWhoIsNotNeeded(t *testing.T) {

@@ -82,7 +82,7 @@ func TestLintModalReportsWhatSlackWouldRefuse(t *testing.T) {
 		"blocks":   func(v *slackgo.ModalViewRequest) { v.Blocks.BlockSet = nil },
 		"twice":    func(v *slackgo.ModalViewRequest) { v.Blocks.BlockSet = append(v.Blocks.BlockSet, v.Blocks.BlockSet[0]) },
 		"input": func(v *slackgo.ModalViewRequest) {
-			v.Blocks.BlockSet[2].(*slackgo.InputBlock).Element.(*slackgo.PlainTextInputBlockElement).MinLength = 3001
+			v.Blocks.BlockSet[1].(*slackgo.InputBlock).Element.(*slackgo.PlainTextInputBlockElement).MinLength = 3001
 		},
 	} {
 		view := render.DenyModal(pendingView(t, reasoned))

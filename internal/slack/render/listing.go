@@ -20,7 +20,7 @@ const maxListingBytes = 19_000
 // Listing renders a list of requests as the reply to a command. title must be trusted text. Items beyond [MaxListing]
 // are counted but not shown.
 func Listing(title string, items []HomeItem, now time.Time) Message {
-	return listing(fmt.Sprintf("%s: %s", title, plural.Count(len(items), "request", "requests")), items, now)
+	return listing(fmt.Sprintf("%s: %s", title, plural.Count(requestsIn(items), "request", "requests")), items, now)
 }
 
 // FirstOfMany is [Listing] for the beginning of a list whose length is not known.
@@ -60,7 +60,7 @@ func listing(text string, items []HomeItem, now time.Time) Message {
 		m.Blocks = append(m.Blocks, blocks...)
 		shown++
 	}
-	if left := len(items) - shown; left > 0 {
+	if left := requestsIn(items[shown:]); left > 0 {
 		m.Blocks = append(m.Blocks, contextLine("more", "…and "+plural.Number(left)+" more. "+inConsole))
 	}
 	return m

@@ -76,9 +76,9 @@ func BreakGlassModal(v View) slackgo.ModalViewRequest {
 
 // modal renders the request line, the effect of submitting, and one input.
 func (v View) modal(callback, title, submit string, effect, input slackgo.Block) slackgo.ModalViewRequest {
-	blocks := []slackgo.Block{
-		rich(blockRequest, v.inBrief(roomLine)...),
-		contextLine(blockHash, "Request fingerprint "+v.fingerprint()),
+	blocks := []slackgo.Block{rich(blockRequest, v.inBrief(roomLine)...)}
+	if callback == CallbackBreakGlass { // it approves
+		blocks = append(blocks, contextLine(blockHash, "Request fingerprint "+v.fingerprint()))
 	}
 	if effect != nil {
 		blocks = append(blocks, effect)

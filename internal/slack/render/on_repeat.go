@@ -32,9 +32,16 @@ func RepeatNotice(v View) Message {
 	return Message{Text: v.sentenceOf(title), Blocks: append(blocks, contextLine(blockHash, "Ticket "+v.footer()))}
 }
 
-// onRepeat is [describe.OnRepeat] and a space, or "" for other tickets.
+// WithWaitingRequester returns the view of a ticket whose request is still connected, if waits is true.
+func WithWaitingRequester(v View, waits bool) View {
+	v.requesterWaits = waits
+	return v
+}
+
+// onRepeat is [describe.OnRepeat] and a space. It is "" for other tickets, and while an approval would not be late.
 func (v View) onRepeat() string {
-	if !v.Ticket.SentOnRepeat() {
+	inTime := v.requesterWaits && repeat.Unrepeatable(v.Ticket.Call) == ""
+	if !v.Ticket.SentOnRepeat() || inTime {
 		return ""
 	}
 	return describe.OnRepeat(v.Ticket.Call) + " "

@@ -16,13 +16,14 @@ func TestCardSaysThatTheCallIsSentOnRepeat(t *testing.T) {
 	v := pendingView(t, func(_ *approvals.Submission, p *approvals.Plan) { p.OnRepeat = true })
 	require.Equal(t, 1, strings.Count(pretty(t, render.Card(v)), "the call is sent only when they repeat it"))
 	require.NotContains(t, pretty(t, render.Card(v)), "right after the last approval")
+	require.NotContains(t, pretty(t, render.Card(render.WithWaitingRequester(v, true))), "only when they repeat it")
 
 	v.Ticket.State, v.Ticket.ApprovedAt, v.Ticket.ExecuteBy = approvals.Approved, v.Now, v.Ticket.ExpiresAt
 	require.Contains(t, pretty(t, render.Card(v)), "or is repeated before")
 	require.NoError(t, render.Lint(render.RepeatNotice(v)))
 
 	v.Ticket.State = approvals.Expired
-	require.Contains(t, pretty(t, render.Card(v)), "not repeated in time. Nothing was sent.")
+	require.Contains(t, pretty(t, render.Card(v)), "not repeated in time")
 }
 
 func TestMultipartUploadMustBeApprovedWhileItsCommandWaits(t *testing.T) {

@@ -40,7 +40,7 @@ func (v View) sign() string {
 	t := v.Ticket
 	incomplete := story.Truncated(t) || v.runFailures != ""
 	switch {
-	case story.Succeeded(t) && !incomplete:
+	case story.Succeeded(t) && !incomplete, story.FoundEffective(t):
 		return ":white_check_mark:"
 	case story.FinalEffect(t) != story.NoEffect:
 		return ":warning:"
@@ -63,10 +63,10 @@ func (v View) finding() string {
 	case end == nil || !end.Resolved:
 		return ""
 	case f != nil:
-		return fmt.Sprintf("The response arrived late, and Countersign *%s*. %s had resolved the outcome as %s %s.",
-			story.Found(*f), list(v.people(end.People), " and "), v.Ticket.State, date(end.At))
+		return fmt.Sprintf("The response arrived late, and Countersign *%s*. %s had %s %s.",
+			story.Found(*f), list(v.people(end.People), " and "), story.Resolution(v.Ticket.State), date(end.At))
 	}
-	return fmt.Sprintf("%s resolved the outcome as *%s* %s.", list(v.people(end.People), " and "), v.Ticket.State, date(end.At))
+	return fmt.Sprintf("%s checked the upstream %s, and *%s*.", list(v.people(end.People), " and "), date(end.At), story.Resolution(v.Ticket.State))
 }
 
 // awaitedResolution says who can resolve an unknown outcome, or returns "".
@@ -104,21 +104,36 @@ func (v View) underWay() string {
 
 // ending says how a ticket ended, and who had approved it.
 func (v View) ending() string {
-	switch t := v.Ticket; {
-	case t.State == approvals.Denied:
-		return v.denied()
-	case t.State == approvals.Expired:
-		return v.expired()
-	case t.State == approvals.Cancelled:
-		return v.cancelled()
-	case t.State == approvals.OutcomeUnknown:
-		return sentences("The call may have been sent, but no response was recorded. It will not be retried.", v.awaitedResolution(), v.approved())
-	case t.State == approvals.Succeeded && !story.Succeeded(t): // its response would contradict the finding
-		return v.approved()
-	case t.State == approvals.Succeeded && story.Truncated(t):
-		return sentences(v.answer(), describe.Truncated, v.approved())
+	if stopped := v.stopped(); stopped != "" {
+		return stopped
 	}
-	return sentences(v.answer(), v.approved())
+	return sentences(v.result(), v.approved())
+}
+
+// stopped says who or what has stopped a call. It returns "" if the call was approved and attempted.
+func (v View) stopped() string {
+	switch v.Ticket.State { //nolint:exhaustive // see result
+	case approvals.Denied:
+		return v.denied()
+	case approvals.Expired:
+		return v.expired()
+	case approvals.Cancelled:
+		return v.cancelled()
+	}
+	return ""
+}
+
+// result says what became of an approved call.
+func (v View) result() string {
+	switch t := v.Ticket; {
+	case t.State == approvals.OutcomeUnknown:
+		return sentences("The call may have taken effect, but no response was recorded. It will not be retried.", v.awaitedResolution())
+	case t.State == approvals.Succeeded && !story.Succeeded(t): // its response would contradict the finding
+		return ""
+	case t.State == approvals.Succeeded && story.Truncated(t):
+		return sentences(v.answer(), describe.Truncated)
+	}
+	return v.answer()
 }
 
 // scheduled reports whether an approved ticket is waiting for its not_before time.
@@ -247,7 +262,7 @@ func (v View) answer() string {
 	case r == nil:
 		return "There is no response from the upstream" + v.problemCode() + "."
 	}
-	text := fmt.Sprintf("The upstream responded with *%d* in %s ms", r.Status, plural.Number(int(r.DurationMS)))
+	text := fmt.Sprintf("The upstream responded with *%d*", r.Status)
 	succeeded, failed := ".", "."
 	if v.form != nil {
 		text = "The call was sent to " + v.upstream()
@@ -292,6 +307,8 @@ const restoreWarning = "*This call may already have been sent:* the database was
 func (v View) nothingSent() string {
 	notSent := v.story().Send == approvals.SendStateNotSent
 	switch {
+	case notSent && v.brief:
+		return ""
 	case notSent && v.isRun():
 		return "The command was not started."
 	case notSent:
@@ -316,6 +333,8 @@ func (v View) denied() string {
 
 func (v View) expired() string {
 	switch {
+	case v.brief && len(v.story().Votes) == 0 && v.undecided() != "":
+		return v.undecided() + v.nothingSent()
 	case v.Ticket.ApprovedAt.IsZero():
 		return "The request expired " + v.reached() + ". " + v.approvedEarlier(v.approversOf(v.Ticket.Stage)...) + v.undecided() + v.nothingSent()
 	case v.Ticket.SentOnRepeat():
@@ -393,25 +412,14 @@ func (v View) upstreamChanged() bool {
 	return v.Ticket.State == approvals.Cancelled && story.Code(v.Ticket) == outcome.BindingViolation
 }
 
-// callback says whether the outcome has reached the caller. That changes, so only a card says it.
+// callback says that the outcome will not reach the caller by itself, or returns "". That changes, so only a card says it.
 func (v View) callback() string {
-	if !v.Ticket.Done() {
-		return ""
-	}
-	switch story.CallbackOf(v.Ticket) {
-	case approvals.CallbackPending:
-		if v.Ticket.CallbackRepeated {
-			return " Callback delivered, and being sent again."
-		}
-		return " Callback not delivered yet."
-	case approvals.CallbackDelivered:
-		if f := v.Ticket.Finding; f != nil && !f.HasCallback {
-			return " Callback delivered, but without this finding."
-		}
-		return " Callback delivered."
-	case approvals.CallbackExhausted:
-		return " Callback could not be delivered."
-	case approvals.CallbackNone:
+	t := v.Ticket
+	switch state := story.CallbackOf(t); {
+	case state == approvals.CallbackExhausted:
+		return "Callback could not be delivered."
+	case state == approvals.CallbackDelivered && t.Finding != nil && !t.Finding.HasCallback:
+		return "Callback delivered, but without this finding."
 	}
 	return ""
 }

@@ -96,8 +96,8 @@ func TestQueryValuesAreRedacted(t *testing.T) {
 		m := render.Card(pendingView(t, func(s *approvals.Submission, p *approvals.Plan) {
 			s.Call.Query, p.Redact = raw, []string{"query.token"}
 		}))
-		line, _, _ := strings.Cut(shownRequest(m), "\n")
-		require.Equal(t, "DELETE https://billing.internal/v1/customers/42"+want, line)
+		line, _, _ := strings.Cut(inOrder(t, m.Blocks), "\n")
+		require.Equal(t, "Approval needed: DELETE billing-admin /customers/42"+want, line)
 		require.NotContains(t, pretty(t, m), "canary")
 		require.Contains(t, buttons(m), render.ActionApprove)
 		require.Equal(t, strings.Contains(want, "[redacted]"), strings.Contains(accountOf(m), "query: "), raw)

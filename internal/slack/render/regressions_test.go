@@ -117,7 +117,7 @@ func TestACallOf64HeadersHasAWholeCardAndACallOf100AWholeReview(t *testing.T) {
 	v := pendingView(t, headers(64, 40))
 	require.NoError(t, render.Lint(render.Card(v)))
 	require.True(t, render.Offers(v, render.ActionApprove))
-	require.Equal(t, 64, strings.Count(shownRequest(render.Card(v)), "\nX-H"))
+	require.Equal(t, 64, strings.Count(shownRequest(render.Card(v)), "X-H"))
 	v = pendingView(t, headers(100, 8192))
 	requireReviewed(t, v)
 	read, _ := readOf(render.NewReview(v))

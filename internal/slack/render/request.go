@@ -18,6 +18,8 @@ type exhibit struct {
 	// obstacle completes "cannot be approved from here: …" if not even the full view can show the request properly.
 	// Otherwise it is empty.
 	obstacle string
+	// base names the upstream's base URL if Text lacks the request line; see [View.belowHeadline].
+	base string
 }
 
 // exhibit shows the call in at most room units, with its body laid out in at most so many lines.

@@ -79,7 +79,8 @@ func (v View) runReason() []slackgo.RichTextElement {
 // runBlocks returns the reason for a run's end and the command for a closed card, and the button that stops a running run.
 func (v View) runBlocks() (out []slackgo.Block) {
 	elements := v.runReason()
-	if run, _ := describe.ShownRun(v.Ticket); run.Command != "" {
+	onItsPage := v.brief && v.hasPage()
+	if run, _ := describe.ShownRun(v.Ticket); run.Command != "" && !onItsPage {
 		elements = append(elements, label(describe.HeadingCommand), preformatted(describe.ShortText(run.Command, roomCommand)))
 	}
 	if elements != nil {

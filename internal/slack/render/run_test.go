@@ -119,7 +119,7 @@ func TestRunRedactsWhatItsConfigurationNames(t *testing.T) {
 func TestRunCardFollowsTheRun(t *testing.T) {
 	t.Parallel()
 	denied := decided(t, runTicket(t, deployRequest, nil), "bo", approvals.Deny, "no")
-	require.Contains(t, runText(t, render.Card(runView(denied))), "The command was not started.")
+	require.Contains(t, runText(t, render.OutcomeNotice(runView(denied))), "The command was not started.")
 
 	ticket := startedRun(t)
 	ticket.Grant.Used = 12

@@ -34,27 +34,28 @@ func TestClosedCardSaysWhoEndedTheTicketAndWhy(t *testing.T) {
 	}{
 		"expired with one approval": {
 			after(approved(t, pending, "bo").Expire(start.Add(25 * time.Hour))),
-			[]string{"expired with 1 of 2 approvals, from <@U02BO>", "No decision came from <@U02CHEN> or *eve*", "Nothing was sent"},
+			[]string{"expired with 1 of 2 approvals, from <@U02BO>", "No decision came from <@U02CHEN> or *eve*"},
 			[]string{"without a decision"},
 		},
 		"withdrawn by its owner": {
 			after(pending.Cancel(person("ana"), "wrong customer", later)), []string{"Withdrawn by <@U02ANA>", "wrong customer"}, []string{"caller"},
 		},
 		"stopped by an approver": {
-			after(yes.Cancel(person("bo"), "wrong amount", later)), []string{"Stopped by <@U02BO>", "wrong amount", "Nothing was sent"}, []string{"caller"},
+			after(yes.Cancel(person("bo"), "wrong amount", later)), []string{"Stopped by <@U02BO>", "wrong amount"}, []string{"caller"},
 		},
 		"resolved as succeeded": {
 			after(unknown.Resolve(person("dan"), true, "it is in the ledger", later)),
-			[]string{"<@U02DAN> resolved the outcome as *succeeded*", "it is in the ledger"},
+			[]string{"<@U02DAN> checked the upstream", "*found that the call took effect*", "it is in the ledger"},
 			[]string{"unknown", "An operator must"},
 		},
 		"resolved as failed": {
 			after(unknown.Resolve(person("dan"), false, "not in the ledger", later)),
-			[]string{"<@U02DAN> resolved the outcome as *failed*", "not in the ledger", "No response was recorded"},
+			[]string{"*found that the call had no effect*", "not in the ledger", "No response was recorded"},
 			[]string{"Nothing was sent", "may have"},
 		},
 	} {
 		v := viewOf(c.ticket, 0)
+		v.PublicURL = "" // so the card keeps the call
 		for _, text := range []string{cardText(t, v), inOrder(t, render.OutcomeNotice(v).Blocks)} {
 			for _, want := range append(c.says, `"gdpr erasure"`) {
 				require.Contains(t, text, want, name)
@@ -74,7 +75,7 @@ func TestClosedCardIgnoresLaterChangesOfGroups(t *testing.T) {
 	before := cardText(t, v)
 	v.Directory.Groups = nil
 	require.Equal(t, before, cardText(t, v))
-	require.Contains(t, before, "Approved by <@U02BO> and <@U02CHEN>.")
+	require.Contains(t, before, "Approved by <@U02BO> and <@U02CHEN> · ")
 }
 
 func TestOpenCardNamesApproversInNormalType(t *testing.T) {

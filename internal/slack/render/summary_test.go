@@ -37,7 +37,7 @@ func TestSummaryAppearsInEveryMessage(t *testing.T) {
 	card := render.Card(v)
 	golden(t, "card_summary", map[string]any{"text": card.Text, "blocks": card.Blocks})
 	require.True(t, render.ShowsAll(v))
-	require.Contains(t, string(card.JSON()), refundTitle+`\nCharge: ch_1\nRequested by payroll-bot for ana\nfingerprint`, "the confirm dialog")
+	require.Contains(t, string(card.JSON()), refundTitle+` · Charge: ch_1 · Requested by payroll-bot for ana · fingerprint`, "the confirm dialog")
 	closed := viewOf(approved(t, v.Ticket, "bo", "chen"), 0)
 	for name, m := range map[string]render.Message{
 		"card": card, "closed": render.Card(closed), "plain": render.Plain(v), "outcome": render.OutcomeNotice(closed), "reminder": render.Reminder(v, 1),
@@ -162,7 +162,7 @@ func TestCallsAreLaidOutForReading(t *testing.T) {
 		s.Call.Path, s.Call.Query, s.Call.Body = "/kunden/m%C3%BCller%2F1/%D0%B0dmin", "to=a%40b.example%26c", []byte(body)
 	})
 	card := render.Card(v)
-	require.Contains(t, shownRequest(card), "/kunden/müller%2F1/%D0%B0dmin?to=a@b.example%26c\n")
+	require.Contains(t, inOrder(t, card.Blocks), "/kunden/müller%2F1/%D0%B0dmin?to=a@b.example%26c\n")
 	require.Contains(t, shownRequest(card), "{\n  \"a\": [\n    1,\n    {\n      \"b\": \"x, {y}\\\"\"\n    }\n  ],\n  \"a\": {}\n}")
 	require.Contains(t, card.Text, "/kunden/müller")
 	full := textsOf(t, render.NewReview(v).Modal(reviewHandle, 1, render.ReviewOnly)).all()

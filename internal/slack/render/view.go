@@ -92,6 +92,12 @@ type View struct {
 	// briefing, unwarned and mayDeny are set by [Briefed], [Unwarned] and [WithDenial].
 	briefing          *briefing.Briefing
 	unwarned, mayDeny bool
+	// requesterWaits is set by [WithWaitingRequester].
+	requesterWaits bool
+	// batch is set by [AsBatch].
+	batch []approvals.Ticket
+	// brief is set for a finished card, which does not say what its headline implies.
+	brief bool
 	// crowded is set if the card has no room for its whole briefing.
 	crowded bool
 	// runFailures and rejecting are set by [WithRunFailures] and [WithRejecting].
