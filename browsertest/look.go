@@ -61,10 +61,10 @@ func (t *Tab) requireNothingFound(what, options string) {
 	assert.Empty(t.tb, out.String(), "accessibility of %s", what)
 }
 
-// RequireWhole fails the test for text that is cut off or overlaps its neighbour.
+// RequireWhole fails the test for text that is cut off or overlaps its neighbour. The class clip cuts text on purpose.
 func (t *Tab) RequireWhole(what string) {
 	t.tb.Helper()
-	const over = `[...document.querySelectorAll("main :not(.hide, textarea, input, select, svg *)")]
+	const over = `[...document.querySelectorAll("main :not(.hide, .clip, textarea, input, select, svg *)")]
 		.filter((e) => e.clientWidth && e.scrollWidth > e.clientWidth + 1).map((e) => e.tagName + "." + e.className + ": " + e.innerText).join("\n")`
 	ctx, cancel := context.WithTimeout(t.ctx, timeout)
 	defer cancel()

@@ -119,7 +119,7 @@ func (v *visit) addAttempts(view *callbackView) error {
 	return err
 }
 
-// deliveryRow is a callback on the Operations page.
+// deliveryRow is a callback on the System page.
 type deliveryRow struct {
 	db.Delivery
 	Ticket item
@@ -176,7 +176,7 @@ func (v *visit) redeliverOnTicket() error {
 	return v.sendAgain(d, "/console/t/"+t.ID+"#callbacks")
 }
 
-// redeliver sends a callback again from the Operations page.
+// redeliver sends a callback again from the System page.
 func (v *visit) redeliver() error {
 	d, err := v.store.DeliveryByID(v.ctx(), v.r.PathValue("id"))
 	if err != nil {

@@ -30,5 +30,5 @@ func TestEnrolledPeopleAreShownByTheirSlackNames(t *testing.T) {
 	page := h.as(t, "vera").get("/console/t/" + id).body
 	require.Contains(t, page, "<b>Kim &lt;b&gt; (Slack)</b> approved")
 	require.NotContains(t, page, "slack:U0")
-	require.Contains(t, h.as(t, "vera").get("/console/tickets").body, `"Approvers">Kim &lt;b&gt; (Slack)`, "Current access has the same rows")
+	require.Contains(t, h.as(t, "vera").get("/console/tickets.csv").body, "Kim <b> (Slack)", "Tickets and Current access have the same rows")
 }

@@ -45,7 +45,9 @@ type itemList struct {
 type item struct {
 	ID, Method, Path, Upstream, Caller, Why string
 	Status                                  story.Status
-	Stage, Stages, Have, Needed             int
+	// Word is the status in a word or two. Deciders says who approved or denied the call, in the list of all tickets.
+	Word, Deciders string
+	Have, Needed   int
 	// Requester names the person on whose behalf the call is made, or is "".
 	Requester string
 	// Agent is true if the call came over MCP.
@@ -60,6 +62,21 @@ type item struct {
 	Note string
 	// Verdict says what the visitor decided, or is "".
 	Verdict string
+}
+
+// setStatus uses the words of the list's filters where the status is too long for a row.
+func (i *item) setStatus(t approvals.Ticket, status story.Status) {
+	i.Status, i.Word = status, status.Text
+	switch {
+	case story.AwaitsFinding(t):
+		i.Word = "in doubt"
+	case t.State == approvals.Pending && !status.Caveat:
+		i.Word = "waiting"
+	case t.Finding != nil && story.FinalEffect(t) == story.TookEffect:
+		i.Word = "took effect"
+	case t.Finding != nil:
+		i.Word = "no effect"
+	}
 }
 
 // inbox lists the tickets that wait for the visitor, and those that they asked about, requested or decided on.
@@ -88,11 +105,14 @@ func (v *visit) showInbox(status int, result batchResult) error {
 	if err != nil {
 		return err
 	}
-	total := len(waiting.Tickets)
+	waiting = waiting.Without(asked)
+	unanswered := v.lists().TakeUnanswered(&requests)
+	total := len(unanswered) + len(waiting.Tickets)
 	batches, single, err := v.splitBatches(v.ctx(), waiting.Tickets)
 	if err != nil {
 		return err
 	}
+	single = append(unanswered, single...)
 	from, err := strconv.Atoi(v.r.URL.Query().Get("from"))
 	if err != nil || from < 0 || from >= len(single) {
 		from = 0 // the list has shrunk, or from is not a number
@@ -161,9 +181,11 @@ func (v *visit) itemList(l inbox.List) itemList {
 func (v *visit) pastList(l inbox.List) (list itemList, err error) {
 	list = v.itemList(l)
 	for i, t := range l.Tickets {
-		if list.Items[i].Status, err = v.status(t); err != nil {
+		status, err := v.status(t)
+		if err != nil {
 			return list, err
 		}
+		list.Items[i].setStatus(t, status)
 	}
 	return list, nil
 }
@@ -180,13 +202,14 @@ func (v *visit) item(t approvals.Ticket) item {
 	shown := v.withPreview(t)
 	i := item{
 		ID: t.ID, Method: t.Call.Method, Path: pathAndQuery(t), Upstream: t.Call.Upstream, Caller: t.Caller, Why: t.Justification,
-		Agent: toolcall.ByAgent(t), Status: story.StatusOf(t, v.now, v.store.SetBack()), At: t.CreatedAt, Note: v.lists().Note(t),
+		Agent: toolcall.ByAgent(t), At: t.CreatedAt, Note: v.lists().Note(t),
 		Title: shown.ShownSummary().Title, Fields: describe.LeadFields(shown),
 	}
+	i.setStatus(t, story.StatusOf(t, v.now, v.store.SetBack()))
 	i.Requester = story.NameOn(t, v.dir(), t.OnBehalfOf)
 	a := v.story(t)
 	if stage, staged := a.Current(); staged && t.State.Open() {
-		i.Stage, i.Stages, i.Have, i.Needed, i.Due = t.Stage+1, len(a.Stages), stage.Have, stage.Needed, t.ExpiresAt
+		i.Have, i.Needed, i.Due = stage.Have, stage.Needed, t.ExpiresAt
 	}
 	for _, vote := range a.Votes {
 		if v.dir().Was(v.name, vote.Person, vote.At) {

@@ -104,7 +104,7 @@ func (h *fixture) backdate(t *testing.T, sql string) {
 
 var (
 	tags       = regexp.MustCompile(`<[^>]*>`)
-	ticketLink = regexp.MustCompile(`<td><a href="/console/t/(tkt_\w+)">`)
+	ticketLink = regexp.MustCompile(`<a class="item" href="/console/t/(tkt_\w+)">`)
 )
 
 // plain returns a page's text on one line.
@@ -143,9 +143,10 @@ func TestTicketList(t *testing.T) {
 
 	all := vera.get("/console/tickets")
 	require.Equal(t, []string{credit, use, owner, erasure}, listed(all))
-	require.Contains(t, plain(all), `Erase customer cus_42 =HYPERLINK("x") <b> payroll to billing, rule erasures denied by chen waited`)
-	require.Contains(t, plain(all), "retries bo (standing approval) approved")
-	require.Contains(t, plain(all), "small-credits not asked approved")
+	require.Contains(t, plain(all), `Erase customer cus_42 =HYPERLINK("x") <b> payroll denied by chen`)
+	require.Contains(t, plain(all), "payroll bo (standing approval)")
+	require.Contains(t, all.body, `href="/console/tickets?took_effect=unknown">In doubt`)
+	require.Empty(t, listed(vera.get("/console/tickets?state=pending,needs_info")))
 	found := vera.get("/console/tickets?q=cus_42&state=&rule=")
 	require.Equal(t, "/console/tickets?q=cus_42", found.url, "the address can be given to the API")
 	require.Equal(t, []string{credit, erasure}, listed(found))
@@ -174,7 +175,7 @@ func TestTicketListMarksABreakGlassAndKeepsTextAsText(t *testing.T) {
 	h.vote(t, h.open(t, "/emergencies", "{}", "0012345"), "olga", approvals.GlassBroken)
 	h.open(t, "/erasures", `{"customer":"cus_\u0430cme"}`, "")
 	vera := h.as(t, "vera")
-	require.Contains(t, plain(vera.get("/console/tickets")), "emergencies olga break glass waited")
+	require.Contains(t, plain(vera.get("/console/tickets")), "break glass: olga")
 	row := onlyRow(t, vera.get("/console/tickets.csv?rule=emergencies"))
 	require.Subset(t, row, map[string]string{"approved_by": "olga", "approved_through": "break glass", "justification": "'0012345"})
 	require.Regexp(t, `^[\d.]+$`, row["waited_seconds"], "a number stays a number")
@@ -230,7 +231,7 @@ func TestCallUnderARunIsNoCard(t *testing.T) {
 	h.open(t, "/erasures", `{"customer":"cus_1"}`, "", func(r *db.SubmitRequest) { r.Plan.InRun = &approvals.RunRef{ID: run, Name: "deploy", Digest: "d"} })
 	vera := h.as(t, "vera")
 	require.Contains(t, plain(vera.get("/console/figures")), "erasures 0 none yet 0 none yet 1")
-	require.Contains(t, plain(vera.get("/console/tickets")), "erasures bo (run) approved")
+	require.Contains(t, plain(vera.get("/console/tickets")), "payroll bo (run)")
 	inbox := plain(h.as(t, "bo").get("/console/"))
 	require.Contains(t, inbox, "Run deploy")
 	require.NotContains(t, inbox, "→ ·", "a run has no upstream")
@@ -399,7 +400,7 @@ func TestOperationsListEveryCallThatTheyCount(t *testing.T) {
 		ids = append(ids, h.unknownOutcome(t))
 	}
 	page := h.as(t, "vera").get("/console/operations")
-	require.Contains(t, plain(page), "26 unknown outcomes")
+	require.Contains(t, plain(page), "did they take effect? 26")
 	for _, id := range ids {
 		require.Contains(t, page.body, `href="/console/t/`+id+`"`)
 	}

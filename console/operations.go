@@ -54,6 +54,26 @@ type operationsPage struct {
 // InDoubt counts the calls in doubt.
 func (p operationsPage) InDoubt() int64 { return int64(len(p.Unknown) + len(p.MoreUnknown)) }
 
+// LogBehind reports whether events wait too long for their place in the audit log.
+func (p operationsPage) LogBehind() bool { return p.Vitals.LogLag > 30*time.Second }
+
+// Quiet reports whether nothing on the page needs an operator.
+func (p operationsPage) Quiet() bool {
+	vitals := p.Vitals
+	listed := len(p.Incidents) + len(p.Unknown) + len(p.Stuck) + len(p.DeadLetters) + len(p.Lanes)
+	failing := vitals.Stuck + vitals.EndpointsDisabled + vitals.EndpointsFailing
+	stopped := p.Halted || vitals.Hold != approvals.HoldNone || vitals.Workers == 0
+	return listed == 0 && failing == 0 && !stopped && !p.slackFails() && !p.LogBehind() && !db.Differ(p.Processes)
+}
+
+func (p operationsPage) slackFails() bool {
+	if p.Slack == nil {
+		return false
+	}
+	losesClicks := p.Socket && (!p.Slack.SocketOpen || p.AppShared)
+	return p.SenderStopped() || p.Slack.Sender.Open || losesClicks
+}
+
 // SenderStopped reports whether no process sends to Slack. A sender that waits out an outage holds no lease, but still runs.
 func (p operationsPage) SenderStopped() bool {
 	paused := p.Slack.Sender.Open && slices.ContainsFunc(p.Processes, func(p db.Process) bool { return p.Works })
@@ -69,7 +89,7 @@ var operationNotices = map[string]string{
 	"on": "The receiver gets callbacks again.", "off": "The receiver is switched off. Its callbacks are kept until you switch it on again.",
 }
 
-// operations shows the incidents, the upstreams, the connection to Slack, queues, unknown outcomes, callback endpoints and undelivered callbacks.
+// operations shows the page System: first what needs an operator, and then the health of each part.
 func (v *visit) operations() error { return v.showOperations(http.StatusOK, batchResult{}) }
 
 func (v *visit) showOperations(status int, resolved batchResult) error {

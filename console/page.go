@@ -53,7 +53,9 @@ func parsePages() (pages, error) {
 type frame struct {
 	// Name is the logged-in person, or "".
 	Name string
-	Menu []menuItem
+	// Menu has the tabs, and Views the views of the current one. HasForms is true if the visitor can make a request.
+	Menu, Views []menuItem
+	HasForms    bool
 	// Path is the page's own path. Demo is true if a visitor can log in as any person.
 	Path string
 	Demo bool
@@ -87,7 +89,8 @@ func (v *visit) render(status int, name string, model any) error {
 	var b bytes.Buffer
 	f := frame{config: v.config, Name: v.name, Path: v.r.URL.Path, Demo: v.c.Choice, CSRF: v.csrf(), FromSlack: v.session.FromSlack(), Page: model}
 	if v.name != "" {
-		f.Name, f.Menu, f.Auditor = f.Who(v.name), v.menuOf(), v.may(auditor)
+		f.Name, f.Auditor, f.HasForms = f.Who(v.name), v.may(auditor), len(v.config.FormsFor(v.name)) > 0
+		f.Menu, f.Views = v.menu()
 		f.Incidents = v.openIncidents()
 	}
 	f.ticket = v.shown

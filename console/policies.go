@@ -10,6 +10,7 @@ import (
 
 	"countersign/db"
 	"countersign/internal/call/callcheck"
+	"countersign/internal/history"
 	"countersign/internal/text/ruletext"
 	"countersign/policy"
 )
@@ -17,10 +18,12 @@ import (
 // policiesPage shows the rules, and a form to try a call against them.
 type policiesPage struct {
 	Rules, Runs []ruletext.Rule
-	Digest      string
-	Processes   []db.Process
-	// Loaded lists the latest configuration loads of all processes.
-	Loaded  []auditRow
+	// Digest tells whether a process has these rules. People see only Version, which is their name in History.
+	Digest, Version string
+	History         history.Timeline
+	Processes       []db.Process
+	// Refused is set if the latest attempt to load a configuration has failed.
+	Refused *db.AuditEvent
 	Callers []string
 	Methods []string
 	// Upstreams are the choices for the form.
@@ -69,7 +72,11 @@ func (v *visit) policies() error {
 	if page.Processes, err = v.store.Processes(v.ctx()); err != nil {
 		return err
 	}
-	if page.Loaded, err = v.loaded(); err != nil {
+	if page.History, err = history.Read(v.ctx(), v.store.ConfigHistory()); err != nil {
+		return err
+	}
+	page.Version = page.History.VersionOf(page.Digest)
+	if page.Refused, err = v.refusedLoad(); err != nil {
 		return err
 	}
 	return v.render(http.StatusOK, "policies", page)
@@ -117,13 +124,13 @@ func (v *visit) upstreams() (out []string) {
 	return out
 }
 
-// loaded lists the latest configuration loads.
-func (v *visit) loaded() (out []auditRow, err error) {
-	found, _, err := v.store.AuditEvents(v.ctx(), db.AuditFilter{Streams: []string{configStream}, Limit: 8})
-	for _, e := range found {
-		out = append(out, auditRow{AuditEvent: e, Entry: serviceEntry(e)})
+// refusedLoad returns the latest event about the configuration if that is a refusal, and otherwise nil.
+func (v *visit) refusedLoad() (refused *db.AuditEvent, _ error) {
+	found, _, err := v.store.AuditEvents(v.ctx(), db.AuditFilter{Streams: []string{configStream}, Limit: 1})
+	if len(found) > 0 && found[0].Type == "config.refused" {
+		refused = &found[0]
 	}
-	return out, err
+	return refused, err
 }
 
 // configStream is the audit stream of configuration loads.

@@ -34,7 +34,6 @@ func TestDifferingConfigurationsAreReported(t *testing.T) {
 	report(one, "api-1", here)
 	report(two, "api-2", here)
 	const loud = "Processes have different configurations"
-	require.Contains(t, vera.get("/console/policies").body, "api-2")
 	require.NotContains(t, vera.get("/console/policies").body, loud)
 	before, err := h.store.Processes(t.Context())
 	require.NoError(t, err)
@@ -43,7 +42,7 @@ func TestDifferingConfigurationsAreReported(t *testing.T) {
 	for _, page := range []string{"/console/policies", "/console/operations"} {
 		require.Contains(t, vera.get(page).body, loud, page)
 	}
-	require.Contains(t, vera.get("/console/policies").body, ">different<")
+	require.Regexp(t, "api-2.*>different<", vera.get("/console/policies").body)
 	after, err := h.store.Processes(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, before[0].ConfigAt, after[0].ConfigAt, "it has had its configuration since then")

@@ -10,7 +10,7 @@ import (
 	"countersign/internal/story"
 )
 
-// maxResolved is how many calls in doubt Operations lists with a checkbox.
+// maxResolved is how many calls in doubt System lists with a checkbox.
 const maxResolved = 200
 
 // doubtRow is a call in doubt.
@@ -75,7 +75,7 @@ func (v *visit) resolve() error {
 	return v.redirect("/console/t/" + t.ID)
 }
 
-// resolveSelected records one finding for each ticked call, and shows Operations with the result.
+// resolveSelected records one finding for each ticked call, and shows System with the result.
 func (v *visit) resolveSelected() error {
 	ids := slices.Compact(slices.Sorted(slices.Values(v.r.PostForm["row"]))) //nolint:forbidigo // a field of the request, not a call
 	outcome, reason := approvals.State(v.r.PostFormValue("outcome")), v.typed("reason")

@@ -3,7 +3,6 @@ package console
 import (
 	"net/http"
 	"net/url"
-	"slices"
 )
 
 // audience is the kind of visitor that a route admits.
@@ -96,34 +95,6 @@ var routes = []route{
 	{http.MethodPost, "/console/login/key", public, (*visit).useKeyLogin, false},
 	{http.MethodGet, "/console/login/at", public, (*visit).beginLogin, false},
 	{http.MethodGet, "/console/login/return", public, (*visit).finishLogin, false},
-}
-
-// menuItem is a link in the menu.
-type menuItem struct {
-	Path, Name string
-	audience   audience
-}
-
-// menu lists the links. A visitor sees only those that they may open.
-var menu = []menuItem{
-	{"/console/", "Inbox", loggedIn},
-	{formsPath, "New request", loggedIn},
-	{ticketsPath, "Tickets", loggedIn},
-	{"/console/audit", "Audit", auditor},
-	{"/console/policies", "Policies", auditor},
-	{"/console/in-force", "Current access", auditor},
-	{"/console/operations", "Operations", auditor},
-	{"/console/figures", "Figures", auditor},
-}
-
-// menuOf returns the visitor's menu. It includes the pages that a new login would unlock.
-func (v *visit) menuOf() []menuItem {
-	return slices.DeleteFunc(slices.Clone(menu), func(m menuItem) bool {
-		if m.Path == formsPath {
-			return len(v.config.FormsFor(v.name)) == 0
-		}
-		return !v.may(m.audience) && (m.audience != auditor || !v.claimedRoles.Oversee())
-	})
 }
 
 // may reports whether the visitor is among w.

@@ -21,8 +21,8 @@ var funcs = template.FuncMap{
 	"asset": assetURL, "clock": clock, "exact": exact, "iso": iso, "grouped": plural.Number, "bytes": inBytes, "bytes64": func(n int) string { return inBytes(int64(n)) }, "state": story.Word, "tone": toneOf, "statusTone": statusTone,
 	"plural": plural.Count, "spelled": describe.Spelled, "capital": describe.Capital, "short": short, "via": via, "cut": func(most int, text string) string { return shorten.Runes(text, most) }, "dict": dict, "initial": initial,
 	"grouped64": func(n int64) string { return plural.Number(int(n)) }, "plural64": func(n int64, one, many string) string { return plural.Count(int(n), one, many) },
-	"noun": noun, "shortID": approvals.ShortenID, "path": shortPath, "pathAndQuery": pathAndQuery, "found": story.Found, "finder": story.Finder, "line": describe.DataLine,
-	"list": func(items ...any) []any { return items }, "budget": describe.BudgetLimit, "budgetUnit": func() string { return describe.BudgetUnit }, "span": duration.TwoUnits, "share": share, "slowest": slowest, "tones": toneWord, "differ": db.Differ, "browser": browserName, "within": within, "tier": tierWords, "spaced": func(code string) string { return strings.ReplaceAll(code, "_", " ") }, "sentence": sentence,
+	"shortID": approvals.ShortenID, "path": shortPath, "pathAndQuery": pathAndQuery, "found": story.Found, "resolution": story.Resolution, "line": describe.DataLine,
+	"list": func(items ...any) []any { return items }, "budget": describe.BudgetLimit, "budgetUnit": func() string { return describe.BudgetUnit }, "span": duration.TwoUnits, "share": share, "slowest": slowest, "tones": toneWord, "differ": db.Differ, "browser": browserName, "spaced": func(code string) string { return strings.ReplaceAll(code, "_", " ") }, "sentence": sentence,
 }
 
 // clock formats a time to the minute. The page's script replaces it with a relative time.
@@ -39,14 +39,6 @@ func exact(t time.Time) string { return t.UTC().Format("2 Jan 2006, 15:04:05") }
 func iso(t time.Time) string { return t.UTC().Format(time.RFC3339) }
 
 func inBytes(n int64) string { return plural.Count(int(n), "byte", "bytes") }
-
-// noun is plural without the number.
-func noun(n int64, one, many string) string {
-	if n == 1 {
-		return one
-	}
-	return many
-}
 
 // short escapes a text, joins its lines and cuts it to a number of characters.
 func short(most int, text string) string {
@@ -131,6 +123,3 @@ func browserName(agent string) string {
 	}
 	return name + " on " + system
 }
-
-// within reports whether a page is below a menu item.
-func within(path, menu string) bool { return menu != home && strings.HasPrefix(path, menu+"/") }

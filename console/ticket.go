@@ -26,7 +26,6 @@ import (
 	askform "countersign/internal/form"
 	"countersign/internal/mcp/toolcall"
 	"countersign/internal/story"
-	"countersign/internal/text/plural"
 	"countersign/internal/unreleased"
 )
 
@@ -73,7 +72,6 @@ type ticketPage struct {
 	Rendered string
 	Folded   bool
 	Stages   []stageView
-	People   []eligible
 	Question *approvals.Question
 	// Questions is the number of the open question.
 	Questions int
@@ -132,12 +130,6 @@ type form struct {
 	Consequence           string
 	// Similar is the code of the chosen terms of a standing approval.
 	Similar string
-}
-
-// eligible is an approver, and whether their approval would count now.
-type eligible struct {
-	Name, For, Reason string
-	Can, You          bool
 }
 
 // ticket shows a ticket's page.
@@ -262,7 +254,7 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 		Metadata: t.Metadata, Question: t.Question, Result: t.Result, Title: v.withPreview(t).ShownSummary().Title,
 		Report: story.ReportOf(t), Reportable: slices.Sorted(maps.Keys(t.Plan.ResponseReport)),
 		Agent:  toolcall.ByAgent(t),
-		Stages: stages(t, a), People: v.people(t), Form: v.form(t, a, sheet),
+		Stages: v.stages(t, a), Form: v.form(t, a, sheet),
 	}
 	if v.may(operator) {
 		page.OwnKey = display.OwnKey(t)
@@ -319,6 +311,9 @@ type sheetView struct {
 	Summary approvals.Summary
 	Decoded string
 	Form    []display.Field
+	// ContentType and Callback are folded. Each has at most one item.
+	ContentType []describe.SheetHeader
+	Callback    []describe.SheetWords
 	// References link parts of the justification.
 	References []approvals.Reference
 	// Preview is nil if the ticket has none or the visitor may not see it.
@@ -432,26 +427,6 @@ func (v *visit) mayView(t approvals.Ticket) bool {
 	return err == nil && !tr.Empty()
 }
 
-// people lists the current approvers, first those who can approve.
-func (v *visit) people(t approvals.Ticket) (out []eligible) {
-	if story.Orphaned(t) {
-		return nil
-	}
-	for _, e := range t.Eligible(v.config.Directory().At(v.now)) {
-		out = append(out, eligible{Name: e.Person, For: e.For, Reason: e.Reason, Can: e.Can, You: e.Person == v.name})
-	}
-	slices.SortStableFunc(out, func(a, b eligible) int {
-		switch {
-		case a.Can == b.Can:
-			return 0
-		case a.Can:
-			return -1
-		}
-		return 1
-	})
-	return out
-}
-
 // form finds the actions that the visitor may take. It tries each verdict without committing it.
 func (v *visit) form(t approvals.Ticket, a story.Story, s describe.Sheet) form {
 	try := func(verdict approvals.Verdict) error {
@@ -484,7 +459,7 @@ func (v *visit) form(t approvals.Ticket, a story.Story, s describe.Sheet) form {
 	if errors.As(yes, &why) && !needsPasskey(yes) && s.Obstacle == "" {
 		f.Why = why.Message
 	}
-	f.Consequence = v.consequence(t, a.Stage(t.Stage))
+	f.Consequence = describe.Consequence(t, a.Stage(t.Stage).Tally, v.now)
 	return f
 }
 
@@ -502,23 +477,3 @@ func (v *visit) laterStage(t approvals.Ticket) string {
 
 // needsPasskey reports whether a passkey's signature is all that is missing.
 func needsPasskey(err error) bool { return approvals.ErrorCode(err) == approvals.CodeAssuranceRequired }
-
-// consequence says what the visitor's approval would lead to.
-func (v *visit) consequence(t approvals.Ticket, stage story.Stage) string {
-	left := stage.Needed - stage.Have - 1
-	switch {
-	case left > 0:
-		return plural.Count(left, "more approval is", "more approvals are") + " needed after yours."
-	case t.Stage+1 < len(t.Plan.Stages):
-		return "Your approval completes this stage. The next stage is “" + describe.Spelled(t.Plan.Stages[t.Stage+1].Name) + "”."
-	case t.Plan.Run != nil:
-		return "The command starts as soon as you approve."
-	case v.now.Before(t.NotBefore):
-		return "Yours is the last approval. The call is sent on " + clock(t.NotBefore) + "."
-	case !t.NotBefore.IsZero():
-		return "Its scheduled time has passed, so the call is sent as soon as you approve."
-	case t.SentOnRepeat():
-		return "Yours is the last approval. " + describe.OnRepeat(t.Call)
-	}
-	return "The call is sent as soon as you approve."
-}

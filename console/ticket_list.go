@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/call/describe"
+	"countersign/internal/inbox"
 	"countersign/internal/story"
 	"countersign/internal/web/ticketlist"
 	"countersign/policy"
@@ -24,14 +24,15 @@ const (
 
 // ticketListPage is a page of the tickets that the visitor may see.
 type ticketListPage struct {
-	// Asked holds the filters, by name. Narrowed is true if there are any besides the search.
+	// Asked holds the filters, by name. Narrowed is true if no link in Quick stands for them.
 	Asked    map[string]string
 	Narrowed bool
+	Quick    []quickFilter
 	// States and Effects are the options of the form, and Names its suggestions, by filter.
 	States  []approvals.State
 	Effects []string
 	Names   map[string][]string
-	Rows    []ticketRow
+	Rows    []item
 	// Older and Newest are the addresses of the next and the first page, or "". File is that of the CSV.
 	Older, Newest, File string
 	// SearchedBackTo is set if the search stopped before the end of the history.
@@ -42,11 +43,38 @@ type ticketListPage struct {
 	Doubts []string
 }
 
-// ticketRow is a row of the table. Fields are the first of its summary.
-type ticketRow struct {
-	ticketlist.Row
-	Status story.Status
-	Fields []approvals.SummaryField
+// quickFilter is a link above the list.
+type quickFilter struct {
+	Name, URL string
+	Current   bool
+}
+
+// quickFilters returns the links to the lists that people look for most. They keep the search.
+func quickFilters(asked url.Values) (links []quickFilter, matched bool) {
+	for _, f := range []struct{ name, state, effect string }{
+		{"All", "", ""}, {"Waiting", "pending,needs_info", ""}, {"In doubt", "", "unknown"}, {"Failed", "failed", "no"},
+	} {
+		filters := url.Values{"q": {asked.Get("q")}, "state": {f.state}, "took_effect": {f.effect}}
+		maps.DeleteFunc(filters, func(_ string, values []string) bool { return values[0] == "" })
+		current := filters.Encode() == asked.Encode()
+		links, matched = append(links, quickFilter{f.name, ticketsURL(filters), current}), matched || current
+	}
+	return links, matched
+}
+
+// deciders says who decided on a ticket, and how.
+func deciders(row ticketlist.Row) string {
+	switch {
+	case row.Denied != "":
+		return "denied by " + row.Denied
+	case row.Through.BrokeGlass && row.Through.OwnCall:
+		return "break glass, own call: " + row.Approved
+	case row.Through.BrokeGlass:
+		return "break glass: " + row.Approved
+	case row.Through.Cover != "":
+		return strings.TrimSpace(row.Approved + " (" + row.Through.Cover + ")")
+	}
+	return row.Approved
 }
 
 // InputType returns the type of the input for a time filter. A date input cannot hold a time of day.
@@ -83,8 +111,10 @@ func (v *visit) ticketList() error {
 	}
 	page := ticketListPage{Asked: make(map[string]string), States: approvals.States(), SeesAll: r.Viewer == "", Names: v.filterNames()}
 	for name := range filters {
-		page.Asked[name], page.Narrowed = filters.Get(name), page.Narrowed || name != "q"
+		page.Asked[name] = filters.Get(name)
 	}
+	quick, matched := quickFilters(filters)
+	page.Quick, page.Narrowed = quick, !matched
 	if state := approvals.State(filters.Get("state")); state != "" && !slices.Contains(page.States, state) { // several states
 		page.States = append(page.States, state)
 	}
@@ -105,11 +135,14 @@ func (v *visit) ticketList() error {
 	if err != nil {
 		return err
 	}
-	for _, t := range found.Tickets {
-		row := ticketRow{Row: ticketlist.NewRow(t, v.config, v.now, v.store.SetBack()), Fields: describe.LeadFields(t)}
-		if row.Status, err = v.status(t); err != nil {
-			return err
-		}
+	list, err := v.pastList(inbox.List{Tickets: found.Tickets})
+	if err != nil {
+		return err
+	}
+	for i, row := range list.Items {
+		t := found.Tickets[i]
+		row.Deciders = deciders(ticketlist.NewRow(t, v.config, v.now, v.store.SetBack()))
+		row.At, row.Due, row.Verdict, row.Note = t.CreatedAt, time.Time{}, "", "" // the list reads the same for every visitor
 		page.Rows = append(page.Rows, row)
 	}
 	page.Doubts = v.doubts(r.Query, page.Names)

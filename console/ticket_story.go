@@ -7,7 +7,6 @@ import (
 	"countersign/internal/call/describe"
 	"countersign/internal/facts"
 	"countersign/internal/story"
-	"countersign/internal/text/duration"
 )
 
 // story returns the story of a ticket as of this request.
@@ -40,7 +39,7 @@ func (v *visit) sendText(t approvals.Ticket, a story.Story, delay approvals.Dela
 	case t.Plan.Run != nil, t.NewestFinding() != nil:
 		return ""
 	case t.State == approvals.OutcomeUnknown:
-		return "It is not retried automatically. An operator must check the records of " + upstream + " and record the outcome here."
+		return "It is not retried automatically. An operator must check the records of " + upstream + ", and record here whether it took effect."
 	case a.End != nil && a.Send == approvals.SendStateUnknown:
 		return "Check the records of " + upstream + " before the call is submitted again."
 	case t.State == approvals.Expired && t.Plan.Form() == "":
@@ -55,45 +54,6 @@ func (v *visit) sendText(t approvals.Ticket, a story.Story, delay approvals.Dela
 		return story.WaitOf(t, delay, v.now).Text(clock)
 	}
 	return ""
-}
-
-// stageView is a stage's progress.
-type stageView struct {
-	story.Stage
-	Number int
-	// Done, Now and Bad mean complete, current and denied. A later stage has none of them.
-	Done, Now, Bad bool
-	// Denied names the approvers who denied, and Uncounted those whose approval does not count.
-	Denied, Uncounted []string
-	Escalations       []string
-}
-
-// stages returns the progress of each stage.
-func stages(t approvals.Ticket, a story.Story) (out []stageView) {
-	for i, s := range a.Stages {
-		x := stageView{
-			Stage: s, Number: i + 1,
-			Done: s.Met() && (i < t.Stage || !t.State.Open()), Now: i == t.Stage && t.State.Open(), Bad: s.Refused(),
-		}
-		for _, vote := range a.Votes {
-			switch {
-			case vote.Stage != i:
-			case vote.Verdict == approvals.Deny:
-				x.Denied = append(x.Denied, vote.Person)
-			case !vote.Counts:
-				x.Uncounted = append(x.Uncounted, vote.Person)
-			}
-		}
-		for n, tier := range t.Plan.Stages[i].Escalate {
-			when := "after " + duration.TwoUnits(tier.After)
-			if i < len(t.Tiers) && n < t.Tiers[i] {
-				when = "escalated"
-			}
-			x.Escalations = append(x.Escalations, when+": "+tierWords(tier))
-		}
-		out = append(out, x)
-	}
-	return out
 }
 
 // verdictNote says what the visitor decided.

@@ -27,7 +27,7 @@ func TestApproverStopsAnApprovedCall(t *testing.T) {
 	require.Contains(t, bo.get("/console/").body, "you approved")
 
 	h.reload(t, strings.Replace(configuration, "[ana, bo, chen]", "[ana, chen, sam]", 1))
-	require.Regexp(t, `(?s)1 of 1.*1 from security: <strong>bo</strong>`, vera.get(path).body, "the record outlasts the team")
+	require.Regexp(t, `(?s)1 of 1.*<li class="approved"><b>bo</b>`, vera.get(path).body, "the record outlasts the team")
 }
 
 func TestAnswerTypedForAnEarlierQuestionIsRefused(t *testing.T) {

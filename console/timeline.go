@@ -326,7 +326,7 @@ func (entry *timelineEntry) outcome(e approvals.Event) {
 	case approvals.EventOutcomeUnknown:
 		entry.Text, entry.Tone = "The outcome of the call is unknown; an operator must resolve it", "doubt"
 	default:
-		entry.Text, entry.Quote = "resolved it: "+story.Word(e.State), e.Data.Reason
+		entry.Text, entry.Quote = story.Resolution(e.State), e.Data.Reason
 		if r == nil && len(e.Data.Report) > 0 {
 			entry.Text += ", and " + setValues(e.Data.Report)
 		}

@@ -3,15 +3,17 @@
 
 // Times are shown relative to now, with the exact time in the title. A deadline is rounded down to whole units.
 const units = [["day", 86400, 2 * 86400], ["hour", 3600, 2 * 3600], ["minute", 60, 60]]; // name, seconds, and the seconds from which it is used
-const relative = new Intl.RelativeTimeFormat("en");
+const long = new Intl.RelativeTimeFormat("en"), narrow = new Intl.RelativeTimeFormat("en", { style: "narrow" });
 function showRelativeTimes(root) {
   for (const t of root.querySelectorAll("time")) {
     const at = new Date(t.dateTime), seconds = (at - Date.now()) / 1000;
     t.title = at.toLocaleString();
     if (t.dataset.exact) continue;
     const unit = units.find(([, , from]) => Math.abs(seconds) >= from);
-    if (!unit) t.textContent = seconds > 0 ? "in a moment" : "just now";
-    else if (seconds > -86400 && seconds < 30 * 86400) t.textContent = relative.format(Math.trunc((seconds + (seconds > 0 ? 30 : 0)) / unit[1]), unit[0]);
+    const inRow = t.closest(".when"), relative = inRow ? narrow : long; // a row has little room
+    if (!unit) t.textContent = seconds <= 0 ? "just now" : inRow ? "in <1m" : "in a moment";
+    else if ((seconds > -86400 || inRow) && seconds > -30 * 86400 && seconds < 30 * 86400) t.textContent = relative.format(Math.trunc((seconds + (seconds > 0 ? 30 : 0)) / unit[1]), unit[0]);
+    else if (inRow) t.textContent = at.toLocaleDateString("en-GB", { day: "2-digit", month: "short", year: "2-digit" });
     else t.textContent = at.toLocaleString("en-GB", { day: "numeric", month: "short", hour: "2-digit", minute: "2-digit", year: at.getFullYear() === new Date().getFullYear() ? undefined : "numeric" });
   }
 }
@@ -156,10 +158,6 @@ addEventListener("submit", (e) => {
   setTimeout(() => { delete e.target.dataset.sent; }, 15000); // the request failed or was stopped
 });
 addEventListener("pageshow", () => { for (const f of document.forms) delete f.dataset.sent; });
-
-// On a phone the menu scrolls sideways, so its current link may be out of sight.
-const menu = document.querySelector(".bar nav"), current = menu?.querySelector("[aria-current]");
-if (current) menu.scrollLeft = current.offsetLeft - menu.clientWidth / 2;
 
 showRelativeTimes(document);
 setInterval(() => showRelativeTimes(document), 30000);

@@ -81,6 +81,16 @@ func (t Timeline) Submitted(recorded string, at time.Time) string {
 	return recorded
 }
 
+// VersionOf returns the latest version with a policy digest, or "".
+func (t Timeline) VersionOf(policy string) string {
+	for _, u := range slices.Backward(t.uses) {
+		if u.policy == policy {
+			return u.Version
+		}
+	}
+	return ""
+}
+
 // Changes returns the periods that differ from the one before. A restart with the same version is no change.
 func (t Timeline) Changes() []Period {
 	return slices.CompactFunc(slices.Clone(t.Periods), func(a, b Period) bool { return !a.Lost() && a.Version == b.Version })

@@ -97,6 +97,9 @@ func (i Incident) Words() Words {
 
 func (i Incident) rejectedWords() (what, do, ended string) {
 	processes := fmt.Sprintf("%s, the first on %s, rejected ", plural.Count(i.Count, "process", "processes"), i.Detail)
+	if i.Count == 1 {
+		processes = "the process on " + i.Detail + " rejected "
+	}
 	if i.Subject == "" {
 		return processes + "a new configuration, so the old rules still apply",
 			"run countersign check there, and correct the file; until then, a restart fails",

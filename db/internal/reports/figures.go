@@ -41,9 +41,10 @@ type PaceFigure struct {
 // RuleFigure is what a rule asked of approvers.
 type RuleFigure struct {
 	Rule string
-	// Cards counts the tickets on which people were asked. Covered counts those that a grant or a run approved instead.
+	// Cards counts the tickets on which people were asked, and a batch once. Covered counts those that a grant or a run
+	// approved instead.
 	Cards, Covered int64
-	// Approved, Denied and Expired count cards. An approval that expired unused counts as approved.
+	// Approved, Denied and Expired count tickets on which people were asked. An approval that expired unused counts as approved.
 	Approved, Denied, Expired int64
 	// Median and Slow (the 90th percentile) are times from the submit to the approval or the denial.
 	Median, Slow time.Duration
@@ -69,10 +70,13 @@ type ProblemFigure struct {
 const maxFigures, maxRules = 12, 200
 
 // withStages defines x, the tickets since $1 whose rule needs approvals. asked is false if a grant or a run gave them.
+// joined is true if the ticket joined the message of another.
 const withStages = `WITH x AS (SELECT p->>'rule' AS rule, t.state, t.approved_at - t.created_at AS approved_after,
 		coalesce(t.approved_at, CASE WHEN t.state = 'denied' THEN t.finished_at END) - t.created_at AS decided_after,
-		coalesce(t.grant_state->>'id', t.id) = t.id OR p ? 'reopened' AS asked
-	FROM tickets t JOIN calls c ON c.ticket_id = t.id, coalesce(t.amended_plan, c.plan) p
+		coalesce(t.grant_state->>'id', t.id) = t.id OR p ? 'reopened' AS asked, j.ticket_id IS NOT NULL AS joined
+	FROM tickets t JOIN calls c ON c.ticket_id = t.id LEFT JOIN (SELECT DISTINCT ticket_id FROM cards
+		WHERE batch <> '' AND batch <> handle AND stage = 0 AND ticket_id >= audit.first_ticket($1)) j ON j.ticket_id = t.id,
+		coalesce(t.amended_plan, c.plan) p
 	WHERE t.id >= audit.first_ticket($1) AND p ? 'stages') `
 
 // Figures counts the tickets submitted since a time. It reads all of them, so it can be slow. It may read from the
@@ -94,7 +98,7 @@ func figures(ctx context.Context, pool *pgxpool.Pool, since time.Time) (Figures,
 		RuleFigure
 		ApprovalMedian, ApprovalSlow time.Duration
 	}
-	collect(b, &rules, withStages+`SELECT rule, count(*) FILTER (WHERE asked), count(*) FILTER (WHERE NOT asked),
+	collect(b, &rules, withStages+`SELECT rule, count(*) FILTER (WHERE asked AND NOT joined), count(*) FILTER (WHERE NOT asked),
 		count(approved_after) FILTER (WHERE asked), count(*) FILTER (WHERE asked AND state = 'denied'),
 		count(*) FILTER (WHERE asked AND state = 'expired' AND approved_after IS NULL),
 		`+percentile("0.5", "decided_after")+`, `+percentile("0.9", "decided_after")+`,

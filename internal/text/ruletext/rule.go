@@ -1,4 +1,4 @@
-// Package ruletext describes rules in words, for the Policies page and the scope of a standing approval.
+// Package ruletext describes rules in words, for the Rules page and the scope of a standing approval.
 package ruletext
 
 import (
@@ -22,7 +22,10 @@ type Rule struct {
 	Action approvals.Action
 	// Effect is the action in a few words. Calls names the calls that it matches, apart from a condition.
 	Effect, Calls string
-	Facts         []Fact
+	// Asks names the approvers of a rule that decides, or is "".
+	Asks        string
+	Conditional bool
+	Facts       []Fact
 }
 
 // Fact is one setting of a rule. Code follows Text, and is an expression or a template as it is written.
@@ -30,7 +33,7 @@ type Fact struct{ Label, Text, Code string }
 
 // Describe puts a rule into words.
 func Describe(r policy.Rule) Rule {
-	out := Rule{Name: r.Name, Action: r.Action, Effect: effects[r.Action], Calls: target(r.Match)}
+	out := Rule{Name: r.Name, Action: r.Action, Effect: effects[r.Action], Calls: target(r.Match), Conditional: r.Match.When != ""}
 	out.Calls += words(r.Match.Upstream != "", " on "+r.Match.Upstream) + words(r.Match.Callers != nil, " from "+either(r.Match.Callers))
 	out.addCode("Only when", "", r.Match.When)
 	if r.Continue {
@@ -47,12 +50,28 @@ func Describe(r policy.Rule) Rule {
 	for i, s := range r.Stages {
 		out.add("Stage "+strconv.Itoa(i+1)+": "+s.Name, stage(s))
 	}
+	if r.Stages != nil && !r.Continue {
+		out.Asks = asked(r.Stages)
+	}
 	if r.Stages != nil {
 		out.addDeciding(r)
 	}
 	out.addShown(r)
 	out.addSending(r)
 	return out
+}
+
+// asked names the approvers of each stage.
+func asked(stages []approvals.Stage) string {
+	var each []string
+	for _, s := range stages {
+		var sets []string
+		for _, set := range s.Need {
+			sets = append(sets, either(set.From))
+		}
+		each = append(each, strings.Join(sets, " and "))
+	}
+	return strings.Join(each, ", then ")
 }
 
 // DescribeRun puts a run into words.

@@ -65,13 +65,13 @@ func requireDescribed[T any](t *testing.T, describe func(T) ruletext.Rule, skip 
 	for path, leaf := range leaves {
 		before := reflect.ValueOf(leaf.Interface())
 		if leaf.SetZero(); !skip(path) {
-			require.NotEqual(t, whole, describe(rule), "the Policies page does not show %T%s: add it to rule.go", rule, path)
+			require.NotEqual(t, whole, describe(rule), "the Rules page does not show %T%s: add it to rule.go", rule, path)
 		}
 		leaf.Set(before)
 	}
 }
 
-// The Policies page prints all that Describe and DescribeRun return.
+// The Rules page prints all that Describe and DescribeRun return.
 func TestEveryFieldIsDescribed(t *testing.T) {
 	t.Parallel()
 	requireDescribed(t, ruletext.Describe, func(path string) bool { // only a ticket's plan sets these
