@@ -9,8 +9,8 @@ info:
     also poll the ticket. The ticket is authoritative: a lost callback never changes an outcome.
 
     ### Reading a ticket
-    * The simplest client reads only `done`. The six final states are `succeeded`, `failed`, `outcome_unknown`, `denied`,
-      `expired` and `cancelled`. Tolerate states, events and fields that you do not know.
+    * The simplest client reads only `took_effect`. It is null until the ticket has ended, and then `yes`, `no` or `unknown`.
+      Never submit a call again while it is `unknown`. Tolerate states, events and fields that you do not know.
     * A failed *execution* is reported in the ticket's `error`. Reading such a ticket still returns 200.
     * `outcome_unknown` means that the call may have been sent and no response arrived. It is never resent automatically,
       unless the upstream is declared idempotent.
@@ -256,6 +256,14 @@ paths:
           application/json:
             schema: {$ref: "#/components/schemas/SubmitRequest"}
             examples:
+              refund:
+                summary: A call with a JSON body
+                value:
+                  upstream: billing
+                  method: POST
+                  path: /customers/42/refunds
+                  body: {amount: 1200, currency: EUR}
+                  justification: double charge, case 992
               delete:
                 summary: A call without a body
                 value:
@@ -267,14 +275,6 @@ paths:
                   justification: customer asked for erasure, case 991
                   callback: {url: "https://hooks.example.com/countersign", events: [ticket.approved]}
                   metadata: {case: "991"}
-              refund:
-                summary: A call with a JSON body
-                value:
-                  upstream: billing
-                  method: POST
-                  path: /customers/42/refunds
-                  body: {amount: 1200, currency: EUR}
-                  justification: double charge, case 992
       responses:
         "202":
           description: |
@@ -504,6 +504,7 @@ paths:
       - {$ref: "#/components/parameters/TicketID"}
     get:
       operationId: getTicket
+      x-example-query: wait=60s&fields=id,state,took_effect,result
       x-access: {callers: read, people: [requester, approver, auditor, operator]}
       tags: [tickets]
       summary: Read a ticket, or wait for it
@@ -3835,6 +3836,20 @@ components:
                 Comes with `result`, and says why that is null although the upstream responded. `too_large`: it has over
                 256 KiB, so read it at `links.result`. `erased`: it was shredded, or is past its retention. `forbidden`: you
                 may not read it. `unavailable`: a submit could not read it, so poll the ticket.
+            your_vote:
+              type: object
+              description: |
+                How each verdict of yours would fare now, by verdict. Only a person gets it, and only if `fields` names it.
+                Nothing is recorded.
+              additionalProperties:
+                type: object
+                required: [needs_comment]
+                properties:
+                  needs_comment: {type: boolean, description: Whether the verdict needs a comment.}
+                  consequence: {type: string, description: What an approval leads to.}
+                  status: {type: integer, description: "The status of the refusal, if the verdict would not count."}
+                  code: {type: string, description: The code of that refusal.}
+                  detail: {type: string, description: The reason for that refusal.}
             on_hold:
               type: string
               enum: ["", halted, log_held, log_unseen]

@@ -144,7 +144,7 @@ func renderAuditEvent(e db.AuditEvent, dir approvals.Directory) (AuditEvent, err
 	err := json.Unmarshal(e.Data, &data)
 	out.Names = namesIn(e, data, dir)
 	if err == nil {
-		out.Data, err = json.Marshal(renderData(data))
+		out.Data, err = json.Marshal(renderData(data, e.State))
 	}
 	if err != nil {
 		return out, fmt.Errorf("read the data of event %s/%d: %w", e.Stream, e.Seq, err)

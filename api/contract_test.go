@@ -319,6 +319,7 @@ func TestTicketHasExactlyTheDocumentedFields(t *testing.T) {
 	delete(want, "duplicate")
 	delete(want, "result") // only with fields
 	delete(want, "result_omitted")
+	delete(want, "your_vote")
 	id := b.submit(t, deletion).id(t)
 	fields := func(r reply) map[string]bool {
 		got := make(map[string]bool)

@@ -53,7 +53,7 @@ func (o operations) ListTicketEvents(ctx context.Context, r ListTicketEventsRequ
 func renderEvent(e approvals.Event) Event {
 	out := Event{
 		TicketID: e.TicketID, Sequence: e.Seq, Type: stream.EventName(e.Type), At: Timestamp{e.At}, State: e.State, Done: e.State.Final(),
-		Actor: actorOf(e.Actor), Data: renderData(e.Data),
+		Actor: actorOf(e.Actor), Data: renderData(e.Data, e.State),
 	}
 	if out.Type != e.Type {
 		out.Subtype = string(e.Type)
@@ -70,10 +70,10 @@ func actorOf(a approvals.Actor) Actor {
 	return out
 }
 
-func renderData(d approvals.Data) EventData {
+func renderData(d approvals.Data, state approvals.State) EventData {
 	out := EventData{
 		Question: question(d.Question, 0), Number: d.Number, ExecuteBy: optionalTimestamp(d.ExecuteBy), Digest: d.Digest,
-		Result: summaryOf(d.Result), Error: ticketError(d.Problem), Delivery: deliveryOf(d.Delivery), Reason: d.Reason,
+		Result: summaryOf(d.Result), Error: ticketError(d.Problem, state), Delivery: deliveryOf(d.Delivery), Reason: d.Reason,
 		Asked: d.Asked, SupersededBy: d.SupersededBy, Outcome: string(d.Outcome), Report: d.Report,
 	}
 	if d.Decision != nil {

@@ -22,7 +22,7 @@ const (
 
 var (
 	listedFields = jsonNames[TicketSummary]()
-	ticketFields = append(jsonNames[TicketDetails](), resultField, resultOmittedField)
+	ticketFields = append(jsonNames[TicketDetails](), resultField, resultOmittedField, voteField)
 	// bodyFields are the fields of a person's ticket that can have a part of the call's body.
 	bodyFields = []string{"call", "summary", "warnings", "minor_warnings", "remarks", "grant", "grant_offer"}
 )

@@ -23,6 +23,8 @@ const (
 type inlineResult struct {
 	Result  *Result `json:"result"`
 	Omitted *string `json:"result_omitted"`
+
+	Votes map[approvals.Verdict]triedVote `json:"your_vote,omitempty"`
 }
 
 func omittedResult(why string) inlineResult { return inlineResult{Omitted: &why} }

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"html/template"
 	"net/http"
+	"slices"
 	"strings"
 
 	"github.com/labstack/echo/v4"
@@ -106,6 +107,9 @@ var problemTexts = map[string]problemHelp{
 func problemTitle(code string) string {
 	if kind, known := problem.Kinds[code]; known {
 		return kind.Title
+	}
+	if slices.Contains(doubtCodes, code) {
+		return doubtTitle
 	}
 	return titleOf(code)
 }

@@ -97,10 +97,10 @@ func namesTheRun(t *testing.T, w *holdWorld) {
 	t.Helper()
 	var body struct{ Message, Error string }
 	require.NoError(t, json.Unmarshal(w.a.send(t, "POST", "/proxy/api/script", "a", "Prefer", "wait=0").raw, &body))
-	require.Regexp(t, `^Countersign: .* several writes needs a run, so start it as: countersign run script -- COMMAND\.`, body.Message)
+	require.Regexp(t, `^Countersign: .* For several writes, use: countersign run script -- COMMAND\.`, body.Message)
 	require.Equal(t, body.Message, body.Error)
 	other := w.a.send(t, "POST", "/proxy/api/script", "a", "Prefer", "wait=0", "Authorization", "Bearer "+w.a.other)
-	require.Contains(t, string(other.raw), "needs a run; ask an operator for one that covers the rule change")
+	require.Contains(t, string(other.raw), "an operator can configure countersign run")
 }
 
 func joinsUpload(t *testing.T, w *holdWorld) {

@@ -65,7 +65,7 @@ func joinsUntilCollected(t *testing.T, w *holdWorld) {
 	r := w.a.send(t, "POST", "/proxy/api/later", "amount=5", "Prefer", "wait=0")
 	id := requireOurs(t, r, approvals.Pending)
 	require.Equal(t, http.StatusFailedDependency, r.status)
-	for _, want := range []string{"still waiting", "will be sent if approved", "An identical request joins this ticket", publicURL + "/console/t/" + id} {
+	for _, want := range []string{"still waiting", "will be sent if approved", "Only an identical request joins this ticket", publicURL + "/console/t/" + id} {
 		require.Contains(t, string(r.raw), want)
 	}
 	require.Equal(t, id, askOnce(t, w.b, "/proxy/api/later", "X-Request-Id", "second", "Countersign-Justification", "please"))

@@ -95,7 +95,10 @@ func TestLateApprovalOnRepeat(t *testing.T) {
 			first := a.send(t, "POST", url, "amount=5", "Prefer", "wait=0")
 			id := requireOurs(t, first, approvals.Pending)
 			require.Contains(t, string(first.raw), "Run the same command again within 15 minutes after the approval")
-			require.Contains(t, string(first.raw), "also repeats any calls that it made before")
+			require.Contains(t, string(first.raw), "also repeats its earlier calls")
+			detail := first.field(t, "detail").(string)
+			require.True(t, strings.HasPrefix(detail, "still waiting for approval from bo"), detail)
+			require.LessOrEqual(t, len(strings.Fields(detail)), 50, detail)
 			require.NotContains(t, string(first.raw), "will be sent if approved")
 			approveLate(t, id, c.path)
 			requireTheirs(t, a.send(t, "GET", "/proxy/"+c.upstream+"/allowed", "")) // takes the token of a rate limit

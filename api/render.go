@@ -110,7 +110,7 @@ func (s *Server) summary(t approvals.Ticket, awaited ...string) TicketSummary {
 		Summary: callSummary(t.ShownSummary()), ResultTruncated: story.Truncated(t),
 		Rule: t.Plan.Rule, Digest: t.Digest, Fingerprint: approvals.Fingerprint(s.fingerprint, t.Digest),
 		Run: renderRun(t, s.now()), InRun: renderInRun(t),
-		Error:     ticketError(t.ShownProblem().Named(dir)),
+		Error:     shownError(t, dir),
 		CreatedAt: Timestamp{t.CreatedAt}, UpdatedAt: Timestamp{t.UpdatedAt}, ExpiresAt: Timestamp{t.ExpiresAt},
 		ApprovedAt: Timestamp{t.ApprovedAt}, ExecuteBy: Timestamp{t.ExecuteBy},
 		ExecutionStartedAt: Timestamp{t.ExecutionStartedAt}, FinishedAt: Timestamp{t.FinishedAt},
@@ -210,14 +210,45 @@ var errorTitles = map[string]string{
 	outcome.RunIncomplete:     "Calls of the run did not finish",
 	outcome.RunEnded:          "The run ended before its command",
 	outcome.RunLost:           "The command's outcome was not reported",
-	outcome.ResolvedAsFailed:  "An operator found that the call failed",
+	outcome.ResolvedAsFailed:  "An operator found that the call had no effect",
 }
 
-func ticketError(p *approvals.Problem) *TicketError {
+// doubtTitle is the title of every error after which the call must not be repeated. Applications show it to their users.
+const doubtTitle = "The call may have taken effect"
+
+// doubtCodes are the codes with which an outcome becomes unknown.
+var doubtCodes = []string{outcome.NoResponse, outcome.WorkerLost, outcome.TraceLost}
+
+// ticketError renders the problem of an event, which led to a state.
+func ticketError(p *approvals.Problem, state approvals.State) *TicketError {
 	if p == nil {
 		return nil
 	}
-	return &TicketError{Type: problem.TypeURI(p.Code), Title: titleOf(p.Code), Code: p.Code, Detail: p.Detail}
+	out := &TicketError{Type: problem.TypeURI(p.Code), Title: titleOf(p.Code), Code: p.Code, Detail: p.Detail}
+	facts := outcome.Read(p.Detail)
+	unknown := state == approvals.OutcomeUnknown && p.Code != outcome.RunLost
+	if unknown || facts.MayHaveActed || facts.Restored {
+		out.Title = doubtTitle
+	}
+	return out
+}
+
+// shownError renders the problem of a ticket. Its title agrees with took_effect.
+func shownError(t approvals.Ticket, dir approvals.Directory) *TicketError {
+	out := ticketError(t.ShownProblem().Named(dir), t.State)
+	switch effect := story.FinalEffect(t); {
+	case out == nil, t.Plan.Run != nil && t.Finding == nil:
+	case effect == story.EffectUnknown:
+		out.Title = doubtTitle
+	case effect == story.TookEffect:
+		out.Title = "The call took effect"
+	case t.Finding != nil:
+		out.Title = "The call had no effect"
+	}
+	if out != nil && t.Finding != nil { // the finding replaces the advice to check the upstream
+		out.Detail = outcome.Read(out.Detail).WithoutDoubt()
+	}
+	return out
 }
 
 func titleOf(code string) string {

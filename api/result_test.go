@@ -74,7 +74,7 @@ func TestTicketWithoutAResponseHasNoResult(t *testing.T) {
 		require.Equal(t, state, r.field(t, "state"), "state")
 	}
 	require.Equal(t, map[string]any{
-		"type": "/problems/no-answer", "title": "The call did not succeed", "code": "no_answer", "detail": "the connection broke",
+		"type": "/problems/no-answer", "title": "The call may have taken effect", "code": "no_answer", "detail": "the connection broke",
 	}, b.get(t, "/v1/tickets/"+unknown).field(t, "error"), "error")
 }
 

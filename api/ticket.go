@@ -55,6 +55,9 @@ func (o operations) GetTicket(ctx context.Context, r GetTicketRequestObject) (Ge
 	if err != nil {
 		return nil, err
 	}
+	if result.Votes, err = o.tryVotes(ctx, x, wanted, t); err != nil {
+		return nil, err
+	}
 	a.setWaitApplied(wait)
 	err = a.limitTo(wanted, t, result)
 	return a, err

@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"net/http"
 	"net/url"
@@ -16,6 +17,20 @@ func (c *Client) Ticket(ctx context.Context, id string) (Ticket, error) {
 		return Ticket{}, err
 	}
 	return readTicket(res)
+}
+
+// TicketField decodes one field of a ticket into a value. It also reads the fields that a ticket has only on request, such
+// as "your_vote". The value stays unchanged if the ticket lacks the field.
+func (c *Client) TicketField(ctx context.Context, id, name string, into any) error {
+	res, err := c.do(ctx, request{method: http.MethodGet, path: ticketPath(id) + "?fields=" + url.QueryEscape(name), safe: true})
+	if err != nil {
+		return err
+	}
+	var fields map[string]json.RawMessage
+	if err := json.Unmarshal(res.body, &fields); err != nil || fields[name] == nil {
+		return err
+	}
+	return json.Unmarshal(fields[name], into)
 }
 
 func ticketPath(id string) string { return "/v1/tickets/" + url.PathEscape(id) }

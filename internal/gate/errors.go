@@ -12,6 +12,7 @@ import (
 	"countersign/internal/call/repeat"
 	"countersign/internal/outcome"
 	"countersign/internal/story"
+	"countersign/internal/text/plural"
 	"countersign/internal/web/problem"
 	"countersign/policy"
 )
@@ -23,13 +24,13 @@ func (r *Request) StillWaiting(ctx context.Context) error {
 	var status string
 	switch {
 	case t.AwaitsRetry() && t.AwaitsRequest():
-		status = "the call is approved, and needs another attempt. Run the same command again; that also repeats any calls that it made before this one"
+		status = "the call is approved, and needs another attempt. Run the same command again; that also repeats its earlier calls"
 	case t.AwaitsRetry():
 		status = "the call is approved, and waits for another attempt"
 	case t.SentOnRepeat() && t.State != approvals.Executing:
-		status = onRepeatStatus(t, restored)
+		status = r.onRepeatStatus(restored)
 	case t.State.Open():
-		status = "the call is still waiting for approval" + notSent("and", restored) + "; it will be sent if approved" + openQuestion(t)
+		status = r.awaited(restored) + ". It will be sent if approved" + openQuestion(t)
 	case t.State == approvals.Approved:
 		status = "the call is approved but still waiting to be sent; it will be sent as soon as possible"
 	default:
@@ -43,12 +44,37 @@ func (r *Request) StillWaiting(ctx context.Context) error {
 	} else if w := r.gate.WaitOf(ctx, t); w != nil && w.Unusual {
 		status += ". " + strings.TrimSuffix(w.Text(UTC), ".")
 	}
-	advice := r.runAdvice() + r.repeatAdvice(ctx)
+	advice := strings.TrimSpace(r.repeatAdvice(ctx) + " " + r.runAdvice())
 	if past, found := r.Uncollected(ctx); found {
 		advice = fmt.Sprintf("An identical call was already sent at %s, and this ticket is a second call; read the result of the first at %s/result. %s",
 			past.At.UTC().Format(time.RFC3339), TicketPath(past.ID), advice)
 	}
 	return AboutTicket(problem.New(problem.NoResult, "%s.%s %s Ticket: %s", status, r.waitLimit(), advice, r.gate.TicketLink(t.ID)), t)
+}
+
+// maxAwaited is how many approvers an error names.
+const maxAwaited = 3
+
+// awaited says whom an open ticket waits for.
+func (r *Request) awaited(restored bool) string {
+	dir := r.Directory().At(r.gate.Now())
+	var names []string
+	for _, name := range r.Ticket.WaitingFor(dir) {
+		names = append(names, dir.DisplayName(name))
+	}
+	status := "still waiting for approval"
+	switch {
+	case r.Ticket.State == approvals.NeedsInfo:
+		status += ", and first for your answer"
+	case len(names) > maxAwaited:
+		status += " from " + plural.People(names[:maxAwaited-1]) + " and others"
+	case len(names) > 0:
+		status += " from " + plural.People(names)
+	}
+	if restored {
+		return status
+	}
+	return status + "; the call has not been sent"
 }
 
 // runAdvice says how a command with several calls gets past a slow approver. Running it again would repeat its earlier
@@ -58,15 +84,14 @@ func (r *Request) runAdvice() string {
 	if t.Plan.Action != approvals.ActionApprove || !t.State.Open() && !t.AwaitsRequest() {
 		return ""
 	}
-	const needsRun = "A command with several writes needs a run"
 	runs := c.Config.RunsCovering(c.Caller.Name, t.Plan)
 	switch {
 	case c.Run != nil && len(runs) == 0:
 		return fmt.Sprintf("This run does not cover the rule %s; ask an operator to add it. ", t.Plan.Rule)
 	case len(runs) == 0:
-		return fmt.Sprintf("%s; ask an operator for one that covers the rule %s. ", needsRun, t.Plan.Rule)
+		return "For several writes, an operator can configure countersign run. "
 	}
-	return fmt.Sprintf("%s, so start it as: countersign run %s -- COMMAND. ", needsRun, runs[0])
+	return fmt.Sprintf("For several writes, use: countersign run %s -- COMMAND. ", runs[0])
 }
 
 // UTC writes a time for a client.
@@ -85,12 +110,17 @@ func (r *Request) repeatAdvice(ctx context.Context) string {
 	case !r.client.APIKey.May(policy.ScopeRead) && (!t.SentOnRepeat() || t.State == approvals.Executing):
 		return fmt.Sprintf("This key lacks the scope %q, so a repeat gets the result only with the same Idempotency-Key.", policy.ScopeRead)
 	}
-	advice := "An identical request joins this ticket " + r.JoinTerms() + ". One that differs, even by a timestamp, is a new call."
+	if r.JoinTerms() == untilSent {
+		return "Only an identical request sends the call."
+	}
+	advice := "Only an identical request joins this ticket, " + r.JoinTerms() + "."
 	if r.effect() == repeat.Reads && t.State.Open() && !t.SentOnRepeat() {
 		advice += fmt.Sprintf(" A response over %d bytes (max_response) arrives only if a request is waiting when the call is approved.", r.Upstream.MaxResponseBytes)
 	}
 	return advice
 }
+
+const untilSent = "until the call is sent"
 
 // JoinTerms says for how long an identical request joins the unfinished ticket. It completes "joins this ticket". It
 // returns "" for a client that named the ticket, because the request that opened it is not known.
@@ -101,7 +131,7 @@ func (r *Request) JoinTerms() string {
 	case join.Mode == db.JoinByKey:
 		return "if it has the same idempotency key"
 	case t.SentOnRepeat() && t.State != approvals.Executing, t.AwaitsRequest():
-		return "until the call is sent"
+		return untilSent
 	case join.Waiting.OnRepeat:
 		return "only while a write is still running"
 	case t.Callback != nil && !t.Callback.Default:
@@ -154,14 +184,6 @@ func (r *Request) Incomplete(result *approvals.Result) error {
 		detail += fmt.Sprintf(". Only %d bytes (max_response) are stored; an operator can raise that", r.Upstream.MaxResponseBytes)
 	}
 	return r.endedError(problem.AnswerTruncated, detail)
-}
-
-// notSent returns the clause that a call has not been sent. It returns "" if a restore has made that uncertain.
-func notSent(conjunction string, restored bool) string {
-	if restored {
-		return ""
-	}
-	return " " + conjunction + " has not been sent"
 }
 
 func openQuestion(t approvals.Ticket) string {

@@ -37,11 +37,8 @@ func withSetting(p approvals.Problem) string {
 
 // waitLimit returns a sentence about the setting that ended a request's wait for approval, after a space, or "".
 func (r *Request) waitLimit() string {
-	switch {
-	case r.waitErr != nil && problem.Of(r.waitErr).Code == problem.QuotaExceeded:
+	if r.waitErr != nil && problem.Of(r.waitErr).Code == problem.QuotaExceeded {
 		return " This request was not held, because too many others are waiting (the caller's limits.waiting)."
-	case r.waitErr == nil && r.Ticket.State.Open():
-		return " The upstream's hold limits the wait."
 	}
 	return ""
 }

@@ -153,16 +153,17 @@ func (r *Request) RequestSend(ctx context.Context) {
 }
 
 // onRepeatStatus describes an unsent call that is sent only while a request waits.
-func onRepeatStatus(t approvals.Ticket, restored bool) string {
-	status := "the call is still waiting for approval" + notSent("and", restored)
-	when := "within " + duration.InWords(t.Plan.ExecuteWithin) + " after the approval"
+func (r *Request) onRepeatStatus(restored bool) string {
+	t := r.Ticket
+	status, when := r.awaited(restored), "within "+duration.InWords(t.Plan.ExecuteWithin)+" after the approval"
 	if t.AwaitsRequest() {
-		status = "the call is approved" + notSent("but", restored)
-		when = "before " + t.ExecuteBy.UTC().Format(time.RFC3339)
+		status, when = "the call is approved", "before "+UTC(t.ExecuteBy)
+		if !restored {
+			status += " but has not been sent"
+		}
 	}
-	status += "; it is sent only while an identical request waits for it"
 	if repeat.Unrepeatable(t.Call) == "" {
-		status += ". Run the same command again " + when + "; that also repeats any calls that it made before this one"
+		status += ". Run the same command again " + when + "; that also repeats its earlier calls"
 	}
 	return status + openQuestion(t)
 }

@@ -223,7 +223,7 @@ func noResponseText(t approvals.Ticket, dir approvals.Directory) string {
 	case a.Restored:
 		what, advice = "The call MAY have been made, although its ticket is "+string(t.State)+".", "Do not retry it. Check the upstream, and tell the user."
 	case a.Send == approvals.SendStateUnknown:
-		what = "The call FAILED. It may have been sent, and an operator found that it did not succeed."
+		what = "The call FAILED. It may have been sent, and an operator found that it had no effect."
 	case t.SupersededBy != "":
 		what = "The call was NOT made. Another call replaces it."
 		advice = fmt.Sprintf(`Do not retry it. To get the outcome of the new call, call wait_for_ticket with {"ticket": %q}.`, t.SupersededBy)

@@ -8,8 +8,8 @@ import (
 
 var (
 	heading = regexp.MustCompile(`(?m)^### (.+)$`)
-	// block matches a heading, a table, a list or a paragraph.
-	block = regexp.MustCompile(`(?m)^### .+|(^\|.*\n?)+|(^\* .*\n?(^  .*\n?)*)+|(^([^*|\n]|\*\S).*\n?)+`)
+	// block matches a table, a list or a paragraph.
+	block = regexp.MustCompile(`(?m)(^\|.*\n?)+|(^\* .*\n?(^  .*\n?)*)+|(^([^*|\n]|\*\S).*\n?)+`)
 	span  = regexp.MustCompile("`([^`]+)`" + `|\*\*([^*]+)\*\*|\*(\w+)\*|\[([^\]]+)\]\(([^) ]+)\)`)
 	// spanTags has the HTML for each group of span.
 	spanTags = []string{1: "<code>$1</code>", 2: "<strong>$2</strong>", 3: "<em>$3</em>", 4: `<a href="$5">$4</a>`}
@@ -20,8 +20,6 @@ func markdown(text string) template.HTML {
 	var b strings.Builder
 	for _, part := range block.FindAllString(template.HTMLEscapeString(text), -1) {
 		switch part = strings.TrimSpace(spans(part)); {
-		case strings.HasPrefix(part, "### "):
-			b.WriteString(`<h2 id="` + anchor(part[4:]) + `">` + part[4:] + "</h2>")
 		case strings.HasPrefix(part, "* "):
 			b.WriteString("<ul><li>" + strings.ReplaceAll(part[2:], "\n* ", "<li>") + "</ul>")
 		case strings.HasPrefix(part, "|"):

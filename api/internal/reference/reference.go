@@ -131,8 +131,28 @@ func (n node) Fields() (fields []node) {
 // Has reports whether a sequence contains a text.
 func (n node) Has(text string) bool { return slices.ContainsFunc(n.Items(), named(text)) }
 
-// Operations returns the operations with a tag. The tag callbacks also has the requests that Countersign sends.
-func (n node) Operations(tag string) (all []node) {
+// startIDs are the operations with which the page starts: submit, poll and webhook.
+var startIDs = []string{"submitTicket", "getTicket", "ticketEventWebhook"}
+
+func startsPage(op node) bool { return slices.Contains(startIDs, op.Text("operationId")) }
+
+// Start returns the operations of startIDs.
+func (n node) Start() []node {
+	all := slices.Concat(n.operations("tickets"), n.operations("callbacks"))
+	return slices.DeleteFunc(all, func(op node) bool { return !startsPage(op) })
+}
+
+// Others returns the remaining operations with a tag.
+func (n node) Others(tag string) []node { return slices.DeleteFunc(n.operations(tag), startsPage) }
+
+// example is the example of a request.
+type example struct{ Operation, Body node }
+
+// Of pairs the example of a body with its operation.
+func (n node) Of(operation node) example { return example{operation, n} }
+
+// operations returns the operations with a tag. The tag callbacks also has the requests that Countersign sends.
+func (n node) operations(tag string) (all []node) {
 	for _, item := range slices.Concat(n.Get("paths").Items(), n.Get("webhooks").Items()) {
 		for _, op := range item.Items() {
 			if strings.HasPrefix(item.Name, "/") {

@@ -21,6 +21,11 @@ import (
 // maxNamed bounds the operators and the groups that one explanation names.
 const maxNamed = 3
 
+const (
+	joinedLate  = "You became an approver after this request was submitted. "
+	submitAgain = "The requester can submit it again."
+)
+
 // OnCallCheck refreshes the PagerDuty schedules that a person's decision on a ticket depends on, and returns the
 // configuration with the result. After an error, the decision must not be counted.
 type OnCallCheck = func(ctx context.Context, t approvals.Ticket, person string) (*policy.Config, error)
@@ -67,6 +72,9 @@ func Explain(err error, c *policy.Config, t approvals.Ticket, d approvals.Decisi
 	if advice == "" {
 		return err
 	}
+	if advice == joinedLate+submitAgain { // the refusal has the first sentence
+		advice = submitAgain
+	}
 	return &approvals.Error{Code: refused.Code, Message: refused.Message + ". " + strings.TrimSuffix(advice, ".")}
 }
 
@@ -81,9 +89,9 @@ func Advice(c *policy.Config, t approvals.Ticket, person string, breakGlass bool
 	case t.Directory(dir).Members(asked)[person]:
 		return ""
 	case renamed != "":
-		return describe.Capital(renamed) + ". The requester can submit it again."
+		return describe.Capital(renamed) + ". " + submitAgain
 	case dir.For(t.OnBehalfOf).Members(asked)[person]:
-		return "You became an approver after this request was submitted. The requester can submit it again."
+		return joinedLate + submitAgain
 	}
 	var asDelegate string
 	for _, member := range approvals.Names(t.Directory(dir).Members(asked)) {

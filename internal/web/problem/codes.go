@@ -142,7 +142,7 @@ var Kinds = map[string]Kind{
 	CallFailed:           {http.StatusBadGateway, "The call could not be sent", ""},
 	UpstreamUnreachable:  {http.StatusBadGateway, "The upstream could not be reached", ""},
 	AnswerTruncated:      {http.StatusBadGateway, "The upstream's response is incomplete", ""},
-	OutcomeUnknown:       {http.StatusGatewayTimeout, "The outcome of the call is unknown", ""},
+	OutcomeUnknown:       {http.StatusGatewayTimeout, "The call may have taken effect", ""},
 	Overloaded:           {http.StatusServiceUnavailable, "The service is overloaded", typeReduced},
 	Unavailable:          {http.StatusServiceUnavailable, "Temporarily unavailable", typeReduced},
 	NotReady:             {http.StatusServiceUnavailable, "Not ready", typeReduced},
