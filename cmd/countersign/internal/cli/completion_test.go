@@ -28,7 +28,7 @@ func TestBashReadsItsScriptAndCompletes(t *testing.T) {
 		"countersign submit --on":                  "--on-behalf-of",
 		"countersign --server x tickets --mi":      "--mine",
 		"countersign completion f":                 "fish",
-		"countersign resolve tkt_1 --reason x suc": "succeeded",
+		"countersign resolve tkt_1 --reason x too": "took-effect",
 		"countersign callbacks ver":                "verify",
 		"countersign nonsense":                     "",
 	} {
@@ -51,7 +51,7 @@ func TestTheOtherShellsHaveEveryCommandAndFlag(t *testing.T) {
 		"fish": {
 			"complete -c countersign -n '[ (__countersign_place) = \"countersign\" ]' -f -a submit -d 'Submit a call for approval'\n",
 			"complete -c countersign -n '[ (__countersign_place) = \"countersign submit\" ]' -l idempotency-key -d ",
-			"complete -c countersign -n '[ (__countersign_place) = \"countersign resolve\" ]' -f -a succeeded",
+			"complete -c countersign -n '[ (__countersign_place) = \"countersign resolve\" ]' -f -a took-effect",
 		},
 	} {
 		script := completionScript(t, shell)

@@ -32,8 +32,9 @@ type approveCmd struct {
 
 type denyCmd struct{ decideFlags }
 
-const decideHelp = `Shows the call as it will be sent, and asks for confirmation. It needs a person's key. In scripts,
-give --yes and the digest from "countersign tickets ID --json". The decision counts only for that digest.
+const decideHelp = `Shows the call as it will be sent, and asks for confirmation. It needs a person's key. The ID
+may be the short one on a card. In scripts, give --yes, the whole ID and the digest from
+"countersign tickets ID --json". The decision counts only for that digest.
 
 `
 
@@ -49,9 +50,9 @@ func (c approveCmd) Run(env environment) error {
 		return usageError{err}
 	}
 	if !c.BreakGlass {
-		return c.decide(env, client.Approve, "Approve this call?", c.similarFlags)
+		return c.decide(env, client.Approve, "", c.similarFlags)
 	}
-	if c.Comment == "" {
+	if c.Comment == "" && (c.Yes || !interactive(env)) {
 		return usageError{errors.New("--break-glass needs --comment: say why it cannot wait")}
 	}
 	return c.decide(env, client.BreakGlass, "Break the glass: approve alone and skip all stages? This is recorded and announced.", similarFlags{})
@@ -71,8 +72,8 @@ func (f decideFlags) decide(env environment, verdict client.Verdict, question st
 	if err != nil {
 		return err
 	}
-	if _, short := approvals.ParseShortID(f.ID); short {
-		return usageError{fmt.Errorf("a decision needs the ticket's whole ID; countersign tickets %s shows it", f.ID)}
+	if _, short := approvals.ParseShortID(f.ID); short && f.Yes {
+		return usageError{fmt.Errorf("a decision with --yes needs the ticket's whole ID; countersign tickets %s shows it", f.ID)}
 	}
 	t, err := remote.Ticket(env.ctx, f.ID)
 	if err != nil {
@@ -92,18 +93,13 @@ func (f decideFlags) decide(env environment, verdict client.Verdict, question st
 		}
 		question = "Approve this call, and " + scope + "?"
 	}
-	style := styleFor(env, env.stderr)
-	shown := formatBriefing(style, t)
-	if !f.Yes {
-		shown = formatCall(style, t) + shown // a long body must not push the warnings off the screen
+	if f.Yes {
+		_, err = io.WriteString(env.stderr, formatBriefing(styleFor(env, env.stderr), t))
+	} else {
+		f.Comment, err = prompt{env: env, remote: remote, verdict: verdict, question: question}.ask(t, f.Comment)
 	}
-	if _, err := io.WriteString(env.stderr, shown); err != nil {
+	if err != nil {
 		return err
-	}
-	if !f.Yes {
-		if err := confirmDecision(env, remote, t, verdict, question); err != nil {
-			return err
-		}
 	}
 	stage := f.Stage
 	if stage == 0 && t.Stage != nil {
@@ -119,33 +115,6 @@ func (f decideFlags) decide(env environment, verdict client.Verdict, question st
 		return withExitCode(err)
 	}
 	return f.printState(env, after)
-}
-
-// confirmDecision asks for confirmation. For an approval, it asks again if the ticket's warnings changed during the prompt.
-func confirmDecision(env environment, remote *client.Client, shown client.Ticket, verdict client.Verdict, question string) error {
-	for {
-		switch yes, err := confirm(env, question); {
-		case err != nil:
-			return withExitCode(err)
-		case !yes:
-			return errors.New("nothing was decided")
-		case verdict == client.Deny:
-			return nil
-		}
-		current, err := remote.Ticket(env.ctx, shown.ID)
-		if err != nil {
-			return withExitCode(err)
-		}
-		closed := !approvals.State(current.State).Open() // the decision gets the reason
-		if closed || slices.Equal(current.Warnings, shown.Warnings) {
-			return nil
-		}
-		shown = current
-		text := "\nThe warnings have changed, so nothing was decided yet.\n" + cmp.Or(formatBriefing(styleFor(env, env.stderr), shown), "There are none now.\n")
-		if _, err := io.WriteString(env.stderr, text); err != nil {
-			return err
-		}
-	}
 }
 
 func (f decideFlags) check(env environment) error {
@@ -167,7 +136,7 @@ func (f remoteFlags) printState(env environment, t client.Ticket) error {
 		return printJSON(env, t.Raw)
 	}
 	p := stdoutStyle(env)
-	line := p.Bold(term.Line(t.ID)) + "  " + styledState(p, t.State) + stateRemark(t)
+	line := p.Bold(term.Line(t.ID)) + "  " + stateText(p, t)
 	if s := t.Stage; s != nil && !t.Done && t.ApprovedAt == nil {
 		line += fmt.Sprintf(", stage %d of %d: %d of %d approvals", s.Index, s.Of, s.Have, s.Needed)
 	}
@@ -204,36 +173,4 @@ func formatWarnings(p term.Style, t client.Ticket) (text string) {
 		text += label + " " + term.Line(warning) + "\n"
 	}
 	return text
-}
-
-// formatCall formats the ticket and the call exactly as it will be sent.
-func formatCall(p term.Style, t client.Ticket) string {
-	if len(t.Remarks) > 0 { // they follow the call, and have these
-		t.Decisions, t.Question = nil, nil
-	}
-	var b strings.Builder
-	b.WriteString(formatTicket(p, t))
-	if c := t.Call; c != nil {
-		if c.Query != "" {
-			b.WriteString(p.Dim("Query") + "\n  " + term.Line(c.Query) + "\n")
-		}
-		if len(c.Headers) > 0 {
-			b.WriteString(p.Dim("Headers") + "\n")
-		}
-		for _, h := range c.Headers {
-			b.WriteString("  " + term.Line(h.Name) + ": " + term.Line(h.Value) + "\n")
-		}
-		switch run := runStatement(t); {
-		case run.Command != "":
-			b.WriteString(formatStatement(p, run))
-		case c.BodyBase64 != "":
-			fmt.Fprintf(&b, "%s\n  %d bytes of binary data, in base64:\n%s", p.Dim("Body"), c.BodyBytes, term.Lines("  ", c.BodyBase64))
-		case c.Body != "":
-			fmt.Fprintf(&b, "%s\n%s", p.Dim(fmt.Sprintf("Body, %d bytes", c.BodyBytes)), term.Lines("  ", c.Body))
-		}
-		if !c.Complete {
-			b.WriteString(p.Bad("The call cannot be shown in full here.") + " Do not approve it based on this output.\n")
-		}
-	}
-	return b.String() + "\n"
 }

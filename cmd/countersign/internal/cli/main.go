@@ -176,7 +176,7 @@ func exitCode(err error, stderr io.Writer) int {
 	}
 	var reported reportedError
 	if !errors.As(err, &reported) {
-		_, _ = fmt.Fprintln(stderr, "countersign:", termtext.Escape(text))
+		_, _ = fmt.Fprintln(stderr, "countersign:", termtext.Escape(forReader(stderr, err, text)))
 	}
 	var problems policy.Problems
 	var usage usageError

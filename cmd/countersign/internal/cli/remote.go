@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"bufio"
 	"cmp"
 	"context"
 	"crypto/x509"
@@ -201,25 +200,6 @@ func interactive(env environment) bool {
 		return in.Terminal()
 	}
 	return false
-}
-
-// confirm asks a question and accepts only the whole word "yes".
-func confirm(env environment, question string) (bool, error) {
-	if _, err := fmt.Fprintf(env.stderr, "%s Type yes: ", question); err != nil {
-		return false, err
-	}
-	lines := bufio.NewScanner(env.stdin)
-	got := make(chan string, 1)
-	go func() { // a terminal read cannot be cancelled
-		lines.Scan()
-		got <- lines.Text()
-	}()
-	select {
-	case text := <-got:
-		return strings.EqualFold(strings.TrimSpace(text), "yes"), nil
-	case <-env.ctx.Done():
-		return false, env.ctx.Err()
-	}
 }
 
 // printJSON prints a JSON document on one line, escaped for a terminal.

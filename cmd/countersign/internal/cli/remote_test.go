@@ -402,7 +402,7 @@ func TestE2ETerminalShowsTheCallAndAsksForConfirmation(t *testing.T) {
 	yes := launchWith(t, o.as("bo"), typed{strings.NewReader("yes\n")}, "approve", id, "--comment", "checked")
 	require.Equal(t, 0, yes.end(t, commandLimit), yes.stderr)
 	shown := yes.stderr.String()
-	for _, words := range []string{"POST billing /refunds", `{"note":"a\u202eb\u001b[31m"}`, "Accept: text/plain", "Fingerprint", "Approve this call?", `say \u202eyes\u001b[2J`} {
+	for _, words := range []string{"POST billing /refunds", `{"note":"a\u202eb\u001b[31m"}`, "Accept: text/plain", "The call is sent as soon as you approve. Type yes:", `say \u202eyes\u001b[2J`} {
 		require.Contains(t, shown, words)
 	}
 	require.NotContains(t, shown, "\x1b", "nothing for the terminal to obey")

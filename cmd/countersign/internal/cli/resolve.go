@@ -8,11 +8,17 @@ import (
 	"slices"
 	"strings"
 
+	"countersign/approvals"
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
 )
 
 var wholeID = regexp.MustCompile(`^tkt_[0-9a-z]{26}$`)
+
+// outcomeWords are the words for a finding.
+var outcomeWords = map[string]client.State{
+	"took-effect": client.Succeeded, "succeeded": client.Succeeded, "no-effect": client.Failed, "failed": client.Failed,
+}
 
 type resolveCmd struct {
 	remoteFlags
@@ -20,21 +26,21 @@ type resolveCmd struct {
 	Correct bool              `help:"Also record it for a call that is not in doubt, or that has a finding."`
 	Report  map[string]string `help:"A value that the rule's report reads from the response, such as the provider's ID. May be repeated." placeholder:"NAME=VALUE" mapsep:"none"`
 	// Kong allows no argument after a list.
-	Args []string `arg:"" name:"ids-and-outcome" completes:"succeeded,failed" help:"One or more tickets, and then their real outcome: succeeded or failed."`
+	Args []string `arg:"" name:"ids-and-outcome" completes:"took-effect,no-effect" help:"One or more tickets, and then what you found: took-effect or no-effect."`
 }
 
 // Help is shown below the flags.
 func (resolveCmd) Help() string {
-	return `Records the real result of calls whose outcome is unknown. It needs an operator's key.
+	return `Answers the one question about a call in doubt: did it take effect? It needs an operator's key.
 
-  countersign resolve ID... succeeded --reason "they are in the ledger"
-  countersign resolve ID... failed --reason "they are not in the ledger"
-  countersign resolve ID succeeded --reason "it is in the statement" --report id=po_93on
+  countersign resolve ID... took-effect --reason "they are in the ledger"
+  countersign resolve ID... no-effect --reason "they are not in the ledger"
+  countersign resolve ID took-effect --reason "it is in the statement" --report id=po_93on
 
-It also takes a call that failed but may have taken effect. That ticket keeps its state, and shows
-your finding. With --correct, so does any finished call that was sent. The newest finding counts.
+The words succeeded and failed mean the same. With --correct, it takes any finished call that was
+sent. The newest finding counts.
 
-  countersign resolve ID failed --correct --reason "the bank returned it"
+  countersign resolve ID no-effect --correct --reason "the bank returned it"
 
 It prints one line for each ticket, goes on after a refusal, and exits with the first error's code.
 
@@ -47,9 +53,9 @@ func (c resolveCmd) Validate() error {
 		return nil
 	}
 	words := c.words()
-	isOutcome := func(word string) bool { return word == string(client.Succeeded) || word == string(client.Failed) }
+	isOutcome := func(word string) bool { return outcomeWords[word] != "" }
 	if last := len(words) - 1; last < 1 || slices.IndexFunc(words, isOutcome) != last {
-		return errors.New("name one or more tickets, and then one outcome: succeeded or failed. Nothing was recorded")
+		return errors.New("name one or more tickets, and then one outcome: took-effect or no-effect. Nothing was recorded")
 	}
 	return nil
 }
@@ -60,8 +66,11 @@ func (c resolveCmd) words() []string { return pastedWords(strings.Join(c.Args, "
 func (c resolveCmd) Run(env environment) error {
 	words := c.words()
 	last := len(words) - 1
-	ids, outcome := words[:last], client.State(words[last])
+	ids, outcome := words[:last], outcomeWords[words[last]]
 	for _, id := range ids {
+		if _, short := approvals.ParseShortID(id); short {
+			return usageError{fmt.Errorf("a finding needs the ticket's whole ID, which countersign tickets %s shows. Nothing was recorded", id)}
+		}
 		if !wholeID.MatchString(id) {
 			return usageError{fmt.Errorf("%q is not a ticket's whole ID. Nothing was recorded", term.Truncate(id, 60))}
 		}
@@ -86,7 +95,7 @@ func (c resolveCmd) Run(env environment) error {
 		}
 		t, err := remote.ResolveWith(env.ctx, id, found)
 		if err != nil {
-			_, _ = fmt.Fprintf(env.stderr, "countersign: %s: %v\n", term.Line(id), withExitCode(err))
+			_, _ = fmt.Fprintf(env.stderr, "countersign: %s: %s\n", term.Line(id), forReader(env.stderr, err, withExitCode(err).Error()))
 			first = cmp.Or[error](first, codedError{reportedError{err}, codeOf(err)})
 			_, refused := errors.AsType[*client.ProblemError](err)
 			stopped = !refused || keyRejected(err) // every further request would fail too

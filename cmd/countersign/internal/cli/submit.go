@@ -87,6 +87,9 @@ func (c submitCmd) Run(env environment) error {
 	if c.Wait {
 		// The user needs the id to answer a question, or to resume after an interrupt.
 		_, _ = fmt.Fprintln(env.stderr, term.Line(t.ID+"  "+t.Target()))
+		if len(t.WaitingFor) > 0 {
+			_, _ = fmt.Fprintln(env.stderr, "waits for "+term.Line(listPeople(t.WaitingFor, t.Names)))
+		}
 		to.id = t.ID
 		return c.follow(env, remote, to)
 	}
@@ -138,7 +141,7 @@ func repeatable(err error, key string) error {
 // printSubmitted prints the new ticket and how to follow it.
 func printSubmitted(env environment, t client.Ticket) error {
 	p := stdoutStyle(env)
-	lines := p.Bold(t.ID) + "  " + styledState(p, t.State) + stateRemark(t) + "\n" + term.Line(t.Target()) + "\n"
+	lines := p.Bold(t.ID) + "  " + stateText(p, t) + "\n" + term.Line(t.Target()) + "\n"
 	if len(t.WaitingFor) > 0 {
 		lines += "waits for " + term.Line(listPeople(t.WaitingFor, t.Names)) + "\n"
 	}

@@ -157,11 +157,19 @@ func formatTicket(p term.Style, t client.Ticket, callback ...[]string) string {
 }
 
 func stateLine(t client.Ticket) string {
-	out := term.Line(string(t.State)) + stateRemark(t)
+	out := stateText(term.Style{}, t)
 	if t.CancelRequestedAt != nil && !t.Done {
 		out += ", cancel requested"
 	}
 	return out
+}
+
+// stateText is the state and its remark. A failure that took effect leads with that, because it must not be repeated.
+func stateText(p term.Style, t client.Ticket) string {
+	if t.State == client.Failed && t.TookEffect == client.EffectYes && t.Finding != nil {
+		return p.Good("took effect")
+	}
+	return styledState(p, t.State) + stateRemark(t)
 }
 
 // stateRemark returns what the state alone would hide: a finding that says the opposite, or a cut response. It can be "".

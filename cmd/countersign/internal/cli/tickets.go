@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"countersign/approvals"
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/internal/text/duration"
@@ -197,6 +198,7 @@ func (c ticketsCmd) list(env environment, remote *client.Client) error {
 		for _, row := range rows {
 			row[3], row[4] = row[4], row[3]
 		}
+		shortenIDs(p, rows)
 	}
 	_, err = io.WriteString(env.stdout, p.List(rows, func(row, column int, text string) string {
 		switch {
@@ -208,6 +210,17 @@ func (c ticketsCmd) list(env environment, remote *client.Client) error {
 		return text
 	}))
 	return err
+}
+
+// shortenIDs shortens the IDs of a list as a card does, if the terminal would otherwise cut the titles.
+func shortenIDs(p term.Style, rows [][]string) {
+	const throughTitle = 4
+	if p.Fits(rows, throughTitle) {
+		return
+	}
+	for _, row := range rows {
+		row[0] = approvals.ShortenID(row[0])
+	}
 }
 
 // stateMark colours the state inside a table cell.
@@ -230,7 +243,7 @@ func ticketRow(t client.Ticket, now time.Time) []string {
 		reason = t.Stalled.Reason
 	}
 	return []string{
-		term.Line(t.ID), term.Line(string(t.State)) + stateRemark(t), duration.OneUnit(now.Sub(t.CreatedAt)), term.Line(askedBy(t)), term.Line(call), term.Line(t.Justification),
+		term.Line(t.ID), stateText(term.Style{}, t), duration.OneUnit(now.Sub(t.CreatedAt)), term.Line(askedBy(t)), term.Line(call), term.Line(t.Justification),
 		sendWord(t), term.Line(listPeople(t.Requesters, t.Names)), term.Line(listPeople(t.Approvers, t.Names)), term.Line(reason),
 	}
 }

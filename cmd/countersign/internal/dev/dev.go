@@ -114,7 +114,7 @@ func Run(ctx context.Context, o Options) (err error) {
 	}
 	out := newPrinter(o.Stdout, o.JSON)
 	s, err := service.New(ctx, service.Config{
-		Policy: config, Loaded: config, Source: from, Reloaded: out.policy,
+		Policy: config, Loaded: config, Source: from, Reloaded: out.policy, Rejected: out.rejections(),
 		DatabaseURL: data.URL, DatabaseDone: data.Done, Box: box, DataDir: p.dir, AuditKeys: auditKeys,
 		Listener: p.listener, Workers: true, DemoLogin: true, ConsoleURL: p.addresses.Console,
 		Now: o.Now, Getenv: o.Getenv, Log: o.Log, Version: o.Version,

@@ -61,6 +61,19 @@ func (p *printer) policy(c history.Summary) {
 	_, _ = fmt.Fprintf(p.w, "%s  policy reloaded: %s\n", time.Now().Format(time.TimeOnly), c) //nolint:forbidigo // display only
 }
 
+// rejections returns the function that prints the problems of an edit, as check does. With JSON, they stay in the log.
+func (p *printer) rejections() func(problems error) {
+	if p.json {
+		return nil
+	}
+	return func(problems error) {
+		p.mu.Lock()
+		defer p.mu.Unlock()
+		at := time.Now().Format(time.TimeOnly) //nolint:forbidigo // display only
+		_, _ = fmt.Fprintf(p.w, "%s  policy not reloaded; the old one stays in effect:\n%s\n", at, termtext.Escape(problems.Error()))
+	}
+}
+
 // describe returns a short description of an event.
 func describe(e approvals.Event) string {
 	e = e.Shown()

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"countersign/approvals"
@@ -35,6 +36,7 @@ type Options struct {
 	Since          time.Time // with Deep: skip older tickets
 	JSON           bool
 	NotStarted     bool            // the service cannot be running yet, so it is not called
+	OnlyProblems   bool            // print no finding that is ok
 	Operator       approvals.Actor // recorded in the audit log
 	Getenv         func(string) string
 	Now            func() time.Time
@@ -106,7 +108,7 @@ type doctor struct {
 
 // newDoctor loads the configuration, and returns its warnings. If that fails, it reports why and leaves config nil.
 func newDoctor(o Options) (*doctor, policy.Problems) {
-	d := &doctor{opts: o, reporter: reporter{out: o.Stdout, json: o.JSON, style: o.Style}}
+	d := &doctor{opts: o, reporter: reporter{out: o.Stdout, json: o.JSON, onlyProblems: o.OnlyProblems, style: o.Style}}
 	from := service.ConfigSource{Path: o.ConfigPath, Getenv: o.Getenv}
 	config, err := from.Load()
 	if err != nil {
@@ -187,6 +189,8 @@ type reporter struct {
 	style  term.Style
 	area   string
 	counts map[Level]int
+	// onlyProblems is [Options.OnlyProblems].
+	onlyProblems bool
 }
 
 func (r *reporter) ok(what string)       { r.add(LevelOK, what, "") }
@@ -202,6 +206,9 @@ func (r *reporter) put(f Finding) {
 		r.counts = map[Level]int{}
 	}
 	r.counts[f.Level]++
+	if r.onlyProblems && f.Level == LevelOK {
+		return
+	}
 	f.Area = r.area
 	if r.json {
 		_ = json.NewEncoder(termtext.NewWriter(r.out)).Encode(f) // a closed pipe cannot be reported
@@ -211,14 +218,18 @@ func (r *reporter) put(f Finding) {
 	if f.Do != "" {
 		what += "; " + f.Do
 	}
+	what, excerpt := termtext.Escape(what), ""
+	if first, rest, found := strings.Cut(what, "\n"); found && r.style.Width > 0 { // a wrapped excerpt would move its caret
+		what, excerpt = first, rest+"\n"
+	}
 	mark := map[Level]func(string) string{LevelOK: r.style.Good, LevelWarn: r.style.Alert, LevelFail: r.style.Bad}[f.Level]
-	row := []string{fmt.Sprintf("%-4s", f.Level), fmt.Sprintf("%-13s", r.area), termtext.Escape(what)}
+	row := []string{fmt.Sprintf("%-4s", f.Level), fmt.Sprintf("%-13s", r.area), what}
 	_, _ = fmt.Fprint(r.out, r.style.Columns("", [][]string{row}, func(_, column int, text string) string {
 		if column == 0 {
 			return mark(text)
 		}
 		return text
-	}))
+	})+excerpt)
 }
 
 // errChecksFailed gives exit code 1. The findings have already been printed.

@@ -23,7 +23,7 @@ func (d *doctor) checkKillSwitch(ctx context.Context, pool *pgxpool.Pool) {
 		d.fail("cannot check whether calls are halted: "+err.Error(), "")
 		return
 	}
-	const resume = "an operator can resume calls with countersign resume, or in the console, under Operations"
+	const resume = "an operator can resume calls with countersign resume, or in the console, under System"
 	halted, who := found.Last.Type == db.CallsHalted, found.Last.Actor.Name+" at "+found.Last.At.Format(time.RFC3339)
 	switch {
 	case found.Flaw != "":

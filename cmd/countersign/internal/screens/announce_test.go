@@ -23,7 +23,7 @@ func TestE2ERulesAnnounceTheirCalls(t *testing.T) {
 	f := newFormWorld(t, "rules:\n", "rules:\n"+announcingRules, "app_id: A0EMULATOR,", "app_id: A0EMULATOR, fallback_channel: C0STAGE100,")
 	channel := f.team.channel(1)
 	f.call("POST", "/admin/0", "on_behalf_of", "eve")
-	require.Regexp(t, `^Denied: POST · billing /admin/0\nRequested by bot-office for @eve · rule forbidden · tkt_`, f.card(channel, "forbidden").Text)
+	require.Regexp(t, `^Denied: POST billing /admin/0\nRequested by bot-office for @eve · rule forbidden · tkt_`, f.card(channel, "forbidden").Text)
 	for i := range 24 {
 		f.call("POST", fmt.Sprint("/admin/", i+1))
 	}
@@ -66,7 +66,7 @@ func TestE2EAnnouncementListsTitlesAndCountsByEffect(t *testing.T) {
 	}
 	f.call("DELETE", "/admin/prod", "body", nil)
 	text := f.card(channel, "40 more calls").Text
-	require.Contains(t, text, "• DELETE · billing /admin/prod")
+	require.Contains(t, text, "• DELETE billing /admin/prod")
 	require.Equal(t, 5, strings.Count(text, "billing /admin/"), text)
 	require.NotContains(t, text, "Of those", "a denial is no failure")
 

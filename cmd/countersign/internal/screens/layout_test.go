@@ -9,6 +9,7 @@ import (
 	"net/http/httptest"
 	"net/url"
 	"regexp"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -120,7 +121,7 @@ func (b *busyWorld) fill() map[string]string {
 	paid := b.refund("ch_doubt")
 	b.awaitTicket(b.approve(paid), `"state":"failed"`)
 	byStatus := map[string]string{
-		"failed, but took effect":       b.on(paid, operator, "resolve", fields{"outcome": "succeeded", "reason": "the bank paid it"}),
+		"took effect":                   b.on(paid, operator, "resolve", fields{"outcome": "succeeded", "reason": "the bank paid it"}),
 		"succeeded":                     b.approve(b.withCallback()),
 		"succeeded, response truncated": b.approve(b.refund("ch_long")),
 		"failed":                        b.approve(b.refund("ch_refunded")),
@@ -194,7 +195,7 @@ func TestE2EBrowserEveryPageFitsEveryWidth(t *testing.T) {
 	}
 	for status, id := range byStatus {
 		pages[operator]["ticket-"+strings.ReplaceAll(status, " ", "-")] = "t/" + id
-		b.awaitPage(operator, "/console/t/"+id, status+" "+longCaller)
+		b.awaitPage(operator, "/console/t/"+id, "UTC "+status)
 	}
 	b.awaitPage(operator, "/console/t/"+byStatus["succeeded"], "HTTP 500")
 	for _, width := range []int{375, 768, 1280} {
@@ -233,8 +234,11 @@ func TestE2EBrowserSlackUsesTheConsolesWordsOnShortCards(t *testing.T) {
 		}
 		open := heights["approval needed"]
 		for status, height := range heights {
-			if b.ticket(byStatus[status])["done"] == true {
-				assert.LessOrEqual(t, height, open, "%s at %d pixels", status, width)
+			switch {
+			case slices.Contains([]string{"succeeded", "denied", "expired", "cancelled"}, status):
+				assert.LessOrEqual(t, height, open/2, "%s at %d pixels", status, width)
+			case b.ticket(byStatus[status])["done"] == true: // it has a next step
+				assert.LessOrEqual(t, height, open*3/4, "%s at %d pixels", status, width)
 			}
 		}
 		tab.Press(fmt.Sprintf(`//main//article[contains(., %q)]`, approvals.ShortenID(byStatus["approval needed"])), "Approve")

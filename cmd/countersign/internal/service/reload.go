@@ -40,6 +40,8 @@ type reloader struct {
 	applied func(ctx context.Context)
 	// changed is called after each change.
 	changed func(after *policy.Config, changes history.Summary)
+	// report is [Config.Rejected].
+	report func(problems error)
 	// record writes a refused reload to the audit log, and versions a successful one.
 	record   func(ctx context.Context, stream, typ string, data map[string]any)
 	versions *versionRecorder
@@ -48,7 +50,7 @@ type reloader struct {
 
 // newReloader starts with c.Policy. From here on SIGHUP no longer ends the process.
 func newReloader(c Config) *reloader {
-	r := &reloader{source: c.Source, start: c.Loaded, startEnv: c.Source.env, hangup: c.Hangup, log: c.Log, close: func() {}}
+	r := &reloader{source: c.Source, start: c.Loaded, startEnv: c.Source.env, hangup: c.Hangup, log: c.Log, report: c.Rejected, close: func() {}}
 	r.current.Store(c.Policy)
 	if r.hangup == nil {
 		r.hangup = make(chan os.Signal, 1)
@@ -125,17 +127,24 @@ func (r *reloader) reload(ctx context.Context, why string) {
 // reject logs every problem. The old configuration stays in effect.
 func (r *reloader) reject(ctx context.Context, err error, why string) {
 	r.rejected.Store(true)
-	var problems policy.Problems
-	if errors.As(err, &problems) {
-		for _, p := range problems {
-			r.log.ErrorContext(ctx, "problem in the new configuration", slog.String("problem", p.String()))
-		}
+	problems, _ := errors.AsType[policy.Problems](err)
+	if r.report != nil {
+		r.report(err)
 	} else {
+		r.logRejection(ctx, err, problems, why)
+	}
+	r.record(ctx, configStream, configRefused, map[string]any{
+		"prompted_by": why, "policy": r.snapshot().Digest, "files": configFiles(r.source.Path), "problems": max(len(problems), 1),
+	})
+}
+
+func (r *reloader) logRejection(ctx context.Context, err error, problems policy.Problems, why string) {
+	for _, p := range problems {
+		r.log.ErrorContext(ctx, "problem in the new configuration", slog.String("problem", p.String()))
+	}
+	if len(problems) == 0 {
 		r.log.ErrorContext(ctx, "problem in the new configuration", slog.Any("problem", err))
 	}
 	r.log.ErrorContext(ctx, "new configuration rejected; the old one stays in effect",
 		slog.String("prompted_by", why), slog.String("policy", r.snapshot().Digest), slog.Int("problems", max(len(problems), 1)))
-	r.record(ctx, configStream, configRefused, map[string]any{
-		"prompted_by": why, "policy": r.snapshot().Digest, "files": configFiles(r.source.Path), "problems": max(len(problems), 1),
-	})
 }

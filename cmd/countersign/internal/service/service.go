@@ -44,7 +44,9 @@ type Config struct {
 	// NotifySocket is where systemd waits to hear that the service listens, or "".
 	NotifySocket string
 	// Reloaded, if set, is called after each successful reload.
-	Reloaded    func(history.Summary)
+	Reloaded func(history.Summary)
+	// Rejected, if set, reports the problems of a failed reload instead of the log.
+	Rejected    func(problems error)
 	DatabaseURL string
 	// DatabaseDone is closed when the embedded database exits. It is nil for an external database, which may come back.
 	DatabaseDone <-chan struct{}

@@ -106,7 +106,7 @@ Your receiver verifies callbacks with the secret in %s. Start it, such as with:
 
   CALLBACK_SECRET=$(cat %[1]s) ./your-receiver
 
-Then make a call that needs approval. Replace PATH with a path of the API:
+Once the service runs, make a call that needs approval. Replace PATH with a path of the API:
 
   countersign submit %s POST /PATH%s
 

@@ -61,7 +61,8 @@ type installation struct {
 	questions *prompter         // nil if init asks nothing
 }
 
-// Run writes the directory, runs doctor and prints the first call. If it fails before doctor, only the manifest stays.
+// Run writes the directory, prints the first call, and runs doctor. It ends with the problems and one next step.
+// If it fails before doctor, only the manifest stays.
 func Run(ctx context.Context, o Options) error {
 	in := newInstallation(o)
 	if o.Upstream == "" && o.Preset == "" {
@@ -76,13 +77,19 @@ func Run(ctx context.Context, o Options) error {
 	} else if err != nil {
 		return err
 	}
+	in.printFirstCall()
 	check := o.Doctor
-	check.NotStarted = true
+	check.NotStarted, check.OnlyProblems = true, check.Style.Width > 0
 	check.ConfigPath, check.Getenv, check.Stdout, check.Stderr = in.path(ConfigFile), in.lookup, o.Stdout, io.Discard
 	err = doctor.Run(ctx, check)
-	in.printNextSteps()
+	in.printOverrides()
 	if err != nil {
 		return fmt.Errorf("%w. The files are written: fix what failed, then run countersign doctor in %s", err, in.Dir)
+	}
+	if in.packaged {
+		in.printf("Next, start the service, and run the other commands as root in %s:\n\n  sudo systemctl enable --now countersign\n", in.Dir)
+	} else {
+		in.printf("Next, start the service in %s:\n\n  countersign serve\n", in.Dir)
 	}
 	return nil
 }
@@ -351,26 +358,27 @@ func (in *installation) install(ctx context.Context) (err error) {
 			return err
 		}
 	}
-	in.printf("\nWrote %s, %s, %s and keys/ in %s.\nBack up keys/: the stored data cannot be read without it.\n\n", ConfigFile, envfile.Name, fixtureFile, in.Dir)
+	in.printf("\nWrote %s, %s, %s and keys/ in %s.\nBack up keys/: the stored data cannot be read without it.\n", ConfigFile, envfile.Name, fixtureFile, in.Dir)
 	return nil
 }
 
-func (in *installation) printNextSteps() {
+// printOverrides warns of the shell's variables that override the env file. It ends with an empty line.
+func (in *installation) printOverrides() {
 	for _, name := range slices.Compact(slices.Sorted(slices.Values(append(slices.Collect(maps.Keys(in.env)), "DATABASE_URL")))) {
 		if set := strings.TrimSpace(in.Getenv(name)); set != "" && set != in.env[name] {
-			in.printf("\nWarning: this shell sets %s, which overrides %s. Unset it before you start the service.\n", name, envfile.Name)
+			in.printf("Warning: this shell sets %s, which overrides %s. Unset it before you start the service.\n", name, envfile.Name)
 		}
 	}
-	if in.packaged {
-		in.printf("\nStart the service, and run the other commands as root in %s:\n\n  sudo systemctl enable --now countersign\n", in.Dir)
-	} else {
-		in.printf("\nIn %s, start the service:\n\n  countersign serve\n", in.Dir)
-	}
+	in.printf("\n")
+}
+
+// printFirstCall says what to do once the service runs.
+func (in *installation) printFirstCall() {
 	if in.Receiver != nil {
 		in.printReceiverSteps()
 	} else {
 		in.printf(`
-Then make a call that needs approval. Replace PATH with a path of the API:
+Once the service runs, make a call that needs approval. Replace PATH with a path of the API:
 
   curl -X POST %s/proxy/%s/PATH -H "Authorization: Bearer $(cat %s)"
 
@@ -389,6 +397,7 @@ Then make a call that needs approval. Replace PATH with a path of the API:
 		in.printf("\nBefore the first call, prove the connection to Slack while the service runs:\n\n  countersign slack check --full\n")
 		in.printf("\nSlack gives /approvals to the app that was installed last. If this is a second installation, rename its command under Slash Commands in the app's settings.\n")
 	}
+	in.printf("\n")
 }
 
 // printKubernetesSteps names the two settings that kubectl needs and that init cannot write.

@@ -22,7 +22,7 @@ var (
 	// word matches the text up to the next place where a line may break.
 	word = regexp.MustCompile(`[^ \p{Han}\p{Hiragana}\p{Katakana}]+ *|. *`)
 	// uncut matches an ID or a time at the start of a cell, and the space for an ellipsis after it.
-	uncut  = regexp.MustCompile(`^([a-z]{3}_[0-9a-z]{12,} ?|\d{4}-\d\d-\d\d [\d:]+( \S+)?$)`)
+	uncut  = regexp.MustCompile(`^([a-z]{3}_[0-9a-z]{12,} ?|tkt_\w+…\w+|\d{4}-\d\d-\d\d [\d:]+( \S+)?$)`)
 	halfID = regexp.MustCompile(`\b(tkt|msg)_[0-9a-z]{0,25}$`)
 )
 
@@ -44,12 +44,16 @@ func (s Style) List(rows [][]string, style func(row, column int, text string) st
 	}
 	header := rows[0]
 	widths := widest(rows, s.measure)
-	least := widest(rows, func(cell string) int { return len(uncut.FindString(cell)) })
+	least := widest(rows, func(cell string) int { return s.measure(uncut.FindString(cell)) })
 	var wanted []int
 	for i, name := range header {
 		least[i] = max(least[i], len(name))
 		if name == "STATE" {
 			least[i] = widest(rows, s.longestWord)[i]
+		}
+		if name == "CALL" { // the title matters more than the columns after it
+			wanted = append(wanted, min(widths[i], 2*readable))
+			continue
 		}
 		wanted = append(wanted, max(least[i], min(widths[i], readable)))
 	}
@@ -59,6 +63,9 @@ func (s Style) List(rows [][]string, style func(row, column int, text string) st
 	}
 	for n > 1 && total(least[:n]) > s.Width {
 		n--
+	}
+	if total(wanted[:n]) <= s.Width {
+		least = wanted
 	}
 	s.shrink(widths[:n], least, 0)
 	shown := make([][]string, len(rows))
@@ -70,12 +77,12 @@ func (s Style) List(rows [][]string, style func(row, column int, text string) st
 			shown[r] = append(shown[r], cell)
 		}
 	}
-	text := s.align("", shown, widths, style)
-	if n < len(header) {
-		note := "Not shown: " + strings.Join(header[n:], ", ") + ". To see all, add | cat"
-		text += s.Columns("", [][]string{{note}}, func(_, _ int, line string) string { return s.Dim(line) })
-	}
-	return text
+	return s.align("", shown, widths, style)
+}
+
+// Fits reports whether the terminal has room for the first columns of rows.
+func (s Style) Fits(rows [][]string, columns int) bool {
+	return total(widest(rows, s.measure)[:columns]) <= s.Width
 }
 
 func (s Style) align(indent string, rows [][]string, widths []int, style func(row, column int, text string) string) string {
