@@ -261,8 +261,8 @@ paths:
                 value:
                   upstream: billing
                   method: POST
-                  path: /customers/42/refunds
-                  body: {amount: 1200, currency: EUR}
+                  path: /refunds
+                  body: {charge: ch_42, amount: 1200}
                   justification: double charge, case 992
               delete:
                 summary: A call without a body

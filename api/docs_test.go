@@ -58,7 +58,8 @@ func TestE2EDocsShowTheContract(t *testing.T) {
 	}
 
 	ticket := spec.doc.Components.Schemas["Ticket"].Value
-	first, _, _ := strings.Cut(page, "More fields")
+	_, first, _ := strings.Cut(page, `<section id="Ticket">`)
+	first, _, _ = strings.Cut(first, "More fields")
 	dozen := submatches(`<dt><b>(\w+)</b>`, first)
 	require.Len(t, dozen, 12)
 	for _, name := range dozen {

@@ -238,7 +238,7 @@ func saysJoinTerms(t *testing.T, w *holdWorld) {
 		"only until the call ends":                            {"POST", []string{"Countersign-Callback-Url", w.upstream.URL + "/hook"}},
 	} {
 		r := w.a.send(t, c.method, "/proxy/api/terms", want, append(c.headers, "Prefer", "wait=0")...)
-		require.Contains(t, string(r.raw), "An identical request joins this ticket "+want)
+		require.Contains(t, string(r.raw), "Only an identical request joins this ticket, "+want)
 	}
 }
 

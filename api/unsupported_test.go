@@ -66,7 +66,7 @@ func TestE2EErrorsOfHeldCallsNameTheirLimit(t *testing.T) {
 	t.Parallel()
 	p := setupLimited(t, "submit: 2/h, read: 2/h", "waiting: 1", "preset: github", "preset: github, hold: 1m")
 	waiting := string(p.send(t, "PATCH", "/proxy/cluster/api/v1/configmaps/shop?fieldManager=helm", "", "User-Agent", "Helm/4.0.0").raw)
-	for _, text := range []string{"The upstream's hold limits the wait", "does not resume it", "helm uninstall"} {
+	for _, text := range []string{"still waiting for approval from bo", "does not resume it", "helm uninstall"} {
 		require.Contains(t, waiting, text)
 	}
 

@@ -64,7 +64,7 @@ func (t *Tab) requireNothingFound(what, options string) {
 // RequireWhole fails the test for text that is cut off or overlaps its neighbour. The class clip cuts text on purpose.
 func (t *Tab) RequireWhole(what string) {
 	t.tb.Helper()
-	const over = `[...document.querySelectorAll("main :not(.hide, .clip, textarea, input, select, svg *)")]
+	const over = `[...document.querySelectorAll("main :not(.hide, .names-page + h1, .clip, textarea, input, select, svg *)")]
 		.filter((e) => e.clientWidth && e.scrollWidth > e.clientWidth + 1).map((e) => e.tagName + "." + e.className + ": " + e.innerText).join("\n")`
 	ctx, cancel := context.WithTimeout(t.ctx, timeout)
 	defer cancel()

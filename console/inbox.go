@@ -72,6 +72,8 @@ func (i *item) setStatus(t approvals.Ticket, status story.Status) {
 		i.Word = "in doubt"
 	case t.State == approvals.Pending && !status.Caveat:
 		i.Word = "waiting"
+	case t.State == approvals.Approved && t.AwaitsRequest():
+		i.Word = "awaits a repeat"
 	case t.Finding != nil && story.FinalEffect(t) == story.TookEffect:
 		i.Word = "took effect"
 	case t.Finding != nil:

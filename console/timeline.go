@@ -327,6 +327,9 @@ func (entry *timelineEntry) outcome(e approvals.Event) {
 		entry.Text, entry.Tone = "The outcome of the call is unknown; an operator must resolve it", "doubt"
 	default:
 		entry.Text, entry.Quote = story.Resolution(e.State), e.Data.Reason
+		if entry.Who == "" { // a late response has ended the doubt
+			entry.Text = "Countersign " + entry.Text
+		}
 		if r == nil && len(e.Data.Report) > 0 {
 			entry.Text += ", and " + setValues(e.Data.Report)
 		}

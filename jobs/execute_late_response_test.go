@@ -22,7 +22,7 @@ func TestE2EResponseAfterAResolutionIsAFindingIfItContradicts(t *testing.T) {
 		found    approvals.State
 		title    string
 	}{
-		"failed, but 200":    {approvals.Failed, 200, approvals.Succeeded, "Failed, but took effect"},
+		"failed, but 200":    {approvals.Failed, 200, approvals.Succeeded, "Took effect"},
 		"succeeded, but 422": {approvals.Succeeded, 422, approvals.Failed, "No effect"},
 		"succeeded, and 200": {approvals.Succeeded, 200, "", "Succeeded"},
 		"succeeded, and 303": {approvals.Succeeded, 303, "", "Succeeded"},

@@ -32,9 +32,7 @@ func TestE2ECardIsPostedAndFollowsTheTicketToItsEnd(t *testing.T) {
 	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 	card = space.AwaitTitles("Succeeded")[0]
 	require.Empty(t, card.Buttons, "nothing is left to press")
-	space.Await("that the caller was told", func(all []emulator.Message) bool {
-		return strings.Contains(strings.ToLower(all[0].Text), "delivered")
-	})
+	require.NotContains(t, card.Text, "Callback", "only a callback that fails gets a line")
 	w.RequireEvents(id, approvals.EventCreated, approvals.EventNotified, approvals.EventDecided, approvals.EventApproved,
 		approvals.EventClaimed, approvals.EventExecuting, approvals.EventSucceeded, approvals.EventCallbackDelivered)
 	require.Empty(t, space.Snapshot().Warnings)

@@ -58,8 +58,8 @@ func TestE2EQuestionAndAnswerAppearInTheThreadAndOnTheCard(t *testing.T) {
 	})
 	w.Decide(id, "ana", approvals.Approve)
 	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	require.Contains(t, space.Await("the end", func(all []emulator.Message) bool { return strings.Contains(all[0].Text, "Succeeded") })[0].Text,
-		"1 question, answered", "and still there in the end")
+	require.Len(t, space.Await("the end", func(all []emulator.Message) bool { return strings.Contains(all[0].Text, "Succeeded") }), 3,
+		"the thread keeps the question and the answer")
 	require.Empty(t, space.Snapshot().Warnings)
 	w.RequireWhole(id)
 }

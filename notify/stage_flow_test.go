@@ -71,7 +71,7 @@ func TestE2ESlackMessagesOfATwoStageRequest(t *testing.T) {
 	}
 	told := space.AwaitDirect("U0FAY", "Question answered", "Your request. Succeeded")[1]
 	require.Contains(t, told.Text, "Your request, made by payroll-bot under rule ask")
-	space.Await("the end on the first card", func(all []emulator.Message) bool { return strings.HasPrefix(all[0].Text, "Succeeded") })
+	space.Await("the end on the first card", func(all []emulator.Message) bool { return strings.HasPrefix(all[0].Text, "✅ Succeeded") })
 	settle.Wait(w.TB, w.URL)
 
 	require.ElementsMatch(t, []string{"Succeeded", "Question", "Answer", "Reminder 1", "Escalation 1 of 1"}, firstWords(jobstest.Messages(space.Snapshot())))

@@ -170,7 +170,7 @@ func TestE2ECardThatCannotBeEditedGetsItsResolutionBelow(t *testing.T) {
 	s.resolve(id)
 	settle.Wait(s.tb, s.url)
 	require.Len(t, s.notes(), 2)
-	require.Contains(t, s.notes()[1], "resolved the outcome as succeeded")
+	require.Contains(t, s.notes()[1], "found that the call took effect")
 }
 
 func TestE2ENoticeToRepeatARequestFollowsItsTicket(t *testing.T) {

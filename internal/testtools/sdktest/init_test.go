@@ -119,7 +119,7 @@ func TestE2EHerokuClientGetsEveryPage(t *testing.T) {
 const heroku = new Heroku({ host: "http://localhost:%s", token: process.env.COUNTERSIGN_KEY });
 console.log((await heroku.get("/apps")).map((app) => app.name).join());
 await heroku.delete("/apps/a").catch((e) => console.log(e.body.message));`, g.port))
-	require.Regexp(t, "^a,b,c,d\nCountersign: the call is still waiting for approval", out)
+	require.Regexp(t, "^a,b,c,d\nCountersign: still waiting for approval", out)
 }
 
 func TestE2ERepeatedOpenAIUploadHasOneCard(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/stretchr/testify/require"
 
@@ -62,9 +63,9 @@ func (o *oracle) checkOutputs() {
 	}
 }
 
-// effectIn reads a status as a person would, such as "Failed, but took effect".
+// effectIn reads a status as a person would, such as "Failed, may have taken effect".
 func effectIn(status string) client.Effect {
-	status = strings.ToLower(status)
+	status = strings.ToLower(strings.TrimLeftFunc(status, func(r rune) bool { return !unicode.IsLetter(r) }))
 	endings := []string{"no effect", "failed", "denied", "expired", "cancelled", "superseded"}
 	switch {
 	case strings.Contains(status, "may have"):

@@ -55,7 +55,7 @@ func TestE2ESmokeDev(t *testing.T) { //nolint:tparallel // the scenarios share o
 	d.Slack.card(t, undecided.ID, 1, "[Approve]")
 	d.Slack.click(t, devUser, d.Slack.card(t, halfApproved.ID, 1, "[Approve]"), "approve")
 	d.Slack.click(t, bo, d.Slack.card(t, halfApproved.ID, 2, "[Approve]"), "approve")
-	d.Slack.card(t, halfApproved.ID, 2, "1 of 2 approvals from security: @bo")
+	d.Slack.card(t, halfApproved.ID, 2, "1 of 2 approvals: @bo")
 	before := d.states(t)
 	d.interrupt(t)
 
@@ -63,9 +63,9 @@ func TestE2ESmokeDev(t *testing.T) { //nolint:tparallel // the scenarios share o
 	require.Equal(t, d.APIKey, again.APIKey)
 	require.Equal(t, before, again.states(t))
 	// The emulator starts empty, so dev posts the open cards again.
-	again.Slack.click(t, chen, again.Slack.card(t, undecided.ID, 1, "Approval needed", "0 of 1", "[Approve]"), "approve")
+	again.Slack.click(t, chen, again.Slack.card(t, undecided.ID, 1, "Approval needed", "Now waiting for", "[Approve]"), "approve")
 	again.requireEnd(t, undecided.ID, client.Succeeded, 1, "Succeeded: Refund 42.00 EUR", "Approved by @chen")
-	again.Slack.click(t, chen, again.Slack.card(t, halfApproved.ID, 1, "Approval needed", "1 of 2 approvals from security: @bo", "[Approve]"), "approve")
+	again.Slack.click(t, chen, again.Slack.card(t, halfApproved.ID, 1, "Approval needed", "1 of 2 approvals: @bo", "[Approve]"), "approve")
 	again.requireEnd(t, halfApproved.ID, client.Succeeded, 2, "Succeeded: Delete customer 42", "@dev, @bo and @chen") // one for each stage
 	again.allowedByRule(t)
 	require.Len(t, again.calls(t), 3, "no earlier call is sent again")
@@ -103,7 +103,7 @@ func (d *dev) deniedInSlack(t *testing.T) {
 	ticket := d.submit(t, refund("charged twice"))
 	require.Equal(t, []string{"bo", "chen"}, ticket.WaitingFor)
 	card := d.Slack.card(t, ticket.ID, 1, "Approval needed: Refund 42.00 EUR", d.Upstream+"/v1/refunds", "Charge: ch_1", `note: "a < b & c"`,
-		"charged twice", "demo-bot", "0 of 1", "@bo, @chen", "amount: 4200", "[Approve]", "[Deny…]")
+		"charged twice", "demo-bot", "Now waiting for @bo, @chen", "amount: 4200", "[Approve]", "[Deny…]")
 	d.Slack.requireRefused(t, eva, card, "approve", "not an approver")
 	d.Slack.requireRefused(t, ana, card, "deny", "requester")
 	dialog := d.Slack.click(t, bo, card, "deny")
@@ -128,7 +128,7 @@ func (d *dev) questionThenApproval(t *testing.T) {
 	_, err := d.caller.Answer(t.Context(), id, answer)
 	require.NoError(t, err)
 	d.Slack.click(t, chen, d.Slack.card(t, id, 1, question, answer, "[Approve]"), "approve")
-	end := d.requireEnd(t, id, client.Succeeded, 1, "Succeeded: Refund 42.00 EUR", "Approved by @chen", "The upstream responded with 200")
+	end := d.requireEnd(t, id, client.Succeeded, 1, "Succeeded: Refund 42.00 EUR", "Approved by @chen")
 	require.Equal(t, []string{"1 chen approve "}, decisions(end))
 	require.Equal(t, []upstreamCall{{"POST", "/v1/refunds", refundBody, id, true}}, d.callsOf(t, id))
 }
@@ -148,7 +148,7 @@ func (d *dev) twoStages(t *testing.T) {
 	require.Equal(t, client.Pending, d.ticket(t, ticket.ID).State)
 	require.Empty(t, d.callsOf(t, ticket.ID))
 	d.Slack.click(t, chen, card, "approve")
-	end := d.requireEnd(t, ticket.ID, client.Succeeded, 2, "Succeeded: Delete customer 42", "The upstream responded with 200")
+	end := d.requireEnd(t, ticket.ID, client.Succeeded, 2, "Succeeded: Delete customer 42")
 	require.Equal(t, []string{"1 dev approve seen the case", "2 bo approve ", "2 chen approve "}, decisions(end))
 }
 

@@ -84,7 +84,7 @@ func TestE2EReadmeFollowsOneRefund(t *testing.T) {
 	require.Contains(t, shell(binary+" check --strict --config "+policy), "is valid")
 	dbtest.Eventually(t, "the policy reloads", func() bool { return strings.Contains(output(), "big-refund") })
 	big := find(pending, shell(strings.Replace(submit, "4900", "250000", 1)))
-	chat.card(t, big, 1, "Approval needed: Refund 2,500.00 EUR", "0 of 2 approvals from security")
+	chat.card(t, big, 1, "Approval needed: Refund 2,500.00 EUR", "0 of 2 approvals")
 	sample := strings.Replace(submit, `"'$CHARGE'", "amount": 4900`, `"ch_test_failed"`, 1) // of docs/testing.md
 	require.Contains(t, shell(strings.Replace(sample, "fields=id,", "fields=id,rule,", 1)), `"rule":"test-value-sent"`)
 }

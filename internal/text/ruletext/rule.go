@@ -67,7 +67,7 @@ func asked(stages []approvals.Stage) string {
 	for _, s := range stages {
 		var sets []string
 		for _, set := range s.Need {
-			sets = append(sets, either(set.From))
+			sets = append(sets, words(set.Approvals > 1, strconv.Itoa(set.Approvals)+" of ")+either(set.From))
 		}
 		each = append(each, strings.Join(sets, " and "))
 	}

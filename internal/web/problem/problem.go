@@ -88,7 +88,12 @@ func Seconds(d time.Duration) string {
 func (e *Error) Status() int { return Kinds[e.Code].Status }
 
 // Title returns the title of the error's code.
-func (e *Error) Title() string { return Kinds[e.Code].Title }
+func (e *Error) Title() string {
+	if waits := e.State.Open() || e.State == approvals.Approved; waits && e.Code == NoResult {
+		return "The call is still waiting"
+	}
+	return Kinds[e.Code].Title
+}
 
 // Of classifies any error. An unknown error is an internal one.
 func Of(err error) *Error {

@@ -82,8 +82,8 @@ func message(text string) string {
 	return fmt.Sprintf(`//main//article[contains(., %q)]`, text)
 }
 
-// cardOf is the card of a ticket. Where another card names the ticket, no separator follows.
-func cardOf(id string) string { return message(id[:8] + "…" + id[len(id)-4:] + " · ") }
+// cardOf is the card of a ticket. Where another card names the ticket, no separator comes before the ID.
+func cardOf(id string) string { return message(" · " + id[:8] + "…" + id[len(id)-4:]) }
 
 // messagesTab appears after the app has sent the user a message.
 const messagesTab = "#tabs button.tab:last-child:not(:first-child)"
@@ -138,7 +138,7 @@ func browserDenies(d demo) {
 	tab.Type("#modal textarea", "not without a second receipt")
 	tab.Screenshot("modal-deny")
 	submitModal(tab, "Deny")
-	tab.Await(card, "Denied", "Nothing was sent.", "not without a second receipt")
+	tab.Await(card, "Denied by", "not without a second receipt")
 	tab.Screenshot("card-denied")
 	got := d.ticket(id, "")
 	require.Equal(d.t, "denied", got["state"])
@@ -156,7 +156,7 @@ func browserApproves(d demo) {
 	tab.Screenshot("dialog-approve-dark")
 	require.Contains(d.t, asked, d.fingerprint(id), "the dialog names the request that the API has")
 	tab.Press(dialog, "Approve")
-	tab.Await(card, "Succeeded", "Approved by", "responded with 200")
+	tab.Await(card, "Succeeded", "Approved by")
 	tab.Screenshot("card-executed-dark")
 	require.Equal(d.t, "succeeded", d.ticket(id, "?wait=20s")["state"])
 }

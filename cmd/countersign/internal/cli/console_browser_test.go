@@ -95,7 +95,7 @@ func consoleRemembers(d demo) {
 	require.Equal(d.t, "succeeded", d.ticket(id, "?wait=20s")["state"])
 	dev := d.be("dev", "/console/t/"+id, browsertest.Size{})
 	dev.Click(`#timeline a[href*="/shown/"]`)
-	dev.Await(".sheet", "/v1/refunds", "ch_54", "case 54", "0 of 1")
+	dev.Await(".sheet", "/v1/refunds", "ch_54", "case 54", "Now waiting for")
 	dev.RequireAccessible("what somebody saw")
 	dev.Screenshot("console-shown")
 }
@@ -220,7 +220,7 @@ func consoleExports(d demo) {
 	require.Len(d.t, rows, 2, "a heading and the one event that matches")
 	require.Contains(d.t, rows[1], id)
 	page := fetch(http.MethodGet, "audit?type=audit.exported", "")
-	require.Contains(d.t, string(page.body), `<b>chen</b> exported the audit log <small>in the console</small>`, "that it was taken is on record")
+	require.Contains(d.t, string(page.body), `<b>chen</b> exported the audit log <small class="via">in the console</small>`, "that it was taken is on record")
 
 	rows, err = csv.NewReader(bytes.NewReader(fetch(http.MethodGet, "tickets.csv?q="+id, "").body)).ReadAll()
 	require.NoError(d.t, err)

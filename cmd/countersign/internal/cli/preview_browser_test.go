@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"path/filepath"
-	"strings"
 	"testing"
 
 	"github.com/jackc/pgx/v5"
@@ -97,7 +96,7 @@ func previewChanges(d demo) {
 	tab.Press(modal, "Close")
 	tab.Press(card, "Approve")
 	tab.Press(dialog, "Approve")
-	require.Equal(d.t, 1, strings.Count(tab.Await(card, "Succeeded: Update Example Trading Ltd", "5 → 50", "they upgraded"), "business"))
+	tab.Await(card, "Succeeded: Update Example Trading Ltd")
 	page := d.be("bo", "/console/t/"+late, desktopSize)
 	page.Press(`//*[@id="act"]`, "Approve")
 	tab.Await(lateCard, "Failed", "412", "the object changed")

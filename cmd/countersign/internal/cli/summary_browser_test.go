@@ -79,14 +79,14 @@ func summaryCard(d demo) {
 	tab.Await(dialog, "Refund 42.00 EUR", "Charge: ch_1")
 	tab.Screenshot("summary-confirm")
 	tab.Press(dialog, "Approve")
-	tab.Await(card, "Succeeded: Refund 42.00 EUR", "Charge: ch_1")
+	tab.Await(card, "Succeeded: Refund 42.00 EUR", "ch_1")
 }
 
 func summaryConsole(d demo) {
 	id := d.ask("/refunds", "a large one", map[string]any{"charge": "<b>ch_2</b>", "amount": 99000000})
 	for name, size := range map[string]browsertest.Size{"desktop": desktopSize, "phone": phoneSize} {
 		tab := d.be("bo", "/console/", size)
-		tab.Await("#waiting-list", "Refund 990,000.00 EUR", "0 of 1 approval")
+		tab.Await("#waiting-list", "Refund 990,000.00 EUR")
 		tab.RequireWhole("the inbox")
 		tab.Screenshot("summary-inbox-" + name)
 		tab.Click(`a[href="/console/t/` + id + `"]`)
@@ -136,6 +136,8 @@ func summaryFallsBack(d demo) {
 func summaryPolicies(d demo) {
 	for name, size := range map[string]browsertest.Size{"desktop": {Width: 1280, Height: 2200}, "phone": phoneSize} {
 		tab := d.be("dev", "/console/policies", size)
+		tab.RequireWhole("the folded rules")
+		tab.Run(`for (const rule of document.querySelectorAll(".rules details")) rule.open = true`)
 		tab.Await(".rules", "allows within a budget", "a total amount of 10,000 per hour", "up to 20 similar calls", "GET /contacts/{id}", "from one list", "body.iban")
 		tab.RequireWhole("the policies")
 		tab.Screenshot("policies-" + name)

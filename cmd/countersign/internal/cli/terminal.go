@@ -17,6 +17,9 @@ import (
 func writeBody(w io.Writer, body []byte) error {
 	if file, ok := w.(*os.File); ok && term.IsTerminal(file) {
 		body = []byte(termtext.Escape(string(body)))
+		if len(body) > 0 && body[len(body)-1] != '\n' { // an error or a prompt follows
+			body = append(body, '\n')
+		}
 	}
 	_, err := w.Write(body)
 	return err

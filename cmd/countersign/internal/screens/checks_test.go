@@ -196,7 +196,7 @@ func (h *history) checkConsole() {
 		text, _, _ = strings.Cut(text, to)
 		return screen{h.t, "the console, " + from, pageText("<" + text)}
 	}
-	part(`id="head"`, `id="said"`).says(strings.ReplaceAll(h.state, "_", " "))
+	part(`id="head"`, `id="said"`).says(h.title())
 	screen{h.t, "the console", pageText(page)}.saysIf(false, "slack:U")
 	screen{h.t, "the console", pageText(page)}.says(h.evidence)
 	if h.ending != unreachable {

@@ -1,9 +1,9 @@
 package screens
 
 import (
-	"fmt"
 	"slices"
 	"strings"
+	"unicode"
 
 	"github.com/stretchr/testify/assert"
 
@@ -12,6 +12,18 @@ import (
 
 var cardTitles = map[string]string{
 	"succeeded": "Succeeded", "failed": "Failed", "outcome_unknown": "Outcome unknown", "denied": "Denied", "expired": "Expired", "cancelled": "Cancelled",
+}
+
+func (h *history) title() string {
+	if h.finding != "" && !h.resolved {
+		return "Took effect"
+	}
+	return cardTitles[h.state]
+}
+
+// hasTitle reports whether a message starts with the ticket's status, after a finished card's sign.
+func (h *history) hasTitle(text string) bool {
+	return strings.HasPrefix(strings.TrimLeftFunc(text, func(r rune) bool { return !unicode.IsLetter(r) }), h.title())
 }
 
 // checkSlack reads every message about the ticket, in the channels and in direct messages.
@@ -58,8 +70,7 @@ func (h *history) checkConversation(c *assert.CollectT, channel string) (cards, 
 		case strings.HasPrefix(m.Text, "Glass broken"): // the announcement, if the card had not been posted yet
 			assert.True(c, h.glassBroken(), m.Text)
 		case isLine(m):
-			assert.True(c, strings.HasPrefix(m.Text, cardTitles[h.state]), m.Text)
-			s.saysIf(h.finding != "" && !h.resolved, "but took effect")
+			assert.True(c, h.hasTitle(m.Text), m.Text)
 			lines++
 		default:
 			h.checkCard(s)
@@ -90,20 +101,19 @@ func (h *history) checkQuestion(s screen, m emulator.Message) {
 }
 
 func (h *history) checkCard(s screen) {
-	assert.True(s.t, strings.HasPrefix(s.text, cardTitles[h.state]), "%s must say %s:\n%s", s.name, h.state, s.text)
+	assert.True(s.t, h.hasTitle(s.text), "%s must say %s:\n%s", s.name, h.state, s.text)
 	if !h.summary {
 		s.says(h.amount)
 	}
 	if !h.summary && h.ending != unreachable {
 		h.checkAddress(s)
 	}
-	s.saysIf(h.finding != "" && !h.resolved, "but took effect")
 	s.says(h.evidence)
 	h.checkEnding(s)
 	s.saysIf(h.sendState() == "not_sent", "nothing was sent")
 	s.saysIf(h.glassBroken(), "approved this call alone")
 	s.saysIf(h.state == "outcome_unknown", "ask @"+operator)
-	s.saysIf(h.resolved, fmt.Sprintf("@%s resolved the outcome as %s", operator, h.state))
+	s.saysIf(h.resolved, "@"+operator+" checked the upstream")
 
 	approving := sentences(s.text, func(sentence string) bool {
 		return strings.Contains(strings.ToLower(sentence), "approv") && !strings.Contains(sentence, "no longer count")
