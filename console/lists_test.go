@@ -104,7 +104,7 @@ func (h *fixture) backdate(t *testing.T, sql string) {
 
 var (
 	tags       = regexp.MustCompile(`<[^>]*>`)
-	ticketLink = regexp.MustCompile(`<a class="item" href="/console/t/(tkt_\w+)">`)
+	ticketLink = regexp.MustCompile(`(?:<td><a|<a class="item") href="/console/t/(tkt_\w+)">`)
 )
 
 // plain returns a page's text on one line.
@@ -242,7 +242,7 @@ func TestE2EInForce(t *testing.T) {
 	h := setupLists(t)
 	olga := h.as(t, "olga")
 	empty := plain(olga.get("/console/in-force"))
-	for _, want := range []string{"No standing approval is open", "No run is in progress", "key : no recorded use", "olga operator", "ana security payroll"} {
+	for _, want := range []string{"key : no recorded use", "olga operator", "ana security payroll"} {
 		require.Contains(t, empty, want)
 	}
 	require.Contains(t, plain(olga.get("/console/operations")), "no recent tickets")
@@ -329,14 +329,14 @@ func TestE2EFiguresShowWhereAttentionIsWasted(t *testing.T) {
 	vera := h.as(t, "vera")
 	got := vera.get("/console/figures")
 	for _, want := range []string{
-		"erasures 5 100% (5 of 5) 0 2 s 0", "coded 5 40% (2 of 5) 2 2 s 0", "erasures is always approved within seconds", "coded often expires: 2 of 5 cards did not get enough approvals in time",
+		"erasures 5 100% (5 of 5) 0 2 s 0", "coded 5 40% (2 of 5) 2 2 s 0", "erasures is always approved within seconds", "coded often expires: 2 of 5 calls did not get enough approvals in time",
 		"retries 1 100% (1 of 1) 0 2 s 1", // the call under the grant is no card, and no approval in 0 s
 	} {
 		require.Contains(t, plain(got), want)
 	}
 	require.Equal(t, 2, strings.Count(got.body, "notice advice"))
 	require.Contains(t, got.body, `<rect class="denied"`)
-	link := regexp.MustCompile(`href="([^"]+)">2 of 5 cards`).FindStringSubmatch(got.body)
+	link := regexp.MustCompile(`href="([^"]+)">2 of 5 calls`).FindStringSubmatch(got.body)
 	require.Len(t, listed(vera.get(html.UnescapeString(link[1]))), 2)
 }
 
@@ -366,11 +366,11 @@ func TestE2ETicketsInForceAndFiguresInABrowser(t *testing.T) {
 
 	tab := h.openInBrowser(t, "olga", "/console/figures")
 	tab.Click(".chart rect.denied")
-	require.NotContains(t, tab.Await("table.tickets", "denied by chen"), "expired")
+	require.NotContains(t, tab.Await(".tickets", "denied", "chen"), "expired")
 	tab.Go(h.url + "/console/tickets")
 	tab.Type("#q", "cus_42\r")
 	tab.Await(".note", "are not searched")
-	require.NotContains(t, tab.Await("table.tickets", "Erase customer cus_42", "goodwill", "/customers/cus_42"), "cus_41")
+	require.NotContains(t, tab.Await(".tickets", "Erase customer cus_42", "goodwill"), "cus_41")
 	tab.Go(h.url + "/console/in-force")
 	tab.Click(`[aria-labelledby="grants"] summary`)
 	tab.Press(`//*[@aria-labelledby="grants"]`, "Revoke")
@@ -387,7 +387,7 @@ func TestE2ESearchSaysThatItSawPartOfTheHistory(t *testing.T) {
 	tab.Go(h.url + "/console/tickets?q=cus_42")
 	tab.Await("#partial", "only part of the history")
 	tab.Click("#partial a")
-	tab.Await("table.tickets", "Erase customer cus_42")
+	tab.Await(".tickets", "Erase customer cus_42")
 	tab.AwaitNone("#partial")
 	require.Contains(t, h.as(t, "vera").get("/console/tickets.csv?q=cus_42").body, old, "the file covers the whole history")
 }

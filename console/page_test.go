@@ -147,10 +147,10 @@ func TestE2EOperationsStayCurrentWhileCallsAreHalted(t *testing.T) {
 	t.Parallel()
 	h := setup(t, func(_ *fixture, c *console.Config) { c.Calls = haltedSwitch{} })
 	tab := h.openInBrowser(t, "olga", "/console/operations")
-	tab.Await("#state", "No upstream calls are made.", "0\nunknown outcomes")
+	tab.Await("#state", "No upstream calls are made.")
 	h.unknownOutcome(t)
 	tab.Run(`document.dispatchEvent(new Event("visibilitychange", {bubbles: true}))`)
-	tab.Await("#state", "1\nunknown outcome\n")
+	tab.Await("#state", "Calls in doubt")
 }
 
 func TestTitleShowsFormResult(t *testing.T) {

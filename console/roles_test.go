@@ -54,7 +54,7 @@ func TestE2EClaimedRoleFollowsProvider(t *testing.T) {
 		require.NoError(t, err)
 	}
 	age()
-	require.Contains(t, sam.get("/console/").body, "/console/audit", "the menu still leads there")
+	require.Contains(t, sam.get("/console/").body, "/console/policies", "the menu still leads there")
 	require.Equal(t, http.StatusForbidden, sam.send(http.MethodGet, "/console/audit", nil, http.Header{"Sec-Fetch-Mode": {"cors"}}).status, "without being asked the provider's word is too old")
 	late := sam.post("/console/policies", url.Values{"path": {"/refunds"}})
 	require.Equal(t, http.StatusForbidden, late.status)

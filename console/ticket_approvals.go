@@ -48,9 +48,12 @@ func (v *visit) stages(t approvals.Ticket, a story.Story) (out []stageView) {
 		}
 		shown := min(len(people), maxApprovers)
 		x.People, x.More = people[:shown], people[shown:]
-		if listsAll := current || s.Met(); len(s.Sets) > 1 || !listsAll {
-			for _, set := range s.Sets {
-				x.Notes = append(x.Notes, fmt.Sprintf("%d of %d from %s", len(set.By), set.Approvals, strings.Join(set.From, " or ")))
+		for _, set := range s.Sets {
+			from := strings.Join(set.From, " or ")
+			if len(s.Sets) > 1 {
+				x.Notes = append(x.Notes, fmt.Sprintf("%d of %d from %s", len(set.By), set.Approvals, from))
+			} else if listsAll := current || s.Met(); !listsAll {
+				x.Notes = append(x.Notes, "From "+from)
 			}
 		}
 		if t.State.Open() && i >= t.Stage {

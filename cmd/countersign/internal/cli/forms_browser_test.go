@@ -108,7 +108,7 @@ func signIn(d demo, user string) *browsertest.Tab {
 
 func formInConsole(d demo) *browsertest.Tab {
 	tab := signIn(d, sam)
-	tab.Click(`nav a[href="/console/forms"]`)
+	tab.Click(`header a[href="/console/forms"]`)
 	tab.Click(`main a[href="/console/forms/refund"]`)
 	tab.Type("#field-charge", "ch_console")
 	tab.Type("#field-amount", "501")
@@ -122,7 +122,7 @@ func formInConsole(d demo) *browsertest.Tab {
 	tab.Type("#field-amount", "30,00")
 	tab.Press("//main", "Submit")
 	tab.Await("main", "Your request is submitted")
-	ticket := func() string { return wholeTicketID.FindString(tab.Await("#facts", "tkt_")) }
+	ticket := func() string { return ticketOnPage(tab) }
 
 	bo := askInSlack(d, ticket())
 	tab.Await("#act", "Would 300 do?", "An answer does not change the call")
@@ -187,7 +187,7 @@ func exportInConsole(d demo, tab *browsertest.Tab) {
 	tab.Go(d.at["console"] + "forms/export")
 	tab.Type("#field-_why", "the quarter's review")
 	tab.Press("//main", "Submit")
-	id := wholeTicketID.FindString(tab.Await("#facts", "tkt_"))
+	id := ticketOnPage(tab)
 	tab.Await("#sheet", "Europe (eu)")
 	approveAsBo(d, id)
 	tab.Click(`#response a[href$="/result"]`)
@@ -197,4 +197,11 @@ func exportInConsole(d demo, tab *browsertest.Tab) {
 	require.Equal(d.t, "/console/t/"+id+"/result/download", tab.Attribute("main a.button", "href"))
 	download(tab, id, "200 attachment; filename=export-"+id+".csv", "cus_42,business")
 	download(signIn(d, "U02BO"), id, "403")
+}
+
+// ticketOnPage returns the ID of the ticket whose page a tab shows.
+func ticketOnPage(tab *browsertest.Tab) string {
+	tab.Await("#about", "About this ticket")
+	tab.Run(`document.querySelector("#about").open = true`)
+	return wholeTicketID.FindString(tab.Await("#facts", "tkt_"))
 }

@@ -196,7 +196,7 @@ func (h *history) checkConsole() {
 		text, _, _ = strings.Cut(text, to)
 		return screen{h.t, "the console, " + from, pageText("<" + text)}
 	}
-	part(`id="head"`, `id="said"`).says(h.title())
+	part(`id="head"`, `id="said"`).says(strings.ReplaceAll(h.status(), "_", " "))
 	screen{h.t, "the console", pageText(page)}.saysIf(false, "slack:U")
 	screen{h.t, "the console", pageText(page)}.says(h.evidence)
 	if h.ending != unreachable {
@@ -210,14 +210,17 @@ func (h *history) checkConsole() {
 	said.saysIf(h.sendState() == "not_sent", "nothing was sent")
 	stages, timeline := part(`id="stages"`, "</section>"), part(`id="timeline"`, "</section>")
 	for i, s := range h.stages {
-		stages.says(s.name + " " + h.progress(i))
+		stages.says(s.name + ", " + h.progress(i))
 		if by := h.approvers(i); len(by) > 0 {
 			stages.says(by...)
 		}
 	}
 	for _, v := range h.votes {
-		stages.saysIf(v.lapsed, "the approval of "+h.shown(v.person)+" does not count")
-		stages.saysIf(v.verdict == "deny", "denied by "+h.shown(v.person))
+		remark := regexp.MustCompile(regexp.QuoteMeta(h.shown(v.person)) + `(?: \(you\))?(?: for \S+)? (no longer counts|denied|approved|broke)`).FindString(stages.text)
+		vote := screen{h.t, "the console, on the decision of " + v.person + " in:\n" + stages.text + "\n", remark}
+		vote.says(h.shown(v.person))
+		vote.saysIf(v.lapsed, "no longer counts")
+		vote.saysIf(v.verdict == "deny", "denied")
 		timeline.says(v.person, v.comment)
 	}
 	for _, q := range h.questions {
@@ -240,7 +243,7 @@ func (h *history) checkCommandLine() {
 	s.saysIf(h.sendState() == "unknown" && h.finding == "", "Sent unknown; check the upstream")
 	s.says(h.query("[redacted]"), "Requesters "+h.team.owner(), h.evidence)
 	s.saysIf(h.managed(), ", for "+h.shown(h.team.colleague()))
-	s.says("State "+h.state, "Sent "+map[string]string{"sent": "yes", "not_sent": "no ", "unknown": "unknown"}[h.sendState()], h.progress(h.stage)+" approvals")
+	s.says("State "+h.status(), "Sent "+map[string]string{"sent": "yes", "not_sent": "no ", "unknown": "unknown"}[h.sendState()], h.progress(h.stage)+" approvals")
 	if h.state != "succeeded" {
 		h.checkEnding(s)
 	}

@@ -82,7 +82,7 @@ func TestE2EABatchIsOneRowAndOneCard(t *testing.T) {
 
 	_, err := f.w.slack.Click(t.Context(), bo, list.Channel, list.TS, "cs.batch.approve", true)
 	require.NoError(t, err)
-	dialog := f.top(bo, "/many/29")
+	dialog := f.top(bo, "30 calls")
 	f.fillIn(bo, &dialog, "comment", "checked")
 	f.awaitTicket(last, `"state":"succeeded"`)
 	require.Equal(t, "pending", f.ticket(large)["state"])
@@ -128,7 +128,7 @@ func TestE2ECardExplainsALateApprovalOnceTheRequesterHasLeft(t *testing.T) {
 	t.Parallel()
 	f := newFormWorld(t)
 	f.reconfigure("{name: billing, ", "{name: billing, preset: generic, late_approval: on_repeat, ")
-	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, f.w.url+"/proxy/billing/refunds", strings.NewReader(`{"charge":"ch_1","amount":90000}`))
+	request, err := http.NewRequestWithContext(t.Context(), http.MethodPost, f.w.url+"/proxy/billing/refunds", strings.NewReader(`{"charge":"ch_1","amount":900000}`))
 	require.NoError(t, err)
 	request.Header = http.Header{"Authorization": {"Bearer " + keyOf("bot-office")}, "Content-Type": {"application/json"}}
 	ctx, leave := context.WithCancel(t.Context())

@@ -70,14 +70,14 @@ func TestE2ECorrectionReachesEveryOutputWithoutANewVersion(t *testing.T) {
 	tab.Click(`[name="correct"]`)
 	tab.RequireAccessible("a correction")
 	tab.Screenshot("correction")
-	tab.Press(`//div[@id="act"]`, "It failed")
+	tab.Press(`//div[@id="act"]`, "It had no effect")
 	tab.Await("main", "no effect", "the bank returned it")
 	tab.Screenshot("corrected")
 	for range 2 {
 		require.Regexp(t, `^304 .*"took_effect":"no"`, <-polled)
 	}
 	require.Equal(t, version, n.ticket(n.id)["version"])
-	n.awaitMessage(n.team.channel(0), `^No effect: [^\n]+\n\S+ @olga checked the upstream`, 1)
+	n.awaitMessage(n.team.channel(0), `^❌ No effect: [^\n]+\n@olga checked the upstream`, 1)
 	n.awaitMessage(n.w.slack.DM(slackID("ana00")), "^No effect: .*the bank returned it", 1)
 	report, code := n.cli("wait", n.id)
 	require.Equal(t, 5, code, report)

@@ -86,7 +86,7 @@ func (h *history) checkLists() {
 	require.NoError(h.t, json.Unmarshal([]byte(h.run(operator, "tickets", "--path", h.name, "--json")), &line))
 	assert.Equal(h.t, page.Tickets[0], line, "the command line's JSON")
 	table := screen{h.t, "the command line's list", h.run(operator, "tickets", "--path", h.name)}
-	table.says(h.state, h.team.owner(), fmt.Sprintf("%.50s", h.reason))
+	table.says(h.status(), h.team.owner(), fmt.Sprintf("%.50s", h.reason))
 	table.saysIf(h.sendState() == "sent" && h.mayHaveBeenMade() && h.finding == "", "yes; it may have taken effect")
 
 	sheet := h.spreadsheet("tickets", "--path", h.name, "--csv")

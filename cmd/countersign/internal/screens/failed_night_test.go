@@ -217,5 +217,5 @@ func TestE2EFinishedBatchNamesItsFailuresFirst(t *testing.T) {
 	tab.Await("main", "recorded for 2 of 2 selected")
 	n.awaitAll(ids[1:3], `"outcome":"succeeded"`)
 	require.Nil(t, n.ticket(later)["finding"])
-	n.awaitMessage(n.team.channel(0), `Total that succeeded or took effect: 44.00 EUR.*Refund 2.00 EUR \(failed, but took effect\)\n• Refund 1`, 1)
+	n.awaitMessage(n.team.channel(0), `Total that succeeded or took effect: 44.00 EUR.*Refund 2.00 EUR \(took effect\)\n• Refund 1`, 1)
 }

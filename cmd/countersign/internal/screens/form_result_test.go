@@ -140,7 +140,7 @@ func TestE2EOnlyTheRequesterReadsAFormsResult(t *testing.T) {
 	f.reconfigure("{name: refund, match", "{name: refund, sensitive: true, match")
 	message := f.following(eve, f.sent(eve, "ch_2"), "^Succeeded: .*View or download the response")
 	require.NotContains(t, message.Text, "re_81")
-	f.awaitMessage(f.team.channel(0), "The body is sensitive", 1)
+	f.awaitMessage(f.team.channel(0), "^✅ Succeeded: Refund a charge\n", 1) // without the charge
 }
 
 func TestE2EHiddenValuesOfAFormStayOutOfSlack(t *testing.T) {

@@ -109,7 +109,7 @@ func TestE2EEachFurtherCallInDoubtIsAnnounced(t *testing.T) {
 	second := i.approved("extra", "502", nil)
 	i.awaitTicket(second, `"state":"failed"`)
 	page := i.awaitPage(operator, "/console/operations", "2 calls to upstream extra")
-	require.Contains(t, pageText(page), "4 unknown outcomes")
+	require.Contains(t, pageText(page), "Calls in doubt: did they take effect? 4")
 	for _, id := range []string{read, query, first, second} {
 		require.Contains(t, page, `id="row-`+id)
 	}

@@ -302,5 +302,5 @@ func TestE2EACallbackIsDebuggedOnItsTicketsPage(t *testing.T) {
 	tab.Click("#callbacks summary")
 	tab.Await("#callbacks", "HTTP 200", "sent again on request", "HTTP 500")
 	require.EqualValues(t, 1, b.delivered.Load())
-	require.NotContains(t, b.awaitPage(operator, "/console/operations", "Callbacks being retried"), path+"#callbacks")
+	require.NotContains(t, b.awaitPage(operator, "/console/operations", "Callback receivers"), path+"#callbacks")
 }

@@ -52,7 +52,7 @@ func (h *history) submitDuringRollout() {
 
 	w.write(h.t, w.path)
 	w.reload(h.t)
-	h.firstCard(func(card string) bool { return strings.Contains(card, basePath(h.site)+"/refunds/"+h.name) })
+	h.firstCard(func(card string) bool { return strings.Contains(card, h.w.upstream+basePath(h.site)) })
 }
 
 // firstCard waits until the first stage has a card for which ready is true. It returns its text and its buttons' dialogs.

@@ -10,20 +10,18 @@ import (
 	"countersign/slack/emulator"
 )
 
-var cardTitles = map[string]string{
-	"succeeded": "Succeeded", "failed": "Failed", "outcome_unknown": "Outcome unknown", "denied": "Denied", "expired": "Expired", "cancelled": "Cancelled",
-}
-
-func (h *history) title() string {
+// status is the word for the ticket's state. A finding replaces it.
+func (h *history) status() string {
 	if h.finding != "" && !h.resolved {
-		return "Took effect"
+		return "took effect"
 	}
-	return cardTitles[h.state]
+	return h.state
 }
 
 // hasTitle reports whether a message starts with the ticket's status, after a finished card's sign.
 func (h *history) hasTitle(text string) bool {
-	return strings.HasPrefix(strings.TrimLeftFunc(text, func(r rune) bool { return !unicode.IsLetter(r) }), h.title())
+	text = strings.TrimLeftFunc(text, func(r rune) bool { return !unicode.IsLetter(r) })
+	return strings.HasPrefix(strings.ToLower(text), strings.ReplaceAll(h.status(), "_", " "))
 }
 
 // checkSlack reads every message about the ticket, in the channels and in direct messages.
@@ -73,12 +71,7 @@ func (h *history) checkConversation(c *assert.CollectT, channel string) (cards, 
 			assert.True(c, h.hasTitle(m.Text), m.Text)
 			lines++
 		default:
-			h.checkCard(s)
-			if !strings.HasPrefix(m.Summary, "Your request") {
-				unanswered := slices.ContainsFunc(h.questions, func(q question) bool { return q.answer == "" })
-				s.saysIf(unanswered, "not answered")
-				s.saysIf(h.managed(), "Requested by "+h.team.caller()+" for @"+h.team.colleague())
-			}
+			h.checkCard(s, strings.HasPrefix(m.Summary, "Your request"))
 			cards++
 		}
 	}
@@ -100,20 +93,28 @@ func (h *history) checkQuestion(s screen, m emulator.Message) {
 	}
 }
 
-func (h *history) checkCard(s screen) {
+// checkCard checks a finished card, or the longer message to the requester.
+func (h *history) checkCard(s screen, isRequesters bool) {
 	assert.True(s.t, h.hasTitle(s.text), "%s must say %s:\n%s", s.name, h.state, s.text)
-	if !h.summary {
+	s.says(h.name)
+	s.saysIf(false, secret)
+	if !isRequesters && h.managed() {
+		assert.Regexp(s.t, h.team.caller()+` (for |\()@`+h.team.colleague(), s.text)
+	}
+	if isRequesters && !h.summary {
 		s.says(h.amount)
 	}
-	if !h.summary && h.ending != unreachable {
+	if isRequesters && !h.summary && h.ending != unreachable {
 		h.checkAddress(s)
 	}
 	s.says(h.evidence)
 	h.checkEnding(s)
-	s.saysIf(h.sendState() == "not_sent", "nothing was sent")
+	if notSent := h.sendState() == "not_sent"; isRequesters || !notSent { // on a card, the title says it
+		s.saysIf(notSent, "nothing was sent")
+	}
 	s.saysIf(h.glassBroken(), "approved this call alone")
 	s.saysIf(h.state == "outcome_unknown", "ask @"+operator)
-	s.saysIf(h.resolved, "@"+operator+" checked the upstream")
+	s.saysIf(h.resolved || h.finding != "", "@"+operator+" checked the upstream")
 
 	approving := sentences(s.text, func(sentence string) bool {
 		return strings.Contains(strings.ToLower(sentence), "approv") && !strings.Contains(sentence, "no longer count")
@@ -130,7 +131,7 @@ func (h *history) checkCard(s screen) {
 
 // sentences returns the sentences of a text for which wanted is true.
 func sentences(text string, wanted func(string) bool) string {
-	all := strings.FieldsFunc(text, func(r rune) bool { return r == '.' || r == '\n' })
+	all := strings.FieldsFunc(text, func(r rune) bool { return r == '.' || r == '\n' || r == '·' })
 	return strings.Join(slices.DeleteFunc(all, func(sentence string) bool { return !wanted(sentence) }), ". ")
 }
 

@@ -230,10 +230,10 @@ func TestE2EEveryOutputHasTheProvidersID(t *testing.T) {
 
 	tab := browsertest.Open(t, n.w.url+"/console/tickets?took_effect=yes&report="+providerID(100), browsertest.Size{Width: 390, Height: 1400})
 	tab.Click(`button[value="` + operator + `"]`)
-	tab.Await("table.tickets", "1.00 EUR")
+	tab.Await(".tickets", "1.00 EUR")
 	tab.RequireAccessible("Tickets")
 	tab.Screenshot("tickets-by-report")
-	tab.Click("table.tickets a")
+	tab.Click(".tickets a")
 	tab.Click(`details:has(form[action$="/resolve"]) summary`)
 	tab.Type(`textarea[name="reason"]`, "the provider gave it another ID")
 	tab.Type("#report-0", "po_<b>")

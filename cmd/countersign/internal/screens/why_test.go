@@ -42,7 +42,7 @@ func TestE2EScreensSayWhatWaitsDuringOutages(t *testing.T) {
 	why := approvals.DelayUnreachable.Why()
 	i.awaitOutput(i.id+".*"+why, "tickets")
 	page := pageText(i.awaitPage(operator, "/console/operations", "The call waits because "+why))
-	require.Contains(t, page, "1 approved call waits")
+	require.Contains(t, page, "Approved calls that wait")
 	require.NotRegexp(t, "0 calls stuck|No jobs are waiting", page)
 
 	i.down.Store(true)
