@@ -180,9 +180,29 @@ func (u *upgrade) checkFinished(ctx context.Context) error {
 			problem["detail"] = fmt.Sprint("the call may have taken effect, so check the upstream before you repeat it; ", problem["detail"])
 		}
 	}
+	for _, name := range []string{"failed", "failed/events", "unknown", "unknown/events"} {
+		dropErrorTitles(u.documents[name]) // a correction: up to 0.11.0, a call in doubt "did not succeed"
+	}
 	// Checkpoints and proofs follow the growing log. The last update of a card may still have been queued.
 	u.problems = append(u.problems, lost("ticket", u.documents, documents, "checkpoint", "proof", "notification")...)
 	return nil
+}
+
+// dropErrorTitles removes the title of each error in a JSON document.
+func dropErrorTitles(document any) {
+	switch value := document.(type) {
+	case []any:
+		for _, item := range value {
+			dropErrorTitles(item)
+		}
+	case map[string]any:
+		if problem, ok := value["error"].(map[string]any); ok {
+			delete(problem, "title")
+		}
+		for _, member := range value {
+			dropErrorTitles(member)
+		}
+	}
 }
 
 func (u *upgrade) checkIdempotency(ctx context.Context) error {

@@ -115,7 +115,7 @@ func (o *oracle) readCards(kind string) map[string]client.Effect {
 	return out
 }
 
-var statusOnPage = regexp.MustCompile(`(?s)</h1>.*?<p><span[^>]*>(.*?)</span>`)
+var statusOnPage = regexp.MustCompile(`(?s)</h1>.*?<span class="stamp[^>]*>(.*?)</span>`)
 
 func (o *oracle) readPage(browser *http.Client, id string) client.Effect {
 	page, err := o.send(o.t.Context(), browser, http.MethodGet, "/console/t/"+id, http.Header{}, "")
