@@ -125,7 +125,7 @@ func TestE2EApproversGetDirectMessagesWithoutAChannel(t *testing.T) {
 	w.Decide(id, "bo", approvals.Approve)
 	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 	for user, n := range map[string]int{"U0ANA": 1, "U0BO": 2, "U0CHEN": 2} {
-		dbtest.Eventually(t, user+" sees the end", func() bool { return strings.HasPrefix(space.Direct(user)[0].Text, "Succeeded") })
+		dbtest.Eventually(t, user+" sees the end", func() bool { return strings.HasPrefix(space.Direct(user)[0].Text, "✅ Succeeded") })
 		require.Len(t, space.Direct(user), n)
 	}
 	require.Empty(t, jobstest.Messages(space.Snapshot()), "and nothing in any channel")
