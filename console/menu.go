@@ -64,5 +64,6 @@ func currentView(views []menuItem, path string) int {
 }
 
 func (m menuItem) contains(path string) bool {
-	return path == m.Path || m.Path != home && strings.HasPrefix(path, m.Path+"/")
+	isBelow := m.Path != home && strings.HasPrefix(path, m.Path+"/")
+	return path == m.Path || isBelow
 }

@@ -89,7 +89,8 @@ func (e *Error) Status() int { return Kinds[e.Code].Status }
 
 // Title returns the title of the error's code.
 func (e *Error) Title() string {
-	if waits := e.State.Open() || e.State == approvals.Approved; waits && e.Code == NoResult {
+	waits := e.State.Open() || e.State == approvals.Approved
+	if waits && e.Code == NoResult {
 		return "The call is still waiting"
 	}
 	return Kinds[e.Code].Title
