@@ -17,8 +17,11 @@ import (
 const (
 	// mayBeRetried tests that the client of the wait w has left, and that its retry may have opened another ticket.
 	mayBeRetried = `(w.client_left AND w.overtaken)`
-	// isDelayed tests that a request has recorded a delay of the call of ticket t.
-	isDelayed = `EXISTS (SELECT FROM request_waits w WHERE w.ticket_id = t.id AND w.tied_until IS NULL AND NOT ` + mayBeRetried + ` OFFSET 0)`
+	// tiedBetweenAttempts tests that the call of ticket t waits for another attempt, and that its request has yet to record that.
+	tiedBetweenAttempts = `(w.tied_until > clock_timestamp() AND t.state = 'executing' AND t.claimed_by IS NULL)`
+	// isDelayed tests that a request has recorded a delay of the call of ticket t, or is about to.
+	isDelayed = `EXISTS (SELECT FROM request_waits w WHERE w.ticket_id = t.id AND (w.tied_until IS NULL OR ` + tiedBetweenAttempts + `)
+		AND NOT ` + mayBeRetried + ` OFFSET 0)`
 	// isAbandoned tests that no repeat may join ticket t, because its client's retry may be another call already.
 	isAbandoned = `EXISTS (SELECT FROM request_waits w WHERE w.ticket_id = t.id AND ` + mayBeRetried + ` OFFSET 0)`
 	// isTied tests that only a request may send the call of ticket t.

@@ -303,3 +303,32 @@ func TestE2ECallWaitsIfItsUpstreamGoesAwayAtTheClaim(t *testing.T) {
 	i.awaitTicket(id, `"state":"succeeded"`)
 	i.requirePayments(1)
 }
+
+// A busy gate can get a retry before the first request has recorded that its call waits for another attempt.
+func TestE2EWriteBetweenTwoAttemptsTakesEffectOnceIfItsRequestIsSlow(t *testing.T) {
+	t.Parallel()
+	i := newBudgetWorld(t, "timeout: 30s")
+	lock, err := i.w.pool.Begin(t.Context())
+	require.NoError(t, err)
+	defer func() { _ = lock.Rollback(context.WithoutCancel(t.Context())) }()
+	var arrived atomic.Int64
+	i.withUpstream("preset: generic, late_approval: send, idempotent: true, retry_on: [503]", func(w http.ResponseWriter, r *http.Request) {
+		if arrived.Add(1) == 1 {
+			_, err := lock.Exec(r.Context(), `SELECT FROM request_waits FOR UPDATE`)
+			assert.NoError(t, err)
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+	})
+	var requests sync.WaitGroup
+	first, leave := context.WithCancel(t.Context())
+	defer leave()
+	requests.Go(func() { payByProxy(first, i.w.url, "extra", "") })
+	i.awaitRow(`EXISTS (SELECT FROM pg_locks l JOIN pg_stat_activity a USING (pid) WHERE NOT granted AND datname = current_database())`)
+	leave()
+	requests.Go(func() { assert.Equal(t, http.StatusOK, payByProxy(t.Context(), i.second, "extra", "")) })
+	i.awaitRow(`(SELECT count(*) FROM tickets) = 2 OR EXISTS (SELECT FROM service_events WHERE type = 'request.joined')`)
+	require.NoError(t, lock.Rollback(t.Context()))
+	requests.Wait()
+	i.awaitRow(`NOT EXISTS (SELECT FROM tickets WHERE finished_at IS NULL)`)
+	require.EqualValues(t, 2, arrived.Load(), "the 503, and one payment")
+}
