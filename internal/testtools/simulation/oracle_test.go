@@ -3,10 +3,13 @@ package simulation_test
 import (
 	"fmt"
 	"maps"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -87,7 +90,10 @@ func (s *simulation) violation(kind string, i *intent, format string, args ...an
 	for _, l := range lines {
 		story += clock(l.at) + " " + l.text + "\n"
 	}
-	s.t.Errorf("%s: %s\n%s", kind, fmt.Sprintf(format, args...), story)
+	report := fmt.Sprintf("%s: %s\n%s", kind, fmt.Sprintf(format, args...), story)
+	s.t.Error(report)
+	// CI shows only the end of the output, and a failed run keeps this directory.
+	assert.NoError(s.t, os.WriteFile(filepath.Join(s.gate.dir, fmt.Sprintf("violation %s %d.txt", kind, seen)), []byte(report), 0o600))
 }
 
 // checkExercised fails a run in which a way in, an action or a fault never happened, because it would prove nothing.
