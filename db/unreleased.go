@@ -150,7 +150,9 @@ func (s *wholeStore) AnnouncedCalls(ctx context.Context, handle string) (announc
 	return slackstate.AnnouncedCalls(ctx, s.slackStore, handle)
 }
 
-func (*wholeStore) WithTie(r SubmitRequest) SubmitRequest { return tickets.WithTie(r) }
+func (*wholeStore) WithTie(r SubmitRequest, tooLate func() bool) SubmitRequest {
+	return tickets.WithTie(r, tooLate)
+}
 
 func (*wholeStore) Ties(r SubmitRequest, t approvals.Ticket) bool { return tickets.Ties(r, t) }
 

@@ -13,9 +13,6 @@ import (
 // Only its request may send a tied call; see repeat/tie.go. A tie can end but never begin again, so it is read without the
 // ticket's lock.
 
-// requestEnded is the reason for which a call with a broken tie is withdrawn.
-const requestEnded = "its request ended before the call was sent, and a retry could not have found this ticket"
-
 // readTie reads whether the call is tied to a request. A call under on_repeat has no tie, but it counts as broken once a
 // retry has overtaken it.
 func (x *execution) readTie(ctx context.Context, t approvals.Ticket) (err error) {
@@ -60,7 +57,7 @@ func (x *execution) withdrawIfLeft(ctx context.Context) error {
 		if !repeat.MayBeTied(t) || !claimable(t) {
 			return approvals.Transition{}, nil
 		}
-		return t.Cancel(approvals.Actor{Kind: approvals.ActorWorker, Name: x.e.Worker, Via: "job"}, requestEnded, now)
+		return t.Cancel(approvals.Actor{Kind: approvals.ActorWorker, Name: x.e.Worker, Via: "job"}, repeat.RequestEnded, now)
 	})
 	return err
 }

@@ -35,6 +35,8 @@ type Request struct {
 	gate   *Gate
 	client *Client
 	submit db.SubmitRequest
+	// arrived is when the submit began.
+	arrived time.Time
 	// waitErr is why the last wait ended early, or nil.
 	waitErr error
 	held    bool
@@ -231,8 +233,9 @@ func (r *Request) send(ctx context.Context, w Wait) (responded bool) {
 		return (approved || startedBySubmit) && r.stream(w)
 	case byWaiter:
 		return approved && r.stillWaits(ctx) && r.stream(w)
-	case byWaiterOnly: // the first try of a call that needed no approval does not depend on the client, as for byOpener
-		undelayed := !r.delayed() && (approved || r.Ticket.State == approvals.Executing)
+	case byWaiterOnly: // after a quick submit, the first try of a call that needed no approval does not depend on the client
+		mayStart := approved && !r.tooLateToSend(ctx)
+		undelayed := !r.delayed() && (mayStart || r.Ticket.State == approvals.Executing)
 		if undelayed && r.sendHere(ctx, w) {
 			return true
 		}

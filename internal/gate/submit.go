@@ -251,13 +251,14 @@ func (r *Request) closeForRun(ctx context.Context) (closed bool) {
 
 func (g *Gate) submit(ctx context.Context, c *Client, p SubmitParams) (*Request, error) {
 	r := &Request{Upstream: p.Upstream, gate: g, client: c, submit: submitOf(c, p), held: p.Held, canStream: p.Streams && g.HasWorkers}
+	r.arrived = g.Now()
 	if p.Held {
 		r.submit.Join = joinOf(c, p)
 	}
 	r.state = firstState(p, r.canStream, p.Held && r.submit.Join != nil)
 	r.submit.Direct = r.state.sender == byOpener
 	if r.needsTie() {
-		r.submit = g.Waits.WithTie(r.submit)
+		r.submit = g.Waits.WithTie(r.submit, func() bool { return r.tooLateToSend(ctx) })
 	}
 	if r.state.sender == byWaiter {
 		r.submit.Join.Hold = p.StreamsAfter

@@ -14,7 +14,7 @@ import (
 
 // WaitStore records whether a call is tied to its request, or delayed. Package tickets documents the methods.
 type WaitStore interface {
-	WithTie(r db.SubmitRequest) db.SubmitRequest
+	WithTie(r db.SubmitRequest, tooLate func() bool) db.SubmitRequest
 	Ties(r db.SubmitRequest, t approvals.Ticket) bool
 	RenewTie(ctx context.Context, id string) error
 	BreakTie(ctx context.Context, id string) error
@@ -32,6 +32,14 @@ func (r *Request) needsTie() bool {
 		return r.submit.Join != nil && r.effect() != repeat.Reads
 	}
 	return retryIsNewWrite(r.submit)
+}
+
+// tooLateToSend reports whether the client has given up on a slow submit, and has no key by which its retry finds the ticket.
+// A client that leaves a quick submit may never have wanted the response.
+func (r *Request) tooLateToSend(ctx context.Context) bool {
+	keyed := r.submit.Join != nil && r.submit.Join.Keyed
+	slow := r.gate.Now().Sub(r.arrived) > repeat.QueuedAfter
+	return ctx.Err() != nil && slow && !keyed && r.needsTie()
 }
 
 // mustSend reports whether the call waits, and no worker sends it without this request.
@@ -121,6 +129,21 @@ func (r *Request) leave(ctx context.Context) {
 	if r.tied || repeatWouldSendTwice {
 		r.gate.recordWait(ctx, r.Ticket.ID, r.gate.Waits.BreakTie)
 	}
+	if repeatWouldSendTwice && r.tooLateToSend(ctx) {
+		r.gate.recordWait(ctx, r.Ticket.ID, r.withdraw)
+	}
+}
+
+// withdraw cancels an unsent call under on_repeat that no repeat may join. It would otherwise keep its unique values, and its
+// part of a budget, until its deadline.
+func (r *Request) withdraw(ctx context.Context, id string) error {
+	_, err := r.gate.Store.Advance(ctx, db.Ref{ID: id}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		if t.State != approvals.Approved {
+			return approvals.Transition{}, nil
+		}
+		return t.Cancel(r.client.Actor(), repeat.RequestEnded, now)
+	})
+	return err
 }
 
 // leftBeforeNotice reports whether the client left while its call was too young for a retry to notice. That retry may have its

@@ -28,9 +28,10 @@ const (
 	isTied = `EXISTS (SELECT FROM request_waits w WHERE w.ticket_id = t.id AND w.tied_until > clock_timestamp() OFFSET 0)`
 )
 
-// WithTie returns a submit whose call is tied to its request, if it passes without a card.
-func WithTie(r SubmitRequest) SubmitRequest {
-	r.tied = true
+// WithTie returns a submit whose call is tied to its request, if it passes without a card. Once tooLate returns true, the
+// submit's transaction does not begin the call.
+func WithTie(r SubmitRequest, tooLate func() bool) SubmitRequest {
+	r.tied, r.tooLate = true, tooLate
 	return r
 }
 

@@ -65,8 +65,9 @@ type SubmitRequest struct {
 	// Run is the run whose card counts the call if it does not succeed, or "".
 	Run string
 
-	sequel *Sequel // set by SubmitWith
-	tied   bool    // set by WithTie
+	sequel  *Sequel     // set by SubmitWith
+	tied    bool        // set by WithTie
+	tooLate func() bool // set by WithTie
 }
 
 // SubmitResult is the ticket that a submit opened or found.

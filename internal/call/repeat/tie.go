@@ -16,6 +16,9 @@ import (
 // QueuedAfter is the age from which a retry notices an identical call that has not started.
 const QueuedAfter = 250 * time.Millisecond
 
+// RequestEnded is the reason for which a call with a broken tie is withdrawn.
+const RequestEnded = "its request ended before the call was sent, and a retry could not have found this ticket"
+
 // Tie says who may send a call.
 type Tie int
 

@@ -10,6 +10,9 @@ import (
 // reloadWithin is how long a busy process may go on with an edit that was reverted.
 const reloadWithin = 10 * time.Second
 
+// submitWithin is how long a submit may wait in an overloaded process.
+const submitWithin = 15 * time.Second
+
 // checkUnsent checks that each call which never reached the ledger has a cause in the record, and that no accepted call is
 // gone.
 func (o *oracle) checkUnsent() {
@@ -94,6 +97,6 @@ func (o *oracle) lostItsClient(i *intent, t ticket) bool {
 		return o.overlaps(kill, "", at.Add(-tolerance), at.Add(tolerance)) || o.overlaps(lostTime, "", at, at)
 	}
 	return slices.ContainsFunc(i.requests, func(r request) bool {
-		return !r.answered && r.start.Before(t.CreatedAt) && r.end.After(t.CreatedAt.Add(-5*tolerance))
+		return !r.answered && r.start.Before(t.CreatedAt) && r.end.After(t.CreatedAt.Add(-submitWithin))
 	})
 }

@@ -332,3 +332,38 @@ func TestE2EWriteBetweenTwoAttemptsTakesEffectOnceIfItsRequestIsSlow(t *testing.
 	i.awaitRow(`NOT EXISTS (SELECT FROM tickets WHERE finished_at IS NULL)`)
 	require.EqualValues(t, 2, arrived.Load(), "the 503, and one payment")
 }
+
+func TestE2EWriteWhoseClientLeftDuringASlowSubmitIsNotSent(t *testing.T) {
+	t.Parallel()
+	for _, settings := range []string{
+		"timeout: 30s", "preset: generic, late_approval: send", "preset: generic, late_approval: on_repeat",
+		"preset: generic, late_approval: on_repeat, concurrency: 1",
+	} {
+		t.Run(settings, func(t *testing.T) {
+			t.Parallel()
+			i := newBudgetWorld(t, "timeout: 30s")
+			i.config = strings.Replace(i.config, ", budget: {calls: 100, per: 1h}}", "}", 1)
+			var arrived atomic.Int64
+			i.withUpstream(settings, func(http.ResponseWriter, *http.Request) { arrived.Add(1) })
+			lock, err := i.w.pool.Begin(t.Context())
+			require.NoError(t, err)
+			defer func() { _ = lock.Rollback(context.WithoutCancel(t.Context())) }()
+			_, err = lock.Exec(t.Context(), `LOCK idempotency_keys IN SHARE MODE`)
+			require.NoError(t, err)
+
+			var request sync.WaitGroup
+			first, leave := context.WithCancel(t.Context())
+			defer leave()
+			request.Go(func() { payByProxy(first, i.w.url, "extra", "") })
+			i.awaitRow(`EXISTS (SELECT FROM pg_locks l JOIN pg_stat_activity a USING (pid) WHERE NOT granted AND datname = current_database())`)
+			leave()
+			request.Wait()
+			sleep.For(t.Context(), time.Second) // nothing shows that the gate has noticed
+			require.NoError(t, lock.Rollback(t.Context()))
+			i.awaitRow(`EXISTS (SELECT FROM tickets WHERE finished_at IS NOT NULL)`)
+
+			require.Equal(t, http.StatusOK, payByProxy(t.Context(), i.second, "extra", ""))
+			require.EqualValues(t, 1, arrived.Load())
+		})
+	}
+}
