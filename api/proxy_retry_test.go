@@ -97,18 +97,21 @@ func TestE2ERequestThatIsToldToRetryLeavesNoCall(t *testing.T) {
 	hasty := w.startProcess(t, w.a.config, func(c *api.Config) { c.RequestTimeout = 500 * time.Millisecond })
 	hasty.key = w.a.key
 	stall := dbtest.Hold(t, w.pool, `LOCK TABLE tickets IN EXCLUSIVE MODE`)
-	var responses []<-chan reply
-	for n := range 12 {
-		responses = append(responses, postAsync(t, hasty, fmt.Sprint("/proxy/api/allowed/", n)))
-	}
-	for _, response := range responses {
-		require.Equal(t, http.StatusServiceUnavailable, receive(t, response).status)
+	const rounds, perRound = 4, 3 // the first rounds occupy the writers, so the last is still queued when its clients have left
+	for round := range rounds {
+		var responses []<-chan reply
+		for n := range perRound {
+			responses = append(responses, postAsync(t, hasty, fmt.Sprint("/proxy/api/allowed/", round*perRound+n)))
+		}
+		for _, response := range responses {
+			require.Equal(t, http.StatusServiceUnavailable, receive(t, response).status)
+		}
 	}
 	require.NoError(t, stall.Rollback(t.Context()))
 	dbtest.Eventually(t, "the late commits are settled", func() (settled bool) {
 		return w.pool.QueryRow(t.Context(), `SELECT bool_and(finished_at IS NOT NULL) FROM tickets`).Scan(&settled) == nil && settled
 	})
-	for n := range responses {
+	for n := range rounds * perRound {
 		path := fmt.Sprint("/allowed/", n)
 		requireTheirs(t, w.a.send(t, "POST", "/proxy/api"+path, "amount=5"))
 		require.Equal(t, 1, w.sent(path))

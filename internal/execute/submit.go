@@ -42,7 +42,13 @@ func (e *Executor) SubmitDirect(ctx context.Context, req db.SubmitRequest) (db.S
 	select {
 	case <-ended:
 	case <-ctx.Done():
-		go func() { <-ended; d.runWithoutClient() }()
+		go func() {
+			<-ended
+			if err == nil && isOrphan(req, result) {
+				d.withdrawOrphan()
+			}
+			d.runWithoutClient()
+		}()
 		return db.SubmitResult{}, fmt.Errorf("submit: %w", ctx.Err())
 	}
 
@@ -116,6 +122,20 @@ func (e *Executor) takeSubmitted(id string) (_ *directCall, found bool) {
 		submitted.overdue.Stop()
 	}
 	return submitted.call, found
+}
+
+// isOrphan reports whether a late submit has opened a call under on_repeat that no request will send. Its client was told to
+// retry, and has no key by which the retry finds the ticket.
+func isOrphan(req db.SubmitRequest, result db.SubmitResult) bool {
+	keyed := req.Join != nil && req.Join.Keyed
+	return !keyed && !result.Replayed && result.Ticket.AwaitsRequest() && repeat.LacksCard(result.Ticket)
+}
+
+// withdrawOrphan frees the call's unique values and its part of a budget, which the retry needs.
+func (d *directCall) withdrawOrphan() {
+	if err := d.withdraw(d.ctx, approvals.Ticket.AwaitsRequest); err != nil {
+		d.e.Log.Warn("cannot cancel a call whose request has ended; its ticket will expire", slog.String("ticket_id", d.id), slog.Any("error", err))
+	}
 }
 
 // runWithoutClient finishes the call of a submit that Direct does not follow.

@@ -53,8 +53,13 @@ func (x *execution) withdrawIfLeft(ctx context.Context) error {
 	if x.tie != repeat.Broken {
 		return nil
 	}
+	return x.withdraw(ctx, repeat.MayBeTied)
+}
+
+// withdraw cancels an unsent call whose request has ended, if the call still needs that request.
+func (x *execution) withdraw(ctx context.Context, needsRequest func(approvals.Ticket) bool) error {
 	_, err := x.e.store.Advance(ctx, db.Ref{ID: x.id}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		if !repeat.MayBeTied(t) || !claimable(t) {
+		if !needsRequest(t) || !claimable(t) {
 			return approvals.Transition{}, nil
 		}
 		return t.Cancel(approvals.Actor{Kind: approvals.ActorWorker, Name: x.e.Worker, Via: "job"}, repeat.RequestEnded, now)
