@@ -2,15 +2,22 @@
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
-GOLANGCI := github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+# The linter runs for minutes, so it keeps its inlining.
+GOLANGCI := -gcflags=all= github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 GOTESTSUM := gotest.tools/gotestsum@v1.13.0
 PKGS     ?= ./...
 PREFIX   ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
 VERSION  ?= $(shell git describe --tags --always --dirty 2>/dev/null || echo dev)
 
-# Every target uses the flags of a release, so that each package is compiled once. Only the race detector needs cgo.
+# The demo and the checks compile without inlining and debug information, which is a third quicker. They share these
+# flags, so that each package is compiled once. The parts of the standard library that tests use most keep their inlining.
+QUICK_FLAGS := '-gcflags=all=-l -dwarf=false' $(foreach part,runtime internal crypto,-gcflags=$(part)/...=-dwarf=false) -ldflags=-w
+# A make that a recipe starts inherits the flags, so they are removed first.
+RELEASE_FLAGS := $(strip $(filter-out -trimpath,$(subst $(QUICK_FLAGS),,$(shell go env GOFLAGS))) -trimpath)
+export GOFLAGS := $(RELEASE_FLAGS) $(QUICK_FLAGS)
+install release bench bench-drift overload: export GOFLAGS := $(RELEASE_FLAGS)
+# Only the race detector needs cgo.
 export CGO_ENABLED := 0
-export GOFLAGS := $(filter-out -trimpath,$(shell go env GOFLAGS)) -trimpath
 
 # go test with one Postgres for all packages. make lint runs vet.
 GO_TEST := go run ./db/dbtest/testcluster -- go test -vet=off
@@ -44,8 +51,8 @@ postgres:
 
 DEV_BINARY ?= bin/countersign
 dev: postgres ## Run the service with a database, a Slack emulator and a demo API
-	@echo "Compiling Countersign. The first time, this takes a few minutes."
-	@go build -o $(DEV_BINARY) ./cmd/countersign # go run reports Ctrl-C as a failure
+	@echo "Compiling Countersign. The first time, this takes a minute or two."
+	@GOGC=400 go build -o $(DEV_BINARY) ./cmd/countersign # go run reports Ctrl-C as a failure
 	@$(DEV_BINARY) dev $(ARGS)
 
 # Many tests wait for timers or Postgres, so more of them run at once than there are processors.
