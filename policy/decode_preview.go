@@ -13,33 +13,33 @@ import (
 
 // previewDecoder decodes the preview of one rule.
 type previewDecoder struct {
-	*decoder
+	decoder               *decoder
 	at                    yamlfile.Pos
 	path                  yamlfile.Word
 	ifMatch, fullViewOnly bool
 }
 
 func (d *previewDecoder) decode(n ast.Node) {
-	d.at, d.ifMatch = d.At(n), true
-	d.Object(n, "preview", yamlfile.Fields{
-		"path": d.Word(&d.path), "if_match": d.Boolean(&d.ifMatch), "full_view_only": d.Boolean(&d.fullViewOnly),
+	d.at, d.ifMatch = d.decoder.At(n), true
+	d.decoder.Object(n, "preview", yamlfile.Fields{
+		"path": d.decoder.Word(&d.path), "if_match": d.decoder.Boolean(&d.ifMatch), "full_view_only": d.decoder.Boolean(&d.fullViewOnly),
 	}, "path")
 }
 
 // finish checks the preview against the rest of the rule, and returns it. It returns nil if the rule has none.
 func (d *previewDecoder) finish(r *ruleDraft) *Preview {
 	if d.at.Src == nil && r.Summary.usesPreview() {
-		d.Problem(r.at, `add preview: {path: "/…"}`, "the summary uses preview, but the rule has none")
+		d.decoder.Problem(r.at, `add preview: {path: "/…"}`, "the summary uses preview, but the rule has none")
 	}
 	if d.path.Text == "" {
 		return nil
 	}
 	if r.Action != approvals.ActionApprove {
-		d.Problem(d.at, "", "preview applies only to rules with stages")
+		d.decoder.Problem(d.at, "", "preview applies only to rules with stages")
 	}
 	route, err := urlpath.Parse(d.path.Text)
 	if err != nil {
-		d.Problem(d.path.At, "", "the preview's path is not valid: %s", err)
+		d.decoder.Problem(d.path.At, "", "the preview's path is not valid: %s", err)
 	}
 	if r.path.Text == "" || r.route.IsSet { // otherwise the rule's path is invalid
 		d.checkVariables(route, r.route)
@@ -52,9 +52,9 @@ func (d *previewDecoder) checkVariables(preview, match urlpath.Template) {
 	for _, name := range preview.Variables() {
 		switch {
 		case !slices.Contains(known, name):
-			d.Problem(d.path.At, phrase.DidYouMean(name, known), "the rule's path has no variable %q", phrase.Shorten(name))
+			d.decoder.Problem(d.path.At, phrase.DidYouMean(name, known), "the rule's path has no variable %q", phrase.Shorten(name))
 		case preview.IsRest(name) != match.IsRest(name):
-			d.Problem(d.path.At, "", "write the variable %q as in the rule's path, with or without dots", phrase.Shorten(name))
+			d.decoder.Problem(d.path.At, "", "write the variable %q as in the rule's path, with or without dots", phrase.Shorten(name))
 		}
 	}
 }

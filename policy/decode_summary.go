@@ -25,15 +25,15 @@ var placeholder = regexp.MustCompile(`[$#%]?\{[^{}]*[\w)][^{}]*\}|\}\}|\$\([\w.]
 
 // summaryDecoder decodes the summary and the report of one rule.
 type summaryDecoder struct {
-	*decoder
-	out *Summary
+	decoder *decoder
+	out     *Summary
 	// vars are the path variables that the expressions name.
 	vars []yamlfile.Word
 }
 
 func (d *summaryDecoder) decode(n ast.Node) {
 	d.out = &Summary{}
-	d.Object(n, "summary", yamlfile.Fields{"title": d.title, "fields": d.fields}, "title")
+	d.decoder.Object(n, "summary", yamlfile.Fields{"title": d.title, "fields": d.fields}, "title")
 }
 
 // finish checks the path variables, which are known only once the whole rule is read, and returns the summary.
@@ -44,7 +44,7 @@ func (d *summaryDecoder) finish(r *ruleDraft) *Summary {
 	known := r.route.Variables()
 	for _, use := range d.vars {
 		if !slices.Contains(known, use.Text) {
-			d.Problem(use.At, phrase.DidYouMean(use.Text, known), "the rule's path has no variable %q", phrase.Shorten(use.Text))
+			d.decoder.Problem(use.At, phrase.DidYouMean(use.Text, known), "the rule's path has no variable %q", phrase.Shorten(use.Text))
 		}
 	}
 	return d.out
@@ -52,15 +52,15 @@ func (d *summaryDecoder) finish(r *ruleDraft) *Summary {
 
 // source returns the text of a title or an expression.
 func (d *summaryDecoder) source(n ast.Node) (string, bool) {
-	text, ok := d.TextOf(n)
+	text, ok := d.decoder.TextOf(n)
 	switch {
 	case !ok:
 	case strings.TrimSpace(text) == "":
-		d.Problem(d.At(n), "", "%s is empty", d.Label)
+		d.decoder.Problem(d.decoder.At(n), "", "%s is empty", d.decoder.Label)
 	case len(text) > cel.MaxCondition:
-		d.Problem(d.At(n), "", "%s is longer than %s", d.Label, yamlfile.FormatSize(cel.MaxCondition))
+		d.decoder.Problem(d.decoder.At(n), "", "%s is longer than %s", d.decoder.Label, yamlfile.FormatSize(cel.MaxCondition))
 	default:
-		d.WarnCutAtHash(n)
+		d.decoder.WarnCutAtHash(n)
 		return text, true
 	}
 	return "", false
@@ -68,7 +68,7 @@ func (d *summaryDecoder) source(n ast.Node) (string, bool) {
 
 func (d *summaryDecoder) title(n ast.Node) {
 	if m, ok := n.(*ast.MappingNode); ok && m.IsFlowStyle {
-		d.Problem(d.At(n), "put the title in quotes", "YAML reads a title that begins with { as a mapping")
+		d.decoder.Problem(d.decoder.At(n), "put the title in quotes", "YAML reads a title that begins with { as a mapping")
 		return
 	}
 	text, ok := d.source(n)
@@ -78,7 +78,7 @@ func (d *summaryDecoder) title(n ast.Node) {
 	d.out.Title = text
 	t := d.template(n, text, "the title", cel.CompileExpression, func(literal string, start func(offset int) yamlfile.Pos) {
 		if m := placeholder.FindStringIndex(literal); m != nil {
-			d.Warn(start(m[0]), "put an expression between {{ and }}, as in {{ body.amount }}",
+			d.decoder.Warn(start(m[0]), "put an expression between {{ and }}, as in {{ body.amount }}",
 				"the title has %q in it, which is shown as it is", phrase.Shorten(literal[m[0]:m[1]]))
 		}
 	})
@@ -87,7 +87,7 @@ func (d *summaryDecoder) title(n ast.Node) {
 		d.out.texts = append(d.out.texts, strings.ReplaceAll(literal, "\n", " "))
 	}
 	if utf8.RuneCountInString(strings.Join(d.out.texts, "")) > maxTitle {
-		d.Problem(d.At(n), "move details to fields", "the title has more than %d characters besides its expressions", maxTitle)
+		d.decoder.Problem(d.decoder.At(n), "move details to fields", "the title has more than %d characters besides its expressions", maxTitle)
 	}
 }
 
@@ -96,7 +96,7 @@ func (d *summaryDecoder) title(n ast.Node) {
 func (d *summaryDecoder) template(n ast.Node, text, what string, compile func(string) (*cel.Expression, []cel.Fault),
 	check func(literal string, start func(offset int) yamlfile.Pos),
 ) (t textTemplate) {
-	place := d.Locate(n, text)
+	place := d.decoder.Locate(n, text)
 	for at := 0; ; {
 		literal, rest, found := strings.Cut(text[at:], "{{")
 		t.literals = append(t.literals, literal)
@@ -109,7 +109,7 @@ func (d *summaryDecoder) template(n ast.Node, text, what string, compile func(st
 		at = len(text) - len(rest)
 		end := indexOutsideLiterals(rest, func(s string) bool { return strings.HasPrefix(s, "}}") })
 		if end < 0 {
-			d.Problem(positionIn(place, text[:at-2], 1, 0), "close it with }}", "%s has an unclosed {{", what)
+			d.decoder.Problem(positionIn(place, text[:at-2], 1, 0), "close it with }}", "%s has an unclosed {{", what)
 			return t
 		}
 		t.expressions = append(t.expressions, d.compiled(compile, place, text[:at], rest[:end]))
@@ -118,25 +118,25 @@ func (d *summaryDecoder) template(n ast.Node, text, what string, compile func(st
 }
 
 func (d *summaryDecoder) fields(n ast.Node) {
-	d.Mapping(n, func(label string, at yamlfile.Pos, value ast.Node) {
+	d.decoder.Mapping(n, func(label string, at yamlfile.Pos, value ast.Node) {
 		if strings.TrimSpace(label) == "" || utf8.RuneCountInString(label) > maxSummaryLabel || strings.ContainsFunc(label, unicode.IsControl) {
-			d.Problem(at, "", "a label is one line of 1 to %d characters", maxSummaryLabel)
+			d.decoder.Problem(at, "", "a label is one line of 1 to %d characters", maxSummaryLabel)
 			return
 		}
-		d.Label = "the field " + label
+		d.decoder.Label = "the field " + label
 		text, ok := d.source(value)
 		if !ok {
 			return
 		}
 		if strings.HasPrefix(text, "{{") {
-			d.Problem(d.At(value), "remove {{ and }}", "the value of a field is an expression, not a template")
+			d.decoder.Problem(d.decoder.At(value), "remove {{ and }}", "the value of a field is an expression, not a template")
 			return
 		}
 		d.out.Fields = append(d.out.Fields, approvals.SummaryField{Label: label, Value: text})
-		d.out.fields = append(d.out.fields, d.expression(d.Locate(value, text), "", text))
+		d.out.fields = append(d.out.fields, d.expression(d.decoder.Locate(value, text), "", text))
 	})
 	if len(d.out.Fields) > maxSummaryFields {
-		d.Problem(d.At(n), "", "the summary has %d fields, at most %d are allowed", len(d.out.Fields), maxSummaryFields)
+		d.decoder.Problem(d.decoder.At(n), "", "the summary has %d fields, at most %d are allowed", len(d.out.Fields), maxSummaryFields)
 	}
 }
 
@@ -148,16 +148,16 @@ func (d *summaryDecoder) expression(place yamlfile.StringPos, before, text strin
 // compiled is [summaryDecoder.expression] with another compiler.
 func (d *summaryDecoder) compiled(compile func(string) (*cel.Expression, []cel.Fault), place yamlfile.StringPos, before, text string) *cel.Expression {
 	if strings.TrimSpace(text) == "" {
-		d.Problem(positionIn(place, before, 1, 0), "", "there is no expression between {{ and }}")
+		d.decoder.Problem(positionIn(place, before, 1, 0), "", "there is no expression between {{ and }}")
 		return nil
 	}
 	e, faults := compile(text)
 	for _, f := range faults {
-		d.Problem(positionIn(place, before, f.Line, f.Col), f.Hint, "%s", f.Message)
+		d.decoder.Problem(positionIn(place, before, f.Line, f.Col), f.Hint, "%s", f.Message)
 	}
 	if e != nil {
 		for _, f := range e.Doubts {
-			d.Warn(positionIn(place, before, f.Line, f.Col), f.Hint, "%s", f.Message)
+			d.decoder.Warn(positionIn(place, before, f.Line, f.Col), f.Hint, "%s", f.Message)
 		}
 		for _, use := range e.Vars {
 			d.vars = append(d.vars, yamlfile.Word{Text: use.Name, At: positionIn(place, before, use.Line, use.Col)})

@@ -13,14 +13,14 @@ import (
 
 // LoadUnresolved is like [Load], but replaces each env: and file: reference with a placeholder instead of reading it.
 // Use it to evaluate a policy without access to its secrets. The digests are the same as with Load.
-func LoadUnresolved(path string) (*Config, error) { return newUnresolved().load(path) }
+func LoadUnresolved(path string) (*Config, error) { return newUnresolved().decoder.load(path) }
 
 // LoadHashes is like [LoadUnresolved], but resolves the hashes of API keys, which are not secret. unread lists the hash
 // references that could not be resolved.
 func LoadHashes(path string, getenv func(string) string) (c *Config, unread []string, err error) {
 	d := newUnresolved()
 	d.hashes = newDecoder(getenv)
-	c, err = d.load(path)
+	c, err = d.decoder.load(path)
 	return c, d.unreadHashes, err
 }
 
@@ -28,18 +28,18 @@ func LoadHashes(path string, getenv func(string) string) (c *Config, unread []st
 // app.
 func LoadBeforeApp(path string) (*Config, error) {
 	u := newUnresolved()
-	u.Appless = true
-	return u.load(path)
+	u.decoder.Appless = true
+	return u.decoder.load(path)
 }
 
 // ParseUnresolved is like [LoadUnresolved], but reads from memory.
 func ParseUnresolved(name string, src []byte) (*Config, error) {
-	return newUnresolved().one(name, src)
+	return newUnresolved().decoder.one(name, src)
 }
 
 // unresolved decodes a configuration with placeholders in place of its references.
 type unresolved struct {
-	*decoder
+	decoder *decoder
 	// values maps placeholder variables to their values. refs maps placeholder references to the originals.
 	values, refs map[string]string
 	// hashes resolves the hashes of keys. If it is nil, they get placeholders too.
@@ -50,7 +50,7 @@ type unresolved struct {
 func newUnresolved() *unresolved {
 	u := &unresolved{values: make(map[string]string), refs: make(map[string]string)}
 	u.decoder = newDecoder(func(name string) string { return u.values[name] })
-	u.NoSecrets, u.placeholders = true, u
+	u.decoder.NoSecrets, u.decoder.placeholders = true, u
 	return u
 }
 
@@ -128,7 +128,7 @@ func (u *unresolved) replace(n *ast.StringNode, key string, form func([32]byte) 
 	name := "PLACEHOLDER_" + key + "_" + hex.EncodeToString(sum[:])
 	u.values[name], u.refs["env:"+name] = form(sum), n.Value
 	if u.hashes != nil && (key == "key_sha256" || key == "sha256") {
-		u.hashes.Src = u.Src // file: paths are relative to the current file
+		u.hashes.Src = u.decoder.Src // file: paths are relative to the current file
 		if hash, err := u.hashes.Resolve(n.Value); err == nil {
 			u.values[name] = hash
 		} else {
@@ -143,20 +143,20 @@ func (u *unresolved) replace(n *ast.StringNode, key string, form func([32]byte) 
 
 // restore puts the original references back, because digests cover them.
 func (u *unresolved) restore() {
-	draft := &u.draft
+	draft, service := &u.decoder.draft, &u.decoder.Service
 	all := []*Secret{
-		&u.Service.Database.URL, &u.Service.Database.ReadURL, &u.Service.Slack.BotToken, &u.Service.Slack.AppToken, &u.Service.Slack.ClientSecret, &u.Service.Slack.RefreshToken,
-		&u.Service.Encryption.Keyset, &u.Service.Audit.EventKey, &u.Service.Audit.CheckpointKey, &u.Service.Operations.Token, &u.Service.Slack.ProxyAuthorization,
-		&u.Service.Egress.Callbacks.ProxyAuthorization,
+		&service.Database.URL, &service.Database.ReadURL, &service.Slack.BotToken, &service.Slack.AppToken, &service.Slack.ClientSecret, &service.Slack.RefreshToken,
+		&service.Encryption.Keyset, &service.Audit.EventKey, &service.Audit.CheckpointKey, &service.Operations.Token, &service.Slack.ProxyAuthorization,
+		&service.Egress.Callbacks.ProxyAuthorization,
 	}
-	if t := u.Service.Server.TLS; t != nil {
+	if t := service.Server.TLS; t != nil {
 		all = append(all, &t.Cert, &t.Key)
 	}
-	for i := range u.Service.Slack.SigningSecrets {
-		all = append(all, &u.Service.Slack.SigningSecrets[i])
+	for i := range service.Slack.SigningSecrets {
+		all = append(all, &service.Slack.SigningSecrets[i])
 	}
-	for i := range u.Service.Signing.Keys {
-		all = append(all, &u.Service.Signing.Keys[i])
+	for i := range service.Signing.Keys {
+		all = append(all, &service.Signing.Keys[i])
 	}
 	credentials := func(list []Credential) {
 		for i := range list {

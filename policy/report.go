@@ -175,26 +175,26 @@ func recordable(value any) bool {
 // report decodes a rule's report. Its expressions are those of a summary, or read the response.
 func (d *summaryDecoder) report(r *ruleDraft) yamlfile.Field {
 	return func(n ast.Node) {
-		r.reportAt = d.At(n)
+		r.reportAt = d.decoder.At(n)
 		r.Report, r.report = make(map[string]string), make(map[string]*cel.Expression)
-		d.Mapping(n, func(name string, at yamlfile.Pos, value ast.Node) {
+		d.decoder.Mapping(n, func(name string, at yamlfile.Pos, value ast.Node) {
 			if strings.TrimSpace(name) == "" || utf8.RuneCountInString(name) > maxReportName || strings.ContainsFunc(name, unicode.IsControl) {
-				d.Problem(at, "", "a name in a report is one line of 1 to %d characters", maxReportName)
+				d.decoder.Problem(at, "", "a name in a report is one line of 1 to %d characters", maxReportName)
 				return
 			}
-			d.Label = "the value " + name
+			d.decoder.Label = "the value " + name
 			text, ok := d.source(value)
 			if !ok {
 				return
 			}
 			if strings.HasPrefix(text, "{{") {
-				d.Problem(d.At(value), "remove {{ and }}", "a value in a report is an expression, not a template")
+				d.decoder.Problem(d.decoder.At(value), "remove {{ and }}", "a value in a report is an expression, not a template")
 				return
 			}
-			r.Report[name], r.report[name] = text, d.compiled(cel.CompileScalar, d.Locate(value, text), "", text)
+			r.Report[name], r.report[name] = text, d.compiled(cel.CompileScalar, d.decoder.Locate(value, text), "", text)
 		})
 		if len(r.Report) > maxReportValues {
-			d.Problem(d.At(n), "", "the report has %d values, at most %d are allowed", len(r.Report), maxReportValues)
+			d.decoder.Problem(d.decoder.At(n), "", "the report has %d values, at most %d are allowed", len(r.Report), maxReportValues)
 		}
 	}
 }

@@ -76,24 +76,24 @@ func (c *Config) uniqueValue(x match, q *cel.Input) approvals.Unique {
 
 // unique decodes a rule's unique. Its expressions are those of a summary.
 func (d *summaryDecoder) unique(r *ruleDraft) yamlfile.Field {
-	return d.WithPos(&r.uniqueAt, func(n ast.Node) {
+	return d.decoder.WithPos(&r.uniqueAt, func(n ast.Node) {
 		u := &Unique{}
 		var kind, copies yamlfile.Word
 		by := func(value ast.Node) {
 			switch text, ok := d.source(value); {
 			case !ok:
 			case strings.HasPrefix(text, "{{"):
-				d.Problem(d.At(value), "remove {{ and }}", "an item of by is an expression, not a template")
+				d.decoder.Problem(d.decoder.At(value), "remove {{ and }}", "an item of by is an expression, not a template")
 			default:
 				u.By = append(u.By, text)
-				u.by = append(u.by, d.compiled(cel.CompileIdentifier, d.Locate(value, text), "", text))
+				u.by = append(u.by, d.compiled(cel.CompileIdentifier, d.decoder.Locate(value, text), "", text))
 			}
 		}
-		d.Object(n, "unique", yamlfile.Fields{
-			"kind":   d.name(&kind),
-			"by":     d.CappedList("by", maxUniqueValues, by),
-			"for":    d.Duration(&u.For, time.Second, maxUniqueFor),
-			"copies": d.Choice(&copies, "refuse", askCopies),
+		d.decoder.Object(n, "unique", yamlfile.Fields{
+			"kind":   d.decoder.name(&kind),
+			"by":     d.decoder.CappedList("by", maxUniqueValues, by),
+			"for":    d.decoder.Duration(&u.For, time.Second, maxUniqueFor),
+			"copies": d.decoder.Choice(&copies, "refuse", askCopies),
 		}, "kind", "by", "for")
 		if copies.Text == askCopies {
 			u.Copies = askCopies
