@@ -25,9 +25,9 @@ func presetsOf(config *policy.Config) func(upstream string) string {
 // and bodies. The result tells of other callers' calls, so it must never reach a caller.
 func (s *Store) Histories(ctx context.Context, config *policy.Config, tickets ...approvals.Ticket) (map[string]repeat.History, error) {
 	byValues := make(map[string]*repeat.History)
-	found, err := s.search(ctx, newTargets(tickets, presetsOf(config)), func(b *pgx.Batch, tg *target) {
-		tg.queueCandidates(b, pathScan)
-		tg.queueWrites(b)
+	found, _, err := s.search(ctx, newTargets(tickets, presetsOf(config)), func(b *pgx.Batch, tg target, l *leads) {
+		l.queueCandidates(b, tg, pathScan)
+		l.queueWrites(b, tg)
 		for _, t := range tg.tickets {
 			if len(t.Plan.Unique) > 0 {
 				h := &repeat.History{}
@@ -58,12 +58,12 @@ func (s *Store) Histories(ctx context.Context, config *policy.Config, tickets ..
 // headers and body. preset is that of its upstream.
 func (s *Store) CallHistory(ctx context.Context, t approvals.Ticket, preset string) (repeat.History, error) {
 	targets := newTargets([]approvals.Ticket{t}, func(string) string { return preset })
-	found, err := s.search(ctx, targets, func(b *pgx.Batch, tg *target) {
-		tg.queueCandidates(b, historyScan)
+	found, _, err := s.search(ctx, targets, func(b *pgx.Batch, tg target, l *leads) {
+		l.queueCandidates(b, tg, historyScan)
 		if repeat.SetsState(t.Call) {
-			tg.queueWrites(b)
+			l.queueWrites(b, tg)
 		} else {
-			tg.queueNeighbours(b, t.Call.Method)
+			l.queueWritesBy(b, tg, t.Call.Method)
 		}
 	})
 	if err != nil {
@@ -75,7 +75,7 @@ func (s *Store) CallHistory(ctx context.Context, t approvals.Ticket, preset stri
 // OlderWrites returns [repeat.History.Older] of all the tickets, without the rest of their histories. It decrypts no call.
 func OlderWrites(ctx context.Context, s *Store, tickets ...approvals.Ticket) (ids []string, _ error) {
 	targets := newTargets(tickets, func(string) string { return "" })
-	found, err := s.search(ctx, targets, func(b *pgx.Batch, tg *target) { tg.queueWrites(b) })
+	found, _, err := s.search(ctx, targets, func(b *pgx.Batch, tg target, l *leads) { l.queueWrites(b, tg) })
 	if err != nil {
 		return nil, pg.Classify(fmt.Errorf("list the writes before ticket %s: %w", tickets[0].ID, err))
 	}
@@ -101,26 +101,28 @@ func OpenRepeats(ctx context.Context, s *Store, config *policy.Config, tickets .
 		paths = append(paths, g.paths...)
 	}
 	rows, _ := s.pool.Query(ctx, openCallsSQL, upstreams, paths, historyScan) // ForEachRow returns the error
+	listed := make([]leads, len(targets))
 	var id, upstream, method, path string
 	_, err := pgx.ForEachRow(rows, []any{&id, &upstream, &method, &path}, func() error {
-		for _, g := range targets {
+		for i, g := range targets {
 			if g.call.Upstream == upstream && g.call.Method == method && slices.Contains(g.paths, path) {
-				g.candidates = append(g.candidates, id)
+				listed[i].candidates = append(listed[i].candidates, id)
 			}
 		}
 		return nil
 	})
+	var compared []comparison
 	if err == nil {
-		err = s.findMatches(ctx, targets)
+		compared, err = s.compare(ctx, targets, listed)
 	}
 	if err != nil {
 		return nil, pg.Classify(fmt.Errorf("list the open repeats of ticket %s: %w", tickets[0].ID, err))
 	}
 	out := make(map[string][]string)
-	for _, g := range targets {
-		for id, digests := range g.matches {
-			for i, t := range g.tickets {
-				if id != t.ID && g.digests[i].Same(digests) {
+	for _, c := range compared {
+		for id, digests := range c.matches {
+			for i, t := range c.tickets {
+				if id != t.ID && c.own[i].Same(digests) {
 					out[t.ID] = append(out[t.ID], id)
 				}
 			}

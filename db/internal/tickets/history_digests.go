@@ -1,6 +1,8 @@
 package tickets
 
 import (
+	"context"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -17,6 +19,70 @@ const (
 	// cachedDigests is the size of the digest cache.
 	cachedDigests = 3 * pathScan
 )
+
+// comparison is the result of comparing a target's tickets with its leads.
+type comparison struct {
+	target
+	writes []string
+	// own has the digests of each of the target's tickets. It is nil if there was nothing to compare.
+	own []repeat.Digests
+	// matches has the digests of the leads that are in a group. ofWrites has those of the writes, for their accounts.
+	matches, ofWrites map[string]repeat.Digests
+}
+
+// compare compares each target with its leads, in at most one round trip.
+func (s *Store) compare(ctx context.Context, targets []target, listed []leads) ([]comparison, error) {
+	b, all := &pgx.Batch{}, make([]comparison, len(targets))
+	for i, tg := range targets {
+		c := comparison{target: tg, writes: listed[i].writes, matches: map[string]repeat.Digests{}, ofWrites: map[string]repeat.Digests{}}
+		ids := listed[i].candidates
+		if len(ids) > 0 && repeat.SetsState(tg.call) { // only the encrypted headers of the writes have their accounts
+			for _, id := range c.writes {
+				c.ofWrites[id] = repeat.Digests{}
+			}
+			ids = append(slices.DeleteFunc(ids, c.isWrite), c.writes...)
+		}
+		if ids = tg.withoutSelf(ids); len(ids) > 0 {
+			for _, t := range tg.tickets {
+				c.own = append(c.own, repeat.DigestsOf(t, tg.preset))
+			}
+			s.queueDigests(b, tg, ids, c.add)
+		}
+		all[i] = c
+	}
+	return all, s.sendSearch(ctx, b)
+}
+
+func (c comparison) isWrite(id string) bool {
+	_, found := c.ofWrites[id]
+	return found
+}
+
+// add keeps the digests of a lead that is a write, or is in a group.
+func (c comparison) add(id string, digests repeat.Digests) {
+	if c.isWrite(id) {
+		c.ofWrites[id] = digests
+	}
+	if c.groupOf(id, digests) != "" {
+		c.matches[id] = digests
+	}
+}
+
+// groupOf says how a lead relates to another of the target's tickets. It returns "" if they are different calls.
+func (c comparison) groupOf(id string, digests repeat.Digests) (group string) {
+	for i := range c.own {
+		switch own, ticket := &c.own[i], c.tickets[i].ID; {
+		case ticket == id:
+		case own.Exact == digests.Exact:
+			return "equal to " + ticket
+		case own.Same(digests):
+			return "same as " + ticket
+		case own.Uncompared(digests):
+			group = "not compared"
+		}
+	}
+	return group
+}
 
 // digestCache has the digests of stored calls, so that a search need not decrypt a busy path again.
 type digestCache = lru.Cache[digestKey, cachedCall]
@@ -47,13 +113,13 @@ const digestsSQL = `SELECT id, caller, upstream, method, path, query, redact, hi
 				ELSE r.recent AND t.state NOT IN ('expired', 'cancelled') OR ` + sentAt + ` IS NOT NULL END AS counts) d) t
 	WHERE NOT counts OR bytes <= $4`
 
-// queueDigests finds the digests of a target's candidates. It queues a query for those that the cache lacks.
-func (s *Store) queueDigests(b *pgx.Batch, tg *target) {
+// queueDigests passes the digests of some tickets to add. It queues a query for those that the cache lacks.
+func (s *Store) queueDigests(b *pgx.Batch, tg target, ids []string, add func(id string, digests repeat.Digests)) {
 	var missing []string
 	since := tg.firstSubmit().Add(-repeat.HistoryWindow)
-	for _, id := range tg.candidates {
+	for _, id := range ids {
 		if c, known := s.digests.Get(digestKey{id, tg.preset}); known && (c.skipped.IsZero() || !c.skipped.After(since)) {
-			tg.compare(id, c.digests)
+			add(id, c.digests)
 		} else {
 			missing = append(missing, id)
 		}
@@ -73,7 +139,7 @@ func (s *Store) queueDigests(b *pgx.Batch, tg *target) {
 			if skipped != nil {
 				s.digests.Add(digestKey{t.ID, tg.preset}, cachedCall{skipped: *skipped})
 			} else {
-				tg.compare(t.ID, s.cacheDigests(t, sealed, key, tg.preset))
+				add(t.ID, s.cacheDigests(t, sealed, key, tg.preset))
 			}
 			return nil
 		})

@@ -20,19 +20,19 @@ import (
 // Deprecated: Countersign no longer calls this method. Use [Store.Histories].
 func (s *Store) Duplicates(ctx context.Context, config *policy.Config, tickets ...approvals.Ticket) (map[string][]repeat.Duplicate, error) {
 	targets := newTargets(tickets, presetsOf(config))
-	found, err := s.search(ctx, targets, func(b *pgx.Batch, tg *target) { tg.queueCandidates(b, pathScan) })
+	found, compared, err := s.search(ctx, targets, func(b *pgx.Batch, tg target, l *leads) { l.queueCandidates(b, tg, pathScan) })
 	if err != nil {
 		return nil, pg.Classify(fmt.Errorf("search for duplicates of ticket %s: %w", tickets[0].ID, err))
 	}
 	out := make(map[string][]repeat.Duplicate)
-	for _, g := range targets {
+	for _, g := range compared {
 		for i, t := range g.tickets {
 			for _, o := range found[t.ID].Same {
 				other := o.Ticket
 				loose := g.matches[other.ID].Loose
 				recent := found[t.ID].Now.Sub(other.FinishedAt) < repeat.HistoryWindow
 				counts := !other.Done() || recent && story.RecordedSend(other) != approvals.SendStateNotSent
-				if counts && loose == g.digests[i].Loose && loose != [32]byte{} {
+				if counts && loose == g.own[i].Loose && loose != [32]byte{} {
 					out[t.ID] = append(out[t.ID], repeat.Duplicate{ID: other.ID, Open: other.State.Open()})
 				}
 			}
