@@ -465,7 +465,7 @@ paths:
         - {$ref: "#/components/parameters/Fields"}
         - name: metadata
           in: query
-          description: Only tickets whose `metadata` has exactly this key and value. The key ends at the first colon.
+          description: Only tickets whose `metadata` has exactly this key and value. Both can have colons.
           schema: {type: string, maxLength: 600, examples: ["invoice:12"]}
       responses:
         "200":

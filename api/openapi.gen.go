@@ -2144,7 +2144,7 @@ type ListTicketsParams struct {
 	// rules of access and the effects of the result endpoint.
 	Fields Fields `form:"fields,omitempty" json:"fields,omitempty"`
 
-	// Metadata Only tickets whose `metadata` has exactly this key and value. The key ends at the first colon.
+	// Metadata Only tickets whose `metadata` has exactly this key and value. Both can have colons.
 	Metadata string `form:"metadata,omitempty" json:"metadata,omitempty"`
 
 	// Prefer `wait=N` (RFC 7240) delays the response for up to N seconds, at most 60. `respond-async` is accepted and has no effect.

@@ -180,8 +180,8 @@ type Narrowing struct {
 	// Report keeps the tickets that have this value in their report. Without a Viewer, a scan for a rare value examines only
 	// those tickets, so it reaches through the whole history.
 	Report string
-	// Metadata keeps the tickets that have these keys and values. A scan for rare ones is as for Report.
-	Metadata map[string]string
+	// Metadata keeps the tickets that have this key and value, joined by a colon. A scan for rare ones is as for Report.
+	Metadata string
 	// Keep gets a ticket with only its id, path, query, justification, metadata, summary and preview, and what says who
 	// may see those: its caller, OnBehalfOf, and its plan's Redact and Excluded.
 	Keep func(approvals.Ticket) bool
@@ -191,7 +191,7 @@ func (n Narrowing) sql() string {
 	const plan = `coalesce(t.amended_plan, c.plan)`
 	return when(n.Rule != "", ` AND `+plan+`->>'rule' = @rule`) + when(n.Upstream != "", ` AND c.upstream = @upstream`) +
 		when(len(n.Effects) > 0, ` AND (SELECT e.took_effect FROM audit.effects e WHERE e.ticket = t.id) = ANY(@effects)`) +
-		when(n.Report != "", ` AND (`+inCallReport+` OR `+inResponseReport+`)`) + when(n.Metadata != nil, ` AND `+inMetadata) +
+		when(n.Report != "", ` AND (`+inCallReport+` OR `+inResponseReport+`)`) + when(n.Metadata != "", ` AND `+inMetadata) +
 		when(n.Person != "", ` AND (c.on_behalf_of <> '' OR t.grant_state IS NOT NULL OR c.plan->'excluded' ?| @person
 			OR (SELECT bool_or(d.person = ANY(@person) OR d.in_place_of = ANY(@person)) FROM decisions d WHERE d.ticket_id = t.id))`) +
 		when(n.Viewer != "", ` AND (t.caller = ANY(@owned) OR c.on_behalf_of <> ''
@@ -215,7 +215,7 @@ type Scanned struct {
 // decrypted in this process, so a search needs no index that would expose them or outlive a shredding.
 func (s *Store) ScanTickets(ctx context.Context, f Filter, n Narrowing) (out Scanned, err error) {
 	page, order, args := pageSQL(f)
-	args["effects"], args["values"], args["metadata"] = n.Effects, reportValues(n.Report), n.Metadata
+	args["effects"], args["values"], args["metadata"] = n.Effects, reportValues(n.Report), metadataPairs(n.Metadata)
 	args["rule"], args["upstream"], args["viewer"], args["owned"] = n.Rule, n.Upstream, n.Viewer, n.Owned
 	args["person"], args["viewers"] = append([]string{n.Person}, n.PersonAliases...), append([]string{n.Viewer}, n.ViewerAliases...)
 	kept := From + `JOIN unnest(@ids::text[]) WITH ORDINALITY AS p (id, n) ON t.id = p.id WHERE true` + n.sql()

@@ -15,8 +15,18 @@ const (
 	inResponseReport = `t.reported IS NOT NULL AND jsonb_path_query_array(t.reported, '$.*') @> ANY(@values::jsonb[])`
 )
 
-// inMetadata holds if a call has @metadata. The index calls_by_metadata serves it.
-const inMetadata = `c.metadata <> '{}' AND c.metadata @> @metadata::jsonb`
+// inMetadata holds if a call has one of @metadata. The index calls_by_metadata serves it.
+const inMetadata = `c.metadata <> '{}' AND c.metadata @> ANY (@metadata::text[]::jsonb[])`
+
+// metadataPairs returns each reading of "key:value" as JSON, because both parts can have colons.
+func metadataPairs(text string) (pairs []string) {
+	for i, r := range text {
+		if r == ':' {
+			pairs = append(pairs, pg.MustJSON(map[string]string{text[:i]: text[i+1:]}))
+		}
+	}
+	return pairs
+}
 
 // indexSearches returns a query of ticket ids for each filter that has an index. A Viewer gets none, because the time of a
 // search would tell them about tickets that they may not see.
@@ -24,7 +34,7 @@ func (n Narrowing) indexSearches() (queries []string) {
 	if n.Report != "" && n.Viewer == "" {
 		queries = append(queries, `SELECT c.ticket_id FROM calls c WHERE `+inCallReport+` UNION ALL SELECT t.id FROM tickets t WHERE `+inResponseReport)
 	}
-	if n.Metadata != nil && n.Viewer == "" {
+	if n.Metadata != "" && n.Viewer == "" {
 		queries = append(queries, `SELECT c.ticket_id FROM calls c WHERE `+inMetadata)
 	}
 	return queries

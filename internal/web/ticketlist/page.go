@@ -120,10 +120,7 @@ func (r Request) narrowing() db.Narrowing {
 	q := r.Query
 	n := db.Narrowing{Rule: q.Rule, Upstream: q.Upstream, Person: q.Person, Viewer: r.Viewer}
 	n.PersonAliases = slices.Concat(q.aliases, r.Config.Directory().Register.FormerNames(q.aliases))
-	n.Effects, n.Report = strings.Fields(q.TookEffect), q.Report
-	if key, value, given := strings.Cut(q.Metadata, ":"); given {
-		n.Metadata = map[string]string{key: value}
-	}
+	n.Effects, n.Report, n.Metadata = strings.Fields(q.TookEffect), q.Report, q.Metadata
 	n.ViewerAliases = r.Config.Directory().StoredNames(r.Viewer)
 	for caller, owners := range r.Config.Directory().Owners {
 		if slices.Contains(owners, r.Viewer) {

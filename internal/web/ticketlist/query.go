@@ -143,12 +143,12 @@ func (q Query) matches(t approvals.Ticket, dir approvals.Directory) bool {
 }
 
 func (q Query) matchesMetadata(t approvals.Ticket) bool {
-	if q.Metadata == "" {
-		return true
+	for key, value := range t.Metadata {
+		if key+":"+value == q.Metadata {
+			return true
+		}
 	}
-	key, wanted, _ := strings.Cut(q.Metadata, ":")
-	value, has := t.Metadata[key]
-	return has && value == wanted
+	return q.Metadata == ""
 }
 
 // Decisions returns the decisions that count for a ticket: its own, or those of the grant or run that approved it.

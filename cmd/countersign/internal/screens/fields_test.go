@@ -100,11 +100,11 @@ func TestE2EMetadataFindsExactlyItsTicket(t *testing.T) {
 	t.Parallel()
 	f := newFormWorld(t)
 	var ids []string
-	for _, metadata := range []fields{{"invoice": "12"}, {"invoice": "120"}, {"order": "12"}, {"invoice": "urn:12"}} {
+	for _, metadata := range []fields{{"invoice": "12"}, {"invoice": "120"}, {"order": "12"}, {"invoice": "urn:12"}, {"shop:order": "12"}} {
 		ids = append(ids, f.call("POST", "/refunds", "metadata", metadata, "on_behalf_of", "eve")["id"].(string))
 	}
 	f.id = ids[0]
-	for filter, want := range map[string]string{"invoice:12": ids[0], "invoice:urn:12": ids[3]} {
+	for filter, want := range map[string]string{"invoice:12": ids[0], "invoice:urn:12": ids[3], "shop:order:12": ids[4]} {
 		browser, _ := f.openPage(operator)
 		_, page := f.send(browser, http.MethodGet, "/console/tickets?metadata="+filter, http.Header{}, nil)
 		for _, found := range []string{
