@@ -232,3 +232,14 @@ func TestE2ERejectedBlocksStillLeadToTheTicket(t *testing.T) {
 	dbtest.Eventually(t, "bo is told", func() bool { return len(h.slack.Ephemerals("U02BO")) == 1 })
 	require.Contains(t, h.slack.Ephemerals("U02BO")[0].Summary, "another click will not help. Open the request in the console: "+publicURL+"/console/t/"+id)
 }
+
+func TestE2ESlackCheckWaitsForTheFirstMigration(t *testing.T) {
+	t.Parallel()
+	c := serveForCheck(t, emulator.Config{})
+	c.database = dbtest.Empty(t)
+	r := c.launch(t, "slack", "check", "--timeout", "1s")
+	require.Equal(t, exitFailed, r.end(t, commandLimit))
+	require.Contains(t, r.stderr.String(), "waiting for the service to start")
+	require.Contains(t, r.stdout.String(), "the service's database is not ready")
+	require.NotContains(t, r.stdout.String(), "SQLSTATE")
+}

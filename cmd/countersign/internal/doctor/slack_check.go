@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/google/uuid"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/db"
@@ -23,7 +24,7 @@ import (
 
 const (
 	// startingFor is how long a service may take to start. connectingFor outlasts its pause between attempts to connect.
-	startingFor, connectingFor = 15 * time.Second, 35 * time.Second
+	startingFor, connectingFor = time.Minute, 35 * time.Second
 	checkPoll                  = 100 * time.Millisecond
 	// readingFor is how long Slack may take to show a new message in its history.
 	readingFor = 4 * time.Second
@@ -137,7 +138,7 @@ func (c *slackCheck) checkTokens(ctx context.Context) {
 func (c *slackCheck) checkService(ctx context.Context) {
 	var state serviceState
 	var err error
-	c.poll(ctx, min(c.timeout, startingFor), func() bool {
+	started := func() bool {
 		if c.pool == nil {
 			if c.pool, err = c.openDatabase(ctx); err != nil {
 				return false
@@ -145,7 +146,11 @@ func (c *slackCheck) checkService(ctx context.Context) {
 		}
 		state, err = readServiceState(ctx, c.pool)
 		return err == nil && len(state.workers) > 0
-	})
+	}
+	if !started() {
+		c.progress("waiting for the service to start")
+		c.poll(ctx, min(c.timeout, startingFor), started)
+	}
 	if err == nil && c.socketMode() {
 		c.poll(ctx, min(c.timeout, connectingFor), func() bool {
 			state, err = readServiceState(ctx, c.pool)
@@ -153,6 +158,8 @@ func (c *slackCheck) checkService(ctx context.Context) {
 		})
 	}
 	switch {
+	case errors.As(err, new(*pgconn.PgError)):
+		c.fail("the service's database is not ready", "see the service's log, or run countersign doctor --only database")
 	case err != nil:
 		c.fail("cannot read the service's database: "+oneLine(err), "start the service, or run countersign doctor --only database")
 	case len(state.workers) == 0:
