@@ -171,4 +171,4 @@ var problemTemplate = template.Must(template.New("problem").Parse(`<!doctype htm
 `))
 
 // unlessRestored ends a sentence which says that a ticket's call was not sent.
-const unlessRestored = ", unless the ticket's send_state is unknown."
+const unlessRestored = ", unless the ticket's took_effect is unknown."

@@ -24,6 +24,6 @@ func TestReferencePageOfErrors(t *testing.T) {
 		"[`openapi.yaml`](../../openapi.yaml) lists the codes of a request. Your server has it at `/openapi.yaml`.\n"+
 		"\n## Errors of a ticket\n\n"+
 		"A ticket's `error` has one of those codes, or one of these. "+
-		"After a restore, a call may have been sent whatever its code says, so [check `send_state`](../callers.md#wait-for-the-result).\n\n"+
+		"After a restore, a call may have been sent whatever its code says, so [check `took_effect`](../callers.md#wait-for-the-result).\n\n"+
 		manual.Header("code", "meaning")+tickets.String())
 }

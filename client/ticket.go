@@ -36,7 +36,8 @@ const (
 // Effect says whether a call took effect. Submit a call again only after EffectNo.
 type Effect string
 
-// The effects. EffectYes can mean only that the upstream accepted the call. A [Finding] can change each of them later.
+// The effects. EffectYes includes a call that the upstream has accepted, but not completed. A [Finding] can change each
+// of them later.
 const (
 	EffectYes     Effect = "yes"
 	EffectNo      Effect = "no"

@@ -21,7 +21,7 @@ type completionCmd struct {
 func (completionCmd) Help() string {
 	return `The script completes the commands, flags and values of this build.
 
-  bash:  source <(countersign completion bash)
+  bash:  eval "$(countersign completion bash)"
   zsh:   countersign completion zsh > "${fpath[1]}/_countersign"
   fish:  countersign completion fish > ~/.config/fish/completions/countersign.fish`
 }

@@ -18,7 +18,8 @@ import (
 	"countersign/slack/emulator"
 )
 
-// TestE2ETutorial runs the commands of docs/tutorial.md and types its answers. Only addresses and secrets are replaced.
+// TestE2ETutorial runs the commands of docs/tutorial.md and types its answers. Only addresses and secrets are replaced,
+// and the test waits for the callback, which a reader is too slow to miss.
 func TestE2ETutorial(t *testing.T) {
 	t.Parallel()
 	github, calls := recorder(t, http.StatusNoContent)
@@ -28,7 +29,9 @@ func TestE2ETutorial(t *testing.T) {
 	})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, pg.Stop(context.WithoutCancel(t.Context()))) })
-	local := strings.NewReplacer("https://api.github.com", github, "127.0.0.1:8080", unusedAddress(t), "github_pat_…", "github_pat_test",
+	_, receiverPort, _ := strings.Cut(unusedAddress(t), ":")
+	local := strings.NewReplacer("https://api.github.com", github, "127.0.0.1:8080", unusedAddress(t), "9000", receiverPort,
+		"cat callbacks.log", "until test -s callbacks.log; do sleep 0.1; done; cat callbacks.log", "github_pat_…", "github_pat_test",
 		"xoxb-…", "xoxb-test", "xapp-…", "xapp-test", "postgres://admin:…@db.example.com/postgres?sslmode=verify-full", pg.URL.Reveal())
 	code := local.Replace(runnable(t, "tutorial.md"))
 	require.NotContains(t, code, ":8080/")
@@ -49,7 +52,7 @@ func TestE2ETutorial(t *testing.T) {
 	(&hot{slack: slack}).approve(t, "U02BO", release)
 	require.NoError(t, shell.Wait())
 
-	for _, want := range append(questions, "The connection to Slack works", "204 No Content", `"status":204`) {
+	for _, want := range append(questions, "The connection to Slack works", "204 No Content", `"status":204`, "took effect: yes") {
 		require.Contains(t, out.String(), want)
 	}
 	require.NotContains(t, out.String(), "github_pat_test")

@@ -90,7 +90,7 @@ curl -s "$URL/v1/tickets/$T?wait=60s&fields=state,took_effect,result" -H "Author
 curl -s $RECEIVER/received
 
 # 4. query the audit tables
-psql "$DB" -c "SELECT state, requesters, approvers FROM audit.calls WHERE ticket = '$T'"
+psql "$DB" -c "SELECT requesters, approvers, took_effect FROM audit.records WHERE ticket = '$T'"
 
 # the calls that the demo upstream got: %[5]s/calls
 # the audit log's key, for countersign audit verify: %[7]s
