@@ -10,7 +10,7 @@ linters:
       rules:               # strict: only what is allowed; a pkg is a prefix unless it ends in $
         approvals-is-pure:
           {list-mode: strict, files: ["**/approvals/*.go", "**/internal/register/*.go", "**/internal/outcome/*.go", "!$test"],
-            allow: [$gostd, countersign/internal/register, countersign/internal/outcome, countersign/internal/text/extid], deny: [
+            allow: [$gostd, countersign/internal/register, countersign/internal/outcome, countersign/internal/text/extid, countersign/internal/call/httpmethod], deny: [
             {pkg: net/http, desc: the domain knows nothing of transport}, {pkg: log/slog, desc: it returns and does not log},
             {pkg: database/sql, desc: the domain knows nothing of storage}]}
         audit-is-pure:

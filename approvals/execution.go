@@ -177,10 +177,11 @@ func (t Ticket) FinishExecution(epoch int64, worker string, o Outcome, now time.
 		EndedAt: c.now, Kind: o.Kind, Success: o.Success, RateLimited: o.RateLimited, Throttled: o.Throttled,
 		RetryAfter: o.RetryAfter, Result: t.resultSummary(o.Result),
 	})
+	report := t.Reported
 	if o.Result != nil {
-		t.Reported = o.Result.Report // this copy only carries them to the event
+		report = o.Result.Report
 	}
-	state, data := t.ending(as, as.problem(o, t.retries()), o.Inconclusive)
+	state, data := t.ending(as, as.problem(o, t.retries()), report, o.Inconclusive)
 	retryAt := as.Next(t.retries()).RetryAt
 	switch {
 	case t.State == OutcomeUnknown && state == OutcomeUnknown:
@@ -192,7 +193,7 @@ func (t Ticket) FinishExecution(epoch int64, worker string, o Outcome, now time.
 		c.record(outcomeEvents[state], state, data)
 	case !t.CancelRequestedAt.IsZero():
 		if state == Failed { // otherwise the missing response matters more
-			_, data = t.ending(as, as.stopped(outcome.Cancelled, t.whyCancelled()), false)
+			_, data = t.ending(as, as.stopped(outcome.Cancelled, t.whyCancelled()), report, false)
 		}
 		c.record(outcomeEvents[state], state, data)
 	default:

@@ -5,6 +5,7 @@ import (
 	"slices"
 	"time"
 
+	"countersign/internal/call/httpmethod"
 	"countersign/internal/outcome"
 )
 
@@ -72,9 +73,7 @@ func (t Ticket) failedWrite(status int) bool {
 }
 
 // isWrite reports whether the call's method can change the upstream.
-func (t Ticket) isWrite() bool {
-	return !slices.Contains([]string{"GET", "HEAD", "OPTIONS"}, t.Call.Method)
-}
+func (t Ticket) isWrite() bool { return !httpmethod.Reads(t.Call.Method) }
 
 func (t Ticket) retries() Retries {
 	return Retries{Idempotent: t.Plan.Idempotent, On: t.Plan.RetryOn, Throttled: t.Plan.RetryThrottled, Before: t.ExecuteBy}
@@ -114,12 +113,12 @@ func (as Attempts) Summary() string {
 
 // ending returns the state and the event data with which attempts end the ticket. p says why there is no success.
 // inconclusive is that of the last [Outcome].
-func (t Ticket) ending(as Attempts, p *Problem, inconclusive bool) (State, Data) {
+func (t Ticket) ending(as Attempts, p *Problem, report map[string]any, inconclusive bool) (State, Data) {
 	state, data := as.Next(t.retries()).End, Data{Epoch: t.Epoch, Problem: p}
 	if state == OutcomeUnknown { // a failed response would read as the outcome
 		return state, data
 	}
-	data.Result, data.Report = as.lastSent().Result, t.Reported
+	data.Result, data.Report = as.lastSent().Result, report
 	first := slices.IndexFunc(as, func(a Attempt) bool { return t.failedWrite(a.Status()) })
 	inDoubt := first >= 0 || inconclusive || t.keepsValues(as.lastSent())
 	if state != Failed || p == nil || !inDoubt {
@@ -144,7 +143,7 @@ func (as Attempts) stopped(code, why string) *Problem {
 // stopRetries ends a ticket whose call may not be sent again.
 func (t Ticket) stopRetries(actor Actor, code, why string, now time.Time) Transition {
 	as := t.attempts()
-	state, data := t.ending(as, as.stopped(code, why), false)
+	state, data := t.ending(as, as.stopped(code, why), t.Reported, false)
 	c := t.change(actor, now)
 	c.record(outcomeEvents[state], state, data)
 	c.updateCard()

@@ -87,6 +87,9 @@ func (entry timelineEntry) inRun(t approvals.Ticket, e approvals.Event) timeline
 		return entry
 	}
 	entry.Text = text
+	if e.Type == approvals.EventClaimed || e.Type == approvals.EventExecuting || e.Type == approvals.EventSucceeded {
+		entry = entry.by(e.Actor)
+	}
 	if end := e.Data.GrantEnd; end != nil && end.By == "" {
 		entry.Quote = describe.Spelled(end.Reason)
 	}

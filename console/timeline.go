@@ -106,11 +106,29 @@ func (v *visit) entry(t approvals.Ticket, e approvals.Event) timelineEntry {
 	return m
 }
 
+// An entry begins with its actor's name if that is one of namedActors, and its event is one of ownActs. Other entries are
+// whole sentences.
+var (
+	namedActors = []approvals.ActorKind{approvals.ActorPerson, approvals.ActorCaller, approvals.ActorStranger}
+	ownActs     = []approvals.EventType{
+		approvals.EventCreated, approvals.EventViewed, approvals.EventDecided, approvals.EventGlassBroken, approvals.EventGrantUsed,
+		approvals.EventQuestionAsked, approvals.EventAnswered, approvals.EventCancelled, approvals.EventCancelRequested, approvals.EventResolved,
+		approvals.EventChecked, approvals.EventReported, approvals.EventRefused, approvals.EventShredded, approvals.EventRedeliveryRequested,
+	}
+)
+
+func (entry timelineEntry) by(actor approvals.Actor) timelineEntry {
+	if slices.Contains(namedActors, actor.Kind) {
+		entry.Who, entry.Via = describe.Spelled(actor.Name), actor.Via
+	}
+	return entry
+}
+
 // entryOf puts an event into words. stages is the number of stages that its ticket has.
 func entryOf(e approvals.Event, stages int) timelineEntry {
-	entry := timelineEntry{Seq: e.Seq, At: e.At, Via: e.Actor.Via}
-	if e.Actor.Kind == approvals.ActorPerson || e.Actor.Kind == approvals.ActorCaller || e.Actor.Kind == approvals.ActorStranger {
-		entry.Who = describe.Spelled(e.Actor.Name)
+	entry := timelineEntry{Seq: e.Seq, At: e.At}
+	if slices.Contains(ownActs, e.Type) {
+		entry = entry.by(e.Actor)
 	}
 	d := e.Data
 	switch e.Type {
@@ -242,9 +260,6 @@ func entryOf(e approvals.Event, stages int) timelineEntry {
 		entry.Text, entry.Quote = "shredded the call's data and its response", d.Reason
 	case approvals.EventRedeliveryRequested:
 		entry.Text = "requested the callback again"
-	}
-	if entry.Text == describe.Capital(entry.Text) { // a whole sentence has its own subject
-		entry.Who, entry.Via = "", ""
 	}
 	entry.Quote = describe.Spelled(entry.Quote)
 	return entry

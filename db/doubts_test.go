@@ -9,6 +9,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/dbtest"
+	"countersign/internal/call/httpmethod"
 	"countersign/internal/unreleased"
 )
 
@@ -26,6 +28,18 @@ func (f fixture) failedCall(t *testing.T, action approvals.Action, method string
 	}
 	f.advance(t, id, verbs["Claim"].do, verbs["BeginExecution"].do, failWith(status))
 	return id
+}
+
+func TestSQLKnowsTheSameReadingMethodsAsGo(t *testing.T) {
+	t.Parallel()
+	pool := dbtest.Pool(t)
+	for _, method := range []string{"GET", "HEAD", "OPTIONS", "POST", "PUT", "PATCH", "DELETE", "TRACE", "QUERY", "PROPFIND", "get"} {
+		var listed, inDoubt bool
+		require.NoError(t, pool.QueryRow(t.Context(), `SELECT $1 IN `+httpmethod.ReadsSQL+`, ended_in_doubt('failed', 'sent', $1, '{"status": 502}', '{}')`,
+			method).Scan(&listed, &inDoubt))
+		require.Equal(t, httpmethod.Reads(method), listed, method)
+		require.Equal(t, httpmethod.Reads(method), !inDoubt, method)
+	}
 }
 
 func TestAllowedWritesThatFailedInDoubtFollowTheApprovedOnes(t *testing.T) {

@@ -12,4 +12,4 @@ import "embed"
 var FS embed.FS
 
 // Latest is the version that this build of the service expects.
-const Latest = 81
+const Latest = 82

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/call/httpmethod"
 	"countersign/internal/unreleased"
 	"countersign/policy/internal/cel"
 	"countersign/policy/internal/phrase"
@@ -68,7 +69,7 @@ func (c *Config) BudgetPlans(caller Caller, onBehalfOf string, call approvals.Ca
 		q.WithinBudget = func(rule int, _ string) bool { return rule == i }
 		if plan, r := c.plan(caller, q), c.Rules[i]; plan.Rule == r.Name && plan.Action == approvals.ActionAllow {
 			plan.Budget = &approvals.Budget{Rule: r.Name, Sum: r.Budget.Sum, Max: r.Budget.Max, Per: r.Budget.Per, Amount: amounts[i]}
-			if upstream, _ := c.Upstream(call.Upstream); !q.Operation.Reads && !slices.Contains([]string{"GET", "HEAD", "OPTIONS"}, call.Method) {
+			if upstream, _ := c.Upstream(call.Upstream); !q.Operation.Reads && !httpmethod.Reads(call.Method) {
 				plan = upstream.withRetryOn(plan)
 			}
 			out = append(out, c.WithRedactions(plan, caller, call))
@@ -126,11 +127,8 @@ func (c *Config) explainSummary(plan approvals.Plan, caller Caller, s approvals.
 }
 
 // describeBudgets adds the state of each budget to the steps of its rule. The figures go in Step.Condition, so that
-// only people who may read the policy see them.
-func (c *Config) describeBudgets(steps []Step, caller Caller, budgeted []approvals.Plan) {
-	if c.onlyServesForms(caller) {
-		describeFormBudgets(steps)
-	}
+// only people who may read the policy see them. chosen is the rule that decides the call.
+func (c *Config) describeBudgets(steps []Step, caller Caller, budgeted []approvals.Plan, chosen string) {
 	for _, plan := range budgeted {
 		i := slices.IndexFunc(steps, func(s Step) bool { return s.Rule == plan.Rule })
 		if i < 0 {
@@ -140,7 +138,7 @@ func (c *Config) describeBudgets(steps []Step, caller Caller, budgeted []approva
 		switch {
 		case !steps[i].Matched:
 			steps[i].Why = "the call would exceed the budget"
-		case steps[i].Why != whyBudgetAdds:
+		case plan.Rule == chosen:
 			steps[i].Why = "it matches, and the call is within the budget"
 			if c.servesForms(caller) {
 				steps[i].Why += "; but " + whyFormSkipsBudget
@@ -153,26 +151,7 @@ func (c *Config) describeBudgets(steps []Step, caller Caller, budgeted []approva
 	}
 }
 
-const (
-	whyBudgetSkipped   = "its budget covers neither a call with not_before nor an ambiguous path"
-	whyFormSkipsBudget = "a budget never covers a form's call"
-)
-
-// formSteps returns the rules that are evaluated for a form's call. No budget covers it, as for a scheduled call.
-func (c *Config) formSteps(caller Caller, requester string, call approvals.Call, now time.Time) []Step {
-	steps := c.ExplainSubmit(caller, requester, call, now, now.Add(time.Nanosecond)).Steps
-	describeFormBudgets(steps)
-	return steps
-}
-
-// describeFormBudgets gives the real reason why a form's call skips the rules with a budget.
-func describeFormBudgets(steps []Step) {
-	for i := range steps {
-		if steps[i].Why == whyBudgetSkipped {
-			steps[i].Why = whyFormSkipsBudget
-		}
-	}
-}
+const whyFormSkipsBudget = "a budget never covers a form's call"
 
 // whyNoMatch explains a rule whose match and condition hold, but which does not decide the call.
 func (c *Config) whyNoMatch(i int, q *cel.Input, path []string) (why, condition string) {
@@ -184,5 +163,8 @@ func (c *Config) whyNoMatch(i int, q *cel.Input, path []string) (why, condition 
 		_, words := b.sum.SplitError(err)
 		return "the budget cannot count this call (" + words + ")", phrase.OneLine(b.Sum)
 	}
-	return whyBudgetSkipped, ""
+	if q.OfForm {
+		return whyFormSkipsBudget, ""
+	}
+	return "its budget covers neither a call with not_before nor an ambiguous path", ""
 }

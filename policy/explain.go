@@ -91,14 +91,15 @@ const maxSteps = 1000
 // Explain returns the plan for a call, the rules evaluated on the way, and who could approve the call now.
 // Budgets count as unused; see [Config.WithBudgetsUsed].
 func (c *Config) Explain(caller Caller, onBehalfOf string, call approvals.Call, now time.Time) Explanation {
-	return c.explain(caller, onBehalfOf, call, now, time.Time{})
+	return c.explain(caller, onBehalfOf, call, now, time.Time{}, false)
 }
 
-func (c *Config) explain(caller Caller, onBehalfOf string, call approvals.Call, now, notBefore time.Time) Explanation {
+func (c *Config) explain(caller Caller, onBehalfOf string, call approvals.Call, now, notBefore time.Time, ofForm bool) Explanation {
 	if notBefore.After(now) {
 		c = c.alsoAt(notBefore)
 	}
 	q := c.input(caller, onBehalfOf, call, now)
+	q.OfForm = ofForm || c.onlyServesForms(caller)
 	q.CacheResults()
 	plan, budgeted := c.explainBudgets(caller, q, notBefore)
 	plan = denyUnapprovable(plan, call)
@@ -111,7 +112,7 @@ func (c *Config) explain(caller Caller, onBehalfOf string, call approvals.Call, 
 	if known && plain && c.MayUse(caller, call.Upstream) && slices.Contains(u.Methods, call.Method) && u.wrongProtocol(call) == "" && q.Operation.Refusal == "" {
 		m := c.matchRules(q, u, path)
 		out.Steps = c.walk(q, m)
-		c.describeBudgets(out.Steps, caller, budgeted)
+		c.describeBudgets(out.Steps, caller, budgeted, plan.Rule)
 		if plan.Action == approvals.ActionApprove && plan.Grants == nil {
 			_, err := c.grantOffer(plan, m, q)
 			out.NoGrant = trial.Message(err)

@@ -15,7 +15,7 @@ func (c *Config) ExplainSubmit(caller Caller, onBehalfOf string, call approvals.
 	if why := c.refusal(call); why != "" {
 		return Explanation{Steps: []Step{}, Plan: c.refusedPlan(why), Stages: []StageExplanation{}, Problem: why}
 	}
-	out := c.explain(caller, onBehalfOf, call, now, notBefore)
+	out := c.explain(caller, onBehalfOf, call, now, notBefore, false)
 	if c.onlyServesForms(caller) && out.Plan.Action == approvals.ActionAllow {
 		out.Problem = "the caller only serves forms, and a form's call is refused unless a rule asks approvers"
 	}

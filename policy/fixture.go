@@ -137,8 +137,8 @@ func (f Fixture) run(c *Config, one Case) CaseResult {
 	if out.OK = len(out.Differences) == 0; !out.OK && o.CallerKnown && one.Caller != "" {
 		caller, _ := c.Caller(one.Caller)
 		out.Walk = c.ExplainSubmit(caller, o.OnBehalfOf, one.Call, one.At, time.Time{}).Steps
-		if one.Form != "" {
-			out.Walk = c.formSteps(caller, o.OnBehalfOf, one.Call, one.At)
+		if one.Form != "" && len(out.Walk) > 0 { // no budget covers a form's call, as for a scheduled one
+			out.Walk = c.explain(caller, o.OnBehalfOf, one.Call, one.At, one.At.Add(time.Nanosecond), true).Steps
 		}
 	}
 	return out

@@ -25,6 +25,7 @@ type attemptEvidence struct {
 // evidence returns what the attempt has shown besides its outcome.
 func (x *execution) evidence(o approvals.Outcome) attemptEvidence {
 	e := attemptEvidence{health: x.got.Health}
+	e.FailsAtOnce = !x.outlastsOutage(x.ticket)
 	if o.Kind == approvals.Unknown && x.ticket.Plan.Action == approvals.ActionAllow {
 		e.AllowedRead = x.e.Sender.Reads(x.config, x.ticket)
 	}

@@ -8,13 +8,13 @@ import (
 	"fmt"
 	"log/slog"
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
 	"countersign/approvals"
 	"countersign/egress"
+	"countersign/internal/call/httpmethod"
 	"countersign/internal/call/preset"
 	"countersign/internal/outcome"
 	"countersign/internal/unreleased"
@@ -93,8 +93,7 @@ func (x *execution) outcomeOf(ctx context.Context, got upstream.Result) approval
 // mayConfirmWrite reports whether a status that is not listed under success may still mean that a write was done. Many
 // servers confirm one with a redirect to its result.
 func mayConfirmWrite(method string, status int) bool {
-	reads := slices.Contains([]string{http.MethodGet, http.MethodHead, http.MethodOptions}, method)
-	return !reads && (status/100 == 2 || status == http.StatusFound || status == http.StatusSeeOther)
+	return !httpmethod.Reads(method) && (status/100 == 2 || status == http.StatusFound || status == http.StatusSeeOther)
 }
 
 // fullResponse returns a response as conditions and presets read it, with every header and a decoded body. It is never

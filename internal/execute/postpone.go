@@ -9,6 +9,8 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/lru"
+	"countersign/internal/register"
+	"countersign/internal/unreleased"
 )
 
 const (
@@ -62,7 +64,8 @@ func (e *Executor) processesDiffer(ctx context.Context) bool {
 	if err != nil {
 		e.Log.WarnContext(ctx, "cannot check whether other processes have another configuration", slog.Any("error", err))
 	}
-	return slices.ContainsFunc(all, func(p db.Process) bool { return p.Config != all[0].Config || p.Accounts != all[0].Accounts })
+	own := unreleased.Of(e.Policy()).AccountsDigest()
+	return db.Differ(all) || slices.ContainsFunc(all, func(p db.Process) bool { return register.OtherKeys(own, p.Accounts) })
 }
 
 // postponedTickets has the tickets that this process is postponing.

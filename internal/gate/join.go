@@ -1,7 +1,6 @@
 package gate
 
 import (
-	"net/http"
 	"slices"
 	"strings"
 
@@ -53,11 +52,6 @@ func joinOf(c *Client, r SubmitParams) *db.Join {
 		join.Mode = db.JoinByKey
 	}
 	return join
-}
-
-// IsRead reports whether a method only reads.
-func IsRead(method string) bool {
-	return method == http.MethodGet || method == http.MethodHead || method == http.MethodOptions
 }
 
 // sameSelectors reports whether two calls select the same account, target, object version and mode.

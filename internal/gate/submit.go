@@ -12,6 +12,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/call/httpmethod"
 	"countersign/internal/call/repeat"
 	"countersign/internal/call/unique"
 	"countersign/internal/unreleased"
@@ -90,7 +91,9 @@ func allowedRead(c *Client, plan approvals.Plan, call approvals.Call) bool {
 	return plan.Action == approvals.ActionAllow && reads(c, call)
 }
 
-func reads(c *Client, call approvals.Call) bool { return IsRead(call.Method) || c.Config.Reads(call) }
+func reads(c *Client, call approvals.Call) bool {
+	return httpmethod.Reads(call.Method) || c.Config.Reads(call)
+}
 
 // excludeRunRequesters makes the requesters of a run count as requesters of each call with its key, whomever the call names.
 func excludeRunRequesters(c *Client, plan approvals.Plan) approvals.Plan {

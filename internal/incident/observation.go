@@ -38,6 +38,8 @@ type Evidence struct {
 	Observation *Observation
 	// AllowedRead means that a rule allowed the call, and that it is known to change nothing.
 	AllowedRead bool
+	// FailsAtOnce means that the call does not outlast an outage.
+	FailsAtOnce bool
 }
 
 // Observation is what one attempt has shown about its upstream. Without Success and Cause, it is an ordinary response such as a 404.

@@ -97,3 +97,7 @@ type Writer struct {
 	// Since is when it first reported Digest, or zero. The process remembers it, because an outage can delete its heartbeat.
 	Since time.Time
 }
+
+// OtherKeys reports whether another process is known to have other keys. Both arguments are a [Writer.Digest], and an
+// older release reports none.
+func OtherKeys(own, other string) bool { return other != "" && other != own }

@@ -46,10 +46,15 @@ func (s *Sender) TicketLanes(config *policy.Config, t approvals.Ticket) (out []d
 	if lane, ordered := db.OrderLane(t); ordered {
 		out = append(out, lane)
 	}
-	if u, _ := config.Upstream(t.Call.Upstream); u.Pauses() && s.OutlastsOutage(config, t) {
+	outlasts := s.OutlastsOutage(config, t)
+	if u, _ := config.Upstream(t.Call.Upstream); u.Pauses() && outlasts {
 		out = append(out, pausableLane(u))
 	}
-	return append(out, Lanes(config, t.Call.Upstream, t.Caller)...)
+	for _, lane := range Lanes(config, t.Call.Upstream, t.Caller) {
+		lane.FailsAtOnce = !outlasts
+		out = append(out, lane)
+	}
+	return out
 }
 
 func pausableLane(u policy.Upstream) db.Lane { return db.Lane{Upstream: u.Name, Pausable: true} }

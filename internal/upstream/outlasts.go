@@ -2,6 +2,7 @@ package upstream
 
 import (
 	"countersign/approvals"
+	"countersign/internal/mcp/toolcall"
 	"countersign/policy"
 )
 
@@ -18,8 +19,9 @@ func (s *Sender) OutlastsOutage(config *policy.Config, t approvals.Ticket) bool 
 // Reads reports whether a ticket's call is known to change nothing. For a tool, it trusts the last list of its server.
 func (s *Sender) Reads(config *policy.Config, t approvals.Ticket) bool {
 	u, _ := config.Upstream(t.Call.Upstream)
-	if u.Protocol == policy.ProtocolMCP {
-		return readOnlyTool(s.mcp.Server(u.Digest, t.Caller).Latest(), t.Call)
+	if u.Protocol != policy.ProtocolMCP {
+		return config.Reads(t.Call)
 	}
-	return config.Reads(t.Call)
+	catalog := s.mcp.Server(u.Digest, t.Caller).Latest()
+	return catalog != nil && toolcall.Reads(catalog.Tools, t.Call.Path)
 }

@@ -2,7 +2,6 @@ package upstream
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"log/slog"
 	"slices"
@@ -152,18 +151,4 @@ func submittedTool(c *mcpclient.Catalog, call approvals.Call) (toolcall.Tool, er
 		return tool, errors.New("the MCP server changed the tool's definition after the call was submitted")
 	}
 	return tool, nil
-}
-
-// readOnlyTool reports whether a list of tools marks the tool of a call as read-only. catalog may be nil.
-func readOnlyTool(catalog *mcpclient.Catalog, call approvals.Call) bool {
-	if catalog == nil {
-		return false
-	}
-	var definition struct {
-		Annotations struct {
-			ReadOnlyHint bool `json:"readOnlyHint"`
-		} `json:"annotations"`
-	}
-	tool, _ := toolcall.Find(catalog.Tools, toolcall.Name(call))
-	return json.Unmarshal(tool.Definition, &definition) == nil && definition.Annotations.ReadOnlyHint
 }

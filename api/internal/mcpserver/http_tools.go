@@ -16,6 +16,7 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/internal/call/callcheck"
+	"countersign/internal/call/httpmethod"
 	"countersign/internal/gate"
 	"countersign/internal/openapi/openapitool"
 	"countersign/internal/story"
@@ -62,7 +63,7 @@ func (httpTools) tools(_ context.Context, x *exchange.Exchange) ([]*mcp.Tool, er
 }
 
 func requestTool(upstream string, methods []string) *mcp.Tool {
-	writes := slices.ContainsFunc(methods, func(method string) bool { return !gate.IsRead(method) })
+	writes := slices.ContainsFunc(methods, func(method string) bool { return !httpmethod.Reads(method) })
 	return &mcp.Tool{
 		Name: upstream + requestToolSuffix, Annotations: &mcp.ToolAnnotations{ReadOnlyHint: !writes},
 		Description: fmt.Sprintf("Send an HTTP request to the %s API. Countersign adds the credentials. %s", upstream, approvalHint),
@@ -81,7 +82,7 @@ func requestTool(upstream string, methods []string) *mcp.Tool {
 
 func typedTool(t *openapitool.Tool) *mcp.Tool {
 	return &mcp.Tool{
-		Name: t.Name, InputSchema: t.InputSchema, Annotations: &mcp.ToolAnnotations{ReadOnlyHint: gate.IsRead(t.Method)},
+		Name: t.Name, InputSchema: t.InputSchema, Annotations: &mcp.ToolAnnotations{ReadOnlyHint: httpmethod.Reads(t.Method)},
 		Description: strings.TrimSpace(fmt.Sprintf("%s\n\nSends %s %s. %s", t.Description, t.Method, t.Path, approvalHint)),
 	}
 }

@@ -3,7 +3,6 @@ package mcpserver
 import (
 	"encoding/json"
 	"maps"
-	"net/url"
 	"slices"
 	"strconv"
 	"strings"
@@ -15,7 +14,6 @@ import (
 	"countersign/internal/call/repeat"
 	"countersign/internal/gate"
 	"countersign/internal/mcp/mcptool"
-	"countersign/internal/mcp/toolcall"
 )
 
 const (
@@ -52,15 +50,6 @@ func effectOf(definition json.RawMessage) repeat.Effect {
 		return repeat.Sets
 	}
 	return repeat.Adds
-}
-
-// toolReads returns a function that reports whether a call with this path is one of a read-only tool.
-func toolReads(tools []toolcall.Tool) func(path string) bool {
-	return func(path string) bool {
-		name, _ := url.PathUnescape(strings.TrimPrefix(path, "/")) // "" names no tool
-		tool, found := toolcall.Find(tools, name)
-		return found && effectOf(tool.Definition) == repeat.Reads
-	}
 }
 
 func takenOverResult(t approvals.Ticket) *mcp.CallToolResult {

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"countersign/internal/call/httpmethod"
 	"countersign/internal/gate"
 	"countersign/internal/text/boundedjson"
 )
@@ -67,7 +68,7 @@ func withVaultWarning(body []byte, warning, method string) []byte {
 	// vault kv put prints no warnings, but it prints data. That is changed only where it cannot be a secret's value: after
 	// a write, if it is empty or describes the new version.
 	var data map[string]json.RawMessage
-	if !gate.IsRead(method) && boundedjson.Unmarshal(members["data"], &data) == nil && data != nil {
+	if !httpmethod.Reads(method) && boundedjson.Unmarshal(members["data"], &data) == nil && data != nil {
 		if describesVersion := data["version"] != nil && data["created_time"] != nil; describesVersion || len(data) == 0 {
 			data["countersign_notice"], _ = json.Marshal(warning)
 			members["data"], _ = json.Marshal(data)

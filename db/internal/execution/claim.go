@@ -98,7 +98,7 @@ func (s *Store) EndCall(ctx context.Context, id string, lanes []Lane, v CallHeal
 // queueEvidence stores the evidence with the ticket as the attempt leaves it.
 func queueEvidence(tx *tickets.Tx, e incident.Evidence, t approvals.Ticket) {
 	if t.AwaitsRetry() {
-		faults.QueueWait(tx.Queue, t.ID)
+		faults.QueueWait(tx.Queue, t.ID, !e.FailsAtOnce)
 	}
 	if e.Observation != nil && (e.Observation.Approved || t.Done()) { // an allowed call counts once, when it ends
 		seen := *e.Observation

@@ -37,14 +37,14 @@ var delayCauses = map[approvals.Delay]incident.Cause{
 }
 
 // queueDelay queues the statements that record why a ticket waits.
-func queueDelay(queue func(sql string, args ...any) *pgx.QueuedQuery, id string, reason approvals.Delay) {
+func queueDelay(queue func(sql string, args ...any) *pgx.QueuedQuery, id string, reason approvals.Delay, outlasts bool) {
 	queue(noteDelay, id, reason)
 	cause, byUpstream := delayCauses[reason]
-	if cause != "" {
+	if cause != "" && outlasts {
 		faults.QueueUnsent(queue, id, cause)
 	}
 	if byUpstream {
-		faults.QueueWait(queue, id)
+		faults.QueueWait(queue, id, outlasts)
 	}
 	if reason == approvals.DelayConfig {
 		faults.QueueWaitEnd(queue, id)
@@ -54,7 +54,7 @@ func queueDelay(queue func(sql string, args ...any) *pgx.QueuedQuery, id string,
 // NoteDelay records why a worker could not start a call.
 func (s *Store) NoteDelay(ctx context.Context, id string, reason approvals.Delay) error {
 	b := &pgx.Batch{}
-	queueDelay(b.Queue, id, reason)
+	queueDelay(b.Queue, id, reason, true) // a worker postpones no other call for its upstream
 	return pg.Classify(s.pool.SendBatch(ctx, b).Close())
 }
 

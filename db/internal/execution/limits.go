@@ -30,6 +30,8 @@ type Lane struct {
 	// with EndProbes.
 	PauseFor         time.Duration
 	Probe, EndProbes bool
+	// FailsAtOnce marks a call that does not outlast an outage. No incident counts it as waiting.
+	FailsAtOnce bool
 	// order is the name of an [OrderLane].
 	order string
 	// unrejected means that the call which enters the lane has not had a 401.
@@ -78,7 +80,7 @@ func enterLanes(ctx context.Context, tx *tickets.Tx, c *tickets.Change, lanes []
 		c.Block()
 		return nil
 	case ordered && place.behind:
-		queue(tx, c, &NoRoomError{Lane: orderLaneName(t), Reason: approvals.DelayOrder})
+		queue(tx, c, &NoRoomError{Lane: orderLaneName(t), Reason: approvals.DelayOrder}, true)
 		return nil
 	case len(limits) == 0:
 		return nil
@@ -97,13 +99,13 @@ func enterLanes(ctx context.Context, tx *tickets.Tx, c *tickets.Change, lanes []
 		return older && l.Slots > 0 && l.Upstream != "", nil
 	})
 	if full != nil {
-		queue(tx, c, full)
+		queue(tx, c, full, !limits[0].FailsAtOnce)
 	}
 	return err
 }
 
 // queue discards a claim, and queues its ticket for the lane that is full.
-func queue(tx *tickets.Tx, c *tickets.Change, full *NoRoomError) {
+func queue(tx *tickets.Tx, c *tickets.Change, full *NoRoomError, outlasts bool) {
 	t := c.Before
 	since := turnOf(t)
 	if full.Reason == approvals.DelayOrder {
@@ -114,7 +116,7 @@ func queue(tx *tickets.Tx, c *tickets.Change, full *NoRoomError) {
 	tx.Queue(`INSERT INTO lane_waiting (ticket_id, lane, caller, since, until) VALUES ($1, $2, $3, $4, $5)
 		ON CONFLICT (ticket_id) DO UPDATE SET lane = excluded.lane, since = excluded.since, until = excluded.until`,
 		t.ID, full.Lane, t.Caller, since, t.ExecuteBy)
-	queueDelay(tx.Queue, t.ID, full.Reason)
+	queueDelay(tx.Queue, t.ID, full.Reason, outlasts)
 	c.Discard(full)
 }
 

@@ -2,6 +2,7 @@ package execution
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -80,10 +81,5 @@ func (s *Store) NewerConfigs(ctx context.Context, config string) ([]string, erro
 
 // Differ reports whether the processes have different configurations.
 func Differ(all []Process) bool {
-	for _, p := range all {
-		if p.Config != all[0].Config {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(all, func(p Process) bool { return p.Config != all[0].Config })
 }

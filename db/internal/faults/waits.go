@@ -16,18 +16,14 @@ import (
 
 // The table call_failures has the calls that wait after a failure of their upstream.
 
-const (
-	// waitingCall selects the ticket $1 with its call.
-	waitingCall = ` FROM tickets t JOIN calls c ON c.ticket_id = t.id WHERE t.id = $1 AND t.approved_at IS NOT NULL`
-	// outlastsOutage is [approvals.Ticket.OutlastsOutage]. Other calls wait only behind a circuit breaker.
-	outlastsOutage = `(cardinality(t.tiers) > 0 OR c.plan->>'action' <> 'allow' OR c.not_before IS NOT NULL
-		OR c.plan ? 'budget' AND c.method NOT IN ('GET', 'HEAD', 'OPTIONS'))`
-)
+// waitingCall selects the ticket $1 with its call.
+const waitingCall = ` FROM tickets t JOIN calls c ON c.ticket_id = t.id WHERE t.id = $1 AND t.approved_at IS NOT NULL`
 
-// QueueWait queues the statement that records that a call waits because of its upstream. Unlike a delay, that outlasts an attempt.
-func QueueWait(queue func(sql string, args ...any) *pgx.QueuedQuery, id string) {
-	queue(`INSERT INTO call_failures (ticket_id, approved_at) SELECT t.id, t.approved_at`+waitingCall+`
-		ON CONFLICT (ticket_id, approved_at) DO UPDATE SET last_at = clock_timestamp()`, id)
+// QueueWait queues the statement that records that a call waits because of its upstream. Unlike a delay, that outlasts an
+// attempt. outlasts is false for a call that does not wait for the end of an outage.
+func QueueWait(queue func(sql string, args ...any) *pgx.QueuedQuery, id string, outlasts bool) {
+	queue(`INSERT INTO call_failures (ticket_id, approved_at, outlasts) SELECT t.id, t.approved_at, $2`+waitingCall+`
+		ON CONFLICT (ticket_id, approved_at) DO UPDATE SET last_at = clock_timestamp(), outlasts = $2`, id, outlasts)
 }
 
 // QueueWaitEnd queues the statement that records that a call now waits for something other than its upstream.
@@ -37,7 +33,7 @@ func QueueWaitEnd(queue func(sql string, args ...any) *pgx.QueuedQuery, id strin
 
 // QueueUnsent queues the statement that stores the observation of a call which its upstream keeps from starting.
 func QueueUnsent(queue func(sql string, args ...any) *pgx.QueuedQuery, id string, cause incident.Cause) {
-	queue(`INSERT INTO upstream_signs (upstream, data) SELECT c.upstream, $2`+waitingCall+` AND `+outlastsOutage,
+	queue(`INSERT INTO upstream_signs (upstream, data) SELECT c.upstream, $2`+waitingCall,
 		id, pg.MustJSON(incident.Observation{Cause: cause, Approved: true, Ticket: id}))
 }
 
@@ -49,7 +45,7 @@ const waitsSQL = `SELECT upstream, count(*), min(ticket_id) COLLATE "default",
 			SELECT c.upstream, CASE WHEN c.plan ? 'on_repeat' THEN f.last_at ELSE statement_timestamp() END AS until
 			FROM tickets t JOIN calls c ON c.ticket_id = t.id
 			WHERE t.id = f.ticket_id AND t.approved_at = f.approved_at AND ` + pg.UnindexedState + ` IN ('approved', 'executing')
-			AND ` + outlastsOutage + ` OFFSET 0) w
+			AND f.outlasts OFFSET 0) w
 		JOIN unnest($1::text[], $2::timestamptz[]) r (upstream, succeeded_at) USING (upstream)
 		WHERE w.until > statement_timestamp() - $3::interval) waiting
 	GROUP BY upstream`
@@ -60,7 +56,7 @@ const takeEndedSQL = `WITH ended AS (DELETE FROM call_failures WHERE ctid = ANY 
 		SELECT t.approved_at = f.approved_at AND t.finished_at IS NULL FROM tickets t WHERE t.id = f.ticket_id), false) FOR UPDATE SKIP LOCKED)) RETURNING *)
 	SELECT w.upstream, f.ticket_id, f.last_at, w.in_doubt, w.allowed FROM ended f, LATERAL (
 		SELECT c.upstream, ended_in_doubt(t.state, send_state(t.state, t.result, t.problem, t.grant_state, t.id), c.method, t.result, t.problem) AS in_doubt,
-			(NOT ` + outlastsOutage + `)::int AS allowed
+			(NOT f.outlasts)::int AS allowed
 		FROM tickets t JOIN calls c ON c.ticket_id = t.id
 		WHERE t.id = f.ticket_id AND t.approved_at = f.approved_at
 		AND (t.problem->>'code' = 'approval_stale' OR strpos(t.problem->>'detail', '` + outcome.RetryUnlisted + `') > 0)

@@ -7,6 +7,7 @@ import (
 
 	"countersign/db/internal/pg"
 	"countersign/db/internal/reservations"
+	"countersign/internal/call/httpmethod"
 	"countersign/internal/incident"
 	"countersign/internal/outcome"
 )
@@ -17,7 +18,7 @@ import (
 // Each part of the union repeats the condition of an index.
 const inDoubt = doubtCandidates + doubtFilter
 
-const doubtCandidates = `(SELECT t.id, t.finished_at, c.upstream, c.allowed, c.allowed AND (c.method IN ('GET', 'HEAD', 'OPTIONS')
+const doubtCandidates = `(SELECT t.id, t.finished_at, c.upstream, c.allowed, c.allowed AND (c.method IN ` + httpmethod.ReadsSQL + `
 		OR EXISTS (SELECT FROM unanswered_reads WHERE ticket_id = t.id)) AS harmless FROM (
 		(SELECT id, state, finished_at, result, problem, grant_state, tiers FROM tickets WHERE state = 'outcome_unknown' ORDER BY finished_at DESC LIMIT 50000)
 		UNION ALL SELECT id, state, finished_at, result, problem, grant_state, tiers FROM tickets

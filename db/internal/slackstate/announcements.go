@@ -10,6 +10,7 @@ import (
 
 	"countersign/db/internal/pg"
 	"countersign/internal/announced"
+	"countersign/internal/call/httpmethod"
 )
 
 // An announcement is a card that names one call of a rule and a caller, and counts those that follow it. Like the first card
@@ -99,7 +100,7 @@ const announcedCallsSQL = `WITH later AS (
 			LATERAL (SELECT method, upstream, path FROM calls WHERE ticket_id = a.ticket_id OFFSET 0) c
 		WHERE a.handle = $1 AND a.series IS NULL)
 	SELECT count(*), count(*) FILTER (WHERE effect = 'no'), count(*) FILTER (WHERE effect = 'unknown'),
-		ARRAY(SELECT id FROM later ORDER BY row_number() OVER (PARTITION BY method ORDER BY of_path, id), method IN ('GET', 'HEAD', 'OPTIONS'), id LIMIT $2),
+		ARRAY(SELECT id FROM later ORDER BY row_number() OVER (PARTITION BY method ORDER BY of_path, id), method IN ` + httpmethod.ReadsSQL + `, id LIMIT $2),
 		EXISTS (SELECT FROM announced_calls WHERE handle = $1 AND created_at > clock_timestamp() - interval '1 hour')
 	FROM later`
 

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/call/httpmethod"
 )
 
 // Identity is the same for a request and its repeats, except for Token.
@@ -150,13 +151,11 @@ func boundaryOf(h approvals.Header) string {
 
 // EffectOf classifies an HTTP call by its method and path.
 func EffectOf(call approvals.Call) Effect {
-	switch call.Method {
-	case http.MethodGet, http.MethodHead, http.MethodOptions:
-		return Reads
-	case http.MethodPut, http.MethodPatch, http.MethodDelete:
-		return Sets
-	}
 	switch {
+	case httpmethod.Reads(call.Method):
+		return Reads
+	case call.Method == http.MethodPut, call.Method == http.MethodPatch, call.Method == http.MethodDelete:
+		return Sets
 	case strings.HasSuffix(call.Path, "/git-upload-pack"):
 		return Reads
 	case strings.HasSuffix(call.Path, "/git-receive-pack"):

@@ -92,3 +92,11 @@ func Find(tools []Tool, name string) (Tool, bool) {
 	}
 	return Tool{}, false
 }
+
+// Reads reports whether a call's path names one of the tools, and that tool's definition says that it changes nothing.
+func Reads(tools []Tool, path string) bool {
+	name, _ := url.PathUnescape(strings.TrimPrefix(path, "/")) // "" names no tool
+	tool, _ := Find(tools, name)
+	var definition struct{ Annotations struct{ ReadOnlyHint bool } }
+	return json.Unmarshal(tool.Definition, &definition) == nil && definition.Annotations.ReadOnlyHint
+}

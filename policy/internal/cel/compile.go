@@ -70,6 +70,8 @@ type varUse struct {
 type Fault struct {
 	Line, Col     int
 	Message, Hint string
+	// ReadsResponse means that the text names the response where there is none yet.
+	ReadsResponse bool
 }
 
 // conditionNames are the variables that a condition can use.
@@ -201,8 +203,8 @@ func compileWithAnySpaces(env *cel.Env, text string) (*cel.Ast, *cel.Issues) {
 func issuesOf(issues *cel.Issues, source string) []Fault {
 	var out []Fault
 	for _, e := range issues.Errors() {
-		f := Fault{Line: max(e.Location.Line(), 1), Col: max(e.Location.Column(), 0)}
-		f.Message, f.Hint = reword(e.Message, source)
+		f := reword(e.Message, source)
+		f.Line, f.Col = max(e.Location.Line(), 1), max(e.Location.Column(), 0)
 		out = append(out, f)
 		if len(out) == maxFaults {
 			break
@@ -212,31 +214,31 @@ func issuesOf(issues *cel.Issues, source string) []Fault {
 }
 
 // reword shortens a compiler message and adds a hint.
-func reword(message, source string) (text, hint string) {
+func reword(message, source string) Fault {
 	message = phrase.OneLine(strings.ReplaceAll(message, " (in container '')", ""))
 	name, undeclared := strings.CutPrefix(message, "undeclared reference to '")
 	name, _, _ = strings.Cut(name, "'")
-	switch {
-	case undeclared && name == "caller":
-		return "a condition can read only the caller's name and owners", "write caller.name or caller.owners"
-	case undeclared && name == "graphql":
-		return "a condition can read only the operation and fields of GraphQL", "write graphql.operation or graphql.fields"
-	case undeclared:
-		return fmt.Sprintf("unknown name %q in the condition", phrase.Shorten(name)), unknownNameHint(name, source)
-	}
-	message, _, _ = strings.Cut(message, " expecting {") // dozens of tokens follow
-	return "the condition is not valid: " + message, ""
-}
-
-const beforeTheResponse = "a summary or a match cannot read the response, because it is evaluated before the call is sent"
-
-// unknownNameHint suggests a known name, and for anything but a function the body's field of that name.
-func unknownNameHint(name, source string) string {
-	near := phrase.DidYouMean(name, conditionNames)
+	unknown := fmt.Sprintf("unknown name %q in the condition", phrase.Shorten(name))
 	hasParts := strings.Contains(source, name+".") || strings.Contains(source, name+"[") || strings.Contains(name, ".")
 	switch {
+	case !undeclared:
+		message, _, _ = strings.Cut(message, " expecting {") // dozens of tokens follow
+		return Fault{Message: "the condition is not valid: " + message}
+	case name == "caller":
+		return Fault{Message: "a condition can read only the caller's name and owners", Hint: "write caller.name or caller.owners"}
+	case name == "graphql":
+		return Fault{Message: "a condition can read only the operation and fields of GraphQL", Hint: "write graphql.operation or graphql.fields"}
 	case name == "response" && hasParts, strings.HasPrefix(name, "response."): // the compiler reports some names whole
-		return beforeTheResponse
+		const hint = "a summary or a match cannot read the response, because it is evaluated before the call is sent"
+		return Fault{Message: unknown, Hint: hint, ReadsResponse: true}
+	}
+	return Fault{Message: unknown, Hint: unknownNameHint(name, source, hasParts)}
+}
+
+// unknownNameHint suggests a known name, and for anything but a function the body's field of that name.
+func unknownNameHint(name, source string, hasParts bool) string {
+	near := phrase.DidYouMean(name, conditionNames)
+	switch {
 	case slices.ContainsFunc(conditionNames, func(known string) bool { return strings.Contains(source, name+"."+known+".") }):
 		return fmt.Sprintf("leave out %q", phrase.Shorten(name)+".")
 	case strings.Contains(source, name+"("), near != "" && hasParts:

@@ -26,6 +26,8 @@ type Input struct {
 	Operation preset.Operation
 	// Written is the path whose other spellings [Condition.EvalLoosely] is given.
 	Written []string
+	// OfForm says that a form built the call. Only an explanation reads it.
+	OfForm bool
 	// ToolOnly says that only the caller and the tool are known. A condition that depends on anything else fails.
 	ToolOnly bool
 	// PeopleNamed returns the people who have a name or an account.

@@ -26,7 +26,7 @@ func CompileScalar(text string) (*Expression, []Fault) {
 		return e, nil
 	}
 	e, faults := compileScalar(summaries, text)
-	if !slices.ContainsFunc(faults, func(f Fault) bool { return f.Hint == beforeTheResponse }) {
+	if !slices.ContainsFunc(faults, func(f Fault) bool { return f.ReadsResponse }) {
 		if other := otherName.FindStringSubmatch(text); other != nil {
 			faults = withNameHint(faults, fmt.Sprintf(`write "response." in place of %q`, other[1]))
 		}

@@ -23,6 +23,7 @@ import (
 	"countersign/internal/postgres/durable"
 	"countersign/internal/postgres/pgurl"
 	"countersign/internal/postgres/riversql"
+	"countersign/internal/register"
 	"countersign/internal/unreleased"
 	"countersign/migrations"
 	"countersign/policy"
@@ -148,7 +149,7 @@ func (d *doctor) checkProcesses(ctx context.Context, pool *pgxpool.Pool) {
 		switch {
 		case p.Config != d.config.Digest:
 			otherFile = append(otherFile, fmt.Sprintf("%s (process %d, since %s)", p.Host, p.PID, p.ConfigAt.UTC().Format(time.RFC3339)))
-		case p.Accounts != "" && p.Accounts != unreleased.Of(d.config).AccountsDigest():
+		case register.OtherKeys(unreleased.Of(d.config).AccountsDigest(), p.Accounts):
 			otherKeys = append(otherKeys, fmt.Sprintf("%s (process %d)", p.Host, p.PID))
 		}
 	}

@@ -1,0 +1,1 @@
+ALTER TABLE call_failures DROP COLUMN outlasts;
