@@ -10,6 +10,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/actions"
+	"countersign/internal/concurrency/sleep"
 	"countersign/internal/deadline"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"
@@ -28,16 +29,9 @@ const (
 
 // Work finishes stored requests that were not completed in time, until ctx ends. Any number of processes may run it.
 func (d *Desk) Work(ctx context.Context) {
-	tick := time.NewTicker(workEvery)
-	defer tick.Stop()
-	for {
+	for range sleep.NowAndTicks(ctx, workEvery) {
 		if work, err := d.c.Store.PendingWork(ctx, workEvery); err != nil || work.SlackRequests {
 			d.processDue(ctx)
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
 		}
 	}
 }

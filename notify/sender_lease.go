@@ -5,20 +5,14 @@ import (
 	"log/slog"
 	"time"
 
+	"countersign/internal/concurrency/sleep"
 	"countersign/internal/deadline"
 )
 
 // keepLease acquires and renews the sender lease until ctx ends.
 func (s *Sender) keepLease(ctx context.Context) {
-	tick := time.NewTicker(s.c.Lease / 3)
-	defer tick.Stop()
-	for {
+	for range sleep.NowAndTicks(ctx, s.c.Lease/3) {
 		s.renewLease(ctx)
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
 	}
 }
 

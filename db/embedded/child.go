@@ -11,6 +11,8 @@ import (
 	"path/filepath"
 	"syscall"
 	"time"
+
+	"countersign/internal/concurrency/sleep"
 )
 
 // marker is the environment variable that turns this executable into the child; its value is the order.
@@ -146,17 +148,11 @@ func fail(stdout io.Writer, err error, download bool) int {
 func waitForLock(ctx context.Context, path string, limit time.Duration) (*os.File, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	retry := time.NewTicker(20 * time.Millisecond)
-	defer retry.Stop()
-	for {
+	for range sleep.NowAndTicks(ctx, 20*time.Millisecond) {
 		lock, err := lockFile(path)
 		if !errors.Is(err, errLocked) {
 			return lock, err
 		}
-		select {
-		case <-retry.C:
-		case <-ctx.Done():
-			return nil, fmt.Errorf("%w after %s", err, limit)
-		}
 	}
+	return nil, fmt.Errorf("%w after %s", errLocked, limit)
 }

@@ -10,6 +10,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/call/callcheck"
+	"countersign/internal/concurrency/sleep"
 	"countersign/internal/text/shorten"
 	"countersign/internal/web/problem"
 	"countersign/policy"
@@ -125,19 +126,13 @@ func (g *Gate) awaitChallenge(ctx context.Context, c *Client, e policy.Endpoint,
 		return before
 	}
 	defer end()
-	ticker := time.NewTicker(200 * time.Millisecond)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return before
-		case <-ticker.C:
-		}
+	for range sleep.Ticks(ctx, 200*time.Millisecond) {
 		now, err := g.Store.Endpoint(ctx, c.Caller.Name, e.Origin)
 		if err == nil && (now.Verification == db.Verified || now.VerifyTries > before.VerifyTries) {
 			return now
 		}
 	}
+	return before
 }
 
 // unverified explains the last challenge. due is the time until the next one.

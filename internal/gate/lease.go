@@ -3,10 +3,10 @@ package gate
 import (
 	"context"
 	"log/slog"
-	"time"
 
 	"countersign/approvals"
 	"countersign/internal/call/repeat"
+	"countersign/internal/concurrency/sleep"
 )
 
 // A ticket has one waiter: the request that may get its outcome. This file keeps that request's lease. The request renews
@@ -28,14 +28,7 @@ func (r *Request) watchWaiter(ctx context.Context) (_ context.Context, stop func
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	go func() {
-		ticker := time.NewTicker(repeat.RenewEvery)
-		defer ticker.Stop()
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-ticker.C:
-			}
+		for range sleep.Ticks(ctx, repeat.RenewEvery) {
 			if !r.renew(ctx) {
 				cancel()
 			}

@@ -8,6 +8,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/call/repeat"
+	"countersign/internal/concurrency/sleep"
 )
 
 // This file keeps a client's retry of a write without a card from becoming a second call. repeat/tie.go has the rule.
@@ -67,15 +68,8 @@ func (r *Request) keepTie(ctx context.Context) (stop func()) {
 	ctx, cancel := context.WithCancel(ctx)
 	id := r.Ticket.ID
 	go func() {
-		ticker := time.NewTicker(repeat.Lease / 4)
-		defer ticker.Stop()
-		for {
-			select {
-			case <-ctx.Done():
-				return
-			case <-ticker.C:
-				r.gate.recordWait(ctx, id, r.gate.Waits.RenewTie)
-			}
+		for range sleep.Ticks(ctx, repeat.Lease/4) {
+			r.gate.recordWait(ctx, id, r.gate.Waits.RenewTie)
 		}
 	}()
 	return cancel

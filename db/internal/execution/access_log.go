@@ -14,6 +14,7 @@ import (
 	"countersign/audit"
 	"countersign/db/internal/pg"
 	"countersign/internal/concurrency/batch"
+	"countersign/internal/concurrency/sleep"
 	"countersign/internal/deadline"
 )
 
@@ -189,17 +190,10 @@ func (l *accessLog) failCalls(stream *accessStream, n int, reason string) {
 
 // flushLoop writes the results that no batch of calls has taken along. It writes all that remain when ctx ends.
 func (l *accessLog) flushLoop(ctx context.Context) {
-	ticker := time.NewTicker(resultDelay / 4)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-			l.flush(ctx, resultDelay)
-		case <-ctx.Done():
-			l.flush(ctx, 0)
-			return
-		}
+	for range sleep.Ticks(ctx, resultDelay/4) {
+		l.flush(ctx, resultDelay)
 	}
+	l.flush(ctx, 0)
 }
 
 // flush writes the results that have waited for minAge, and forgets the streams that are complete.

@@ -12,6 +12,7 @@ import (
 
 	"countersign/audit"
 	"countersign/db/internal/pg"
+	"countersign/internal/concurrency/sleep"
 	"countersign/internal/postgres/riversql"
 )
 
@@ -158,17 +159,11 @@ const switchReadersSQL = `SELECT coalesce(array_agg(l.virtualtransaction), '{}')
 // AwaitSwitchReaders waits for the transactions that may have seen the switch off, because each can still commit a send
 // intent or an access record. This costs the calls nothing, unlike a lock that all of them would take.
 func (s *Store) AwaitSwitchReaders(ctx context.Context) error {
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
 	var open []string
-	for {
+	for range sleep.NowAndTicks(ctx, 20*time.Millisecond) {
 		if err := s.pool.QueryRow(ctx, switchReadersSQL, open).Scan(&open); err != nil || len(open) == 0 {
 			return err
 		}
-		select {
-		case <-ctx.Done():
-			return ctx.Err()
-		case <-tick.C:
-		}
 	}
+	return ctx.Err()
 }

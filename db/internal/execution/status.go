@@ -13,6 +13,7 @@ import (
 	"countersign/db/internal/auditlog"
 	"countersign/db/internal/faults"
 	"countersign/db/internal/pg"
+	"countersign/internal/concurrency/sleep"
 )
 
 // cachedStatus is the periodically refreshed state that responses need, so that they do not query it.
@@ -42,19 +43,12 @@ const statusTimeout = 10 * time.Second
 
 // statusLoop refreshes the cached status until ctx ends.
 func (s *Store) statusLoop(ctx context.Context) {
-	ticker := time.NewTicker(statusInterval)
-	defer ticker.Stop()
-	for {
+	for range sleep.NowAndTicks(ctx, statusInterval) {
 		if err := s.LookAtLog(ctx); err != nil && ctx.Err() == nil {
 			s.log.DebugContext(ctx, "cannot read the last checkpoint", slog.Any("error", err))
 		}
 		if err := s.flushObservations(ctx); err != nil && ctx.Err() == nil {
 			s.log.DebugContext(ctx, "cannot record the failures of upstreams", slog.Any("error", err))
-		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
 		}
 	}
 }

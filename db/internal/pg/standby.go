@@ -74,17 +74,11 @@ func (s *Standby) MayLag(ctx context.Context, read func(*pgxpool.Pool) error) er
 
 // Follow checks the standby's lag until ctx ends.
 func (s *Standby) Follow(ctx context.Context) {
-	ticker := time.NewTicker(lagCheckInterval)
-	defer ticker.Stop()
-	for first := true; ; first = false {
+	for n := range sleep.NowAndTicks(ctx, lagCheckInterval) {
 		err := s.checkLag(ctx, s.primary)
-		if was := s.usable.Swap(err == nil); (first || was != (err == nil)) && ctx.Err() == nil {
+		changed := s.usable.Swap(err == nil) != (err == nil)
+		if (n == 0 || changed) && ctx.Err() == nil {
 			s.log.InfoContext(ctx, "chose the server for lists and searches", slog.Bool("standby", err == nil), slog.Any("error", err))
-		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/internal/pg"
+	"countersign/internal/concurrency/sleep"
 )
 
 const (
@@ -47,15 +48,8 @@ func newQuotas() *quotas { return &quotas{callers: make(map[string]*headroom)} }
 
 // expireLoop expires counts until ctx ends.
 func (q *quotas) expireLoop(ctx context.Context) {
-	ticker := time.NewTicker(retryFull)
-	defer ticker.Stop()
-	for n := 1; ; n++ {
-		select {
-		case <-ticker.C:
-			q.expire(n%int(recountEvery/retryFull) == 0)
-		case <-ctx.Done():
-			return
-		}
+	for n := range sleep.Ticks(ctx, retryFull) {
+		q.expire(n%int(recountEvery/retryFull) == 0)
 	}
 }
 

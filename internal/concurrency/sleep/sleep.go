@@ -1,8 +1,9 @@
-// Package sleep waits for a duration that a context can cut short.
+// Package sleep waits once or repeatedly, until a context ends.
 package sleep
 
 import (
 	"context"
+	"iter"
 	"time"
 )
 
@@ -13,5 +14,32 @@ func For(ctx context.Context, d time.Duration) {
 	select {
 	case <-t.C:
 	case <-ctx.Done():
+	}
+}
+
+// Ticks yields 1, 2 and so on, at each interval until ctx ends. A slow loop skips ticks.
+func Ticks(ctx context.Context, interval time.Duration) iter.Seq[int] {
+	return func(yield func(int) bool) {
+		ticker := time.NewTicker(interval)
+		defer ticker.Stop()
+		for n := 1; ; n++ {
+			select {
+			case <-ctx.Done():
+				return
+			case <-ticker.C:
+			}
+			if !yield(n) {
+				return
+			}
+		}
+	}
+}
+
+// NowAndTicks yields 0 at once, and then as [Ticks] does.
+func NowAndTicks(ctx context.Context, interval time.Duration) iter.Seq[int] {
+	return func(yield func(int) bool) {
+		if yield(0) {
+			Ticks(ctx, interval)(yield)
+		}
 	}
 }

@@ -121,16 +121,9 @@ func (t *Tokens) Token(ctx context.Context, refused wire.Secret) (wire.Secret, e
 
 // Run refreshes the token before it expires, and picks up refreshes by other processes, until ctx ends.
 func (t *Tokens) Run(ctx context.Context) {
-	tick := time.NewTicker(t.c.Every)
-	defer tick.Stop()
-	for {
+	for range sleep.NowAndTicks(ctx, t.c.Every) {
 		if err := t.refreshIfDue(ctx); err != nil && ctx.Err() == nil {
 			t.c.Logger.ErrorContext(ctx, "cannot replace the bot token before it expires", slog.Any("error", err))
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
 		}
 	}
 }

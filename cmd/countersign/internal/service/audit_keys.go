@@ -133,22 +133,10 @@ func (k *AuditKeys) LoadPublicKeys(config policy.Audit) (err error) {
 
 // loadOrCreateAuditKey reads a key in dir, generating it on first use.
 func loadOrCreateAuditKey(dir, file, name string) (string, error) {
-	path := filepath.Join(dir, file)
-	text, err := os.ReadFile(path) //nolint:gosec // our own file in the data directory
-	switch {
-	case err == nil:
-		return string(text), nil
-	case !errors.Is(err, os.ErrNotExist):
-		return "", fmt.Errorf("read the keys of the embedded database: %w", err)
-	}
-	private, _, err := audit.NewKey(name)
-	if err != nil {
-		return "", err
-	}
-	if err := writeAtomic(path, []byte(private+"\n")); err != nil {
-		return "", fmt.Errorf("save the keys of the embedded database: %w", err)
-	}
-	return private, nil
+	return loadOrCreate(filepath.Join(dir, file), func() (string, error) {
+		private, _, err := audit.NewKey(name)
+		return private + "\n", err
+	})
 }
 
 // logKey returns the log's public key, or "" if another process signs checkpoints.

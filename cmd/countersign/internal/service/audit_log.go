@@ -9,6 +9,7 @@ import (
 	"countersign/cmd/countersign/internal/logkey"
 	"countersign/db"
 	"countersign/egress"
+	"countersign/internal/concurrency/sleep"
 	"countersign/internal/deadline"
 	"countersign/ledger"
 	"countersign/policy"
@@ -113,14 +114,7 @@ func (s *Service) announceLog(ctx context.Context) {
 	if to.Channel == "" || s.slack == nil {
 		return
 	}
-	ticker := time.NewTicker(announceInterval)
-	defer ticker.Stop()
-	for {
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
-		}
+	for range sleep.Ticks(ctx, announceInterval) {
 		if err := s.slack.planner.LogNews(ctx, to.Channel, to.Every); err != nil && ctx.Err() == nil {
 			s.cfg.Log.WarnContext(ctx, "cannot enqueue the audit log announcement for Slack", slog.Any("error", err))
 		}

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/concurrency/sleep"
 	"countersign/internal/incident"
 	"countersign/internal/slack/webapi"
 	"countersign/internal/text/plural"
@@ -171,14 +172,9 @@ func needsOperator(err error) bool {
 
 // checkToken calls auth.test now and then, until ctx ends. The client remembers the result.
 func (a *slackApp) checkToken(ctx context.Context) {
-	tick := time.NewTicker(refusedCheckInterval)
-	defer tick.Stop()
-	for idle := refusedCheckInterval; ; idle += refusedCheckInterval {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	var idle time.Duration
+	for range sleep.Ticks(ctx, refusedCheckInterval) {
+		idle += refusedCheckInterval
 		if idle >= tokenCheckInterval || webapi.TokenRefused(a.client) {
 			_, _ = a.client.Auth(ctx) // it logs a failure
 			idle = 0

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"countersign/db"
+	"countersign/internal/concurrency/sleep"
 	"countersign/policy"
 )
 
@@ -89,14 +90,7 @@ func (s *Service) rejectKeyset(ctx context.Context, err error) {
 // watchKeys periodically records which key this process encrypts with, and logs an error if another process uses a key
 // that this one lacks.
 func (s *Service) watchKeys(ctx context.Context) {
-	tick := time.NewTicker(db.KeyEvery)
-	defer tick.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
-		}
+	for range sleep.Ticks(ctx, db.KeyEvery) {
 		s.retryKeyset(ctx)
 		bounded, cancel := context.WithTimeout(ctx, keyCheckTimeout)
 		err := s.Store.CheckKeys(bounded)

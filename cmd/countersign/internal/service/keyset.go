@@ -51,7 +51,7 @@ func LoadKeyset(ctx context.Context, config *policy.Config, dir string) (*envelo
 	case dir == "":
 		return nil, errNoKeyset
 	default:
-		if keyset, err = loadOrCreateKeyset(dir); err != nil {
+		if keyset, err = loadOrCreate(filepath.Join(dir, keysetFile), envelope.NewKeyset); err != nil {
 			return nil, err
 		}
 	}
@@ -79,9 +79,8 @@ func CheckKeys(ctx context.Context, config *policy.Config, getenv func(string) s
 	return nil
 }
 
-// loadOrCreateKeyset reads the keyset in dir, generating it on first use.
-func loadOrCreateKeyset(dir string) (string, error) {
-	path := filepath.Join(dir, keysetFile)
+// loadOrCreate reads a key file of the embedded database, generating it on first use.
+func loadOrCreate(path string, generate func() (string, error)) (string, error) {
 	text, err := os.ReadFile(path) //nolint:gosec // our own file in the data directory
 	switch {
 	case err == nil:
@@ -89,7 +88,7 @@ func loadOrCreateKeyset(dir string) (string, error) {
 	case !errors.Is(err, os.ErrNotExist):
 		return "", fmt.Errorf("read the keys of the embedded database: %w", err)
 	}
-	made, err := envelope.NewKeyset()
+	made, err := generate()
 	if err != nil {
 		return "", err
 	}
