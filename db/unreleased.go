@@ -58,7 +58,7 @@ func (s *wholeStore) RecheckIntent(ctx context.Context, id string, claim DecideC
 	return execution.RecheckIntent(ctx, s.executionStore, id, claim)
 }
 
-func (s *wholeStore) EndAttempt(ctx context.Context, id string, lanes []Lane, health CallHealth, e incident.Evidence, decide Decide) (approvals.Ticket, error) {
+func (s *wholeStore) EndAttempt(ctx context.Context, id string, lanes []Lane, health CallHealth, e incident.Evidence, decide Decide) ([]Lane, error) {
 	return execution.EndAttempt(ctx, s.executionStore, id, lanes, health, e, decide)
 }
 

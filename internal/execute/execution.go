@@ -266,9 +266,9 @@ func (x *execution) finish(ctx context.Context, outcome approvals.Outcome, evide
 }
 
 // endCall changes the ticket and frees its slots, even if ctx has ended.
-func (x *execution) endCall(ctx context.Context, evidence attemptEvidence, decide db.Decide) error {
+func (x *execution) endCall(ctx context.Context, evidence attemptEvidence, decide db.Decide) (err error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
 	defer cancel()
-	_, err := x.e.store.EndAttempt(ctx, x.id, x.lanes, evidence.health, evidence.Evidence, decide)
+	x.lanes, err = x.e.store.EndAttempt(ctx, x.id, x.lanes, evidence.health, evidence.Evidence, decide)
 	return err
 }

@@ -25,7 +25,7 @@ func Of(s *db.Store) *Store { return &Store{s, unreleased.Of(s)} }
 
 type unreleasedMethods interface {
 	CallsInDoubt(ctx context.Context) ([]string, error)
-	EndAttempt(ctx context.Context, id string, lanes []db.Lane, health db.CallHealth, e incident.Evidence, decide db.Decide) (approvals.Ticket, error)
+	EndAttempt(ctx context.Context, id string, lanes []db.Lane, health db.CallHealth, e incident.Evidence, decide db.Decide) ([]db.Lane, error)
 	Findings(ctx context.Context, t approvals.Ticket, limit int) ([]approvals.Finding, error)
 	FirstWithin(ctx context.Context, ids []string, bytes int) ([]string, error)
 	Observe(seen incident.Observation)

@@ -2,7 +2,10 @@ package execution
 
 import (
 	"context"
+	"slices"
 	"time"
+
+	"github.com/jackc/pgx/v5"
 
 	"countersign/approvals"
 	"countersign/db/internal/faults"
@@ -92,7 +95,7 @@ func beforeIntent(t approvals.Ticket) approvals.Ticket {
 //
 // Deprecated: Countersign no longer calls this method.
 func (s *Store) EndCall(ctx context.Context, id string, lanes []Lane, v CallHealth, decide tickets.Decide) (approvals.Ticket, error) {
-	return EndAttempt(ctx, s, id, lanes, v, incident.Evidence{}, decide)
+	return tickets.Commit(ctx, s.tickets, endChange(id, lanes, v, incident.Evidence{}, decide))
 }
 
 // queueEvidence stores the evidence with the ticket as the attempt leaves it.
@@ -111,10 +114,23 @@ func queueEvidence(tx *tickets.Tx, e incident.Evidence, t approvals.Ticket) {
 	}
 }
 
-// EndAttempt is [Store.EndCall] with the evidence that incidents need.
-func EndAttempt(ctx context.Context, s *Store, id string, lanes []Lane, health CallHealth, e incident.Evidence, decide tickets.Decide) (approvals.Ticket, error) {
+// EndAttempt is [Store.EndCall] with the evidence that incidents need. It returns the lanes in which a call may be queued.
+func EndAttempt(ctx context.Context, s *Store, id string, lanes []Lane, health CallHealth, e incident.Evidence, decide tickets.Decide) ([]Lane, error) {
+	c, alone := endChange(id, lanes, health, e, decide), false
+	if at := slices.IndexFunc(lanes, Lane.isOrder); at >= 0 {
+		c.Hook.Read = func(tx *tickets.Tx) {
+			tx.Queue(aloneSQL, lanes[at].order, id).QueryRow(func(row pgx.Row) error { return row.Scan(&alone) })
+		}
+	}
+	if _, err := tickets.Commit(ctx, s.tickets, c); err != nil || !alone {
+		return lanes, err
+	}
+	return slices.DeleteFunc(slices.Clone(lanes), Lane.isOrder), nil
+}
+
+func endChange(id string, lanes []Lane, health CallHealth, e incident.Evidence, decide tickets.Decide) *tickets.Change {
 	watched := withBreaker(lanes)
-	return tickets.Commit(ctx, s.tickets, &tickets.Change{Ref: tickets.Ref{ID: id}, Decide: decide, Exclusive: len(watched) > 0, Hook: tickets.Hook{
+	return &tickets.Change{Ref: tickets.Ref{ID: id}, Decide: decide, Exclusive: len(watched) > 0, Hook: tickets.Hook{
 		Write: func(ctx context.Context, tx *tickets.Tx, c *tickets.Change) error {
 			if c.Refusal != nil {
 				return nil //nolint:nilerr // the change reports its refusal
@@ -127,5 +143,5 @@ func EndAttempt(ctx context.Context, s *Store, id string, lanes []Lane, health C
 			}
 			return recordHealth(ctx, tx, watched, health)
 		},
-	}})
+	}}
 }

@@ -73,7 +73,7 @@ func (e *NoRoomError) Error() string {
 // the ticket for that lane.
 func enterLanes(ctx context.Context, tx *tickets.Tx, c *tickets.Change, lanes []Lane, place placeInOrder) error {
 	t := c.Before
-	limits := slices.DeleteFunc(slices.Clone(lanes), func(l Lane) bool { return l.order != "" })
+	limits := slices.DeleteFunc(slices.Clone(lanes), Lane.isOrder)
 	ordered := len(limits) < len(lanes)
 	switch {
 	case !tx.Exclusive && (len(limits) > 0 || ordered && !place.certain(t)):

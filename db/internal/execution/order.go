@@ -23,6 +23,8 @@ func OrderLane(t approvals.Ticket) (Lane, bool) {
 	return l, l.order != ""
 }
 
+func (l Lane) isOrder() bool { return l.order != "" }
+
 func orderLaneName(t approvals.Ticket) string {
 	if !t.Ordered() {
 		return ""
@@ -96,6 +98,9 @@ var (
 		AND NOT EXISTS (SELECT` + CurrentDelays + ` AND d.ticket_id = o.ticket_id AND d.reason = ANY($2) OFFSET 0))`
 	ownDelays = []approvals.Delay{approvals.DelayApprovers, approvals.DelayConfig, approvals.DelayCaller}
 )
+
+// aloneSQL tests that the lane $1 has no call but $2. Its lock keeps a new call from queueing until the transaction ends.
+const aloneSQL = `SELECT pg_try_advisory_xact_lock(hashtextextended($1, 0)) AND NOT EXISTS (SELECT FROM call_order WHERE lane = $1 AND ticket_id <> $2)`
 
 // placeInOrder is where a call stands in its [OrderLane].
 type placeInOrder struct {
