@@ -280,3 +280,18 @@ func TestE2EIncidentCountsTheAllowedCallsThatFailed(t *testing.T) {
 	effects, _ := i.api.ledger()
 	require.ElementsMatch(t, []string{"/canary/a", "/canary/b"}, effects)
 }
+
+func TestE2EQueryUnderABudgetIsNoApprovedCallThatWaits(t *testing.T) {
+	t.Parallel()
+	i := newIncidentWorld(t)
+	i.config = strings.Replace(i.config, "rules:\n", "rules:\n  - {name: query, match: {path: /graphql}, action: allow, budget: {calls: 5, per: 1h}}\n", 1)
+	i.withUpstream("preset: github, retry_on: [429], breaker: {failures: 1, within: 1m, for: 5m}", func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusServiceUnavailable)
+	})
+	i.awaitTicket(i.approved("extra", "opens-the-breaker", nil), `"state":"failed"`)
+	i.submit(keyOf(i.team.caller()), http.MethodPost, "extra", "", fields{"path": "/graphql", "body": fields{"query": "{ viewer { login } }"}})
+	i.approved("extra", "waits", nil)
+	i.awaitRow(`(SELECT count(*) FROM call_failures) = 2`)
+	i.awaitRows(`UPDATE upstream_faults SET data = data || '{"waiting": 7}'`)
+	i.awaitRows(`SELECT FROM upstream_faults WHERE data->'waiting' = '1'`)
+}
