@@ -12,6 +12,7 @@ import (
 
 	embeddedpostgres "github.com/fergusstrange/embedded-postgres"
 
+	"countersign/internal/concurrency/sleep"
 	"countersign/internal/deadline"
 )
 
@@ -144,16 +145,12 @@ func (s *server) stop(ctx context.Context) error {
 func (s *server) awaitEnd(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, deadline.Of(endLimit))
 	defer cancel()
-	look := time.NewTicker(5 * time.Millisecond)
-	defer look.Stop()
-	for !ended(s.pid) {
-		select {
-		case <-look.C:
-		case <-ctx.Done():
-			return false
+	for range sleep.NowAndTicks(ctx, 5*time.Millisecond) {
+		if ended(s.pid) {
+			return true
 		}
 	}
-	return true
+	return false
 }
 
 func (c *child) pgctl(ctx context.Context, mode string) error {

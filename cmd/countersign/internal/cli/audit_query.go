@@ -12,6 +12,7 @@ import (
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/internal/absence"
+	"countersign/internal/concurrency/sleep"
 )
 
 // auditFlags filter audit events.
@@ -200,14 +201,7 @@ func (c auditTailCmd) Run(env environment) error {
 		}
 	}
 	filter.OldestFirst, filter.PageSize = true, 200
-	again := time.NewTicker(tailInterval)
-	defer again.Stop()
-	for {
-		select {
-		case <-env.ctx.Done():
-			return nil
-		case <-again.C:
-		}
+	for range sleep.Ticks(env.ctx, tailInterval) {
 		if filter.Since = t.last.Add(-tailOverlap); t.last.IsZero() {
 			filter.Since = time.Time{}
 		}
@@ -224,6 +218,7 @@ func (c auditTailCmd) Run(env environment) error {
 		}
 		t.prune()
 	}
+	return nil
 }
 
 type eventKey struct {

@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"countersign/internal/concurrency/sleep"
 )
 
 const (
@@ -45,12 +47,11 @@ func softLimit(cgroup fs.FS) int64 {
 }
 
 func followHeap(ctx context.Context) {
-	tick := time.NewTicker(250 * time.Millisecond)
-	defer tick.Stop()
 	live := []metrics.Sample{{Name: "/gc/heap/live:bytes"}, {Name: "/gc/scan/stack:bytes"}, {Name: "/gc/heap/allocs:bytes"}, {Name: "/gc/scan/total:bytes"}}
 	metrics.Read(live)
 	var recent uint64 // roughly the last four seconds of allocation; an idle process needs no headroom
-	for set := 0; ; {
+	set := 0
+	for range sleep.NowAndTicks(ctx, 250*time.Millisecond) {
 		before := live[2].Value.Uint64()
 		metrics.Read(live)
 		recent = recent*15/16 + live[2].Value.Uint64() - before
@@ -60,11 +61,6 @@ func followHeap(ctx context.Context) {
 		if want := gcPercent(size, room); want != set {
 			set = want
 			debug.SetGCPercent(want)
-		}
-		select {
-		case <-ctx.Done():
-			return
-		case <-tick.C:
 		}
 	}
 }
