@@ -12,15 +12,7 @@ import (
 
 var byteOrderMark = []byte("\uFEFF")
 
-// message is a JSON-RPC request, notification or response.
-type message struct {
-	Version string          `json:"jsonrpc"`
-	ID      json.RawMessage `json:"id,omitempty"`
-	Method  string          `json:"method,omitempty"`
-	Params  json.RawMessage `json:"params,omitempty"`
-	Result  json.RawMessage `json:"result,omitempty"`
-	Error   json.RawMessage `json:"error,omitempty"`
-}
+type message mcptool.Message
 
 func (m message) encode() []byte {
 	m.Version = "2.0"

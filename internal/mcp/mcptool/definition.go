@@ -144,6 +144,16 @@ func walk(node any, visit func(schema map[string]any)) {
 	}
 }
 
+// Message is a JSON-RPC request, notification or response.
+type Message struct {
+	Version string          `json:"jsonrpc"`
+	ID      json.RawMessage `json:"id,omitempty"`
+	Method  string          `json:"method,omitempty"`
+	Params  json.RawMessage `json:"params,omitempty"`
+	Result  json.RawMessage `json:"result,omitempty"`
+	Error   json.RawMessage `json:"error,omitempty"`
+}
+
 // Encode writes decoded JSON. It does not escape HTML, so that arguments are sent as they were approved.
 func Encode(v any) []byte {
 	var out bytes.Buffer

@@ -31,15 +31,7 @@ var (
 	errNoReply = errors.New("the program did not respond")
 )
 
-// message is a JSON-RPC request, notification or response.
-type message struct {
-	Version string          `json:"jsonrpc"`
-	ID      json.RawMessage `json:"id,omitempty"`
-	Method  string          `json:"method,omitempty"`
-	Params  json.RawMessage `json:"params,omitempty"`
-	Result  json.RawMessage `json:"result,omitempty"`
-	Error   json.RawMessage `json:"error,omitempty"`
-}
+type message mcptool.Message
 
 // line encodes the message without line breaks, and ends it with one.
 func (m message) line() []byte {
