@@ -13,10 +13,11 @@ import (
 )
 
 // A marker is one of these prefixes and a seed. It is a number, so that it can also be an amount.
+// With eleven digits, each spelling in base64 covers nine of them. Six also occur by chance, in digests.
 const (
-	hidden   = "7391582640" // no output may have it
-	fullView = "6204817395" // no Slack message and no mail may have it
-	visible  = "5862039417" // each output must have it, which shows that the search works
+	hidden   = "73915826408" // no output may have it
+	fullView = "62048173958" // no Slack message and no mail may have it
+	visible  = "58620394178" // each output must have it, which shows that the search works
 )
 
 const (
@@ -153,7 +154,7 @@ func newScenario(seed int) *scenario {
 // budget adds up the hidden amount if the form has one. The first call uses the budget up.
 func (s *scenario) budget() string {
 	if s.redact == "body.amount" {
-		return "{sum: body.amount, max: 80000000000000, per: 1h}"
+		return "{sum: body.amount, max: 800000000000000, per: 1h}"
 	}
 	return "{calls: 1, per: 1h}"
 }
