@@ -2709,10 +2709,13 @@ CREATE TABLE public.call_failures (
     ticket_id text NOT NULL COLLATE pg_catalog."C",
     approved_at timestamp with time zone NOT NULL,
     first_at timestamp with time zone DEFAULT clock_timestamp() NOT NULL,
-    last_at timestamp with time zone DEFAULT clock_timestamp() NOT NULL
+    last_at timestamp with time zone DEFAULT clock_timestamp() NOT NULL,
+    outlasts boolean DEFAULT true NOT NULL
 );
 
 COMMENT ON TABLE public.call_failures IS 'When the upstream of a waiting call failed for it. A row holds while its ticket is unfinished and has the same approved_at.';
+
+COMMENT ON COLUMN public.call_failures.outlasts IS 'Whether the call waits for the end of an outage. An allowed call waits only for a circuit breaker or a retry. True in rows that an older release wrote.';
 
 CREATE TABLE public.call_order (
     ticket_id text NOT NULL COLLATE pg_catalog."C",
