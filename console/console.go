@@ -74,7 +74,6 @@ type Console struct {
 	store        *store.Store
 	secure       bool
 	mux          *http.ServeMux
-	pages        pages
 	origin       *http.CrossOriginProtection
 	relyingParty *webauthn.WebAuthn // nil: passkeys are not available
 	streams      streams
@@ -100,9 +99,6 @@ func New(c Config) (*Console, error) {
 	s.refusedLogins = rate.NewLimiter(rate.Every(time.Second), 60)
 	s.anonymousForms = make(chan struct{}, maxAnonymousForms)
 	var err error
-	if s.pages, err = parsePages(); err != nil {
-		return nil, err
-	}
 	if s.relyingParty, err = newRelyingParty(c.PublicURL); err != nil {
 		return nil, err
 	}

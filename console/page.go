@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"path"
 	"strings"
+	"sync"
 
 	"countersign/approvals"
 	"countersign/internal/story"
@@ -23,30 +24,19 @@ import (
 var files embed.FS
 
 // pages maps a name to its template, which includes the layout.
-type pages map[string]*template.Template
+var pages = lazyPages()
 
-// parsePages parses all templates, so that a mistake is found at startup.
-func parsePages() (pages, error) {
-	base, err := template.New("layout.html").Funcs(funcs).ParseFS(files, "templates/layout.html", "templates/parts.html", "templates/run.html")
-	if err != nil {
-		return nil, fmt.Errorf("read the layout of pages: %w", err)
-	}
-	names, err := fs.Glob(files, "templates/*.html")
-	if err != nil {
-		return nil, err
-	}
-	out := make(pages)
+// lazyPages parses a page when it is first shown. All of them would be a third of the objects that the garbage collector
+// scans, also in a process that serves no page.
+func lazyPages() map[string]func() *template.Template {
+	names, _ := fs.Glob(files, "templates/*.html") // the pattern is valid
+	out := make(map[string]func() *template.Template)
 	for _, file := range names {
-		name := strings.TrimSuffix(path.Base(file), ".html")
-		if name == "layout" || name == "parts" || name == "run" {
-			continue
-		}
-		page := template.Must(base.Clone())
-		if out[name], err = page.ParseFS(files, file); err != nil {
-			return nil, fmt.Errorf("read page %s: %w", name, err)
-		}
+		out[strings.TrimSuffix(path.Base(file), ".html")] = sync.OnceValue(func() *template.Template {
+			return template.Must(template.New("layout.html").Funcs(funcs).ParseFS(files, "templates/layout.html", "templates/parts.html", "templates/run.html", file))
+		})
 	}
-	return out, nil
+	return out
 }
 
 // frame is the layout's view model.
@@ -94,7 +84,7 @@ func (v *visit) render(status int, name string, model any) error {
 		f.Incidents = v.openIncidents()
 	}
 	f.ticket = v.shown
-	if err := v.pages[name].Execute(&b, f); err != nil {
+	if err := pages[name]().Execute(&b, f); err != nil {
 		return fmt.Errorf("render page %s: %w", name, err)
 	}
 	v.w.Header().Set("Content-Type", "text/html; charset=utf-8")

@@ -357,7 +357,7 @@ func (v *visit) sheet(t approvals.Ticket, s describe.Sheet) (part template.HTML,
 	model.layOutBody(t)
 	v.describeCall(&model, t)
 	var b bytes.Buffer
-	if err := v.pages["ticket"].ExecuteTemplate(&b, "sheet", model); err != nil {
+	if err := pages["ticket"]().ExecuteTemplate(&b, "sheet", model); err != nil {
 		return "", nil, "", fmt.Errorf("render the call of ticket %s: %w", t.ID, err)
 	}
 	if body, err = json.Marshal(map[string]string{"html": b.String()}); err != nil {
@@ -397,7 +397,7 @@ func (v *visit) foldedSheet(t approvals.Ticket, s describe.Sheet) (template.HTML
 	}
 	model.Body, model.Tree = short, nil
 	var b bytes.Buffer
-	err := v.pages["ticket"].ExecuteTemplate(&b, "sheet", model)
+	err := pages["ticket"]().ExecuteTemplate(&b, "sheet", model)
 	return template.HTML(b.String()), err //nolint:gosec // it was just escaped by its template
 }
 
