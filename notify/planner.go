@@ -90,7 +90,7 @@ func (p *Planner) Notify(ctx context.Context, events ...approvals.Notify) error 
 		if err != nil {
 			return err
 		}
-		var updates []outboxUpdate
+		updates := make([]outboxUpdate, 0, len(loaded))
 		for _, e := range loaded {
 			s := snapshots[e.TicketID]
 			o := outboxUpdate{snapshot: s, posts: s.planEvent(e.Shown())}
@@ -129,7 +129,7 @@ func (p *Planner) Changed(ctx context.Context, ticketIDs ...string) error {
 		if err != nil {
 			return err
 		}
-		var updates []outboxUpdate
+		updates := make([]outboxUpdate, 0, len(snapshots))
 		for _, s := range snapshots {
 			closed, obsolete := s.planClosedCards()
 			posts := slices.Concat(closed, s.planOutcome(), s.planScheduledAlert(), s.planRepeatNotice(), s.planResolutionNotices(), s.planLateResponse(),

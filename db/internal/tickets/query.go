@@ -40,7 +40,7 @@ func (s *Store) TicketsByID(ctx context.Context, ids []string) ([]approvals.Tick
 			return nil, pg.NotFound()
 		}
 	}
-	return slices.Collect(maps.Values(found)), nil
+	return slices.AppendSeq(make([]approvals.Ticket, 0, len(found)), maps.Values(found)), nil
 }
 
 // Version reads only the version and the state of a ticket. The error has CodeNotFound if ref matches none.

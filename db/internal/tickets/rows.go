@@ -2,6 +2,7 @@ package tickets
 
 import (
 	"maps"
+	"slices"
 	"strings"
 
 	"countersign/approvals"
@@ -77,7 +78,7 @@ func (s *Store) queueTicketUpdate(tx *Tx, before, t approvals.Ticket) (err error
 	}
 	tx.AddRow(updateTickets,
 		before.ID, before.Version,
-		t.Version, string(t.State), t.UpdatedAt, t.Head[:],
+		t.Version, string(t.State), t.UpdatedAt, slices.Clone(t.Head[:]), // a slice of t would keep all of it on the heap
 		t.Stage, t.StageSince, t.Paused.Microseconds(), t.PausedHours.Microseconds(),
 		pg.IntArray(t.Tiers), t.Reminders, pg.Null(t.WakeAt), pg.OptionalJSON(t.Question), t.Questions, pg.OptionalJSON(t.Stalled),
 		pg.Null(t.ApprovedAt), pg.Null(t.ExecuteBy), pg.Null(t.ReleasedAt), t.Epoch, pg.NullText(t.Worker),
@@ -96,7 +97,7 @@ func changedPlan(before, after approvals.Plan) *string {
 		maps.Equal(after.Delegates, before.Delegates) {
 		return nil
 	}
-	return pg.OptionalJSON(&after)
+	return pg.OptionalJSON(new(after))
 }
 
 // reportedValues returns the values from the response, or nil if there are none.
@@ -104,7 +105,7 @@ func reportedValues(t approvals.Ticket) *string {
 	if len(t.Reported) == 0 {
 		return nil
 	}
-	return pg.OptionalJSON(&t.Reported)
+	return new(pg.MustJSON(t.Reported))
 }
 
 // changedViewers returns the viewers, or nil if none was added.
@@ -112,7 +113,7 @@ func changedViewers(before, after approvals.Ticket) *string {
 	if len(after.Viewers) == len(before.Viewers) {
 		return nil
 	}
-	return pg.OptionalJSON(&after.Viewers)
+	return new(pg.MustJSON(after.Viewers))
 }
 
 var (
