@@ -73,7 +73,7 @@ func TestE2EReadmeFollowsOneRefund(t *testing.T) {
 	require.Regexp(t, `"state":"succeeded","took_effect":"yes".*"id":"re_1"`, printed)
 	require.Less(t, len(printed+shell(query)), 1500)
 	dbtest.Eventually(t, "the callback arrives", func() bool { return strings.Contains(output(), "signature verified") })
-	require.Regexp(t, `"ticket_id":"`+id+`","verified":true.*"took_effect":"yes"`, shell(callback))
+	require.ElementsMatch(t, []string{`"ticket_id":"` + id + `"`, `"verified":true`, `"took_effect":"yes"`}, strings.Fields(shell(callback)))
 	require.Contains(t, shell(query), find(`\n( \{ana\} .*)`, readme))
 
 	require.NotEqual(t, id, find(pending, shell(submit)), "the walk-through works a second time")
