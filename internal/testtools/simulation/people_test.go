@@ -138,11 +138,11 @@ func (s *simulation) act(ctx context.Context, i *intent, t ticket, person string
 	case h == clicks:
 		err = s.click(ctx, i, person)
 	default:
-		id := t.ID
+		id, isCall := t.ID, t.Run == nil // a run names no invoice, so its stop guards none
 		t, err = approver.Decide(ctx, t.ID, client.Approve, t.Digest, stage, "")
 		if h == stops && err == nil && t.State == client.Approved {
 			err = s.end(i, t.ID, func() (ticket, error) { return approver.Cancel(ctx, t.ID, "on second thought") })
-			if !s.actsOn(id).endedAt.IsZero() {
+			if isCall && !s.actsOn(id).endedAt.IsZero() {
 				s.locked(func() { i.stoppedAt = time.Now() })
 			}
 		}

@@ -47,7 +47,7 @@ type intent struct {
 	accepted map[string]time.Time
 	// toldSuccess means that the client got the upstream's success.
 	toldSuccess bool
-	// stoppedAt is when the gate confirmed an approver's stop of one of its tickets, or zero.
+	// stoppedAt is when the gate confirmed an approver's stop of one of its calls, or zero.
 	stoppedAt time.Time
 	story     []line
 }
