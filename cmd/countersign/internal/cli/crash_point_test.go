@@ -18,7 +18,8 @@ import (
 	"countersign/internal/testtools/harness"
 )
 
-const crashSymbol = "countersign/jobs/crashpoint.Hit"
+// crashSymbol exists only with the tag faultinject. The empty Hit also stays in a build without inlining.
+const crashSymbol = "countersign/jobs/crashpoint.stopped"
 
 // binary builds the program, as a release is built but for the tags.
 func binary(t *testing.T, tags string) string {
