@@ -42,7 +42,8 @@ func (s *Store) compare(ctx context.Context, targets []target, listed []leads) (
 			}
 			ids = append(slices.DeleteFunc(ids, c.isWrite), c.writes...)
 		}
-		if ids = tg.withoutSelf(ids); len(ids) > 0 {
+		ids = tg.withoutSelf(ids)
+		if len(ids) > 0 {
 			for _, t := range tg.tickets {
 				c.own = append(c.own, repeat.DigestsOf(t, tg.preset))
 			}
