@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// Release is a released commit. The working tree must stay compatible with it.
+// Release is a released commit. The working tree must open its stored data.
 type Release struct {
 	Version string
 	Commit  string
@@ -25,6 +25,7 @@ var Releases = []Release{
 	{"0.9.0", "f875b92d", 68},
 	{"0.10.0", "9258ab10", 71},
 	{"0.11.0", "19634281", 75},
+	{"0.12.0", "c6acd8ff", 82},
 }
 
 // LastRelease returns the newest release.
