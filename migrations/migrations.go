@@ -1,7 +1,5 @@
 // Package migrations holds the database schema as numbered steps for golang-migrate. 001 to 008 are River's own, so
 // that one command and one version number cover the whole database. A released step is never edited.
-//
-// This package is not meant for reuse. Its released names stay.
 package migrations
 
 import "embed"
@@ -12,4 +10,4 @@ import "embed"
 var FS embed.FS
 
 // Latest is the version that this build of the service expects.
-const Latest = 82
+const Latest = 83

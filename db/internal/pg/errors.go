@@ -67,6 +67,7 @@ const (
 	Deadlock              = "40P01"
 	InsufficientPrivilege = "42501"
 	UndefinedTable        = "42P01"
+	ObjectInUse           = "55006"
 	LockNotAvailable      = "55P03"
 )
 

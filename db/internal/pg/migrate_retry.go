@@ -40,7 +40,8 @@ func retryLockConflicts(ctx context.Context, attempt func() error) error {
 	return err
 }
 
-// migrateWithRetry migrates up or down. A lock conflict leaves no dirty mark.
+// migrateWithRetry migrates up or down. A lock conflict leaves no dirty mark, and neither does a step that refuses to run
+// beside older processes.
 func migrateWithRetry(ctx context.Context, m *migrate.Migrate, from, to int) error {
 	return retryLockConflicts(ctx, func() (err error) {
 		if to == 0 {
@@ -51,7 +52,7 @@ func migrateWithRetry(ctx context.Context, m *migrate.Migrate, from, to int) err
 		switch {
 		case err != nil && to < from:
 			clearDirty(m, 1)
-		case lockConflict(err):
+		case lockConflict(err), HasCode(withoutSQL(err), ObjectInUse):
 			clearDirty(m, -1)
 		}
 		return err

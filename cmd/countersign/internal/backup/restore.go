@@ -248,6 +248,7 @@ func finish(ctx context.Context, conn *pgx.Conn, r *Restored) error {
 			b.Queue(`DELETE FROM audit_publications WHERE sink LIKE 'file %'`)
 		}
 		b.Queue(`DELETE FROM processes`)
+		b.Queue(`DELETE FROM workers`) // migrate would take them for running ones
 		b.Queue(`REVOKE CREATE ON SCHEMA audit FROM countersign_views`)
 		b.Queue(`INSERT INTO schema_migrations (version, dirty) VALUES ($1, false)`, r.Schema)
 		b.Queue(`ANALYZE tickets, calls, audit_events, audit_leaves`) // a dump has no statistics

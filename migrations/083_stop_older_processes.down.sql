@@ -1,0 +1,2 @@
+-- The step changed nothing.
+SELECT 1;
