@@ -21,7 +21,7 @@ func heldRequest(t *testing.T, path, preset string, changes ...func(*approvals.S
 		change(&r.Submission)
 	}
 	waiting := &repeat.Request{Identity: repeat.Identify(r.Submission, preset), Effect: repeat.EffectOf(r.Submission.Call), MayRead: true}
-	waiting.Key = repeat.KeyOf("", waiting.Identity)
+	waiting.Key = repeat.KeyOfClient("", "", waiting.Identity)
 	r.Join = &db.Join{Mode: db.JoinUncollected, Request: waiting.Digest, Waiting: waiting}
 	return r
 }

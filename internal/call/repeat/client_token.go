@@ -3,7 +3,6 @@ package repeat
 import (
 	"bytes"
 	"encoding/xml"
-	"net/http"
 	"slices"
 	"strings"
 
@@ -13,48 +12,43 @@ import (
 	"countersign/internal/call/callcheck"
 )
 
-// tokenHeaders carry the idempotency token of some AWS operations.
-var tokenHeaders = []string{"client-token", "x-client-token", "x-amz-client-token", "x-amzn-client-token"}
-
-// isTokenName reports whether a parameter of an AWS operation is its idempotency token. Services differ in case.
-func isTokenName(name string) bool {
-	return strings.EqualFold(name, "ClientToken") || strings.EqualFold(name, "ClientRequestToken")
-}
+const formType = "application/x-www-form-urlencoded"
 
 // withoutClientToken returns a copy of an AWS call without the value of its idempotency token, and that value. The SDK
 // makes up a new token each time the program repeats its call. The copy is only compared, never sent.
 func withoutClientToken(call approvals.Call) (_ approvals.Call, token string) {
-	call.Query, token = cutFormToken(call.Query)
-	call.Headers = slices.Clone(call.Headers)
-	for i, h := range call.Headers {
-		if slices.Contains(tokenHeaders, strings.ToLower(h.Name)) {
-			token, call.Headers[i].Value = token+h.Value, ""
+	for _, place := range awsTokens().placesOf(call) {
+		without := call
+		switch place.in {
+		case "header":
+			without.Headers, token = cutHeader(call.Headers, place.name)
+		case "query":
+			without.Query, token = cutField(call.Query, place.name)
+		default:
+			without.Body, token = cutMember(call.Body, callcheck.MediaType(call.Headers), place.name)
+		}
+		if token != "" {
+			return without, token
 		}
 	}
-	// An uploaded object and the payload of a function are the user's data, in which every byte counts.
-	if call.Method != http.MethodPost || strings.HasSuffix(call.Path, "/invocations") {
-		return call, token
-	}
-	var start, end int
-	switch media := callcheck.MediaType(call.Headers); {
-	case media == "application/x-www-form-urlencoded":
-		rest, found := cutFormToken(string(call.Body))
-		call.Body = []byte(rest)
-		return call, token + found
-	case strings.Contains(media, "json"):
-		start, end = findJSONToken(call.Body)
-	case media == "" || strings.Contains(media, "xml"):
-		start, end = findXMLToken(call.Body)
-	}
-	token += string(call.Body[start:end])
-	call.Body = slices.Concat(call.Body[:start], call.Body[end:])
-	return call, token
+	return call, ""
 }
 
-func cutFormToken(form string) (rest, token string) {
+func cutHeader(headers []approvals.Header, name string) (rest []approvals.Header, value string) {
+	i := slices.IndexFunc(headers, func(h approvals.Header) bool { return strings.EqualFold(h.Name, name) })
+	if i < 0 {
+		return headers, ""
+	}
+	rest = slices.Clone(headers)
+	rest[i].Value = ""
+	return rest, headers[i].Value
+}
+
+// cutField cuts a value out of a query or a form.
+func cutField(form, name string) (rest, value string) {
 	offset := 0
 	for field := range strings.SplitSeq(form, "&") {
-		if name, value, _ := strings.Cut(field, "="); isTokenName(name) {
+		if value, found := strings.CutPrefix(field, name+"="); found {
 			return form[:offset+len(name)] + form[offset+len(field):], value
 		}
 		offset += len(field) + 1
@@ -62,8 +56,40 @@ func cutFormToken(form string) (rest, token string) {
 	return form, ""
 }
 
+// cutMember cuts the value of a top-level member out of a body.
+func cutMember(body []byte, media, name string) (rest []byte, value string) {
+	var start, end int
+	switch {
+	case media == formType:
+		form, found := cutField(string(body), name)
+		return []byte(form), found
+	case strings.Contains(media, "json"):
+		start, end = findJSONToken(body, name)
+	case media == "application/cbor":
+		start, end = findCBORToken(body, name)
+	case media == "" || strings.Contains(media, "xml"):
+		start, end = findXMLToken(body, name)
+	}
+	return slices.Concat(body[:start], body[end:]), string(body[start:end])
+}
+
+// tokenLength is the length of a UUID, and of Terraform's tokens.
+const tokenLength = 36
+
+// findCBORToken returns the place of the text that follows a name. It does not decode the body: an SDK always sets the
+// top-level member, so a name that occurs only once is that member's.
+func findCBORToken(body []byte, name string) (start, end int) {
+	const shortText, textWithLength = 0x60, 0x78                                                                  // RFC 8949 section 3
+	head := slices.Concat([]byte{shortText + byte(len(name))}, []byte(name), []byte{textWithLength, tokenLength}) //nolint:gosec // names have under 24 bytes
+	start = bytes.Index(body, head) + len(head)
+	if bytes.Count(body, head) != 1 || start+tokenLength > len(body) {
+		return 0, 0
+	}
+	return start, start + tokenLength
+}
+
 // findJSONToken returns the place of the token among the top-level members of an object. Deeper ones are user data.
-func findJSONToken(body []byte) (start, end int) {
+func findJSONToken(body []byte, member string) (start, end int) {
 	d := jsontext.NewDecoder(bytes.NewReader(body))
 	if open, err := d.ReadToken(); err != nil || open.Kind() != '{' {
 		return 0, 0
@@ -73,7 +99,7 @@ func findJSONToken(body []byte) (start, end int) {
 		if err != nil {
 			break
 		}
-		wanted := isTokenName(name.String())
+		wanted := name.String() == member
 		value, err := d.ReadValue()
 		if err != nil {
 			break
@@ -86,7 +112,7 @@ func findJSONToken(body []byte) (start, end int) {
 }
 
 // findXMLToken returns the place of the token among the children of the root element.
-func findXMLToken(body []byte) (start, end int) {
+func findXMLToken(body []byte, member string) (start, end int) {
 	d := xml.NewDecoder(bytes.NewReader(body))
 	for depth := 0; ; {
 		before := int(d.InputOffset())
@@ -98,7 +124,8 @@ func findXMLToken(body []byte) (start, end int) {
 		case xml.StartElement:
 			depth, start = depth+1, int(d.InputOffset())
 		case xml.EndElement:
-			if depth--; depth == 1 && isTokenName(element.Name.Local) {
+			depth--
+			if depth == 1 && element.Name.Local == member {
 				return start, before
 			}
 		}

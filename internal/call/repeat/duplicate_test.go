@@ -13,6 +13,7 @@ func TestDuplicateDigest(t *testing.T) {
 	t.Parallel()
 	digest := func(body, query string, headers ...approvals.Header) [32]byte {
 		call := approvals.Call{Upstream: "api", Method: "POST", Path: "/", Query: query, Body: []byte(body), Headers: headers}
+		call.Headers = append(call.Headers, approvals.Header{Name: "X-Amz-Target", Value: "AmazonSSM.CreatePatchBaseline"})
 		out := repeat.DuplicateDigest(call, "aws")
 		require.Equal(t, body, string(call.Body), "the call must not change")
 		return out

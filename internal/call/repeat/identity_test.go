@@ -35,24 +35,32 @@ func TestIdentityIgnoresAWSTokens(t *testing.T) {
 		ignored                                   bool
 	}{
 		"Form":         {"POST", "/", form, "", "Action=RunInstances&ClientToken=@&MinCount=1", true},
-		"JSON":         {"POST", "/", json, "", `{"Name":{"a":[1]}, "ClientRequestToken" : "@","b":2}`, true},
-		"LowerCase":    {"POST", "/clusters", "application/json", "", `{"clientToken":"@"}`, true},
+		"OperationID":  {"POST", "/", form, "", "Action=UpdateStackSet&OperationId=@", true},
+		"Unmarked":     {"POST", "/", form, "", "Action=CreateStack&ClientRequestToken=@", true},
+		"JSON":         {"POST", "/", json, "X-Amz-Target: secretsmanager.CreateSecret", `{"Name":{"a":[1]}, "ClientRequestToken" : "@","b":2}`, true},
+		"REST":         {"POST", "/clusters", "application/json", "", `{"clientRequestToken":"@"}`, true},
+		"PUT":          {"PUT", "/backup-jobs", "application/json", "", `{"IdempotencyToken":"@"}`, true},
+		"GreedyPATCH":  {"PATCH", "/userSettings/arn%3Aaws/a/b", "application/json", "", `{"clientToken":"@"}`, true},
 		"XML":          {"POST", "/v20180820/jobs", "application/xml", "", `<Job><A>1</A><ClientRequestToken>@</ClientRequestToken></Job>`, true},
-		"Query":        {"DELETE", "/things/1?clientToken=@&force=true", "", "", "", true},
-		"Header":       {"PUT", "/things/1", "", "X-Amzn-Client-Token", "", true},
-		"NestedJSON":   {"POST", "/", json, "", `{"Item":{"ClientToken":"@"}}`, false},
-		"NestedXML":    {"POST", "/", "application/xml", "", `<A><B><ClientToken>@</ClientToken></B></A>`, false},
-		"OtherField":   {"POST", "/", form, "", "Tag.1.ClientToken=@", false},
+		"CBOR":         {"POST", "/service/ComputeOptimizerAutomationService/operation/StartAutomationEvent", "application/cbor", "", "\xa1\x6bclientToken\x78\x24@", true},
+		"Query":        {"DELETE", "/assets/1?clientToken=@&force=true", "", "", "", true},
+		"Header":       {"PUT", "/bucket/a/b?renameObject", "", "X-Amz-Client-Token: @", "", true},
+		"Target":       {"POST", "/", form, "", "Action=StopStackSetOperation&OperationId=@", false},
+		"MarkedTarget": {"POST", "/", json, "X-Amz-Target: AmazonAthena.StopQueryExecution", `{"QueryExecutionId":"@"}`, false},
+		"NoSuchToken":  {"POST", "/", json, "X-Amz-Target: DynamoDB_20120810.PutItem", `{"ClientRequestToken":"@"}`, false},
+		"NestedJSON":   {"POST", "/", json, "X-Amz-Target: secretsmanager.CreateSecret", `{"Item":{"ClientRequestToken":"@"}}`, false},
+		"NestedXML":    {"POST", "/v20180820/jobs", "application/xml", "", `<A><B><ClientRequestToken>@</ClientRequestToken></B></A>`, false},
+		"OtherField":   {"POST", "/", form, "", "Action=RunInstances&Tag.1.ClientToken=@", false},
 		"S3Object":     {"PUT", "/bucket/a.json", "application/json", "", `{"ClientToken":"@"}`, false},
-		"S3Metadata":   {"PUT", "/bucket/a", "", "X-Amz-Meta-Client-Token", "", false},
+		"S3Metadata":   {"PUT", "/bucket/a", "", "X-Amz-Meta-Client-Token: @", "", false},
 		"LambdaInvoke": {"POST", "/2015-03-31/functions/f/invocations", "application/json", "", `{"ClientToken":"@"}`, false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			identify := func(token, preset string) repeat.Identity {
 				s := submission(c.method, strings.ReplaceAll(c.target, "@", token), c.contentType, strings.ReplaceAll(c.body, "@", token))
-				if c.header != "" {
-					s.Call.Headers = append(s.Call.Headers, approvals.Header{Name: c.header, Value: token})
+				if name, value, found := strings.Cut(c.header, ": "); found {
+					s.Call.Headers = append(s.Call.Headers, approvals.Header{Name: name, Value: strings.ReplaceAll(value, "@", token)})
 				}
 				before := repeat.Identify(s, "")
 				id := repeat.Identify(s, preset)
@@ -62,27 +70,10 @@ func TestIdentityIgnoresAWSTokens(t *testing.T) {
 			a, b := identify("0b5e2f6a-8c1d-4e3f-9a7b-5c6d7e8f9a01", "aws"), identify("terraform-2026030212000000000000000a", "aws")
 			require.Equal(t, c.ignored, a.Digest == b.Digest && a.Bucket == b.Bucket)
 			require.Equal(t, c.ignored, a.Token != b.Token)
-			require.Equal(t, c.ignored, repeat.KeyOf("", a) == repeat.GeneratedKey)
+			require.Equal(t, c.ignored, repeat.KeyOfClient("", "", a) == repeat.GeneratedKey)
 			require.NotEqual(t, identify("order-1", "aws").Digest, identify("order-2", "aws").Digest, "the program's own tokens")
 			require.NotEqual(t, identify("one", "generic").Digest, identify("two", "generic").Digest)
 		})
-	}
-}
-
-func TestKeyOf(t *testing.T) {
-	t.Parallel()
-	const uuid = "0b5e2f6a-8c1d-4e3f-9a7b-5c6d7e8f9a0b"
-	for _, c := range []struct {
-		key, preset string
-		want        repeat.Key
-	}{
-		{"", "stripe", repeat.NoKey},
-		{"stainless-node-retry-" + uuid, "openai", repeat.GeneratedKey},
-		{uuid, "stripe", repeat.GeneratedKey},
-		{uuid, "generic", repeat.ChosenKey},
-		{"order-" + uuid, "stripe", repeat.ChosenKey},
-	} {
-		require.Equal(t, c.want, repeat.KeyOf(c.key, repeat.Identity{Preset: c.preset}), "%+v", c)
 	}
 }
 
@@ -98,11 +89,16 @@ func TestUUIDIsGeneratedOnlyByAnSDKThatMakesThem(t *testing.T) {
 		{uuid, "Stripe/v1 NodeBindings/18.0.0", repeat.ChosenKey},
 		{uuid, "Stripe/v1 GoBindings/82.0.0", repeat.ChosenKey},
 		{uuid, "curl/8.5.0", repeat.ChosenKey},
-		{"0b5e2f6a-8c1d-5e3f-9a7b-5c6d7e8f9a0b", python, repeat.ChosenKey}, // version 5 is derived from a name
+		{"8ba60458-900b-91c8-dd2c-7a4aee18c53e", "Stripe/v1 PythonBindings/15.3.1", repeat.GeneratedKey},
+		{"order-" + uuid, python, repeat.ChosenKey},
+		{"", python, repeat.NoKey},
+		{"stainless-node-retry-" + uuid, "OpenAI/JS 5.0.0", repeat.GeneratedKey},
 		{"stripe-node-retry-" + uuid, "Stripe/v1 NodeBindings/18.0.0", repeat.GeneratedKey},
 		{"1772452800000000000_Ab-c_1", "Stripe/v1 GoBindings/82.0.0", repeat.GeneratedKey},
 	} {
-		require.Equal(t, c.want, repeat.KeyOfClient(c.key, c.client, repeat.Identity{Preset: "stripe"}), "%+v", c)
+		for _, preset := range []string{"stripe", ""} {
+			require.Equal(t, c.want, repeat.KeyOfClient(c.key, c.client, repeat.Identity{Preset: preset}), "%+v", c)
+		}
 	}
 }
 
