@@ -35,7 +35,7 @@ type TicketDetails struct {
 	MinorWarnings []string `json:"minor_warnings,omitempty"`
 	// Reads is set with ResultTruncated if the call is known to change nothing.
 	Reads bool `json:"reads,omitempty"`
-	// UpstreamKey is the call's own Idempotency-Key. Only operators get it.
+	// UpstreamKey is the call's idempotency key, unless that is the ticket's id. Only operators get a caller's own key.
 	UpstreamKey string `json:"upstream_key,omitempty"`
 	// Duplicate is the ticket with which this one collides under a rule with unique.
 	Duplicate *Duplicate `json:"duplicate,omitempty"`

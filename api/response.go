@@ -133,6 +133,7 @@ func (s *Server) unrecordedResponse(ctx context.Context, x *exchange.Exchange, s
 			details.Names = namesOn(t, x.Config.Directory(), append(slices.Clone(details.WaitingFor), last.Person)...)
 		}
 	}
+	details.UpstreamKey = display.DerivedKey(t)
 	if x.Person.Name != "" {
 		redact(&details.TicketSummary, t)
 		details.Call = shownCall(t)

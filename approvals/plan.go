@@ -39,7 +39,7 @@ type Plan struct {
 	ExpiresIn time.Duration `json:"expires_in"`
 	// ExecuteWithin bounds the time between the last approval and the call.
 	ExecuteWithin time.Duration `json:"execute_within"`
-	// Idempotent means that the call may be sent again, with the same Idempotency-Key, if its outcome is unknown.
+	// Idempotent means that the call may be sent again, with the same idempotency key, if its outcome is unknown.
 	Idempotent bool `json:"idempotent,omitempty"`
 	// RetryOn lists the statuses after which the call waits and is sent again.
 	RetryOn []StatusRange `json:"retry_on,omitempty"`
@@ -110,6 +110,12 @@ type Plan struct {
 	ResponseReport map[string]string `json:"response_report,omitempty"`
 	// Unique has a value for each rule with unique that matches the call.
 	Unique []Unique `json:"unique,omitempty"`
+	// KeyHeader is the header in which the upstream reads idempotency keys. "" means [DefaultKeyHeader].
+	KeyHeader string `json:"key_header,omitempty"`
+	// DerivedKey is sent instead of the ticket's id. It is set if a unique value refuses copies, and the call has no key of its own.
+	DerivedKey *DerivedKey `json:"derived_key,omitempty"`
+	// TookKey means that the call is a client's retry of one that was sent with the same key, so the upstream may replay it.
+	TookKey bool `json:"took_key,omitempty"`
 	// Refusal is why no ticket may be opened under this plan, or "". It is never stored.
 	Refusal string `json:"-"`
 }

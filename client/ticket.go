@@ -123,7 +123,8 @@ type Ticket struct {
 	Evidence *Evidence `json:"evidence"`
 	// Call is the rest of the call, as approvers see it.
 	Call *ShownCall `json:"call"`
-	// UpstreamKey is the Idempotency-Key of a finished call that has its own. Only an operator gets it.
+	// UpstreamKey is the idempotency key that the upstream gets instead of the ticket's ID, under a rule with unique. An
+	// operator also gets the key of a finished call that has its own.
 	UpstreamKey string `json:"upstream_key,omitempty"`
 	// Duplicate is set if a correction or a late response has made this ticket collide with another.
 	Duplicate *Duplicate `json:"duplicate,omitempty"`

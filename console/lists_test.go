@@ -421,7 +421,7 @@ func TestDownloadHasAColumnForEachNameInAReport(t *testing.T) {
 		})
 		got := vera.get("/console/tickets.csv?q=" + id)
 		require.Equal(t, want, onlyRow(t, got)["report.value"], body)
-		require.Contains(t, got.body, `,result_truncated,"report.=big","report.value",took_effect,sent_at,found_at`+"\r\n")
+		require.Contains(t, got.body, `,result_truncated,"report.=big","report.value",took_effect,sent_at,found_at,derived_key`+"\r\n")
 	}
 }
 

@@ -149,12 +149,12 @@ func TestReplacementOfABouncedCallNeedsANewKey(t *testing.T) {
 		r.Submission.Call.Headers = []approvals.Header{{Name: "Idempotency-Key", Value: key}}
 		return r
 	}
-	bounced, unkeyed := submitted(t, f.store, keyed("a", "k")).Ticket.ID, submitted(t, f.store, payout(t, "b")).Ticket.ID
-	for _, id := range []string{bounced, unkeyed} {
+	bounced, unkeyed := submitted(t, f.store, keyed("a", "k")).Ticket.ID, submitted(t, f.store, payout(t, "b")).Ticket
+	for _, id := range []string{bounced, unkeyed.ID} {
 		sendCall(t, f.store, id)
 		f.advance(t, id, finding(false))
 	}
-	for _, r := range []db.SubmitRequest{keyed("a", "k"), keyed("b", unkeyed)} {
+	for _, r := range []db.SubmitRequest{keyed("a", "k"), keyed("b", unkeyed.DefaultKey())} {
 		_, err := f.store.Submit(t.Context(), r)
 		require.ErrorContains(t, err, "a new Idempotency-Key")
 	}

@@ -17,6 +17,7 @@ import (
 
 	"golang.org/x/net/http/httpguts"
 
+	"countersign/approvals"
 	"countersign/internal/call/callcheck"
 )
 
@@ -85,6 +86,8 @@ type Request struct {
 	Body []byte
 	// IdempotencyKey is sent unless Headers have one; at most 255 characters. Empty: none.
 	IdempotencyKey string
+	// KeyHeader is the header of that key. Empty: Idempotency-Key.
+	KeyHeader string
 	// Receipt is called after beforeDial has succeeded. Its result, if any, is sent as Countersign-Receipt. It may be
 	// nil.
 	Receipt func() string
@@ -323,8 +326,9 @@ func (e *Executor) build(ctx context.Context, up Upstream, r Request) (*http.Req
 	for _, h := range r.Headers {
 		req.Header.Add(h.Name, h.Value)
 	}
-	if r.IdempotencyKey != "" && req.Header.Get("Idempotency-Key") == "" {
-		req.Header.Set("Idempotency-Key", r.IdempotencyKey)
+	keyHeader := cmp.Or(r.KeyHeader, approvals.DefaultKeyHeader)
+	if r.IdempotencyKey != "" && req.Header.Get(keyHeader) == "" {
+		req.Header.Set(keyHeader, r.IdempotencyKey)
 	}
 	req.Header.Set("Accept-Encoding", "identity") // some servers compress anyway; see decodeBody
 	req.Header.Set("User-Agent", e.userAgent)

@@ -121,6 +121,8 @@ type Upstream struct {
 	MCP *MCP
 	// Idempotent says that a call may be sent again when its outcome is unknown.
 	Idempotent bool
+	// KeyHeader is the header that idempotent names, in canonical form. It is "" for Idempotency-Key.
+	KeyHeader string
 	// RetryOn lists the statuses after which a call waits and is sent again, unless a plain allow rule decided it. It is not
 	// part of the digest.
 	RetryOn []StatusRange

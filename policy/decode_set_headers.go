@@ -8,6 +8,7 @@ import (
 
 	"github.com/goccy/go-yaml/ast"
 
+	"countersign/approvals"
 	"countersign/internal/call/callcheck"
 	"countersign/policy/internal/config"
 	"countersign/policy/internal/yamlfile"
@@ -55,8 +56,10 @@ func (d *decoder) setHeaders(dst *map[string]string) yamlfile.Field {
 // settable reports whether set_headers may have a header. It may not frame the request, change its method or target, or
 // give all calls one idempotency key. Nor may it describe the body: the upstream would read another body than the rules do.
 func settable(lower string) bool {
-	return lower == "user-agent" || strings.HasPrefix(lower, "x-forwarded-") ||
-		callersHeader(lower) == nil && lower != "idempotency-key" && !strings.HasPrefix(callcheck.Normalize(lower), "content-")
+	if lower == "user-agent" || strings.HasPrefix(lower, "x-forwarded-") {
+		return true
+	}
+	return callersHeader(lower) == nil && !approvals.IsKeyHeader(lower, "") && !strings.HasPrefix(callcheck.Normalize(lower), "content-")
 }
 
 // finishSetHeaders stops forwarding the caller's values of the fixed headers, so that rules and approvers never see a

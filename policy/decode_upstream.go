@@ -80,7 +80,7 @@ func (d *decoder) upstream(n ast.Node) {
 		"hold":                d.Duration(&u.Hold, 0, maxHold),
 		"late_approval":       d.Choice(&late, lateSend, lateOnRepeat),
 		"mcp":                 d.mcp(&tools),
-		"idempotent":          d.Boolean(&u.Idempotent),
+		"idempotent":          d.idempotent(&u.Upstream),
 		"retry_on":            d.WithPos(&retryAt, d.List("retry_on", d.retryEntry(&u.Upstream))),
 		"receipt":             d.Boolean(&u.Receipt),
 		"max_body":            d.Size(&u.MaxBody, 1<<10, 16<<20),
@@ -111,6 +111,7 @@ func (d *decoder) upstream(n ast.Node) {
 	d.checkRetryOn(u.Upstream, retryAt)
 	d.applyProtocol(n, &u, protocol, query)
 	d.finishSetHeaders(&u)
+	d.finishKeyHeader(&u)
 	d.finishAuth(&u)
 	d.finishMCP(&u, tools)
 	d.draft.upstreams = append(d.draft.upstreams, u)

@@ -45,6 +45,7 @@ func (c *Config) plan(caller Caller, q *cel.Input) approvals.Plan {
 	}
 	upstream, known := c.Upstream(call.Upstream)
 	plan.UpstreamDigest, plan.Idempotent = upstream.Digest, upstream.Idempotent
+	plan.KeyHeader = upstream.KeyHeader
 	path, plain := upstream.splitPath(call.Path)
 	m := ruleMatch{exact: exactMatch{match{rule: -1}}}
 	switch override := overrideReason(q); {

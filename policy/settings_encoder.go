@@ -29,7 +29,7 @@ var settingNames = map[string]string{ //nolint:gosec // names of settings, not c
 	"Endpoint.Waived": "verification=waived", "Endpoint.Ed25519": "signature=ed25519", "Endpoint.MessageSignature": "message_signature=rfc9421",
 	"Upstream.Digest": "-", "Upstream.RetryThrottled": "-", "Upstream.MaxResponseBytes": "max_response", "OAuth2Auth.SecretInBody": "client_auth=body",
 	"Auth.GitHubApp": "github_app", "settings.PagerDuty": "pagerduty", "Field.Help": "hint", "Field.Lines": "multiline", "Caller.CallbackFindings": "findings",
-	"Caller.DefaultCallback": "default", "Callback.Default": "-",
+	"Caller.DefaultCallback": "default", "Callback.Default": "-", "Upstream.KeyHeader": "-",
 }
 
 // settingField is an exported field of a struct.
@@ -191,6 +191,9 @@ func (e settingsEncoder) upstream(u Upstream) any {
 	out := e.object(reflect.ValueOf(u))
 	if u.IdleTimeout == u.Timeout {
 		out["idle_timeout"] = "as timeout"
+	}
+	if u.KeyHeader != "" {
+		out["idempotent"] = u.KeyHeader
 	}
 	if u.RetryThrottled {
 		statuses, _ := out["retry_on"].([]any)

@@ -20,13 +20,14 @@ type upstreamSettings struct {
 	// Fields added later are omitted when unset, so that stored digests stay valid.
 	Preset, ErrorFormat                  string   `json:",omitempty"`
 	KeyFrom, IgnoreHeaders, Paths, Hosts []string `json:",omitempty"`
+	KeyHeader                            string   `json:",omitempty"`
 }
 
 func (u Upstream) settings() upstreamSettings {
 	s := upstreamSettings{
 		Methods: sorted(u.Methods), Timeout: u.Timeout, Idempotent: u.Idempotent, MaxResponse: u.MaxResponseBytes,
 		Success: slices.Clone(u.Success), RequestHeaders: sorted(u.RequestHeaders), ResponseHeaders: sorted(u.ResponseHeaders),
-		Preset: u.Preset, ErrorFormat: u.ErrorFormat,
+		Preset: u.Preset, ErrorFormat: u.ErrorFormat, KeyHeader: u.KeyHeader,
 		KeyFrom: sorted(u.KeyFrom), IgnoreHeaders: sorted(u.IgnoreHeaders), Paths: sorted(u.Paths), Hosts: sorted(u.Hosts),
 	}
 	if u.responseHeadersOmitted && slices.Equal(u.ResponseHeaders, defaultResponseHeaders) {
@@ -50,7 +51,8 @@ func (u Upstream) Settings() string {
 // A ticket bound to one of them is sent to the same address with the same credentials, so it stays valid.
 //
 // The digests are computed from the current address and credentials, so the input need not be trusted. Settings that
-// allowed repeating a call are skipped once the upstream is not idempotent: their tickets could be sent twice.
+// allowed repeating a call are skipped once the upstream is not idempotent, or reads keys in another header: their
+// tickets could be sent twice.
 func (u Upstream) CompatibleDigests(earlier []string) []string {
 	// The first release recorded no settings. Assume the likeliest difference for its tickets.
 	unrecorded := u.settings()
@@ -58,7 +60,11 @@ func (u Upstream) CompatibleDigests(earlier []string) []string {
 	digests := []string{u.Digest, u.digestWith(unrecorded)}
 	for _, text := range earlier {
 		var s upstreamSettings
-		if json.Unmarshal([]byte(text), &s) == nil && (u.Idempotent || !s.Idempotent) {
+		if json.Unmarshal([]byte(text), &s) != nil {
+			continue
+		}
+		readsSameKeys := u.Idempotent && u.KeyHeader == s.KeyHeader
+		if readsSameKeys || !s.Idempotent {
 			digests = append(digests, u.digestWith(s))
 		}
 	}

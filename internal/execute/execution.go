@@ -191,7 +191,7 @@ func (x *execution) record(ctx context.Context) {
 	if outcome.Success && x.got.Observation != nil {
 		x.e.Sender.NoteSuccess(&x.call, x.got.Observation.Began)
 	}
-	x.finish(ctx, outcome, x.evidence(outcome))
+	x.finish(ctx, x.doubtReplay(outcome), x.evidence(outcome))
 	crashpoint.Hit("execute.recorded")
 	x.err = awaitStream(x.got)
 }

@@ -191,7 +191,7 @@ func (x *execution) callOf(config *policy.Config, t approvals.Ticket) upstream.C
 	return upstream.Call{
 		Upstream: u, Request: withIfMatch(t), Caller: t.Caller, Success: t.Plan.Success,
 		CachedTools: t.Plan.Action == approvals.ActionAllow, Approved: x.e.Sender.OutlastsOutage(config, t),
-		IdempotencyKey: t.ID, // unless the caller set one, so every attempt has the same key
+		IdempotencyKey: t.DefaultKey(), KeyHeader: t.Plan.KeyHeader,
 	}
 }
 

@@ -165,11 +165,20 @@ func headersOf(written map[string]string) (out []approvals.Header, items []probl
 // checkUpstreamKey refuses a call whose idempotency header is a ticket id that is not the caller's. A call is sent with
 // its ticket id as the default Idempotency-Key, and all callers share one account at the upstream. The upstream would
 // skip the other caller's call and replay this one's response. A caller may use the id of its own ticket to avoid a
-// duplicate.
+// duplicate. No caller may use a derived key, because all callers share the unique values.
 func (g *Gate) checkUpstreamKey(ctx context.Context, c *Client, call approvals.Call) error {
+	upstream, _ := c.Config.Upstream(call.Upstream)
 	for _, h := range call.Headers {
+		if !approvals.IsKeyHeader(h.Name, upstream.KeyHeader) {
+			continue
+		}
 		id := strings.Trim(h.Value, `"`)
-		if !strings.HasSuffix(strings.ToLower(h.Name), "idempotency-key") || !approvals.ValidTicketID(id) {
+		if approvals.IsDerivedKey(id) {
+			return problem.List(problem.CallInvalid, []problem.Item{{
+				Pointer: problem.HeaderPointer + h.Name, Detail: "has the form of the keys that Countersign derives under unique; use another key",
+			}})
+		}
+		if !approvals.ValidTicketID(id) {
 			continue
 		}
 		_, _, err := g.Store.Version(ctx, db.Ref{ID: id, Caller: c.Caller.Name})

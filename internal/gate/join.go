@@ -2,7 +2,6 @@ package gate
 
 import (
 	"slices"
-	"strings"
 
 	"countersign/approvals"
 	"countersign/db"
@@ -44,9 +43,8 @@ func joinOf(c *Client, r SubmitParams) *db.Join {
 		waiting.CoveredSince = c.Run.ExecutionStartedAt
 	}
 	waiting.Key = repeat.KeyOfClient(key, r.UserAgent, waiting.Identity)
-	waiting.ForwardsKey = r.Upstream.Preset != "" && slices.ContainsFunc(submit.Submission.Call.Headers, func(h approvals.Header) bool {
-		return strings.EqualFold(h.Name, "Idempotency-Key")
-	})
+	_, hasOwnKey := submit.Submission.Call.OwnKey(r.Upstream.KeyHeader)
+	waiting.ForwardsKey = r.Upstream.Preset != "" && hasOwnKey
 	join := &db.Join{Mode: db.JoinUncollected, Request: waiting.Digest, Keyed: key != "", Waiting: waiting}
 	if onlyByKey || waiting.Key == repeat.ChosenKey {
 		join.Mode = db.JoinByKey

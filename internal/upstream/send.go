@@ -79,8 +79,9 @@ type Call struct {
 	Approved bool
 	// Success replaces the upstream's successful statuses.
 	Success []approvals.StatusRange
-	// IdempotencyKey, Receipt, Conn, Reuse, Sized and StreamEnd are as in [egress.Request].
+	// IdempotencyKey, KeyHeader, Receipt, Conn, Reuse, Sized and StreamEnd are as in [egress.Request].
 	IdempotencyKey string
+	KeyHeader      string
 	Receipt        func() string
 	Conn           *egress.Connection
 	Reuse          bool
@@ -185,7 +186,7 @@ func (c *Call) beforeSend(*http.Request) error {
 func (c *Call) request() egress.Request {
 	out := egress.Request{
 		Method: c.Request.Method, Path: c.Request.Path, RawQuery: c.Request.Query, Body: c.Request.Body,
-		IdempotencyKey: c.IdempotencyKey, Receipt: c.Receipt, Over: c.Conn, Reuse: c.Reuse, StreamEnd: c.StreamEnd,
+		IdempotencyKey: c.IdempotencyKey, KeyHeader: c.KeyHeader, Receipt: c.Receipt, Over: c.Conn, Reuse: c.Reuse, StreamEnd: c.StreamEnd,
 	}
 	for _, h := range c.Request.Headers {
 		out.Headers = append(out.Headers, egress.Header{Name: h.Name, Value: h.Value})

@@ -135,7 +135,7 @@ func (h *Handler) callHeaders(c echo.Context, upstream policy.Upstream, call app
 
 func (h *Handler) plan(x *exchange.Exchange, r *http.Request, call approvals.Call, options gate.Options) (db.SubmitRequest, error) {
 	var key string
-	if values := r.Header.Values("Idempotency-Key"); len(values) > 0 {
+	if values := keyValues(r, x.Config, call); len(values) > 0 {
 		var err error
 		if key, err = gate.ParseKey(values); err != nil {
 			return db.SubmitRequest{}, err

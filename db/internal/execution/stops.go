@@ -39,7 +39,17 @@ func (s *Store) readStops(row pgx.Row) (st stopState, err error) {
 		return st, err
 	}
 	st.killSwitch = s.killSwitch.evaluate(r)
+	s.restoredAt.Store(st.restoredAt)
 	return st, nil
+}
+
+// RestoredAt returns when the last restore stop began, or zero. Unlike [Store.SetBack], it is as recent as this process's
+// last send intent, and ignores a database that merely has not been compared yet.
+func (s *Store) RestoredAt() time.Time {
+	if at := s.restoredAt.Load(); at != nil {
+		return *at
+	}
+	return time.Time{}
 }
 
 // endIfRestored ends a call that was approved before the last restore stop; see [approvals.Ticket.Doubt]. While calls are

@@ -40,6 +40,7 @@ type Store struct {
 	clock        *clock
 	killSwitch   *killSwitch
 	status       atomic.Pointer[cachedStatus]
+	restoredAt   atomic.Pointer[time.Time] // as the latest stopState has it
 	statusPoller durable.Poller[storedStatus]
 	config       atomic.Pointer[string] // the configuration digest that this process last reported, or nil
 	upstreams    upstreamHistory

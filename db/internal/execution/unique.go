@@ -1,6 +1,7 @@
 package execution
 
 import (
+	"cmp"
 	"slices"
 	"time"
 
@@ -54,8 +55,8 @@ func (u *uniqueCheck) whyStop(t approvals.Ticket) string {
 		return unique.Reservation{Kind: u.other.Kind, Status: u.other.Status}.Fact()
 	case u.other.Ticket != "" && covered:
 		return "a similar " + u.other.Kind + " took effect on another ticket, so this call must be submitted again for a person to approve"
-	case slices.ContainsFunc(u.bounced, func(other approvals.Ticket) bool { return tickets.ReusesKey(t.Call, other) }):
-		return tickets.BouncedKey + ", so submit the call again with a new Idempotency-Key header"
+	case slices.ContainsFunc(u.bounced, func(other approvals.Ticket) bool { return tickets.ReusesKey(t.Call, t.Plan.KeyHeader, other) }):
+		return tickets.BouncedKey + ", so submit the call again with a new " + cmp.Or(t.Plan.KeyHeader, approvals.DefaultKeyHeader) + " header"
 	}
 	return ""
 }

@@ -8,7 +8,9 @@ import (
 	"fmt"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgxpool"
 
+	"countersign/db/internal/pg"
 	"countersign/envelope"
 	"countersign/internal/call/unique"
 )
@@ -46,6 +48,17 @@ func QueueKey(queue Queue, box *envelope.Box) func() (Key, error) {
 		}
 		return key, nil
 	}
+}
+
+// EnsureKey makes the key, unless there is one. A backup must have it from the start: with another key, a call that the
+// restore has lost would get another [Derivation].
+func EnsureKey(ctx context.Context, pool *pgxpool.Pool, box *envelope.Box) error {
+	b := &pgx.Batch{}
+	QueueKey(b.Queue, box)
+	if err := pool.SendBatch(ctx, b).Close(); err != nil {
+		return pg.Classify(fmt.Errorf("make the key of unique values: %w", err))
+	}
+	return nil
 }
 
 // Reseal encrypts the key with the primary key of box. It leaves one that box cannot decrypt, which an older keyset may.

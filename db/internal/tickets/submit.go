@@ -99,6 +99,8 @@ type submission struct {
 	values    []approvals.Unique
 	rows      reservations.Values
 	suspicion reservations.Suspicion
+	// derivation gives the upstream's key. It is nil unless a value refuses copies, and the call has no key of its own.
+	derivation *reservations.Derivation
 
 	res SubmitResult
 	err error
@@ -118,7 +120,8 @@ func (sub *submission) people() []string {
 
 // open returns the first transition of the ticket.
 func (sub *submission) open(now time.Time) approvals.Transition {
-	tr := sub.opening.Chosen.Open(now)
+	tookKey := sub.tookKeyOf != nil && sub.tookKeyOf.sent != nil
+	tr := sub.opening.Chosen.WithKey(sub.derivation.Key(sub.suspicion), tookKey).Open(now)
 	if sub.req.Direct || Ties(sub.req, tr.Ticket) {
 		tr.Effects = slices.DeleteFunc(tr.Effects, func(e approvals.Effect) bool {
 			_, executes := e.(approvals.Execute)
@@ -197,7 +200,7 @@ func (s *Store) commitSubmits(ctx context.Context, submits []*submission) error 
 func (s *Store) writeSubmits(ctx context.Context, tx *Tx, submits []*submission) error {
 	for _, p := range submits {
 		p.res, p.err = SubmitResult{}, nil
-		p.tookKeyOf = nil
+		p.tookKeyOf, p.derivation = nil, nil
 		p.rows, p.suspicion = reservations.Values{}, reservations.Suspicion{}
 	}
 	opening, err := s.joinEarlier(ctx, tx, submits)

@@ -34,6 +34,11 @@ func uniqueValues(req SubmitRequest) (out []approvals.Unique) {
 	return out
 }
 
+// EnsureUniqueKey calls [reservations.EnsureKey].
+func (s *Store) EnsureUniqueKey(ctx context.Context) error {
+	return reservations.EnsureKey(ctx, s.pool, s.box)
+}
+
 // lockValues sets the rows of the submits in fresh, and queues their locks. Every transaction takes these in order, after
 // its idempotency keys and before any budget or ticket.
 func (s *Store) lockValues(ctx context.Context, tx *Tx, submits []*submission, fresh map[string]time.Time) error {
@@ -57,6 +62,9 @@ func (s *Store) lockValues(ctx context.Context, tx *Tx, submits []*submission, f
 			continue
 		}
 		p.rows = key.Values(p.values)
+		if _, own := p.req.Submission.Call.OwnKey(p.req.Plan.KeyHeader); !own {
+			p.derivation = key.Derivation(p.values)
+		}
 		for _, digest := range p.rows.Digests() {
 			locks = append(locks, int64(binary.BigEndian.Uint64(digest))) //nolint:gosec // any 64 bits will do
 		}
@@ -83,7 +91,8 @@ func (s *Store) checkValues(ctx context.Context, tx *Tx, submits []*submission) 
 		}
 		reservations.QueueOfValues(tx.Queue, p.rows, p.req.Submission.Supersedes, &first[i])
 		reservations.QueueSuspicion(tx.Queue, p.rows, p.req.Submission.Supersedes, &p.suspicion)
-		if ownKeys(p.req.Submission.Call) != nil {
+		p.derivation.QueueRead(tx.Queue)
+		if p.req.Submission.Call.Keys(p.req.Plan.KeyHeader) != nil {
 			reservations.QueueBounced(tx.Queue, p.rows, &bounced[i])
 		}
 	}
@@ -103,46 +112,38 @@ func (s *Store) checkValues(ctx context.Context, tx *Tx, submits []*submission) 
 			for _, digest := range digests {
 				taken[string(digest)] = true
 			}
-			p.err = cmp.Or(p.err, s.checkOwnKeys(ctx, tx, p.req.Submission.Call, bounced[i]))
+			p.err = cmp.Or(p.err, s.checkOwnKeys(ctx, tx, p.req, bounced[i]))
 		}
 		now = append(now, p)
 	}
 	return now, later, nil
 }
 
-// ownKeys returns the idempotency keys in a call's headers.
-func ownKeys(call approvals.Call) (keys []string) {
-	for _, h := range call.Headers {
-		if strings.HasSuffix(strings.ToLower(h.Name), "idempotency-key") {
-			keys = append(keys, strings.Trim(h.Value, `"`))
-		}
-	}
-	return keys
-}
-
 // checkOwnKeys refuses a call that has the idempotency key of a bounced one.
-func (s *Store) checkOwnKeys(ctx context.Context, tx *Tx, call approvals.Call, bounced []string) error {
+func (s *Store) checkOwnKeys(ctx context.Context, tx *Tx, req SubmitRequest, bounced []string) error {
+	header := req.Plan.KeyHeader
 	for _, id := range bounced {
 		t, err := s.ticketIn(ctx, tx, id)
 		if err != nil {
 			return err
 		}
-		if ReusesKey(call, t) {
-			return &approvals.Error{Code: approvals.CodeInvalid, Message: BouncedKey + ", so nothing was sent. Give the call a new Idempotency-Key header"}
+		if ReusesKey(req.Submission.Call, header, t) {
+			advice := "Give the call a new " + cmp.Or(header, approvals.DefaultKeyHeader) + " header"
+			return &approvals.Error{Code: approvals.CodeInvalid, Message: BouncedKey + ", so nothing was sent. " + advice}
 		}
 	}
 	return nil
 }
 
 // BouncedKey says why a call is not sent with the idempotency key of a bounced one.
-const BouncedKey = "an earlier call with this Idempotency-Key seemed to succeed, but was found to have had no effect. " +
+const BouncedKey = "an earlier call with this idempotency key seemed to succeed, but was found to have had no effect. " +
 	"The upstream would only repeat that response"
 
 // ReusesKey reports whether a call has an idempotency key with which the call of another ticket was sent. The upstream would do
-// nothing, and replay its response.
-func ReusesKey(call approvals.Call, other approvals.Ticket) bool {
-	sent := append(ownKeys(other.Call), other.ID) // a call without a key is sent with its ticket's id
-	return other.Call.Upstream == call.Upstream && slices.ContainsFunc(ownKeys(call), func(key string) bool { return slices.Contains(sent, key) })
+// nothing, and replay its response. header is the call's [approvals.Plan.KeyHeader].
+func ReusesKey(call approvals.Call, header string, other approvals.Ticket) bool {
+	sent := append(other.Call.Keys(header), other.DefaultKey())
+	return other.Call.Upstream == call.Upstream && slices.ContainsFunc(call.Keys(header), func(key string) bool { return slices.Contains(sent, key) })
 }
 
 // QueueBounced reads the bounced tickets whose values are equal or similar to those of the ticket id.

@@ -28,7 +28,7 @@ func (c *Catalog) Call(ctx context.Context, up egress.Upstream, tool toolcall.To
 	if !json.Valid(arguments) {
 		return Result{Outcome: egress.Outcome{Kind: egress.NotSent, ErrorClass: egress.ErrorInvalid, Err: errors.New("the arguments are not JSON")}}
 	}
-	r = egress.Request{IdempotencyKey: r.IdempotencyKey, Receipt: r.Receipt, Over: r.Over}
+	r = egress.Request{IdempotencyKey: r.IdempotencyKey, KeyHeader: r.KeyHeader, Receipt: r.Receipt, Over: r.Over}
 	if s.version == mcptool.Stateless {
 		r.Headers = routingHeaders(tool, arguments)
 	}

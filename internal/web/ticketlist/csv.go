@@ -12,6 +12,7 @@ import (
 
 	"countersign/db"
 	"countersign/internal/call/describe"
+	"countersign/internal/call/display"
 	"countersign/internal/story"
 	"countersign/internal/text/termtext"
 	"countersign/internal/web/httpstream"
@@ -114,7 +115,7 @@ func (r Row) csv() string {
 }
 
 // effectHead names the values of [Row.effectCells]. They follow the reports, so that no released column moves.
-const effectHead = ",took_effect,sent_at,found_at"
+const effectHead = ",took_effect,sent_at,found_at,derived_key"
 
 func (r Row) effectCells() string {
 	var sent, found string
@@ -124,7 +125,7 @@ func (r Row) effectCells() string {
 	if r.Finding != nil {
 		found = iso(r.Finding.At)
 	}
-	return "," + text(string(r.Effect)) + "," + termtext.CSVField(sent) + "," + termtext.CSVField(found)
+	return "," + text(string(r.Effect)) + "," + termtext.CSVField(sent) + "," + termtext.CSVField(found) + "," + text(display.DerivedKey(r.Ticket))
 }
 
 // text returns the cell of a value that must stay text.

@@ -318,7 +318,7 @@ func TestE2ETruncatedResponseIsPrintedWithAWarning(t *testing.T) {
 		require.Equal(t, 0, r.code, r.stderr)
 		require.Contains(t, r.stdout.String(), describe.TruncatedMark, args)
 	}
-	require.Regexp(t, `result_truncated,took_effect,sent_at,found_at\s+.*,"true","yes","[^"]+",""\s+$`, o.run(t, "dora", "tickets", "--csv").stdout.String())
+	require.Regexp(t, `result_truncated,took_effect,sent_at,found_at,derived_key\s+.*,"true","yes","[^"]+","",""\s+$`, o.run(t, "dora", "tickets", "--csv").stdout.String())
 
 	submit := []string{"submit", "billing", "POST", "/long", "--idempotency-key", "export-of-march-2026"}
 	id = ticketID.FindString(o.run(t, "bot", submit...).stdout.String())

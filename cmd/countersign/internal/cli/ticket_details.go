@@ -66,7 +66,7 @@ func formatTicket(p term.Style, t client.Ticket, callback ...[]string) string {
 		add("No summary", s.Error)
 	}
 	add("Sent", sendLine(t))
-	add("Own key", t.UpstreamKey)
+	add("Upstream key", t.UpstreamKey)
 	add("Took effect", string(t.TookEffect))
 	add("Finding", findingLine(t))
 	for _, line := range reportLines(t) {

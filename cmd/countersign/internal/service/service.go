@@ -145,6 +145,9 @@ func New(ctx context.Context, c Config) (_ *Service, err error) {
 	if err := s.Store.CheckKeys(ctx); err != nil {
 		return nil, err
 	}
+	if err := s.Store.EnsureUniqueKey(ctx); err != nil {
+		return nil, err
+	}
 	current := s.config.snapshot
 	if c.Policy.Slack.Configured() {
 		if s.slack, err = s.newSlackApp(ctx); err != nil {
