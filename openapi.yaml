@@ -140,11 +140,11 @@ info:
 
     ### Idempotency
     `POST /v1/tickets` needs an `Idempotency-Key`. The same key with the same body returns the same ticket in its current
-    state, with `Idempotent-Replayed: true`. The same key with another body is refused. A key is kept for at least 24 hours
-    after the submit and 24 hours after the final state. A refused request (4xx) does not use up its key.
+    state, with `Idempotent-Replayed: true`. The same key with another body is refused. So is a key whose ticket ended more than
+    24 hours ago, for as long as that ticket exists. A refused request (4xx) does not use up its key.
 
-    A call is sent with its ticket's id as the `Idempotency-Key`, unless it has its own. All callers share one account at the
-    upstream, so a key that is the id of another caller's ticket is refused with 422 `call_invalid`.
+    A call without its own key is sent with its ticket's `upstream_key`, or else with its id. All callers share one account at the
+    upstream, so a derived key, or the id of another caller's ticket, is refused as a call's own key with 422 `call_invalid`.
 
     ### Errors
     Every error is `application/problem+json` (RFC 9457). Programs should match on `code`.
@@ -202,7 +202,7 @@ info:
     | `comment_required` | 422 | the rule requires a comment with that decision |
     | `plan_unsatisfiable` | 422 | no set of people can satisfy the rule |
     | `duplicate_call` | 422 | only under a rule with `unique`: another ticket has the same values; see `duplicate` |
-    | `idempotency_key_reused` | 422 | the key belongs to another submit |
+    | `idempotency_key_reused` | 422 | the key belongs to another submit, or to a ticket that ended more than 24 hours ago |
     | `quota_exceeded` | 429 | a quota is exceeded |
     | `internal` | 500 | an internal error |
     | `call_failed` | 502 | proxy only: the call was not sent |
@@ -3818,7 +3818,7 @@ components:
               type: array
               items: {type: string}
               description: The decisions, questions and answers on an open ticket, as sentences. They come with `warnings`.
-            upstream_key: {type: string, description: "The `Idempotency-Key` of a finished call that has its own instead of the ticket's ID. Only operators get it."}
+            upstream_key: {type: string, description: "The idempotency key that the upstream gets instead of the ticket's ID, under a rule with `unique`. Operators also get the key of a finished call that has its own."}
             reads: {type: boolean, description: "Set with `result_truncated` if the call is known to change nothing."}
             grant: {$ref: "#/components/schemas/Grant"}
             grant_offer: {$ref: "#/components/schemas/GrantOffer"}

@@ -217,6 +217,6 @@ func TestContractIdempotency(t *testing.T) {
 		t.Parallel()
 		proves(t)
 		words := strings.Join(strings.Fields(string(b.do(t, call{method: "GET", path: "/openapi.yaml", key: "-"}).raw)), " ")
-		require.Contains(t, words, "A key is kept for at least 24 hours after the submit and 24 hours after the final state", "the policy")
+		require.Contains(t, words, "a key whose ticket ended more than 24 hours ago, for as long as that ticket exists", "the policy")
 	})
 }

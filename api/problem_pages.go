@@ -77,7 +77,7 @@ var problemTexts = map[string]problemHelp{
 	problem.CommentRequired:      {"The rule requires a comment with that decision.", "Give a reason in the comment field."},
 	problem.PlanUnsatisfiable:    {"A rule matches, but no set of people can satisfy it. No ticket was opened.", "Show the detail to the policy's maintainer. POST /v1/explain lists who could approve."},
 	problem.DuplicateCall:        {"A rule with unique found the same values on another ticket, which waits, is in doubt or took effect.", "Read the duplicate field. The values are free again once that ticket's took_effect is no."},
-	problem.KeyReused:            {"The Idempotency-Key was already used with a different request, or its ticket was shredded.", "Read the ticket named in the detail. If it is the call you mean, follow it or resend the original request. Use a new key only for a second call: both may be sent."},
+	problem.KeyReused:            {"The Idempotency-Key was already used with a different request, or before the caller was renamed. Or its ticket was shredded, or ended more than 24 hours ago.", "Read the ticket named in the detail. If it is the call you mean, follow it or resend the original request. Use a new key only for a second call: both may be sent."},
 	problem.QuotaExceeded:        {"A quota is exceeded. The violated-policies field names it.", retryAdvice},
 	problem.Internal:             {"Countersign hit an internal error.", "Report it with the request_id. With an Idempotency-Key, it is safe to retry."},
 	problem.Overloaded:           {"The service has too many requests. Nothing was done.", retryAdvice},

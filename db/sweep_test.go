@@ -259,13 +259,18 @@ func TestCleanupDeletesOnlyExpiredRows(t *testing.T) {
 	for range 2 {
 		require.NoError(t, f.store.Forget(ctx, 10*time.Minute, 24*time.Hour))
 	}
-	for req, replayed := range map[*db.SubmitRequest]bool{&over: false, &open: true, &recent: true, &long: true} {
+	reuse := func(req db.SubmitRequest) (db.SubmitResult, error) {
 		again := request(t, eventful())
 		again.Key = req.Key
-		res, err := f.store.Submit(ctx, again)
-		require.NoError(t, err)
-		require.Equal(t, replayed, res.Replayed)
+		return f.store.Submit(ctx, again)
 	}
+	for _, req := range []db.SubmitRequest{open, recent, long} {
+		res, err := reuse(req)
+		require.NoError(t, err)
+		require.True(t, res.Replayed)
+	}
+	_, err := reuse(over)
+	require.Equal(t, &db.KeyReusedError{Ticket: over.Submission.ID, Why: db.KeyTooLate}, err)
 	taken, err := f.store.TakeInbound(ctx, inbound(old))
 	require.NoError(t, err)
 	require.True(t, taken, "forgotten; its signature is long out of date")
@@ -282,9 +287,9 @@ func TestE2ECleanupContinuesAfterAFailure(t *testing.T) {
 	id := f.keyedOf(t, retired, "Cancel")
 	back := past(t, f)
 	back(`UPDATE tickets SET finished_at = finished_at - interval '25 hours'`)
-	back(`UPDATE idempotency_keys SET created_at = created_at - interval '25 hours'`)
+	back(`INSERT INTO ticket_joins (ticket_id, bucket, by_key, fingerprint) VALUES ($1, sha256(''), false, sha256(''))`, id)
 	back(`INSERT INTO slack_inbound (replay_key, at) SELECT encode(sha256(n::text::bytea), 'hex'), now() - interval '1 hour' FROM generate_series(1, 10001) n`)
-	dbtest.Hold(t, dbtest.PoolOf(t, f.url), `SELECT 1 FROM idempotency_keys WHERE ticket_id = $1 FOR UPDATE`, id)
+	dbtest.Hold(t, dbtest.PoolOf(t, f.url), `SELECT 1 FROM ticket_joins WHERE ticket_id = $1 FOR UPDATE`, id)
 
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan error, 1)

@@ -60,6 +60,7 @@ type edit struct {
 // Apply returns the register after a configuration has taken effect at a time.
 func (r Register) Apply(c Config, at time.Time) Register {
 	next := Register{Began: r.Began, Replaced: r.Replaced, Listings: slices.Clone(r.Listings), Callers: c.Callers}
+	next.GoneCallers, next.CallersBefore = r.followCallers(c.Callers)
 	files := append([]string{c.Digest}, without(r.Files, []string{c.Digest})...)
 	next.Files = files[:min(len(files), maxFiles)]
 	for _, l := range r.Listings { // the clock may have gone back in a failover

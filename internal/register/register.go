@@ -19,8 +19,12 @@ type Register struct {
 	Replaced bool      `json:"replaced,omitempty"`
 	// Listings are ordered by Since.
 	Listings []Listing `json:"listings"`
-	// Callers has the current keys and logins of each caller. They only serve to report a rename.
+	// Callers has the current keys and logins of each caller. They only serve to find a rename.
 	Callers map[string][]string `json:"callers"`
+	// GoneCallers has the last keys and logins of each name that is no longer a caller's.
+	GoneCallers map[string][]string `json:"gone_callers,omitempty"`
+	// CallersBefore has the former names of each caller.
+	CallersBefore map[string][]string `json:"callers_before,omitempty"`
 	// Files has the digests of the last configurations that were recorded, newest first.
 	Files []string `json:"files"`
 }

@@ -11,19 +11,19 @@ import (
 	"countersign/db/internal/tickets"
 )
 
-// KeysKept is how long an Idempotency-Key stays valid after its ticket has ended.
-const KeysKept = 24 * time.Hour
+// KeysKept is how long an idempotency key or a repeat still gets a ticket that has ended.
+const KeysKept = tickets.ReplayFor
 
-// Forget deletes expired rows: Slack replay records older than replay, the idempotency keys, joins and waits of tickets that
-// ended more than key ago, held requests of dead processes, budget uses a day after their window,
+// Forget deletes expired rows: Slack replay records older than replay, the joins and waits of tickets that ended more than
+// key ago, held requests of dead processes, budget uses a day after their window,
 // recoveries that finished 30 days ago, and trace contexts that
-// no callback needs. It also marks the unique values whose tickets are no longer in doubt.
+// no callback needs. It also marks the unique values whose tickets are no longer in doubt. Idempotency keys stay as long as
+// their tickets, also those that have joined one.
 func (s *Store) Forget(ctx context.Context, replay, key time.Duration) error {
 	return errors.Join(
 		reservations.Settle(ctx, s.pool),
 		s.deleteExpired(ctx, "slack_inbound", `x.at < `+ago, replay),
-		s.deleteExpired(ctx, "idempotency_keys", `x.created_at < `+ago+` AND `+ticketEnd+` < `+ago, key),
-		s.deleteExpired(ctx, "ticket_joins", ticketEnd+` < `+ago, key),
+		s.deleteExpired(ctx, "ticket_joins", `NOT x.by_key AND `+ticketEnd+` < `+ago, key),
 		s.deleteExpired(ctx, "request_waits", ticketEnd+` < `+ago, key),
 		s.deleteExpired(ctx, "held_requests", `x.expires_at < `+ago, time.Minute),
 		s.deleteExpired(ctx, "budget_uses", `x.expires_at < `+ago, 24*time.Hour),

@@ -14,10 +14,23 @@ var (
 	ErrKeyInProgress = errors.New("the first request with this Idempotency-Key is still running")
 )
 
+// KeyReuse says why a key does not get its ticket.
+type KeyReuse int
+
+const (
+	// OtherRequest means that the key was used with another request.
+	OtherRequest KeyReuse = iota
+	// TooLate means that the ticket ended more than [ReplayFor] ago.
+	TooLate
+	// FormerCaller means that the caller used the key under a former name.
+	FormerCaller
+)
+
 // KeyReusedError is ErrKeyReused with the ticket that the key belongs to.
 type KeyReusedError struct {
 	// Ticket is the id of the ticket of the first request.
 	Ticket string
+	Why    KeyReuse
 }
 
 func (e *KeyReusedError) Error() string { return ErrKeyReused.Error() + ": ticket " + e.Ticket }

@@ -347,7 +347,10 @@ func (s *Store) sameRequests(ctx context.Context, tx *Tx, sub *submission, found
 		matches := bytes.Equal(c.fingerprint, joinFingerprint(digest, c.key)) || bytes.Equal(c.fingerprint, digest[:]) // older keys
 		switch {
 		case c.found != foundByRequest && !matches && !sub.repeat.Denied:
-			sub.err = &KeyReusedError{c.id}
+			sub.err = &KeyReusedError{Ticket: c.id}
+			return nil, nil
+		case c.keyTooLate() && !sub.repeat.Denied:
+			sub.err = &KeyReusedError{Ticket: c.id, Why: TooLate}
 			return nil, nil
 		case c.found == foundByRequest && sub.req.Join.Mode == JoinUnknown && c.state != approvals.OutcomeUnknown:
 			continue

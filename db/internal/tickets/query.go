@@ -179,13 +179,3 @@ func (s *Store) latestResponse(ctx context.Context, from rowQuerier, ref Ref, co
 	}
 	return r, pg.Classify(err)
 }
-
-// Keyed reads the ticket that a caller opened with this key and the same request. The error has CodeNotFound if there
-// is none.
-func (s *Store) Keyed(ctx context.Context, caller string, key IdempotencyKey) (approvals.Ticket, error) {
-	t, same, err := s.ticketByKey(ctx, s.pool, caller, key)
-	if err == nil && !same {
-		t, err = approvals.Ticket{}, pgx.ErrNoRows
-	}
-	return t, pg.Classify(err)
-}

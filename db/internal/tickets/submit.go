@@ -217,6 +217,10 @@ func (s *Store) writeSubmits(ctx context.Context, tx *Tx, submits []*submission)
 
 // openTickets opens a ticket for each submit whose key is new.
 func (s *Store) openTickets(ctx context.Context, tx *Tx, submits []*submission) error {
+	submits, err := refuseFormerKeys(ctx, tx, submits)
+	if err != nil {
+		return err
+	}
 	admitted, err := s.admit(ctx, tx, submits)
 	if err != nil || len(admitted) == 0 {
 		return err
@@ -352,40 +356,4 @@ func claimKeys(ctx context.Context, tx *Tx, submits []*submission) (map[string]t
 		return nil, fmt.Errorf("claim keys: %w", err)
 	}
 	return fresh, nil
-}
-
-// replayed returns the result of a submit whose key was used before.
-func (s *Store) replayed(ctx context.Context, tx pgx.Tx, req SubmitRequest) (SubmitResult, error) {
-	t, same, err := s.ticketByKey(ctx, tx, req.Submission.Caller, req.Key)
-	switch {
-	case errors.Is(err, pgx.ErrNoRows):
-		return SubmitResult{}, ErrKeyInProgress // dropped by retention between the two statements
-	case err != nil:
-		return SubmitResult{}, fmt.Errorf("read replayed ticket: %w", err)
-	case !same:
-		return SubmitResult{}, &KeyReusedError{t.ID}
-	}
-	return SubmitResult{Ticket: t, Replayed: true}, nil
-}
-
-// KeyedAny returns the ticket that a caller's key has opened, and whether it was for the same request. It returns
-// CodeNotFound if the key is unused.
-func (s *Store) KeyedAny(ctx context.Context, caller string, key IdempotencyKey) (t approvals.Ticket, same bool, err error) {
-	t, same, err = s.ticketByKey(ctx, s.pool, caller, key)
-	return t, same, pg.Classify(err)
-}
-
-// rowQuerier is a pool or a transaction.
-type rowQuerier interface {
-	QueryRow(ctx context.Context, sql string, args ...any) pgx.Row
-}
-
-// ticketByKey reads the ticket of a caller's key, and reports whether it was opened by the same request. It returns
-// [pgx.ErrNoRows] if there is none.
-func (s *Store) ticketByKey(ctx context.Context, from rowQuerier, caller string, key IdempotencyKey) (t approvals.Ticket, same bool, err error) {
-	var stored []byte
-	t, _, err = ScanFull(s.box, from.QueryRow(ctx, `SELECT`+FullColumns+`, k.fingerprint`+From+`
-		JOIN idempotency_keys k ON k.ticket_id = t.id
-		WHERE k.caller = $1 AND k.route = $2 AND k.key = $3 AND t.caller = $1`, caller, key.Route, key.Key), &stored)
-	return t, err == nil && key.matches(stored, t), err
 }

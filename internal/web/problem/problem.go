@@ -155,8 +155,7 @@ func storeFailure(err error) *Error {
 	case errors.Is(err, db.ErrMayNotShred):
 		return New(Conflict, "%v", db.ErrMayNotShred)
 	case errors.As(err, &reused):
-		return New(KeyReused, "this Idempotency-Key was used with a different request, which opened %s; check that ticket, "+
-			"and use a new key only if you want a second call", reused.Ticket)
+		return New(KeyReused, "this Idempotency-Key %s; check that ticket, and use a new key only if you want a second call", whyReused(reused))
 	case errors.Is(err, db.ErrKeyInProgress):
 		return New(KeyInProgress, "the first request with this Idempotency-Key is still running").RetryAfter(time.Second)
 	case errors.Is(err, db.ErrOverloaded):
@@ -219,4 +218,16 @@ var ErrKnownKey = errors.New("the key no longer works")
 // Unsupported returns the problem for a call that needs a feature that the gate does not have.
 func Unsupported(why string) *Error {
 	return List(CallInvalid, []Item{{Pointer: "#/path", Detail: why}})
+}
+
+// whyReused says how an idempotency key was used before.
+func whyReused(e *db.KeyReusedError) string {
+	switch e.Why {
+	case db.KeyTooLate:
+		return "belongs to " + e.Ticket + ", which ended more than 24 hours ago"
+	case db.KeyOfFormerCaller:
+		return "belongs to " + e.Ticket + ", which this caller opened before it was renamed, and which only an operator can read now"
+	default:
+		return "was used with a different request, which opened " + e.Ticket
+	}
 }

@@ -44,12 +44,12 @@ func Renames(c register.Changes) (out []Warning) {
 	const finishFirst = "let its requests and their retries finish first"
 	for _, name := range slices.Sorted(maps.Keys(c.RenamedCallers)) {
 		out = append(out, Warning{
-			fmt.Sprintf("the caller %s is renamed to %s, and loses its tickets and idempotency keys, so its retries are sent again; its budgets start at zero", name, c.RenamedCallers[name]),
+			fmt.Sprintf("the caller %s is renamed to %s, and loses its tickets, so their idempotency keys get 422; its budgets start at zero", name, c.RenamedCallers[name]),
 			finishFirst,
 		})
 	}
 	for _, name := range c.RemovedCallers {
-		out = append(out, Warning{fmt.Sprintf("the caller %s is removed; under another name, its retries would be sent again", name), finishFirst})
+		out = append(out, Warning{fmt.Sprintf("the caller %s is removed; if a later edit adds it with another name and key, its retries are sent again", name), finishFirst})
 	}
 	return out
 }

@@ -75,7 +75,7 @@ func TestE2ENamesakeGetsNothingAndTheEditSaysItsCost(t *testing.T) {
 	i.awaitPage("chen", "/console/passkeys", "Old laptop")
 
 	next := strings.Replace(i.afterNamesake(), "name: bot01", "name: bot02", 1)
-	renames := []string{"the person chen is renamed to chen.w, and loses their results, passkeys", "the caller bot01 is renamed to bot02", "its retries are sent again"}
+	renames := []string{"the person chen is renamed to chen.w, and loses their results, passkeys", "the caller bot01 is renamed to bot02", "their idempotency keys get 422"}
 	report := screen{t, "doctor", i.doctorOf(next, "database")}
 	report.says(append(renames, "lacks their requester or caller: 1", "too few approvers are left: 1")...)
 	report.saysIf(false, "would end no waiting ticket")
