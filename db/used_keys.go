@@ -4,6 +4,7 @@ import "countersign/db/internal/tickets"
 
 // These are values of [KeyReusedError.Why].
 const (
+	KeyOfOtherRequest = tickets.OtherRequest
 	KeyTooLate        = tickets.TooLate
 	KeyOfFormerCaller = tickets.FormerCaller
 )

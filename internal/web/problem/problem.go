@@ -227,7 +227,7 @@ func whyReused(e *db.KeyReusedError) string {
 		return "belongs to " + e.Ticket + ", which ended more than 24 hours ago"
 	case db.KeyOfFormerCaller:
 		return "belongs to " + e.Ticket + ", which this caller opened before it was renamed, and which only an operator can read now"
-	default:
-		return "was used with a different request, which opened " + e.Ticket
+	case db.KeyOfOtherRequest:
 	}
+	return "was used with a different request, which opened " + e.Ticket
 }
