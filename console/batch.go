@@ -40,8 +40,8 @@ type batchRow struct {
 	Briefing                 briefing.Briefing
 	// Value is what the checkbox submits: the ticket, its stage, its digest and the row's proof.
 	Value string
-	// Preselected is false if the row needs a tick of its own.
-	Approvable, Preselected bool
+	// NeedsOwnTick means that Select all skips the row.
+	Approvable, NeedsOwnTick bool
 }
 
 // splitBatches takes the batches out of the waiting tickets, and returns the other tickets too.
@@ -117,7 +117,7 @@ func (v *visit) batchList(ctx context.Context, outlines []approvals.Ticket) (bat
 		facts, lines := render.OwnFacts(row, shared)
 		list.Rows = append(list.Rows, batchRow{
 			ID: t.ID, Title: row.Title, Facts: facts, Lines: lines, Notice: notice, Briefing: render.Beside(row),
-			Approvable: row.Approvable, Preselected: row.Preselected(),
+			Approvable: row.Approvable, NeedsOwnTick: !row.Preselected(),
 			Value: fmt.Sprintf("%s %d %s %s", t.ID, t.Stage, t.Digest, row.Proof()),
 		})
 	}

@@ -22,13 +22,9 @@ type batchResult struct {
 	Selected []string
 }
 
-// Checked reports whether a row's checkbox starts selected. After a decision, none does: the visitor left those out.
-func (r batchResult) Checked(row batchRow) bool {
-	if r.Notice != "" || r.Trouble != "" {
-		return slices.Contains(r.Selected, row.Value)
-	}
-	return row.Approvable && row.Preselected
-}
+// Checked reports whether a row's checkbox starts selected. Only the visitor selects a row: a page that is loaded again would
+// otherwise select the rows that they had cleared.
+func (r batchResult) Checked(row batchRow) bool { return slices.Contains(r.Selected, row.Value) }
 
 // rowRefusal turns an error that concerns only one row into a refusal, so that the list goes on.
 func rowRefusal(err error) error {

@@ -55,7 +55,8 @@ function swap(old, next) {
   offerSelectAll(next);
   showRelativeTimes(next);
   if (!focused) return;
-  const same = (e) => e.tagName === focused.tagName && (e.id || e.href || e.textContent) === (focused.id || focused.href || focused.textContent);
+  const nameOf = (e) => [e.tagName, e.form?.getAttribute("action"), e.id || e.href || e.textContent].join(" "); // rows have buttons with equal labels
+  const same = (e) => nameOf(e) === nameOf(focused);
   const again = [...next.querySelectorAll("a, button, summary, input, textarea")].find(same);
   again?.focus({ preventScroll: true });
   if (again && selected) again.setSelectionRange(...selected);
@@ -170,10 +171,18 @@ function offerSelectAll(root) {
     p.addEventListener("click", ({ target }) => {
       const all = target.value === "all", rows = all ? '[name="row"]:not([data-own-tick])' : '[name="row"]';
       if (target.value) for (const box of target.form.querySelectorAll(rows)) box.checked = all;
+      saveTicks();
     });
   }
 }
 offerSelectAll(document);
+
+// Ticks survive Back and a reload. They are kept by the checkbox's value, which names the call, because the rows may have moved.
+function saveTicks() {
+  history.replaceState({ ticks: [...document.querySelectorAll('[name="row"]:checked')].map((box) => box.value) }, "");
+}
+addEventListener("change", (e) => { if (e.target.name === "row") saveTicks(); });
+if (history.state?.ticks) for (const box of document.querySelectorAll('[name="row"]')) box.checked = history.state.ticks.includes(box.value);
 
 // A file that is dropped on a field is read into it.
 for (const f of document.querySelectorAll("[data-drop]")) {

@@ -119,3 +119,48 @@ func batchInConsole(d demo) {
 	tab.Await("main", "Your approval is counted for 1 of 1 selected.")
 	require.NotEqual(d.t, "pending", d.ticket(first, "")["state"])
 }
+
+// A browser restores a form's fields by their position, although the rows have moved.
+func TestE2EBrowserTicksStayWithTheirCalls(t *testing.T) {
+	t.Parallel()
+	d := demo{t, announced(t, launch(t, nil, "dev", "--json", "--port", "0", "--dir", openDir(t)))}
+	var rows []string // the largest comes first
+	for euros := 6; euros > 0; euros-- {
+		rows = append(rows, d.rebate(euros))
+	}
+	const batch = `//section[@class="batch"]`
+	tab := d.be("bo", "/console/", desktopSize)
+	tab.Press(batch, "Select none")
+	tab.Click("#row-" + rows[1])
+	tab.Click("#row-" + rows[3])
+
+	tab.Click(`.batch a[href="/console/t/` + rows[0] + `"]`)
+	tab.Type("#comment", "too large")
+	tab.Press(`//*[@id="act"]`, "Deny")
+	tab.Await("#said", "Denied.")
+	tab.Run(`history.go(-2)`)
+	tab.Await(".batch", "5 calls")
+	require.Equal(t, []string{rows[1], rows[3]}, ticked(tab), "after Back")
+
+	d.rebate(7)
+	tab.Run(`location.reload()`)
+	tab.Await(".batch", "6 calls")
+	require.Equal(t, []string{rows[1], rows[3]}, ticked(tab), "after a reload")
+
+	tab.Press(batch, "Approve selected")
+	tab.Await("main", "Your approval is counted for 2 of 2 selected.")
+	require.Empty(t, ticked(tab), "after a decision")
+	for _, id := range []string{rows[2], rows[4], rows[5]} {
+		require.Equal(t, "pending", d.ticket(id, "")["state"])
+	}
+
+	tab.Go(d.at["console"] + "?older")
+	require.Empty(t, ticked(tab), "on a new visit")
+}
+
+// ticked returns the tickets whose rows are ticked, once the page has loaded.
+func ticked(tab *browsertest.Tab) []string {
+	tab.AwaitNone("#no-such-element")
+	tab.Run(`document.body.dataset.ticked = [...document.querySelectorAll('[name="row"]:checked')].map((box) => box.id.slice("row-".length)).join(" ")`)
+	return strings.Fields(tab.Attribute("body", "data-ticked"))
+}

@@ -126,6 +126,7 @@ func TestE2ENoSlipOfTheHandDecides(t *testing.T) {
 	inbox := browsertest.Open(t, n.w.url+"/console/", browsertest.Size{})
 	inbox.Click(`button[value="bo00"]`)
 	inbox.Await("[data-select]:not([hidden])", "Select all")
+	inbox.Press(`//section[@class="batch"]`, "Select all")
 	inbox.Type("#row-"+ids[0], "\r")
 	inbox.Await(".batch", hint)
 	require.Zero(t, n.count(`SELECT count(*) FROM decisions`))
