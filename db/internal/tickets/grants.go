@@ -34,6 +34,9 @@ func GrantChooser(s *Store, prove Prover) PlanChooser {
 		if err != nil || len(ids) == 0 {
 			return err
 		}
+		if openings, err = s.withoutDenied(ctx, tx, openings); err != nil || len(openings) == 0 {
+			return err
+		}
 		// A shared transaction skips locked tickets. A use must not miss its grant because of another use, so wait here.
 		tx.Queue(`SELECT FROM tickets WHERE id = ANY($1) ORDER BY id FOR NO KEY UPDATE`, ids)
 		changes := make([]*Change, 0, len(ids))
