@@ -56,7 +56,8 @@ func TestE2EEveryFlagIsExplained(t *testing.T) {
 		"callbacks deliveries", "audit export", "audit verify", "audit query", "audit tail",
 	} {
 		r := command(t, nil, append(strings.Fields(name), "--help")...)
-		for line := range strings.Lines(r.stdout.String()) {
+		help := strings.ReplaceAll(r.stdout.String(), "\n"+strings.Repeat(" ", 20), " ") // a long flag is explained on the next line
+		for line := range strings.Lines(help) {
 			if f := strings.Fields(line); len(f) > 0 && strings.HasPrefix(strings.TrimLeft(line, " "), "-") {
 				require.Greater(t, len(f), 2, "%s explains its flag: %q", name, line)
 			}

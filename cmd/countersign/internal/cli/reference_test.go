@@ -21,7 +21,7 @@ func TestReferencePageOfCommands(t *testing.T) {
 		exitEnded:      "The ticket expired or was cancelled.",
 		exitUpstream:   "The upstream failed or was unreachable, or a finding has disproved a success. Read took_effect before you repeat the call.",
 		exitUnknown:    "The outcome is unknown. Check before you repeat the call.",
-		exitNotDone:    "`--timeout` or a signal ended the wait. The ticket continues. With `--cancel-on-interrupt` or `--cancel-on-timeout`, the cancel failed, or the call is still being sent.",
+		exitNotDone:    "`--timeout` or a signal ended the wait. The ticket continues. If the command tried to cancel it, the cancel failed, or the call is still being sent.",
 		exitNotAllowed: "Not allowed, or not found.",
 		exitTampered:   "`audit verify` found a problem.",
 		exitTruncated:  "The printed body of a successful read, or of `--result`, is truncated. `submit --wait` of a write only warns, and exits with 0.",

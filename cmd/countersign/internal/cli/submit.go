@@ -48,6 +48,7 @@ func (submitCmd) Help() string {
   countersign submit billing POST /refunds -d '{"amount":1200}' --wait > answer.json
 
 With --wait the upstream's body goes to standard output, and the events to standard error.
+Ctrl-C and --timeout then cancel the ticket, unless --idempotency-key lets a rerun find it.
 
 ` + remoteHelp
 }
@@ -58,20 +59,21 @@ func (c submitCmd) Run(env environment) error {
 	if err != nil {
 		return usageError{err}
 	}
-	env, release := c.catchHangup(env)
+	key := idempotencyKeyOf(env, c.IdempotencyKey)
+	rules := c.rules(c.Wait && key == "") // without a key, a rerun cannot find the ticket
+	env, release := rules.catchHangup(env)
 	defer release()
 	remote, err := c.connect(env)
 	if err != nil {
 		return err
 	}
 	call.OnBehalfOf = requesterOf(env, c.OnBehalfOf)
-	key := idempotencyKeyOf(env, c.IdempotencyKey)
 	call.IdempotencyKey = cmp.Or(key, rand.Text())
-	to := follower{json: c.JSON, lines: env.stderr, body: !c.JSON, submitted: true, interruptFlags: c.interruptFlags}
+	to := follower{json: c.JSON, lines: env.stderr, body: !c.JSON, submitted: true, cancelRules: rules}
 	ctx, stop := to.lasting(env.ctx) // only a submit that returns has a ticket to withdraw
 	defer stop()
 	t, err := remote.Submit(ctx, call)
-	if err != nil && to.CancelOnInterrupt && ctx.Err() != nil {
+	if err != nil && to.cancelOnInterrupt && ctx.Err() != nil {
 		_, _ = fmt.Fprintln(env.stderr, "Nothing was withdrawn, so the call may still be sent. Look for it with countersign tickets, and cancel it.")
 	}
 	if err != nil && key == "" {
@@ -184,10 +186,12 @@ func (c submitCmd) call(env environment) (client.Call, error) {
 			errs = append(errs, fmt.Errorf("--not-before: %q is not an RFC 3339 time, such as 2026-11-23T12:00:00Z", c.NotBefore))
 		}
 	}
-	if c.CancelOnInterrupt && !c.Wait {
+	asked := c.rules(false)
+	if asked.cancelOnInterrupt && !c.Wait {
 		errs = append(errs, errors.New("--cancel-on-interrupt needs --wait"))
 	}
-	if c.CancelOnTimeout && (!c.Wait || c.Timeout <= 0) {
+	canTimeOut := c.Wait && c.Timeout > 0
+	if asked.cancelOnTimeout && !canTimeOut {
 		errs = append(errs, errors.New("--cancel-on-timeout needs --wait and --timeout"))
 	}
 	if c.CallbackEvent != nil && c.Callback == "" {

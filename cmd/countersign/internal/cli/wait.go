@@ -36,16 +36,17 @@ type waitFlags struct {
 
 // Run waits for one ticket.
 func (c waitCmd) Run(env environment) error {
-	if c.CancelOnTimeout && c.Timeout <= 0 {
+	rules := c.rules(false)
+	if rules.cancelOnTimeout && c.Timeout <= 0 {
 		return usageError{errors.New("--cancel-on-timeout needs --timeout")}
 	}
-	env, stop := c.catchHangup(env)
+	env, stop := rules.catchHangup(env)
 	defer stop()
 	remote, err := c.connect(env)
 	if err != nil {
 		return err
 	}
-	f := follower{id: c.ID, unseen: true, json: c.JSON, lines: env.stdout, body: c.Result && !c.JSON, interruptFlags: c.interruptFlags}
+	f := follower{id: c.ID, unseen: true, json: c.JSON, lines: env.stdout, body: c.Result && !c.JSON, cancelRules: rules}
 	if c.JSON || c.Result {
 		f.lines = env.stderr
 	}
@@ -54,7 +55,7 @@ func (c waitCmd) Run(env environment) error {
 
 // follower holds the settings for following one ticket.
 type follower struct {
-	interruptFlags
+	cancelRules
 	id string
 	// unseen is set until the server has responded once. A wait retries after failures, so a wrong address would
 	// otherwise never fail.
@@ -78,7 +79,7 @@ func (f waitFlags) follow(env environment, remote *client.Client, to follower) e
 	lasting, stop := to.lasting(ctx)
 	defer stop()
 	if to.unseen {
-		if _, err := remote.Ticket(lasting, to.id); err != nil && (ctx.Err() == nil || !to.CancelOnTimeout) {
+		if _, err := remote.Ticket(lasting, to.id); err != nil && (ctx.Err() == nil || !to.cancelOnTimeout) {
 			return withExitCode(err)
 		}
 	}
@@ -89,9 +90,9 @@ func (f waitFlags) follow(env environment, remote *client.Client, to follower) e
 	}
 	var refused *client.ProblemError
 	switch {
-	case err != nil && to.CancelOnInterrupt && env.ctx.Err() != nil:
+	case err != nil && to.cancelOnInterrupt && env.ctx.Err() != nil:
 		return to.withdrawTicket(lasting, env, remote, "the command that waited for it was interrupted")
-	case err != nil && to.CancelOnTimeout && errors.Is(ctx.Err(), context.DeadlineExceeded):
+	case err != nil && to.cancelOnTimeout && errors.Is(ctx.Err(), context.DeadlineExceeded):
 		return to.withdrawAfterTimeout(env, remote)
 	case keyRejected(err):
 		return to.endWithoutKey(env, client.Ticket{ID: to.id, State: last.State, Done: last.Done})

@@ -1,6 +1,7 @@
 package cli
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,15 +15,27 @@ import (
 	"countersign/internal/outcome"
 )
 
+// interruptFlags are nil unless they were given, because their default depends on the command.
 type interruptFlags struct {
-	CancelOnInterrupt bool `help:"Cancel the ticket if SIGINT, SIGTERM or SIGHUP ends the wait."`
-	CancelOnTimeout   bool `help:"Cancel the ticket if --timeout ends the wait."`
+	CancelOnInterrupt *bool `help:"Cancel the ticket if SIGINT, SIGTERM or SIGHUP ends the wait. Default: only for submit --wait without --idempotency-key." negatable:""`
+	CancelOnTimeout   *bool `help:"Cancel the ticket if --timeout ends the wait. Default: only for submit --wait without --idempotency-key." negatable:""`
+}
+
+// cancelRules say what cancels the ticket that a command waits for.
+type cancelRules struct{ cancelOnInterrupt, cancelOnTimeout bool }
+
+// rules returns the values of the flags, with byDefault for one that was not given.
+func (f interruptFlags) rules(byDefault bool) cancelRules {
+	return cancelRules{
+		cancelOnInterrupt: *cmp.Or(f.CancelOnInterrupt, &byDefault),
+		cancelOnTimeout:   *cmp.Or(f.CancelOnTimeout, &byDefault),
+	}
 }
 
 // catchHangup makes SIGHUP end the wait like the other signals, if the ticket is then to be cancelled. Under nohup, the signal
 // stays ignored.
-func (f interruptFlags) catchHangup(env environment) (_ environment, stop func()) {
-	if !f.CancelOnInterrupt || env.sharesProcess || signal.Ignored(syscall.SIGHUP) {
+func (r cancelRules) catchHangup(env environment) (_ environment, stop func()) {
+	if !r.cancelOnInterrupt || env.sharesProcess || signal.Ignored(syscall.SIGHUP) {
 		return env, func() {}
 	}
 	env.ctx, stop = signal.NotifyContext(env.ctx, syscall.SIGHUP)
@@ -35,7 +48,7 @@ const interruptGrace = 6 * time.Second
 // lasting returns the context for requests that a signal must not break off. If the ticket is to be withdrawn, it ends
 // interruptGrace after ctx.
 func (to follower) lasting(ctx context.Context) (context.Context, context.CancelFunc) {
-	if !to.CancelOnInterrupt {
+	if !to.cancelOnInterrupt {
 		return context.WithCancel(ctx)
 	}
 	longer, cancel := context.WithCancel(context.WithoutCancel(ctx))
