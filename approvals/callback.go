@@ -189,7 +189,7 @@ func (t Ticket) CallbackPayload(e Event, r *Result, base string, evidence Eviden
 // CallbackWithFacts is [CallbackPayload] with the facts of t, which a final event carries.
 func (t Ticket) CallbackWithFacts(e Event, r *Result, base string, evidence Evidence, facts Facts) ([]byte, error) {
 	data := callbackData{
-		TicketID: t.ID, Caller: t.Caller, State: e.State, Done: e.State.Final(), Sequence: e.Seq, Version: e.Seq,
+		TicketID: t.ID, Caller: t.Caller, State: e.State, Done: e.State.Final(), Sequence: e.Seq, Version: t.callbackVersion(e),
 		Metadata: t.Metadata, Links: Links(t.ID, base), Error: e.Data.Problem,
 		Reason: reasonOf(e), SupersededBy: e.Data.SupersededBy, ExitStatus: e.Data.ExitStatus, Evidence: evidence,
 		SendState: facts.SendState,
@@ -229,6 +229,17 @@ func (t Ticket) CallbackWithFacts(e Event, r *Result, base string, evidence Evid
 	reason := OmittedTooLarge
 	body.Data.Result, body.Data.ResultOmitted = nil, &reason
 	return plainJSON(body)
+}
+
+// versionTick is the time that adds one to a callback's version. A restore takes many more ticks than it loses events of one
+// ticket. A shorter tick would soon overflow a receiver's 32-bit column.
+const versionTick = 10 * time.Millisecond
+
+// callbackVersion returns the number by which a receiver orders the callbacks of a ticket. A restore takes the sequence back,
+// so the version also counts the ticket's age. That works whether or not the restore is detected.
+func (t Ticket) callbackVersion(e Event) int64 {
+	age := max(e.At.Sub(t.CreatedAt), 0)
+	return e.Seq + int64(age/versionTick)
 }
 
 // plainJSON is [json.Marshal] without HTML escaping, which turns each <, > and & into six bytes.

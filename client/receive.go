@@ -28,7 +28,8 @@ type CallbackEvent struct {
 }
 
 // CallbackData describes the event's ticket. Events can arrive out of order, so ignore one whose Version is lower than
-// that of an earlier callback. Never compare it with the Version of a [Ticket], which each failed delivery raises.
+// that of an earlier callback. Never compare it with the Version of a [Ticket], which is counted differently. After a restore
+// of the gate's database, an event with [EffectUnknown] can follow one with the upstream's response. Keep that response.
 type CallbackData struct {
 	TicketID     string            `json:"ticket_id"`
 	Caller       string            `json:"caller"` // the caller that the event is for

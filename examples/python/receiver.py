@@ -3,12 +3,24 @@
 import os
 import sys
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from typing import Any
 
 from standardwebhooks import Webhook, WebhookVerificationError
 
 webhook = Webhook(os.environ["CALLBACK_SECRET"])
-versions: dict[str, int] = {}  # keep these in your database
+outcomes: dict[str, dict[str, Any]] = {}  # keep these in your database
 ADVICE = {"yes": "refunded", "no": "not refunded", "unknown": "check the billing system"}
+
+
+def store(data: dict[str, Any]) -> bool:
+    """Store a ticket's outcome, and return whether it has changed."""
+    kept = outcomes.get(data["ticket_id"])
+    if kept and data["version"] <= kept["version"]:
+        return False  # a repeat, or out of order
+    if kept and kept["send_state"] != "not_sent" and data["took_effect"] == "unknown":
+        return False  # the gate has lost the response in a restore
+    outcomes[data["ticket_id"]] = {name: data[name] for name in ("version", "took_effect", "send_state")}
+    return kept is None or data["took_effect"] != kept["took_effect"]
 
 
 class Receiver(BaseHTTPRequestHandler):
@@ -23,9 +35,7 @@ class Receiver(BaseHTTPRequestHandler):
         if challenge := self.headers.get("Webhook-Challenge"):
             return self.reply(204, webhook.endpoint_verification_response(challenge))
         data = event["data"]
-        # Callbacks can arrive twice, and out of order. A later one can correct the outcome.
-        if data.get("done") and data["version"] > versions.get(data["ticket_id"], 0):
-            versions[data["ticket_id"]] = data["version"]
+        if data.get("done") and store(data):  # a later callback can correct the outcome
             print(event["type"], data["ticket_id"], data["result"], flush=True)
             print(ADVICE[data["took_effect"]], flush=True)
         self.reply(204)

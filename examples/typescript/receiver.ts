@@ -5,14 +5,29 @@ import { Webhook, WebhookAsymmetric } from "standardwebhooks";
 
 const advice = { yes: "refunded", no: "not refunded", unknown: "check the billing system" };
 
+interface Outcome {
+  version: number;
+  took_effect: keyof typeof advice;
+  send_state: "not_sent" | "sent" | "unknown";
+}
+
 interface Callback {
   type: string;
-  data: { ticket_id: string; done?: boolean; version: number; took_effect: keyof typeof advice; result: unknown };
+  data: Outcome & { ticket_id: string; done?: boolean; result: unknown };
 }
 
 const { CALLBACK_SECRET = "", ENDPOINT_ID = "", PUBLIC_KEY } = process.env;
 const webhook = PUBLIC_KEY ? new WebhookAsymmetric(ENDPOINT_ID, [PUBLIC_KEY]) : new Webhook(CALLBACK_SECRET);
-const versions = new Map<string, number>(); // keep these in your database
+const outcomes = new Map<string, Outcome>(); // keep these in your database
+
+// Stores a ticket's outcome, and returns whether it has changed.
+function store({ ticket_id, version, took_effect, send_state }: Callback["data"]): boolean {
+  const kept = outcomes.get(ticket_id);
+  if (kept && version <= kept.version) return false; // a repeat, or out of order
+  if (kept && kept.send_state !== "not_sent" && took_effect === "unknown") return false; // the gate has lost the response in a restore
+  outcomes.set(ticket_id, { version, took_effect, send_state });
+  return took_effect !== kept?.took_effect;
+}
 
 createServer(async (request, response) => {
   const headers = request.headers as Record<string, string>;
@@ -29,9 +44,8 @@ createServer(async (request, response) => {
     return response.writeHead(204, { "webhook-challenge-response": webhook.endpointVerificationResponse(challenge) }).end();
   }
   const { data } = event;
-  // Callbacks can arrive twice, and out of order. A later one can correct the outcome.
-  if (data.done && data.version > (versions.get(data.ticket_id) ?? 0)) {
-    versions.set(data.ticket_id, data.version);
+  // A later callback can correct the outcome.
+  if (data.done && store(data)) {
     console.log(event.type, data.ticket_id, JSON.stringify(data.result));
     console.log(advice[data.took_effect]);
   }
