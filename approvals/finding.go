@@ -88,8 +88,8 @@ func (t Ticket) NewestFinding() *Finding {
 }
 
 // WithFindingCallback adds the event ticket.checked to the result of a finding on t, and its callback if t has one. If the
-// finding was a repeat without new values, it adds the event only if that finding has had none. Releases before 0.10.0 refuse
-// that event, so a caller's configuration must ask for it. A shredded ticket has no key to store a callback with.
+// finding was a repeat without new values, it adds the event only if that finding has had none. A shredded ticket
+// has no key to store a callback with.
 func (tr Transition) WithFindingCallback(t Ticket, actor Actor, now time.Time) Transition {
 	newest := cmp.Or(tr.Finding, t.Finding)
 	if !tr.Empty() { // it has new values

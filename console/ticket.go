@@ -26,7 +26,6 @@ import (
 	askform "countersign/internal/form"
 	"countersign/internal/mcp/toolcall"
 	"countersign/internal/story"
-	"countersign/internal/unreleased"
 )
 
 // ticketPage is a ticket with everything that the visitor may see and do.
@@ -41,8 +40,6 @@ type ticketPage struct {
 	Notification actions.Notification
 	// Finding is what an operator found about a call that ended in doubt, or nil.
 	Finding *approvals.Finding
-	// UntoldFinding warns that the caller has not heard of it, or is "".
-	UntoldFinding string
 	// Duplicate is the ticket with which this one collides, or zero.
 	Duplicate unique.Reservation
 	// OwnKey is set only for operators.
@@ -250,7 +247,7 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 		State: t.State, OnHold: t.OnHold(v.store.Hold()), Version: t.Version, Method: sheet.Method, Path: pathAndQuery(t),
 		CreatedAt: t.CreatedAt, ExpiresAt: t.ExpiresAt, ExecuteBy: t.ExecuteBy, NotBefore: t.NotBefore, Supersedes: t.Supersedes, SupersededBy: t.SupersededBy,
 		Story: a, Send: v.sendText(t, a, delay), Questions: t.Questions,
-		Finding: t.Finding, UntoldFinding: unreleased.Of(v.config).UntoldFinding(t), Requesters: t.Requesters(), Proof: describe.Proof(t.Plan),
+		Finding: t.Finding, Requesters: t.Requesters(), Proof: describe.Proof(t.Plan),
 		Metadata: t.Metadata, Question: t.Question, Result: t.Result, Title: v.withPreview(t).ShownSummary().Title,
 		Report: story.ReportOf(t), Reportable: slices.Sorted(maps.Keys(t.Plan.ResponseReport)),
 		Agent:  toolcall.ByAgent(t),

@@ -67,7 +67,12 @@ func TestE2EResponseAfterAResolutionIsAFindingIfItContradicts(t *testing.T) {
 			require.Equal(t, test.resolved, got.State)
 			require.Nil(t, got.Result)
 			require.Equal(t, before, viewRow())
-			require.Len(t, w.callbacks(id), 2)
+			last := approvals.EventResolved
+			if test.found != "" {
+				last = approvals.EventChecked
+			}
+			callbacks := w.callbacks(id)
+			require.EqualValues(t, last, callbacks[len(callbacks)-1].Type)
 			incidents, err := w.Store.Incidents(t.Context())
 			require.NoError(t, err)
 			require.Empty(t, incidents)

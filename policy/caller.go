@@ -31,7 +31,7 @@ type Caller struct {
 	Endpoints []Endpoint
 	// CallbackSecrets sign its callbacks, newest first. Expired secrets are included; see [Caller.LiveSecrets].
 	CallbackSecrets []CallbackSecret
-	// CallbackFindings means that each finding on its tickets has the event and the callback ticket.checked.
+	// CallbackFindings means that a finding has the event and the callback ticket.checked even if it changes nothing.
 	CallbackFindings bool `json:",omitempty"`
 	// DefaultCallback is the callback of each ticket whose submit names none, or nil.
 	DefaultCallback *approvals.Callback `json:",omitempty"`

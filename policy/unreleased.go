@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/story"
 	"countersign/internal/unreleased"
 )
 
@@ -36,9 +37,10 @@ func (c *wholeConfig) ReachableOperators() []string {
 	})
 }
 
-// ReportFinding adds ticket.checked to a transition with a finding, if the ticket's caller has callbacks.findings.
+// ReportFinding adds ticket.checked to a transition with a finding that changes took_effect. A mere confirmation gets it only
+// if the ticket's caller has callbacks.findings, because a receiver might act on it again.
 func (c *wholeConfig) ReportFinding(t approvals.Ticket, tr approvals.Transition, by approvals.Actor, now time.Time) approvals.Transition {
-	if caller, _ := c.Caller(t.Caller); caller.CallbackFindings {
+	if caller, _ := c.Caller(t.Caller); caller.CallbackFindings || story.Corrects(t, tr.Finding) {
 		return tr.WithFindingCallback(t, by, now)
 	}
 	return tr

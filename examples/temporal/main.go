@@ -79,7 +79,7 @@ func (a *Activities) Result(ctx context.Context, ticketID string) (string, error
 func signalOutcome(workflows temporal.Client) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		event, _ := client.EventFrom(r.Context())
-		if !event.Data.Done || event.Data.TookEffect == client.EffectUnknown { // with callbacks.findings, its finding follows
+		if !event.Data.Done || event.Data.TookEffect == client.EffectUnknown { // an operator's finding follows
 			return
 		}
 		end := Outcome{State: event.Data.State, TookEffect: event.Data.TookEffect, Finding: event.Data.Finding}

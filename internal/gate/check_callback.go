@@ -71,7 +71,7 @@ func (g *Gate) callbackOf(caller policy.Caller, c *Callback) (*approvals.Callbac
 func unknownEvent(e approvals.EventType) string {
 	detail := "there is no event " + problem.Quote(string(e))
 	if e == approvals.EventChecked {
-		return "a submit cannot ask for ticket.checked; set callbacks.findings: true on the caller"
+		return "a submit cannot ask for ticket.checked; every correction sends it, and callbacks.findings: true on the caller adds confirmations"
 	}
 	known := make([]string, 0, len(approvals.CallbackEvents()))
 	for _, k := range approvals.CallbackEvents() {

@@ -85,7 +85,7 @@ func LateResponse(v View) Message {
 	}
 	what := "a call of " + t.Caller + " to " + t.Call.Upstream + " " + effect + ": " + t.Finding.Reason
 	return alert("A late response contradicts a resolution", what, "It was sent "+date(t.ExecutionStartedAt)+". "+v.ticketLink(),
-		advice, "The ticket keeps its state. Only a caller with callbacks.findings gets a callback. For the details, run countersign tickets "+t.ID+".")
+		advice, "The ticket keeps its state. For the details, run countersign tickets "+t.ID+".")
 }
 
 // alert lays out plain sentences, and a line of small print in mrkdwn.

@@ -31,7 +31,7 @@ callers:
     key_sha256: env:DEMO_KEY_SHA256
     owners: [ana]
     upstreams: [billing]
-    callbacks: {verification: waived, origins: ["{{.Callback}}"], secret: env:DEMO_CALLBACK_SECRET, findings: true}
+    callbacks: {verification: waived, origins: ["{{.Callback}}"], secret: env:DEMO_CALLBACK_SECRET}
   - {name: backoffice, upstreams: [billing]}    # it only serves forms, so it has no key
 
 forms:

@@ -44,7 +44,7 @@ func (h *history) poll(path string, header http.Header) (status int, tag, text s
 	return resp.StatusCode, resp.Header.Get("ETag"), string(raw)
 }
 
-func TestE2ECorrectionReachesEveryOutputWithoutANewVersion(t *testing.T) {
+func TestE2ECorrectionReachesEveryOutput(t *testing.T) {
 	t.Parallel()
 	n := newRefundWorld(t, "    late_approval:", "    mcp: true\n    late_approval:")
 	second := n.secondProcess()
@@ -52,7 +52,6 @@ func TestE2ECorrectionReachesEveryOutputWithoutANewVersion(t *testing.T) {
 	n.id = n.approve(n.ticket(n.ask(call)))
 	n.awaitTicket(n.id, `"took_effect":"yes"`)
 	settle.Wait(t, n.w.database)
-	version := n.ticket(n.id)["version"]
 
 	polled := make(chan string, 2)
 	for _, path := range []string{"/v1/tickets/" + n.id, "/v1/tickets"} {
@@ -76,7 +75,6 @@ func TestE2ECorrectionReachesEveryOutputWithoutANewVersion(t *testing.T) {
 	for range 2 {
 		require.Regexp(t, `^304 .*"took_effect":"no"`, <-polled)
 	}
-	require.Equal(t, version, n.ticket(n.id)["version"])
 	n.awaitMessage(n.team.channel(0), `^❌ No effect: [^\n]+\n@olga checked the upstream`, 1)
 	n.awaitMessage(n.w.slack.DM(slackID("ana00")), "^No effect: .*the bank returned it", 1)
 	report, code := n.cli("wait", n.id)

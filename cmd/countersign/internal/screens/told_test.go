@@ -60,23 +60,17 @@ people:
 	}
 }
 
-func TestE2EResolveSaysThatAMissingCallerIsNotTold(t *testing.T) {
+func TestE2ECorrectionWaitsForAMissingCaller(t *testing.T) {
 	t.Parallel()
 	i := newIncidentWorld(t)
-	i.config = strings.NewReplacer("verification: waived,", "verification: waived, findings: true,", "name: freeze", "name: stop").Replace(i.config)
+	i.config = strings.ReplaceAll(i.config, "name: freeze", "name: stop")
 	i.reconfigure(i.config)
 	id := i.approved("billing", "pay", fields{"callback": fields{"url": i.hooks}})
-	i.awaitTicket(id, `"took_effect":"yes"`)
-	bounce := []string{"resolve", id, "failed", "--correct", "--reason", "it bounced"}
+	i.eventually(func(c *assert.CollectT) { assert.EqualValues(c, 1, i.got.Load()) })
 
 	i.reconfigure(i.withoutCaller(i.config))
-	i.requireCommand("lacks the caller bot00, so it is not told", bounce...)
-	i.id = id
-	i.awaitPage(operator, "/console/t/"+id, "so it is not told of this finding")
+	i.requireCommand("no effect", "resolve", id, "failed", "--correct", "--reason", "it bounced")
 	i.reconfigure(i.config)
-	output, code := i.cli(bounce...)
-	require.Zero(t, code, output)
-	require.NotContains(t, output, "not told")
 	i.eventually(func(c *assert.CollectT) { assert.EqualValues(c, 2, i.got.Load()) })
 }
 
