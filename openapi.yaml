@@ -1084,7 +1084,7 @@ paths:
       description: |
         Changes `outcome_unknown` to `succeeded` or `failed` after an operator has checked the upstream. A ticket that has ended
         in another state with `may_have_been_made` gets a `finding` instead. With `correct`, so does any other finished call that
-        was sent, or that has a finding. Its state and result stay. If its caller has `callbacks.findings`, it gets `ticket.checked`.
+        was sent, or that has a finding. Its state and result stay. If that changes `took_effect`, its caller gets `ticket.checked`.
         Only operators may do this (403 `not_operator`), and not if they count as the requester (403 `self_approval`).
       security:
         - person: []
@@ -2574,14 +2574,15 @@ webhooks:
       description: |
         The events of final states, `ticket.resolved` and `ticket.stalled` are always sent. `callback.events` adds
         others. `ticket.question_asked` carries the question; answer it at `/v1/tickets/{id}/answers`.
-        If the caller has `callbacks.findings`, `ticket.checked` brings each finding. It has no `result`.
+        `ticket.checked` brings each finding that changes `took_effect`, and the others too if the caller has
+        `callbacks.findings`. It has no `result`.
 
         Callbacks are signed according to Standard Webhooks. Verify the signature over the raw body before you parse
         it. An endpoint with `message_signature: rfc9421` also gets `Signature-Input` and `Signature`. The submit's
         W3C `traceparent` is repeated.
 
         Delivery is at least once and unordered. Use `webhook-id` to drop duplicates. To drop outdated events, compare
-        `version` with that of earlier callbacks, and never with that of a polled ticket, which can be higher.
+        `version` with that of earlier callbacks, and never with that of a polled ticket. It also rises across a restore.
       parameters:
         - {$ref: "#/components/parameters/WebhookID"}
         - {$ref: "#/components/parameters/WebhookTimestamp"}
@@ -3031,7 +3032,7 @@ components:
         - ticket.resolved
     SentEventType:
       type: string
-      description: A `CallbackEventType`, or `ticket.checked`, which only the configuration turns on.
+      description: A `CallbackEventType`, or `ticket.checked`, which needs no subscription.
       enum:
         - ticket.created
         - ticket.question_asked
@@ -3809,7 +3810,7 @@ components:
             warnings:
               type: array
               items: {type: string}
-              description: The warnings of an open ticket's card, the changes from a request that it replaces, and where to see its preview. An ended ticket has one if its caller is not told of a finding. Only a person who reads the ticket gets them. They change without a new `version`.
+              description: The warnings of an open ticket's card, the changes from a request that it replaces, and where to see its preview. Only a person who reads the ticket gets them. They change without a new `version`.
             minor_warnings:
               type: array
               items: {type: string}

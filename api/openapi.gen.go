@@ -1572,7 +1572,7 @@ type RunStartRequest struct {
 	Files   []RunFile `json:"files,omitempty"`
 }
 
-// SentEventType A `CallbackEventType`, or `ticket.checked`, which only the configuration turns on.
+// SentEventType A `CallbackEventType`, or `ticket.checked`, which needs no subscription.
 type SentEventType string
 
 // ShownCall The rest of the call as it will be sent, with `[redacted]` for the parts that its rule hides. Only people get this

@@ -16,7 +16,6 @@ import (
 	"countersign/internal/actions"
 	"countersign/internal/call/display"
 	"countersign/internal/gate"
-	"countersign/internal/unreleased"
 )
 
 // operations implements the interface that is generated from openapi.yaml.
@@ -137,9 +136,6 @@ func (s *Server) unrecordedResponse(ctx context.Context, x *exchange.Exchange, s
 	if x.Person.Name != "" {
 		redact(&details.TicketSummary, t)
 		details.Call = shownCall(t)
-		if untold := unreleased.Of(x.Config).UntoldFinding(t); untold != "" {
-			details.Warnings = append(details.Warnings, untold)
-		}
 		if x.User().Operator {
 			details.UpstreamKey = display.OwnKey(t)
 		}

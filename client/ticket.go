@@ -72,7 +72,7 @@ type Ticket struct {
 	// whose approval counts. See [Ticket.Name].
 	Requesters []string `json:"requesters"`
 	Approvers  []string `json:"approvers"`
-	// Version grows with every event. Never compare it with the version of a callback, which can be lower.
+	// Version grows with every event. Never compare it with the version of a callback, which is counted differently.
 	Version       int64             `json:"version"`
 	Caller        string            `json:"caller"`
 	OnBehalfOf    string            `json:"on_behalf_of"`

@@ -18,16 +18,6 @@ type wholeConfig struct{ *Config }
 
 func (*wholeConfig) Wrap(c *Config) *wholeConfig { return &wholeConfig{c} }
 
-// UntoldFinding returns a warning if a ticket's caller gets no callback for its finding because the configuration lacks that
-// caller. Otherwise it returns "".
-func (c *wholeConfig) UntoldFinding(t approvals.Ticket) string {
-	if _, known := c.Caller(t.Caller); known || t.Finding == nil || t.Finding.HasCallback {
-		return ""
-	}
-	return "The configuration lacks the caller " + t.Caller + ", so it is not told of this finding. " +
-		"If the caller returns, record the finding again with resolve --correct."
-}
-
 // ReachableOperators returns the operators whom advice may name. One with neither a Slack account nor an address is a program.
 func (c *wholeConfig) ReachableOperators() []string {
 	dir := c.Directory()
