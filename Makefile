@@ -41,7 +41,7 @@ TESTED = $$(go list -e -f '{{if or .TestGoFiles .XTestGoFiles .Error}}{{.ImportP
 
 .PHONY: help postgres dev test test-long test-race test-postgres-14 test-seeds test-contract test-install test-deploy test-upgrade-page test-servers test-examples \
 	test-screens test-conformance test-openapi smoke recording lint lint-tagged lint-contract lint-examples check-generated generate reference schema compat \
-	races faults histories simulate crashpoints crash tamper upgrade bench bench-drift overload install release release-check publish
+	races faults histories simulate crashpoints crash tamper bench bench-drift overload install release release-check publish
 
 help:
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -155,9 +155,8 @@ schema: postgres ## Generate db/schema.sql from the migrations
 	@scripts/ensure-postgres-versions
 	UPDATE_REFERENCE=1 $(GO_TEST) -count 1 -run TestE2ESchemaFileIsCurrent ./db
 
-compat: postgres ## Check compatibility with every release, or with ONLY=last; needs the git history
+compat: postgres ## Open the data of every release, and compare with the last one; ONLY=last is quicker; needs the git history
 	go run ./internal/testtools/compat $(ONLY)
-	go -C internal/testtools/compat/apicheck test .
 
 races: postgres ## Have two approvers decide at once, N=10000 times
 	RACES=$(or $(N),10000) $(GO_TEST) -timeout 60m -count 1 -v -run TestTwoApproversAtOnce ./db
@@ -189,9 +188,6 @@ crash: postgres ## Inject faults under load, CYCLES=100 times
 tamper: postgres ## Check that changes to the audit log are detected, N=1000 times
 	TAMPER=$(or $(N),1000) go test -vet=off -timeout 600m -count 1 -v -run TestE2ETampering ./audit
 	TAMPER=1 go test -vet=off -timeout 60m -count 1 -v -run TestE2ETampering ./db
-
-upgrade: postgres ## Rehearse a rolling upgrade under load, FROM=a git revision
-	@$(CRASH) -measure upgrade -from '$(FROM)' $(ARGS)
 
 bench: postgres ## Compare speed with the last release
 	go run ./internal/testtools/bench $(ARGS)

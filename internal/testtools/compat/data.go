@@ -47,7 +47,7 @@ func checkData(ctx context.Context, b *builds) ([]string, error) {
 	return withInstallation(ctx, b, "data", b.released, func(in *installation) ([]string, error) {
 		u := &upgrade{installation: in, builds: b, cards: map[string]emulator.Message{}}
 		for _, step := range []func(context.Context) error{
-			u.writeFinished, u.writeLapses, u.writePending, u.writeFeatures, u.keepEvidence,
+			u.writeFinished, u.writeLapses, u.writePending, u.writeFeatures, u.writeDefaults, u.keepEvidence,
 			u.writeRuns, u.writeUndelivered, u.replaceRelease,
 		} {
 			if err := step(ctx); err != nil {
@@ -56,6 +56,7 @@ func checkData(ctx context.Context, b *builds) ([]string, error) {
 		}
 		for _, c := range slices.Concat(u.runChecks, []dataCheck{
 			{"finished tickets", u.checkFinished},
+			{"metadata", u.checkMetadata},
 			{"idempotency keys", u.checkIdempotency},
 			{"pending tickets", u.checkPending},
 			{"lapsed approvals", u.checkLapses},
@@ -63,12 +64,10 @@ func checkData(ctx context.Context, b *builds) ([]string, error) {
 			{"upstream", u.checkSentOnce},
 		}, u.featureChecks, []dataCheck{
 			{"the release's bundle and receipt", u.checkOldEvidence},
+			{"corrections", u.correctOutcome},
 			{"audit export", u.checkExport},
-			{"the release's exporter", u.checkReleasedExporter},
-			{"the release's verifier", u.checkReleasedVerifier},
 			{"invariants", u.checkInvariants},
 			{"the release's backup", u.checkBackup},
-			{"going back", u.checkGoingBack},
 		}) {
 			if err := c.run(ctx); err != nil {
 				u.problems = append(u.problems, c.name+": "+err.Error())
@@ -108,6 +107,15 @@ func (u *upgrade) writeFeatures(ctx context.Context) (err error) {
 	if u.release.hasFeatures() {
 		u.featureChecks, err = u.useFeatures(ctx)
 	}
+	return err
+}
+
+func (u *upgrade) writeDefaults(ctx context.Context) error {
+	if !u.release.hasDefaults() {
+		return nil
+	}
+	checks, err := u.useDefaults(ctx)
+	u.featureChecks = append(u.featureChecks, checks...)
 	return err
 }
 

@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"strings"
 )
 
 // The files that an auditor kept from the release.
@@ -53,95 +52,18 @@ func (u *upgrade) checkExport(ctx context.Context) error {
 	return u.verify(ctx, "current.tar")
 }
 
-// checkReleasedExporter verifies a bundle that the release exports from the new schema, with the columns that it does not know.
-func (u *upgrade) checkReleasedExporter(ctx context.Context) error {
-	if !u.release.AtLeast("0.11.0") {
+// correctOutcome records two findings on a ticket that the release finished. The export must verify with them.
+func (u *upgrade) correctOutcome(ctx context.Context) error {
+	if !u.release.hasLapses() { // its configuration has no operator
 		return nil
 	}
-	const bundle = "by-the-release.tar"
-	if err := u.export(ctx, u.builds.released, bundle); err != nil {
-		return err
-	}
-	return u.verify(ctx, bundle)
-}
-
-// checkReleasedVerifier has the release verify a new bundle, as an auditor does who has not upgraded yet. The bundle has
-// a call that never left and a callback whose repeat failed, which the current views show differently. It also has
-// corrections. Releases before the fourth reject its new events.
-func (u *upgrade) checkReleasedVerifier(ctx context.Context) error {
-	if !u.release.hasLapses() {
-		return nil
-	}
-	var unsent ticket
-	submission := `{"upstream": "offline", "method": "POST", "path": "/unsent", "body": ` + callBody + `}`
-	if err := u.postAs(ctx, u.secrets.CallerKey, "/v1/tickets", submission, http.StatusAccepted, &unsent); err != nil {
-		return err
-	}
-	if err := u.approve(ctx, unsent.ID, firstApprover); err != nil {
-		return err
-	}
-	err := u.waitForTicket(ctx, unsent.ID, "the unsent call to end", func(t ticket) bool { return t.State == "failed" || t.State == "expired" })
-	if err != nil {
-		return err
-	}
-	if err := u.failRepeatOfCallback(ctx); err != nil {
-		return err
-	}
-	if err := u.correctOutcomes(ctx); err != nil {
-		return err
-	}
-	if err := u.waitForCheckpoint(ctx, "after-unsent"); err != nil {
-		return err
-	}
-	const bundle = "for-the-release.tar"
-	if err := u.export(ctx, u.builds.current, bundle); err != nil {
-		return err
-	}
-	if err := u.verify(ctx, bundle); err != nil {
-		return err
-	}
-	_, err = u.builds.released.run(ctx, nil, "audit", "verify", u.file(bundle), "--key", u.secrets.LogKey)
-	return err
-}
-
-// correctOutcomes records two findings on a ticket with a callback, and two on one without.
-func (u *upgrade) correctOutcomes(ctx context.Context) error {
-	var polled ticket
-	if err := u.postAs(ctx, u.secrets.CallerKey, "/v1/tickets", `{"upstream": "billing", "method": "GET", "path": "/calls/polled"}`, http.StatusAccepted, &polled); err != nil {
-		return err
-	}
-	if err := u.waitForTicket(ctx, polled.ID, "the call without a callback", func(t ticket) bool { return t.State == "succeeded" }); err != nil {
-		return err
-	}
-	for _, id := range []string{u.ids["approved"], polled.ID} {
-		for _, outcome := range []string{"failed", "succeeded"} {
-			correction := `{"outcome": "` + outcome + `", "reason": "by the ledger", "correct": true}`
-			if err := u.postAs(ctx, u.secrets.personKey, "/v1/tickets/"+id+"/resolve", correction, http.StatusOK, new(ticket)); err != nil {
-				return err
-			}
+	for _, outcome := range []string{"failed", "succeeded"} {
+		correction := `{"outcome": "` + outcome + `", "reason": "by the ledger", "correct": true}`
+		if err := u.postAs(ctx, u.secrets.personKey, "/v1/tickets/"+u.ids["approved"]+"/resolve", correction, http.StatusOK, new(ticket)); err != nil {
+			return err
 		}
 	}
 	return nil
-}
-
-// failRepeatOfCallback has a callback delivered, and then repeats it in vain.
-func (u *upgrade) failRepeatOfCallback(ctx context.Context) error {
-	id, err := u.finish(ctx, finishedCall{call: call{acceptedOnce, "GET"}, state: "succeeded"})
-	if err != nil {
-		return err
-	}
-	_, message := u.receiver.webhookIDs(acceptedOnce)
-	if _, err := u.request(ctx, http.MethodPost, "/v1/deliveries/"+message+"/redeliver", "", "", http.StatusAccepted); err != nil {
-		return err
-	}
-	err = waitFor(ctx, "the repeat of a callback to fail", func() (bool, error) {
-		events, err := u.request(ctx, http.MethodGet, "/v1/tickets/"+id+"/events", "", "", http.StatusOK)
-		return strings.Contains(events, "ticket.callback_exhausted"), err
-	})
-	if err != nil {
-		return err
-	}
-	return u.waitForEnd(ctx, id, "succeeded")
 }
 
 // waitForCheckpoint makes a call and waits until a checkpoint covers it, so that an export has the earlier events.

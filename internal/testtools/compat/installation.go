@@ -31,7 +31,6 @@ const (
 // All but the server's binary stay the same across an upgrade.
 type installation struct {
 	dir, config, operations string
-	offline                 string // an address that refuses connections
 	env                     []string
 	release                 release
 	reorganized             bool // the config is the one in which an approver has left, and another is away
@@ -103,9 +102,6 @@ func (in *installation) configure(ctx context.Context) (err error) {
 	if in.operations, err = harness.FreeAddress(ctx); err != nil {
 		return err
 	}
-	if in.offline, err = harness.FreeAddress(ctx); err != nil {
-		return err
-	}
 	if in.server.Log, err = os.Create(filepath.Join(in.dir, "server.log")); err != nil {
 		return err
 	}
@@ -121,9 +117,9 @@ func (in *installation) writeConfig() error {
 	var text bytes.Buffer
 	if err := template.Must(template.New("config").Parse(configTemplate)).Execute(&text, map[string]any{
 		"Listen": in.server.Addr, "Operations": in.operations, "Slack": in.slack.APIURL(), "Upstream": in.upstream.URL,
-		"Offline": in.offline, "Receiver": in.receiver.URL, "PersonKeyHash": in.secrets.personKeyHash,
+		"Receiver": in.receiver.URL, "PersonKeyHash": in.secrets.personKeyHash,
 		"Features": in.release.hasFeatures(), "Runs": in.release.hasRuns(), "Lapses": in.release.hasLapses(), "Reorganized": in.reorganized,
-		"Unique": in.release.hasUnique(),
+		"Unique": in.release.hasUnique(), "Defaults": in.release.hasDefaults(),
 	}); err != nil {
 		return err
 	}

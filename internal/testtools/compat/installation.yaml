@@ -30,11 +30,14 @@ callers:
   - name: payroll-bot
     key_sha256: env:PAYROLL_KEY_SHA256
     owners: [ana]
-    upstreams: [billing{{if .Features}}, sdk{{end}}{{if .Lapses}}, offline{{end}}]
+    upstreams: [billing{{if .Features}}, sdk{{end}}]
     callbacks:
       verification: waived
 {{- if .Unique}}
       findings: true
+{{- end}}
+{{- if .Defaults}}
+      default: {url: "{{.Receiver}}/hooks/default"}
 {{- end}}
       secret: env:PAYROLL_CALLBACK_SECRET
       origins:
@@ -49,9 +52,6 @@ upstreams:
   - name: unused # never called; its certificate has a metric
     base_url: "https://{{.Listen}}"
     certificate: {certificate: env:CLIENT_CERTIFICATE, key: env:CLIENT_KEY}
-{{- if .Lapses}}
-  - {name: offline, base_url: "http://{{.Offline}}"}
-{{- end}}
 {{- if .Features}}
   - name: sdk
     base_url: "{{.Upstream}}"
@@ -70,16 +70,16 @@ runs:
     stages: [{name: security, need: [{from: [security], approvals: 1}]}]
 {{- end}}
 rules:
+{{- if .Defaults}}
+  - {name: refund-once, match: {methods: [POST], path: /refunds}, continue: true, unique: {kind: refund, by: [body.note], for: 400d, copies: ask}}
+  - {name: small-refund, match: {methods: [POST], path: /refunds}, action: allow, budget: {calls: 10, per: 24h}}
+{{- end}}
 {{- if .Unique}}
   - {name: once, match: {upstream: billing, methods: [POST], path: /payouts}, continue: true, unique: {kind: payout, by: [body.supplier, body.invoice], for: 400d}}
   - {name: small-payout, match: {methods: [POST], path: /payouts, when: "body.amount <= 100"}, action: allow, budget: {calls: 1000, per: 24h}}
   - {name: payout, match: {methods: [POST], path: /payouts}, batch: true, stages: [{name: security, need: [{from: [security], approvals: 1}]}]}
 {{- end}}
 {{- if .Lapses}}
-  - name: offline
-    match: {upstream: offline}
-    execute_within: 3s
-    stages: [{name: security, need: [{from: [security], approvals: 1}]}]
   - name: lapse
     match: {methods: [POST], path: "/calls/{name}", when: 'vars.name.startsWith("lapsed-")'}
     redact: [query.tag]

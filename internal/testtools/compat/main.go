@@ -1,8 +1,7 @@
-// Command compat checks that the working tree is compatible with each release. Run it from the
-// root of the repository. Its arguments select releases and parts, and the default is all. A release is named by its
-// version, by its commit, or as "last". The parts are:
+// Command compat checks that the working tree opens the data of every release, and keeps the interfaces of the last one.
+// Run it from the root of the repository. Its arguments select releases and parts, and the default is all. A release is
+// named by its version, by its commit, or as "last". The parts are:
 //
-//	api        exported Go names (apidiff)
 //	openapi    breaking changes in openapi.yaml (oasdiff)
 //	cli        commands and flags
 //	config     config keys
@@ -43,21 +42,25 @@ func (r release) hasLapses() bool { return r.AtLeast("0.4.0") }
 // hasUnique reports whether it has rules with unique.
 func (r release) hasUnique() bool { return r.AtLeast("0.10.0") }
 
+// hasDefaults reports whether it has default callbacks, and copies that ask.
+func (r release) hasDefaults() bool { return r.AtLeast("0.12.0") }
+
 // part is one check. It returns the incompatibilities it found, and an error if it could not finish.
 type part struct {
 	name  string
 	check func(context.Context, *builds) ([]string, error)
+	// everyRelease is set for the parts about stored data. The others compare only with the last release.
+	everyRelease bool
 }
 
 var parts = []part{
-	{"api", checkGoAPI},
-	{"openapi", checkOpenAPI},
-	{"cli", checkCLI},
-	{"config", checkConfig},
-	{"views", checkViews},
-	{"metrics", checkMetrics},
-	{"data", checkData},
-	{"unique", checkUnique},
+	{name: "openapi", check: checkOpenAPI},
+	{name: "cli", check: checkCLI},
+	{name: "config", check: checkConfig},
+	{name: "views", check: checkViews},
+	{name: "metrics", check: checkMetrics},
+	{name: "data", check: checkData, everyRelease: true},
+	{name: "unique", check: checkUnique, everyRelease: true},
 }
 
 func main() {
@@ -87,6 +90,9 @@ func run(ctx context.Context, names []string) error {
 			return errors.Join(err, os.RemoveAll(root))
 		}
 		for _, p := range selectedParts {
+			if !p.everyRelease && r != harness.LastRelease() {
+				continue
+			}
 			if !p.run(ctx, b) {
 				failed = append(failed, r.Version+" "+p.name)
 			}

@@ -25,8 +25,8 @@ func checkOpenAPI(ctx context.Context, b *builds) ([]string, error) {
 	}
 	var problems []string
 	for _, c := range changes {
-		// Only a rule with unique causes this code, and no release can load such a rule.
-		if c.ID == "response-property-enum-value-added" && strings.Contains(c.Text, "duplicate_call") {
+		// UPGRADING.md says that new error codes can appear.
+		if c.ID == "response-property-enum-value-added" && strings.Contains(c.Text, "code` response property") {
 			continue
 		}
 		problems = append(problems, fmt.Sprintf("%s %s: %s [%s]", c.Operation, c.Path, c.Text, c.ID))

@@ -64,9 +64,6 @@ func (u *upstream) received(name string) []string {
 	return u.bodies[name]
 }
 
-// acceptedOnce names the call whose callback the receiver refuses for good when it comes again.
-const acceptedOnce = "accepted-once"
-
 // receiver takes signed callbacks. While it is down, it responds with 503.
 type receiver struct {
 	*httptest.Server
@@ -90,12 +87,8 @@ func (r *receiver) ServeHTTP(w http.ResponseWriter, req *http.Request) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	name := path.Base(req.URL.Path)
-	repeated := name == acceptedOnce && r.accepted[name] != ""
-	if repeated {
-		w.Header().Set("Webhook-Delivery", "abort-message")
-	}
 	record := r.accepted
-	if r.down || repeated {
+	if r.down {
 		record = r.rejected
 		w.WriteHeader(http.StatusServiceUnavailable)
 	}

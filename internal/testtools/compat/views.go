@@ -43,13 +43,17 @@ func checkViews(ctx context.Context, b *builds) ([]string, error) {
 var viewOrder = map[string]string{
 	"tickets": "ticket", "decisions": "ticket, person", "executions": "ticket", "deliveries": "ticket",
 	"timeline": "stream, sequence", "approver_load": "person", "access": "record", "approvals": "ticket, person",
+	"calls": "ticket", "effects": "ticket", "records": "ticket",
 }
+
+// viewSince names the first release whose rows of a view are compared, unless that is 0.1.0.
+var viewSince = map[string]string{"access": "0.2.0", "approvals": "0.4.0", "calls": "0.12.0", "effects": "0.12.0", "records": "0.12.0"}
 
 // viewRows returns the rows that an auditor sees, by view, as decoded JSON.
 func (d *database) viewRows(ctx context.Context, r release) (map[string]any, error) {
 	views := map[string]any{}
 	for view, order := range viewOrder {
-		if (view == "access" && !r.hasFeatures()) || (view == "approvals" && !r.hasLapses()) {
+		if since, ok := viewSince[view]; ok && !r.AtLeast(since) {
 			continue
 		}
 		text, err := query(ctx, d.url("auditor"), "SELECT coalesce(jsonb_agg(v ORDER BY "+order+"), '[]')::text FROM audit."+view+" v")

@@ -21,11 +21,8 @@ const (
 	batchApprover = "U02CHEN"
 )
 
-// batchRules returns the rule for batchPath. An older release cannot load it.
+// batchRules returns the rule for batchPath.
 func (w *peers) batchRules() string {
-	if w.upgrading {
-		return ""
-	}
 	return fmt.Sprintf(`
   - name: batched
     match: {path: "%s{cycle}/{n}"}
@@ -36,9 +33,6 @@ func (w *peers) batchRules() string {
 // loadBatch submits calls that share a message, and opens their list. One more call arrives, and then all listed calls but
 // the first are approved. Only those may reach the upstream. It denies the calls that are left waiting.
 func (w *peers) loadBatch(ctx context.Context, cycle int) error {
-	if w.upgrading {
-		return nil
-	}
 	calls, tickets, errs := make([]*submission, batchCalls), make([]opened, batchCalls), make([]error, batchCalls)
 	for i := range calls {
 		calls[i] = &submission{

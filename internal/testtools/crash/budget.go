@@ -21,11 +21,8 @@ const (
 	budgetWindow = 3 * time.Second
 )
 
-// budgetRules returns the rules for budgetPath. An older release cannot load them.
+// budgetRules returns the rules for budgetPath.
 func (w *peers) budgetRules() string {
-	if w.upgrading {
-		return ""
-	}
 	return fmt.Sprintf(`
   - {name: budgeted, match: {path: "%[1]s{id}"}, action: allow, budget: {sum: body.n, max: %[2]d, per: %[3]s}}
   - {name: over-budget, match: {path: "%[1]s{id}"}, action: deny}`, budgetPath, budgetMax, budgetWindow)
@@ -40,9 +37,6 @@ type budgetedTicket struct {
 // overspent reports calls that reached the upstream beyond the budget. It adds up what the callers submitted and the
 // upstream received, so it does not rely on the service's own count.
 func (w *peers) overspent(ctx context.Context, pool *pgxpool.Pool) (found []invariants.Finding, err error) {
-	if w.upgrading {
-		return nil, nil
-	}
 	rows, err := pool.Query(ctx, `SELECT t.id, t.created_at FROM tickets t JOIN calls c ON c.ticket_id = t.id
 		WHERE starts_with(c.path, $1) ORDER BY t.created_at`, budgetPath)
 	if err != nil {

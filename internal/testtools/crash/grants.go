@@ -21,11 +21,8 @@ const (
 	similarCalls = 6
 )
 
-// grantRules returns the rule for grantPath. An older release cannot load it.
+// grantRules returns the rule for grantPath.
 func (w *peers) grantRules() string {
-	if w.upgrading {
-		return ""
-	}
 	return fmt.Sprintf(`
   - name: granted
     match: {path: "%s{cycle}/{n}"}
@@ -36,9 +33,6 @@ func (w *peers) grantRules() string {
 // loadGrant has two people approve a grant, and then submits more similar calls than it covers, each twice. In every
 // other cycle it revokes the grant meanwhile. It denies the calls that are left waiting.
 func (w *peers) loadGrant(ctx context.Context, cycle int) error {
-	if w.upgrading {
-		return nil
-	}
 	owner, err := w.approveGrant(ctx, cycle)
 	if err != nil {
 		return err

@@ -25,9 +25,6 @@ const (
 
 // previewRules returns the rule for documents.
 func (w *peers) previewRules() string {
-	if w.upgrading {
-		return ""
-	}
 	return `
   - name: previewed
     match: {upstream: large, methods: [PATCH], path: "` + documentsPath + `{id}"}

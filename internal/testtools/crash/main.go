@@ -61,9 +61,9 @@ func run(ctx context.Context, args []string, stdout, stderr io.Writer) int {
 	flags.IntVar(&o.tickets, "tickets", 24, "tickets submitted in each cycle")
 	flags.Uint64Var(&o.seed, "seed", 0, "seed for the order and timing of faults; 0 picks a random one")
 	flags.StringVar(&o.faults, "faults", "", "run only these faults, by their first word, such as kill,zombie")
-	flags.StringVar(&o.measure, "measure", "", "run a scenario instead of random faults: overload, responses, previews, exhaustion, replicas, upgrade or soak")
+	flags.StringVar(&o.measure, "measure", "", "run a scenario instead of random faults: overload, responses, previews, exhaustion, replicas or soak")
 	flags.DurationVar(&o.lasts, "for", 30*time.Minute, "how long a soak lasts")
-	flags.StringVar(&o.from, "from", "", "git revision to run the faults against, or to upgrade from; an upgrade's default is the last one before the newest migration")
+	flags.StringVar(&o.from, "from", "", "git revision to run the faults against")
 	flags.StringVar(&o.patroni, "patroni", "", "run a switchover and a failover under the Patroni in this directory, instead of the other faults; not as root")
 	flags.DurationVar(&o.outage, "outage", 1500*time.Millisecond, "how long a failover fault lasts before the promotion; 25s outlasts the service's timeouts")
 	flags.BoolVar(&o.hold, "hold", false, "after a failure, keep the processes running until Ctrl-C")
@@ -123,7 +123,6 @@ type campaign struct {
 	checker    *checker
 	done       int
 	binary     string
-	older      string // the binary that is upgraded from
 	missedGoal bool
 	diskErr    error // why the database's disk cannot be filled
 	// slowestRecovery is the longest time from a failover until every replica worked again.
@@ -153,20 +152,15 @@ func newCampaign(ctx context.Context, o options, out io.Writer) (c *campaign, er
 	if o.measure == "exhaustion" {
 		c.diskErr = mountSmallDisk(ctx, postgresDir(c.dir))
 	}
-	if o.measure == "upgrade" {
-		if err := c.buildOlder(ctx); err != nil {
-			return nil, err
-		}
-	}
 	if o.patroni != "" {
 		c.postgres, err = startPatroni(ctx, c.dir, o.patroni)
 	} else {
-		c.postgres, err = startPostgres(ctx, c.dir, c.migrate)
+		c.postgres, err = startPostgres(ctx, c.dir)
 	}
 	if err != nil {
 		return nil, err
 	}
-	if c.peers, err = newPeers(ctx, c.dir, c.older != ""); err != nil {
+	if c.peers, err = newPeers(ctx, c.dir); err != nil {
 		return nil, err
 	}
 	if c.checker, err = newChecker(c.postgres, c.peers); err != nil {

@@ -14,7 +14,7 @@ import (
 // measures are the scenarios of -measure. Each prints lines of figures that end in ok or short.
 var measures = map[string]func(*campaign, context.Context) error{
 	"overload": (*campaign).overload, "responses": (*campaign).largeResponses, "exhaustion": (*campaign).exhaustion,
-	"replicas": (*campaign).compareReplicas, "upgrade": (*campaign).upgrade, "soak": (*campaign).soak, "previews": (*campaign).largePreviews,
+	"replicas": (*campaign).compareReplicas, "soak": (*campaign).soak, "previews": (*campaign).largePreviews,
 }
 
 const (

@@ -19,9 +19,6 @@ import (
 // peers are the upstream, the callback receiver, Slack, the callers and the approvers. They record what they see,
 // and no fault affects those records.
 type peers struct {
-	// upgrading is set when an older release must load the configuration.
-	upgrading bool
-
 	observed
 	upstream, receiver string
 	large              string // the upstream with large responses
@@ -48,7 +45,7 @@ const (
 // canaries are secrets that must not appear in any output.
 var canaries = []string{"xoxb-canary-bot", signingSecret, "canary-upstream-token", base64.StdEncoding.EncodeToString([]byte(strings.Repeat("canary", 6)))}
 
-func newPeers(ctx context.Context, dir string, upgrading bool) (*peers, error) {
+func newPeers(ctx context.Context, dir string) (*peers, error) {
 	w := &peers{slack: emulator.New(emulator.Config{
 		Workspace: emulator.Demo(), BotToken: emulator.Secret(canaries[0]), SigningSecret: emulator.Secret(signingSecret),
 	})}
@@ -73,7 +70,7 @@ func newPeers(ctx context.Context, dir string, upgrading bool) (*peers, error) {
 		}
 		w.people = append(w.people, person{name: strings.ToLower(id[3:]), slack: id, key: key, hash: hash})
 	}
-	w.config, w.upgrading = filepath.Join(dir, "countersign.yaml"), upgrading
+	w.config = filepath.Join(dir, "countersign.yaml")
 	return w, w.configure("{waiting: 20000, open: 1000000}")
 }
 

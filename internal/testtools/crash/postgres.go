@@ -39,12 +39,12 @@ type postgres struct {
 
 func postgresDir(dir string) string { return filepath.Join(dir, "postgres") }
 
-func startPostgres(ctx context.Context, dir string, migrate func(ctx context.Context, owner string) error) (*postgres, error) {
+func startPostgres(ctx context.Context, dir string) (*postgres, error) {
 	p := &postgres{dir: postgresDir(dir)}
 	if err := p.start(ctx); err != nil {
 		return nil, err
 	}
-	if err := migrate(ctx, p.owner()); err != nil {
+	if _, _, err := db.Migrate(ctx, p.owner()); err != nil {
 		return p, err
 	}
 	var err error

@@ -13,9 +13,6 @@ import (
 
 // runsSection returns a run that covers the rule of grantRules, so that overgranted counts its calls too.
 func (w *peers) runsSection() string {
-	if w.upgrading {
-		return ""
-	}
 	return fmt.Sprintf(`runs:
   - {name: deploy, callers: [bot], covers: [granted], max_calls: %d, stages: [{name: two, need: [{from: [security], approvals: 2}]}]}
 `, grantCalls)
@@ -24,9 +21,6 @@ func (w *peers) runsSection() string {
 // loadRun has a run approved, and lets two processes race to start it. The winner submits more calls than the run covers,
 // each twice, and reports its exit. In every other cycle, an approver stops the run meanwhile.
 func (w *peers) loadRun(ctx context.Context, cycle int) error {
-	if w.upgrading {
-		return nil
-	}
 	id, key, err := w.startRun(ctx, cycle)
 	if err != nil {
 		return err

@@ -28,7 +28,7 @@ func TestChart(t *testing.T) { //nolint:paralleltest // a guest needs two whole 
 	startCluster(t, s)
 	page := blocks(t, "reference/kubernetes.md", "")
 	installLastRelease(t, s, page[0])
-	upgradeDuringCalls(t, s, page[1])
+	upgradeWithOpenTickets(t, s, page[1])
 	restoreDatabase(t, s)
 
 	tickets, err := filepath.Glob(s.dir + "/gate/*.id")
@@ -93,18 +93,12 @@ files=$(echo countersign.{yaml,env} keys/{keyset.json,event.key,checkpoint.key,c
 `+rollout)
 }
 
-// upgradeDuringCalls keeps calls in flight until both pods are replaced. No request may fail. The upgrade also adds a sidecar.
-func upgradeDuringCalls(t *testing.T, s *site, upgrade string) {
+// upgradeWithOpenTickets stops the pods while one call is in flight and another waits for approval. It also adds a sidecar.
+func upgradeWithOpenTickets(t *testing.T, s *site, upgrade string) {
 	t.Helper()
-	s.run(t, inFolder+`for ((n = 0; ; n++)); do
-  submit slow$n
-  approve slow$n >/dev/null
-  [[ ! -e upgraded ]] || break
-  sleep 4
-done &
-`+strings.TrimSpace(upgrade)+" --timeout 15m --values "+testdata+"sidecar.yaml\n"+rollout+`touch upgraded
-wait $!
-for file in slow*.id; do countersign wait "$(cat "$file")" >/dev/null; done
+	s.run(t, inFolder+`submit waiting; submit slow; approve slow
+`+strings.TrimSpace(upgrade)+" --timeout 15m --values "+testdata+"sidecar.yaml\n"+rollout+`ends slow succeeded
+approve waiting; ends waiting succeeded
 test "$(kubectl get pods --output 'jsonpath={.items[*].spec.containers[*].image}')" = "$(echo registry.example.com/countersign:{1.3.0,1.3.0})"
 test "$(kubectl get pods --no-headers | grep -c '2/2 *Running *0 ')" = 2
 kubectl exec countersign-0 -- countersign doctor`)

@@ -263,14 +263,14 @@ func (s *simulation) submitLostPayouts(backedUp time.Time) map[*program]string {
 	return copies
 }
 
-// upgrade follows UPGRADING.md: it migrates, and then replaces the processes one at a time.
+// upgrade follows UPGRADING.md: it stops every process, migrates, and starts this build.
 func (s *simulation) upgrade() {
-	s.gate.run("migrate")
+	var stopping sync.WaitGroup
 	for _, p := range s.gate.processes {
-		assert.NoError(s.t, p.Drain(s.t.Context()), fmt.Sprint("stop ", p.Name))
-		p.Binary = s.gate.binary
-		assert.NoError(s.t, p.Start(s.t.Context()))
+		stopping.Go(func() { assert.NoError(s.t, p.Drain(s.t.Context()), fmt.Sprint("stop ", p.Name)) })
 	}
-	s.locked(func() { s.upgradedAt = time.Now() })
+	stopping.Wait()
 	s.secrets.forgetMessages()
+	s.gate.start(false)
+	s.locked(func() { s.upgradedAt = time.Now() })
 }

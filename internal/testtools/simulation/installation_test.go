@@ -29,10 +29,10 @@ const callbackSecret = "whsec_MDEyMzQ1Njc4OTAxMjM0NTY3ODkwMTIzNDU2Nzg5MDE="
 type installation struct {
 	t   *testing.T
 	dir string
-	// binary is this build. released is the last release, or "" in a copy without the git history.
-	binary, released string
-	keys             harness.Keys
-	url              string
+	// binary is this build.
+	binary string
+	keys   harness.Keys
+	url    string
 	// http sends each request to one of the processes.
 	http *http.Client
 
@@ -75,16 +75,11 @@ func newInstallation(t *testing.T) *installation {
 	return g
 }
 
-// build compiles the programs. The tag faultinject lets the simulation turn off the limits that spare a real Slack.
+// build compiles the program. The tag faultinject lets the simulation turn off the limits that spare a real Slack.
 func (g *installation) build() {
 	if g.binary = os.Getenv("SIMULATED_BINARY"); g.binary == "" {
 		g.binary = filepath.Join(g.dir, "countersign")
 		require.NoError(g.t, harness.Build(g.t.Context(), "", g.binary, "faultinject"))
-	}
-	released := filepath.Join(g.dir, "countersign-released")
-	if err := harness.LastRelease().Build(g.t.Context(), released); !errors.Is(err, harness.ErrNoHistory) {
-		require.NoError(g.t, err)
-		g.released = released
 	}
 }
 
@@ -117,8 +112,8 @@ func (g *installation) write(configuration object) {
 func (g *installation) start(released bool) {
 	binary := g.binary
 	if released {
-		require.NotEmpty(g.t, g.released, harness.ErrNoHistory.Error())
-		binary = g.released
+		binary = filepath.Join(g.dir, "countersign-released")
+		require.NoError(g.t, harness.LastRelease().Build(g.t.Context(), binary))
 	}
 	require.NoError(g.t, harness.Migrate(g.t.Context(), binary, g.database))
 	for _, p := range g.processes {

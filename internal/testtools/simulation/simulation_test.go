@@ -69,11 +69,6 @@ func TestSimulation(t *testing.T) {
 func newSimulation(t *testing.T, seed seed, upgrades bool) *simulation {
 	t.Helper()
 	s := &simulation{t: t, seed: seed, record: newRecord(), teams: drawTeams(seed), secrets: newSearch()}
-	if upgrades {
-		for _, x := range s.teams {
-			x.defaultCallback, x.copiesAsk = nil, false // the last release refuses those keys
-		}
-	}
 	s.gate = newInstallation(t)
 	s.ledger = newLedger(s)
 	s.slack = newWorkspace(s)

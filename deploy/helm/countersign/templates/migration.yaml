@@ -1,5 +1,5 @@
 {{- if .Values.migration.enabled }}
-# If this job fails, Helm stops and the running pods stay as they are.
+# If this job fails, Helm stops. It fails while pods of an older release run, so scale to zero before an upgrade.
 apiVersion: batch/v1
 kind: Job
 metadata:
