@@ -39,7 +39,7 @@ func (s *Signer) roundUnlessIdle(ctx context.Context) error {
 	now := s.inputsOf(state)
 	if last == nil || last.inputs != now {
 		if err := s.tryRound(ctx); err != nil {
-			s.Look(ctx) // another process may have had the lock
+			s.look(ctx, true) // another process may have had the lock
 			return ignoreLocked(err)
 		}
 		s.clean = &cleanRound{inputs: now, reportedAt: state.ReadAt}
@@ -50,6 +50,7 @@ func (s *Signer) roundUnlessIdle(ctx context.Context) error {
 		return nil
 	}
 	last.reportedAt = state.ReadAt
+	s.look(ctx, true) // a standby can come or go without an event
 	return s.c.Log.RenewCheck(bounded)
 }
 

@@ -156,7 +156,7 @@ func (s *Signer) report(ctx context.Context, err error) error {
 // check compares the database with this machine's file, and with what this process has seen. A *Doubt means that calls
 // must stop.
 func (s *Signer) check(ctx context.Context) (found comparison, err error) {
-	ranThrough, lost := s.witness.look(ctx)
+	witnessed, lost := s.witness.look(ctx, true)
 	if _, isDoubt := errors.AsType[*Doubt](lost); lost != nil && !isDoubt {
 		return found, lost
 	}
@@ -182,7 +182,10 @@ func (s *Signer) check(ctx context.Context) (found comparison, err error) {
 	if lost != nil {
 		return found, lost
 	}
-	if past.NewTimeline && !ranThrough {
+	if past.NewTimeline && witnessed.lossy != "" {
+		return found, doubt("Postgres is on a new timeline, and may lack calls that were sent. On the old primary, %s", witnessed.lossy)
+	}
+	if past.NewTimeline && !witnessed.ranThrough {
 		return found, errNoWitness
 	}
 	return found, s.vouch(ctx, found, past.NeedsFile)

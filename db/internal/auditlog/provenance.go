@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"countersign/db/internal/pg"
+	"countersign/internal/postgres/durable"
 )
 
 // Provenance is what the database shows about its past, compared with the server_timeline() that the signer last recorded.
@@ -36,4 +37,13 @@ func (l *Log) Provenance(ctx context.Context) (p Provenance, err error) {
 		`+NotCompared+` AND EXISTS (SELECT FROM audit_publications WHERE sink LIKE 'file %' AND size > 0),
 		coalesce((`+newTimelineSQL+`), false)`).Scan(&p.Loaded, &p.NeedsFile, &p.NewTimeline)
 	return p, pg.Classify(err)
+}
+
+// Failover reads whether a failover can lose commits. It does not wait for a standby.
+func (l *Log) Failover(ctx context.Context) (durable.Failover, error) {
+	found, err := durable.ReadFailover(durable.Unconfirmed(ctx), l.pool)
+	if pg.HasCode(err, pg.InsufficientPrivilege) { // the provider hides its replication
+		return durable.Failover{Safety: durable.Unknown, Standbys: durable.Unknown}, nil
+	}
+	return found, pg.Classify(err)
 }

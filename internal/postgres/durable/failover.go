@@ -27,6 +27,8 @@ const (
 type Failover struct {
 	Safety       Safety
 	What, Advice string
+	// Standbys is the Safety of the replication alone. It disregards fsync.
+	Standbys Safety
 }
 
 // Replication is what a login without privileges can see of a server's replication.
@@ -82,8 +84,21 @@ const (
 
 // Assess decides whether a failover can lose commits.
 func (r Replication) Assess() Failover {
+	found := r.assessStandbys()
+	if !r.Fsync && !r.Neon && found.Safety != Unsafe {
+		found.Safety, found.What = Unsafe, "a crash or a failover can lose commits: fsync is off"
+		found.Advice = "turn fsync on, unless the provider's storage makes commits durable without it"
+	}
+	return found
+}
+
+func assessment(safety Safety, what, advice string) Failover {
+	return Failover{Safety: safety, Standbys: safety, What: what, Advice: advice}
+}
+
+func (r Replication) assessStandbys() Failover {
 	if r.Neon && !r.Fsync {
-		return Failover{Unknown, "cannot tell whether a failover can lose commits: Neon turns fsync off, and its storage is not visible from here", adviceProvider}
+		return assessment(Unknown, "cannot tell whether a failover can lose commits: Neon turns fsync off, and its storage is not visible from here", adviceProvider)
 	}
 	names := standbyNames(r.StandbyNames)
 	var synchronous, others []string
@@ -91,7 +106,7 @@ func (r Replication) Assess() Failover {
 		listed := slices.ContainsFunc(names, func(name string) bool { return strings.EqualFold(name, receiver.Name) })
 		switch {
 		case listed && !receiver.Standby:
-			return Failover{Unsafe, fmt.Sprintf("%s%q counts as a synchronous standby, but cannot be promoted", canLose, receiver.Name), adviceSynchronous}
+			return assessment(Unsafe, fmt.Sprintf("%s%q counts as a synchronous standby, but cannot be promoted", canLose, receiver.Name), adviceSynchronous)
 		case listed:
 			synchronous = append(synchronous, receiver.Name)
 		case receiver.Standby:
@@ -100,17 +115,15 @@ func (r Replication) Assess() Failover {
 	}
 	switch {
 	case slices.Contains(names, "*"):
-		return Failover{Unsafe, canLose + "synchronous_standby_names has *, so a logical subscription or pg_receivewal can confirm commits in place of the standby", adviceSynchronous}
+		return assessment(Unsafe, canLose+"synchronous_standby_names has *, so a logical subscription or pg_receivewal can confirm commits in place of the standby", adviceSynchronous)
 	case len(names) == 0 && r.Hosted && r.Fsync:
-		return Failover{Unknown, "cannot tell whether a failover can lose commits: the provider's standby is not visible from here, and a read replica is asynchronous", adviceProvider}
+		return assessment(Unknown, "cannot tell whether a failover can lose commits: the provider's standby is not visible from here, and a read replica is asynchronous", adviceProvider)
 	case len(names) == 0 && len(others) > 0:
-		return Failover{Unsafe, fmt.Sprintf("%sno standby is synchronous (connected: %s)", canLose, strings.Join(others, ", ")), adviceSynchronous + "; ignore this if failover relies on replicated storage"}
+		return assessment(Unsafe, fmt.Sprintf("%sno standby is synchronous (connected: %s)", canLose, strings.Join(others, ", ")), adviceSynchronous)
 	case len(names) == 0 && r.managed():
-		return Failover{Unsafe, fmt.Sprintf("%sthe cluster %q has no synchronous standby", canLose, r.ClusterName), adviceSynchronous}
-	case !r.Fsync:
-		return Failover{Unsafe, "a crash or a failover can lose commits: fsync is off", "turn fsync on, unless the provider's storage makes commits durable without it"}
+		return assessment(Unsafe, fmt.Sprintf("%sthe cluster %q has no synchronous standby", canLose, r.ClusterName), adviceSynchronous)
 	case len(names) == 0:
-		return Failover{Unknown, "cannot tell whether a failover can lose commits: Postgres has no standby, and replicated storage is not visible from here", adviceProvider}
+		return assessment(Unknown, "cannot tell whether a failover can lose commits: Postgres has no standby, and replicated storage is not visible from here", adviceProvider)
 	}
 	return r.safe(names, synchronous)
 }
@@ -123,7 +136,7 @@ func (r Replication) safe(names, connected []string) Failover {
 	if r.managed() {
 		what += "; whether the cluster's manager keeps this setting while the standby is away is not visible from here (Patroni: synchronous_mode_strict)"
 	}
-	return Failover{Safety: Safe, What: what}
+	return assessment(Safe, what, "")
 }
 
 // debianCluster matches the cluster_name that Debian gives every server, such as 15/main.

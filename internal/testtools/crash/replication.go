@@ -21,7 +21,7 @@ func (p *postgres) replicate(ctx context.Context, wanted bool) error {
 	case wanted == (p.standby != nil):
 		return nil
 	case wanted:
-		if err := p.set(ctx, "synchronous_standby_names", "*"); err != nil {
+		if err := p.set(ctx, "synchronous_standby_names", "walreceiver"); err != nil {
 			return err
 		}
 		noticed := time.Now().Add(settingNoticed)

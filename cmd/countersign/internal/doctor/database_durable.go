@@ -29,6 +29,8 @@ func (d *doctor) checkFailover(ctx context.Context, pool *pgxpool.Pool) {
 		d.ok(found.What)
 	case found.Safety == durable.Unknown && d.data.Dir != "":
 		d.ok("the embedded database has no failover; its commits are on this machine's disk")
+	case found.Standbys == durable.Unsafe:
+		d.warn(found.What+". So after each failover or switchover, calls wait for countersign audit continue", found.Advice)
 	default:
 		d.warn(found.What, found.Advice)
 	}
