@@ -21,12 +21,13 @@ const tailBytes = 256 << 10
 // File appends checkpoints to a file, so `tail -n 5` shows the last one. Put it where the database's administrators
 // cannot write.
 type File struct {
-	path string
-	mu   sync.Mutex
+	path   string
+	former []string
+	mu     sync.Mutex
 }
 
-// NewFile returns a File. The first checkpoint creates the file on disk.
-func NewFile(path string) *File { return &File{path: path} }
+// NewFile returns a File. The first checkpoint creates the file on disk. The former files are only read.
+func NewFile(path string, former ...string) *File { return &File{path: path, former: former} }
 
 // Name identifies the file in the record of publications. It includes the host, because the same path is a different
 // file on another machine.
@@ -86,12 +87,25 @@ func syncDir(path string) error {
 	return errors.Join(dir.Sync(), dir.Close())
 }
 
-// Last returns the newest checkpoint that the log's key signed, under any of the log's names. ok is false if the file
-// is missing or empty.
+// Last returns the newest checkpoint that the log's key signed, under any of the log's names. ok is false if the files
+// are missing or empty. A former file that cannot be read, or that belongs to another log, counts as missing.
 func (f *File) Last(key audit.PublicKey) (c audit.Checkpoint, ok bool, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	text, err := readTail(f.path)
+	if c, ok, err = lastIn(f.path, key); err != nil {
+		return c, false, err
+	}
+	for _, path := range f.former {
+		found, has, _ := lastIn(path, key)
+		if has && newer(found, c) {
+			c, ok = found, true
+		}
+	}
+	return c, ok, nil
+}
+
+func lastIn(path string, key audit.PublicKey) (c audit.Checkpoint, ok bool, err error) {
+	text, err := readTail(path)
 	isEmpty := err == nil && text == ""
 	if errors.Is(err, os.ErrNotExist) || isEmpty {
 		return c, false, nil
@@ -101,7 +115,7 @@ func (f *File) Last(key audit.PublicKey) (c audit.Checkpoint, ok bool, err error
 	}
 	all, err := audit.ReadCheckpoints(text, key)
 	if err != nil {
-		return c, false, fmt.Errorf("%s has no checkpoint signed by %s, or has one signed by another key: is it the file of another log?", f.path, key.ID)
+		return c, false, fmt.Errorf("%s has no checkpoint signed by %s, or has one signed by another key: is it the file of another log?", path, key.ID)
 	}
 	for _, found := range all {
 		if !ok || newer(found, c) {

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"os"
+	"path/filepath"
 	"slices"
 )
 
@@ -33,9 +34,13 @@ func (u *upgrade) checkBackup(ctx context.Context) error {
 		return err
 	}
 	defer restored.stop()
+	config := filepath.Join(dir, "countersign.yaml") // another machine, without the newer checkpoints
+	if err := os.Link(u.config, config); err != nil {
+		return err
+	}
 	current := u.builds.current
 	env := slices.Concat(u.env, []string{"DATABASE_URL=" + restored.url("gate"), "MIGRATE_DATABASE_URL=" + restored.url("migrator")})
-	if _, err := current.run(ctx, env, "restore", "--config", u.config, "--latest", u.file(oldBackup)); err != nil {
+	if _, err := current.run(ctx, env, "restore", "--config", config, "--latest", u.file(oldBackup)); err != nil {
 		return err
 	}
 	if err := restored.addLogin(ctx, "auditor", "countersign_auditor"); err != nil {
@@ -51,7 +56,7 @@ func (u *upgrade) checkBackup(ctx context.Context) error {
 	if err := asError(lost("audit", u.backedUp, rows)); err != nil {
 		return err
 	}
-	if _, err := current.run(ctx, env, "audit", "export", "--config", u.config, "--out", u.file("restored.tar")); err != nil {
+	if _, err := current.run(ctx, env, "audit", "export", "--config", config, "--out", u.file("restored.tar")); err != nil {
 		return err
 	}
 	return u.verify(ctx, "restored.tar")

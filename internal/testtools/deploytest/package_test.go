@@ -92,20 +92,21 @@ func (in *installation) checkRefusals(t *testing.T) {
   stop
   await "$1" journalctl --unit countersign --lines 20
 }
-chown root "$DATA/checkpoints.txt"
+file=$(echo "$DATA"*/checkpoints.txt)
+chown root "$file"
 refused 'checkpoints.txt belongs to root'
-chown countersign "$DATA/checkpoints.txt"
+chown countersign "$file"
 
 install -d -o countersign /srv/unlisted
-sed -i.good "s|$DATA/checkpoints.txt|/srv/unlisted/checkpoints.txt|" countersign.yaml
+sed -i.good -e '/publish: {file/d' -e 's|^audit:|&\n  publish: {file: /srv/unlisted/checkpoints.txt}|' countersign.yaml
 refused 'ReadWritePaths=/srv/unlisted'
 mv countersign.yaml.good countersign.yaml
 
 start
-chmod a-w "$DATA/checkpoints.txt"
+chmod a-w "$file"
 submit unsigned
 await 'calls could then be sent twice' countersign doctor --only incidents
-chmod u+w "$DATA/checkpoints.txt"
+chmod u+w "$file"
 await 'nothing needs an operator' countersign doctor --only incidents`)
 }
 

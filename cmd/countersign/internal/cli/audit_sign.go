@@ -47,7 +47,7 @@ func (c auditSignCmd) Run(env environment) error {
 		return err
 	}
 	config := policy.Audit{EventKeys: c.EventKey, Publish: policy.Publish{File: c.File, URL: c.URL}}
-	keys := service.AuditKeys{File: c.File}
+	keys := service.AuditKeys{Files: service.CheckpointFiles{Current: c.File}}
 	if keys.Checkpoint, err = privateKey(c.Key, env.getenv("COUNTERSIGN_CHECKPOINT_KEY"), "--key"); err != nil {
 		return err
 	}

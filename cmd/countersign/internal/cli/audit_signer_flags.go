@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"log/slog"
 
 	"github.com/jackc/pgx/v5/pgxpool"
@@ -74,7 +73,9 @@ func (f signerFlags) keys(env environment, in *installation) (service.AuditKeys,
 	if err != nil {
 		return keys, err
 	}
-	keys.File = cmp.Or(f.File, keys.File)
+	if f.File != "" {
+		keys.Files = service.CheckpointFiles{Current: f.File}
+	}
 	if keys.Checkpoint == nil {
 		if keys.Checkpoint, err = privateKey(f.Key, env.getenv("COUNTERSIGN_CHECKPOINT_KEY"), "--key"); err != nil {
 			return keys, err

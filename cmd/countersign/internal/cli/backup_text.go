@@ -80,15 +80,12 @@ func startStep(otherKey, invalidConfig, inaccessible bool) string {
 	return strings.Join(first, " ") + " Then start the service."
 }
 
-func nextAfterRestore(p term.Style, in *installation, r backup.Restored, start string) (text string) {
+func nextAfterRestore(p term.Style, r backup.Restored, start string) (text string) {
 	if r.Schema < migrations.Latest {
 		text = fmt.Sprintf("This build needs schema %d. Run countersign migrate, or use the release that wrote the backup.\n", migrations.Latest)
 		if r.Stopped {
 			text += "With that release, still run countersign audit continue with this build.\n"
 		}
-	}
-	if in.dir == "" && in.config.Audit.Publish.File == "" {
-		text += "Set audit.publish.file, so that a later failover is detected. The embedded database used audit-checkpoints.txt in its directory.\n"
 	}
 	if !r.Stopped {
 		return text + start + " Do not start the old database's service again: both would send the same calls.\n"

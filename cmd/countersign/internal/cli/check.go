@@ -63,7 +63,7 @@ func checkConfig(env environment, from *service.ConfigSource, config *policy.Con
 	if err := service.CheckKeys(env.ctx, config, env.getenv); err != nil {
 		return err
 	}
-	if err := service.CheckLogKey(env.ctx, config); err != nil {
+	if err := from.CheckLogKey(env.ctx, config); err != nil {
 		return err
 	}
 	return printSummary(env.stdout, from.Path, config)

@@ -26,7 +26,7 @@ func TestE2ERootGivesItsFilesToTheFoldersOwner(t *testing.T) {
 	}
 	requireOneOwner := func() {
 		want, _ := fileowner.Of(folder)
-		for _, dir := range []string{folder, data} {
+		for _, dir := range []string{folder, data, data + "-checkpoints"} {
 			require.NoError(t, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 				if got, _ := fileowner.Of(path); err == nil && entry.Type() != fs.ModeSymlink {
 					require.Equal(t, want, got, path)
@@ -53,7 +53,7 @@ func TestE2ERootGivesItsFilesToTheFoldersOwner(t *testing.T) {
 	require.NotContains(t, command(t, env, "check").stderr.String(), "belongs to")
 
 	if _, isRoot := fileowner.Other(folder); isRoot {
-		for _, file := range []string{folder + "/keys/metrics.token", folder + "/keys/keyset.json", folder + "/countersign.env", data + "/checkpoints.txt"} {
+		for _, file := range []string{folder + "/keys/metrics.token", folder + "/keys/keyset.json", folder + "/countersign.env", data + "-checkpoints/checkpoints.txt"} {
 			require.NoError(t, os.Chown(file, 0, 0))
 			require.Contains(t, command(t, env, "check").stderr.String(), file+" belongs to root")
 			require.Contains(t, command(t, env, "doctor", "--only", "configuration").stdout.String(), file+" belongs to root")

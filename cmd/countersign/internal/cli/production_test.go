@@ -142,7 +142,6 @@ func TestE2EProductionPage(t *testing.T) {
 				require.Contains(t, out, text)
 			}
 			require.Regexp(t, `tkt_\w+ +open .* github DELETE /repos/acme/shop`, out, "restore lists what it has stopped")
-			require.NotContains(t, out, "the checkpoint file is in the database's directory")
 			require.NotContains(t, out, "warning: the")
 			require.ElementsMatch(t, want, states)
 			require.Len(t, s.billingCalls, 1)
@@ -165,7 +164,7 @@ func requireOnlyPublicFilesInGit(t *testing.T, dir string) {
 	out, err := exec.CommandContext(t.Context(), "git", "--git-dir", repository, "--work-tree", dir, "ls-files", "--others", "--exclude-standard").Output() //nolint:gosec // likewise
 	require.NoError(t, err)
 	for name := range strings.FieldsSeq(string(out)) {
-		require.Regexp(t, `^(\.gitignore|\.countersign\.schema\.json|[\w-]+\.yaml|auditor\.txt|published\.txt|tickets\.json|checkpoints/.*)$`, name)
+		require.Regexp(t, `^(\.gitignore|\.countersign\.schema\.json|[\w-]+\.yaml|auditor\.txt|published\.txt|tickets\.json|(data-)?checkpoints/.*)$`, name)
 	}
 }
 

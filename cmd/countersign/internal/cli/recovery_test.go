@@ -94,7 +94,7 @@ func TestE2EBackupAndRestoreNeedOnlyTheDatabasesSettings(t *testing.T) {
 	env["COUNTERSIGN_CONFIG"] = config
 	service := launch(t, env, "serve", "--listen", "127.0.0.1:0")
 	service.logged(t, "serving")
-	require.Contains(t, succeeds(t, env, "doctor", "--only", "database"), "the checkpoint file is in the database's directory")
+	require.Contains(t, succeeds(t, env, "doctor", "--deep", "--only", "database"), filepath.Join(dir, "data-checkpoints", "checkpoints.txt"))
 	good, err := os.ReadFile(config) //nolint:gosec // a file of the test
 	require.NoError(t, err)
 	for name, mistake := range map[string]string{

@@ -514,6 +514,7 @@ func TestE2EReloadNamesSettingsThatNeedARestart(t *testing.T) {
 	line := h.logged(t, "some changed settings need a restart and are not in effect")
 	require.ElementsMatch(t, []any{
 		"server.listen", "server.public_url", "server.drain", "server.max_body", "server.data_dir", "server.trusted_proxies", "server.keep_tickets", "slack.api_url", "slack.app_id",
+		"audit.publish", // its default file is in data_dir
 	}, line["needs_a_restart"])
 	h.submitAndExpect(t, "GET", "denied") // with links to where it is reached
 	id := h.refund(t, nil)

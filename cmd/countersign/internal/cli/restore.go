@@ -20,7 +20,6 @@ import (
 	"countersign/db/embedded"
 	"countersign/internal/fileowner"
 	"countersign/internal/text/termtext"
-	"countersign/ledger"
 	"countersign/policy"
 )
 
@@ -130,7 +129,7 @@ func (c restoreCmd) load(env environment) error {
 	if err := c.verify(env, in, restored); err != nil {
 		return err
 	}
-	_, err = fmt.Fprint(env.stdout, nextAfterRestore(stdoutStyle(env), in, restored, startStep(otherKey, storage.Invalid != nil, len(inaccessible) > 0)))
+	_, err = fmt.Fprint(env.stdout, nextAfterRestore(stdoutStyle(env), restored, startStep(otherKey, storage.Invalid != nil, len(inaccessible) > 0)))
 	return err
 }
 
@@ -170,7 +169,7 @@ func (c restoreCmd) stopInPlace(env environment) error {
 	if err != nil {
 		return fmt.Errorf("calls may not be stopped, so run this again: %w", err)
 	}
-	_, err = fmt.Fprint(env.stdout, nextAfterRestore(stdoutStyle(env), in, restored, "Start the service, unless it is running."))
+	_, err = fmt.Fprint(env.stdout, nextAfterRestore(stdoutStyle(env), restored, "Start the service, unless it is running."))
 	return err
 }
 
@@ -189,13 +188,13 @@ func (c restoreCmd) accept(env environment, in *installation, contents backup.Co
 		return nil
 	}
 	keys, err := in.keys(env)
-	if err == nil && keys.File == "" && c.Checkpoint != "" {
+	if err == nil && keys.Files.Current == "" && c.Checkpoint != "" {
 		err = errors.New("nothing was restored, because --checkpoint needs audit.publish.file")
 	}
-	if err != nil || keys.File == "" {
+	if err != nil || keys.Files.Current == "" {
 		return err
 	}
-	file, key := ledger.NewFile(keys.File), keys.LogKey.WithFormer(contents.Continuations)
+	file, key := keys.Files.Ledger(), keys.LogKey.WithFormer(contents.Continuations)
 	if c.Checkpoint != "" {
 		if err := file.Adopt(env.ctx, c.Checkpoint, key); err != nil {
 			return fmt.Errorf("nothing was restored: %w", err)
@@ -207,7 +206,7 @@ func (c restoreCmd) accept(env environment, in *installation, contents backup.Co
 	last, _, err := file.Last(key)
 	if err == nil && last.Size > contents.Events {
 		err = fmt.Errorf("%s is not the latest backup: it has %d audit events, and %s covers %d. Nothing was restored. "+
-			"Stop the service and back up again, or restore without --latest", c.File, contents.Events, keys.File, last.Size)
+			"Stop the service and back up again, or restore without --latest", c.File, contents.Events, keys.Files.Used(), last.Size)
 	}
 	return err
 }
@@ -225,9 +224,9 @@ func (in *installation) auditWarnings(env environment, contents backup.Contents)
 		warnings = append(warnings, fmt.Sprintf("warning: %v, so the service will not start. %s", logkey.ErrOtherKey, logkey.Remedy))
 		otherKey = true
 	}
-	if info, err := os.Stat(keys.File); keys.File != "" && (err != nil || info.Size() == 0) {
+	if keys.Files.Used() == "" {
 		warnings = append(warnings, fmt.Sprintf("warning: the checkpoint file %s is missing. Put back its newest copy, or an auditor's newest "+
-			"checkpoint, before you start the service. Otherwise an auditor's check can fail with log_truncated", keys.File))
+			"checkpoint, before you start the service. Otherwise an auditor's check can fail with log_truncated", keys.Files.Current))
 	}
 	return warnings, otherKey
 }
@@ -249,10 +248,10 @@ func (c restoreCmd) destination(env environment, storage service.Storage) (_ *in
 	}
 	config := storage.Config
 	path, _ := c.path(env) // it was loaded
-	if err := makeDataDirs(config, service.ConfigDir(path)); err != nil {
+	in := &installation{config: config, url: service.DatabaseURL(config, env.getenv)}
+	if err := makeDataDirs(config, service.ConfigDir(path), in.url == ""); err != nil {
 		return nil, "", fmt.Errorf("nothing was restored: %w", err)
 	}
-	in := &installation{config: config, url: service.DatabaseURL(config, env.getenv)}
 	if in.url != "" {
 		return in, "", service.CheckKeys(env.ctx, config, env.getenv)
 	}
@@ -278,9 +277,13 @@ func (c restoreCmd) destination(env environment, storage service.Storage) (_ *in
 }
 
 // makeDataDirs has root create the service's directories for the folder's owner. The files in them then inherit that owner.
-func makeDataDirs(config *policy.Config, folder string) error {
+func makeDataDirs(config *policy.Config, folder string, isEmbedded bool) error {
 	if _, ok := fileowner.Other(folder); !ok {
 		return nil
 	}
-	return errors.Join(fileowner.MkdirAll(config.Server.DataDir, 0o711, folder), fileowner.MkdirAll(filepath.Dir(config.Audit.Publish.File), 0o755, folder))
+	checkpoints := config.Audit.Publish.File
+	if isEmbedded {
+		checkpoints = service.CheckpointFilesOf(config, config.Server.DataDir).Current
+	}
+	return errors.Join(fileowner.MkdirAll(config.Server.DataDir, 0o711, folder), fileowner.MkdirAll(filepath.Dir(checkpoints), 0o755, folder))
 }

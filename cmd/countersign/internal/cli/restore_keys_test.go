@@ -39,7 +39,7 @@ func TestE2EOneCommandRestoresInAnEmptyFolder(t *testing.T) {
 	require.NoError(t, err)
 	require.EqualValues(t, 0o600, info.Mode().Perm())
 	run("old")
-	lines := strings.SplitAfter(read(at("old", "data", "checkpoints.txt")), "\n")
+	lines := strings.SplitAfter(read(at("old", "data-checkpoints", "checkpoints.txt")), "\n")
 	newest := strings.Join(lines[len(lines)-6:], "")
 	mailed := write(t, "auditor.txt", strings.TrimSpace(strings.ReplaceAll(newest, "\n", "\r\n")))
 
@@ -53,12 +53,12 @@ func TestE2EOneCommandRestoresInAnEmptyFolder(t *testing.T) {
 	fails(t, in("new"), "has no checkpoint signed by", append(restore, at("used", "countersign.yaml"))...)
 	out := succeeds(t, in("new"), append(restore, mailed)...)
 	require.Contains(t, out, "The restored tickets and the audit log verify.")
-	require.True(t, strings.HasSuffix(read(at("new", "data", "checkpoints.txt")), newest))
+	require.True(t, strings.HasSuffix(read(at("new", "data-checkpoints", "checkpoints.txt")), newest))
 	require.Equal(t, read(at("old", "keys", "keyset.json")), read(at("new", "keys", "keyset.json")))
 	require.FileExists(t, at("new", ".gitignore"))
 	succeeds(t, in("new"), "audit", "continue", "--reason", "drill")
 	succeeds(t, in("new"), "audit", "export", "--out", at("evidence.tar"))
-	succeeds(t, nil, "audit", "verify", at("evidence.tar"), "--key", at("new", "keys", "checkpoint.pub"), "--checkpoint", at("old", "data", "checkpoints.txt"))
+	succeeds(t, nil, "audit", "verify", at("evidence.tar"), "--key", at("new", "keys", "checkpoint.pub"), "--checkpoint", at("old", "data-checkpoints", "checkpoints.txt"))
 }
 
 // Logical replication leaves the sequences at their start.

@@ -83,12 +83,7 @@ func Run(ctx context.Context, o Options) (err error) {
 	if err != nil {
 		return err
 	}
-	if o.Fresh {
-		if err := service.DeleteAuditKeys(p.dir); err != nil {
-			return err
-		}
-	}
-	auditKeys, err := service.LoadAuditKeys(ctx, &policy.Config{}, p.dir)
+	auditKeys, err := service.LoadDemoKeys(ctx, p.dir, o.Fresh)
 	if err != nil {
 		return err
 	}

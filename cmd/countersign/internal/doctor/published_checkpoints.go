@@ -14,7 +14,6 @@ import (
 func (d *doctor) checkPublished(ctx context.Context, log *db.Log) {
 	const skipped = "the database was not compared with published checkpoints: "
 	const advice = "set audit.publish.file to the signer's checkpoint file, or to a copy of it"
-	d.checkCheckpointPlace()
 	d.checkLogKey(ctx, log)
 	publish := d.config.Audit.Publish
 	if publish.File == "" && d.data.Dir == "" {
@@ -29,17 +28,17 @@ func (d *doctor) checkPublished(ctx context.Context, log *db.Log) {
 		return
 	}
 	var contradiction *ledger.Doubt
-	switch published, err := ledger.Compare(ctx, log, ledger.NewFile(keys.File), keys.LogKey); {
+	switch published, err := ledger.Compare(ctx, log, keys.Files.Ledger(), keys.LogKey); {
 	case errors.As(err, &contradiction):
 		d.fail("the audit log contradicts its checkpoints: "+err.Error(), "calls may have been sent that this database does not know of. "+
 			"Restore a newer backup, or start the service, which holds all calls, check the upstreams, and run countersign audit continue")
 	case err != nil:
 		d.fail(skipped+err.Error(), advice)
 	case published:
-		d.ok("the audit log contains the last published checkpoint")
+		d.ok("the audit log contains the last published checkpoint, in " + keys.Files.Used())
 	default:
 		if size, err := log.Size(ctx); err != nil || size > 0 { // a new installation has published nothing
-			d.warn(skipped+keys.File+" is missing or empty", advice)
+			d.warn(skipped+keys.Files.Current+" is missing or empty", advice)
 		}
 	}
 }

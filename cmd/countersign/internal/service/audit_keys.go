@@ -22,8 +22,6 @@ Store the keys apart from the database, and add this to the configuration:
 const (
 	eventKeyFile      = "audit-event.key"
 	checkpointKeyFile = "audit-checkpoint.key"
-	// checkpointsFile is the default audit.publish.file for the embedded database.
-	checkpointsFile = "audit-checkpoints.txt"
 )
 
 // AuditKeys holds the private keys that sign the audit log and the public keys that verify it.
@@ -32,7 +30,7 @@ type AuditKeys struct {
 	Checkpoint *audit.Signer // nil if another process signs checkpoints
 	LogKey     audit.PublicKey
 	EventKeys  []audit.PublicKey // this process's key and audit.event_keys
-	File       string            // where checkpoints are published, if anywhere
+	Files      CheckpointFiles
 }
 
 // LoadAuditKeys loads the keys of the audit section. dir is the embedded database's directory, or "" for an external
@@ -59,10 +57,7 @@ func LoadAuditKeys(ctx context.Context, config *policy.Config, dir string) (Audi
 			return AuditKeys{}, err
 		}
 	}
-	keys := AuditKeys{File: config.Audit.Publish.File}
-	if keys.File == "" && dir != "" {
-		keys.File = filepath.Join(dir, checkpointsFile)
-	}
+	keys := AuditKeys{Files: CheckpointFilesOf(config, dir)}
 	if event != "" {
 		if keys.Event, err = audit.ParseSigner(event); err != nil {
 			return AuditKeys{}, ConfigError{Err: fmt.Errorf("audit.event_key: %w", err)}
@@ -77,7 +72,7 @@ func LoadAuditKeys(ctx context.Context, config *policy.Config, dir string) (Audi
 }
 
 // CheckLogKey refuses a configured checkpoint key that has not signed the checkpoint file. It needs no database.
-func CheckLogKey(ctx context.Context, config *policy.Config) error {
+func (s *ConfigSource) CheckLogKey(ctx context.Context, config *policy.Config) error {
 	text, err := resolveSecret(ctx, config.Audit.CheckpointKey, "audit.checkpoint_key")
 	if err != nil || text == "" {
 		return err
@@ -90,11 +85,7 @@ func CheckLogKey(ctx context.Context, config *policy.Config) error {
 	if err != nil {
 		return err
 	}
-	file := config.Audit.Publish.File
-	if file == "" && config.Server.DataDir != "" {
-		file = filepath.Join(config.Server.DataDir, checkpointsFile)
-	}
-	if err := logkey.CheckFile(file, public); err != nil {
+	if err := logkey.CheckFile(s.checkpointFiles(config).Used(), public); err != nil {
 		return ConfigError{Err: err}
 	}
 	return nil
@@ -147,10 +138,21 @@ func (k AuditKeys) logKey() string {
 	return k.Checkpoint.Public()
 }
 
-// DeleteAuditKeys deletes the generated keys and checkpoints after the database was deleted. Otherwise the new log
-// would look like the old one rolled back.
-func DeleteAuditKeys(dir string) error {
-	for _, name := range []string{checkpointsFile, eventKeyFile, checkpointKeyFile} {
+// LoadDemoKeys returns the generated keys of a demo in dir. Its checkpoints stay in dir, so that deleting dir removes it all.
+// With fresh, it first deletes the old ones. Otherwise the new log would look like the old one rolled back.
+func LoadDemoKeys(ctx context.Context, dir string, fresh bool) (AuditKeys, error) {
+	if fresh {
+		if err := deleteAuditKeys(dir); err != nil {
+			return AuditKeys{}, err
+		}
+	}
+	keys, err := LoadAuditKeys(ctx, &policy.Config{}, dir)
+	keys.Files = CheckpointFiles{Current: filepath.Join(dir, oldCheckpointsName)}
+	return keys, err
+}
+
+func deleteAuditKeys(dir string) error {
+	for _, name := range []string{oldCheckpointsName, eventKeyFile, checkpointKeyFile} {
 		if err := os.Remove(filepath.Join(dir, name)); err != nil && !errors.Is(err, os.ErrNotExist) {
 			return fmt.Errorf("delete the old audit keys: %w", err)
 		}

@@ -55,7 +55,7 @@ func (s *Service) newLogWorkers(ctx context.Context, status *db.Log) (*logWorker
 	if err != nil || c.AuditKeys.Checkpoint == nil {
 		return w, err
 	}
-	if err := OpenCheckpointFile(ctx, c.AuditKeys.File); err != nil {
+	if err := OpenCheckpointFile(ctx, c.AuditKeys.Files.Current); err != nil {
 		return nil, err
 	}
 	checkpoints, err := s.openLog(ctx, db.SignerRole, s.conns.Signer, nil)
@@ -85,10 +85,7 @@ func (s *Service) openLog(ctx context.Context, role string, conns int32, own *db
 
 // NewSigner builds the checkpoint signer, for the service or for the audit sign command.
 func NewSigner(log *db.Log, keys AuditKeys, config policy.Audit, logger *slog.Logger) (*ledger.Signer, error) {
-	c := ledger.SignerConfig{Log: log, Key: keys.Checkpoint, EventKeys: keys.EventKeys, Logger: logger}
-	if keys.File != "" {
-		c.File = ledger.NewFile(keys.File)
-	}
+	c := ledger.SignerConfig{Log: log, Key: keys.Checkpoint, EventKeys: keys.EventKeys, File: keys.Files.Ledger(), Logger: logger}
 	if url := config.Publish.URL; url != "" {
 		c.Sinks = append(c.Sinks, ledger.NewPost(url, egress.PublishClient(url, deadline.Of(publishTimeout))))
 	}

@@ -58,6 +58,7 @@ func (s *ConfigSource) Load() (*policy.Config, error) {
 		return nil, ConfigError{Err: err}
 	}
 	locateData(config, s.Path)
+	setDefaultCheckpointFile(config, s.Path, s.env.Getenv)
 	if err := errors.Join(checkNotCopied(config, s.Path), jobs.CheckUpstreams(config)); err != nil {
 		return nil, ConfigError{Err: err}
 	}
@@ -82,7 +83,7 @@ func (s *ConfigSource) readEnv() (err error) {
 
 // Warnings lists the warnings about the configuration that Load returned last, and about its env file.
 func (s *ConfigSource) Warnings(config *policy.Config) policy.Problems {
-	return slices.Concat(s.mistakes(config), s.env.Notes, certificateWarnings(s.Path, config), unreleased.Of(config).Advice())
+	return slices.Concat(s.mistakes(config), s.env.Notes, certificateWarnings(s.Path, config), s.movedCheckpointsAdvice(config), unreleased.Of(config).Advice())
 }
 
 // mistakes lists the warnings that --strict refuses.

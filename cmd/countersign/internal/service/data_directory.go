@@ -1,7 +1,6 @@
 package service
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -47,8 +46,8 @@ func IsInitFolder(configPath string) bool {
 }
 
 // locateData lets the data directory move with the configuration. A relative data_dir is beside the configuration if it
-// exists there, and otherwise below the working directory. An earlier init wrote the absolute path of its folder's
-// directory "data", which is gone after a move. A checkpoint file inside data_dir moves with it.
+// or its checkpoints exist there, and otherwise below the working directory. An earlier init wrote the absolute path of its
+// folder's directory "data", which is gone after a move. A checkpoint file inside data_dir moves with it.
 func locateData(config *policy.Config, configPath string) {
 	written := config.Server.DataDir
 	name := written
@@ -58,7 +57,9 @@ func locateData(config *policy.Config, configPath string) {
 		}
 	}
 	beside, err := filepath.Abs(filepath.Join(ConfigDir(configPath), name))
-	if written == "" || err != nil || missing(beside) || hasEmbedded(written) && !hasEmbedded(beside) && !IsInitFolder(configPath) {
+	nothingBeside := missing(beside) && missing(CheckpointDir(beside))
+	inWorkingDir := hasEmbedded(written) && !hasEmbedded(beside) && !IsInitFolder(configPath)
+	if written == "" || err != nil || nothingBeside || inWorkingDir {
 		return
 	}
 	config.Server.DataDir = beside
@@ -104,11 +105,11 @@ func CheckFirstStart(configPath string, config *policy.Config) error {
 
 // checkNeverStarted fails if there are traces of an earlier database.
 func checkNeverStarted(configPath string, config *policy.Config, dir string) error {
-	checkpoints := cmp.Or(config.Audit.Publish.File, filepath.Join(dir, checkpointsFile))
+	checkpoints := CheckpointFilesOf(config, dir).Used()
 	mark := filepath.Join(ConfigDir(configPath), startedMark)
 	var trace string
-	switch info, err := os.Stat(checkpoints); {
-	case err == nil && info.Size() > 0:
+	switch {
+	case checkpoints != "":
 		trace = checkpoints + " has its checkpoints"
 	case IsInitFolder(configPath) && !missing(mark):
 		trace = mark + " says so"
@@ -132,8 +133,7 @@ func checkDataMoved(ctx context.Context, configPath string, config *policy.Confi
 
 // CheckNotEmptied refuses a database without a schema if the checkpoint file shows that the installation had data.
 func CheckNotEmptied(ctx context.Context, config *policy.Config, url string) error {
-	file := config.Audit.Publish.File
-	if info, err := os.Stat(file); err == nil && info.Size() > 0 && isEmpty(ctx, url) {
+	if file := CheckpointFilesOf(config, "").Used(); file != "" && isEmpty(ctx, url) {
 		return fmt.Errorf("the database is empty, but this installation had data: %s has its checkpoints. Nothing was changed. "+
 			"Run countersign restore. To start again without the data, run countersign init in a new folder", file)
 	}

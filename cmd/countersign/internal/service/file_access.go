@@ -159,14 +159,10 @@ func (s *ConfigSource) fileOf(ref string) (path string, ok bool) {
 
 // ownCheckpointFile returns the file to which a worker with this configuration appends, or "".
 func (s *ConfigSource) ownCheckpointFile(config *policy.Config) string {
-	embedded := DatabaseURL(config, s.env.Getenv) == ""
-	switch {
-	case !embedded && config.Audit.CheckpointKey.IsZero(): // another process signs
+	if DatabaseURL(config, s.env.Getenv) != "" && config.Audit.CheckpointKey.IsZero() { // another process signs
 		return ""
-	case embedded && config.Audit.Publish.File == "" && config.Server.DataDir != "":
-		return filepath.Join(config.Server.DataDir, checkpointsFile)
 	}
-	return config.Audit.Publish.File
+	return s.checkpointFiles(config).Current
 }
 
 // databaseFiles lists the certificates and keys that the service's database URLs name.

@@ -83,6 +83,7 @@ func (s *ConfigSource) LoadStorage() (Storage, error) {
 		st.Config.Encryption, st.Config.Audit = keys.Encryption, keys.Audit
 	}
 	locateData(st.Config, s.Path)
+	setDefaultCheckpointFile(st.Config, s.Path, s.env.Getenv)
 	if err := checkNotCopied(st.Config, s.Path); err != nil {
 		return st, ConfigError{Err: err}
 	}

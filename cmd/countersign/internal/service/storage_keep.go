@@ -67,10 +67,8 @@ func (st Storage) ToKeep(dir string) []Kept {
 			list.add(key.setting, "(not in this configuration; keep it where it is used)")
 		}
 	}
-	if file := st.Config.Audit.Publish.File; file != "" {
+	if file := CheckpointFilesOf(st.Config, dir).Used(); file != "" {
 		list.addFile("audit.publish.file", file)
-	} else if dir != "" {
-		list.addFile("audit.publish.file", filepath.Join(dir, checkpointsFile))
 	}
 	names := slices.Sorted(maps.Keys(st.files))
 	for _, name := range names {

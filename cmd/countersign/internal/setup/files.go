@@ -64,6 +64,9 @@ func (in *installation) checkDir(ctx context.Context) (err error) {
 	if slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() != "dev" && e.Name() != "lost+found" && e.Name()[0] != '.' }) {
 		return fmt.Errorf("the data directory %s is not empty. Choose another with --data-dir", in.DataDir)
 	}
+	if file := service.CheckpointFilesOf(&policy.Config{}, in.DataDir).Used(); file != "" {
+		return fmt.Errorf("%s has the checkpoints of another installation. Move it away, or choose another directory with --data-dir", file)
+	}
 	return nil
 }
 
@@ -93,7 +96,7 @@ func (in *installation) render() (map[string]string, error) {
 		"keys/checkpoint.pub": public + "\n", callerKeyFile: caller + "\n", operatorKeyFile: operator + "\n",
 		"keys/metrics.token": rand.Text() + rand.Text() + "\n",
 		envfile.Name:         "# Secrets for " + ConfigFile + ". Countersign, systemd and shells can read this file.\n",
-		".gitignore":         "/" + envfile.Name + "\n/keys/\n/data/\n" + ignoredCopies,
+		".gitignore":         "/" + envfile.Name + "\n/keys/\n/data/\n/data-checkpoints/\n" + ignoredCopies,
 	}
 	if _, err := os.Lstat(in.path(configschema.FileName)); err != nil { // check --schema may have written it
 		files[configschema.FileName] = configschema.JSON
@@ -133,6 +136,11 @@ func (in *installation) write(files map[string]string, created *createdPaths) er
 	if err := fileowner.MkdirAll(in.DataDir, 0o711, in.Dir); err != nil { // the embedded Postgres may run under another account
 		return fmt.Errorf("create the data directory: %w. Choose another with --data-dir", err)
 	}
+	if in.Database == nil {
+		if err := fileowner.MkdirAll(service.CheckpointDir(in.DataDir), 0o755, in.Dir); err != nil {
+			return fmt.Errorf("create the directory for checkpoints, beside the data directory: %w. Choose another with --data-dir", err)
+		}
+	}
 	for _, name := range slices.Sorted(maps.Keys(files)) {
 		mode := fs.FileMode(0o644)
 		if name == envfile.Name || strings.HasPrefix(name, keysDir+"/") {
@@ -140,7 +148,7 @@ func (in *installation) write(files map[string]string, created *createdPaths) er
 		}
 		err := created.writeFile(in.path(name), files[name], mode)
 		if name == ".gitignore" && errors.Is(err, fs.ErrExist) {
-			in.printf("Add %s, keys/ and data/ to your .gitignore. Also add: %s\n", envfile.Name, strings.Join(strings.Fields(ignoredCopies), " "))
+			in.printf("Add %s, keys/, data/ and data-checkpoints/ to your .gitignore. Also add: %s\n", envfile.Name, strings.Join(strings.Fields(ignoredCopies), " "))
 		} else if err != nil {
 			return err
 		}

@@ -18,8 +18,9 @@ import (
 const (
 	configDir = "/etc/countersign"
 	// DataDir is where the service may write.
-	DataDir  = "/var/lib/countersign"
-	cacheDir = "/var/cache/countersign"
+	DataDir       = "/var/lib/countersign"
+	checkpointDir = DataDir + "-checkpoints"
+	cacheDir      = "/var/cache/countersign"
 )
 
 // SocketVariable names the socket on which systemd waits for [Ready].
@@ -65,9 +66,18 @@ func UnitOf(ctx context.Context, folder string) Unit {
 	return unit
 }
 
+// DataDirOf returns DataDir if folder is the configuration of the installed package, and otherwise "".
+func DataDirOf(folder string) string {
+	absolute, _ := filepath.Abs(folder) // fails only without a working directory
+	if _, err := os.Stat(DataDir); err != nil || absolute != configDir {
+		return ""
+	}
+	return DataDir
+}
+
 // Protects reports whether the unit keeps the service from writing to an absolute path.
 func (u Unit) Protects(path string) bool {
-	writable := append(strings.Fields(u["ReadWritePaths"]), DataDir, cacheDir)
+	writable := append(strings.Fields(u["ReadWritePaths"]), DataDir, checkpointDir, cacheDir)
 	for name := range strings.FieldsSeq(u["LogsDirectory"]) {
 		writable = append(writable, "/var/log/"+name)
 	}
