@@ -39,7 +39,11 @@ func (v *visit) callsInDoubt(selected []string) (rows []doubtRow, more []string,
 	tickets, err := v.store.Outlines(v.ctx(), ids[:n])
 	slices.SortFunc(tickets, func(a, b approvals.Ticket) int { return slices.Index(ids, a.ID) - slices.Index(ids, b.ID) })
 	for _, t := range tickets {
-		rows = append(rows, doubtRow{Item: v.item(t), Resolvable: v.mayResolve(t), Selected: slices.Contains(selected, t.ID)})
+		item := v.item(t)
+		if story.MayCompleteLate(t) {
+			item.Note = "Stripe may still complete a request that got a 500"
+		}
+		rows = append(rows, doubtRow{Item: item, Resolvable: v.mayResolve(t), Selected: slices.Contains(selected, t.ID)})
 	}
 	return rows, ids[n:], err
 }

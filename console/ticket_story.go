@@ -39,7 +39,13 @@ func (v *visit) sendText(t approvals.Ticket, a story.Story, delay approvals.Dela
 	case t.Plan.Run != nil, t.NewestFinding() != nil:
 		return ""
 	case t.State == approvals.OutcomeUnknown:
-		return "It is not retried automatically. An operator must check the records of " + upstream + ", and record here whether it took effect."
+		advice := "It is not retried automatically. An operator must check the records of " + upstream + ", and record here whether it took effect."
+		if story.MayCompleteLate(t) {
+			advice += " " + story.LateCompletion
+		}
+		return advice
+	case story.MayCompleteLate(t):
+		return story.LateCompletion
 	case a.End != nil && a.Send == approvals.SendStateUnknown:
 		return "Check the records of " + upstream + " before the call is submitted again."
 	case t.State == approvals.Expired && t.Plan.Form() == "":

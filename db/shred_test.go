@@ -69,3 +69,23 @@ func TestFailedCallInDoubtIsShreddedOnlyAfterItsFinding(t *testing.T) {
 	requireLeft(db.Unshredded{Due: 2}, inDoubt, refused)
 	f.advance(t, inDoubt, verbs["Shred"].do)
 }
+
+func TestAnsweredCallInDoubtIsShreddedIfNoPersonApprovedIt(t *testing.T) {
+	t.Parallel()
+	f := setup(t)
+	allowed := f.failedCall(t, approvals.ActionAllow, "POST", 502)
+	reserving := f.submitBody(t, "bot", `{}`, func(r *db.SubmitRequest) {
+		r.Plan.Action, r.Plan.Stages = approvals.ActionAllow, nil
+		r.Plan.Unique = []approvals.Unique{{Kind: "payout", For: time.Hour, Hash: [32]byte{1}}}
+	}).ID
+	f.advance(t, reserving, verbs["Claim"].do, verbs["BeginExecution"].do, failWith(200))
+
+	border := time.Now().Add(time.Hour) //nolint:forbidigo // compared with the database's clock, on this machine
+	ids, err := f.store.Shreddable(t.Context(), border, "", 10)
+	require.NoError(t, err)
+	require.Equal(t, []string{allowed}, ids)
+	f.advance(t, allowed, verbs["Shred"].do)
+	_, err = f.store.Advance(t.Context(), db.Ref{ID: reserving}, verbs["Shred"].do)
+	require.ErrorContains(t, err, "resolve it first")
+	f.advance(t, allowed, finding(true))
+}

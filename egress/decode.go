@@ -80,8 +80,8 @@ func decodeBody(ctx context.Context, resp *http.Response) bool {
 }
 
 // DecodedBody returns Body without its Content-Encoding. complete is false if the body is truncated, cannot be decoded,
-// or decodes to more than limit bytes. A limit of zero means 1 MiB. Use the result to check the response, and never store
-// it or pass it on: it was not searched for credentials.
+// or decodes to more than limit bytes. body is then the start that could be decoded. A limit of zero means 1 MiB. Use the
+// result to check the response, and never store it or pass it on: it was not searched for credentials.
 func (o Outcome) DecodedBody(ctx context.Context, limit int64) (body []byte, complete bool) {
 	stack, supported := decodersOf(o.encoding)
 	switch {
@@ -95,7 +95,7 @@ func (o Outcome) DecodedBody(ctx context.Context, limit int64) (body []byte, com
 	limit = cmp.Or(limit, defaultMaxResponse)
 	body, err := io.ReadAll(io.LimitReader(decoding(ctx, bytes.NewReader(o.Body), stack), limit+1))
 	if err != nil || int64(len(body)) > limit {
-		return nil, false
+		return body[:min(int64(len(body)), limit)], false
 	}
 	return body, !o.Truncated
 }

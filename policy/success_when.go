@@ -8,6 +8,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"countersign/approvals"
+	"countersign/internal/call/preset"
 	"countersign/policy/internal/cel"
 	"countersign/policy/internal/yamlfile"
 )
@@ -15,15 +16,10 @@ import (
 // CheckResponse says why a response with a successful status is a failure, or returns "". inconclusive means that the call
 // may still have taken effect. The text never quotes the response.
 func (u Upstream) CheckResponse(t approvals.Ticket, r approvals.Result) (failure string, inconclusive bool) {
-	path, _ := u.splitPath(t.Call.Path)
-	api := u.api()
-	if u.Auth != nil && u.Auth.AWS != nil { // the signing name identifies S3 without the preset too
-		api.Service = strings.ToLower(u.Auth.AWS.Service)
-	}
-	if failure, inconclusive := api.MutationFailure(u.asSent(t.Call), path, r); failure != "" {
+	text := u.successCondition(t.Plan)
+	if failure, inconclusive := u.mutationFailure(t.Call, r, text); failure != "" {
 		return failure, inconclusive
 	}
-	text := u.successCondition(t.Plan)
 	if text == "" {
 		return "", false
 	}
@@ -39,6 +35,22 @@ func (u Upstream) CheckResponse(t approvals.Ticket, r approvals.Result) (failure
 		return "the response does not meet success_when", false
 	}
 	return "", false
+}
+
+// mutationFailure applies the checks that need no setting. The MCP client has already checked a tool's result.
+func (u Upstream) mutationFailure(call approvals.Call, r approvals.Result, condition string) (failure string, inconclusive bool) {
+	if u.Protocol == ProtocolMCP {
+		return "", false
+	}
+	path, _ := u.splitPath(call.Path)
+	api := u.api()
+	if u.Auth != nil && u.Auth.AWS != nil { // the signing name identifies S3 without the preset too
+		api.Service = strings.ToLower(u.Auth.AWS.Service)
+	}
+	return api.MutationFailure(preset.Exchange{
+		Call: u.asSent(call), Path: path, Response: r, Condition: condition,
+		BrokeOff: r.Truncated && r.Size < u.MaxResponseBytes,
+	})
 }
 
 // afterUpstreams separates the upstream's condition from those of added rules in a plan. A plan has only one field for

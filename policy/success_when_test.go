@@ -57,18 +57,23 @@ func TestCheckResponse(t *testing.T) {
 		{isOK, "", "", `<html>hidden`, "inconclusive"},
 		{isOK, `success_when: 'response.status == 200 && response.headers["etag"] == "a"'`, "", ``, "success"},
 		{"success_when: '!has(response.body.errors)'", "", "", withErrors, "failure"},
+		{"success_when: 'true'", "", "", `{"ok":false,"status":"failed"}`, "success"},
+		{"success_when: 'true'", "", "", `{"Failed":[{"Id":"hidden"}]}`, "inconclusive"},
+		{"success_when: '!has(response.body.errors)'", "", mutation, withErrors, "inconclusive"},
+		{"", "", "", `{"ok":false,"error":"hidden"}`, "inconclusive"},
 		{"preset: github", "", mutation, withErrors, "inconclusive"},
 		{"preset: gitlab", "", "[" + mutation + "]", "[" + withErrors + "]", "inconclusive"},
 		{"preset: github", "", mutation, `{"data":{"errors":[1]},"errors":[]}`, "success"},
 		{"preset: gitlab", "", mutation, `{"data":{"a":{"errors":["hidden"]}}}`, "inconclusive"},
 		{"preset: gitlab", "", mutation, `{"data":{"a":{"errors":[]},"b":null}}`, "success"},
 		{"preset: github", "", query, withErrors, "success"},
-		{"preset: generic", "", mutation, withErrors, "success"},
+		{"preset: generic", "", mutation, withErrors, "inconclusive"},
+		{"", "", query, withErrors, "success"},
 	} {
 		config, err := parseOutcomes(c.upstream, c.rule)
 		require.NoError(t, err)
 		call := approvals.Call{
-			Upstream: "api", Method: "POST", Path: "/api/graphql", Body: []byte(c.request),
+			Upstream: "api", Method: "POST", Path: "/api/endpoint", Body: []byte(c.request),
 			Headers: []approvals.Header{{Name: "Content-Type", Value: "application/json"}},
 		}
 		ticket := approvals.Ticket{Call: call, Plan: config.Plan(config.Callers[0], "", call, time.Time{})}

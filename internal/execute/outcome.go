@@ -74,7 +74,7 @@ func (x *execution) outcomeOf(ctx context.Context, got upstream.Result) approval
 		if out.Success && preset.StreamBrokeOff(x.call.Upstream.Preset, x.ticket.Call, response) {
 			out.Result.Truncated = true
 		}
-	case got.ToolFailure == "" && mayConfirmWrite(x.ticket.Call.Method, got.Status):
+	case x.call.ToolMayHaveActed(got), got.ToolFailure == "" && mayConfirmWrite(x.ticket.Call.Method, got.Status):
 		out.Inconclusive = true
 	}
 	if x.ownRejection(got) {
@@ -101,7 +101,7 @@ func mayConfirmWrite(method string, status int) bool {
 func (x *execution) fullResponse(ctx context.Context, got upstream.Result) approvals.Result {
 	body, complete := got.DecodedBody(context.WithoutCancel(ctx), x.call.Upstream.MaxResponseBytes)
 	return approvals.Result{
-		ResultSummary: approvals.ResultSummary{Status: got.Status, Truncated: !complete},
+		ResultSummary: approvals.ResultSummary{Status: got.Status, Size: max(got.Size, int64(len(body))), Truncated: !complete},
 		Headers:       upstream.Headers(got.AllHeaders), Body: body,
 	}
 }

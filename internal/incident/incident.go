@@ -68,6 +68,8 @@ type Incident struct {
 	Detail string `json:"detail,omitempty"`
 	// LastAt is the time of the latest failure, or of the latest call in doubt.
 	LastAt time.Time `json:"last_at,omitzero"`
+	// Got500 means that one of the calls in doubt has failed with that status.
+	Got500 bool `json:"got_500,omitempty"`
 
 	// Cause, Status and RejectedAt are as in [Failures].
 	Cause      Cause     `json:"cause,omitempty"`

@@ -108,6 +108,13 @@ func (s *Sender) attemptTool(ctx context.Context, c *Call, up egress.Upstream) R
 	return Result{Outcome: got.Outcome, Health: healthOf(got.Outcome), ToolFailure: got.Failure, toolSink: c.Sink}
 }
 
+// ToolMayHaveActed reports whether a call's tool has failed after it may have done a part of its work. A tool that its
+// server marks as read-only has no such work.
+func (c *Call) ToolMayHaveActed(got Result) bool {
+	reply := mcpclient.Result{Outcome: got.Outcome, Failure: got.ToolFailure}
+	return c.catalog != nil && reply.FailedAfterStart() && !toolcall.Reads(c.catalog.Tools, c.Request.Path)
+}
+
 // listTools does the handshake if it is needed, and sets c.catalog. The Status of a failure is that of the listing.
 func (s *Sender) listTools(ctx context.Context, c *Call, up egress.Upstream) Result {
 	c.Conn.Close() // a server may handle one connection at a time; the call opens it again

@@ -15,6 +15,7 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/internal/gate"
+	"countersign/internal/mcp/toolcall"
 	"countersign/internal/outcome"
 	"countersign/internal/story"
 	"countersign/internal/text/duration"
@@ -196,7 +197,10 @@ func withFailure(r *mcp.CallToolResult, t approvals.Ticket, dir approvals.Direct
 	if story.FinalEffect(t) == story.TookEffect {
 		text = "The call TOOK EFFECT, so do not retry it. Its ticket FAILED: "
 	}
-	if unexplained || stopped || t.Finding != nil || story.AwaitsFinding(t) {
+	// A tool's own error is relayed unchanged, and _meta has the doubt. Under unique, a retry would be refused.
+	toolError := toolcall.Name(t.Call) != "" && t.Result != nil && t.Result.Status/100 == 2 && len(t.Plan.Unique) == 0
+	warns := story.AwaitsFinding(t) && !toolError
+	if unexplained || stopped || t.Finding != nil || warns {
 		r.Content = slices.Insert(r.Content, 0, mcp.Content(&mcp.TextContent{Text: text + gate.WhyEnded(t, dir) + "."}))
 	}
 	r.IsError = true

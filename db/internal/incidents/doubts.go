@@ -18,7 +18,7 @@ import (
 // Each part of the union repeats the condition of an index.
 const inDoubt = doubtCandidates + doubtFilter
 
-const doubtCandidates = `(SELECT t.id, t.finished_at, c.upstream, c.allowed, c.allowed AND (c.method IN ` + httpmethod.ReadsSQL + `
+const doubtCandidates = `(SELECT t.id, t.finished_at, c.upstream, c.allowed, t.result->>'status' AS status, c.allowed AND (c.method IN ` + httpmethod.ReadsSQL + `
 		OR EXISTS (SELECT FROM unanswered_reads WHERE ticket_id = t.id)) AS harmless FROM (
 		(SELECT id, state, finished_at, result, problem, grant_state, tiers FROM tickets WHERE state = 'outcome_unknown' ORDER BY finished_at DESC LIMIT 50000)
 		UNION ALL SELECT id, state, finished_at, result, problem, grant_state, tiers FROM tickets
@@ -44,14 +44,14 @@ const doubtFilter = `) t, LATERAL (SELECT upstream, method, plan->>'action' = 'a
 		THEN newest_finding(t.id) IS NULL END) d`
 
 // callsInDoubt selects one incident for each upstream, with its latest $1 calls.
-const callsInDoubt = `SELECT upstream, min(finished_at), count(*), min(id) COLLATE "default", max(finished_at),
+const callsInDoubt = `SELECT upstream, min(finished_at), count(*), min(id) COLLATE "default", max(finished_at), bool_or(status = '500') IS TRUE,
 		jsonb_agg(jsonb_build_object('ticket', id, 'at', finished_at) ORDER BY finished_at) FILTER (WHERE place <= $1)
 	FROM (SELECT *, row_number() OVER (PARTITION BY upstream ORDER BY finished_at DESC) AS place FROM ` + inDoubt + ` WHERE NOT harmless) numbered
 	GROUP BY upstream`
 
 func scanDoubts(row pgx.CollectableRow) (incident.Incident, error) {
 	i := incident.Incident{Kind: incident.CallsInDoubt}
-	err := row.Scan(&i.Subject, &i.Since, &i.Count, &i.Detail, &i.LastAt, &i.Doubts)
+	err := row.Scan(&i.Subject, &i.Since, &i.Count, &i.Detail, &i.LastAt, &i.Got500, &i.Doubts)
 	return i, err
 }
 

@@ -52,7 +52,9 @@ func destroy(ctx context.Context, tx pgx.Tx, ticketID string) error {
 }
 
 // fromUnshreddedBefore selects the unshredded tickets created before $1. $2 is an upper bound for their ids.
+// in_doubt leaves out an answered call that no person approved, unless it has a unique value.
 const fromUnshreddedBefore = ` FROM tickets t, LATERAL (SELECT t.state = 'outcome_unknown' OR t.state <> 'succeeded'
+		AND (t.result IS NULL OR cardinality(t.tiers) > 0 OR EXISTS (SELECT FROM calls WHERE ticket_id = t.id AND plan ? 'unique' OFFSET 0))
 		AND EXISTS (SELECT FROM audit.effects WHERE ticket = t.id AND took_effect = 'unknown' OFFSET 0) AS in_doubt OFFSET 0) d
 	WHERE t.created_at < $1 AND t.id < $2 AND t.shredded_at IS NULL`
 

@@ -20,7 +20,7 @@ func verdictOn(a API, call approvals.Call, media, body string) string {
 	if strings.HasPrefix(body, "<html>") { // as Azure DevOps sends its sign-in page
 		r.Status = 203
 	}
-	switch failure, inconclusive := a.MutationFailure(call, strings.Split(call.Path[1:], "/"), r); {
+	switch failure, inconclusive := a.MutationFailure(Exchange{Call: call, Path: strings.Split(call.Path[1:], "/"), Response: r}); {
 	case inconclusive:
 		return doubtful
 	case failure != "":
@@ -95,17 +95,17 @@ func TestStreamFailsWithAnErrorEvent(t *testing.T) {
 	t.Parallel()
 	call := approvals.Call{Method: "POST", Path: "/v1/responses"}
 	for body, want := range map[string]string{
-		"event:error\r\ndata: {}\r\n\r\n":                   fails,
-		"data: {}\n\ndata: {\ndata: \"error\": \"x\"}\n\n":  fails,
+		"event:error\r\ndata: {}\r\n\r\n":                   doubtful,
+		"data: {}\n\ndata: {\ndata: \"error\": \"x\"}\n\n":  doubtful,
 		`data: {"error": null, "text": "\nevent: error\n"}`: succeeds,
 		`data: {"response": {"error": {"code": "x"}}}`:      succeeds,
-		"event: response.failed\ndata: {}\n\n":              fails,
+		"event: response.failed\ndata: {}\n\n":              doubtful,
 		`data: ["error"]`:                                   succeeds,
 		": event: error\n\n":                                succeeds,
 	} {
 		require.Equal(t, want, verdictOn(API{Preset: "openai"}, call, "text/event-stream; charset=utf-8", body), body)
 		require.Equal(t, want, verdictOn(API{Preset: "openai"}, call, "", body), body)
-		require.Equal(t, succeeds, verdictOn(API{Preset: "generic"}, call, "text/event-stream", body), body)
+		require.Equal(t, want, verdictOn(API{}, call, "text/event-stream", body), body)
 	}
 }
 
@@ -123,9 +123,9 @@ func TestStreamEndsAsItsLastEventSays(t *testing.T) {
 		`data: {"type":"response.incomplete"}`:         succeeds,
 		"data: [DONE]\r\n\r\n: ping\n\n":               succeeds,
 		`data: {"choices":[{"finish_reason":"stop"}]}`: succeeds,
-		`data: {"type":"response.failed"}`:             fails,
-		`data: {"type":"error","code":"x"}`:            fails,
-		"{\n\"error\": {\"code\": 502}\n}":             fails,
+		`data: {"type":"response.failed"}`:             doubtful,
+		`data: {"type":"error","code":"x"}`:            doubtful,
+		"{\n\"error\": {\"code\": 502}\n}":             doubtful,
 	} {
 		for _, name := range []string{"openai", "anthropic"} {
 			got, r := verdictOn(API{Preset: name}, call, "", begin+end), approvals.Result{Body: []byte(begin + end)}

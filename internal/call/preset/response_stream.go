@@ -16,26 +16,28 @@ import (
 // loses its own connection does that. Other endpoints have other last events, and are not checked.
 func StreamBrokeOff(preset string, call approvals.Call, r approvals.Result) bool {
 	answers := slices.Contains([]string{"messages", "completions", "responses"}, path.Base(call.Path))
-	if !answers || call.Method != http.MethodPost || r.Truncated {
+	if !isModel(preset) || !answers || call.Method != http.MethodPost || r.Truncated {
 		return false
 	}
 	s := readStream(preset, r)
 	return s.begun && !s.finished
 }
 
+func isModel(preset string) bool { return preset == "openai" || preset == "anthropic" }
+
 // modelStream is what the server-sent events of a model have shown.
 type modelStream struct{ begun, finished, failed bool }
 
 func readStream(preset string, r approvals.Result) (s modelStream) {
-	isModel := preset == "openai" || preset == "anthropic"
 	media := strings.ToLower(responseHeader(r, "Content-Type"))
 	declared := strings.HasPrefix(media, "text/event-stream")
-	if !isModel || media != "" && !declared {
+	undeclared := media == "" && isModel(preset)
+	if !declared && !undeclared {
 		return s
 	}
 	s.begun = declared
 	var data []byte
-	for line := range bytes.Lines(bytes.TrimPrefix(r.Body, []byte("\uFEFF"))) {
+	for line := range bytes.Lines(bytes.TrimPrefix(r.Body, []byte(byteOrderMark))) {
 		line = bytes.TrimSpace(line)
 		if len(line) == 0 {
 			s.addData(data)

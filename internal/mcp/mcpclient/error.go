@@ -17,6 +17,7 @@ import (
 // JSON-RPC error codes.
 const (
 	codeMethodNotFound = -32601
+	codeInvalidParams  = -32602
 	codeInternal       = -32603
 )
 

@@ -80,6 +80,14 @@ func (v View) awaitedResolution() string {
 	return "An operator must check the upstream and resolve the ticket: ask " + list(v.people(v.resolvers), " or ") + "."
 }
 
+// lateCompletion warns that the call may still take effect, or returns "".
+func (v View) lateCompletion() string {
+	if !story.MayCompleteLate(v.Ticket) {
+		return ""
+	}
+	return story.LateCompletion
+}
+
 // underWay says what an approved call waits for, or that it is being sent.
 func (v View) underWay() string {
 	t := v.Ticket
@@ -127,7 +135,7 @@ func (v View) stopped() string {
 func (v View) result() string {
 	switch t := v.Ticket; {
 	case t.State == approvals.OutcomeUnknown:
-		return sentences("The call may have taken effect, but no response was recorded. It will not be retried.", v.awaitedResolution())
+		return sentences("The call may have taken effect, but no response was recorded. It will not be retried.", v.awaitedResolution(), v.lateCompletion())
 	case t.State == approvals.Succeeded && !story.Succeeded(t): // its response would contradict the finding
 		return ""
 	case t.State == approvals.Succeeded && story.Truncated(t):
@@ -278,7 +286,7 @@ func (v View) answer() string {
 	if a.MayHaveTakenEffect && v.Ticket.Finding == nil {
 		text += " *The call may have taken effect.*"
 		if v.form == nil { // a form's message has advice of its own
-			text += " Check the upstream before you repeat it."
+			text = sentences(text, "Check the upstream before you repeat it.", v.lateCompletion())
 		}
 	}
 	return text

@@ -124,7 +124,7 @@ func TestE2ETicketFailsWhereTheSDKRaisesAnError(t *testing.T) {
 		require.Contains(t, raised, c.raises, c)
 		got := g.latest(t)
 		require.Equal(t, raised == "", got.State == client.Succeeded, "%v: %s", c, raised)
-		require.Equal(t, raised != "" && c.preset == "aws", got.MayHaveBeenMade, c)
+		require.Equal(t, raised != "", got.MayHaveBeenMade, c)
 		require.NotContains(t, got.Reason, "its own words")
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"countersign/approvals"
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
+	"countersign/internal/story"
 )
 
 var wholeID = regexp.MustCompile(`^tkt_[0-9a-z]{26}$`)
@@ -41,6 +42,8 @@ The words succeeded and failed mean the same. With --correct, it takes any finis
 sent. The newest finding counts.
 
   countersign resolve ID no-effect --correct --reason "the bank returned it"
+
+Stripe may still complete a request that got a 500, so check again later before you record no-effect.
 
 It prints one line for each ticket, goes on after a refusal, and exits with the first error's code.
 
@@ -105,6 +108,9 @@ func (c resolveCmd) Run(env environment) error {
 		if err := c.printState(env, t); err != nil {
 			return err
 		}
+		if outcome == client.Failed && got500(t) {
+			t.Warnings = append(t.Warnings, story.LateCompletion)
+		}
 		for _, warning := range t.Warnings {
 			_, _ = fmt.Fprintf(env.stderr, "countersign: %s: warning: %s\n", term.Line(id), term.Line(warning))
 		}
@@ -114,3 +120,10 @@ func (c resolveCmd) Run(env environment) error {
 	}
 	return first
 }
+
+// got500 reports whether a ticket's error names that status. The ticket has no field for it.
+func got500(t client.Ticket) bool {
+	return t.Error != nil && status500.MatchString(t.Error.Detail)
+}
+
+var status500 = regexp.MustCompile(`(answered|attempt got) 500\b`)

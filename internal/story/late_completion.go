@@ -1,0 +1,21 @@
+package story
+
+import (
+	"slices"
+
+	"countersign/approvals"
+)
+
+// LateCompletion warns an operator who is about to record that a call with a 500 had no effect. Stripe reconciles such
+// requests after an incident, so its records can lack one that later takes effect.
+const LateCompletion = "Stripe may still complete a request that got a 500, and so may other APIs. " +
+	"Check again later before you rely on no effect."
+
+const statusInternalServerError = 500
+
+// MayCompleteLate reports whether a call in doubt has got a 500.
+func MayCompleteLate(t approvals.Ticket) bool {
+	last := t.Result != nil && t.Result.Status == statusInternalServerError
+	earlier := slices.ContainsFunc(t.Attempts, func(a approvals.Attempt) bool { return a.Status() == statusInternalServerError })
+	return AwaitsFinding(t) && (last || earlier)
+}
