@@ -3,7 +3,7 @@ SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
 # The linter runs for minutes, so it keeps its inlining.
-GOLANGCI := -gcflags=all= github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+GOLANGCI := -gcflags=all= github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.16.0
 GOTESTSUM := gotest.tools/gotestsum@v1.13.0
 PKGS     ?= ./...
 PREFIX   ?= $(if $(filter 0,$(shell id -u)),/usr/local,$(HOME)/.local)
@@ -112,8 +112,7 @@ test-examples: lint-examples ## Check the examples, and run each against the gat
 
 test-conformance: postgres ## Run the official MCP conformance suite
 	@scripts/ensure-sdks
-	@scripts/ensure-conformance
-	PATH="$(CURDIR)/bin/node/bin:$$PATH" $(GO_TEST) -tags conformance -timeout 15m -count 1 -v -run TestConformance ./internal/testtools/sdktest
+	$(GO_TEST) -tags conformance -timeout 15m -count 1 -v -run TestConformance ./internal/testtools/sdktest
 
 test-openapi: ## Make tools and rules from seven vendors' OpenAPI documents
 	@scripts/test-openapi

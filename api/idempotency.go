@@ -4,8 +4,9 @@ import (
 	"crypto/sha256"
 	"regexp"
 
-	"github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
+	"encoding/json/jsontext"
+	"encoding/json/v2"
+
 	"github.com/labstack/echo/v4"
 
 	"countersign/api/internal/exchange"

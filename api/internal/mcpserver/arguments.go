@@ -5,8 +5,8 @@ import (
 	"errors"
 	"strings"
 
-	jsonv2 "github.com/go-json-experiment/json"
-	"github.com/go-json-experiment/json/jsontext"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 
 	"countersign/internal/text/boundedjson"
 	"countersign/internal/web/problem"

@@ -10,7 +10,8 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/go-json-experiment/json/jsontext"
+	"encoding/json/jsontext"
+
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
 	"countersign/api/internal/exchange"

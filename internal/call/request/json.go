@@ -8,7 +8,7 @@ import (
 	"strings"
 	"unicode/utf8"
 
-	"github.com/go-json-experiment/json/jsontext"
+	"encoding/json/jsontext"
 )
 
 // maxDepth bounds the nesting of JSON. It is below PHP's limit of 512, at which some frameworks treat the body as empty

@@ -10,7 +10,7 @@ import (
 	"countersign/internal/testtools/harness"
 )
 
-const oasdiff = "github.com/oasdiff/oasdiff@v1.39.0"
+const oasdiff = "github.com/oasdiff/oasdiff@v1.46.0"
 
 // checkOpenAPI reports the changes to openapi.yaml that oasdiff rates as breaking or possibly breaking.
 func checkOpenAPI(ctx context.Context, b *builds) ([]string, error) {

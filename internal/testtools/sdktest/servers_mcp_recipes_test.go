@@ -30,7 +30,7 @@ func newMCPSite(t *testing.T) (s *site, scripts string) {
 	require.NoError(t, err)
 	s, scripts = &site{gate: newGate(t), dir: t.TempDir(), seen: map[string]bool{}}, root+"/scripts/mcp-servers"
 	s.startSlack(t)
-	path := []string{filepath.Dir(s.server.Binary), scripts + "/node_modules/.bin", root + "/bin/node/bin", os.Getenv("PATH")}
+	path := []string{filepath.Dir(s.server.Binary), scripts + "/node_modules/.bin", os.Getenv("PATH")}
 	s.env = append(offline(t), "PATH="+strings.Join(path, ":"), "BROWSER=true")
 	return s, scripts
 }

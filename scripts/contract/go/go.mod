@@ -1,9 +1,9 @@
 module example.com/contract
 
-go 1.26.0
+go 1.27.0
 
 require (
-	github.com/oapi-codegen/runtime v1.10.1
+	github.com/oapi-codegen/runtime v1.11.1
 	go.yaml.in/yaml/v3 v3.0.5
 )
 
