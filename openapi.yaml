@@ -210,6 +210,7 @@ info:
     | `answer_truncated` | 502 | proxy only: the call was sent, but the upstream's response is incomplete |
     | `outcome_unknown` | 504 | proxy only: the call may have been sent, and no response arrived |
     | `overloaded` | 503 | too many requests at once |
+    | `not_sent` | 503 | proxy: a write without an idempotency key could not be sent at once, and was cancelled |
     | `unavailable` | 503 | the database cannot be reached, or the request timed out |
     | `not_ready` | 503 | starting, or shutting down |
   license: {name: Apache-2.0, identifier: Apache-2.0}
@@ -4579,6 +4580,7 @@ components:
         - quota_exceeded
         - internal
         - overloaded
+        - not_sent
         - unavailable
         - not_ready
     Problem:

@@ -193,10 +193,11 @@ func (s *Server) resolveToken(ctx context.Context, x *exchange.Exchange, token s
 
 // requestKey returns the key or token of a request. The preset of a proxied request says where it is.
 func requestKey(r *http.Request) string {
-	if upstream, _ := proxy.PresetUpstream(r); len(upstream.KeyFrom) > 0 {
-		return preset.Key(r.Header, upstream.KeyFrom)
+	upstream, _ := proxy.UpstreamOf(r)
+	if key := bearer(r.Header); key != "" && upstream.Preset == "" {
+		return key
 	}
-	return bearer(r.Header)
+	return preset.Key(r.Header, upstream.KeyFrom)
 }
 
 // bearer returns the credential in the Authorization header (RFC 6750 section 2.1), or "" unless there is exactly one.

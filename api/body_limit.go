@@ -39,7 +39,7 @@ func (s *Server) bodyLimit(c echo.Context) (limit int64, setting string) {
 func (s *Server) bodyTooLarge(c echo.Context) string {
 	limit, setting := s.bodyLimit(c)
 	detail := fmt.Sprintf("the request body is over the limit of %d bytes (%s)", limit, setting)
-	if upstream, _ := proxy.PresetUpstream(c.Request()); upstream.Preset == "aws" && c.Request().Method == http.MethodPut {
+	if upstream, _ := proxy.UpstreamOf(c.Request()); upstream.Preset == "aws" && c.Request().Method == http.MethodPut {
 		detail += "; have the client upload in smaller parts"
 	}
 	return detail

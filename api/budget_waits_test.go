@@ -31,7 +31,7 @@ func TestE2EWriteUnderABudgetFollowsRetryOn(t *testing.T) {
 				{"POST", "/allowed/payout", http.StatusTooManyRequests, 1},
 			} {
 				w.respondWith(c.path, "1", 429, 502)
-				got := w.a.send(t, c.method, "/proxy/api"+c.path, map[string]string{"POST": "amount=5"}[c.method])
+				got := w.a.send(t, c.method, "/proxy/api"+c.path, map[string]string{"POST": "amount=5"}[c.method], "Idempotency-Key", rand.Text())
 				require.Equal(t, []int{c.status, c.sent}, []int{got.status, w.sent(c.path)}, c.path)
 			}
 		})
@@ -101,7 +101,7 @@ func TestE2EReadOnlyToolUnderABudgetFailsAtOnce(t *testing.T) {
 	for tool, fails := range map[string]bool{"write_file": false, "read_file": true} {
 		limited.Store(true)
 		var result toolResult
-		rpc(t, w.a, "/mcp/files", "tools/call", `{"name":"`+tool+`","arguments":{"content":"a"}}`, &result)
+		rpc(t, w.a, "/mcp/files", "tools/call", `{"name":"`+tool+`","arguments":{"content":"a"},"_meta":{"countersign/idempotency-key":"`+tool+`"}}`, &result)
 		require.Equal(t, fails, result.IsError, "%s: %s", tool, result.text())
 	}
 }

@@ -9,7 +9,7 @@ actions:
   - {target: "$.components.schemas['CallbackState','DeliveryState']", update: {x-go-type: approvals.CallbackState, x-go-type-import: {path: countersign/approvals}}}
   - {target: "$.components.schemas['CallbackEventType','EventType']", update: {x-go-type: approvals.EventType, x-go-type-import: {path: countersign/approvals}}}
   - {target: "$.components.schemas.SubmitRequest.properties.query.additionalProperties", update: {x-go-type: QueryValues}}
-  - {target: "$.components.schemas.SubmitRequest.properties.body", update: {x-go-type: json.RawMessage}}
+  - {target: "$.components.schemas.SubmitRequest.properties.body", update: {x-go-type: json.RawMessage, x-omitempty: true}}
   - {target: "$.components.schemas.SubmitRequest.properties.body_base64", update: {x-go-type: "*string"}}
   - {target: "$.components.schemas.SubmitRequest.properties.callback", update: {x-go-type-skip-optional-pointer: false}}
   - {target: "$.components.schemas.SubmitRequest.properties.not_before", update: {x-go-type: string}}
@@ -27,7 +27,7 @@ actions:
   - {target: "$.components.schemas.Problem.properties.took_effect", update: {x-go-type: string}}
   - {target: "$.components.schemas.Report", update: {x-go-type: "map[string]any"}}
   - {target: "$.components.schemas.ExplainRequest.properties.query.additionalProperties", update: {x-go-type: QueryValues}}
-  - {target: "$.components.schemas.ExplainRequest.properties.body", update: {x-go-type: json.RawMessage}}
+  - {target: "$.components.schemas.ExplainRequest.properties.body", update: {x-go-type: json.RawMessage, x-omitempty: true}}
   - {target: "$.components.schemas.ExplainRequest.properties.body_base64", update: {x-go-type: "*string"}}
   - {target: "$.components.schemas.ExplainRequest.properties.callback", update: {x-go-type-skip-optional-pointer: false}}
   - {target: "$.components.schemas.ExplainRequest.properties.not_before", update: {x-go-type: string}}
@@ -71,7 +71,7 @@ actions:
   - {target: "$.components.schemas.Delivery.properties.trigger", update: {x-go-type: string}}
   - {target: "$.components.schemas.LoggedAttempt.properties.trigger", update: {x-go-type: string}}
   - {target: "$.components.schemas.BulkRequest.properties['since','until']", update: {x-go-type: string}}
-  - {target: "$.components.schemas.Result.properties.body", update: {x-go-type: json.RawMessage}}
+  - {target: "$.components.schemas.Result.properties.body", update: {x-go-type: json.RawMessage, x-omitempty: true}}
   - {target: "$.components.schemas.Result.properties.body_base64", update: {x-go-type: string}}
   - {target: "$.components.schemas.AuditEvent.properties.data", update: {x-go-type: json.RawMessage}}
   - {target: "$.components.schemas.Actor.properties.kind", update: {x-go-type: approvals.ActorKind, x-go-type-import: {path: countersign/approvals}}}

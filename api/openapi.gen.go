@@ -881,7 +881,7 @@ type Evidence = approvals.Evidence
 // ExplainRequest A call, as in a submit. A submit's other fields are accepted too, so its body can be sent unchanged.
 type ExplainRequest struct {
 	// Body Any JSON value, as in a submit.
-	Body       json.RawMessage `json:"body"`
+	Body       json.RawMessage `json:"body,omitempty"`
 	BodyBase64 *string         `json:"body_base64,omitempty"`
 
 	// Callback Validated, except for whether the endpoint is verified. No challenge is sent.
@@ -1451,7 +1451,7 @@ type ResolveRequest struct {
 // libraries would refuse the whole document.
 type Result struct {
 	// Body The body as JSON, or as a string.
-	Body       json.RawMessage `json:"body"`
+	Body       json.RawMessage `json:"body,omitempty"`
 	BodyBase64 string          `json:"body_base64,omitempty"`
 
 	// Digest SHA-256 in hex of the body as received.
@@ -1649,7 +1649,7 @@ type SubmitRequest struct {
 	// Body The body of the call, as any JSON value. Its bytes are sent unchanged. Sets `Content-Type: application/json` unless
 	// `headers` has one. If that Content-Type is not JSON, a string is sent as text, without quotes.
 	// Excludes `body_base64`; `null` means no body.
-	Body json.RawMessage `json:"body"`
+	Body json.RawMessage `json:"body,omitempty"`
 
 	// BodyBase64 The body of the call as any bytes, in standard base64 with padding. Excludes `body`.
 	BodyBase64 *string `json:"body_base64,omitempty"`

@@ -32,13 +32,13 @@ func (s *Server) handleError(err error, c echo.Context) {
 	x.WriteErr = writeProblem(c, f)
 }
 
-// writeProblem writes a failure as a problem document, as a JSON-RPC error, or in the error format of a proxied
-// request's preset.
+// writeProblem writes a failure as a problem document, as a JSON-RPC error, or in the error format of a held
+// request's upstream.
 func writeProblem(c echo.Context, f *problem.Error) error {
 	if mcpserver.Serves(c) {
 		return mcpserver.WriteError(c, f)
 	}
-	if upstream, ok := proxy.PresetUpstream(c.Request()); ok {
+	if upstream, ok := proxy.UpstreamOf(c.Request()); ok && !exchange.IsAsync(c.Request().Header) {
 		return proxy.WriteError(c, f, upstream)
 	}
 	exchange.SetErrorHeaders(c.Response().Header(), f)

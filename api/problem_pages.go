@@ -82,6 +82,7 @@ var problemTexts = map[string]problemHelp{
 	problem.Internal:             {"Countersign hit an internal error.", "Report it with the request_id. With an Idempotency-Key, it is safe to retry."},
 	problem.Overloaded:           {"The service has too many requests. Nothing was done.", retryAdvice},
 	problem.Unavailable:          {"The database or an identity provider cannot be reached, or the request timed out.", retryAdvice},
+	problem.NotSent:              {"A proxied write without an idempotency key could not be sent at once, so its ticket was cancelled.", retryAdvice},
 	problem.NotReady:             {"The service is starting, or shutting down.", retryAdvice},
 
 	outcome.DeniedByPolicy:    {"A rule denies this call, or no rule allows it. It was not sent.", "POST /v1/explain shows the rule and the reason."},

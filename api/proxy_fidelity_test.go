@@ -67,7 +67,7 @@ func TestProxyReportsDroppedHeaders(t *testing.T) {
 		require.Equal(t, status, r.status, "%s", r.raw)
 		require.Equal(t, strings.Join(noise, ", "), r.header.Get("Countersign-Dropped-Headers"), path)
 	}
-	for i := range 500 {
+	for i := range 300 {
 		pairs = append(pairs, fmt.Sprintf("X-Zz-%d", i), "1")
 	}
 	names := w.send(t, "POST", "/proxy/billing/waits", "", pairs...).header.Get("Countersign-Dropped-Headers")

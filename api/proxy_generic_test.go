@@ -68,8 +68,8 @@ func namesDroppedHeaders(t *testing.T, w *holdWorld) {
 	require.NotContains(t, w.a.send(t, "GET", "/proxy/api/allowed/nothing", "").header, droppedResponseHeaders)
 
 	w.handle("/list", respondWithHeaders("Next-Range"))
-	w.approveLate(t, "POST", "/proxy/api/list", "a")
-	require.Equal(t, "Next-Range", w.a.send(t, "POST", "/proxy/api/list", "a").header.Get(droppedResponseHeaders), "a stored response")
+	w.approveLate(t, "POST", "/proxy/api/list", "a", "Idempotency-Key", "list")
+	require.Equal(t, "Next-Range", w.a.send(t, "POST", "/proxy/api/list", "a", "Idempotency-Key", "list").header.Get(droppedResponseHeaders), "a stored response")
 }
 
 func takesAnyScheme(t *testing.T, w *holdWorld) {

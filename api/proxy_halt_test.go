@@ -23,7 +23,7 @@ func TestE2EAllowedCallDuringAHaltWaitsOnlyAsAskedAndNamesTheHalt(t *testing.T) 
 	require.NoError(t, p.store.NoteServiceEvent(t.Context(), db.CallsStream, db.CallsHalted, operator, map[string]string{}))
 	dbtest.Eventually(t, "the process to see the halt", func() bool { return p.store.Hold() == approvals.HoldHalted })
 
-	r := p.send(t, "POST", "/proxy/api/allowed/halted", "amount=5")
+	r := p.send(t, "POST", "/proxy/api/allowed/halted", "amount=5", "Idempotency-Key", "a")
 	requireOurs(t, r, approvals.Approved)
 	require.Equal(t, http.StatusFailedDependency, r.status)
 	require.Contains(t, string(r.raw), "an operator has halted all calls")
@@ -31,7 +31,11 @@ func TestE2EAllowedCallDuringAHaltWaitsOnlyAsAskedAndNamesTheHalt(t *testing.T) 
 	result, _ := callTool(t, p, p.key, "api_request", `{"method":"POST","path":"/allowed/halted"}`)
 	require.Contains(t, result, "an operator has halted all calls")
 
-	r = p.send(t, "POST", "/proxy/plain/allowed/halted", "amount=5", "Prefer", "wait=0")
+	r = p.send(t, "POST", "/proxy/plain/allowed/halted", "amount=5", "Prefer", "wait=0", "Idempotency-Key", "b")
 	require.Equal(t, http.StatusAccepted, r.status, "%s", r.raw)
+
+	r = p.send(t, "POST", "/proxy/plain/allowed/halted", "amount=6")
+	requireWithdrawn(t, r)
+	require.Contains(t, string(r.raw), "an operator has halted all calls")
 	require.Zero(t, w.sent("/allowed/halted"))
 }

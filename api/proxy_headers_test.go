@@ -27,25 +27,25 @@ var fates = map[string]fate{
 	"Accept": keeps, "Accept-Language": keeps, "Content-Type": keeps, "Idempotency-Key": keeps, "If-Match": keeps,
 	"If-None-Match": keeps, "Prefer": keeps, "X-Request-Id": keeps,
 
-	"Accept-Charset": drops, "Accept-Encoding": drops, "Cache-Control": drops, "Pragma": drops, "User-Agent": drops, "Referer": drops,
+	"Accept-Charset": drops, "Accept-Encoding": drops, "Cache-Control": keeps, "Pragma": drops, "User-Agent": drops, "Referer": drops,
 	"Origin": drops, "Dnt": drops, "From": drops, "Date": drops, "Via": drops, "Forwarded": drops, "X-Forwarded-For": drops,
 	"X-Forwarded-Host": drops, "X-Forwarded-Proto": drops, "X-Forwarded-Port": drops, "X-Forwarded-Client-Cert": drops,
 	"X-Real-Ip": drops, "True-Client-Ip": drops, "Cf-Connecting-Ip": drops, "X-Amzn-Trace-Id": drops, "Traceparent": drops,
-	"Sec-Fetch-Site": drops, "Sec-Ch-Ua": drops, "Range": drops, "If-Modified-Since": drops, "If-Range": drops, "Max-Forwards": drops,
-	"Keep-Alive": drops, "Proxy-Connection": drops, "Content-Md5": drops, "Content-Language": drops, "X-Anything": drops,
+	"Sec-Fetch-Site": drops, "Sec-Ch-Ua": drops, "Range": keeps, "If-Modified-Since": keeps, "If-Range": keeps, "Max-Forwards": drops,
+	"Keep-Alive": drops, "Proxy-Connection": drops, "Content-Md5": keeps, "Content-Language": keeps, "X-Anything": drops,
 
 	"X-Http-Method": refuses, "X-Http-Method-Override": refuses, "X-Method-Override": refuses, "X-Original-Url": refuses,
 	"X-Original-Uri": refuses, "X-Original-Host": refuses, "X-Rewrite-Url": refuses, "X-Override-Url": refuses, "X-Host": refuses,
 	"X-Forwarded-Prefix": refuses, "X-Forwarded-Uri": refuses, "X-Envoy-Original-Path": refuses, "Destination": refuses,
 	"X-Forwarded-User": refuses, "X-Remote-User": refuses, "Remote-User": refuses, "X-Authenticated-User": refuses,
 	"X-Auth-Request-Email": refuses, "Impersonate-User": refuses, "Cookie": refuses, "Proxy-Authorization": refuses,
-	"X-Api-Key": refuses, "X-Auth-Token": refuses, "X-Amz-Security-Token": refuses, "Upgrade": refuses, "Te": refuses,
-	"Http2-Settings": drops, "Proxy": refuses, "Early-Data": refuses, "Sec-Websocket-Key": refuses, "Content-Encoding": refuses,
-	"Content-Range": refuses, "If-Unmodified-Since": refuses,
+	"X-Auth-Token": refuses, "X-Amz-Security-Token": refuses, "Upgrade": refuses, "Te": refuses,
+	"Http2-Settings": drops, "Proxy": refuses, "Early-Data": refuses, "Sec-Websocket-Key": refuses, "Content-Encoding": keeps,
+	"Content-Range": keeps, "If-Unmodified-Since": keeps,
 }
 
 // single lists the kept headers that are ambiguous when repeated.
-var single = []string{"Content-Type", "Idempotency-Key", "X-Request-Id"}
+var single = []string{"Content-Type", "Idempotency-Key", "X-Request-Id", "Range", "If-Modified-Since", "If-Range", "Content-Md5", "Content-Encoding", "Content-Range", "If-Unmodified-Since"}
 
 func TestE2EProxyKeepsDropsOrRefusesEachHeader(t *testing.T) {
 	t.Parallel()

@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"strings"
 	"sync"
 	"testing"
@@ -64,7 +65,10 @@ type holdWorld struct {
 	handlers map[string]http.HandlerFunc
 }
 
-// setupHold starts the world. edits are pairs of old and new text in its configuration.
+var withPreset = regexp.MustCompile(`(?m)preset: .*}$`)
+
+// setupHold starts the world. An upstream with a preset gets late_approval: send, unless an edit sets it.
+// edits are pairs of old and new text in its configuration.
 func setupHold(t *testing.T, edits ...string) *holdWorld {
 	t.Helper()
 	w := &holdWorld{pool: dbtest.Pool(t), calls: make(map[string]int), handlers: make(map[string]http.HandlerFunc)}
@@ -80,6 +84,12 @@ func setupHold(t *testing.T, edits ...string) *holdWorld {
 	w.submitKey = submitKey
 	w.configText = strings.NewReplacer("KEY_HASH", hash, "OTHER_HASH", otherHash, "SUBMIT_HASH", submitHash,
 		"UPSTREAM_PORT", upstream.URL[strings.LastIndex(upstream.URL, ":")+1:], "UPSTREAM", upstream.URL).Replace(strings.NewReplacer(edits...).Replace(holdConfiguration))
+	w.configText = withPreset.ReplaceAllStringFunc(w.configText, func(upstream string) string {
+		if strings.Contains(upstream, "late_approval") {
+			return upstream
+		}
+		return strings.TrimSuffix(upstream, "}") + ", late_approval: send}"
+	})
 	config := parseConfig(t, w.configText)
 	w.a, w.b = w.startProcess(t, config), w.startProcess(t, config)
 	for _, p := range []*frontWorld{w.a, w.b} {

@@ -71,9 +71,8 @@ func joinsUntilCollected(t *testing.T, w *holdWorld) {
 	require.Equal(t, id, askOnce(t, w.b, "/proxy/api/later", "X-Request-Id", "second", "Countersign-Justification", "please"))
 	w.a.approve(t, id, "bo")
 	w.a.until(t, id, approvals.Succeeded)
-	r = receive(t, postAsync(t, w.b, "/proxy/api/later"))
-	require.Equal(t, id, requireTheirs(t, r))
-	require.Equal(t, "done", string(r.raw))
+	requireWarned(t, receive(t, postAsync(t, w.b, "/proxy/api/later")), id)
+	w.collect(t, id)
 	require.NotEqual(t, id, askOnce(t, w.a, "/proxy/api/later"))
 	require.Equal(t, 1, w.sent("/later"))
 }
@@ -145,7 +144,7 @@ func survivesDisconnect(t *testing.T, w *holdWorld) {
 	w.awaitHeld(t, "/left", 0)
 	w.a.approve(t, id, "bo")
 	w.a.until(t, id, approvals.Succeeded)
-	require.Equal(t, id, requireTheirs(t, receive(t, postAsync(t, w.b, "/proxy/api/left"))))
+	requireWarned(t, receive(t, postAsync(t, w.b, "/proxy/api/left")), id)
 	require.Equal(t, 1, w.sent("/left"))
 }
 
@@ -155,9 +154,10 @@ func refusesTruncatedResponse(t *testing.T, w *holdWorld) {
 	id := askOnce(t, w.a, "/proxy/api/truncated")
 	w.a.approve(t, id, "bo")
 	w.a.until(t, id, approvals.Succeeded)
-	for range 2 { // clients retry a 502
+	for range 2 {
 		r := receive(t, postAsync(t, w.a, "/proxy/api/truncated"))
-		require.Equal(t, http.StatusBadGateway, r.status)
+		require.Equal(t, http.StatusFailedDependency, r.status, "clients would retry a 502")
+		require.Equal(t, "answer_truncated", r.header.Get("Countersign-Error"))
 		require.Equal(t, id, requireOurs(t, r, approvals.Succeeded))
 	}
 }
@@ -166,9 +166,9 @@ func joinsUnknownOutcome(t *testing.T, w *holdWorld) {
 	t.Helper()
 	w.handle("/allowed/lost", dropConnection)
 	var id string
-	for _, p := range []*frontWorld{w.a, w.b, w.a} {
-		r := receive(t, postAsync(t, p, "/proxy/api/allowed/lost"))
-		require.Equal(t, http.StatusGatewayTimeout, r.status)
+	for _, status := range []int{http.StatusGatewayTimeout, http.StatusFailedDependency, http.StatusFailedDependency} {
+		r := receive(t, postAsync(t, w.b, "/proxy/api/allowed/lost"))
+		require.Equal(t, status, r.status)
 		id = requireOurs(t, r, approvals.OutcomeUnknown)
 	}
 	require.Equal(t, 1, w.sent("/allowed/lost"))
@@ -180,11 +180,11 @@ func joinsGeneratedKeys(t *testing.T, w *holdWorld) {
 	const path, key = "/proxy/stripe/refunds", "Idempotency-Key"
 	id := askOnce(t, w.a, path, key, "stripe-node-retry-1")
 	require.Equal(t, id, askOnce(t, w.b, path, key, "0b5e2f6a-8c1d-4e3f-9a7b-5c6d7e8f9a0b", "User-Agent", "Stripe/v1 PythonBindings/11.4.0"))
+	response := postAsync(t, w.b, path, key, "stripe-node-retry-2")
+	w.awaitHeld(t, "/refunds", 1)
 	w.a.approve(t, id, "bo")
-	w.a.until(t, id, approvals.Succeeded)
-	for range 2 { // a key replays after the delivery
-		require.Equal(t, id, requireTheirs(t, receive(t, postAsync(t, w.b, path, key, "stripe-node-retry-2"))))
-	}
+	require.Equal(t, id, requireTheirs(t, receive(t, response)))
+	require.Equal(t, id, requireTheirs(t, receive(t, postAsync(t, w.b, path, key, "stripe-node-retry-2"))), "a key replays after the delivery")
 	require.Equal(t, id, requireOurs(t, receive(t, postAsync(t, w.b, path, key, "stripe-node-retry-1")), approvals.Succeeded), "two keys never share a success")
 	require.NotEqual(t, id, askOnce(t, w.a, path, key, "stripe-node-retry-3"))
 	require.Equal(t, 1, w.sent("/refunds"))

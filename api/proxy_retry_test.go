@@ -51,7 +51,7 @@ func TestE2EHeldRequestGetsOnlyTheOutcome(t *testing.T) {
 			w.respondWith("/doubtful", "1", 503, 404)
 			require.Contains(t, string(send("/doubtful").raw), "may have taken effect, so check the upstream before you repeat it; an earlier attempt got 503")
 
-			w.respondWith("/exhausted", "3600", 429)
+			w.respondWith("/exhausted", "36000", 429)
 			got := send("/exhausted")
 			require.Equal(t, http.StatusTooManyRequests, got.status)
 			require.NotEqual(t, requireTheirs(t, got), askOnce(t, w.a, "/proxy/api/exhausted", "Idempotency-Key", "order/exhausted"))

@@ -53,7 +53,7 @@ func answersIn(t *testing.T, raw string) (statuses []int) {
 	}
 }
 
-const frontHead = "Host: countersign\r\nAuthorization: Bearer KEY\r\n"
+const frontHead = "Host: countersign\r\nCountersign-Async: true\r\nAuthorization: Bearer KEY\r\n"
 
 // A request whose bytes two servers could read in two ways is refused, or read in the one
 // way that the RFC prescribes. A smuggled request never becomes a call.
@@ -108,7 +108,7 @@ func TestE2ERawRequestIsStoredExactlyOrRefused(t *testing.T) {
 		"CRLF in the path": {"PUT /proxy/billing/a%0d%0aX:b HTTP/1.1\r\n" + frontHead + "Connection: close\r\n\r\n", []int{422}, nil},
 		"raw UTF-8":        {"PUT /proxy/billing/\xc3\xa9 HTTP/1.1\r\n" + frontHead + "Connection: close\r\n\r\n", []int{422}, nil},
 		"no path":          {"PUT /proxy/billing HTTP/1.1\r\n" + frontHead + "Connection: close\r\n\r\n", []int{404}, nil},
-		"two keys":         {"PUT /proxy/billing/a HTTP/1.1\r\n" + frontHead + "Authorization: Bearer KEY\r\nConnection: close\r\n\r\n", []int{401}, nil},
+		"two keys":         {"PUT /proxy/billing/a HTTP/1.1\r\n" + frontHead + "Authorization: Bearer other\r\nConnection: close\r\n\r\n", []int{401}, nil},
 		"two hosts":        {"PUT /proxy/billing/a HTTP/1.1\r\n" + frontHead + "Host: evil\r\nConnection: close\r\n\r\n", []int{400}, nil},
 		"h2c":              {"PUT /proxy/billing/a HTTP/1.1\r\n" + frontHead + "Connection: Upgrade, HTTP2-Settings, close\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMAAABkAARAAAAAAAIAAAAA\r\n\r\n", []int{202}, []stored{{"/a", "", ""}}},
 		"a WebSocket":      {"PUT /proxy/billing/a HTTP/1.1\r\n" + frontHead + "Connection: Upgrade, close\r\nUpgrade: websocket\r\n\r\n", []int{422}, nil},

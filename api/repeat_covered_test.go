@@ -20,7 +20,7 @@ import (
 const coveredConfiguration = `
 callers: [{name: ci, key_sha256: KEY_HASH, upstreams: [api]}]
 people: [{name: ana, email: ana@example.com}, {name: bo, email: bo@example.com}]
-upstreams: [{name: api, base_url: "UPSTREAM", preset: generic, hold: 0s, mcp: true}]
+upstreams: [{name: api, base_url: "UPSTREAM", preset: generic, hold: 0s, mcp: true, late_approval: send}]
 rules:
   - {name: change, match: {}, stages: &bo [{name: peer, need: [{from: [bo], approvals: 1}], notify: {channel: "#c"}}]}
 runs:
@@ -54,7 +54,8 @@ func TestE2ERepeatThatNeedsNoCardJoins(t *testing.T) {
 
 	_, joined := callTool(t, p, key, "api_request", arguments)
 	require.Equal(t, tool, joined)
-	require.Equal(t, sent, requireTheirs(t, post(key, "/sent")))
+	requireWarned(t, post(key, "/sent"), sent)
+	w.collect(t, sent)
 	require.Zero(t, p.stored(t, run).Grant.Used, "a join is no call of the run")
 
 	require.NotEqual(t, waiting, requireTheirs(t, post(key, "/waiting")), "the run does not wait for an earlier card")
@@ -66,7 +67,7 @@ func TestE2ERepeatThatNeedsNoCardJoins(t *testing.T) {
 	// The run's calls inherit its person, whom the first request did not name.
 	forAna := p.approvedRun(t, own, `{"name":"deploy","on_behalf_of":"ana"}`)
 	anasKey, _ := p.keyed(t, own, "/v1/runs/"+forAna+"/start", "").field(t, "key").(string)
-	require.Equal(t, named, requireTheirs(t, post(anasKey, "/named")))
+	requireWarned(t, post(anasKey, "/named"), named)
 	for _, path := range []string{"/tool", "/sent", "/waiting", "/named"} {
 		require.Equal(t, 1, w.sent(path), path)
 	}

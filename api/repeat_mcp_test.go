@@ -2,7 +2,6 @@ package api_test
 
 import (
 	"context"
-	"fmt"
 	"net/http"
 	"testing"
 
@@ -45,35 +44,27 @@ func TestE2ERepeatedToolCalls(t *testing.T) {
 		return id
 	}
 
-	// The other subtests write to the same server. They start only when this function returns.
-	for i, c := range []struct {
-		tool, later string
-		joins       bool
-	}{
-		{"write_file", "write_file", false},
-		{"write_file", "append_file", false},
-		{"write_file", "read_file", true},
-		{"read_file", "write_file", false},
-		{"read_file", "read_file", true},
-		{"append_file", "append_file", true},
-	} {
-		arguments := fmt.Sprintf(`{"content":"v%d"}`, i)
-		id := approveLate(t, c.tool, arguments)
-		approveLate(t, c.later, fmt.Sprintf(`{"content":"later %d"}`, i))
-		again := use(t, w.b, "/mcp/files", c.tool, arguments)
-		require.Equal(t, c.joins, again.ticket() == id, c)
-		require.Equal(t, c.joins, !again.IsError, c)
-		if !c.joins {
-			require.Regexp(t, `^An earlier identical call WAS sent .*`+id, again.text())
-			require.Contains(t, again.text(), "for at most 10 minutes")
+	t.Run("RepeatOfAWriteIsAnErrorWithTheFirstResult", func(t *testing.T) {
+		t.Parallel()
+		for _, tool := range []string{"write_file", "append_file"} {
+			id := approveLate(t, tool, `{"content":"first"}`)
+			again := use(t, w.b, "/mcp/files", tool, `{"content":"first"}`)
+			require.Equal(t, id, again.ticket())
+			require.True(t, again.IsError)
+			require.Regexp(t, `(?s)^The call was NOT made again.*"content":"first"`, again.text())
 		}
-	}
+	})
+	t.Run("RepeatOfAReadIsANewCall", func(t *testing.T) {
+		t.Parallel()
+		id := approveLate(t, "read_file", `{"content":"a"}`)
+		require.Regexp(t, `^An earlier identical call WAS sent .*`+id, use(t, w.b, "/mcp/files", "read_file", `{"content":"a"}`).text())
+	})
 	t.Run("StoredResultSaysItsAgeAndFitsTheListedSchema", func(t *testing.T) {
 		t.Parallel()
 		approveLate(t, "append_file", `{"content":"age"}`)
 		result := use(t, w.b, "/mcp/files", "append_file", `{"content":"age"}`)
-		require.Regexp(t, `this result was stored \w+ ago`, result.Content[0].Text)
-		require.Regexp(t, `this result was stored \w+ ago`, result.StructuredContent["countersign_notice"])
+		require.Regexp(t, `An identical call WAS made \w+ ago`, result.Content[0].Text)
+		require.Regexp(t, `An identical call WAS made \w+ ago`, result.StructuredContent["countersign_notice"])
 		require.Equal(t, "age", result.StructuredContent["content"])
 		var list struct {
 			Tools []struct{ OutputSchema *jsonschema.Schema }

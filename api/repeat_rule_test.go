@@ -2,6 +2,7 @@ package api_test
 
 import (
 	"context"
+	"crypto/rand"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -302,7 +303,7 @@ func TestE2EOnRepeatSendsAHaltedCallOnlyForItsRepeat(t *testing.T) {
 	_, runKey := w.a.startedRun(t, w.a.key, "deploy")
 	keys := map[string]string{"/allowed/flag": w.a.key, "/allowed-secret": w.a.key, "/budgeted/flag": w.a.key, "/covered": runKey}
 	put := func(path string, pairs ...string) reply {
-		return w.a.send(t, "PUT", "/proxy/api"+path, "on", append(pairs, "Authorization", "Bearer "+keys[path])...)
+		return w.a.send(t, "PUT", "/proxy/api"+path, "on", append(pairs, "Idempotency-Key", "stripe-node-retry-"+rand.Text(), "Authorization", "Bearer "+keys[path])...)
 	}
 	w.halt(t, true)
 	ids := make(map[string]string)
@@ -331,16 +332,16 @@ func TestE2EOnRepeatSendsACallBehindALimitOnlyWhileItsClientWaits(t *testing.T) 
 	responses := []<-chan reply{postAsync(t, w.a, "/proxy/api/allowed/slow")}
 	dbtest.Eventually(t, "the slot to be taken", func() bool { return w.sent("/allowed/slow") == 1 })
 	for range 5 {
-		responses = append(responses, postAsync(t, w.b, "/proxy/api/allowed/equal"))
+		responses = append(responses, postAsync(t, w.b, "/proxy/api/allowed/equal", "Idempotency-Key", "stripe-node-retry-"+rand.Text()))
 	}
-	id := requireOurs(t, w.a.send(t, "POST", "/proxy/api/allowed/gave-up", "amount=5", "Prefer", "wait=0"), approvals.Approved)
+	id := requireOurs(t, w.a.send(t, "POST", "/proxy/api/allowed/gave-up", "amount=5", "Prefer", "wait=0", "Idempotency-Key", "a"), approvals.Approved)
 	release.fire()
 	for _, response := range responses {
 		requireTheirs(t, receive(t, response))
 	}
 	require.Equal(t, 5, w.sent("/allowed/equal"))
 	require.Zero(t, w.sent("/allowed/gave-up"))
-	require.Equal(t, id, requireTheirs(t, w.b.send(t, "POST", "/proxy/api/allowed/gave-up", "amount=5")))
+	require.Equal(t, id, requireTheirs(t, w.b.send(t, "POST", "/proxy/api/allowed/gave-up", "amount=5", "Idempotency-Key", "a")))
 }
 
 func TestE2ETwoKeysNeverShareASuccessUnderSend(t *testing.T) {

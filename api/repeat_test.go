@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"strconv"
 	"strings"
 	"testing"
 
@@ -21,7 +22,6 @@ func TestE2ERepeats(t *testing.T) {
 	t.Parallel()
 	w := setupHold(t)
 	for name, test := range map[string]func(*testing.T, *holdWorld){
-		"ApplyAfterRollbackIsANewCall":         appliesAgainAfterRollback,
 		"EqualAllowedCallsAreSeparate":         sendsEachAllowedCall,
 		"RefundsWithTwoKeysAreTwoCalls":        keepsKeyedRefundsApart,
 		"AllowedQueryAfterTimeoutIsFresh":      sendsQueryAgain,
@@ -35,7 +35,6 @@ func TestE2ERepeats(t *testing.T) {
 		"ErrorNamesAnUncollectedCall":          namesUncollectedCall,
 		"RetryOfAnAllowedCallIsSent":           sendsRetry,
 		"RetryOfAnApprovedCallIsDiscouraged":   discouragesRetry,
-		"LaterRefundDoesNotEndTheJoin":         keepsRefundJoinable,
 		"RequestThatIsDeniedTodayGetsNoResult": deniesRepeat,
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -58,20 +57,6 @@ func (w *holdWorld) approveLate(t *testing.T, method, path, body string, pairs .
 func (w *holdWorld) requireNewTicket(t *testing.T, earlier, method, path, body string) {
 	t.Helper()
 	require.NotEqual(t, earlier, requireOurs(t, w.b.send(t, method, path, body, "Prefer", "wait=0"), approvals.Pending))
-}
-
-func appliesAgainAfterRollback(t *testing.T, w *holdWorld) {
-	t.Helper()
-	for _, c := range []struct{ path, method, undo string }{
-		{"/proxy/cluster/deployments/web", "PATCH", "PATCH"},
-		{"/proxy/api/tofu/resource", "PUT", "DELETE"},
-		{"/proxy/api/repo.git/git-receive-pack", "POST", "POST"},
-		{"/proxy/aws/bucket/key", "DELETE", "PUT"},
-	} {
-		id := w.approveLate(t, c.method, c.path, "v2")
-		w.approveLate(t, c.undo, c.path, "v1")
-		w.requireNewTicket(t, id, c.method, c.path, "v2")
-	}
 }
 
 func sendsEachAllowedCall(t *testing.T, w *holdWorld) {
@@ -131,8 +116,11 @@ func ignoresClientToken(t *testing.T, w *holdWorld) {
 	t.Helper()
 	const run, form = "Action=RunInstances&MinCount=1&ClientToken=0b5e2f6a-8c1d-4e3f-9a7b-5c6d7e8f9a0", "application/x-www-form-urlencoded"
 	w.handle("/ec2", func(rw http.ResponseWriter, r *http.Request) { _, _ = io.Copy(rw, r.Body) })
-	id := w.approveLate(t, "POST", "/proxy/aws/ec2", run+"1", "Content-Type", form)
-	r := w.b.send(t, "POST", "/proxy/aws/ec2", run+"2", "Content-Type", form)
+	id := requireOurs(t, w.a.send(t, "POST", "/proxy/aws/ec2", run+"1", "Content-Type", form, "Prefer", "wait=0"), approvals.Pending)
+	response := make(chan reply, 1)
+	go func() { response <- w.b.send(t, "POST", "/proxy/aws/ec2", run+"2", "Content-Type", form) }()
+	w.b.approve(t, w.awaitHeld(t, "/ec2", 1), "bo")
+	r := receive(t, response)
 	require.Equal(t, id, requireTheirs(t, r))
 	require.Equal(t, run+"1", string(r.raw), "the approved bytes were sent")
 	r = w.a.send(t, "POST", "/proxy/aws/ec2", run+"1", "Content-Type", form, "Prefer", "wait=0")
@@ -144,14 +132,10 @@ func explainsLateDownload(t *testing.T, w *holdWorld) {
 	t.Helper()
 	const path = "/proxy/api/download"
 	w.handle("/download", writeLongBody)
-	id := w.approveLate(t, "GET", path, "")
-	for _, p := range []*frontWorld{w.a, w.b, w.a} { // clients retry a 502, and show the last error
-		r := p.send(t, "GET", path, "")
-		require.Equal(t, id, requireOurs(t, r, approvals.Succeeded))
-		require.Contains(t, string(r.raw), "can only be streamed to a waiting request")
-	}
-	_, err := w.pool.Exec(t.Context(), `UPDATE ticket_joins SET expires_at = expires_at - interval '2 minutes' WHERE ticket_id = $1`, id)
-	require.NoError(t, err)
+	id := w.approveLate(t, "GET", path, "", "Idempotency-Key", "download")
+	r := w.b.send(t, "GET", path, "", "Idempotency-Key", "download")
+	require.Equal(t, id, requireOurs(t, r, approvals.Succeeded))
+	require.Contains(t, string(r.raw), "can only be streamed to a waiting request")
 	response := make(chan reply, 1)
 	go func() { response <- w.a.send(t, "GET", path, "") }()
 	w.b.approve(t, w.awaitHeld(t, "/download", 1), "bo")
@@ -176,12 +160,11 @@ func takesOver(t *testing.T, w *holdWorld) {
 
 func saysAge(t *testing.T, w *holdWorld) {
 	t.Helper()
-	id := w.approveLate(t, "PATCH", "/proxy/cluster/age", "v2")
-	r := w.b.send(t, "PATCH", "/proxy/cluster/age", "v2")
+	id := w.approveLate(t, "PATCH", "/proxy/cluster/age", "v2", "Idempotency-Key", "age")
+	r := w.b.send(t, "PATCH", "/proxy/cluster/age", "v2", "Idempotency-Key", "age")
 	require.Equal(t, id, requireTheirs(t, r))
 	require.Regexp(t, `^\d+$`, r.header.Get("Countersign-Result-Age"))
 	require.Equal(t, r.header.Get("Countersign-Result-Age"), r.header.Get("Age"))
-	require.Regexp(t, `^299 - "Countersign: this result was stored \w+ ago`, r.header.Get("Warning"))
 	require.NotContains(t, w.a.send(t, "PATCH", "/proxy/cluster/allowed/age", "v2").header, "Countersign-Result-Age")
 }
 
@@ -194,7 +177,7 @@ func auditsJoin(t *testing.T, w *holdWorld) {
 		require.Equal(t, "scope_missing", r.header.Get("Countersign-Error"), "%s", r.raw)
 	}
 	r := w.b.send(t, "POST", path, "amount=5", "Idempotency-Key", "stripe-node-retry-audit-3", "Countersign-Justification", "again")
-	require.Equal(t, id, requireTheirs(t, r))
+	requireWarned(t, r, id)
 	var events []string
 	require.NoError(t, w.pool.QueryRow(t.Context(), `SELECT ARRAY(SELECT concat_ws(' ', type, actor_name, actor_ref, data->>'idempotency_key', data->>'justification')
 		FROM service_events WHERE stream = $1)`, db.TicketStream(id)).Scan(&events))
@@ -216,13 +199,13 @@ func deliversByAnyRoute(t *testing.T, w *holdWorld) {
 		ticket, err := w.a.store.Ticket(t.Context(), db.Ref{ID: id})
 		return err == nil && ticket.CallbackState == approvals.CallbackDelivered
 	})
-	w.requireNewTicket(t, id, "POST", "/proxy/api/routes", "callback")
+	requireWarned(t, w.b.send(t, "POST", "/proxy/api/routes", "callback"), id) // a callback does not stop a retry
 
 	for _, poll := range []string{"", "?wait=5"} {
 		id = w.approveLate(t, "POST", "/proxy/api/routes", "poll"+poll)
 		require.Equal(t, http.StatusOK, w.a.send(t, "GET", "/v1/tickets/"+id+poll, "").status)
 		r := w.b.send(t, "POST", "/proxy/api/routes", "poll"+poll, "Prefer", "wait=0")
-		require.Equal(t, id, requireTheirs(t, r), "a poll carries no upstream response")
+		requireWarned(t, r, id) // a poll carries no upstream response
 	}
 }
 
@@ -232,12 +215,11 @@ func saysJoinTerms(t *testing.T, w *holdWorld) {
 		method  string
 		headers []string
 	}{
-		"until the result is fetched, for at most 24 hours":   {"POST", nil},
-		"until the result is fetched, for at most 10 minutes": {"PUT", nil},
-		"if it has the same idempotency key":                  {"POST", []string{"Idempotency-Key", "terms"}},
-		"only until the call ends":                            {"POST", []string{"Countersign-Callback-Url", w.upstream.URL + "/hook"}},
+		"until the call ends":                {"POST", nil},
+		"until the call is sent":             {"GET", nil},
+		"if it has the same idempotency key": {"POST", []string{"Idempotency-Key", "terms"}},
 	} {
-		r := w.a.send(t, c.method, "/proxy/api/terms", want, append(c.headers, "Prefer", "wait=0")...)
+		r := w.a.send(t, c.method, "/proxy/api/terms/"+strconv.Itoa(len(want)), "", append(c.headers, "Prefer", "wait=0")...)
 		require.Contains(t, string(r.raw), "Only an identical request joins this ticket, "+want)
 	}
 }
@@ -245,13 +227,12 @@ func saysJoinTerms(t *testing.T, w *holdWorld) {
 func namesUncollectedCall(t *testing.T, w *holdWorld) {
 	t.Helper()
 	const path = "/proxy/api/uncollected"
-	id := w.approveLate(t, "PATCH", path, "v2")
-	w.approveLate(t, "PATCH", path, "v1")
-	r := w.b.send(t, "PATCH", path, "v2", "Prefer", "wait=0")
+	id := w.approveLate(t, "GET", path, "")
+	r := w.b.send(t, "GET", path, "", "Prefer", "wait=0")
 	require.NotEqual(t, id, requireOurs(t, r, approvals.Pending))
 	require.Regexp(t, "An identical call was already sent .*"+id+"/result", string(r.raw))
 	require.Equal(t, http.StatusOK, w.a.send(t, "GET", "/v1/tickets/"+id+"/result", "").status)
-	require.NotContains(t, string(w.b.send(t, "PATCH", path, "v2", "Prefer", "wait=0").raw), "already sent")
+	require.NotContains(t, string(w.b.send(t, "GET", path, "", "Prefer", "wait=0").raw), "already sent")
 }
 
 // failOnce makes the upstream refuse the first call to a path, and respond to later ones with their key.
@@ -286,9 +267,10 @@ func sendsRetry(t *testing.T, w *holdWorld) {
 		require.Equal(t, 2, w.sent(path))
 	}
 
-	w.failOnce("/allowed/no-preset", http.StatusServiceUnavailable)
-	for range 2 {
-		require.Equal(t, http.StatusServiceUnavailable, w.a.send(t, "POST", "/proxy/plain/allowed/no-preset", "a", "Idempotency-Key", "no-preset").status)
+	w.failOnce("/allowed/no-preset", http.StatusBadGateway)
+	for range 2 { // the upstream may ignore the key
+		r := w.a.send(t, "POST", "/proxy/plain/allowed/no-preset", "a", "Idempotency-Key", "no-preset", "Countersign-Async", "false")
+		require.Equal(t, http.StatusBadGateway, r.status)
 	}
 	require.Equal(t, 1, w.sent("/allowed/no-preset"))
 }
@@ -304,13 +286,6 @@ func discouragesRetry(t *testing.T, w *holdWorld) {
 	require.Equal(t, id, requireTheirs(t, r))
 	require.Equal(t, []any{http.StatusTooManyRequests, "false", ""}, []any{r.status, r.header.Get("Stripe-Should-Retry"), r.header.Get("Retry-After")})
 	require.Equal(t, 1, w.sent("/approved-429"))
-}
-
-func keepsRefundJoinable(t *testing.T, w *holdWorld) {
-	t.Helper()
-	id := w.approveLate(t, "POST", "/proxy/api/later-refund", "amount=5")
-	w.approveLate(t, "POST", "/proxy/api/later-refund", "amount=6")
-	require.Equal(t, id, requireTheirs(t, w.b.send(t, "POST", "/proxy/api/later-refund", "amount=5")))
 }
 
 func deniesRepeat(t *testing.T, w *holdWorld) {

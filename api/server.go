@@ -186,7 +186,7 @@ func New(c Config) (*Server, error) {
 	}
 	ids, _ := c.Store.(gate.IDStore)
 	s.gate = gate.New(gate.Config{
-		WithRequester: c.WithRequester, IDs: ids, Waits: waitStore(c.Store),
+		WithRequester: c.WithRequester, IDs: ids,
 		Store: s.store, CheckCall: c.CheckCall, CheckCallbackURL: c.CheckCallbackURL, Executor: executor{&c}, HasWorkers: c.Direct != nil,
 		PublicURL: s.publicURL, MaxWaiters: c.MaxWaitersPerCaller, Timeout: c.RequestTimeout, Now: c.Now, Log: c.Logger,
 	})

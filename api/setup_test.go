@@ -310,6 +310,13 @@ func (b *bundle) request(t *testing.T, c call) *http.Request {
 	default:
 		req.Header.Set("Authorization", "Bearer "+c.key)
 	}
+	// These tests use an upstream without a preset to get a ticket from the proxy. Others send the header as false.
+	if rest, proxied := strings.CutPrefix(c.path, "/proxy/"); proxied {
+		name, _, _ := strings.Cut(rest, "/")
+		if upstream, _ := b.config.Upstream(name); upstream.Preset == "" {
+			req.Header.Set("Countersign-Async", "true")
+		}
+	}
 	for name, values := range c.header {
 		req.Header[name] = values
 	}

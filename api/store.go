@@ -12,7 +12,6 @@ import (
 	"countersign/internal/call/repeat"
 	"countersign/internal/call/unique"
 	"countersign/internal/gate"
-	"countersign/internal/unreleased"
 	"countersign/internal/web/ticketlist"
 	"countersign/policy"
 )
@@ -123,14 +122,6 @@ func completeStore(s Store) store {
 	return releasedStore{s}
 }
 
-// waitStore returns nil for an outside program's Store.
-func waitStore(s Store) gate.WaitStore {
-	if own, ok := s.(*db.Store); ok {
-		return unreleased.Of(own)
-	}
-	return nil
-}
-
 // releasedStore fails each method of laterStore.
 type releasedStore struct{ Store }
 
@@ -173,8 +164,8 @@ func (s releasedStore) ScanTickets(ctx context.Context, f db.Filter, n db.Narrow
 	return db.Scanned{Tickets: all, Count: len(all), Last: db.Cursor{CreatedAt: last.CreatedAt, ID: last.ID}}, err
 }
 
-func (releasedStore) RenewWaiter(context.Context, repeat.Waiter) (bool, error) {
-	return false, errReleasedStore
+func (releasedStore) RenewWaiters(context.Context, []repeat.Waiter) ([]int, error) {
+	return nil, errReleasedStore
 }
 
 func (releasedStore) Deliver(context.Context, repeat.Waiter, time.Duration) (bool, error) {

@@ -277,6 +277,10 @@ func actions() []action {
 		{"EndForLeaver", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			return t.EndForLeaver("its requester is inactive", now)
 		}},
+		{"Withdraw", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+			t.Plan.Keyless = true
+			return t.Withdraw(approvals.RequestEnded, now)
+		}},
 		{"UseGrant", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			tr, _, err := t.UseGrant(similarCall(nil), now)
 			return tr, err

@@ -75,7 +75,7 @@ func (e GrantEnd) String() string {
 // GrantUse is one call that a grant covered.
 type GrantUse struct {
 	TicketID string `json:"ticket_id"`
-	// Number counts from 1.
+	// Number counts from 1. A run gives the number of a withdrawn call to a later one.
 	Number int `json:"number"`
 }
 
@@ -229,7 +229,7 @@ func (t Ticket) applyGrant(e Event) Ticket {
 	}
 	g := *t.Grant
 	if e.Type == EventGrantUsed {
-		g.Used = e.Data.GrantUse.Number
+		g.Used = max(g.Used, e.Data.GrantUse.Number)
 	} else {
 		g.Ended = new(*e.Data.GrantEnd)
 	}

@@ -94,6 +94,9 @@ type Plan struct {
 	OverBudget *Budget `json:"over_budget,omitempty"`
 	// OnRepeat means that the approved call is sent only while a request waits for it. Otherwise the ticket expires.
 	OnRepeat bool `json:"on_repeat,omitempty"`
+	// Keyless marks a write without an idempotency key whose client waits for the response. A ticket keeps it only if its
+	// call passes without a card; see [Ticket.NeverQueues].
+	Keyless bool `json:"keyless,omitempty"`
 	// Run is set if the ticket approves a whole command instead of a call.
 	Run *RunScope `json:"run,omitempty"`
 	// InRun is set if the call was submitted with a run's key, under a rule that the run covers.

@@ -240,6 +240,7 @@ func TestGoldenPlanHasEveryField(t *testing.T) {
 	plan.Report, plan.RetryThrottled = map[string]any{"amount": "1"}, true
 	plan.BreakGlass.OwnCalls, plan.Unique = true, []approvals.Unique{{}}
 	plan.Announce, plan.ResponseReport = "#security", map[string]string{"id": "response.body.id"}
+	plan.Keyless = true
 	plan.KeyHeader, plan.DerivedKey, plan.TookKey = "Paypal-Request-Id", &approvals.DerivedKey{}, true
 	plan.Run, plan.InRun = &approvals.RunScope{}, &approvals.RunRef{} // see the samples of package audit
 	for _, v := range []reflect.Value{reflect.ValueOf(plan), reflect.ValueOf(plan.Stages[0]), reflect.ValueOf(*plan.BreakGlass)} {

@@ -326,12 +326,15 @@ func (p Plan) runDigest() string {
 //
 // Any other call is returned unchanged, and asks its rule's approvers: one that is scheduled, replaces another, or is
 // made on behalf of an approver of the run.
-func (t Ticket) UseRun(a Accepted, now time.Time) (Transition, Accepted) {
+//
+// free has the numbers of uses whose calls were withdrawn. At the limit, the call takes the first of them.
+func (t Ticket) UseRun(a Accepted, now time.Time, free ...int) (Transition, Accepted) {
 	s, plan := a.submission, a.plan
 	if !t.started() || plan.InRun == nil || plan.InRun.ID != t.ID || s.Caller != t.Caller || plan.Action != ActionApprove {
 		return Transition{}, a
 	}
 	c := t.change(Actor{Kind: ActorCaller, Name: t.Caller, Via: "api", Ref: s.Ref}, now)
+	number := t.Grant.Used + 1
 	switch g := t.Grant; {
 	case !t.Running(now):
 		return Transition{}, a.denied(t.RunEnded(now))
@@ -339,15 +342,19 @@ func (t Ticket) UseRun(a Accepted, now time.Time) (Transition, Accepted) {
 		return Transition{}, a.denied("the run's limits, rules or upstreams have changed since it was approved; ask for a new run")
 	case !t.RunCovers(s, plan, a.dir.At(now)):
 		return Transition{}, a
+	case g.Used >= g.Terms.Calls && len(free) > 0:
+		number = free[0]
 	case g.Used >= g.Terms.Calls: // the calls within the limit are still sent
 		c.record(EventGrantEnded, t.State, Data{GrantEnd: &GrantEnd{State: GrantExhausted}})
 		c.updateCard()
 		return c.done(), a.denied(fmt.Sprintf("the run has ended, because this call exceeds its limit of %d (max_calls)", g.Terms.Calls))
 	}
-	c.record(EventGrantUsed, t.State, Data{GrantUse: &GrantUse{TicketID: s.ID, Number: t.Grant.Used + 1}})
+	c.record(EventGrantUsed, t.State, Data{GrantUse: &GrantUse{TicketID: s.ID, Number: number}})
 	c.updateCard()
+	use := *c.ticket.Grant
+	use.Used = number
 	// A call that outlives its run fails. No command waits for it, so approvers are not asked.
-	a.grant, a.firstStageShort, a.plan.OnStale = c.ticket.Grant, false, StaleEnd
+	a.grant, a.firstStageShort, a.plan.OnStale = &use, false, StaleEnd
 	return c.done(), a
 }
 

@@ -131,6 +131,14 @@ type Accepted struct {
 // Plan returns the frozen plan that the ticket will have.
 func (a Accepted) Plan() Plan { return a.plan }
 
+// UseNumber returns the call's number among the uses of the grant that covers it, or zero.
+func (a Accepted) UseNumber() int {
+	if a.grant == nil {
+		return 0
+	}
+	return a.grant.Used
+}
+
 // Accept is the part of [Submit] that does not need the database's clock. A refusal therefore costs no round trip, and
 // a submission is checked only once. Pass dir through [Directory.At] first, so that it knows who is away.
 func Accept(s Submission, plan Plan, dir Directory) (Accepted, error) {
@@ -186,7 +194,7 @@ func (s Submission) callbackUnder(plan Plan) *Callback {
 
 // Open opens the ticket.
 func (a Accepted) Open(now time.Time) Transition {
-	s, plan := a.submission, a.plan
+	s, plan := a.submission, a.plan.opened(a.grant != nil || a.plan.Action == ActionAllow)
 	now = dbTime(now)
 	expires := dbTime(now.Add(max(plan.ExpiresIn, time.Microsecond)))
 	actor := s.Author

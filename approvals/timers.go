@@ -29,7 +29,7 @@ func (t Ticket) nextTimer() Effect {
 		if t.scheduled() {
 			return ReleaseAt{TicketID: t.ID, At: t.NotBefore}
 		}
-		return ExpireAt{TicketID: t.ID, At: t.ExecuteBy}
+		return ExpireAt{TicketID: t.ID, At: t.unusedUntil()}
 	default:
 		return nil
 	}
@@ -213,12 +213,15 @@ func (t Ticket) Expire(now time.Time) (Transition, error) {
 	deadline, problem := t.ExpiresAt, Problem{Code: outcome.Expired, Detail: t.expiryDetail()}
 	switch {
 	case t.State == Approved:
-		deadline, problem = t.ExecuteBy, t.unusedApproval()
+		deadline, problem = t.unusedUntil(), t.unusedApproval()
 	case !t.State.Open():
 		return Transition{}, refuse(CodeConflict, "the ticket is %s", t.State)
 	}
 	if now.Before(deadline) {
 		return Transition{}, notDue(deadline)
+	}
+	if t.NeverQueues() {
+		return t.Withdraw(RequestEnded, now)
 	}
 	c := t.change(timer, now)
 	c.record(EventExpired, Expired, Data{Problem: &problem})

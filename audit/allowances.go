@@ -80,6 +80,8 @@ type budgetUse struct {
 	at            time.Time
 	amount, total *big.Rat
 	limit         approvals.Budget
+	// withdrawn means that the amount is in the running totals, but counts in no window.
+	withdrawn bool
 }
 
 // newAllowanceCheck reads the rows. It returns nil if the bundle does not hold them, or events are not replayed.
@@ -192,7 +194,7 @@ func parseAmount(text string) *big.Rat {
 func (c *allowanceCheck) addUse(t approvals.Ticket, row BundleBudgetUse) (problem string) {
 	b := *t.Plan.Budget
 	at, err := time.Parse(time.RFC3339Nano, row.At)
-	use := budgetUse{ticket: t.ID, at: at, amount: parseAmount(row.Amount), total: parseAmount(row.Total), limit: b}
+	use := budgetUse{ticket: t.ID, at: at, amount: parseAmount(row.Amount), total: parseAmount(row.Total), limit: b, withdrawn: t.Withdrawn()}
 	earliest := t.CreatedAt
 	if t.Supersedes != "" { // releases up to 0.10.0 counted such a call before they waited for the replaced ticket's lock
 		earliest = earliest.Add(-time.Minute)
@@ -251,7 +253,12 @@ func (c *allowanceCheck) checkTotals(h *budgetHistory) {
 		if tooLow || tooHigh {
 			c.edited(use.ticket, "the running total of the budget of rule %q is not the sum of its calls", use.limit.Rule)
 		}
-		previous, sums = use, append(sums, new(big.Rat).Add(sums[i], use.amount))
+		previous = use
+		if use.withdrawn {
+			sums = append(sums, sums[i])
+			continue
+		}
+		sums = append(sums, new(big.Rat).Add(sums[i], use.amount))
 		first, _ := slices.BinarySearchFunc(h.uses[:i], use.at.Add(-use.limit.Per), func(u budgetUse, start time.Time) int {
 			if u.at.After(start) {
 				return 1

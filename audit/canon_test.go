@@ -86,6 +86,8 @@ func events() map[string]approvals.Event {
 	derived := once
 	derived.Plan.KeyHeader, derived.Plan.TookKey = "Paypal-Request-Id", true
 	derived.Plan.DerivedKey = &approvals.DerivedKey{Value: "unq_v0hd9dcrr5mf47e6et08xkdkmg", Number: 1, AfterRestore: true}
+	keyless := *created
+	keyless.Plan.Keyless = true
 	reportsLater := *created
 	reportsLater.Plan.ResponseReport = map[string]string{"id": "response.body.id"}
 	announced := *created
@@ -139,6 +141,7 @@ func events() map[string]approvals.Event {
 		"created_announced":     event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &announced}),
 		"created_unique":        event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &once}),
 		"created_derived_key":   event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &derived}),
+		"created_keyless":       event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &keyless}),
 		"created_reported":      event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &reported}),
 		"created_proved":        event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &proved}),
 		"created_by_form":       event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &asked}),

@@ -63,7 +63,7 @@ func grantBreach(t approvals.Ticket, e approvals.Event) string {
 		return checkNewGrant(t, *g, e.At)
 	case e.Type == approvals.EventApproved && g != nil:
 		return checkGrantUse(t, *g, e.At)
-	case e.Type == approvals.EventGrantUsed && (!t.OwnsGrant() || t.Grant.State(e.At) != approvals.GrantActive || e.Data.GrantUse.Number != t.Grant.Used+1):
+	case e.Type == approvals.EventGrantUsed && !mayNumberUse(t, e.Data.GrantUse.Number, e.At):
 		return "a standing approval was used although it had ended, or its uses are miscounted"
 	case e.Type == approvals.EventExecuting && t.UsesGrant() && e.Data.Reason == "" && (t.Grant.Ended != nil || !e.At.Before(t.Grant.ExpiresAt)):
 		return "the call was sent after its standing approval had ended"
@@ -113,6 +113,17 @@ func checkQuorum(t approvals.Ticket, g approvals.Grant, what string) string {
 	return ""
 }
 
+// mayNumberUse reports whether a grant may give a call this number. grantLedger checks that a run repeats only the numbers
+// of withdrawn calls.
+func mayNumberUse(t approvals.Ticket, number int, at time.Time) bool {
+	if !t.OwnsGrant() {
+		return false
+	}
+	repeated := t.Plan.Run != nil && number >= 1 && number <= t.Grant.Used
+	next := t.Grant.State(at) == approvals.GrantActive && number == t.Grant.Used+1
+	return repeated || next
+}
+
 // checkGrantUse checks what a ticket says about the grant that covers it. grantLedger checks that the grant agrees.
 func checkGrantUse(t approvals.Ticket, g approvals.Grant, at time.Time) string {
 	offer, run := t.Plan.Grants, t.Plan.InRun
@@ -142,7 +153,7 @@ type grantLedger struct {
 
 type grantRecord struct {
 	scope   [sha256.Size]byte
-	uses    []string // ticket ids, in order
+	numbers map[string]int // of the uses, by ticket id
 	endedAt time.Time
 	run     *approvals.RunScope // nil for a standing approval
 	// unproven is set if the ticket's events failed verification. That is already a finding.
@@ -154,6 +165,7 @@ type useRecord struct {
 	number        int
 	scope         [sha256.Size]byte
 	sentAt        time.Time // of the last send intent under the grant
+	withdrawn     bool
 
 	kind                   string // "run" or "standing approval"
 	rule, upstream, method string
@@ -185,7 +197,7 @@ func (l *grantLedger) note(t approvals.Ticket, e approvals.Event) {
 	own := l.grants[t.ID]
 	switch {
 	case e.Data.Grant != nil && t.OwnsGrant():
-		l.add(t.ID, &grantRecord{scope: grantScope(t), run: t.Plan.Run})
+		l.add(t.ID, &grantRecord{scope: grantScope(t), numbers: make(map[string]int), run: t.Plan.Run})
 	case e.Type == approvals.EventApproved && e.Data.Grant != nil:
 		kind := "standing approval"
 		if t.Grant.Run != nil {
@@ -196,11 +208,13 @@ func (l *grantLedger) note(t approvals.Ticket, e approvals.Event) {
 			kind: kind, rule: t.Plan.Rule, upstream: t.Call.Upstream, method: t.Call.Method,
 		})
 	case e.Type == approvals.EventGrantUsed && own != nil:
-		own.uses = append(own.uses, e.Data.GrantUse.TicketID)
+		own.numbers[e.Data.GrantUse.TicketID] = e.Data.GrantUse.Number
 	case e.Type == approvals.EventGrantEnded && own != nil && e.Data.GrantEnd.State != approvals.GrantExhausted: // calls within the limit are still sent
 		own.endedAt = e.At
 	case e.Type == approvals.EventExecuting && t.UsesGrant() && e.Data.Reason == "":
 		l.uses[len(l.uses)-1].sentAt = e.At
+	case t.UsesGrant() && t.Withdrawn():
+		l.uses[len(l.uses)-1].withdrawn = true
 	}
 }
 
@@ -228,7 +242,15 @@ func (v *verification) retained(ticket string) bool {
 
 // checkGrantUses compares every use with its grant. A grant may be absent from a selection, or deleted by retention.
 func (v *verification) checkGrantUses() {
+	type place struct {
+		grant  string
+		number int
+	}
+	calls := make(map[place]int)
 	for _, use := range v.grants.uses {
+		if !use.withdrawn {
+			calls[place{use.grant, use.number}]++
+		}
 		var detail string
 		switch g := v.grants.grants[use.grant]; {
 		case g == nil && (v.b.Manifest.Selection != "" || v.retained(use.grant)):
@@ -238,7 +260,7 @@ func (v *verification) checkGrantUses() {
 		case g.unproven:
 		case g.scope != use.scope, g.run != nil && !use.shown(g.run):
 			detail = "has another scope"
-		case use.number < 1 || use.number > len(g.uses) || g.uses[use.number-1] != use.ticket:
+		case use.number < 1 || g.numbers[use.ticket] != use.number, calls[place{use.grant, use.number}] > 1:
 			detail = "did not count it"
 		case !g.endedAt.IsZero() && use.sentAt.After(g.endedAt):
 			detail = "had ended when the call was sent"

@@ -46,6 +46,7 @@ const (
 	ErrQuotaExceeded         Code = "quota_exceeded"
 	ErrUnavailable           Code = "unavailable"
 	ErrOverloaded            Code = "overloaded"
+	ErrNotSent               Code = "not_sent"
 	ErrNotReady              Code = "not_ready"
 )
 

@@ -187,6 +187,7 @@ func (t *Transport) proxyRequest(req *http.Request) (request, error) {
 	for _, name := range []string{"Authorization", "User-Agent", "Connection", "Te", "Upgrade"} {
 		header.Del(name)
 	}
+	header.Set("Countersign-Async", "true")
 	if header.Get("Idempotency-Key") == "" {
 		header.Set("Idempotency-Key", rand.Text())
 	}

@@ -198,6 +198,9 @@ var verbs = map[string]verb{
 	"Cancel": {do: func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Cancel(approvals.Actor{Kind: approvals.ActorCaller, Name: "payroll-bot", Via: "api"}, "no longer needed", now)
 	}},
+	"Withdraw": {with: keyless, do: func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		return x.Withdraw(approvals.RequestEnded, now)
+	}},
 	"StartRun": {with: asRun, after: []string{"Decide"}, do: func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.StartRun(runCaller, approvals.RunStart{}, directory, x.Plan, now)
 	}},
@@ -286,6 +289,11 @@ var verbs = map[string]verb{
 	"Delivered": {after: []string{"Cancel", "DeliveryFailed"}, do: func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Delivered("w1", approvals.DeliveryAttempt{Seq: x.CallbackSeq, Number: 2, Status: 204}, now)
 	}},
+}
+
+// keyless calls are allowed, and never queue.
+func keyless(_ *testing.T, _ *db.Store, r *db.SubmitRequest) {
+	r.Plan.Action, r.Plan.Stages, r.Plan.Keyless = approvals.ActionAllow, nil, true
 }
 
 // scheduled calls may be made in a minute.

@@ -12,6 +12,5 @@ type (
 // These values are documented in package [tickets].
 const (
 	JoinByKey       = tickets.JoinByKey
-	JoinUnknown     = tickets.JoinUnknown
 	JoinUncollected = tickets.JoinUncollected
 )

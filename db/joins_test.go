@@ -59,8 +59,10 @@ func waiterWrites() map[string]write {
 		})
 	}
 	return map[string]write{
-		"RenewWaiter": onWaiter(func(ctx context.Context, s *db.Store, w repeat.Waiter) (any, error) { return s.RenewWaiter(ctx, w) }),
-		"Deliver":     onWaiter(func(ctx context.Context, s *db.Store, w repeat.Waiter) (any, error) { return s.Deliver(ctx, w, 0) }),
+		"RenewWaiters": onWaiter(func(ctx context.Context, s *db.Store, w repeat.Waiter) (any, error) {
+			return s.RenewWaiters(ctx, []repeat.Waiter{w})
+		}),
+		"Deliver": onWaiter(func(ctx context.Context, s *db.Store, w repeat.Waiter) (any, error) { return s.Deliver(ctx, w, 0) }),
 		"Deliver, an error": onWaiter(func(ctx context.Context, s *db.Store, w repeat.Waiter) (any, error) {
 			return s.Deliver(ctx, w, time.Hour)
 		}),
@@ -107,9 +109,9 @@ func TestJoins(t *testing.T) {
 		t.Parallel()
 		first, second := submitted(t, s, heldRequest(t, "/latest", "")), submitted(t, s, heldRequest(t, "/latest", ""))
 		require.Equal(t, first.Ticket.ID, second.Ticket.ID)
-		current, err := s.RenewWaiter(t.Context(), *first.Waiter)
+		replaced, err := s.RenewWaiters(t.Context(), []repeat.Waiter{*second.Waiter, *first.Waiter})
 		require.NoError(t, err)
-		require.False(t, current)
+		require.Equal(t, []int{1}, replaced)
 		sendCall(t, s, first.Ticket.ID)
 		require.False(t, deliver(t, first.Waiter))
 		require.True(t, deliver(t, second.Waiter))
@@ -139,27 +141,17 @@ func TestJoins(t *testing.T) {
 		sendCall(t, s, first.Ticket.ID)
 		again := submitted(t, s, heldRequest(t, "/former-aws", "aws", withToken("2")))
 		require.Equal(t, first.Ticket.ID, again.Ticket.ID)
-		require.True(t, deliver(t, again.Waiter))
+		require.NoError(t, s.Collect(t.Context(), again.Ticket.ID, time.Time{}))
 		require.False(t, submitted(t, s, heldRequest(t, "/former-aws", "aws", withToken("6"))).Replayed)
 	})
-	t.Run("FormerRowOfOverwrittenCallIsNotJoined", func(t *testing.T) {
-		t.Parallel()
-		first := submitted(t, s, heldRequest(t, "/former-put", ""))
-		asFormerRow(t, first.Ticket.ID)
-		sendCall(t, s, first.Ticket.ID)
-		other := request(t, plan(stage(1)))
-		other.Submission.Call.Method, other.Submission.Call.Path = "PUT", "/former-put"
-		sendCall(t, s, submitted(t, s, other).Ticket.ID)
-		require.False(t, submitted(t, s, heldRequest(t, "/former-put", "")).Replayed)
-	})
-	t.Run("FormerRowOfAllowedCallIsNotJoined", func(t *testing.T) {
+	t.Run("AllowedCallIsJoinedOnlyOnceItsClientHasLeft", func(t *testing.T) {
 		t.Parallel()
 		allowed := func() db.SubmitRequest {
 			r := heldRequest(t, "/former-allowed", "")
 			r.Plan.Action, r.Plan.Stages = approvals.ActionAllow, nil
 			return r
 		}
-		asFormerRow(t, submitted(t, s, allowed()).Ticket.ID)
+		submitted(t, s, allowed())
 		second := submitted(t, s, allowed())
 		require.False(t, second.Replayed)
 		require.NoError(t, s.Depart(t.Context(), *second.Waiter, repeat.ToldToRepeat))
@@ -212,7 +204,7 @@ func TestJoinCommitsWithItsEvent(t *testing.T) {
 	exec(t, super, `ALTER TABLE service_events ADD CONSTRAINT injected CHECK (type <> 'request.joined')`)
 	_, err := f.store.Submit(t.Context(), heldRequest(t, "/a", ""))
 	require.ErrorContains(t, err, "injected")
-	current, err := f.store.RenewWaiter(t.Context(), *first.Waiter)
+	replaced, err := f.store.RenewWaiters(t.Context(), []repeat.Waiter{*first.Waiter})
 	require.NoError(t, err)
-	require.True(t, current, "a join that was not recorded takes nothing over")
+	require.Empty(t, replaced, "a join that was not recorded takes nothing over")
 }

@@ -174,7 +174,8 @@ func compose(c Config, standby *pg.Standby, trusted audit.Keyring) *Store {
 	s.keyStore = keys.New(c.Pool, c.Box, s.auditStore)
 	s.reportStore = reports.New(c.Pool, standby, c.Box)
 	s.incidentStore = incidents.New(c.Pool)
-	tickets.AddHooks(s.ticketStore, callbacks.Hook(s.callbackStore), tickets.Hook{Write: retention.ShredHook}, tickets.Hook{Write: execution.OrderHook})
+	tickets.AddHooks(s.ticketStore, callbacks.Hook(s.callbackStore), tickets.Hook{Write: retention.ShredHook}, tickets.Hook{Write: execution.OrderHook},
+		tickets.Hook{Write: budgets.WithdrawHook})
 	tickets.AddPlanChoosers(s.ticketStore, budgets.Choose, tickets.GrantChooser(s.ticketStore, execution.Prover(s.executionStore)))
 	return s
 }

@@ -17,7 +17,6 @@ import (
 	"countersign/db/internal/tickets"
 	"countersign/internal/absence"
 	"countersign/internal/announced"
-	"countersign/internal/call/repeat"
 	"countersign/internal/incident"
 	"countersign/internal/register"
 	"countersign/internal/unreleased"
@@ -148,30 +147,4 @@ func (s *wholeStore) Announce(ctx context.Context, calls []BatchCard) error {
 
 func (s *wholeStore) AnnouncedCalls(ctx context.Context, handle string) (announced.Calls, error) {
 	return slackstate.AnnouncedCalls(ctx, s.slackStore, handle)
-}
-
-func (*wholeStore) WithTie(r SubmitRequest, tooLate func() bool) SubmitRequest {
-	return tickets.WithTie(r, tooLate)
-}
-
-func (*wholeStore) Ties(r SubmitRequest, t approvals.Ticket) bool { return tickets.Ties(r, t) }
-
-func (s *wholeStore) TieOf(ctx context.Context, id string) (repeat.Tie, error) {
-	return tickets.TieOf(ctx, s.ticketStore, id)
-}
-
-func (s *wholeStore) RenewTie(ctx context.Context, id string) error {
-	return tickets.RenewTie(ctx, s.ticketStore, id)
-}
-
-func (s *wholeStore) BreakTie(ctx context.Context, id string) error {
-	return tickets.BreakTie(ctx, s.ticketStore, id)
-}
-
-func (s *wholeStore) LeaveToRepeat(ctx context.Context, id string) error {
-	return tickets.LeaveToRepeat(ctx, s.ticketStore, id)
-}
-
-func (s *wholeStore) MarkDelayed(ctx context.Context, id string) error {
-	return tickets.MarkDelayed(ctx, s.ticketStore, id)
 }

@@ -11,11 +11,14 @@ import (
 	"countersign/db"
 )
 
-// budgetUse reads a ticket's use of its budget. It returns the amount, what was used before it in the window $4, and
-// whether its running total includes the previous use. Totals that include every use cannot understate a window.
-const budgetUse = `SELECT u.amount::text, (u.total - u.amount - earliest.total + earliest.amount)::text,
-		u.total >= u.amount + coalesce(previous.total, 0)
+// budgetUse reads a ticket's use of its budget. It returns the amount, what was used before it in the window $4,
+// whether its running total includes the previous use, and whether it was withdrawn. Totals that include every use cannot
+// understate a window.
+const budgetUse = `SELECT u.amount::text, (u.total - u.amount - earliest.total + earliest.amount - withdrawn.amount)::text,
+		u.total >= u.amount + coalesce(previous.total, 0), u.withdrawn
 	FROM budget_uses u
+	CROSS JOIN LATERAL (SELECT coalesce(sum(amount), 0) AS amount FROM budget_uses w WHERE (w.caller, w.rule, w.counts) = (u.caller, u.rule, u.counts)
+		AND w.at > u.at - $4::interval AND w.at < u.at AND w.withdrawn) withdrawn
 	CROSS JOIN LATERAL (SELECT total, amount FROM budget_uses w WHERE (w.caller, w.rule, w.counts) = (u.caller, u.rule, u.counts)
 		AND w.at > u.at - $4::interval ORDER BY w.at LIMIT 1) earliest
 	LEFT JOIN LATERAL (SELECT total FROM budget_uses w WHERE (w.caller, w.rule, w.counts) = (u.caller, u.rule, u.counts)
@@ -31,8 +34,8 @@ func (x *checker) budget(ctx context.Context, tx pgx.Tx, trail db.Trail) error {
 	}
 	b := *t.Plan.Budget
 	var used string
-	var chained bool
-	err := tx.QueryRow(ctx, budgetUse, t.ID, t.Caller, b.Rule, b.Per, b.Sum != "").Scan(&b.Amount, &used, &chained)
+	var chained, withdrawn bool
+	err := tx.QueryRow(ctx, budgetUse, t.ID, t.Caller, b.Rule, b.Per, b.Sum != "").Scan(&b.Amount, &used, &chained, &withdrawn)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows):
 		return x.uncounted(ctx, tx, t)
@@ -40,6 +43,8 @@ func (x *checker) budget(ctx context.Context, tx pgx.Tx, trail db.Trail) error {
 		return err
 	case !t.Call.Key.IsZero() && b.Commit(t.Call.Key).Commitment != b.Commitment:
 		x.found(Edited, t.ID, "the budget of rule %q counted another amount than the ticket's", b.Rule)
+	case withdrawn && !t.Withdrawn():
+		x.found(Edited, t.ID, "the budget of rule %q leaves it out, although it was not withdrawn", b.Rule)
 	case !chained:
 		x.found(Edited, t.ID, "the running total of the budget of rule %q leaves out a call", b.Rule)
 	case !b.Covers(used):

@@ -47,7 +47,7 @@ func NewOutbox() (*Outbox, error) {
 // newInsertClient returns a client that sends at most one NOTIFY for each queue in a period.
 func newInsertClient(period time.Duration) (*river.Client[pgx.Tx], error) {
 	client, err := river.NewClient(riverpgxv5.New(nil), &river.Config{
-		FetchCooldown: period, Middleware: []rivertype.Middleware{riverx.DatabaseTime()},
+		FetchCooldown: period,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("create insert-only River client: %w", err)

@@ -112,6 +112,9 @@ func (r *Runner) Start(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("store the callback endpoints: %w", err)
 	}
+	if err := r.cancelAbandoned(ctx); err != nil {
+		return fmt.Errorf("cancel the calls whose requests ended before the upgrade: %w", err)
+	}
 	background, stop := context.WithCancel(context.WithoutCancel(ctx))
 	r.stop = stop
 	for _, l := range r.loops(endpoints) {

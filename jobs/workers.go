@@ -53,7 +53,7 @@ func (r *Runner) riverConfig() *river.Config {
 		DiscardedJobRetentionPeriod: 7 * 24 * time.Hour,
 		// The service's database role owns no index, so it cannot rebuild one.
 		ReindexerSchedule: river.NeverSchedule(),
-		Middleware:        append(r.middleware(), riverx.DatabaseTime()),
+		Middleware:        r.middleware(),
 		Queues: map[string]river.QueueConfig{
 			kindNotify:     {MaxWorkers: notifyWorkers, FetchCooldown: notifyCooldown},
 			kindUpdateCard: {MaxWorkers: updateWorkers, FetchCooldown: updateCooldown},

@@ -31,7 +31,6 @@ func (d *decoder) check() {
 	d.checkManagers()
 	d.checkRuns()
 	d.checkForms()
-	d.checkLateApproval()
 	d.checkMail()
 	d.checkQuorums()
 	d.checkReach()

@@ -171,6 +171,9 @@ type Upstream struct {
 	Hosts []string
 	// responseHeadersOmitted is set when ResponseHeaders is the default.
 	responseHeadersOmitted bool
+	// digestSettings are the settings of an upstream without a preset, before those of generic are added. Waiting tickets,
+	// standing approvals and runs are bound to them.
+	digestSettings *upstreamSettings
 	// Digest is the hex SHA-256 of a canonical form of all of the above, with references
 	// in place of secrets; see [approvals.Binding].
 	Digest string
@@ -256,6 +259,8 @@ type Rule struct {
 
 	// yieldsExpiresIn and yieldsExecuteWithin are set if a rule with Continue leaves that time to the other rules.
 	yieldsExpiresIn, yieldsExecuteWithin bool
+	// omitsExecuteWithin is set if ExecuteWithin is the default.
+	omitsExecuteWithin bool
 	// report has the compiled expressions of Report.
 	report map[string]*cel.Expression
 }

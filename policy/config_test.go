@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/internal/call/preset"
 	"countersign/policy"
 )
 
@@ -31,10 +32,10 @@ func TestWhatIsLeftOutHasItsDefault(t *testing.T) {
 	require.Equal(t, 30*time.Second, u.Timeout)
 	require.False(t, u.Idempotent)
 	require.Equal(t, int64(1<<20), u.MaxResponseBytes)
-	require.Equal(t, []string{
-		"accept", "accept-language", "content-type", "idempotency-key", "if-match", "if-none-match", "prefer", "x-request-id",
-	}, u.RequestHeaders)
-	require.Equal(t, []string{"content-location", "content-type", "etag", "last-modified", "link", "location", "retry-after", "x-request-id"}, u.ResponseHeaders)
+	generic := preset.Named("generic")
+	require.ElementsMatch(t, append(generic.RequestHeaders, "x-request-id"), u.RequestHeaders)
+	require.Equal(t, generic.ResponseHeaders, u.ResponseHeaders)
+	require.Empty(t, u.Paths)
 	for status, want := range map[int]bool{199: false, 200: true, 299: true, 300: false, 404: false} {
 		require.Equal(t, want, u.Succeeded(status), status)
 	}

@@ -89,6 +89,9 @@ func (c *Config) keepTicketTimes(today *approvals.Plan, t approvals.Ticket) {
 	exact := slices.IndexFunc(c.Rules, func(r Rule) bool { return r.Name == exactRuleOf(*today) })
 	deciding := slices.DeleteFunc(c.rulesOf(*today), func(r Rule) bool { return r.Continue || r.Action != approvals.ActionApprove })
 	expiresIn, executeWithin := shortestTimes(deciding, c.Rules[exact])
+	if t.SentOnRepeat() {
+		executeWithin = repeatWithin(approvals.ActionApprove, deciding)
+	}
 	today.ExpiresIn = max(today.ExpiresIn, expiresIn)
 	if t.Plan.Round == 0 {
 		today.ExecuteWithin = max(today.ExecuteWithin, executeWithin)

@@ -54,7 +54,8 @@ func (d *decoder) applyPreset(n ast.Node, u *upstreamDraft) {
 			d.Problem(u.at, "add one, such as preset: generic", "%s is set, but the upstream has no preset", field)
 		}
 	}
-	if u.Preset = u.preset.name.Text; u.Preset == "" {
+	u.Preset = u.preset.name.Text
+	if u.Preset == "" {
 		return
 	}
 	p := preset.Named(u.Preset)
@@ -72,6 +73,24 @@ func (d *decoder) applyPreset(n ast.Node, u *upstreamDraft) {
 	}
 	if len(u.KeyFrom) == 0 {
 		d.Problem(u.at, "leave it out to use the preset's", "key_from is empty, so no client could send a key")
+	}
+}
+
+// applyGeneric gives an HTTP upstream without a preset the errors and headers of generic. Its paths stay strict, and a list
+// that it has written stays as it is.
+func (u *Upstream) applyGeneric(requestHeadersOmitted bool) {
+	u.digestSettings = new(u.settings())
+	p := preset.Named("generic")
+	u.ErrorFormat = p.ErrorFormat
+	forwarded := func(name string) bool { return slices.Contains(u.RequestHeaders, name) }
+	u.KeyFrom = slices.DeleteFunc(p.KeyFrom, forwarded)
+	if requestHeadersOmitted {
+		u.IgnoreHeaders = append(u.IgnoreHeaders, slices.DeleteFunc(p.IgnoreHeaders, forwarded)...)
+		p.RequestHeaders = slices.DeleteFunc(p.RequestHeaders, func(name string) bool { return slices.Contains(u.IgnoreHeaders, name) }) // those of set_headers
+		u.RequestHeaders = u.withoutCredentials(sorted(append(u.RequestHeaders, slices.DeleteFunc(p.RequestHeaders, forwarded)...)))
+	}
+	if u.responseHeadersOmitted {
+		u.ResponseHeaders = p.ResponseHeaders
 	}
 }
 

@@ -60,7 +60,7 @@ func (d *decoder) rule(n ast.Node) {
 		"justification":   d.justification(&r),
 		"grants":          d.grants(&r.Grants, &grants),
 		"batch":           d.WithPos(&batchAt, d.Boolean(&r.Batch)),
-		"late_approval":   d.Choice(&late, lateSend, lateOnRepeat),
+		"late_approval":   d.Choice(&late, LateSend, LateOnRepeat),
 		"record":          d.Choice(&record, "ticket", RecordAccess),
 		"continue":        d.WithPos(&r.continueAt, d.Boolean(&r.Continue)),
 		"sensitive":       d.WithPos(&r.sensitiveAt, d.Boolean(&r.Sensitive)),
@@ -158,7 +158,8 @@ func (d *decoder) finishRule(r *ruleDraft, n ast.Node) {
 		d.Problem(r.at, "", "reason applies only to rules with action: deny, or with continue and stages")
 	}
 	r.yieldsExpiresIn = r.Continue && !yamlfile.HasField(m, "expires_in")
-	r.yieldsExecuteWithin = r.Continue && !yamlfile.HasField(m, "execute_within")
+	r.omitsExecuteWithin = !yamlfile.HasField(m, "execute_within")
+	r.yieldsExecuteWithin = r.Continue && r.omitsExecuteWithin
 	if r.Reason == "" && r.Action == approvals.ActionDeny {
 		r.Reason = "denied by rule " + r.Name
 	}

@@ -78,7 +78,7 @@ func (d *decoder) upstream(n ast.Node) {
 		"timeout":             d.Duration(&u.Timeout, 100*time.Millisecond, maxTimeout),
 		"idle_timeout":        d.Duration(&u.IdleTimeout, 100*time.Millisecond, maxIdle),
 		"hold":                d.Duration(&u.Hold, 0, maxHold),
-		"late_approval":       d.Choice(&late, lateSend, lateOnRepeat),
+		"late_approval":       d.Choice(&late, LateSend, LateOnRepeat),
 		"mcp":                 d.mcp(&tools),
 		"idempotent":          d.idempotent(&u.Upstream),
 		"retry_on":            d.WithPos(&retryAt, d.List("retry_on", d.retryEntry(&u.Upstream))),
@@ -107,6 +107,7 @@ func (d *decoder) upstream(n ast.Node) {
 	u.Methods, u.LateApproval = d.methods(methods), late.Text
 	d.applyPreset(n, &u)
 	query := d.cutQuery(&u, protocol)
+	requestHeadersOmitted := u.RequestHeaders == nil
 	d.finishUpstream(&u)
 	d.checkRetryOn(u.Upstream, retryAt)
 	d.applyProtocol(n, &u, protocol, query)
@@ -114,6 +115,9 @@ func (d *decoder) upstream(n ast.Node) {
 	d.finishKeyHeader(&u)
 	d.finishAuth(&u)
 	d.finishMCP(&u, tools)
+	if u.Preset == "" && u.Protocol != ProtocolMCP {
+		u.applyGeneric(requestHeadersOmitted)
+	}
 	d.draft.upstreams = append(d.draft.upstreams, u)
 }
 
@@ -137,9 +141,14 @@ func (d *decoder) finishUpstream(u *upstreamDraft) {
 	if u.ResponseHeaders == nil {
 		u.ResponseHeaders, u.responseHeadersOmitted = slices.Clone(defaultResponseHeaders), true
 	}
+	u.RequestHeaders = u.withoutCredentials(u.RequestHeaders)
+}
+
+func (u *Upstream) withoutCredentials(headers []string) []string {
 	for _, c := range u.Credentials {
-		u.RequestHeaders = slices.DeleteFunc(u.RequestHeaders, func(name string) bool { return strings.EqualFold(name, c.Header) })
+		headers = slices.DeleteFunc(headers, func(name string) bool { return strings.EqualFold(name, c.Header) })
 	}
+	return headers
 }
 
 // methods checks method names, written in any case, and returns the valid ones in upper case.

@@ -3,47 +3,56 @@ package policy
 import (
 	"cmp"
 	"slices"
+	"time"
 
 	"countersign/approvals"
-	"countersign/policy/internal/yamlfile"
 )
 
 // The values of late_approval.
 const (
-	lateSend     = "send"
-	lateOnRepeat = "on_repeat"
+	LateSend     = "send"
+	LateOnRepeat = "on_repeat"
 )
 
-// OnRepeat reports whether late_approval is on_repeat for a call that needs approval. It applies only to held requests,
-// so [Config.Plan] does not set [approvals.Plan.OnRepeat].
-func (c *Config) OnRepeat(upstream string, plan approvals.Plan) bool {
-	u, _ := c.Upstream(upstream)
-	return plan.Action == approvals.ActionApprove && slices.ContainsFunc(c.rulesOf(plan), func(r Rule) bool {
-		return r.Action == approvals.ActionApprove && cmp.Or(r.LateApproval, u.LateApproval) == lateOnRepeat
+// DefaultRepeatWithin is how long an approved call waits for its repeat, unless its rule sets execute_within. It leaves a
+// person time to come back and run the command again.
+const DefaultRepeatWithin = 4 * time.Hour
+
+// WithLateApproval returns the plan of a held request. unset is the late_approval that applies if neither the rule nor the
+// upstream has one. Only the request knows that it is held, so [Config.Plan] does not set [approvals.Plan.OnRepeat].
+func (c *Config) WithLateApproval(plan approvals.Plan, upstream Upstream, unset string) approvals.Plan {
+	late := cmp.Or(upstream.LateApproval, unset)
+	if plan.Action != approvals.ActionApprove {
+		plan.OnRepeat = plan.Action == approvals.ActionAllow && late == LateOnRepeat
+		return plan
+	}
+	rules := c.rulesOf(plan)
+	plan.OnRepeat = slices.ContainsFunc(rules, func(r Rule) bool {
+		return r.Action == approvals.ActionApprove && cmp.Or(r.LateApproval, late) == LateOnRepeat
 	})
+	if plan.OnRepeat {
+		plan.ExecuteWithin = repeatWithin(plan.Action, rules)
+	}
+	return plan
 }
 
-// holdsRequests reports whether clients can wait for this upstream's approvals without following a ticket.
-func (u Upstream) holdsRequests() bool {
-	return u.Preset != "" || u.MCP != nil || u.Protocol == ProtocolMCP
-}
-
-// checkLateApproval warns if on_repeat is set for an upstream whose requests are never held.
-func (d *decoder) checkLateApproval() {
-	for _, u := range d.draft.upstreams {
-		warn := func(at yamlfile.Pos) {
-			d.Warn(at, "add a preset, such as preset: generic", "late_approval has no effect: requests to the upstream %q get a ticket and are not held", u.Name)
-		}
-		if u.holdsRequests() {
-			continue
-		}
-		if u.LateApproval == lateOnRepeat {
-			warn(u.at)
-		}
-		for _, r := range d.draft.rules {
-			if r.LateApproval == lateOnRepeat && r.Match.Upstream == u.Name {
-				warn(r.at)
-			}
+// repeatWithin returns the shortest [Rule.RepeatWithin] of the rules that have a plan's action.
+func repeatWithin(action approvals.Action, rules []Rule) (within time.Duration) {
+	for _, r := range rules {
+		if r.Action == action {
+			within = shorter(within, r.RepeatWithin())
 		}
 	}
+	return cmp.Or(within, DefaultRepeatWithin)
+}
+
+// RepeatWithin is the rule's execute_within for a call under on_repeat. It is zero if the rule leaves that time to others.
+func (r Rule) RepeatWithin() time.Duration {
+	switch {
+	case !r.omitsExecuteWithin:
+		return r.ExecuteWithin
+	case r.Continue:
+		return 0
+	}
+	return DefaultRepeatWithin
 }

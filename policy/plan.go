@@ -161,6 +161,9 @@ func (c *Config) today(t approvals.Ticket) approvals.Plan {
 	if t.Plan.InRun != nil {
 		plan = c.InRun(plan, t.Caller, *t.Plan.InRun)
 	}
+	if t.SentOnRepeat() {
+		plan.ExecuteWithin = repeatWithin(plan.Action, c.rulesOf(plan))
+	}
 	if t.Plan.Budget == nil {
 		return plan
 	}

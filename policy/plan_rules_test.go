@@ -135,7 +135,7 @@ func TestRestrictionsAddUp(t *testing.T) {
 		require.Equal(t, []any{approvals.ConfirmCode, true, time.Hour, time.Minute, approvals.StaleEnd}, []any{p.Confirm, p.Sensitive, p.ExpiresIn, p.ExecuteWithin, p.OnStale})
 		require.ElementsMatch(t, []string{"body.password", "query.token"}, p.Redact)
 		require.Nil(t, p.BreakGlass)
-		require.True(t, c.OnRepeat("billing", p))
+		require.True(t, c.WithLateApproval(p, c.Upstreams[0], policy.LateSend).OnRepeat)
 	}
 }
 

@@ -62,7 +62,7 @@ rules: [` + c.before + `{name: small, match: ` + c.match + `, action: allow` + c
 			require.Len(t, config.RunsCovering("bot", plan), 1)
 			response := approvals.Result{ResultSummary: approvals.ResultSummary{Status: 200}, Body: []byte(`{"ok":false}`)}
 			failure, _ := config.Upstreams[0].CheckResponse(approvals.Ticket{Call: call, Plan: plan}, response)
-			require.Equal(t, c.adds, failure != "")
+			require.Equal(t, c.adds, strings.Contains(failure, "success_when"), failure)
 			require.Equal(t, c.adds, plan.Success != nil)
 
 			_, plain := planOf(strings.Replace(text, conditions, "", 1))

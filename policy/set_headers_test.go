@@ -5,7 +5,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/approvals"
 	"countersign/policy"
 )
 
@@ -58,30 +57,4 @@ func TestACredentialTooCommonToScrubIsAWarning(t *testing.T) {
 			require.NotContains(t, c.Warnings().Error(), value)
 		}
 	}
-}
-
-func TestLateApprovalOfARuleOverridesTheUpstreams(t *testing.T) {
-	t.Parallel()
-	const stages = "stages: [{name: one, need: [{from: [security], approvals: 1}]}]"
-	for _, c := range []struct {
-		upstream, rule string
-		want           bool
-	}{
-		{"hold: 1s", stages, false},
-		{"late_approval: on_repeat", stages, true},
-		{"late_approval: on_repeat", "late_approval: send, " + stages, false},
-		{"late_approval: send", "late_approval: on_repeat, " + stages, true},
-		{"late_approval: on_repeat", "action: allow", false},
-	} {
-		file := billingWith("preset: generic, " + c.upstream)
-		file["rules"] = "rules:\n  - {name: r, match: {}, " + c.rule + "}\n"
-		config := parse(t, file)
-		got := plan(t, config, "bot", "DELETE", "/a")
-		require.False(t, got.OnRepeat, "POST /v1/tickets is not affected")
-		require.Equal(t, c.want, config.OnRepeat("billing", got), c)
-		require.Empty(t, config.Warnings())
-	}
-	require.False(t, parse(t, nil).OnRepeat("billing", approvals.Plan{}))
-	require.ErrorContains(t, parse(t, billingWith("late_approval: on_repeat")).Warnings(), "has no effect")
-	require.ErrorContains(t, problems(t, sections(map[string]string{"rules": "rules: [{name: r, match: {}, action: allow, late_approval: send}]\n"})), "only to rules with stages")
 }

@@ -24,6 +24,9 @@ type upstreamSettings struct {
 }
 
 func (u Upstream) settings() upstreamSettings {
+	if u.digestSettings != nil {
+		return *u.digestSettings
+	}
 	s := upstreamSettings{
 		Methods: sorted(u.Methods), Timeout: u.Timeout, Idempotent: u.Idempotent, MaxResponse: u.MaxResponseBytes,
 		Success: slices.Clone(u.Success), RequestHeaders: sorted(u.RequestHeaders), ResponseHeaders: sorted(u.ResponseHeaders),

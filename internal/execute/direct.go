@@ -8,7 +8,6 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/call/accesscall"
-	"countersign/internal/call/repeat"
 )
 
 var (
@@ -32,8 +31,8 @@ type Sink = accesscall.Sink
 // ticket's outcome. ErrIncomplete means that the outcome is recorded but the body was cut short. ErrNotDirect means
 // that the call was not made here and sink was not called.
 //
-// No job takes over a call that awaits a request or is tied to one, so its request must call Direct again after ErrNotDirect. If people
-// approved that call, it is not started after ctx has ended.
+// No job takes over a call that awaits a request, so its request must call Direct again after ErrNotDirect. That call is not
+// started after ctx has ended, if people approved it or if it never queues.
 //
 // If [Executor.SubmitDirect] has committed the send intent, Direct continues from there.
 func (e *Executor) Direct(ctx context.Context, ticketID string, sink Sink) error {
@@ -56,7 +55,7 @@ func (e *Executor) Direct(ctx context.Context, ticketID string, sink Sink) error
 	if r.attempted {
 		return r.err
 	}
-	if r.need.needsJob() && d.tie != repeat.Tied {
+	if r.need.needsJob() && !d.needsRequest {
 		e.enqueueExecute(ctx, []string{ticketID})
 	}
 	return errors.Join(ErrNotDirect, r.err)

@@ -9,7 +9,6 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/call/repeat"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/story"
 	"countersign/internal/upstream"
@@ -49,9 +48,8 @@ type execution struct {
 	staleConfig bool  // see [Executor.hasStaleConfig]
 	// connectedUnder is the configuration under which call.Conn was opened.
 	connectedUnder *policy.Config
-	// tie says who may send the call. tieUnread means that this is not known, so a call that may be tied is not sent.
-	tie       repeat.Tie
-	tieUnread bool
+	// needsRequest means that no job can send the call.
+	needsRequest bool
 
 	// lastDecision is that of the latest transaction, which may not have been committed.
 	lastDecision decision

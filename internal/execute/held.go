@@ -19,10 +19,10 @@ const (
 )
 
 // leftToHolder reports whether a client is waiting for this call, at a process that will send it and stream the
-// response. Only requests to upstreams with a preset wait that way. The claim decides who sends, so a wrong result
-// cannot send the call twice.
+// response. The query is skipped in a configuration where such requests are rare. The claim decides who sends, so a wrong
+// result cannot send the call twice.
 func (e *Executor) leftToHolder(ctx context.Context, id string) bool {
-	if !slices.ContainsFunc(e.Policy().Upstreams, func(u policy.Upstream) bool { return u.Preset != "" }) {
+	if !slices.ContainsFunc(e.Policy().Upstreams, func(u policy.Upstream) bool { return u.Preset != "" || u.LateApproval == policy.LateSend }) {
 		return false
 	}
 	held, err := e.store.Held(ctx, id, deadline.Of(heldGrace))

@@ -14,7 +14,7 @@ import (
 
 // lostUpstream reports whether the first attempt has not left, and its call may still wait for the upstream.
 func (x *execution) lostUpstream() bool {
-	if x.stage != begun || x.err != nil || x.got.Kind != egress.NotSent || len(x.earlier) > 0 {
+	if x.stage != begun || x.err != nil || x.got.Kind != egress.NotSent || len(x.earlier) > 0 || x.ticket.NeverQueues() {
 		return false
 	}
 	refused := x.got.ErrorClass == egress.ErrorRefused || x.got.ErrorClass == egress.ErrorBlocked
@@ -28,9 +28,6 @@ func (x *execution) awaitUpstream(ctx context.Context) {
 	ctx = context.WithoutCancel(ctx) // the wait can be longer than a job or a direct call
 	for x.lostUpstream() && !x.e.Stopping() {
 		sleep.For(ctx, recheckPause)
-		if x.readTie(ctx, x.ticket) != nil {
-			continue
-		}
 		x.checkFreshness(ctx, x.ticket)
 		x.err = x.recheck(ctx)
 		if errors.Is(x.err, db.ErrHalted) && !x.cancelled {

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"countersign/approvals"
 )
 
 // requestedFor is how long after RequestSend a worker may still start the call.
@@ -32,4 +34,16 @@ func (c client) waits(now time.Time) bool {
 	default:
 		return c.direct || now.Before(c.requestedUntil)
 	}
+}
+
+// checkRequest returns nil if a ticket's call may start for this execution's client.
+func (x *execution) checkRequest(t approvals.Ticket, now time.Time) error {
+	// Without the gate, a call is made even if its client leaves at once. So the first try of a read, or of a write with a
+	// key, goes on.
+	firstTry := x.stage != begun && !t.AwaitsRetry()
+	goesOnAlone := firstTry && x.client.direct && len(t.Decisions) == 0 && !t.NeverQueues()
+	if t.AwaitsRequest() && !goesOnAlone && !x.client.waits(now) {
+		return errNoRequest
+	}
+	return nil
 }

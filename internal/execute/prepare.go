@@ -34,20 +34,17 @@ func (x *execution) prepare(ctx context.Context) error {
 	defer cancel()
 	t, err := x.readTicket(bounded)
 	x.freshness.cause = err
-	x.tieUnread = true
 	if err != nil || !claimable(t) {
 		return nil // the claim fails in the same way, or the ticket has just changed
 	}
-	if err := x.readTie(bounded, t); err != nil {
-		return err
-	}
+	x.needsRequest = t.NeverQueues()
 	if err := x.checkRequest(t, x.e.store.Now()); err != nil {
-		return cmp.Or(x.withdrawIfLeft(bounded), err) // without a connection to the upstream
+		return err // without a connection to the upstream
 	}
 	if t.AwaitsRetry() && x.e.store.Now().Add(dueSoon).Before(t.DueAt()) {
 		return nil // the claim says how long to wait, or ends the ticket if retry_on was removed
 	}
-	if !direct && x.awaitsRequest(t) { // the job started in time, so the work below must not use up the permission
+	if !direct && t.AwaitsRequest() { // the job started in time, so the work below must not use up the permission
 		x.client.requestedUntil = x.e.store.Now().Add(freshTimeout)
 	}
 	if err := x.takeShare(ctx, t); err != nil {

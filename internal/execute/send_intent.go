@@ -111,8 +111,8 @@ func (x *execution) decide(ctx context.Context, previous decision, t approvals.T
 		return decision{claim: previous.claim, intent: true}, errLateIntent
 	}
 
-	// 2. A tied call needs its request, and so does one under on_repeat. The caller and the requester must be known. The
-	// data on the approvers must be fresh, and agree with the register of accounts.
+	// 2. A call under on_repeat needs its request. The caller and the requester must be known. The data on the approvers
+	// must be fresh, and agree with the register of accounts.
 	if err := x.checkRequest(t, now); err != nil {
 		return decision{}, err
 	}

@@ -10,7 +10,6 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/call/repeat"
 	"countersign/internal/upstream"
 )
 
@@ -29,6 +28,7 @@ func (e *Executor) SubmitDirect(ctx context.Context, req db.SubmitRequest) (db.S
 	}
 	d := e.newDirectCall(ctx, s.ID)
 	d.submit = &req
+	d.client.gone = req.Gone
 	d.freshness.notNeeded = true // an allowed call has no approvers
 
 	// The transaction cannot be interrupted, but the request must end in time.
@@ -44,8 +44,8 @@ func (e *Executor) SubmitDirect(ctx context.Context, req db.SubmitRequest) (db.S
 	case <-ctx.Done():
 		go func() {
 			<-ended
-			if err == nil && isOrphan(req, result) {
-				d.withdrawOrphan()
+			if err == nil && !result.Replayed && result.Ticket.NeverQueues() {
+				d.withdraw()
 			}
 			d.runWithoutClient()
 		}()
@@ -57,9 +57,6 @@ func (e *Executor) SubmitDirect(ctx context.Context, req db.SubmitRequest) (db.S
 		go d.runWithoutClient()
 	case last.intent && t.ID == d.id && d.hasOwnIntent(last.claim, t):
 		d.adopt(last, t)
-		if e.store.Ties(req, t) { // its quick retries end when its client leaves
-			d.tie = repeat.Tied
-		}
 		e.keepSubmitted(d)
 	default: // Direct takes all steps itself
 		d.close(ctx)
@@ -124,17 +121,14 @@ func (e *Executor) takeSubmitted(id string) (_ *directCall, found bool) {
 	return submitted.call, found
 }
 
-// isOrphan reports whether a late submit has opened a call under on_repeat that no request will send. Its client was told to
-// retry, and has no key by which the retry finds the ticket.
-func isOrphan(req db.SubmitRequest, result db.SubmitResult) bool {
-	keyed := req.Join != nil && req.Join.Keyed
-	return !keyed && !result.Replayed && result.Ticket.AwaitsRequest() && repeat.LacksCard(result.Ticket)
-}
-
-// withdrawOrphan frees the call's unique values and its part of a budget, which the retry needs.
-func (d *directCall) withdrawOrphan() {
-	if err := d.withdraw(d.ctx, approvals.Ticket.AwaitsRequest); err != nil {
-		d.e.Log.Warn("cannot cancel a call whose request has ended; its ticket will expire", slog.String("ticket_id", d.id), slog.Any("error", err))
+// withdraw cancels the call of a submit that was committed after its client had been told to retry. That frees the unique
+// values and the budget, which the retry needs.
+func (d *directCall) withdraw() {
+	_, err := d.e.store.Advance(d.ctx, db.Ref{ID: d.id}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		return t.Withdraw(approvals.RequestEnded, now)
+	})
+	if err != nil {
+		d.e.Log.Warn("cannot cancel a call whose request has ended; its timer will", slog.String("ticket_id", d.id), slog.Any("error", err))
 	}
 }
 

@@ -21,12 +21,12 @@
 // A row in held_requests makes the execute job leave the call to the request, for up to 5 s. The request's sender only
 // says who tries. The claim decides who sends, so a wrong value cannot send a call twice.
 //
-// A write that passes without a card is tied to its request until a retry can find its ticket (tie.go).
+// Only its request sends a write that has neither a key nor a card (keyless.go).
 //
 // # Who gets the outcome
 //
-// A ticket has one waiter, and a join replaces it. Each second, [Request.Wait] checks that ticket_joins still names its
-// request as the waiter. Only the waiter gets the outcome as its own, so joined requests never report one call as two
+// A ticket has one waiter, and a join replaces it. Each second, the gate checks that ticket_joins still names each of its
+// requests as the waiter. Only the waiter gets the outcome as its own, so joined requests never report one call as two
 // successes. The waiter records the handover before the response starts. For a call that was not delayed,
 // [Request.Close] records it afterwards.
 package gate

@@ -23,6 +23,8 @@ func (r *Request) StillWaiting(ctx context.Context) error {
 	restored := t.MayHaveBeenMade(r.gate.Store.SetBack())
 	var status string
 	switch {
+	case t.NeverQueues() && t.State == approvals.Approved:
+		return r.gate.unconfirmedError(t.ID, r.waitErr)
 	case t.AwaitsRetry() && t.AwaitsRequest():
 		status = "the call is approved, and needs another attempt. Run the same command again; that also repeats its earlier calls"
 	case t.AwaitsRetry():
@@ -110,14 +112,10 @@ func (r *Request) repeatAdvice(ctx context.Context) string {
 	case !r.client.APIKey.May(policy.ScopeRead) && (!t.SentOnRepeat() || t.State == approvals.Executing):
 		return fmt.Sprintf("This key lacks the scope %q, so a repeat gets the result only with the same Idempotency-Key.", policy.ScopeRead)
 	}
-	if r.JoinTerms() == untilSent {
+	if t.SentOnRepeat() && r.JoinTerms() == untilSent {
 		return "Only an identical request sends the call."
 	}
-	advice := "Only an identical request joins this ticket, " + r.JoinTerms() + "."
-	if r.effect() == repeat.Reads && t.State.Open() && !t.SentOnRepeat() {
-		advice += fmt.Sprintf(" A response over %d bytes (max_response) arrives only if a request is waiting when the call is approved.", r.Upstream.MaxResponseBytes)
-	}
-	return advice
+	return "Only an identical request joins this ticket, " + r.JoinTerms() + ". The result will be at " + TicketPath(t.ID) + "/result."
 }
 
 const untilSent = "until the call is sent"
@@ -132,16 +130,10 @@ func (r *Request) JoinTerms() string {
 		return "if it has the same idempotency key"
 	case t.SentOnRepeat() && t.State != approvals.Executing, t.AwaitsRequest():
 		return untilSent
-	case join.Waiting.OnRepeat:
-		return "only while a write is still running"
-	case t.Callback != nil && !t.Callback.Default:
-		return "only until the call ends; after that, take the result from the callback, because a repeat may be a new call"
-	case r.effect() != repeat.Adds:
-		return fmt.Sprintf("until the result is fetched, for at most %.0f minutes after the call is sent, and not after a later write that may have changed its object",
-			repeat.StateWindow.Minutes())
+	case r.effect == repeat.Reads:
+		return untilSent
 	}
-	return fmt.Sprintf("until the result is fetched, for at most %.0f hours after the call ends, and not after a later write that may have undone it",
-		repeat.WriteWindow.Hours())
+	return "until the call ends"
 }
 
 // TakenOverError returns the error for a request whose ticket a newer request has taken over.
@@ -155,12 +147,9 @@ func (r *Request) TakenOverError() error {
 		"To make two calls, give each its own Idempotency-Key. %sTicket: %s", r.runAdvice(), r.gate.TicketLink(r.Ticket.ID)), r.Ticket)
 }
 
-// CaveatError returns the error for a request whose stored response has a [Request.Caveat].
+// CaveatError returns the error for a request that gets a caveat instead of its ticket's response.
 func (r *Request) CaveatError(caveat string) error {
-	if r.waiter.Caveat == repeat.EndedEarlier {
-		return AboutTicket(problem.New(problem.NoResult, "%s", r.withPauseAdvice(caveat)), r.Ticket)
-	}
-	return AboutTicket(problem.New(problem.NoResult, "%s The result of the first call is at %s/result", caveat, TicketPath(r.Ticket.ID)), r.Ticket)
+	return AboutTicket(problem.New(problem.NoResult, "%s", caveat), r.Ticket)
 }
 
 // DenialNotice tells a client that repeats a denied call how to ask again. It returns "" for any other request.
@@ -177,9 +166,9 @@ func (r *Request) DenialNotice() string {
 func (r *Request) Incomplete(result *approvals.Result) error {
 	detail := fmt.Sprintf("the upstream responded with %d, but its response is incomplete; read the stored part at %s/result", result.Status, TicketPath(r.Ticket.ID))
 	switch overLimit := result.Size >= r.Upstream.MaxResponseBytes; {
-	case overLimit && r.effect() == repeat.Reads && !r.Ticket.Plan.Sensitive:
+	case overLimit && r.effect == repeat.Reads && !r.Ticket.Plan.Sensitive:
 		detail += fmt.Sprintf(". Only %d bytes (max_response) are stored, so the whole response can only be streamed to a waiting request. "+
-			"Repeat the request after 2 minutes and have it approved while it waits, or ask an operator to set late_approval: on_repeat", r.Upstream.MaxResponseBytes)
+			"Repeat the request after 2 minutes and have it approved while it waits, or ask an operator to remove late_approval: send", r.Upstream.MaxResponseBytes)
 	case overLimit:
 		detail += fmt.Sprintf(". Only %d bytes (max_response) are stored; an operator can raise that", r.Upstream.MaxResponseBytes)
 	}
@@ -206,6 +195,9 @@ func (r *Request) Directory() approvals.Directory { return r.client.Config.Direc
 
 // NoResponse returns the problem for a ticket that ended without an upstream response.
 func (r *Request) NoResponse() error {
+	if r.RetryAfter() > 0 {
+		return r.notSentError()
+	}
 	t := r.Ticket
 	detail := "the ticket is " + string(t.State)
 	var code string
@@ -268,25 +260,15 @@ func (r *Request) Misleading() error {
 	return nil
 }
 
-// endedError returns the error for a ticket that has ended. Under on_repeat, a repeat gets a status that ends automatic
-// retries. Their pauses grow, so one of them would otherwise be a new call.
+// endedError returns the error for a ticket that has ended. A repeat gets a status that ends automatic retries. Their pauses
+// grow, so one of them would otherwise be a new call.
 func (r *Request) endedError(code, detail string) error {
 	f, join := problem.New(code, "%s", r.withPauseAdvice(detail)), r.submit.Join
 	mayBeSent := code == problem.OutcomeUnknown || code == problem.AnswerTruncated
-	if mayBeSent && r.arrivedLate && join != nil && join.Waiting.OnRepeat {
-		f.Final = !join.Keyed || r.waiter.Caveat == repeat.EndedEarlier // the ticket's own key never makes a new call
+	if mayBeSent && r.arrivedLate && join != nil {
+		f.Final = !join.Keyed || r.waiter.Caveat == repeat.EndedEarlier || r.MayBeRetry() // the ticket's own key never makes a new call
 	}
 	return AboutTicket(f, r.Ticket)
-}
-
-// withPauseAdvice says how to send a call again whose ticket had ended before the request arrived, under on_repeat. It
-// leaves the text for any other request as it is.
-func (r *Request) withPauseAdvice(text string) string {
-	if r.waiter.Caveat != repeat.EndedEarlier {
-		return text
-	}
-	return fmt.Sprintf("%s. To make the call again on purpose, first GET %s/result with your key, or do not send this request for %.0f minutes. "+
-		"It is then a new call", strings.TrimSuffix(text, "."), r.gate.PublicURL+TicketPath(r.Ticket.ID), repeat.RetryPause.Minutes())
 }
 
 // AboutTicket adds the ticket's id, state and link to a problem.

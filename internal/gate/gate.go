@@ -34,7 +34,7 @@ type Store interface {
 // JoinStore is the part of [Store] that follows held requests and their repeats.
 type JoinStore interface {
 	Collect(ctx context.Context, ticketID string, until time.Time) error
-	RenewWaiter(ctx context.Context, w repeat.Waiter) (current bool, err error)
+	RenewWaiters(ctx context.Context, waiters []repeat.Waiter) (replaced []int, err error)
 	Deliver(ctx context.Context, w repeat.Waiter, errorFor time.Duration) (current bool, err error)
 	Depart(ctx context.Context, w repeat.Waiter, how repeat.Departure) error
 	RefreshCards(ctx context.Context, ticketIDs []string) error
@@ -59,9 +59,7 @@ type Sink = accesscall.Sink
 type Config struct {
 	Store Store
 	// IDs is nil if the store cannot resolve short ids.
-	IDs IDStore
-	// Waits is nil for an outside program's store. No call is then tied to its request.
-	Waits            WaitStore
+	IDs              IDStore
 	CheckCall        func(path, rawQuery string, headers []approvals.Header) error
 	CheckCallbackURL func(raw string) (origin string, err error)
 	WithRequester    func(ctx context.Context, config *policy.Config, who string) (*policy.Config, error)
@@ -82,6 +80,7 @@ type Gate struct {
 	Config
 	verified lru.Cache[string, time.Time] // when each callback endpoint was last found verified
 	waiters  waiters
+	leases   leases
 }
 
 // New returns a Gate.

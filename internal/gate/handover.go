@@ -11,7 +11,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/call/repeat"
-	"countersign/policy"
+	"countersign/internal/deadline"
 )
 
 // A handover is the record that a client gets a ticket's outcome. After it, the same request is a new call. If a repeat
@@ -22,7 +22,8 @@ import (
 //   - Its request sends the call and streams the response: handoverSink.
 //   - It reads the result from the REST API: [Gate.HandOverByID].
 //
-// No repeat can join a call that was sent without delay and has its response. [Request.Close] records that one afterwards.
+// If a call was sent without delay, and its client has a response that it will not retry, [Request.Close] records that
+// afterwards.
 
 // Handover describes how a client gets its outcome.
 type Handover struct {
@@ -32,6 +33,8 @@ type Handover struct {
 	Unconfirmed bool
 	// WithResult means that the stored response goes to the client together with a [Request.Caveat].
 	WithResult bool
+	// Status is that of the upstream's response, or zero.
+	Status int
 }
 
 // HandOver records that the client is about to get the outcome, so that the same request is a new call. Call it before
@@ -42,6 +45,8 @@ func (r *Request) HandOver(ctx context.Context, how Handover) error {
 	isWaiter := r.handover() != untracked
 	joinsByRequest := r.submit.Join != nil && r.submit.Join.Mode != db.JoinByKey
 	switch {
+	case r.MayBeRetry():
+		return nil
 	case !isWaiter && (r.resumed || joinsByRequest):
 		var until time.Time
 		if errorFor > 0 {
@@ -66,13 +71,11 @@ func (r *Request) HandOver(ctx context.Context, how Handover) error {
 func (r *Request) joinsFor(how Handover, now time.Time) time.Duration {
 	t := r.Ticket
 	switch {
-	case r.waiter.Caveat == repeat.MayBeUndone:
-		return 0
 	case r.waiter.Caveat == repeat.EndedEarlier && !how.WithResult:
 		return repeat.RetryPause
-	case how.Incomplete && r.effect() != repeat.Reads && !t.SentOnRepeat():
-		return max(repeat.RetryPause, t.FinishedAt.Add(repeat.UnknownWindow).Sub(now))
 	case how.Incomplete, t.State == approvals.OutcomeUnknown:
+		return repeat.RetryPause
+	case r.waiter.Caveat == repeat.NoCaveat && r.invitesSecondWrite(how.Status):
 		return repeat.RetryPause
 	case t.State == approvals.Denied && r.delayed():
 		return max(min(repeat.RetryPause, t.FinishedAt.Add(repeat.RetrySpan).Sub(now)), 0)
@@ -80,6 +83,11 @@ func (r *Request) joinsFor(how Handover, now time.Time) time.Duration {
 		return repeat.UnconfirmedWindow
 	}
 	return 0
+}
+
+// invitesSecondWrite reports whether the client may retry a response with this status, and has no key to make that safe.
+func (r *Request) invitesSecondWrite(status int) bool {
+	return r.keylessWrite && r.submit.Join != nil && r.submit.Join.Waiting.Key == repeat.NoKey && repeat.InvitesSecondWrite(r.effect, status)
 }
 
 var errTakenOver = errors.New("a newer request took over the ticket")
@@ -108,16 +116,14 @@ func (r *Request) recordHandover(ctx context.Context, e handoverRecorded, errorF
 // handoverSink records the handover before it passes on a response. If it cannot, the client gets none of it.
 type handoverSink struct {
 	sink   Sink
-	record func(handoverRecorded) error
-	// mustFinish means that a client which leaves before the end of the body has not got the result.
-	mustFinish bool
+	record func(status int, length int64, events bool) error
 }
 
 func (s handoverSink) Head(status int, headers []approvals.Header, length int64) io.Writer {
 	events := slices.ContainsFunc(headers, func(h approvals.Header) bool {
 		return strings.EqualFold(h.Name, "Content-Type") && strings.HasPrefix(strings.ToLower(h.Value), "text/event-stream")
 	})
-	if err := s.record(handoverRecorded{stream: length < 0 && (events || !s.mustFinish)}); err != nil {
+	if err := s.record(status, length, events); err != nil {
 		return failingWriter{err}
 	}
 	return s.sink.Head(status, headers, length)
@@ -130,24 +136,42 @@ func (w failingWriter) Write([]byte) (int, error) { return 0, w.err }
 // sinkGuard returns the function that wraps the sink of a call which this request sends. That function may run in another
 // goroutine, so it does not read r.Ticket.
 func (r *Request) sinkGuard(w Wait) func(context.Context, Sink) Sink {
-	guarded := r.delayed() && !w.Buffers && r.handover() != untracked
-	mustFinish := guarded && r.Ticket.SentOnRepeat() && r.effect() != repeat.Reads
-	return func(ctx context.Context, sink Sink) Sink {
-		if !guarded {
-			return sink
-		}
-		return handoverSink{sink: sink, mustFinish: mustFinish, record: func(e handoverRecorded) error { return r.recordHandover(ctx, e, 0) }}
+	if w.Buffers || r.handover() == untracked {
+		return func(_ context.Context, sink Sink) Sink { return sink }
 	}
+	delayed := r.delayed()
+	mustFinish := r.effect != repeat.Reads // a client that leaves before the end of the body has not got the result
+	return func(ctx context.Context, sink Sink) Sink {
+		return handoverSink{sink: sink, record: func(status int, length int64, events bool) error {
+			if r.invitesSecondWrite(status) {
+				return r.recordHandover(ctx, handoverRecorded{}, repeat.RetryPause)
+			}
+			if delayed {
+				return r.recordHandover(ctx, handoverRecorded{stream: length < 0 && (events || !mustFinish)}, 0)
+			}
+			r.head.Store(&responseHead{at: r.gate.Now(), events: events})
+			r.observe(responseRelayed{})
+			return nil
+		}}
+	}
+}
+
+// responseHead says when a response began, and whether it is a stream of events.
+type responseHead struct {
+	at     time.Time
+	events bool
+}
+
+// satisfies reports whether a client that leaves a response now has what it wanted, and has not timed out. It may want only
+// the status, or the first events. The head is nil before the response has begun.
+func (h *responseHead) satisfies(now time.Time) bool {
+	return h != nil && (h.events || now.Sub(h.at) < deadline.Of(repeat.ShortestTimeout))
 }
 
 // HandOverByID records that a caller is about to get the result of its finished ticket from the REST API, so that a repeat
 // of the call through the proxy or MCP is a new call. A person who reads the outcome is not that caller.
 func (g *Gate) HandOverByID(ctx context.Context, c *Client, ticketID string) error {
-	holdsRequests := func(name string) bool {
-		u, _ := c.Config.Upstream(name)
-		return u.Preset != "" || u.MCP != nil || u.Protocol == policy.ProtocolMCP
-	}
-	if !slices.ContainsFunc(c.Caller.Upstreams, holdsRequests) {
+	if c.Caller.Name == "" {
 		return nil
 	}
 	return g.recordCollected(ctx, ticketID, time.Time{})

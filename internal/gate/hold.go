@@ -35,8 +35,9 @@ type Request struct {
 	gate   *Gate
 	client *Client
 	submit db.SubmitRequest
-	// arrived is when the submit began.
-	arrived time.Time
+	effect repeat.Effect
+	// keylessWrite means that a retry of the request may not find its ticket.
+	keylessWrite bool
 	// waitErr is why the last wait ended early, or nil.
 	waitErr error
 	held    bool
@@ -44,14 +45,12 @@ type Request struct {
 	canStream bool
 	// resumed means that the client named the ticket. arrivedLate means that the ticket had ended before this request.
 	resumed, arrivedLate bool
-	// postponed means that the call has had to wait. marked means that the store knows it as delayed.
-	postponed, marked bool
-	// tied means that only this request may send the call; see tie.go.
-	tied bool
-	// noticeable means that the client has waited until a retry would notice its call.
-	noticeable atomic.Bool
-	// responded means that the client got the response of a call that this request sent.
-	responded bool
+	// postponed means that the call has had to wait.
+	postponed bool
+	// delay is why a call that never queues has not started.
+	delay approvals.Delay
+	// head describes the start of the response that this request streams to its client.
+	head atomic.Pointer[responseHead]
 	// waiter is the request's place at its ticket, unless its handover is untracked.
 	waiter repeat.Waiter
 
@@ -71,8 +70,7 @@ func (r *Request) observe(e event) state {
 
 // updateSender decides from r.Ticket who sends its call, and returns that.
 func (r *Request) updateSender() sender {
-	needsRequest := r.Ticket.SentOnRepeat() || r.isTied()
-	return r.observe(ticketRead{onRepeat: needsRequest, sensitive: r.Ticket.Plan.Sensitive, hasWorkers: r.gate.HasWorkers}).sender
+	return r.observe(ticketRead{onRepeat: r.Ticket.SentOnRepeat(), sensitive: r.Ticket.Plan.Sensitive, hasWorkers: r.gate.HasWorkers}).sender
 }
 
 func (r *Request) handover() handover {
@@ -99,24 +97,32 @@ type Wait struct {
 
 // Wait waits for the approval, and then for the call to end. It returns true as soon as w.Receive does. Otherwise
 // r.Ticket says what happened. It is still unfinished if the time ran out, the client left, a newer request took
-// over or the server is draining. The ticket is never cancelled.
+// over or the server is draining. Only a call that never queues is cancelled.
 func (r *Request) Wait(ctx context.Context, w Wait) (responded bool) {
-	defer r.keepTie(ctx)()
-	defer r.watchAge(ctx)()
-	if r.held {
-		r.responded = r.waitHeld(ctx, w)
-	} else {
-		r.responded = r.waitUnheld(ctx, w)
+	if r.waiter.Caveat == repeat.OtherKey || r.MayBeRetry() {
+		return false
 	}
-	return r.responded
+	ctx, stop := r.keepLease(ctx)
+	defer stop()
+	switch {
+	case r.Ticket.NeverQueues():
+		return r.waitKeyless(ctx, w)
+	case r.held:
+		return r.waitHeld(ctx, w)
+	}
+	return r.waitAsync(ctx, w)
+}
+
+func (r *Request) waitKeyless(ctx context.Context, w Wait) (responded bool) {
+	defer r.endHold(ctx)
+	if r.sendOrWithdraw(ctx, w) {
+		return true
+	}
+	r.awaitWhile(ctx, r.Upstream.Timeout+RecordingGrace, approvals.Executing)
+	return false
 }
 
 func (r *Request) waitHeld(ctx context.Context, w Wait) (responded bool) {
-	if r.waiter.Caveat == repeat.OtherKey {
-		return false
-	}
-	ctx, stop := r.watchWaiter(ctx)
-	defer stop()
 	deadline := r.gate.Now().Add(w.For)
 	for {
 		if r.awaitApproval(ctx, w, deadline.Sub(r.gate.Now())) {
@@ -125,7 +131,7 @@ func (r *Request) waitHeld(ctx context.Context, w Wait) (responded bool) {
 		if r.Ticket.State.Open() || r.TakenOver() {
 			return false
 		}
-		if r.awaitOutcome(ctx, w, deadline, startGrace) {
+		if r.awaitOutcome(ctx, w, deadline) {
 			return true
 		}
 		if !r.Ticket.State.Open() { // an approval can lapse, which reopens the ticket
@@ -135,9 +141,9 @@ func (r *Request) waitHeld(ctx context.Context, w Wait) (responded bool) {
 }
 
 // awaitOutcome waits for each attempt of an approved call to start and to end. It waits for a start until the deadline,
-// or for grace, and for an attempt in flight as long as that may take. It returns true as soon as w.Receive does.
-func (r *Request) awaitOutcome(ctx context.Context, w Wait, deadline time.Time, grace time.Duration) (responded bool) {
-	inFlight, graceEnd := r.Upstream.Timeout+RecordingGrace, r.gate.Now().Add(grace)
+// or for startGrace, and for an attempt in flight as long as that may take. It returns true as soon as w.Receive does.
+func (r *Request) awaitOutcome(ctx context.Context, w Wait, deadline time.Time) (responded bool) {
+	inFlight, graceEnd := r.Upstream.Timeout+RecordingGrace, r.gate.Now().Add(startGrace)
 	for {
 		version := r.Ticket.Version
 		if r.awaitStart(ctx, w, deadline, graceEnd) {
@@ -158,19 +164,16 @@ func (r *Request) awaitOutcome(ctx context.Context, w Wait, deadline time.Time, 
 }
 
 // followsAttempts reports whether the request must look at its ticket between two attempts.
-func (r *Request) followsAttempts() bool { return r.Ticket.Plan.HasRetryOn() || r.isTied() }
+func (r *Request) followsAttempts() bool { return r.Ticket.Plan.HasRetryOn() }
 
 func changedSince(t approvals.Ticket) WaitCondition {
 	return func(version int64, _ approvals.State) bool { return version != t.Version }
 }
 
-// waitUnheld waits only as long as the client asked, unless the call needs no approval and so ends soon.
-func (r *Request) waitUnheld(ctx context.Context, w Wait) (responded bool) {
+// waitAsync waits only as long as the client asked, unless the call needs no approval and so ends soon.
+func (r *Request) waitAsync(ctx context.Context, w Wait) (responded bool) {
 	if r.send(ctx, w) {
 		return true
-	}
-	if r.tied {
-		return r.awaitOutcome(ctx, w, r.gate.Now().Add(w.For), r.Upstream.Timeout)
 	}
 	var grace time.Duration
 	if r.Ticket.Plan.Action == approvals.ActionAllow || r.Ticket.UsesGrant() {
@@ -233,9 +236,8 @@ func (r *Request) send(ctx context.Context, w Wait) (responded bool) {
 		return (approved || startedBySubmit) && r.stream(w)
 	case byWaiter:
 		return approved && r.stillWaits(ctx) && r.stream(w)
-	case byWaiterOnly: // after a quick submit, the first try of a call that needed no approval does not depend on the client
-		mayStart := approved && !r.tooLateToSend(ctx)
-		undelayed := !r.delayed() && (mayStart || r.Ticket.State == approvals.Executing)
+	case byWaiterOnly: // the first try of a call that needed no approval does not depend on the client
+		undelayed := !r.delayed() && (approved || r.Ticket.State == approvals.Executing)
 		if undelayed && r.sendHere(ctx, w) {
 			return true
 		}

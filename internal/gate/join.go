@@ -2,34 +2,32 @@ package gate
 
 import (
 	"slices"
+	"strings"
 
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/call/callcheck"
 	"countersign/internal/call/repeat"
+	"countersign/internal/call/request"
 	"countersign/policy"
 )
 
 // The store decides with [repeat.Decide] whether a request joins an earlier ticket. This file describes the request for
 // that decision.
 
-// joinOf says which earlier tickets a held request may join. It returns nil if it can join none.
+// joinOf says which earlier tickets a request may join. It returns nil if it can join none.
 func joinOf(c *Client, r SubmitParams) *db.Join {
+	if !r.Held && !r.keylessWrite() { // its client has a key or a ticket to go by
+		return nil
+	}
 	submit, key := r.Submit, ""
 	if submit.Key.Route != unkeyedRoute {
 		key = submit.Key.Key
 	}
 	waiting := &repeat.Request{
-		Effect: r.Effect, Hints: &repeat.Hints{ToolReads: r.ToolReads, CallReads: c.Config.Reads}, MayRead: c.APIKey.May(policy.ScopeRead),
-		MaySkipCard: AnyPlan(submit, func(p approvals.Plan) bool { return len(p.Stages) == 0 || p.Grants != nil || p.InRun != nil }),
-		OnRepeat:    onRepeat(c, r, submit.Plan),
-		Denied:      submit.Plan.Action == approvals.ActionDeny && len(submit.Candidates) == 0,
-	}
-	if call := submit.Submission.Call; r.Upstream.Protocol != policy.ProtocolMCP {
-		waiting.Effect = repeat.EffectOf(call)
-		if waiting.Effect != repeat.Reads && c.Config.Reads(call) {
-			waiting.Effect = repeat.Reads
-		}
+		Effect: r.Effect, Async: !r.Held, Retry: r.Retry, MayRead: c.APIKey.May(policy.ScopeRead),
+		Denied:       submit.Plan.Action == approvals.ActionDeny && len(submit.Candidates) == 0,
+		MayIgnoreKey: r.Upstream.Preset == "" && !r.Upstream.Idempotent,
 	}
 	// An allowed read does no harm if it is repeated, and its client wants a fresh response.
 	allowedRead := waiting.Effect == repeat.Reads && submit.Plan.Action == approvals.ActionAllow
@@ -38,18 +36,35 @@ func joinOf(c *Client, r SubmitParams) *db.Join {
 		return nil
 	}
 	waiting.Identity = repeat.Identify(submit.Submission, r.Upstream.Preset)
-	waiting.Hints.OtherDigests = waiting.Aliases(submit.Submission, c.Run, r.FormerHeaders)
+	waiting.OtherDigests = waiting.Aliases(submit.Submission, c.Run, r.FormerHeaders)
 	if submit.Plan.InRun != nil {
 		waiting.CoveredSince = c.Run.ExecutionStartedAt
 	}
 	waiting.Key = repeat.KeyOfClient(key, r.UserAgent, waiting.Identity)
-	_, hasOwnKey := submit.Submission.Call.OwnKey(r.Upstream.KeyHeader)
-	waiting.ForwardsKey = r.Upstream.Preset != "" && hasOwnKey
+	_, waiting.ForwardsKey = submit.Submission.Call.OwnKey(r.Upstream.KeyHeader)
 	join := &db.Join{Mode: db.JoinUncollected, Request: waiting.Digest, Keyed: key != "", Waiting: waiting}
 	if onlyByKey || waiting.Key == repeat.ChosenKey {
 		join.Mode = db.JoinByKey
 	}
 	return join
+}
+
+// effectOf classifies a request's call.
+func effectOf(c *Client, r SubmitParams) repeat.Effect {
+	if r.Upstream.Protocol == policy.ProtocolMCP {
+		return r.Effect
+	}
+	call := r.Submit.Submission.Call
+	effect := repeat.EffectOf(call)
+	if effect == repeat.Reads || c.Config.Reads(call) || isGraphQLQuery(call) {
+		return repeat.Reads
+	}
+	return effect
+}
+
+// isGraphQLQuery needs no preset, because it decides only what a repeat gets, and never what a rule allows.
+func isGraphQLQuery(call approvals.Call) bool {
+	return strings.Contains(call.Path, "graphql") && request.Read(call).GraphQL().Operation.Text() == "query"
 }
 
 // sameSelectors reports whether two calls select the same account, target, object version and mode.
@@ -63,12 +78,8 @@ func sameSelectors(a, b approvals.Call) bool {
 // delayed reports whether a repeat can join the ticket although its call has a response.
 func (r *Request) delayed() bool { return r.Joined || r.postponed || len(r.Ticket.Decisions) > 0 }
 
-func (r *Request) effect() repeat.Effect {
-	if r.submit.Join != nil {
-		return r.submit.Join.Waiting.Effect
-	}
-	return repeat.EffectOf(r.Ticket.Call)
-}
+// MayBeRetry reports whether the request has got its ticket only to be told that the same write was just sent.
+func (r *Request) MayBeRetry() bool { return r.waiter.Caveat == repeat.MayBeRetry }
 
 // Repeats reports whether the request joined a ticket by being equal to an earlier one, or by its key.
 func (r *Request) Repeats() bool { return r.Joined && !r.resumed }
@@ -81,6 +92,6 @@ func (r *Request) ReplaysFailure() bool {
 		return false
 	}
 	// The store gives a request a failed ticket only if it would do so again.
-	delayed := len(t.Decisions) > 0 || r.marked || r.arrivedLate
+	delayed := len(t.Decisions) > 0 || r.arrivedLate
 	return !repeat.SendsAgain(*join.Waiting, repeat.Earlier{State: t.State, Status: t.Result.Status, Delayed: delayed})
 }

@@ -23,31 +23,34 @@ const (
 	requestedFor = 3 * time.Second
 )
 
-// onRepeat reports whether late_approval is on_repeat for a request that gets a plan. A rule with stages may override the
-// upstream's setting. A scheduled call is meant to be sent later.
-func onRepeat(c *Client, r SubmitParams, plan approvals.Plan) bool {
-	switch {
-	case !r.Held || !r.Submit.Submission.NotBefore.IsZero():
-		return false
-	case plan.Action == approvals.ActionApprove:
-		return c.Config.OnRepeat(r.Upstream.Name, plan)
-	}
-	return r.Upstream.LateApproval == "on_repeat"
-}
-
 // submitOf returns a request's submit, with what only the request knows in each plan that it may get.
 func submitOf(c *Client, r SubmitParams) db.SubmitRequest {
 	submit := r.Submit
-	submit.Plan.OnRepeat = submit.Plan.Action != approvals.ActionDeny && onRepeat(c, r, submit.Plan)
+	submit.Plan = requestPlan(c, r, submit.Plan)
 	submit.Candidates = slices.Clone(submit.Candidates)
 	for i, plan := range submit.Candidates {
-		submit.Candidates[i].OnRepeat = onRepeat(c, r, plan)
-		if r.Upstream.Protocol == policy.ProtocolMCP && r.Effect == repeat.Reads { // a read under a budget fails at once
-			submit.Candidates[i].RetryOn = nil
-			submit.Candidates[i].RetryThrottled = false
+		plan = requestPlan(c, r, plan)
+		if r.Effect == repeat.Reads { // a read under a budget fails at once
+			plan.RetryOn, plan.RetryThrottled = nil, false
 		}
+		submit.Candidates[i] = plan
 	}
 	return submit
+}
+
+// requestPlan says in a plan whether its call needs a waiting request.
+func requestPlan(c *Client, r SubmitParams, plan approvals.Plan) approvals.Plan {
+	plan.Keyless = r.keylessWrite()
+	if !r.Held {
+		return plan
+	}
+	// An agent and the receiver of a callback learn of a late outcome. Any other client takes its error for the last word.
+	callback := r.Submit.Submission.Callback
+	namesCallback := callback != nil && !callback.Default
+	if r.Tool || namesCallback {
+		return c.Config.WithLateApproval(plan, r.Upstream, policy.LateSend)
+	}
+	return c.Config.WithLateApproval(plan, r.Upstream, policy.LateOnRepeat)
 }
 
 // started returns the condition that the ticket's next attempt may have started.
@@ -61,9 +64,9 @@ func (r *Request) started() WaitCondition {
 // awaitStart waits for an attempt to start, until the time that the client asked for, or until graceEnd. It returns true as
 // soon as w.Receive does.
 func (r *Request) awaitStart(ctx context.Context, w Wait, asked, graceEnd time.Time) (responded bool) {
-	if r.mustSend() {
+	if r.Ticket.AwaitsRequest() {
 		responded = r.keepTrying(ctx, w, asked, graceEnd)
-		leftToWorkers := r.Ticket.AwaitsSend() && !r.mustSend()
+		leftToWorkers := r.Ticket.AwaitsSend() && !r.Ticket.AwaitsRequest()
 		if responded || !leftToWorkers {
 			return responded
 		}
@@ -76,7 +79,7 @@ func (r *Request) awaitStart(ctx context.Context, w Wait, asked, graceEnd time.T
 func (r *Request) keepTrying(ctx context.Context, w Wait, asked, graceEnd time.Time) (responded bool) {
 	deadline := slices.MaxFunc([]time.Time{asked, graceEnd}, time.Time.Compare)
 	var permitted time.Time // until when a worker may start the call
-	for pause := minSendRetry; r.mustSend() && ctx.Err() == nil && !r.gate.Drained(); pause = min(2*pause, maxSendRetry) {
+	for pause := minSendRetry; r.Ticket.AwaitsRequest() && ctx.Err() == nil && !r.gate.Drained(); pause = min(2*pause, maxSendRetry) {
 		var err error
 		sendsItself := r.updateSender() == byWaiterOnly
 		switch remaining := deadline.Sub(r.gate.Now()); {
@@ -94,11 +97,11 @@ func (r *Request) keepTrying(ctx context.Context, w Wait, asked, graceEnd time.T
 		}
 		r.Ticket, err = r.gate.AwaitTicket(ctx, r.client, r.Ticket, jitter(pause), r.started())
 		hadItsTurn := sendsItself || pause == maxSendRetry || r.stopped() // a worker needs a moment even if nothing is in the way
-		if ctx.Err() == nil && r.mustSend() && hadItsTurn {
-			r.noteWait(ctx)
+		if ctx.Err() == nil && r.Ticket.AwaitsRequest() && hadItsTurn {
+			r.postponed = true
 		}
 		now := r.gate.Now()
-		if overdue := now.After(asked) && now.After(permitted); err != nil || overdue && r.blocked(ctx) {
+		if overdue := now.After(asked) && now.After(permitted); err != nil || (overdue && r.blocked(ctx)) {
 			return false
 		}
 	}
@@ -142,7 +145,7 @@ func (noSink) Head(int, []approvals.Header, int64) io.Writer { return failingWri
 
 // RequestSend lets a worker send the call in the next few seconds, if it awaits a request.
 func (r *Request) RequestSend(ctx context.Context) {
-	if !r.mustSend() {
+	if !r.Ticket.AwaitsRequest() {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, r.gate.Timeout)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"strings"
 	"time"
 
 	"countersign/internal/call/repeat"
@@ -45,16 +46,41 @@ func (r *Request) AgeNotice() string {
 
 // Caveat returns what the client must be told instead of a success, or "". how is what [Request.HandOver] was given.
 func (r *Request) Caveat(how Handover) string {
+	if r.waiter.Caveat == repeat.NoCaveat || how.Incomplete { // a cut response is an error of its own
+		return ""
+	}
 	age, _ := r.Age()
 	made := fmt.Sprintf("The call was NOT made again. An identical call WAS made %s ago, as ticket %s", age, r.Ticket.ID)
-	const again = " To make the call again on purpose, send the same request once more: that is a new call."
-	switch caveat := r.waiter.Caveat; {
-	case caveat == repeat.NoCaveat, how.Incomplete && caveat != repeat.MayBeUndone: // a cut response is an error of its own
-		return ""
-	case caveat == repeat.MayBeUndone:
-		return made + ". A later write may have undone it, so check the upstream." + again
-	case caveat == repeat.EndedEarlier && !how.WithResult:
-		return made + ", but no client received its result."
+	switch {
+	case how.WithResult && !r.MayBeRetry():
+		return made + ". If this is a retry after a timeout, that was your call, and no further retry is needed." +
+			" To make the call again on purpose, send the same request once more: that is a new call."
+	case repeat.InvitesSecondWrite(r.effect, how.Status):
+		made += fmt.Sprintf(". It got status %d, so it may have taken effect", how.Status)
+	default:
+		made += ", but no client received its result"
 	}
-	return made + ". If this is a retry after a timeout, that was your call, and no further retry is needed." + again
+	return r.withPauseAdvice(made) + "."
+}
+
+// InProgressNotice tells a client that may be retrying that the first call has not ended.
+func (r *Request) InProgressNotice() string {
+	return r.withPauseAdvice("The call was NOT made again. An identical call is in progress, as ticket "+r.Ticket.ID+
+		", and this request may be its retry") + "."
+}
+
+// withPauseAdvice says how to send a call again whose ticket the request got only as a warning. It leaves the text for any
+// other request as it is.
+func (r *Request) withPauseAdvice(text string) string {
+	var wait string
+	switch r.waiter.Caveat {
+	case repeat.EndedEarlier:
+		wait = "do not send this request for %.0f minutes"
+	case repeat.MayBeRetry:
+		wait = "wait until %.0f minutes after its end"
+	case repeat.NoCaveat, repeat.OtherKey:
+		return text
+	}
+	return fmt.Sprintf("%s. To make the call again on purpose, first GET %s/result with your key, or "+wait+". It is then a new call",
+		strings.TrimSuffix(text, "."), r.gate.PublicURL+TicketPath(r.Ticket.ID), repeat.RetryPause.Minutes())
 }

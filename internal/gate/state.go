@@ -24,7 +24,7 @@ const (
 	byOpener
 	// byWaiter: the job leaves the call to the request for as long as that waits. After that, the job sends it.
 	byWaiter
-	// byWaiterOnly: late_approval is on_repeat, or the call is tied. The request sends the call, and no job does so after it has left.
+	// byWaiterOnly: late_approval is on_repeat. The request sends the call, and no job does so after it has left.
 	byWaiterOnly
 	// byRequestedWorker is byWaiterOnly, but this process has no workers. The request asks one while it waits.
 	byRequestedWorker
@@ -49,8 +49,6 @@ const (
 	takenOver
 	// toldToRepeat: the client is told that the call is still waiting.
 	toldToRepeat
-	// abandoned: the client left a call that a halt or a limit had delayed, so a repeat joins the ticket.
-	abandoned
 	// served: the client got the outcome of a call that was not delayed, so no repeat can join the ticket.
 	served
 	// left: the client got no outcome, or only a part of it, so a repeat can still join the ticket.
@@ -69,15 +67,19 @@ type (
 	// ticketRead: the request is about to act on its ticket. A plan can differ from the one that the request was given,
 	// because the ticket is older, or because a budget or a grant covers it.
 	ticketRead struct {
-		onRepeat   bool // the call needs a waiting request, also because it is tied to one
+		onRepeat   bool // the call needs a waiting request
 		sensitive  bool
 		hasWorkers bool // this process can send the call
 	}
 	// replaced: the store names a newer request as the waiter.
 	replaced struct{}
+	// leaseLost is replaced, but the request may have got its outcome since the store said so.
+	leaseLost struct{}
+	// disconnected: the client has left.
+	disconnected struct{}
 	// handoverRecorded: the store has recorded the handover.
 	handoverRecorded struct{ stream bool }
-	// responseRelayed: the client got the response of a call that this request sent.
+	// responseRelayed: the client is getting the response of a call that this request sent, or its ticket.
 	responseRelayed struct{}
 	// holdExpired: the client is about to be told that the call is still waiting.
 	holdExpired struct{}
@@ -86,7 +88,6 @@ type (
 		broken     bool // the client did not get the whole response
 		clientLeft bool
 		delayed    bool // a repeat can join the ticket although its call has a response
-		postponed  bool // a halt or a limit has delayed the call
 		settled    bool // the ticket has ended with a known outcome
 	}
 )
@@ -94,6 +95,8 @@ type (
 func (submitted) event()        {}
 func (ticketRead) event()       {}
 func (replaced) event()         {}
+func (leaseLost) event()        {}
+func (disconnected) event()     {}
 func (handoverRecorded) event() {}
 func (responseRelayed) event()  {}
 func (holdExpired) event()      {}
@@ -151,6 +154,14 @@ func (h handover) next(e event) handover {
 	switch e := e.(type) {
 	case replaced:
 		return takenOver
+	case leaseLost:
+		if h == waiting {
+			return takenOver
+		}
+	case disconnected:
+		if h == waiting {
+			return left
+		}
 	case handoverRecorded:
 		if e.stream {
 			return streaming
@@ -174,27 +185,19 @@ func (h handover) afterClose(e closed) handover {
 	case streaming:
 		// A client that leaves a stream has read what it wanted. Only a stream that breaks off by itself is taken back.
 		if e.broken && !e.clientLeft {
-			return e.unserved()
+			return left
 		}
 	case handedOver:
 		if e.broken {
-			return e.unserved()
+			return left
 		}
 	case waiting, relayed:
 		gotOutcome := h == relayed || e.settled
 		if gotOutcome && !e.broken && !e.delayed {
 			return served
 		}
-		return e.unserved()
-	case untracked, takenOver, toldToRepeat, abandoned, served, left: // nothing is left to record
+		return left
+	case untracked, takenOver, toldToRepeat, served, left: // nothing is left to record
 	}
 	return h
-}
-
-// unserved is the state of a request whose client did not get the whole outcome.
-func (e closed) unserved() handover {
-	if e.postponed {
-		return abandoned
-	}
-	return left
 }

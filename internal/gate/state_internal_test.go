@@ -55,7 +55,8 @@ func TestWhenAnOutcomeIsHandedOver(t *testing.T) {
 		want   handover
 	}{
 		"ClientLeftWhileWaiting": {[]event{closed{clientLeft: true}}, left},
-		"ClientLeftDuringAHalt":  {[]event{closed{clientLeft: true, delayed: true, postponed: true}}, abandoned},
+		"ClientLeftInFlight":     {[]event{disconnected{}, responseRelayed{}, closed{}}, left},
+		"LeaseLostAfterHandover": {[]event{handoverRecorded{}, leaseLost{}}, handedOver},
 		"HoldExpired":            {[]event{holdExpired{}, closed{}}, toldToRepeat},
 		"TakenOver":              {[]event{replaced{}, closed{broken: true}}, takenOver},
 		"Allowed/Relayed":        {[]event{responseRelayed{}, closed{}}, served},

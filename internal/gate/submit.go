@@ -154,9 +154,11 @@ func NeedsKey(c *Client, r db.SubmitRequest) bool {
 type SubmitParams struct {
 	Submit   db.SubmitRequest
 	Upstream policy.Upstream
-	// Held means that the request waits for the approval, and that its repeats join its ticket. The client of any other
-	// request gets the ticket, and polls.
+	// Held means that the request waits for the approval, and that its repeats join its ticket. Any other request is
+	// asynchronous: its client gets the ticket, and polls.
 	Held bool
+	// Tool means that the request is a tool call.
+	Tool bool
 	// Streams means that the client can take the response while it arrives, and can tell if it breaks off.
 	Streams bool
 	// StreamsAfter is how long a held request waits for the approval in order to stream the response then. Zero: only a
@@ -166,15 +168,21 @@ type SubmitParams struct {
 	Effect repeat.Effect
 	// UserAgent tells which keys the client generates by itself.
 	UserAgent string
-	// ToolReads is as in [repeat.Hints].
-	ToolReads func(path string) bool
+	// Retry is as in [repeat.Request].
+	Retry bool
 	// FormerHeaders are the headers that an earlier release gave the same call, so that a repeat finds its ticket. It may be nil.
 	FormerHeaders []approvals.Header
+}
+
+// keylessWrite reports whether a retry of the request may not find its ticket, and would then write again.
+func (p SubmitParams) keylessWrite() bool {
+	return p.Submit.Key.Route == unkeyedRoute && p.Effect != repeat.Reads
 }
 
 // Submit opens a ticket for a request, or joins the caller's earlier ticket for the same request. It frees the
 // request's concurrency slots.
 func (g *Gate) Submit(ctx context.Context, c *Client, r SubmitParams) (*Request, error) {
+	r.Effect = effectOf(c, r)
 	for {
 		h, err := g.submit(ctx, c, r)
 		if err != nil {
@@ -253,16 +261,14 @@ func (r *Request) closeForRun(ctx context.Context) (closed bool) {
 }
 
 func (g *Gate) submit(ctx context.Context, c *Client, p SubmitParams) (*Request, error) {
-	r := &Request{Upstream: p.Upstream, gate: g, client: c, submit: submitOf(c, p), held: p.Held, canStream: p.Streams && g.HasWorkers}
-	r.arrived = g.Now()
-	if p.Held {
-		r.submit.Join = joinOf(c, p)
+	r := &Request{
+		Upstream: p.Upstream, gate: g, client: c, submit: submitOf(c, p),
+		effect: p.Effect, keylessWrite: p.keylessWrite(), held: p.Held, canStream: p.Streams && g.HasWorkers,
 	}
+	r.submit.Join = joinOf(c, p)
 	r.state = firstState(p, r.canStream, p.Held && r.submit.Join != nil)
 	r.submit.Direct = r.state.sender == byOpener
-	if r.needsTie() {
-		r.submit = g.Waits.WithTie(r.submit, func() bool { return r.tooLateToSend(ctx) })
-	}
+	r.submit.Gone = ctx.Done()
 	if r.state.sender == byWaiter {
 		r.submit.Join.Hold = p.StreamsAfter
 	}
@@ -271,7 +277,7 @@ func (g *Gate) submit(ctx context.Context, c *Client, p SubmitParams) (*Request,
 	case errors.Is(err, repeat.ErrMayNotJoin):
 		return nil, problem.New(problem.ScopeMissing, "this request repeats an earlier one, and joining its ticket needs the scope %q, "+
 			"which this key lacks; nothing was sent for this request. To make a second call, send an Idempotency-Key of your own", policy.ScopeRead)
-	case retryIsNewWrite(r.submit) && mayLeaveCall(r.submit, err):
+	case r.keylessWrite && mayLeaveCall(r.submit, err):
 		return nil, g.unconfirmedError(r.submit.Submission.ID, err)
 	case err != nil:
 		return nil, fmt.Errorf("submit a ticket: %w", RefusedSubmit(c, err, false))
@@ -286,10 +292,6 @@ func (g *Gate) submit(ctx context.Context, c *Client, p SubmitParams) (*Request,
 		r.endHold(ctx)
 		r.Close(ctx, true)
 		return nil, &db.KeyReusedError{Ticket: t.ID} // the key's fingerprint does not cover headers
-	}
-	r.tied = r.needsTie() && g.Waits.Ties(r.submit, t)
-	if r.Joined && !r.tied && t.AwaitsSend() { // the request that opened the ticket may be gone
-		r.markDelayed(ctx)
 	}
 	c.Ticket, c.Replayed = t.ID, result.Replayed
 	return r, nil
@@ -335,5 +337,7 @@ func (g *Gate) Resume(ctx context.Context, c *Client, id string) (*Request, erro
 		return nil, fmt.Errorf("read ticket %s: %w", id, err)
 	}
 	upstream, _ := c.Config.Upstream(t.Call.Upstream) // a ticket outlives its upstream
-	return &Request{Ticket: t, Upstream: upstream, Joined: true, gate: g, client: c, held: true, resumed: true, arrivedLate: t.Done()}, nil
+	return &Request{
+		Ticket: t, Upstream: upstream, Joined: true, gate: g, client: c, effect: repeat.EffectOf(t.Call), held: true, resumed: true, arrivedLate: t.Done(),
+	}, nil
 }

@@ -7,7 +7,6 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/call/repeat"
 	"countersign/internal/postgres/durable"
 	"countersign/internal/web/problem"
 )
@@ -15,17 +14,12 @@ import (
 // A write without a key is told to retry only if it has left no call behind, because its retry would be a second call.
 // If its call was sent or may still be, it gets no_result, which clients do not retry.
 
-// retryIsNewWrite reports whether a retry of the request may not find its ticket, and would then write again.
-func retryIsNewWrite(r db.SubmitRequest) bool {
-	return r.Key.Route == unkeyedRoute && repeat.EffectOf(r.Submission.Call) != repeat.Reads
-}
-
-// mayLeaveCall reports whether a call may be sent although its submit has returned err. Under on_repeat it is not; see
-// Executor.SubmitDirect. The exception is an idempotent call, which another worker sends if this process dies.
+// mayLeaveCall reports whether a call may be sent although its submit has returned err. A call that needs a waiting
+// request is not; see Executor.SubmitDirect.
 func mayLeaveCall(r db.SubmitRequest, err error) bool {
 	mayBeStored := errors.Is(err, durable.ErrCommitUnknown) || errors.Is(err, context.DeadlineExceeded)
 	return mayBeStored && AnyPlan(r, func(p approvals.Plan) bool {
-		return p.Action != approvals.ActionDeny && (!p.OnRepeat || p.Idempotent)
+		return p.Action == approvals.ActionApprove && !p.OnRepeat
 	})
 }
 
@@ -37,7 +31,7 @@ func (g *Gate) unconfirmedError(id string, cause error) error {
 
 // Failure returns what the client gets for an error that came after its ticket was opened. It may be nil.
 func (r *Request) Failure(err error) error {
-	if err == nil || !retryIsNewWrite(r.submit) {
+	if err == nil || !r.keylessWrite {
 		return err
 	}
 	if f := problem.Of(err); f.State != "" || f.Status() < http.StatusInternalServerError {

@@ -8,7 +8,6 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/call/repeat"
 	"countersign/internal/incident"
 	"countersign/internal/register"
 	"countersign/internal/unreleased"
@@ -37,6 +36,4 @@ type unreleasedMethods interface {
 	Register() *register.Cache
 	RequestsOf(ctx context.Context, names, callers []string, unfinished []approvals.State, before string, limit int) ([]approvals.Ticket, error)
 	RetriedDeliveries(ctx context.Context, limit int) ([]db.Delivery, error)
-	TieOf(ctx context.Context, id string) (repeat.Tie, error)
-	Ties(r db.SubmitRequest, t approvals.Ticket) bool
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"countersign/approvals"
+	"countersign/internal/call/httpmethod"
 )
 
 // LateCompletion warns an operator who is about to record that a call with a 500 had no effect. Stripe reconciles such
@@ -13,9 +14,12 @@ const LateCompletion = "Stripe may still complete a request that got a 500, and 
 
 const statusInternalServerError = 500
 
-// MayCompleteLate reports whether a call in doubt has got a 500.
-func MayCompleteLate(t approvals.Ticket) bool {
+// Got500 reports whether a write has ended after an attempt with that status.
+func Got500(t approvals.Ticket) bool {
 	last := t.Result != nil && t.Result.Status == statusInternalServerError
 	earlier := slices.ContainsFunc(t.Attempts, func(a approvals.Attempt) bool { return a.Status() == statusInternalServerError })
-	return AwaitsFinding(t) && (last || earlier)
+	return t.Done() && !httpmethod.Reads(t.Call.Method) && (last || earlier)
 }
+
+// MayCompleteLate reports whether a call in doubt has got a 500.
+func MayCompleteLate(t approvals.Ticket) bool { return AwaitsFinding(t) && Got500(t) }

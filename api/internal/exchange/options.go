@@ -21,6 +21,14 @@ import (
 // OnBehalfOf is the header that names the requester.
 const OnBehalfOf = "Countersign-On-Behalf-Of"
 
+// asyncHeader is how a client of the proxy asks for a ticket.
+const asyncHeader = "Countersign-Async"
+
+// IsAsync reports whether a client of the proxy understands tickets, so that its request need not be held.
+func IsAsync(h http.Header) bool {
+	return strings.EqualFold(strings.TrimSpace(h.Get(asyncHeader)), "true")
+}
+
 // IsOwn reports whether a header is in Countersign's namespace. Such headers are never forwarded in either direction.
 // An underscore counts as a hyphen, because some servers treat them alike.
 func IsOwn(name string) bool {
@@ -37,6 +45,12 @@ var optionHeaders = map[string]func(options *gate.Options, value string) error{
 	OnBehalfOf: func(w *gate.Options, v string) (err error) {
 		w.OnBehalfOf, err = percentDecode(v)
 		return err
+	},
+	asyncHeader: func(_ *gate.Options, v string) error {
+		if !strings.EqualFold(v, "true") && !strings.EqualFold(v, "false") {
+			return errors.New("must be true or false")
+		}
+		return nil
 	},
 	"Countersign-Supersedes": func(w *gate.Options, v string) error {
 		w.Supersedes = v

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"net/http"
 	"sync"
@@ -55,6 +56,8 @@ func (s *Server) callTool(ctx context.Context, r *post, request *mcp.CallToolReq
 	switch {
 	case h.TakenOver():
 		return takenOverResult(h.Ticket), nil
+	case h.MayBeRetry() && !h.Ticket.Done():
+		return withTicket(textResult(h.InProgressNotice()+"\n"+waitAdvice(h.Ticket), true), h.Ticket), nil
 	case asTask && direct == nil && !h.Ticket.Done():
 		h.TellToRepeat(ctx)
 		return &taskResult{ResultType: "task", taskFields: workingTask(h.Ticket, uncollectedText(ctx, h)+s.statusText(ctx, r.x, h.Ticket)+joinedText(h))}, nil
@@ -121,7 +124,7 @@ func (s *Server) submitTool(ctx context.Context, r *post, params *mcp.CallToolPa
 		}
 	}
 	return s.Gate.Submit(ctx, x.Client, gate.SubmitParams{
-		Submit: request, Upstream: c.upstream, Held: true, Streams: true, Effect: c.effect, ToolReads: c.toolReads, FormerHeaders: c.formerHeaders,
+		Submit: request, Upstream: c.upstream, Held: true, Tool: true, Streams: true, Effect: c.effect, FormerHeaders: c.formerHeaders,
 	})
 }
 
@@ -251,8 +254,12 @@ func (s *Server) collectOutcome(ctx context.Context, h *gate.Request, response *
 		if notice := h.DenialNotice(); notice != "" {
 			result.Content = append(result.Content, &mcp.TextContent{Text: notice + "."})
 		}
+		if pause := h.RetryAfter(); pause > 0 {
+			result = textResult(fmt.Sprintf("The call was NOT made: %s. Retry it in %s. Ticket: %s", gate.WhyEnded(t, h.Directory()), pause, t.ID), true)
+		}
 		return withTicket(result, t), h.HandOver(ctx, how)
 	}
+	how.Status = response.Status
 	if !t.Done() { // it was read before the direct send, and the response alone does not say how it ended
 		bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.Gate.Timeout) // a client may have half-closed
 		defer cancel()

@@ -34,8 +34,6 @@ type toolCall struct {
 	key string
 	// effect is what the tool's annotations say.
 	effect repeat.Effect
-	// toolReads is as in [repeat.Request].
-	toolReads func(path string) bool
 	// definition is that of an MCP server's tool, or nil.
 	definition json.RawMessage
 	// formerHeaders is as in [gate.SubmitParams].

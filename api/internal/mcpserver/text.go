@@ -160,7 +160,7 @@ func (s *Server) unfinishedText(ctx context.Context, x *exchange.Exchange, h *ga
 	if t.State == approvals.NeedsInfo {
 		text += fmt.Sprintf(`Call answer_question with {"ticket": %q, "question": %d, "answer": "..."} first. `, t.ID, t.Questions)
 	}
-	text += fmt.Sprintf(`To get the outcome, call wait_for_ticket with {"ticket": %q}, as often as needed.`, t.ID)
+	text += waitAdvice(t)
 	if terms := h.JoinTerms(); joins && terms != "" {
 		text += " A call with identical arguments also joins this ticket " + terms + ". Any other call is a new one."
 	}
@@ -170,6 +170,10 @@ func (s *Server) unfinishedText(ctx context.Context, x *exchange.Exchange, h *ga
 		text += " If it is approved before " + t.ExpiresAt.UTC().Format(time.RFC3339) + ", it is sent even if you stop waiting; cancel_ticket withdraws it."
 	}
 	return text + "\nPeople can follow it at " + s.Gate.TicketLink(t.ID)
+}
+
+func waitAdvice(t approvals.Ticket) string {
+	return fmt.Sprintf(`To get the outcome, call wait_for_ticket with {"ticket": %q}, as often as needed.`, t.ID)
 }
 
 // uncollectedText names an earlier identical call that was sent, and whose outcome the caller has not got.

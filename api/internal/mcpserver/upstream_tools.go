@@ -93,7 +93,6 @@ func (s serverTools) call(ctx context.Context, x *exchange.Exchange, name string
 	}
 	return toolCall{
 		upstream: s.upstream, call: toolcall.New(s.upstream.Name, name, tool.Digest, body), effect: effectOf(tool.Definition),
-		toolReads:     func(path string) bool { return toolcall.Reads(listed, path) },
 		justification: justification, definition: tool.Definition, formerHeaders: toolcall.New(s.upstream.Name, name, tool.ExactDigest, body).Headers,
 	}, nil
 }

@@ -1,7 +1,6 @@
 package proxy
 
 import (
-	"net/http"
 	"strings"
 	"time"
 
@@ -11,6 +10,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/call/accesscall"
+	"countersign/internal/call/repeat"
 	"countersign/internal/gate"
 	"countersign/internal/web/problem"
 	"countersign/policy"
@@ -24,7 +24,7 @@ type Handler struct {
 	BeginAccess accesscall.Begin
 	// MaxWait bounds the wait that a client may ask for.
 	MaxWait time.Duration
-	// Accepted writes the response of a submit, for an open ticket of an upstream without a preset.
+	// Accepted writes the response of a submit, for an asynchronous request whose ticket has not ended.
 	Accepted func(c echo.Context, t approvals.Ticket, wait exchange.Wait) error
 }
 
@@ -43,11 +43,12 @@ type plannedCall struct {
 	request  db.SubmitRequest
 	upstream policy.Upstream
 	wait     exchange.Wait
+	async    bool
 }
 
 // Serve handles a proxied request. A call that a rule allows is sent at once and gets the upstream's response. Any
-// other call is held if its upstream has a preset, and otherwise gets the response of a submit. A held request gets a
-// 2xx only from the upstream.
+// other call is held, unless its client asks for the response of a submit. A held request gets a 2xx only from the
+// upstream.
 func (h *Handler) Serve(c echo.Context) error {
 	ctx, x := c.Request().Context(), exchange.Of(c.Request().Context())
 	f, err := h.readRequest(c, x)
@@ -58,12 +59,13 @@ func (h *Handler) Serve(c echo.Context) error {
 	if h.recordsAccess(c, x, f) {
 		return h.serveAccess(c, x, f)
 	}
-	held, length := f.upstream.Preset != "", f.wait.Length
+	held, length := !f.async, f.wait.Length
 	if held && !f.wait.Preferred {
 		length = f.upstream.Hold
 	}
 	request, err := h.Gate.Submit(ctx, x.Client, gate.SubmitParams{
 		Submit: f.request, Upstream: f.upstream, Held: held, StreamsAfter: length, UserAgent: c.Request().UserAgent(),
+		Retry:   repeat.IsRetry(c.Request().Header),
 		Streams: c.Request().ProtoAtLeast(1, 1), // an HTTP/1.0 client cannot detect a stream that breaks off
 	})
 	if err != nil {
@@ -80,22 +82,14 @@ func (h *Handler) Serve(c echo.Context) error {
 		return request.TakenOverError()
 	case request.Ticket.Done():
 		return request.Failure(h.respondStored(c, x, request))
-	case held:
+	case request.MayBeRetry():
+		return request.CaveatError(request.InProgressNotice())
+	case held, request.Ticket.AwaitsRequest():
 		return withHelmAdvice(c.Request(), request.StillWaiting(ctx))
 	}
-	return request.Failure(h.accept(c, request, f.wait))
-}
-
-// accept responds with the ticket. A call that is tied to the request goes on only if that response has left.
-func (h *Handler) accept(c echo.Context, request *gate.Request, wait exchange.Wait) error {
-	ctx := c.Request().Context()
-	var clientWaits bool
-	c.Response().Before(func() { clientWaits = ctx.Err() == nil }) // rendering takes time, and a client may hang up once it has read
-	if err := h.Accepted(c, request.Ticket, wait); err != nil {
-		return err
+	if err := h.Accepted(c, request.Ticket, f.wait); err != nil {
+		return request.Failure(err)
 	}
-	if clientWaits && http.NewResponseController(c.Response().Writer).Flush() == nil {
-		request.Accepted(ctx)
-	}
+	request.Accepted()
 	return nil
 }

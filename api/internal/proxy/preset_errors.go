@@ -17,7 +17,7 @@ import (
 	"countersign/policy"
 )
 
-// Every error for an upstream with a preset names its code in errorHeader. A response to HEAD has no body, so it also
+// Every error of a held request names its code in errorHeader. A response to HEAD has no body, so it also
 // has the percent-encoded message in messageHeader.
 const errorHeader, messageHeader = "Countersign-Error", "Countersign-Message"
 
@@ -25,7 +25,7 @@ const errorHeader, messageHeader = "Countersign-Error", "Countersign-Message"
 const maxMessageHeader = 600
 
 // retryableCodes are the errors that an SDK should retry by itself: the cause may pass, and no ticket has ended.
-var retryableCodes = []string{problem.QuotaExceeded, problem.Overloaded, problem.Unavailable, problem.NotReady, problem.KeyInProgress}
+var retryableCodes = []string{problem.QuotaExceeded, problem.Overloaded, problem.Unavailable, problem.NotReady, problem.KeyInProgress, problem.NotSent}
 
 // WriteError writes an error of a proxied request in the format of the upstream's API.
 func WriteError(c echo.Context, f *problem.Error, upstream policy.Upstream) error {

@@ -34,12 +34,9 @@ func (h *Handler) relay(c echo.Context, x *exchange.Exchange, t approvals.Ticket
 	defer silence.Stop()
 	s := NewBuffer()
 	defer s.Close()
-	sink, sized := gate.Sink(s), &SizedSink{Buffer: s, Method: t.Call.Method}
-	if upstream.Preset != "" {
-		sink = sized
-	}
+	sized := &SizedSink{Buffer: s, Method: t.Call.Method}
 	made := make(chan error, 1)
-	redirects := h.guardRedirects(c, x, t, sink)
+	redirects := h.guardRedirects(c, x, t, sized)
 	go func() { made <- h.sendDirect(ctx, t.ID, send, redirects) }()
 	finish := func(whole bool) bool {
 		if !h.forward(c, x, t, s) {

@@ -60,7 +60,7 @@ func (h *Handler) readRequest(c echo.Context, x *exchange.Exchange) (plannedCall
 	if why := callcheck.UnsupportedStream(upstream.Preset, call, request.Plan, upstream.Timeout); why != "" {
 		return plannedCall{}, problem.Unsupported(why)
 	}
-	return plannedCall{request: request, upstream: upstream, wait: wait}, nil
+	return plannedCall{request: request, upstream: upstream, wait: wait, async: exchange.IsAsync(r.Header)}, nil
 }
 
 // readTarget returns the upstream's name and the call's raw path and query.

@@ -11,7 +11,7 @@ import (
 	"countersign/policy"
 )
 
-// presetRoute says which upstream with a preset a request is for. It is known before authentication, because the
+// presetRoute says which upstream a request is for. It is known before authentication, because the
 // preset says where the key is and how an error looks.
 type presetRoute struct {
 	upstream policy.Upstream
@@ -21,18 +21,20 @@ type presetRoute struct {
 
 type presetRouteKey struct{}
 
-// presetRouteOf returns the request's route. Its upstream has no preset if the request is for anything else.
+// presetRouteOf returns the request's route. Its upstream is zero if the request is for anything else.
 func presetRouteOf(r *http.Request) presetRoute {
 	route, _ := r.Context().Value(presetRouteKey{}).(presetRoute)
 	return route
 }
 
-// Route finds the upstream with a preset that a request is for, and gives the request the usual form
-// /proxy/{upstream}/{path}.
+// Route finds the upstream that a request is for. With a preset, it gives the request the usual form /proxy/{upstream}/{path}.
 func Route(current func() *policy.Config, next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if route, target, found := findPresetRoute(current(), r); found {
+		route, target, found := findPresetRoute(current(), r)
+		if found {
 			r = r.WithContext(context.WithValue(r.Context(), presetRouteKey{}, route))
+		}
+		if route.upstream.Preset != "" {
 			prefix := Prefix + route.upstream.Name
 			// The router needs only the prefix. The call is read from RequestURI.
 			r.URL = &url.URL{Path: prefix + "/" + strings.TrimPrefix(pathOf(target), "/"), RawQuery: r.URL.RawQuery}
@@ -56,7 +58,7 @@ func findPresetRoute(config *policy.Config, r *http.Request) (route presetRoute,
 	}
 	name := rest[:strings.IndexAny(rest+"/", "/?")]
 	upstream, _ := config.Upstream(name)
-	return presetRoute{upstream: upstream}, rest[len(name):], upstream.Preset != ""
+	return presetRoute{upstream: upstream}, rest[len(name):], upstream.ErrorFormat != ""
 }
 
 // originForm returns the raw path and query of a request target, which may be an absolute URL (RFC 9112 section 3.2).
@@ -95,8 +97,8 @@ func pathOf(target string) string {
 	return path
 }
 
-// PresetUpstream returns the upstream with a preset that a request is for, or false if the request is for anything else.
-func PresetUpstream(r *http.Request) (policy.Upstream, bool) {
+// UpstreamOf returns the upstream that a proxied request is for, or false if the request is for anything else.
+func UpstreamOf(r *http.Request) (policy.Upstream, bool) {
 	upstream := presetRouteOf(r).upstream
-	return upstream, upstream.Preset != ""
+	return upstream, upstream.Name != ""
 }

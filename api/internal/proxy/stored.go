@@ -24,7 +24,10 @@ const ageHeader = "Countersign-Result-Age"
 func (h *Handler) respondStored(c echo.Context, x *exchange.Exchange, request *gate.Request) error {
 	ctx, t := c.Request().Context(), request.Ticket
 	result, err := request.Result(ctx)
-	how := gate.Handover{Incomplete: result != nil && result.Truncated}
+	var how gate.Handover
+	if result != nil {
+		how = gate.Handover{Incomplete: result.Truncated, Status: result.Status}
+	}
 	if err == nil {
 		err = request.HandOver(ctx, how)
 	}
@@ -55,7 +58,6 @@ func (h *Handler) respondStored(c echo.Context, x *exchange.Exchange, request *g
 		seconds := strconv.Itoa(int(age.Seconds()))
 		header.Set("Age", seconds)
 		header.Set(ageHeader, seconds)
-		status, body = withAgeNotice(request, header, status, body)
 	}
 	if Bodiless(c.Request().Method, status) {
 		body = nil

@@ -1,7 +1,8 @@
 // Package budgets counts calls against the budgets of allow rules.
 //
 // Each counted call is a row of budget_uses, written in the transaction that opens its ticket. A row has the running
-// total of its budget, so the amount used in a window takes two index lookups however many calls it has.
+// total of its budget, so the amount used in a window takes two index lookups however many calls it has. The row of a
+// withdrawn call stays in the totals, and is subtracted.
 package budgets
 
 import (
@@ -40,8 +41,9 @@ type balance struct {
 type balances map[key]*balance
 
 const readBalance = `SELECT coalesce(latest.total, 0)::text, coalesce(latest.at, 'epoch'),
-		trim_scale(coalesce(latest.total - earliest.total + earliest.amount, 0))::text
-	FROM (SELECT) one
+		trim_scale(coalesce(latest.total - earliest.total + earliest.amount - withdrawn.amount, 0))::text
+	FROM (SELECT coalesce(sum(amount), 0) AS amount FROM budget_uses WHERE caller = $1 AND rule = $2 AND counts = $3
+		AND at > statement_timestamp() - $4::interval AND withdrawn) withdrawn
 	LEFT JOIN (SELECT total, at FROM budget_uses WHERE caller = $1 AND rule = $2 AND counts = $3 ORDER BY at DESC LIMIT 1) latest ON true
 	LEFT JOIN (SELECT total, amount FROM budget_uses WHERE caller = $1 AND rule = $2 AND counts = $3
 		AND at > statement_timestamp() - $4::interval ORDER BY at LIMIT 1) earliest ON true`
@@ -155,4 +157,12 @@ func (all balances) count(tx *tickets.Tx, s approvals.Submission, b approvals.Bu
 	tx.Queue(`INSERT INTO budget_uses (ticket_id, caller, rule, counts, at, amount, total, expires_at)
 		VALUES ($1, $2, $3, $4, $5, $6::text::numeric, $7::text::numeric, $8)`,
 		s.ID, k.caller, k.rule, k.counts, one.last, b.Amount, one.total, one.last.Add(b.Per))
+}
+
+// WithdrawHook gives the amount of a withdrawn call back to its budget. It must run for every transition.
+func WithdrawHook(_ context.Context, tx *tickets.Tx, c *tickets.Change) error {
+	if t := c.Transition.Ticket; t.Plan.Budget != nil && t.Withdrawn() && !c.Before.Done() {
+		tx.Queue(`UPDATE budget_uses SET withdrawn = true WHERE ticket_id = $1`, t.ID)
+	}
+	return nil
 }

@@ -23,7 +23,7 @@ type Queue func(sql string, args ...any) *pgx.QueuedQuery
 
 // firstOf selects the most serious reservation of some digests, by a ticket other than $1 that meets a condition.
 func firstOf(digests, condition string) string {
-	return `SELECT r.*, (SELECT plan ? 'on_repeat' FROM calls WHERE ticket_id = r.ticket_id) FROM (
+	return `SELECT r.*, (SELECT plan ? 'on_repeat' AND NOT plan ? 'keyless' FROM calls WHERE ticket_id = r.ticket_id) FROM (
 		SELECT kind, status, ticket_id, caller FROM reservations r WHERE digest = ANY (` + digests + `) AND ticket_id <> $1 AND ` + condition + `
 		ORDER BY status <> 'took_effect', status <> 'in_doubt', ticket_id LIMIT 1) r`
 }

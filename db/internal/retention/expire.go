@@ -24,7 +24,7 @@ func (s *Store) Forget(ctx context.Context, replay, key time.Duration) error {
 		reservations.Settle(ctx, s.pool),
 		s.deleteExpired(ctx, "slack_inbound", `x.at < `+ago, replay),
 		s.deleteExpired(ctx, "ticket_joins", `NOT x.by_key AND `+ticketEnd+` < `+ago, key),
-		s.deleteExpired(ctx, "request_waits", ticketEnd+` < `+ago, key),
+		s.deleteExpired(ctx, "abandoned_calls", ticketEnd+` < `+ago, key),
 		s.deleteExpired(ctx, "held_requests", `x.expires_at < `+ago, time.Minute),
 		s.deleteExpired(ctx, "budget_uses", `x.expires_at < `+ago, 24*time.Hour),
 		s.deleteExpired(ctx, "recoveries", `x.finished_at < `+ago, 30*24*time.Hour),

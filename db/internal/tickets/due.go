@@ -29,7 +29,7 @@ const (
 			EXCEPT ` + riversql.TicketsWithExecuteJob + `
 			EXCEPT SELECT ticket_id FROM lane_waiting))
 		AND NOT (t.state = 'approved' AND t.released_at IS NULL AND c.not_before IS NOT NULL AND c.not_before > t.approved_at)
-		AND NOT ` + AwaitsRequestSQL + ` AND NOT ` + isTied + `
+		AND NOT ` + AwaitsRequestSQL + `
 		ORDER BY t.updated_at LIMIT $2`
 )
 
@@ -95,4 +95,9 @@ func (s *Store) OverdueRetries(ctx context.Context, limit int) ([]string, error)
 // if their timer is late.
 func (s *Store) Unstarted(ctx context.Context, grace time.Duration, limit int) ([]string, error) {
 	return pg.QueryIDs(ctx, s.pool, UnstartedSQL, grace, limit)
+}
+
+// Abandoned lists the unfinished tickets whose requests ended with release 0.12.0, and that must not be sent.
+func (s *Store) Abandoned(ctx context.Context) ([]string, error) {
+	return pg.QueryIDs(ctx, s.pool, `SELECT ticket_id FROM abandoned_calls a WHERE (SELECT finished_at IS NULL FROM tickets WHERE id = a.ticket_id)`)
 }

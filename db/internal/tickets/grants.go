@@ -42,15 +42,20 @@ func GrantChooser(s *Store, prove Prover) PlanChooser {
 		changes := make([]*Change, 0, len(ids))
 		for _, id := range ids {
 			var check func(approvals.Ticket) error
+			var free []int
+			read := func(tx *Tx) {
+				check = prove(tx, id)
+				tx.Queue(freeNumbersSQL, id, len(openings)).QueryRow(func(row pgx.Row) error { return row.Scan(&free) })
+			}
 			changes = append(changes, &Change{
-				Ref: Ref{ID: id}, Uncached: true, Hook: Hook{Read: func(tx *Tx) { check = prove(tx, id) }},
+				Ref: Ref{ID: id}, Uncached: true, Hook: Hook{Read: read},
 				Decide: func(t approvals.Ticket, now time.Time) (tr approvals.Transition, _ error) {
 					if err := check(t); err != nil {
 						s.log.ErrorContext(ctx, "a standing approval is not used because its ticket cannot be verified; run countersign audit verify",
 							slog.String("ticket_id", id), slog.Any("error", err))
 						return tr, err
 					}
-					tr, openings = useGrant(t, openings, now)
+					tr, openings = useGrant(t, openings, free, now)
 					return tr, nil
 				},
 			})
@@ -59,13 +64,21 @@ func GrantChooser(s *Store, prove Prover) PlanChooser {
 	}
 }
 
+// freeNumbersSQL selects the numbers of the run $1 that only withdrawn calls have. It reads nothing unless $2 more calls
+// would exceed the run's limit.
+const freeNumbersSQL = `SELECT ARRAY(SELECT (e.data->'grant_use'->>'number')::int FROM audit_events e
+	WHERE (SELECT grant_state ? 'run' AND coalesce((grant_state->>'used')::int, 0) + $2 > (grant_state->'terms'->>'calls')::int FROM tickets WHERE id = $1)
+		AND e.ticket_id = $1 AND e.type = 'ticket.grant_used' GROUP BY 1
+	HAVING bool_and(EXISTS (SELECT` + From + `WHERE t.id = e.data->'grant_use'->>'ticket_id' AND ` + pg.UnindexedState + ` = 'cancelled' AND c.plan ? 'keyless')))`
+
 // useGrant covers as many openings as t's grant allows, and returns the others.
-func useGrant(t approvals.Ticket, openings []*Opening, now time.Time) (all approvals.Transition, left []*Opening) {
+func useGrant(t approvals.Ticket, openings []*Opening, free []int, now time.Time) (all approvals.Transition, left []*Opening) {
 	for _, o := range openings {
 		tr, covered, err := t.UseGrant(o.Chosen, now)
 		if run := o.Chosen.Plan().InRun; run != nil && run.ID == t.ID {
-			tr, covered = t.UseRun(o.Chosen, now)
+			tr, covered = t.UseRun(o.Chosen, now, free...)
 			err = nil
+			free = slices.DeleteFunc(free, func(number int) bool { return number == covered.UseNumber() })
 		}
 		if err != nil {
 			left = append(left, o)

@@ -11,6 +11,11 @@ import (
 	"countersign/internal/call/repeat"
 )
 
+// calledBack is true if a callback has delivered the outcome of ticket t to its client. That of an earlier event does not
+// count. Nor does a default callback, of which the client knows nothing.
+const calledBack = `(t.finished_at IS NOT NULL AND t.callback_state = 'delivered'
+	AND NOT (SELECT named.callback_default FROM calls named WHERE named.ticket_id = t.id))`
+
 // othersSQL reads the tickets $1, which are in the groups $2. It reads at most $3 of a group with one state and status, so
 // that many waiting or rejected calls cannot hide one that took effect. Those are the oldest unfinished ones, and the
 // newest finished ones. It adds the encrypted call if the plan has changed.

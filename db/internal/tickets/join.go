@@ -25,8 +25,6 @@ type JoinMode int
 const (
 	// JoinByKey joins no other ticket.
 	JoinByKey JoinMode = iota
-	// JoinUnknown joins only a ticket whose outcome is unknown.
-	JoinUnknown
 	// JoinUncollected joins as docs/reference/repeats.md describes.
 	JoinUncollected
 )
@@ -35,10 +33,6 @@ const (
 // without sending its call, unless the call was denied.
 type Join struct {
 	Mode JoinMode
-	// BudgetedMode has no effect.
-	//
-	// Deprecated: The store knows whether a budget let the earlier call pass.
-	BudgetedMode JoinMode
 	// Request is a digest of everything that makes two requests the same.
 	Request [32]byte
 	// Keyed means that the client sent the idempotency key. If the submit joins a ticket, that key replays the ticket.
@@ -156,32 +150,27 @@ type candidate struct {
 	opened      time.Time
 	sent, ended *time.Time
 	delayed     bool
-	queued      bool // it has waited for its turn, and has not ended
+	slow        bool // it has not ended, and its client may have timed out
+	awaitsSend  bool
 	retries     bool
-	later       laterWrites
-	calledBack  bool
 	join        joinState
-	locked      bool // later is set, and join was read under the row's lock
+	locked      bool // join was read under the row's lock
 }
 
 // earlier returns what the decision needs to know about the ticket.
 func (c *candidate) earlier(sub *submission) repeat.Earlier {
 	delivery := c.join.delivery(c.now)
-	// A callback does not stop a client's retries.
-	retriesDenial := delivery == provisional && c.state == approvals.Denied
-	calledBack := c.calledBack && !retriesDenial && !sub.repeat.OnRepeat
 	e := repeat.Earlier{
 		State: c.state, Status: orZero(c.result).Status, SameKey: c.found != foundByRequest, Delayed: c.delayed,
 		Opened: c.opened, Sent: orZero(c.sent), Ended: orZero(c.ended),
 		Connected: c.join.connected(c.now), Keyed: c.join.keyed(),
-		Delivered: delivery == delivered || calledBack, Incomplete: delivery == provisional,
-		Overwritten: c.later.undo, Buried: c.later.bury, Retries: c.retries, FoundEffective: orZero(c.finding).TookEffect(),
+		Delivered: delivery == delivered, Incomplete: delivery == provisional,
+		AwaitsSend: c.awaitsSend, Retries: c.retries, FoundEffective: orZero(c.finding).TookEffect(),
 	}
 	e.InDoubt = story.RecordedDoubt(approvals.Ticket{State: c.state, Call: sub.req.Submission.Call, Result: c.result, Problem: c.problem})
 	isWaiter := orZero(c.join.waiter) == sub.waiterName(c.key)
 	e.OtherWaiter = c.join.waiter != nil && !isWaiter
-	awaitsOutcome := e.Connected || (sub.repeat.OnRepeat && !e.Delivered)
-	if isWaiter && e.Delayed && awaitsOutcome { // a retry with the same AWS token
+	if isWaiter && (e.Connected || !e.Delivered) { // a retry with the same AWS token
 		e.SameKey = true
 	}
 	return e
@@ -199,19 +188,14 @@ func orZero[T any](p *T) (value T) {
 const sentAt = `CASE WHEN send_state(t.state, t.result, t.problem, t.grant_state, t.id) <> 'not_sent'
 	THEN coalesce(t.execution_started_at, t.finished_at) END`
 
-// calledBack is true if a callback has delivered the outcome of ticket t to its client. That of an earlier event does not
-// count. Nor does a default callback, of which the client knows nothing.
-const calledBack = `(t.finished_at IS NOT NULL AND t.callback_state = 'delivered'
-	AND NOT (SELECT named.callback_default FROM calls named WHERE named.ticket_id = t.id))`
-
-// candidatesSQL lists the candidates of one submit, oldest first. It leaves out the calls that passed at once, of which
-// there can be many.
+// candidatesSQL lists the candidates of one submit, oldest first. It leaves out the calls that passed at once and whose
+// clients are there, because there can be many.
 //
-// A call needed approval if its ticket is open or has decisions. An older release did not record that it told a client
-// to repeat; it did so when a call had not started after ten seconds.
+// A call needed approval if its ticket is open or has decisions. A process that dies cannot record that its request had to
+// wait, so a late start counts as a delay too.
 const candidatesSQL = `SELECT f.found, t.id, f.fingerprint, ` + encryption.KeyOf + `, f.told_waiting IS NULL, clock_timestamp(),
-		t.state, t.result, t.problem, ` + pg.Finding + `, t.created_at, d.sent, t.finished_at, d.delayed, d.queued,
-		(SELECT plan ?| '{retry_on,retry_throttled}' FROM calls WHERE ticket_id = t.id), ` + calledBack + `, f.waiter, f.waiting_until, f.expires_at
+		t.state, t.result, t.problem, ` + pg.Finding + `, t.created_at, d.sent, t.finished_at, d.delayed, d.slow, ` + awaitsSend + `,
+		(SELECT plan ?| '{retry_on,retry_throttled}' FROM calls WHERE ticket_id = t.id), f.waiter, f.waiting_until, f.expires_at
 	FROM (SELECT 0 AS found, ticket_id, fingerprint, false AS told_waiting, NULL AS waiter, NULL::timestamptz AS waiting_until, NULL::timestamptz AS expires_at
 			FROM idempotency_keys WHERE caller = $1 AND route = $2 AND key = $3
 		UNION ALL SELECT CASE WHEN by_key THEN 1 ELSE 2 END, ticket_id, fingerprint, told_waiting, waiter, waiting_until, expires_at
@@ -219,11 +203,14 @@ const candidatesSQL = `SELECT f.found, t.id, f.fingerprint, ` + encryption.KeyOf
 		LATERAL (SELECT * FROM tickets t WHERE t.id = f.ticket_id AND t.caller = $1 LIMIT 1) t,
 		LATERAL (SELECT ` + sentAt + ` AS sent, t.state IN ('pending', 'needs_info')
 			OR EXISTS (SELECT FROM decisions x WHERE x.ticket_id = t.id OFFSET 0)
-			OR (coalesce(f.told_waiting, coalesce(t.execution_started_at, t.finished_at, clock_timestamp()) > t.created_at + interval '10 seconds')
-				OR ` + isDelayed + `) AND NOT (t.execution_started_at IS NULL AND ` + isAbandoned + `) AS delayed,
-			t.finished_at IS NULL AND coalesce(t.execution_started_at, clock_timestamp()) > t.created_at + $5::interval AS queued OFFSET 0) d
-	WHERE f.found < 2 OR t.state = 'outcome_unknown' OR d.queued OR coalesce(f.expires_at > clock_timestamp(), d.delayed)
+			OR (f.told_waiting OR t.execution_started_at > t.created_at + interval '10 seconds') IS true AS delayed,
+			t.finished_at IS NULL AND clock_timestamp() > t.created_at + $5::interval AS slow OFFSET 0) d
+	WHERE f.found < 2 OR t.state = 'outcome_unknown' OR d.slow OR coalesce(f.expires_at > clock_timestamp(), d.delayed
+		OR ` + isDisconnected + ` AND coalesce(t.finished_at, 'infinity') > clock_timestamp() - $6::interval)
 	ORDER BY f.found, t.id`
+
+// awaitsSend is [approvals.Ticket.AwaitsSend] for a ticket t.
+const awaitsSend = `(t.state = 'approved' OR ` + AwaitsRetrySQL + `)`
 
 // joinEarlier gives each submit that repeats a request its earlier ticket, and returns the other submits. It makes no
 // query unless a submit has a Join.
@@ -258,7 +245,7 @@ func readCandidates(ctx context.Context, tx *Tx, joining []*submission) ([][]*ca
 	tx.Queue(`SELECT pg_advisory_xact_lock(l) FROM unnest($1::bigint[]) AS u(l)`, locks)
 	out := make([][]*candidate, len(joining))
 	for i, p := range joining {
-		tx.Queue(candidatesSQL, p.req.Submission.Caller, p.req.Key.Route, p.req.Key.Key, p.buckets(), departureWithin).
+		tx.Queue(candidatesSQL, p.req.Submission.Caller, p.req.Key.Route, p.req.Key.Key, p.buckets(), departureWithin, repeat.RetryPause).
 			Query(func(rows pgx.Rows) (err error) {
 				out[i], err = pgx.CollectRows(rows, scanCandidate)
 				return err
@@ -289,7 +276,7 @@ func (sub *submission) buckets() [][]byte {
 
 func scanCandidate(row pgx.CollectableRow) (*candidate, error) {
 	c := &candidate{}
-	ticket := []any{&c.found, &c.id, &c.fingerprint, &c.storedKey, &c.former, &c.now, &c.state, &c.result, &c.problem, &c.finding, &c.opened, &c.sent, &c.ended, &c.delayed, &c.queued, &c.retries, &c.calledBack}
+	ticket := []any{&c.found, &c.id, &c.fingerprint, &c.storedKey, &c.former, &c.now, &c.state, &c.result, &c.problem, &c.finding, &c.opened, &c.sent, &c.ended, &c.delayed, &c.slow, &c.awaitsSend, &c.retries}
 	return c, row.Scan(append(ticket, c.join.targets()...)...)
 }
 
@@ -299,17 +286,16 @@ func (s *Store) joinOne(ctx context.Context, tx *Tx, sub *submission, found []*c
 	if err != nil || sub.err != nil {
 		return err
 	}
-	match, c, err := s.decideLocked(ctx, tx, sub, candidates)
+	match, c, err := decideLocked(ctx, tx, sub, candidates)
 	switch {
 	case err != nil:
 		return err
 	case match != repeat.NewCall:
 		return s.joinTicket(ctx, tx, sub, c, match)
-	case !sub.looksAgain && slices.ContainsFunc(candidates, (*candidate).mayHaveLostClient):
+	case !sub.looksAgain && sub.repeat.Effect != repeat.Reads && slices.ContainsFunc(candidates, (*candidate).mayHaveLostClient):
 		sub.err = errLookAgain
 		return nil
 	}
-	queueOvertaken(tx, sub, candidates)
 	switch {
 	case len(found) == 0 || found[0].found != foundByOwnKey:
 	case sub.repeat.Denied: // the key stays with its ticket, in case the rules change back
@@ -323,13 +309,13 @@ func (s *Store) joinOne(ctx context.Context, tx *Tx, sub *submission, found []*c
 }
 
 // A client that has timed out can retry before its first request has recorded that it left. So a submit that finds the
-// same call queued, and its request still connected, waits for departureWithin and looks again.
-const departureWithin = repeat.QueuedAfter
+// same call unfinished, and its request still connected, waits for departureWithin and looks again.
+const departureWithin = repeat.ShortestTimeout
 
 var errLookAgain = errors.New("the request of the same call may just have ended")
 
 func (c *candidate) mayHaveLostClient() bool {
-	return c.found == foundByRequest && c.queued && !c.delayed && c.join.connected(c.now)
+	return c.found == foundByRequest && c.slow && !c.delayed && c.join.connected(c.now)
 }
 
 // sameRequests returns the candidates that the same request opened. It refuses the submit if its key belongs to another
@@ -352,8 +338,6 @@ func (s *Store) sameRequests(ctx context.Context, tx *Tx, sub *submission, found
 		case c.keyTooLate() && !sub.repeat.Denied:
 			sub.err = &KeyReusedError{Ticket: c.id, Why: TooLate}
 			return nil, nil
-		case c.found == foundByRequest && sub.req.Join.Mode == JoinUnknown && c.state != approvals.OutcomeUnknown:
-			continue
 		case c.found == foundByRequest && c.former && sub.repeat.Token != "": // its fingerprint covers the token
 			t, err := s.ticketIn(ctx, tx, c.id)
 			if err != nil {
@@ -361,7 +345,7 @@ func (s *Store) sameRequests(ctx context.Context, tx *Tx, sub *submission, found
 			}
 			matches = repeat.IdentifyTicket(t, sub.repeat.Preset).Digest == sub.repeat.Digest
 		case c.found == foundByRequest && !matches:
-			matches = slices.ContainsFunc(repeat.OtherDigests(sub.repeat), func(other [32]byte) bool {
+			matches = slices.ContainsFunc(sub.repeat.OtherDigests, func(other [32]byte) bool {
 				return bytes.Equal(c.fingerprint, joinFingerprint(other, c.key))
 			})
 		}
@@ -374,7 +358,7 @@ func (s *Store) sameRequests(ctx context.Context, tx *Tx, sub *submission, found
 
 // decideLocked decides a submit. Before it joins a ticket, it locks the ticket's row in ticket_joins and decides
 // again: the waiter may have been given the outcome in the meantime.
-func (s *Store) decideLocked(ctx context.Context, tx *Tx, sub *submission, candidates []*candidate) (repeat.Match, *candidate, error) {
+func decideLocked(ctx context.Context, tx *Tx, sub *submission, candidates []*candidate) (repeat.Match, *candidate, error) {
 	for len(candidates) > 0 {
 		earlier, now := make([]repeat.Earlier, len(candidates)), time.Time{}
 		for i, c := range candidates {
@@ -391,12 +375,8 @@ func (s *Store) decideLocked(ctx context.Context, tx *Tx, sub *submission, candi
 		if c.locked || (c.found != foundByRequest && sub.req.Join.Waiting == nil) {
 			return match, c, nil
 		}
-		later, err := s.laterWrites(ctx, tx, sub, c)
-		if err != nil {
-			return 0, nil, err
-		}
-		c.later, c.locked = later, true
-		err = tx.QueryRow(ctx, `SELECT *, clock_timestamp() FROM (SELECT `+joinStateColumns+` FROM ticket_joins
+		c.locked = true
+		err := tx.QueryRow(ctx, `SELECT *, clock_timestamp() FROM (SELECT `+joinStateColumns+` FROM ticket_joins
 			WHERE ticket_id = $1 AND NOT by_key FOR NO KEY UPDATE) j`, c.id).Scan(append(c.join.targets(), &c.now)...)
 		switch {
 		case errors.Is(err, pgx.ErrNoRows) && c.found != foundByRequest: // no other request can have joined the ticket
@@ -433,7 +413,7 @@ func (s *Store) joinTicket(ctx context.Context, tx *Tx, sub *submission, c *cand
 	}
 	sub.res, sub.match = SubmitResult{Ticket: t, Replayed: true}, match
 	earlier := c.earlier(sub)
-	caveat := repeat.CaveatOf(sub.repeat, match, earlier)
+	caveat := repeat.CaveatOf(match, earlier)
 	if sub.req.Join.Keyed && c.found == foundByRequest && caveat == repeat.NoCaveat { // a replay by the key would have no caveat
 		tx.AddRow(insertJoins, t.ID, sub.req.keyBucket(), true, sub.req.Key.keyedFingerprint(t.Call.Key), nil)
 	}
@@ -446,7 +426,7 @@ func (s *Store) joinTicket(ctx context.Context, tx *Tx, sub *submission, c *cand
 		return nil
 	}
 	w.Caveat = caveat
-	restartsPause := repeat.RestartsPause(sub.repeat, match, earlier, c.now)
+	restartsPause := repeat.RestartsPause(match, earlier, c.now)
 	if match == repeat.Warn || caveat == repeat.OtherKey { // the outcome stays with the ticket's waiter
 		w.Name, sub.res.Waiter = "", w
 		if restartsPause {
@@ -469,9 +449,9 @@ func (s *Store) joinTicket(ctx context.Context, tx *Tx, sub *submission, c *cand
 }
 
 // mayJoin reports whether a request may be given a ticket's result. A credential that cannot read results may only retry
-// its own request: under the same key, or under on_repeat while the call is unsent.
+// its own request: under the same key, or while the call is unsent.
 func mayJoin(ctx context.Context, tx *Tx, sub *submission, c *candidate, match repeat.Match) (may bool, err error) {
-	startsCall := sub.repeat.OnRepeat && c.sent == nil && !c.state.Final()
+	startsCall := c.sent == nil && !c.state.Final()
 	if sub.repeat.MayRead || (match != repeat.Replay && !startsCall) {
 		return sub.repeat.MayRead, nil
 	}
@@ -499,7 +479,9 @@ func queueJoin(tx *Tx, sub *submission) {
 	if sub.req.Join == nil {
 		return
 	}
-	if t := sub.res.Ticket; sub.req.Join.Mode != JoinByKey && !t.Done() {
+	t := sub.res.Ticket
+	clientHasTicket := sub.repeat.Async && !t.NeverQueues()
+	if sub.req.Join.Mode != JoinByKey && !t.Done() && !clientHasTicket {
 		sub.res.Waiter = sub.waiter()
 		tx.AddRow(insertJoins, t.ID, sub.repeat.Bucket[:], false, joinFingerprint(sub.repeat.Digest, t.Call.Key), pg.NullText(orZero(sub.res.Waiter).Name))
 	}

@@ -31,9 +31,6 @@ func (sub *submission) withSequel(opened approvals.Transition) approvals.Transit
 	if sub.req.sequel == nil {
 		return opened
 	}
-	if sub.req.tied && sub.req.tooLate() {
-		return opened
-	}
 	if next := sub.req.sequel.Decide(opened.Ticket, sub.opening.Now); !next.Empty() {
 		return opened.Then(next)
 	}

@@ -55,6 +55,8 @@ type SubmitRequest struct {
 	// Direct means that the submitting process executes an allowed call itself, so the ticket gets
 	// no execute job. If that process dies, the sweeper finds the ticket.
 	Direct bool
+	// Gone is closed when the client of a direct submit has left.
+	Gone <-chan struct{}
 	// Traceparent is the caller's W3C trace context, or empty. It is only repeated in callbacks.
 	Traceparent string
 	// Quota is how many unfinished tickets the caller may have; zero means no limit. A submit above it gets a
@@ -65,9 +67,7 @@ type SubmitRequest struct {
 	// Run is the run whose card counts the call if it does not succeed, or "".
 	Run string
 
-	sequel  *Sequel     // set by SubmitWith
-	tied    bool        // set by WithTie
-	tooLate func() bool // set by WithTie
+	sequel *Sequel // set by SubmitWith
 }
 
 // SubmitResult is the ticket that a submit opened or found.
@@ -122,7 +122,7 @@ func (sub *submission) people() []string {
 func (sub *submission) open(now time.Time) approvals.Transition {
 	tookKey := sub.tookKeyOf != nil && sub.tookKeyOf.sent != nil
 	tr := sub.opening.Chosen.WithKey(sub.derivation.Key(sub.suspicion), tookKey).Open(now)
-	if sub.req.Direct || Ties(sub.req, tr.Ticket) {
+	if sub.req.Direct || tr.Ticket.NeverQueues() {
 		tr.Effects = slices.DeleteFunc(tr.Effects, func(e approvals.Effect) bool {
 			_, executes := e.(approvals.Execute)
 			return executes
@@ -290,7 +290,6 @@ func (s *Store) insertTicket(ctx context.Context, tx *Tx, sub *submission, opene
 	}
 	queueTrace(tx, sub.res.Ticket, sub.req.Traceparent)
 	queueJoin(tx, sub)
-	queueTie(tx, sub)
 	queueValues(tx, sub)
 	return s.record(ctx, tx, c)
 }

@@ -9,19 +9,25 @@ import (
 	"countersign/internal/call/repeat"
 )
 
-// RenewWaiter records that a request is still connected. It returns false if another request has taken over its ticket.
+// RenewWaiters records that some requests are still connected. It returns the indexes of those whose ticket another request
+// has taken over.
 //
-// It renews the lease when a third of it has passed. It does not wait for a locked row; the next renewal is in time.
-func (s *Store) RenewWaiter(ctx context.Context, w repeat.Waiter) (current bool, err error) {
-	err = s.shared.QueryRow(ctx, `WITH due AS (SELECT ticket_id FROM ticket_joins WHERE ticket_id = $1 AND waiter = $2
-			AND waiting_until < clock_timestamp() + $3::interval * 2 / 3 FOR NO KEY UPDATE SKIP LOCKED),
-		renewed AS (UPDATE ticket_joins SET waiting_until = clock_timestamp() + $3::interval
-			WHERE ticket_id = $1 AND NOT by_key AND EXISTS (SELECT FROM due))
-		SELECT NOT EXISTS (SELECT FROM ticket_joins WHERE ticket_id = $1 AND waiter <> $2)`, w.TicketID, w.Name, repeat.Lease).Scan(&current)
-	if err != nil {
-		return false, pg.Classify(fmt.Errorf("renew the request that waits for ticket %s: %w", w.TicketID, err))
+// It renews a lease when a third of it has passed. It does not wait for a locked row; the next renewal is in time.
+func (s *Store) RenewWaiters(ctx context.Context, waiters []repeat.Waiter) (replaced []int, err error) {
+	var columns pg.Columns
+	for _, w := range waiters {
+		columns.Add(w.TicketID, w.Name)
 	}
-	return current, nil
+	err = s.shared.QueryRow(ctx, `WITH w AS (SELECT * FROM unnest($1::text[], $2::text[]) WITH ORDINALITY AS w (ticket_id, waiter, n)),
+		renewed AS (UPDATE ticket_joins SET waiting_until = clock_timestamp() + $3::interval WHERE ctid = ANY (ARRAY(
+			SELECT ctid FROM ticket_joins WHERE ticket_id = ANY ($1) AND (ticket_id, waiter) IN (SELECT ticket_id, waiter FROM w)
+				AND waiting_until < clock_timestamp() + $3::interval * 2 / 3 FOR NO KEY UPDATE SKIP LOCKED)))
+		SELECT ARRAY(SELECT n - 1 FROM w WHERE EXISTS (SELECT FROM ticket_joins j WHERE j.ticket_id = w.ticket_id AND j.waiter <> w.waiter OFFSET 0))`,
+		append(columns.Args(), repeat.Lease)...).Scan(&replaced)
+	if err != nil {
+		return nil, pg.Classify(fmt.Errorf("renew the waiting requests: %w", err))
+	}
+	return replaced, nil
 }
 
 // Deliver records that a waiter is about to be given the outcome of its ticket, so that the same request is a new call.
@@ -44,12 +50,14 @@ func (s *Store) Deliver(ctx context.Context, w repeat.Waiter, errorFor time.Dura
 }
 
 // Depart records that a waiter's request has ended. With [repeat.Served], its client got the outcome of a call that was not
-// delayed. Otherwise it got none, and Depart takes back the waiter's own [Store.Deliver], whose response broke off.
+// delayed. Otherwise it got none, and Depart takes back the waiter's own [Store.Deliver], whose response broke off. A call that
+// still waits is delayed from then on.
 func (s *Store) Depart(ctx context.Context, w repeat.Waiter, how repeat.Departure) (err error) {
 	if how == repeat.Served { // no request can join the ticket any more
 		_, err = s.pool.Exec(ctx, `DELETE FROM ticket_joins WHERE ticket_id = $1 AND NOT by_key`, w.TicketID)
 	} else {
-		_, err = s.pool.Exec(ctx, `UPDATE ticket_joins SET told_waiting = told_waiting OR $4,
+		_, err = s.pool.Exec(ctx, `UPDATE ticket_joins SET told_waiting = told_waiting OR $4
+				OR EXISTS (SELECT`+From+`WHERE t.id = $1 AND `+awaitsSend+` AND NOT c.plan ? 'keyless'),
 			waiting_until = CASE WHEN waiter <> $2 THEN waiting_until END,
 			expires_at = CASE WHEN delivered_to IS DISTINCT FROM $3 THEN expires_at END, delivered_to = nullif(delivered_to, $3)
 			WHERE ticket_id = $1 AND NOT by_key`, w.TicketID, w.Name, w.RequestID, how == repeat.ToldToRepeat)

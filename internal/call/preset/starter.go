@@ -24,10 +24,6 @@ type Starter struct {
 	More string
 }
 
-// StarterExecuteWithin is the execute_within of each starter rule that asks. It leaves a person time to come back and run
-// their command again.
-const StarterExecuteWithin = "4h"
-
 //go:embed starter.yaml.tmpl
 var starterText string
 
@@ -44,8 +40,7 @@ func (s Starter) render(part string) string {
 	var out strings.Builder
 	protocols := awsProtocols()[s.Service]
 	t := template.Must(template.New("").Funcs(template.FuncMap{
-		"executeWithin": func() string { return StarterExecuteWithin },
-		"quote":         strconv.Quote, "secretReads": s.secretReads,
+		"quote": strconv.Quote, "secretReads": s.secretReads,
 		"name":      func(name string) string { return strconv.Quote(s.Prefix + name) },
 		"json":      func() bool { return protocols&awsJSON != 0 },
 		"query":     func() bool { return protocols&awsQuery != 0 },

@@ -1,12 +1,12 @@
 // Package repeat decides whether a request repeats an earlier one, and what it gets if so. Every function is pure.
 //
-// decide.go has what holds under both values of late_approval: one call is never two successes, and a call that the gate
-// did not delay behaves as it would without the gate. on_repeat.go has the rule for a delayed call under on_repeat. The
-// files guess*.go have all that send must guess instead.
+// One call is never two successes, a repeat never gets an old success, and a retry is never a second write if the gate can
+// know that it is one.
 package repeat
 
 import (
 	"net/http"
+	"slices"
 	"time"
 
 	"countersign/approvals"
@@ -19,6 +19,8 @@ const (
 	RetryPause = 2 * time.Minute
 	// RetrySpan is how long those retries go on. restic gives up after 15 minutes.
 	RetrySpan = 20 * time.Minute
+	// ShortestTimeout is less than any client waits for a response. A client that leaves sooner has not timed out.
+	ShortestTimeout = 250 * time.Millisecond
 	// UnconfirmedWindow is how long a repeat still joins a ticket whose outcome went to a client that may have given up.
 	UnconfirmedWindow = time.Hour
 )
@@ -42,8 +44,10 @@ type Effect int
 const (
 	// Adds is any write that has its effect again each time it is sent, such as a refund.
 	Adds Effect = iota
-	// Sets is a write that sets state, which a later write can undo.
+	// Sets is a write that sets state.
 	Sets
+	// Generates is a write that only returns a model's output, such as a completion.
+	Generates
 	// Reads changes nothing.
 	Reads
 )
@@ -56,44 +60,20 @@ type Request struct {
 
 	Key    Key
 	Effect Effect
-	// OnRepeat means that late_approval is on_repeat for the request.
-	OnRepeat bool
+	// Async means that the client understands tickets, and follows a delayed call by itself.
+	Async bool
+	// Retry means that the client's SDK has marked the request as its retry of an earlier one.
+	Retry bool
 	// Denied means that the current rules deny the request.
 	Denied bool
 	// MayRead means that the request's credential may read results, which a join requires.
 	MayRead bool
 	// ForwardsKey means that the upstream gets the request's own Idempotency-Key, as it would without the gate.
 	ForwardsKey bool
-	// MaySkipCard means that a rule, a budget, a grant or a run may let a new call pass, so that no approver sees its history.
-	MaySkipCard bool
-	// Hints may be nil. It is a pointer because Request is released as a comparable type.
-	Hints *Hints
-}
-
-// Hints are what the gate knows about a request beyond its identity.
-type Hints struct {
+	// MayIgnoreKey means that nothing is known about the upstream's use of that key.
+	MayIgnoreKey bool
 	// OtherDigests also identify the request; see [Identity.Aliases].
 	OtherDigests [][32]byte
-	// ToolReads is set for a call of an MCP server's tool. It reports whether the tool with this path only reads.
-	ToolReads func(path string) bool
-	// CallReads reports whether an HTTP call, with its headers and body, is known to change nothing. It may be nil.
-	CallReads func(approvals.Call) bool
-}
-
-// hints returns the request's hints, or their zero value.
-func (r Request) hints() Hints {
-	if r.Hints == nil {
-		return Hints{}
-	}
-	return *r.Hints
-}
-
-// OtherDigests returns the digests besides Digest that identify a request.
-func OtherDigests(r Request) [][32]byte {
-	if r.FormerDigest == [32]byte{} {
-		return r.hints().OtherDigests
-	}
-	return append([][32]byte{r.FormerDigest}, r.hints().OtherDigests...)
 }
 
 // Earlier is a ticket that the same caller opened for the same request.
@@ -107,9 +87,10 @@ type Earlier struct {
 	FoundEffective bool
 	// SameKey means that the request's key opened or joined the ticket.
 	SameKey bool
-	// Delayed means that the call needed people's approval, or has waited for an outage, a halt or a retry. So is one that
-	// waited for its turn until its client left, or was told to wait.
+	// Delayed means that the call needed people's approval, or that it had to wait beyond the end of its request.
 	Delayed bool
+	// AwaitsSend means that the call is approved, and waits for its first or its next attempt.
+	AwaitsSend bool
 	// Connected means that a request still waits for the outcome. Keyed means that it has a key.
 	Connected, Keyed bool
 	// Opened is when the ticket was submitted.
@@ -120,15 +101,11 @@ type Earlier struct {
 	Ended time.Time
 	// Delivered means that a client has the outcome, or is receiving it.
 	Delivered bool
-	// Incomplete means that a client was just given an error instead of the upstream's response, or was given the
-	// response when it may have stopped listening.
+	// Incomplete means that a client was just given an outcome that it may retry by itself, or was given the response when
+	// it may have stopped listening.
 	Incomplete bool
 	// OtherWaiter means that the ticket's latest waiter is a request without this request's key.
 	OtherWaiter bool
-	// Overwritten means that a later write may have undone this call; see [Request.UndoneBy]. Only send uses it, and Buried.
-	Overwritten bool
-	// Buried means that so many calls to its path have followed that a new card might not name this one.
-	Buried bool
 }
 
 // Match is what a request gets. If several tickets qualify, the highest match counts.
@@ -162,11 +139,10 @@ func Decide(r Request, earlier []Earlier, now time.Time) (match Match, index int
 
 // decide is the table in docs/reference/repeats.md. The first case that fits decides.
 func decide(r Request, e Earlier, now time.Time) Match {
-	ended, unknown := e.State.Final(), e.State == approvals.OutcomeUnknown
 	switch {
 	case r.Denied && (!e.SameKey || e.State != approvals.Denied):
 		return NewCall // its ticket records the denial
-	case ended && e.Sent.IsZero() && e.State != approvals.Denied:
+	case e.State.Final() && e.Sent.IsZero() && e.State != approvals.Denied:
 		return NewCall // nothing was sent, so there is no outcome to protect
 	case e.Retries && e.State == approvals.Failed && e.Status == http.StatusTooManyRequests && !e.InDoubt && !e.FoundEffective:
 		return NewCall // the upstream has refused every attempt
@@ -181,15 +157,57 @@ func decide(r Request, e Earlier, now time.Time) Match {
 	case e.Connected && !e.State.Open() && e.Opened.Before(r.CoveredSince):
 		return NewCall // another request has the call from before the run, and the run covers this one
 	case !e.Delayed:
-		return joinIf(r.Effect != Reads && (unknown || e.Incomplete) && now.Before(e.Ended.Add(RetryPause)))
+		return decideUndelayed(r, e, now)
+	case r.Async:
+		return NewCall
 	case e.Connected && e.Keyed && r.Key != NoKey:
 		return NewCall // an SDK keeps its key for its own retries, so the program made two calls
 	case e.State == approvals.Denied:
 		return decideDenied(r, e, now)
-	case r.OnRepeat:
-		return decideOnRepeat(r, e, now)
 	}
-	return guess(r, e, now)
+	return decideDelayed(r, e, now)
+}
+
+// decideUndelayed stops what may be the retry of a write. Identical writes that each get their response are separate calls.
+func decideUndelayed(r Request, e Earlier, now time.Time) Match {
+	switch {
+	case r.Effect == Reads, e.State == approvals.Denied:
+		return NewCall
+	case e.State.Final() && !now.Before(e.Ended.Add(RetryPause)):
+		return NewCall
+	case e.State == approvals.OutcomeUnknown, e.Incomplete:
+		return Warn
+	case e.Delivered:
+		return NewCall
+	case e.Connected && r.Retry && r.Effect != Generates: // a load balancer may keep the connection of a client that has left
+		return Warn
+	case e.Connected:
+		return NewCall
+	case e.AwaitsSend:
+		return Join
+	}
+	return Warn
+}
+
+// decideDelayed lets a request join a call that has not ended. It never gives a stored success, so it does not matter what
+// has happened at the upstream since.
+func decideDelayed(r Request, e Earlier, now time.Time) Match {
+	mayBeSentAgain := e.Retries && !e.State.Final()
+	switch sent := !e.Sent.IsZero() && !mayBeSentAgain; {
+	case e.Delivered:
+		return NewCall
+	case sent && r.Effect == Reads && !e.Incomplete:
+		return NewCall // its response may be older than this request, and a second read does no harm
+	case e.State.Final() && now.Before(e.Ended.Add(WriteWindow)):
+		return Warn
+	case e.State.Final():
+		return NewCall
+	case e.Incomplete: // its response has begun, and the ticket is about to end
+		return Warn
+	case e.Connected:
+		return TakeOver
+	}
+	return Join
 }
 
 // decideDenied gives a denial to the client that has not seen it, and to that client's automatic retries.
@@ -199,7 +217,7 @@ func decideDenied(r Request, e Earlier, now time.Time) Match {
 		return TakeOver
 	case e.Delivered:
 		return NewCall
-	case r.Effect != Adds:
+	case r.Effect == Reads, r.Effect == Sets:
 		return joinIf(now.Before(e.Ended.Add(RetrySpan)))
 	}
 	return joinIf(now.Before(e.Ended.Add(WriteWindow)))
@@ -208,7 +226,24 @@ func decideDenied(r Request, e Earlier, now time.Time) Match {
 // SendsAgain reports whether a retry with the key of an earlier ticket is a new call, because the upstream refused that
 // one with an error that SDKs retry. An approval is for one call, so a delayed call is never sent again.
 func SendsAgain(r Request, e Earlier) bool {
+	if r.MayIgnoreKey && InvitesSecondWrite(r.Effect, e.Status) {
+		return false
+	}
 	return r.ForwardsKey && !e.Delayed && e.State == approvals.Failed && Retryable(e.Status) && !e.FoundEffective
+}
+
+// InvitesSecondWrite reports whether clients retry a response with this status, although its call may have added something.
+func InvitesSecondWrite(effect Effect, status int) bool {
+	return effect == Adds && slices.Contains([]int{http.StatusInternalServerError, http.StatusBadGateway, http.StatusGatewayTimeout}, status)
+}
+
+// RestartsPause reports whether a request that gets an earlier ticket may be an automatic retry of the ticket's error. If
+// so, [RetryPause] starts again before the same request is a new call.
+func RestartsPause(v Match, e Earlier, now time.Time) bool {
+	if v == Warn {
+		return e.Delayed && now.Before(e.Ended.Add(RetrySpan-RetryPause))
+	}
+	return e.State == approvals.Denied
 }
 
 // Retryable reports whether SDKs retry a response with this status by themselves.

@@ -28,16 +28,15 @@ func with(e repeat.Earlier, changes ...func(*repeat.Earlier)) repeat.Earlier {
 	return e
 }
 
-func sameKey(e *repeat.Earlier)     { e.SameKey = true }
-func notDelayed(e *repeat.Earlier)  { e.Delayed = false }
-func connected(e *repeat.Earlier)   { e.Connected = true }
-func keyed(e *repeat.Earlier)       { e.Keyed = true }
-func delivered(e *repeat.Earlier)   { e.Delivered = true }
-func incomplete(e *repeat.Earlier)  { e.Incomplete = true }
-func overwritten(e *repeat.Earlier) { e.Overwritten = true }
-func buried(e *repeat.Earlier)      { e.Buried = true }
-func unsent(e *repeat.Earlier)      { e.Sent = time.Time{} }
-func executing(e *repeat.Earlier)   { e.State, e.Sent = approvals.Executing, now }
+func sameKey(e *repeat.Earlier)    { e.SameKey = true }
+func notDelayed(e *repeat.Earlier) { e.Delayed = false }
+func connected(e *repeat.Earlier)  { e.Connected = true }
+func keyed(e *repeat.Earlier)      { e.Keyed = true }
+func delivered(e *repeat.Earlier)  { e.Delivered = true }
+func incomplete(e *repeat.Earlier) { e.Incomplete = true }
+func awaitsSend(e *repeat.Earlier) { e.State, e.AwaitsSend = approvals.Approved, true }
+func unsent(e *repeat.Earlier)     { e.Sent = time.Time{} }
+func executing(e *repeat.Earlier)  { e.State, e.Sent = approvals.Executing, now }
 
 func status(code int) func(*repeat.Earlier) { return func(e *repeat.Earlier) { e.Status = code } }
 
@@ -45,17 +44,17 @@ func TestDecide(t *testing.T) {
 	t.Parallel()
 	const succeeded, unknown, denied, second, minute, hour = approvals.Succeeded, approvals.OutcomeUnknown, approvals.Denied, time.Second, time.Minute, time.Hour
 	var (
-		refund    = repeat.Request{}
-		noCard    = repeat.Request{MaySkipCard: true}
-		covered   = repeat.Request{MaySkipCard: true, CoveredSince: now.Add(-minute)}
-		put       = repeat.Request{Effect: repeat.Sets}
-		get       = repeat.Request{Effect: repeat.Reads}
-		sdk       = repeat.Request{Key: repeat.GeneratedKey}
-		chosen    = repeat.Request{Key: repeat.ChosenKey}
-		retry     = repeat.Request{Key: repeat.GeneratedKey, ForwardsKey: true}
-		write     = repeat.Request{OnRepeat: true, Effect: repeat.Sets}
-		read      = repeat.Request{OnRepeat: true, Effect: repeat.Reads}
-		forbidden = repeat.Request{Key: repeat.GeneratedKey, Denied: true}
+		refund     = repeat.Request{}
+		covered    = repeat.Request{CoveredSince: now.Add(-minute)}
+		put        = repeat.Request{Effect: repeat.Sets}
+		get        = repeat.Request{Effect: repeat.Reads}
+		sdk        = repeat.Request{Key: repeat.GeneratedKey}
+		chosen     = repeat.Request{Key: repeat.ChosenKey}
+		retry      = repeat.Request{Key: repeat.GeneratedKey, ForwardsKey: true}
+		write      = repeat.Request{Effect: repeat.Sets}
+		read       = repeat.Request{Effect: repeat.Reads}
+		unknownAPI = repeat.Request{Key: repeat.GeneratedKey, ForwardsKey: true, MayIgnoreKey: true}
+		forbidden  = repeat.Request{Key: repeat.GeneratedKey, Denied: true}
 	)
 	for name, c := range map[string]struct {
 		request repeat.Request
@@ -67,7 +66,7 @@ func TestDecide(t *testing.T) {
 		"DeniedToday/Pending":      {forbidden, pending(), repeat.NewCall},
 		"DeniedToday/OwnDenial":    {forbidden, ended(denied, second, sameKey, unsent), repeat.Replay},
 
-		"SameKey/Delivered":  {chosen, ended(succeeded, 20*hour, sameKey, delivered, overwritten), repeat.Replay},
+		"SameKey/Delivered":  {chosen, ended(succeeded, 20*hour, sameKey, delivered), repeat.Replay},
 		"SameKey/NotDelayed": {sdk, ended(succeeded, second, sameKey, notDelayed), repeat.Replay},
 		"SameKey/Connected":  {sdk, pending(sameKey, connected, keyed), repeat.Replay},
 		"SameKey/Expired":    {chosen, ended(approvals.Expired, second, sameKey, unsent), repeat.NewCall},
@@ -84,75 +83,67 @@ func TestDecide(t *testing.T) {
 		"Retry/KeyNotForwarded": {sdk, ended(approvals.Failed, second, sameKey, notDelayed, status(429)), repeat.Replay},
 
 		"NotDelayed/Running":                  {refund, pending(notDelayed, executing, connected), repeat.NewCall},
-		"NotDelayed/Uncollected":              {refund, ended(succeeded, second, notDelayed), repeat.NewCall},
-		"NotDelayed/Unknown":                  {sdk, ended(unknown, 59*second, notDelayed, connected, keyed), repeat.Join},
-		"NotDelayed/UnknownPut":               {put, ended(unknown, 59*second, notDelayed), repeat.Join},
+		"NotDelayed/Uncollected":              {refund, ended(succeeded, second, notDelayed), repeat.Warn},
+		"NotDelayed/Unknown":                  {sdk, ended(unknown, 59*second, notDelayed, connected, keyed), repeat.Warn},
+		"NotDelayed/UnknownPut":               {put, ended(unknown, 59*second, notDelayed), repeat.Warn},
 		"NotDelayed/UnknownTooLong":           {refund, ended(unknown, 2*minute, notDelayed), repeat.NewCall},
-		"NotDelayed/SecondRetryOfNpm":         {refund, ended(unknown, 70*second, notDelayed), repeat.Join},
+		"NotDelayed/SecondRetryOfNpm":         {refund, ended(unknown, 70*second, notDelayed), repeat.Warn},
 		"Covered/TwinOfACallFromBeforeTheRun": {covered, repeat.Earlier{State: approvals.Approved, Delayed: true, Connected: true, Opened: now.Add(-hour)}, repeat.NewCall},
 		"Covered/RetryOfACallInTheRun":        {covered, repeat.Earlier{State: approvals.Approved, Delayed: true, Connected: true, Opened: now}, repeat.TakeOver},
 		"NotDelayed/UnknownRead":              {get, ended(unknown, second, notDelayed), repeat.NewCall},
-		"NotDelayed/Incomplete":               {refund, ended(succeeded, second, notDelayed, incomplete), repeat.Join},
+		"NotDelayed/Incomplete":               {refund, ended(succeeded, second, notDelayed, incomplete), repeat.Warn},
+
+		"NotDelayed/ClientLeftInFlight":   {refund, pending(notDelayed, executing), repeat.Warn},
+		"NotDelayed/ClientLeftUnsent":     {refund, pending(notDelayed, awaitsSend), repeat.Join},
+		"NotDelayed/ParallelUnsent":       {refund, pending(notDelayed, awaitsSend, connected), repeat.NewCall},
+		"NotDelayed/ClientLeftLongAgo":    {refund, ended(succeeded, 2*minute, notDelayed), repeat.NewCall},
+		"NotDelayed/Collected":            {refund, ended(succeeded, second, notDelayed, delivered), repeat.NewCall},
+		"NotDelayed/MarkedRetry":          {repeat.Request{Retry: true}, pending(notDelayed, executing, connected), repeat.Warn},
+		"NotDelayed/MarkedRetryOfAPrompt": {repeat.Request{Retry: true, Effect: repeat.Generates}, pending(notDelayed, executing, connected), repeat.NewCall},
+		"Async/Pending":                   {repeat.Request{Async: true}, pending(), repeat.NewCall},
+		"Async/ClientLeftInFlight":        {repeat.Request{Async: true}, pending(notDelayed, executing), repeat.Warn},
+		"Retry/UnknownAPI/BadGateway":     {unknownAPI, ended(approvals.Failed, second, sameKey, notDelayed, status(502)), repeat.Replay},
+		"Retry/UnknownAPI/RateLimited":    {unknownAPI, ended(approvals.Failed, second, sameKey, notDelayed, status(429)), repeat.NewCall},
 
 		"Connected/BothKeys":    {sdk, pending(connected, keyed), repeat.NewCall},
 		"Connected/NoKeys":      {refund, pending(connected), repeat.TakeOver},
 		"Connected/OnlyOldKey":  {refund, pending(connected, keyed), repeat.TakeOver},
 		"Connected/OnlyNewKey":  {sdk, pending(connected), repeat.TakeOver},
-		"Connected/JustEnded":   {refund, ended(succeeded, 0, connected), repeat.TakeOver},
+		"Connected/JustEnded":   {refund, ended(succeeded, 0, connected), repeat.Warn},
 		"Unfinished/ClientLeft": {sdk, pending(keyed), repeat.Join},
 		"Unfinished/Running":    {put, pending(executing), repeat.Join},
 		"Unfinished/Streaming":  {get, pending(executing, delivered), repeat.NewCall},
-		"Unfinished/LaterWrite": {put, pending(executing, overwritten), repeat.NewCall},
 
-		"Unknown/Delivered":        {refund, ended(unknown, 59*minute, delivered), repeat.Join},
-		"Unknown/DeliveredLongAgo": {refund, ended(unknown, hour, delivered), repeat.NewCall},
-		"Unknown/Undelivered":      {put, ended(unknown, 23*hour, overwritten), repeat.Join},
-		"Delivered":                {refund, ended(succeeded, second, delivered), repeat.NewCall},
+		"Delivered": {refund, ended(succeeded, second, delivered), repeat.NewCall},
 
-		"State/Fresh":          {put, ended(succeeded, 10*minute-second), repeat.Join},
-		"State/Old":            {put, ended(succeeded, 10*minute), repeat.NewCall},
-		"State/LaterWrite":     {put, ended(succeeded, second, overwritten), repeat.NewCall},
-		"State/FreshRead":      {get, ended(succeeded, second), repeat.Join},
-		"State/OldRead":        {get, ended(succeeded, hour), repeat.NewCall},
-		"State/ReadLaterWrite": {get, ended(succeeded, second, overwritten), repeat.NewCall},
-		"State/Denial":         {put, ended(denied, minute, unsent), repeat.Join},
-		"State/OldDenial":      {put, ended(denied, hour, unsent), repeat.NewCall},
+		"State/Denial":    {put, ended(denied, minute, unsent), repeat.Join},
+		"State/OldDenial": {put, ended(denied, hour, unsent), repeat.NewCall},
 
-		"OnRepeat/Pending":         {write, pending(), repeat.Join},
-		"OnRepeat/PendingRead":     {read, pending(connected), repeat.TakeOver},
-		"OnRepeat/Running":         {write, pending(executing), repeat.Join},
-		"OnRepeat/RunningRead":     {read, pending(executing), repeat.NewCall},
-		"OnRepeat/Unreceived":      {write, ended(succeeded, 23*hour), repeat.Warn},
-		"OnRepeat/UnreceivedError": {write, ended(approvals.Failed, second), repeat.Warn},
-		"OnRepeat/UnreceivedRead":  {read, ended(succeeded, second), repeat.NewCall},
-		"OnRepeat/JustEnded":       {write, ended(succeeded, 0, connected), repeat.Warn},
-		"OnRepeat/Retried":         {write, ended(succeeded, minute, incomplete), repeat.Warn},
-		"OnRepeat/Received":        {write, ended(succeeded, second, delivered), repeat.NewCall},
-		"OnRepeat/Old":             {write, ended(succeeded, 24*hour), repeat.NewCall},
-		"OnRepeat/Unknown":         {write, ended(unknown, 2*hour), repeat.Warn},
-		"OnRepeat/SameKey":         {write, ended(succeeded, hour, sameKey), repeat.Replay},
-		"OnRepeat/Denial":          {write, ended(denied, minute, unsent), repeat.Join},
-		"OnRepeat/NotDelayed":      {write, ended(succeeded, second, notDelayed), repeat.NewCall},
+		"Delayed/Pending":         {write, pending(), repeat.Join},
+		"Delayed/PendingRead":     {read, pending(connected), repeat.TakeOver},
+		"Delayed/Running":         {write, pending(executing), repeat.Join},
+		"Delayed/RunningRead":     {read, pending(executing), repeat.NewCall},
+		"Delayed/Unreceived":      {write, ended(succeeded, 23*hour), repeat.Warn},
+		"Delayed/UnreceivedError": {write, ended(approvals.Failed, second), repeat.Warn},
+		"Delayed/UnreceivedRead":  {read, ended(succeeded, second), repeat.NewCall},
+		"Delayed/JustEnded":       {write, ended(succeeded, 0, connected), repeat.Warn},
+		"Delayed/Retried":         {write, ended(succeeded, minute, incomplete), repeat.Warn},
+		"Delayed/Received":        {write, ended(succeeded, second, delivered), repeat.NewCall},
+		"Delayed/Old":             {write, ended(succeeded, 24*hour), repeat.NewCall},
+		"Delayed/Unknown":         {write, ended(unknown, 2*hour), repeat.Warn},
+		"Delayed/SameKey":         {write, ended(succeeded, hour, sameKey), repeat.Replay},
+		"Delayed/Denial":          {write, ended(denied, minute, unsent), repeat.Join},
+		"Delayed/NotDelayed":      {write, ended(succeeded, second, notDelayed), repeat.Warn},
 
-		"Refund/Uncollected":     {refund, ended(succeeded, 23*hour), repeat.Join},
-		"Refund/LaterDelete":     {refund, ended(succeeded, second, overwritten), repeat.NewCall},
-		"Refund/StillRunning":    {refund, pending(executing, overwritten), repeat.Join},
-		"Refund/Unconfirmed":     {refund, ended(succeeded, minute, incomplete), repeat.Join},
-		"Refund/Buried":          {refund, ended(succeeded, second, buried), repeat.Join},
-		"Refund/BuriedAndUndone": {refund, ended(succeeded, second, buried, overwritten), repeat.Warn},
-		"Run/EarlierDenial":      {covered, ended(denied, hour, unsent), repeat.NewCall},
-		"Run/LaterDenial":        {covered, ended(denied, second, unsent), repeat.Join},
-		"Run/EarlierCall":        {covered, ended(succeeded, hour), repeat.Join},
-		"NoCard/Uncollected":     {noCard, ended(succeeded, second), repeat.Join},
-		"NoCard/LaterDelete":     {noCard, ended(succeeded, second, overwritten), repeat.Warn},
-		"NoCard/Warned":          {noCard, ended(succeeded, second, overwritten, delivered), repeat.NewCall},
-		"Denial/Retried":         {put, ended(denied, 19*minute, unsent, incomplete), repeat.Join},
-		"Denial/AfterAPause":     {put, ended(denied, 3*minute, unsent, delivered), repeat.NewCall},
-		"Refund/Old":             {refund, ended(succeeded, 24*hour), repeat.NewCall},
-		"Refund/UpstreamError":   {refund, ended(approvals.Failed, hour), repeat.Join},
-		"Refund/Denial":          {refund, ended(denied, hour, unsent), repeat.Join},
-		"Refund/NeverSent":       {refund, ended(approvals.Failed, second, unsent), repeat.NewCall},
-		"Refund/Cancelled":       {refund, ended(approvals.Cancelled, second, unsent), repeat.NewCall},
+		"Run/EarlierDenial":  {covered, ended(denied, hour, unsent), repeat.NewCall},
+		"Run/LaterDenial":    {covered, ended(denied, second, unsent), repeat.Join},
+		"Run/EarlierCall":    {covered, ended(succeeded, hour), repeat.Warn},
+		"Denial/Retried":     {put, ended(denied, 19*minute, unsent, incomplete), repeat.Join},
+		"Denial/AfterAPause": {put, ended(denied, 3*minute, unsent, delivered), repeat.NewCall},
+		"Refund/Old":         {refund, ended(succeeded, 24*hour), repeat.NewCall},
+		"Refund/Denial":      {refund, ended(denied, hour, unsent), repeat.Join},
+		"Refund/NeverSent":   {refund, ended(approvals.Failed, second, unsent), repeat.NewCall},
+		"Refund/Cancelled":   {refund, ended(approvals.Cancelled, second, unsent), repeat.NewCall},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -178,5 +169,16 @@ func TestDecidePicksTheBestTicket(t *testing.T) {
 	} {
 		match, index := repeat.Decide(repeat.Request{Key: c.key}, c.earlier, now)
 		require.Equal(t, []any{c.match, c.index}, []any{match, index}, "%+v", c.earlier)
+	}
+}
+
+func TestOnlyModelsEndpointsGenerate(t *testing.T) {
+	t.Parallel()
+	for path, want := range map[string]repeat.Effect{
+		"/v1/chat/completions": repeat.Generates, "/openai/deployments/d/embeddings": repeat.Generates, "/responses": repeat.Generates,
+		"/v1/messages": repeat.Generates, "/v1beta/models/m:generateContent": repeat.Generates,
+		"/channels/7/messages": repeat.Adds, "/messages": repeat.Adds, "/surveys/7/responses": repeat.Adds, "/v1/fine_tuning/jobs": repeat.Adds,
+	} {
+		require.Equal(t, want, repeat.EffectOf(approvals.Call{Method: "POST", Path: path}), path)
 	}
 }

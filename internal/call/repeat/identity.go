@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"mime"
 	"net/http"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -23,8 +24,6 @@ type Identity struct {
 	// Digest covers everything that makes two requests the same. It leaves out the justification, the metadata and the
 	// callback: rewording those must not send a call twice.
 	Digest [32]byte
-	// FormerDigest is the Digest that the same request had in an earlier release, or zero.
-	FormerDigest [32]byte
 	// Preset is that of the call's upstream.
 	Preset string
 	// Token is the idempotency token that an AWS SDK put into the call, or "".
@@ -160,6 +159,22 @@ func EffectOf(call approvals.Call) Effect {
 		return Reads
 	case strings.HasSuffix(call.Path, "/git-receive-pack"):
 		return Sets
+	case modelPaths.MatchString(call.Path):
+		return Generates
 	}
 	return Adds
 }
+
+// modelPaths matches the endpoints for completions and embeddings of OpenAI, Anthropic, Azure, Gemini, Bedrock and Ollama.
+// Other APIs send a chat message with POST /messages, so that path counts only where Anthropic has it.
+var modelPaths = regexp.MustCompile(`/(completions|embeddings)$|^(/openai|/anthropic)?(/v1)?/responses$|^(/anthropic)?/v1/messages$|` +
+	`:(generateContent|streamGenerateContent|embedContent|batchEmbedContents)$|` +
+	`^/model/.+/(invoke|invoke-with-response-stream|converse|converse-stream)$|^/api/(generate|chat|embed)$`)
+
+// IsRetry reports whether the headers of a request mark it as an SDK's retry. The SDKs of OpenAI, Anthropic and AWS do that.
+func IsRetry(h http.Header) bool {
+	retries, _ := strconv.Atoi(h.Get("X-Stainless-Retry-Count"))
+	return retries > 0 || awsRetry.MatchString(h.Get("Amz-Sdk-Request"))
+}
+
+var awsRetry = regexp.MustCompile(`\battempt=([2-9]|[1-9][0-9])`)

@@ -10,7 +10,7 @@ import (
 const (
 	// Lease is how long a request counts as connected after its process last said so.
 	Lease = 10 * time.Second
-	// RenewEvery is how often a waiting request renews its lease, and learns whether it was taken over.
+	// RenewEvery is how often a process renews the leases of its waiting requests, and learns which were taken over.
 	RenewEvery = time.Second
 )
 
@@ -36,11 +36,9 @@ type Caveat int
 const (
 	// NoCaveat means that the outcome is the waiter's own.
 	NoCaveat Caveat = iota
-	// MayBeSeen means that an earlier request may have got the outcome, so the waiter may be meant as a second call.
-	MayBeSeen
-	// MayBeUndone means that a later write may have undone the call.
-	MayBeUndone
-	// EndedEarlier means that the call ended before the request arrived, under on_repeat.
+	// MayBeRetry means that the request may be the retry of a write that was not delayed.
+	MayBeRetry
+	// EndedEarlier means that a delayed call ended before the request arrived.
 	EndedEarlier
 	// OtherKey means that a request without this request's key has got the outcome.
 	OtherKey
@@ -50,17 +48,15 @@ const (
 func (w Waiter) Waits() bool { return w.Name != "" }
 
 // CaveatOf returns the caveat for a request that got an earlier ticket.
-func CaveatOf(r Request, v Match, e Earlier) Caveat {
+func CaveatOf(v Match, e Earlier) Caveat {
 	maySucceed := e.State == approvals.Succeeded || e.State == approvals.Executing
 	switch {
-	case v == Warn && r.OnRepeat:
+	case v == Warn && e.Delayed:
 		return EndedEarlier
 	case v == Warn:
-		return MayBeUndone
+		return MayBeRetry
 	case v == Replay && maySucceed && e.OtherWaiter && (e.Delivered || e.Incomplete):
 		return OtherKey
-	case v != Replay && e.Incomplete:
-		return MayBeSeen
 	}
 	return NoCaveat
 }
@@ -71,7 +67,7 @@ type Departure int
 const (
 	// Left means that the client got no outcome, or only a part of the response.
 	Left Departure = iota
-	// ToldToRepeat means that the client is told that the call is still waiting, or left after the gate had delayed it.
+	// ToldToRepeat means that the client is told that the call is still waiting.
 	ToldToRepeat
 	// Served means that the client got the outcome of a call that was not delayed.
 	Served

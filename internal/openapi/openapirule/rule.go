@@ -13,7 +13,6 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/call/callcheck"
-	"countersign/internal/call/preset"
 	"countersign/internal/openapi/openapidoc"
 )
 
@@ -106,7 +105,7 @@ func YAML(rules []Rule, upstream, stages string) string {
 		for _, f := range r.Fields {
 			fmt.Fprintf(&b, "\n        %q: %q", f.Label, f.Value)
 		}
-		b.WriteString("\n    stages: " + stages + "\n    execute_within: " + preset.StarterExecuteWithin)
+		b.WriteString("\n    stages: " + stages)
 	}
 	return b.String()
 }

@@ -90,7 +90,6 @@ func (g *gate) serve(t *testing.T, hold string) {
 	text := strings.ReplaceAll(configuration, "ADDRESS", g.server.Addr)
 	for _, preset := range presets {
 		entry := origin.ReplaceAllString(recipe(t, preset, "yaml"), g.upstream.URL)
-		entry = strings.Replace(entry, "late_approval: on_repeat", "late_approval: send", 1) // the scenarios collect stored results
 		entry = secretReference.ReplaceAllString(entry, "env:UPSTREAM_SECRET")
 		text += strings.ReplaceAll(entry, "stripe.countersign.example.com", "localhost") + "  hold: " + hold + "\n"
 	}

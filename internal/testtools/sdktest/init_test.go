@@ -35,7 +35,7 @@ func fromInit(t *testing.T, g *gate, preset, url string, edit func(string) strin
 	g.key, g.approverKey, g.config = read("keys/caller.key"), read("keys/approver.key"), filepath.Join(dir, "countersign.yaml")
 	g.server.Args = []string{"serve", "--config", g.config}
 	g.server.Env = []string{"DATABASE_URL=" + g.database, "API_TOKEN=" + upstreamSecret}
-	g.restart(t, edit(strings.Replace(read("countersign.yaml"), "    late_approval:", "    hosts: [localhost]\n    hold: 0s\n    late_approval:", 1)))
+	g.restart(t, edit(strings.Replace(read("countersign.yaml"), "    retry_on:", "    hosts: [localhost]\n    hold: 0s\n    retry_on:", 1)))
 }
 
 func unchanged(text string) string { return text }

@@ -95,11 +95,11 @@ func approvedLater(t *testing.T, g *gate, s *sdk, name string) {
 	t.Helper()
 	for range 2 {
 		r := s.call(t, "write", name)
-		requireRaised(t, r, preset.FinalStatus(presetOf(name)), "still waiting", "will be sent if approved", g.awaitTicket(t, name, "pending").ID)
+		requireRaised(t, r, preset.FinalStatus(presetOf(name)), "still waiting", "Run the same command again", g.awaitTicket(t, name, "pending").ID)
 	}
 	require.Empty(t, g.upstream.receivedFor(name))
 	g.decide(t, name, "approve", "fine")
-	g.awaitTicket(t, name, "succeeded")
+	g.awaitTicket(t, name, "approved")
 	require.Equal(t, result{Value: upstreamID}, s.call(t, "write", name))
 	require.Len(t, g.upstream.receivedFor(name), 1)
 }
@@ -116,7 +116,7 @@ func denied(t *testing.T, g *gate, s *sdk, name string) {
 func lostAllowedCall(t *testing.T, g *gate, s *sdk, name string) {
 	t.Helper()
 	for range 2 { // the SDK's own retries, and then the program's
-		requireRaised(t, s.call(t, "write", name), http.StatusGatewayTimeout)
+		requireInDoubt(t, s.call(t, "write", name), name)
 		require.Len(t, g.upstream.receivedFor(name), 1)
 	}
 }
@@ -125,7 +125,7 @@ func lostApprovedCall(t *testing.T, g *gate, s *sdk, name string) {
 	t.Helper()
 	s.start(t, "write", name)
 	g.decide(t, name, "approve", "fine")
-	requireRaised(t, s.wait(t), http.StatusGatewayTimeout, g.awaitTicket(t, name, "outcome_unknown").ID)
+	requireInDoubt(t, s.wait(t), name, g.awaitTicket(t, name, "outcome_unknown").ID)
 	require.Len(t, g.upstream.receivedFor(name), 1)
 }
 
@@ -168,6 +168,13 @@ func readsObject(t *testing.T, g *gate, s *sdk, name string) {
 		g.decide(t, name+call, "approve", "fine")
 		require.Equal(t, result{Value: want}, s.call(t, call, name+call))
 	}
+}
+
+// requireInDoubt allows for an SDK that retries the 504. Its retry gets a status that it does not retry.
+func requireInDoubt(t *testing.T, r result, name string, texts ...string) {
+	t.Helper()
+	require.Contains(t, []int{http.StatusGatewayTimeout, preset.FinalStatus(presetOf(name))}, r.Status, "%+v", r)
+	requireRaised(t, r, r.Status, append(texts, "may have")...)
 }
 
 func requireRaised(t *testing.T, r result, status int, texts ...string) {

@@ -134,13 +134,17 @@ var confirmations = map[approvals.Confirm]string{
 
 // addDeciding adds the settings that say how people decide.
 func (r *Rule) addDeciding(p policy.Rule) {
-	switch expiresIn, executeWithin := p.OwnTimes(); {
+	expiresIn, executeWithin := p.OwnTimes()
+	switch {
 	case expiresIn > 0 && executeWithin > 0:
 		r.add("Time", "Open for "+duration.AllUnits(expiresIn)+", then must be sent within "+duration.AllUnits(executeWithin)+".")
 	case expiresIn > 0:
 		r.add("Time", "Open for "+duration.AllUnits(expiresIn)+".")
 	case executeWithin > 0:
 		r.add("Time", "Must be sent within "+duration.AllUnits(executeWithin)+" of its approval.")
+	}
+	if within := p.RepeatWithin(); within != executeWithin && p.LateApproval != policy.LateSend {
+		r.add("Repeat", "A proxied call can wait "+duration.AllUnits(within)+" for its request to be repeated.")
 	}
 	r.add("Confirmation", confirmations[p.Confirm])
 	r.add("Votes", words(p.Distinct == approvals.DistinctStage, "One person may approve several stages."))

@@ -69,6 +69,7 @@ const (
 	Overloaded           = "overloaded"
 	Unavailable          = "unavailable"
 	NotReady             = "not_ready"
+	NotSent              = "not_sent"
 )
 
 // The problem types that IANA registers.
@@ -146,6 +147,7 @@ var Kinds = map[string]Kind{
 	Overloaded:           {http.StatusServiceUnavailable, "The service is overloaded", typeReduced},
 	Unavailable:          {http.StatusServiceUnavailable, "Temporarily unavailable", typeReduced},
 	NotReady:             {http.StatusServiceUnavailable, "Not ready", typeReduced},
+	NotSent:              {http.StatusServiceUnavailable, "The call cannot be sent now", typeReduced},
 }
 
 // TypeURI returns the problem type of a code, or of a ticket's error code.

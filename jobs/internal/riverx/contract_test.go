@@ -47,7 +47,7 @@ func start(t *testing.T, clock skewedClock, work func(context.Context, *river.Jo
 	r.Client, err = river.NewClient(r.local.Wrap(riverpgxv5.New(r.pool)), &river.Config{
 		Workers: workers, Queues: map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: 2}},
 		FetchCooldown: time.Millisecond, FetchPollInterval: time.Hour, Logger: slog.New(slog.DiscardHandler),
-		Middleware: []rivertype.Middleware{riverx.DatabaseTime()}, Test: river.TestConfig{Time: clock},
+		Test: river.TestConfig{Time: clock},
 	})
 	require.NoError(t, err)
 	require.NoError(t, r.Start(t.Context()))
@@ -82,24 +82,6 @@ func TestLocalNotifierTriggersAFetch(t *testing.T) {
 	inserted, err := r.Insert(t.Context(), args{}, nil)
 	require.NoError(t, err)
 	r.await(t, inserted.Job.ID, completed) // a NOTIFY still arrives after interrupted waits
-}
-
-func TestDatabaseTimeStampsJobsWithTheTransactionTime(t *testing.T) {
-	t.Parallel()
-	r := start(t, 0, succeed)
-	require.NoError(t, pgx.BeginFunc(t.Context(), r.pool, func(tx pgx.Tx) error {
-		var now time.Time
-		require.NoError(t, tx.QueryRow(t.Context(), `SELECT now()`).Scan(&now))
-		later := now.Add(time.Hour)
-		got, err := r.InsertManyTx(t.Context(), tx, []river.InsertManyParams{
-			{Args: args{}}, {Args: args{}, InsertOpts: &river.InsertOpts{ScheduledAt: later}},
-		})
-		require.NoError(t, err)
-		require.WithinDuration(t, now, got[0].Job.CreatedAt, 0)
-		require.WithinDuration(t, now, got[0].Job.ScheduledAt, 0)
-		require.WithinDuration(t, later, got[1].Job.ScheduledAt, 0)
-		return nil
-	}))
 }
 
 func TestSnoozeUntilIgnoresTheProcessClock(t *testing.T) {

@@ -11,7 +11,6 @@ import (
 	"countersign/approvals"
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
-	"countersign/internal/story"
 )
 
 var wholeID = regexp.MustCompile(`^tkt_[0-9a-z]{26}$`)
@@ -108,9 +107,6 @@ func (c resolveCmd) Run(env environment) error {
 		if err := c.printState(env, t); err != nil {
 			return err
 		}
-		if outcome == client.Failed && got500(t) {
-			t.Warnings = append(t.Warnings, story.LateCompletion)
-		}
 		for _, warning := range t.Warnings {
 			_, _ = fmt.Fprintf(env.stderr, "countersign: %s: warning: %s\n", term.Line(id), term.Line(warning))
 		}
@@ -120,10 +116,3 @@ func (c resolveCmd) Run(env environment) error {
 	}
 	return first
 }
-
-// got500 reports whether a ticket's error names that status. The ticket has no field for it.
-func got500(t client.Ticket) bool {
-	return t.Error != nil && status500.MatchString(t.Error.Detail)
-}
-
-var status500 = regexp.MustCompile(`(answered|attempt got) 500\b`)

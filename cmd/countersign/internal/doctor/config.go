@@ -26,7 +26,6 @@ func (d *doctor) checkConfig(ctx context.Context) {
 	}
 	d.checkPublicURL()
 	d.checkDrain()
-	d.checkLateApproval()
 	d.checkRequesters()
 	d.checkCertificates()
 }

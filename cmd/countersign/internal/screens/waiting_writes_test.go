@@ -132,21 +132,18 @@ func (i *incidentWorld) startProgram() *harness.Server {
 
 func TestE2ERetryAfterAKillOfTheHoldingProcessTakesEffectOnce(t *testing.T) {
 	t.Parallel()
-	for _, settings := range []string{"preset: generic, late_approval: send", "timeout: 30s"} {
-		t.Run(settings, func(t *testing.T) {
-			t.Parallel()
-			i := newBudgetWorld(t, settings)
-			process := i.startProgram()
-			var held sync.WaitGroup
-			held.Go(func() { assert.Zero(t, payByProxy(t.Context(), "http://"+process.Addr, "offline", "")) })
-			i.awaitRow(`EXISTS (SELECT FROM call_delays)`)
-			process.Kill()
-			held.Wait()
-			i.startOffline()
-			payByProxy(t.Context(), i.w.url, "offline", "")
-			i.requirePayments(1)
-		})
-	}
+	i := newBudgetWorld(t, "late_approval: send, rate: 1/h")
+	i.startOffline()
+	require.Equal(t, http.StatusOK, payByProxy(t.Context(), i.w.url, "offline", ""))
+	process := i.startProgram()
+	var held sync.WaitGroup
+	held.Go(func() { payByProxy(t.Context(), "http://"+process.Addr, "offline", "") })
+	i.awaitRow(`EXISTS (SELECT FROM call_delays)`)
+	process.Kill()
+	held.Wait()
+	i.reconfigure(strings.Replace(i.config, ", rate: 1/h", "", 1))
+	require.Equal(t, http.StatusOK, payByProxy(t.Context(), i.w.url, "offline", ""))
+	i.requirePayments(2) // the timer ends the ticket of the killed process
 }
 
 // The gate cannot know that the first attempt has not arrived, so the ticket ends in doubt.
@@ -209,63 +206,6 @@ func TestE2EParallelIdenticalWritesStaySeparateCalls(t *testing.T) {
 	}
 }
 
-// A busy gate can get a retry before it has recorded that the first request has ended.
-func TestE2EQueuedWriteIsNotSentIfItsRetryCameBeforeItsClientLeft(t *testing.T) {
-	t.Parallel()
-	for _, late := range []string{"send", "on_repeat"} {
-		t.Run(late, func(t *testing.T) {
-			t.Parallel()
-			playOvertakenWrite(t, late)
-		})
-	}
-}
-
-func playOvertakenWrite(t *testing.T, late string) {
-	t.Helper()
-	i := newBudgetWorld(t, "timeout: 30s")
-	var arrived atomic.Int64
-	free := make(chan struct{})
-	i.withUpstream("preset: generic, concurrency: 1, late_approval: "+late, func(_ http.ResponseWriter, r *http.Request) {
-		arrived.Add(1)
-		select {
-		case <-free:
-		case <-r.Context().Done():
-		}
-	})
-	var requests sync.WaitGroup
-	requests.Go(func() { assert.Equal(t, http.StatusOK, payByProxy(t.Context(), i.w.url, "extra", "another-payout")) })
-	i.eventually(func(c *assert.CollectT) { assert.Positive(c, arrived.Load()) })
-
-	first, leave := context.WithCancel(t.Context())
-	defer leave()
-	requests.Go(func() { payByProxy(first, i.w.url, "extra", "") })
-	i.awaitRow(`count(*) = 2 AND max(created_at) < clock_timestamp() - interval '1 second' FROM tickets`)
-	requests.Go(func() { assert.Equal(t, http.StatusOK, payByProxy(t.Context(), i.second, "extra", "")) })
-	i.awaitRow(`count(*) = 3 FROM tickets`)
-
-	// The first request's next try waits for this lock, and so outlasts its client.
-	lock, err := i.w.pool.Begin(t.Context())
-	require.NoError(t, err)
-	_, err = lock.Exec(t.Context(), `SELECT FROM tickets WHERE id = (SELECT id FROM tickets ORDER BY created_at OFFSET 1 LIMIT 1) FOR NO KEY UPDATE`)
-	require.NoError(t, err)
-	i.awaitRow(`EXISTS (SELECT FROM pg_locks l JOIN pg_stat_activity a USING (pid) WHERE NOT granted AND datname = current_database())`)
-	leave()
-	i.awaitRow(`EXISTS (SELECT FROM ticket_joins WHERE told_waiting)`)
-	close(free)
-	if late == "on_repeat" { // otherwise the retry waits for the first call to be withdrawn
-		requests.Wait()
-	}
-	require.NoError(t, lock.Rollback(t.Context()))
-	requests.Wait()
-	sleep.For(t.Context(), time.Second)
-	require.EqualValues(t, 2, arrived.Load())
-
-	require.Equal(t, http.StatusOK, payByProxy(t.Context(), i.w.url, "extra", ""))
-	var tickets int
-	require.NoError(t, i.w.pool.QueryRow(t.Context(), `SELECT count(*) FROM tickets`).Scan(&tickets))
-	require.Equal(t, 4, tickets, "a later request does not revive the call")
-}
-
 func TestE2ECallWaitsIfItsUpstreamGoesAwayAtTheClaim(t *testing.T) {
 	t.Parallel()
 	i := newIncidentWorld(t)
@@ -302,35 +242,6 @@ func TestE2ECallWaitsIfItsUpstreamGoesAwayAtTheClaim(t *testing.T) {
 	go func() { _ = server.Serve(back) }()
 	i.awaitTicket(id, `"state":"succeeded"`)
 	i.requirePayments(1)
-}
-
-// A busy gate can get a retry before the first request has recorded that its call waits for another attempt.
-func TestE2EWriteBetweenTwoAttemptsTakesEffectOnceIfItsRequestIsSlow(t *testing.T) {
-	t.Parallel()
-	i := newBudgetWorld(t, "timeout: 30s")
-	lock, err := i.w.pool.Begin(t.Context())
-	require.NoError(t, err)
-	defer func() { _ = lock.Rollback(context.WithoutCancel(t.Context())) }()
-	var arrived atomic.Int64
-	i.withUpstream("preset: generic, late_approval: send, idempotent: true, retry_on: [503]", func(w http.ResponseWriter, r *http.Request) {
-		if arrived.Add(1) == 1 {
-			_, err := lock.Exec(r.Context(), `SELECT FROM request_waits FOR UPDATE`)
-			assert.NoError(t, err)
-			w.WriteHeader(http.StatusServiceUnavailable)
-		}
-	})
-	var requests sync.WaitGroup
-	first, leave := context.WithCancel(t.Context())
-	defer leave()
-	requests.Go(func() { payByProxy(first, i.w.url, "extra", "") })
-	i.awaitRow(`EXISTS (SELECT FROM pg_locks l JOIN pg_stat_activity a USING (pid) WHERE NOT granted AND datname = current_database())`)
-	leave()
-	requests.Go(func() { assert.Equal(t, http.StatusOK, payByProxy(t.Context(), i.second, "extra", "")) })
-	i.awaitRow(`(SELECT count(*) FROM tickets) = 2 OR EXISTS (SELECT FROM service_events WHERE type = 'request.joined')`)
-	require.NoError(t, lock.Rollback(t.Context()))
-	requests.Wait()
-	i.awaitRow(`NOT EXISTS (SELECT FROM tickets WHERE finished_at IS NULL)`)
-	require.EqualValues(t, 2, arrived.Load(), "the 503, and one payment")
 }
 
 func TestE2EWriteWhoseClientLeftDuringASlowSubmitIsNotSent(t *testing.T) {

@@ -4,7 +4,6 @@ import (
 	"io"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -48,10 +47,6 @@ func TestStarterPoliciesPassTheirOwnTests(t *testing.T) {
 		require.Contains(t, files[ConfigFile], "# yaml-language-server: $schema=./"+configschema.FileName+"\n")
 		require.Equal(t, configschema.JSON, files[configschema.FileName])
 		upstream := config.Upstreams[0]
-		require.Equal(t, "on_repeat", upstream.LateApproval)
-		for _, rule := range config.Rules {
-			require.True(t, len(rule.Stages) == 0 || rule.ExecuteWithin == 4*time.Hour, rule.Name)
-		}
 		require.Equal(t, in.Starter.Service == "s3", upstream.MaxBody == 16<<20)
 		fixture, err := policy.ParseFixture(fixtureFile, []byte(files[fixtureFile]))
 		require.NoError(t, err, files[fixtureFile])
