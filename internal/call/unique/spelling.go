@@ -7,15 +7,23 @@ import (
 	"slices"
 	"strings"
 	"unicode"
+	"unicode/utf8"
 
 	"golang.org/x/text/cases"
 	"golang.org/x/text/unicode/norm"
+	"golang.org/x/text/unicode/rangetable"
 	"golang.org/x/text/width"
 
 	"countersign/approvals"
 )
 
 // Stored digests depend on every function of this file, so their results must never change.
+
+// assigned has the characters of Unicode 15, under which the first digests were stored. No function may look up a later
+// character, because newer tables give it a case, a class or a composition.
+var assigned = rangetable.Assigned("15.0.0")
+
+func isLater(r rune) bool { return r >= utf8.RuneSelf && !unicode.Is(assigned, r) }
 
 // Hash returns the hash of a kind and its values.
 func Hash(kind string, values []string) [32]byte {
@@ -64,7 +72,8 @@ func Amount(text string) string {
 // withSimilarForms adds the hashes that similar values share. A new spelling needs a further form, so that the stored ones
 // keep counting.
 func withSimilarForms(hashes [][32]byte, kind string, values []string) [][32]byte {
-	for _, letters := range []func(string) string{fold, bareLetters, spelledOut} {
+	for _, form := range []func(string) string{fold, bareLetters, spelledOut} {
+		letters := func(text string) string { return form(withoutLater(text)) }
 		// 2027-042 is similar to both 2027-42 and 2027042, so the zeros go once before the punctuation and once after it.
 		hashes = withForm(hashes, kind, values, func(text string) string { return lettersAndDigits(withoutLeadingZeros(letters(text))) })
 		hashes = withForm(hashes, kind, values, func(text string) string { return withoutLeadingZeros(lettersAndDigits(letters(text))) })
@@ -87,7 +96,7 @@ func withForm(hashes [][32]byte, kind string, values []string, form func(string)
 
 // Normalize returns one spelling for the texts that no reader could tell apart. It does not use NFKC, because ² is not 2.
 func Normalize(text string) string {
-	return norm.NFC.String(strings.Map(func(r rune) rune {
+	text = strings.Map(func(r rune) rune {
 		switch {
 		case unicode.IsSpace(r):
 			return ' '
@@ -97,7 +106,24 @@ func Normalize(text string) string {
 			return -1
 		}
 		return r
-	}, width.Fold.String(text)))
+	}, width.Fold.String(text))
+	var out strings.Builder
+	for at := strings.IndexFunc(text, isLater); at >= 0; at = strings.IndexFunc(text, isLater) {
+		_, size := utf8.DecodeRuneInString(text[at:])
+		out.WriteString(norm.NFC.String(text[:at]) + text[at:at+size])
+		text = text[at+size:]
+	}
+	return out.String() + norm.NFC.String(text)
+}
+
+// withoutLater replaces each later character with a symbol, which no similar form keeps.
+func withoutLater(text string) string {
+	return strings.Map(func(r rune) rune {
+		if isLater(r) {
+			return utf8.RuneError
+		}
+		return r
+	}, text)
 }
 
 // latinTwins replaces the Cyrillic and Greek letters whose capitals look like Latin ones, and the Turkish i without a dot.

@@ -1,22 +1,23 @@
 package unique_test
 
 import (
+	"crypto/sha256"
+	"fmt"
 	"testing"
-	"unicode"
 
 	"github.com/stretchr/testify/require"
-	"golang.org/x/text/cases"
-	"golang.org/x/text/unicode/norm"
-	"golang.org/x/text/width"
+
+	"countersign/internal/call/unique"
 )
 
-func TestUnicodeTablesAreThoseOfTheStoredDigests(t *testing.T) {
+// The expected digest comes from release 0.12.0, built with Unicode 15. If newer tables change a spelling, an invoice with that
+// character could be paid twice.
+func TestSpellingsAreThoseOfTheStoredDigests(t *testing.T) {
 	t.Parallel()
-	for name, version := range map[string]string{
-		"unicode": unicode.Version, "norm": norm.Version, "width": width.UnicodeVersion, "cases": cases.UnicodeVersion,
-	} {
-		require.Equal(t, "15.0.0", version, "package %s has other tables of Unicode, as it does from Go 1.27 on. "+
-			"The stored digests of unique depend on them, so an invoice with a newly assigned character could be paid twice. "+
-			"Keep the old tables, or have Spellings return the digests under both", name)
+	all := sha256.New()
+	for r := rune(0); r < 0x20000; r += 13 {
+		s := unique.Spellings("k", []string{"e" + string(r) + "\u030107" + string(r) + string(r)})
+		_, _ = fmt.Fprintf(all, "%x %x\n", r, sha256.Sum256(fmt.Append(nil, s.Equal, s.Similar)))
 	}
+	require.Equal(t, "d892b1f443ce56f775c4d8f54b4dfc9136a9c9a0cc14143c00677c570bba0a8b", fmt.Sprintf("%x", all.Sum(nil)))
 }
