@@ -86,6 +86,7 @@ func (s *simulation) newProgram(x *team, invoice string) *program {
 	if i.way == byForm {
 		i.key = noKey
 	}
+	i.async = i.way == byProxy && d.percent(20)
 	if i.way == byREST && d.percent(25) {
 		i.method = http.MethodPut
 	}
@@ -105,7 +106,7 @@ func (s *simulation) newProgram(x *team, invoice string) *program {
 
 func (p *program) pay(ctx context.Context) {
 	p.count("a client uses " + string(p.way))
-	p.note(p.intent, "a client pays %d by %s with %s, a timeout of %s and a backoff of %s", p.amount, p.way, p.key, p.timeout, p.backoff)
+	p.note(p.intent, "a client pays %d by %s (async: %t) with %s, a timeout of %s and a backoff of %s", p.amount, p.way, p.async, p.key, p.timeout, p.backoff)
 	if p.dice.percent(10) {
 		p.send(ctx, p.gate.http, http.MethodGet, "/proxy/"+p.team.name+payouts, bearer(p.credential), "")
 	}
@@ -180,7 +181,7 @@ func (p *program) call(attempt string) client.Call {
 		call.Path = balance
 	}
 	if key := p.upstreamKey(); key != "" {
-		call.Header = map[string]string{"Idempotency-Key": key}
+		call.Header = map[string]string{p.team.keyHeader(): key}
 	}
 	return call
 }
@@ -282,7 +283,7 @@ func (p *program) followUp(ctx context.Context) {
 		}
 		call := p.call("-after-bounce")
 		if call.Header != nil && !p.team.unique { // without unique, nothing refuses the old key (docs/policy.md#pay-an-invoice-once)
-			call.Header["Idempotency-Key"] += "-again"
+			call.Header[p.team.keyHeader()] += "-again"
 		}
 		p.submit(ctx, call)
 	case guarded && (p.dice.percent(25) || p.wasStopped()):

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
+	"github.com/stretchr/testify/assert"
 
 	"countersign/client"
 	"countersign/internal/concurrency/sleep"
@@ -27,7 +28,10 @@ func (p *program) payByProxy(ctx context.Context) {
 	header.Set("Countersign-Justification", p.justification())
 	header.Set("Countersign-On-Behalf-Of", p.requester)
 	if key := p.upstreamKey(); key != "" {
-		header.Set("Idempotency-Key", key)
+		header.Set(p.team.keyHeader(), key)
+	}
+	if p.async {
+		header.Set("Countersign-Async", "true")
 	}
 	var accepted string
 	upstreamErrors := 0
@@ -42,12 +46,16 @@ func (p *program) payByProxy(ctx context.Context) {
 		switch {
 		case id == "":
 			return passing(got.status), nil
-		case state == "": // the upstream's response. An SDK retries its error only with a key.
-			p.told(got.status == http.StatusOK)
+		case state == "": // the upstream's response
+			p.told(got.status == http.StatusOK && !strings.Contains(got.body, `"failed"`))
 			upstreamErrors++
 			temporary := got.status == http.StatusTooManyRequests || got.status >= http.StatusInternalServerError
-			return temporary && p.key != noKey && upstreamErrors < 3, nil
+			return temporary && upstreamErrors < 3, nil
+		case got.status == http.StatusServiceUnavailable && state == client.Cancelled:
+			r.withdrawn = id
+			return true, nil
 		case got.status == http.StatusAccepted:
+			assert.True(p.t, p.async, "%s gets a 202 that it has not asked for", p.invoice)
 			accepted = id
 			p.accept(id)
 		case slices.Contains(unfinished, state):
@@ -81,7 +89,12 @@ func (p *program) payByTool(ctx context.Context) {
 		}
 		p.secrets.read(atClients, "a tool", encode(result))
 		p.note(p.intent, "the tool call of %s gets %v: %.200s", clock(r.start), result.Meta, encode(result.Content))
-		p.told(!result.IsError && !p.foundByOperator(fmt.Sprint(result.Meta["countersign/ticket"])))
+		id := fmt.Sprint(result.Meta["countersign/ticket"])
+		p.told(!result.IsError && !p.foundByOperator(id))
+		if strings.Contains(encode(result.Content), "without an idempotency key does not wait") {
+			r.withdrawn = id
+			return true, nil
+		}
 		return slices.Contains(unfinished, client.State(fmt.Sprint(result.Meta["countersign/state"]))), nil
 	})
 }

@@ -1,12 +1,17 @@
 package simulation_test
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/goccy/go-yaml"
+
+	"countersign/internal/call/preset"
 )
 
 const teamCount = 16
@@ -38,7 +43,7 @@ type team struct {
 	// defaultCallback has the drawn keys of its caller's default callback. It is nil without one.
 	defaultCallback object
 
-	unique, sensitive, announces, private, asksManager bool
+	unique, sensitive, announces, private, asksManager, hearsEveryFinding bool
 	// copiesAsk gives the team a check of its invoices with copies: ask, beside any that refuses.
 	copiesAsk      bool
 	stages, quorum int
@@ -54,10 +59,15 @@ type team struct {
 
 func (x *team) channel() string         { return "C0" + strings.ToUpper(x.name) }
 func (x *team) requesters() []string    { return []string{"sam-" + x.name, "sue-" + x.name} }
-func (x *team) holdsRequests() bool     { return x.upstream["preset"] != nil }
 func (x *team) idempotent() bool        { return x.upstream["idempotent"] != nil }
 func (x *team) comparesInvoices() bool  { return x.unique || x.copiesAsk }
 func (x *team) rule(kind string) string { return x.name + "-" + kind }
+
+// keyHeader is the header that the team's upstream reads its idempotency key from.
+func (x *team) keyHeader() string {
+	name, _ := x.upstream["idempotent"].(string)
+	return cmp.Or(name, "Idempotency-Key")
+}
 
 // sendsOnRepeat reports whether some calls of the team are sent only while a request waits for them.
 func (x *team) sendsOnRepeat() bool {
@@ -75,18 +85,33 @@ func deal[T any](d dice, teams []*team, set func(*team, T), options ...T) {
 	}
 }
 
+// drawTeams leaves two teams with no optional key, gives two the upstreams that init writes, and draws the others' keys.
 func drawTeams(seed seed) (teams []*team) {
 	for n := range teamCount {
-		teams = append(teams, &team{name: fmt.Sprintf("t%02d", n), number: n, upstream: object{}, caller: object{}, ask: object{}, stage: object{}})
+		teams = append(teams, &team{
+			name: fmt.Sprintf("t%02d", n), number: n, upstream: object{}, caller: object{}, ask: object{}, stage: object{},
+			stages: 1, quorum: 1, budget: object{"calls": 1000, "per": "1h"}, budgetCalls: 1000,
+		})
 	}
-	d := seed.dice("configuration")
+	teams[2].upstream, teams[3].upstream = writtenByInit("generic"), writtenByInit("stripe")
+	drawKeys(seed.dice("configuration"), teams[4:])
+	return teams
+}
 
+func writtenByInit(name string) (upstream object) {
+	if err := yaml.Unmarshal([]byte("    preset: "+name+preset.Starter{Preset: name}.Settings()), &upstream); err != nil {
+		panic(err)
+	}
+	return upstream
+}
+
+func drawKeys(d dice, teams []*team) {
 	upstream := func(x *team, keys object) { maps.Copy(x.upstream, keys) }
 	deal(d, teams, upstream, nil, object{"preset": "generic"}, object{"preset": "stripe"})
 	deal(d, teams, upstream, nil, object{"late_approval": "send"}, object{"late_approval": "on_repeat"})
 	deal(d, teams, upstream, object{"hold": "2s"}, object{"hold": "8s"}, object{"hold": "20s"})
 	deal(d, teams, upstream, nil, nil, object{"retry_on": []int{429}}, object{"retry_on": []int{401, 429}},
-		object{"idempotent": true}, object{"idempotent": true, "retry_on": []int{429, 502, 503}})
+		object{"idempotent": true}, object{"idempotent": "PayPal-Request-Id"}, object{"idempotent": true, "retry_on": []int{429, 502, 503}})
 	deal(d, teams, upstream, nil, nil, object{"concurrency": 1}, object{"rate": "1/s"},
 		object{"breaker": object{"failures": 2, "within": "10s", "for": "3s"}})
 	deal(d, teams, upstream, nil, object{"success": "200-202"}, object{"success_when": `response.body.status != "failed"`})
@@ -127,7 +152,7 @@ func drawTeams(seed seed) (teams []*team) {
 	deal(d, teams, func(x *team, keys object) { x.defaultCallback = keys },
 		nil, object{}, object{"payload": "auto"}, object{"payload": "full", "events": []string{"ticket.created", "ticket.approved"}})
 	deal(d, teams, func(x *team, on bool) { x.copiesAsk = on }, false, true)
-	return teams
+	deal(d, teams, func(x *team, on bool) { x.hearsEveryFinding = on }, false, true)
 }
 
 func everyone(teams []*team) []string {
@@ -208,8 +233,11 @@ func teamSections(teams []*team, receiver string) object {
 			continue
 		}
 		callbacks := object{
-			"verification": "waived", "secret": "env:CALLBACK_SECRET", "findings": true,
+			"verification": "waived", "secret": "env:CALLBACK_SECRET",
 			"origins": object{"origin": receiver, "schedule": append([]string{"0s"}, slices.Repeat([]string{"2s"}, 19)...)},
+		}
+		if x.hearsEveryFinding {
+			callbacks["findings"] = true
 		}
 		if x.defaultCallback != nil {
 			callbacks["default"] = with(x.defaultCallback, object{"url": receiver + defaultHook})

@@ -217,7 +217,7 @@ func (s *simulation) restore() {
 	s.follower.restart()
 	s.locked(func() {
 		for _, a := range s.acts {
-			a.untold = a.finding != "" // the operator repeats their findings
+			a.due = a.finding != "" // the operator repeats their findings
 			if a.endedAt.After(backedUp) {
 				a.endedAt = time.Time{}
 			}

@@ -77,7 +77,8 @@ type reaction struct {
 var (
 	success   = reaction{"a success", true, http.StatusOK, 0}
 	reactions = []weighted[reaction]{
-		{70, success},
+		{68, success},
+		{2, reaction{"a 200 that reports a failure", false, http.StatusOK, 0}},
 		{8, reaction{"a slow success", true, http.StatusOK, 3 * time.Second}},
 		{5, reaction{"a 429", false, http.StatusTooManyRequests, 0}},
 		{1, reaction{"a 401", false, http.StatusUnauthorized, 0}},
@@ -147,12 +148,13 @@ func (l *ledger) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		io.WriteString(w, `{"status": "open"}`)
 		return
 	}
-	a := &arrival{ticket: ticketOfReceipt(r.Header.Get("Countersign-Receipt")), key: r.Header.Get("Idempotency-Key"), method: r.Method, at: time.Now()}
+	a := &arrival{ticket: ticketOfReceipt(r.Header.Get("Countersign-Receipt")), method: r.Method, at: time.Now()}
 	assert.NoError(l.s.t, json.Unmarshal(body, &a.body))
 	a.intent = l.s.intentIn(a.body.Invoice)
 	if !assert.NotNil(l.s.t, a.intent, "no client has asked for %s", body) {
 		return
 	}
+	a.key = r.Header.Get(a.intent.team.keyHeader())
 	reaction := l.react(a)
 	l.s.count("the ledger: " + reaction.name)
 	l.s.note(a.intent, "the ledger gets %s with the key %s: %s", a.ticket, a.key, reaction.name)
@@ -160,9 +162,12 @@ func (l *ledger) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if reaction.status == 0 {
 		panic(http.ErrAbortHandler)
 	}
-	response := object{"status": "refused", "echo": r.Header.Get("Authorization")}
-	if reaction.status == http.StatusOK {
+	response := object{"status": "failed", "echo": r.Header.Get("Authorization")}
+	if reaction.status == http.StatusOK && a.payment != nil {
 		response = object{"status": "paid", "id": a.payment.id}
+	}
+	if a.payment != nil && a.payment.by != a && a.intent.team.upstream["preset"] == "stripe" {
+		w.Header().Set("Idempotent-Replayed", "true")
 	}
 	if a.intent.team.sensitive {
 		response["account"] = sensitiveResult

@@ -19,7 +19,7 @@ import (
 
 // This file has the two programs that only listen: the receiver of callbacks, and a follower of /v1/events.
 
-// receiver keeps the newest final callback of each ticket. A restore can lower its version (docs/reference/callbacks.md#order).
+// receiver keeps the newest final callback of each ticket. Its version rises also across a restore.
 type receiver struct {
 	url  string
 	down atomic.Bool
@@ -40,8 +40,7 @@ func newReceiver(s *simulation) *receiver {
 		assert.NoError(s.t, json.Unmarshal(body, &e))
 		r.mu.Lock()
 		defer r.mu.Unlock()
-		kept := r.newest[e.Data.TicketID]
-		if e.Data.Done && (e.Timestamp.After(kept.Timestamp) || e.Timestamp.Equal(kept.Timestamp) && e.Data.Version > kept.Data.Version) {
+		if e.Data.Done && e.Data.Version > r.newest[e.Data.TicketID].Data.Version {
 			r.newest[e.Data.TicketID] = e
 		}
 	}))

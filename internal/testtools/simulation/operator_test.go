@@ -22,7 +22,7 @@ func (s *simulation) operate(ctx context.Context) {
 				s.settleDoubt(ctx, t)
 			}
 		}
-		for _, id := range s.ticketsWhere(func(a *acts) bool { return a.untold }) {
+		for _, id := range s.ticketsWhere(func(a *acts) bool { return a.due }) {
 			s.recordFinding(ctx, id)
 		}
 	}
@@ -55,8 +55,7 @@ func (s *simulation) settleDoubt(ctx context.Context, t ticket) {
 	s.recordFinding(ctx, t.ID)
 }
 
-// recordFinding records what the ledger says of a ticket now. The finding stays due until the gate has taken it, and does
-// not say that the caller was left out.
+// recordFinding records what the ledger says of a ticket now. The finding stays due until the gate has taken it.
 func (s *simulation) recordFinding(ctx context.Context, id string) (recorded bool) {
 	s.findings.Lock()
 	defer s.findings.Unlock()
@@ -64,13 +63,11 @@ func (s *simulation) recordFinding(ctx context.Context, id string) (recorded boo
 	if s.ledger.tookEffect(id) {
 		outcome = client.Succeeded
 	}
-	s.update(id, func(a *acts) { a.finding, a.untold = string(outcome), true })
+	s.update(id, func(a *acts) { a.finding, a.due = string(outcome), true })
 	t, err := s.gate.as(personKey(operator)).Correct(ctx, id, outcome, "by the ledger")
 	s.note(s.intentIn(t.Justification), "the operator records that %s has %s: %q", id, outcome, t.Warnings)
-	isLost := errors.Is(err, client.Code("not_found"))
-	callerUntold := slices.ContainsFunc(t.Warnings, func(warning string) bool { return strings.Contains(warning, "--correct") })
-	if isLost || err == nil && !callerUntold {
-		s.update(id, func(a *acts) { a.untold = false })
+	if err == nil || errors.Is(err, client.Code("not_found")) { // a restore can lose the ticket
+		s.update(id, func(a *acts) { a.due = false })
 	}
 	return err == nil
 }
@@ -97,7 +94,7 @@ func (s *simulation) bounceAndRecord(ctx context.Context, p *payment) (recorded 
 }
 
 func (s *simulation) allFound() []string {
-	left := s.ticketsWhere(func(a *acts) bool { return a.untold })
+	left := s.ticketsWhere(func(a *acts) bool { return a.due })
 	for _, t := range s.inDoubt(s.t.Context()) {
 		left = append(left, t.ID)
 	}

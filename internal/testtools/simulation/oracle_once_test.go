@@ -1,6 +1,7 @@
 package simulation_test
 
 import (
+	"encoding/json"
 	"net/http"
 	"slices"
 	"time"
@@ -33,8 +34,8 @@ type limit struct {
 }
 
 var limits = []limit{
-	{"docs/repeats.md: a retry without a key repeats a call that was not waiting", (*oracle).missedTheResponse},
-	{"docs/reference/repeats.md: without a preset, a request needs a key to find its ticket again", (*oracle).missedTheTicket},
+	{"docs/reference/repeats.md: the gate cannot know that a response was lost on its way", (*oracle).missedTheResponse},
+	{"docs/reference/repeats.md: an asynchronous request needs a key to find its ticket again", (*oracle).missedTheTicket},
 	{"CHANGELOG.md: the checks hold once every process is upgraded", func(o *oracle, i *intent, _ *arrival, _ time.Time) bool { return o.predatesUpgrade(i) }},
 }
 
@@ -70,8 +71,6 @@ func (i *intent) hasNoKey() bool {
 	return false
 }
 
-func (i *intent) isHeld() bool { return i.way == byTool || i.team.holdsRequests() }
-
 // openedAt returns when the ticket of a payment was opened. For a ticket that a restore has lost, the payment's time must do.
 func (o *oracle) openedAt(p *payment) time.Time {
 	if t, kept := o.tickets[p.by.ticket]; kept {
@@ -80,29 +79,29 @@ func (o *oracle) openedAt(p *payment) time.Time {
 	return p.by.at
 }
 
-// missedTheResponse reports whether a request ended without a response once the first call had left. But the gate does
-// know a held request that leaves in the middle of a call which had waited for its upstream.
+// missedTheResponse reports whether the gate cannot know that a request lost the response of the first call: its process died,
+// or its client gave up just as the response came.
 func (o *oracle) missedTheResponse(i *intent, first *arrival, retriedAt time.Time) bool {
-	t, kept := o.tickets[first.ticket]
-	waited := kept && o.covers(upstreamOutage, i.team.name, t.CreatedAt, t.CreatedAt.Add(3*tolerance))
 	return slices.ContainsFunc(i.requests, func(r request) bool {
-		afterTheCall := r.end.After(first.at.Add(-tolerance))
-		inFlight := r.end.After(first.at) && r.end.Before(first.answered.Add(-tolerance))
-		known := i.isHeld() && waited && r.timedOut && inFlight
-		return !r.answered && afterTheCall && r.end.Before(retriedAt) && !known
+		unseenFrom := first.at
+		if r.timedOut {
+			unseenFrom = first.answered
+		}
+		return !r.answered && r.end.After(unseenFrom.Add(-tolerance)) && r.end.Before(retriedAt)
 	})
 }
 
 // missedTheTicket reports whether people approved a ticket whose 202 did not reach its client.
 func (o *oracle) missedTheTicket(i *intent, first *arrival, _ time.Time) bool {
-	return !i.isHeld() && len(o.actsOn(first.ticket).votes) > 0
+	return i.async && len(o.actsOn(first.ticket).votes) > 0
 }
 
 // checkAttempts checks that one ticket's call was sent again only as docs/reference/sending.md#further-attempts says. The
 // ledger's replay would hide any other attempt.
 func (o *oracle) checkAttempts(arrivals []*arrival) {
 	i := arrivals[0].intent
-	listed, _ := i.team.upstream["retry_on"].([]int)
+	var listed []int
+	json.Unmarshal([]byte(encode(i.team.upstream["retry_on"])), &listed)
 	for n, a := range arrivals[:len(arrivals)-1] {
 		next := arrivals[n+1]
 		forgotten := o.overlaps(lostTime, "", a.at, a.answered.Add(tolerance))

@@ -45,7 +45,7 @@ func (o *oracle) hasCause(i *intent, t ticket) bool {
 	case outcome.Denied, outcome.Superseded:
 		return o.actsOn(t.ID).triedToEnd
 	case outcome.Cancelled:
-		return o.actsOn(t.ID).triedToEnd || o.lostItsClient(i, t)
+		return o.actsOn(t.ID).triedToEnd || o.wasWithdrawn(i, t)
 	case outcome.DeniedByPolicy:
 		return i.amount >= denyFrom || edited || o.lostItsRun(i)
 	case outcome.Expired:
@@ -54,7 +54,7 @@ func (o *oracle) hasCause(i *intent, t ticket) bool {
 		// docs/reference/sending.md#why-a-call-waits: a call that has been started cannot wait for the next repeat.
 		leftInOutage := x.sendsOnRepeat() && during(upstreamOutage, x.name) && t.ExecutionStartedAt != nil
 		halted := o.failsAtOnce(i, t) && during(halt, "")
-		return !ended.Before(*t.ExecuteBy) || leftInOutage || halted || o.lostItsClient(i, t)
+		return !ended.Before(*t.ExecuteBy) || leftInOutage || halted
 	case outcome.PolicyTightened:
 		return edited || lostItsCover || i.way == byForm && o.overlaps(leaver, i.requester, t.CreatedAt.Add(-leaverForgottenAfter), ended)
 	case outcome.ApprovalWithdrawn:
@@ -87,16 +87,11 @@ func (o *oracle) failsAtOnce(i *intent, t ticket) bool {
 	return coverOf(i, t) == byRule && t.NotBefore == nil
 }
 
-// lostItsClient reports whether a write without a card may have lost its request before the client knew of its ticket
-// (docs/reference/repeats.md#a-write-that-waits-without-a-card).
-func (o *oracle) lostItsClient(i *intent, t ticket) bool {
-	if i.way == byREST || i.way == byForm || coverOf(i, t) == byPeople {
-		return false
-	}
-	if at, accepted := i.accepted[t.ID]; accepted { // a process can die between its 202 and the record of that
-		return o.overlaps(kill, "", at.Add(-tolerance), at.Add(tolerance)) || o.overlaps(lostTime, "", at, at)
-	}
-	return slices.ContainsFunc(i.requests, func(r request) bool {
-		return !r.answered && r.start.Before(t.CreatedAt) && r.end.After(t.CreatedAt.Add(-submitWithin))
+// wasWithdrawn reports whether a write without a key and without a card lost its request, or that request was told to retry
+// (docs/reference/repeats.md#a-write-without-a-key-and-without-a-card).
+func (o *oracle) wasWithdrawn(i *intent, t ticket) bool {
+	return i.hasNoKey() && coverOf(i, t) != byPeople && slices.ContainsFunc(i.requests, func(r request) bool {
+		left := !r.answered && r.start.Before(t.CreatedAt) && r.end.After(t.CreatedAt.Add(-submitWithin))
+		return left || r.withdrawn == t.ID
 	})
 }

@@ -34,6 +34,8 @@ type intent struct {
 	key     keyKind
 	amount  int
 	method  string
+	// async means that the client asks the proxy for a ticket.
+	async bool
 	// requester is the person in on_behalf_of.
 	requester string
 	// password is a secret in the body, or "".
@@ -57,8 +59,8 @@ type request struct {
 	start, end time.Time
 	// answered means that the client got a whole response. timedOut means that it stopped waiting by itself.
 	answered, timedOut bool
-	// waiting is the ticket that the response said was still waiting, or "".
-	waiting string
+	// waiting is the ticket that the response said was still waiting, and withdrawn the one that it said to retry.
+	waiting, withdrawn string
 }
 
 type line struct {
@@ -76,8 +78,8 @@ type acts struct {
 	ignored    bool
 	// finding is what the operator wants the ticket to say: "succeeded", "failed", or "" if they have not looked.
 	finding string
-	// untold means that resolve said that the caller is not told of the finding.
-	untold   bool
+	// due means that the gate has not taken that finding yet.
+	due      bool
 	shredded bool
 }
 
