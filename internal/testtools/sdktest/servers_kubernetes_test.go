@@ -111,7 +111,7 @@ func TestKubernetesServer(t *testing.T) { //nolint:paralleltest // the subtests 
 
 	t.Run("PreviewAgreesWithTheCluster", c.previewAgrees)
 
-	in.rules, in.late = []string{allowedByName}, "send"
+	in.rules = []string{allowedByName}
 	c.with(t, "Held", in, func(t *testing.T) { runHeld(t, c.gate, c) })
 	in.hold, in.settings = "1s", []string{"timeout: " + clusterTimeout.String(), "idle_timeout: 5m"}
 	c.with(t, "Late", in, func(t *testing.T) { runApprovedLater(t, c.gate, c) })

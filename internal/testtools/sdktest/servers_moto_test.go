@@ -52,6 +52,9 @@ func TestMotoServer(t *testing.T) { //nolint:paralleltest // the subtests share 
 		s.decideTicket(t, id, "approve", "fine")
 		if late == "send" {
 			s.awaitState(t, id, "succeeded")
+			require.Contains(t, s.fail(t, launch), id, "a repeat gets no old success")
+			require.Len(t, strings.Fields(s.run(t, running)), 1)
+			return
 		}
 		instance := s.run(t, launch)
 		require.Equal(t, instance, s.run(t, running))

@@ -10,21 +10,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// These tests approve a command late, undo its effect, and run it again. It must then take effect or say that it did not.
+// These tests approve a command late, undo its effect, and run it again. It must then take effect.
 
-// repeatAfterBypass approves a script late, runs bypass, which changes the upstream without the gate, and runs the script
-// again. It reports whether that had its effect. If not, the program must have printed the age of the stored result.
-func (s *site) repeatAfterBypass(t *testing.T, late, script, bypass string) (tookEffect bool) {
+// repeatAfterBypass approves a script late, runs bypass, which changes the upstream without the gate, and runs the script again.
+func (s *site) repeatAfterBypass(t *testing.T, late, script, bypass string) {
 	t.Helper()
 	s.approvedLate(t, late, script)
 	s.run(t, bypass)
-	if late == "on_repeat" {
-		s.approvedLate(t, late, script)
-		return true
-	}
-	_, output := s.costs(t, 0, script)
-	require.Contains(t, strings.Join(strings.Fields(output), " "), "Countersign: this result was stored")
-	return false
+	s.approvedLate(t, late, script)
 }
 
 func TestRepeatsAtVaultServer(t *testing.T) { //nolint:paralleltest // real servers are heavy
@@ -48,9 +41,8 @@ func TestRepeatsAtVaultServer(t *testing.T) { //nolint:paralleltest // real serv
 		s.run(t, direct+"secrets enable -path="+engine+" -version="+engine[len(engine)-1:]+" kv")
 		s.forEachLateApproval(t, "PutBypassPut/"+engine, in, func(t *testing.T, late string) {
 			secret := engine + "/" + late
-			if s.repeatAfterBypass(t, late, "vault kv put "+secret+" user=orders", direct+"kv put "+secret+" user=other") {
-				require.Equal(t, "orders", s.run(t, direct+"kv get -field=user "+secret))
-			}
+			s.repeatAfterBypass(t, late, "vault kv put "+secret+" user=orders", direct+"kv put "+secret+" user=other")
+			require.Equal(t, "orders", s.run(t, direct+"kv get -field=user "+secret))
 		})
 	}
 }
@@ -87,9 +79,8 @@ func TestRepeatsAtGitServer(t *testing.T) { //nolint:paralleltest // the subtest
 	}
 	s.forEachLateApproval(t, "DeleteBypassDelete", in, func(t *testing.T, late string) {
 		s.run(t, create(late))
-		if s.repeatAfterBypass(t, late, "git push origin :refs/heads/"+late, create(late)) {
-			require.False(t, exists(t, late))
-		}
+		s.repeatAfterBypass(t, late, "git push origin :refs/heads/"+late, create(late))
+		require.False(t, exists(t, late))
 	})
 	s.forEachLateApproval(t, "ProtectUnprotectProtect", install{recipe: "gh", server: server + "/api/v1"}, func(t *testing.T, late string) {
 		s.setUp(t, "gh")

@@ -99,12 +99,10 @@ func TestS3Server(t *testing.T) { //nolint:paralleltest // the subtests share on
 			s.run(t, "cmp medium.bin on_repeat.bin")
 			return
 		}
-		message := s.fail(t, download)
-		require.Contains(t, message, "CountersignAnswerTruncated")
-		require.NotContains(t, message, "still waiting")
+		require.Contains(t, s.fail(t, download), "still waiting", "a read that was sent is asked for again")
 	})
 
-	in.rules, in.late = []string{allowedByName}, "send"
+	in.rules = []string{allowedByName}
 	s.with(t, "JavaScript", in, func(t *testing.T) {
 		s3 := s3Writer{startSDK(t, s.gate, "aws", s.key)}
 		runHeld(t, s.gate, s3)

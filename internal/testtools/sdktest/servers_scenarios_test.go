@@ -57,7 +57,6 @@ func runApprovedLater(t *testing.T, g *gate, w writer) {
 		}
 		require.Empty(t, g.upstream.receivedFor("later"))
 		g.decide(t, "later", "approve", "fine")
-		g.awaitTicket(t, "later", "succeeded")
 		require.Empty(t, w.write(t, "later")())
 		requireWrittenOnce(t, g, w, "later")
 	})

@@ -166,6 +166,7 @@ func TestWriteFileAgainstAnMCPServer(t *testing.T) { //nolint:paralleltest // th
 					require.False(t, result.IsError, text)
 				}
 				s.awaitState(t, id, "succeeded")
+				callText(t, agent, "wait_for_ticket", fmt.Sprintf(`{"ticket": %q}`, id))
 				content, _ := files.Load(late)
 				require.Equal(t, version, content)
 			}

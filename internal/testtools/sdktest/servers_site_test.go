@@ -175,7 +175,7 @@ type install struct {
 	recipe, server string
 	// service replaces s3 in the recipe for AWS.
 	service string
-	// hold defaults to a time that outlasts every approval. late replaces init's late_approval.
+	// hold defaults to a time that outlasts every approval. late is its late_approval.
 	hold, late string
 	// rules come before init's. settings are added to the upstream.
 	rules, settings []string
@@ -196,10 +196,7 @@ callers:
   - {name: bot, key_sha256: env:CALLER_HASH, owners: [ana], upstreams: [%s], limits: {submit: 120/m}}
 `
 
-var (
-	recipeHead   = regexp.MustCompile(`name: (\S+)\n  preset: (\S+)`)
-	lateApproval = regexp.MustCompile(`(?m)^ *late_approval:.*\n`)
-)
+var recipeHead = regexp.MustCompile(`name: (\S+)\n  preset: (\S+)`)
 
 // serve starts or restarts the binary with a recipe's upstream, and with the rules and settings that init writes for it.
 func (s *site) serve(t *testing.T, in install) {
@@ -218,7 +215,7 @@ func (s *site) serve(t *testing.T, in install) {
 		}
 	}
 	if in.late != "" {
-		entry = lateApproval.ReplaceAllString(entry, "") + "    late_approval: " + in.late + "\n"
+		entry += "    late_approval: " + in.late + "\n"
 	}
 	text := fmt.Sprintf(siteConfiguration, s.server.Addr, s.slackURL, head[1]) + "upstreams:\n" + entry
 	for _, line := range append(in.settings, "hold: "+cmp.Or(in.hold, "3m")) {
@@ -361,7 +358,7 @@ func (s *site) denied(t *testing.T, script string) (output string) {
 }
 
 // approvedLate runs a script that gives up before its one card is approved. With on_repeat the user then runs it again.
-// With send the call is sent by itself, and its result stays uncollected.
+// With send the call is sent by itself, and they read its result.
 func (s *site) approvedLate(t *testing.T, late, script string) {
 	t.Helper()
 	require.Contains(t, s.fail(t, script), "still waiting")
@@ -372,6 +369,15 @@ func (s *site) approvedLate(t *testing.T, late, script string) {
 		s.run(t, script)
 	}
 	s.awaitState(t, id, "succeeded")
+	if late == "send" {
+		s.collect(t, id)
+	}
+}
+
+// collect reads a ticket's result, after which the same request is a new call.
+func (s *site) collect(t *testing.T, id string) {
+	t.Helper()
+	s.asCaller(t, http.MethodGet, "/v1/tickets/"+id+"/result", "")
 }
 
 func (s *site) awaitState(t *testing.T, id, state string) {
