@@ -31,7 +31,7 @@ var fieldKinds = func() map[string]fieldKind {
 		successField: "success issuccess",
 		statusField:  "status state stat result resultcode statuscode httpstatuscode ack",
 		codeField:    "code",
-		errorField: "error errors errcode errorcode fault haserror haserrors iserror timedout partialfailureerror " +
+		errorField: "error errors errcode errorcode errormessage fault haserror haserrors iserror timedout partialfailureerror " +
 			"failed failure failures errorcount numerrors failedcount failedentrycount failedputcount failedrecordcount",
 		failedField: "rejectedlogeventsinfo batchresulterrorentry",
 		errorsField: "rejected invalidparameters invalidlabels invalidanswers invalidexecutions notifyworkersfailurestatuses",

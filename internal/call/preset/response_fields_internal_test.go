@@ -55,6 +55,8 @@ func TestReportedFailureIsInDoubt(t *testing.T) {
 	checkSamples(t, true, map[string]sample{
 		"Slack":                 {body: `{"ok":false,"error":"channel_not_found"}`},
 		"ok after other fields": {method: "DELETE", body: "\uFEFF \n" + `{"a":{"ok":true},"b":[1],"ok" : false}`},
+		"a message alone":       {body: `{"errorMessage":"boom"}`},
+		"a sign-in page":        {sent: `{"amount":5}`, body: `<!DOCTYPE html><html><body>Please sign in</body></html>`},
 		"Cloudflare":            {body: `{"result":null,"success":false}`},
 		"Stripe":                {preset: "stripe", sent: "description=failed", body: `{"id":"re_1","status":"failed"}`},
 		"JSend":                 {body: `{"status":"error","message":"no"}`},

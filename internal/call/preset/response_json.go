@@ -2,11 +2,10 @@ package preset
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"net/http"
 	"slices"
 	"strings"
-
-	"encoding/json/jsontext"
 
 	"countersign/internal/call/request"
 )

@@ -38,7 +38,7 @@ func (x *exchange) xmlFailure(body []byte) string {
 		case xml.StartElement:
 			open = openElement(open, token)
 			if open[0].folded == "html" {
-				return ""
+				return x.pageFailure()
 			}
 		case xml.CharData:
 			if last := len(open) - 1; last >= 0 && open[last].text == "" {
@@ -104,4 +104,12 @@ const maxXMLSearch = 4 << 10
 func (x *exchange) setsElement(f field) bool {
 	start := x.Call.Body[:min(len(x.Call.Body), maxXMLSearch)]
 	return f.text != "" && bytes.Contains(bytes.ToLower(start), []byte(strings.ToLower(f.name)+">"+f.text+"<"))
+}
+
+// pageFailure is for a whole web page. In response to JSON, that is usually a gateway's page for errors or for signing in.
+func (x *exchange) pageFailure() string {
+	if x.Condition != "" || !bytes.HasPrefix(x.Call.Body, []byte("{")) {
+		return ""
+	}
+	return "the response is a web page"
 }
