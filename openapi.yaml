@@ -80,8 +80,11 @@ info:
       at any status. A URL that would take the client's key anywhere else on the upstream or on Countersign is removed, and the
       header is named in `Countersign-Dropped-Links`. A redirect to an absolute URL outside the base URL is passed on.
     * A response that a shared cache could store gets `Cache-Control: no-store`.
-    * A call that needs approval gets the response of `POST /v1/tickets`: 202, `Location` and the ticket. With
-      `Prefer: wait=60`, you get the upstream's response instead if the call is approved and sent within that time.
+    * A call that needs approval is held for the upstream's `hold`, and then gets the upstream's response or the error
+      `no_result`. An identical request joins its ticket, even without a key; see docs/repeats.md.
+    * With `Countersign-Async: true`, such a call gets the response of `POST /v1/tickets` instead: 202, `Location` and the
+      ticket. With `Prefer: wait=60` too, you get the upstream's response if the call is approved and sent within that time.
+    * A write without a key that needs no approval never queues. If it cannot be sent, it gets `not_sent` (503).
     * A call that ends without a response gets a problem: `denied` (403); `expired`, `cancelled` or `binding_violation` (409);
       `upstream_unreachable` or `call_failed` (502); or `outcome_unknown` (504: check the upstream before you repeat it).
       An incomplete stored response gets `answer_truncated` (502), never a partial body that looks complete.
@@ -90,18 +93,16 @@ info:
       set `Countersign-*` headers.
     * A GET or HEAD under a rule with `record: access` has no ticket. The upstream's response then has
       `Countersign-Access-Record` instead of `Countersign-Ticket`.
-    * Without an `Idempotency-Key`, every request opens a new ticket. Some rules require a key. A request with the same key,
-      method, upstream, path, query and body gets the stored response, with `Idempotent-Replayed: true`. The key is forwarded
-      if the upstream accepts `Idempotency-Key`.
-    * An upstream with a `preset` never gets you a 202. The request is held for the upstream's `hold`, and then gets the
-      upstream's response or an error. An identical request joins a delayed call's ticket, even without a key; see docs/repeats.md.
-      A response that was stored before the request arrived has its age in seconds in `Countersign-Result-Age`.
-      The preset also says where the key may be, which further headers and paths are accepted, and in which format
-      Countersign's errors come. Their code is in `Countersign-Error`, and 409 becomes 424. See docs/sdks.md.
+    * Some rules require an `Idempotency-Key`. A request with the same key, method, upstream, path, query and body gets the
+      stored response, with `Idempotent-Replayed: true` and its age in seconds in `Countersign-Result-Age`. The key is
+      forwarded if the upstream accepts `Idempotency-Key`.
+    * The upstream's `preset` says where the caller's key may be, which further headers and paths are accepted, and in which
+      format Countersign's errors come. Their code is in `Countersign-Error`. 409 becomes 424, unless the request has
+      `Countersign-Async`. See docs/sdks.md.
 
     | request header | handling |
     |---|---|
-    | `Countersign-Justification`, `-On-Behalf-Of`, `-Metadata`, `-Callback-Url`, `-Callback-Events`, `-Supersedes` | read by Countersign and never forwarded; other `Countersign-*` headers are refused (400) |
+    | `Countersign-Async`, `-Justification`, `-On-Behalf-Of`, `-Metadata`, `-Callback-Url`, `-Callback-Events`, `-Supersedes` | read by Countersign and never forwarded; other `Countersign-*` headers are refused (400) |
     | headers in the upstream's `request_headers` | forwarded as one line; a repeated header is refused, except `Accept`, `Accept-Language`, `Cache-Control`, `If-Match`, `If-None-Match`, `Prefer`, `Tracestate` |
     | `Prefer` | Countersign handles `wait`; the rest is forwarded if the upstream accepts `Prefer` |
     | `Content-Type` of a body | forwarded if the upstream accepts it or it is `application/json`, otherwise refused |
