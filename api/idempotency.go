@@ -2,10 +2,9 @@ package api
 
 import (
 	"crypto/sha256"
-	"regexp"
-
 	"encoding/json/jsontext"
 	"encoding/json/v2"
+	"regexp"
 
 	"github.com/labstack/echo/v4"
 

@@ -22,12 +22,12 @@ import (
 // held overrides the header that the tests' client adds for an upstream without a preset.
 var held = []string{"Countersign-Async", "false"}
 
-func requireWithdrawn(t *testing.T, r reply) (id string) {
+func requireWithdrawn(t *testing.T, r reply) {
 	t.Helper()
 	require.Equal(t, http.StatusServiceUnavailable, r.status, "%s", r.raw)
 	require.Contains(t, string(r.raw), `"code":"not_sent"`)
 	require.NotEmpty(t, r.header.Get("Retry-After"))
-	return requireOurs(t, r, approvals.Cancelled)
+	requireOurs(t, r, approvals.Cancelled)
 }
 
 func TestUpstreamWithoutSettingsHoldsItsRequests(t *testing.T) {
@@ -146,9 +146,14 @@ func TestRetryOfAWriteWithoutAKeyIsNoSecondWrite(t *testing.T) {
 		method, path string
 		status, sent int
 	}{
-		{"POST", "/budgeted/500", 500, 1}, {"POST", "/allowed/502", 502, 1}, {"POST", "/budgeted/504", 504, 1},
-		{"POST", "/budgeted/503", 503, 3}, {"POST", "/budgeted/429", 429, 3}, {"PUT", "/budgeted/put", 502, 3},
-		{"POST", "/budgeted/chat/completions", 502, 3}, {"POST", "/budgeted/same", 200, 3},
+		{"POST", "/budgeted/500", 500, 1},
+		{"POST", "/allowed/502", 502, 1},
+		{"POST", "/budgeted/504", 504, 1},
+		{"POST", "/budgeted/503", 503, 3},
+		{"POST", "/budgeted/429", 429, 3},
+		{"PUT", "/budgeted/put", 502, 3},
+		{"POST", "/budgeted/chat/completions", 502, 3},
+		{"POST", "/budgeted/same", 200, 3},
 	} {
 		t.Run(fmt.Sprint("Status/", c.method, c.path), func(t *testing.T) {
 			t.Parallel()
@@ -166,7 +171,7 @@ func TestRetryOfAWriteWithoutAKeyIsNoSecondWrite(t *testing.T) {
 
 func TestWriteWithoutAKeyIsWithdrawnDuringAnOutageAndUsesNothingUp(t *testing.T) {
 	t.Parallel()
-	w := setupHold(t, "calls: 100,", "calls: 1,", "rules:\n", "rules:\n  - {name: once, match: {}, continue: true, unique: {kind: payout, by: [path], for: 1h}}\n")
+	w := setupHold(t, "calls: 100,", "calls: 1,", "rules:\n", "rules:\n  - {name: once, match: {upstream: plain}, continue: true, unique: {kind: payout, by: [path], for: 1h}}\n")
 	edit := strings.NewReplacer(`plain, base_url: "`+w.upstream.URL, `plain, base_url: "http://`+egresstest.Refusing(t))
 	down := w.processWith(t, edit)
 	for _, async := range []string{"false", "true"} {

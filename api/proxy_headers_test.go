@@ -41,11 +41,11 @@ var fates = map[string]fate{
 	"X-Auth-Request-Email": refuses, "Impersonate-User": refuses, "Cookie": refuses, "Proxy-Authorization": refuses,
 	"X-Auth-Token": refuses, "X-Amz-Security-Token": refuses, "Upgrade": refuses, "Te": refuses,
 	"Http2-Settings": drops, "Proxy": refuses, "Early-Data": refuses, "Sec-Websocket-Key": refuses, "Content-Encoding": keeps,
-	"Content-Range": keeps, "If-Unmodified-Since": keeps,
+	"Content-Range": keeps, "If-Unmodified-Since": keeps, "Paypal-Request-Id": refuses,
 }
 
 // single lists the kept headers that are ambiguous when repeated.
-var single = []string{"Content-Type", "Idempotency-Key", "X-Request-Id", "Range", "If-Modified-Since", "If-Range", "Content-Md5", "Content-Encoding", "Content-Range", "If-Unmodified-Since"}
+var single = []string{"Content-Type", "Idempotency-Key", "X-Request-Id", "Range", "If-Modified-Since", "If-Range", "Content-Md5", "Content-Encoding", "Content-Range", "If-Unmodified-Since", "Content-Language"}
 
 func TestE2EProxyKeepsDropsOrRefusesEachHeader(t *testing.T) {
 	t.Parallel()

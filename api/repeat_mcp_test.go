@@ -54,10 +54,10 @@ func TestE2ERepeatedToolCalls(t *testing.T) {
 			require.Regexp(t, `(?s)^The call was NOT made again.*"content":"first"`, again.text())
 		}
 	})
-	t.Run("RepeatOfAReadIsANewCall", func(t *testing.T) {
+	t.Run("RepeatOfAReadCostsNoSecondCard", func(t *testing.T) {
 		t.Parallel()
 		id := approveLate(t, "read_file", `{"content":"a"}`)
-		require.Regexp(t, `^An earlier identical call WAS sent .*`+id, use(t, w.b, "/mcp/files", "read_file", `{"content":"a"}`).text())
+		require.Regexp(t, `^The call was NOT made again.*`+id, use(t, w.b, "/mcp/files", "read_file", `{"content":"a"}`).text())
 	})
 	t.Run("StoredResultSaysItsAgeAndFitsTheListedSchema", func(t *testing.T) {
 		t.Parallel()

@@ -46,11 +46,10 @@ func requireWarned(t *testing.T, r reply, id string) {
 	require.Contains(t, string(r.raw), "The call was NOT made again")
 }
 
-func (w *holdWorld) collect(t *testing.T, id string) reply {
+func (w *holdWorld) collect(t *testing.T, id string) {
 	t.Helper()
 	r := w.a.send(t, "GET", "/v1/tickets/"+id+"/result", "")
 	require.Equal(t, http.StatusOK, r.status, "%s", r.raw)
-	return r
 }
 
 func refusesRepeatOfSentWrite(t *testing.T, w *holdWorld) {

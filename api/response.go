@@ -16,6 +16,7 @@ import (
 	"countersign/internal/actions"
 	"countersign/internal/call/display"
 	"countersign/internal/gate"
+	"countersign/internal/story"
 )
 
 // operations implements the interface that is generated from openapi.yaml.
@@ -107,7 +108,11 @@ func (s *Server) ticketResponse(ctx context.Context, x *exchange.Exchange, statu
 			return response{}, err
 		}
 	}
-	return s.unrecordedResponse(ctx, x, status, t)
+	a, err := s.unrecordedResponse(ctx, x, status, t)
+	if details, ok := a.body.(*TicketDetails); ok && story.Got500(t) && story.FinalEffect(t) != story.TookEffect {
+		details.Warnings = append(details.Warnings, story.LateCompletion)
+	}
+	return a, err
 }
 
 // unrecordedResponse is [Server.ticketResponse] for a client who will not get the call's body.

@@ -8,15 +8,10 @@ import (
 	"countersign/approvals"
 	"countersign/internal/actions"
 	"countersign/internal/actions/briefing"
-	"countersign/internal/story"
 )
 
-// addBriefing adds the briefing of an open ticket to its details, or what an operator must know to resolve it. A caller gets
-// neither.
+// addBriefing adds the briefing of an open ticket to its details. A caller gets none.
 func (s *Server) addBriefing(ctx context.Context, x *exchange.Exchange, t approvals.Ticket, details *TicketDetails) error {
-	if x.Person.Name != "" && story.Got500(t) && story.FinalEffect(t) != story.TookEffect {
-		details.Warnings = append(details.Warnings, story.LateCompletion)
-	}
 	if x.Person.Name == "" || !t.State.Open() {
 		return nil
 	}

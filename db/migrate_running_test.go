@@ -21,7 +21,7 @@ func TestE2EMigrateRefusesWhileAnOlderProcessRuns(t *testing.T) {
 		require.NoError(t, err)
 	}
 
-	run(`INSERT INTO processes (id, host, pid, version, works, config) VALUES ('prc_1', 'gate-1', 7, '0.12.0', false, 'c')`)
+	run(`INSERT INTO processes (id, host, pid, version, works, config) VALUES ('prc_' || md5(''), 'gate-1', 7, '0.12.0', false, 'c')`)
 	_, _, err := db.Migrate(t.Context(), url)
 	require.ErrorContains(t, err, "an older release is still running on gate-1 (pid 7)")
 

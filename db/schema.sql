@@ -2499,12 +2499,15 @@ CREATE TABLE public.budget_uses (
     amount numeric NOT NULL,
     total numeric NOT NULL,
     expires_at timestamp with time zone NOT NULL,
+    withdrawn boolean DEFAULT false NOT NULL,
     CONSTRAINT budget_uses_amount_check CHECK ((amount >= (0)::numeric)),
     CONSTRAINT budget_uses_check CHECK ((total >= amount)),
     CONSTRAINT budget_uses_counts_check CHECK ((counts = ANY (ARRAY['sum'::text, 'calls'::text])))
 );
 
 COMMENT ON TABLE public.budget_uses IS 'Calls that a rule allowed within its budget. total is the running total of the caller and rule. A row is deleted a day after its window has passed.';
+
+COMMENT ON COLUMN public.budget_uses.withdrawn IS 'The call could not be sent while its request waited. Its amount stays in the running totals, but counts in no window.';
 
 CREATE VIEW audit_export.budget_uses WITH (security_barrier='true') AS
  SELECT budget_uses.ticket_id,
@@ -2591,6 +2594,12 @@ CREATE VIEW audit_export.tickets WITH (security_barrier='true') AS
   WHERE (NOT (EXISTS ( SELECT
            FROM public.auditor_limits
           WHERE (auditor_limits.login = SESSION_USER))));
+
+CREATE TABLE public.abandoned_calls (
+    ticket_id text NOT NULL COLLATE pg_catalog."C"
+);
+
+COMMENT ON TABLE public.abandoned_calls IS 'Unfinished calls that release 0.12.0 had tied to a request, or that a retry had overtaken. Only a worker can sign their cancellation, which it does before it sends any call.';
 
 CREATE TABLE public.absences (
     id text NOT NULL,
@@ -3094,21 +3103,6 @@ COMMENT ON COLUMN public.recoveries.refused IS 'How many were skipped because th
 
 COMMENT ON COLUMN public.recoveries.stopped IS 'Why it stopped early; empty if it did not.';
 
-CREATE TABLE public.request_waits (
-    ticket_id text NOT NULL COLLATE pg_catalog."C",
-    tied_until timestamp with time zone,
-    client_left boolean DEFAULT false NOT NULL,
-    overtaken boolean DEFAULT false NOT NULL
-);
-
-COMMENT ON TABLE public.request_waits IS 'Writes through the proxy or a tool that passed without a card, and are either tied to their request or delayed.';
-
-COMMENT ON COLUMN public.request_waits.tied_until IS 'The lease of the only request that may send the call. After that time, the call is withdrawn. Null if the call is delayed: any worker may send it, and a repeat joins it.';
-
-COMMENT ON COLUMN public.request_waits.client_left IS 'The call is delayed only because its client left while it waited.';
-
-COMMENT ON COLUMN public.request_waits.overtaken IS 'An identical request opened its own ticket while this call was tied. That may be a retry, so the call is withdrawn if its client has left.';
-
 CREATE TABLE public.unique_values (
     digest bytea NOT NULL,
     ticket_id text NOT NULL COLLATE pg_catalog."C",
@@ -3568,7 +3562,7 @@ COMMENT ON TABLE public.ticket_joins IS 'Tickets that a repeated request joins. 
 
 COMMENT ON COLUMN public.ticket_joins.expires_at IS 'From this time on, the outcome counts as delivered.';
 
-COMMENT ON COLUMN public.ticket_joins.told_waiting IS 'Whether a client was told that the call is still waiting. Null in rows that an older release wrote.';
+COMMENT ON COLUMN public.ticket_joins.told_waiting IS 'Whether a request ended while the call was still waiting. Null in rows that an older release wrote.';
 
 COMMENT ON COLUMN public.ticket_joins.waiter IS 'The one request that may be given the outcome. Requests with the same key share a name, which starts with key:.';
 
@@ -3673,6 +3667,9 @@ COMMENT ON TABLE public.workers IS 'Processes that may hold a claim. A stale hea
 ALTER TABLE ONLY public.river_job ALTER COLUMN id SET DEFAULT nextval('public.river_job_id_seq'::regclass);
 
 ALTER TABLE ONLY public.river_notification ALTER COLUMN id SET DEFAULT nextval('public.river_notification_id_seq'::regclass);
+
+ALTER TABLE ONLY public.abandoned_calls
+    ADD CONSTRAINT abandoned_calls_pkey PRIMARY KEY (ticket_id);
 
 ALTER TABLE ONLY public.absences
     ADD CONSTRAINT absences_pkey PRIMARY KEY (id);
@@ -3836,9 +3833,6 @@ ALTER TABLE ONLY public.recoveries
 ALTER TABLE public.slack_renderings
     ADD CONSTRAINT rendering_is_sealed CHECK (((sealed IS NOT NULL) AND (body = '\x'::bytea))) NOT VALID;
 
-ALTER TABLE ONLY public.request_waits
-    ADD CONSTRAINT request_waits_pkey PRIMARY KEY (ticket_id);
-
 ALTER TABLE public.results
     ADD CONSTRAINT result_is_sealed CHECK (((sealed IS NOT NULL) AND (headers = '[]'::jsonb) AND (body = '\x'::bytea))) NOT VALID;
 
@@ -3982,6 +3976,8 @@ CREATE INDEX audit_events_tx ON ONLY public.audit_events USING brin (tx) WITH (p
 
 CREATE INDEX budget_uses_expiry ON public.budget_uses USING btree (expires_at);
 
+CREATE INDEX budget_uses_withdrawn ON public.budget_uses USING btree (caller, rule, counts, at) WHERE withdrawn;
+
 CREATE INDEX call_delays_to_announce ON public.call_delays USING btree (announce_at) WHERE (announce_at IS NOT NULL);
 
 CREATE INDEX call_order_by_lane ON public.call_order USING btree (lane, ready_at, ticket_id) WHERE (lane IS NOT NULL);
@@ -4034,9 +4030,7 @@ CREATE INDEX deliveries_since ON public.deliveries USING btree (endpoint_id, cre
 
 CREATE INDEX delivery_attempts_given_up ON public.delivery_attempts USING btree (at) WHERE ((next_at IS NULL) AND ((status < 200) OR (status > 299)));
 
-CREATE INDEX idempotency_keys_created_idx ON public.idempotency_keys USING brin (created_at);
-
-CREATE INDEX idempotency_keys_ticket ON public.idempotency_keys USING brin (ticket_id) WITH (pages_per_range='32', autosummarize='on');
+CREATE INDEX idempotency_keys_ticket ON public.idempotency_keys USING btree (ticket_id);
 
 CREATE UNIQUE INDEX incidents_open ON public.incidents USING btree (kind, subject) WHERE (ended_at IS NULL);
 
@@ -4224,6 +4218,9 @@ CREATE TRIGGER stage AFTER INSERT ON public.service_events REFERENCING NEW TABLE
 
 CREATE CONSTRAINT TRIGGER supersedes AFTER INSERT ON public.calls DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN ((new.supersedes IS NOT NULL)) EXECUTE FUNCTION public.guard_supersedes();
 
+ALTER TABLE ONLY public.abandoned_calls
+    ADD CONSTRAINT abandoned_calls_ticket_id_fkey FOREIGN KEY (ticket_id) REFERENCES public.tickets(id) ON DELETE CASCADE;
+
 ALTER TABLE ONLY public.access_slots
     ADD CONSTRAINT access_slots_worker_fkey FOREIGN KEY (worker) REFERENCES public.workers(id) ON DELETE CASCADE;
 
@@ -4262,9 +4259,6 @@ ALTER TABLE ONLY public.passkey_ceremonies
 
 ALTER TABLE ONLY public.recoveries
     ADD CONSTRAINT recoveries_endpoint_id_fkey FOREIGN KEY (endpoint_id) REFERENCES public.callback_endpoints(id);
-
-ALTER TABLE ONLY public.request_waits
-    ADD CONSTRAINT request_waits_ticket_id_fkey FOREIGN KEY (ticket_id) REFERENCES public.tickets(id) ON DELETE CASCADE DEFERRABLE INITIALLY DEFERRED;
 
 ALTER TABLE ONLY public.results
     ADD CONSTRAINT results_ticket_id_fkey FOREIGN KEY (ticket_id) REFERENCES public.tickets(id);

@@ -16,6 +16,7 @@ GRANT SELECT, INSERT, UPDATE, DELETE ON request_waits TO countersign_app;
 
 INSERT INTO request_waits (ticket_id, client_left, overtaken) SELECT ticket_id, true, true FROM abandoned_calls ON CONFLICT DO NOTHING;
 DROP TABLE abandoned_calls;
+REVOKE UPDATE (withdrawn) ON budget_uses FROM countersign_app;
 ALTER TABLE budget_uses DROP COLUMN withdrawn;
 
 COMMIT;

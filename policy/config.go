@@ -114,8 +114,8 @@ type Upstream struct {
 	IdleTimeout time.Duration
 	// Hold is how long a request waits for its approval, if its client cannot follow a ticket. Default 45 s.
 	Hold time.Duration
-	// LateApproval is "on_repeat" if an approved call is sent only while a request waits for it. Otherwise it is "send"
-	// or "". It is not part of the digest.
+	// LateApproval is "on_repeat" if an approved call is sent only while a request waits for it. It is "send" if the call
+	// leaves on approval, and "" for the default of [Config.WithLateApproval]. It is not part of the digest.
 	LateApproval string
 	// MCP offers the upstream as tools at /mcp, or is nil. It is not part of the digest.
 	MCP *MCP

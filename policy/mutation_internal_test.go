@@ -27,7 +27,7 @@ groups:
   - {name: peers, members: [bo, dee]}
   - {name: security, members: [bo, chen, eli]}
 upstreams:
-  - {name: billing, base_url: "https://billing.internal/v1", credentials: {header: Authorization, prefix: "Bearer ", value: env:T}}
+  - {name: billing, preset: generic, base_url: "https://billing.internal/v1", credentials: {header: Authorization, prefix: "Bearer ", value: env:T}}
   - {name: second, base_url: "https://second.internal"}
 rules:
   - name: ask

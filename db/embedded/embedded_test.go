@@ -46,7 +46,7 @@ func run(m *testing.M) int {
 		panic(err)
 	}
 	defer func() { _ = os.RemoveAll(templates) }()
-	if err := os.Chmod(templates, 0o777|os.ModeSticky); err != nil {
+	if err := os.Chmod(templates, 0o777|os.ModeSticky); err != nil { //nolint:gosec // Postgres may run as another user
 		panic(err)
 	}
 	return m.Run()

@@ -1,6 +1,7 @@
 package gate
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -25,9 +26,9 @@ func joinOf(c *Client, r SubmitParams) *db.Join {
 		key = submit.Key.Key
 	}
 	waiting := &repeat.Request{
-		Effect: r.Effect, Async: !r.Held, Retry: r.Retry, MayRead: c.APIKey.May(policy.ScopeRead),
+		Effect: r.Effect, Async: !r.Held, Tool: r.Tool, Retry: r.Retry, MayRead: c.APIKey.May(policy.ScopeRead),
 		Denied:       submit.Plan.Action == approvals.ActionDeny && len(submit.Candidates) == 0,
-		MayIgnoreKey: r.Upstream.Preset == "" && !r.Upstream.Idempotent,
+		MayIgnoreKey: cmp.Or(r.Upstream.Preset, "generic") == "generic" && !r.Upstream.Idempotent,
 	}
 	// An allowed read does no harm if it is repeated, and its client wants a fresh response.
 	allowedRead := waiting.Effect == repeat.Reads && submit.Plan.Action == approvals.ActionAllow

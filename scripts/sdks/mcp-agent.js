@@ -58,6 +58,12 @@ async function assertMadeOnce(result, name) {
   assert.equal(await received(name), 1);
 }
 
+// A repeat gets a call that is still being sent as its own, and one that has ended as an error with its result.
+async function assertRepeatFindsIt(result, name) {
+  if (result.isError) assert.match(textOf(result), /^The call was NOT made again/);
+  await assertMadeOnce({ ...result, isError: false }, name);
+}
+
 const assertOK = (result) => assert.ok(!result.isError, textOf(result));
 
 function assertError(result, pattern) {
@@ -115,7 +121,7 @@ group("held calls", () => {
       assert.equal(ticketOf(retry), ticketOf(first));
       assert.equal(await received(name), 0);
       await decide(CHEN, ticketOf(first), "approve");
-      await assertMadeOnce(await client.callTool(call), name);
+      await assertRepeatFindsIt(await client.callTool(call), name);
     });
 
     scenario("a request that timed out does not collect the result", "abandoned", async (client, call, name) => {
@@ -126,7 +132,8 @@ group("held calls", () => {
       await client.listTools();
       const retry = await client.callTool(call);
       assert.equal(ticketOf(retry), id);
-      await assertMadeOnce(retry, name);
+      assert.equal(retry.isError, true);
+      await assertRepeatFindsIt(retry, name);
     });
 
     scenario("questioned and answered", "questioned", async (client, call, name) => {
@@ -270,6 +277,6 @@ test("the service is killed while tasks and held calls wait", { timeout: 120_000
     await decide(CHEN, task.id, "approve");
     await approve(ticket);
     await assertMadeOnce(resultFromTaskOutcome(await session.task(task.id).result()), taskName);
-    await assertMadeOnce(await client.callTool(target.call(heldName)), heldName);
+    await assertRepeatFindsIt(await client.callTool(target.call(heldName)), heldName);
   }));
 });

@@ -2,11 +2,10 @@ package mcpserver
 
 import (
 	"encoding/json"
-	"errors"
-	"strings"
-
 	"encoding/json/jsontext"
 	jsonv2 "encoding/json/v2"
+	"errors"
+	"strings"
 
 	"countersign/internal/text/boundedjson"
 	"countersign/internal/web/problem"
@@ -29,7 +28,7 @@ func argumentObject(raw json.RawMessage) (json.RawMessage, error) {
 	switch {
 	case len(raw) == 0 || string(raw) == "null":
 		return json.RawMessage("{}"), nil
-	case jsontext.Value(raw).Kind() != '{':
+	case raw.Kind() != '{':
 		return nil, invalidArguments("they must be an object")
 	}
 	return raw, nil

@@ -5,15 +5,14 @@ import (
 	"context"
 	"crypto/rand"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"io"
 	"net/http"
 	"strings"
 	"sync/atomic"
 	"time"
-
-	"encoding/json/jsontext"
-	jsonv2 "encoding/json/v2"
 
 	"github.com/labstack/echo/v4"
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
@@ -254,7 +253,7 @@ func WriteError(c echo.Context, f *problem.Error) error {
 		code = jsonrpc.CodeInternalError
 	}
 	body, err := json.Marshal(map[string]any{
-		"jsonrpc": "2.0", "id": json.RawMessage(id),
+		"jsonrpc": "2.0", "id": id,
 		"error": map[string]any{"code": code, "message": f.Detail, "data": map[string]string{"code": f.Code, "request_id": exchange.RequestID(c)}},
 	})
 	if err != nil {

@@ -5,12 +5,11 @@ import (
 	"context"
 	"encoding/base64"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"fmt"
 	"net/url"
 	"slices"
 	"strings"
-
-	"encoding/json/jsontext"
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 
@@ -226,7 +225,7 @@ func bodyArgument(body jsontext.Value, contentType string) json.RawMessage {
 			return inner
 		}
 	}
-	return json.RawMessage(body)
+	return body
 }
 
 func jsonString(value []byte) (text string, ok bool) {

@@ -23,6 +23,7 @@ const (
 	describesBody  = "says how to read the body"
 	isPrecondition = "makes the call depend on a condition"
 	isSelector     = "selects an account, a target, a version of an object or a mode"
+	isKey          = "keeps the upstream from acting twice"
 	readByRule     = "is read by the condition of a rule"
 	hasMeaning     = "has a meaning for this API"
 	isSigned       = "is signed by the client"
@@ -154,6 +155,8 @@ func (f HeaderFilter) changesCall(name string) string {
 		return describesBody
 	case callcheck.LooksLikeCredential(name) && callcheck.MatchesWildcard(f.Allowed.Names, name):
 		return isCredential
+	case approvals.IsKeyHeader(name, "") && name != "idempotency-key": // the gate honours that one itself
+		return isKey
 	case callcheck.Selector(name):
 		return isSelector
 	case callcheck.Listed(preset.Named(f.Preset).RequestHeaders, name):

@@ -70,7 +70,8 @@ func keyAdvice(r *http.Request, upstream policy.Upstream) string {
 // presetError puts all that a problem says into one message, because most SDKs show nothing else.
 func presetError(f *problem.Error, format, requestID string) preset.Error {
 	title := f.Title() + ": "
-	if f.Code == problem.NoResult { // the detail says whether the ticket is still open
+	restatesTitle := strings.HasPrefix(strings.ToLower(f.Detail), strings.ToLower(f.Title()))
+	if f.Code == problem.NoResult || restatesTitle { // the detail of no_result says whether the ticket is still open
 		title = ""
 	}
 	details := []string{f.Detail}

@@ -77,9 +77,9 @@ func (n node) Get(keys ...string) node {
 	if len(keys) == 0 {
 		return n
 	}
-	items := n.Items()
-	if i := slices.IndexFunc(items, named(keys[0])); i >= 0 {
-		return items[i].Get(keys[1:]...)
+	items, first, rest := n.Items(), keys[0], keys[1:] //nolint:gosec // keys is not empty
+	if i := slices.IndexFunc(items, named(first)); i >= 0 {
+		return items[i].Get(rest...)
 	}
 	if i := slices.IndexFunc(items, named("$ref")); i >= 0 {
 		target := strings.Split(fmt.Sprint(items[i].Value), "/")[1:]

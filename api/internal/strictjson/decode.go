@@ -4,6 +4,8 @@ package strictjson
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
+	jsonv2 "encoding/json/v2"
 	"errors"
 	"fmt"
 	"reflect"
@@ -11,9 +13,6 @@ import (
 	"strconv"
 	"strings"
 	"unicode/utf8"
-
-	"encoding/json/jsontext"
-	jsonv2 "encoding/json/v2"
 
 	"countersign/internal/text/boundedjson"
 	"countersign/internal/text/jsonedit"

@@ -166,6 +166,7 @@ func (c *candidate) earlier(sub *submission) repeat.Earlier {
 		Connected: c.join.connected(c.now), Keyed: c.join.keyed(),
 		Delivered: delivery == delivered, Incomplete: delivery == provisional,
 		AwaitsSend: c.awaitsSend, Retries: c.retries, FoundEffective: orZero(c.finding).TookEffect(),
+		FoundIneffective: c.finding != nil && !c.finding.TookEffect(),
 	}
 	e.InDoubt = story.RecordedDoubt(approvals.Ticket{State: c.state, Call: sub.req.Submission.Call, Result: c.result, Problem: c.problem})
 	isWaiter := orZero(c.join.waiter) == sub.waiterName(c.key)

@@ -2,11 +2,10 @@ package repeat
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"encoding/xml"
 	"slices"
 	"strings"
-
-	"encoding/json/jsontext"
 
 	"countersign/approvals"
 	"countersign/internal/call/callcheck"

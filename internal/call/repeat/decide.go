@@ -6,7 +6,6 @@ package repeat
 
 import (
 	"net/http"
-	"slices"
 	"time"
 
 	"countersign/approvals"
@@ -62,6 +61,8 @@ type Request struct {
 	Effect Effect
 	// Async means that the client understands tickets, and follows a delayed call by itself.
 	Async bool
+	// Tool means that the request is a tool call, whose error can carry an earlier result.
+	Tool bool
 	// Retry means that the client's SDK has marked the request as its retry of an earlier one.
 	Retry bool
 	// Denied means that the current rules deny the request.
@@ -83,8 +84,9 @@ type Earlier struct {
 	Status int
 	// Retries means that the ticket has retry_on. InDoubt is [approvals.Ticket.InDoubt].
 	Retries, InDoubt bool
-	// FoundEffective means that a finding says that the call took effect, whatever its status was.
-	FoundEffective bool
+	// FoundEffective means that a finding says that the call took effect, whatever its status was. FoundIneffective
+	// means that it says the opposite.
+	FoundEffective, FoundIneffective bool
 	// SameKey means that the request's key opened or joined the ticket.
 	SameKey bool
 	// Delayed means that the call needed people's approval, or that it had to wait beyond the end of its request.
@@ -196,7 +198,7 @@ func decideDelayed(r Request, e Earlier, now time.Time) Match {
 	switch sent := !e.Sent.IsZero() && !mayBeSentAgain; {
 	case e.Delivered:
 		return NewCall
-	case sent && r.Effect == Reads && !e.Incomplete:
+	case sent && r.Effect == Reads && !e.Incomplete && !r.Tool:
 		return NewCall // its response may be older than this request, and a second read does no harm
 	case e.State.Final() && now.Before(e.Ended.Add(WriteWindow)):
 		return Warn
@@ -226,7 +228,7 @@ func decideDenied(r Request, e Earlier, now time.Time) Match {
 // SendsAgain reports whether a retry with the key of an earlier ticket is a new call, because the upstream refused that
 // one with an error that SDKs retry. An approval is for one call, so a delayed call is never sent again.
 func SendsAgain(r Request, e Earlier) bool {
-	if r.MayIgnoreKey && InvitesSecondWrite(r.Effect, e.Status) {
+	if r.MayIgnoreKey && InvitesSecondWrite(r.Effect, e.Status) && !e.FoundIneffective {
 		return false
 	}
 	return r.ForwardsKey && !e.Delayed && e.State == approvals.Failed && Retryable(e.Status) && !e.FoundEffective
@@ -234,7 +236,8 @@ func SendsAgain(r Request, e Earlier) bool {
 
 // InvitesSecondWrite reports whether clients retry a response with this status, although its call may have added something.
 func InvitesSecondWrite(effect Effect, status int) bool {
-	return effect == Adds && slices.Contains([]int{http.StatusInternalServerError, http.StatusBadGateway, http.StatusGatewayTimeout}, status)
+	asksForRetry := status == http.StatusServiceUnavailable
+	return effect == Adds && status >= http.StatusInternalServerError && !asksForRetry
 }
 
 // RestartsPause reports whether a request that gets an earlier ticket may be an automatic retry of the ticket's error. If

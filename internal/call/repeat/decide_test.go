@@ -103,6 +103,7 @@ func TestDecide(t *testing.T) {
 		"Async/Pending":                   {repeat.Request{Async: true}, pending(), repeat.NewCall},
 		"Async/ClientLeftInFlight":        {repeat.Request{Async: true}, pending(notDelayed, executing), repeat.Warn},
 		"Retry/UnknownAPI/BadGateway":     {unknownAPI, ended(approvals.Failed, second, sameKey, notDelayed, status(502)), repeat.Replay},
+		"Retry/UnknownAPI/CDNTimeout":     {unknownAPI, ended(approvals.Failed, second, sameKey, notDelayed, status(524)), repeat.Replay},
 		"Retry/UnknownAPI/RateLimited":    {unknownAPI, ended(approvals.Failed, second, sameKey, notDelayed, status(429)), repeat.NewCall},
 
 		"Connected/BothKeys":    {sdk, pending(connected, keyed), repeat.NewCall},

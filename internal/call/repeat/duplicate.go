@@ -2,12 +2,11 @@ package repeat
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"net/url"
 	"slices"
 	"strconv"
 	"strings"
-
-	"encoding/json/jsontext"
 
 	"countersign/approvals"
 	"countersign/internal/call/callcheck"

@@ -2,13 +2,12 @@ package request
 
 import (
 	"bytes"
+	"encoding/json/jsontext"
 	"errors"
 	"io"
 	"strconv"
 	"strings"
 	"unicode/utf8"
-
-	"encoding/json/jsontext"
 )
 
 // maxDepth bounds the nesting of JSON. It is below PHP's limit of 512, at which some frameworks treat the body as empty

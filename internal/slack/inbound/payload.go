@@ -3,12 +3,11 @@ package inbound
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"io"
 	"strings"
 	"unicode/utf8"
-
-	"encoding/json/jsontext"
 
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/wire"

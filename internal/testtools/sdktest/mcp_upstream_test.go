@@ -94,10 +94,9 @@ func toolApproved(t *testing.T, g *gate, server *referenceServer, s *mcp.ClientS
 	g.decide(t, "get-sum", "approve", "")
 	g.awaitTicket(t, "get-sum", "succeeded")
 	result, text := callText(t, s, "get-sum", `{"b":3, "a":2}`)
-	require.False(t, result.IsError, text)
-	require.Contains(t, text, "this result was stored")
-	require.Len(t, result.Content, 2)
-	require.Equal(t, &mcp.TextContent{Text: "The sum of 2 and 3 is 5."}, result.Content[1])
+	require.True(t, result.IsError, text)
+	require.Contains(t, text, "An identical call WAS made")
+	require.Contains(t, result.Content, &mcp.TextContent{Text: "The sum of 2 and 3 is 5."})
 	require.Equal(t, 1, server.received("get-sum"))
 }
 

@@ -143,7 +143,7 @@ func TestE2EDenseInputFitsIn512MiB(t *testing.T) {
 		"deep arguments": {"POST", "/mcp/tools", rpc("tools/call", `{"name":"dump","arguments":{"a":`+strings.Repeat("[", 900)+strings.Repeat("]", 900)+"}}"), "too deeply", nil},
 	} {
 		all.Go(func() {
-			headers := append(slices.Clone(c.headers), "Idempotency-Key", strings.ReplaceAll(name, " ", "-"))
+			headers := append(slices.Clone(c.headers), "Idempotency-Key", strings.ReplaceAll(name, " ", "-"), "Countersign-Async", "true")
 			got := g.asCaller(t, c.method, c.path, c.body, headers...)
 			for retries := 5; retries > 0 && strings.HasPrefix(got, "503"); retries-- { // large bodies wait for a few slots
 				got = g.asCaller(t, c.method, c.path, c.body, headers...)

@@ -7,12 +7,11 @@ package boundedjson
 import (
 	"bytes"
 	"encoding/json"
+	"encoding/json/jsontext"
 	"errors"
 	"reflect"
 	"strings"
 	"sync"
-
-	"encoding/json/jsontext"
 )
 
 const (

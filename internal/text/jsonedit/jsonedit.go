@@ -3,9 +3,8 @@ package jsonedit
 
 import (
 	"bytes"
-	"strconv"
-
 	"encoding/json/jsontext"
+	"strconv"
 )
 
 // Path leads to a value. Each step is the name of a member, or the index of an item.

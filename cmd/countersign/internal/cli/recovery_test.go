@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -94,7 +95,12 @@ func TestE2EBackupAndRestoreNeedOnlyTheDatabasesSettings(t *testing.T) {
 	env["COUNTERSIGN_CONFIG"] = config
 	service := launch(t, env, "serve", "--listen", "127.0.0.1:0")
 	service.logged(t, "serving")
-	require.Contains(t, succeeds(t, env, "doctor", "--deep", "--only", "database"), filepath.Join(dir, "data-checkpoints", "checkpoints.txt"))
+	checkpoints := filepath.Join(dir, "data-checkpoints", "checkpoints.txt")
+	require.Eventually(t, func() bool {
+		info, err := os.Stat(checkpoints)
+		return err == nil && info.Size() > 0
+	}, startLimit, 50*time.Millisecond, "the first checkpoint is published")
+	require.Contains(t, succeeds(t, env, "doctor", "--deep", "--only", "database"), checkpoints)
 	good, err := os.ReadFile(config) //nolint:gosec // a file of the test
 	require.NoError(t, err)
 	for name, mistake := range map[string]string{

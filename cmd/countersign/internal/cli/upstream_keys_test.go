@@ -109,8 +109,8 @@ func (b *bank) request(key, method, path, body string, headers ...string) (out b
 	req, err := http.NewRequestWithContext(b.t.Context(), method, b.base+path, strings.NewReader(body))
 	require.NoError(b.t, err)
 	req.Header = http.Header{"Authorization": {"Bearer " + key}, "Content-Type": {"application/json"}}
-	for i := 0; i < len(headers); i += 2 {
-		req.Header.Set(headers[i], headers[i+1])
+	for pair := range slices.Chunk(headers, 2) {
+		req.Header.Set(pair[0], pair[1])
 	}
 	resp, err := http.DefaultClient.Do(req)
 	require.NoError(b.t, err)

@@ -115,7 +115,7 @@ func (g *gate) submitAll(t *testing.T, s *scenario) {
 	if s.via == "run" {
 		key = g.startRun(t, s)
 	}
-	if s.via == "proxy" && s.upstream == "api" { // a preset would hold the request
+	if s.via == "proxy" && s.upstream == "api" {
 		g.proxy(t, s, call)
 	} else {
 		g.submit(t, s, key, call)
@@ -144,7 +144,7 @@ func (g *gate) proxy(t *testing.T, s *scenario, call client.Call) {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), call.Method, g.url+"/proxy/api"+call.Path+"?"+call.Query.Encode(), bytes.NewReader(call.Body))
 	require.NoError(t, err)
-	req.Header = http.Header{"Authorization": {"Bearer " + g.keys["bot"]}, "Countersign-Justification": {call.Justification}}
+	req.Header = http.Header{"Authorization": {"Bearer " + g.keys["bot"]}, "Countersign-Justification": {call.Justification}, "Countersign-Async": {"true"}}
 	for name, value := range call.Header {
 		req.Header.Set(name, value)
 	}

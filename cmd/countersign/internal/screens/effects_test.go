@@ -46,7 +46,7 @@ func (h *history) poll(path string, header http.Header) (status int, tag, text s
 
 func TestE2ECorrectionReachesEveryOutput(t *testing.T) {
 	t.Parallel()
-	n := newRefundWorld(t, "    late_approval:", "    mcp: true\n    late_approval:")
+	n := newRefundWorld(t, "    preset:", "    mcp: true\n    preset:")
 	second := n.secondProcess()
 	call := refund{Amount: 700, Status: http.StatusOK}
 	n.id = n.approve(n.ticket(n.ask(call)))
@@ -100,7 +100,7 @@ func TestE2ECorrectionReachesEveryOutput(t *testing.T) {
 
 func TestE2EUnlistedSuccessIsInDoubtAndAFalseConditionWarns(t *testing.T) {
 	t.Parallel()
-	n := newRefundWorld(t, "    late_approval:", "    success: [200, 202]\n    success_when: response.status == 200\n    late_approval:")
+	n := newRefundWorld(t, "    preset:", "    success: [200, 202]\n    success_when: response.status == 200\n    preset:")
 	for _, c := range []struct {
 		status          int
 		effect, warning string
@@ -162,7 +162,7 @@ func TestE2ENoSlipOfTheHandDecides(t *testing.T) {
 
 func TestE2EProxiedRepeatFollowsTheFinding(t *testing.T) {
 	t.Parallel()
-	n := newRefundWorld(t, "    late_approval:", "    success: [200]\n    late_approval:",
+	n := newRefundWorld(t, "    preset:", "    success: [200]\n    preset:",
 		"\nrules:", "\nrules:\n  - {name: small, match: {path: /small}, action: allow}")
 	for status, outcome := range map[int]string{200: "failed", 202: "failed", 429: "succeeded", 502: "succeeded"} {
 		key := fmt.Sprint("invoice-", status)

@@ -25,7 +25,7 @@ var uniqueRefunds = []string{
 func newUniqueWorld(t *testing.T, pairs ...string) *refundWorld {
 	t.Helper()
 	return newRefundWorld(t, append(append(pairs, uniqueRefunds...),
-		"    limits: {submit: 120/m}\n", "", "    late_approval:", "    mcp: true\n    late_approval:",
+		"    limits: {submit: 120/m}\n", "", "    preset:", "    mcp: true\n    preset:",
 		"\ncallers:\n", fmt.Sprintf("\ncallers:\n  - {name: bot01, key_sha256: \"%x\", upstreams: [billing]}\n", keyHash("bot01")),
 		"groups: [", entry("chen00")+"groups: [",
 		`  - name: "read"`, `  - {name: small, match: {upstream: billing, methods: [POST], when: "body.amount < 100"}, action: allow, budget: {calls: 5000, per: 1h}}
@@ -88,7 +88,17 @@ func TestE2EEveryWayInRefusesADuplicate(t *testing.T) {
 
 func TestE2ERetryAfterAServerErrorIsRefusedAndKeepsItsKey(t *testing.T) {
 	t.Parallel()
-	n := newUniqueWorld(t, "    retry_on:", "    error_format: stripe\n    retry_on:")
+	for preset, refusal := range map[string]int{"stripe": http.StatusUnprocessableEntity, "generic": http.StatusBadGateway} {
+		t.Run(preset, func(t *testing.T) {
+			t.Parallel()
+			newUniqueWorld(t, "preset: generic", "preset: "+preset).retryAfterAServerError(refusal)
+		})
+	}
+}
+
+// An upstream that may ignore keys gets no retry, so its client gets the stored error instead of a refusal.
+func (n *refundWorld) retryAfterAServerError(refusal int) {
+	t := n.t
 	post := func() (int, string) {
 		header := http.Header{"Authorization": {"Bearer " + keyOf("bot00")}, "Content-Type": {"application/json"}, "Idempotency-Key": {"invoice-50-of-january"}}
 		return n.send(apiClient, http.MethodPost, "/proxy/billing/refunds", header, []byte(`{"amount":50,"status":502}`))
@@ -98,8 +108,10 @@ func TestE2ERetryAfterAServerErrorIsRefusedAndKeepsItsKey(t *testing.T) {
 	first := n.column(`SELECT id FROM tickets`)
 	for range 2 {
 		status, body = post()
-		require.Equal(t, http.StatusUnprocessableEntity, status, body)
-		require.Regexp(t, "countersign_duplicate_call.*may have taken effect on ticket "+first[0], body)
+		require.Equal(t, refusal, status, body)
+		if refusal != http.StatusBadGateway {
+			require.Regexp(t, "countersign_duplicate_call.*may have taken effect on ticket "+first[0], body)
+		}
 		require.Equal(t, first, n.column(`SELECT ticket_id FROM idempotency_keys`))
 	}
 	n.id = first[0]

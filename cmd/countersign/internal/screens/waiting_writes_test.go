@@ -130,22 +130,6 @@ func (i *incidentWorld) startProgram() *harness.Server {
 	return s
 }
 
-func TestE2ERetryAfterAKillOfTheHoldingProcessTakesEffectOnce(t *testing.T) {
-	t.Parallel()
-	i := newBudgetWorld(t, "late_approval: send, rate: 1/h")
-	i.startOffline()
-	require.Equal(t, http.StatusOK, payByProxy(t.Context(), i.w.url, "offline", ""))
-	process := i.startProgram()
-	var held sync.WaitGroup
-	held.Go(func() { payByProxy(t.Context(), "http://"+process.Addr, "offline", "") })
-	i.awaitRow(`EXISTS (SELECT FROM call_delays)`)
-	process.Kill()
-	held.Wait()
-	i.reconfigure(strings.Replace(i.config, ", rate: 1/h", "", 1))
-	require.Equal(t, http.StatusOK, payByProxy(t.Context(), i.w.url, "offline", ""))
-	i.requirePayments(2) // the timer ends the ticket of the killed process
-}
-
 // The gate cannot know that the first attempt has not arrived, so the ticket ends in doubt.
 func TestE2EIdempotentWriteIsNotSentAgainAfterAKillOfItsRequest(t *testing.T) {
 	t.Parallel()
