@@ -293,7 +293,7 @@ func (s *Store) joinOne(ctx context.Context, tx *Tx, sub *submission, found []*c
 		return err
 	case match != repeat.NewCall:
 		return s.joinTicket(ctx, tx, sub, c, match)
-	case !sub.looksAgain && sub.repeat.Effect != repeat.Reads && slices.ContainsFunc(candidates, (*candidate).mayHaveLostClient):
+	case sub.mustLookAgain(candidates):
 		sub.err = errLookAgain
 		return nil
 	}
@@ -307,16 +307,6 @@ func (s *Store) joinOne(ctx context.Context, tx *Tx, sub *submission, found []*c
 			sub.req.Submission.Caller, sub.req.Key.Route, sub.req.Key.Key, found[0].id)
 	}
 	return nil
-}
-
-// A client that has timed out can retry before its first request has recorded that it left. So a submit that finds the
-// same call unfinished, and its request still connected, waits for departureWithin and looks again.
-const departureWithin = repeat.ShortestTimeout
-
-var errLookAgain = errors.New("the request of the same call may just have ended")
-
-func (c *candidate) mayHaveLostClient() bool {
-	return c.found == foundByRequest && c.slow && !c.delayed && c.join.connected(c.now)
 }
 
 // sameRequests returns the candidates that the same request opened. It refuses the submit if its key belongs to another

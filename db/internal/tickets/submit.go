@@ -19,7 +19,6 @@ import (
 	"countersign/db/internal/pg"
 	"countersign/db/internal/reservations"
 	"countersign/internal/call/repeat"
-	"countersign/internal/concurrency/sleep"
 )
 
 // IdempotencyKey is a caller's key for a request, with the digest of that request.
@@ -91,8 +90,8 @@ type submission struct {
 	// repeat describes a submit that has a Join, and match says how it got an earlier ticket.
 	repeat repeat.Request
 	match  repeat.Match
-	// looksAgain is set after errLookAgain.
-	looksAgain bool
+	// probed has the tickets whose requests may just have ended.
+	probed []string
 	// tookKeyOf is the ticket from which this retry has taken the idempotency key, or nil.
 	tookKeyOf *candidate
 	// values are its unique values. rows and suspicion are set once its key has turned out to be new.
@@ -156,9 +155,7 @@ func (s *Store) Submit(ctx context.Context, req SubmitRequest) (SubmitResult, er
 	}
 	result, err := s.runSubmit(ctx, p)
 	if errors.Is(err, errLookAgain) {
-		sleep.For(ctx, departureWithin)
-		p.looksAgain = true
-		return s.runSubmit(ctx, p)
+		return s.submitAfterProbe(ctx, p)
 	}
 	return result, err
 }

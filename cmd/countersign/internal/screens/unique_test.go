@@ -91,7 +91,7 @@ func TestE2ERetryAfterAServerErrorIsRefusedAndKeepsItsKey(t *testing.T) {
 	for preset, refusal := range map[string]int{"stripe": http.StatusUnprocessableEntity, "generic": http.StatusBadGateway} {
 		t.Run(preset, func(t *testing.T) {
 			t.Parallel()
-			newUniqueWorld(t, "preset: generic", "preset: "+preset).retryAfterAServerError(refusal)
+			newUniqueWorld(t, "    preset: generic", "    preset: "+preset).retryAfterAServerError(refusal)
 		})
 	}
 }

@@ -145,8 +145,10 @@ func TestE2EIdempotentWriteIsNotSentAgainAfterAKillOfItsRequest(t *testing.T) {
 	var held sync.WaitGroup
 	held.Go(func() { assert.Zero(t, payByProxy(t.Context(), "http://"+process.Addr, "extra", "")) })
 	i.eventually(func(c *assert.CollectT) { assert.Positive(c, arrived.Load()) })
+	i.awaitRow(`EXISTS (SELECT FROM tickets WHERE created_at < now() - interval '250 ms')`)
 	process.Kill()
 	held.Wait()
+	require.Equal(t, http.StatusFailedDependency, payByProxy(t.Context(), i.w.url, "extra", ""), "the retry comes before the lease has lapsed")
 	i.awaitRow(`NOT EXISTS (SELECT FROM tickets WHERE finished_at IS NULL)`)
 	require.EqualValues(t, 1, arrived.Load())
 	i.awaitRow(`EXISTS (SELECT FROM audit.effects WHERE took_effect = 'unknown')`)
