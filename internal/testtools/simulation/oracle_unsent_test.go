@@ -52,16 +52,17 @@ func (o *oracle) hasCause(i *intent, t ticket) bool {
 		return !ended.Before(t.ExpiresAt)
 	case outcome.ApprovalStale:
 		// docs/reference/sending.md#why-a-call-waits: a call that has been started cannot wait for the next repeat.
-		leftInOutage := x.sendsOnRepeat() && during(upstreamOutage, x.name) && t.ExecutionStartedAt != nil
+		needsRequest := x.sendsOnRepeat() || neverQueues(i, t)
+		leftAtTheStart := needsRequest && t.ExecutionStartedAt != nil && (during(upstreamOutage, x.name) || i.leftBetween(t.CreatedAt, ended))
 		halted := o.failsAtOnce(i, t) && during(halt, "")
-		return !ended.Before(*t.ExecuteBy) || leftInOutage || halted
+		return !ended.Before(*t.ExecuteBy) || leftAtTheStart || halted
 	case outcome.PolicyTightened:
 		return edited || lostItsCover || i.way == byForm && o.overlaps(leaver, i.requester, t.CreatedAt.Add(-leaverForgottenAfter), ended)
 	case outcome.ApprovalWithdrawn:
 		return lostItsCover
 	case outcome.Unreachable:
 		atDeadline := t.ExecuteBy.Sub(ended) <= 15*time.Second
-		return during(upstreamOutage, x.name) && (o.failsAtOnce(i, t) || atDeadline)
+		return during(upstreamOutage, x.name) && (o.failsAtOnce(i, t) || neverQueues(i, t) || atDeadline)
 	case outcome.DuplicateCall:
 		return x.comparesInvoices() && len(o.ofIntent[i]) > 1
 	case outcome.TraceLost:
@@ -72,10 +73,10 @@ func (o *oracle) hasCause(i *intent, t ticket) bool {
 	return false
 }
 
-// lostItsRun reports whether a person or a restore may have ended the run of an intent.
+// lostItsRun reports whether a person, a restore or its command's exit may have ended the run of an intent.
 func (o *oracle) lostItsRun(i *intent) bool {
 	for _, t := range o.tickets {
-		if t.Run != nil && o.intentIn(t.Justification) == i && (o.actsOn(t.ID).triedToEnd || o.restoredSince(i)) {
+		if t.Run != nil && o.intentIn(t.Justification) == i && (o.actsOn(t.ID).triedToEnd || o.restoredSince(i) || i.exitedUnanswered()) {
 			return true
 		}
 	}
@@ -87,11 +88,22 @@ func (o *oracle) failsAtOnce(i *intent, t ticket) bool {
 	return coverOf(i, t) == byRule && t.NotBefore == nil
 }
 
-// wasWithdrawn reports whether a write without a key and without a card lost its request, or that request was told to retry
-// (docs/reference/repeats.md#a-write-without-a-key-and-without-a-card).
+// neverQueues is explained in docs/reference/repeats.md#a-write-without-a-key-and-without-a-card.
+func neverQueues(i *intent, t ticket) bool { return i.hasNoKey() && coverOf(i, t) != byPeople }
+
+// wasWithdrawn reports whether a call that never queues lost its request, or that request was told to retry.
 func (o *oracle) wasWithdrawn(i *intent, t ticket) bool {
-	return i.hasNoKey() && coverOf(i, t) != byPeople && slices.ContainsFunc(i.requests, func(r request) bool {
+	return neverQueues(i, t) && slices.ContainsFunc(i.requests, func(r request) bool {
 		left := !r.answered && r.start.Before(t.CreatedAt) && r.end.After(t.CreatedAt.Add(-submitWithin))
 		return left || r.withdrawn == t.ID
 	})
+}
+
+func (i *intent) leftBetween(from, to time.Time) bool {
+	return slices.ContainsFunc(i.requests, func(r request) bool { return !r.answered && r.end.After(from.Add(-submitWithin)) && r.end.Before(to) })
+}
+
+// exitedUnanswered reports whether the client gave up while its last request was still on its way.
+func (i *intent) exitedUnanswered() bool {
+	return len(i.requests) > 0 && !i.requests[len(i.requests)-1].answered
 }
