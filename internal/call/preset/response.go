@@ -46,7 +46,8 @@ const (
 // that the write may still have taken effect. The text never quotes the response.
 func (a API) MutationFailure(e Exchange) (failure string, inconclusive bool) {
 	x := &exchange{Exchange: e, api: a, read: request.Read(e.Call)}
-	if failure = x.graphQLFailure(); failure != "" {
+	failure = x.graphQLFailure()
+	if failure != "" {
 		return failure, true
 	}
 	switch {
