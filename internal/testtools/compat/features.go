@@ -173,7 +173,7 @@ func (in *installation) usePreview(ctx context.Context) (func(context.Context) e
 	}, err
 }
 
-// leaveResult has a POST approved after its request has ended. A repeat must collect the result, and only once.
+// leaveResult has a POST approved after its request has ended. A repeat must name its ticket, until the result is read.
 func (in *installation) leaveResult(ctx context.Context) (func(context.Context) error, error) {
 	id, _, err := in.postHeld(ctx, "uncollected", http.StatusFailedDependency)
 	if err != nil {
@@ -185,11 +185,16 @@ func (in *installation) leaveResult(ctx context.Context) (func(context.Context) 
 	// Reading the ticket through the API could count as collecting its result.
 	err = in.waitForRows(ctx, "SELECT ticket::text FROM audit.tickets WHERE state = 'succeeded' AND ticket = '"+id+"'", 1)
 	return func(ctx context.Context) error {
-		joined, body, err := in.postHeld(ctx, "uncollected", http.StatusOK)
+		joined, _, err := in.postHeld(ctx, "uncollected", http.StatusFailedDependency)
 		if err != nil {
 			return err
 		}
-		if want := upstreamResponse("uncollected"); joined != id || body != want {
+		body, err := in.request(ctx, http.MethodGet, "/v1/tickets/"+id+"/result", "", "", http.StatusOK)
+		if err != nil {
+			return err
+		}
+		want := strings.ReplaceAll(upstreamResponse("uncollected"), " ", "") // the result has it as compact JSON
+		if joined != id || !strings.Contains(body, want) {
 			return fmt.Errorf("the repeat got %q from ticket %s, want %q from %s", body, joined, want, id)
 		}
 		if next, _, err := in.postHeld(ctx, "uncollected", http.StatusFailedDependency); err != nil || next == id {

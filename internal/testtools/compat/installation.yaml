@@ -54,6 +54,9 @@ upstreams:
     certificate: {certificate: env:CLIENT_CERTIFICATE, key: env:CLIENT_KEY}
 {{- if .Features}}
   - name: sdk
+{{- if .Runs}}
+    late_approval: send
+{{- end}}
     base_url: "{{.Upstream}}"
     credentials: {header: Authorization, value: env:BILLING_TOKEN}
     preset: generic
@@ -71,7 +74,7 @@ runs:
 {{- end}}
 rules:
 {{- if .Defaults}}
-  - {name: refund-once, match: {methods: [POST], path: /refunds}, continue: true, unique: {kind: refund, by: [body.note], for: 400d, copies: ask}}
+  - {name: refund-once, match: {upstream: billing, methods: [POST], path: /refunds}, continue: true, unique: {kind: refund, by: [body.note], for: 400d, copies: ask}}
   - {name: small-refund, match: {methods: [POST], path: /refunds}, action: allow, budget: {calls: 10, per: 24h}}
 {{- end}}
 {{- if .Unique}}
