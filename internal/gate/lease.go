@@ -40,7 +40,8 @@ func (r *Request) keepLease(ctx context.Context) (_ context.Context, stop func()
 	if r.handover() == untracked || r.Ticket.Done() {
 		return ctx, func() {}
 	}
-	stopWatching := context.AfterFunc(ctx, func() { r.endLease(ctx, disconnected{}) })
+	leave := func() { r.endLease(ctx, disconnected{}) }
+	stopWatching := context.AfterFunc(ctx, leave)
 	waiting, cancel := context.WithCancel(ctx)
 	l := &r.gate.leases
 	l.mu.Lock()
@@ -52,6 +53,9 @@ func (r *Request) keepLease(ctx context.Context) (_ context.Context, stop func()
 	l.waits[r] = cancel
 	return waiting, func() {
 		stopWatching()
+		if ctx.Err() != nil { // the watcher may not have run yet, and the response that follows would count as received
+			leave()
+		}
 		cancel()
 		l.mu.Lock()
 		defer l.mu.Unlock()
