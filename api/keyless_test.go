@@ -149,6 +149,7 @@ func TestRetryOfAWriteWithoutAKeyIsNoSecondWrite(t *testing.T) {
 		{"POST", "/budgeted/500", 500, 1},
 		{"POST", "/allowed/502", 502, 1},
 		{"POST", "/budgeted/504", 504, 1},
+		{"POST", "/budgeted/408", 408, 1},
 		{"POST", "/budgeted/503", 503, 3},
 		{"POST", "/budgeted/429", 429, 3},
 		{"PUT", "/budgeted/put", 502, 3},

@@ -39,6 +39,29 @@ func TestE2EFailureInsideA200IsInDoubtAndRelayedUnchanged(t *testing.T) {
 	}
 }
 
+func TestRefusalOrReplayThatProvesNothingIsInDoubt(t *testing.T) {
+	t.Parallel()
+	w := setupHold(t)
+	for i, c := range []struct {
+		status             int
+		header, body, want string
+	}{
+		{408, "", "", "in doubt"},
+		{409, "", `{"error":{"code":"idempotency_key_in_use"}}`, "in doubt"},
+		{409, "", `{"error":"it exists"}`, "failed"},
+		{200, "Idempotency-Replayed", "{}", "in doubt"},
+	} {
+		path := fmt.Sprint("/allowed/", i)
+		w.handle(path, func(rw http.ResponseWriter, _ *http.Request) {
+			rw.Header().Set(c.header, "true")
+			rw.WriteHeader(c.status)
+			_, _ = io.WriteString(rw, c.body)
+		})
+		require.Equal(t, c.status, w.a.send(t, "POST", "/proxy/api"+path, "amount=5").status)
+		require.Equal(t, c.want, w.ending(t, path), "case %d", i)
+	}
+}
+
 func TestE2EFailedToolIsInDoubtUnlessItNeverRan(t *testing.T) {
 	t.Parallel()
 	const toolError = `"result":{"isError":true,"content":[{"type":"text","text":"the bank timed out"}]}`

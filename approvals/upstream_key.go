@@ -116,7 +116,7 @@ func (t Ticket) whyReplay(mark ReplayMark, setBack time.Time) string {
 	switch {
 	case mark == MarkedFresh:
 		return ""
-	case mark == MarkedReplay && !t.Plan.TookKey && !t.reachedUpstreamBefore():
+	case mark == MarkedReplay && !t.Plan.TookKey && !t.ReachedUpstreamBefore():
 		return "it only repeated its response to an earlier call with the same idempotency key"
 	case derived != nil && derived.AfterRestore:
 		return mayRepeat
@@ -128,8 +128,8 @@ func (t Ticket) whyReplay(mark ReplayMark, setBack time.Time) string {
 	return ""
 }
 
-// reachedUpstreamBefore reports whether the upstream may have acted on an attempt before the current one.
-func (t Ticket) reachedUpstreamBefore() bool {
+// ReachedUpstreamBefore reports whether the upstream may have acted on an attempt before the current one.
+func (t Ticket) ReachedUpstreamBefore() bool {
 	all := t.attempts()
 	earlier := all[:len(all)-1]
 	return earlier.Unanswered() || slices.ContainsFunc(earlier, func(a Attempt) bool { return isServerError(a.Status()) })

@@ -76,6 +76,9 @@ func (x *execution) outcomeOf(ctx context.Context, got upstream.Result) approval
 		}
 	case x.call.ToolMayHaveActed(got), got.ToolFailure == "" && mayConfirmWrite(x.ticket.Call.Method, got.Status):
 		out.Inconclusive = true
+	case preset.RefusalMayHideEffect(x.ticket.Call, response):
+		// After such an attempt of its own, the ticket is in doubt anyway, and a further attempt may get the outcome.
+		out.Inconclusive = !x.ticket.ReachedUpstreamBefore() && !x.config.Reads(x.ticket.Call)
 	}
 	if x.ownRejection(got) {
 		out.Final = true

@@ -1,6 +1,7 @@
 package execute
 
 import (
+	"regexp"
 	"strings"
 
 	"countersign/approvals"
@@ -20,11 +21,14 @@ func (x *execution) doubtReplay(o approvals.Outcome) approvals.Outcome {
 	return doubted
 }
 
-// replayMark reads the response's header Idempotent-Replayed.
+// replayHeader matches Stripe's Idempotent-Replayed, and the spellings of other APIs.
+var replayHeader = regexp.MustCompile(`(?i)^(x-)?idempoten(t|cy)-replay(ed)?$`)
+
+// replayMark reads what the response's headers say about a replay.
 func (x *execution) replayMark() approvals.ReplayMark {
 	for _, h := range x.got.AllHeaders {
 		switch {
-		case h.Name != "Idempotent-Replayed":
+		case !replayHeader.MatchString(h.Name):
 		case strings.EqualFold(h.Value, "true"):
 			return approvals.MarkedReplay
 		case strings.EqualFold(h.Value, "false"):

@@ -76,6 +76,8 @@ var (
 	failedForm = regexp.MustCompile(`^(?:[\w.%+-]+=[^&\s]*&)*(?:ACK=(?:Failure|PartialSuccess)|error=[a-z]+_)`)
 	// failedRecords matches Kinesis's count of failed records in CBOR, unless it is zero.
 	failedRecords = regexp.MustCompile(`qFailedRecordCount[^\x00]`)
+	// fatalError is how PHP reports a crash, after it has sent its status.
+	fatalError = []byte("<b>Fatal error</b>")
 	// streamException is the header of an error in an AWS event stream.
 	streamException = []byte(":message-type\x07\x00\x09exception")
 )
@@ -88,6 +90,8 @@ func (x *exchange) reportedFailure() string {
 	switch {
 	case responseHeader(r, "X-Amz-Function-Error") != "":
 		return "the Lambda function reported an error"
+	case strings.HasPrefix(media, "application/problem+"), strings.HasPrefix(media, "text/html") && bytes.Contains(body, fatalError):
+		return reportsError
 	case !isBlank(responseHeader(r, "Grpc-Status")), strings.HasPrefix(media, "application/grpc-web") && failedTrailer.Match(body):
 		return "the response has a gRPC error"
 	case strings.HasPrefix(media, "multipart/mixed") && failedPart.Match(body), strings.Contains(media, "cbor") && failedRecords.Match(body):

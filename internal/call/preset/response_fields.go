@@ -87,7 +87,7 @@ type field struct {
 }
 
 var (
-	failedWords = []string{"failed", "failure", "fail", "error", "declined", "refused", "rejected", "partialfailure", "partial_failure", "false"}
+	failedWords = []string{"failed", "failure", "fail", "error", "declined", "denied", "refused", "rejected", "partialfailure", "partial_failure", "false"}
 	// successWords also fill the error field of a success.
 	successWords = []string{"ok", "success", "succeeded", "none", "no error", "noerror", "no_error"}
 )
@@ -188,7 +188,7 @@ func (x *exchange) isRPCOrAWS() bool {
 }
 
 // requestedStatuses has the status that a call asks for with the last segment of its path.
-var requestedStatuses = map[string]string{"decline": "declined", "refuse": "refused", "reject": "rejected"}
+var requestedStatuses = map[string]string{"decline": "declined", "deny": "denied", "refuse": "refused", "reject": "rejected"}
 
 // requested reports whether the response only repeats what the call has set, as when it marks a job as failed.
 func (x *exchange) requested(f field) bool {

@@ -100,6 +100,12 @@ func TestReportedFailureIsInDoubt(t *testing.T) {
 		"persisted GraphQL":     {target: "/graphql/", sent: `{"id":"1"}`, body: `{"errors":[{}]}`},
 		"Shopify":               {target: "/admin/graphql.json", sent: aMutation, body: `{"data":{"pay":{"userErrors":[{}]}}}`},
 		"Linear":                {target: "/graphql", sent: aMutation, body: `{"data":{"pay":{"success":false}}}`},
+		"Flutterwave":           {body: `{"status":"success","data":{"id":1,"meta":{},"status":"FAILED"}}`},
+		"Authorize.Net":         {body: `{"messages":{"resultCode":"Error","message":[{"code":"E00027"}]}}`},
+		"PayPal payout":         {status: 201, body: `{"status":"DENIED"}`},
+		"problem document":      {header: "Content-Type: application/problem+json", body: `{"title":"no funds"}`},
+		"attribute":             {body: `<rsp stat="fail"><err code="1"/></rsp>`},
+		"PHP":                   {sent: `{"amount":5}`, header: "Content-Type: text/html", body: "<br />\n<b>Fatal error</b>: Uncaught"},
 		"not what was set":      {sent: `{"status":"paid"}`, body: `{"status":"failed"}`},
 	})
 }
@@ -107,41 +113,76 @@ func TestReportedFailureIsInDoubt(t *testing.T) {
 func TestOrdinaryResponseSucceeds(t *testing.T) {
 	t.Parallel()
 	checkSamples(t, false, map[string]sample{
-		"empty":               {status: 204},
-		"text":                {body: "error: none of your business"},
-		"web page":            {body: `<!DOCTYPE html><html><error>x</error></html>`},
-		"not JSON":            {body: `[INFO] done`},
-		"blank errors":        {body: `{"ok":true,"success":true,"error":null,"errors":[ ],"errcode":0,"error_code":"","failed":0,"Failed":[],"UnprocessedItems":{}}`},
-		"placeholder":         {body: `{"error":{"code":null,"message":""},"errors":{"name":[]}}`},
-		"error that is ok":    {body: `{"error":{"code":"ok","log_id":"1"}}`},
-		"nested":              {body: `{"data":{"ok":false,"status":"failed"},"items":[{"error":"x"}],"status":{"phase":"Failed"}}`},
-		"in a string":         {body: `{"text":"\"ok\":false"}`},
-		"pending":             {preset: "stripe", body: `{"status":"pending","failure_code":null,"last_payment_error":{"code":"x"}}`},
-		"similar names":       {body: `{"failed_logins":3,"failed_at":"today","ignore_errors":true,"max_failures":2,"code":"404"}`},
-		"JSON-RPC":            {body: `{"jsonrpc":"2.0","id":1,"result":false,"error":null}`},
-		"Elasticsearch bulk":  {body: `{"errors":false,"items":[{"index":{"status":201}}]}`},
-		"batch":               {body: `{"responses":[{"status":201},{"status":204}]}`},
-		"207":                 {status: 207, body: `{"value":[{"status":true,"statusCode":201}]}`},
-		"WebDAV":              {status: 207, body: `<multistatus><response><status>HTTP/1.1 200 OK</status></response></multistatus>`},
-		"multipart batch":     {header: multipart, body: "--b\r\n\r\nHTTP/1.1 200 OK\r\n\r\n{\"a\":\"HTTP/1.1 404\"}\r\n--b--"},
-		"SOAP":                {body: soapStart + `<payResponse><order><status>failed</status></order><Errors/></payResponse>` + soapEnd},
-		"SNS":                 {body: "<PublishBatchResponse><PublishBatchResult><Failed>\n</Failed></PublishBatchResult></PublishBatchResponse>"},
-		"gRPC":                {header: "Grpc-Status: 0"},
-		"Kinesis in CBOR":     {header: "Content-Type: application/x-amz-cbor-1.1", body: "\xbfqFailedRecordCount\x00\xff"},
-		"listed 404":          {method: "DELETE", status: 404, body: `{"error":"not found"}`},
-		"GET":                 {method: "GET", body: `{"ok":false,"status":"failed"}`},
-		"GraphQL query":       {target: "/graphql", sent: `{"query":"{ mutations }"}`, body: `{"errors":[{}]}`},
-		"query elsewhere":     {sent: `{"query":"query { a }"}`, body: `{"errors":[{}]}`},
-		"GraphQL mutation":    {target: "/graphql", sent: aMutation, body: `{"data":{"pay":{"userErrors":[],"status":"failed"}}}`},
-		"AWS read":            {awsTarget: "DynamoDB_20120810.BatchGetItem", body: `{"UnprocessedKeys":{"t":{}}}`},
-		"AWS read in XML":     {sent: "Action=DescribeX&Version=1", body: `<R><status>failed</status></R>`},
-		"search":              {target: "/jobs/search", body: `{"results":[{"status":"failed"}]}`},
-		"status that was set": {method: "PATCH", sent: `{"status":"failed"}`, body: `{"id":1,"status":"failed"}`},
-		"GitLab commit state": {preset: "gitlab", target: "/statuses/1?state=failed", status: 201, body: `{"status":"failed"}`},
-		"record of an error":  {sent: `{"error":"disk full","ok":false}`, body: `{"id":1,"error":"disk full","ok":false}`},
-		"set in XML":          {sent: `<job><status>failed</status></job>`, body: `<job><status>failed</status></job>`},
-		"rejection":           {target: "/claims/1/reject", body: `{"status":"rejected"}`},
+		"empty":                 {status: 204},
+		"text":                  {body: "error: none of your business"},
+		"web page":              {body: `<!DOCTYPE html><html><error>x</error></html>`},
+		"not JSON":              {body: `[INFO] done`},
+		"blank errors":          {body: `{"ok":true,"success":true,"error":null,"errors":[ ],"errcode":0,"error_code":"","failed":0,"Failed":[],"UnprocessedItems":{}}`},
+		"placeholder":           {body: `{"error":{"code":null,"message":""},"errors":{"name":[]}}`},
+		"error that is ok":      {body: `{"error":{"code":"ok","log_id":"1"}}`},
+		"nested":                {body: `{"data":{"ok":false,"last":{"status":"failed"}},"items":[{"error":"x"}],"status":{"phase":"Failed"}}`},
+		"updated record":        {method: "PATCH", body: `{"data":{"status":"failed"}}`},
+		"record that was set":   {sent: `{"status":"failed"}`, body: `{"data":{"status":"failed"}}`},
+		"record that was found": {target: "/jobs/find", body: `{"data":{"status":"failed"}}`},
+		"logged status":         {body: `{"data":{"status":500,"result":false}}`},
+		"attribute":             {body: `<rsp stat="ok"><job status="failed"/></rsp>`},
+		"in a string":           {body: `{"text":"\"ok\":false"}`},
+		"pending":               {preset: "stripe", body: `{"status":"pending","failure_code":null,"last_payment_error":{"code":"x"}}`},
+		"similar names":         {body: `{"failed_logins":3,"failed_at":"today","ignore_errors":true,"max_failures":2,"code":"404"}`},
+		"JSON-RPC":              {body: `{"jsonrpc":"2.0","id":1,"result":false,"error":null}`},
+		"Elasticsearch bulk":    {body: `{"errors":false,"items":[{"index":{"status":201}}]}`},
+		"batch":                 {body: `{"responses":[{"status":201},{"status":204}]}`},
+		"207":                   {status: 207, body: `{"value":[{"status":true,"statusCode":201}]}`},
+		"WebDAV":                {status: 207, body: `<multistatus><response><status>HTTP/1.1 200 OK</status></response></multistatus>`},
+		"multipart batch":       {header: multipart, body: "--b\r\n\r\nHTTP/1.1 200 OK\r\n\r\n{\"a\":\"HTTP/1.1 404\"}\r\n--b--"},
+		"SOAP":                  {body: soapStart + `<payResponse><order><status>failed</status></order><Errors/></payResponse>` + soapEnd},
+		"SNS":                   {body: "<PublishBatchResponse><PublishBatchResult><Failed>\n</Failed></PublishBatchResult></PublishBatchResponse>"},
+		"gRPC":                  {header: "Grpc-Status: 0"},
+		"Kinesis in CBOR":       {header: "Content-Type: application/x-amz-cbor-1.1", body: "\xbfqFailedRecordCount\x00\xff"},
+		"listed 404":            {method: "DELETE", status: 404, body: `{"error":"not found"}`},
+		"GET":                   {method: "GET", body: `{"ok":false,"status":"failed"}`},
+		"GraphQL query":         {target: "/graphql", sent: `{"query":"{ mutations }"}`, body: `{"errors":[{}]}`},
+		"query elsewhere":       {sent: `{"query":"query { a }"}`, body: `{"errors":[{}]}`},
+		"GraphQL mutation":      {target: "/graphql", sent: aMutation, body: `{"data":{"pay":{"userErrors":[],"status":"failed"}}}`},
+		"AWS read":              {awsTarget: "DynamoDB_20120810.BatchGetItem", body: `{"UnprocessedKeys":{"t":{}}}`},
+		"AWS read in XML":       {sent: "Action=DescribeX&Version=1", body: `<R><status>failed</status></R>`},
+		"search":                {target: "/jobs/search", body: `{"results":[{"status":"failed"}]}`},
+		"status that was set":   {method: "PATCH", sent: `{"status":"failed"}`, body: `{"id":1,"status":"failed"}`},
+		"GitLab commit state":   {preset: "gitlab", target: "/statuses/1?state=failed", status: 201, body: `{"status":"failed"}`},
+		"record of an error":    {sent: `{"error":"disk full","ok":false}`, body: `{"id":1,"error":"disk full","ok":false}`},
+		"set in XML":            {sent: `<job><status>failed</status></job>`, body: `<job><status>failed</status></job>`},
+		"rejection":             {target: "/claims/1/reject", body: `{"status":"rejected"}`},
 	})
+}
+
+func TestRefusalIsInDoubtIfItDoesNotProveThatNothingHappened(t *testing.T) {
+	t.Parallel()
+	for want, samples := range map[bool][]sample{
+		true: {
+			{status: 408},
+			{status: 499},
+			{status: 409, body: `{"error":{"code":"idempotency_key_in_use"}}`},
+			{status: 400, body: `{"error":{"type":"idempotency_error"}}`},
+			{status: 422, body: `{"title":"Idempotency-Key is already used"}`},
+			{status: 422, body: `{"details":[{"issue":"DUPLICATE_REQUEST_ID"}]}`},
+			{status: 409, body: `{"updated": 3, "deleted": 0, "version_conflicts": 2}`},
+			{status: 400, body: `{"error":"partial write: field type conflict"}`},
+			{status: 400, body: `{"results":[{"status":201},{"status":400}]}`},
+		},
+		false: {
+			{status: 409, body: `{"reason":"AlreadyExists","updated":1700000000}`},
+			{status: 409, body: `{"updated":0,"deleted":0,"version_conflicts":2}`},
+			{status: 400, body: `{"error":{"code":200},"status":2001}`},
+			{status: 422, sent: `{"idempotency_key":"a"}`, body: `{"missing":"amount","input":{"idempotency_key":"a"}}`},
+			{status: 429, body: `retry with the same idempotency key`},
+			{status: 404},
+		},
+	} {
+		for _, s := range samples {
+			e := s.exchange()
+			assert.Equal(t, want, RefusalMayHideEffect(e.Call, e.Response), "%+v", s)
+		}
+	}
 }
 
 func TestTruncatedResponseIsInDoubtIfItsReportMayBeMissing(t *testing.T) {

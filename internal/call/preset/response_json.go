@@ -13,6 +13,9 @@ import (
 // batchLists name the lists in which OData, Salesforce and others have one result for each entry of a batch.
 var batchLists = []string{"responses", "results", "compositeresponse", "batchitemresponse"}
 
+// wrappers name the object in which Flutterwave, Paystack, Authorize.Net and others have the status of what a POST has made.
+var wrappers = []string{"data", "messages"}
+
 // searches are the ends of the paths whose results are stored records. A record that has failed is no failure of the call.
 var searches = []string{"search", "query", "list", "find", "filter"}
 
@@ -88,14 +91,34 @@ func (s *jsonScan) topField(name []byte) bool {
 	if kind == otherField && isBatch && s.decoder.PeekKind() == '[' {
 		return s.batch()
 	}
+	isWrapper := slices.Contains(wrappers, string(s.name)) && s.decoder.PeekKind() == '{'
+	if isWrapper && s.Call.Method == http.MethodPost && !s.isSearch() {
+		return s.object(s.wrappedField)
+	}
 	f, more := s.field(name, kind)
 	s.failure = s.fieldFailure(f)
 	return more && s.failure == ""
 }
 
-func (s *jsonScan) batch() bool {
+// wrappedField counts only a word for a failure. The other fields of a wrapper describe a record, and not the call.
+func (s *jsonScan) wrappedField(name []byte) bool {
+	if kindOf(s.name) != statusField {
+		return s.decoder.SkipValue() == nil
+	}
+	f, more := s.field(name, statusField)
+	if f.failedByWord() {
+		s.failure = s.fieldFailure(f)
+	}
+	return more && s.failure == ""
+}
+
+func (s *jsonScan) isSearch() bool {
 	last := s.lastSegment()
-	if slices.ContainsFunc(searches, func(end string) bool { return strings.HasSuffix(last, end) }) {
+	return slices.ContainsFunc(searches, func(end string) bool { return strings.HasSuffix(last, end) })
+}
+
+func (s *jsonScan) batch() bool {
+	if s.isSearch() {
 		return s.decoder.SkipValue() == nil
 	}
 	s.delimiter()

@@ -2,6 +2,7 @@ package preset
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/xml"
 	"io"
 	"slices"
@@ -39,6 +40,12 @@ func (x *exchange) xmlFailure(body []byte) string {
 			open = openElement(open, token)
 			if open[0].folded == "html" {
 				return x.pageFailure()
+			}
+			if len(open) > 1 {
+				continue
+			}
+			if failure := x.attributeFailure(token.Attr); failure != "" {
+				return failure
 			}
 		case xml.CharData:
 			if last := len(open) - 1; last >= 0 && open[last].text == "" {
@@ -95,6 +102,15 @@ func (x *exchange) elementFailure(root string, e xmlElement) string {
 		return ""
 	}
 	return x.fieldFailure(e.field)
+}
+
+// attributeFailure reads the attributes of a root, as in <rsp stat="fail">.
+func (x *exchange) attributeFailure(attributes []xml.Attr) (failure string) {
+	for _, a := range attributes {
+		f := field{name: a.Name.Local, kind: kindOf(foldName(nil, []byte(a.Name.Local))), text: strings.ToLower(a.Value)}
+		failure = cmp.Or(failure, x.fieldFailure(f))
+	}
+	return failure
 }
 
 // maxXMLSearch bounds the part of a call that is searched for each element that has failed, in bytes.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/call/preset"
 )
 
 const (
@@ -237,7 +238,8 @@ func SendsAgain(r Request, e Earlier) bool {
 // InvitesSecondWrite reports whether clients retry a response with this status, although its call may have added something.
 func InvitesSecondWrite(effect Effect, status int) bool {
 	asksForRetry := status == http.StatusServiceUnavailable
-	return effect == Adds && status >= http.StatusInternalServerError && !asksForRetry
+	mayHaveActed := status >= http.StatusInternalServerError || preset.GaveUp(status)
+	return effect == Adds && mayHaveActed && !asksForRetry
 }
 
 // RestartsPause reports whether a request that gets an earlier ticket may be an automatic retry of the ticket's error. If
