@@ -10,7 +10,7 @@ import (
 	"countersign/db"
 )
 
-func TestGrantDoesNotCoverACallThatAPersonDenied(t *testing.T) {
+func TestGrantDoesNotCoverACallThatAPersonDeniedOrStopped(t *testing.T) {
 	t.Parallel()
 	for name, redact := range map[string][]string{"plain": nil, "with a hidden value": {"body.pin"}} {
 		t.Run(name, func(t *testing.T) {
@@ -42,7 +42,24 @@ func TestGrantDoesNotCoverACallThatAPersonDenied(t *testing.T) {
 			_, err = superuser(t, f.url).Exec(t.Context(), `SET session_replication_role = replica;
 				UPDATE decisions SET at = at - interval '25 hours' WHERE ticket_id = '`+denied.ID+`'`)
 			require.NoError(t, err)
-			require.True(t, submit("/db/prod", body).UsesGrant(), "a day later")
+			covered := submit("/db/prod", body)
+			require.True(t, covered.UsesGrant(), "a day later")
+
+			cancel := func(id string, by approvals.Actor) {
+				f.advance(t, id, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+					return x.Cancel(by, "not now", now)
+				})
+			}
+			cancel(covered.ID, approvals.Actor{Kind: approvals.ActorCaller, Name: covered.Caller})
+			covered = submit("/db/prod", body)
+			require.True(t, covered.UsesGrant(), "after its caller has cancelled it")
+			cancel(covered.ID, person("ana"))
+			asks := submit("/db/prod", body)
+			require.Equal(t, approvals.Pending, asks.State, "after a person has stopped it")
+			require.True(t, submit("/db/prod", `{"hard":false,"pin":1}`).UsesGrant(), "another body than the stopped one")
+			history, err := f.store.CallHistory(t.Context(), asks, "")
+			require.NoError(t, err)
+			require.Equal(t, []any{covered.ID, []string{"ana"}, true}, []any{history.Denied[0].ID, history.Denied[0].DeniedBy, history.Denied[0].Stopped})
 		})
 	}
 }

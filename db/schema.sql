@@ -4108,6 +4108,8 @@ CREATE INDEX tickets_by_report ON public.tickets USING gin (jsonb_path_query_arr
 
 CREATE INDEX tickets_caller_idx ON public.tickets USING btree (caller, created_at DESC, id DESC);
 
+CREATE INDEX tickets_cancelled ON public.tickets USING btree (caller, finished_at) WHERE ((state = 'cancelled'::text) OR (cancel_requested_at IS NOT NULL));
+
 CREATE INDEX tickets_claimed ON public.tickets USING btree (claimed_by) WHERE (claimed_by IS NOT NULL);
 
 CREATE INDEX tickets_ended_restored ON public.tickets USING btree (finished_at) WHERE ((state = ANY (ARRAY['denied'::text, 'expired'::text, 'cancelled'::text])) AND starts_with((problem ->> 'detail'::text), 'the call may already have been sent, because the database was restored to an earlier state; '::text));

@@ -11,19 +11,22 @@ import (
 	"countersign/internal/call/repeat"
 )
 
-// denialsSQL lists the tickets that a person denied after $1, of caller $2 with the upstream $3, the method $4 and one of the
-// paths $5. It starts from the decisions, because people make few of them, and a path can be busy.
-const denialsSQL = `SELECT ARRAY(SELECT d.ticket_id FROM (SELECT ticket_id FROM decisions WHERE at > $1 AND verdict = 'deny' OFFSET 0) d,
-		LATERAL (SELECT caller, state FROM tickets WHERE id = d.ticket_id LIMIT 1) t,
-		LATERAL (SELECT upstream, method, path FROM calls WHERE ticket_id = d.ticket_id LIMIT 1) c
-	WHERE t.state = 'denied' AND t.caller = $2 AND c.upstream = $3 AND c.method = $4 AND c.path = ANY ($5))`
+// denialsSQL lists the tickets that a person denied or stopped after $1, of caller $2 with the upstream $3, the method $4 and
+// one of the paths $5. It starts from the denials and the cancels, because there are few of them, and a path can be busy.
+const denialsSQL = `SELECT ARRAY(SELECT t.id FROM (
+			SELECT t.id, true AS denied FROM (SELECT ticket_id FROM decisions WHERE at > $1 AND verdict = 'deny' OFFSET 0) d,
+				LATERAL (SELECT id FROM tickets WHERE id = d.ticket_id AND state = 'denied' AND caller = $2 LIMIT 1) t
+			UNION ALL SELECT id, false FROM tickets
+				WHERE caller = $2 AND finished_at > $1 AND (state = 'cancelled' OR cancel_requested_at IS NOT NULL) OFFSET 0) t,
+		LATERAL (SELECT upstream, method, path FROM calls WHERE ticket_id = t.id LIMIT 1) c
+	WHERE c.upstream = $3 AND c.method = $4 AND c.path = ANY ($5) AND (t.denied OR EXISTS (SELECT FROM stops WHERE ticket = t.id OFFSET 0)))`
 
 // loosestPreset ignores the most when two calls are compared: the token that AWS's SDKs generate for each request. A submit
 // does not name its upstream's preset, and a needless match costs only a card.
 const loosestPreset = "aws"
 
-// withoutDenied removes the openings whose call a person has denied within [repeat.HistoryWindow]. They get a card, which
-// shows that denial. A run was approved with its calls in mind, so its openings stay.
+// withoutDenied removes the openings whose call a person has denied or stopped within [repeat.HistoryWindow]. They get a card,
+// which shows that. A run was approved with its calls in mind, so its openings stay.
 func (s *Store) withoutDenied(ctx context.Context, tx *Tx, openings []*Opening) (left []*Opening, _ error) {
 	denials := make([][]string, len(openings))
 	for i, o := range openings {

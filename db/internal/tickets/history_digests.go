@@ -97,9 +97,9 @@ type cachedCall struct {
 
 type digestKey struct{ ticketID, preset string }
 
-// digestsSQL reads the tickets $1. It returns the encrypted calls of those that wait, that were denied, failed or sent after
-// $2, or that can have been in doubt, up to $4 bytes in all. Recent calls of about the size $3 come first, so that others
-// cannot hide them.
+// digestsSQL reads the tickets $1. It returns the encrypted calls of those that wait, that were denied, stopped, failed or
+// sent after $2, or that can have been in doubt, up to $4 bytes in all. Recent calls of about the size $3 come first, so that
+// others cannot hide them.
 const digestsSQL = `SELECT id, caller, upstream, method, path, query, redact, hidden, CASE WHEN NOT counts AND NOT recent THEN finished_at END,
 		CASE WHEN counts THEN sealed END, CASE WHEN counts THEN ` + encryption.KeyOf + ` END
 	FROM (SELECT t.id, t.caller, c.upstream, c.method, c.path, c.query, c.sealed, t.finished_at, r.recent, d.counts,
@@ -111,6 +111,7 @@ const digestsSQL = `SELECT id, caller, upstream, method, path, query, redact, hi
 			LATERAL (SELECT coalesce(t.amended_plan, c.plan) AS plan) p,
 			LATERAL (SELECT t.finished_at IS NULL OR t.state = 'outcome_unknown' OR t.finished_at > $2 AS recent) r,
 			LATERAL (SELECT CASE WHEN t.state = 'succeeded' THEN r.recent OR t.result IS NULL
+				WHEN t.state = 'cancelled' AND r.recent AND EXISTS (SELECT FROM stops WHERE ticket = t.id OFFSET 0) THEN true
 				ELSE r.recent AND t.state NOT IN ('expired', 'cancelled') OR ` + sentAt + ` IS NOT NULL END AS counts) d) t
 	WHERE NOT counts OR bytes <= $4`
 

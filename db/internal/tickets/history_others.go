@@ -20,7 +20,8 @@ const calledBack = `(t.finished_at IS NOT NULL AND t.callback_state = 'delivered
 // that many waiting or rejected calls cannot hide one that took effect. Those are the oldest unfinished ones, and the
 // newest finished ones. It adds the encrypted call if the plan has changed.
 const othersSQL = `SELECT` + Columns + `, ranked.part,
-		CASE WHEN t.state = 'denied' THEN ARRAY(SELECT x.person FROM decisions x WHERE x.ticket_id = t.id AND x.verdict = 'deny' ORDER BY x.seq) END,
+		CASE WHEN t.state = 'denied' THEN ARRAY(SELECT x.person FROM decisions x WHERE x.ticket_id = t.id AND x.verdict = 'deny' ORDER BY x.seq)
+			WHEN t.state = 'cancelled' OR t.cancel_requested_at IS NOT NULL THEN ARRAY(SELECT person FROM stops WHERE ticket = t.id LIMIT 1) END,
 		` + sentAt + ` IS NOT NULL AND NOT ` + calledBack + ` AND EXISTS (SELECT FROM ticket_joins j WHERE j.ticket_id = t.id AND NOT j.by_key
 			AND ` + isNotDelivered + ` AND ` + isDisconnected + ` OFFSET 0),
 		CASE WHEN t.amended_plan IS NOT NULL THEN c.sealed END, CASE WHEN t.amended_plan IS NOT NULL THEN ` + encryption.KeyOf + ` END,

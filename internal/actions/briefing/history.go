@@ -72,7 +72,7 @@ func OfHistory(t approvals.Ticket, h repeat.History) (b Briefing) {
 		b = append(b, pointingAt(RestoredRepeat, h.Restored[0], plain(text)))
 	}
 	if len(byPeople) > 0 {
-		b = append(b, about(Denied, "The same call was denied by "+deniers(byPeople), byPeople))
+		b = append(b, about(Denied, "The same call was "+refusal(byPeople)+" by "+deniers(byPeople), byPeople))
 	}
 	b = append(b, waiting(t, h)...)
 	if h.Uncompared {
@@ -166,6 +166,18 @@ func sentState(sent []repeat.Past) string {
 		return fmt.Sprintf(" and counts as failed, although the upstream answered %d,", sent[0].Status)
 	}
 	return fmt.Sprintf(" and failed with %d,", sent[0].Status)
+}
+
+// refusal says what people did with the earlier calls.
+func refusal(refused []repeat.Past) string {
+	stopped, denied := split(refused, func(p repeat.Past) bool { return p.Stopped })
+	switch {
+	case len(stopped) == 0:
+		return "denied"
+	case len(denied) == 0:
+		return "stopped"
+	}
+	return "denied or stopped"
 }
 
 func deniers(denied []repeat.Past) string {

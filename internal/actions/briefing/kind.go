@@ -108,7 +108,7 @@ var graves = map[Kind]struct {
 	Collides:       {graveEffect, "This call is a duplicate, and will not be sent."},
 	PossibleCopy:   {graveEffect, "This call may be a copy of another."},
 	DeniedCopy:     {graveDenied, "This call may be a copy of a denied or stopped one."},
-	Denied:         {graveDenied, "The same call was denied."},
+	Denied:         {graveDenied, "The same call was denied or stopped."},
 	Overwrites:     {graveOverwrite, "This call may overwrite a newer one."},
 	Unchecked:      {graveUnchecked, "Countersign could not check other tickets."},
 	Leaver:         {graveLeaver, "The requester is inactive."},

@@ -58,8 +58,9 @@ type Past struct {
 	ID string
 	// At is when the ticket was denied, sent, approved or opened, depending on its list.
 	At time.Time
-	// DeniedBy are the people who denied it. It is empty if a rule did.
+	// DeniedBy are the people who denied it. It is empty if a rule did. Stopped means that they cancelled it instead.
 	DeniedBy []string
+	Stopped  bool
 	// Failed means that the call was sent and did not succeed; a finding overrules the state. Unknown means that it has no outcome yet.
 	Failed, Unknown bool
 	// MayHaveTakenEffect is set for a failed call; see [approvals.Ticket.MayHaveTakenEffect].
@@ -179,9 +180,10 @@ func (h *History) addSame(t approvals.Ticket, o Other, setBack time.Time) {
 		h.Approvals++
 	}
 	noAttempt := other.State != approvals.Executing && other.State != approvals.OutcomeUnknown && other.Result == nil
+	refused := other.State == approvals.Denied || len(o.DeniedBy) > 0
 	switch {
-	case other.State == approvals.Denied && !counts && other.Caller == t.Caller:
-		p.At, p.DeniedBy = other.FinishedAt, o.DeniedBy
+	case refused && !counts && other.Caller == t.Caller:
+		p.At, p.DeniedBy, p.Stopped = other.FinishedAt, o.DeniedBy, other.State != approvals.Denied
 		h.Denied = append(h.Denied, p)
 	case !o.Exact && counts:
 		h.DuplicateAnswered = failedDespiteStatus(other, setBack) && (h.DuplicateAnswered || !h.Duplicate)

@@ -18,6 +18,7 @@ func TestCardRemembers(t *testing.T) {
 	at := time.Date(2026, 3, 2, 9, 30, 0, 0, time.UTC)
 	past := func(deniedBy ...string) repeat.Past { return repeat.Past{ID: v.Ticket.ID, At: at, DeniedBy: deniedBy} }
 	for want, h := range map[string]repeat.History{
+		"The same call was stopped by bo <!date^":                        {Denied: []repeat.Past{{ID: past().ID, At: past().At, DeniedBy: []string{"bo"}, Stopped: true}}},
 		"The same call was denied by bo <!date^":                         {Denied: []repeat.Past{past("bo")}},
 		"denied by bo 2 times, most recently <!date^":                    {Denied: []repeat.Past{past("bo"), past(), past("bo")}},
 		"denied by &lt;!channel&gt; ":                                    {Denied: []repeat.Past{past("<!channel>")}},
