@@ -42,7 +42,7 @@ func (r *Request) StillWaiting(ctx context.Context) error {
 		status += ". It may already have been sent, because the database was restored to an earlier state"
 	}
 	if stop := t.OnHold(r.gate.Store.Hold()); stop != approvals.HoldNone {
-		status += ". No call is sent now, because " + stop.Why()
+		status += ". No call is sent now, because " + stop.Why() + r.lostRecordAdvice(stop)
 	} else if w := r.gate.WaitOf(ctx, t); w != nil && w.Unusual {
 		status += ". " + strings.TrimSuffix(w.Text(UTC), ".")
 	}
@@ -52,6 +52,14 @@ func (r *Request) StillWaiting(ctx context.Context) error {
 			past.At.UTC().Format(time.RFC3339), TicketPath(past.ID), advice)
 	}
 	return AboutTicket(problem.New(problem.NoResult, "%s.%s %s Ticket: %s", status, r.waitLimit(), advice, r.gate.TicketLink(t.ID)), t)
+}
+
+// lostRecordAdvice is for a ticket in a restore stop. Its request may be the retry of one that the restore has lost.
+func (r *Request) lostRecordAdvice(stop approvals.Hold) string {
+	if stop != approvals.HoldLog || r.effect == repeat.Reads {
+		return ""
+	}
+	return ". If you made this call before the restore, it may have been sent then, so check the upstream first"
 }
 
 // maxAwaited is how many approvers an error names.

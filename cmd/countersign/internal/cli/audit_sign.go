@@ -119,7 +119,9 @@ lost. Then resume the log under a new name:
 Run it once, on any machine. It also works if no machine has a recent checkpoint file any more.
 Auditors see the break, the last known checkpoint, who continued the log, and why.
 Calls that were approved before the log was held may have been sent or cancelled without a record.
-None is sent: they become outcome_unknown, or fail if they were scheduled for later.`
+None is sent: they become outcome_unknown, or fail if they were scheduled for later.
+Calls that were submitted during the stop are sent. One of them can be a client's retry of a lost
+call, so first compare them with the upstream's records: countersign tickets --state approved`
 }
 
 // Run resumes a held log under a new origin.

@@ -27,6 +27,7 @@ const (
 type settings struct {
 	upstream string // its base URL; "" means nowhere
 	drain    string // "" means 10s
+	hold     string // "" means 45s
 	origin   string // where callbacks may go; "" means nowhere
 	slack    string // the emulator; "" means that there is no Slack
 	local    bool   // leave the public URL to its default
@@ -51,12 +52,13 @@ groups:
 upstreams:
   - name: billing
     base_url: %q
+    hold: %s
     credentials: {header: Authorization, value: env:BILLING_TOKEN}
 egress: {callbacks: {allow_loopback: true, allow_http: true}}
 %srules:
   - {name: read-only, match: {upstream: billing, methods: [GET]}, action: allow}
   - {name: no-puts, match: {upstream: billing, methods: [PUT]}, action: deny, reason: nobody puts}
-%s%s`, c.public(), cmp.Or(c.drain, "10s"), c.encryption(), hex.EncodeToString(sum[:]), c.callbacks(), cmp.Or(c.upstream, nowhere), c.slackSection(), c.refunds(), c.more)
+%s%s`, c.public(), cmp.Or(c.drain, "10s"), c.encryption(), hex.EncodeToString(sum[:]), c.callbacks(), cmp.Or(c.upstream, nowhere), cmp.Or(c.hold, "45s"), c.slackSection(), c.refunds(), c.more)
 	return write(t, "countersign.yaml", text)
 }
 

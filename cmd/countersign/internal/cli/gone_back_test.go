@@ -67,7 +67,7 @@ func TestE2EFailoverToAnAsynchronousStandbyStopsCalls(t *testing.T) {
 	t.Parallel()
 	auditcheck.Exempt(t, "its primary is gone")
 	up, calls := recorder(t, http.StatusOK)
-	config, p := settings{upstream: up}.file(t), newPair(t)
+	config, p := settings{upstream: up, hold: "1s", more: "  - {name: notes, match: {path: /notes}, action: allow}\n"}.file(t), newPair(t)
 	s := serve(t, p.both, config)
 	call := map[string]any{"upstream": "billing", "method": "GET", "path": "/customers/42"}
 	s.state(t, s.submit(t, call), "succeeded")
@@ -78,6 +78,7 @@ func TestE2EFailoverToAnAsynchronousStandbyStopsCalls(t *testing.T) {
 	dbtest.Eventually(t, "calls are stopped", func() bool { return bytes.Contains(s.get(t, "/readyz").body, []byte(`"calls":"log_held"`)) })
 	require.Contains(t, s.stderr.String(), "no standby is synchronous")
 	later := s.submit(t, call)
+	require.Contains(t, string(s.do(t, http.MethodPost, "/proxy/billing/notes", []byte("{}")).body), "it may have been sent then")
 	require.Empty(t, calls)
 	succeeds(t, servingEnv(p.promoted), "audit", "continue", "--config", config, "--reason", "a failover")
 	s.state(t, later, "succeeded")
