@@ -117,10 +117,10 @@ func TestHostedMCPWithOAuthServer(t *testing.T) { //nolint:paralleltest // the r
 	s.approvedTool(t, agent, "create_issue", `{"title": "restarted"}`, "succeeded")
 
 	var lost struct {
-		SendState string `json:"send_state"`
+		TookEffect string `json:"took_effect"`
 	}
 	s.asApprover(t, http.MethodGet, "/v1/tickets/"+s.approvedTool(t, agent, "create_issue", `{"title": "lost"}`, "failed").ticket, nil, &lost)
-	require.Equal(t, "sent", lost.SendState)
+	require.Equal(t, "unknown", lost.TookEffect)
 
 	_, text := callText(t, agent, "list_issues", `{}`)
 	require.Equal(t, "issues: first,refreshed,restarted,lost", text)
