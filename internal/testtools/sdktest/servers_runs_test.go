@@ -82,7 +82,8 @@ func TestS3RunServer(t *testing.T) { //nolint:paralleltest // one server at a ti
 	direct := "AWS_ACCESS_KEY_ID=" + s3AccessKey + " AWS_SECRET_ACCESS_KEY=" + upstreamSecret + " aws --endpoint-url " + server
 	s.run(t, direct+" s3 mb s3://docs; mkdir site; for n in $(seq 300); do echo page $n >site/$n.html; done")
 
-	cards, _ := s.costs(t, 1, s.serveRun(t, install{recipe: "aws", server: server}, "write", "max_calls: 500")+runsExample(t, "AWS CLI", "sh"))
+	setUp := s.serveRun(t, install{recipe: "aws", server: server}, "write", "max_calls: 500")
+	cards, _ := s.costs(t, 1, setUp+"countersign run deploy -- aws s3 sync ./site s3://docs/site")
 	s.run(t, direct+" s3 sync s3://docs/site copy; diff -r site copy")
 	note := s.awaitRunEnd(t, cards[0])
 	require.Regexp(t, `3\d\d of 500 calls used`, note, "300, and the CLI's retries if the server has only just started")

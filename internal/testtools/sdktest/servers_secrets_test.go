@@ -61,12 +61,12 @@ func TestVaultSecretsServer(t *testing.T) { //nolint:paralleltest // real server
 	require.Contains(t, cards[0].text, "capabilities")
 }
 
-// requireHidden checks that a card has a redaction, and that a value is in no request to Slack and not in the approver's
-// view of the ticket.
+// requireHidden checks that a card hides a value or the whole body, and that the value is in no request to Slack and not
+// in the approver's view of the ticket.
 func (s *site) requireHidden(t *testing.T, c card, value string) {
 	t.Helper()
 	s.awaitState(t, c.ticket, "succeeded")
-	require.Contains(t, c.text, "[redacted]")
+	require.Regexp(t, `\[redacted\]|The body is sensitive`, c.text)
 	require.NotContains(t, s.sentToSlack(), value)
 	var shown struct{ Call struct{ Body any } }
 	s.asApprover(t, http.MethodGet, "/v1/tickets/"+c.ticket, nil, &shown)
