@@ -60,7 +60,7 @@ func (e *example) sendCallback(t *testing.T, event, ticket string, version int, 
 		event, ticket, version, effect, sendState)
 	key, err := base64.StdEncoding.DecodeString(strings.TrimPrefix(exampleSecret, "whsec_"))
 	require.NoError(t, err)
-	id, now := fmt.Sprint("msg_", ticket, version), strconv.FormatInt(time.Now().Unix(), 10)
+	id, now := fmt.Sprint("msg_", ticket, version), strconv.FormatInt(time.Now().Unix(), 10) //nolint:forbidigo // the receiver uses the real clock
 	mac := hmac.New(sha256.New, key)
 	mac.Write([]byte(id + "." + now + "." + body))
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+e.receiver, strings.NewReader(body))
