@@ -46,7 +46,7 @@ func TestClientThatLeftDuringItsWaitIsNotServed(t *testing.T) {
 	t.Parallel()
 	store := &departureLog{}
 	r := &Request{
-		gate:   New(Config{Store: store, Timeout: time.Minute, Now: time.Now}),
+		gate:   New(Config{Store: store, Timeout: time.Minute, Now: func() time.Time { return time.Time{} }}),
 		Ticket: approvals.Ticket{State: approvals.Executing}, state: state{handover: waiting},
 	}
 	ctx := unscheduled{Context: t.Context(), done: make(chan struct{})}
