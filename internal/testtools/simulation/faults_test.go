@@ -176,9 +176,11 @@ func (s *simulation) waitingIntent(wanted func(*intent) bool) *intent {
 	return nil
 }
 
+const longestAbsence = 15 * time.Second
+
 func (s *simulation) goAway(d dice) {
 	defer s.begin(absence, approvers[0][0])()
-	s.locked(func() { s.slack.backAt = time.Now().Add(d.between(8*time.Second, 15*time.Second)) })
+	s.locked(func() { s.slack.backAt = time.Now().Add(d.between(8*time.Second, longestAbsence)) })
 	s.gate.reload(s.configuration)
 }
 

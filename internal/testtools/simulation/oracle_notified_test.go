@@ -27,6 +27,9 @@ func (o *oracle) checkNotified(open []ticket) {
 			if i.team.ask["batch"] != nil && o.overlaps(absence, person, time.Time{}, time.Now()) {
 				continue // docs/reference/cards.md#batches: a batch does not notify an approver who returns
 			}
+			if o.wasAwayInLostTime(person, t) {
+				continue // docs/reference/recovery.md#tickets-after-a-restore
+			}
 			if !slices.ContainsFunc(messages, func(m []string) bool { return o.slack.notifiedOf(person, m[0], m[1]) }) {
 				o.violation("not notified", i, "%s waited for %s, whom none of its messages %q notified", t.ID, person, messages)
 				break
@@ -38,6 +41,13 @@ func (o *oracle) checkNotified(open []ticket) {
 		if t.State == client.Failed && t.Error.Code == outcome.PolicyTightened && t.SendState == client.SendStateNotSent && len(t.Approvers) > 0 && coverOf(i, t) == byPeople {
 			o.checkToldWhy(i, t)
 		}
+	})
+}
+
+// wasAwayInLostTime reports whether a restore may have lost that a ticket's card was posted for a person's delegate.
+func (o *oracle) wasAwayInLostTime(person string, t ticket) bool {
+	return slices.ContainsFunc(o.faultsOf(lostTime, ""), func(lost fault) bool {
+		return t.CreatedAt.Before(lost.to) && o.overlaps(absence, person, lost.from.Add(-longestAbsence), lost.to)
 	})
 }
 
