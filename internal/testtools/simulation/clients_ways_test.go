@@ -55,7 +55,7 @@ func (p *program) payByProxy(ctx context.Context) {
 			r.withdrawn = id
 			return true, nil
 		case got.status == http.StatusAccepted:
-			assert.True(p.t, p.async, "%s gets a 202 that it has not asked for", p.invoice)
+			assert.True(p.t, p.async || p.predatesUpgrade(p.intent), "%s gets a 202 that it has not asked for", p.invoice)
 			accepted = id
 			p.accept(id)
 		case slices.Contains(unfinished, state):

@@ -17,7 +17,8 @@ type record struct {
 	// faults has each fault, and counts has how often each kind of thing happened.
 	faults []*fault
 	counts map[string]int
-	// upgradedAt is when the last release was gone, or zero. restores counts the restores that have begun.
+	// upgradedAt is when the last release was gone. It is in the future while that runs, and zero without an upgrade.
+	// restores counts the restores that have begun.
 	upgradedAt time.Time
 	restores   int
 }

@@ -69,6 +69,14 @@ func TestSimulation(t *testing.T) {
 func newSimulation(t *testing.T, seed seed, upgrades bool) *simulation {
 	t.Helper()
 	s := &simulation{t: t, seed: seed, record: newRecord(), teams: drawTeams(seed), secrets: newSearch()}
+	if upgrades {
+		s.upgradedAt = time.Now().AddDate(1, 0, 0)
+		for _, x := range s.teams {
+			if x.idempotent() {
+				x.upstream["idempotent"] = true // the last release cannot name a header
+			}
+		}
+	}
 	s.gate = newInstallation(t)
 	s.ledger = newLedger(s)
 	s.slack = newWorkspace(s)
