@@ -86,7 +86,7 @@ func (s *simulation) newProgram(x *team, invoice string) *program {
 	if i.way == byForm {
 		i.key = noKey
 	}
-	i.async = i.way == byProxy && d.percent(20)
+	i.async = i.way == byProxy && d.percent(20) && !s.predatesUpgrade(i) // the last release refuses the header
 	if i.way == byREST && d.percent(25) {
 		i.method = http.MethodPut
 	}

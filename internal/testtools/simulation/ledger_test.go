@@ -179,11 +179,13 @@ func (l *ledger) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 
 // react records a write, and pays if its reaction says so.
 func (l *ledger) react(a *arrival) reaction {
+	trustsStatus := l.s.predatesUpgrade(a.intent)
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	earlier := slices.DeleteFunc(slices.Clone(l.arrivals), func(other *arrival) bool { return other.intent != a.intent })
 	r := draw(l.s.seed.dice(fmt.Sprint("ledger ", a.intent.invoice, len(earlier))), reactions)
-	if l.healthy {
+	hidesFailure := r.status == http.StatusOK && !r.pays
+	if l.healthy || (hidesFailure && trustsStatus) {
 		r = success
 	}
 	if a.payment = l.byKey[a.key]; a.payment != nil {
