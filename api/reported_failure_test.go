@@ -81,6 +81,10 @@ func TestE2EFailedToolIsInDoubtUnlessItNeverRan(t *testing.T) {
 		{"append_file", 200, `"error":{"code":-32601,"message":"no such method"}`, "no"},
 		{"append_file", 429, `"error":{"code":-32603,"message":"slow down"}`, "no"},
 		{"read_file", 200, toolError, "no"},
+		{"append_file", 200, `"result":{"content":[],"structuredContent":{"success":false,"error":"no funds"}}`, "unknown"},
+		{"append_file", 200, `"result":{"content":[],"structuredContent":{"ok":false}}`, "unknown"},
+		{"append_file", 200, `"result":{"content":[],"structuredContent":{"success":true,"ok":0}}`, "yes"},
+		{"read_file", 200, `"result":{"content":[],"structuredContent":{"ok":false}}`, "yes"},
 	} {
 		w.handle("/files", func(rw http.ResponseWriter, r *http.Request) {
 			body, _ := io.ReadAll(r.Body)

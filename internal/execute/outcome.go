@@ -69,6 +69,10 @@ func (x *execution) outcomeOf(ctx context.Context, got upstream.Result) approval
 		detail += ", and reported " + preset.DescribeThrottling(response)
 	case got.Success:
 		failure, inconclusive := x.call.Upstream.CheckResponse(x.ticket, response)
+		hasCondition := x.ticket.Plan.SuccessWhen != "" || x.call.Upstream.SuccessWhen != ""
+		if !hasCondition && x.call.ToolDeniesSuccess(got) {
+			failure, inconclusive = "the tool's result says that it did not succeed", true
+		}
 		out.Success, out.Inconclusive = failure == "", inconclusive
 		detail += outcome.But + failure
 		if out.Success && preset.StreamBrokeOff(x.call.Upstream.Preset, x.ticket.Call, response) {

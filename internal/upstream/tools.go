@@ -115,6 +115,11 @@ func (c *Call) ToolMayHaveActed(got Result) bool {
 	return c.catalog != nil && reply.FailedAfterStart() && !toolcall.Reads(c.catalog.Tools, c.Request.Path)
 }
 
+// ToolDeniesSuccess reports whether a tool that is not read-only says in its result that it has failed.
+func (c *Call) ToolDeniesSuccess(got Result) bool {
+	return c.catalog != nil && !toolcall.Reads(c.catalog.Tools, c.Request.Path) && mcpclient.DeniesSuccess(got.Body)
+}
+
 // listTools does the handshake if it is needed, and sets c.catalog. The Status of a failure is that of the listing.
 func (s *Sender) listTools(ctx context.Context, c *Call, up egress.Upstream) Result {
 	c.Conn.Close() // a server may handle one connection at a time; the call opens it again

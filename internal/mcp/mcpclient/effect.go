@@ -34,6 +34,16 @@ func (r Result) FailedAfterStart() bool {
 	return !refused
 }
 
+// DeniesSuccess reports whether a tool's structured result has ok: false or success: false. Many tools report a failure
+// in that way, and do not set isError.
+func DeniesSuccess(result []byte) bool {
+	var r struct{ StructuredContent struct{ OK, Success any } }
+	if boundedjson.Unmarshal(result, &r) != nil {
+		return false
+	}
+	return r.StructuredContent.OK == any(false) || r.StructuredContent.Success == any(false)
+}
+
 // isRPCError reports whether the body is a JSON-RPC error alone, and not a tool's result with a member of that name.
 func (r Result) isRPCError() bool {
 	var members map[string]json.RawMessage
