@@ -66,7 +66,7 @@ func withEnvFile(command *kong.Context, getenv func(string) string) (func(string
 // noConfig is the error of a command that has found no configuration. In init's directory, the env file is what is missing.
 func noConfig(advice string) error {
 	if isFile(setup.ConfigFile) && !isFile(envfile.Name) {
-		return usageError{fmt.Errorf("%s is missing, so %s is not used automatically. Put it back or create it empty, or %s", envfile.Name, setup.ConfigFile, advice)}
+		return usageError{fmt.Errorf("%s is missing, so %s is not used automatically. If init wrote this folder, put it back. Otherwise %s", envfile.Name, setup.ConfigFile, advice)}
 	}
 	return usageError{errors.New(advice)}
 }
