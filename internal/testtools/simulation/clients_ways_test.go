@@ -49,7 +49,7 @@ func (p *program) payByProxy(ctx context.Context) {
 		case state == "": // the upstream's response
 			p.told(got.status == http.StatusOK && !strings.Contains(got.body, `"failed"`))
 			upstreamErrors++
-			temporary := got.status == http.StatusTooManyRequests || got.status >= http.StatusInternalServerError
+			temporary := got.status == http.StatusRequestTimeout || got.status == http.StatusTooManyRequests || got.status >= http.StatusInternalServerError
 			return temporary && upstreamErrors < 3, nil
 		case got.status == http.StatusServiceUnavailable && state == client.Cancelled:
 			r.withdrawn = id

@@ -84,7 +84,8 @@ var (
 		{1, reaction{"a 401", false, http.StatusUnauthorized, 0}},
 		{2, reaction{"a 400", false, http.StatusBadRequest, 0}},
 		{2, reaction{"a 503", false, http.StatusServiceUnavailable, 0}},
-		{7, reaction{"a payment and a 502", true, http.StatusBadGateway, 0}},
+		{6, reaction{"a payment and a 502", true, http.StatusBadGateway, 0}},
+		{1, reaction{"a payment and a 408", true, http.StatusRequestTimeout, 0}},
 		{3, reaction{"a payment and a cut connection", true, 0, 0}},
 		{1, reaction{"a cut connection", false, 0, 0}},
 		{1, reaction{"a payment and a hang", true, 0, 6 * time.Second}},
@@ -184,8 +185,8 @@ func (l *ledger) react(a *arrival) reaction {
 	defer l.mu.Unlock()
 	earlier := slices.DeleteFunc(slices.Clone(l.arrivals), func(other *arrival) bool { return other.intent != a.intent })
 	r := draw(l.s.seed.dice(fmt.Sprint("ledger ", a.intent.invoice, len(earlier))), reactions)
-	hidesFailure := r.status == http.StatusOK && !r.pays
-	if l.healthy || (hidesFailure && trustsStatus) {
+	misleads := (r.status == http.StatusOK && !r.pays) || r.status == http.StatusRequestTimeout
+	if l.healthy || (misleads && trustsStatus) {
 		r = success
 	}
 	if a.payment = l.byKey[a.key]; a.payment != nil {
