@@ -2,6 +2,7 @@ package simulation_test
 
 import (
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -27,7 +28,7 @@ func (o *oracle) checkNotified(open []ticket) {
 			if i.team.ask["batch"] != nil && o.overlaps(absence, person, time.Time{}, time.Now()) {
 				continue // docs/reference/cards.md#batches: a batch does not notify an approver who returns
 			}
-			if o.wasAwayInLostTime(person, t) {
+			if slices.ContainsFunc(messages, func(m []string) bool { return o.wasAwayAtUnrecordedPost(person, m[1]) }) {
 				continue // docs/reference/recovery.md#tickets-after-a-restore
 			}
 			if !slices.ContainsFunc(messages, func(m []string) bool { return o.slack.notifiedOf(person, m[0], m[1]) }) {
@@ -44,11 +45,15 @@ func (o *oracle) checkNotified(open []ticket) {
 	})
 }
 
-// wasAwayInLostTime reports whether a restore may have lost that a ticket's card was posted for a person's delegate.
-func (o *oracle) wasAwayInLostTime(person string, t ticket) bool {
-	return slices.ContainsFunc(o.faultsOf(lostTime, ""), func(lost fault) bool {
-		return t.CreatedAt.Before(lost.to) && o.overlaps(absence, person, lost.from.Add(-longestAbsence), lost.to)
+// wasAwayAtUnrecordedPost reports whether a person was away when a message was posted, and a fault may have kept the gate
+// from recording whom it mentioned.
+func (o *oracle) wasAwayAtUnrecordedPost(person, ts string) bool {
+	seconds, _ := strconv.ParseFloat(ts, 64)
+	posted := time.UnixMilli(int64(seconds * 1000))
+	unrecorded := slices.ContainsFunc([]string{kill, lostTime, slackOutage}, func(kind string) bool {
+		return o.overlaps(kind, "", posted.Add(-tolerance), posted.Add(tolerance))
 	})
+	return unrecorded && o.overlaps(absence, person, posted.Add(-longestAbsence-tolerance), posted)
 }
 
 // checkToldWhy checks the messages about an approved call that an edit or a leaver has ended.
