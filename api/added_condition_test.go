@@ -15,7 +15,7 @@ func TestE2EConditionOfAnAddedRuleMustHold(t *testing.T) {
 		status     int
 		body, want string
 	}{
-		"/refunds/":     {http.StatusOK, `{"ok":false}`, "failed"},
+		"/refunds/":     {http.StatusOK, `{"ok":false}`, "unmet"},
 		"/Refunds":      {http.StatusAccepted, `{"ok":true}`, "in doubt"},
 		"/refunds.json": {http.StatusOK, `{"ok":true}`, "succeeded"},
 	} {

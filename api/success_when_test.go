@@ -41,8 +41,8 @@ func respondsWith(body string, pairs ...string) http.HandlerFunc {
 	}
 }
 
-// ending waits for the end of the latest ticket for a path. It returns its state, or "in doubt" if the call may have
-// taken effect.
+// ending waits for the end of the latest ticket for a path. It returns its state, unless the call may have taken
+// effect. It then returns "unmet" after a false condition, and otherwise "in doubt".
 func (w *holdWorld) ending(t *testing.T, path string) string {
 	t.Helper()
 	ids := w.tickets(t, path)
@@ -53,6 +53,9 @@ func (w *holdWorld) ending(t *testing.T, path string) string {
 		x, err = w.a.store.Ticket(t.Context(), db.Ref{ID: ids[len(ids)-1]})
 		return err == nil && !x.FinishedAt.IsZero()
 	})
+	if x.MayHaveTakenEffect() && x.Problem != nil && strings.Contains(x.Problem.Detail, "does not meet success_when") {
+		return "unmet"
+	}
 	if x.MayHaveTakenEffect() {
 		return "in doubt"
 	}
@@ -61,7 +64,7 @@ func (w *holdWorld) ending(t *testing.T, path string) string {
 
 func TestE2EConditionReadsEveryHeader(t *testing.T) {
 	t.Parallel()
-	for condition, without := range map[string]string{`!= "failed"`: "succeeded", `== "ok"`: "failed"} {
+	for condition, without := range map[string]string{`!= "failed"`: "succeeded", `== "ok"`: "unmet"} {
 		w := setupHold(t, "hold: 1m,", `response_headers: [etag], success_when: 'response.headers["x-status"] `+condition+"',")
 		for i, c := range []struct {
 			pairs []string
@@ -69,12 +72,12 @@ func TestE2EConditionReadsEveryHeader(t *testing.T) {
 		}{
 			{nil, without},
 			{[]string{"X-Status", "ok"}, "succeeded"},
-			{[]string{"X-Status", "failed"}, "failed"},
-			{[]string{"x-STATUS", "failed"}, "failed"},
+			{[]string{"X-Status", "failed"}, "unmet"},
+			{[]string{"x-STATUS", "failed"}, "unmet"},
 			{[]string{"X-Status", "ok", "x-status", "ok"}, "succeeded"},
-			{[]string{"X-Status", "failed", "X-Status", "failed"}, "failed"},
+			{[]string{"X-Status", "failed", "X-Status", "failed"}, "unmet"},
 			{[]string{"X-Status", "ok", "X-Status", "failed"}, "in doubt"},
-			{[]string{"A-Long", strings.Repeat("a", 40<<10), "X-Status", "failed"}, "failed"},
+			{[]string{"A-Long", strings.Repeat("a", 40<<10), "X-Status", "failed"}, "unmet"},
 		} {
 			path := fmt.Sprint("/allowed/", i)
 			w.handle(path, respondsWith("done", c.pairs...))
@@ -96,7 +99,7 @@ func TestE2EConditionReadsTheDecodedBody(t *testing.T) {
 		w := setupHold(t, "hold: 1m,", "hold: 1m, success_when: '!has(response.body.error)', "+credentials)
 		for i, c := range []struct{ encoding, body, want string }{
 			{"gzip", whole, "succeeded"},
-			{"gzip", compressed("gzip", bad), "failed"},
+			{"gzip", compressed("gzip", bad), "unmet"},
 			{"deflate", compressed("deflate", good), "succeeded"},
 			{"br, GZIP", compressed("gzip", compressed("br", good)), "succeeded"},
 			{"gzip", good, "succeeded"},
@@ -139,10 +142,10 @@ func TestE2EConditionReadsTheResponseOfATool(t *testing.T) {
 		"hold: 0s", `success_when: 'response.headers["x-status"] != "failed" && response.body.structuredContent.content != "bad"'`)
 	server := fileServer()
 	for i, c := range []struct{ status, encoding, content, want string }{
-		{"failed", "", "a", "failed"},
+		{"failed", "", "a", "unmet"},
 		{"ok", "", "b", "succeeded"},
 		{"ok", "gzip", "c", "succeeded"},
-		{"ok", "gzip", "bad", "failed"},
+		{"ok", "gzip", "bad", "unmet"},
 	} {
 		w.handle("/files", func(rw http.ResponseWriter, r *http.Request) {
 			plain := httptest.NewRecorder()

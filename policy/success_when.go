@@ -8,6 +8,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"countersign/approvals"
+	"countersign/internal/call/httpmethod"
 	"countersign/internal/call/preset"
 	"countersign/policy/internal/cel"
 	"countersign/policy/internal/yamlfile"
@@ -31,8 +32,8 @@ func (u Upstream) CheckResponse(t approvals.Ticket, r approvals.Result) (failure
 	switch met, err := condition.EvalResponse(r); {
 	case err != nil:
 		return unevaluated + condition.Describe(err), true
-	case !met:
-		return "the response does not meet success_when", false
+	case !met: // a write may only be pending
+		return "the response does not meet success_when", !httpmethod.Reads(t.Call.Method)
 	}
 	return "", false
 }

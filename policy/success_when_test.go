@@ -51,12 +51,12 @@ func TestCheckResponse(t *testing.T) {
 	)
 	for _, c := range []struct{ upstream, rule, request, response, want string }{
 		{isOK, "", "", `{"ok":true}`, "success"},
-		{isOK, "", "", `{"ok":false}`, "failure"},
+		{isOK, "", "", `{"ok":false}`, "inconclusive"},
 		{isOK, "", "", `{"ok":"hidden"}`, "inconclusive"},
 		{isOK, "", "", `{}`, "inconclusive"},
 		{isOK, "", "", `<html>hidden`, "inconclusive"},
 		{isOK, `success_when: 'response.status == 200 && response.headers["etag"] == "a"'`, "", ``, "success"},
-		{"success_when: '!has(response.body.errors)'", "", "", withErrors, "failure"},
+		{"success_when: '!has(response.body.errors)'", "", "", withErrors, "inconclusive"},
 		{"success_when: 'true'", "", "", `{"ok":false,"status":"failed"}`, "success"},
 		{"success_when: 'true'", "", "", `{"Failed":[{"Id":"hidden"}]}`, "inconclusive"},
 		{"success_when: '!has(response.body.errors)'", "", mutation, withErrors, "inconclusive"},

@@ -98,16 +98,13 @@ func TestE2ECorrectionReachesEveryOutput(t *testing.T) {
 	require.NotContains(t, fmt.Sprint(n.ticket(repeat)["warnings"]), "had no effect")
 }
 
-func TestE2EUnlistedSuccessIsInDoubtAndAFalseConditionWarns(t *testing.T) {
+func TestE2EUnlistedSuccessAndAFalseConditionAreInDoubt(t *testing.T) {
 	t.Parallel()
 	n := newRefundWorld(t, "    preset:", "    success: [200, 202]\n    success_when: response.status == 200\n    preset:")
-	for _, c := range []struct {
-		status          int
-		effect, warning string
-	}{{201, "unknown", "may have taken effect"}, {202, "no", "although the upstream answered 202"}} {
-		call := refund{Amount: c.status, Status: c.status}
-		n.awaitTicket(n.approve(n.ticket(n.ask(call))), `"took_effect":"`+c.effect)
-		require.Contains(t, fmt.Sprint(n.ticket(n.ask(call))["warnings"]), c.warning)
+	for _, status := range []int{201, 202} {
+		call := refund{Amount: status, Status: status}
+		n.awaitTicket(n.approve(n.ticket(n.ask(call))), `"took_effect":"unknown`)
+		require.Contains(t, fmt.Sprint(n.ticket(n.ask(call))["warnings"]), "may have taken effect")
 	}
 }
 
