@@ -3146,10 +3146,13 @@ components:
           description: The reason for the call, shown to approvers. At most 4,096 characters.
         on_behalf_of:
           type: string
+          minLength: 1
           maxLength: 320
+          x-go-type-skip-optional-pointer: false
           description: |
             The configured name or e-mail address of the person the caller acts for. That person cannot approve this call.
-            Under `requesters: slack`, it can be the address or member ID of any colleague in Slack. An unknown person is refused.
+            Under `requesters: slack`, it can be the address or member ID of any colleague in Slack. An unknown person is refused,
+            and so is an empty value. Leave the field out if the call is for no one.
         callback:
           $ref: "#/components/schemas/CallbackRequest"
         not_before:
@@ -3285,7 +3288,7 @@ components:
         files: {type: array, items: {$ref: "#/components/schemas/RunFile"}, description: "Files that the approval is bound to."}
         show: {type: string, description: "A text for the approvers, such as a plan."}
         justification: {type: string, maxLength: 4096}
-        on_behalf_of: {type: string, maxLength: 320, description: "As in a submit. The run's calls inherit it."}
+        on_behalf_of: {type: string, minLength: 1, maxLength: 320, x-go-type-skip-optional-pointer: false, description: "As in a submit. The run's calls inherit it."}
         metadata: {type: object, additionalProperties: {type: string}}
         callback:
           $ref: "#/components/schemas/CallbackRequest"
@@ -3422,7 +3425,7 @@ components:
           anyOf: [{}, {type: "null"}] # a list of types would make TypeScript clients reject an interface
           description: Any JSON value, as in a submit.
         body_base64: {type: string, contentEncoding: base64}
-        on_behalf_of: {type: string, maxLength: 320}
+        on_behalf_of: {type: string, minLength: 1, maxLength: 320, x-go-type-skip-optional-pointer: false}
         justification: {type: string, maxLength: 4096, description: "Validated, but has no effect."}
         metadata: {type: object, additionalProperties: {type: string}, description: "Validated, but has no effect."}
         callback:

@@ -48,6 +48,8 @@ func (op operationSpec) check(x *exchange.Exchange) error {
 	switch {
 	case x.Person.Name != "" && len(op.people) > 0:
 		return nil
+	case x.Run != nil && op.allTickets:
+		return problem.New(problem.ScopeMissing, "a run's key cannot follow all tickets of its caller; follow each of its own")
 	case x.Person.Name == "" && op.scope == "":
 		return problem.New(problem.NotAPerson, "a caller cannot do this; use a personal key (csp_…) or token")
 	}

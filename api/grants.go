@@ -56,6 +56,9 @@ func (o operations) grantPage(ctx context.Context, pageSize, after string, keep 
 		return nil, "", fmt.Errorf("list grants: %w", err)
 	}
 	page = slices.DeleteFunc(page, func(t approvals.Ticket) bool { return t.ID <= after || caller == "" && !x.Sees(t) || !keep(t) })
+	if x.Run != nil { // the others belong to the caller's other jobs
+		page = slices.DeleteFunc(page, func(t approvals.Ticket) bool { return t.ID != x.Run.ID })
+	}
 	if len(page) > size {
 		return page[:size], page[size-1].ID, nil
 	}

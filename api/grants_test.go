@@ -3,6 +3,7 @@ package api_test
 import (
 	"fmt"
 	"net/http"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -16,7 +17,15 @@ const grantRule = `
 `
 
 func refundTo(customer, onBehalfOf string) string {
-	return fmt.Sprintf(`{"upstream":"billing","method":"POST","path":"/granted","body":{"customer":%q},"on_behalf_of":%q}`, customer, onBehalfOf)
+	return forPerson(fmt.Sprintf(`{"upstream":"billing","method":"POST","path":"/granted","body":{"customer":%q}}`, customer), onBehalfOf)
+}
+
+// forPerson adds on_behalf_of to a JSON object, unless the person is "".
+func forPerson(object, person string) string {
+	if person == "" {
+		return object
+	}
+	return strings.Replace(object, "{", fmt.Sprintf(`{"on_behalf_of":%q,`, person), 1)
 }
 
 func (b *bundle) approveSimilar(t *testing.T, id string, seconds, calls int) reply {

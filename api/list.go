@@ -180,6 +180,18 @@ func (o operations) page(ctx context.Context, x *exchange.Exchange, l listing) (
 	if l.empty {
 		return ticketlist.Page{}, nil
 	}
+	if x.Run != nil {
+		own, err := o.store.RunCalls(ctx, x.Run.ID, nil)
+		if err != nil {
+			return ticketlist.Page{}, err
+		}
+		own = append(own, x.Run.ID)
+		slices.Sort(own)
+		l.Also = func(t approvals.Ticket) (bool, error) {
+			_, found := slices.BinarySearch(own, t.ID)
+			return found, nil
+		}
+	}
 	if l.waitingForMe {
 		dir := x.Config.Directory().At(o.now())
 		l.Also = func(t approvals.Ticket) (bool, error) {

@@ -52,7 +52,7 @@ func versionsOf(tickets []approvals.Ticket) []db.Seen {
 // currentTag returns the page's current ETag. If the database filter alone determines the page, it reads only ids and
 // versions.
 func (o operations) currentTag(ctx context.Context, x *exchange.Exchange, l listing) (string, error) {
-	if l.waitingForMe || l.Viewer != "" || l.Query.Unindexed != (ticketlist.Unindexed{}) {
+	if l.waitingForMe || x.Run != nil || l.Viewer != "" || l.Query.Unindexed != (ticketlist.Unindexed{}) {
 		page, err := o.page(ctx, x, l)
 		return l.tag(x, versionsOf(page.Tickets), page.Next), err
 	}

@@ -901,8 +901,8 @@ type ExplainRequest struct {
 	Method string `json:"method"`
 
 	// NotBefore Validated and taken into account as in a submit.
-	NotBefore  string `json:"not_before,omitempty"`
-	OnBehalfOf string `json:"on_behalf_of,omitempty"`
+	NotBefore  string  `json:"not_before,omitempty"`
+	OnBehalfOf *string `json:"on_behalf_of,omitempty"`
 
 	// Path Examples: /customers/42
 	Path  string                 `json:"path"`
@@ -1558,7 +1558,7 @@ type RunRequest struct {
 	Name string `json:"name"`
 
 	// OnBehalfOf As in a submit. The run's calls inherit it.
-	OnBehalfOf string `json:"on_behalf_of,omitempty"`
+	OnBehalfOf *string `json:"on_behalf_of,omitempty"`
 
 	// Show A text for the approvers, such as a plan.
 	Show string `json:"show,omitempty"`
@@ -1685,8 +1685,9 @@ type SubmitRequest struct {
 	NotBefore string `json:"not_before,omitempty"`
 
 	// OnBehalfOf The configured name or e-mail address of the person the caller acts for. That person cannot approve this call.
-	// Under `requesters: slack`, it can be the address or member ID of any colleague in Slack. An unknown person is refused.
-	OnBehalfOf string `json:"on_behalf_of,omitempty"`
+	// Under `requesters: slack`, it can be the address or member ID of any colleague in Slack. An unknown person is refused,
+	// and so is an empty value. Leave the field out if the call is for no one.
+	OnBehalfOf *string `json:"on_behalf_of,omitempty"`
 
 	// Path The escaped path below the upstream's base URL, starting with `/`. It is never normalized. A path with dot
 	// segments, encoded slashes, backslashes, `//` or a query is refused.

@@ -15,6 +15,8 @@ type operationSpec struct {
 	// people are the roles that may use the operation. Empty: people are refused. The handler checks a person's role for
 	// the particular ticket or endpoint, and responds with 404 if they have none.
 	people []role
+	// allTickets marks an operation that shows every ticket of a caller. A run's key is refused.
+	allTickets bool
 	// class selects the rate limit. limited means that the concurrency limit applies too.
 	class   class
 	limited bool
@@ -46,7 +48,7 @@ var operationTable = map[string]operationSpec{
 	"getTicketResult":  {scope: policy.ScopeRead, people: resultReaders, query: "raw wait"},
 	"getTicketReceipt": {scope: policy.ScopeRead, people: ticketReaders},
 	"listTicketEvents": {scope: policy.ScopeRead, people: ticketReaders, offers: eventStream, query: "after page_size"},
-	"listEvents":       {scope: policy.ScopeRead, people: []role{auditor, operator}, offers: eventStream, query: "after page_size"},
+	"listEvents":       {scope: policy.ScopeRead, people: []role{auditor, operator}, allTickets: true, offers: eventStream, query: "after page_size"},
 	"listAuditEvents":  {people: []role{auditor, operator}, offers: auditExport, query: "since until caller person upstream type state ticket stream text order cursor page_size page_token"},
 	"cancelTicket":     {scope: policy.ScopeCancel, people: []role{requester, approver, operator}},
 	"decideTicket":     {people: []role{approver}},

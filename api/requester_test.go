@@ -36,7 +36,7 @@ func TestTokenSaysWhoAsked(t *testing.T) {
 	})
 	b.config = parseConfig(t, b.text(t, "", "")+jobsSection)
 	callFor := func(who string) string {
-		return strings.Replace(deletion, "{", fmt.Sprintf(`{"on_behalf_of":%q,`, who), 1)
+		return forPerson(deletion, who)
 	}
 	id := b.approvedRun(t, "job.pay.77", `{"name":"ship"}`)
 	for _, other := range []string{"job.pay.78", "job.pay.79"} {

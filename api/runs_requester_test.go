@@ -22,7 +22,7 @@ func TestARunDoesNotJoinATicketThatItsPersonCanApprove(t *testing.T) {
 	t.Parallel()
 	p := setupLimited(t, "2/h", "100/h", "people: [", "people: [{name: ana, email: ana@example.com}, {name: chen, email: chen@example.com}, ", "from: [bo]", "from: [bo, ana]")
 	keyFor := func(person string) string {
-		id := p.approvedRun(t, p.key, `{"name":"deploy","on_behalf_of":"`+person+`"}`)
+		id := p.approvedRun(t, p.key, forPerson(`{"name":"deploy"}`, person))
 		return fmt.Sprint(p.keyed(t, p.key, "/v1/runs/"+id+"/start", "").field(t, "key"))
 	}
 	ticketOf := func(key string) string {

@@ -37,6 +37,8 @@ type ticketStore interface {
 	Version(ctx context.Context, ref db.Ref) (int64, approvals.State, error)
 	Tickets(ctx context.Context, f db.Filter) ([]approvals.Ticket, error)
 	Validators(ctx context.Context, f db.Filter) ([]db.Seen, error)
+	RunCalls(ctx context.Context, run string, among []string) ([]string, error)
+	JoinRun(ctx context.Context, run, ticket string) error
 	ReadResult(ctx context.Context, ref db.Ref, by approvals.Actor) (approvals.Result, error)
 	Notified(ctx context.Context, ticketID string, stage int) (db.Notified, error)
 	Moved(t approvals.Ticket, upstream string) bool

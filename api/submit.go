@@ -85,6 +85,9 @@ func (o operations) replayOrRefuse(ctx context.Context, x *exchange.Exchange, re
 		return approvals.Ticket{}, exchange.Wait{}, refusal
 	}
 	x.Ticket, x.Replayed = t.ID, true
+	if x.Run != nil {
+		return t, exchange.Wait{}, o.store.JoinRun(ctx, x.Run.ID, t.ID)
+	}
 	return t, exchange.Wait{}, nil
 }
 

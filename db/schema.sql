@@ -3261,12 +3261,15 @@ CREATE TABLE public.river_queue (
 CREATE TABLE public.run_calls (
     run_id text NOT NULL COLLATE pg_catalog."C",
     ticket_id text NOT NULL COLLATE pg_catalog."C",
-    shown boolean DEFAULT false NOT NULL
+    shown boolean DEFAULT false NOT NULL,
+    allowed_read boolean DEFAULT false NOT NULL
 );
 
-COMMENT ON TABLE public.run_calls IS 'The calls that were made with a run''s key, except allowed reads. A row is deleted when its call has succeeded. Only screens read it.';
+COMMENT ON TABLE public.run_calls IS 'The tickets that a run''s key has opened or joined. The key can reach no others.';
 
 COMMENT ON COLUMN public.run_calls.shown IS 'The call has ended, and the run''s card was redrawn.';
+
+COMMENT ON COLUMN public.run_calls.allowed_read IS 'A rule allowed the call, and it changes nothing. The run''s card does not count its failure.';
 
 CREATE TABLE public.run_heartbeats (
     ticket_id text NOT NULL COLLATE pg_catalog."C",

@@ -18,9 +18,11 @@ import (
 
 // Options are the parts of a submit other than the call.
 type Options struct {
-	Justification, OnBehalfOf string
-	Metadata                  map[string]string
-	Callback                  *Callback
+	Justification string
+	// OnBehalfOf is nil if the submit names no one.
+	OnBehalfOf *string
+	Metadata   map[string]string
+	Callback   *Callback
 	// NotBefore is a time as the client wrote it. Supersedes is a ticket id.
 	NotBefore, Supersedes string
 }
@@ -75,6 +77,14 @@ func (g *Gate) schedule(body Options) (earliest time.Time, err error) {
 	return earliest.UTC(), nil
 }
 
+// Requester returns the stated on_behalf_of, or "".
+func (o Options) Requester() string {
+	if o.OnBehalfOf == nil {
+		return ""
+	}
+	return *o.OnBehalfOf
+}
+
 func tooLate() *problem.Error {
 	return problem.List(problem.ValidationFailed, []problem.Item{{Pointer: "#/not_before", Detail: "must be in the future"}})
 }
@@ -99,7 +109,12 @@ func (g *Gate) checkAnnotations(ctx context.Context, c *Client, caller policy.Ca
 		note(pointer, checkText(k, approvals.MaxMetadataKey))
 		note(pointer, checkText(body.Metadata[k], approvals.MaxMetadataValue))
 	}
-	person, err := g.findRequester(ctx, c, caller, body.OnBehalfOf)
+	stated := body.Requester()
+	if body.OnBehalfOf != nil && strings.TrimSpace(stated) == "" { // often an unset variable, and its person could then approve
+		note("#/on_behalf_of", "is empty; name the person, or leave it out")
+		stated = ""
+	}
+	person, err := g.findRequester(ctx, c, caller, stated)
 	if err != nil {
 		return requester{}, err
 	}

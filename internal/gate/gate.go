@@ -22,6 +22,7 @@ type Store interface {
 	Tombstone(ctx context.Context, ref db.Ref, before time.Time) (t db.Tombstone, gone bool, err error)
 	Version(ctx context.Context, ref db.Ref) (int64, approvals.State, error)
 	ReadResult(ctx context.Context, ref db.Ref, by approvals.Actor) (approvals.Result, error)
+	RunCalls(ctx context.Context, run string, among []string) ([]string, error)
 	Subscribe(t db.Topic) *db.Subscription
 	Hold() approvals.Hold
 	Delay(ctx context.Context, t approvals.Ticket) (approvals.Delay, error)

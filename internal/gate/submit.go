@@ -1,6 +1,7 @@
 package gate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -27,6 +28,9 @@ func (g *Gate) Prepare(ctx context.Context, c *Client, call approvals.Call, body
 	}
 	if err := c.MaySupersede(body.Supersedes); err != nil {
 		return approvals.Submission{}, err
+	}
+	if reaches, err := g.reaches(ctx, c, body.Supersedes); !reaches {
+		return approvals.Submission{}, cmp.Or[error](err, problem.List(problem.ValidationFailed, []problem.Item{{Pointer: "#/supersedes", Detail: "is " + notOfRun}}))
 	}
 	if err := g.checkUpstreamKey(ctx, c, call); err != nil {
 		return approvals.Submission{}, err
@@ -72,8 +76,8 @@ func (g *Gate) Plan(c *Client, submission approvals.Submission, key db.Idempoten
 		Submission: submission, Key: c.BindKey(key), Directory: c.Config.Directory().At(now),
 		Plan: plan, Quota: c.Caller.Limits.Open, Traceparent: c.Trace,
 	}
-	if c.Run != nil && !allowedRead(c, plan, submission.Call) { // a script may expect a read to get 404
-		request.Run = c.Run.ID
+	if c.Run != nil {
+		request.Run, request.AllowedRead = c.Run.ID, allowedRead(c, plan, submission.Call)
 	}
 	addBudgetPlans(c, &request, now)
 	plan, request.Candidates = c.Config.WithReports(plan, request.Candidates, submission, now)

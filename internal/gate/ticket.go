@@ -30,6 +30,9 @@ func (g *Gate) FindTicket(ctx context.Context, c *Client, id string) (db.Ref, er
 		if err != nil {
 			return db.Ref{}, err
 		}
+		if reaches, err := g.reaches(ctx, c, id); !reaches {
+			return db.Ref{}, cmp.Or[error](err, problem.New(problem.NotFound, "this is %s", notOfRun))
+		}
 		ref := db.Ref{ID: id, Caller: owner}
 		return ref, g.CheckRetention(ctx, c, ref)
 	}
@@ -45,6 +48,21 @@ func (g *Gate) FindTicket(ctx context.Context, c *Client, id string) (db.Ref, er
 		return db.Ref{ID: id}, nil
 	}
 	return db.Ref{ID: id}, g.CheckRetention(ctx, c, db.Ref{ID: id})
+}
+
+// notOfRun says why a run's key cannot reach a ticket.
+const notOfRun = "not a ticket that this run has opened or joined"
+
+// reaches is false for a run's key and a ticket of the caller's other jobs. It is true for any other client.
+func (g *Gate) reaches(ctx context.Context, c *Client, id string) (bool, error) {
+	if c.Run == nil || c.Run.ID == id || id == "" {
+		return true, nil
+	}
+	own, err := g.Store.RunCalls(ctx, c.Run.ID, []string{id})
+	if err != nil {
+		return false, fmt.Errorf("read the calls of run %s: %w", c.Run.ID, err)
+	}
+	return len(own) > 0, nil
 }
 
 // hiddenTicket returns the error for a ticket that a person may not see.

@@ -42,8 +42,9 @@ var optionHeaders = map[string]func(options *gate.Options, value string) error{
 		w.Justification, err = percentDecode(v)
 		return err
 	},
-	OnBehalfOf: func(w *gate.Options, v string) (err error) {
-		w.OnBehalfOf, err = percentDecode(v)
+	OnBehalfOf: func(w *gate.Options, v string) error {
+		person, err := percentDecode(v)
+		w.OnBehalfOf = &person
 		return err
 	},
 	asyncHeader: func(_ *gate.Options, v string) error {

@@ -45,7 +45,7 @@ func (h *Handler) readRequest(c echo.Context, x *exchange.Exchange) (plannedCall
 	if err != nil {
 		return plannedCall{}, err
 	}
-	call.Headers, err = h.callHeaders(c, upstream, call, options.OnBehalfOf)
+	call.Headers, err = h.callHeaders(c, upstream, call, options.Requester())
 	if err != nil {
 		return plannedCall{}, err
 	}

@@ -63,8 +63,10 @@ type SubmitRequest struct {
 	Quota int
 	// Join, if set, makes a repeat of the request join its ticket, with or without the same Key.
 	Join *Join
-	// Run is the run whose card counts the call if it does not succeed, or "".
-	Run string
+	// Run is the run whose key makes the submit, or "". Its card counts the call if it does not succeed, except an AllowedRead:
+	// a script may expect that to get 404.
+	Run         string
+	AllowedRead bool
 
 	sequel *Sequel // set by SubmitWith
 }

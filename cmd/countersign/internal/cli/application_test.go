@@ -292,13 +292,8 @@ func TestE2ESubmitNamesAnEarlierTicketAndAMissingRequester(t *testing.T) {
 	deploy := []string{"submit", "billing", "GET", "/a", "--wait", "--idempotency-key", "deploy-a1"}
 	first, again := o.run(t, "bot", deploy...), o.run(t, "bot", deploy...)
 	require.NotContains(t, first.stderr.String(), "earlier ticket")
-	require.NotContains(t, first.stderr.String(), "--on-behalf-of")
 	require.Regexp(t, `This is the earlier ticket for this key, from \d{4}-\d\d-\d\d`, again.stderr.String())
 	require.Equal(t, []any{0, first.stdout.String()}, []any{again.code, again.stdout.String()})
-
-	r := o.run(t, "bot", "submit", "billing", "POST", "/a", "--on-behalf-of", "")
-	require.Equal(t, 0, r.code, r.stderr)
-	require.Contains(t, r.stderr.String(), "no requester is barred")
 }
 
 func TestRefusedDuplicateHasItsOwnExitCode(t *testing.T) {

@@ -650,7 +650,7 @@ func TestE2ESubmitWithoutAResponseExplainsHowToRetry(t *testing.T) {
 	require.NotContains(t, refused.stderr.String(), "a ticket may have been created", "what was refused opened none")
 }
 
-func TestEmptyIdempotencyKeyGetsAWarning(t *testing.T) {
+func TestEmptyKeyOrRequesterIsRefused(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewServer(http.NotFoundHandler())
 	t.Cleanup(server.Close)
@@ -659,8 +659,12 @@ func TestEmptyIdempotencyKeyGetsAWarning(t *testing.T) {
 		stderr := func(flags ...string) string {
 			return command(t, env, slices.Concat(args[:1], flags, args[1:])...).stderr.String()
 		}
-		require.Equal(t, 1, strings.Count(stderr("--idempotency-key", ""), "warning: --idempotency-key is empty"), args)
-		require.NotContains(t, stderr("--idempotency-key", "job-7")+stderr(), "warning", args)
+		for _, flag := range []string{"--idempotency-key", "--on-behalf-of"} {
+			for _, flags := range [][]string{{flag, ""}, {flag, " "}, {flag + "="}} {
+				require.Contains(t, stderr(flags...), flag+": the value is empty", args)
+			}
+			require.NotContains(t, stderr(flag, "job-7")+stderr(), "is empty", args)
+		}
 	}
 }
 

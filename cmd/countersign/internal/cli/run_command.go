@@ -30,8 +30,8 @@ type runCmd struct {
 	Redact         []string  `help:"Secret to remove from the command line, --justification and --show before they are sent. May be repeated." placeholder:"TEXT" sep:"none"`
 	Metadata       []string  `help:"Metadata that comes back with the ticket, as name=value. May be repeated." placeholder:"K=V" sep:"none"`
 	Callback       string    `help:"Where the outcome is posted." placeholder:"URL" aliases:"callback-url"`
-	OnBehalfOf     *string   `help:"Person the run is for, who then cannot approve it." placeholder:"PERSON"`
-	IdempotencyKey *string   `help:"Key with which a restarted job resumes its ticket." placeholder:"KEY"`
+	OnBehalfOf     filled    `help:"Person the run is for, who then cannot approve it." placeholder:"PERSON"`
+	IdempotencyKey filled    `help:"Key with which a restarted job resumes its ticket." placeholder:"KEY"`
 	Name           string    `arg:"" help:"Name of the run in the configuration."`
 	Command        arguments `arg:"" optional:"" help:"The command and its arguments, after --."`
 }
@@ -185,7 +185,7 @@ func (g *gatedCommand) awaitStart(id string) (*client.StartedRun, error) {
 		return nil, withExitCode(fmt.Errorf("the command was not started: %w", err))
 	}
 	next := "the ticket stays open, and the same command resumes it"
-	if g.IdempotencyKey == nil || *g.IdempotencyKey == "" {
+	if g.IdempotencyKey == "" {
 		next = g.cancel(id, "the caller stopped waiting")
 	}
 	return nil, codedError{errors.New("stopped waiting, and the command was not started; " + next), exitNotDone}

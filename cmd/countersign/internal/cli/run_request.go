@@ -30,8 +30,8 @@ func (a *arguments) Decode(ctx *kong.DecodeContext) error {
 // newRequest returns what the approvers are asked. It has neither the caller's key nor the values of --redact.
 func (g *gatedCommand) newRequest() (r client.RunRequest, err error) {
 	r = client.RunRequest{
-		Name: g.Name, Justification: g.hide(g.Justification), OnBehalfOf: requesterOf(g.env, g.OnBehalfOf), CallbackURL: g.Callback,
-		IdempotencyKey: idempotencyKeyOf(g.env, g.IdempotencyKey),
+		Name: g.Name, Justification: g.hide(g.Justification), OnBehalfOf: string(g.OnBehalfOf), CallbackURL: g.Callback,
+		IdempotencyKey: string(g.IdempotencyKey),
 	}
 	if r.Metadata, err = pairs("--metadata", g.Metadata); err != nil {
 		return r, err

@@ -14,6 +14,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/alecthomas/kong"
+
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/internal/text/lenient"
@@ -30,10 +32,10 @@ type submitCmd struct {
 	Metadata       []string `help:"Metadata that comes back with the ticket, as name=value. May be repeated." placeholder:"K=V" sep:"none"`
 	Callback       string   `help:"Where the result is posted." placeholder:"URL" aliases:"callback-url"`
 	CallbackEvent  []string `help:"Event type to post in addition to the final ones. May be repeated." placeholder:"TYPE" aliases:"callback-events" completes:"$callbackEvents"`
-	OnBehalfOf     *string  `help:"Person the call is for, who then cannot approve it." placeholder:"PERSON"`
+	OnBehalfOf     filled   `help:"Person the call is for, who then cannot approve it." placeholder:"PERSON"`
 	NotBefore      string   `help:"Earliest time to send the call, in RFC 3339 format." placeholder:"TIME"`
 	Supersedes     string   `help:"Earlier ticket that this one replaces." placeholder:"ID"`
-	IdempotencyKey *string  `help:"Key that makes repeating the command safe. Default: a random key." placeholder:"KEY"`
+	IdempotencyKey filled   `help:"Key that makes repeating the command safe. Default: a random key." placeholder:"KEY"`
 	Wait           bool     `help:"Wait until the ticket ends and print the upstream's response body." short:"w"`
 	Upstream       string   `arg:"" help:"Name of the upstream."`
 	Method         string   `arg:"" help:"HTTP method."`
@@ -59,7 +61,7 @@ func (c submitCmd) Run(env environment) error {
 	if err != nil {
 		return usageError{err}
 	}
-	key := idempotencyKeyOf(env, c.IdempotencyKey)
+	key := string(c.IdempotencyKey)
 	rules := c.rules(c.Wait && key == "") // without a key, a rerun cannot find the ticket
 	env, release := rules.catchHangup(env)
 	defer release()
@@ -67,7 +69,7 @@ func (c submitCmd) Run(env environment) error {
 	if err != nil {
 		return err
 	}
-	call.OnBehalfOf = requesterOf(env, c.OnBehalfOf)
+	call.OnBehalfOf = string(c.OnBehalfOf)
 	call.IdempotencyKey = cmp.Or(key, rand.Text())
 	to := follower{json: c.JSON, lines: env.stderr, body: !c.JSON, submitted: true, cancelRules: rules}
 	ctx, stop := to.lasting(env.ctx) // only a submit that returns has a ticket to withdraw
@@ -106,27 +108,19 @@ func (c submitCmd) Run(env environment) error {
 	return withExitCode(t.Err())
 }
 
-// requesterOf returns the value of --on-behalf-of. An empty one usually comes from an unset variable, so it gets a warning.
-// It is no error, because a scheduled job has no requester.
-func requesterOf(env environment, flag *string) string {
-	if flag == nil {
-		return ""
-	}
-	if strings.TrimSpace(*flag) == "" {
-		_, _ = fmt.Fprintln(env.stderr, "countersign: warning: --on-behalf-of is empty, so no requester is barred from approving. Only the caller's owners are.")
-	}
-	return *flag
-}
+// filled is the value of a flag that must not be empty. An empty one usually comes from an unset variable. Without the value, a
+// requester could approve their own call, or a rerun would open a second ticket.
+type filled string
 
-// idempotencyKeyOf returns the value of --idempotency-key. An empty one gets a warning, as in [requesterOf].
-func idempotencyKeyOf(env environment, flag *string) string {
-	if flag == nil {
-		return ""
+// Decode refuses an empty value.
+func (f *filled) Decode(ctx *kong.DecodeContext) error {
+	if err := ctx.Scan.PopValueInto("string", (*string)(f)); err != nil {
+		return err
 	}
-	if *flag == "" {
-		_, _ = fmt.Fprintln(env.stderr, "countersign: warning: --idempotency-key is empty, so running this command again opens a second ticket.")
+	if strings.TrimSpace(string(*f)) == "" {
+		return errors.New("the value is empty; set the variable that it comes from, or leave the flag out")
 	}
-	return *flag
+	return nil
 }
 
 // repeatable adds the generated key to an error after which a ticket may exist. Running the command again without that
