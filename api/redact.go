@@ -42,8 +42,8 @@ func (o operations) mayReadResult(ctx context.Context, x *exchange.Exchange, ref
 	if !x.IsOperator() && !x.Config.Own(x.Person.Name, t) {
 		return problem.New(problem.NotRequester, "only the caller's owners, the person it acts for and operators can read results")
 	}
-	if x.Config.ResultIsSecret(t.Call) {
-		return problem.New(problem.NotRequester, "this result can hold the values of a Secret, so only the caller can read it")
+	if x.Config.ResultIsSecret(t) {
+		return problem.New(problem.NotRequester, "this result can repeat a secret or a redacted value, so only the caller can read it")
 	}
 	return nil
 }

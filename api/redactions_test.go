@@ -9,15 +9,15 @@ import (
 func TestSecretStaysHiddenIfAnotherRuleDecides(t *testing.T) {
 	t.Parallel()
 	p := setupLimited(t, "2/h", "100/h", "  - {name: change,", `  - {name: freeze, match: {methods: [PUT]}, action: deny}
-  - {name: login, match: {path: /login}, action: allow, redact: [query.token]}
-  - {name: small, match: {path: /small, when: "false"}, action: allow, redact: [query.token]}
-  - {name: few, match: {path: /few}, action: allow, redact: [query.token], budget: {calls: 1, per: 1h}}
+  - {name: login, match: {path: /login}, action: allow, redact: [query.code]}
+  - {name: small, match: {path: /small, when: "false"}, action: allow, redact: [query.code]}
+  - {name: few, match: {path: /few}, action: allow, redact: [query.code], budget: {calls: 1, per: 1h}}
   - {name: change,`)
 	redacts := func(method, path, more string) []string {
-		submit := `{"upstream":"api","method":"` + method + `","path":"` + path + `","query":{"token":"t"` + more + `}}`
+		submit := `{"upstream":"api","method":"` + method + `","path":"` + path + `","query":{"code":"t"` + more + `}}`
 		return p.stored(t, p.keyed(t, p.key, "/v1/tickets", submit).id(t)).Plan.Redact
 	}
-	hidden := []string{"query.token"}
+	hidden := []string{"query.code"}
 	require.Equal(t, hidden, redacts("PUT", "/login", ""), "denied by a rule")
 	require.Equal(t, hidden, redacts("POST", "/login", `,"_method":"PUT"`), "denied without a rule")
 	for _, path := range []string{"/login/", "/Login", "/login.json", "/few", "/few"} {

@@ -117,7 +117,7 @@ func (o laterOperations) openRun(ctx context.Context, x *exchange.Exchange, body
 	if err != nil {
 		return db.SubmitResult{}, err
 	}
-	submission.Callback = unreleased.Of(x.Config).CallbackFor(x.Caller, call, submission.Callback)
+	submission.Callback = unreleased.Of(x.Config).CallbackFor(x.Caller, submission)
 	now := o.now()
 	plan := x.Config.PlanRun(x.Caller.Name, submission.OnBehalfOf, body.Name, now)
 	plan = gate.Justify(x.Config, plan, submission.Justification, gate.ViaRun)

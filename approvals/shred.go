@@ -39,9 +39,9 @@ func (t Ticket) routineDoubt() bool {
 }
 
 func (t Ticket) applyShredded(e Event) Ticket {
-	uncounted, finding := t.Uncounted, t.Finding
+	uncounted, finding, callback := t.Uncounted, t.Finding, t.Callback
 	t = t.Folded()
-	t.ShreddedAt, t.Uncounted, t.Finding = e.At, uncounted, finding
+	t.ShreddedAt, t.Uncounted, t.Finding, t.Callback = e.At, uncounted, finding, callback
 	if t.CallbackState == CallbackPending {
 		t.CallbackState = CallbackExhausted
 	}

@@ -48,6 +48,17 @@ type Callback struct {
 	Default bool `json:"default,omitempty"`
 }
 
+// Recorded returns the callback as events and screens have it: without its query, in which callers put tokens. The ticket's
+// digest covers the whole URL.
+func (c *Callback) Recorded() *Callback {
+	if c == nil || !strings.Contains(c.URL, "?") {
+		return c
+	}
+	out := *c
+	out.URL, _, _ = strings.Cut(c.URL, "?")
+	return &out
+}
+
 func (c *Callback) wants(typ EventType) bool {
 	if c == nil {
 		return false
@@ -201,7 +212,7 @@ func (a Accepted) Open(now time.Time) Transition {
 	if actor == (Actor{}) {
 		actor = Actor{Kind: ActorCaller, Name: s.Caller, Via: "api", Ref: s.Ref}
 	}
-	c := Ticket{Call: s.Call, Summary: s.Summary}.change(actor, now)
+	c := Ticket{Call: s.Call, Summary: s.Summary, Callback: s.Callback}.change(actor, now)
 	c.ticket.ID = s.ID
 	c.record(EventCreated, Pending, Data{Created: s.created(plan, expires)})
 	if a.grant != nil {
@@ -264,7 +275,7 @@ func (s Submission) created(plan Plan, expires time.Time) *CreatedData {
 		BodyBytes:     len(s.Call.Body),
 		Digest:        s.binding(plan.UpstreamDigest, expires).Digest(),
 		SummaryDigest: s.Summary.Digest(s.Call.Key),
-		Justification: s.Justification, Metadata: s.Metadata, Callback: s.Callback,
+		Justification: s.Justification, Metadata: s.Metadata, Callback: s.Callback.Recorded(),
 		Plan: plan, ExpiresAt: expires, NotBefore: s.NotBefore, Supersedes: s.Supersedes,
 	}
 	if s.Call.Key.keyed() {

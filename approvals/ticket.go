@@ -291,7 +291,7 @@ func (t Ticket) applyCreated(e Event) Ticket {
 	c := e.Data.Created
 	t.ID, t.CreatedAt = e.TicketID, e.At
 	t.Caller, t.OnBehalfOf, t.Digest = c.Caller, c.OnBehalfOf, c.Digest
-	t.Justification, t.Metadata, t.Callback = c.Justification, maps.Clone(c.Metadata), c.Callback
+	t.Justification, t.Metadata, t.Callback = c.Justification, maps.Clone(c.Metadata), cmp.Or(t.Callback, c.Callback.Recorded())
 	t.Call.Upstream, t.Call.Method, t.Call.Path = c.Upstream, c.Method, c.Path
 	if t.Call.RecordedQuery == "" { // otherwise the event lacks a part of the query
 		t.Call.Query = c.Query
@@ -366,10 +366,11 @@ func (t Ticket) refused(actor Actor, tried string, why *Error, now time.Time) (T
 }
 
 // Folded returns the ticket without the fields that its events do not contain: header and body bytes, the summary, the
-// preview, the key, the head hash, Uncounted and Finding. The result equals the [Replay] of its events.
+// preview, the key, the head hash, the callback's query, Uncounted and Finding. The result equals the [Replay] of its events.
 func (t Ticket) Folded() Ticket {
 	t.Call.Headers, t.Call.Body, t.Call.FormValues, t.Call.Key, t.Head = nil, nil, nil, Key{}, [32]byte{}
 	t.Summary, t.Preview, t.Uncounted, t.Finding = nil, nil, nil, nil
+	t.Callback = t.Callback.Recorded()
 	if t.Call.RecordedQuery != "" {
 		t.Call.Query, t.Call.RecordedQuery = t.Call.RecordedQuery, ""
 	}

@@ -25,7 +25,7 @@ import (
 // unchanged.
 func uneditable(t approvals.Ticket, s describe.Sheet) (query, body string) {
 	hidden := func(p describe.Piece) bool { return p.Hidden }
-	const unseen = "the rule hides parts of it"
+	const unseen = "parts of it are hidden"
 	if slices.ContainsFunc(s.Query, hidden) {
 		query = unseen
 	}
@@ -61,7 +61,7 @@ func (v *visit) changeRequest(t approvals.Ticket, typed draft) (db.SubmitRequest
 	}
 	s := approvals.Submission{
 		ID: approvals.TicketID(id), Caller: t.Caller, OnBehalfOf: v.name, Author: v.actor(), Supersedes: t.ID, Call: call,
-		Justification: typed.Justification, Metadata: t.Metadata, Callback: unreleased.Of(v.config).CallbackFor(caller, call, t.Callback),
+		Justification: typed.Justification, Metadata: t.Metadata, Callback: t.Callback,
 	}
 	if caller.Person != "" {
 		s.RequesterProof = approvals.OwnRequest(caller.Person, "")
@@ -79,7 +79,7 @@ func (v *visit) changeRequest(t approvals.Ticket, typed draft) (db.SubmitRequest
 			plan.Excluded = append(slices.Clone(plan.Excluded), name)
 		}
 	}
-	s.Summary = v.config.Summarize(plan, s, v.now)
+	s.Summary, s.Callback = v.config.Summarize(plan, s, v.now), unreleased.Of(v.config).CallbackFor(caller, s, plan)
 	plan, _ = v.config.WithReports(plan, nil, s, v.now)
 	return db.SubmitRequest{Submission: s, Plan: plan, Directory: v.dir(), Key: changeKey(t, typed)}, nil
 }

@@ -58,8 +58,8 @@ func TestChangeKeyRevealsNothingOfTheCall(t *testing.T) {
 	h := setup(t)
 	ana, keys := h.as(t, "ana"), map[string]bool{}
 	for range 2 {
-		old := h.submit(t, "/refunds", `{"pin":1234}`)
-		form := with(ana.draft(old.ID), "body", `{"pin":4321}`)
+		old := h.submit(t, "/refunds", `{"floor":1234}`)
+		form := with(ana.draft(old.ID), "body", `{"floor":4321}`)
 		require.Equal(t, http.StatusOK, ana.post("/console/t/"+old.ID+"/change", form).status)
 		var key string
 		require.NoError(t, h.pool.QueryRow(t.Context(), `SELECT key FROM idempotency_keys WHERE ticket_id = $1`, h.ticket(t, old.ID).SupersededBy).Scan(&key))
@@ -143,7 +143,7 @@ func TestChangeKeepsRedactions(t *testing.T) {
 	page := ana.get("/console/t/" + id + "/change")
 	require.NotContains(t, page.body, "4111111111111111")
 	require.NotContains(t, page.body, "t0psecret")
-	require.Equal(t, 2, strings.Count(page.body, "the rule hides parts of it"))
+	require.Equal(t, 2, strings.Count(page.body, "parts of it are hidden"))
 
 	form := url.Values{"path": {"/refunds"}, "query": {"token=1"}, "body": {"{}"}, "justification": {"more"}}
 	got := ana.post("/console/t/"+id+"/change", form)

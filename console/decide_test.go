@@ -30,7 +30,7 @@ func TestDecisionRecordsItsRendering(t *testing.T) {
 	require.NoError(t, err, "what was shown is kept")
 	var kept struct{ HTML string }
 	fromJSON(t, shown, &kept)
-	require.Contains(t, kept.HTML, "https://billing.internal/v1/refunds")
+	require.Contains(t, kept.HTML, "https://billing.internal/.../refunds")
 	require.Contains(t, kept.HTML, "4200")
 	dbtest.RequireTrail(t, h.store, id, approvals.EventCreated, approvals.EventViewed, approvals.EventDecided)
 }
@@ -103,7 +103,7 @@ func TestPageOmitsRedactedValues(t *testing.T) {
 	page := h.as(t, "bo").get("/console/t/" + id)
 	require.NotContains(t, page.body, "4111111111111111")
 	require.NotContains(t, page.body, "t0psecret")
-	require.Equal(t, 3, strings.Count(page.body, "<mark>hidden by the rule</mark>"), "the query once, the body laid out and as it is")
+	require.Equal(t, 3, strings.Count(page.body, "<mark>hidden</mark>"), "the query once, the body laid out and as it is")
 	require.Contains(t, page.body, "[redacted]", "what pretends to be hidden is shown as it is")
 }
 
@@ -159,7 +159,7 @@ func TestE2EAuditorSeesStoredRendering(t *testing.T) {
 	got := vera.get(path)
 	require.Equal(t, http.StatusOK, got.status)
 	require.Contains(t, got.body, "<b>bo</b> approved POST /refunds on", "whose eyes it was before, and when")
-	require.Contains(t, got.body, "https://billing.internal/v1/refunds")
+	require.Contains(t, got.body, "https://billing.internal/.../refunds")
 	require.Contains(t, got.body, "4200")
 
 	require.NotContains(t, bo.get("/console/t/"+id).body, "/shown/")

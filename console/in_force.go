@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/call/display"
 	"countersign/internal/web/ticketlist"
 	"countersign/policy"
 )
@@ -91,10 +90,8 @@ func (v *visit) grantRows() (grants, runs []grantRow, _ error) {
 // budgetRows returns a row for each caller that has used a budget in its window, and one for each unused budget.
 func (v *visit) budgetRows() (rows []budgetRow, _ error) {
 	var plans []approvals.Plan
-	hidden := make(map[string]bool)
 	for _, r := range v.config.Rules {
 		if b := r.Budget; b != nil {
-			hidden[r.Name] = b.Hidden
 			plans = append(plans, approvals.Plan{Rule: r.Name, Budget: &approvals.Budget{Rule: r.Name, Sum: b.Sum, Max: b.Max, Per: b.Per}})
 		}
 	}
@@ -108,9 +105,6 @@ func (v *visit) budgetRows() (rows []budgetRow, _ error) {
 			amount, _ := strconv.ParseFloat(used[p.Rule], 64) // only for the bar
 			if most, _ := strconv.ParseFloat(p.Budget.Max, 64); amount > 0 {
 				row := budgetRow{*p.Budget, c.Name, used[p.Rule], decimal(min(100*amount/most, 100)), amount >= most}
-				if hidden[p.Rule] {
-					row.Used, row.Percent = display.Marker, "0"
-				}
 				byRule[p.Rule] = append(byRule[p.Rule], row)
 			}
 		}

@@ -33,7 +33,7 @@ type resultPage struct {
 const maxShownResult = 64 << 10
 
 var (
-	errSecretResult   = &failure{http.StatusForbidden, "This response is hidden", "It can hold the values of a Secret, so only the caller can read it."}
+	errSecretResult   = &failure{http.StatusForbidden, "This response is hidden", "It can repeat a secret or a redacted value, so only the caller can read it."}
 	errShreddedResult = &failure{http.StatusGone, "This response was erased", "Its ticket was shredded, so no one can read it."}
 	errSlackResult    = &failure{http.StatusForbidden, errSlackSession.Title, "An operator can read this response for you."}
 	errOwnResult      = &failure{http.StatusForbidden, errSlackSession.Title, errSlackResult.Advice + " You can also read it after a login with your identity provider."}
@@ -46,12 +46,12 @@ func (v *visit) resultAccess(t approvals.Ticket) (headers bool, refusal error) {
 	switch privileged := v.mayManage(t) || v.roles.Operator; {
 	case !privileged && !t.ShreddedAt.IsZero():
 		return false, errShreddedResult
-	case privileged && v.config.ResultIsSecret(t.Call):
-		return false, errSecretResult
-	case privileged:
+	case privileged && !v.config.ResultIsSecret(t):
 		return true, nil
 	case unreleased.Of(v.config).FormDisclosure(v.name, t).Download:
 		return false, nil
+	case privileged:
+		return false, errSecretResult
 	case !v.session.FromSlack():
 		return false, errNoResult
 	case unlisted || len(v.config.Logins()) == 0 || !v.config.Own(v.name, t):

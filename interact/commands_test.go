@@ -44,7 +44,7 @@ func TestCommandListsWaitingTickets(t *testing.T) {
 	for _, c := range []card{first, second} {
 		require.Contains(t, got.Text, "…"+c.ticket[len(c.ticket)-4:])
 	}
-	require.Contains(t, got.Text, "billing.internal/v1/refunds")
+	require.Contains(t, got.Text, "billing.internal/.../refunds")
 	require.NotContains(t, got.Text, "/customers/42", "bo has decided on that one")
 	var links []string
 	for _, m := range []string{first.ts, second.ts} {

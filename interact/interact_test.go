@@ -57,7 +57,7 @@ func TestDenyAsksForReason(t *testing.T) {
 	c := o.ask(t, oneApproval)
 	view := o.openDialog(t, bo, c)
 	shown := o.emu.OpenViews(bo)[0]
-	require.Contains(t, shown.Text, "POST https://billing.internal/v1/refunds", "the dialog says what is denied")
+	require.Contains(t, shown.Text, "POST https://billing.internal/.../refunds", "the dialog says what is denied")
 	o.trail(t, c.ticket) // nothing is decided before there is a reason
 
 	require.NotEmpty(t, o.giveReason(t, bo, view, "").Errors, "the reason is required")

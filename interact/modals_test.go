@@ -30,7 +30,7 @@ func TestQuestionStaysOpenUntilAnswered(t *testing.T) {
 	c := o.ask(t, oneApproval)
 	o.outbox.Take()
 	view := o.openModal(t, bo, c, slack.ActionAsk)
-	require.Contains(t, view.Text, "POST https://billing.internal/v1/refunds", "what the question is about")
+	require.Contains(t, view.Text, "POST https://billing.internal/.../refunds", "what the question is about")
 	require.Contains(t, view.Text, "The request still expires")
 	o.trail(t, c.ticket) // nothing is asked before there is a question
 
@@ -119,7 +119,7 @@ func TestAnApprovalWithACommentAsksForItInADialog(t *testing.T) {
 	o := setup(t)
 	c := o.ask(t, commented)
 	view := o.openModal(t, bo, c, slack.ActionApprove)
-	require.Contains(t, view.Text, "DELETE https://billing.internal/v1/commented")
+	require.Contains(t, view.Text, "DELETE https://billing.internal/.../commented")
 	require.Contains(t, view.Text, fingerprint(o.ticket(t, c.ticket)))
 	o.trail(t, c.ticket, approvals.EventViewed) // nothing is approved before there is a comment
 	require.NotEmpty(t, o.submitModal(t, bo, view.ID, slack.CommentBlock, "").Errors)
@@ -311,7 +311,7 @@ func TestAFullViewThatDoesNotOpenNamesReview(t *testing.T) {
 func TestReviewOpensForAPersonWhoMayOnlyBreakTheGlass(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
-	c := o.ask(t, strings.Replace(withGlass, "{", `{"query":"password=hunter22",`, 1))
+	c := o.ask(t, strings.Replace(withGlass, "{", `{"query":"password_hint=hunter22",`, 1))
 	view := o.openModal(t, bo, c, slack.ActionApprove)
 	require.Contains(t, view.Text, "hunter22")
 	o.mustSubmitModal(t, bo, o.openModal(t, bo, c, slack.ActionBreakGlass).ID, slack.CommentBlock, "production is down")

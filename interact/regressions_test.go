@@ -84,6 +84,6 @@ func TestOnlyADialogThatApprovesHasTheFingerprint(t *testing.T) {
 	for user, action := range map[string]string{chen: slack.ActionAsk, bo: slack.ActionBreakGlass} {
 		view := o.openModal(t, user, c, action)
 		require.Equal(t, action == slack.ActionBreakGlass, strings.Contains(view.Text, fingerprint), action)
-		require.Contains(t, view.Text, "DELETE https://billing.internal/v1/glass")
+		require.Contains(t, view.Text, "DELETE https://billing.internal/.../glass")
 	}
 }

@@ -30,7 +30,7 @@ func (p *Planner) formView(s snapshot) (render.FormView, bool) {
 	}
 	return render.FormView{
 		Title: record.Title, Values: record.Values,
-		Readers: approvals.Names(s.dir.Members(readers)), Secret: config.ResultIsSecret(t.Call),
+		Readers: approvals.Names(s.dir.Members(readers)), Secret: config.ResultIsSecret(t),
 		Again: form.Repeatable(t) && config.MayUseForm(person, f),
 	}, true
 }

@@ -10,10 +10,10 @@ import (
 
 // Batches reports whether a ticket is listed with similar ones for a common decision. The current configuration
 // decides, because batching changes only how approvers are asked. A ticket whose plan or current rule needs a typed code
-// or a passkey is never batched. Neither is one with a preview or a sensitive body, which needs a card of its own. Only the
-// call's exact rule can batch it.
+// or a passkey is never batched. Neither is one with a preview, or a sensitive or opaque body, which needs a card of its own.
+// Only the call's exact rule can batch it.
 func (c *Config) Batches(t approvals.Ticket) bool {
-	if display.HasSensitiveBody(t) {
+	if display.HasSensitiveBody(t) || display.Mask(t).IsOpaque() {
 		return false
 	}
 	i := slices.IndexFunc(c.Rules, func(r Rule) bool { return r.Batch && r.Name == t.Plan.Rule })

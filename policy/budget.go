@@ -22,8 +22,6 @@ type Budget struct {
 	// Max is the largest total or number of calls, as a decimal number.
 	Max string
 	Per time.Duration
-	// Hidden means that Sum reads a redacted value, so that people must not see how much is used.
-	Hidden bool `json:"-"`
 
 	sum *cel.Sum
 }
@@ -145,9 +143,6 @@ func (c *Config) describeBudgets(steps []Step, caller Caller, budgeted []approva
 			}
 		}
 		steps[i].Condition = fmt.Sprintf("the limit is %s, %s is used, and this call adds %s", b, c.assumedUse(b), b.Amount)
-		if slices.ContainsFunc(c.Rules, func(r Rule) bool { return r.Name == plan.Rule && r.Budget.Hidden }) {
-			steps[i].Condition = fmt.Sprintf("the limit is %s, and the amounts are redacted", b)
-		}
 	}
 }
 

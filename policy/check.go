@@ -37,7 +37,7 @@ func (d *decoder) check() {
 	d.checkOrder()
 	d.checkUnique()
 	d.checkEffects()
-	d.hideBudgets()
+	d.checkHiddenAmounts()
 }
 
 // registry detects duplicate names. It ignores case, because readers would confuse such names.

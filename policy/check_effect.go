@@ -230,17 +230,21 @@ func (d *decoder) warnOfSettings(r *ruleDraft, t targets) {
 	}
 }
 
-// hideBudgets marks the budgets that add up a hidden value. Verifying a budget needs its amounts, so exports keep them.
-func (d *decoder) hideBudgets() {
+// checkHiddenAmounts refuses a budget that adds up a hidden value. Verifying a budget needs its amounts in plain text.
+func (d *decoder) checkHiddenAmounts() {
 	for i := range d.draft.rules {
 		r := &d.draft.rules[i]
 		if r.broken || r.Budget == nil || r.Budget.sum == nil {
 			continue
 		}
-		for _, field := range r.Budget.sum.Fields {
-			if !r.Budget.Hidden && d.mayHide(r, targets{}, field) {
-				r.Budget.Hidden = true
-				d.Warn(r.at, "count calls instead, or do not redact it", "the budget adds up %s, which is redacted: pages hide its total, but audit exports have each amount", field)
+		for j := range i + 1 {
+			other := &d.draft.rules[j]
+			applies := (other.Continue || other.Budget != nil) && other.mayOverlap(r)
+			hidden := slices.IndexFunc(r.Budget.sum.Fields, display.NewRedaction(other.Redact).Hides)
+			if hidden >= 0 && len(other.Redact) > 0 && applies {
+				d.Problem(r.at, "count calls instead, or do not redact it",
+					"the budget adds up %s, which rule %q redacts: a budget stores its amounts unencrypted", r.Budget.sum.Fields[hidden], other.Name)
+				break
 			}
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/call/display"
+	"countersign/policy"
 )
 
 func TestASettingThatCannotApplyGetsAWarning(t *testing.T) {
@@ -24,7 +25,6 @@ func TestASettingThatCannotApplyGetsAWarning(t *testing.T) {
 		`{tool: remove, when: 'headers["x-a"] == "1"'}, action: deny`:                                   "the condition reads headers",
 		"{upstream: billing}, summary: {title: '{{ args.id }}'}, " + ask:                                "the summary reads args",
 		"{upstream: billing}, action: allow, budget: {sum: args.n, max: 5, per: 1h}":                    "the budget reads args",
-		"{}, redact: [body.n], action: allow, budget: {sum: body.n, max: 5, per: 1h}":                   "audit exports have each amount",
 		"{upstream: tools}, redact: [headers.x-pin], " + ask:                                            "has no headers",
 		"{}, redact: [preview.notes], " + ask:                                                           "write body.notes",
 		"{upstream: tools}, preview: {path: /a}, " + ask:                                                "preview has no effect",
@@ -147,5 +147,27 @@ func TestStripeHidesACardNumberInEachForm(t *testing.T) {
 		call := wire("POST /v1/accounts" + request)
 		masked, _ := display.NewRedaction(explainWire(c, "POST /v1/accounts"+request).Plan.Redact).Call(call)
 		require.NotContains(t, masked.Query+string(masked.Body), "canary")
+	}
+}
+
+func TestBudgetCannotAddUpARedactedAmount(t *testing.T) {
+	t.Parallel()
+	const (
+		few  = "{name: few, match: {methods: [POST]}, action: allow, budget: {sum: body.amount, max: 5, per: 1h}"
+		hide = ", redact: [body.amount]}"
+	)
+	for rules, loads := range map[string]bool{
+		few + hide: false,
+		"{name: all, match: {}, continue: true" + hide + ", " + few + "}":                             false,
+		"{name: one, match: {}, action: allow, budget: {calls: 1, per: 1h}" + hide + ", " + few + "}": false,
+		"{name: puts, match: {methods: [PUT]}, continue: true" + hide + ", " + few + "}":              true,
+		few + ", redact: [body.iban]}": true,
+	} {
+		_, err := policy.Parse("config.yaml", []byte(sections(map[string]string{"rules": "rules: [" + rules + "]\n"})), getenv)
+		if loads {
+			require.NoError(t, err, rules)
+		} else {
+			require.ErrorContains(t, err, "a budget stores its amounts unencrypted", rules)
+		}
 	}
 }

@@ -20,7 +20,7 @@ type previewDecoder struct {
 }
 
 func (d *previewDecoder) decode(n ast.Node) {
-	d.at, d.ifMatch = d.decoder.At(n), true
+	d.at, d.ifMatch, d.fullViewOnly = d.decoder.At(n), true, true
 	d.decoder.Object(n, "preview", yamlfile.Fields{
 		"path": d.decoder.Word(&d.path), "if_match": d.decoder.Boolean(&d.ifMatch), "full_view_only": d.decoder.Boolean(&d.fullViewOnly),
 	}, "path")

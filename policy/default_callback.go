@@ -12,16 +12,17 @@ import (
 	"countersign/policy/internal/yamlfile"
 )
 
-// CallbackFor returns the callback of a caller's call: the one that its submit has named, or else the default, or nil.
-func (c *wholeConfig) CallbackFor(caller Caller, call approvals.Call, named *approvals.Callback) *approvals.Callback {
-	if named != nil && !named.Default {
-		return named
+// CallbackFor returns the callback that a submit has named, or else the caller's default, or nil. plans are those that it may get.
+func (c *wholeConfig) CallbackFor(caller Caller, s approvals.Submission, plans ...approvals.Plan) *approvals.Callback {
+	if s.Callback != nil && !s.Callback.Default {
+		return s.Callback
 	}
 	if caller.DefaultCallback == nil {
 		return nil
 	}
 	callback := *caller.DefaultCallback
-	if c.ResultIsSecret(call) { // only the client may have it
+	isSecret := func(plan approvals.Plan) bool { return c.ResultIsSecret(approvals.Ticket{Call: s.Call, Plan: plan}) }
+	if callback.Payload != approvals.PayloadThin && slices.ContainsFunc(plans, isSecret) { // only the client may have it
 		callback.Payload = approvals.PayloadThin
 	}
 	return &callback

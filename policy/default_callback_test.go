@@ -47,7 +47,7 @@ func TestDefaultCallbackHasAResultOnlyOnRequestAndNeverASecret(t *testing.T) {
 		c, err := parseEdited(withDefaultCallback, pairs...)
 		require.NoError(t, err)
 		call := approvals.Call{Upstream: "cluster", Method: "POST", Path: "/api/v1/namespaces/shop/" + path}
-		return *unreleased.Of(c).CallbackFor(c.Callers[0], call, named)
+		return *unreleased.Of(c).CallbackFor(c.Callers[0], approvals.Submission{Call: call, Callback: named}, approvals.Plan{})
 	}
 	require.Equal(t, approvals.PayloadThin, callback("pods", nil).Payload)
 	require.Equal(t, approvals.PayloadFull, callback("pods", nil, `/in"`, `/in", payload: full`).Payload)

@@ -62,13 +62,13 @@ func (c *wholeConfig) FormDisclosure(person string, t approvals.Ticket) form.Dis
 // recordsDownload reports whether a guarded response may be downloaded, because each read of it is recorded. That is so only
 // if the ticket's own plan is sensitive.
 func (c *Config) recordsDownload(plan approvals.Plan, call approvals.Call) bool {
-	return plan.Sensitive && !c.ResultIsSecret(call)
+	return plan.Sensitive && !c.presetHidesResult(call)
 }
 
 // guardsResult reports whether a preset hides a call's response, or whether a rule of its plan was or is sensitive.
 func (c *Config) guardsResult(plan approvals.Plan, call approvals.Call) bool {
 	sensitiveNow := slices.ContainsFunc(c.rulesOf(plan), func(r Rule) bool { return r.Sensitive })
-	return plan.Sensitive || sensitiveNow || c.ResultIsSecret(call)
+	return plan.Sensitive || sensitiveNow || c.presetHidesResult(call)
 }
 
 // fromResponse fills a text of a form's result. whole is false if it has a gap.

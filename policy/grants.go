@@ -189,6 +189,9 @@ func (c *Config) pinCall(r Rule, i int, q *cel.Input, path []string) (*approvals
 			return nil, fmt.Errorf("%s cannot be pinned: a rule of this call or the upstream's preset redacts it", name)
 		}
 	}
+	if hidden.Mask(q.Call).IsOpaque() {
+		return nil, errors.New("approvers cannot read all of a Kubernetes object in a binary format; send it as JSON")
+	}
 	if q.Operation.AnyOf != "" && !slices.Contains(g.MayDiffer, "operation") {
 		return nil, errors.New("operation cannot be pinned: the upstream's preset cannot name it")
 	}

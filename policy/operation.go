@@ -49,9 +49,15 @@ func (c *Config) Reads(call approvals.Call) bool {
 	return c.operation(call).Reads
 }
 
-// ResultIsSecret reports whether the response to a call holds values that the preset hides from people, as that of a
-// Kubernetes Secret does. Only the caller may read it.
-func (c *Config) ResultIsSecret(call approvals.Call) bool {
+// ResultIsSecret reports whether a ticket's response can repeat a value that is hidden from people. Only the caller may read
+// it. The ticket must include its call.
+func (c *Config) ResultIsSecret(t approvals.Ticket) bool {
+	inPreview := t.Plan.Preview != nil && slices.ContainsFunc(t.Plan.Redact, func(rule string) bool { return strings.HasPrefix(rule, "preview") })
+	return inPreview || c.presetHidesResult(t.Call) || (len(t.Plan.Redact) > 0 && display.Mask(t).RedactsAny())
+}
+
+// presetHidesResult reports whether the response to a call can hold a secret that the preset knows of.
+func (c *Config) presetHidesResult(call approvals.Call) bool {
 	return len(c.operation(call).Redact) > 0
 }
 

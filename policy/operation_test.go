@@ -344,7 +344,7 @@ func TestSecretValuesAreHiddenUnderEveryRule(t *testing.T) {
 			require.True(t, complete, call)
 			require.NotContains(t, fmt.Sprintf("%s %+v", shown.Body, e.Summary), "canary", call)
 			require.Equal(t, rule == "action: deny", e.Plan.Action == approvals.ActionDeny, call)
-			require.True(t, c.ResultIsSecret(wire(call)))
+			require.True(t, c.ResultIsSecret(approvals.Ticket{Call: wire(call)}))
 		}
 	}
 	c := starter(t, "kubernetes", "https://api.internal")

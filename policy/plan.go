@@ -68,7 +68,7 @@ func (c *Config) plan(caller Caller, q *cel.Input) approvals.Plan {
 		c.addSuccess(&plan, m, upstream)
 		plan.Unique = c.uniqueValues(m, q)
 	}
-	c.redact(&plan, c.rulesIn(m), &q.Operation, call.Upstream)
+	c.redact(&plan, c.rulesIn(m), q)
 	if plan.Action == approvals.ActionApprove {
 		plan = upstream.withRetryOn(plan)
 		plan.Grants, _ = c.grantOffer(plan, m, q) // a call whose values cannot be pinned is approved by itself

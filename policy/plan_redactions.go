@@ -6,7 +6,6 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/call/display"
-	"countersign/internal/call/preset"
 	"countersign/internal/mcp/toolcall"
 	"countersign/policy/internal/cel"
 	"countersign/policy/internal/urlpath"
@@ -14,12 +13,24 @@ import (
 
 // This file works out what people may not see of a call. Package display applies the result.
 
-// redact sets a plan's redactions: those of all the call's rules, and those of the preset.
-func (c *Config) redact(plan *approvals.Plan, rules []Rule, op *preset.Operation, upstream string) {
-	plan.Redact = union(redactions(rules), op.Redact)
-	if p := plan.Preview; p != nil && len(op.Redact) == 0 {
-		plan.Redact = union(plan.Redact, c.secretsAt(upstream, p.Path))
+// redact sets a plan's redactions: those of all the call's rules, and those of the preset or the guess.
+func (c *Config) redact(plan *approvals.Plan, rules []Rule, q *cel.Input) {
+	plan.Redact = union(redactions(rules), q.Operation.Redact)
+	if p := plan.Preview; p != nil && len(q.Operation.Redact) == 0 {
+		plan.Redact = union(plan.Redact, c.secretsAt(q.Call.Upstream, p.Path))
 	}
+	u, _ := c.Upstream(q.Call.Upstream)
+	if guessing := union(plan.Redact, u.guesses()); display.NewRedaction(guessing).Mask(q.Call).GuessedNames() != nil {
+		plan.Redact = guessing
+	}
+}
+
+// guesses returns the redaction that guesses secrets, unless a preset knows those of the upstream's API.
+func (u Upstream) guesses() []string {
+	if u.Preset == "" || u.Preset == "generic" {
+		return []string{display.Guessed}
+	}
+	return nil
 }
 
 // secretsAt returns what the preset hides in any object at a path.
@@ -37,7 +48,8 @@ func (c *Config) previewRedaction(t approvals.Ticket, object []byte) display.Red
 		return display.NewRedaction(t.Plan.Redact)
 	}
 	path := t.Plan.Preview.Path
-	return display.NewRedaction(slices.Concat(t.Plan.Redact, c.secretsAt(u.Name, path), u.api().PreviewSecrets(urlpath.Segments(path), object)))
+	byPreset := slices.Concat(c.secretsAt(u.Name, path), u.api().PreviewSecrets(urlpath.Segments(path), object))
+	return display.NewRedaction(slices.Concat(t.Plan.Redact, byPreset, u.guesses()))
 }
 
 // WithRedactions returns a plan that also hides what the rules that nearly decided its call would hide. A secret stays a

@@ -25,7 +25,7 @@ func TestPreviewIsRedactedBoundedAndKeptFromTheCaller(t *testing.T) {
 	bot, _ := c.Caller("bot")
 	call := approvals.Call{Upstream: "billing", Method: "DELETE", Path: "/customers/42"}
 	e := c.Explain(bot, "", call, noon)
-	require.Equal(t, &approvals.PreviewRequest{Path: "/customers/42/profile"}, e.Plan.Preview)
+	require.Equal(t, &approvals.PreviewRequest{Path: "/customers/42/profile", FullViewOnly: true}, e.Plan.Preview)
 	require.Equal(t, []approvals.SummaryField{{Label: "Method", Value: "DELETE"}}, e.Summary.Fields)
 
 	ticket := approvals.Ticket{Caller: "bot", Call: call, Plan: e.Plan, CreatedAt: noon}

@@ -24,7 +24,7 @@ import (
 // is written as text. "-" leaves out a field that follows from others.
 var settingNames = map[string]string{ //nolint:gosec // names of settings, not credentials
 	"Rule.KeyRequired": "idempotency_key=required", "Match.Tools": "tool", "Match.Operations": "operation",
-	"Preview.NoIfMatch": "if_match=false", "Budget.Hidden": "-", "Stage.Assurance": "-", "BreakGlass.Assurance": "-", "Group.PagerDutySchedule": "pagerduty",
+	"Preview.NoIfMatch": "if_match=false", "Stage.Assurance": "-", "BreakGlass.Assurance": "-", "Group.PagerDutySchedule": "pagerduty",
 	"Caller.Origins": "-", "Caller.Logins": "login", "Caller.Endpoints": "origins", "Caller.AlertChannel": "alert", "CallerKey.Hash": "sha256",
 	"Endpoint.Waived": "verification=waived", "Endpoint.Ed25519": "signature=ed25519", "Endpoint.MessageSignature": "message_signature=rfc9421",
 	"Upstream.Digest": "-", "Upstream.RetryThrottled": "-", "Upstream.MaxResponseBytes": "max_response", "OAuth2Auth.SecretInBody": "client_auth=body",
@@ -150,6 +150,8 @@ func (e settingsEncoder) special(value any) (out any, special bool) {
 		return map[string]any{FingerprintField: e.fingerprint(string(v[:]))}, true
 	case *url.URL:
 		return e.url(v), true
+	case approvals.Callback:
+		return e.callback(v), true
 	case *MCP:
 		return e.tools(v), true
 	case Rule:
@@ -220,13 +222,26 @@ func (e settingsEncoder) secret(s Secret) any {
 	return map[string]any{"from": storable(s.Ref()), FingerprintField: e.fingerprint(s.Reveal())}
 }
 
-// url returns a URL. The address of an MCP server can have a key in its query.
+// url returns the origin of a URL, and fingerprints of its path and its query. Either can hold a key.
 func (e settingsEncoder) url(u *url.URL) any {
-	if u.RawQuery == "" {
-		return u.String()
+	out := map[string]any{"url": u.Scheme + "://" + u.Host}
+	for name, part := range map[string]string{"path": u.EscapedPath(), "query": u.RawQuery} {
+		if part != "" {
+			out[name] = map[string]any{FingerprintField: e.fingerprint(part)}
+		}
 	}
-	plain, _, _ := strings.Cut(u.String(), "?")
-	return map[string]any{"url": plain, "query": map[string]any{FingerprintField: e.fingerprint(u.RawQuery)}}
+	if len(out) == 1 {
+		return out["url"]
+	}
+	return out
+}
+
+func (e settingsEncoder) callback(c approvals.Callback) any {
+	out := e.object(reflect.ValueOf(c))
+	if u, err := url.Parse(c.URL); err == nil { // the decoder has parsed it
+		out["url"] = e.url(u)
+	}
+	return out
 }
 
 // tools names the tools of an OpenAPI document, with one fingerprint of their definitions.

@@ -19,7 +19,7 @@ func summarize(t *testing.T, c *policy.Config, contentType, body string) *approv
 	t.Helper()
 	bot, _ := c.Caller("bot")
 	call := approvals.Call{
-		Upstream: "billing", Method: "POST", Path: "/refunds/r%C3%A9", Query: "token=t0p", Body: []byte(body),
+		Upstream: "billing", Method: "POST", Path: "/refunds/r%C3%A9", Query: "code=t0p", Body: []byte(body),
 		Headers: []approvals.Header{{Name: "Content-Type", Value: contentType}},
 	}
 	return c.Explain(bot, "", call, noon).Summary
@@ -77,9 +77,9 @@ func TestSummaryValues(t *testing.T) {
 		{expression: `money(body.ssn, 'EUR')`, body: `{"ssn":5}`, want: "[redacted]"},
 		{expression: `body.ssn.startsWith('s')`, body: `{"ssn":"secret"}`, want: "false"},
 		{expression: `form.ssn`, body: `ssn=secret`, want: "[redacted]"},
-		{expression: `query.token`, body: `{}`, want: "[redacted]"},
+		{expression: `query.code`, body: `{}`, want: "[redacted]"},
 	} {
-		c := parse(t, summaryRules("redact: [body.ssn, query.token]\n    summary: {title: \"{{ "+tt.expression+" }}\"}"))
+		c := parse(t, summaryRules("redact: [body.ssn, query.code]\n    summary: {title: \"{{ "+tt.expression+" }}\"}"))
 		contentType := "application/json"
 		if !strings.HasPrefix(tt.body, "{") {
 			contentType = "application/x-www-form-urlencoded"

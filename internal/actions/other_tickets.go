@@ -5,7 +5,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/call/secrets"
+	"countersign/internal/call/display"
 	"countersign/internal/call/unique"
 	"countersign/internal/unreleased"
 )
@@ -60,7 +60,7 @@ func (r otherTickets) originals(ctx context.Context, t approvals.Ticket, found [
 // the same caller.
 func (r otherTickets) original(o unique.Original, t, other approvals.Ticket) unique.Original {
 	if r.readsTitle(t, other) {
-		masked, found := secrets.Mask(other)
+		masked, found := display.ForMessage(other)
 		o.Title, o.Reason = masked.ShownSummary().Title, found.Scrub(o.Reason)
 		return o
 	}

@@ -63,7 +63,6 @@ func (g *Gate) Plan(c *Client, submission approvals.Submission, key db.Idempoten
 	now := g.Now()
 	if c.Caller.DefaultCallback != nil {
 		submission.Reads = reads(c, submission.Call)
-		submission.Callback = unreleased.Of(c.Config).CallbackFor(c.Caller, submission.Call, submission.Callback)
 	}
 	plan := c.Config.PlanAt(c.Caller, submission.OnBehalfOf, submission.Call, now, submission.NotBefore)
 	if c.Run != nil {
@@ -81,8 +80,10 @@ func (g *Gate) Plan(c *Client, submission approvals.Submission, key db.Idempoten
 	}
 	addBudgetPlans(c, &request, now)
 	plan, request.Candidates = c.Config.WithReports(plan, request.Candidates, submission, now)
+	plans := append([]approvals.Plan{plan}, request.Candidates...)
+	request.Submission.Callback = unreleased.Of(c.Config).CallbackFor(c.Caller, submission, plans...)
 
-	text := justificationOf(c, submission.Justification, append([]approvals.Plan{plan}, request.Candidates...))
+	text := justificationOf(c, submission.Justification, plans)
 	request.Submission.Justification = text
 	request.Plan = Justify(c.Config, plan, text, via)
 	for i, candidate := range request.Candidates {

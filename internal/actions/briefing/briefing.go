@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/internal/call/display"
 	"countersign/internal/call/repeat"
-	"countersign/internal/call/secrets"
 	"countersign/internal/story"
 )
 
@@ -49,7 +49,7 @@ func Of(f Facts) Briefing {
 }
 
 // Masked returns the briefing for a message. found are the secrets of its ticket.
-func Masked(b Briefing, found secrets.Found) Briefing {
+func Masked(b Briefing, found display.Secrets) Briefing {
 	b = slices.Clone(b)
 	for i, item := range b {
 		switch {

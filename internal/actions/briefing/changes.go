@@ -12,7 +12,6 @@ import (
 	"countersign/approvals"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
-	"countersign/internal/call/secrets"
 	"countersign/internal/text/plural"
 )
 
@@ -71,8 +70,8 @@ const sensitiveValue = "(sensitive)"
 
 // forMessage returns the changes without the secrets of either request. found are those of the current one. The changes of a
 // sensitive body become one line.
-func (c *comparison) forMessage(found secrets.Found) []approvals.FieldChange {
-	_, foundInOld := secrets.Mask(c.old)
+func (c *comparison) forMessage(found display.Secrets) []approvals.FieldChange {
+	_, foundInOld := display.ForMessage(c.old)
 	shown := *c
 	if found.Sensitive {
 		shown.differences = slices.DeleteFunc(slices.Clone(c.differences), func(d difference) bool { return d.inBody })

@@ -52,6 +52,10 @@ const (
 	// SharedName means that the query and the body have the same name. Disclosure is what a form tells its requester.
 	SharedName
 	Disclosure
+	// Hidden names the values that are hidden because they look like secrets.
+	Hidden
+	// Opaque means that the body is a Kubernetes object in a binary format.
+	Opaque
 
 	Preview
 	// Changes are the differences from the request that this one replaces.
@@ -89,10 +93,11 @@ const (
 	graveOverwrite
 	graveUnchecked
 	graveLeaver
+	graveOpaque
 )
 
 // graveNames are in block ids and hidden fields, so they must not change.
-var graveNames = []string{"effect", "denied", "overwrite", "unchecked", "leaver"}
+var graveNames = []string{"effect", "denied", "overwrite", "unchecked", "leaver", "opaque"}
 
 // graves has each grave kind of item, with its gist.
 var graves = map[Kind]struct {
@@ -112,6 +117,7 @@ var graves = map[Kind]struct {
 	Overwrites:     {graveOverwrite, "This call may overwrite a newer one."},
 	Unchecked:      {graveUnchecked, "Countersign could not check other tickets."},
 	Leaver:         {graveLeaver, "The requester is inactive."},
+	Opaque:         {graveOpaque, "Countersign cannot show all of this object."},
 }
 
 // Grave reports whether items of the kind are grave warnings.

@@ -2,6 +2,7 @@ package briefing
 
 import (
 	"slices"
+	"strings"
 	"time"
 
 	"countersign/approvals"
@@ -9,6 +10,7 @@ import (
 	"countersign/internal/call/display"
 	"countersign/internal/story"
 	"countersign/internal/text/extid"
+	"countersign/internal/text/plural"
 )
 
 // Around returns the warnings about what surrounds an open ticket's call. They need neither its headers nor its body. dir
@@ -63,13 +65,38 @@ func aboutCall(f Facts) Briefing {
 		b = append(b, say(Restored, strong("This call may already have been sent:"),
 			plain(" the database was restored to an earlier point in time. Check the upstream before you approve.")))
 	}
-	if display.Mask(t).SharedNames() > 0 {
+	call := display.Mask(t)
+	if call.IsOpaque() {
+		b = append(b, say(Opaque, strong("Countersign cannot show all of this object:"),
+			plain(" its binary format hides field names, numbers and flags such as privileged. To see them, ask the requester to send JSON.")))
+	}
+	b = append(b, hidden(call.GuessedNames())...)
+	if call.SharedNames() > 0 {
 		b = append(b, say(SharedName, plain("A name is in both the query and the body, and the upstream may use either value.")))
 	}
 	if what := describe.Disclosure(t); what != "" {
 		b = append(b, say(Disclosure, plain(describe.HeadingDisclosure+what+".")))
 	}
 	return b
+}
+
+// maxHiddenNames bounds the fields that [hidden] lists. The call itself shows the place of each.
+const maxHiddenNames = 10
+
+// hidden returns the item that names the guessed secrets of a call, so that no one approves it unaware of them.
+func hidden(fields []string) Briefing {
+	if len(fields) == 0 {
+		return nil
+	}
+	item := say(Hidden, strong("Hidden as secrets:"))
+	for i, name := range fields[:min(len(fields), maxHiddenNames)] {
+		item.Words = append(item.Words, plain(strings.Repeat(",", min(i, 1))+" "), Span{Style: Code, Text: name})
+	}
+	if more := len(fields) - maxHiddenNames; more > 0 {
+		item.Words = append(item.Words, plain(" and "+plural.Number(more)+" more"))
+	}
+	item.Words = append(item.Words, plain(". The upstream gets the real values."))
+	return Briefing{item}
 }
 
 // Stall returns the warning that no one can complete the ticket now, if that is so.

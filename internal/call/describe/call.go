@@ -180,7 +180,7 @@ func (w *callWriter) body() {
 	for _, p := range parts {
 		switch {
 		case p.Hidden:
-			if w.put(`"` + display.Marker + `"`) {
+			if w.put(p.InBody()) {
 				w.bodyHidden++
 			}
 		case !w.literal && isJSON:

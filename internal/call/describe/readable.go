@@ -65,6 +65,11 @@ func (w *callWriter) indentJSON(parts []display.Part) {
 			w.bodyHidden++
 		}
 	}
+	for _, p := range parts {
+		if p.Inner { // its marker was counted as a part of its string
+			w.bodyHidden, w.bodyShown = w.bodyHidden+1, max(w.bodyShown-len(display.Marker), 0)
+		}
+	}
 }
 
 // spaceBetween writes the white space between two tokens, given their first bytes, and returns the new depth.

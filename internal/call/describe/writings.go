@@ -51,7 +51,7 @@ func (s Subject) Writings() (all []Writing) {
 	}
 	all = append(all, Writing{HeadingWhy, t.Justification, lines}, behalf, Writing{HeadingDisclosure, Disclosure(t), oneLine})
 	if t.Callback != nil && t.Callback.Payload != approvals.PayloadThin && !t.Plan.Sensitive {
-		all = append(all, Writing{HeadingResultTo, t.Callback.URL, asciiLine})
+		all = append(all, Writing{HeadingResultTo, t.Callback.Recorded().URL, asciiLine})
 	}
 	return slices.DeleteFunc(all, func(w Writing) bool { return w.text == "" })
 }

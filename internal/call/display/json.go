@@ -12,17 +12,20 @@ import (
 // value is one token, the quoted [Marker].
 func JSONTokens(parts []Part) iter.Seq[Part] {
 	return func(yield func(Part) bool) {
-		for _, p := range parts {
-			if p.Hidden {
-				p.Text = `"` + Marker + `"`
+		var run strings.Builder
+		for i, p := range parts {
+			run.WriteString(p.InBody())
+			if i+1 < len(parts) && (p.Inner || parts[i+1].Inner) { // the string goes on
+				continue
 			}
-			for text := p.Text; text != ""; {
+			for text := run.String(); text != ""; {
 				n := tokenLength(text)
-				if !yield(Part{text[:n], p.Hidden}) {
+				if !yield(Part{Text: text[:n], Hidden: p.Hidden}) {
 					return
 				}
 				text = text[n:]
 			}
+			run.Reset()
 		}
 	}
 }

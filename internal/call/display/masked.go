@@ -57,6 +57,14 @@ func (m Masked) HidesAny() bool {
 	return inHeader || slices.ContainsFunc(m.Query(), isHidden) || slices.ContainsFunc(body, isHidden)
 }
 
+// RedactsAny is [Masked.HidesAny] without the headers that are hidden under any plan.
+func (m Masked) RedactsAny() bool {
+	m.call.Headers = slices.DeleteFunc(slices.Clone(m.call.Headers), func(h approvals.Header) bool {
+		return m.rules.hidesHeader(h.Name) && !m.rules.namesHeader(h.Name)
+	})
+	return m.HidesAny()
+}
+
 func isHidden(p Part) bool { return p.Hidden }
 
 // Header is a header whose value may be hidden.
@@ -80,7 +88,7 @@ func (m Masked) Headers() (out []Header) {
 // HeaderTexts returns the headers with [Marker] in place of each hidden value.
 func (m Masked) HeaderTexts() (out []approvals.Header) {
 	for _, h := range m.Headers() {
-		out = append(out, approvals.Header{Name: h.Name, Value: join([]Part{h.Value}, Marker)})
+		out = append(out, approvals.Header{Name: h.Name, Value: join([]Part{h.Value})})
 	}
 	return out
 }
@@ -88,10 +96,14 @@ func (m Masked) HeaderTexts() (out []approvals.Header) {
 // Body splits the body. If a hidden value cannot be located, it hides all of the body and returns false.
 func (m Masked) Body() ([]Part, bool) { return m.rules.bodyParts(m.call) }
 
-// BodyText returns the body with the quoted [Marker] in place of each hidden value. complete is false if more was hidden.
+// BodyText returns the body with the [Marker] in place of each hidden value. complete is false if more was hidden.
 func (m Masked) BodyText() (text []byte, complete bool) {
 	parts, located := m.Body()
-	return []byte(join(parts, `"`+Marker+`"`)), located && !m.rules.Unclear
+	text = make([]byte, 0, m.BodySize())
+	for _, p := range parts {
+		text = append(text, p.InBody()...)
+	}
+	return text, located && !m.rules.Unclear
 }
 
 // BodySize returns the size of the body as it is sent, in bytes.
@@ -109,13 +121,18 @@ func (m Masked) SharedNames() int { return m.reading.SharedNames() }
 // ValidJSON reports whether the body is JSON, whatever type the call declares.
 func (m Masked) ValidJSON() bool { return json.Valid(m.call.Body) }
 
-// Binary returns the [BinaryRuns] and the [ProtobufText] of a body that has binary data and no hidden value.
+// Binary returns the [BinaryRuns] and the [ProtobufText] of a body that has binary data, unless a rule names a part of it.
 func (m Masked) Binary() (runs []Run, text string) {
 	if runs = BinaryRuns(m.call); runs == nil {
 		return nil, ""
 	}
-	if parts, _ := m.Body(); slices.ContainsFunc(parts, isHidden) {
+	parts, _ := m.Body()
+	if slices.ContainsFunc(parts, func(p Part) bool { return p.Hidden && !p.Inner }) {
 		return nil, ""
+	}
+	if len(parts) > 1 { // a multipart form with a file and a secret
+		m.call.Body, _ = m.BodyText()
+		runs = BinaryRuns(m.call)
 	}
 	return runs, ProtobufText(m.call)
 }

@@ -22,6 +22,15 @@ const (
 // kubernetesMagic starts every Kubernetes protobuf object.
 const kubernetesMagic = "k8s\x00"
 
+// cborMagic starts every Kubernetes CBOR object.
+const cborMagic = "\xd9\xd9\xf7"
+
+// IsOpaque reports whether the body is a Kubernetes object in a binary format, whose flags and numbers people cannot read.
+func (m Masked) IsOpaque() bool {
+	declared := strings.Contains(m.reading.ContentType(), "kubernetes.protobuf") && m.BodySize() > 0
+	return declared || bytes.HasPrefix(m.call.Body, []byte(kubernetesMagic)) || bytes.HasPrefix(m.call.Body, []byte(cborMagic))
+}
+
 // eachField visits the length-delimited fields of a message. It returns false if the message is malformed.
 func eachField(message []byte, visit func(protowire.Number, []byte)) bool {
 	for len(message) > 0 {

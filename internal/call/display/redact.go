@@ -21,6 +21,8 @@ type Redaction struct {
 	headers []string
 	// query, body and preview hold paths of canonical names. An empty path is all of the part.
 	query, body, preview [][]string
+	// guess is set by the rule [Guessed].
+	guess bool
 	// Unclear is set if a rule cannot be parsed. Everything it might cover is then hidden.
 	Unclear bool
 }
@@ -39,6 +41,8 @@ func NewRedaction(rules []string) Redaction {
 			r.body = append(r.body, path(name))
 		case "preview":
 			r.preview = append(r.preview, path(name))
+		case "guessed":
+			r.guess = true
 		default:
 			r.Unclear = true
 		}
@@ -71,7 +75,11 @@ func (r Redaction) namesHeader(name string) bool {
 // Hides reports whether the value of a field is hidden. The field is written as in a condition, such as
 // "body.items.0.sku", "args.token" or "form.card[number]".
 func (r Redaction) Hides(field string) bool {
-	switch part, name := cutPart(field); part {
+	part, name := cutPart(field)
+	if _, member := lastStep(name); r.guess && part != "vars" && namesSingle(member, "any") {
+		return true
+	}
+	switch part {
 	case "headers":
 		return r.hidesHeader(name)
 	case "query", "query_all":
@@ -95,7 +103,7 @@ const maxWrapping = 8
 // OfResponse returns the redaction of a response's body. A response is likely to repeat the call and the object of the
 // preview, and often inside another object, such as "data".
 func (r Redaction) OfResponse() Redaction {
-	out := Redaction{Unclear: r.Unclear}
+	out := Redaction{Unclear: r.Unclear, guess: r.guess}
 	for _, p := range slices.Concat(r.bodyPaths(), r.preview) {
 		for depth := range maxWrapping + 1 {
 			out.body = append(out.body, slices.Concat(slices.Repeat([]string{"*"}, depth), p))
@@ -122,21 +130,36 @@ func (r Redaction) hidesInForm(name, value string) bool {
 type Part struct {
 	Text   string
 	Hidden bool
+	// Inner marks a hidden part within a text, where the marker needs no quotes.
+	Inner bool
+	// Guessed is the name of a value that only the rule [Guessed] hides.
+	Guessed string
+}
+
+// InBody returns what a body shows for the part.
+func (p Part) InBody() string {
+	switch {
+	case p.Inner:
+		return Marker
+	case p.Hidden:
+		return `"` + Marker + `"`
+	}
+	return p.Text
 }
 
 func (r Redaction) queryParts(raw string) []Part {
 	switch {
 	case raw == "" || len(r.query)+len(r.body) == 0 && !r.Unclear:
-		return []Part{{Text: raw}}
+		return cutSpans(raw, r.guessInQuery(raw, nil))
 	case r.Unclear:
 		return []Part{{Hidden: true}}
 	}
 	spans, _ := pairSpans(raw, r.hidesInQuery) // a query is too short to have too many
-	return cutSpans(raw, spans)
+	return cutSpans(raw, r.guessInQuery(raw, spans))
 }
 
 // Query returns a raw query with [Marker] in place of each hidden value.
-func (r Redaction) Query(raw string) string { return join(r.queryParts(raw), Marker) }
+func (r Redaction) Query(raw string) string { return join(r.queryParts(raw)) }
 
 // maxSpans bounds the hidden values in a text of some size, and so the memory for showing it.
 func maxSpans(size int) int { return 10_000 + size/16 }
@@ -144,14 +167,14 @@ func maxSpans(size int) int { return 10_000 + size/16 }
 // bodyParts splits a body. If the body may have a hidden value but cannot be parsed, it hides all of it and returns
 // false.
 func (r Redaction) bodyParts(call approvals.Call) ([]Part, bool) {
-	body, paths := string(call.Body), r.bodyPaths()
+	body, paths, reading := string(call.Body), r.bodyPaths(), request.Read(call)
+	split := func(spans []span) []Part { return cutSpans(body, r.guessInBody(body, reading, spans)) }
 	switch {
 	case body == "" || (len(paths) == 0 && !r.Unclear):
-		return []Part{{Text: body}}, true
+		return split(nil), true
 	case r.Unclear || slices.ContainsFunc(paths, isEmpty):
 		return []Part{{Hidden: true}}, !r.Unclear
 	}
-	reading := request.Read(call)
 	spans, ok := jsonSpans(call.Body, slices.Concat(paths, inPatch(call.Body, paths)))
 	if !ok && reading.HasPairs() && !json.Valid(call.Body) {
 		spans, ok = pairSpans(body, r.hidesInForm)
@@ -162,20 +185,25 @@ func (r Redaction) bodyParts(call approvals.Call) ([]Part, bool) {
 	}
 	switch {
 	case ok:
-		return cutSpans(body, spans), true
+		return split(spans), true
 	case len(r.body) == 0 && !reading.BodyMayHave(inBody): // such as an upload with a token in its query
-		return []Part{{Text: body}}, true
+		return split(nil), true
 	}
 	return []Part{{Hidden: true}}, false
 }
 
-type span struct{ from, to int }
+// span is the place of a hidden value. guessed and inner are as in [Part], and word marks a guess that is not a whole field.
+type span struct {
+	from, to    int
+	guessed     string
+	inner, word bool
+}
 
 func cutSpans(body string, spans []span) []Part {
 	out := make([]Part, 0, 2*len(spans)+1)
 	at := 0
 	for _, s := range spans {
-		out = append(out, Part{Text: body[at:s.from]}, Part{Hidden: true})
+		out = append(out, Part{Text: body[at:s.from]}, Part{Hidden: true, Inner: s.inner, Guessed: s.guessed})
 		at = s.to
 	}
 	return append(out, Part{Text: body[at:]})
@@ -197,11 +225,11 @@ func (r Redaction) Preview(object []byte) ([]byte, bool) {
 	return r.Mask(approvals.Call{Body: object}).BodyText()
 }
 
-func join(parts []Part, marker string) string {
+func join(parts []Part) string {
 	var b strings.Builder
 	for _, p := range parts {
 		if p.Hidden {
-			p.Text = marker
+			p.Text = Marker
 		}
 		b.WriteString(p.Text)
 	}

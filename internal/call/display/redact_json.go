@@ -41,7 +41,7 @@ func (f *spanFinder) value(first request.Token, paths [][]string) bool {
 		last, ok = f.children(first.Kind == '[', paths)
 	}
 	if hide {
-		f.spans = append(f.spans, span{first.From, last.To})
+		f.spans = append(f.spans, span{from: first.From, to: last.To})
 	}
 	return ok && len(f.spans) <= maxSpans(len(f.text))
 }

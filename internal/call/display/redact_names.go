@@ -130,7 +130,7 @@ func pairSpans(text string, hides func(name, value string) bool) (spans []span, 
 		name, err := url.QueryUnescape(raw)
 		switch last := len(spans) - 1; {
 		case found && (err != nil || hides(name, value)):
-			spans = append(spans, span{at + len(raw) + 1, at + len(pair)})
+			spans = append(spans, span{from: at + len(raw) + 1, to: at + len(pair)})
 		case !found && last >= 0 && spans[last].to == at-1 && text[at-1] == ';': // most servers read on after a semicolon
 			spans[last].to = at + len(pair)
 		}

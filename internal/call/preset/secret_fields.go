@@ -8,24 +8,26 @@ import (
 	"strings"
 
 	"countersign/approvals"
+	"countersign/internal/call/display"
 	"countersign/internal/call/request"
 )
 
 // maxSecretFields bounds the redactions of a query, and those of a body. With more, all of it is hidden.
 const maxSecretFields = 50
 
-// hideSecretFields redacts the fields of a call that hold a secret. It adds nothing to a call without one.
+// hideSecretFields redacts the fields of a call that hold a secret. It adds nothing to a call without one. For an unknown
+// API, the plan has [display.Guessed] instead.
 func (a API) hideSecretFields(op *Operation, call approvals.Call, r reading) {
 	f := secretFinder{brackets: a.Preset != "aws", cards: a.Preset == "stripe", headers: a.Preset == "openai" || a.Preset == "anthropic"}
 	switch a.Preset {
 	case "aws":
 		if a.Service == "s3" { // its bodies are the user's files, and its keys are in headers
-			return
+			call.Body = nil
 		}
 		f.own = awsOwnSecrets(r)
 	case "kubernetes":
 		if !strings.HasPrefix(op.Name, "create tokenreviews") {
-			return
+			call.Body = nil
 		}
 	case "github", "gitlab", "stripe", "openai", "anthropic":
 		f.own = a.restOwnSecrets(call.Method, r)
@@ -150,7 +152,7 @@ func (f secretFinder) inPairs(pairs string) (fields []string) {
 			root, _, _ = strings.Cut(name, "[")
 		}
 		value := request.UnescapeLoosely(rawValue[:min(len(rawValue), 16)]) // only its start matters
-		secret := f.isOwn(root) || IsSecret(lastStep(name), value) || isCardNumber(name)
+		secret := f.isOwn(root) || display.IsSecret(lastStep(name), value) || isCardNumber(name)
 		if secret && quotableName.MatchString(root) {
 			fields = addField(fields, strings.ReplaceAll(root, ".", "_")) // with dots, the rule would also hide the first step
 		}
@@ -189,11 +191,11 @@ func (w *jsonSecrets) value(first request.Token, name string, parents int) bool 
 	switch first.Kind {
 	case '"':
 		start := w.text[first.From+1 : min(first.To-1, first.From+16)]
-		if IsSecret(name, string(start)) || w.response && urlWithLogin.Match(w.text[first.From:first.To]) {
+		if display.IsSecret(name, string(start)) || w.response && urlWithLogin.Match(w.text[first.From:first.To]) {
 			w.add(name, parents, "")
 		}
 	case '[':
-		if !IsSecret(name, "text") { // so that the name is not compared for each item
+		if !display.IsSecret(name, "text") { // so that the name is not compared for each item
 			name = ""
 		}
 		for {
@@ -206,7 +208,7 @@ func (w *jsonSecrets) value(first request.Token, name string, parents int) bool 
 			}
 		}
 	case '{':
-		if slices.Contains(secretMaps, bare(name)) || (w.headers && name == "headers") {
+		if slices.Contains(secretMaps, display.BareName(name)) || (w.headers && name == "headers") {
 			w.add(name, parents, ".*")
 		}
 		return w.members(name)
@@ -256,7 +258,7 @@ func mentionsSecret(body []byte, contentType string) bool {
 	case is("multipart/"):
 		for part := range bytes.SplitSeq(body, []byte(`; name="`)) {
 			name, _, _ := bytes.Cut(part[:min(len(part), maxFieldName)], []byte(`"`))
-			if IsSecret(lastStep(string(name)), "text") {
+			if display.IsSecret(lastStep(string(name)), "text") {
 				return true
 			}
 		}

@@ -2,52 +2,11 @@ package preset
 
 import (
 	"regexp"
-	"slices"
 	"strings"
 )
 
-// secretEndings are how the names of secret fields end, in the form that [bare] returns. They come from botocore's models
-// and from the references of the other APIs.
-var secretEndings = strings.Fields(`
-	password passwords passphrase passwordverifier keytab connectionstring cvc idnumber twofactorpin
-	secret secretstring secretbinary secretvalue secrethash secrettoauthenticateinitiator secrettoauthenticatetarget encryptedvalue
-	credential credentials authorization authcode authorizationcode authenticationcode1 authenticationcode2
-	apikey apikeyvalue authkey clientkey privatekey secretaccesskey secretkey sharedkey signingkey
-	accesstoken apitoken authorizationtoken authtoken bearertoken hectoken identitytoken idtoken jointoken jwttoken refreshtoken
-	rotationtoken secrettoken sessiontoken subjecttoken tradeintoken usertoken
-	importmanifesturl policysignature presignedurl samlassertion`)
-
 // secretMaps name the objects whose keys are the caller's, and whose values are all secret.
 var secretMaps = []string{"credentialsmap", "customauthenticationcredentials", "runtimeenvironmentsecrets"}
-
-// bare returns a name in lower case, without separators.
-func bare(name string) string {
-	return strings.Map(func(r rune) rune {
-		if r == '_' || r == '-' || r == '.' {
-			return -1
-		}
-		return r
-	}, strings.ToLower(name))
-}
-
-// IsSecret reports whether a field with this name and text holds a secret. Most of AWS's tokens only identify a page or
-// a request, so a name such as NextToken counts only if it is listed.
-func IsSecret(name, value string) bool {
-	if name == "" || value == "" || value == "true" || value == "false" {
-		return false
-	}
-	plain := bare(name)
-	if strings.HasPrefix(value, "arn:") && mayBeReference.MatchString(plain) {
-		return false
-	}
-	if strings.HasSuffix(strings.ToLower(name), "_token") {
-		return !strings.HasSuffix(plain, "pagetoken") && !strings.HasSuffix(plain, "nexttoken")
-	}
-	return plain == "token" || slices.ContainsFunc(secretEndings, func(ending string) bool { return strings.HasSuffix(plain, ending) })
-}
-
-// mayBeReference matches the names that AWS also uses for the ARN of a role or of a stored secret.
-var mayBeReference = regexp.MustCompile(`(secret|credentials?)$`)
 
 // secretWrites lists the REST calls that have secrets under ordinary names. The name of each route is a pattern for those
 // fields, at the top level of the body or in the query.

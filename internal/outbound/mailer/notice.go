@@ -10,7 +10,6 @@ import (
 	"countersign/internal/call/amounts"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
-	"countersign/internal/call/secrets"
 	"countersign/internal/text/plural"
 	"countersign/policy"
 )
@@ -36,12 +35,12 @@ type Notice struct {
 }
 
 // Render returns the notice of an event for a person. It has no body, query or header of the call, and nothing that
-// grants access. The summary comes first, because a list of mails shows only their beginning. replaced is as for [secrets.Mask].
+// grants access. The summary comes first, because a list of mails shows only their beginning. replaced is as for [display.ForMessage].
 func Render(c *policy.Config, t approvals.Ticket, e approvals.Event, to approvals.Person, route Route, replaced ...approvals.Ticket) Notice {
 	if !t.PreviewInFullViewOnly() {
 		t = c.ForApprovers(to.Name, t)
 	}
-	t, _ = secrets.Mask(t, replaced...)
+	t, _ = display.ForMessage(t, replaced...)
 	prefix, request := wording(e, route, "This request")
 	details, call := summaryFields(t.ShownSummary()), field("Call", callOf(t))
 	if run := t.Plan.Run; run != nil {
@@ -90,7 +89,7 @@ func RenderBatch(c *policy.Config, tickets []approvals.Ticket, ticketID string, 
 func masked(tickets []approvals.Ticket) []approvals.Ticket {
 	out := make([]approvals.Ticket, len(tickets))
 	for i, t := range tickets {
-		out[i], _ = secrets.Mask(t)
+		out[i], _ = display.ForMessage(t)
 	}
 	return out
 }

@@ -10,7 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/call/describe"
-	"countersign/internal/call/secrets"
+	"countersign/internal/call/display"
 	"countersign/internal/form"
 	"countersign/internal/text/plural"
 )
@@ -199,7 +199,7 @@ func Submitted(s form.Sheet, t approvals.Ticket, other bool) string {
 		text = "You had already submitted this form with other values, as " + t.ID + ". This submit changed nothing."
 	}
 	text += " Type /approvals mine to follow, change or withdraw it.\n"
-	t, found := secrets.Mask(t)
+	t, found := display.ForMessage(t)
 	if form.Hidden(t.Plan) || found.Sensitive {
 		return text
 	}

@@ -5,7 +5,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/actions/briefing"
-	"countersign/internal/call/secrets"
+	"countersign/internal/call/display"
 )
 
 // This file decides what a message may show. A view from [NewView] is masked already, and so is all that is added to it. A
@@ -13,7 +13,7 @@ import (
 
 // masking is what [Masked] has done to a view.
 type masking struct {
-	secrets.Found
+	display.Secrets
 	// These are the view's fields with their secrets.
 	ticket   approvals.Ticket
 	pinned   []approvals.PinnedValue
@@ -29,7 +29,7 @@ func Masked(v View) View {
 	}
 	m := &masking{ticket: v.Ticket, pinned: v.Pinned, answered: v.Answered}
 	v.masking, v.cached = m, nil
-	v.Ticket, m.Found = secrets.Mask(m.ticket, v.replaced...)
+	v.Ticket, m.Secrets = display.ForMessage(m.ticket, v.replaced...)
 	v.Pinned, v.Answered = m.Pins(v.Pinned), slices.Clone(v.Answered)
 	for i, q := range v.Answered {
 		v.Answered[i] = m.Question(q)
@@ -75,7 +75,7 @@ func Briefed(v View, b briefing.Briefing) View {
 	if v.masking != nil {
 		m := *v.masking
 		m.briefing = &b
-		v.masking, v.briefing = &m, new(briefing.Masked(b, m.Found))
+		v.masking, v.briefing = &m, new(briefing.Masked(b, m.Secrets))
 	}
 	return v
 }
@@ -106,11 +106,11 @@ func Untitled(v View) View {
 }
 
 // secrets masks a text that comes from an event, and not from the view.
-func (v View) secrets() secrets.Found {
+func (v View) secrets() display.Secrets {
 	if v.masking == nil {
-		return secrets.Found{}
+		return display.Secrets{}
 	}
-	return v.masking.Found
+	return v.masking.Secrets
 }
 
 // masksSecret reports whether the view lacks a value that an approver must see.

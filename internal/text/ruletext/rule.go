@@ -44,7 +44,6 @@ func Describe(r policy.Rule) Rule {
 		out.Effect += " within a budget"
 		out.addCode("Budget", "For each caller, "+describe.BudgetLimit(approvals.Budget{Sum: b.Sum, Max: b.Max, Per: b.Per})+
 			". A call beyond that goes on to the next rules."+words(b.Sum != "", " It adds up"), b.Sum)
-		out.add("Amounts", words(b.Hidden, "They are redacted, so pages do not show how much is used."))
 	}
 	out.add("Reason", r.Reason)
 	for i, s := range r.Stages {

@@ -11,17 +11,18 @@ import (
 
 func TestE2EDoctorWarnsWhenARequesterCanReadPreviews(t *testing.T) {
 	t.Parallel()
+	const onCard = ", full_view_only: false"
 	for name, test := range map[string]struct {
 		preview, member, rule string
 		public                bool
 		want                  string
 	}{
-		"an owner is a member":      {member: "U02ANA", want: "its requesters can read them: ana"},
-		"the channel is public":     {public: true, want: "which is public"},
-		"another person is in it":   {member: "U02DEV", want: "calls on their behalf: dev"},
-		"only approvers are in it":  {},
-		"it stays in the full view": {preview: ", full_view_only: true", member: "U02ANA", public: true},
-		"its rule is sensitive":     {rule: "    sensitive: true\n", member: "U02ANA", public: true},
+		"an owner is a member":      {preview: onCard, member: "U02ANA", want: "its requesters can read them: ana"},
+		"the channel is public":     {preview: onCard, public: true, want: "which is public"},
+		"another person is in it":   {preview: onCard, member: "U02DEV", want: "calls on their behalf: dev"},
+		"only approvers are in it":  {preview: onCard},
+		"it stays in the full view": {member: "U02ANA", public: true},
+		"its rule is sensitive":     {preview: onCard, rule: "    sensitive: true\n", member: "U02ANA", public: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -13,7 +13,7 @@ import (
 	"countersign/policy"
 )
 
-const keepPreviews = "a preview is read with the upstream's credential. Set full_view_only: true in the rule's preview, " +
+const keepPreviews = "a preview is read with the upstream's credential. Remove full_view_only: false from the rule's preview, " +
 	"or use a private channel without requesters"
 
 // checkPreviews warns of each channel in which a requester can read previews.

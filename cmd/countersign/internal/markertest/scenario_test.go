@@ -28,7 +28,7 @@ const (
 
 // form is one way to send a hidden field. In its texts, $H is the hidden marker and $N is the seed.
 type form struct {
-	// redact is the rule's entry, or "" if the preset hides the field. field reads the value in an expression.
+	// redact is the rule's entry, or "" if the preset or the guess hides the field. field reads the value in an expression.
 	redact, field            string
 	query, contentType, body string
 	header                   string
@@ -81,6 +81,16 @@ func forms() (out []form) {
 	add("headers.x-pin", `"a":1`, form{field: `headers["x-pin"]`, header: "X-Pin"})
 	add("preview.notes", `"notes":"$H"`, inJSON("body.a", `{"a":1}`))
 
+	add("", `"password":"$H"`, // the gate guesses these
+		inJSON("body.password", `{"password":"$H"}`),
+		inJSON("body.env[0].value", `{"env":[{"name":"DB_PASSWORD","value":"x$H"}]}`),
+		inJSON("body.url", `{"url":"postgres://app:$H@db/shop"}`),
+		inJSON("body.sql", `{"sql":"ALTER ROLE \"é\" PASSWORD '$H'"}`),
+		inForm("form.client_secret", "a=1&client_secret=$H"),
+		inQuery("query.access_token", "access_token=$H"),
+		form{field: "path", contentType: "application/xml", body: "<user><password>$H</password></user>"},
+		form{field: "path", contentType: asMultipart, body: "--b\r\nContent-Disposition: form-data; name=\"password\"\r\n\r\n$H\r\n--b--\r\n"})
+
 	const variable, intent = "/api/v4/projects/$N/variables/A", "/v1/payment_intents/pi_$N"
 	return append(out,
 		form{upstream: "gitlab", method: "PUT", path: variable, field: "body.value", contentType: asJSON, body: `{"value":"$H"}`, object: `"value":"$H"`},
@@ -130,8 +140,8 @@ func newScenario(seed int) *scenario {
 	if s.frozen = random.IntN(8) == 0; s.frozen {
 		s.addRule("freeze", `now > timestamp("2020-01-01T00:00:00Z")`, "continue: true, stages: [{name: duty, need: [{from: [bo], approvals: 1}]}]")
 	}
-	if s.redact == "body.amount" || random.IntN(8) == 0 {
-		s.addRule("budget", "", redact+"action: allow, budget: "+s.budget())
+	if random.IntN(8) == 0 {
+		s.addRule("budget", "", redact+"action: allow, budget: {calls: 1, per: 1h}")
 	}
 	// The last two conditions cannot be evaluated, and their errors must not quote the value.
 	when := pick("", "", "", "", "", "", "", "", "", "", "timestamp("+s.field+") < now", "{\"a\": true}["+s.field+"]")
@@ -151,14 +161,6 @@ func newScenario(seed int) *scenario {
 	return s
 }
 
-// budget adds up the hidden amount if the form has one. The first call uses the budget up.
-func (s *scenario) budget() string {
-	if s.redact == "body.amount" {
-		return "{sum: body.amount, max: 800000000000000, per: 1h}"
-	}
-	return "{calls: 1, per: 1h}"
-}
-
 // asking returns the settings of a rule with stages. A rule cannot pin what it redacts itself, so only mayPin allows that.
 func (s *scenario) asking(pick func(...string) string, mayPin bool) string {
 	values := []string{s.field, s.field, "money(" + s.field + `, "eur")`, "date(" + s.field + ")", "count(" + s.field + `, "item")`}
@@ -166,7 +168,7 @@ func (s *scenario) asking(pick func(...string) string, mayPin bool) string {
 	settings := pick("", "", "confirm: modal, ", "confirm: code, ") + pick("", "", "sensitive: true, ")
 	if s.redact == "preview.notes" || pick("", "preview") != "" {
 		s.fullViewOnly = pick("", "", "only") != ""
-		settings += fmt.Sprintf("preview: {path: %q, full_view_only: %t}, ", s.path, s.fullViewOnly)
+		settings += fmt.Sprintf("preview: {path: %q%s}, ", s.path, map[bool]string{false: ", full_view_only: false"}[s.fullViewOnly])
 		title, field = pick(title, "{{ preview.name }}"), pick(field, "preview")
 	} else if pick("", "batch") != "" {
 		settings, s.second = settings+"batch: true, ", "again"

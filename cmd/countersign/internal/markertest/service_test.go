@@ -3,6 +3,7 @@ package markertest
 import (
 	"bytes"
 	"context"
+	"fmt"
 	"io"
 	"log/slog"
 	"mime"
@@ -34,6 +35,9 @@ import (
 
 func TestMain(m *testing.M) { dbtest.Main(m) }
 
+// basePath holds a key, as that of a webhook does.
+const basePath = "/hooks/" + hidden + "-path"
+
 // The people are ana, who owns the caller, bo, who approves, and chen, who is an operator and an auditor.
 const configuration = `
 server: {listen: "$LISTEN", public_url: "http://$LISTEN", drain: 1s}
@@ -55,7 +59,7 @@ operators: [chen]
 auditors: [chen]
 callers: [{name: bot, key_sha256: env:bot, owners: [ana], upstreams: [api, gitlab, stripe, kubernetes, keyed]}]
 upstreams:
-  - {name: api, base_url: "$UPSTREAM", request_headers: [content-type, content-encoding, x-pin]}
+  - {name: api, base_url: "$UPSTREAM` + basePath + `", request_headers: [content-type, content-encoding, x-pin]}
   - {name: keyed, base_url: "$UPSTREAM", credentials: {header: Authorization, value: env:HIDDEN}, auth: {query: {name: key, value: env:HIDDEN}}}
   - {name: gitlab, base_url: "$UPSTREAM", preset: gitlab}
   - {name: stripe, base_url: "$UPSTREAM", preset: stripe}
@@ -171,7 +175,7 @@ func (g *gate) startSlack(t *testing.T) (url string) {
 	return server.URL
 }
 
-// startUpstream serves the objects of previews. Results are not redacted, so no other response has a marker.
+// startUpstream serves the objects of previews. Any other response repeats its call.
 func (g *gate) startUpstream(t *testing.T, scenarios []*scenario) (url string) {
 	t.Helper()
 	objects := map[string]string{}
@@ -181,9 +185,9 @@ func (g *gate) startUpstream(t *testing.T, scenarios []*scenario) (url string) {
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		g.read(atUpstream, "", r.URL.RawQuery+string(body))
-		response := "{}"
+		response := fmt.Sprintf(`{"echo": %q}`, r.URL.RawQuery+string(body)+r.Header.Get("X-Pin"))
 		if r.Method == http.MethodGet && r.URL.RawQuery == "" {
-			response = objects[r.URL.Path]
+			response = objects[strings.TrimPrefix(r.URL.Path, basePath)]
 		}
 		w.Header().Set("Content-Type", asJSON)
 		_, _ = io.WriteString(w, response)

@@ -205,10 +205,15 @@ var briefingCases = map[briefing.Kind]briefingCase{
 		name: "budget", want: "would exceed a budget", before: `{name: small, match: {path: "/budget/{rest...}"}, action: allow, budget: {sum: body.amount, max: 5, per: 1h}}`,
 		call: fields{"body": fields{"amount": 100}},
 	},
-	briefing.PreviewFailed: {name: "preview-failed", want: "The preview failed", rule: "preview: {path: /failed}", without: "list"},
+	briefing.PreviewFailed: {name: "preview-failed", want: "The preview failed", rule: "preview: {path: /failed, full_view_only: false}", without: "list"},
 	briefing.SummaryFailed: {name: "summary", want: "The summary could not be shown", rule: `summary: {title: "{{ body.absent }}"}`},
 	briefing.Whitespace:    {name: "whitespace", want: "long run of whitespace", call: fields{"justification": "a" + strings.Repeat("\n", 6) + "b"}},
 	briefing.SharedName:    {name: "shared-name", want: "in both the query and the body", call: fields{"query": fields{"amount": "1"}}},
+	briefing.Hidden:        {name: "hidden", want: `Hidden as secrets:\W+api_key`, call: fields{"body": fields{"api_key": "hunter22"}}},
+	briefing.Opaque: {
+		name: "opaque", want: "cannot show all of this object", without: "list, standing approval",
+		call: fields{"body": nil, "body_base64": "azhzAAoA", "headers": fields{"Content-Type": "application/vnd.kubernetes.protobuf"}},
+	},
 	briefing.Disclosure: {name: "disclosure", want: `requester may get\W+the whole body`, without: "standing approval", open: func(p *played) string {
 		user := slackID("ana00")
 		p.slash(user, "new "+strings.Split(p.path, "/")[2])
@@ -219,7 +224,7 @@ var briefingCases = map[briefing.Kind]briefingCase{
 		return id
 	}},
 	briefing.Preview: {
-		name: "preview", want: `"Ada" → "Bo"|has a preview.*/t/tkt_`, rule: "preview: {path: /object}", without: "list",
+		name: "preview", want: `"Ada" → "Bo"|has a preview.*/t/tkt_`, rule: "preview: {path: /object, full_view_only: false}", without: "list",
 		call: fields{"method": "PUT", "body": fields{"name": "Bo"}},
 	},
 	briefing.Changes: {name: "changes", want: `amount: 12 → 12\.5`, open: func(p *played) string {

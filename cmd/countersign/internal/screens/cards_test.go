@@ -280,7 +280,7 @@ func TestE2EAShortIDShowsATicketAndChangesNone(t *testing.T) {
 func TestE2EBrowserChangedCards(t *testing.T) {
 	t.Parallel()
 	f := newCardWorld(t, "{name: night, members: [chen00, dev00], "+shift(now().Add(9*time.Hour))+"}, ",
-		`  - {name: iam, match: {path: "/policies/{name}"}, preview: {path: "/policies/{name}"}, stages: *approval}
+		`  - {name: iam, match: {path: "/policies/{name}"}, preview: {path: "/policies/{name}", full_view_only: false}, stages: *approval}
   - {name: sql, match: {path: /sql}, summary: {title: Run SQL, fields: {SQL: body.sql}}, stages: [{name: a, need: [{from: [bo00, eli00, night], approvals: 2}]}]}
   - {name: short, match: {path: /short}, expires_in: 1h, stages: [{name: a, need: [{from: [night], approvals: 1}]}]}
 `)

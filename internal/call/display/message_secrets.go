@@ -1,4 +1,4 @@
-package secrets
+package display
 
 import (
 	"slices"
@@ -7,8 +7,8 @@ import (
 	"countersign/approvals"
 )
 
-// Found are the secrets of one ticket. Its methods mask them in texts that are not part of the ticket.
-type Found struct {
+// Secrets are the secrets of one ticket. Its methods mask them in texts that are not part of the ticket.
+type Secrets struct {
 	// Masks reports whether a value is masked that an approver must see. Sensitive means that the whole body is left out.
 	Masks, Sensitive bool
 
@@ -21,8 +21,8 @@ type Found struct {
 	unknown bool
 }
 
-func (f *finder) found() Found {
-	return Found{values: longestFirst(f.values), cards: f.cards, plain: f.plain, unknown: f.count > len(f.values)}
+func (f *finder) found() Secrets {
+	return Secrets{values: longestFirst(f.values), cards: f.cards, plain: f.plain, unknown: f.count > len(f.values)}
 }
 
 // longestFirst sorts secrets, because one can contain another.
@@ -32,7 +32,7 @@ func longestFirst(values []string) []string {
 }
 
 // With adds the secrets of another ticket.
-func (found Found) With(other Found) Found {
+func (found Secrets) With(other Secrets) Secrets {
 	found.values, found.cards = longestFirst(slices.Concat(found.values, other.values)), slices.Concat(found.cards, other.cards)
 	found.redacted, found.unknown = slices.Concat(found.redacted, other.redacted), found.unknown || other.unknown
 	return found
@@ -40,7 +40,7 @@ func (found Found) With(other Found) Found {
 
 // ForRequester returns the secrets to mask in what the requester wrote, which include the redacted ones. In an approver's text,
 // such a mask would confirm a guess.
-func (found Found) ForRequester() Found {
+func (found Secrets) ForRequester() Secrets {
 	found.values = longestFirst(slices.Concat(found.values, found.redacted))
 	return found
 }
@@ -57,9 +57,9 @@ func quotes(text, secret string) bool {
 }
 
 // Scrub masks the ticket's secrets wherever a text quotes them. If one was cut or changed, it masks the rest of the text.
-func (found Found) Scrub(text string) string {
+func (found Secrets) Scrub(text string) string {
 	if found.unknown && text != "" {
-		return Marker
+		return MaskMarker
 	}
 	text = apply(text, new(finder).inCommands(text))
 	text = withoutCards(text, found.cards)
@@ -71,7 +71,7 @@ func (found Found) Scrub(text string) string {
 		text = strings.ReplaceAll(text, secret, maskOf(secret, found.cards))
 		if len(secret) > probe {
 			if before, _, cut := strings.Cut(text, secret[:probe]); cut {
-				text = before + Marker
+				text = before + MaskMarker
 			}
 		}
 	}
@@ -84,39 +84,39 @@ func withoutCutStart(text, secret string) string {
 		return text
 	}
 	for n := min(len(secret)-1, probe); n >= minQuoted; n-- {
-		text = strings.ReplaceAll(text, secret[:n]+ellipsis, Marker)
+		text = strings.ReplaceAll(text, secret[:n]+ellipsis, MaskMarker)
 	}
 	return text
 }
 
 const ellipsis = "…"
 
-// Field is [Found.Scrub] for a labelled value. A short number is masked if the label names a secret, or if no other field of
+// Field is [Secrets.Scrub] for a labelled value. A short number is masked if the label names a secret, or if no other field of
 // the call has that number.
-func (found Found) Field(label, value string) string {
+func (found Secrets) Field(label, value string) string {
 	if !isShortNumber(value) || !slices.Contains(found.values, value) {
 		return found.Scrub(value)
 	}
-	if isSecret(label, value) || !found.plain[value] {
-		return Marker
+	if seemsSecret(label, value) || !found.plain[value] {
+		return MaskMarker
 	}
 	return value
 }
 
 // Question masks a question and its answer.
-func (found Found) Question(q approvals.Question) approvals.Question {
+func (found Secrets) Question(q approvals.Question) approvals.Question {
 	q.Text, q.Answer = found.Scrub(q.Text), found.ForRequester().Scrub(q.Answer)
 	return q
 }
 
 // summary masks a summary, which may be nil.
-func (found Found) summary(s *approvals.Summary) *approvals.Summary {
+func (found Secrets) summary(s *approvals.Summary) *approvals.Summary {
 	return changed(s, func(s *approvals.Summary) {
-		showsSecret := slices.ContainsFunc(s.Shows, func(path []string) bool { return isSecret(strings.Join(path, "."), "any") })
+		showsSecret := slices.ContainsFunc(s.Shows, func(path []string) bool { return seemsSecret(strings.Join(path, "."), "any") })
 		s.Title, s.Fields = found.Scrub(s.Title), slices.Clone(s.Fields)
 		for _, secret := range found.values {
 			if showsSecret && isShortNumber(secret) && !found.plain[secret] {
-				s.Title = strings.ReplaceAll(s.Title, secret, Marker)
+				s.Title = strings.ReplaceAll(s.Title, secret, MaskMarker)
 			}
 		}
 		for i, field := range s.Fields {
@@ -126,7 +126,7 @@ func (found Found) summary(s *approvals.Summary) *approvals.Summary {
 }
 
 // Pins masks the secrets among the pinned values of a standing approval. It leaves out the values of a sensitive body.
-func (found Found) Pins(pins []approvals.PinnedValue) []approvals.PinnedValue {
+func (found Secrets) Pins(pins []approvals.PinnedValue) []approvals.PinnedValue {
 	pins = slices.Clone(pins)
 	for i, pin := range pins {
 		part, _, _ := strings.Cut(pin.Field, ".")

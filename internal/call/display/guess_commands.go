@@ -1,4 +1,4 @@
-package secrets
+package display
 
 import (
 	"regexp"
@@ -43,7 +43,8 @@ func (f *finder) inCommands(text string) (edits []edit) {
 			from, to := match[group], match[group+1]
 			if from >= 0 && !isBlank(text[from:to]) {
 				f.remember(text[from:to])
-				edits = append(edits, edit{from, to, Marker})
+				f.locateWord(text, span{from: from, to: to, guessed: "password"})
+				edits = append(edits, edit{from, to, MaskMarker})
 			}
 		}
 	}

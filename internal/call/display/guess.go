@@ -1,4 +1,4 @@
-package secrets
+package display
 
 import (
 	"cmp"
@@ -30,6 +30,10 @@ type finder struct {
 	nested int
 	// names caches [finder.namesSecret], because a large body repeats its names.
 	names map[string]bool
+	// singles are the secrets that can be hidden from everyone, by their offsets in the current text.
+	singles []span
+	// contentType is that of the outermost text.
+	contentType string
 }
 
 // edit replaces a part of a text.
@@ -71,13 +75,13 @@ func (f *finder) namesSecret(name string) bool {
 	if f.names == nil || len(f.names) >= maxValues {
 		f.names = make(map[string]bool)
 	}
-	f.names[name] = isSecret(name, "any")
+	f.names[name] = seemsSecret(name, "any")
 	return f.names[name]
 }
 
 // field returns what replaces the value of a field, if it is a secret. It then remembers the value.
 func (f *finder) field(name, value string) (masked string, secret bool) {
-	named := f.namesSecret(name) && isSecret(name, value)
+	named := f.namesSecret(name) && seemsSecret(name, value)
 	switch {
 	case !named && isCardNumber(name, value):
 		f.remember(value)
@@ -102,7 +106,7 @@ func maskOf(secret string, cards []string) string {
 	if slices.Contains(cards, secret) {
 		return lastFour(secret)
 	}
-	return Marker
+	return MaskMarker
 }
 
 // quoted writes a text as JSON. Unlike json.Marshal, it keeps &, < and >.
@@ -124,9 +128,11 @@ func (f *finder) text(text string) string {
 	defer func() { f.nested-- }()
 	if start := strings.TrimLeft(text, " \t\r\n"); strings.HasPrefix(start, "{") || strings.HasPrefix(start, "[") {
 		w := jsonWalker{finder: f, source: text, tokens: request.Tokenize([]byte(text))}
-		if first, ok := w.tokens.Next(); ok && w.value(first, "") && w.tokens.AtEnd() {
+		before := len(f.singles)
+		if first, ok := w.tokens.Next(); ok && w.value(first, fieldName{}) && w.tokens.AtEnd() {
 			return apply(text, w.edits)
 		}
+		f.singles = f.singles[:before]
 	}
 	return apply(text, append(f.inLines(text), f.inCommands(text)...))
 }
@@ -142,22 +148,31 @@ func (f *finder) pairs(raw string) string {
 			secretPairs[parent] = "." + request.UnescapeLoosely(value)
 		}
 	}
+	end := -1
 	for i, pair := range pairs {
+		end += len("&") + len(pair)
 		escapedName, value, _ := strings.Cut(pair, "=")
-		name, decoded := request.UnescapeLoosely(escapedName), request.UnescapeLoosely(value)
-		if parent, member := lastStep(name); isOneOf(pairValues, member) {
-			name += secretPairs[parent]
-		}
-		if masked, secret := f.field(name, decoded); secret {
+		name, decoded := nameInForm(request.UnescapeLoosely(escapedName), secretPairs), request.UnescapeLoosely(value)
+		if masked, secret := f.field(name.path, decoded); secret {
+			f.locateField(name, decoded, span{from: end - len(value), to: end})
 			pairs[i] = escapedName + "=" + masked
 			if value != decoded { // a text can quote either
 				f.remember(value)
 			}
-		} else if f.text(decoded) != decoded {
-			pairs[i] = escapedName + "=" + Marker
+		} else if f.encodedText(decoded, value, end-len(value), percentUnit) != decoded {
+			pairs[i] = escapedName + "=" + MaskMarker
 		}
 	}
 	return strings.Join(pairs, "&")
+}
+
+// nameInForm reads the name of a form's field. secretPairs has the secret names that siblings give, by their parent.
+func nameInForm(name string, secretPairs map[string]string) fieldName {
+	parent, member := lastStep(strings.TrimRight(name, "[].0123456789")) // the items of a list have its name
+	if given := secretPairs[parent]; given != "" && isOneOf(pairValues, member) {
+		return fieldName{path: name + given, given: given[1:]}
+	}
+	return fieldName{path: name, own: member}
 }
 
 // lastStep splits the name of a form's field, such as variables[0][key] or Parameters.1.Name, before its last step.
@@ -176,16 +191,18 @@ type jsonWalker struct {
 	end int
 }
 
-// value reads the value that starts with a token. name is that of its member, or of an enclosing one that is secret.
-func (w *jsonWalker) value(first request.Token, name string) bool {
+// value reads the value that starts with a token.
+func (w *jsonWalker) value(first request.Token, name fieldName) bool {
 	if first.Kind == '{' || first.Kind == '[' {
 		return w.tokens.Depth() <= maxDepth && w.children(first.Kind == '{', name)
 	}
 	w.end = first.To
 	value := w.decoded(first.From, first.To)
-	masked, secret := w.field(name, value)
-	if !secret {
-		masked = w.text(value)
+	masked, secret := w.field(name.path, value)
+	if secret {
+		w.locateField(name, value, span{from: first.From, to: first.To})
+	} else {
+		masked = w.encodedText(value, w.source[first.From+1:first.To], first.From+1, jsonUnit)
 	}
 	if secret || masked != value {
 		w.edits = append(w.edits, edit{first.From, first.To, quoted(masked)})
@@ -194,8 +211,8 @@ func (w *jsonWalker) value(first request.Token, name string) bool {
 }
 
 // children reads the rest of an object or a list.
-func (w *jsonWalker) children(object bool, name string) bool {
-	inSecret := w.namesSecret(name)
+func (w *jsonWalker) children(object bool, name fieldName) bool {
+	inSecret := w.namesSecret(name.path)
 	var pairName, flag string
 	var pairValue edit
 	for {
@@ -208,30 +225,35 @@ func (w *jsonWalker) children(object bool, name string) bool {
 			break
 		}
 		var member string
+		var child fieldName
 		if object {
 			member = w.decoded(token.From, token.To)
+			child = fieldName{path: member, own: member}
 			token, ok = w.tokens.Next()
 		} else {
 			member, flag = afterFlag(flag, w.decoded(token.From, token.To))
+			child = fieldName{path: member, own: name.own, given: cmp.Or(member, name.given)}
 		}
-		inherited := member
 		if inSecret {
-			inherited = name
+			child = name.inherit(child)
 		}
-		if !ok || !w.value(token, inherited) {
+		if !ok || !w.value(token, child) {
 			return false
 		}
 		switch {
 		case !object || inSecret:
 		case isOneOf(pairValues, member):
-			pairValue = edit{token.From, w.end, quotedMarker}
+			pairValue = edit{token.From, w.end, quotedMask}
 		case isOneOf(pairNames, member) && token.Kind == '"':
 			pairName += "." + w.decoded(token.From, token.To)
 		}
 	}
-	if value := w.decoded(pairValue.from, pairValue.to); w.namesSecret(pairName) && isSecret(pairName, value) {
+	if value := w.decoded(pairValue.from, pairValue.to); w.namesSecret(pairName) && seemsSecret(pairName, value) {
 		w.remember(value)
 		w.edits = append(w.edits, pairValue)
+		if w.source[pairValue.from] == '"' {
+			w.locateField(fieldName{given: pairName[1:]}, value, span{from: pairValue.from, to: pairValue.to})
+		}
 	}
 	return true
 }

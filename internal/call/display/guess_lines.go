@@ -1,12 +1,12 @@
-package secrets
+package display
 
 import (
 	"regexp"
 	"strings"
 )
 
-// maxName bounds the name of a field in a text, and maxUserInfo the user and the password of a URL. Both are in bytes.
-const maxName, maxUserInfo = 100, 500
+// maxNameInText bounds the name of a field in a text, and maxUserInfo the user and the password of a URL. Both are in bytes.
+const maxNameInText, maxUserInfo = 100, 500
 
 var (
 	urlPassword = regexp.MustCompile(`^://[^/@:\s"]*:([^/\s"]+)@`)
@@ -24,7 +24,8 @@ func (f *finder) inLines(text string) (edits []edit) {
 		from, to := f.secretAfter(text, at)
 		if value := strings.Trim(text[from:to], `"'`); !isBlank(value) {
 			f.remember(value)
-			edits = append(edits, edit{from, to, Marker})
+			f.locateAfter(text, at, span{from: from, to: to})
+			edits = append(edits, edit{from, to, MaskMarker})
 		}
 		at = max(at, to-1)
 	}
@@ -41,7 +42,7 @@ func (f *finder) inPairedParts(text string) (edits []edit) {
 		_, member := lastStep(text[part[2]:part[3]])
 		named = named || isOneOf(pairNames, member) && f.namesSecret(text[part[4]:part[5]])
 		if from := part[4]; isOneOf(pairValues, member) {
-			edits = append(edits, edit{from, from + until(text[from:], "\r\n--"), Marker})
+			edits = append(edits, edit{from, from + until(text[from:], "\r\n--"), MaskMarker})
 		}
 	}
 	if !named {
@@ -49,6 +50,7 @@ func (f *finder) inPairedParts(text string) (edits []edit) {
 	}
 	for _, e := range edits {
 		f.remember(text[e.from:e.to])
+		f.locateWord(text, span{from: e.from, to: e.to, guessed: "value"})
 	}
 	return edits
 }
@@ -84,7 +86,7 @@ func (f *finder) secretAfter(text string, at int) (from, to int) {
 	}
 	line := strings.TrimSuffix(rest[:until(rest, "\n")], "\r")
 	if text[at] == ':' && len(line) <= len("|-") && strings.Trim(line, "|>+-") == "" {
-		before := text[max(start-maxName, 0):start]
+		before := text[max(start-maxNameInText, 0):start]
 		indent := len(before) - strings.LastIndexByte(before, '\n') - 1
 		return from, from + indentedBlock(rest, indent)
 	}
@@ -97,7 +99,7 @@ func (f *finder) secretAfter(text string, at int) (from, to int) {
 
 // nameBefore returns the name that ends before a separator, and where it starts.
 func nameBefore(text string, at int) (name string, start int) {
-	before := text[max(at-maxName, 0):at]
+	before := text[max(at-maxNameInText, 0):at]
 	trimmed := strings.TrimRight(before, "\"' \t")
 	rest := strings.TrimRightFunc(trimmed, func(r rune) bool {
 		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("_-.[]", r)
@@ -107,9 +109,9 @@ func nameBefore(text string, at int) (name string, start int) {
 
 // secretPart returns the content of a multipart form's part, if the name that starts at a position is secret.
 func secretPart(text string, at int) (from, to int) {
-	header := text[at:min(at+maxName, len(text))]
+	header := text[at:min(at+maxNameInText, len(text))]
 	name, _, _ := strings.Cut(header[:until(header, "\n")], ";")
-	if !isSecret(strings.TrimSpace(name), "any") {
+	if !seemsSecret(strings.TrimSpace(name), "any") {
 		return at, at
 	}
 	from = min(at+until(text[at:], "\r\n\r\n")+len("\r\n\r\n"), len(text))

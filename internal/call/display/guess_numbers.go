@@ -1,4 +1,4 @@
-package secrets
+package display
 
 import (
 	"regexp"
@@ -41,7 +41,7 @@ func passesLuhn(digits string) bool {
 // lastFour masks a card's number.
 func lastFour(value string) string {
 	digits := digitsOf(value)
-	return Marker + digits[len(digits)-4:]
+	return MaskMarker + digits[len(digits)-4:]
 }
 
 // withoutCards masks the numbers of cards in a text, however their digits are grouped.

@@ -1,4 +1,4 @@
-package secrets_test
+package display_test
 
 import (
 	"fmt"
@@ -10,13 +10,10 @@ import (
 	"pgregory.net/rapid"
 
 	"countersign/approvals"
-	"countersign/internal/call/secrets"
+	"countersign/internal/call/display"
 )
 
-const (
-	jsonType = "application/json"
-	formType = "application/x-www-form-urlencoded"
-)
+const jsonType = "application/json"
 
 func ticketWith(media, body string, redact ...string) approvals.Ticket {
 	call := approvals.Call{Method: "POST", Path: "/users", Headers: []approvals.Header{{Name: "Content-Type", Value: media}}, Body: []byte(body)}
@@ -47,11 +44,11 @@ func TestMasksOnlyTheSecretOfABody(t *testing.T) {
 		{"application/yaml", "db:\n  password: hunter22\n  host: db\n"},
 		{"multipart/form-data; boundary=b", "--b\r\nContent-Disposition: form-data; name=\"password\"\r\n\r\nhunter22\r\n--b--\r\n"},
 	} {
-		masked, found := secrets.Mask(ticketWith(c[0], c[1]))
-		require.Equal(t, strings.ReplaceAll(c[1], "hunter22", secrets.Marker), string(masked.Call.Body))
+		masked, found := display.ForMessage(ticketWith(c[0], c[1]))
+		require.Equal(t, strings.ReplaceAll(c[1], "hunter22", display.MaskMarker), string(masked.Call.Body))
 		require.True(t, found.Masks, c[1])
 	}
-	masked, _ := secrets.Mask(ticketWith("application/yaml", "tls:\n  private_key: |\n    one\n\n    two\n  host: db\n"))
+	masked, _ := display.ForMessage(ticketWith("application/yaml", "tls:\n  private_key: |\n    one\n\n    two\n  host: db\n"))
 	require.Equal(t, "tls:\n  private_key: [masked]\n  host: db\n", string(masked.Call.Body))
 }
 
@@ -64,7 +61,7 @@ func TestMaskEndsWithTheQuotesAroundAField(t *testing.T) {
 		`"password": correct"horse`:                                        `"password": [masked]`,
 		`password: correct "horse" staple`:                                 `password: [masked]`,
 	} {
-		masked, _ := secrets.Mask(approvals.Ticket{Call: approvals.RunRequest{Command: []string{"sh", "-c", script}}.Call("deploy")})
+		masked, _ := display.ForMessage(approvals.Ticket{Call: approvals.RunRequest{Command: []string{"sh", "-c", script}}.Call("deploy")})
 		require.JSONEq(t, string(approvals.RunRequest{Command: []string{"sh", "-c", want}}.Call("deploy").Body), string(masked.Call.Body))
 	}
 }
@@ -80,7 +77,7 @@ func TestLeavesOrdinaryCallsComplete(t *testing.T) {
 		ticketWith(jsonType, `{"password": "hunter22"}`, "body.password"),
 		ticketWith(formType, `password=hunter22&name=ana`, "body.password"),
 	} {
-		masked, found := secrets.Mask(ticket)
+		masked, found := display.ForMessage(ticket)
 		require.False(t, found.Masks, "%s", ticket.Call.Body)
 		require.Equal(t, ticket, masked)
 	}
@@ -92,7 +89,6 @@ func TestMasksASecretWhereverTheTicketQuotesIt(t *testing.T) {
 	ticket := ticketWith(jsonType, `{"password": "`+long+`", "value": "is hunter33"}`)
 	ticket.Call.Query, ticket.Justification = "access_token=hunter44&page=2", "use hunter44"
 	ticket.Call.FormValues = map[string]string{"new_password": "hunter33", "login": "ana"}
-	ticket.Callback = &approvals.Callback{URL: "https://ci.example/hook?token=hunter55"}
 	ticket.Summary = &approvals.Summary{Title: "Set " + long[:100] + "…", Fields: []approvals.SummaryField{{Label: "Value", Value: "hunter33"}}}
 	ticket.Preview = &approvals.Preview{
 		Fields:  []approvals.SummaryField{{Label: "env[0].name", Value: `"API_KEY"`}, {Label: "env[0].value", Value: `"hunter66"`}},
@@ -101,11 +97,11 @@ func TestMasksASecretWhereverTheTicketQuotesIt(t *testing.T) {
 	}
 	ticket = ticket.ForApprovers()
 	texts := func(x approvals.Ticket) string {
-		return fmt.Sprint(string(x.Call.Body), x.Call.Query, x.Call.FormValues, x.Justification, *x.Callback, *x.Summary, x.ShownPreview().Fields,
+		return fmt.Sprint(string(x.Call.Body), x.Call.Query, x.Call.FormValues, x.Justification, *x.Summary, x.ShownPreview().Fields,
 			x.ShownPreview().Changes, x.ShownSummary())
 	}
 	before := texts(ticket)
-	masked, _ := secrets.Mask(ticket)
+	masked, _ := display.ForMessage(ticket)
 	require.NotContains(t, texts(masked), "hunter")
 	require.Contains(t, texts(masked), "login:ana")
 	require.Equal(t, before, texts(ticket), "the ticket itself is unchanged")
@@ -116,7 +112,7 @@ func TestAnyTextIsUnchangedOrCountsAsMasked(t *testing.T) {
 	pieces := []string{"password", "name", "value", "form-data; ", ":", "=", "<", ">", "</", `"`, "'", `\`, "{", "}", "[", "]", ",", " ", "|", "\n", "\r\n", "&", "x", "ü"}
 	rapid.Check(t, func(t *rapid.T) {
 		body := strings.Join(rapid.SliceOfN(rapid.SampledFrom(pieces), 0, 30).Draw(t, "body"), "")
-		masked, found := secrets.Mask(ticketWith(rapid.SampledFrom([]string{jsonType, formType, "text/plain"}).Draw(t, "type"), body))
+		masked, found := display.ForMessage(ticketWith(rapid.SampledFrom([]string{jsonType, formType, "text/plain"}).Draw(t, "type"), body))
 		require.True(t, found.Masks || string(masked.Call.Body) == body)
 	})
 }
@@ -140,14 +136,14 @@ func TestMasksSecretsInCommandsAndPairs(t *testing.T) {
 		{"multipart/form-data; boundary=b", part + "\"key\"\r\n\r\nDEPLOY_TOKEN\r\n" + part + "\"value\"\r\n\r\nhunter22\r\n--b--\r\n"},
 		{jsonType, `{"type": "password", "value": "hunter22"}`},
 	} {
-		masked, found := secrets.Mask(ticketWith(c[0], c[1]))
-		require.Equal(t, strings.ReplaceAll(c[1], "hunter22", secrets.Marker), string(masked.Call.Body))
+		masked, found := display.ForMessage(ticketWith(c[0], c[1]))
+		require.Equal(t, strings.ReplaceAll(c[1], "hunter22", display.MaskMarker), string(masked.Call.Body))
 		require.True(t, found.Masks, c[1])
 	}
-	masked, _ := secrets.Mask(ticketWith(jsonType, `["curl", "-u", "a:hunter22", "https://host"]`))
+	masked, _ := display.ForMessage(ticketWith(jsonType, `["curl", "-u", "a:hunter22", "https://host"]`))
 	require.NotContains(t, string(masked.Call.Body), "hunter22")
 	for _, body := range []string{`{"run": "docker run -u 1000:1000 app"}`, `["docker", "-u", "1000:1000"]`, `{"type": "text", "value": "x"}`, `{"number": "4242424242424243"}`, `{"note": "identified by phone"}`} {
-		_, found := secrets.Mask(ticketWith(jsonType, body))
+		_, found := display.ForMessage(ticketWith(jsonType, body))
 		require.False(t, found.Masks, body)
 	}
 }
@@ -161,10 +157,10 @@ func TestCardKeepsItsLastDigitsAndItsCodeMasksNoAmount(t *testing.T) {
 			Title:  "Pay 737.00 EUR with 4111 1111 1111 1111",
 			Fields: []approvals.SummaryField{{Label: "Amount", Value: "737"}, {Label: "CVC", Value: "737"}},
 		}
-		masked, _ := secrets.Mask(ticket)
+		masked, _ := display.ForMessage(ticket)
 		require.JSONEq(t, `{"`+name+`": "[masked]1111", "cvc": "[masked]", "amount": 737}`, string(masked.Call.Body))
 		require.Equal(t, "Pay 737.00 EUR with [masked]1111", masked.Summary.Title)
-		require.Equal(t, []approvals.SummaryField{{Label: "Amount", Value: "737"}, {Label: "CVC", Value: secrets.Marker}}, masked.Summary.Fields)
+		require.Equal(t, []approvals.SummaryField{{Label: "Amount", Value: "737"}, {Label: "CVC", Value: display.MaskMarker}}, masked.Summary.Fields)
 		require.Equal(t, "order 737, card [masked]1111", masked.Justification)
 	}
 }
@@ -174,7 +170,7 @@ func TestMasksAQuoteThatIsCutOrEscaped(t *testing.T) {
 	ticket := ticketWith(formType, `password=hunter%2622-long`)
 	ticket.Summary = &approvals.Summary{Title: "Set hunt… now"}
 	ticket.Justification = "sent hunter%2622-long by curl -u a:other"
-	masked, _ := secrets.Mask(ticket)
+	masked, _ := display.ForMessage(ticket)
 	require.Equal(t, "Set [masked] now", masked.Summary.Title)
 	require.Equal(t, "sent [masked] by curl -u a:[masked]", masked.Justification)
 }
@@ -183,10 +179,10 @@ func TestMasksTheSecretsOfAReplacedTicket(t *testing.T) {
 	t.Parallel()
 	old, ticket := ticketWith(jsonType, `{"password": "hunter22"}`), ticketWith(jsonType, `{"password": "other"}`)
 	ticket.Summary, ticket.Justification = &approvals.Summary{Title: "Rotate"}, "hunter22 has leaked"
-	masked, _ := secrets.Mask(ticket, old)
+	masked, _ := display.ForMessage(ticket, old)
 	require.Equal(t, "[masked] has leaked", masked.Justification)
-	masked, _ = secrets.Mask(ticket, approvals.Ticket{ShreddedAt: time.Unix(1, 0)})
-	require.Equal(t, secrets.Marker, masked.Justification)
+	masked, _ = display.ForMessage(ticket, approvals.Ticket{ShreddedAt: time.Unix(1, 0)})
+	require.Equal(t, display.MaskMarker, masked.Justification)
 	require.Equal(t, "Rotate", masked.Summary.Title)
 }
 
@@ -194,7 +190,7 @@ func TestMasksARedactedSecretOnlyInTheRequestersTexts(t *testing.T) {
 	t.Parallel()
 	ticket := ticketWith(jsonType, `{"password": "hunter22"}`, "body.password")
 	ticket.Justification = "rotate to hunter22"
-	masked, found := secrets.Mask(ticket)
+	masked, found := display.ForMessage(ticket)
 	require.Equal(t, "rotate to [masked]", masked.Justification)
 	require.False(t, found.Masks)
 	guess := found.Question(approvals.Question{Text: "is it hunter22?", Answer: "it is hunter22"})

@@ -1,4 +1,4 @@
-package secrets
+package display
 
 import (
 	"maps"
@@ -6,20 +6,19 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/internal/call/display"
 	"countersign/internal/call/request"
 	"countersign/internal/form"
 )
 
-// Mask returns a copy of a ticket for a message, without its secrets and without a sensitive body. The copy no longer
+// ForMessage returns a copy of a ticket for a message, without its secrets and without a sensitive body. The copy no longer
 // matches its digest. The ticket must include its call, because only that tells which of its texts quote a secret.
 // Shredding destroys the call, so a shredded ticket loses all texts that could.
 //
 // replaced is the ticket that t superseded, if the message has texts that people wrote. Those can quote its secrets too.
-func Mask(t approvals.Ticket, replaced ...approvals.Ticket) (approvals.Ticket, Found) {
+func ForMessage(t approvals.Ticket, replaced ...approvals.Ticket) (approvals.Ticket, Secrets) {
 	f := &finder{}
 	f.learnForm(t.Call.FormValues)
-	sensitive, redacted := display.HasSensitiveBody(t), redactedSecrets(t)
+	sensitive, redacted := HasSensitiveBody(t), redactedSecrets(t)
 	t.Call = f.call(t)
 	masks := f.count > 0
 	if p := t.ShownPreview(); p == t.Preview && p != nil {
@@ -40,7 +39,7 @@ func Mask(t approvals.Ticket, replaced ...approvals.Ticket) (approvals.Ticket, F
 	masked := t.ShownSummary()
 	found.Masks = masks || sensitive || masked.Title != shown.Title || !slices.Equal(masked.Fields, shown.Fields)
 	for _, old := range replaced {
-		_, inOld := Mask(old)
+		_, inOld := ForMessage(old)
 		found = found.With(inOld)
 	}
 	return found.texts(t), found
@@ -76,27 +75,22 @@ func withoutBody(t approvals.Ticket) approvals.Ticket {
 		record.Values = nil
 		form.Keep(&t.Call, record)
 	}
-	return display.WithoutCopiedFields(t)
+	return WithoutCopiedFields(t)
 }
 
 // summaries masks the texts that a rule has made of a ticket's call.
-func (found Found) summaries(t approvals.Ticket) approvals.Ticket {
+func (found Secrets) summaries(t approvals.Ticket) approvals.Ticket {
 	t.Summary = found.summary(t.Summary)
 	t.Preview = changed(t.Preview, func(p *approvals.Preview) { p.Summary = found.summary(p.Summary) })
 	return t
 }
 
 // texts masks the other texts of a ticket that can quote a secret.
-func (found Found) texts(t approvals.Ticket) approvals.Ticket {
+func (found Secrets) texts(t approvals.Ticket) approvals.Ticket {
 	t.Justification = found.ForRequester().Scrub(t.Justification)
 	t.Question = changed(t.Question, func(q *approvals.Question) { *q = found.Question(*q) })
 	t.Ending = changed(t.Ending, func(e *approvals.Ending) { e.Reason = found.Scrub(e.Reason) })
 	t.Finding = changed(t.Finding, func(f *approvals.Finding) { f.Reason = found.Scrub(f.Reason) })
-	t.Callback = changed(t.Callback, func(c *approvals.Callback) { // its query is no part of the call, so approvers miss nothing
-		if address, query, ok := strings.Cut(c.URL, "?"); ok {
-			c.URL = address + "?" + new(finder).pairs(query)
-		}
-	})
 	t.Decisions = slices.Clone(t.Decisions)
 	for i := range t.Decisions {
 		t.Decisions[i].Comment = found.Scrub(t.Decisions[i].Comment)
@@ -120,7 +114,7 @@ func changed[T any](value *T, change func(*T)) *T {
 
 // call masks what the rule's redactions leave of a call.
 func (f *finder) call(t approvals.Ticket) approvals.Call {
-	call, shown := t.Call, display.Mask(t)
+	call, shown := t.Call, Mask(t)
 	if query := shown.QueryText(); query != "" {
 		if masked := f.pairs(query); masked != query {
 			call.Query = masked
@@ -151,14 +145,14 @@ func (f *finder) preview(p approvals.Preview) approvals.Preview {
 }
 
 // Changes masks the secrets in a list of changes, whose values are JSON that may be cut.
-func (found Found) Changes(changes []approvals.FieldChange) []approvals.FieldChange {
+func (found Secrets) Changes(changes []approvals.FieldChange) []approvals.FieldChange {
 	f := &finder{values: slices.Clone(found.values), cards: slices.Clone(found.cards)}
 	return f.changes(changes, changes)
 }
 
 // changes masks both sides of each change of a secret. The name of a pair's value is among its siblings.
 func (f *finder) changes(changes, siblings []approvals.FieldChange) []approvals.FieldChange {
-	inCall := Found{values: slices.Clone(f.values), cards: slices.Clone(f.cards)}
+	inCall := Secrets{values: slices.Clone(f.values), cards: slices.Clone(f.cards)}
 	changes = slices.Clone(changes)
 	for i := range changes {
 		c := &changes[i]
@@ -170,7 +164,7 @@ func (f *finder) changes(changes, siblings []approvals.FieldChange) []approvals.
 			case secret:
 				*side = quoted(masked)
 			case replaced && !isBlank(value):
-				*side = quotedMarker
+				*side = quotedMask
 			default:
 				*side = inCall.Scrub(f.text(*side))
 			}
