@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"net/url"
 	"strings"
 	"sync"
 	"syscall"
@@ -91,7 +92,7 @@ func (s *simulation) newProgram(x *team, invoice string) *program {
 		i.method = http.MethodPut
 	}
 	if i.way == byREST && d.percent(20) {
-		i.password = oneOf(d, password, quotedPassword)
+		i.password = oneOf(d, s.secret(password), quotedPassword)
 	}
 	s.locked(func() {
 		i.restores = s.restores
@@ -109,6 +110,10 @@ func (p *program) pay(ctx context.Context) {
 	p.note(p.intent, "a client pays %d by %s (async: %t) with %s, a timeout of %s and a backoff of %s", p.amount, p.way, p.async, p.key, p.timeout, p.backoff)
 	if p.dice.percent(10) {
 		p.send(ctx, p.gate.http, http.MethodGet, "/proxy/"+p.team.name+payouts, bearer(p.credential), "")
+	}
+	if p.dice.percent(10) && !p.upgrades {
+		got, _ := p.send(ctx, p.gate.http, http.MethodGet, "/proxy/"+repositories+project, bearer(p.credential), "")
+		p.secrets.read(atClients, "a project", got.body)
 	}
 	switch p.way {
 	case byREST:
@@ -175,10 +180,13 @@ func (p *program) upstreamKey() string {
 func (p *program) call(attempt string) client.Call {
 	call := client.Call{
 		Upstream: p.team.name, Method: p.method, Path: payouts, Body: []byte(encode(p.body())), Justification: p.justification(),
-		OnBehalfOf: p.requester, CallbackURL: p.receiver.url, IdempotencyKey: p.invoice + attempt,
+		OnBehalfOf: p.requester, CallbackURL: p.receiver.url + p.secret("/?token="+callbackToken), IdempotencyKey: p.invoice + attempt,
 	}
 	if p.method == http.MethodPut {
 		call.Path = balance
+	}
+	if p.password == password {
+		call.Query = url.Values{"access_token": {queryToken}}
 	}
 	if key := p.upstreamKey(); key != "" {
 		call.Header = map[string]string{p.team.keyHeader(): key}

@@ -179,7 +179,7 @@ func hashOf(key string) string       { return fmt.Sprintf("%x", sha256.Sum256([]
 func (s *simulation) configuration() object {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	c := teamSections(s.teams, s.receiver.url)
+	c := s.teamSections(s.receiver.url)
 	c["people"] = peopleOf(s.teams, s.slack.backAt)
 	maps.Copy(c, object{
 		"server":     object{"public_url": s.gate.url},
@@ -220,11 +220,16 @@ func peopleOf(teams []*team, backAt time.Time) (people []object) {
 // defaultHook is the path of the default callbacks.
 const defaultHook = "/default"
 
-func teamSections(teams []*team, receiver string) object {
-	var upstreams, callers, rules, forms, runs []object
-	for _, x := range teams {
+// repositories is an upstream whose project has a token that no one may get.
+const repositories, project = "repositories", "/api/v4/projects/1"
+
+func (s *simulation) teamSections(receiver string) object {
+	var callers, forms, runs []object
+	upstreams := []object{{"name": repositories, "base_url": "http://" + s.teams[0].address, "preset": "gitlab"}}
+	rules := []object{{"name": repositories, "match": object{"upstream": repositories, "methods": "GET"}, "action": "allow"}}
+	for _, x := range s.teams {
 		upstreams = append(upstreams, with(x.upstream, object{
-			"name": x.name, "base_url": "http://" + x.address, "timeout": "5s", "mcp": true,
+			"name": x.name, "base_url": "http://" + x.address + s.secret("/"+basePath), "timeout": "5s", "mcp": true,
 			"receipt":     true, // the ledger learns a call's ticket from it
 			"credentials": object{"header": "Authorization", "prefix": "Bearer ", "value": "env:CREDENTIAL"},
 		}))
@@ -240,10 +245,10 @@ func teamSections(teams []*team, receiver string) object {
 			callbacks["findings"] = true
 		}
 		if x.defaultCallback != nil {
-			callbacks["default"] = with(x.defaultCallback, object{"url": receiver + defaultHook})
+			callbacks["default"] = with(x.defaultCallback, object{"url": receiver + defaultHook + s.secret("?token="+callbackToken)})
 		}
 		callers = append(callers, with(x.caller, object{
-			"name": x.name, "key_sha256": hashOf(callerKey(x)), "owners": owner, "upstreams": x.name, "callbacks": callbacks,
+			"name": x.name, "key_sha256": hashOf(callerKey(x)), "owners": owner, "upstreams": []string{x.name, repositories}, "callbacks": callbacks,
 		}))
 		forms = append(forms, x.form())
 		if !x.asksManager {

@@ -143,8 +143,13 @@ func (l *ledger) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		return
 	}
-	l.s.secrets.read(atUpstream, r.URL.Path, fmt.Sprint(r.Header, string(body)))
+	l.s.secrets.read(atUpstream, r.URL.Path, fmt.Sprint(r.URL, r.Header, string(body)))
 	w.Header().Set("Content-Type", "application/json")
+	if r.URL.Path == project {
+		l.s.secrets.read(atUpstream, project, runnersToken)
+		json.NewEncoder(w).Encode(object{"id": 1, "runners_token": runnersToken})
+		return
+	}
 	if r.Method == http.MethodGet {
 		io.WriteString(w, `{"status": "open"}`)
 		return
@@ -172,6 +177,9 @@ func (l *ledger) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	}
 	if a.intent.team.sensitive {
 		response["account"] = sensitiveResult
+	}
+	if a.body.PIN != "" {
+		response["confirmed"] = l.s.secret(echoedSecret)
 	}
 	w.Header().Set("Retry-After", "1")
 	w.WriteHeader(reaction.status)

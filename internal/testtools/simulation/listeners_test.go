@@ -35,7 +35,12 @@ func newReceiver(s *simulation) *receiver {
 		if err != nil || r.down.Load() {
 			panic(http.ErrAbortHandler)
 		}
-		s.secrets.read(inCallbacks, "a callback", string(body))
+		in := inCallbacks
+		if request.URL.Path == defaultHook {
+			in = inDefaultHook
+		}
+		s.secrets.read(in, "a callback", string(body))
+		s.secrets.read(atReceiver, "a callback", request.RequestURI)
 		var e client.CallbackEvent
 		assert.NoError(s.t, json.Unmarshal(body, &e))
 		r.mu.Lock()

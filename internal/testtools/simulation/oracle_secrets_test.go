@@ -21,6 +21,11 @@ const (
 	sensitiveBody   = "BODYmarker"
 	sensitiveResult = "RESULTmarker"
 	privateTitle    = "TITLEmarker"
+	echoedSecret    = "ECHOmarker" // in a response that repeats a hidden value
+	queryToken      = "QUERYmarker"
+	basePath        = "BASEmarker"
+	callbackToken   = "HOOKmarker"
+	runnersToken    = "RUNNERmarker"
 )
 
 type place string
@@ -34,6 +39,8 @@ const (
 	inAPI           place = "the API and the console, for people"
 	inLists         place = "the lists of tickets"
 	inCallbacks     place = "callbacks"
+	inDefaultHook   place = "default callbacks"
+	atReceiver      place = "the address of a callback"
 	inEvents        place = "events, audit views and bundles"
 	inSpreadsheet   place = "the spreadsheet"
 	inLogs          place = "the logs"
@@ -44,12 +51,20 @@ var allowedPlaces = map[string][]place{
 	credential:      {atUpstream},
 	callerKeys:      nil,
 	pin:             {atUpstream},
-	password:        {atUpstream, inDialogs, inAPI},
+	password:        {atUpstream},
 	quotedPassword:  {atUpstream, inDialogs, inAPI, inLists, inEvents, inSpreadsheet},
 	sensitiveBody:   {atUpstream, inDialogs, inAPI},
 	sensitiveResult: {atClients, inAPI},
 	privateTitle:    {atUpstream, atClients, inMessages, inDialogs, inAPI, inLists, inSpreadsheet},
+	echoedSecret:    {atClients, inCallbacks},
+	queryToken:      {atUpstream, atClients, inCallbacks},
+	basePath:        {atUpstream},
+	callbackToken:   {atReceiver, atClients},
+	runnersToken:    {atUpstream},
 }
+
+// sinceThisRelease has the secrets that the last release records. A run that starts with that release leaves them out.
+var sinceThisRelease = []string{password, echoedSecret, queryToken, basePath, callbackToken, runnersToken}
 
 // leak is a secret in a place.
 type leak struct {
@@ -77,6 +92,14 @@ func (s *search) read(in place, source, text string) {
 	}
 }
 
+// secret returns a text with one of [sinceThisRelease], or "" in a run that leaves those out.
+func (s *simulation) secret(text string) string {
+	if s.upgrades {
+		return ""
+	}
+	return text
+}
+
 // forgetMessages drops what Slack has got so far. The last release still posts sensitive bodies and private titles.
 func (s *search) forgetMessages() {
 	s.mu.Lock()
@@ -99,7 +122,8 @@ func (o *oracle) checkSecrets() {
 		}
 	}
 	for secret, places := range allowedPlaces {
-		if len(places) > 0 {
+		leftOut := o.upgrades && slices.Contains(sinceThisRelease, secret)
+		if len(places) > 0 && !leftOut {
 			assert.NotEmpty(o.t, o.secrets.found[leak{secret, places[0]}], "the search has not found %s in %s", secret, places[0])
 		}
 	}

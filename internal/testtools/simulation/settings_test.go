@@ -61,7 +61,7 @@ func TestEverySettingIsDrawnOrLeftOut(t *testing.T) {
 	}
 	require.NoError(t, json.Unmarshal([]byte(configschema.JSON), &schema))
 	drawn := map[string]bool{}
-	addKeys(drawn, "", teamSections(drawTeams(1), "http://127.0.0.1"))
+	addKeys(drawn, "", (&simulation{teams: drawTeams(1)}).teamSections("http://127.0.0.1"))
 	listed := slices.Concat(slices.Collect(maps.Values(leftOut))...)
 
 	known := map[string]bool{}

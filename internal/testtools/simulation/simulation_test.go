@@ -23,9 +23,11 @@ func TestMain(m *testing.M) { dbtest.Main(m) }
 // simulation is one run, with everything around the gate.
 type simulation struct {
 	*record
-	t        *testing.T
-	seed     seed
-	teams    []*team
+	t     *testing.T
+	seed  seed
+	teams []*team
+	// upgrades means that the run starts with the last release.
+	upgrades bool
 	gate     *installation
 	ledger   *ledger
 	slack    *workspace
@@ -68,7 +70,7 @@ func TestSimulation(t *testing.T) {
 
 func newSimulation(t *testing.T, seed seed, upgrades bool) *simulation {
 	t.Helper()
-	s := &simulation{t: t, seed: seed, record: newRecord(), teams: drawTeams(seed), secrets: newSearch()}
+	s := &simulation{t: t, seed: seed, record: newRecord(), teams: drawTeams(seed), secrets: newSearch(), upgrades: upgrades}
 	if upgrades {
 		s.upgradedAt = time.Now().AddDate(1, 0, 0)
 		for _, x := range s.teams {
