@@ -105,17 +105,15 @@ info:
     | `Countersign-Async`, `-Justification`, `-On-Behalf-Of`, `-Metadata`, `-Callback-Url`, `-Callback-Events`, `-Supersedes` | read by Countersign and never forwarded; other `Countersign-*` headers are refused (400) |
     | headers in the upstream's `request_headers` | forwarded as one line; a repeated header is refused, except `Accept`, `Accept-Language`, `Cache-Control`, `If-Match`, `If-None-Match`, `Prefer`, `Tracestate` |
     | `Prefer` | Countersign handles `wait`; the rest is forwarded if the upstream accepts `Prefer` |
-    | `Content-Type` of a body | forwarded if the upstream accepts it or it is `application/json`, otherwise refused |
-    | `Content-Encoding`, `Content-Range` of a body; `If-Match`, `If-Unmodified-Since`, and `If-None-Match` except with GET and HEAD; `If-Range`, unless its range is dropped as well | refused unless the upstream accepts them |
+    | `Content-Type` of a body | forwarded if the upstream accepts it or it is `application/json` |
     | `X-HTTP-Method`, `X-HTTP-Method-Override`, `X-Method-Override`, `X-Original-URL`, `X-Original-URI`, `X-Original-Host`, `X-Original-Method`, `X-Rewrite-URL`, `X-Override-URL`, `X-Host`, `X-Forwarded-Prefix`, `X-Forwarded-Path`, `X-Forwarded-URI`, `X-Forwarded-Method`, `X-Envoy-Original-Path`, `X-Envoy-Original-Host`, `Destination` | refused: another method, path or host |
     | `Remote-User`, `X-Remote-User`, `X-Authenticated-User`, `X-User`, `X-Forwarded-User`, `X-Forwarded-Email`, `X-Forwarded-Groups`, `X-Forwarded-Preferred-Username`, `X-Auth-Request-User`, `X-Auth-Request-Email`, `Impersonate-*`, `X-Impersonate-*` | refused: another user |
     | `Cookie`, `Cookie2`, `Proxy-Authorization`, `X-Authorization`, `X-Api-Key`, `Api-Key`, `X-Auth-Token`, `X-Access-Token`, `X-Forwarded-Access-Token`, `X-Amz-Security-Token`, `X-CSRF-Token`, the headers that carry the upstream's credentials | refused: a second credential |
-    | `Upgrade` (except to h2c), `TE`, `Trailer`, `Proxy`, `Early-Data`, `Sec-WebSocket-Key`, `Sec-WebSocket-Protocol`, `Sec-WebSocket-Version`, `Sec-WebSocket-Extensions`; a header of the call that is named in Connection | refused: specific to the connection |
-    | everything else, such as `Authorization`, `Host`, `Content-Length`, `User-Agent`, `Accept-Encoding`, `Connection`, `Via`, `Forwarded` and `X-Forwarded-For` | dropped, and named in `Countersign-Dropped-Headers` |
+    | `Upgrade` (except to h2c), `TE` (except as a mere offer), `Trailer`, `Proxy`, `Early-Data`, `Sec-WebSocket-Key`, `Sec-WebSocket-Protocol`, `Sec-WebSocket-Version`, `Sec-WebSocket-Extensions`; a header of the call that is named in Connection | refused: specific to the connection |
+    | headers in the upstream's `ignore_headers`, and those that describe the client or its way, such as `User-Agent`, `Via`, `X-Forwarded-For` and tracing headers | dropped, and named in `Countersign-Dropped-Headers` |
 
-    Some headers are never dropped: those that select an account, target, object version or mode (such as `Stripe-Account`,
-    `X-Vault-Namespace`, `X-Dry-Run` and `x-amz-copy-source`), and those that a rule's condition reads. A request with one is
-    refused unless the upstream's `request_headers` lists it, by name or by a wildcard such as `x-amz-*`.
+    An upstream without a preset, or with `generic`, refuses every other header. A named preset drops it, unless it has a meaning for
+    that API or selects an account, target, object version or mode. A header that a rule's condition reads is never dropped.
 
     ### Callback endpoints
     A callback may go only to the origins that are configured for its caller. Each origin is an endpoint with its own health.
@@ -2845,7 +2843,7 @@ components:
       headers:
         Countersign-Ticket: {schema: {type: string}, description: "The ticket of the call."}
         Countersign-Dropped-Headers: {schema: {type: string}, description: "Names of the request headers that were not sent to the upstream, separated by commas."}
-        Countersign-Dropped-Response-Headers: {schema: {type: string}, description: "With a preset: names of the upstream's headers that `response_headers` did not pass."}
+        Countersign-Dropped-Response-Headers: {schema: {type: string}, description: "Names of the upstream's headers that `response_headers` did not pass."}
         Countersign-Dropped-Links: {schema: {type: string}, description: "Names of the response headers from which a URL was removed because it cannot be reached through the proxy. The ticket's result has the original."}
         Countersign-State: {schema: {$ref: "#/components/schemas/State"}, description: "The ticket's state. Only on Countersign's own responses."}
         Location: {schema: {type: string}}
@@ -2864,7 +2862,7 @@ components:
       headers:
         Countersign-Ticket: {schema: {type: string}, description: "The ticket of the call."}
         Countersign-Dropped-Headers: {schema: {type: string}, description: "Names of the request headers that were not sent to the upstream, separated by commas."}
-        Countersign-Dropped-Response-Headers: {schema: {type: string}, description: "With a preset: names of the upstream's headers that `response_headers` did not pass."}
+        Countersign-Dropped-Response-Headers: {schema: {type: string}, description: "Names of the upstream's headers that `response_headers` did not pass."}
         Countersign-Dropped-Links: {schema: {type: string}, description: "Names of the response headers from which a URL was removed because it cannot be reached through the proxy. The ticket's result has the original."}
         Countersign-State: {schema: {$ref: "#/components/schemas/State"}, description: "The ticket's state. Only on Countersign's own responses about a ticket."}
         Idempotent-Replayed: {schema: {type: string, const: "true"}}
@@ -4277,7 +4275,7 @@ components:
         body_base64: {type: string, contentEncoding: base64}
         truncated: {type: boolean, description: "Whether the body was cut at the upstream's limit."}
         size: {type: integer, format: int64, description: "Bytes of the body as received."}
-        digest: {type: string, description: "SHA-256 in hex of the body as received."}
+        digest: {type: string, description: "SHA-256 in hex of the body as received, without the tokens that its preset blanks."}
         duration_ms: {type: integer, format: int64}
         executed_at: {$ref: "#/components/schemas/Time"}
 

@@ -19,6 +19,7 @@ import (
 	"countersign/api/internal/strictjson"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/call/callcheck"
 	"countersign/internal/concurrency/ratelimit"
 	"countersign/internal/gate"
 	"countersign/internal/web/problem"
@@ -136,7 +137,7 @@ func HeartbeatOf(s *Server) time.Duration { return s.heartbeat }
 
 // RefusedFields returns the headers that the proxy refuses, in lower case. A final star matches any suffix.
 func RefusedFields() []string {
-	return proxy.RefusedNames()
+	return callcheck.SensitiveNames()
 }
 
 // ReadWait is how long a Prefer header, or ?wait=, asks to wait; at most a minute is granted.
@@ -184,6 +185,6 @@ func OpensPageToken(caller, token string) bool {
 
 // FrontHeaders returns the headers that the proxy puts into a call, and whether it accepts the request.
 func FrontHeaders(u policy.Upstream, r *http.Request) ([]approvals.Header, bool) {
-	out := proxy.HeaderFilter{Allowed: u.Allowlist(), Method: r.Method, HasBody: r.ContentLength != 0}.Apply(r)
+	out := proxy.HeaderFilter{Allowed: u.Allowlist(), HasBody: r.ContentLength != 0}.Apply(r)
 	return out.Kept, len(out.Refused) == 0
 }

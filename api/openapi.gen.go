@@ -1454,7 +1454,7 @@ type Result struct {
 	Body       json.RawMessage `json:"body,omitempty"`
 	BodyBase64 string          `json:"body_base64,omitempty"`
 
-	// Digest SHA-256 in hex of the body as received.
+	// Digest SHA-256 in hex of the body as received, without the tokens that its preset blanks.
 	Digest     string `json:"digest"`
 	DurationMs int64  `json:"duration_ms"`
 

@@ -39,11 +39,11 @@ func TestProxyRefusesUnlistedHeadersThatRulesRead(t *testing.T) {
 	}{
 		{"storage", "X-Cascade", 422},
 		{"storage", "User-Agent", 202}, // cannot be listed
-		{"billing", "X-Cascade", 202},  // the rule is for another upstream
-		{"scanned", "X-Debug-Sql", 422},
-		{"scanned", "X-Other", 202},
+		{"scanned", "X-B3-Sampled", 422},
+		{"storage", "X-B3-Sampled", 202}, // the rule is for another upstream
+		{"scanned", "Referer", 202},
 	} {
-		r := w.send(t, "PUT", "/proxy/"+c.upstream+"/x", "", c.header, "1", "X-A", "1", "X-Z", "1")
+		r := w.send(t, "PUT", "/proxy/"+c.upstream+"/x", "", c.header, "1", "Dnt", "1", "X-Timer", "1")
 		require.Equal(t, c.status, r.status, "%v: %s", c, r.raw)
 		if c.status == 422 {
 			require.Contains(t, r.field(t, "detail"), c.header+": is read by the condition of a rule")
@@ -55,8 +55,8 @@ func TestProxyReportsDroppedHeaders(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, true)
 	noise := []string{
-		"Amz-Sdk-Request", "Stripe-Version", "User-Agent", "X-Amz-Checksum-Crc32", "X-Amz-Content-Sha256", "X-Amz-Date", "X-Goog-Api-Client",
-		"X-Ms-Client-Request-Id", "X-Ms-Version", "X-Stainless-Retry-Count", "X-Stripe-Client-User-Agent", "X-Vault-Request",
+		"Amz-Sdk-Request", "User-Agent", "X-Amz-Content-Sha256", "X-Amz-Date", "X-Goog-Api-Client",
+		"X-Ms-Client-Request-Id", "X-Stainless-Retry-Count", "X-Stripe-Client-User-Agent", "X-Vault-Request",
 	}
 	pairs := []string{"Accept", "*/*", "Countersign-Justification", "why", "Prefer", "wait=0"}
 	for _, name := range noise {
@@ -68,7 +68,7 @@ func TestProxyReportsDroppedHeaders(t *testing.T) {
 		require.Equal(t, strings.Join(noise, ", "), r.header.Get("Countersign-Dropped-Headers"), path)
 	}
 	for i := range 300 {
-		pairs = append(pairs, fmt.Sprintf("X-Zz-%d", i), "1")
+		pairs = append(pairs, fmt.Sprintf("X-Stainless-%d", i), "1")
 	}
 	names := w.send(t, "POST", "/proxy/billing/waits", "", pairs...).header.Get("Countersign-Dropped-Headers")
 	require.Less(t, len(names), 1100)

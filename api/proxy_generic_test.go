@@ -18,19 +18,22 @@ const droppedResponseHeaders = "Countersign-Dropped-Response-Headers"
 
 func TestE2EGenericPreset(t *testing.T) {
 	t.Parallel()
-	w := setupHold(t, "plain, watch]", "plain, watch, any, registry]", "  - {name: plain,", `  - {name: any, base_url: "UPSTREAM", preset: generic, response_headers: ["*"], key_from: [authorization]}
+	w := setupHold(t, "plain, watch]", "plain, watch, any, registry, own]", "  - {name: plain,", `  - {name: any, base_url: "UPSTREAM", preset: generic, key_from: [authorization]}
   - {name: registry, base_url: "UPSTREAM", preset: generic, key_from: [basic]}
+  - {name: own, base_url: "UPSTREAM", request_headers: [preset, paypal-request-id], ignore_headers: [preset, x-shard, cookie]}
   - {name: plain,`, "rules:\n", `runs: [{name: script, callers: [payroll], covers: [change], stages: [{name: peer, need: [{from: [bo], approvals: 1}], notify: {channel: "#c"}}]}]
 rules:
 `)
 	for name, test := range map[string]func(*testing.T, *holdWorld){
-		"StarPassesAllButCredentialsAndOriginHeaders": passesAllHeaders,
-		"AListNamesWhatItDropped":                     namesDroppedHeaders,
-		"KeyFromAuthorizationTakesAnyScheme":          takesAnyScheme,
-		"ChallengesFollowKeyFrom":                     ordersChallenges,
-		"LateApprovalNamesTheRun":                     namesTheRun,
-		"UploadJoinsWithABoundaryOfAnotherLength":     joinsUpload,
-		"ResponseEndsWhileItsRecordStalls":            endsUnrecordedResponse,
+		"PassesAllButCredentialsAndOriginHeaders": passesAllHeaders,
+		"RefusesAHeaderUntilItIsListed":           refusesUnknownHeaders,
+		"DropsWhatAnIngressAdds":                  dropsNoise,
+		"AListNamesWhatItDropped":                 namesDroppedHeaders,
+		"KeyFromAuthorizationTakesAnyScheme":      takesAnyScheme,
+		"ChallengesFollowKeyFrom":                 ordersChallenges,
+		"LateApprovalNamesTheRun":                 namesTheRun,
+		"UploadJoinsWithABoundaryOfAnotherLength": joinsUpload,
+		"ResponseEndsWhileItsRecordStalls":        endsUnrecordedResponse,
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -55,21 +58,61 @@ func passesAllHeaders(t *testing.T, w *holdWorld) {
 		"Set-Cookie", "Strict-Transport-Security", "Www-Authenticate", "X-Accel-Redirect", "X-Subject-Token",
 	}
 	w.handle("/allowed/star", respondWithHeaders(slices.Concat(passed, dropped)...))
-	got := w.a.send(t, "GET", "/proxy/any/allowed/star", "").header
-	fromUpstream := slices.DeleteFunc(slices.Collect(maps.Keys(got)), func(name string) bool { return got.Get(name) != "from the upstream" })
-	require.ElementsMatch(t, passed, fromUpstream)
-	require.Equal(t, strings.Join(dropped, ", "), got.Get(droppedResponseHeaders))
+	for _, upstream := range []string{"any", "plain"} {
+		got := w.a.send(t, "GET", "/proxy/"+upstream+"/allowed/star", "").header
+		fromUpstream := slices.DeleteFunc(slices.Collect(maps.Keys(got)), func(name string) bool { return got.Get(name) != "from the upstream" })
+		require.ElementsMatch(t, passed, fromUpstream, upstream)
+		require.Equal(t, strings.Join(dropped, ", "), got.Get(droppedResponseHeaders), upstream)
+	}
+}
+
+func refusesUnknownHeaders(t *testing.T, w *holdWorld) {
+	t.Helper()
+	const path = "/allowed/unknown"
+	for _, upstream := range []string{"api", "plain"} {
+		for _, name := range []string{"Paypal-Request-Id", "X-Ms-Version", "Notion-Version", "Last-Event-Id", "Fastly-Soft-Purge", "Cf-Aig-Skip-Cache"} {
+			r := w.read(t, "/proxy/"+upstream+path, name, "1", "X-Shard", "1")
+			require.Equal(t, http.StatusUnprocessableEntity, r.status)
+			for _, entry := range []string{strings.ToLower(name), "x-shard"} {
+				require.Contains(t, r.field(t, "message"), "request_headers: [preset, "+entry+"], or drop it with ignore_headers: [preset, "+entry+"]")
+			}
+		}
+	}
+	require.Zero(t, w.sent(path))
+
+	w.handle(path, func(rw http.ResponseWriter, r *http.Request) {
+		_, _ = io.WriteString(rw, r.Header.Get("Paypal-Request-Id")+r.Header.Get("Range")+r.Header.Get("X-Shard")+r.Header.Get("Cookie"))
+	})
+	require.Equal(t, "ab", string(w.read(t, "/proxy/own"+path, "Paypal-Request-Id", "a", "Range", "b", "X-Shard", "c", "Cookie", "d").raw))
+	require.Contains(t, w.read(t, "/proxy/stripe"+path, "X-Shard", "c").header.Get("Countersign-Dropped-Headers"), "X-Shard", "a named preset")
+}
+
+func dropsNoise(t *testing.T, w *holdWorld) {
+	t.Helper()
+	for _, upstream := range []string{"api", "plain", "stripe"} {
+		path := "/proxy/" + upstream + "/allowed/noise?a=1"
+		pairs := []string{"X-Original-Url", path, "Te", "trailers"}
+		for name := range strings.FieldsSeq(`X-Amzn-Trace-Id X-Amzn-Oidc-Data X-Amzn-Mtls-Clientcert X-Amz-Cf-Id Cloudfront-Viewer-Country
+			X-Cloud-Trace-Context X-Goog-Iap-Jwt-Assertion X-Goog-Authenticated-User-Email X-Azure-Ref X-Appgw-Trace-Id X-Ms-Client-Principal-Id
+			Cf-Ray Cf-Ipcountry Cf-Visitor Cdn-Loop Cf-Access-Jwt-Assertion Fastly-Ff X-Varnish Akamai-Origin-Hop X-Envoy-Attempt-Count L5d-Dst-Canonical
+			X-Original-Forwarded-For Baggage X-B3-Traceid X-Datadog-Trace-Id Sentry-Trace X-Newrelic-Id Elastic-Apm-Traceparent X-Dynatrace
+			Sec-Ch-Ua Origin Referer Dnt Priority Pragma X-Stainless-Lang X-Fern-Language Postman-Token`) {
+			pairs = append(pairs, name, "1")
+		}
+		r := w.read(t, path, pairs...)
+		require.Equal(t, http.StatusOK, r.status, "%s", r.raw)
+	}
 }
 
 func namesDroppedHeaders(t *testing.T, w *holdWorld) {
 	t.Helper()
 	w.handle("/allowed/list", respondWithHeaders("Next-Range", "Etag"))
-	require.Equal(t, "Next-Range", w.a.send(t, "GET", "/proxy/api/allowed/list", "").header.Get(droppedResponseHeaders))
-	require.NotContains(t, w.a.send(t, "GET", "/proxy/api/allowed/nothing", "").header, droppedResponseHeaders)
+	require.Equal(t, "Next-Range", w.a.send(t, "GET", "/proxy/stripe/allowed/list", "").header.Get(droppedResponseHeaders))
+	require.NotContains(t, w.a.send(t, "GET", "/proxy/stripe/allowed/nothing", "").header, droppedResponseHeaders)
 
 	w.handle("/list", respondWithHeaders("Next-Range"))
-	w.approveLate(t, "POST", "/proxy/api/list", "a", "Idempotency-Key", "list")
-	require.Equal(t, "Next-Range", w.a.send(t, "POST", "/proxy/api/list", "a", "Idempotency-Key", "list").header.Get(droppedResponseHeaders), "a stored response")
+	w.approveLate(t, "POST", "/proxy/stripe/list", "a", "Idempotency-Key", "list")
+	require.Equal(t, "Next-Range", w.a.send(t, "POST", "/proxy/stripe/list", "a", "Idempotency-Key", "list").header.Get(droppedResponseHeaders), "a stored response")
 }
 
 func takesAnyScheme(t *testing.T, w *holdWorld) {

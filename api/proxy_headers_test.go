@@ -32,7 +32,7 @@ var fates = map[string]fate{
 	"X-Forwarded-Host": drops, "X-Forwarded-Proto": drops, "X-Forwarded-Port": drops, "X-Forwarded-Client-Cert": drops,
 	"X-Real-Ip": drops, "True-Client-Ip": drops, "Cf-Connecting-Ip": drops, "X-Amzn-Trace-Id": drops, "Traceparent": drops,
 	"Sec-Fetch-Site": drops, "Sec-Ch-Ua": drops, "Range": keeps, "If-Modified-Since": keeps, "If-Range": keeps, "Max-Forwards": drops,
-	"Keep-Alive": drops, "Proxy-Connection": drops, "Content-Md5": keeps, "Content-Language": keeps, "X-Anything": drops,
+	"Keep-Alive": drops, "Proxy-Connection": drops, "Content-Md5": keeps, "Content-Language": keeps, "X-Anything": refuses,
 
 	"X-Http-Method": refuses, "X-Http-Method-Override": refuses, "X-Method-Override": refuses, "X-Original-Url": refuses,
 	"X-Original-Uri": refuses, "X-Original-Host": refuses, "X-Rewrite-Url": refuses, "X-Override-Url": refuses, "X-Host": refuses,
@@ -140,7 +140,7 @@ func TestProxyKeepsEveryListedHeader(t *testing.T) {
 		"a condition of a read":           {"GET", "/proxy/plain/x", []string{"If-None-Match", `"1"`}, "", 202, nil},
 		"a condition of a change":         {"PUT", "/proxy/plain/x", []string{"If-Match", `"1"`}, "", 422, nil},
 		"a part, if nothing has changed":  {"GET", "/proxy/caching/x", []string{"Range", "bytes=2-", "If-Range", `"1"`}, "", 422, nil},
-		"no part, whatever has changed":   {"GET", "/proxy/plain/x", []string{"Range", "bytes=2-", "If-Range", `"1"`}, "", 202, nil},
+		"a part":                          {"GET", "/proxy/plain/x", []string{"Range", "bytes=2-", "If-Range", `"1"`}, "", 422, nil},
 		"a type without a body":           {"PUT", "/proxy/plain/x", []string{"Content-Type", "text/csv"}, "", 202, nil},
 		"a type of a body":                {"PUT", "/proxy/plain/x", []string{"Content-Type", "text/csv"}, "a,b", 422, nil},
 		"JSON":                            {"PUT", "/proxy/plain/x", []string{"Content-Type", "application/json"}, "{}", 202, []approvals.Header{{Name: "Content-Type", Value: "application/json"}}},

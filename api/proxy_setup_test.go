@@ -50,7 +50,7 @@ upstreams:
   - {name: scanned, base_url: "UPSTREAM"}
 rules:
   - {name: cascade, match: {upstream: storage, when: '"x-cascade" in headers || "user-agent" in headers'}, action: deny, reason: no cascade}
-  - {name: debug, match: {upstream: scanned, when: 'headers.exists(h, h.startsWith("x-debug-"))'}, action: deny, reason: no debugging}
+  - {name: traced, match: {upstream: scanned, when: 'headers.exists(h, h.startsWith("x-b3-"))'}, action: deny, reason: no tracing}
   - {name: keyed, match: {upstream: billing, path: /keyed}, action: allow, idempotency_key: required}
   - {name: secret, match: {upstream: billing, path: /secret}, action: allow, sensitive: true}
   - {name: closed, match: {upstream: billing, path: /closed}, action: deny, reason: not today}

@@ -85,6 +85,7 @@ func TestAllowedCallReturnsOnlyTheUpstreamResponse(t *testing.T) {
 		r := w.send(t, c.method, "/proxy/billing/open/x", "")
 		id := requireTheirs(t, r)
 		require.Equal(t, c.status, r.status, "status of %s: %s", name, r.raw)
+		r.header.Del(droppedResponseHeaders)
 		require.Equal(t, c.header, headersOf(r), "header of %s", name)
 		require.Equal(t, c.body, string(r.raw), "body of %s", name)
 		dbtest.RequireTrail(t, w.store, id, approvals.EventCreated, approvals.EventApproved, approvals.EventClaimed,
@@ -115,7 +116,7 @@ func TestAnExistingClientWorksWithAnotherAddressAndKey(t *testing.T) {
 		req.Header.Set("Authorization", "Bearer "+w.key)
 		req.Header.Set("Content-Type", "application/vnd.thing+json")
 		req.Header.Set("Accept", "application/json")
-		req.Header.Set("X-Unknown-Thing", "1")
+		req.Header.Set("X-Stainless-Lang", "1")
 		res, err := http.DefaultClient.Do(req)
 		require.NoError(t, err, "%s %s", method, path)
 		defer res.Body.Close() //nolint:errcheck // read to the end below

@@ -153,8 +153,7 @@ type Upstream struct {
 	// accept-language, content-type, idempotency-key, if-match, if-none-match, prefer,
 	// x-request-id.
 	RequestHeaders []string
-	// ResponseHeaders are the names that are kept, in lower case. Default: content-location,
-	// content-type, etag, last-modified, link, location, retry-after, x-request-id.
+	// ResponseHeaders are the names that are kept, in lower case. Default: the preset's, or all.
 	// In both lists, * in a name stands for any characters.
 	ResponseHeaders []string
 	// Preset names the kind of API, such as "stripe", so that its own SDK can use the proxy. It is "" for none. A preset
@@ -171,7 +170,7 @@ type Upstream struct {
 	Hosts []string
 	// responseHeadersOmitted is set when ResponseHeaders is the default.
 	responseHeadersOmitted bool
-	// digestSettings are the settings of an upstream without a preset, before those of generic are added. Waiting tickets,
+	// digestSettings are the settings of an unknown API, before the defaults of later releases are added. Waiting tickets,
 	// standing approvals and runs are bound to them.
 	digestSettings *upstreamSettings
 	// Digest is the hex SHA-256 of a canonical form of all of the above, with references

@@ -34,7 +34,7 @@ func TestWhatIsLeftOutHasItsDefault(t *testing.T) {
 	require.Equal(t, int64(1<<20), u.MaxResponseBytes)
 	generic := preset.Named("generic")
 	require.ElementsMatch(t, append(generic.RequestHeaders, "x-request-id"), u.RequestHeaders)
-	require.Equal(t, generic.ResponseHeaders, u.ResponseHeaders)
+	require.Equal(t, append(generic.ResponseHeaders, "*"), u.ResponseHeaders)
 	require.Empty(t, u.Paths)
 	for status, want := range map[int]bool{199: false, 200: true, 299: true, 300: false, 404: false} {
 		require.Equal(t, want, u.Succeeded(status), status)

@@ -19,7 +19,7 @@ import (
 const presetEntry = "preset"
 
 // presetFields are the fields of an upstream that need a preset.
-var presetFields = []string{"hosts", "key_from", "error_format", "ignore_headers", "paths"}
+var presetFields = []string{"hosts", "key_from", "error_format", "paths"}
 
 // presetDraft holds what is written about an upstream's preset.
 type presetDraft struct {
@@ -77,14 +77,17 @@ func (d *decoder) applyPreset(n ast.Node, u *upstreamDraft) {
 }
 
 // applyGeneric gives an HTTP upstream without a preset the errors and headers of generic. Its paths stay strict, and a list
-// that it has written stays as it is.
+// that it has written stays as it is, except for presetEntry.
 func (u *Upstream) applyGeneric(requestHeadersOmitted bool) {
 	u.digestSettings = new(u.settings())
 	p := preset.Named("generic")
 	u.ErrorFormat = p.ErrorFormat
+	hasDefaults := requestHeadersOmitted || slices.Contains(u.RequestHeaders, presetEntry)
+	u.RequestHeaders = override(u.RequestHeaders, slices.Clone(defaultRequestHeaders))
+	u.IgnoreHeaders, u.ResponseHeaders = override(u.IgnoreHeaders, nil), override(u.ResponseHeaders, p.ResponseHeaders)
 	forwarded := func(name string) bool { return slices.Contains(u.RequestHeaders, name) }
 	u.KeyFrom = slices.DeleteFunc(p.KeyFrom, forwarded)
-	if requestHeadersOmitted {
+	if hasDefaults {
 		u.IgnoreHeaders = append(u.IgnoreHeaders, slices.DeleteFunc(p.IgnoreHeaders, forwarded)...)
 		p.RequestHeaders = slices.DeleteFunc(p.RequestHeaders, func(name string) bool { return slices.Contains(u.IgnoreHeaders, name) }) // those of set_headers
 		u.RequestHeaders = u.withoutCredentials(sorted(append(u.RequestHeaders, slices.DeleteFunc(p.RequestHeaders, forwarded)...)))

@@ -15,7 +15,7 @@ import (
 const maxToolPatterns = 200
 
 // httpOnlyFields are the fields of an upstream that have no meaning for an MCP server.
-var httpOnlyFields = []string{"mcp", "preset", "methods", "success", "request_headers", "response_headers", "idle_timeout"}
+var httpOnlyFields = []string{"mcp", "preset", "methods", "success", "request_headers", "response_headers", "ignore_headers", "idle_timeout"}
 
 // cutQuery removes the query from the base_url of an MCP server, and returns it. Servers use one to select a project or
 // a set of tools.

@@ -105,6 +105,7 @@ func (d *decoder) upstream(n ast.Node) {
 	}, "name", "base_url")
 	d.NeedProxy(n, u.proxyAuthAt, "set proxy")
 	u.Methods, u.LateApproval = d.methods(methods), late.Text
+	hasResponseDefaults := u.ResponseHeaders == nil || slices.Contains(u.ResponseHeaders, presetEntry)
 	d.applyPreset(n, &u)
 	query := d.cutQuery(&u, protocol)
 	requestHeadersOmitted := u.RequestHeaders == nil
@@ -117,6 +118,10 @@ func (d *decoder) upstream(n ast.Node) {
 	d.finishMCP(&u, tools)
 	if u.Preset == "" && u.Protocol != ProtocolMCP {
 		u.applyGeneric(requestHeadersOmitted)
+	}
+	if hasResponseDefaults && u.Protocol != ProtocolMCP && preset.Unknown(u.Preset) {
+		u.digestSettings = new(u.settings())
+		u.ResponseHeaders = append(u.ResponseHeaders, callcheck.AllHeaders)
 	}
 	d.draft.upstreams = append(d.draft.upstreams, u)
 }

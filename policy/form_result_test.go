@@ -82,7 +82,8 @@ func TestResultTextReadsWhatWasStored(t *testing.T) {
 		{"response.headers.etag", "", "", "", gap},
 		{"has(response.headers.etag)", "", "", "", "false"},
 		{"response.headers['x-job-id']", "", "", "", gap},
-		{"'x-job-id' in response.headers", "", "", "", gap},
+		{"'x-job-id' in response.headers", "", "", "", "false"},
+		{"'x-job-token' in response.headers", "", "", "", gap},
 	} {
 		config := loadText(t, formWithResult(`{success: "{{ `+c.expression+` }}"}`))
 		headers := []approvals.Header{{Name: "Content-Encoding", Value: c.encoding}, {Name: "Content-Type", Value: c.media}}

@@ -45,7 +45,7 @@ func CheckSignIn(ctx context.Context, executor *egress.Executor, u policy.Upstre
 func target(u policy.Upstream, keys TLS) egress.Upstream {
 	out := egress.Upstream{
 		Name: u.Name, BaseURL: u.BaseURL, Timeout: u.Timeout, IdleTimeout: u.IdleTimeout, MaxResponseBytes: u.MaxResponseBytes,
-		RequestHeaders: u.RequestHeaders, ResponseHeaders: callcheck.WithImplied(u.ResponseHeaders), NameDropped: u.Preset != "", Paths: u.Paths, SetHeaders: u.SetHeaders,
+		RequestHeaders: u.RequestHeaders, ResponseHeaders: callcheck.WithImplied(u.ResponseHeaders), NameDropped: u.Protocol != policy.ProtocolMCP, Paths: u.Paths, SetHeaders: u.SetHeaders,
 		RootCAs: keys.Authorities, ClientCertificates: keys.Certificates, Proxy: u.Proxy, ObjectStore: upstreamauth.ObjectStore(u.Auth),
 	}
 	if u.BaseURL != nil && u.BaseURL.RawQuery != "" { // package mcpclient sends it with each request

@@ -18,29 +18,10 @@ import (
 // DroppedHeaders names the request headers that were not sent to the upstream.
 const DroppedHeaders = "Countersign-Dropped-Headers"
 
-// Why an unlisted header is refused rather than dropped.
-const (
-	describesBody  = "says how to read the body"
-	isPrecondition = "makes the call depend on a condition"
-	isSelector     = "selects an account, a target, a version of an object or a mode"
-	isKey          = "keeps the upstream from acting twice"
-	readByRule     = "is read by the condition of a rule"
-	hasMeaning     = "has a meaning for this API"
-	isSigned       = "is signed by the client"
-	isCredential   = "looks like a credential, which no wildcard matches" //nolint:gosec // a message, not a secret
-)
+// consumedHeaders are addressed to Countersign or frame the request. They are not reported as dropped.
+var consumedHeaders = []string{"authorization", "connection", "content-length", "expect", "keep-alive"}
 
-var (
-	preconditionHeaders = []string{"if-match", "if-none-match", "if-range", "if-unmodified-since"}
-	bodyHeaders         = []string{"content-encoding", "content-range", "content-type"}
-	// consumedHeaders are addressed to Countersign or frame the request. They are not reported as dropped.
-	consumedHeaders = []string{"authorization", "connection", "content-length", "expect", "keep-alive"}
-)
-
-// RefusedNames lists the headers that are refused unless the upstream accepts them, in lower case. A final star marks a prefix.
-func RefusedNames() []string {
-	return slices.Concat(callcheck.SensitiveNames(), preconditionHeaders, bodyHeaders)
-}
+var errReadByRule = errors.New("is read by the condition of a rule, so it cannot be dropped. Add it to the upstream's request_headers, or leave it out")
 
 // HeaderFilter decides which headers of one proxied request become part of the call.
 type HeaderFilter struct {
@@ -53,7 +34,6 @@ type HeaderFilter struct {
 	Signed []string
 	// Preset is the upstream's preset, or "".
 	Preset  string
-	Method  string
 	HasBody bool
 }
 
@@ -70,7 +50,7 @@ type Refusal struct {
 }
 
 // Apply keeps the headers that the upstream accepts, on one line each. Of the others it refuses
-// those that would make this a different call, and drops the rest.
+// those that may matter to the upstream, and drops the rest.
 func (f HeaderFilter) Apply(r *http.Request) Filtered {
 	var out Filtered
 	hop := connectionNames(r.Header)
@@ -86,7 +66,7 @@ func (f HeaderFilter) Apply(r *http.Request) Filtered {
 		keep := forwarded || describesJSON
 		switch {
 		case !keep:
-			err = f.refusal(h)
+			err = f.refusal(r, h, hop[strings.ToLower(name)])
 		case len(lines) > 1 && !callcheck.Repeatable(name):
 			err = errors.New("is given more than once")
 		case hop[strings.ToLower(name)]:
@@ -118,64 +98,66 @@ func callHeader(name string, lines []string) (h approvals.Header, consumed bool)
 }
 
 // refusal says why a header that the upstream does not accept cannot be dropped. It returns nil if it can.
-func (f HeaderFilter) refusal(h approvals.Header) error {
+// hop means that Connection names the header.
+func (f HeaderFilter) refusal(r *http.Request, h approvals.Header, hop bool) error {
 	name := callcheck.Normalize(h.Name)
+	readByRule := hasName(f.ReadByRules, name)
+	offersCodings := name == "te" && (hop || h.Value == "trailers") // as Akamai and Firefox do
+	droppable := f.Allowed.Ignores(h.Name) || offersCodings || f.saysNothing(r, name, h.Value)
 	switch {
-	case name == "upgrade" && h.Value == "h2c":
-		return nil // Java's client offers this on every plain HTTP request; it may be ignored (RFC 9110 section 7.8)
 	case f.Allowed.IsReplaced(h.Name):
 		return nil // rules read the value that is sent
-	case f.Allowed.Ignores(h.Name) && !f.readByRule(name):
+	case droppable && !readByRule:
 		return nil
 	case f.Allowed.IsCredential(name):
 		return errors.New("carries the upstream's credential, which Countersign adds itself; leave it out")
 	case callcheck.Sensitive(name) != "":
-		return errors.New(callcheck.Sensitive(name))
+		return fmt.Errorf("%s. If your ingress adds it, drop it with the upstream's ignore_headers: [preset, %s]", callcheck.Sensitive(name), strings.ToLower(h.Name))
 	case callcheck.Forbidden(name):
 		return nil // no setting could admit it, so neither a rule nor the upstream ever sees it
+	case readByRule:
+		return errReadByRule
+	case callcheck.Noise(name), hop, !f.mayMatter(name):
+		return nil
 	}
-	if why := f.changesCall(name); why != "" {
-		return unlistedHeader(h.Name, why)
+	entry := strings.ToLower(h.Name)
+	return fmt.Errorf("may matter to the API, but would not be sent. On the upstream, forward it with request_headers: [preset, %s], "+
+		"or drop it with ignore_headers: [preset, %s]", entry, entry)
+}
+
+// saysNothing reports whether this request is the same without a header that can matter in others.
+func (f HeaderFilter) saysNothing(r *http.Request, name, value string) bool {
+	switch name {
+	case "accept", "accept-language":
+		return value == "*/*" || value == "*"
+	case "content-type":
+		return !f.HasBody
+	case "idempotency-key":
+		return true // the gate honours it itself
+	case "if-none-match", "if-modified-since":
+		return r.Method == http.MethodGet || r.Method == http.MethodHead // the client gets the whole response
+	case "upgrade":
+		return value == "h2c" // Java's client offers this on every plain HTTP request
+	case "x-original-host":
+		return value == r.Host // Azure's Application Gateway repeats the request's own host and URL
+	case "x-original-url", "x-original-uri":
+		return strings.HasPrefix(value, "/") && strings.HasSuffix(r.RequestURI, value)
 	}
-	return nil
+	return false
 }
 
-func unlistedHeader(name, why string) error {
-	return fmt.Errorf("%s, so it cannot be dropped. Add %s to the upstream's request_headers, or leave it out", why, strings.ToLower(name))
-}
-
-// changesCall says why the call would be a different one without the header, or returns "".
-func (f HeaderFilter) changesCall(name string) string {
-	switch {
-	case f.readByRule(name):
-		return readByRule
-	case slices.Contains(preconditionHeaders, name) && !f.onlySavesTransfer(name):
-		return isPrecondition
-	case slices.Contains(bodyHeaders, name) && f.HasBody:
-		return describesBody
-	case callcheck.LooksLikeCredential(name) && callcheck.MatchesWildcard(f.Allowed.Names, name):
-		return isCredential
-	case approvals.IsKeyHeader(name, "") && name != "idempotency-key": // the gate honours that one itself
-		return isKey
-	case callcheck.Selector(name):
-		return isSelector
-	case callcheck.Listed(preset.Named(f.Preset).RequestHeaders, name):
-		return hasMeaning
-	case slices.ContainsFunc(f.Signed, func(signed string) bool { return callcheck.Normalize(signed) == name }):
-		return isSigned
+// mayMatter reports whether the upstream may read a header. An unknown API may read any.
+func (f HeaderFilter) mayMatter(name string) bool {
+	if preset.Unknown(f.Preset) {
+		return true
 	}
-	return ""
+	known := append(preset.Named(f.Preset).RequestHeaders, "content-range")
+	return slices.Contains(known, name) || callcheck.MatchesWildcard(slices.Concat(known, f.Allowed.Names), name) ||
+		callcheck.Selector(name) || hasName(f.Signed, name)
 }
 
-func (f HeaderFilter) readByRule(name string) bool {
-	return slices.ContainsFunc(f.ReadByRules, func(read string) bool { return callcheck.Normalize(read) == name })
-}
-
-// onlySavesTransfer reports whether dropping a precondition just yields the whole response.
-func (f HeaderFilter) onlySavesTransfer(name string) bool {
-	revalidates := name == "if-none-match" && (f.Method == http.MethodGet || f.Method == http.MethodHead)
-	rangeDropped := name == "if-range" && !f.Allowed.Accepts("Range")
-	return revalidates || rangeDropped
+func hasName(names []string, normalized string) bool {
+	return slices.ContainsFunc(names, func(name string) bool { return callcheck.Normalize(name) == normalized })
 }
 
 // DecidingHeader refuses a dropped header with which the rules would decide differently. It is for
@@ -196,7 +178,7 @@ func DecidingHeader(call approvals.Call, dropped []approvals.Header, plan func(a
 		return nil
 	}
 	name := dropped[sort.Search(len(dropped)-1, differs)].Name
-	return []Refusal{{name, unlistedHeader(name, readByRule)}}
+	return []Refusal{{name, errReadByRule}}
 }
 
 // DroppedNames is the value of DroppedHeaders.

@@ -111,7 +111,7 @@ func (h *Handler) callHeaders(c echo.Context, upstream policy.Upstream, call app
 	read, readsAny := x.Config.ConditionHeaders(upstream.Name)
 	filter := HeaderFilter{
 		Allowed: upstream.Allowlist(), ReadByRules: read, KeyHeaders: preset.KeyHeaders(upstream.KeyFrom), Preset: upstream.Preset,
-		Method: call.Method, HasBody: len(call.Body) > 0, Signed: preset.SignedHeaders(c.Request().Header),
+		HasBody: len(call.Body) > 0, Signed: preset.SignedHeaders(c.Request().Header),
 	}
 	headers := filter.Apply(c.Request())
 	call.Headers = headers.Kept

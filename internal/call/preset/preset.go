@@ -115,6 +115,9 @@ var presets = map[string]Preset{
 	},
 }
 
+// Unknown reports whether an upstream with this preset, or with "" for none, is an API that Countersign does not know.
+func Unknown(name string) bool { return name == "" || name == "generic" }
+
 // Names lists the presets in alphabetical order.
 func Names() []string { return slices.Sorted(maps.Keys(presets)) }
 
