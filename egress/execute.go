@@ -104,6 +104,9 @@ type Request struct {
 	Answer func(status int, headers []Header, length int64) io.Writer
 	// Decode decompresses the body of a successful response, even if the upstream has no credentials.
 	Decode bool
+	// Blank selects by name the members whose strings are emptied in a JSON response. The Outcome, with its Size and
+	// Digest, and the stream have only the edited body. Nil: none.
+	Blank func(name string) bool
 	// Sized is called with the most bytes that Outcome.Body will have, if the response announces its length. An event
 	// stream counts as empty, because it grows slowly and may last for hours. Sized may be nil.
 	Sized func(bytes int64)

@@ -10,6 +10,9 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"countersign/internal/call/preset"
+	"countersign/internal/text/jsonedit"
 )
 
 // Kind says what is known about a call.
@@ -91,12 +94,20 @@ func readResponse(ctx context.Context, up Upstream, r Request, scrub scrubber, r
 		up.Auth.Responded(resp.StatusCode)
 	}
 	outcome.AllHeaders = allHeaders(resp, scrub)
-	scrubsBody := len(scrub.needles) > 0 && !storedObject(up, resp)
+	blanks := r.Blank != nil && resp.Body != http.NoBody && preset.Editable(resp.StatusCode, resp.Header)
+	hasSecrets := len(scrub.needles) > 0 && !storedObject(up, resp)
+	scrubsBody := hasSecrets || blanks
 	withheld := false
 	if scrubsBody {
 		withheld = !decodeBody(ctx, resp)
 	} else if r.Decode && outcome.Success {
 		decodeBody(ctx, resp)
+	}
+	if blanks && !withheld {
+		resp.Body = struct {
+			io.Reader
+			io.Closer
+		}{jsonedit.ReplaceStrings(resp.Body, r.Blank, func(string) string { return "" }), resp.Body}
 	}
 	outcome.encoding = contentEncoding(resp.Header)
 	length := resp.ContentLength

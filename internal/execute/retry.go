@@ -9,6 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/egress"
 	"countersign/internal/call/preset"
 	"countersign/internal/upstream"
 	"countersign/policy"
@@ -117,4 +118,11 @@ func (w *largeOnly) Write(p []byte) (int, error) {
 		}
 	}
 	return w.to.Write(p)
+}
+
+// Complete implements [egress.Completer].
+func (w *largeOnly) Complete() {
+	if to, ok := w.to.(egress.Completer); ok {
+		to.Complete()
+	}
 }

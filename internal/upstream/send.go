@@ -18,6 +18,7 @@ import (
 	"countersign/db"
 	"countersign/egress"
 	"countersign/internal/call/accesscall"
+	"countersign/internal/call/preset"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/incident"
 	"countersign/internal/lru"
@@ -148,6 +149,7 @@ func (s *Sender) attempt(ctx context.Context, c *Call) Result {
 		return s.attemptTool(ctx, c, up)
 	}
 	request := c.request()
+	request.Blank = preset.API{Preset: c.Upstream.Preset, BaseURL: c.Upstream.BaseURL}.Tokens(c.Request)
 	request.Sized = c.Sized // not for a tool, whose call may take several exchanges
 	got := Result{Outcome: s.cfg.Executor.Do(ctx, up, request, c.beforeSend)}
 	got.Health = healthOf(got.Outcome)

@@ -36,7 +36,7 @@ func (h *Handler) relay(c echo.Context, x *exchange.Exchange, t approvals.Ticket
 	defer s.Close()
 	sized := &SizedSink{Buffer: s, Method: t.Call.Method}
 	made := make(chan error, 1)
-	redirects := h.guardRedirects(c, x, t, sized)
+	redirects := h.guardRedirects(c, x, t, linkSink{h.bodyLinks(c, x, t.Call), sized})
 	go func() { made <- h.sendDirect(ctx, t.ID, send, redirects) }()
 	finish := func(whole bool) bool {
 		if !h.forward(c, x, t, s) {

@@ -54,6 +54,9 @@ func (h *Handler) respondStored(c echo.Context, x *exchange.Exchange, request *g
 		discourageRetry(header, result.Status)
 	}
 	status, body := result.Status, result.Body
+	if links := h.bodyLinks(c, x, t.Call); links.edits(status, result.Headers) {
+		body = links.rewrite(body)
+	}
 	if age, stored := request.Age(); stored {
 		seconds := strconv.Itoa(int(age.Seconds()))
 		header.Set("Age", seconds)

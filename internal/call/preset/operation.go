@@ -76,6 +76,9 @@ func (a API) describe(call approvals.Call, r reading) Operation {
 		return a.describeGitLab(call, r)
 	}
 	op := a.describeREST(call.Method, r)
+	if a.Preset == "stripe" && op.Reads && op.Action == "" && expandsSecret(call) {
+		op.Name = "clientSecrets.read"
+	}
 	op.StripeUnits = a.Preset == "stripe" || a.BaseURL != nil && strings.EqualFold(a.BaseURL.Hostname(), "api.stripe.com")
 	return op
 }

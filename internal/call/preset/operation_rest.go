@@ -1,6 +1,8 @@
 package preset
 
 import (
+	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -106,9 +108,15 @@ func (a API) describeGitHub(call approvals.Call, r reading) Operation {
 	if op, ok := a.describeGit(call, r); ok {
 		return op
 	}
-	switch {
-	case len(path) == 1 && path[0] == "graphql":
+	if len(path) == 1 && path[0] == "graphql" {
 		return describeGraphQL(call, r)
+	}
+	return a.route(call.Method, gitHubPath(path))
+}
+
+// gitHubPath returns a path in the form that the routes have.
+func gitHubPath(path []string) []string {
+	switch {
 	case len(path) > 2 && isLiteral(path[0], "repos"):
 		path = slices.Concat([]string{"repos", path[1] + "/" + path[2]}, path[3:])
 	case len(path) > 1 && isLiteral(path[0], "repositories"): // the same routes, by id
@@ -116,7 +124,21 @@ func (a API) describeGitHub(call approvals.Call, r reading) Operation {
 	case len(path) > 1 && isLiteral(path[0], "organizations"):
 		path[0] = "orgs"
 	}
-	return a.route(call.Method, path)
+	return path
+}
+
+// secretExpansion matches Stripe's parameter expand, if it names an object that has a client_secret.
+var secretExpansion = regexp.MustCompile(`(?is)expand[^&]*(intent|secret|session|source)`)
+
+// expandsSecret reports whether a call to Stripe asks for such an object. Stripe also reads the body of a GET.
+func expandsSecret(call approvals.Call) bool {
+	for pair := range strings.SplitSeq(call.Query+"&"+string(call.Body), "&") {
+		decoded, err := url.QueryUnescape(pair)
+		if err != nil || secretExpansion.MatchString(decoded) {
+			return true
+		}
+	}
+	return false
 }
 
 const sudoParameter = "the parameter sudo makes GitLab act as another user; leave it out"
@@ -166,11 +188,14 @@ func hasAPIRoot(path []string) bool {
 	return strings.Contains(strings.ToLower("/"+strings.Join(path, "/")), "/api/v4")
 }
 
+// renamedToken matches an alias of GitHub's clone token. The response would have it under a name that is not blanked.
+var renamedToken = regexp.MustCompile(`:([\s,\x{FEFF}]|#.*)*tempCloneToken`)
+
 // describeGraphQL names a call to a GraphQL endpoint whose queries cannot read secrets.
 func describeGraphQL(call approvals.Call, r reading) Operation {
 	switch text(r.GraphQL().Operation) {
 	case "query":
-		return Operation{Name: "graphql.query", Reads: true}
+		return Operation{Name: "graphql.query", Reads: !renamedToken.MatchString(r.GraphQL().Documents)}
 	case "mutation":
 		return Operation{Name: "graphql.mutation"}
 	}

@@ -24,7 +24,15 @@ var restAPIs = map[string]restAPI{
 		DELETE /customers/{c}/subscriptions/{id} subscriptions.cancel Cancel subscription {id}
 		POST   /invoices/create_preview       invoices.createPreview  reads
 		GET    /apps/secrets/{rest...}        apps.secrets.find       Read app secrets
-		GET    /issuing/cards/{id}            issuing.cards.retrieve  Read card {id}`)},
+		GET    /issuing/cards/{id}            issuing.cards.retrieve  Read card {id}
+		GET    /payment_intents/{rest...}     clientSecrets.read      Read payment intents and their client secrets
+		GET    /setup_intents/{rest...}       clientSecrets.read      Read setup intents and their client secrets
+		GET    /sources/{rest...}             clientSecrets.read      Read a source and its client secret
+		GET    /customers/{id}/sources/{rest...} clientSecrets.read   Read the sources of {id} and their client secrets
+		GET    /{product}/sessions            clientSecrets.read      Read sessions and their client secrets
+		GET    /{product}/sessions/{id}       clientSecrets.read      Read session {id} and its client secret
+		GET    /identity/verification_sessions/{rest...} clientSecrets.read Read verification sessions and their client secrets
+		GET    /events/{rest...}              clientSecrets.read      Read events, which can have client secrets`)},
 
 	// {repo} is owner/name or an id. GitHub accepts a POST in place of a PATCH.
 	"github": {root: []string{"api", "v3"}, others: append([]string{"graphql.query", "graphql.mutation"}, gitOperations...), routes: routes(`

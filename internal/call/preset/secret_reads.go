@@ -31,7 +31,7 @@ var presetSecretReads = map[string][]string{
 	"gitlab": {
 		"variables.show", "triggerTokens.show", "secureFiles.download", "terraformState.show", "applicationSettings.show", "integrations.show",
 	},
-	"stripe":    {"issuing.cards.retrieve", "apps.secrets.find"},
+	"stripe":    {"issuing.cards.retrieve", "apps.secrets.find", "clientSecrets.read"},
 	"anthropic": {"environments.work.poll"},
 }
 

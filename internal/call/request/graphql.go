@@ -32,6 +32,8 @@ type GraphQL struct {
 	Operation Value
 	// Fields is the sorted list of the names of the top-level fields.
 	Fields Value
+	// Documents is the text of all requests.
+	Documents string
 }
 
 // GraphQL reads the call as GraphQL. Both values are ambiguous if it is anything else.
@@ -39,10 +41,12 @@ func (r *Reading) GraphQL() GraphQL {
 	out, err := r.graphql.get(func() (GraphQL, error) {
 		g := graphqlCall{operations: make(map[ast.Operation]bool), fields: make(map[string]bool)}
 		requests, err := r.graphqlRequests()
+		var documents strings.Builder
 		for i := 0; err == nil && i < len(requests); i++ {
+			documents.WriteString(requests[i].document + "\n")
 			err = g.add(requests[i])
 		}
-		return GraphQL{Operation: g.operation(), Fields: all(slices.Sorted(maps.Keys(g.fields)))}, err
+		return GraphQL{Operation: g.operation(), Fields: all(slices.Sorted(maps.Keys(g.fields))), Documents: documents.String()}, err
 	})
 	if err != nil {
 		return GraphQL{Operation: ambiguous(err), Fields: ambiguous(err)}

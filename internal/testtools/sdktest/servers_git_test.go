@@ -88,11 +88,11 @@ func TestGitServer(t *testing.T) { //nolint:paralleltest // the subtests share o
 		require.ElementsMatch(t, []string{"first", "second", "third"}, strings.Fields(titles))
 		s.denied(t, "gh api --method DELETE repos/acme/shop")
 	})
-	s.with(t, "PyGithubWorksOnlyWithLazyObjects", install{recipe: "github", server: server + "/api/v1"}, func(t *testing.T) {
+	s.with(t, "PyGithubFollowsLinksThroughTheGate", install{recipe: "github", server: server + "/api/v1"}, func(t *testing.T) {
 		const script = `python -c 'import github, os
 client = github.Github(base_url="https://countersign.example.com/proxy/github", auth=github.Auth.Token(os.environ["COUNTERSIGN_KEY"]), lazy=%s)
 print(len(list(client.get_repo("acme/shop").get_issues())))'`
 		require.Equal(t, "3", s.run(t, fmt.Sprintf(script, "True")))
-		require.Contains(t, s.fail(t, fmt.Sprintf(script, "False")), "AssertionError")
+		require.Equal(t, "3", s.run(t, fmt.Sprintf(script, "False")))
 	})
 }

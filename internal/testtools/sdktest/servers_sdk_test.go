@@ -15,6 +15,7 @@ import (
 	"testing"
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"countersign/db/dbtest"
@@ -97,13 +98,27 @@ func TestSDKsAgainstACountingServer(t *testing.T) { //nolint:paralleltest // the
 		require.Empty(t, s.newPending(t))
 	})
 
+	t.Run("OctokitFollowsLinksThroughTheGate", func(t *testing.T) {
+		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			assert.Equal(t, "Bearer "+upstreamSecret, r.Header.Get("Authorization"))
+			w.Header().Set("Content-Type", "application/json")
+			_, _ = fmt.Fprintf(w, `{"path": %q, "temp_clone_token": "secret", "issues_url": "http://%s/repos/acme/shop/issues{/number}"}`, r.URL.Path, r.Host)
+		}))
+		t.Cleanup(server.Close)
+		s.serve(t, install{recipe: "github", server: server.URL, direct: true})
+		wait := s.startScript(t, "github", `
+			const { data } = await octokit.repos.get({ owner: "acme", repo: "shop" });
+			console.log(JSON.stringify(data.temp_clone_token), (await octokit.request(data.issues_url, { number: 7 })).data.path);`)
+		require.Equal(t, []string{`""`, "/repos/acme/shop/issues/7"}, wait())
+	})
+
 	t.Run("BatchResultsGoThroughTheGate", func(t *testing.T) {
 		server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set("Content-Type", "application/json")
-			_, _ = fmt.Fprintf(w, `{"custom_id": %q, "results_url": "https://api.anthropic.com/v1/messages/batches/b1/results"}`+"\n", r.URL.Path)
+			_, _ = fmt.Fprintf(w, `{"custom_id": %q, "results_url": "http://%s/v1/messages/batches/b1/results"}`+"\n", r.URL.Path, r.Host)
 		}))
 		t.Cleanup(server.Close)
-		s.serve(t, install{recipe: "anthropic", server: server.URL})
+		s.serve(t, install{recipe: "anthropic", server: server.URL, direct: true})
 		wait := s.startScript(t, "anthropic", `for await (const line of await anthropic.messages.batches.results("b1")) console.log(line.custom_id);`)
 		require.Equal(t, []string{"/v1/messages/batches/b1/results"}, wait())
 	})

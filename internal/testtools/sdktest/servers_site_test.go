@@ -179,6 +179,8 @@ type install struct {
 	hold, late string
 	// rules come before init's. settings are added to the upstream.
 	rules, settings []string
+	// direct makes Countersign's own address its public_url, for a client that does not go through nginx.
+	direct bool
 }
 
 // lateApprovals are the values of late_approval. The truth must not depend on it.
@@ -218,6 +220,9 @@ func (s *site) serve(t *testing.T, in install) {
 		entry += "    late_approval: " + in.late + "\n"
 	}
 	text := fmt.Sprintf(siteConfiguration, s.server.Addr, s.slackURL, head[1]) + "upstreams:\n" + entry
+	if in.direct {
+		text = strings.Replace(text, "https://"+publicHost, s.url, 1)
+	}
 	for _, line := range append(in.settings, "hold: "+cmp.Or(in.hold, "3m")) {
 		text += "    " + line + "\n"
 	}
