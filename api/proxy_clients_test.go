@@ -59,7 +59,7 @@ func TestE2ESignedHeaderIsForwardedIgnoredOrRefused(t *testing.T) {
 
 	r := w.sendLines(t, "GET", "/proxy/aws/a", signing("new-parameter"), "New-Parameter: 1")
 	require.Equal(t, http.StatusUnprocessableEntity, r.status)
-	require.Contains(t, string(r.raw), "is signed by the client")
+	require.Contains(t, string(r.raw), "header New-Parameter: may matter")
 	w.requireNoCall(t)
 }
 

@@ -185,7 +185,7 @@ func TestE2EPresets(t *testing.T) { //nolint:tparallel // the subtests share one
 		require.Empty(t, got.Get("X-Amz-Date")+got.Get("X-Amz-Security-Token"))
 
 		r := w.sendLines(t, "GET", "/proxy/narrow/a", bearer, "Anthropic-Beta: files")
-		require.Contains(t, string(r.raw), "Add anthropic-beta to the upstream's request_headers")
+		require.Contains(t, string(r.raw), "request_headers: [preset, anthropic-beta]")
 		w.requireNoCall(t)
 	})
 

@@ -30,7 +30,7 @@ const memorySections = `
 slack: {bot_token: env:BOT, signing_secrets: [env:SIGNING], api_url: "SLACK", team_ids: [T0EMULATOR], app_id: A0EMULATOR, channel: CHANNEL}
 callers: [{name: bot, key_sha256: env:CALLER_HASH, owners: [ana], upstreams: [billing, flood, tools]}]
 upstreams:
-  - {name: billing, base_url: "UPSTREAM/billing", request_headers: [Content-Type, Content-Encoding], credentials: &key {header: Authorization, value: env:UPSTREAM_SECRET}}
+  - {name: billing, base_url: "UPSTREAM/billing", request_headers: [Accept, Content-Type, Content-Encoding], credentials: &key {header: Authorization, value: env:UPSTREAM_SECRET}}
   - {name: flood, protocol: mcp, base_url: "UPSTREAM/flood", credentials: *key}
   - {name: tools, protocol: mcp, base_url: "UPSTREAM/tools", max_response: 8MiB, credentials: *key}
 rules:
