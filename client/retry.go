@@ -175,7 +175,7 @@ func (c *Client) send(ctx context.Context, r request) (*http.Response, error) {
 	if err != nil {
 		return nil, plain(err)
 	}
-	if redirect(res) && res.Header.Get(headerTicket) == "" { // with a ticket it is an upstream's
+	if redirect(res) && !recorded(res) { // a recorded one is an upstream's
 		_ = res.Body.Close()
 		return nil, fmt.Errorf("the server responded with a redirect (%d), which is not followed: %w", res.StatusCode, errAddress)
 	}

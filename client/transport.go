@@ -255,18 +255,23 @@ const (
 	headerState  = "Countersign-State"
 )
 
+// recorded reports whether a response belongs to a ticket or to an access record.
+func recorded(res *http.Response) bool {
+	return res.Header.Get(headerTicket) != "" || res.Header.Get("Countersign-Access-Record") != ""
+}
+
 // maxProblem is how much of a refusal is read, in bytes.
 const maxProblem = 256 << 10
 
 // longestCall bounds the wait for the response headers. The upstream's own timeout is usually shorter.
 const longestCall = 10 * time.Minute
 
-// exchange sends a request, with retries, and returns a response that belongs to a ticket, with its body unread.
+// exchange sends a request, with retries, and returns a recorded response, with its body unread.
 func (t *Transport) exchange(ctx context.Context, r request) (*http.Response, error) {
 	pause := firstPause
 	for attempt := 1; ; attempt++ {
 		res, err := t.head(ctx, r)
-		if err == nil && res.Header.Get(headerTicket) != "" {
+		if err == nil && recorded(res) {
 			return res, nil
 		}
 		if err == nil {

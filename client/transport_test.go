@@ -336,3 +336,20 @@ func TestTransportTurnsProxyLinksBackIntoUpstreamLinks(t *testing.T) {
 	require.Equal(t, `<https://billing.internal/v1/x?page=2>; rel="next", <https://docs.example.org/>; rel="help"`, got.value.header.Get("Link"))
 	require.Equal(t, "/v1/x/7", got.value.header.Get("Location"))
 }
+
+func TestTransportReturnsAResponseWithAnAccessRecord(t *testing.T) {
+	t.Parallel()
+	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		w.Header().Set("Countersign-Access-Record", "acc_1")
+		if r.URL.Path == "/proxy/billing/old" {
+			http.Redirect(w, r, "/proxy/billing/new", http.StatusFound)
+			return
+		}
+		_, _ = io.WriteString(w, r.URL.Path)
+	}))
+	t.Cleanup(proxy.Close)
+	billing := ordinary(t, clientAt(t, proxy.URL), client.TransportConfig{})
+	got := receive(t, sent(billing, request(t, t.Context(), "GET", "http://billing.example.com/old", "")), "the response")
+	require.NoError(t, got.err)
+	require.Equal(t, "/proxy/billing/new", got.value.body)
+}
