@@ -151,7 +151,7 @@ func (f HeaderFilter) mayMatter(name string) bool {
 	if preset.Unknown(f.Preset) {
 		return true
 	}
-	known := append(preset.Named(f.Preset).RequestHeaders, "content-range")
+	known := slices.Concat(preset.Named(f.Preset).RequestHeaders, []string{"content-range"})
 	return slices.Contains(known, name) || callcheck.MatchesWildcard(slices.Concat(known, f.Allowed.Names), name) ||
 		callcheck.Selector(name) || hasName(f.Signed, name)
 }

@@ -9,7 +9,7 @@ import (
 // parameter under it: Fastly-Soft-Purge, Cf-Aig-Skip-Cache and Paypal-Request-Id are not noise.
 var noiseHeaders = strings.Fields(strings.Join([]string{
 	// Browsers and caches.
-	`accept-charset available-dictionary cache-control date device-memory dictionary-id dnt downlink dpr ect from origin pragma priority
+	`accept-charset available-dictionary cache-control date device-memory dictionary-id dnt downlink dpr from origin pragma priority
 	purpose referer rtt save-data upgrade-insecure-requests viewport-width access-control-request-* x-browser-* x-client-data
 	x-requested-with`,
 	// HTTP libraries, tools and generated SDKs.
