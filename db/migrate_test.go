@@ -19,6 +19,7 @@ import (
 
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/internal/testtools/harness"
 	"countersign/migrations"
 )
 
@@ -241,6 +242,21 @@ func migrateBesideABackup(t *testing.T, from int) {
 	require.NoError(t, backup.Commit(t.Context()))
 	require.NoError(t, <-done)
 	migrateTo(t, url, migrations.Latest, migrations.Latest, migrations.Latest)
+}
+
+func TestE2EMigrationOutlastsATransactionTimeout(t *testing.T) {
+	t.Setenv("EMBEDDED_PG_BIN", harness.PostgresPrograms(t, 17))
+	cluster, err := dbtest.StartCluster(t.Context(), slog.New(slog.DiscardHandler))
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, cluster.Stop(context.WithoutCancel(t.Context()))) })
+	url := cluster.URL().Reveal()
+	conn := superuser(t, url)
+	exec(t, conn, `CREATE FUNCTION slow() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN
+			IF EXISTS (SELECT FROM pg_event_trigger_ddl_commands() WHERE object_identity = 'public.tickets') THEN PERFORM pg_sleep(2); END IF;
+		END $$;
+		CREATE EVENT TRIGGER slow ON ddl_command_end WHEN TAG IN ('CREATE TABLE') EXECUTE FUNCTION slow();
+		ALTER ROLE CURRENT_USER SET transaction_timeout = '1s'`)
+	migrateTo(t, url, migrations.Latest, 0, migrations.Latest)
 }
 
 func TestE2ETheFirstMigrationMayFailToo(t *testing.T) {

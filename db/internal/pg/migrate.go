@@ -29,12 +29,9 @@ func Migrate(ctx context.Context, url string) (from, to int, err error) {
 
 // MigrateTo migrates the database up or down to a version. Version 0 removes the schema.
 func MigrateTo(ctx context.Context, url string, version int) (from, to int, err error) {
-	if url, err = pgurl.Clean(url); err != nil {
-		return 0, 0, fmt.Errorf("the database URL is %w", err)
-	}
-	cfg, err := pgx.ParseConfig(url)
+	cfg, err := pgurl.Parse(url)
 	if err != nil {
-		return 0, 0, fmt.Errorf("parse the database URL: %w", err)
+		return 0, 0, err
 	}
 	if err := dbconns.CheckPooler(ctx, cfg); err != nil {
 		return 0, 0, fmt.Errorf("connect to the database: %w", err)
@@ -42,7 +39,7 @@ func MigrateTo(ctx context.Context, url string, version int) (from, to int, err 
 	conn := stdlib.OpenDB(*cfg, stdlib.OptionAfterConnect(func(ctx context.Context, conn *pgx.Conn) error {
 		// The operator's timeouts do not suit migrations: building an index is slow, and the lock's session is idle meanwhile.
 		// From Postgres 16 on, the creator of a role can act as it only with createrole_self_grant.
-		_, err := conn.Exec(ctx, dbconns.FixedSettings+`; SET statement_timeout = 0; SET idle_session_timeout = 0; SET lock_timeout = '`+lockWait+`';
+		_, err := conn.Exec(ctx, dbconns.NoTimeouts+`; `+dbconns.FixedSettings+`; SET lock_timeout = '`+lockWait+`';
 			SELECT set_config('createrole_self_grant', 'set, inherit', false) WHERE current_setting('server_version_num')::int >= 160000`)
 		return err
 	}))

@@ -71,6 +71,7 @@ func Open(ctx context.Context, c PoolConfig) (*pgxpool.Pool, error) {
 	if err != nil {
 		return nil, fmt.Errorf("parse the database URL: %w", err)
 	}
+	pgurl.VerifyByDefault(&cfg.ConnConfig.Config, url)
 	cfg.MaxConns = c.MaxConns
 	if cfg.MaxConns == 0 {
 		cfg.MaxConns = 20

@@ -14,3 +14,7 @@ const FixedSettings = `SET timezone = 'UTC'; SET datestyle = 'ISO, MDY'; SET int
 // the default is. Only remote_apply is kept, because it waits for more.
 const DurableCommits = `SELECT pg_catalog.set_config('synchronous_commit',
 	CASE pg_catalog.current_setting('synchronous_commit') WHEN 'remote_apply' THEN 'remote_apply' ELSE 'on' END, false)`
+
+// NoTimeouts lifts the operator's timeouts for a session, except that for locks. Only Postgres 17 and newer have transaction_timeout.
+const NoTimeouts = `SET statement_timeout = 0; SET idle_session_timeout = 0; SET idle_in_transaction_session_timeout = 0;
+	SELECT pg_catalog.set_config('transaction_timeout', '0', false) WHERE pg_catalog.current_setting('transaction_timeout', true) IS NOT NULL`

@@ -38,13 +38,9 @@ type Supply struct {
 
 // ParseURL returns the settings for one of Countersign's connections.
 func ParseURL(url string) (*pgx.ConnConfig, error) {
-	url, err := pgurl.Clean(url)
+	config, err := pgurl.Parse(url)
 	if err != nil {
-		return nil, fmt.Errorf("the database URL is %w", err)
-	}
-	config, err := pgx.ParseConfig(url)
-	if err != nil {
-		return nil, fmt.Errorf("parse the database URL: %w", err)
+		return nil, err
 	}
 	config.ConnectTimeout = deadline.Of(responseTimeout)
 	return config, nil

@@ -5,6 +5,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -30,11 +31,14 @@ func Explain(err error) string {
 	return strings.Join(strings.Fields(text), " ")
 }
 
-// CertificateAdvice says what to do about a server's certificate that was refused, or returns "". [Explain] includes it.
+// CertificateAdvice says what to do about a server's certificate that is missing or was refused, or returns "". [Explain] includes it.
 func CertificateAdvice(err error) string {
 	const addCA = "If the provider has its own CA, add sslrootcert=FILE to the database's URL. init keeps a copy of that file as keys/database-ca.pem"
 	if _, unknown := errors.AsType[x509.UnknownAuthorityError](err); unknown {
 		return addCA
+	}
+	if lacksTLS(err) {
+		return "Turn on TLS in Postgres. If you trust the network, you can write sslmode=disable in the database's URL instead"
 	}
 	mismatch, ok := errors.AsType[x509.HostnameError](err)
 	if !ok {
@@ -48,6 +52,18 @@ func CertificateAdvice(err error) string {
 		return fmt.Sprintf("Connect to the certificate's name, %q. %s", names[0], advice)
 	}
 	return advice
+}
+
+// lacksTLS reports whether a connection failed because a server that had to use TLS has none. The driver has no error type for that.
+func lacksTLS(err error) bool {
+	connect, ok := errors.AsType[*pgconn.ConnectError](err)
+	if !ok {
+		return false
+	}
+	return slices.ContainsFunc(Attempts(connect.Config), func(a *pgconn.FallbackConfig) bool {
+		verifies := a.TLSConfig != nil && !a.TLSConfig.InsecureSkipVerify
+		return verifies && strings.Contains(connect.Error(), "("+a.Host+"): tls error: server refused TLS connection")
+	})
 }
 
 // HasOwnCA reports whether a connection trusts the CAs of a file, and not those of the system. secure may be nil.

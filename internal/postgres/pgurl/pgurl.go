@@ -5,12 +5,39 @@ package pgurl
 
 import (
 	"cmp"
+	"context"
 	"errors"
+	"fmt"
 	"regexp"
 	"strings"
+
+	"github.com/jackc/pgx/v5"
 )
 
 var keyValue = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_.]*\s*=`)
+
+// Parse checks and parses a connection string, and applies [VerifyByDefault].
+func Parse(raw string) (*pgx.ConnConfig, error) {
+	text, err := Clean(raw)
+	if err != nil {
+		return nil, fmt.Errorf("the database URL is %w", err)
+	}
+	config, err := pgx.ParseConfig(text)
+	if err != nil {
+		return nil, fmt.Errorf("parse the database URL: %w", err)
+	}
+	VerifyByDefault(&config.Config, text)
+	return config, nil
+}
+
+// Connect opens one connection with the settings of [Parse].
+func Connect(ctx context.Context, raw string) (*pgx.Conn, error) {
+	config, err := Parse(raw)
+	if err != nil {
+		return nil, err
+	}
+	return pgx.ConnectConfig(ctx, config)
+}
 
 // Clean returns a connection string without surrounding white space. It returns an error if the
 // text is neither a Postgres URL nor key=value settings, or if the driver would print a part of its

@@ -16,6 +16,8 @@ func TestEnvironDescribesTheAddressToLibpq(t *testing.T) {
 		"postgres://gate@one,two:5433/shop?target_session_attrs=read-write&sslmode=verify-full&options=-c%20a%3Db": {
 			"PGHOST=one,two", "PGPORT=5432,5433", "PGTARGETSESSIONATTRS=read-write", "PGSSLMODE=verify-full", "PGOPTIONS=-c a=b",
 		},
+		"postgres://gate@db.example/shop":                      {"PGSSLMODE=verify-full", "PGSSLROOTCERT=" + systemRoots()},
+		"host=/tmp,db.example user=gate":                       {"PGHOST=/tmp,db.example", "PGSSLMODE=verify-full"},
 		"host=db user=gate password='a b' sslmode = 'require'": {"PGHOST=db", "PGDATABASE=gate", "PGPASSWORD=a b", "PGSSLMODE=require"},
 	} {
 		address, err := ParseAddress(raw)

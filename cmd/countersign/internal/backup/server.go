@@ -5,11 +5,11 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/tls"
 	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
-	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -35,16 +35,12 @@ type Address struct {
 
 // ParseAddress parses a Postgres URL, or key=value settings.
 func ParseAddress(raw string) (Address, error) {
-	raw, err := pgurl.Clean(raw)
+	config, err := pgurl.Parse(raw)
 	if err != nil {
-		return Address{}, fmt.Errorf("the database URL is %w", err)
-	}
-	config, err := pgx.ParseConfig(raw)
-	if err != nil {
-		return Address{}, fmt.Errorf("parse the database URL: %w", err)
+		return Address{}, err
 	}
 	config.Database, config.ConnectTimeout = cmp.Or(config.Database, config.User), cmp.Or(config.ConnectTimeout, connectTimeout)
-	return Address{config: config, raw: raw}, nil
+	return Address{config: config, raw: config.ConnString()}, nil
 }
 
 // Database returns the database's name.
@@ -64,10 +60,8 @@ func (a Address) in(database string) Address {
 
 // sessionSQL turns off the operator's timeouts, because a session waits for pg_dump and pg_restore. It also overrides the
 // settings that change how names and text are written.
-const sessionSQL = `SET client_encoding = 'UTF8'; SET standard_conforming_strings = on; SET quote_all_identifiers = off; SET search_path = public;
-	SELECT pg_catalog.set_config(name, '0', false) FROM pg_catalog.pg_settings
-	WHERE name IN ('statement_timeout', 'idle_in_transaction_session_timeout', 'idle_session_timeout', 'transaction_timeout'); ` +
-	dbconns.DurableCommits
+const sessionSQL = `SET client_encoding = 'UTF8'; SET standard_conforming_strings = on; SET quote_all_identifiers = off; SET search_path = public; ` +
+	dbconns.NoTimeouts + "; " + dbconns.DurableCommits
 
 func (a Address) connect(ctx context.Context) (*pgx.Conn, error) {
 	conn, err := pgx.ConnectConfig(ctx, a.config)
@@ -114,47 +108,41 @@ func administer(ctx context.Context, admin, service Address) (Address, error) {
 	return admin, err
 }
 
-// libpqSetting finds the settings that pgx does not expose, in a URL's query or among key=value settings.
-var libpqSetting = regexp.MustCompile(`(?:^|[?&\s])(ssl(?:mode|cert|key|rootcert|crl|sni|negotiation)|target_session_attrs|channel_binding|options)\s*=\s*(?:'([^']*)'|([^&\s]*))`)
+// libpqSettings are the settings that pg_dump gets as they are written.
+var libpqSettings = []string{
+	"sslmode", "sslcert", "sslkey", "sslrootcert", "sslcrl", "sslsni", "sslnegotiation", "target_session_attrs", "channel_binding", "options",
+}
 
 // environ describes the address to libpq. Other users can read a command line, but not an environment.
 func (a Address) environ() []string {
 	c := a.config
 	var hosts, ports []string
-	add := func(host string, port uint16) {
-		if n, p := len(hosts), strconv.Itoa(int(port)); n == 0 || hosts[n-1] != host || ports[n-1] != p { // pgx lists a host with TLS and without
-			hosts, ports = append(hosts, host), append(ports, p)
+	var verified *tls.Config
+	for _, attempt := range pgurl.Attempts(&c.Config) {
+		if n, port := len(hosts), strconv.Itoa(int(attempt.Port)); n == 0 || hosts[n-1] != attempt.Host || ports[n-1] != port {
+			hosts, ports = append(hosts, attempt.Host), append(ports, port)
 		}
-	}
-	add(c.Host, c.Port)
-	for _, other := range c.Fallbacks {
-		add(other.Host, other.Port)
+		if secure := attempt.TLSConfig; secure != nil && (!secure.InsecureSkipVerify || secure.VerifyPeerCertificate != nil) { // verify-ca has its own check
+			verified = secure
+		}
 	}
 	env := []string{
 		"PGHOST=" + strings.Join(hosts, ","), "PGPORT=" + strings.Join(ports, ","), "PGDATABASE=" + c.Database,
 		"PGUSER=" + c.User, "PGPASSWORD=" + c.Password, "PGCONNECT_TIMEOUT=" + strconv.Itoa(int(c.ConnectTimeout.Seconds())),
 	}
-	for _, m := range libpqSetting.FindAllStringSubmatch(a.raw, -1) {
-		value := m[2] + m[3]
-		if plain, err := url.QueryUnescape(value); err == nil && strings.HasPrefix(a.raw, "postgres") {
-			value = plain
+	settings := pgurl.Settings(a.raw)
+	if verified != nil { // libpq has one mode for all hosts, so it gets the strictest
+		settings["sslmode"] = cmp.Or(settings["sslmode"], "verify-full")
+		if !pgurl.HasOwnCA(verified) { // libpq does not read the system's CAs by default
+			settings["sslmode"], settings["sslrootcert"] = "verify-full", systemRoots()
 		}
-		env = append(env, "PG"+strings.ToUpper(strings.ReplaceAll(m[1], "_", ""))+"="+value)
 	}
-	if a.trustsSystemRoots() {
-		env = append(env, "PGSSLMODE=verify-full", "PGSSLROOTCERT="+systemRoots()) // the last value of a variable counts
+	for _, name := range libpqSettings {
+		if value := settings[name]; value != "" {
+			env = append(env, "PG"+strings.ToUpper(strings.ReplaceAll(name, "_", ""))+"="+value)
+		}
 	}
 	return env
-}
-
-// trustsSystemRoots reports whether pgx verifies the server with the system's CAs. libpq does not do that by default.
-func (a Address) trustsSystemRoots() bool {
-	secure := a.config.TLSConfig
-	if secure == nil {
-		return false
-	}
-	verifies := !secure.InsecureSkipVerify || secure.VerifyPeerCertificate != nil // verify-ca has its own check
-	return verifies && !pgurl.HasOwnCA(secure)
 }
 
 // systemRoots returns the file with the system's CAs. Only libpq 16 and newer know the word "system" for it.

@@ -13,6 +13,7 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -122,6 +123,48 @@ func TestE2EInitFitsThePoolOfAPooler(t *testing.T) {
 	require.Contains(t, r.stdout.String(), "the service may open 12 connections, and the pooler serves that many")
 }
 
+// The address 0.0.0.0 reaches this machine, but is not a loopback address.
+func TestE2EADatabaseOnAnotherHostIsVerifiedByDefault(t *testing.T) {
+	t.Parallel()
+	self, err := os.Executable()
+	require.NoError(t, err)
+	dir := t.TempDir()
+	run := func(server privateServer, variable string, args ...string) (string, error) {
+		admin := strings.NewReplacer("127.0.0.1", "0.0.0.0", "?sslmode=disable", "").Replace(server.url(t, "admin", "postgres"))
+		cmd := exec.CommandContext(t.Context(), self, args...) //nolint:gosec // the test binary
+		cmd.Dir = dir
+		cmd.Env = []string{asCountersign + "=1", "PATH=" + os.Getenv("PATH"), "MIGRATE_DATABASE_URL=" + admin, variable}
+		out, err := cmd.CombinedOutput()
+		return string(out), err
+	}
+	setup := []string{"init", "--upstream", "shop=http://127.0.0.1:9", "--database-name", "shop"}
+	plain := hostedServer(t)
+	out, err := run(plain, "PGSSLMODE=", setup...)
+	require.Error(t, err)
+	require.Contains(t, out, "write sslmode=disable")
+	out, err = run(plain, "PGSSLMODE=disable", append(setup, "--dir", "plain")...)
+	require.NoError(t, err, out)
+	out, err = run(plain, "PGSSLMODE=", "doctor", "--only", "database", "--config", "plain/countersign.yaml")
+	require.NoError(t, err, "init keeps the mode: %s", out)
+
+	ca := issue(t, nil, 1, time.Hour)
+	leaf := issue(t, ca, 2, time.Hour)
+	secure := hostedServer(t, saveOnServer("server.crt", leaf.certPEM), saveOnServer("server.key", leaf.keyPEM), `ALTER SYSTEM SET ssl = on`)
+	roots := write(t, "roots.pem", ca.certPEM)
+	for i, args := range [][]string{setup, {"doctor", "--only", "database"}, {"backup", "--out", "a.dump"}, {"audit", "query"}} {
+		out, err = run(secure, "SSL_CERT_FILE=", args...)
+		require.Error(t, err, args)
+		require.Contains(t, out, "add sslrootcert=", args)
+		out, err = run(secure, "SSL_CERT_FILE="+roots, args...)
+		require.NoError(t, err, "%d: %s", i, out)
+	}
+}
+
+// saveOnServer returns SQL that writes a file into the server's data directory.
+func saveOnServer(name, text string) string {
+	return `COPY (SELECT unnest(string_to_array(rtrim('` + text + `', chr(10)), chr(10)))) TO PROGRAM 'umask 077; cat > ` + name + `'`
+}
+
 // libpq, unlike pgx, does not read the system's CAs by default.
 func TestE2EBackupVerifiesTheServerWithTheSystemsCAs(t *testing.T) {
 	t.Parallel()
@@ -130,10 +173,7 @@ func TestE2EBackupVerifiesTheServerWithTheSystemsCAs(t *testing.T) {
 	key, err := x509.MarshalPKCS8PrivateKey(source.TLS.Certificates[0].PrivateKey)
 	require.NoError(t, err)
 	certificate := string(pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: source.Certificate().Raw}))
-	save := func(name, text string) string {
-		return `COPY (SELECT unnest(string_to_array(rtrim('` + text + `', chr(10)), chr(10)))) TO PROGRAM 'umask 077; cat > ` + name + `'`
-	}
-	server := hostedServer(t, save("server.crt", certificate), save("server.key", string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}))),
+	server := hostedServer(t, saveOnServer("server.crt", certificate), saveOnServer("server.key", string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: key}))),
 		`ALTER SYSTEM SET ssl = on`)
 	admin := strings.Replace(server.url(t, "admin", "postgres"), "sslmode=disable", "sslmode=verify-full", 1)
 	dbtest.Eventually(t, "the server has TLS", func() bool {

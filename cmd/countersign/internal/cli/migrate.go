@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"strings"
 
-	"github.com/jackc/pgx/v5"
-
 	"countersign/cmd/countersign/internal/backup"
 	"countersign/cmd/countersign/internal/service"
 	"countersign/db"
 	"countersign/internal/postgres/dbaccess"
+	"countersign/internal/postgres/dbconns"
+	"countersign/internal/postgres/pgurl"
 )
 
 type migrateCmd struct {
@@ -31,7 +31,7 @@ changes nothing and prints the SQL for an administrator.
 
   psql -U postgres -c "CREATE ROLE migrator LOGIN CREATEROLE PASSWORD '…'"
   psql -U postgres -c "CREATE DATABASE countersign OWNER migrator"
-  export MIGRATE_DATABASE_URL=postgres://migrator@db/countersign
+  export MIGRATE_DATABASE_URL='postgres://migrator@db/countersign?sslmode=verify-full'
   countersign migrate
 
 The service's login is a member of the service's roles, and owns nothing:
@@ -142,13 +142,13 @@ func (c migrateCmd) checkSame(env environment, in *installation) error {
 // restrictAccess keeps the logins of other installations out of the database. In an external one, it lets the service's
 // login take backups.
 func (c migrateCmd) restrictAccess(env environment, fresh, external bool) error {
-	conn, err := pgx.Connect(env.ctx, c.DatabaseURL)
+	conn, err := pgurl.Connect(env.ctx, c.DatabaseURL)
 	if err != nil {
 		return fmt.Errorf("connect to the database: %w", err)
 	}
 	defer conn.Close(env.ctx) //nolint:errcheck // the work is done
 	// Concurrent grants on one database fail, so take the migration lock again. Closing releases it.
-	if _, err := conn.Exec(env.ctx, `SET lock_timeout = 0; SET statement_timeout = 0; SELECT pg_advisory_lock(hashtextextended('countersign/migrate', 0))`); err != nil {
+	if _, err := conn.Exec(env.ctx, dbconns.NoTimeouts+`; SET lock_timeout = 0; SELECT pg_advisory_lock(hashtextextended('countersign/migrate', 0))`); err != nil {
 		return fmt.Errorf("wait for other migrations: %w", err)
 	}
 	messages, err := dbaccess.Restrict(env.ctx, conn, c.Login, fresh)

@@ -41,7 +41,7 @@ func issue(t *testing.T, by *issued, serial int64, life time.Duration) *issued {
 	now := time.Now() //nolint:forbidigo // TLS uses the real clock
 	template := &x509.Certificate{
 		SerialNumber: big.NewInt(serial), NotBefore: now.Add(-time.Hour), NotAfter: now.Add(life),
-		IsCA: by == nil, BasicConstraintsValid: true, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
+		IsCA: by == nil, BasicConstraintsValid: true, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1), net.IPv4zero},
 	}
 	template.Subject.CommonName = fmt.Sprint("certificate ", serial)
 	if by == nil {

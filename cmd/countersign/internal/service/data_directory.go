@@ -17,6 +17,7 @@ import (
 	"countersign/db/embedded"
 	"countersign/internal/fileowner"
 	"countersign/internal/postgres/dbaccess"
+	"countersign/internal/postgres/pgurl"
 	"countersign/policy"
 )
 
@@ -159,7 +160,7 @@ func isUnused(ctx context.Context, url string) bool {
 func ask(ctx context.Context, url string, question func(context.Context, *pgx.Conn) bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	conn, err := pgx.Connect(ctx, url)
+	conn, err := pgurl.Connect(ctx, url)
 	if err != nil {
 		return false
 	}

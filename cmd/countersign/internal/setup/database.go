@@ -163,7 +163,7 @@ func encodeQuery(query url.Values) string { return strings.ReplaceAll(query.Enco
 func connect(ctx context.Context, address string, use func(*pgx.Conn) error) error {
 	limited, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	conn, err := pgx.Connect(limited, address)
+	conn, err := pgurl.Connect(limited, address)
 	if err != nil {
 		return fmt.Errorf("connect as the Postgres administrator: %s", pgurl.Explain(err))
 	}

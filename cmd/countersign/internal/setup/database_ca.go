@@ -19,6 +19,10 @@ var systemCAs = []string{"system", "/etc/ssl/certs/ca-certificates.crt", "/etc/p
 func (d *database) serviceURL(getenv func(string) string) (string, error) {
 	u := d.address(url.UserPassword(d.login+d.suffix, d.password))
 	query := u.Query()
+	if mode := getenv("PGSSLMODE"); mode != "" && !query.Has("sslmode") { // the service may not have this variable
+		query.Set("sslmode", mode)
+		u.RawQuery = encodeQuery(query)
+	}
 	path := cmp.Or(query.Get("sslrootcert"), getenv("PGSSLROOTCERT"))
 	if path == "" || slices.Contains(systemCAs, path) {
 		return u.String(), nil
