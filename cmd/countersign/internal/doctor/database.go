@@ -40,6 +40,7 @@ func (d *doctor) checkDatabase(ctx context.Context) {
 		d.reportNoDatabase(err)
 		return
 	}
+	d.checkDisk()
 	where := d.data.URL
 	ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
 	defer cancel()
@@ -69,7 +70,7 @@ func (d *doctor) checkDatabase(ctx context.Context) {
 	d.checkAwaitedCallbacks(ctx, pool)
 	d.checkFailover(ctx, pool)
 	d.checkStandby(ctx, pool)
-	d.checkSnapshots(ctx, pool)
+	d.checkSnapshots(ctx, pool, pool)
 	d.checkConnections(ctx, pool)
 }
 
@@ -135,6 +136,7 @@ func (d *doctor) checkStandby(ctx context.Context, pool *pgxpool.Pool) {
 		return
 	}
 	d.ok(fmt.Sprintf("lists and searches are read from a standby, %s behind", behind.Round(time.Millisecond)))
+	d.checkSnapshots(ctx, pool, standby)
 }
 
 // checkProcesses checks that all running processes use this configuration.
