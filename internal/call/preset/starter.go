@@ -9,7 +9,7 @@ import (
 )
 
 // Starter writes the first policy for an upstream, as parts of YAML files. Reads pass, unless they are known to
-// return a secret or belong to an AWS service that was not checked. Everything else asks.
+// return a secret or belong to an unknown API or an AWS service that was not checked. Everything else asks.
 type Starter struct {
 	// Caller makes the calls of the test cases. Empty: "caller".
 	Caller string
