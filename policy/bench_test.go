@@ -38,7 +38,7 @@ func withUpstreams(n int, rules string) string {
 // Every third has a condition, and a path that all calls match.
 func mixedRules() string {
 	var rules strings.Builder
-	whens := []string{`query.hard == "%d" && vars.id != "7"`, `headers["x-team"] == "team%d"`, `has(body.amount) && body.amount > %d000`, `caller.name == "bot%d"`}
+	whens := []string{`query.hard == "%d" && vars.id != "7"`, `headers["x-team"] == "team%d"`, `has(body.amount) && body.amount > %d000`, `caller.name + path == "bot%d"`}
 	for i := range 1000 {
 		match := fmt.Sprintf("upstream: u%d, methods: [%s], path: \"/things%d/{id}\"", i/2%5, []string{"GET", "POST"}[i%2], i)
 		if i%3 == 0 {

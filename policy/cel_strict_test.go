@@ -5,8 +5,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-
-	"countersign/policy"
 )
 
 // verdictCase is a condition, a JSON body, and the result: "true", "false" or "error".
@@ -172,7 +170,7 @@ func TestEveryYAMLFormOfAConditionLoads(t *testing.T) {
 	requireVerdicts(t, []verdictCase{{`body in ["東京", "Москва", "שלום", "€", "🚀"]`, `"東京"`, "true"}})
 }
 
-func TestWarningsAboutConditions(t *testing.T) {
+func TestADenialWithAnUnknownNameDoesNotLoad(t *testing.T) {
 	t.Parallel()
 	const (
 		noBot = `no caller is named "Bot", so caller.name never matches it (did you mean "bot"?)`
@@ -198,19 +196,20 @@ func TestWarningsAboutConditions(t *testing.T) {
 		`caller.name.upperAscii() == "BOT"`:            "",
 		`body.by == caller.name && body.name == "Bot"`: "",
 	} {
-		requireWarning(t, conditional(t, when), want)
+		requireProblem(t, guarded(when), want)
 	}
 }
 
-// requireWarning checks that there is exactly one warning, which contains want, or none if want is "".
-func requireWarning(t *testing.T, c *policy.Config, want string) {
+// requireProblem checks that a rule has exactly one problem, which contains want, or no warning if want is "".
+func requireProblem(t *testing.T, rule, want string) {
 	t.Helper()
 	if want == "" {
-		require.Empty(t, c.Warnings())
+		require.Empty(t, ruled(t, rule).Warnings())
 		return
 	}
-	require.Len(t, c.Warnings(), 1, want)
-	require.Contains(t, c.Warnings()[0].String(), want)
+	found := problems(t, sections(ruledSections([]string{rule})))
+	require.Len(t, found, 1, want)
+	require.Contains(t, found[0].String(), want)
 }
 
 func TestPathVariables(t *testing.T) {
@@ -222,7 +221,7 @@ func TestPathVariables(t *testing.T) {
 	for path, want := range map[string]string{
 		"/$TENANT/refunds": "$TENANT is not expanded", "/t-$(tenant)/refunds": "$(tenant) is not expanded", "/$batch": "", "/%24TENANT": "",
 	} {
-		requireWarning(t, ruled(t, rule(path)), want)
+		requireProblem(t, rule(path), want)
 	}
 	for _, path := range []string{"/${TENANT}/refunds", "${TENANT}/refunds"} {
 		found := problems(t, sections(ruledSections([]string{rule(path)})))

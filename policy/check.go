@@ -38,6 +38,7 @@ func (d *decoder) check() {
 	d.checkUnique()
 	d.checkEffects()
 	d.checkHiddenAmounts()
+	d.checkDoubts()
 }
 
 // registry detects duplicate names. It ignores case, because readers would confuse such names.
@@ -269,7 +270,7 @@ func (d *decoder) checkRules() {
 		if d.known("upstream", r.upstream, upstreams) {
 			d.checkMethods(*r)
 			d.checkTools(*r)
-			d.checkOperations(*r)
+			d.checkOperations(r)
 		}
 		for _, w := range r.callers {
 			if d.known("caller", w, callers) {

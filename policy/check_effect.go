@@ -85,7 +85,9 @@ func (d *decoder) warnOfVariables(r *ruleDraft, t targets) {
 		}
 	}
 	if r.when.Condition != nil {
+		before := len(d.Warnings)
 		check(r.when.at.Pos(1, 0), "the condition", r.when.Condition)
+		d.takeDoubts(r, before)
 	}
 	if r.Budget != nil && r.Budget.sum != nil {
 		check(r.at, "the budget", r.Budget.sum.Condition)
@@ -109,14 +111,14 @@ func (d *decoder) warnOfUnseenParts(r *ruleDraft, t targets) {
 	}
 	at := r.when.at.Pos(1, 0)
 	if r.when.SeeksQueryInPath() {
-		d.Warn(at, "test query.NAME", "the condition looks for a query in the path, which never has one")
+		r.doubt(at, "test query.NAME", "the condition looks for a query in the path, which never has one")
 	}
 	for _, name := range r.when.Headers {
 		adds := func(u Upstream) bool {
 			return slices.ContainsFunc(u.asSent(approvals.Call{}).Headers, func(h approvals.Header) bool { return strings.EqualFold(h.Name, name) })
 		}
 		if callcheck.Forbidden(name) && !slices.ContainsFunc(t.http, adds) {
-			d.Warn(at, "test caller.name or another part of the call", "the condition reads the header %s, which is never part of a call", name)
+			r.doubt(at, "test caller.name or another part of the call", "the condition reads the header %s, which is never part of a call", name)
 		}
 	}
 }
@@ -131,7 +133,7 @@ func (d *decoder) warnOfTypedTools(r *ruleDraft) {
 		inCondition := r.when.Condition != nil && r.when.Uses["tool"] && (strings.Contains(r.Match.When, `"`+prefix) || strings.Contains(r.Match.When, "'"+prefix))
 		inMatch := slices.ContainsFunc(r.Match.Tools, func(name string) bool { return strings.HasPrefix(name, prefix) })
 		if u.MCP != nil && (inCondition || inMatch) {
-			d.Warn(r.at, writeHTTP, "the rule names a tool of upstream %q, but only a call to an upstream with protocol: mcp has tool", u.Name)
+			r.doubt(r.at, writeHTTP, "the rule names a tool of upstream %q, but only a call to an upstream with protocol: mcp has tool", u.Name)
 		}
 	}
 }

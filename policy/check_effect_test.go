@@ -2,6 +2,7 @@ package policy_test
 
 import (
 	"fmt"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -11,7 +12,7 @@ import (
 	"countersign/policy"
 )
 
-func TestASettingThatCannotApplyGetsAWarning(t *testing.T) {
+func TestASettingThatCannotApplyIsReported(t *testing.T) {
 	t.Parallel()
 	const ask, grant = "stages: " + stageForBo, "grants: {max_duration: 1h, max_calls: 5, same: [%s]}, stages: " + stageForBo
 	for rule, want := range map[string]string{
@@ -47,15 +48,18 @@ func TestASettingThatCannotApplyGetsAWarning(t *testing.T) {
 		`{upstream: billing, when: 'body.exists(tool, tool == "a")'}, ` + ask:        "",
 		"{upstream: git, path: /api/v4/issues}, " + fmt.Sprintf(grant, "body.value"): "",
 	} {
-		warnings := parse(t, map[string]string{
+		config := map[string]string{
 			"upstreams": `upstreams: [{name: billing, base_url: "https://a.internal", mcp: true}, {name: tools, base_url: "https://b.internal", protocol: mcp},` +
 				` {name: git, base_url: "https://c.internal", preset: gitlab}]` + "\n",
 			"rules": "rules:\n  - {name: a, match: " + rule + "}\n",
-		}).Warnings()
-		if want == "" {
-			require.Empty(t, warnings, rule)
-		} else {
-			require.ErrorContains(t, warnings, want, rule)
+		}
+		switch {
+		case want == "":
+			require.Empty(t, parse(t, config).Warnings(), rule)
+		case strings.HasSuffix(rule, "}, action: deny"): // a denial that misses its calls
+			require.ErrorContains(t, problems(t, sections(config)), want, rule)
+		default:
+			require.ErrorContains(t, parse(t, config).Warnings(), want, rule)
 		}
 	}
 }

@@ -31,7 +31,7 @@ func (d *decoder) checkUnique() {
 			d.checkUniqueOrder(i)
 			d.warnOfUniqueValues(r)
 			if r.Unique.asks() {
-				d.warnOfUnaskedCopies(i)
+				d.checkCopiesAreAsked(i)
 			} else {
 				d.warnOfNoOperator(r)
 			}
@@ -69,8 +69,8 @@ func (d *decoder) checkUniqueOrder(i int) {
 	}
 }
 
-// warnOfUnaskedCopies warns if a copy under a rule with copies: ask may reach no person.
-func (d *decoder) warnOfUnaskedCopies(i int) {
+// checkCopiesAreAsked reports a rule with copies: ask under which a copy may reach no person.
+func (d *decoder) checkCopiesAreAsked(i int) {
 	r, asked := &d.draft.rules[i], false
 	for j := range d.draft.rules {
 		other := &d.draft.rules[j]
@@ -83,8 +83,9 @@ func (d *decoder) warnOfUnaskedCopies(i int) {
 			return
 		case hasStages:
 			asked = true
+		case other.Match.Reads != nil && *other.Match.Reads: // the copy of a read does no harm
 		case other.Action == approvals.ActionAllow && !other.Continue:
-			d.Warn(r.uniqueAt, "give that rule a budget, and follow it with a rule that has stages",
+			d.Problem(r.uniqueAt, "give that rule a budget, and follow it with a rule that has stages",
 				"rule %q allows these calls, so it sends a copy without asking anyone", other.Name)
 			return
 		}

@@ -2,6 +2,7 @@ package policy
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -95,8 +96,8 @@ func (d *decoder) checkConditions() {
 	names := d.knownNames()
 	for i := range d.draft.rules {
 		r := &d.draft.rules[i]
-		d.warnPathVariable(r.path)
-		d.warnUnknownNames(r.when, names)
+		r.doubtVariables()
+		r.doubtUnknownNames(names)
 		if r.when.Condition == nil || r.path.Text != "" && !r.route.IsSet {
 			continue
 		}
@@ -140,8 +141,9 @@ func (d *decoder) knownNames() knownNames {
 	return out
 }
 
-// warnUnknownNames warns about literals that cannot match a configured caller or person.
-func (d *decoder) warnUnknownNames(when whenDraft, known knownNames) {
+// doubtUnknownNames records the literals that cannot match a configured caller or person.
+func (r *ruleDraft) doubtUnknownNames(known knownNames) {
+	when := r.when
 	if when.Condition == nil {
 		return
 	}
@@ -157,24 +159,29 @@ func (d *decoder) warnUnknownNames(when whenDraft, known knownNames) {
 		case use.Function != "" && unlisted && strings.HasPrefix(use.Text, "slack"):
 		case use.Function != "":
 			if !slices.ContainsFunc(names.List, cel.NameTests[use.Function](use.Text)) {
-				d.Warn(at, "", "%s(%q) matches the name of no configured %s", use.Function, text, kind)
+				r.doubt(at, "", "%s(%q) matches the name of no configured %s", use.Function, text, kind)
 			}
 		case names.Has[use.Text]:
 		case kind == "person" && owner != "":
-			d.Warn(at, fmt.Sprintf("did you mean %q?", owner), "%s holds a person's name, so it never equals the account %q", use.Variable, text)
+			r.doubt(at, fmt.Sprintf("did you mean %q?", owner), "%s holds a person's name, so it never equals the account %q", use.Variable, text)
 		case unlisted && isAccount && use.Text == extid.Person(id):
 		case unlisted && (isAccount || strings.Contains(use.Text, "@")):
-			d.Warn(at, "write slack: and their member ID, or list them under people", "on_behalf_of never equals %q: a person who is not listed has a name like slack:U0123ABCD", text)
+			r.doubt(at, "write slack: and their member ID, or list them under people", "on_behalf_of never equals %q: a person who is not listed has a name like slack:U0123ABCD", text)
 		default:
-			d.Warn(at, names.Suggest(use.Text), "no %s is named %q, so %s never matches it", kind, text, use.Variable)
+			r.doubt(at, names.Suggest(use.Text), "no %s is named %q, so %s never matches it", kind, text, use.Variable)
 		}
 	}
 }
 
-// warnPathVariable warns about an environment variable in a rule's path, which is matched literally.
-func (d *decoder) warnPathVariable(path yamlfile.Word) {
-	if name := urlpath.ShellVariable.FindString(path.Text); name != "" {
-		d.Warn(path.At, "write its value, {name} to match any segment, or %24 for a literal $",
+var conditionVariable = regexp.MustCompile(`\$\{[A-Z_][A-Z0-9_]*\}`)
+
+// doubtVariables records an environment variable in a rule's path or condition, which is matched literally.
+func (r *ruleDraft) doubtVariables() {
+	if name := conditionVariable.FindString(r.Match.When); name != "" && r.when.Condition != nil {
+		r.doubt(r.when.at.Pos(1, 0), `write its value, or \x24 for a literal $`, "%s is not expanded: the condition looks for this text", phrase.Shorten(name))
+	}
+	if name := urlpath.ShellVariable.FindString(r.path.Text); name != "" {
+		r.doubt(r.path.At, "write its value, {name} to match any segment, or %24 for a literal $",
 			"%s is not expanded: the rule matches only paths that contain this text", phrase.Shorten(name))
 	}
 }

@@ -98,7 +98,7 @@ func (c *Config) keepTicketTimes(today *approvals.Plan, t approvals.Ticket) {
 	}
 }
 
-// checkOrder warns about rules that do not guard where they stand.
+// checkOrder reports rules that do not guard where they stand.
 func (d *decoder) checkOrder() {
 	for i := range d.draft.rules {
 		r, later := &d.draft.rules[i], d.draft.rules[i+1:]
@@ -106,9 +106,14 @@ func (d *decoder) checkOrder() {
 		case r.broken:
 		case r.Continue:
 			decides := func(other ruleDraft) bool { return !other.Continue && (other.broken || r.mayOverlap(&other)) }
-			if !slices.ContainsFunc(later, decides) {
-				d.Warn(r.continueAt, "put it before the rules that it should add to", "rule %q adds to no rule: no later rule matches its calls", r.Name)
+			if slices.ContainsFunc(later, decides) {
+				continue
 			}
+			report := d.Warn
+			if slices.ContainsFunc(d.draft.rules[:i], func(other ruleDraft) bool { return decides(other) && other.Action != approvals.ActionDeny }) {
+				report = d.Problem // that rule sends the calls without this one's guard
+			}
+			report(r.continueAt, "put it before the rules that it should add to", "rule %q adds to no rule: no later rule matches its calls", r.Name)
 		case r.Action == approvals.ActionApprove && r.when.Condition != nil && r.when.Uses["now"]:
 			d.warnOfTakenCalls(r, later)
 		}

@@ -138,7 +138,8 @@ func TestARuleWithContinueCannotDecideOrDescribe(t *testing.T) {
 	}
 	const hide = "{name: hide, match: {}, continue: true, redact: [body.a]}"
 	require.ErrorContains(t, problems(t, sections(map[string]string{"rules": "rules:\n  - " + allowRest + "\n  - " + hide + "\n"})), "put it before")
-	require.ErrorContains(t, doubtful(t, "generic", "", "{name: a, match: {path: /a}, action: allow}", hide).Warnings(), "adds to no rule")
+	require.ErrorContains(t, doubtful(t, "generic", "", "{name: a, match: {path: /a}, action: deny}", hide).Warnings(), "adds to no rule")
+	require.ErrorContains(t, problems(t, sections(ruledSections([]string{"{name: a, match: {path: /a}, action: allow}", hide}))), "adds to no rule")
 }
 
 func TestARuleThatAsksByTheTimeWarnsOfTheGuardsThatItSkips(t *testing.T) {

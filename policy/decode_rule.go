@@ -210,6 +210,7 @@ func (d *decoder) breakGlass(r *ruleDraft) yamlfile.Field {
 
 func (d *decoder) match(r *ruleDraft) yamlfile.Field {
 	return func(n ast.Node) {
+		defer d.takeDoubts(r, len(d.Warnings))
 		var one yamlfile.Word
 		if m, ok := n.(*ast.MappingNode); ok && yamlfile.HasField(m, "caller") && yamlfile.HasField(m, "callers") {
 			d.Problem(d.At(n), "keep callers", "match has both caller and callers")

@@ -133,7 +133,7 @@ func TestTheDigestChangesWithEverythingThatMattersToADecision(t *testing.T) {
 		endpoint(", headers: {header: A, value: env:HOOKS_TOKEN}"), endpoint(`, headers: {header: A, prefix: "B ", value: env:HOOKS_TOKEN}`),
 		endpoint(", ca: env:PRIVATE_CA"), endpoint(", certificate: {certificate: env:CLIENT_CERTIFICATE, key: env:CLIENT_KEY}"),
 		{"callers": callbacks(`alert: C0X, origins: ["https://a.example.com"], secret: env:PAYROLL_CALLBACK_SECRET`)},
-		token("subject: x"), token("subject: y"), token("claims: {ref: main}"), token("subject: x, claims: {ref: main}"),
+		token("subject: x"), token("subject: y"), token("claims: {repository: a}"), token("subject: x, claims: {ref: main}"),
 		{"auditors": "auditors: [bo]\n"},
 		{"auditors": "auditors: [security]\n"},
 		{"signing": "signing: {keys: [env:COUNTERSIGN_SIGNING_KEY]}\n"},

@@ -124,6 +124,8 @@ type ruleDraft struct {
 	continueAt      yamlfile.Pos
 	// redact and pins are the entries of redact, and of same and at_most, as they are written.
 	redact, pins []yamlfile.Word
+	// doubts are the likely mistakes in match; see checkDoubts.
+	doubts Problems
 }
 
 type stageDraft struct {

@@ -5,7 +5,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strings"
 	"time"
 
 	"countersign/internal/absence"
@@ -19,9 +18,9 @@ const defaultDrain, drainMargin = time.Minute, 10 * time.Second
 // maxFiles bounds the files of a directory.
 const maxFiles = 256
 
-// Load reads a configuration from a file, or from the *.yaml files of a directory in name order. It skips files whose
-// names begin with a dot, policy tests and Slack manifests. getenv resolves env: references and may be nil. The error
-// is [Problems] if the content is invalid, and wraps the cause if a file cannot be read.
+// Load reads a configuration from a file, or from the *.yaml files of a directory in name order. It skips policy
+// tests and Slack manifests, and refuses a directory that has configuration in any other place. getenv resolves env:
+// references and may be nil. The error is [Problems] if the content is invalid, and wraps the cause if a file cannot be read.
 func Load(path string, getenv func(string) string) (*Config, error) {
 	return newDecoder(getenv).load(path)
 }
@@ -73,15 +72,10 @@ func newDecoder(getenv func(string) string) *decoder {
 	if getenv == nil {
 		getenv = func(string) string { return "" }
 	}
-	d := &decoder{Decoder: config.Decoder{Getenv: getenv}}
-	d.reset()
-	return d
-}
-
-// reset prepares for decoding. It keeps the options and what was reported about the directory.
-func (d *decoder) reset() {
-	d.sections, d.first = make(map[string]bool), make(map[string]yamlfile.Pos)
-	d.Service = config.DefaultService()
+	return &decoder{
+		Decoder:  config.Decoder{Getenv: getenv, Service: config.DefaultService()},
+		sections: make(map[string]bool), first: make(map[string]yamlfile.Pos),
+	}
 }
 
 // configFile is the content of one file of a configuration.
@@ -114,21 +108,6 @@ func (d *decoder) dir(path string) (*Config, error) {
 
 // decode builds a configuration from files. dir is their directory, or "" for a single file.
 func (d *decoder) decode(files []configFile, dir string) (*Config, error) {
-	start := *d
-	c, err := d.attempt(files, dir)
-	if err == nil {
-		return c, nil
-	}
-	return yamlfile.RetryWithoutLate(d.Late, err, func(late yamlfile.LateDocuments) (*Config, error) {
-		start.Files, start.Late = d.Files, late
-		*d = start
-		d.reset()
-		d.Problems, d.Warnings = slices.Clone(d.Problems), slices.Clone(d.Warnings)
-		return d.attempt(files, dir)
-	})
-}
-
-func (d *decoder) attempt(files []configFile, dir string) (*Config, error) {
 	order := make(map[string]int)
 	for i, f := range files {
 		order[f.name] = i + 1 // problems of the directory itself come first
@@ -144,8 +123,7 @@ func (d *decoder) attempt(files []configFile, dir string) (*Config, error) {
 	return d.finish(order)
 }
 
-// yamlFiles lists the files to read. A YAML file with another extension is a problem, because a silently skipped rule
-// could be the one that denies.
+// yamlFiles lists the files to read, and reports the configuration that it would skip.
 func (d *decoder) yamlFiles(path string) ([]string, error) {
 	entries, err := os.ReadDir(path)
 	if err != nil {
@@ -154,14 +132,10 @@ func (d *decoder) yamlFiles(path string) ([]string, error) {
 	var names []string
 	for _, e := range entries {
 		name := filepath.Join(path, e.Name())
-		switch ext := filepath.Ext(e.Name()); {
-		case strings.HasPrefix(e.Name(), "."):
-		case ext == ".yaml":
+		if filepath.Ext(name) == ".yaml" && !isHidden(name) {
 			names = append(names, name)
-		case strings.EqualFold(ext, ".yml") || strings.EqualFold(ext, ".yaml"):
-			d.Problem(yamlfile.Pos{Src: yamlfile.NewSource(name, "")}, "rename it to .yaml", "only *.yaml files are read, so this file would be skipped")
-		default:
-			d.warnIgnored(name)
+		} else {
+			d.checkSkipped(name)
 		}
 	}
 	if len(names) == 0 && len(d.Problems) == 0 {

@@ -128,7 +128,7 @@ var singularResource = regexp.MustCompile(`^[a-z*]+ [a-z]*[a-rt-z](/|$)`)
 
 // checkOperations reports an operation that none of a rule's upstreams has. A misspelled name would otherwise let the
 // call pass to a later rule.
-func (d *decoder) checkOperations(r ruleDraft) {
+func (d *decoder) checkOperations(r *ruleDraft) {
 	var names, prefixes []string
 	var kubernetes, http bool
 	for _, u := range d.draft.upstreams {
@@ -147,7 +147,7 @@ func (d *decoder) checkOperations(r ruleDraft) {
 		switch {
 		case named || slices.ContainsFunc(prefixes, func(prefix string) bool { return mayStartWith(w.Text, prefix) }):
 			if kubernetes && singularResource.MatchString(w.Text) {
-				d.Warn(w.At, "use the name that kubectl api-resources shows", "the resource in %q is not a plural", w.Text)
+				r.doubt(w.At, "use the name that kubectl api-resources shows", "the resource in %q is not a plural", w.Text)
 			}
 		case len(names) > 0:
 			d.Problem(w.At, phrase.DidYouMean(w.Text, names), "the preset has no operation %q", w.Text)

@@ -40,10 +40,10 @@ func mistakesOfCallers() []mistake {
 		login("claim with a field of its own", `{`+a+`, claims: {➤sub: x}}`, `the claim "sub" cannot be listed here: iss, aud and the times are always checked, and sub belongs in the field subject`),
 		login("claim that is no text", `{`+a+`, claims: {repository_id: ➤17}}`, `repository_id must be text, not a number (put it in quotes)`),
 		login("claims that are a list", `{`+a+`, claims: ➤[ref]}`, `claims must be a mapping of names to strings, not a list`),
-		login("claim twice", `{`+a+`, claims: {ref: x, ➤ref: y}}`, `claims has "ref" twice`),
+		login("claim twice", `{`+a+`, claims: {repo: x, ➤repo: y}}`, `claims has "repo" twice`),
 		login("claim without a value", `{`+a+`, subject: x, claims: {➤ref: }}`, `the field "ref" is empty (remove the field or give it a value)`),
 		other("token of two callers", `{`+a+`, subject: x}`, `➤{`+a+`, subject: x, claims: {ref: main}}`, `one token could authenticate both the caller "bot" (line 2) and "other"`),
-		other("token of two callers, the other way round", `{`+a+`, claims: {ref: main, repository: a}}`, `➤{`+a+`, claims: {ref: main}}`, `one token could authenticate both the caller "bot" (line 2) and "other"`),
+		other("token of two callers, the other way round", `{`+a+`, claims: {ref: main, repository: a}}`, `➤{`+a+`, claims: {repository: a}}`, `one token could authenticate both the caller "bot" (line 2) and "other"`),
 		{
 			promise: "token of a person", section: "callers", message: `this is the login of the person "dee"`,
 			text: "callers:\n  - {name: bot, upstreams: [billing], login: {" + a + ", subject: ➤x}}\n",

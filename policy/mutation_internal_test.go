@@ -50,8 +50,8 @@ var compiled = map[string][2]string{
 	"Rule.Match.Path":     {"/customers/{id}", "/clients/{id}"},
 	"Rule.Match.Callers":  {"callers: [batch]", "callers: [other]"},
 	"Rule.Match.Tools": {
-		"second.internal\"}\nrules:\n  - name: ask\n    match: {upstream: billing, methods: [DELETE], path: \"/customers/{id}\", callers: [batch],",
-		"second.internal\", protocol: mcp}\nrules:\n  - name: ask\n    match: {tool: delete,",
+		"second.internal\"}\nrules:\n  - name: ask\n    match: {upstream: billing, methods: [DELETE], path: \"/customers/{id}\", callers: [batch], when: 'query.hard == \"true\"'",
+		"second.internal\", protocol: mcp}\nrules:\n  - name: ask\n    match: {tool: delete",
 	},
 	"Rule.Match.When":  {`== "true"`, `== "false"`},
 	"Rule.Match.Reads": {"methods: [DELETE]", "methods: [DELETE], reads: true"},

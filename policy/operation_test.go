@@ -238,7 +238,7 @@ func TestStarterRules(t *testing.T) {
 		},
 		"openai https://api.openai.com/v1":    {{"POST /chat/completions", "chat.completions.create", "write", "Create chat completion"}},
 		"anthropic https://api.anthropic.com": {{"POST /v1/messages/count_tokens", "messages.countTokens", "other-reads"}},
-		"generic https://billing.internal":    {{"HEAD /a", "", "read"}, {"OPTIONS /a", "", "write"}},
+		"generic https://billing.internal":    {{"GET /chat.delete", "", "write"}, {"HEAD /a", "", "write"}, {"OPTIONS /a", "", "write"}},
 	} {
 		t.Run(api, func(t *testing.T) {
 			t.Parallel()
@@ -320,6 +320,7 @@ func TestMistakesInOperationsAreReported(t *testing.T) {
 		{"aws/lambda", `operation: "lambda:Delete*"`, "", "match methods and path"},
 		{"generic", `operation: "*"`, "", "no preset names the operations"},
 		{"kubernetes", "operation: remove pods", "", `no operation "remove pods"`},
+		{"kubernetes", "operation: delete deployment", "", "not a plural"},
 		{"kubernetes", "operation: []", "", "operation is empty"},
 		{"kubernetes", "reads: null", "", "reads"},
 		{"kubernetes", `operation: "delete *"`, "operation: [delete pods, Delete secrets]", `rule "second" can never match`},
@@ -328,8 +329,6 @@ func TestMistakesInOperationsAreReported(t *testing.T) {
 		rules := fmt.Sprintf("rules:\n  - {name: first, match: {%s}, action: deny}\n  - {name: second, match: {%s}, action: allow}\n", c.first, c.second)
 		require.ErrorContains(t, problems(t, sections(map[string]string{"upstreams": apiUpstream(c.kind, "https://api.internal"), "rules": rules})), c.want)
 	}
-	warnings := starter(t, "kubernetes", "https://api.internal", "{name: a, match: {operation: delete deployment}, action: deny}").Warnings()
-	require.ErrorContains(t, warnings, "not a plural")
 }
 
 func TestSecretValuesAreHiddenUnderEveryRule(t *testing.T) {

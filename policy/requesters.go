@@ -158,8 +158,15 @@ func (d *decoder) actor(p *personDraft) yamlfile.Field {
 	}
 }
 
-// actorClaims name the person who started a job. The jobs of every repository can carry the same value.
-var actorClaims = []string{"actor", "actor_id", "user_id", "user_login", "user_email"}
+// commonClaims can have the same value in the tokens of any project at GitHub, GitLab, Buildkite, HCP Terraform or Google.
+var commonClaims = []string{
+	"actor", "actor_id", "base_ref", "ci_config_sha", "deployment_tier", "environment", "environment_action", "environment_protected", "event_name",
+	"head_ref", "job_workflow_ref", "job_workflow_sha", "pipeline_source", "ref", "ref_path", "ref_protected", "ref_type", "repository_visibility",
+	"project_visibility", "run_attempt", "run_number", "runner_environment", "runner_id", "sha", "user_access_level", "user_email", "user_id",
+	"user_login", "workflow", "workflow_sha", "job_source", "groups_direct",
+	"build_branch", "build_commit", "build_number", "build_source", "build_tag", "pipeline_slug", "step_key",
+	"terraform_project_name", "terraform_run_phase", "terraform_workspace_name", "email_verified",
+}
 
 // checkRequesters checks the settings that say who may be a requester.
 func (d *decoder) checkRequesters() {
@@ -181,24 +188,20 @@ func (d *decoder) checkRequesters() {
 			d.Problem(c.requesters.At, `add the section "slack"`, "requesters: slack needs Slack to be configured")
 		}
 		for _, l := range c.logins {
-			d.checkActorClaims(l)
+			d.checkNamesProject(l)
 		}
 	}
 }
 
-// checkActorClaims reports a login that any project's job can use, if the right person starts it.
-func (d *decoder) checkActorClaims(l callerLoginDraft) {
+// checkNamesProject reports a login that any project's job can use.
+func (d *decoder) checkNamesProject(l callerLoginDraft) {
 	if l.Subject != "" || len(l.Claims) == 0 {
 		return
 	}
 	for name := range l.Claims {
-		if name != l.Requester && !slices.Contains(actorClaims, name) {
+		if name != l.Requester && !slices.Contains(commonClaims, name) {
 			return
 		}
 	}
-	report := d.Warn
-	if l.Requester != "" {
-		report = d.Problem
-	}
-	report(l.at, "add a claim that names the project, such as repository", "the login checks only who started the job, so a job of any project can use it")
+	d.Problem(l.at, "add a subject, or a claim that names the project, such as repository", "the login has only claims that a job of any project can carry")
 }

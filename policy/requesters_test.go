@@ -98,7 +98,7 @@ func TestStaffSettingsAreChecked(t *testing.T) {
 		"with requesters: slack":         {"email: eve@example.com", `login: {issuer: "https://ci.example", subject: eve}`},
 		"requesters must be slack":       {"requesters: slack", "requesters: all"},
 		"is already defined":             {`id: "9"`, `id: "77"`},
-		"checks only who started":        {"repository: acme/pay", `actor_id: "77"`},
+		"any project can carry":          {"repository: acme/pay", `actor_id: "77"`},
 		"from must be before until":      {"manager: eve", "away: {from: 2027-02-02, until: 2027-02-01}"},
 	} {
 		_, err := policy.Parse("config.yaml", []byte(strings.Replace(staffConfig, edit[0], edit[1], 1)), getenv)
@@ -114,16 +114,14 @@ func TestTwoPeopleStandInForEachOtherAtDifferentTimes(t *testing.T) {
 
 func TestConditionOnAPersonWhoIsNotListed(t *testing.T) {
 	t.Parallel()
-	warnings := func(name string) string {
-		c := staffWith(t, "match: {upstream: billing}", `match: {when: 'on_behalf_of == "`+name+`"'}`)
-		if len(c.Warnings()) == 0 {
-			return ""
-		}
-		return c.Warnings().Error()
+	load := func(name string) error {
+		text := strings.Replace(staffConfig, "match: {upstream: billing}", `match: {when: 'on_behalf_of == "`+name+`"'}`, 1)
+		_, err := policy.Parse("config.yaml", []byte(text), getenv)
+		return err
 	}
-	require.Empty(t, warnings("slack:U0SAM"))
-	require.Contains(t, warnings("slack:U0MAX"), `did you mean "max"?`)
-	require.Contains(t, warnings("sam@example.com"), "never equals")
+	require.NoError(t, load("slack:U0SAM"))
+	require.ErrorContains(t, load("slack:U0MAX"), `did you mean "max"?`)
+	require.ErrorContains(t, load("sam@example.com"), "never equals")
 }
 
 func TestPolicyTestsAskTheManager(t *testing.T) {
@@ -154,4 +152,14 @@ func TestBacktestDoesNotGuessTheManagerOffline(t *testing.T) {
 	b.Add(policy.Recorded{TicketID: "tkt_1", CreatedAt: noon, Caller: "bot", OnBehalfOf: "slack:U0SAM", Call: call, Plan: plan, State: approvals.Succeeded})
 	require.Equal(t, 1, b.Report().Same)
 	require.Equal(t, 1, b.Report().Unjudged)
+}
+
+func TestALoginThatAnyProjectCanUseDoesNotLoad(t *testing.T) {
+	t.Parallel()
+	for _, claims := range []string{"ref: refs/heads/main", `actor_id: "77"`, "environment: prod, workflow: deploy", "build_branch: main"} {
+		text := strings.Replace(staffConfig, "repository: acme/pay}, requester: actor_id", claims+"}", 1)
+		_, err := policy.Parse("config.yaml", []byte(text), getenv)
+		require.ErrorContains(t, err, "any project can carry", claims)
+		staffWith(t, "claims: {repository: acme/pay}", "subject: job, claims: {"+claims+"}")
+	}
 }

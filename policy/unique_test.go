@@ -201,13 +201,13 @@ func TestCopiesThatAskCompareAmounts(t *testing.T) {
 	}
 }
 
-func TestCheckWarnsOfACopyThatAsksNoOne(t *testing.T) {
+func TestCheckReportsACopyThatAsksNoOne(t *testing.T) {
 	t.Parallel()
 	warnings := func(rules ...string) string {
 		return fmt.Sprint(parse(t, ruledSections(append([]string{askingRule("body.a")}, rules...))).Warnings())
 	}
 	const small = `{name: small, match: {upstream: billing, when: "body.amount < 5"}, action: allow}`
-	require.Contains(t, warnings(small, askRule), `rule "small" allows these calls`)
+	require.ErrorContains(t, problems(t, sections(ruledSections([]string{askingRule("body.a"), small, askRule}))), `rule "small" allows these calls`)
 	require.Contains(t, warnings(budgetRule("small", dailySum)), "a copy is denied")
 	require.NotContains(t, warnings(budgetRule("small", dailySum), askRule, `{name: rest, match: {}, action: allow}`), "copy")
 }

@@ -1,6 +1,7 @@
 package yamlfile
 
 import (
+	"regexp"
 	"strings"
 	"unicode/utf8"
 
@@ -70,11 +71,19 @@ func (d *Decoder) checkCharacters(tokens token.Tokens) bool {
 // unicodeLineBreaks end a line in some editors and in YAML 1.1, but not here.
 const unicodeLineBreaks = "\u0085\u2028\u2029"
 
-// checkComment warns about a comment whose rest an editor may show as a line of its own.
+// fieldInComment finds a field or a list item after a Unicode line break.
+var fieldInComment = regexp.MustCompile(`[` + unicodeLineBreaks + `]\s*(- |[\w-]+:( |$))`)
+
+// checkComment reports a comment whose rest an editor may show as a line of its own.
 func (d *Decoder) checkComment(at Pos, comment string) {
-	if strings.ContainsAny(strings.TrimSpace(comment), unicodeLineBreaks) {
-		d.Warn(at, "replace it with an ordinary line break", "the comment has a Unicode line break, and the text after it is still part of the comment")
+	if !strings.ContainsAny(strings.TrimSpace(comment), unicodeLineBreaks) {
+		return
 	}
+	report := d.Warn
+	if fieldInComment.MatchString(comment) {
+		report = d.Problem
+	}
+	report(at, "replace it with an ordinary line break", "the comment has a Unicode line break, and the text after it is still part of the comment")
 }
 
 func (d *Decoder) reportCharacter(at Pos) {

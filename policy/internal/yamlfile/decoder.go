@@ -21,7 +21,6 @@ type Decoder struct {
 	Unread bool
 	// Fixture is set when the file is a fixture, not a configuration.
 	Fixture bool
-	Late    LateDocuments
 	// Observe, if set, gets the fields that each object may have, and nil for each list. path has the names of the fields
 	// that lead there. make reference builds the configuration's JSON Schema from that.
 	Observe func(path []string, known Fields)

@@ -30,9 +30,6 @@ func (d *Decoder) ReadDocuments(name string, content []byte, decode Field) {
 	docs, ok := d.documents(len(content))
 	var bodies []ast.Node
 	for _, doc := range docs {
-		if d.skip(doc) {
-			continue
-		}
 		body, parsed := d.parse(doc)
 		if ok = ok && parsed; parsed && !IsEmpty(body) {
 			bodies = append(bodies, body)

@@ -11,8 +11,8 @@ import (
 	"countersign/policy/internal/phrase"
 )
 
-// Warn records a likely mistake that does not stop the configuration from loading. Use it for
-// every new check that a released version did not make.
+// Warn records a likely mistake that does not stop the configuration from loading. A mistake that would
+// let more calls pass is a [Decoder.Problem] instead.
 func (d *Decoder) Warn(at Pos, hint, format string, args ...any) {
 	d.Warnings = append(d.Warnings, newProblem(at, hint, format, args...))
 }

@@ -27,22 +27,7 @@ func (d *doctor) checkRequesters() {
 	}
 }
 
-// commonClaims can have the same value in the jobs of any project at GitHub or GitLab.
-var commonClaims = []string{
-	"actor", "actor_id", "base_ref", "ci_config_sha", "deployment_tier", "environment", "environment_action", "environment_protected", "event_name",
-	"head_ref", "job_workflow_ref", "job_workflow_sha", "pipeline_source", "ref", "ref_path", "ref_protected", "ref_type", "repository_visibility",
-	"project_visibility", "run_attempt", "run_number", "runner_environment", "runner_id", "sha", "user_access_level", "user_email", "user_id",
-	"user_login", "workflow", "workflow_sha",
-}
-
 func (d *doctor) checkCallerLogin(caller string, l policy.CallerLogin) {
-	namesProject := l.Subject != ""
-	for claim := range l.Claims {
-		namesProject = namesProject || claim != l.Requester && !slices.Contains(commonClaims, claim)
-	}
-	if !namesProject {
-		d.warn("a login of caller "+caller+" has only claims that a job of any project can carry", "add one that names the project, such as repository")
-	}
 	if strings.HasPrefix(l.Requester, "actor") && l.Claims["run_attempt"] != "1" {
 		d.warn("a login of caller "+caller+" takes its requester from "+l.Requester+", which stays the same when another person runs the job again, "+
 			"so that person can approve their own run", `add run_attempt: "1" to its claims`)

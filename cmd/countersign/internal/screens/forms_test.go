@@ -496,12 +496,12 @@ func TestE2EDoctorAdvisesOnRequesters(t *testing.T) {
 	f := newFormWorld(t)
 	f.writeFile("other.yaml", strings.NewReplacer(
 		"rules:\n", "logins: [{issuer: \"https://ci.example\", audience: gate}]\nrules:\n  - {name: freeze, continue: true, match: {path: /refunds}, stages: *approval}\n",
-		"callers:\n", "callers:\n  - {name: ci, upstreams: [billing], login: {issuer: \"https://ci.example\", claims: {ref: refs/heads/main}, requester: actor_id}}\n",
+		"callers:\n", "callers:\n  - {name: ci, upstreams: [billing], login: {issuer: \"https://ci.example\", claims: {repository: acme/pay}, requester: actor_id}}\n",
 		"slack: "+slackID("eve")+", ", "", ", enroll: true", "",
 	).Replace(f.config))
 	report, _ := f.cli("doctor", "--config", filepath.Join(filepath.Dir(f.w.path), "other.yaml"), "--only", "configuration,slack", "--strict")
 	for _, advice := range []string{
-		"no one can break the glass of rule refund", "a job of any project can carry", `add run_attempt: "1"`,
+		"no one can break the glass of rule refund", `add run_attempt: "1"`,
 		"0 of 1 in Slack can use its forms; set enroll: true", "keep working after they leave",
 		"own_calls of rule refund does not apply to the calls of form refund",
 	} {
