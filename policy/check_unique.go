@@ -85,7 +85,11 @@ func (d *decoder) checkCopiesAreAsked(i int) {
 			asked = true
 		case other.Match.Reads != nil && *other.Match.Reads: // the copy of a read does no harm
 		case other.Action == approvals.ActionAllow && !other.Continue:
-			d.Problem(r.uniqueAt, "give that rule a budget, and follow it with a rule that has stages",
+			report := d.Problem
+			if r.Match.When != "" && other.Match.When != "" { // the conditions may exclude each other
+				report = d.Warn
+			}
+			report(r.uniqueAt, "give that rule a budget, and follow it with a rule that has stages",
 				"rule %q allows these calls, so it sends a copy without asking anyone", other.Name)
 			return
 		}

@@ -92,7 +92,7 @@ func hasYAMLName(path string) bool {
 
 var (
 	// setAside matches the names of backups, templates, documentation and logs, such as rules.yaml.2027 or rules.bak.
-	setAside = regexp.MustCompile(`(?i)(\.ya?ml[._-].+|[~#]|\.(bak|backup|old|orig|save|tmp|disabled|example|sample|tmpl|tpl|j2|md|rst|log|jsonl))$`)
+	setAside = regexp.MustCompile(`(?i)(\.ya?ml[._-].+|[~#]|\.(bak|backup|old|orig|save|tmp|disabled|example|sample|tmpl|tpl|j2|md|rst|log|jsonl|dump|tar))$`)
 	// savedAsText matches the extensions that an editor or a download adds, as in rules.yaml.txt.
 	savedAsText = regexp.MustCompile(`(?i)\.(txt|json[c5]?|conf|cfg|ya?ml)$`)
 	// keyLine finds the indentation and the first key of a line of YAML, JSON or TOML.
@@ -115,10 +115,10 @@ func looksLikeConfig(path string) bool {
 		return false
 	}
 	text := strings.ReplaceAll(yamlfile.PlainText(content), "\r", "\n")
-	if foreignKey.MatchString(text) {
+	keys := topKeys(text, savedAsText.MatchString(path))
+	if len(keys) == 0 || foreignKey.MatchString(text) {
 		return false
 	}
-	keys := topKeys(text, savedAsText.MatchString(path))
 	known, sections := sectionNames(), 0
 	for _, key := range keys {
 		if slices.Contains(known, key) {

@@ -208,6 +208,8 @@ func TestCheckReportsACopyThatAsksNoOne(t *testing.T) {
 	}
 	const small = `{name: small, match: {upstream: billing, when: "body.amount < 5"}, action: allow}`
 	require.ErrorContains(t, problems(t, sections(ruledSections([]string{askingRule("body.a"), small, askRule}))), `rule "small" allows these calls`)
+	const large = `{name: large, match: {upstream: billing, methods: [POST], when: "body.amount >= 5"}, continue: true, unique: {kind: a, by: [body.a], for: 1d, copies: ask}}`
+	require.ErrorContains(t, ruled(t, large, small, askRule).Warnings(), `rule "small" allows these calls`)
 	require.Contains(t, warnings(budgetRule("small", dailySum)), "a copy is denied")
 	require.NotContains(t, warnings(budgetRule("small", dailySum), askRule, `{name: rest, match: {}, action: allow}`), "copy")
 }

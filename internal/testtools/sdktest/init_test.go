@@ -40,6 +40,11 @@ func fromInit(t *testing.T, g *gate, preset, url string, edit func(string) strin
 
 func unchanged(text string) string { return text }
 
+// withReads turns on the rule for reads that init writes as a comment for an unknown API, for every path.
+func withReads(text string) string {
+	return regexp.MustCompile(`(?m)^  # - name: "read"\n(  #   .*\n)+`).ReplaceAllStringFunc(text, strings.NewReplacer("  # ", "  ", " path: /example,", "").Replace)
+}
+
 // node runs a script, and returns what it prints.
 func (g *gate) node(t *testing.T, script string) string {
 	t.Helper()
@@ -114,7 +119,7 @@ func TestE2EHerokuClientGetsEveryPage(t *testing.T) {
 	}))
 	t.Cleanup(heroku.Close)
 	g := newGate(t)
-	fromInit(t, g, "generic", heroku.URL, unchanged)
+	fromInit(t, g, "generic", heroku.URL, withReads)
 	out := g.node(t, fmt.Sprintf(`import Heroku from "heroku-client";
 const heroku = new Heroku({ host: "http://localhost:%s", token: process.env.COUNTERSIGN_KEY });
 console.log((await heroku.get("/apps")).map((app) => app.name).join());

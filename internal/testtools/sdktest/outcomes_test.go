@@ -52,7 +52,7 @@ func TestE2EPushEndsAsGitSays(t *testing.T) {
 	t.Cleanup(server.Close)
 	g := newGate(t)
 	fromInit(t, g, "generic", server.URL, func(text string) string {
-		return strings.Replace(text, "# the first match decides", "\n  - {name: push, match: {methods: [POST]}, action: allow}", 1)
+		return strings.Replace(withReads(text), "# the first match decides", "\n  - {name: push, match: {methods: [POST]}, action: allow}", 1)
 	})
 	out, err := shell(`git init -q --bare -b main shop.git; git init -q -b main; git config user.name Tester; git config user.email tester@example.com
 		git remote add origin http://git:` + g.key + "@" + g.server.Addr + "/proxy/api/shop.git")

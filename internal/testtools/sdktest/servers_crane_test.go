@@ -27,7 +27,7 @@ func TestCraneServer(t *testing.T) {
 		return err == nil && conn.Close() == nil
 	})
 	g := newGate(t)
-	fromInit(t, g, "generic", "http://"+direct, withStarterRun)
+	fromInit(t, g, "generic", "http://"+direct, func(text string) string { return withStarterRun(withReads(text)) })
 	shell := func(code string) *exec.Cmd {
 		cmd := exec.CommandContext(t.Context(), "/bin/sh", "-ec", `crane auth login "$GATE" -u key -p "$COUNTERSIGN_KEY" 2>/dev/null; `+code)
 		cmd.Dir = dir

@@ -230,7 +230,7 @@ func (s *site) serve(t *testing.T, in install) {
 	for _, rule := range in.rules {
 		text += "  - " + rule + "\n"
 	}
-	s.restart(t, text+starter.Rules())
+	s.restart(t, text+withReads(starter.Rules()))
 	for _, earlier := range s.tickets(t) {
 		s.seen[earlier.ID] = true
 	}
