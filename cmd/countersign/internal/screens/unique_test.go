@@ -28,8 +28,7 @@ func newUniqueWorld(t *testing.T, pairs ...string) *refundWorld {
 		"    limits: {submit: 120/m}\n", "", "    preset:", "    mcp: true\n    preset:",
 		"\ncallers:\n", fmt.Sprintf("\ncallers:\n  - {name: bot01, key_sha256: \"%x\", upstreams: [billing]}\n", keyHash("bot01")),
 		"groups: [", entry("chen00")+"groups: [",
-		`  - name: "read"`, `  - {name: small, match: {upstream: billing, methods: [POST], when: "body.amount < 100"}, action: allow, budget: {calls: 5000, per: 1h}}
-  - name: read`,
+		`  # - name: "read"`, `  - {name: small, match: {upstream: billing, methods: [POST], when: "body.amount < 100"}, action: allow, budget: {calls: 5000, per: 1h}}`,
 		"\nrules:", `
 forms:
   - name: refund
