@@ -42,7 +42,7 @@ func unchanged(text string) string { return text }
 
 // withReads turns on the rule for reads that init writes as a comment for an unknown API, for every path.
 func withReads(text string) string {
-	return regexp.MustCompile(`(?m)^  # - name: "read"\n(  #   .*\n)+`).ReplaceAllStringFunc(text, strings.NewReplacer("  # ", "  ", " path: /example,", "").Replace)
+	return regexp.MustCompile(`(?m)^  # - name: "read"\n(  #   .*\n)+`).ReplaceAllStringFunc(text, strings.NewReplacer("  # - ", "  - ", "  #   ", "    ", " path: /example,", "").Replace)
 }
 
 // node runs a script, and returns what it prints.

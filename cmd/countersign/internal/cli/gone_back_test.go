@@ -18,7 +18,7 @@ start() { countersign serve "$@" >> serve.log 2>&1 & curl -fs --retry 120 --retr
 stop() { kill $!; wait $!; }
 await() { for _ in $(seq 600); do if curl -s "$URL$1" -H "Authorization: Bearer $(cat keys/caller.key)" | grep "$2"; then return; fi; sleep 0.2; done; false; }
 countersign init --upstream "shop=$UPSTREAM" --listen "${URL#http://}"
-start; stop
+` + allowReads + `start; stop
 eval "$BEFORE"
 start --no-workers
 ticket=$(curl -fsS "$URL/v1/tickets" -H "Authorization: Bearer $(cat keys/caller.key)" -H "Idempotency-Key: once" \

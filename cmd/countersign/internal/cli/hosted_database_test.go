@@ -151,12 +151,12 @@ func TestE2EADatabaseOnAnotherHostIsVerifiedByDefault(t *testing.T) {
 	leaf := issue(t, ca, 2, time.Hour)
 	secure := hostedServer(t, saveOnServer("server.crt", leaf.certPEM), saveOnServer("server.key", leaf.keyPEM), `ALTER SYSTEM SET ssl = on`)
 	roots := write(t, "roots.pem", ca.certPEM)
-	for i, args := range [][]string{setup, {"doctor", "--only", "database"}, {"backup", "--out", "a.dump"}, {"audit", "query"}} {
+	for _, args := range [][]string{setup, {"doctor", "--only", "database"}, {"backup", "--out", "a.dump"}, {"audit", "export", "--out", "a.tar"}} {
 		out, err = run(secure, "SSL_CERT_FILE=", args...)
 		require.Error(t, err, args)
 		require.Contains(t, out, "add sslrootcert=", args)
 		out, err = run(secure, "SSL_CERT_FILE="+roots, args...)
-		require.NoError(t, err, "%d: %s", i, out)
+		require.NoError(t, err, out)
 	}
 }
 

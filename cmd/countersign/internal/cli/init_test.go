@@ -120,6 +120,9 @@ func TestInitSaysThatItWasInterrupted(t *testing.T) {
 	r.requireRefused(t, exitFailed, "interrupted", "installed nothing")
 }
 
+// allowReads turns on the rule for reads that init writes as a comment for an unknown API, for every path.
+const allowReads = `sed -i.bak -e '/^  # - name: "read"/,/record:/s/^  # /  /' -e 's| path: /example,||' countersign.yaml` + "\n"
+
 func TestE2EInitWithEmbeddedPostgresAndNoSlack(t *testing.T) {
 	t.Parallel()
 	dir, address := readableDir(t), unusedAddress(t)
@@ -156,9 +159,14 @@ func TestE2EDevGatesAnUpstreamOfTheUser(t *testing.T) {
 	t.Parallel()
 	upstream, calls := recorder(t, http.StatusOK)
 	at := announced(t, launch(t, map[string]string{"SHOP_TOKEN": "shop-secret"}, "dev", "--json", "--port", "0", "--dir", openDir(t), "--upstream", "shop="+upstream))
-	out := typedIn(t, t.TempDir(), `curl -s $COUNTERSIGN_URL/proxy/shop/orders -H "Authorization: Bearer $COUNTERSIGN_KEY"
-countersign submit shop DELETE /orders/1 --why test --json`, "COUNTERSIGN_URL="+at["api"], "COUNTERSIGN_KEY="+at["api_key"])
+	as := func(key string, args ...string) map[string]any {
+		r := command(t, map[string]string{"COUNTERSIGN_URL": at["api"], "COUNTERSIGN_KEY": at[key]}, append(args, "--json")...)
+		return document(t, r.stdout.String())
+	}
+	read := as("api_key", "submit", "shop", "GET", "/orders", "--why", "test")
+	require.Equal(t, "pending", read["state"], "the read of an unknown API needs approval")
+	id := read["id"].(string)
+	as("approver_key", "approve", id, "--yes", "--digest", as("approver_key", "tickets", id)["digest"].(string))
 	require.Equal(t, "Bearer shop-secret", arrival(t, calls, "the read").header.Get("Authorization"))
-	require.Contains(t, out, `"state":"pending"`)
 	require.Empty(t, calls)
 }

@@ -37,6 +37,7 @@ submit() {
 }
 countersign init --dir one --upstream "shop=$UPSTREAM" --database-name shop --listen "$one"
 unset MIGRATE_DATABASE_URL
+cd one; ` + allowReads + `cd ..
 cp -a one two
 on one; start
 on two; start; stop

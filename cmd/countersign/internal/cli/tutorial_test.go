@@ -31,6 +31,7 @@ func TestE2ETutorial(t *testing.T) {
 	t.Cleanup(func() { require.NoError(t, pg.Stop(context.WithoutCancel(t.Context()))) })
 	_, receiverPort, _ := strings.Cut(unusedAddress(t), ":")
 	local := strings.NewReplacer("https://api.github.com", github, "127.0.0.1:8080", unusedAddress(t), "9000", receiverPort,
+		"countersign init\n", "countersign init\n"+allowReads, // init does not know the test's address as GitHub's
 		"cat callbacks.log", "until test -s callbacks.log; do sleep 0.1; done; cat callbacks.log", "github_pat_…", "github_pat_test",
 		"xoxb-…", "xoxb-test", "xapp-…", "xapp-test", "postgres://admin:…@db.example.com/postgres?sslmode=verify-full", pg.URL.Reveal())
 	code := local.Replace(runnable(t, "tutorial.md"))

@@ -139,6 +139,6 @@ func (d *demo) addUpstream(text string) (string, error) {
 
 // announceUpstream prints how to call the API of --upstream.
 func (d *demo) announceUpstream(w io.Writer) {
-	_, _ = fmt.Fprintf(w, "\n# your API, %s: reads are sent at once, and bo or chen approves the rest\ncurl -i %s/proxy/%s/PATH -H 'Authorization: Bearer %s'\n",
+	_, _ = fmt.Fprintf(w, "\n# your API, %s: bo or chen approves each call, except the reads of an API with a preset\ncurl -i %s/proxy/%s/PATH -H 'Authorization: Bearer %s'\n",
 		d.gated.URL, d.addresses.API, d.gated.Name, d.secrets.APIKey)
 }

@@ -157,7 +157,7 @@ func (in *installation) write(files map[string]string, created *createdPaths) er
 }
 
 // ignoredCopies are the backups, archives and logs that the manual's commands leave in the folder.
-const ignoredCopies = "*.dump\n.incomplete-backup-*\n*.tar\n*.bak\n*.before-upgrade\n*.log\n/audit.jsonl\n/audit.cursor\n/.lost/\n/lost/\n/moved/\n"
+const ignoredCopies = "*.dump\n.incomplete-backup-*\n*.tar\n*.bak\n*.before-upgrade\n*.log\n/audit.jsonl\n/audit.cursor\n/lost/\n/moved/\n"
 
 // createdPaths lists what this run has created, so that a failure removes nothing else.
 type createdPaths []string
