@@ -67,7 +67,7 @@ func (d *decoder) checkEffects() {
 		d.warnOfVariables(r, t)
 		d.warnOfUnseenParts(r, t)
 		d.warnOfTypedTools(r)
-		d.warnOfRedactions(r, t)
+		d.checkRedactions(r, t)
 		d.warnOfPins(r, t)
 		d.warnOfReport(r, t)
 		d.warnOfSettings(r, t)
@@ -138,19 +138,23 @@ func (d *decoder) warnOfTypedTools(r *ruleDraft) {
 	}
 }
 
-// warnOfRedactions warns about entries of redact that name nothing in the rule's calls.
-func (d *decoder) warnOfRedactions(r *ruleDraft, t targets) {
+// checkRedactions refuses entries of redact that name nothing in the rule's calls, because the value would be shown.
+func (d *decoder) checkRedactions(r *ruleDraft, t targets) {
 	typed := slices.IndexFunc(t.http, func(u Upstream) bool { return u.MCP != nil })
 	for _, w := range r.redact {
 		switch part, rest, _ := strings.Cut(w.Text, "."); {
 		case slices.ContainsFunc(strings.Split(rest, "."), isPattern):
-			d.Warn(w.At, "list each name, such as body.password and body.*.password", "%s is no pattern: a * stands only for one whole name", w.Text)
+			d.Problem(w.At, "list each name, such as body.password and body.*.password", "%s is no pattern: a * stands only for one whole name", w.Text)
 		case part == "args" && typed >= 0:
-			d.Warn(w.At, redactionFor(rest), "the tools of upstream %q make HTTP calls, so %s does not name their argument", t.http[typed].Name, w.Text)
+			report := d.Problem
+			if len(t.mcp) > 0 { // it may be meant for those tools
+				report = d.Warn
+			}
+			report(w.At, redactionFor(rest), "the tools of upstream %q make HTTP calls, so %s does not name their argument", t.http[typed].Name, w.Text)
 		case part == "headers" && len(t.http) == 0:
-			d.Warn(w.At, "write args.FIELD", "%s hides nothing: a call to an upstream with protocol: mcp has no headers", w.Text)
+			d.Problem(w.At, "write args.FIELD", "%s hides nothing: a call to an upstream with protocol: mcp has no headers", w.Text)
 		case part == "preview" && r.Preview == nil && !r.Continue:
-			d.Warn(w.At, "write body."+rest+", or add a preview", "%s hides nothing: the rule has no preview", w.Text)
+			d.Problem(w.At, "write body."+rest+", or add a preview", "%s hides nothing: the rule has no preview", w.Text)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package policy_test
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -53,10 +54,11 @@ func TestASettingThatCannotApplyIsReported(t *testing.T) {
 				` {name: git, base_url: "https://c.internal", preset: gitlab}]` + "\n",
 			"rules": "rules:\n  - {name: a, match: " + rule + "}\n",
 		}
+		hidesNothing := regexp.MustCompile(`body.token|no headers|body.notes|no pattern`).MatchString(want)
 		switch {
 		case want == "":
 			require.Empty(t, parse(t, config).Warnings(), rule)
-		case strings.HasSuffix(rule, "}, action: deny"): // a denial that misses its calls
+		case strings.HasSuffix(rule, "}, action: deny"), hidesNothing: // a denial that misses its calls
 			require.ErrorContains(t, problems(t, sections(config)), want, rule)
 		default:
 			require.ErrorContains(t, parse(t, config).Warnings(), want, rule)
