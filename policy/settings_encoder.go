@@ -150,8 +150,6 @@ func (e settingsEncoder) special(value any) (out any, special bool) {
 		return map[string]any{FingerprintField: e.fingerprint(string(v[:]))}, true
 	case *url.URL:
 		return e.url(v), true
-	case approvals.Callback:
-		return e.callback(v), true
 	case *MCP:
 		return e.tools(v), true
 	case Rule:
@@ -232,14 +230,6 @@ func (e settingsEncoder) url(u *url.URL) any {
 	}
 	if len(out) == 1 {
 		return out["url"]
-	}
-	return out
-}
-
-func (e settingsEncoder) callback(c approvals.Callback) any {
-	out := e.object(reflect.ValueOf(c))
-	if u, err := url.Parse(c.URL); err == nil { // the decoder has parsed it
-		out["url"] = e.url(u)
 	}
 	return out
 }

@@ -245,7 +245,7 @@ func (s *simulation) teamSections(receiver string) object {
 			callbacks["findings"] = true
 		}
 		if x.defaultCallback != nil {
-			callbacks["default"] = with(x.defaultCallback, object{"url": receiver + defaultHook + s.secret("?token="+callbackToken)})
+			callbacks["default"] = with(x.defaultCallback, object{"url": receiver + defaultHook})
 		}
 		callers = append(callers, with(x.caller, object{
 			"name": x.name, "key_sha256": hashOf(callerKey(x)), "owners": owner, "upstreams": []string{x.name, repositories}, "callbacks": callbacks,
