@@ -6,6 +6,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/call/display"
+	"countersign/internal/call/preset"
 	"countersign/internal/mcp/toolcall"
 	"countersign/policy/internal/cel"
 	"countersign/policy/internal/urlpath"
@@ -27,7 +28,7 @@ func (c *Config) redact(plan *approvals.Plan, rules []Rule, q *cel.Input) {
 
 // guesses returns the redaction that guesses secrets, unless a preset knows those of the upstream's API.
 func (u Upstream) guesses() []string {
-	if u.Preset == "" || u.Preset == "generic" {
+	if preset.Unknown(u.Preset) {
 		return []string{display.Guessed}
 	}
 	return nil
