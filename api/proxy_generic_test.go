@@ -91,7 +91,7 @@ func dropsNoise(t *testing.T, w *holdWorld) {
 	t.Helper()
 	for _, upstream := range []string{"api", "plain", "stripe"} {
 		path := "/proxy/" + upstream + "/allowed/noise?a=1"
-		pairs := []string{"X-Original-Url", path, "Te", "trailers"}
+		pairs := []string{"X-Original-Url", path, "Te", "trailers", "Cookie", "AWSALB=a; AWSALBCORS=a; __cf_bm=b"}
 		for name := range strings.FieldsSeq(`X-Amzn-Trace-Id X-Amzn-Oidc-Data X-Amzn-Mtls-Clientcert X-Amz-Cf-Id Cloudfront-Viewer-Country
 			X-Cloud-Trace-Context X-Goog-Iap-Jwt-Assertion X-Goog-Authenticated-User-Email X-Azure-Ref X-Appgw-Trace-Id X-Ms-Client-Principal-Id
 			Cf-Ray Cf-Ipcountry Cf-Visitor Cdn-Loop Cf-Access-Jwt-Assertion Fastly-Ff X-Varnish Akamai-Origin-Hop X-Envoy-Attempt-Count L5d-Dst-Canonical

@@ -132,6 +132,8 @@ func (f HeaderFilter) saysNothing(r *http.Request, name, value string) bool {
 		return value == "*/*" || value == "*"
 	case "content-type":
 		return !f.HasBody
+	case "cookie":
+		return callcheck.IngressCookies(r.Cookies())
 	case "idempotency-key":
 		return true // the gate honours it itself
 	case "if-none-match", "if-modified-since":

@@ -1,6 +1,7 @@
 package callcheck
 
 import (
+	"net/http"
 	"slices"
 	"strings"
 )
@@ -49,6 +50,21 @@ var noiseHeaders = strings.Fields(strings.Join([]string{
 	`cf-access-* ngrok-auth-* ngrok-skip-browser-warning tailscale-* teleport-jwt-assertion x-amzn-ava-user-context x-amzn-oidc-* x-authentik-* x-goog-authenticated-user-*
 	x-goog-iap-* x-ms-client-principal x-ms-client-principal-* x-ms-proxy x-ms-token-* x-pomerium-*`,
 }, " "))
+
+// noiseCookies are set by load balancers and CDNs. A client with a cookie jar sends them back.
+var noiseCookies = strings.Fields(`awsalb* awselb* gclb gcilb arraffinity* applicationgatewayaffinity* aslbsa* ingresscookie route serverid
+	bigipserver* __cf* _cfuvid cf_clearance ak_bmsc bm_sv bm_sz _abck incap_ses_* visid_incap_* nlbi_*`)
+
+// IngressCookies reports whether a request has cookies, and an ingress has set them all.
+func IngressCookies(cookies []*http.Cookie) bool {
+	return len(cookies) > 0 && !slices.ContainsFunc(cookies, func(c *http.Cookie) bool {
+		name := strings.ToLower(c.Name)
+		return !slices.ContainsFunc(noiseCookies, func(noise string) bool {
+			prefix, isPrefix := strings.CutSuffix(noise, "*")
+			return name == noise || (isPrefix && strings.HasPrefix(name, prefix))
+		})
+	})
+}
 
 // Noise reports whether a request means the same to any API without this header.
 func Noise(name string) bool {
