@@ -49,7 +49,7 @@ upstreams:
     request_headers: [content-type, "x-amz-*", "x-http-*", stripe-account]
   - {name: scanned, base_url: "UPSTREAM"}
 rules:
-  - {name: cascade, match: {upstream: storage, when: '"x-cascade" in headers || "user-agent" in headers'}, action: deny, reason: no cascade}
+  - {name: cascade, match: {upstream: storage, when: '"x-cascade" in headers'}, action: deny, reason: no cascade}
   - {name: traced, match: {upstream: scanned, when: 'headers.exists(h, h.startsWith("x-b3-"))'}, action: deny, reason: no tracing}
   - {name: keyed, match: {upstream: billing, path: /keyed}, action: allow, idempotency_key: required}
   - {name: secret, match: {upstream: billing, path: /secret}, action: allow, sensitive: true}

@@ -165,7 +165,7 @@ func TestBreakGlassApprovesAndIsAudited(t *testing.T) {
 	view := o.openModal(t, bo, c, slack.ActionBreakGlass)
 	for _, words := range []string{
 		"You are approving this call alone.", "bypasses 3 required approvals", "records that you broke the glass",
-		"announced in #billing-approvals and #general", "DELETE https://billing.internal/v1/glass",
+		"announced in #billing-approvals and #general", "DELETE https://billing.internal/.../glass",
 	} {
 		require.Contains(t, view.Text, words)
 	}

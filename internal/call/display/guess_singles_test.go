@@ -99,3 +99,16 @@ func TestGuessLeavesJSONValid(t *testing.T) {
 		}
 	})
 }
+
+func BenchmarkGuess(b *testing.B) {
+	const item = `{"customer_id":"cus_42","amount":4900,"currency":"eur","callback_url":"https://shop.example/a?b=1","created_at":"2027-01-08T10:00:00Z","note":"it's late"}`
+	for name, body := range map[string]string{"Small": item, "Large": "[" + strings.Repeat(item+",", 6000) + item + "]"} {
+		b.Run(name, func(b *testing.B) {
+			ticket := ticketWith(jsonType, body, display.Guessed)
+			b.SetBytes(int64(len(body)))
+			for b.Loop() {
+				display.Mask(ticket).GuessedNames()
+			}
+		})
+	}
+}

@@ -46,7 +46,7 @@ var leftOut = map[string][]string{
 	},
 	"it changes how a request or a response is written, but not whether the call is sent": {
 		"upstreams.error_format", "upstreams.hosts", "upstreams.ignore_headers", "upstreams.key_from", "upstreams.paths",
-		"upstreams.request_headers", "upstreams.set_headers",
+		"upstreams.request_headers", "upstreams.response_headers", "upstreams.set_headers",
 	},
 	"the ledger's responses are short, and none is a stream": {"upstreams.idle_timeout", "upstreams.max_response"},
 	"the ledger speaks plain HTTP; its tool takes the same way through the gate": {
