@@ -28,8 +28,6 @@ type finder struct {
 	// plain has the short numbers of the fields that are not secret.
 	plain  map[string]bool
 	nested int
-	// names caches [finder.namesSecret], because a large body repeats its names.
-	names map[string]bool
 	// singles are the secrets that can be hidden from everyone, by their offsets in the current text.
 	singles []span
 	// contentType is that of the outermost text.
@@ -66,22 +64,9 @@ func (f *finder) remember(value string) {
 	}
 }
 
-// namesSecret reports whether a field with this name can hold a secret.
-func (f *finder) namesSecret(name string) bool {
-	secret, known := f.names[name]
-	if known {
-		return secret
-	}
-	if f.names == nil || len(f.names) >= maxValues {
-		f.names = make(map[string]bool)
-	}
-	f.names[name] = seemsSecret(name, "any")
-	return f.names[name]
-}
-
 // field returns what replaces the value of a field, if it is a secret. It then remembers the value.
 func (f *finder) field(name, value string) (masked string, secret bool) {
-	named := f.namesSecret(name) && seemsSecret(name, value)
+	named := namesSecret(name) && seemsSecret(name, value)
 	switch {
 	case !named && isCardNumber(name, value):
 		f.remember(value)
@@ -144,7 +129,7 @@ func (f *finder) pairs(raw string) string {
 	for _, pair := range pairs {
 		name, value, _ := strings.Cut(pair, "=")
 		parent, member := lastStep(request.UnescapeLoosely(name))
-		if isOneOf(pairNames, member) && f.namesSecret(request.UnescapeLoosely(value)) {
+		if isOneOf(pairNames, member) && namesSecret(request.UnescapeLoosely(value)) {
 			secretPairs[parent] = "." + request.UnescapeLoosely(value)
 		}
 	}
@@ -212,7 +197,7 @@ func (w *jsonWalker) value(first request.Token, name fieldName) bool {
 
 // children reads the rest of an object or a list.
 func (w *jsonWalker) children(object bool, name fieldName) bool {
-	inSecret := w.namesSecret(name.path)
+	inSecret := namesSecret(name.path)
 	var pairName, flag string
 	var pairValue edit
 	for {
@@ -248,7 +233,7 @@ func (w *jsonWalker) children(object bool, name fieldName) bool {
 			pairName += "." + w.decoded(token.From, token.To)
 		}
 	}
-	if value := w.decoded(pairValue.from, pairValue.to); w.namesSecret(pairName) && seemsSecret(pairName, value) {
+	if value := w.decoded(pairValue.from, pairValue.to); namesSecret(pairName) && seemsSecret(pairName, value) {
 		w.remember(value)
 		w.edits = append(w.edits, pairValue)
 		if w.source[pairValue.from] == '"' {

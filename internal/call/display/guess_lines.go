@@ -40,7 +40,7 @@ func (f *finder) inPairedParts(text string) (edits []edit) {
 	named := false
 	for _, part := range formPart.FindAllStringSubmatchIndex(text, maxValues) {
 		_, member := lastStep(text[part[2]:part[3]])
-		named = named || isOneOf(pairNames, member) && f.namesSecret(text[part[4]:part[5]])
+		named = named || isOneOf(pairNames, member) && namesSecret(text[part[4]:part[5]])
 		if from := part[4]; isOneOf(pairValues, member) {
 			edits = append(edits, edit{from, from + until(text[from:], "\r\n--"), MaskMarker})
 		}
@@ -70,7 +70,7 @@ func (f *finder) secretAfter(text string, at int) (from, to int) {
 	}
 	inARN := text[at] == ':' && strings.HasSuffix(text[:start], ":")    // as in arn:aws:secretsmanager:…:secret:name
 	declared := text[at] == ':' && strings.HasSuffix(text[:start], "$") // as in GraphQL's $password: String
-	if inARN || declared || !f.namesSecret(name) {
+	if inARN || declared || !namesSecret(name) {
 		return at, at
 	}
 	if text[at] == '>' {

@@ -4,6 +4,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"countersign/internal/lru"
 )
 
 // MaskMarker replaces a masked value.
@@ -42,6 +44,20 @@ func seemsSecret(name, value string) bool {
 	name = strings.ReplaceAll(name[max(len(name)-maxPath, 0):], "tls.key", "tls_key")
 	steps := strings.FieldsFunc(name, func(r rune) bool { return strings.ContainsRune(`.[]/"`, r) })
 	return slices.ContainsFunc(steps, func(step string) bool { return seemsSecretStep(step, value) })
+}
+
+// secretNames caches [namesSecret], because every call to an API has the same names.
+var secretNames = lru.New[string, bool](4096)
+
+// namesSecret reports whether a field with this name can hold a secret.
+func namesSecret(name string) bool {
+	name = name[max(len(name)-maxPath, 0):]
+	secret, known := secretNames.Get(name)
+	if !known {
+		secret = seemsSecret(name, "any")
+		secretNames.Add(strings.Clone(name), secret) // so that the cache keeps no body
+	}
+	return secret
 }
 
 // maxPath is how much of a name's end is read, in bytes.
