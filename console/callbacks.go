@@ -70,6 +70,7 @@ func (v *visit) callbacks(t approvals.Ticket) (out []callbackView, err error) {
 		return nil, err
 	}
 	for _, d := range deliveries {
+		d.URL = t.Callback.Recorded().URL
 		view := callbackView{Delivery: d, Again: v.mayRedeliver(t.Caller), Detailed: v.seesAttempts(t.Caller)}
 		if view.Detailed {
 			v.addPayload(&view, t)
