@@ -103,7 +103,11 @@ func (i *intent) leftBetween(from, to time.Time) bool {
 	return slices.ContainsFunc(i.requests, func(r request) bool { return !r.answered && r.end.After(from.Add(-submitWithin)) && r.end.Before(to) })
 }
 
-// exitedUnanswered reports whether the client gave up while its last request was still on its way.
+// exitedUnanswered reports whether the client gave up while one of its requests may still have been on its way.
 func (i *intent) exitedUnanswered() bool {
-	return len(i.requests) > 0 && !i.requests[len(i.requests)-1].answered
+	if len(i.requests) == 0 {
+		return false
+	}
+	end := i.requests[len(i.requests)-1].end
+	return i.leftBetween(end, end.Add(time.Nanosecond))
 }
