@@ -61,7 +61,7 @@ func consoleApproves(d demo) {
 	tab.Go(d.at["console"]) // as a returning visitor sees it
 	tab.Await(row, "case 991")
 	tab.Click(`a[href="/console/t/` + id + `"]`)
-	tab.Await("#sheet", "Request", "/v1/refunds", `"amount": 4200`, `\u202e`, d.fingerprint(id))
+	tab.Await("#sheet", "Request", "/.../refunds", `"amount": 4200`, `\u202e`, d.fingerprint(id))
 	tab.Screenshot("console-ticket")
 	tab.Press(`//*[@id="act"]`, "Approve")
 	tab.Await("#said", "Your approval is counted.")
@@ -95,7 +95,7 @@ func consoleRemembers(d demo) {
 	require.Equal(d.t, "succeeded", d.ticket(id, "?wait=20s")["state"])
 	dev := d.be("dev", "/console/t/"+id, browsertest.Size{})
 	dev.Click(`#timeline a[href*="/shown/"]`)
-	dev.Await(".sheet", "/v1/refunds", "ch_54", "case 54", "Now waiting for")
+	dev.Await(".sheet", "/.../refunds", "ch_54", "case 54", "Now waiting for")
 	dev.RequireAccessible("what somebody saw")
 	dev.Screenshot("console-shown")
 }

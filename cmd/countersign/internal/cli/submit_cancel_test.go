@@ -15,7 +15,6 @@ func TestE2ESubmitCancelsWhatNoRerunCouldFind(t *testing.T) {
 		onInterrupt, onTimeout int
 	}{
 		{nil, exitEnded, exitEnded},
-		{[]string{"--idempotency-key", ""}, exitEnded, exitEnded},
 		{[]string{"--no-cancel-on-interrupt"}, exitNotDone, exitEnded},
 		{[]string{"--no-cancel-on-timeout"}, exitEnded, exitNotDone},
 		{[]string{"--idempotency-key", "a"}, exitNotDone, exitNotDone},

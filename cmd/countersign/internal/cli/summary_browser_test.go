@@ -52,7 +52,7 @@ func summaryCard(d demo) {
 	require.Equal(d.t, http.StatusAccepted, status, "%v", out)
 	card := cardOf(out["id"].(string))
 	tab := d.look("U02BO", "C01BILLING", desktopSize)
-	tab.Await(card, "Approval needed: Refund 42.00 EUR", "Charge: ch_1", "/v1/refunds", "customer was charged twice", "amount: 4200")
+	tab.Await(card, "Approval needed: Refund 42.00 EUR", "Charge: ch_1", "/.../refunds", "customer was charged twice", "amount: 4200")
 	tab.Screenshot("summary-card")
 	tab.Run(fmt.Sprintf(`{ const card = document.evaluate(%q, document, null, XPathResult.FIRST_ORDERED_NODE_TYPE).singleNodeValue;
 		card.dataset.height = Math.ceil(card.getBoundingClientRect().height); }`, card))

@@ -192,7 +192,7 @@ rules:
 
   - name: update-contact                  # (j) a preview shows the old and new values
     match: {upstream: billing, methods: [PATCH], path: "/contacts/{id}"}
-    preview: {path: "/contacts/{id}"}
+    preview: {path: "/contacts/{id}", full_view_only: false}   # on the card, for all in the channel
     summary:
       title: "Update {{`{{ preview.name }}`}}"
     redact: [body.iban]
