@@ -79,3 +79,12 @@ func TestEmptyOnBehalfOfIsRefused(t *testing.T) {
 		}
 	}
 }
+
+func TestRunHidesTheSecretsOfItsCommand(t *testing.T) {
+	t.Parallel()
+	b := setupRuns(t)
+	id := b.keyed(t, b.key, "/v1/runs", `{"name":"deploy","command":["deploy","--password","hunter22","--token=hunter33","now"]}`).id(t)
+	shown := string(b.as(t, "bo", "GET", "/v1/tickets/"+id, "").raw)
+	require.NotContains(t, shown, "hunter")
+	require.Contains(t, shown, "Hidden as secrets")
+}

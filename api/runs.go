@@ -18,6 +18,7 @@ import (
 	"countersign/api/internal/routes"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/internal/call/display"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/gate"
 	"countersign/internal/outcome"
@@ -120,6 +121,7 @@ func (o laterOperations) openRun(ctx context.Context, x *exchange.Exchange, body
 	submission.Callback = unreleased.Of(x.Config).CallbackFor(x.Caller, submission)
 	now := o.now()
 	plan := x.Config.PlanRun(x.Caller.Name, submission.OnBehalfOf, body.Name, now)
+	plan.Redact = display.WithGuess(plan.Redact, call)
 	plan = gate.Justify(x.Config, plan, submission.Justification, gate.ViaRun)
 	result, err := o.store.Submit(ctx, db.SubmitRequest{
 		Submission: submission, Key: key, Plan: plan, Directory: x.Config.Directory().At(now), Quota: x.Caller.Limits.Open, Traceparent: x.Trace,

@@ -20,18 +20,9 @@ func (c *Config) redact(plan *approvals.Plan, rules []Rule, q *cel.Input) {
 	if p := plan.Preview; p != nil && len(q.Operation.Redact) == 0 {
 		plan.Redact = union(plan.Redact, c.secretsAt(q.Call.Upstream, p.Path))
 	}
-	u, _ := c.Upstream(q.Call.Upstream)
-	if guessing := union(plan.Redact, u.guesses()); display.NewRedaction(guessing).Mask(q.Call).GuessedNames() != nil {
-		plan.Redact = guessing
+	if u, _ := c.Upstream(q.Call.Upstream); preset.Unknown(u.Preset) {
+		plan.Redact = display.WithGuess(plan.Redact, q.Call)
 	}
-}
-
-// guesses returns the redaction that guesses secrets, unless a preset knows those of the upstream's API.
-func (u Upstream) guesses() []string {
-	if preset.Unknown(u.Preset) {
-		return []string{display.Guessed}
-	}
-	return nil
 }
 
 // secretsAt returns what the preset hides in any object at a path.
@@ -50,7 +41,10 @@ func (c *Config) previewRedaction(t approvals.Ticket, object []byte) display.Red
 	}
 	path := t.Plan.Preview.Path
 	byPreset := slices.Concat(c.secretsAt(u.Name, path), u.api().PreviewSecrets(urlpath.Segments(path), object))
-	return display.NewRedaction(slices.Concat(t.Plan.Redact, byPreset, u.guesses()))
+	if preset.Unknown(u.Preset) {
+		byPreset = []string{display.Guessed}
+	}
+	return display.NewRedaction(slices.Concat(t.Plan.Redact, byPreset))
 }
 
 // WithRedactions returns a plan that also hides what the rules that nearly decided its call would hide. A secret stays a

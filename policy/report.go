@@ -99,7 +99,12 @@ func (c *wholeConfig) ResponseValues(t approvals.Ticket, r approvals.Result) (va
 		if e == nil || !e.OfResponse {
 			continue
 		}
-		if value := reportValue(e, hidden, q, nil, nil); value != nil {
+		value := reportValue(e, hidden, q, nil, nil)
+		if text, isText := value.(string); isText && len(t.Plan.Redact) > 0 { // an error message can quote a secret
+			_, secrets := display.ForMessage(t)
+			value = secrets.ForRequester().Scrub(text)
+		}
+		if value != nil {
 			values = withEntry(values, name, value)
 		}
 	}

@@ -66,7 +66,7 @@ func (f *finder) remember(value string) {
 
 // field returns what replaces the value of a field, if it is a secret. It then remembers the value.
 func (f *finder) field(name, value string) (masked string, secret bool) {
-	named := namesSecret(name) && seemsSecret(name, value)
+	named := (namesSecret(name) && seemsSecret(name, value)) || hasSecretForm(name, value) || f.confirms(name, value)
 	switch {
 	case !named && isCardNumber(name, value):
 		f.remember(value)
@@ -84,6 +84,11 @@ func (f *finder) field(name, value string) (masked string, secret bool) {
 		f.plain[value] = true
 	}
 	return value, false
+}
+
+// confirms reports whether a field repeats an earlier secret, as a form for a new password does.
+func (f *finder) confirms(name, value string) bool {
+	return len(f.values) > 0 && isOneOf([]string{"confirm", "confirmation", "repeat"}, name) && slices.Contains(f.values, value)
 }
 
 // maskOf returns what replaces a secret.
@@ -217,7 +222,7 @@ func (w *jsonWalker) children(object bool, name fieldName) bool {
 			token, ok = w.tokens.Next()
 		} else {
 			member, flag = afterFlag(flag, w.decoded(token.From, token.To))
-			child = fieldName{path: member, own: name.own, given: cmp.Or(member, name.given)}
+			child = name.item(member)
 		}
 		if inSecret {
 			child = name.inherit(child)

@@ -16,9 +16,9 @@ const quotedMask = `"` + MaskMarker + `"`
 // These lists add to [IsSecret]. A preset needs none of them, because it knows the names of its API.
 var (
 	endings = strings.Fields(`passwd passcode secrets token tokens authheader accesskey accountkey encryptionkey licensekey masterkey sshkey
-		tlskey apikeys cookie slackwebhookurl`)
+		tlskey apikeys cookie slackwebhookurl recoverycodes backupcodes totpseed mfacode`)
 	// lastWords are too short to count as an ending.
-	lastWords = strings.Fields(`pass pw pwd pin otp totp cvv jwt bearer`)
+	lastWords = strings.Fields(`pass pw pwd pin otp totp cvv jwt bearer psk`)
 	// harmlessEndings identify a page, a request or a version.
 	harmlessEndings = append(strings.Fields(`clienttoken requesttoken idempotencytoken changetoken locktoken updatetoken`), pagingEndings...)
 	// descriptions turn the name of a secret into that of a fact about it, as in secret_name.
@@ -44,6 +44,28 @@ func seemsSecret(name, value string) bool {
 	name = strings.ReplaceAll(name[max(len(name)-maxPath, 0):], "tls.key", "tls_key")
 	steps := strings.FieldsFunc(name, func(r rune) bool { return strings.ContainsRune(`.[]/"`, r) })
 	return slices.ContainsFunc(steps, func(step string) bool { return seemsSecretStep(step, value) })
+}
+
+var (
+	// issuedSecret matches the secrets whose issuers give them a known form.
+	issuedSecret = regexp.MustCompile(`^(?:(?:[sr]k_(?:live|test)_|whsec_|gh[opsu]_|github_pat_|glpat-|xox[abpr]-|AIza|sk-(?:ant|proj)-)[\w-]{16,}|` +
+		`https://hooks\.slack\.com/services/[\w/]+|-----BEGIN [A-Z ]*PRIVATE KEY-----[\w\s+/=]+-----END [A-Z ]*PRIVATE KEY-----\s*)$`)
+	// vagueNames are as often those of an identifier as of a secret.
+	vagueNames = []string{"key", "sig", "signature", "code", "auth"}
+	// randomText matches a long value in hex or base64. A UUID or a path in lower case is neither.
+	randomText = regexp.MustCompile(`^(?:[0-9a-f]{32,}|[\w+/=-]*(?:[a-z][A-Z]|[A-Z]\d[a-z]|[a-z]\d[A-Z])[\w+/=-]*)$`)
+)
+
+// minRandom is the length of the shortest value that [hasSecretForm] accepts.
+const minRandom = 20
+
+// hasSecretForm reports whether a value looks like a secret, although its name does not say so.
+func hasSecretForm(name, value string) bool {
+	if len(value) < minRandom {
+		return false
+	}
+	isRandom := isOneOf(vagueNames, name) && strings.ContainsAny(value, "0123456789") && randomText.MatchString(value)
+	return isRandom || issuedSecret.MatchString(value)
 }
 
 // secretNames caches [namesSecret], because every call to an API has the same names.

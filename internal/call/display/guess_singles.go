@@ -9,6 +9,7 @@ import (
 	"unicode/utf16"
 	"unicode/utf8"
 
+	"countersign/approvals"
 	"countersign/internal/call/request"
 )
 
@@ -26,13 +27,21 @@ type fieldName struct {
 	given string
 }
 
+// item returns the name of a list's item that follows a flag, which may be "". A list of secrets usually has their names.
+func (n fieldName) item(flag string) fieldName {
+	if strings.HasSuffix(BareName(n.own), "secrets") {
+		return fieldName{path: flag}
+	}
+	return fieldName{path: flag, own: n.own, given: cmp.Or(flag, n.given)}
+}
+
 // inherit returns the name of a value inside a secret object or list.
 func (n fieldName) inherit(child fieldName) fieldName {
 	child.path = n.path
 	words := wordsOf(child.own)
 	describes := len(words) > 0 && slices.Contains(descriptions, words[len(words)-1])
 	listsSecrets := hasEnding(BareName(n.own), []string{"secrets", "credentials", "passwords"})
-	if isOneOf(pairValues, child.own) || (listsSecrets && !describes) {
+	if isOneOf(pairValues, child.own) || (listsSecrets && len(words) > 0 && !describes) {
 		child.given = cmp.Or(n.own, n.given)
 	}
 	return child
@@ -67,14 +76,20 @@ func namesSingle(name, value string) bool {
 	return keyVariable.MatchString(name) || IsSecret(name, value)
 }
 
+// isReference matches what says where a secret is, or whether there is one: a path, a name such as prod/db, or a switch. An
+// approver must also see where a webhook leads.
+var isReference = regexp.MustCompile(`^(?:[a-z_.-]*(?:/[a-z_.-]+\d?)+|yes|no|on|off|https://hooks\..*)$`)
+
 // oneWord matches a value without white space that is no number.
 var oneWord = regexp.MustCompile(`^\S*[^\s\d.,+-]\S*$`)
 
 // locateField records the value of a field that a message masks, if it can be hidden from everyone.
 func (f *finder) locateField(name fieldName, value string, at span) {
 	switch {
-	case namesSingle(name.own, value):
-		at.guessed = name.own
+	case isReference.MatchString(value):
+		return
+	case namesSingle(name.own, value), hasSecretForm(name.own, value), f.confirms(name.own, value):
+		at.guessed = cmp.Or(name.own, "a value without a name")
 	case namesSingle(name.given, value) && oneWord.MatchString(value):
 		at.guessed = name.given
 	default:
@@ -124,7 +139,7 @@ func (f *finder) locateWord(text string, at span) {
 	}
 	at.from, at.to, at.inner = at.from+match[2], at.from+match[3], true
 	mayBeCommand := strings.ContainsRune(" \t", rune(text[at.from-1])) && strings.Trim(text[at.from:at.to], "abcdefghijklmnopqrstuvwxyz") == ""
-	if !mayBeCommand {
+	if !mayBeCommand && !isReference.MatchString(text[at.from:at.to]) {
 		at.word = true
 		f.singles = append(f.singles, at)
 	}
@@ -216,6 +231,15 @@ func (r Redaction) guessInBody(body string, read *request.Reading, spans []span)
 		f.singles = slices.DeleteFunc(f.singles, func(s span) bool { return s.word })
 	}
 	return inOrder(append(spans, f.singles...))
+}
+
+// WithGuess returns the redactions of a call with [Guessed], if that hides more of it.
+func WithGuess(redact []string, call approvals.Call) []string {
+	guessing := append(slices.Clip(redact), Guessed)
+	if NewRedaction(guessing).Mask(call).GuessedNames() == nil {
+		return redact
+	}
+	return guessing
 }
 
 // GuessedNames returns the name of each value that only the rule [Guessed] hides, once. The caller wrote these names.

@@ -36,6 +36,7 @@ func TestGuessHidesAndNamesOneValue(t *testing.T) {
 		{jsonType, `{"sh": "curl -H 'Authorization: Bearer hunter22' https:\/\/host"}`, "Authorization"},
 		{jsonType, `{"url": "postgres://app:hunter22@db/shop"}`, "password"},
 		{jsonType, `{"sql": "ALTER ROLE app PASSWORD 'hunter22' SUPERUSER"}`, "password"},
+		{jsonType, `{"password": "hunter22", "confirm": "hunter22"}`, "password confirm"},
 		{formType, `{"password": "hunter22"}`, "password"},
 		{formType, `user%5Bpassword%5D=hunter22&name=ana`, "password"},
 		{formType, `key=DEPLOY_TOKEN&value=hunter22`, "DEPLOY_TOKEN"},
@@ -46,7 +47,7 @@ func TestGuessHidesAndNamesOneValue(t *testing.T) {
 	} {
 		shown, names := guessed(c[0], c[1])
 		require.Equal(t, strings.NewReplacer(`"hunter22"`, display.Marker, "hunter22", display.Marker).Replace(c[1]), shown)
-		require.Equal(t, []string{c[2]}, names, c[1])
+		require.Equal(t, strings.Fields(c[2]), names, c[1])
 	}
 }
 
@@ -57,6 +58,8 @@ func TestGuessHidesNothingThatApproversNeed(t *testing.T) {
 		{jsonType, `{"token": {"scopes": ["admin"], "access": "all"}}`},
 		{jsonType, `{"value": "1000000.00", "type": "password"}`},
 		{jsonType, `{"value": "DROP TABLE users", "name": "token"}`},
+		{jsonType, `{"secrets": ["stripe", "db2"], "secret": "prod/root-db", "pwd": "/var/lib/prod", "env": ["ALLOW_EMPTY_PASSWORD=yes"]}`},
+		{jsonType, `{"key": "123e4567-e89b-12d3-a456-426614174000", "code": "reports/2027/q1-summary.pdf", "url": "https://hooks.slack.com/services/T0/B0/x"}`},
 		{jsonType, `{"sh": "TOKEN= reboot"}`},
 		{jsonType, `{"sh": "password=\"$(rm -r /srv)\""}`},
 		{jsonType, `{"sh": "curl https://host?token=$AWS_KEY"}`},
@@ -75,6 +78,19 @@ func TestGuessKeepsPagingTokensInAQuery(t *testing.T) {
 	t.Parallel()
 	const paging = "pageToken=a1&next_token=b2&pagination_token=c3&page%5Btoken%5D=d4&%24skiptoken=e5&continuation-token=f6"
 	require.Equal(t, paging+"&pwd=[redacted]", display.NewRedaction([]string{display.Guessed}).Query(paging+"&pwd=hunter22"))
+}
+
+func TestGuessKnowsASecretByItsForm(t *testing.T) {
+	t.Parallel()
+	random := strings.Repeat("aB3d", 6)
+	rules := display.NewRedaction([]string{display.Guessed})
+	require.Equal(t, "key=[redacted]&sig=[redacted]&code=SUMMER", rules.Query("key="+random+"&sig="+random+"%2B%3D&code=SUMMER"))
+	for _, value := range []string{"ghp_" + random, "sk_live_" + random, "-----BEGIN PRIVATE KEY-----\\n" + random + "\\n-----END PRIVATE KEY-----\\n"} {
+		shown, _ := guessed(jsonType, `{"k": "`+value+`"}`)
+		require.Equal(t, `{"k": [redacted]}`, shown)
+	}
+	_, found := display.ForMessage(ticketWith(jsonType, `{"url": "https://hooks.slack.com/services/T0/B0/x"}`))
+	require.True(t, found.Masks)
 }
 
 func TestGuessLeavesJSONValid(t *testing.T) {
