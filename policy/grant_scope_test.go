@@ -125,16 +125,19 @@ func TestGrantPinsTheMethodTheToolAndTheOperation(t *testing.T) {
 	}
 }
 
-func TestNoGrantOrBatchCoversKubernetesProtobuf(t *testing.T) {
+func TestNoGrantOrBatchCoversABodyWithUnreadableFields(t *testing.T) {
 	t.Parallel()
 	c := scopedConfig(t, strings.Replace(scopedRule("upstream: billing", "same: [path]"), "{name: it,", "{name: it, batch: true,", 1))
 	plain := couponCall("POST", "", `{}`)
 	owner := grantOn(t, c, plain)
 	require.True(t, grantCovers(t, c, owner, plain))
 	require.True(t, c.Batches(acceptCall(t, c, '2', plain).Open(noon).Ticket))
-	for media, body := range map[string]string{"application/vnd.kubernetes.protobuf": "k8s\x00\x0a\x00", "application/cbor": "\xd9\xd9\xf7\xa0"} {
+	for media, body := range map[string]string{"application/vnd.kubernetes.protobuf": "k8s\x00\x0a\x00", "application/cbor": "\xd9\xd9\xf7\xa0", "application/json": "\x1f\x8b"} {
 		call := couponCall("POST", "", body)
 		call.Headers[0].Value = media
+		if media == "application/json" {
+			call.Headers = append(call.Headers, approvals.Header{Name: "Content-Encoding", Value: "gzip"})
+		}
 		require.False(t, grantCovers(t, c, owner, call), media)
 		require.False(t, c.Batches(acceptCall(t, c, '2', call).Open(noon).Ticket), media)
 	}

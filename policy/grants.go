@@ -190,7 +190,7 @@ func (c *Config) pinCall(r Rule, i int, q *cel.Input, path []string) (*approvals
 		}
 	}
 	if hidden.Mask(q.Call).IsOpaque() {
-		return nil, errors.New("approvers cannot read all of a Kubernetes object in a binary format; send it as JSON")
+		return nil, errors.New("approvers cannot read all of a body in a binary format; send it as plain JSON")
 	}
 	if q.Operation.AnyOf != "" && !slices.Contains(g.MayDiffer, "operation") {
 		return nil, errors.New("operation cannot be pinned: the upstream's preset cannot name it")

@@ -54,7 +54,7 @@ const (
 	Disclosure
 	// Hidden names the values that are hidden because they look like secrets.
 	Hidden
-	// Opaque means that the body is a Kubernetes object in a binary format.
+	// Opaque means that the body has fields in a binary format.
 	Opaque
 
 	Preview
@@ -117,7 +117,7 @@ var graves = map[Kind]struct {
 	Overwrites:     {graveOverwrite, "This call may overwrite a newer one."},
 	Unchecked:      {graveUnchecked, "Countersign could not check other tickets."},
 	Leaver:         {graveLeaver, "The requester is inactive."},
-	Opaque:         {graveOpaque, "Countersign cannot show all of this object."},
+	Opaque:         {graveOpaque, "Countersign cannot show all of this body."},
 }
 
 // Grave reports whether items of the kind are grave warnings.

@@ -67,8 +67,8 @@ func aboutCall(f Facts) Briefing {
 	}
 	call := display.Mask(t)
 	if call.IsOpaque() {
-		b = append(b, say(Opaque, strong("Countersign cannot show all of this object:"),
-			plain(" its binary format hides field names, numbers and flags such as privileged. To see them, ask the requester to send JSON.")))
+		b = append(b, say(Opaque, strong("Countersign cannot show all of this body:"),
+			plain(" its binary format hides field names, numbers and flags such as privileged. To see them, ask the requester to send plain JSON.")))
 	}
 	b = append(b, hidden(call.GuessedNames())...)
 	if call.SharedNames() > 0 {

@@ -25,10 +25,12 @@ const kubernetesMagic = "k8s\x00"
 // cborMagic starts every Kubernetes CBOR object.
 const cborMagic = "\xd9\xd9\xf7"
 
-// IsOpaque reports whether the body is a Kubernetes object in a binary format, whose flags and numbers people cannot read.
+// IsOpaque reports whether the body has fields that people cannot read: a Kubernetes object in a binary format, or compressed
+// JSON.
 func (m Masked) IsOpaque() bool {
-	declared := strings.Contains(m.reading.ContentType(), "kubernetes.protobuf") && m.BodySize() > 0
-	return declared || bytes.HasPrefix(m.call.Body, []byte(kubernetesMagic)) || bytes.HasPrefix(m.call.Body, []byte(cborMagic))
+	media := m.reading.ContentType()
+	declared := strings.Contains(media, "kubernetes.protobuf") || (strings.Contains(media, "json") && m.reading.Encoded())
+	return (declared && m.BodySize() > 0) || bytes.HasPrefix(m.call.Body, []byte(kubernetesMagic)) || bytes.HasPrefix(m.call.Body, []byte(cborMagic))
 }
 
 // eachField visits the length-delimited fields of a message. It returns false if the message is malformed.

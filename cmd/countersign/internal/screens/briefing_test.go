@@ -211,7 +211,7 @@ var briefingCases = map[briefing.Kind]briefingCase{
 	briefing.SharedName:    {name: "shared-name", want: "in both the query and the body", call: fields{"query": fields{"amount": "1"}}},
 	briefing.Hidden:        {name: "hidden", want: `Hidden as secrets:\W+api_key`, call: fields{"body": fields{"api_key": "hunter22"}}},
 	briefing.Opaque: {
-		name: "opaque", want: "cannot show all of this object", without: "list, standing approval",
+		name: "opaque", want: "cannot show all of this body", without: "list, standing approval",
 		call: fields{"body": nil, "body_base64": "azhzAAoA", "headers": fields{"Content-Type": "application/vnd.kubernetes.protobuf"}},
 	},
 	briefing.Disclosure: {name: "disclosure", want: `requester may get\W+the whole body`, without: "standing approval", open: func(p *played) string {
