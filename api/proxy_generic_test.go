@@ -18,16 +18,19 @@ const droppedResponseHeaders = "Countersign-Dropped-Response-Headers"
 
 func TestE2EGenericPreset(t *testing.T) {
 	t.Parallel()
-	w := setupHold(t, "plain, watch]", "plain, watch, any, registry, own]", "  - {name: plain,", `  - {name: any, base_url: "UPSTREAM", preset: generic, key_from: [authorization]}
+	w := setupHold(t, "plain, watch]", "plain, watch, any, registry, own, hook]", "  - {name: plain,", `  - {name: any, base_url: "UPSTREAM", preset: generic, key_from: [authorization]}
   - {name: registry, base_url: "UPSTREAM", preset: generic, key_from: [basic]}
+  - {name: hook, base_url: "UPSTREAM/allowed/T0/aB3dE5gH7jK9mN1pQ3"}
   - {name: own, base_url: "UPSTREAM", request_headers: [preset, paypal-request-id], ignore_headers: [preset, x-shard, cookie]}
   - {name: plain,`, "rules:\n", `runs: [{name: script, callers: [payroll], covers: [change], stages: [{name: peer, need: [{from: [bo], approvals: 1}], notify: {channel: "#c"}}]}]
 rules:
+  - {name: hook, match: {upstream: hook}, action: allow}
 `)
 	for name, test := range map[string]func(*testing.T, *holdWorld){
 		"PassesAllButCredentialsAndOriginHeaders": passesAllHeaders,
 		"RefusesAHeaderUntilItIsListed":           refusesUnknownHeaders,
 		"DropsWhatAnIngressAdds":                  dropsNoise,
+		"WebhookKeepsItsKey":                      keepsWebhookKey,
 		"AListNamesWhatItDropped":                 namesDroppedHeaders,
 		"KeyFromAuthorizationTakesAnyScheme":      takesAnyScheme,
 		"ChallengesFollowKeyFrom":                 ordersChallenges,
@@ -40,6 +43,14 @@ rules:
 			test(t, w)
 		})
 	}
+}
+
+func keepsWebhookKey(t *testing.T, w *holdWorld) {
+	t.Helper()
+	w.handle("/allowed/T0/aB3dE5gH7jK9mN1pQ3", func(rw http.ResponseWriter, r *http.Request) {
+		http.Error(rw, "Cannot POST "+r.URL.Path, http.StatusNotFound)
+	})
+	require.Equal(t, "Cannot POST /allowed/T0/[redacted]\n", string(w.a.send(t, "POST", "/proxy/hook", "").raw))
 }
 
 func respondWithHeaders(names ...string) http.HandlerFunc {

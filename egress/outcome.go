@@ -94,6 +94,9 @@ func readResponse(ctx context.Context, up Upstream, r Request, scrub scrubber, r
 		up.Auth.Responded(resp.StatusCode)
 	}
 	outcome.AllHeaders = allHeaders(resp, scrub)
+	if resp.StatusCode >= http.StatusBadRequest {
+		scrub = scrub.withKeysOf(up.BaseURL)
+	}
 	blanks := r.Blank != nil && resp.Body != http.NoBody && preset.Editable(resp.StatusCode, resp.Header)
 	hasSecrets := len(scrub.needles) > 0 && !storedObject(up, resp)
 	scrubsBody := hasSecrets || blanks

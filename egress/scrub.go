@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"html"
 	"net/url"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -38,6 +39,21 @@ func newScrubber(credentials []Credential) scrubber {
 	var s scrubber
 	for _, needle := range slices.Compact(found) {
 		s.needles = append(s.needles, []byte(needle))
+	}
+	return s
+}
+
+// pathKey matches a part of a path that is as long as a key.
+var pathKey = regexp.MustCompile(`[\w-]{16,}`)
+
+// withKeysOf also removes what may be a key in the path of a base URL, as in that of a webhook. Many servers quote the path in
+// an error. In any other response, the same text can be an account's ID that the client needs.
+func (s scrubber) withKeysOf(base *url.URL) scrubber {
+	for _, key := range pathKey.FindAllString(base.Path, -1) {
+		if strings.ContainsAny(key, "0123456789") || key != strings.ToLower(key) {
+			s.needles = append(slices.Clip(s.needles), []byte(key))
+			slices.SortStableFunc(s.needles, func(a, b []byte) int { return len(b) - len(a) })
+		}
 	}
 	return s
 }

@@ -67,10 +67,23 @@ func (d *decoder) checkEffects() {
 		d.warnOfVariables(r, t)
 		d.warnOfUnseenParts(r, t)
 		d.warnOfTypedTools(r)
+		r.doubtPathPrefix(t)
 		d.checkRedactions(r, t)
 		d.warnOfPins(r, t)
 		d.warnOfReport(r, t)
 		d.warnOfSettings(r, t)
+	}
+}
+
+// doubtPathPrefix records a path that starts as the call's whole URL does. A rule sees only what follows base_url.
+func (r *ruleDraft) doubtPathPrefix(t targets) {
+	lacksPrefix := func(u Upstream) bool {
+		starts := func(prefix string) bool { return prefix != "" && strings.HasPrefix(r.Match.Path+"/", prefix+"/") }
+		return u.BaseURL == nil || (!starts(u.BaseURL.EscapedPath()) && !starts("/proxy/"+u.Name))
+	}
+	if len(t.mcp) == 0 && !slices.ContainsFunc(t.http, lacksPrefix) {
+		r.doubt(r.path.At, "write only the rest; if calls do repeat that part, write a {variable} for it",
+			"the path starts with that of base_url or of the proxy, but a call's path is only what follows")
 	}
 }
 

@@ -177,3 +177,24 @@ func TestBudgetCannotAddUpARedactedAmount(t *testing.T) {
 		}
 	}
 }
+
+func TestDenialWithTheBasePathDoesNotLoad(t *testing.T) {
+	t.Parallel()
+	config := func(path string) string {
+		return sections(map[string]string{
+			"upstreams": `upstreams: [{name: billing, base_url: "https://a.internal/v1"}]` + "\n",
+			"rules":     `rules: [{name: a, match: {path: "` + path + `"}, action: deny}]` + "\n",
+		})
+	}
+	for _, path := range []string{"/v1/users/{id}", "/proxy/billing/users"} {
+		require.ErrorContains(t, problems(t, config(path)), "only what follows", path)
+	}
+	_, err := policy.Parse("config.yaml", []byte(config("/v10/users")), getenv)
+	require.NoError(t, err)
+}
+
+func TestErrorDoesNotQuoteTheBaseURL(t *testing.T) {
+	t.Parallel()
+	found := problems(t, sections(map[string]string{"upstreams": `upstreams: [{name: billing, base_url: "https://a.internal/hunter22", timeuot: 3s}]` + "\n"}))
+	require.NotContains(t, found.Error(), "hunter22")
+}

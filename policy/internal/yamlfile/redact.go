@@ -25,7 +25,7 @@ var secretFields = []string{
 // mayBeSecret reports whether the value of a field must not be quoted.
 func mayBeSecret(field string) bool {
 	field = strings.ToLower(field)
-	if field == "url" || field == "read_url" { // a database URL holds a password
+	if field == "url" || field == "read_url" || field == "base_url" { // a database URL holds a password, and a webhook's a key
 		return true
 	}
 	for _, word := range secretWords {
