@@ -47,7 +47,7 @@ func (d *decoder) checkSkipped(path string) {
 			d.Problem(at(path), "remove the dot from its name, or move it away", "the file looks like configuration, but hidden files are not read")
 		}
 	case hasYAMLName(path):
-		d.Problem(at(path), "rename it to .yaml", "only *.yaml files are read, so this file would be skipped")
+		d.Problem(at(path), "rename it to .yaml, or move it away", "only *.yaml files are read, so this file would be skipped")
 	case looksLikeConfig(path):
 		d.Problem(at(path), "rename it to .yaml, or move it away", "the file looks like configuration, but only *.yaml files are read")
 	default:
@@ -101,8 +101,8 @@ var (
 	keylessLine = regexp.MustCompile(`^\s*(#|//|/?\*|%|---|[{\[]?\s*$)`)
 	// foreignKey marks the files of Kubernetes, Prometheus, OpenAPI and linters, which also have rules or groups.
 	foreignKey = regexp.MustCompile(`(?m)^[\s-]*"?(apiVersion|expr|openapi|swagger|extends)"?\s*:`)
-	// matchKey marks a rule.
-	matchKey = regexp.MustCompile(`\bmatch"?\s*:`)
+	// ruleField marks a rule.
+	ruleField = regexp.MustCompile(`\b(match|action|stages)["']?\s*[:=]`)
 )
 
 // looksLikeConfig reports whether a file has rules, or mostly sections of a configuration.
@@ -119,14 +119,14 @@ func looksLikeConfig(path string) bool {
 	if len(keys) == 0 || foreignKey.MatchString(text) {
 		return false
 	}
-	known, sections := sectionNames(), 0
+	known, sections, hasRule := sectionNames(), 0, ruleField.MatchString(text)
 	for _, key := range keys {
-		if slices.Contains(known, key) {
+		if slices.Contains(known, key) && key != "rules" { // linters have rules too
 			sections++
 		}
 	}
-	bareRules := slices.Contains(keys, "name") && matchKey.MatchString(text)
-	return bareRules || slices.Contains(keys, "rules") || 2*sections > len(keys)
+	listsRules := hasRule && (slices.Contains(keys, "name") || slices.Contains(keys, "rules"))
+	return listsRules || 2*sections > len(keys)
 }
 
 // sectionNames asks the decoder which sections a configuration can have.
