@@ -37,7 +37,7 @@ var noiseHeaders = strings.Fields(strings.Join([]string{
 	x-appengine-* x-client-cert-* x-client-geo-* x-google-apps-metadata x-google-gfe-* x-google-real-ip x-serverless-authorization
 	disguised-host was-default-hostname x-appgw-trace-id x-appservice-proto x-arr-* x-azure-* x-fd-* x-site-deployment-id x-waws-*`,
 	// Other hosting platforms.
-	`do-connecting-ip fly-client-ip fly-forwarded-* fly-region fly-request-id fly-traceparent fly-tracestate render-proxy-ttl rndr-id
+	`connect-time total-route-time do-connecting-ip fly-client-ip fly-forwarded-* fly-region fly-request-id fly-traceparent fly-tracestate render-proxy-ttl rndr-id
 	x-nf-* x-railway-* x-vercel-deployment-url x-vercel-forwarded-for x-vercel-id x-vercel-ip-* x-vercel-ja4-digest x-vercel-proxied-for`,
 	// Cloudflare, CloudFront, Fastly, Akamai and Imperva.
 	`cdn-loop surrogate-capability
@@ -52,7 +52,7 @@ var noiseHeaders = strings.Fields(strings.Join([]string{
 }, " "))
 
 // noiseCookies are set by load balancers and CDNs. A client with a cookie jar sends them back.
-var noiseCookies = strings.Fields(`awsalb* awselb* gclb gcilb arraffinity* applicationgatewayaffinity* aslbsa* ingresscookie route serverid
+var noiseCookies = strings.Fields(`awsalb* awselb* gclb gcilb arraffinity* applicationgatewayaffinity* aslbsa* ingresscookie route serverid srv ts01*
 	bigipserver* __cf* _cfuvid cf_clearance ak_bmsc bm_sv bm_sz _abck incap_ses_* visid_incap_* nlbi_*`)
 
 // IngressCookies reports whether a request has cookies, and an ingress has set them all.

@@ -15,6 +15,9 @@ var responseTokens = map[string][]string{
 	"gitlab": {"runners_token"},
 }
 
+// gitHubLinks are the members with a link, besides those that end in _url. All but the first are in _links.
+var gitHubLinks = []string{"url", "href", "self", "git"}
+
 // fileRoutes return what a user has stored. That can be JSON with any members, such as a Terraform state.
 var fileRoutes = map[string][]route{
 	"github": routes(`
@@ -47,7 +50,7 @@ func (a API) Tokens(call approvals.Call) func(name string) bool {
 func (a API) Links(call approvals.Call) func(name string) bool {
 	switch {
 	case a.Preset == "github" && !a.returnsFile(call):
-		return func(name string) bool { return name == "url" || strings.HasSuffix(name, "_url") }
+		return func(name string) bool { return slices.Contains(gitHubLinks, name) || strings.HasSuffix(name, "_url") }
 	case a.Preset == "anthropic" && strings.Contains(call.Path, "/batches") && !strings.HasSuffix(call.Path, "/results"):
 		return func(name string) bool { return name == "results_url" }
 	}
