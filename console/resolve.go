@@ -41,7 +41,7 @@ func (v *visit) callsInDoubt(selected []string) (rows []doubtRow, more []string,
 	for _, t := range tickets {
 		item := v.item(t)
 		if story.MayCompleteLate(t) {
-			item.Note = "Stripe may still complete a request that got a 500"
+			item.Note = "An API may still complete a request that got a 500"
 		}
 		rows = append(rows, doubtRow{Item: item, Resolvable: v.mayResolve(t), Selected: slices.Contains(selected, t.ID)})
 	}

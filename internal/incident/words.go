@@ -89,7 +89,7 @@ func (i Incident) Words() Words {
 		}
 		do := "find out what happened, and record it in the console or with countersign resolve"
 		if i.Got500 {
-			do += ". Stripe may still complete a request that got a 500, so check again later before you record no effect"
+			do += ". An API may still complete a request that got a 500, so check again later before you record no effect"
 		}
 		return words("outcome-unknown", what+" may or may not have taken effect", do,
 			all+" that were in doubt are resolved, or failed more than a week ago")

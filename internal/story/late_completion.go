@@ -9,7 +9,7 @@ import (
 
 // LateCompletion warns an operator who is about to record that a call with a 500 had no effect. Stripe reconciles such
 // requests after an incident, so its records can lack one that later takes effect.
-const LateCompletion = "Stripe may still complete a request that got a 500, and so may other APIs. " +
+const LateCompletion = "An API may still complete a request that got a 500, as Stripe does. " +
 	"Check again later before you rely on no effect."
 
 const statusInternalServerError = 500

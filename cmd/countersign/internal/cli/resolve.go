@@ -42,7 +42,7 @@ sent. The newest finding counts.
 
   countersign resolve ID no-effect --correct --reason "the bank returned it"
 
-Stripe may still complete a request that got a 500, so check again later before you record no-effect.
+An API may still complete a request that got a 500, so check again later before you record no-effect.
 
 It prints one line for each ticket, goes on after a refusal, and exits with the first error's code.
 

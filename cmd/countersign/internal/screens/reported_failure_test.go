@@ -29,7 +29,7 @@ func TestE2EEveryScreenDoubtsAFailureInsideA200(t *testing.T) {
 
 func TestE2EOperatorIsToldThatA500MayStillComplete(t *testing.T) {
 	t.Parallel()
-	const warning = "Stripe may still complete a request that got a 500"
+	const warning = "An API may still complete a request that got a 500"
 	i := newIncidentWorld(t)
 	i.withUpstream("timeout: 30s", func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(map[string]int{"500": http.StatusInternalServerError, "502": http.StatusBadGateway}[path.Base(r.URL.Path)])
