@@ -20,7 +20,7 @@ func TestE2EGenericPreset(t *testing.T) {
 	t.Parallel()
 	w := setupHold(t, "plain, watch]", "plain, watch, any, registry, own, hook]", "  - {name: plain,", `  - {name: any, base_url: "UPSTREAM", preset: generic, key_from: [authorization]}
   - {name: registry, base_url: "UPSTREAM", preset: generic, key_from: [basic]}
-  - {name: hook, base_url: "UPSTREAM/allowed/T0/aB3dE5gH7jK9mN1pQ3"}
+  - {name: hook, base_url: "UPSTREAM/allowed/T0/aB3dE5gH7jK9mN1pQ3", preset: generic}
   - {name: own, base_url: "UPSTREAM", request_headers: [preset, paypal-request-id], ignore_headers: [preset, x-shard, cookie]}
   - {name: plain,`, "rules:\n", `runs: [{name: script, callers: [payroll], covers: [change], stages: [{name: peer, need: [{from: [bo], approvals: 1}], notify: {channel: "#c"}}]}]
 rules:

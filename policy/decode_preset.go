@@ -81,7 +81,7 @@ func (d *decoder) applyPreset(n ast.Node, u *upstreamDraft) {
 func (u *Upstream) applyGeneric(requestHeadersOmitted bool) {
 	u.digestSettings = new(u.settings())
 	p := preset.Named("generic")
-	u.ErrorFormat, u.Paths = p.ErrorFormat, []string{"base_url"} // a webhook has no path of its own
+	u.ErrorFormat = p.ErrorFormat
 	hasDefaults := requestHeadersOmitted || slices.Contains(u.RequestHeaders, presetEntry)
 	u.RequestHeaders = override(u.RequestHeaders, slices.Clone(defaultRequestHeaders))
 	u.IgnoreHeaders, u.ResponseHeaders = override(u.IgnoreHeaders, nil), override(u.ResponseHeaders, p.ResponseHeaders)

@@ -11,7 +11,7 @@ import (
 
 // splitPath splits and unescapes a path. It returns false if the upstream does not accept the path.
 func (u Upstream) splitPath(escaped string) ([]string, bool) {
-	if u.isStrictAbout(escaped) {
+	if len(u.Paths) == 0 {
 		return urlpath.Split(escaped)
 	}
 	if u.pathOptions().Check(escaped) != nil {
@@ -20,15 +20,10 @@ func (u Upstream) splitPath(escaped string) ([]string, bool) {
 	return urlpath.Segments(escaped), true
 }
 
-// isStrictAbout reports whether no path option applies to a path. Without a preset, the only option is the empty path.
-func (u Upstream) isStrictAbout(path string) bool {
-	return len(u.Paths) == 0 || (u.Preset == "" && path != "")
-}
-
 // matchRules finds the rules of a call. A preset accepts paths that servers split in different ways, such as one with //
 // or %2F. The rules of each such reading are added.
 func (c *Config) matchRules(q *cel.Input, u Upstream, path []string) ruleMatch {
-	if u.isStrictAbout(q.Call.Path) {
+	if len(u.Paths) == 0 {
 		return c.matchSpellings(q, path)
 	}
 	others, bounded := urlpath.OtherReadings(q.Call.Path, u.pathOptions().ExactRouting)

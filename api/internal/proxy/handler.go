@@ -35,7 +35,7 @@ func IncompleteURL(c echo.Context) error {
 	if name := strings.TrimPrefix(at, Prefix); name == "" || len(name) >= len(at) || len(name) > problem.MaxEcho {
 		return problem.New(problem.NotFound, "the proxy takes calls at %s{upstream}/{path}", Prefix)
 	}
-	return problem.New(problem.NotFound, "the URL has no path after the upstream; write %s/ and the path", at)
+	return problem.New(problem.NotFound, "the URL has no path after the upstream; write %s/ and the path. To call the base_url itself, give the upstream preset: generic", at)
 }
 
 // plannedCall is a proxied call, checked and planned.

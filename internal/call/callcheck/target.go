@@ -59,6 +59,8 @@ func (o PathOptions) Check(path string) error {
 	switch {
 	case path == "" && o.BaseURL:
 		return nil
+	case path == "":
+		return refuse("path must start with a slash. To call the base_url itself, give the upstream preset: generic")
 	case len(path) > maxPathBytes:
 		return refuse("path is longer than %d bytes", maxPathBytes)
 	case !strings.HasPrefix(path, "/"):
