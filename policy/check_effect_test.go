@@ -195,6 +195,6 @@ func TestDenialWithTheBasePathDoesNotLoad(t *testing.T) {
 
 func TestErrorDoesNotQuoteTheBaseURL(t *testing.T) {
 	t.Parallel()
-	found := problems(t, sections(map[string]string{"upstreams": `upstreams: [{name: billing, base_url: "https://a.internal/hunter22", timeuot: 3s}]` + "\n"}))
+	found := problems(t, sections(map[string]string{"upstreams": `upstreams: [{name: billing, base_url: "https://a.internal/T0/hunter22hunter22", timeuot: 3s}]` + "\n"}))
 	require.NotContains(t, found.Error(), "hunter22")
 }

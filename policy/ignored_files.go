@@ -102,7 +102,7 @@ var (
 	// foreignKey marks the files of Kubernetes, Prometheus, OpenAPI and linters, which also have rules or groups.
 	foreignKey = regexp.MustCompile(`(?m)^[\s-]*"?(apiVersion|expr|openapi|swagger|extends)"?\s*:`)
 	// ruleField marks a rule.
-	ruleField = regexp.MustCompile(`\b(match|action|stages)["']?\s*[:=]`)
+	ruleField = regexp.MustCompile(`\b(match|action|stages)["']?\s*[:=]|\[\[rules|rules"?:\s*\[\]`)
 )
 
 // looksLikeConfig reports whether a file has rules, or mostly sections of a configuration.

@@ -56,7 +56,7 @@ func TestProblemsAcrossFilesNameBoth(t *testing.T) {
 	var found policy.Problems
 	require.ErrorAs(t, err, &found)
 	text := strings.ReplaceAll(err.Error(), dir+string(filepath.Separator), "")
-	require.Equal(t, `c.yml: only *.yaml files are read, so this file would be skipped (rename it to .yaml)
+	require.Equal(t, `c.yml: only *.yaml files are read, so this file would be skipped (rename it to .yaml, or move it away)
 b.yaml:1:9: the section "server" is already in a.yaml, line 1
     1 | server: {drain: 6s}
       |         ^

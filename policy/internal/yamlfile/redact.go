@@ -25,7 +25,7 @@ var secretFields = []string{
 // mayBeSecret reports whether the value of a field must not be quoted.
 func mayBeSecret(field string) bool {
 	field = strings.ToLower(field)
-	if field == "url" || field == "read_url" || field == "base_url" { // a database URL holds a password, and a webhook's a key
+	if field == "url" || field == "read_url" { // a database URL holds a password
 		return true
 	}
 	for _, word := range secretWords {
@@ -140,8 +140,9 @@ func (s *Source) runes(line int) []rune {
 }
 
 var (
-	// looksSecret matches text that has the form of a secret, in any field. Its first group may be shown.
-	looksSecret = regexp.MustCompile(`(?i)(://)[^/\s"']*@|()(whsec_|cs[kp]_|xox[a-z]-|xapp-|-----begin|(bearer|basic)\s+)[^\s,"'\]}]+`)
+	// looksSecret matches text that has the form of a secret, in any field. Its groups may be shown.
+	looksSecret = regexp.MustCompile(`(?i)(://)[^/\s"']*@|()(?:whsec_|cs[kp]_|xox[a-z]-|xapp-|-----begin|(?:bearer|basic)\s+)[^\s,"'\]}]+|` +
+		`(://[^/\s"'@]*/)[^\s,"'\]}]*[\w-]{16}[^\s,"'\]}]*`) // a webhook's key is in its path
 	// secretKey finds a field name in a line that could not be parsed.
 	secretKey = regexp.MustCompile(`([A-Za-z0-9_-]+)["']?\s*:(\s|$)`)
 )
@@ -186,7 +187,7 @@ func blankPatterns(text string, col int) (string, int) {
 	var b strings.Builder
 	end, moved := 0, 0
 	for _, m := range looksSecret.FindAllStringSubmatchIndex(text, -1) {
-		start := max(m[3], m[5]) // after the part that may be shown
+		start := max(m[3], m[5], m[7]) // after the part that may be shown
 		from, to := utf8.RuneCountInString(text[:start])+1, utf8.RuneCountInString(text[:m[1]])+1
 		switch {
 		case col >= to:
