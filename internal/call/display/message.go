@@ -18,7 +18,8 @@ import (
 func ForMessage(t approvals.Ticket, replaced ...approvals.Ticket) (approvals.Ticket, Secrets) {
 	f := &finder{}
 	f.learnForm(t.Call.FormValues)
-	sensitive, redacted := HasSensitiveBody(t), redactedSecrets(t)
+	sensitive, redacted := HasSensitiveBody(t), secretsUnder(nil, t)
+	guessed := secretsUnder(slices.DeleteFunc(slices.Clone(t.Plan.Redact), func(rule string) bool { return rule == Guessed }), t)
 	t.Call = f.call(t)
 	masks := f.count > 0
 	if p := t.ShownPreview(); p == t.Preview && p != nil {
@@ -26,8 +27,8 @@ func ForMessage(t approvals.Ticket, replaced ...approvals.Ticket) (approvals.Tic
 		masks = masks || !slices.Equal(masked.Changes, p.Changes)
 		t.Preview = &masked
 	}
-	found := f.found()
-	found.redacted = redacted
+	found := f.found().With(guessed)
+	found.redacted = redacted.values
 	if sensitive {
 		t, found.Sensitive = withoutBody(t), true
 	}
@@ -45,15 +46,15 @@ func ForMessage(t approvals.Ticket, replaced ...approvals.Ticket) (approvals.Tic
 	return found.texts(t), found
 }
 
-// redactedSecrets returns the secrets of a call without its redactions, or nil if it has no redactions.
-func redactedSecrets(t approvals.Ticket) []string {
-	if len(t.Plan.Redact) == 0 {
-		return nil
+// secretsUnder returns the secrets that a call would show under only some of its redactions. It returns none if those are all.
+func secretsUnder(redact []string, t approvals.Ticket) Secrets {
+	if len(redact) == len(t.Plan.Redact) {
+		return Secrets{}
 	}
 	f := &finder{}
-	t.Plan.Redact, t.Call.RecordedQuery = nil, ""
+	t.Plan.Redact, t.Call.RecordedQuery = redact, ""
 	f.call(t)
-	return f.values
+	return f.found()
 }
 
 // learnForm remembers the secrets among a form's values, which its call can have under any name.

@@ -196,3 +196,12 @@ func TestMasksARedactedSecretOnlyInTheRequestersTexts(t *testing.T) {
 	guess := found.Question(approvals.Question{Text: "is it hunter22?", Answer: "it is hunter22"})
 	require.Equal(t, approvals.Question{Text: "is it hunter22?", Answer: "it is [masked]"}, guess, "a mask must not confirm an approver's guess")
 }
+
+func TestMasksAGuessedSecretInEveryText(t *testing.T) {
+	t.Parallel()
+	ticket := ticketWith(jsonType, `{"password": "hunter22"}`, display.Guessed)
+	ticket.Ending = &approvals.Ending{Reason: "hunter22 has leaked"}
+	masked, found := display.ForMessage(ticket)
+	require.Equal(t, "[masked] has leaked", masked.Ending.Reason)
+	require.False(t, found.Masks)
+}

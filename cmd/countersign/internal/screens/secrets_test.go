@@ -29,29 +29,34 @@ func TestE2ESecretsStayOutOfMessages(t *testing.T) {
 		return f.call("POST", path, append(more, "body", body, "on_behalf_of", "eve")...)["id"].(string)
 	}
 	user := submit("/users", fields{"login": "ana", "password": "hunter22"})
-	card := f.card(channel, "Set ana to [masked]")
-	require.Contains(t, card.Text, "This card masks a value")
-	button, _ := card.Button("cs.approve")
-	require.Equal(t, "Review…", button.Text)
-	f.approveInFullView("bo00", user, `"hunter22"`)
+	require.Contains(t, f.card(channel, "Set ana to [redacted]").Text, "Hidden as secrets: password")
+	f.pressApprove("bo00", channel, user)
 	f.awaitTicket(user, `"state":"succeeded"`)
 	require.Contains(t, f.bodies.String(), `"hunter22"`)
 	_, shown := f.request("bo00", http.MethodGet, "/v1/tickets/"+user, nil, nil)
-	require.Contains(t, shown, "hunter22")
+	require.NotContains(t, shown, "hunter22")
 	f.card(f.dm(slackID("eve")), "Succeeded")
 
+	vague := submit("/users", fields{"login": "eli", "password": "hunter22", "password_hint": "hunter77"})
+	card := f.card(channel, "Set eli to")
+	require.Contains(t, card.Text, "This card masks a value")
+	button, _ := card.Button("cs.approve")
+	require.Equal(t, "Review…", button.Text)
+	f.approveInFullView("bo00", vague, `"hunter77"`)
+	f.awaitTicket(vague, `"state":"succeeded"`)
+
 	first := submit("/hooks", fields{"config": fields{"url": "https://ci.example", "secret": "hunter33"}, "authorization_header": "hunter44"})
-	require.Contains(t, f.card(channel, "https://ci.example").Text, "[masked]")
+	require.Contains(t, f.card(channel, "https://ci.example").Text, "[redacted]")
 	submit("/hooks", fields{"config": fields{"url": "https://other.example"}}, "supersedes", first)
-	require.Regexp(t, `config.secret: "\[masked\]" →`, f.card(channel, "Changed from the request").Text)
+	require.Regexp(t, `config.secret: "\[redacted\]" →`, f.card(channel, "Changed from the request").Text)
 
 	for i := range 3 {
 		submit("/many", fields{"password": fmt.Sprint("hunter5", i)})
 	}
-	require.Contains(t, f.card(channel, "3 calls from").Text, "Set [masked]")
+	require.Contains(t, f.card(channel, "3 calls from").Text, "Set [redacted]")
 
 	submit("/hidden", fields{"password": "hunter66"})
-	button, _ = f.card(channel, "[redacted]").Button("cs.approve")
+	button, _ = f.card(channel, "/hidden").Button("cs.approve")
 	require.Equal(t, "Approve", button.Text, "a redacted value leaves the card complete")
 
 	f.slash(slackID("bo00"), "")
