@@ -75,7 +75,7 @@ var settings = map[string]setting{
 	"$usergroup":  {"groups.support.slack_usergroup", same("S0ONE", "S0TWO")},
 	"$owners":     {"callers.bot.owners", [2][2]string{{"[]", "none"}, {"[bo]", `["bo"]`}}},
 	"$submit":     {"callers.bot.limits.submit", same("10/s", "10/m")},
-	"$base":       {"upstreams.billing.base_url", same("https://one.example.com", "https://two.example.com/v1")},
+	"$base":       {"upstreams.billing.base_url", same("https://one.example.com", "https://two.example.com")},
 	"$header":     {"upstreams.billing.set_headers.X-Api-Version", same("v1", "v2")},
 	"$idempotent": {"upstreams.billing.idempotent", raw("false", "true")},
 	"$retry":      {"upstreams.billing.retry_on", [2][2]string{{"[]", "none"}, {"[429]", `["429"]`}}},

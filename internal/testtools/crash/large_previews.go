@@ -28,7 +28,7 @@ func (w *peers) previewRules() string {
 	return `
   - name: previewed
     match: {upstream: large, methods: [PATCH], path: "` + documentsPath + `{id}"}
-    preview: {path: "` + documentsPath + `{id}"}
+    preview: {path: "` + documentsPath + `{id}", full_view_only: false}
     stages: [{name: one, need: [{from: [security], approvals: 1}]}]`
 }
 

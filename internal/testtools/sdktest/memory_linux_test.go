@@ -38,7 +38,7 @@ rules:
   - {name: small, match: {methods: [POST], when: 'size(body) < 2 || body.all(x, x != 1) && query.a == "1"'}, action: allow}
   - name: update
     match: {methods: [PATCH], path: "/customers/{id}"}
-    preview: {path: "/customers/{id}"}
+    preview: {path: "/customers/{id}", full_view_only: false}
     summary: {title: "Update {{ vars.id }}"}
     redact: [body.iban]
     stages: &peer [{name: peer, need: [{from: [bo], approvals: 1}]}]

@@ -161,7 +161,7 @@ func (c cluster) previewAgrees(t *testing.T) {
 	t.Helper()
 	const path = `"/apis/apps/v1/namespaces/{namespace}/deployments/{name}"`
 	c.serve(t, install{recipe: "kubernetes", server: c.upstream.URL, rules: []string{
-		"{name: previewed, match: {methods: [PATCH], path: " + path + "}, preview: {path: " + path + "}, stages: [{name: one, need: [{from: [bo], approvals: 1}]}]}",
+		"{name: previewed, match: {methods: [PATCH], path: " + path + "}, preview: {path: " + path + ", full_view_only: false}, stages: [{name: one, need: [{from: [bo], approvals: 1}]}]}",
 	}})
 	c.run(t, c.direct+"kubectl create --filename "+writeFile(t, "shop.yaml", []byte(deploymentWithSidecar)))
 	containers := func() string {

@@ -102,7 +102,7 @@ func (d *dev) deniedInSlack(t *testing.T) {
 	t.Helper()
 	ticket := d.submit(t, refund("charged twice"))
 	require.Equal(t, []string{"bo", "chen"}, ticket.WaitingFor)
-	card := d.Slack.card(t, ticket.ID, 1, "Approval needed: Refund 42.00 EUR", d.Upstream+"/v1/refunds", "Charge: ch_1", `note: "a < b & c"`,
+	card := d.Slack.card(t, ticket.ID, 1, "Approval needed: Refund 42.00 EUR", d.Upstream+"/.../refunds", "Charge: ch_1", `note: "a < b & c"`,
 		"charged twice", "demo-bot", "Now waiting for @bo, @chen", "amount: 4200", "[Approve]", "[Deny…]")
 	d.Slack.requireRefused(t, eva, card, "approve", "not an approver")
 	d.Slack.requireRefused(t, ana, card, "deny", "requester")

@@ -318,7 +318,8 @@ func (b *briefingWorld) play(kind briefing.Kind, c briefingCase, list bool) {
 	if c.then != nil {
 		c.then(p)
 	}
-	if kind.Grave() { // only these screens outlive the others' dialogs
+	arrivesLater := kind != briefing.Opaque
+	if kind.Grave() && arrivesLater { // only these screens outlive the others' dialogs
 		for _, name := range []string{"the channel's card", "the console's page", "the command line", "Slack's list", "the console's list"} {
 			if s, has := old[name]; has && (!list || !isRestored(kind)) {
 				next := s.approve()

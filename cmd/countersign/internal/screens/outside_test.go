@@ -30,6 +30,11 @@ type outside struct {
 	mails     []receivedMail
 
 	callbackBodies lockedBuffer
+
+	// sites are further addresses of the upstream.
+	sitesMu sync.Mutex
+	sites   []string
+	newSite func() string
 }
 
 type callback struct {
@@ -49,6 +54,11 @@ func (o *outside) start(t *testing.T) {
 	upstream, receiver := httptest.NewServer(http.HandlerFunc(o.serveCall)), httptest.NewServer(http.HandlerFunc(o.serveCallback))
 	t.Cleanup(upstream.Close)
 	t.Cleanup(receiver.Close)
+	o.newSite = func() string {
+		site := httptest.NewServer(http.HandlerFunc(o.serveCall))
+		t.Cleanup(site.Close)
+		return site.URL
+	}
 	listener, err := service.Listen(t.Context(), "127.0.0.1:0", "")
 	require.NoError(t, err)
 	server := smtp.NewServer(smtp.BackendFunc(func(*smtp.Conn) (smtp.Session, error) { return &mailSession{outside: o}, nil }))

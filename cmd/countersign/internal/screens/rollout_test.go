@@ -12,18 +12,30 @@ import (
 	"countersign/cmd/countersign/internal/service"
 )
 
-// basePath is the path of the team's base_url after some moves.
-func basePath(moves int) string { return fmt.Sprintf("/site%d", moves) }
+// basePath is the path of each team's base_url. No screen may show it.
+const basePath = "/base-of-the-api"
+
+// origin is that of a team's base_url after some moves.
+func (o *outside) origin(moves int) string {
+	o.sitesMu.Lock()
+	defer o.sitesMu.Unlock()
+	for len(o.sites) <= moves {
+		o.sites = append(o.sites, o.newSite())
+	}
+	return o.sites[moves]
+}
 
 // address returns where the history's call must go. The upstream's ledger confirms it.
 func (h *history) address() string {
-	return strings.TrimPrefix(h.w.upstream, "http://") + basePath(h.site) + "/refunds/" + h.name
+	return strings.TrimPrefix(h.w.origin(h.site), "http://") + basePath + "/refunds/" + h.name
 }
+
+func (h *history) shownAddress() string { return strings.Replace(h.address(), basePath, "/...", 1) }
 
 // submitDuringRollout gives the team's upstream a new address. A second process has it first, and takes the submit.
 func (h *history) submitDuringRollout() {
 	h.note("rollout")
-	w, old := h.w, basePath(h.site)+"/"
+	w, old := h.w, h.w.origin(h.site)+"/"
 	w.rollout.Lock() // after another team's reload, the first process would count as the newer one
 	defer w.rollout.Unlock()
 	w.move(h.team)
@@ -38,7 +50,7 @@ func (h *history) submitDuringRollout() {
 	h.url = "http://" + listener.Addr().String()
 	h.submit()
 	_, page := h.openPage(operator)
-	screen{h.t, "the new process's console", pageText(page)}.says(h.address())
+	screen{h.t, "the new process's console", pageText(page)}.says(h.shownAddress())
 
 	h.url = w.url
 	_, page = h.openPage(operator)
@@ -52,7 +64,7 @@ func (h *history) submitDuringRollout() {
 
 	w.write(h.t, w.path)
 	w.reload(h.t)
-	h.firstCard(func(card string) bool { return strings.Contains(card, h.w.upstream+basePath(h.site)) })
+	h.firstCard(func(card string) bool { return strings.Contains(card, h.w.origin(h.site)+"/") })
 }
 
 // firstCard waits until the first stage has a card for which ready is true. It returns its text and its buttons' dialogs.
@@ -69,7 +81,8 @@ func (h *history) firstCard(ready func(card string) bool) (card string) {
 
 // checkAddress checks that a screen has the address that the call was bound to, and not today's.
 func (h *history) checkAddress(s screen) {
-	s.says(h.address())
-	s.saysIf(false, basePath(h.site+1)+"/")
+	s.says(h.shownAddress())
+	s.saysIf(false, h.w.origin(h.site+1)+"/")
+	s.saysIf(false, basePath)
 	s.saysIf(false, secret)
 }

@@ -69,6 +69,9 @@ func (h *history) roleFor(who string) (status int, body string) {
 	h.name = h.text("role")
 	var got ticket
 	call := fields{"upstream": "access", "method": "POST", "path": "/roles", "body": fields{"for": who}, "on_behalf_of": who}
+	if who == "" {
+		delete(call, "on_behalf_of")
+	}
 	status, body = h.request("bot", http.MethodPost, "/v1/tickets", call, &got)
 	h.id = got.ID
 	return status, body

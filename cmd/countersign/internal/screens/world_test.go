@@ -313,7 +313,7 @@ func (w *world) write(t *testing.T, path string) {
 			manager := "{name: " + x.manager(0) + ", "
 			base = strings.Replace(base, manager, manager+"away: {until: "+now().AddDate(0, 0, 7).Format(time.DateOnly)+", delegate: "+x.delegate+"}, ", 1)
 		}
-		rules += fmt.Sprintf("---\nupstreams: [{name: %s, base_url: %q, mcp: true}]\n", x.upstream(), w.upstream+basePath(x.moves))
+		rules += fmt.Sprintf("---\nupstreams: [{name: %s, base_url: %q, mcp: true}]\n", x.upstream(), w.origin(x.moves)+basePath)
 		for _, name := range x.listed {
 			rules += "---\npeople:\n" + strings.Replace(entry(name), "{", "{"+x.away, 1)
 		}
