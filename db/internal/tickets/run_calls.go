@@ -12,7 +12,7 @@ import (
 
 // No event links a run with a call that it does not cover, such as a denied one. The table run_calls does.
 
-var insertRunCalls = pg.NewBulk(`INSERT INTO run_calls ($names) SELECT * FROM $rows ON CONFLICT DO NOTHING`, 
+var insertRunCalls = pg.NewBulk(`INSERT INTO run_calls ($names) SELECT * FROM $rows ON CONFLICT DO NOTHING`,
 	`run_id text, ticket_id text, allowed_read boolean, shown boolean`)
 
 // queueRunCalls links the tickets that submits have opened or joined with their runs.
