@@ -3146,7 +3146,6 @@ components:
           type: string
           minLength: 1
           maxLength: 320
-          x-go-type-skip-optional-pointer: false
           description: |
             The configured name or e-mail address of the person the caller acts for. That person cannot approve this call.
             Under `requesters: slack`, it can be the address or member ID of any colleague in Slack. An unknown person is refused,
@@ -3286,7 +3285,7 @@ components:
         files: {type: array, items: {$ref: "#/components/schemas/RunFile"}, description: "Files that the approval is bound to."}
         show: {type: string, description: "A text for the approvers, such as a plan."}
         justification: {type: string, maxLength: 4096}
-        on_behalf_of: {type: string, minLength: 1, maxLength: 320, x-go-type-skip-optional-pointer: false, description: "As in a submit. The run's calls inherit it."}
+        on_behalf_of: {type: string, minLength: 1, maxLength: 320, description: "As in a submit. The run's calls inherit it."}
         metadata: {type: object, additionalProperties: {type: string}}
         callback:
           $ref: "#/components/schemas/CallbackRequest"
@@ -3423,7 +3422,7 @@ components:
           anyOf: [{}, {type: "null"}] # a list of types would make TypeScript clients reject an interface
           description: Any JSON value, as in a submit.
         body_base64: {type: string, contentEncoding: base64}
-        on_behalf_of: {type: string, minLength: 1, maxLength: 320, x-go-type-skip-optional-pointer: false}
+        on_behalf_of: {type: string, minLength: 1, maxLength: 320}
         justification: {type: string, maxLength: 4096, description: "Validated, but has no effect."}
         metadata: {type: object, additionalProperties: {type: string}, description: "Validated, but has no effect."}
         callback:

@@ -11,12 +11,14 @@ actions:
   - {target: "$.components.schemas.SubmitRequest.properties.query.additionalProperties", update: {x-go-type: QueryValues}}
   - {target: "$.components.schemas.SubmitRequest.properties.body", update: {x-go-type: json.RawMessage, x-omitempty: true}}
   - {target: "$.components.schemas.SubmitRequest.properties.body_base64", update: {x-go-type: "*string"}}
+  - {target: "$.components.schemas.SubmitRequest.properties.on_behalf_of", update: {x-go-type-skip-optional-pointer: false}}
   - {target: "$.components.schemas.SubmitRequest.properties.callback", update: {x-go-type-skip-optional-pointer: false}}
   - {target: "$.components.schemas.SubmitRequest.properties.not_before", update: {x-go-type: string}}
   - {target: "$.components.schemas.DecisionRequest.properties.verdict", update: {x-go-type: string}}
   - {target: "$.components.schemas.DecisionRequest.properties.stage", update: {x-go-type: "*int"}}
   - {target: "$.components.schemas.DecisionRequest.properties.grant", update: {x-go-type-skip-optional-pointer: false}}
   - {target: "$.components.schemas.Grant.properties.used", update: {x-go-type: "*int"}}
+  - {target: "$.components.schemas.RunRequest.properties.on_behalf_of", update: {x-go-type-skip-optional-pointer: false}}
   - {target: "$.components.schemas.RunRequest.properties.callback", update: {x-go-type-skip-optional-pointer: false}}
   - {target: "$.components.schemas.RunFinishRequest.properties.exit_status", update: {x-go-type: "*int"}}
   - {target: "$.components.schemas.Run.properties.exit_status", update: {x-go-type: "*int", x-go-type-skip-optional-pointer: true}}
@@ -29,6 +31,7 @@ actions:
   - {target: "$.components.schemas.ExplainRequest.properties.query.additionalProperties", update: {x-go-type: QueryValues}}
   - {target: "$.components.schemas.ExplainRequest.properties.body", update: {x-go-type: json.RawMessage, x-omitempty: true}}
   - {target: "$.components.schemas.ExplainRequest.properties.body_base64", update: {x-go-type: "*string"}}
+  - {target: "$.components.schemas.ExplainRequest.properties.on_behalf_of", update: {x-go-type-skip-optional-pointer: false}}
   - {target: "$.components.schemas.ExplainRequest.properties.callback", update: {x-go-type-skip-optional-pointer: false}}
   - {target: "$.components.schemas.ExplainRequest.properties.not_before", update: {x-go-type: string}}
   - {target: "$.components.schemas.Explanation.properties.action", update: {x-go-type: approvals.Action, x-go-type-import: {path: countersign/approvals}}}
