@@ -156,7 +156,8 @@ func (in *installation) usePreview(ctx context.Context) (func(context.Context) e
 		return nil, err
 	}
 	card, err := in.card(ctx, t.ID)
-	if err == nil && !strings.Contains(card.Text, "700") {
+	hasPreview := strings.Contains(card.Text, "700") || strings.Contains(card.Text, "The preview is in the full view") // after 0.12.0
+	if err == nil && !hasPreview {
 		err = fmt.Errorf("the card lacks the old value: %s", card.Text)
 	}
 	return func(ctx context.Context) error {

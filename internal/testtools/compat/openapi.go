@@ -29,6 +29,10 @@ func checkOpenAPI(ctx context.Context, b *builds) ([]string, error) {
 		if c.ID == "response-property-enum-value-added" && strings.Contains(c.Text, "code` response property") {
 			continue
 		}
+		// UPGRADING.md has a step for programs that send an empty on_behalf_of.
+		if c.ID == "request-property-min-length-set" && strings.Contains(c.Text, "`on_behalf_of`") {
+			continue
+		}
 		problems = append(problems, fmt.Sprintf("%s %s: %s [%s]", c.Operation, c.Path, c.Text, c.ID))
 	}
 	return problems, nil
