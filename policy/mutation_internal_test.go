@@ -80,7 +80,7 @@ var harmless = map[string][]string{
 	"it says what follows a response, not what is sent":                         {"Upstream.SuccessWhen", "Upstream.RetryOn[]", "Upstream.RetryOn.From", "Upstream.RetryOn.To", "Upstream.RetryThrottled"},
 	"a ticket keeps its plan's handling of stale approvals":                     {"Rule.OnStale"},
 	"people were shown what the plan said, and their decisions are bound to it": {"Rule.Redact"},
-	"it is only displayed":                                                      {"Rule.Name", "Rule.Budget.Hidden", "Rule.Reason", "Rule.Stages.Name"},
+	"it is only displayed":                                                      {"Rule.Name", "Rule.Reason", "Rule.Stages.Name"},
 	"it says how, where and when people are asked, and they have answered": {
 		"Rule.Confirm", "Rule.BreakGlass.Announce", "Rule.Stages.Channel", "Rule.Stages.Fallback", "Rule.Stages.Direct", "Rule.Stages.RemindEvery",
 		"Rule.Stages.Email", "Rule.Stages.RemindBackoff", "Rule.Stages.RemindMax", "Rule.Stages.Hours[]", "Rule.Stages.Hours.From", "Rule.Stages.Hours.To",
@@ -138,6 +138,9 @@ func loaded(t *testing.T, text string) *Config {
 		return "a secret"
 	})
 	require.NoError(t, err)
+	// The loader keeps a copy of the settings for the digest, which a change in memory would miss.
+	c.Upstreams[0].digestSettings = nil
+	c.Upstreams[0].Digest = c.Upstreams[0].digest()
 	return c
 }
 
