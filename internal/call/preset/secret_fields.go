@@ -191,7 +191,8 @@ func (w *jsonSecrets) value(first request.Token, name string, parents int) bool 
 	switch first.Kind {
 	case '"':
 		start := w.text[first.From+1 : min(first.To-1, first.From+16)]
-		if display.IsSecret(name, string(start)) || w.response && urlWithLogin.Match(w.text[first.From:first.To]) {
+		returnsLogin := w.response && urlWithLogin.Match(w.text[first.From:first.To])
+		if display.IsSecret(name, string(start)) || returnsLogin {
 			w.add(name, parents, "")
 		}
 	case '[':
