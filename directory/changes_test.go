@@ -8,15 +8,15 @@ import (
 
 	"countersign/db/dbtest"
 	"countersign/directory"
+	"countersign/internal/slack/webapi"
 	"countersign/internal/unreleased"
-	"countersign/slack"
 	"countersign/slack/emulator"
 )
 
 // asInSlack returns the data that an event about a user would have now.
-func (w *world) asInSlack(id string) slack.UserFacts {
+func (w *world) asInSlack(id string) webapi.UserFacts {
 	w.t.Helper()
-	client, err := slack.New(slack.Config{Token: "xoxb-emulator", APIURL: w.srv.URL + "/api/", HTTP: w.srv.Client()})
+	client, err := webapi.New(webapi.Config{Token: "xoxb-emulator", APIURL: w.srv.URL + "/api/", HTTP: w.srv.Client()})
 	require.NoError(w.t, err)
 	user, err := client.UserInfo(w.t.Context(), id)
 	require.NoError(w.t, err)

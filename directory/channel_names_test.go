@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/directory"
-	"countersign/slack"
+	"countersign/internal/slack/webapi"
 	"countersign/slack/emulator"
 )
 
@@ -50,9 +50,9 @@ func TestChannelScanHonoursRetryAfterAndResumes(t *testing.T) {
 	s := w.source()
 	for range 2 {
 		_, err := s.Channel(t.Context(), "#approvals")
-		var failure *slack.Error
+		var failure *webapi.Error
 		require.ErrorAs(t, err, &failure)
-		require.Equal(t, slack.RateLimited, failure.Class)
+		require.Equal(t, webapi.RateLimited, failure.Class)
 		require.Equal(t, 3, w.called("users.conversations"), "two pages and one 429")
 	}
 	w.emu.Advance(time.Minute)

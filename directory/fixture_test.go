@@ -19,8 +19,8 @@ import (
 	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/directory"
+	"countersign/internal/slack/webapi"
 	"countersign/policy"
-	"countersign/slack"
 	"countersign/slack/emulator"
 )
 
@@ -127,7 +127,7 @@ func (w *world) called(method string) (n int) {
 // be busy.
 func (w *world) source(change ...func(*directory.Config)) *directory.Source {
 	w.t.Helper()
-	client, err := slack.New(slack.Config{Token: "xoxb-emulator", APIURL: w.srv.URL + "/api/", HTTP: w.srv.Client()}) //nolint:gosec // made up
+	client, err := webapi.New(webapi.Config{Token: "xoxb-emulator", APIURL: w.srv.URL + "/api/", HTTP: w.srv.Client()}) //nolint:gosec // made up
 	require.NoError(w.t, err)
 	c := directory.Config{
 		Store: w.store, Client: client, Policy: w.config.Load, Now: w.clock.now, Logger: slog.New(slog.DiscardHandler),

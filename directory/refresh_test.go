@@ -15,7 +15,7 @@ import (
 	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/directory"
-	"countersign/slack"
+	"countersign/internal/slack/webapi"
 	"countersign/slack/emulator"
 )
 
@@ -208,7 +208,7 @@ func TestChangeDuringAFirstLookupIsNotMissed(t *testing.T) {
 		_, _ = rw.Write(answer.Body.Bytes())
 	}))
 	t.Cleanup(slow.Close)
-	client, err := slack.New(slack.Config{Token: "xoxb-emulator", APIURL: slow.URL + "/api/", HTTP: slow.Client()}) //nolint:gosec // made up
+	client, err := webapi.New(webapi.Config{Token: "xoxb-emulator", APIURL: slow.URL + "/api/", HTTP: slow.Client()}) //nolint:gosec // made up
 	require.NoError(t, err)
 	s := w.source(func(c *directory.Config) { c.Client = client })
 	w.run(s)
@@ -289,9 +289,9 @@ func TestE2EChannelLookupsAreCached(t *testing.T) {
 		for range 2 {
 			_, err := s.Channel(t.Context(), name)
 			require.ErrorIs(t, err, directory.ErrNoChannel)
-			var said *slack.Error
+			var said *webapi.Error
 			require.ErrorAs(t, err, &said)
-			require.Equal(t, slack.Permanent, said.Class)
+			require.Equal(t, webapi.Permanent, said.Class)
 		}
 	}
 	require.Equal(t, 3, w.called("users.conversations"))

@@ -14,8 +14,8 @@ import (
 	"countersign/db"
 	"countersign/internal/actions/briefing"
 	"countersign/internal/slack/render"
+	"countersign/internal/slack/webapi"
 	"countersign/notify"
-	"countersign/slack"
 	"countersign/slack/emulator"
 )
 
@@ -78,7 +78,7 @@ func (o batchFixture) postBatch(t *testing.T) card {
 	require.Len(t, posts, 1)
 	out, err := o.planner.Post(t.Context(), posts[0])
 	require.NoError(t, err)
-	at, err := o.client.Post(t.Context(), posts[0].Destination, out.Message, slack.PostOptions{})
+	at, err := o.client.Post(t.Context(), posts[0].Destination, out.Message, webapi.PostOptions{})
 	require.NoError(t, err)
 	require.NoError(t, o.store.SentPost(t.Context(), posts[0], db.Shown{Channel: at.Channel, TS: at.TS, Version: out.Version}, nil))
 	return card{channel: at.Channel, ts: at.TS}
@@ -99,16 +99,16 @@ func TestE2EListDecidesOnlyWhatWasShownAndSelected(t *testing.T) {
 	ids := o.join(t, append(distinct(oneApproval, 3), hidden)...)
 	message := o.postBatch(t)
 
-	require.Nil(t, o.mustClick(t, ana, message, slack.ActionApproveBatch).OpenedView, "the requester gets no list")
+	require.Nil(t, o.mustClick(t, ana, message, render.ActionApproveBatch).OpenedView, "the requester gets no list")
 	o.requireEphemeral(t, ana, "None of these calls is waiting for your decision.")
 
-	list := o.openModal(t, bo, message, slack.ActionApproveBatch)
+	list := o.openModal(t, bo, message, render.ActionApproveBatch)
 	require.Contains(t, list.Text, "too long to show here")
 	ids = append(ids, o.join(t, oneApproval)...) // arrives after the list was opened
-	seen, err := o.emu.Do(t.Context(), emulator.Action{User: bo, ViewID: list.ID, BlockID: "row:1", ActionID: slack.ActionSelect})
+	seen, err := o.emu.Do(t.Context(), emulator.Action{User: bo, ViewID: list.ID, BlockID: "row:1", ActionID: render.ActionSelect})
 	require.NoError(t, err)
 	require.Empty(t, seen.Warning)
-	require.Contains(t, o.submitList(t, bo, list.ID, slack.CommentBlock, "checked"), "counted for 2 selected calls")
+	require.Contains(t, o.submitList(t, bo, list.ID, render.CommentBlock, "checked"), "counted for 2 selected calls")
 	const approved, pending = approvals.Approved, approvals.Pending
 	require.Equal(t, []approvals.State{approved, pending, approved, pending, pending}, o.states(t, ids...))
 
@@ -120,14 +120,14 @@ func TestE2EListDecidesOnlyWhatWasShownAndSelected(t *testing.T) {
 	require.Contains(t, string(shown), "on billing", "the record has what the list says of each call")
 	require.NotContains(t, string(shown), "too long to show here", "a ticket's record holds nothing of the others")
 
-	list = o.openModal(t, chen, message, slack.ActionApproveBatch)
-	seen, err = o.emu.Do(t.Context(), emulator.Action{User: chen, ViewID: list.ID, BlockID: "row:1", ActionID: slack.ActionView})
+	list = o.openModal(t, chen, message, render.ActionApproveBatch)
+	seen, err = o.emu.Do(t.Context(), emulator.Action{User: chen, ViewID: list.ID, BlockID: "row:1", ActionID: render.ActionView})
 	require.NoError(t, err)
 	require.NotNil(t, seen.OpenedView, "the hidden call opens in the full view")
 	require.Len(t, o.emu.OpenViews(chen), 2)
 
-	list = o.openModal(t, bo, message, slack.ActionDenyBatch)
-	o.submitList(t, bo, list.ID, slack.ReasonBlock, "not these")
+	list = o.openModal(t, bo, message, render.ActionDenyBatch)
+	o.submitList(t, bo, list.ID, render.ReasonBlock, "not these")
 	require.Equal(t, []approvals.State{approvals.Denied, approvals.Denied, approvals.Denied}, o.states(t, ids[1], ids[3], ids[4]))
 }
 
@@ -136,15 +136,15 @@ func TestE2EListCountsNoRowThatSlackOmits(t *testing.T) {
 	o := setupBatchIn(t, emulator.Config{OmitUntouched: true})
 	ids := o.join(t, distinct(oneApproval, 3)...)
 	message := o.postBatch(t)
-	list := o.openModal(t, chen, message, slack.ActionApproveBatch)
+	list := o.openModal(t, chen, message, render.ActionApproveBatch)
 	_, err := o.emu.Do(t.Context(), emulator.Action{User: chen, ViewID: list.ID, BlockID: "act", ActionID: render.ActionSelectNone})
 	require.NoError(t, err)
-	require.Contains(t, o.submitModal(t, chen, list.ID, slack.CommentBlock, "").Errors[slack.CommentBlock], "select at least one call")
+	require.Contains(t, o.submitModal(t, chen, list.ID, render.CommentBlock, "").Errors[render.CommentBlock], "select at least one call")
 
-	list = o.openModal(t, bo, message, slack.ActionApproveBatch)
-	require.Contains(t, o.submitModal(t, bo, list.ID, slack.CommentBlock, "").Errors[slack.CommentBlock], "counted for 0 calls")
+	list = o.openModal(t, bo, message, render.ActionApproveBatch)
+	require.Contains(t, o.submitModal(t, bo, list.ID, render.CommentBlock, "").Errors[render.CommentBlock], "counted for 0 calls")
 	o.tick(t, bo, list, 1)
-	result := o.submitList(t, bo, list.ID, slack.CommentBlock, "")
+	result := o.submitList(t, bo, list.ID, render.CommentBlock, "")
 	require.Contains(t, result, "counted for 1 selected call")
 	require.Contains(t, result, "Slack did not report 2 rows")
 	require.Equal(t, []approvals.State{approvals.Pending, approvals.Approved, approvals.Pending}, o.states(t, ids...))
@@ -155,7 +155,7 @@ func (o batchFixture) tick(t *testing.T, user string, list *emulator.View, n int
 	t.Helper()
 	var boxes []emulator.Element
 	for _, part := range list.Parts {
-		boxes = append(boxes, slices.DeleteFunc(slices.Clone(part.Elements), func(e emulator.Element) bool { return e.ActionID != slack.ActionSelect })...)
+		boxes = append(boxes, slices.DeleteFunc(slices.Clone(part.Elements), func(e emulator.Element) bool { return e.ActionID != render.ActionSelect })...)
 	}
 	box := boxes[n]
 	_, err := o.emu.Do(t.Context(), emulator.Action{User: user, ViewID: list.ID, BlockID: box.BlockID, ActionID: box.ActionID, Value: box.Options[0].Value})
@@ -166,10 +166,10 @@ func TestListWithAStaleStateIsRefused(t *testing.T) {
 	t.Parallel()
 	o := setupBatchIn(t, emulator.Config{StaleState: true})
 	ids := o.join(t, distinct(oneApproval, 2)...)
-	list := o.openModal(t, bo, o.postBatch(t), slack.ActionApproveBatch)
+	list := o.openModal(t, bo, o.postBatch(t), render.ActionApproveBatch)
 	_, err := o.emu.Do(t.Context(), emulator.Action{User: bo, ViewID: list.ID, BlockID: "act", ActionID: render.ActionSelectNone})
 	require.NoError(t, err)
-	require.Contains(t, o.submitList(t, bo, list.ID, slack.CommentBlock, ""), "nothing was counted")
+	require.Contains(t, o.submitList(t, bo, list.ID, render.CommentBlock, ""), "nothing was counted")
 	require.Equal(t, []approvals.State{approvals.Pending, approvals.Pending}, o.states(t, ids...))
 }
 
@@ -178,19 +178,19 @@ func TestListKeepsEachQuorum(t *testing.T) {
 	o := setupBatch(t)
 	ids := o.join(t, distinct(twoApprovals, 2)...)
 	message := o.postBatch(t)
-	o.submitList(t, bo, o.openModal(t, bo, message, slack.ActionApproveBatch).ID, slack.CommentBlock, "")
+	o.submitList(t, bo, o.openModal(t, bo, message, render.ActionApproveBatch).ID, render.CommentBlock, "")
 	require.Equal(t, []approvals.State{approvals.Pending, approvals.Pending}, o.states(t, ids...))
 
-	list := o.openModal(t, chen, message, slack.ActionApproveBatch)
+	list := o.openModal(t, chen, message, render.ActionApproveBatch)
 	_, err := o.emu.Do(t.Context(), emulator.Action{User: chen, ViewID: list.ID, BlockID: "act", ActionID: render.ActionSelectNone})
 	require.NoError(t, err)
 	seen, err := o.emu.SubmitView(t.Context(), chen, list.ID, nil)
 	require.NoError(t, err)
-	require.Contains(t, seen.Errors[slack.CommentBlock], "select at least one call")
+	require.Contains(t, seen.Errors[render.CommentBlock], "select at least one call")
 	_, err = o.emu.CloseView(t.Context(), chen, list.ID)
 	require.NoError(t, err)
 
-	o.submitList(t, chen, o.openModal(t, chen, message, slack.ActionApproveBatch).ID, slack.CommentBlock, "")
+	o.submitList(t, chen, o.openModal(t, chen, message, render.ActionApproveBatch).ID, render.CommentBlock, "")
 	require.Equal(t, []approvals.State{approvals.Approved, approvals.Approved}, o.states(t, ids...))
 }
 
@@ -198,9 +198,9 @@ func TestListIsRefusedOnceItsRuleNeedsACode(t *testing.T) {
 	t.Parallel()
 	o := setupBatch(t)
 	ids := o.join(t, distinct(oneApproval, 2)...)
-	list := o.openModal(t, bo, o.postBatch(t), slack.ActionApproveBatch)
+	list := o.openModal(t, bo, o.postBatch(t), render.ActionApproveBatch)
 	o.rewrite("name: one-person", "name: one-person\n    confirm: code")
-	o.submitModal(t, bo, list.ID, slack.CommentBlock, "")
+	o.submitModal(t, bo, list.ID, render.CommentBlock, "")
 	require.Contains(t, o.shownTo(t, bo), "counted for 0 of the 2 selected calls")
 	require.Equal(t, []approvals.State{approvals.Pending, approvals.Pending}, o.states(t, ids...))
 }
@@ -212,27 +212,27 @@ func TestE2EListApprovesOneOfEqualCalls(t *testing.T) {
 		o := setupBatch(t)
 		ids := o.join(t, fmt.Sprintf(call, `{"a":1}`), fmt.Sprintf(call, `{"a": 1.0}`), fmt.Sprintf(call, `{"a":2}`))
 		message := o.postBatch(t)
-		list := o.openModal(t, bo, message, slack.ActionApproveBatch)
+		list := o.openModal(t, bo, message, render.ActionApproveBatch)
 		require.Equal(t, 2, strings.Count(list.Text, briefing.DuplicateWaitsLine))
 		want := "counted for 2 selected calls"
 		if tickRepeat {
 			o.tick(t, bo, list, 1)
 			want = "counted for 2 of the 3 selected calls"
 		}
-		result := o.submitList(t, bo, list.ID, slack.CommentBlock, "checked")
+		result := o.submitList(t, bo, list.ID, render.CommentBlock, "checked")
 		require.Contains(t, result, want)
 		require.Equal(t, []approvals.State{approvals.Approved, approvals.Pending, approvals.Approved}, o.states(t, ids...))
 		require.Zero(t, o.ticket(t, ids[1]).Refusals)
 		if !tickRepeat {
-			list = o.openModal(t, bo, message, slack.ActionApproveBatch)
+			list = o.openModal(t, bo, message, render.ActionApproveBatch)
 		}
 
 		fresh := o.emu.OpenViews(bo)[0]
 		require.Contains(t, fresh.Text, briefing.DuplicateSentLine)
 		require.Empty(t, fresh.Submit)
-		seen, err := o.emu.Do(t.Context(), emulator.Action{User: bo, ViewID: list.ID, ActionID: slack.ActionView})
+		seen, err := o.emu.Do(t.Context(), emulator.Action{User: bo, ViewID: list.ID, ActionID: render.ActionView})
 		require.NoError(t, err)
-		o.submitModal(t, bo, seen.OpenedView.ID, slack.CommentBlock, "twice on purpose")
+		o.submitModal(t, bo, seen.OpenedView.ID, render.CommentBlock, "twice on purpose")
 		require.Equal(t, []approvals.State{approvals.Approved}, o.states(t, ids[1]))
 	}
 }
@@ -241,10 +241,10 @@ func TestListThatIsGivenUpDoesNotSayThatNothingCounted(t *testing.T) {
 	t.Parallel()
 	o := setupBatch(t)
 	o.join(t, distinct(oneApproval, 2)...)
-	list := o.openModal(t, bo, o.postBatch(t), slack.ActionApproveBatch)
+	list := o.openModal(t, bo, o.postBatch(t), render.ActionApproveBatch)
 	in := o.storeUnfinished(t, "a", form(fmt.Sprintf(`{"type":"view_submission","team":{"id":"T0EMULATOR"},"user":{"id":%q,"team_id":"T0EMULATOR"},`+
 		`"api_app_id":"A0EMULATOR","view":{"id":%q,"type":"modal","callback_id":%q,"private_metadata":%q,"state":{"values":{}}}}`,
-		bo, list.ID, slack.ActionApproveBatch, list.PrivateMetadata)))
+		bo, list.ID, render.ActionApproveBatch, list.PrivateMetadata)))
 	in.At = o.clock.now().Add(-11 * time.Minute)
 	require.NoError(t, o.handler.Finish(t.Context(), in))
 	require.Contains(t, o.emu.OpenViews(bo)[0].Text, "Some of its rows may have counted")

@@ -8,7 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
-	"countersign/slack"
+	"countersign/internal/slack/render"
 )
 
 // An attacker who can write to the database can point a handle at another ticket.
@@ -18,7 +18,7 @@ func TestButtonIsBoundToItsTicket(t *testing.T) {
 	shown, other := o.ask(t, oneApproval), o.ask(t, oneApproval)
 	o.execAsSuperuser(t, `UPDATE cards SET channel = 'C0ELSEWHERE' WHERE ticket_id = $1`, other.ticket)
 	o.execAsSuperuser(t, `UPDATE cards SET ticket_id = $1, digest = (SELECT digest FROM calls WHERE ticket_id = $1) WHERE ticket_id = $2`, other.ticket, shown.ticket)
-	o.click(t, bo, shown, slack.ActionApprove)
+	o.click(t, bo, shown, render.ActionApprove)
 	require.Empty(t, o.ticket(t, other.ticket).Decisions)
 	o.requireRefused(t, other.ticket, approvals.ActorPerson, "bo", approvals.CodeNotFound)
 	require.Contains(t, o.logs.String(), "a button that was shown with another request")
@@ -28,9 +28,9 @@ func TestE2EFullViewIsBoundToItsTicket(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	shown, other := o.ask(t, long(oneApproval)), o.ask(t, long(oneApproval))
-	o.readToTheEnd(t, o.openModal(t, bo, other, slack.ActionApprove))
+	o.readToTheEnd(t, o.openModal(t, bo, other, render.ActionApprove))
 	theirs := o.reviewOf(t, bo)
-	view := o.readToTheEnd(t, o.openModal(t, bo, shown, slack.ActionApprove))
+	view := o.readToTheEnd(t, o.openModal(t, bo, shown, render.ActionApprove))
 	o.execAsSuperuser(t, `UPDATE slack_reviews r SET card = x.card, ticket_id = x.ticket_id, digest = x.digest, rendered = x.rendered
 		FROM slack_reviews x WHERE x.handle = $1 AND r.handle = $2`, theirs, o.reviewOf(t, bo))
 	o.approveFrom(t, bo, view.ID, nil)
@@ -47,7 +47,7 @@ func TestClickOnACardThatARestoreLostSaysSo(t *testing.T) {
 		require.NoError(t, o.store.LookAtLog(t.Context()))
 		return !o.store.SetBack().IsZero()
 	})
-	o.send(t, o.payload(t, bo, c, slack.ActionApprove, set("h_"+strings.Repeat("0", 32), "actions", "value")))
+	o.send(t, o.payload(t, bo, c, render.ActionApprove, set("h_"+strings.Repeat("0", 32), "actions", "value")))
 	o.requireEphemeral(t, bo, "restored from a backup that does not have this card")
 }
 
@@ -57,7 +57,7 @@ func TestClickOnACardFromBeforeARestoreOpensTheWarning(t *testing.T) {
 	o := setup(t)
 	c := o.ask(t, oneApproval)
 	o.restore(t)
-	view := o.openModal(t, bo, c, slack.ActionApprove)
+	view := o.openModal(t, bo, c, render.ActionApprove)
 	require.Contains(t, view.Text, "may already have been sent")
 	o.trail(t, c.ticket, approvals.EventViewed)
 	require.True(t, o.approveFrom(t, bo, view.ID, nil).Closed)
@@ -68,9 +68,9 @@ func TestBreakGlassOnACardFromBeforeARestoreShowsTheWarning(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, withGlass)
-	require.NotContains(t, o.openModal(t, bo, c, slack.ActionBreakGlass).Text, "may already have been sent")
+	require.NotContains(t, o.openModal(t, bo, c, render.ActionBreakGlass).Text, "may already have been sent")
 	o.restore(t)
-	require.Contains(t, o.openModal(t, bo, c, slack.ActionBreakGlass).Text, "may already have been sent")
+	require.Contains(t, o.openModal(t, bo, c, render.ActionBreakGlass).Text, "may already have been sent")
 }
 
 // restore makes the store notice that the database was restored.

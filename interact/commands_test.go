@@ -14,7 +14,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/interact"
-	"countersign/slack"
+	"countersign/internal/slack/render"
 	"countersign/slack/emulator"
 )
 
@@ -37,7 +37,7 @@ func TestCommandListsWaitingTickets(t *testing.T) {
 	o := setup(t)
 	first, second := o.ask(t, oneApproval), o.ask(t, inPrivate)
 	decided := o.ask(t, twoApprovals)
-	o.mustClick(t, bo, decided, slack.ActionApprove)
+	o.mustClick(t, bo, decided, render.ActionApprove)
 
 	got := o.slash(t, bo, "")
 	require.Contains(t, got.Text, "Waiting for you: 2 requests")
@@ -62,24 +62,24 @@ func TestListButtonWorksOnlyForItsUser(t *testing.T) {
 	o := setup(t)
 	c := o.ask(t, oneApproval)
 	mine := o.slash(t, bo, "")
-	button, ok := mine.Button(slack.ActionView)
+	button, ok := mine.Button(render.ActionView)
 	require.True(t, ok, "a Review button")
 	require.NotEqual(t, c.handle, button.Value, "its handle is not the card's")
 	kept, err := o.store.CardByHandle(t.Context(), button.Value)
 	require.NoError(t, err)
 	require.Equal(t, []any{db.CardPersonal, bo, c.ticket}, []any{kept.Kind, kept.SlackUser, kept.TicketID})
-	again, _ := o.slash(t, bo, "").Button(slack.ActionView)
+	again, _ := o.slash(t, bo, "").Button(render.ActionView)
 	require.Equal(t, button.Value, again.Value, "the same each time")
-	theirs, _ := o.slash(t, chen, "").Button(slack.ActionView)
+	theirs, _ := o.slash(t, chen, "").Button(render.ActionView)
 	require.NotEqual(t, button.Value, theirs.Value)
 
-	seen, err := o.emu.Click(t.Context(), bo, mine.Channel, mine.TS, slack.ActionView, true)
+	seen, err := o.emu.Click(t.Context(), bo, mine.Channel, mine.TS, render.ActionView, true)
 	require.NoError(t, err)
 	require.NotNil(t, seen.OpenedView, "the whole request is open; told: %v", o.ephemerals(bo))
 	require.Contains(t, seen.OpenedView.Text, "/refunds")
 
 	// chen uses bo's button.
-	o.send(t, o.payload(t, chen, c, slack.ActionApprove, set(button.Value, "actions", "0", "value")))
+	o.send(t, o.payload(t, chen, c, render.ActionApprove, set(button.Value, "actions", "0", "value")))
 	require.Empty(t, o.ticket(t, c.ticket).Decisions)
 }
 
@@ -90,9 +90,9 @@ func TestMineListsOwnRequests(t *testing.T) {
 	require.Contains(t, o.slash(t, ana, "mine").Text, "Your requests: 1 request")
 	require.Contains(t, o.slash(t, ana, "  MINE ").Text, "/refunds")
 	require.Contains(t, o.slash(t, bo, "mine").Text, "0 requests")
-	o.mustClick(t, bo, c, slack.ActionAsk)
+	o.mustClick(t, bo, c, render.ActionAsk)
 	view := o.emu.OpenViews(bo)[0]
-	o.mustSubmitModal(t, bo, view.ID, slack.QuestionBlock, "why on a Friday?")
+	o.mustSubmitModal(t, bo, view.ID, render.QuestionBlock, "why on a Friday?")
 	require.Contains(t, o.slash(t, ana, "mine").Text, "Needs your answer: “why on a Friday?”")
 	require.Contains(t, o.slash(t, bo, "").Text, "Your question: ")
 	for range 30 {
@@ -157,7 +157,7 @@ func TestLinkedAccountDecidesAsItsPerson(t *testing.T) {
 	by := approvals.Actor{Kind: approvals.ActorPerson, Name: "dora", Via: "console"}
 	_, err := o.store.LinkSlack(t.Context(), old, "dora", "dev@example.com", by)
 	require.ErrorIs(t, err, &approvals.Error{Code: approvals.CodeNotFound}, "a later link takes the place of the one before")
-	o.click(t, dev, c, slack.ActionApprove)
+	o.click(t, dev, c, render.ActionApprove)
 	require.Empty(t, o.ticket(t, c.ticket).Decisions, "not yet")
 
 	linked, err := o.store.LinkSlack(t.Context(), hash, "dora", "DEV@example.com", by)
@@ -165,12 +165,12 @@ func TestLinkedAccountDecidesAsItsPerson(t *testing.T) {
 	require.True(t, linked.Counts(), "Slack has confirmed the address")
 	require.Contains(t, o.slash(t, dev, "link").Text, "is linked to dora")
 	c = o.ask(t, twoApprovals)
-	o.mustClick(t, dev, c, slack.ActionApprove)
+	o.mustClick(t, dev, c, render.ActionApprove)
 	require.Equal(t, "dora", o.ticket(t, c.ticket).Decisions[0].Person)
 
 	require.NoError(t, o.store.EndSlackLink(t.Context(), linked.ID, by))
 	c = o.ask(t, oneApproval)
-	o.click(t, dev, c, slack.ActionApprove)
+	o.click(t, dev, c, render.ActionApprove)
 	require.Empty(t, o.ticket(t, c.ticket).Decisions, "it ends with the next click")
 }
 
@@ -227,13 +227,13 @@ func TestACommandOfAnotherWorkspaceOrAppIsShownNothing(t *testing.T) {
 func TestAListIsBounded(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
-	for range slack.MaxListing + 5 {
+	for range render.MaxListing + 5 {
 		o.submit(t, oneApproval)
 	}
 	got := o.slash(t, bo, "")
 	require.Contains(t, got.Text, "20 requests")
 	require.Contains(t, got.Text, "…and 5 more")
-	require.Len(t, got.Buttons, slack.MaxListing)
+	require.Len(t, got.Buttons, render.MaxListing)
 	require.Equal(t, approvals.Pending, o.ticket(t, o.submit(t, oneApproval)).State)
 }
 
@@ -242,7 +242,7 @@ func TestLongestListFitsCommandResponse(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	long := "/" + strings.Repeat("ünïcode&<", 150)
-	for range slack.MaxListing + 1 {
+	for range render.MaxListing + 1 {
 		o.submit(t, `{"upstream":"billing","method":"POST","path":"`+long+`","justification":"`+strings.Repeat("承", 400)+`"}`)
 	}
 	require.Contains(t, o.slash(t, bo, "").Text, " more.")

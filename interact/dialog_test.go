@@ -9,7 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/interact"
-	"countersign/slack"
+	"countersign/internal/slack/render"
 	"countersign/slack/emulator"
 )
 
@@ -34,7 +34,7 @@ func TestE2EDialogOpensAfterTheClickIsAcknowledged(t *testing.T) {
 	o := setupSlow(t)
 	c := o.ask(t, oneApproval)
 	o.emu.AddFault(emulator.Fault{Method: "views.open", Kind: emulator.Hang})
-	require.Nil(t, o.mustClick(t, bo, c, slack.ActionView).OpenedView, "views.open is still running")
+	require.Nil(t, o.mustClick(t, bo, c, render.ActionView).OpenedView, "views.open is still running")
 	require.Empty(t, o.ephemerals(bo))
 	o.releaseUntil(t, "the view is recorded", func() bool { return len(o.events(t, c.ticket)) == 2 })
 	require.Len(t, o.emu.OpenViews(bo), 1)
@@ -46,10 +46,10 @@ func TestE2EPageTurnsAfterTheClickIsAcknowledged(t *testing.T) {
 	t.Parallel()
 	o := setupSlow(t)
 	c := o.ask(t, long(oneApproval))
-	o.mustClick(t, bo, c, slack.ActionView)
+	o.mustClick(t, bo, c, render.ActionView)
 	o.releaseUntil(t, "the view opens", func() bool { return len(o.emu.OpenViews(bo)) == 1 })
 	first := o.emu.OpenViews(bo)[0]
 	o.emu.AddFault(emulator.Fault{Method: "views.update", Kind: emulator.Hang})
-	require.Equal(t, first.Text, o.turn(t, bo, &first, slack.ActionNext).Text, "views.update is still running")
+	require.Equal(t, first.Text, o.turn(t, bo, &first, render.ActionNext).Text, "views.update is still running")
 	o.releaseUntil(t, "the page turns", func() bool { return strings.Contains(o.shownTo(t, bo), "Previous page") })
 }

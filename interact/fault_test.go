@@ -15,7 +15,7 @@ import (
 	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/interact"
-	"countersign/slack"
+	"countersign/internal/slack/render"
 	"countersign/slack/emulator"
 )
 
@@ -42,9 +42,9 @@ func TestE2EDatabaseOutageFailsClickCleanly(t *testing.T) {
 	c := o.ask(t, oneApproval)
 	view := o.openDialog(t, chen, c)
 	restore := o.outage(t)
-	require.NotEmpty(t, o.click(t, bo, c, slack.ActionApprove).Warning)
+	require.NotEmpty(t, o.click(t, bo, c, render.ActionApprove).Warning)
 	require.Equal(t, http.StatusServiceUnavailable, o.newest(t).Status)
-	require.NotEmpty(t, o.click(t, bo, c, slack.ActionDeny).Warning)
+	require.NotEmpty(t, o.click(t, bo, c, render.ActionDeny).Warning)
 	seen := o.giveReason(t, chen, view, "not before the audit")
 	require.NotEmpty(t, seen.Warning)
 	require.False(t, seen.Closed, "what was typed is still there")
@@ -54,7 +54,7 @@ func TestE2EDatabaseOutageFailsClickCleanly(t *testing.T) {
 	dbtest.Eventually(t, "the database is back", func() bool { return o.store.Ready(t.Context()) == nil })
 	o.trail(t, c.ticket)
 	require.Zero(t, o.finishAll(t), "a request that was not stored is not finished later")
-	dbtest.Eventually(t, "a click is taken again", func() bool { return o.click(t, bo, c, slack.ActionApprove).Warning == "" })
+	dbtest.Eventually(t, "a click is taken again", func() bool { return o.click(t, bo, c, render.ActionApprove).Warning == "" })
 	o.trail(t, c.ticket, approvals.EventDecided, approvals.EventApproved)
 }
 
@@ -95,7 +95,7 @@ func TestE2EClickOnALockedTicketIsAcknowledged(t *testing.T) {
 	o := setup(t, shortBudget)
 	c := o.ask(t, twoApprovals)
 	release := o.locked(t, c.ticket)
-	o.mustClick(t, bo, c, slack.ActionApprove)
+	o.mustClick(t, bo, c, render.ActionApprove)
 	dbtest.Eventually(t, "bo is asked to wait", func() bool { return len(o.ephemerals(bo)) == 1 })
 	release()
 	require.Equal(t, 1, o.finishAll(t))
@@ -108,13 +108,13 @@ func TestE2ESlowClickIsAcknowledgedAndFinishedOnce(t *testing.T) {
 	c := o.ask(t, twoApprovals)
 	view := o.openDialog(t, chen, c)
 	release := o.timingOut(t)
-	o.mustClick(t, bo, c, slack.ActionApprove)
+	o.mustClick(t, bo, c, render.ActionApprove)
 	o.requireEphemeral(t, bo, "Countersign is still checking this")
-	o.mustClick(t, dev, c, slack.ActionApprove)
+	o.mustClick(t, dev, c, render.ActionApprove)
 	seen := o.giveReason(t, chen, view, "not before the audit")
 	require.Empty(t, seen.Warning)
 	require.Contains(t, o.shownTo(t, chen), "Countersign is still checking this")
-	o.mustClick(t, chen, c, slack.ActionAsk)
+	o.mustClick(t, chen, c, render.ActionAsk)
 	require.Equal(t, http.StatusUnauthorized, o.sendRaw(t, replayOf(o.newest(t))).Status, "a replay of what is not done yet is none the less one")
 	release()
 
@@ -135,7 +135,7 @@ func TestE2EARequestOfAProcessThatDiedIsFinishedOnce(t *testing.T) {
 	c := o.ask(t, twoApprovals)
 	key := strings.Repeat("ab", 32)
 	fresh, err := o.store.TakeInbound(t.Context(), db.Inbound{
-		Key: key, Kind: "interaction", Transport: "http", Body: []byte(o.payload(t, bo, c, slack.ActionApprove, nil)),
+		Key: key, Kind: "interaction", Transport: "http", Body: []byte(o.payload(t, bo, c, render.ActionApprove, nil)),
 	})
 	require.NoError(t, err)
 	require.True(t, fresh)
@@ -153,7 +153,7 @@ func TestE2EARequestOfAProcessThatDiedIsFinishedOnce(t *testing.T) {
 	workers.Wait()
 	o.trail(t, c.ticket, approvals.EventDecided)
 	require.NoError(t, o.handler.Finish(t.Context(), db.Inbound{
-		Key: key, Kind: "interaction", Transport: "http", At: o.clock.now(), Body: []byte(o.payload(t, bo, c, slack.ActionApprove, nil)),
+		Key: key, Kind: "interaction", Transport: "http", At: o.clock.now(), Body: []byte(o.payload(t, bo, c, render.ActionApprove, nil)),
 	}), "a zombie that comes late")
 	o.trail(t, c.ticket, approvals.EventDecided)
 }
@@ -173,7 +173,7 @@ func TestHandlerAndWorkerRaceDecidesOnce(t *testing.T) {
 	release := o.locked(t, c.ticket)
 	done := make(chan error, 1)
 	go func() {
-		_, err := o.emu.Click(t.Context(), bo, c.channel, c.ts, slack.ActionApprove, true)
+		_, err := o.emu.Click(t.Context(), bo, c.channel, c.ts, render.ActionApprove, true)
 		done <- err
 	}()
 	o.awaitBlocked(t)
@@ -204,7 +204,7 @@ func TestE2ESlowModalIsAcknowledgedWithNotice(t *testing.T) {
 			c := o.ask(t, oneApproval)
 			fault.Method = "views.open"
 			o.emu.AddFault(fault)
-			seen := o.mustClick(t, bo, c, slack.ActionDeny)
+			seen := o.mustClick(t, bo, c, render.ActionDeny)
 			require.Nil(t, seen.OpenedView)
 			require.Eventually(t, func() bool { return len(o.ephemerals(bo)) > 0 }, longTimeout, 10*time.Millisecond, "the failure is reported")
 			o.requireEphemeral(t, bo, "Please click Deny again")
@@ -222,7 +222,7 @@ func TestE2ERefusalStandsIfReplyFails(t *testing.T) {
 			o := setup(t, shortBudget)
 			c := o.ask(t, oneApproval)
 			o.emu.AddFault(emulator.Fault{Method: "response_url", Kind: kind})
-			require.NotEmpty(t, o.click(t, dev, c, slack.ActionApprove).Warning, "or they would take it for counted")
+			require.NotEmpty(t, o.click(t, dev, c, render.ActionApprove).Warning, "or they would take it for counted")
 			require.Empty(t, o.ephemerals(dev))
 			o.requireRefused(t, c.ticket, approvals.ActorStranger, dev, approvals.CodeNotApprover)
 		})
@@ -233,13 +233,13 @@ func TestE2EFailedReplyMakesSlackWarn(t *testing.T) {
 	t.Parallel()
 	o := setup(t, shortBudget)
 	c := o.ask(t, oneApproval)
-	o.mustClick(t, bo, c, slack.ActionView) // caches bo's user data
+	o.mustClick(t, bo, c, render.ActionView) // caches bo's user data
 	o.emu.AddFault(emulator.Fault{Method: "views.open", Kind: emulator.ServerError})
 	o.emu.AddFault(emulator.Fault{Method: "response_url", Kind: emulator.Hang})
-	require.NotEmpty(t, o.click(t, bo, c, slack.ActionDeny).Warning, "neither a dialog nor a word: silence would look like success")
+	require.NotEmpty(t, o.click(t, bo, c, render.ActionDeny).Warning, "neither a dialog nor a word: silence would look like success")
 	o.trail(t, c.ticket, approvals.EventViewed)
 	o.emu.SetOutage(true)
-	o.mustClick(t, bo, c, slack.ActionApprove) // an approval with cached user data needs no call to Slack
+	o.mustClick(t, bo, c, render.ActionApprove) // an approval with cached user data needs no call to Slack
 	o.trail(t, c.ticket, approvals.EventViewed, approvals.EventDecided, approvals.EventApproved)
 }
 
@@ -248,7 +248,7 @@ func TestReplyGoesOnlyToSlackHosts(t *testing.T) {
 	o := setup(t)
 	c := o.ask(t, oneApproval)
 	for _, target := range []string{"https://evil.example/", o.url + "/healthz", "http://169.254.169.254/", ""} {
-		body := o.payload(t, dev, c, slack.ActionApprove, set(target, "response_url"))
+		body := o.payload(t, dev, c, render.ActionApprove, set(target, "response_url"))
 		require.Equal(t, http.StatusServiceUnavailable, o.send(t, body).Status, "%q: they are not told, so Slack is to warn them", target)
 	}
 	require.Empty(t, o.ephemerals(dev))

@@ -29,8 +29,11 @@ import (
 	"countersign/directory"
 	"countersign/egress"
 	"countersign/interact"
+	"countersign/internal/slack/inbound"
+	"countersign/internal/slack/render"
+	"countersign/internal/slack/webapi"
+	"countersign/internal/slack/wire"
 	"countersign/policy"
-	"countersign/slack"
 	"countersign/slack/emulator"
 )
 
@@ -107,10 +110,10 @@ rules:
 `
 
 const (
-	emulatorToken  slack.Secret = "xoxb-emulator" //nolint:gosec // the emulator's own
-	emulatorSecret slack.Secret = "emulator-signing-secret"
-	appToken       slack.Secret = "xapp-emulator" //nolint:gosec // the emulator's own
-	publicURL                   = "https://countersign.example.com"
+	emulatorToken  wire.Secret = "xoxb-emulator" //nolint:gosec // the emulator's own
+	emulatorSecret wire.Secret = "emulator-signing-secret"
+	appToken       wire.Secret = "xapp-emulator" //nolint:gosec // the emulator's own
+	publicURL                  = "https://countersign.example.com"
 )
 
 var fingerprintKey = []byte("a key of the install, for tests!")
@@ -172,7 +175,7 @@ const (
 // fixture is a handler, its database and an emulated Slack workspace.
 type fixture struct {
 	emu     *emulator.Server
-	client  *slack.Client
+	client  *webapi.Client
 	facts   *directory.Source
 	handler *interact.Desk
 	url     string // the handler's address
@@ -212,7 +215,7 @@ func setupIn(t *testing.T, install emulator.Config, change ...func(*interact.Con
 	t.Cleanup(o.emu.Close)
 	o.emu.SetBaseURL(workspace.URL)
 	var err error
-	o.client, err = slack.New(slack.Config{
+	o.client, err = webapi.New(webapi.Config{
 		Token: emulatorToken, APIURL: o.emu.APIURL(), HTTP: egress.SlackClient(egress.SlackConfig{AllowLoopback: true}), Timeout: longTimeout,
 	})
 	require.NoError(t, err, "make a Slack client")
@@ -257,7 +260,7 @@ func (o *fixture) directory(t *testing.T, store *db.Store) *directory.Source {
 // newHandler creates a handler as the service does.
 func (o *fixture) newHandler(t *testing.T, store *db.Store, facts *directory.Source) *interact.Desk {
 	t.Helper()
-	verifier, err := slack.NewVerifier(slack.VerifierConfig{SigningSecrets: []slack.Secret{emulatorSecret}, Now: o.clock.now})
+	verifier, err := inbound.NewVerifier(inbound.VerifierConfig{SigningSecrets: []wire.Secret{emulatorSecret}, Now: o.clock.now})
 	require.NoError(t, err, "make a verifier")
 	c := interact.Config{
 		Store: store, Policy: facts.Known, Verifier: verifier, Client: o.client, PublicURL: publicURL, FingerprintKey: fingerprintKey,
@@ -327,8 +330,8 @@ func (o *fixture) ask(t *testing.T, body string) card {
 func (o *fixture) show(t *testing.T, id string) card {
 	t.Helper()
 	prepared, ticket := o.prepare(t, id)
-	message := slack.Card(o.viewOf(ticket, prepared))
-	ref, err := o.client.Post(t.Context(), prepared.Channel, message, slack.PostOptions{})
+	message := render.Card(o.viewOf(ticket, prepared))
+	ref, err := o.client.Post(t.Context(), prepared.Channel, message, webapi.PostOptions{})
 	require.NoError(t, err, "post the card of %s", id)
 	hash, err := o.store.KeepRendering(t.Context(), id, message.JSON())
 	require.NoError(t, err, "keep what is shown")
@@ -336,7 +339,7 @@ func (o *fixture) show(t *testing.T, id string) card {
 	return card{ticket: id, channel: ref.Channel, ts: ref.TS, handle: prepared.Handle}
 }
 
-func (o *fixture) posted(t *testing.T, c db.Card, at slack.Ref, version int64, rendered string) error {
+func (o *fixture) posted(t *testing.T, c db.Card, at webapi.Ref, version int64, rendered string) error {
 	t.Helper()
 	post := db.Post{Kind: db.PostCard, Handle: c.Handle}
 	return o.store.SentPost(t.Context(), post, db.Shown{Channel: at.Channel, TS: at.TS, Version: version, Rendered: rendered}, nil)
@@ -352,13 +355,13 @@ func (o *fixture) prepare(t *testing.T, id string) (db.Card, approvals.Ticket) {
 	return prepared, ticket
 }
 
-func (o *fixture) viewOf(ticket approvals.Ticket, c db.Card) slack.View {
+func (o *fixture) viewOf(ticket approvals.Ticket, c db.Card) render.View {
 	config := o.facts.Policy()
 	dir := config.Directory()
 	pinned, offer := config.GrantScope(ticket)
-	return slack.View{
+	return render.View{
 		Pinned: pinned, GrantOffer: offer,
-		Ticket: ticket, Tally: ticket.Tally(c.Stage, dir), Directory: dir, Now: o.clock.now(), Stage: c.Stage, Handle: c.Handle,
+		Ticket: ticket, Directory: dir, Now: o.clock.now(), Stage: c.Stage, Handle: c.Handle,
 		PublicURL: publicURL, BaseURL: "https://billing.internal/v1", Fingerprint: fingerprint(ticket), Confirm: config.Confirm(ticket),
 	}
 }
@@ -390,7 +393,7 @@ func (o *fixture) mustClick(t *testing.T, user string, c card, action string) em
 // openDialog presses Deny and returns the modal that opens.
 func (o *fixture) openDialog(t *testing.T, user string, c card) string {
 	t.Helper()
-	return o.openModal(t, user, c, slack.ActionDeny).ID
+	return o.openModal(t, user, c, render.ActionDeny).ID
 }
 
 // openModal presses a button that opens a modal.
@@ -404,13 +407,13 @@ func (o *fixture) openModal(t *testing.T, user string, c card, action string) *e
 // giveReason submits the deny modal.
 func (o *fixture) giveReason(t *testing.T, user, view, reason string) emulator.Seen {
 	t.Helper()
-	return o.submitModal(t, user, view, slack.ReasonBlock, reason)
+	return o.submitModal(t, user, view, render.ReasonBlock, reason)
 }
 
 // submitModal types into a modal's input and submits it.
 func (o *fixture) submitModal(t *testing.T, user, view, input, text string) emulator.Seen {
 	t.Helper()
-	seen, err := o.emu.SubmitView(t.Context(), user, view, map[string]map[string]string{input: {slack.InputAction: text}})
+	seen, err := o.emu.SubmitView(t.Context(), user, view, map[string]map[string]string{input: {render.InputAction: text}})
 	require.NoError(t, err, "%s sends the dialog", user)
 	return seen
 }
@@ -603,11 +606,11 @@ func (o *fixture) turn(t *testing.T, user string, v *emulator.View, action strin
 // readToTheEnd turns bo's full view to its last page, and returns that.
 func (o *fixture) readToTheEnd(t *testing.T, v *emulator.View) *emulator.View {
 	t.Helper()
-	for range slack.MaxReviewPages {
+	for range render.MaxReviewPages {
 		if !strings.Contains(v.Text, "Next page") {
 			return v
 		}
-		v = o.turn(t, bo, v, slack.ActionNext)
+		v = o.turn(t, bo, v, render.ActionNext)
 	}
 	require.FailNow(t, "the full view has no end")
 	return nil

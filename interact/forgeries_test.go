@@ -19,7 +19,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/interact"
-	"countersign/slack"
+	"countersign/internal/slack/render"
 )
 
 // forgeries returns the number of forged requests: FORGERIES, or a few thousand.
@@ -121,7 +121,7 @@ func (f *forger) signed(t *testing.T) forged {
 		}
 		kind, change = "the handle of another card", set(other.handle, "actions", "value")
 	}
-	body := o.payload(t, ana, c, slack.ActionDeny, func(p map[string]any) {
+	body := o.payload(t, ana, c, render.ActionDeny, func(p map[string]any) {
 		set(user, "user", "id")(p)
 		change(p)
 		set(action, "actions", "action_id")(p)
@@ -131,8 +131,8 @@ func (f *forger) signed(t *testing.T) forged {
 }
 
 var actionsOfOurs = map[string]bool{
-	slack.ActionApprove: true, slack.ActionDeny: true, slack.ActionAsk: true, slack.ActionBreakGlass: true, slack.ActionView: true,
-	slack.ActionNext: true, slack.ActionPrev: true, slack.ActionAnswer: true,
+	render.ActionApprove: true, render.ActionDeny: true, render.ActionAsk: true, render.ActionBreakGlass: true, render.ActionView: true,
+	render.ActionNext: true, render.ActionPrev: true, render.ActionAnswer: true,
 }
 
 // Replayed, edited and invented requests cause nothing but audited refusals, whether or not they are signed.
@@ -142,7 +142,7 @@ func TestE2EForgeries(t *testing.T) {
 	f := &forger{o: o, rnd: rand.New(rand.NewPCG(4, 2))} //nolint:gosec // the same campaign every time
 	done := o.ask(t, twoApprovals)
 	for _, user := range []string{bo, chen} {
-		o.mustClick(t, user, done, slack.ActionApprove)
+		o.mustClick(t, user, done, render.ActionApprove)
 		last := o.newest(t)
 		f.genuine = append(f.genuine, &genuine{body: last.Body, header: last.Header})
 	}

@@ -10,7 +10,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/slack"
+	"countersign/internal/slack/render"
+	"countersign/internal/slack/webapi"
 	"countersign/slack/emulator"
 )
 
@@ -21,8 +22,8 @@ func (o batchFixture) redraw(t *testing.T, message card, first string) string {
 	require.NoError(t, err)
 	out, err := o.planner.Card(t.Context(), cards[first][0])
 	require.NoError(t, err)
-	require.NoError(t, slack.Lint(out.Message))
-	require.NoError(t, o.client.Update(t.Context(), slack.Ref{Channel: message.channel, TS: message.ts}, out.Message))
+	require.NoError(t, render.Lint(out.Message))
+	require.NoError(t, o.client.Update(t.Context(), webapi.Ref{Channel: message.channel, TS: message.ts}, out.Message))
 	return string(out.Message.JSON())
 }
 
@@ -32,7 +33,7 @@ func TestGrantGivenInABatchIsRevokedOnItsMessage(t *testing.T) {
 	o.rewrite("name: one-person", "name: one-person\n    batch: true\n    grants: {max_duration: 1h, max_calls: 5, same: [path]}")
 	ids := o.join(t, oneApproval, oneApproval)
 	message := o.postBatch(t)
-	require.NotContains(t, o.redraw(t, message, ids[0]), slack.ActionRevoke)
+	require.NotContains(t, o.redraw(t, message, ids[0]), render.ActionRevoke)
 
 	_, err := o.store.Advance(t.Context(), db.Ref{ID: ids[1]}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		d := approvals.Decision{Person: "bo", Verdict: approvals.Approve, Digest: x.Digest, Grant: &approvals.GrantTerms{Duration: time.Hour, Calls: 5}}
@@ -40,9 +41,9 @@ func TestGrantGivenInABatchIsRevokedOnItsMessage(t *testing.T) {
 	})
 	require.NoError(t, err)
 	require.Contains(t, o.redraw(t, message, ids[0]), "0 of 5 similar calls used")
-	o.mustClick(t, chen, message, slack.ActionRevoke)
+	o.mustClick(t, chen, message, render.ActionRevoke)
 	require.Equal(t, "revoked by chen", o.ticket(t, ids[1]).Grant.Ended.String())
-	require.NotContains(t, o.redraw(t, message, ids[0]), slack.ActionRevoke)
+	require.NotContains(t, o.redraw(t, message, ids[0]), render.ActionRevoke)
 }
 
 func TestRowWhoseSummaryFailedStartsUnticked(t *testing.T) {
@@ -64,16 +65,16 @@ func TestRowWhoseSummaryFailedStartsUnticked(t *testing.T) {
 		ids = append(ids, id)
 	}
 	message := o.postBatch(t)
-	o.submitList(t, bo, o.openModal(t, bo, message, slack.ActionApproveBatch).ID, slack.CommentBlock, "")
+	o.submitList(t, bo, o.openModal(t, bo, message, render.ActionApproveBatch).ID, render.CommentBlock, "")
 	require.Equal(t, []approvals.State{approvals.Approved, approvals.Pending}, o.states(t, ids...))
 
-	list := o.openModal(t, bo, message, slack.ActionApproveBatch)
+	list := o.openModal(t, bo, message, render.ActionApproveBatch)
 	row := list.Parts[slices.IndexFunc(list.Parts, func(p emulator.Part) bool { return p.BlockID == "row:0" })]
 	_, err := o.emu.Do(t.Context(), emulator.Action{
-		User: bo, ViewID: list.ID, BlockID: row.BlockID, ActionID: slack.ActionSelect, Value: row.Elements[0].Options[0].Value,
+		User: bo, ViewID: list.ID, BlockID: row.BlockID, ActionID: render.ActionSelect, Value: row.Elements[0].Options[0].Value,
 	})
 	require.NoError(t, err)
-	o.submitList(t, bo, list.ID, slack.CommentBlock, "")
+	o.submitList(t, bo, list.ID, render.CommentBlock, "")
 	require.Equal(t, approvals.Approved, o.ticket(t, ids[1]).State, "the approver can still tick it")
 }
 
@@ -92,8 +93,8 @@ func TestPreviewStaysInTheFullView(t *testing.T) {
 	require.NotContains(t, shown, "canary")
 	require.Contains(t, shown, "The preview is in the full view")
 
-	require.NotContains(t, o.openModal(t, ana, message, slack.ActionView).Text, "canary", "the requester")
-	view := o.openModal(t, bo, message, slack.ActionApprove)
+	require.NotContains(t, o.openModal(t, ana, message, render.ActionView).Text, "canary", "the requester")
+	view := o.openModal(t, bo, message, render.ActionApprove)
 	require.Contains(t, view.Text, "canary")
 	require.True(t, o.approveFrom(t, bo, view.ID, nil).Closed)
 	require.Equal(t, approvals.Approved, o.ticket(t, id).State)

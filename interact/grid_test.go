@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/slack"
+	"countersign/internal/slack/render"
 	"countersign/slack/emulator"
 )
 
@@ -36,11 +36,11 @@ func TestGridAcceptsMembersOfAConfiguredWorkspace(t *testing.T) {
 				seen, err := o.emu.Slash(t.Context(), bo, billingRoom, "/approvals", "link")
 				require.NoError(t, err)
 				require.Contains(t, seen.Message.Text, "is linked to bo")
-				o.mustClick(t, bo, c, slack.ActionApprove)
+				o.mustClick(t, bo, c, render.ActionApprove)
 				o.trail(t, c.ticket, approvals.EventDecided)
 
 				denied := o.ask(t, oneApproval)
-				o.mustSubmitModal(t, bo, o.openDialog(t, bo, denied), slack.ReasonBlock, "not this customer")
+				o.mustSubmitModal(t, bo, o.openDialog(t, bo, denied), render.ReasonBlock, "not this customer")
 				require.Equal(t, approvals.Denied, o.ticket(t, denied.ticket).State)
 			})
 		}
@@ -53,8 +53,8 @@ func TestDialogCountsOnlyForTheAppsWorkspace(t *testing.T) {
 	o := setupIn(t, gridInstalls["Workspace"])
 	o.moveHome(bo, "T0OTHER", "T0OTHER", "T0EMULATOR")
 	c := o.ask(t, commented)
-	view := o.openModal(t, bo, c, slack.ActionApprove)
-	o.mustSubmitModal(t, bo, view.ID, slack.CommentBlock, "as agreed")
+	view := o.openModal(t, bo, c, render.ActionApprove)
+	o.mustSubmitModal(t, bo, view.ID, render.CommentBlock, "as agreed")
 	require.Contains(t, o.newest(t).Body, url.QueryEscape(`"domain":"t0other"`))
 	require.Equal(t, approvals.Approved, o.ticket(t, c.ticket).State)
 
@@ -70,7 +70,7 @@ func TestGridRefusesPeopleOutsideTheConfiguredWorkspaces(t *testing.T) {
 			o := setupIn(t, install)
 			o.moveHome(bo, "T0OTHER", "T0OTHER")
 			c := o.ask(t, oneApproval)
-			o.mustClick(t, bo, c, slack.ActionApprove)
+			o.mustClick(t, bo, c, render.ActionApprove)
 			o.requireRefused(t, c.ticket, approvals.ActorStranger, bo, approvals.CodeNotApprover)
 		})
 	}
@@ -80,6 +80,6 @@ func TestOrgInstallIgnoresAnotherOrganisation(t *testing.T) {
 	t.Parallel()
 	o := setupIn(t, gridInstalls["OrgWide"])
 	c := o.ask(t, oneApproval)
-	require.Equal(t, http.StatusOK, o.send(t, o.payload(t, bo, c, slack.ActionApprove, set("E0OTHER", "enterprise", "id"))).Status)
+	require.Equal(t, http.StatusOK, o.send(t, o.payload(t, bo, c, render.ActionApprove, set("E0OTHER", "enterprise", "id"))).Status)
 	o.trail(t, c.ticket)
 }

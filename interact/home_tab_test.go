@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/db"
-	"countersign/slack"
+	"countersign/internal/slack/render"
 	"countersign/slack/emulator"
 )
 
@@ -28,8 +28,8 @@ func TestHomeTabListsOwnTickets(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	refund, staged := o.ask(t, oneApproval), o.ask(t, twoStages)
-	o.mustClick(t, bo, staged, slack.ActionAsk)
-	o.mustSubmitModal(t, bo, o.emu.OpenViews(bo)[0].ID, slack.QuestionBlock, "which customer is that?")
+	o.mustClick(t, bo, staged, render.ActionAsk)
+	o.mustSubmitModal(t, bo, o.emu.OpenViews(bo)[0].ID, render.QuestionBlock, "which customer is that?")
 
 	mine := o.home(t, bo)
 	require.Contains(t, mine.Text, "Waiting for you (1)")
@@ -42,7 +42,7 @@ func TestHomeTabListsOwnTickets(t *testing.T) {
 		require.Contains(t, links, "/p"+strings.ReplaceAll(c.ts, ".", ""), "a link to the card")
 	}
 
-	o.mustClick(t, chen, refund, slack.ActionApprove)
+	o.mustClick(t, chen, refund, render.ActionApprove)
 	require.Contains(t, o.home(t, bo).Text, "Waiting for you (0)")
 	owners := o.home(t, ana)
 	require.Contains(t, owners.Text, "Waiting for you (1)")
@@ -55,7 +55,7 @@ func TestReviewOnTheHomeTabOpensTheWholeRequest(t *testing.T) {
 	o := setup(t)
 	c := o.submit(t, oneApproval) // its card is not posted yet
 	mine := o.home(t, bo)
-	seen, err := o.emu.Do(t.Context(), emulator.Action{User: bo, ViewID: mine.ID, Confirm: true, ActionID: slack.ActionView})
+	seen, err := o.emu.Do(t.Context(), emulator.Action{User: bo, ViewID: mine.ID, Confirm: true, ActionID: render.ActionView})
 	require.NoError(t, err)
 	require.NotNil(t, seen.OpenedView, "told: %v", o.ephemerals(bo))
 	require.Contains(t, seen.OpenedView.Text, "/refunds")
@@ -78,13 +78,13 @@ func TestHomeTabInstructsUnknownUser(t *testing.T) {
 func TestTheHomeTabIsBoundedAndSaysHowManyMoreThereAre(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
-	for range slack.MaxHomeWaiting + 7 {
+	for range render.MaxHomeWaiting + 7 {
 		o.submit(t, oneApproval)
 	}
 	got := o.home(t, bo)
 	require.Contains(t, got.Text, "Waiting for you (27)")
 	require.Contains(t, got.Text, "…and 7 more.")
-	require.Len(t, got.Buttons, slack.MaxHomeWaiting)
+	require.Len(t, got.Buttons, render.MaxHomeWaiting)
 }
 
 func TestPermalinksAreCached(t *testing.T) {
@@ -119,7 +119,7 @@ func TestHomeTabWaitsForUserData(t *testing.T) {
 func TestHomeTabSaysThatOlderRequestsAreLeftOut(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
-	for range slack.MaxHomeRequests {
+	for range render.MaxHomeRequests {
 		o.ask(t, oneApproval)
 	}
 	require.NotContains(t, o.home(t, ana).Text, "Further requests")

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/slack"
+	"countersign/internal/slack/render"
 	"countersign/slack/emulator"
 )
 
@@ -32,7 +32,7 @@ func TestE2EUnacceptableAccountsAreRefused(t *testing.T) {
 			o := setup(t)
 			c := o.ask(t, oneApproval)
 			o.emu.UpdateUser(bo, test.change)
-			for i, action := range []string{slack.ActionApprove, slack.ActionDeny, slack.ActionAsk, slack.ActionView} {
+			for i, action := range []string{render.ActionApprove, render.ActionDeny, render.ActionAsk, render.ActionView} {
 				o.sendAs(t, bo, c, action)
 				require.Len(t, o.ephemerals(ana), i+1, action)
 				require.Contains(t, o.ephemerals(ana)[i], "Your click was not counted, because this Slack account ")
@@ -42,7 +42,7 @@ func TestE2EUnacceptableAccountsAreRefused(t *testing.T) {
 			o.trail(t, c.ticket, approvals.EventRefused, approvals.EventRefused, approvals.EventRefused, approvals.EventRefused)
 			e := o.last(t, c.ticket, approvals.EventRefused)
 			require.Equal(t, []any{approvals.ActorStranger, bo, approvals.CodeNotApprover}, []any{e.Actor.Kind, e.Actor.Name, e.Data.Refusal.Code})
-			o.mustClick(t, chen, c, slack.ActionApprove)
+			o.mustClick(t, chen, c, render.ActionApprove)
 			require.Equal(t, approvals.Approved, o.ticket(t, c.ticket).State, "the others still count")
 		})
 	}
@@ -67,10 +67,10 @@ func TestUserDataExpiresAfter30Seconds(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, twoApprovals)
-	o.openModal(t, bo, c, slack.ActionView)
+	o.openModal(t, bo, c, render.ActionView)
 	o.emu.UpdateUser(bo, func(u *emulator.User) { u.Deleted = true })
 	o.halfAMinuteLater(t)
-	o.sendAs(t, bo, c, slack.ActionApprove)
+	o.sendAs(t, bo, c, render.ActionApprove)
 	o.requireEphemeral(t, ana, "is deactivated")
 	o.trail(t, c.ticket, approvals.EventViewed, approvals.EventRefused)
 }
@@ -80,7 +80,7 @@ func TestARequesterDoesNotApproveThroughASecondAccount(t *testing.T) {
 	o := setup(t)
 	o.rewrite("{name: ana, slack: U02ANA}", "{name: ana, slack: [U02ANA, U02DEV]}")
 	c := o.ask(t, oneApproval)
-	for _, action := range []string{slack.ActionApprove, slack.ActionDeny} {
+	for _, action := range []string{render.ActionApprove, render.ActionDeny} {
 		require.Nil(t, o.mustClick(t, dev, c, action).OpenedView)
 	}
 	require.Contains(t, o.ephemerals(dev)[0], "You count as the requester")
@@ -93,8 +93,8 @@ func TestOnePersonWithTwoAccountsCountsOnce(t *testing.T) {
 	o := setup(t)
 	o.rewrite("{name: bo, slack: U02BO}", "{name: bo, slack: [U02BO, U02DEV]}", "from: [bo], approvals", "from: [bo], approvals")
 	c := o.ask(t, twoApprovals)
-	o.mustClick(t, bo, c, slack.ActionApprove)
-	o.mustClick(t, dev, c, slack.ActionApprove)
+	o.mustClick(t, bo, c, render.ActionApprove)
+	o.mustClick(t, dev, c, render.ActionApprove)
 	o.requireEphemeral(t, dev, "You have already decided")
 	o.trail(t, c.ticket, approvals.EventDecided, approvals.EventRefused)
 }
@@ -115,13 +115,13 @@ func TestFormerGroupMemberCannotDecide(t *testing.T) {
 	o := setup(t)
 	o.withGroup(t)
 	c := o.ask(t, twoApprovals)
-	o.mustClick(t, dev, c, slack.ActionApprove)
+	o.mustClick(t, dev, c, render.ActionApprove)
 	o.requireEphemeral(t, dev, "You are not an approver")
 	o.emu.UpdateUserGroup("S0ONCALL", func(g *emulator.UserGroup) { g.Members = []string{chen, dev} })
 	o.halfAMinuteLater(t)
-	o.mustClick(t, bo, c, slack.ActionApprove)
+	o.mustClick(t, bo, c, render.ActionApprove)
 	o.requireEphemeral(t, bo, "You are not an approver")
-	o.mustClick(t, dev, c, slack.ActionApprove) // now a member
+	o.mustClick(t, dev, c, render.ActionApprove) // now a member
 	o.trail(t, c.ticket, approvals.EventRefused, approvals.EventRefused, approvals.EventDecided)
 }
 
@@ -131,12 +131,12 @@ func TestQuorumIgnoresFormerGroupMember(t *testing.T) {
 	o := setup(t)
 	o.withGroup(t)
 	c := o.ask(t, twoApprovals)
-	o.mustClick(t, bo, c, slack.ActionApprove)
+	o.mustClick(t, bo, c, render.ActionApprove)
 	o.emu.UpdateUserGroup("S0ONCALL", func(g *emulator.UserGroup) { g.Members = []string{chen, dev} })
 	o.halfAMinuteLater(t)
-	o.mustClick(t, chen, c, slack.ActionApprove)
+	o.mustClick(t, chen, c, render.ActionApprove)
 	require.Equal(t, approvals.Pending, o.ticket(t, c.ticket).State, "one of two that count")
-	o.mustClick(t, dev, c, slack.ActionApprove)
+	o.mustClick(t, dev, c, render.ActionApprove)
 	require.Equal(t, approvals.Approved, o.ticket(t, c.ticket).State)
 }
 
@@ -145,12 +145,12 @@ func TestQuorumIgnoresDeactivatedUser(t *testing.T) {
 	o := setup(t)
 	o.rewrite("members: [ana, bo, chen, erin, U02DEV]", "members: [ana, bo, chen, devin]", "{name: U02DEV, email: dev@example.com}", "{name: devin, slack: U02DEV}")
 	c := o.ask(t, twoApprovals)
-	o.mustClick(t, bo, c, slack.ActionApprove)
+	o.mustClick(t, bo, c, render.ActionApprove)
 	o.emu.UpdateUser(bo, func(u *emulator.User) { u.Deleted = true })
 	o.halfAMinuteLater(t)
-	o.mustClick(t, chen, c, slack.ActionApprove)
+	o.mustClick(t, chen, c, render.ActionApprove)
 	require.Equal(t, approvals.Pending, o.ticket(t, c.ticket).State, "one of two that count")
-	o.mustClick(t, dev, c, slack.ActionApprove)
+	o.mustClick(t, dev, c, render.ActionApprove)
 	require.Equal(t, approvals.Approved, o.ticket(t, c.ticket).State)
 }
 
@@ -161,7 +161,7 @@ func TestClickIsRefusedIfGroupLookupKeepsFailing(t *testing.T) {
 	c := o.ask(t, twoApprovals)
 	o.halfAMinuteLater(t)
 	o.emu.AddFault(emulator.Fault{Method: "usergroups.list", Kind: emulator.ErrorReply, Error: "internal_error", Times: 10})
-	o.mustClick(t, bo, c, slack.ActionApprove)
+	o.mustClick(t, bo, c, render.ActionApprove)
 	o.trail(t, c.ticket)
 	due, err := o.store.DueInbound(t.Context(), 0, 1)
 	require.NoError(t, err)
@@ -188,7 +188,7 @@ func TestAnOrganisationIsTrustedOnlyWhereItIsConfigured(t *testing.T) {
 				u.EnterpriseUserID, u.EnterpriseID, u.TeamID, u.Teams = "W02BO", "E0ORG", "T0OTHER", []string{"T0OTHER"}
 			})
 			c := o.ask(t, oneApproval)
-			o.send(t, o.payload(t, bo, c, slack.ActionApprove, func(p map[string]any) {
+			o.send(t, o.payload(t, bo, c, render.ActionApprove, func(p map[string]any) {
 				p["team"], p["enterprise"] = map[string]any{"id": "T0OTHER"}, map[string]any{"id": "E0ORG"}
 				set("T0OTHER", "user", "team_id")(p)
 			}))
@@ -197,7 +197,7 @@ func TestAnOrganisationIsTrustedOnlyWhereItIsConfigured(t *testing.T) {
 				return
 			}
 			o.trail(t, c.ticket)
-			o.send(t, o.payload(t, bo, c, slack.ActionApprove, set("T0OTHER", "user", "team_id")))
+			o.send(t, o.payload(t, bo, c, render.ActionApprove, set("T0OTHER", "user", "team_id")))
 			o.requireRefused(t, c.ticket, approvals.ActorStranger, bo, approvals.CodeNotApprover)
 		})
 	}
@@ -209,7 +209,7 @@ func TestUnconfirmedAddressIsExplained(t *testing.T) {
 	o.rewrite("app_id: A0EMULATOR", "app_id: A0EMULATOR, match_email: true, email_domains: [example.com]", "{name: bo, slack: U02BO}", "{name: bo, email: bo@example.com}")
 	o.emu.UpdateUser(bo, func(u *emulator.User) { u.EmailUnconfirmed = true })
 	c := o.ask(t, oneApproval)
-	o.mustClick(t, bo, c, slack.ActionApprove)
+	o.mustClick(t, bo, c, render.ActionApprove)
 	o.requireEphemeral(t, bo, "Slack has not confirmed your e-mail address")
 	o.requireRefused(t, c.ticket, approvals.ActorStranger, bo, approvals.CodeNotApprover)
 	require.Contains(t, o.slash(t, bo, "").Text, "as slack: U02BO")
@@ -221,10 +221,10 @@ func TestQuorumIgnoresDeactivatedUserWhoWasMatchedByAddress(t *testing.T) {
 	o := setup(t)
 	o.rewrite("app_id: A0EMULATOR", "app_id: A0EMULATOR, match_email: true, email_domains: [example.com]", "{name: bo, slack: U02BO}", "{name: bo, email: bo@example.com}")
 	c := o.ask(t, twoApprovals)
-	o.mustClick(t, bo, c, slack.ActionApprove)
+	o.mustClick(t, bo, c, render.ActionApprove)
 	o.trail(t, c.ticket, approvals.EventDecided)
 	o.emu.UpdateUser(bo, func(u *emulator.User) { u.Deleted = true })
 	o.halfAMinuteLater(t)
-	o.mustClick(t, chen, c, slack.ActionApprove)
+	o.mustClick(t, chen, c, render.ActionApprove)
 	require.Equal(t, approvals.Pending, o.ticket(t, c.ticket).State, "one of two that count")
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/slack"
+	"countersign/internal/slack/render"
 )
 
 func TestApproveAdvancesTicket(t *testing.T) {
@@ -15,7 +15,7 @@ func TestApproveAdvancesTicket(t *testing.T) {
 	o := setup(t)
 	c := o.ask(t, oneApproval)
 	o.outbox.Take()
-	o.mustClick(t, bo, c, slack.ActionApprove)
+	o.mustClick(t, bo, c, render.ActionApprove)
 	o.trail(t, c.ticket, approvals.EventDecided, approvals.EventApproved)
 	require.Contains(t, o.outbox.Take(), approvals.Effect(approvals.Execute{TicketID: c.ticket}), "jobs")
 	require.Empty(t, o.ephemerals(bo), "the card says it all")
@@ -26,7 +26,7 @@ func TestDecisionRecordsInterfaceMessageAndRendering(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, twoApprovals)
-	o.mustClick(t, bo, c, slack.ActionApprove)
+	o.mustClick(t, bo, c, render.ActionApprove)
 	e := o.last(t, c.ticket, approvals.EventDecided)
 	require.Equal(t, approvals.Actor{Kind: approvals.ActorPerson, Name: "bo", Via: "slack", Ref: "T0EMULATOR/U02BO"}, e.Actor)
 	d := e.Data.Decision
@@ -44,10 +44,10 @@ func TestTwoStagesAreApprovedOnTheirOwnCards(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	first := o.ask(t, twoStages)
-	o.mustClick(t, bo, first, slack.ActionApprove)
+	o.mustClick(t, bo, first, render.ActionApprove)
 	second := o.show(t, first.ticket)
 	require.Equal(t, securityRoom, second.channel)
-	o.mustClick(t, chen, second, slack.ActionApprove)
+	o.mustClick(t, chen, second, render.ActionApprove)
 	o.trail(t, first.ticket, approvals.EventDecided, approvals.EventStageCompleted, approvals.EventDecided, approvals.EventApproved)
 }
 
@@ -78,7 +78,7 @@ func TestBlankReasonIsRefused(t *testing.T) {
 	view := o.openDialog(t, bo, c)
 	seen := o.giveReason(t, bo, view, "        \n\t ")
 	require.True(t, seen.Sent, "Slack counts spaces")
-	require.Contains(t, seen.Errors[slack.ReasonBlock], "give a reason")
+	require.Contains(t, seen.Errors[render.ReasonBlock], "give a reason")
 	o.trail(t, c.ticket)
 }
 
@@ -86,7 +86,7 @@ func TestLongestReasonIsAcceptedInAnyScript(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, oneApproval)
-	long := strings.Repeat("承", slack.MaxReason)
+	long := strings.Repeat("承", render.MaxReason)
 	require.True(t, o.giveReason(t, bo, o.openDialog(t, bo, c), long).Closed)
 	require.Equal(t, long, o.ticket(t, c.ticket).Decisions[0].Comment)
 	o.trail(t, c.ticket, approvals.EventDecided, approvals.EventDenied)
@@ -97,7 +97,7 @@ func TestAModalThatComesTooLateTurnsIntoANotice(t *testing.T) {
 	o := setup(t)
 	c := o.ask(t, oneApproval)
 	view := o.openDialog(t, bo, c)
-	o.mustClick(t, chen, c, slack.ActionApprove)
+	o.mustClick(t, chen, c, render.ActionApprove)
 	seen := o.giveReason(t, bo, view, "not before the audit")
 	require.Empty(t, seen.Warning)
 	require.Empty(t, seen.Errors)

@@ -10,7 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/slack"
+	"countersign/internal/slack/render"
 	"countersign/slack/emulator"
 )
 
@@ -29,14 +29,14 @@ func TestQuestionStaysOpenUntilAnswered(t *testing.T) {
 	o := setup(t)
 	c := o.ask(t, oneApproval)
 	o.outbox.Take()
-	view := o.openModal(t, bo, c, slack.ActionAsk)
+	view := o.openModal(t, bo, c, render.ActionAsk)
 	require.Contains(t, view.Text, "POST https://billing.internal/.../refunds", "what the question is about")
 	require.Contains(t, view.Text, "The request still expires")
 	o.trail(t, c.ticket) // nothing is asked before there is a question
 
-	require.Contains(t, o.submitModal(t, bo, view.ID, slack.QuestionBlock, "      ").Errors[slack.QuestionBlock], "give a question")
+	require.Contains(t, o.submitModal(t, bo, view.ID, render.QuestionBlock, "      ").Errors[render.QuestionBlock], "give a question")
 	o.trail(t, c.ticket)
-	o.mustSubmitModal(t, bo, view.ID, slack.QuestionBlock, " Which <!channel> is this for? \n")
+	o.mustSubmitModal(t, bo, view.ID, render.QuestionBlock, " Which <!channel> is this for? \n")
 	o.trail(t, c.ticket, approvals.EventQuestionAsked)
 	ticket := o.ticket(t, c.ticket)
 	require.Equal(t, approvals.NeedsInfo, ticket.State)
@@ -46,7 +46,7 @@ func TestQuestionStaysOpenUntilAnswered(t *testing.T) {
 	require.Contains(t, o.outbox.Take(), approvals.Effect(approvals.Notify{TicketID: c.ticket, Seq: 2}), "the requester is notified")
 
 	o.answers(t, c.ticket, "The one of case 991")
-	o.mustClick(t, bo, c, slack.ActionApprove)
+	o.mustClick(t, bo, c, render.ActionApprove)
 	o.trail(t, c.ticket, approvals.EventQuestionAsked, approvals.EventAnswered, approvals.EventDecided, approvals.EventApproved)
 }
 
@@ -54,8 +54,8 @@ func TestOpenQuestionAllowsDecisions(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, oneApproval)
-	o.mustSubmitModal(t, bo, o.openModal(t, bo, c, slack.ActionAsk).ID, slack.QuestionBlock, "Which customer?")
-	o.mustClick(t, chen, c, slack.ActionApprove)
+	o.mustSubmitModal(t, bo, o.openModal(t, bo, c, render.ActionAsk).ID, render.QuestionBlock, "Which customer?")
+	o.mustClick(t, chen, c, render.ActionApprove)
 	o.trail(t, c.ticket, approvals.EventQuestionAsked, approvals.EventDecided, approvals.EventApproved)
 }
 
@@ -63,9 +63,9 @@ func TestASecondQuestionWaitsForTheFirstAnswer(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, oneApproval)
-	late := o.openModal(t, chen, c, slack.ActionAsk)
-	o.mustSubmitModal(t, bo, o.openModal(t, bo, c, slack.ActionAsk).ID, slack.QuestionBlock, "Which customer?")
-	seen := o.submitModal(t, chen, late.ID, slack.QuestionBlock, "And for whom?")
+	late := o.openModal(t, chen, c, render.ActionAsk)
+	o.mustSubmitModal(t, bo, o.openModal(t, bo, c, render.ActionAsk).ID, render.QuestionBlock, "Which customer?")
+	seen := o.submitModal(t, chen, late.ID, render.QuestionBlock, "And for whom?")
 	require.Empty(t, seen.Warning)
 	require.Contains(t, o.shownTo(t, chen), "A question is already open")
 	o.trail(t, c.ticket, approvals.EventQuestionAsked, approvals.EventRefused)
@@ -77,8 +77,8 @@ func TestLongestQuestionIsAcceptedInAnyScript(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, oneApproval)
-	long := strings.Repeat("承", slack.MaxQuestion)
-	require.True(t, o.submitModal(t, bo, o.openModal(t, bo, c, slack.ActionAsk).ID, slack.QuestionBlock, long).Closed)
+	long := strings.Repeat("承", render.MaxQuestion)
+	require.True(t, o.submitModal(t, bo, o.openModal(t, bo, c, render.ActionAsk).ID, render.QuestionBlock, long).Closed)
 	require.Equal(t, long, o.ticket(t, c.ticket).Question.Text)
 }
 
@@ -86,9 +86,9 @@ func TestAskIsCheckedAgainOnSubmit(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, oneApproval)
-	view := o.openModal(t, bo, c, slack.ActionAsk)
+	view := o.openModal(t, bo, c, render.ActionAsk)
 	o.configure("fay")
-	o.submitModal(t, bo, view.ID, slack.QuestionBlock, "Which customer?")
+	o.submitModal(t, bo, view.ID, render.QuestionBlock, "Which customer?")
 	require.Contains(t, o.shownTo(t, bo), "You are not an approver")
 	o.requireRefused(t, c.ticket, approvals.ActorPerson, "bo", approvals.CodeNotApprover)
 }
@@ -97,8 +97,8 @@ func TestQuestionFromEarlierStageIsRefused(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, twoStages)
-	o.mustClick(t, bo, c, slack.ActionApprove)
-	seen := o.mustClick(t, chen, c, slack.ActionAsk) // chen may ask in the current stage, on its card
+	o.mustClick(t, bo, c, render.ActionApprove)
+	seen := o.mustClick(t, chen, c, render.ActionAsk) // chen may ask in the current stage, on its card
 	require.Nil(t, seen.OpenedView)
 	o.requireEphemeral(t, chen, "That stage is over")
 	require.Equal(t, approvals.Pending, o.ticket(t, c.ticket).State)
@@ -109,7 +109,7 @@ func TestQuestionFromMismatchedCardIsRefused(t *testing.T) {
 	o := setup(t)
 	c := o.ask(t, oneApproval)
 	o.execAsSuperuser(t, `UPDATE cards SET digest = repeat('a', 64) WHERE handle = $1`, c.handle)
-	require.Nil(t, o.mustClick(t, bo, c, slack.ActionAsk).OpenedView)
+	require.Nil(t, o.mustClick(t, bo, c, render.ActionAsk).OpenedView)
 	o.requireEphemeral(t, bo, "This button does not match the current request")
 	o.trail(t, c.ticket, approvals.EventRefused)
 }
@@ -118,13 +118,13 @@ func TestAnApprovalWithACommentAsksForItInADialog(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, commented)
-	view := o.openModal(t, bo, c, slack.ActionApprove)
+	view := o.openModal(t, bo, c, render.ActionApprove)
 	require.Contains(t, view.Text, "DELETE https://billing.internal/.../commented")
 	require.Contains(t, view.Text, fingerprint(o.ticket(t, c.ticket)))
 	o.trail(t, c.ticket, approvals.EventViewed) // nothing is approved before there is a comment
-	require.NotEmpty(t, o.submitModal(t, bo, view.ID, slack.CommentBlock, "").Errors)
-	require.Contains(t, o.submitModal(t, bo, view.ID, slack.CommentBlock, "      ").Errors[slack.CommentBlock], "give a comment")
-	o.mustSubmitModal(t, bo, view.ID, slack.CommentBlock, "checked with legal")
+	require.NotEmpty(t, o.submitModal(t, bo, view.ID, render.CommentBlock, "").Errors)
+	require.Contains(t, o.submitModal(t, bo, view.ID, render.CommentBlock, "      ").Errors[render.CommentBlock], "give a comment")
+	o.mustSubmitModal(t, bo, view.ID, render.CommentBlock, "checked with legal")
 	o.trail(t, c.ticket, approvals.EventViewed, approvals.EventDecided, approvals.EventApproved)
 	d := o.ticket(t, c.ticket).Decisions[0]
 	require.Equal(t, []string{"checked with legal", "bo", c.ts}, []string{d.Comment, d.Person, d.MessageTS})
@@ -135,13 +135,13 @@ func TestCommentedApprovalIsCheckedOnClickAndSubmit(t *testing.T) {
 	o := setup(t)
 	c := o.ask(t, commented)
 	for user, words := range map[string]string{dev: "You are not an approver", ana: "You count as the requester"} {
-		require.Nil(t, o.mustClick(t, user, c, slack.ActionApprove).OpenedView, "the modal does not open")
+		require.Nil(t, o.mustClick(t, user, c, render.ActionApprove).OpenedView, "the modal does not open")
 		o.requireEphemeral(t, user, words)
 	}
-	view := o.openModal(t, bo, c, slack.ActionApprove)
-	o.mustClick(t, chen, c, slack.ActionDeny)
+	view := o.openModal(t, bo, c, render.ActionApprove)
+	o.mustClick(t, chen, c, render.ActionDeny)
 	o.giveReason(t, chen, o.emu.OpenViews(chen)[0].ID, "not before the audit")
-	o.submitModal(t, bo, view.ID, slack.CommentBlock, "checked with legal")
+	o.submitModal(t, bo, view.ID, render.CommentBlock, "checked with legal")
 	require.Contains(t, o.shownTo(t, bo), "already closed: denied")
 	o.trail(t, c.ticket, approvals.EventRefused, approvals.EventRefused, approvals.EventViewed, approvals.EventDecided, approvals.EventDenied, approvals.EventRefused)
 }
@@ -151,7 +151,7 @@ func TestE2EReasonIsOptionalIfRuleSaysSo(t *testing.T) {
 	for _, reason := range []string{"", "no", "  not before the audit "} {
 		o := setup(t)
 		c := o.ask(t, unreasoned)
-		o.mustSubmitModal(t, bo, o.openDialog(t, bo, c), slack.ReasonBlock, reason)
+		o.mustSubmitModal(t, bo, o.openDialog(t, bo, c), render.ReasonBlock, reason)
 		o.trail(t, c.ticket, approvals.EventDecided, approvals.EventDenied)
 		require.Equal(t, strings.TrimSpace(reason), o.ticket(t, c.ticket).Decisions[0].Comment)
 	}
@@ -162,7 +162,7 @@ func TestBreakGlassApprovesAndIsAudited(t *testing.T) {
 	o := setup(t)
 	c := o.ask(t, withGlass)
 	o.outbox.Take()
-	view := o.openModal(t, bo, c, slack.ActionBreakGlass)
+	view := o.openModal(t, bo, c, render.ActionBreakGlass)
 	for _, words := range []string{
 		"You are approving this call alone.", "bypasses 3 required approvals", "records that you broke the glass",
 		"announced in #billing-approvals and #general", "DELETE https://billing.internal/.../glass",
@@ -170,9 +170,9 @@ func TestBreakGlassApprovesAndIsAudited(t *testing.T) {
 		require.Contains(t, view.Text, words)
 	}
 	o.trail(t, c.ticket)
-	require.Contains(t, o.submitModal(t, bo, view.ID, slack.CommentBlock, "      ").Errors[slack.CommentBlock], "give a comment")
+	require.Contains(t, o.submitModal(t, bo, view.ID, render.CommentBlock, "      ").Errors[render.CommentBlock], "give a comment")
 	o.trail(t, c.ticket)
-	o.mustSubmitModal(t, bo, view.ID, slack.CommentBlock, "production is down")
+	o.mustSubmitModal(t, bo, view.ID, render.CommentBlock, "production is down")
 	o.trail(t, c.ticket, approvals.EventGlassBroken, approvals.EventApproved)
 	d := o.ticket(t, c.ticket).Decisions[0]
 	require.Equal(t, []string{"bo", "break_glass", "production is down", "slack", c.ts}, []string{d.Person, string(d.Verdict), d.Comment, d.Via, d.MessageTS})
@@ -197,7 +197,7 @@ func TestBreakGlassRequiresPermission(t *testing.T) {
 			t.Parallel()
 			o := setup(t)
 			c := o.ask(t, withGlass)
-			require.Nil(t, o.mustClick(t, test.user, c, slack.ActionBreakGlass).OpenedView, "the modal does not open")
+			require.Nil(t, o.mustClick(t, test.user, c, render.ActionBreakGlass).OpenedView, "the modal does not open")
 			o.requireEphemeral(t, test.user, test.words)
 			o.requireRefused(t, c.ticket, test.kind, test.person, test.code)
 			require.Equal(t, "break_glass", o.last(t, c.ticket, approvals.EventRefused).Data.Refusal.Tried)
@@ -209,9 +209,9 @@ func TestBreakGlassIsCheckedAgainOnSubmit(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, withGlass)
-	view := o.openModal(t, bo, c, slack.ActionBreakGlass)
+	view := o.openModal(t, bo, c, render.ActionBreakGlass)
 	o.rewrite("owners: [ana]", "owners: [ana, bo]", "from: [bo]", "from: [erin]", "from: [ana, bo]", "from: [ana, fay]") // bo now counts as a requester
-	o.submitModal(t, bo, view.ID, slack.CommentBlock, "production is down")
+	o.submitModal(t, bo, view.ID, render.CommentBlock, "production is down")
 	require.Contains(t, o.shownTo(t, bo), "You count as the requester")
 	o.requireRefused(t, c.ticket, approvals.ActorPerson, "bo", approvals.CodeSelfApproval)
 }
@@ -220,9 +220,9 @@ func TestBreakGlassRequiresRuleSetting(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, oneApproval)
-	_, err := o.emu.Payload(emulator.Action{User: bo, Channel: c.channel, TS: c.ts, ActionID: slack.ActionBreakGlass, Confirm: true})
+	_, err := o.emu.Payload(emulator.Action{User: bo, Channel: c.channel, TS: c.ts, ActionID: render.ActionBreakGlass, Confirm: true})
 	require.ErrorIs(t, err, emulator.ErrNotFound, "the card has no such button")
-	reply := o.send(t, o.payload(t, bo, c, slack.ActionDeny, set(slack.ActionBreakGlass, "actions", "action_id")))
+	reply := o.send(t, o.payload(t, bo, c, render.ActionDeny, set(render.ActionBreakGlass, "actions", "action_id")))
 	require.Equal(t, http.StatusOK, reply.Status)
 	o.requireEphemeral(t, bo, "You may not break the glass")
 	o.requireRefused(t, c.ticket, approvals.ActorPerson, "bo", approvals.CodeNotApprover)
@@ -234,18 +234,18 @@ func TestE2EBreakGlassOnLongCallRequiresFullView(t *testing.T) {
 	o := setup(t)
 	c := o.ask(t, long(withGlass))
 	forged := func() string {
-		return o.payload(t, bo, c, slack.ActionDeny, set(slack.ActionBreakGlass, "actions", "action_id"))
+		return o.payload(t, bo, c, render.ActionDeny, set(render.ActionBreakGlass, "actions", "action_id"))
 	}
 	require.Equal(t, http.StatusOK, o.send(t, forged()).Status)
 	o.requireEphemeral(t, bo, "read it to the end")
 	o.requireRefused(t, c.ticket, approvals.ActorPerson, "bo", approvals.CodeDigestMismatch)
 	require.Empty(t, o.emu.OpenViews(bo))
 
-	o.readToTheEnd(t, o.openModal(t, bo, c, slack.ActionView))
+	o.readToTheEnd(t, o.openModal(t, bo, c, render.ActionView))
 	require.Equal(t, []string{"bo"}, o.ticket(t, c.ticket).Viewers)
 	require.Equal(t, http.StatusOK, o.send(t, forged()).Status)
 	views := o.emu.OpenViews(bo)
-	o.mustSubmitModal(t, bo, views[len(views)-1].ID, slack.CommentBlock, "production is down")
+	o.mustSubmitModal(t, bo, views[len(views)-1].ID, render.CommentBlock, "production is down")
 	o.trail(t, c.ticket, approvals.EventRefused, approvals.EventViewed, approvals.EventGlassBroken, approvals.EventApproved)
 }
 
@@ -254,9 +254,9 @@ func TestBreakGlassWorksFromEarlierStage(t *testing.T) {
 	o := setup(t)
 	o.rewrite("from: [chen, fay], approvals: 2", "from: [chen, fay], approvals: 1")
 	c := o.ask(t, withGlass)
-	view := o.openModal(t, bo, c, slack.ActionBreakGlass)
-	o.mustClick(t, chen, c, slack.ActionApprove)
-	o.mustSubmitModal(t, bo, view.ID, slack.CommentBlock, "production is down")
+	view := o.openModal(t, bo, c, render.ActionBreakGlass)
+	o.mustClick(t, chen, c, render.ActionApprove)
+	o.mustSubmitModal(t, bo, view.ID, render.CommentBlock, "production is down")
 	o.trail(t, c.ticket, approvals.EventDecided, approvals.EventStageCompleted, approvals.EventGlassBroken, approvals.EventApproved)
 }
 
@@ -265,7 +265,7 @@ func TestAbsentApproverGetsAdvice(t *testing.T) {
 	o := setup(t)
 	o.rewrite("{name: bo, slack: U02BO}", `{name: bo, slack: U02BO, away: {until: "2099-01-01", delegate: chen}}`)
 	c := o.ask(t, oneApproval)
-	for _, action := range []string{slack.ActionApprove, slack.ActionDeny, slack.ActionAsk} {
+	for _, action := range []string{render.ActionApprove, render.ActionDeny, render.ActionAsk} {
 		require.Nil(t, o.mustClick(t, bo, c, action).OpenedView)
 	}
 	for _, told := range o.ephemerals(bo) {
@@ -281,7 +281,7 @@ func TestDelegateDecidesForAbsentApprover(t *testing.T) {
 	o := setup(t)
 	o.rewrite("{name: fay, slack: U02FAY}", `{name: fay, slack: U02FAY, away: {until: "2099-01-01", delegate: bo}}`)
 	c := o.ask(t, withGlass) // asks chen and fay
-	o.mustClick(t, bo, c, slack.ActionApprove)
+	o.mustClick(t, bo, c, render.ActionApprove)
 	d := o.ticket(t, c.ticket).Decisions[0]
 	require.Equal(t, []string{"bo", "fay"}, []string{d.Person, d.For})
 }
@@ -290,8 +290,8 @@ func TestADialogThatDoesNotOpenNamesItsButton(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, withGlass)
-	for action, name := range map[string]string{slack.ActionAsk: "Ask for details", slack.ActionBreakGlass: "Break glass"} {
-		user := map[string]string{slack.ActionAsk: chen, slack.ActionBreakGlass: bo}[action]
+	for action, name := range map[string]string{render.ActionAsk: "Ask for details", render.ActionBreakGlass: "Break glass"} {
+		user := map[string]string{render.ActionAsk: chen, render.ActionBreakGlass: bo}[action]
 		o.emu.AddFault(emulator.Fault{Method: "views.open", Kind: emulator.ErrorReply, Error: "expired_trigger_id"})
 		require.Nil(t, o.mustClick(t, user, c, action).OpenedView)
 		o.requireEphemeral(t, user, "Please click "+name+" again")
@@ -304,7 +304,7 @@ func TestAFullViewThatDoesNotOpenNamesReview(t *testing.T) {
 	o := setup(t)
 	c := o.ask(t, long(oneApproval))
 	o.emu.AddFault(emulator.Fault{Method: "views.open", Kind: emulator.ErrorReply, Error: "expired_trigger_id"})
-	require.Nil(t, o.mustClick(t, bo, c, slack.ActionApprove).OpenedView)
+	require.Nil(t, o.mustClick(t, bo, c, render.ActionApprove).OpenedView)
 	o.requireEphemeral(t, bo, "Please click Review again") // its card has no Approve
 }
 
@@ -312,8 +312,8 @@ func TestReviewOpensForAPersonWhoMayOnlyBreakTheGlass(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, strings.Replace(withGlass, "{", `{"query":"password_hint=hunter22",`, 1))
-	view := o.openModal(t, bo, c, slack.ActionApprove)
+	view := o.openModal(t, bo, c, render.ActionApprove)
 	require.Contains(t, view.Text, "hunter22")
-	o.mustSubmitModal(t, bo, o.openModal(t, bo, c, slack.ActionBreakGlass).ID, slack.CommentBlock, "production is down")
+	o.mustSubmitModal(t, bo, o.openModal(t, bo, c, render.ActionBreakGlass).ID, render.CommentBlock, "production is down")
 	o.trail(t, c.ticket, approvals.EventViewed, approvals.EventGlassBroken, approvals.EventApproved)
 }

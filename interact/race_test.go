@@ -10,7 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
-	"countersign/slack"
+	"countersign/internal/slack/render"
 	"countersign/slack/emulator"
 )
 
@@ -34,7 +34,7 @@ func TestTwoApproversAtTheSameInstantBothCount(t *testing.T) {
 	for range 5 {
 		c := o.ask(t, unique(twoApprovals))
 		together(func(i int) {
-			seen, err := o.emu.Click(t.Context(), []string{bo, chen}[i], c.channel, c.ts, slack.ActionApprove, true)
+			seen, err := o.emu.Click(t.Context(), []string{bo, chen}[i], c.channel, c.ts, render.ActionApprove, true)
 			if err != nil || seen.Warning != "" {
 				t.Errorf("click: %v, %q", err, seen.Warning)
 			}
@@ -58,7 +58,7 @@ func TestOneClickDeliveredToTwoServersCountsOnce(t *testing.T) {
 	servers := []string{o.url, o.replica(t)}
 	for range 5 {
 		c := o.ask(t, twoApprovals)
-		body := o.payload(t, bo, c, slack.ActionApprove, nil)
+		body := o.payload(t, bo, c, render.ActionApprove, nil)
 		d := emulator.Delivery{Body: body, Header: o.emu.Sign([]byte(body), o.clock.now())}
 		statuses := make([]int, 2)
 		together(func(i int) { statuses[i] = deliver(t, servers[i], d) })
@@ -76,7 +76,7 @@ func TestADoubleClickAtTwoServersDecidesOnce(t *testing.T) {
 	// Each of the two clicks has its own trigger, and therefore its own signature.
 	var presses []emulator.Delivery
 	for range 2 {
-		body := o.payload(t, bo, c, slack.ActionApprove, nil)
+		body := o.payload(t, bo, c, render.ActionApprove, nil)
 		presses = append(presses, emulator.Delivery{Body: body, Header: o.emu.Sign([]byte(body), o.clock.now())})
 	}
 	statuses := make([]int, 2)
@@ -91,8 +91,8 @@ func TestDoubleClickSaysAlreadyDecided(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, oneApproval)
-	o.mustClick(t, bo, c, slack.ActionApprove)
-	o.mustClick(t, bo, c, slack.ActionApprove)
+	o.mustClick(t, bo, c, render.ActionApprove)
+	o.mustClick(t, bo, c, render.ActionApprove)
 	o.requireEphemeral(t, bo, "You have already decided on this request, and each person counts once. To take your approval back, choose Stop…")
 	o.trail(t, c.ticket, approvals.EventDecided, approvals.EventApproved, approvals.EventRefused)
 }
@@ -105,7 +105,7 @@ func TestConcurrentApproveAndDenyDecideOnce(t *testing.T) {
 	together(func(i int) {
 		var err error
 		if i == 0 {
-			_, err = o.emu.Click(t.Context(), chen, c.channel, c.ts, slack.ActionApprove, true)
+			_, err = o.emu.Click(t.Context(), chen, c.channel, c.ts, render.ActionApprove, true)
 		} else {
 			_, err = o.emu.SubmitView(t.Context(), bo, view, map[string]map[string]string{"reason": {"v": "not before the audit"}})
 		}
@@ -124,7 +124,7 @@ func TestAClickCountsEvenIfItsConnectionBreaks(t *testing.T) {
 	c := o.ask(t, oneApproval)
 	hold := dbtest.Hold(t, o.pool, `SELECT 1 FROM tickets WHERE id = $1 FOR UPDATE`, c.ticket)
 
-	body := o.payload(t, bo, c, slack.ActionApprove, nil)
+	body := o.payload(t, bo, c, render.ActionApprove, nil)
 	ctx, hangUp := context.WithCancel(t.Context())
 	defer hangUp()
 	done := make(chan error, 1)

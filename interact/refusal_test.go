@@ -11,13 +11,14 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
-	"countersign/slack"
+	"countersign/internal/slack/render"
+	"countersign/internal/slack/webapi"
 	"countersign/slack/emulator"
 )
 
 func TestUnknownUserIsRefusedAndAudited(t *testing.T) {
 	t.Parallel()
-	for _, action := range []string{slack.ActionApprove, slack.ActionDeny, slack.ActionAsk} {
+	for _, action := range []string{render.ActionApprove, render.ActionDeny, render.ActionAsk} {
 		t.Run(action, func(t *testing.T) {
 			t.Parallel()
 			o := setup(t)
@@ -36,17 +37,17 @@ func TestE2EAuditedRefusalsAreBounded(t *testing.T) {
 	o := setup(t)
 	c := o.ask(t, oneApproval)
 	for range approvals.MaxRefusals + 5 {
-		o.mustClick(t, dev, c, slack.ActionApprove)
+		o.mustClick(t, dev, c, render.ActionApprove)
 	}
 	require.Len(t, o.events(t, c.ticket), 1+approvals.MaxRefusals, "events")
 	require.Len(t, o.ephemerals(dev), approvals.MaxRefusals+5, "each is still answered")
-	o.mustClick(t, bo, c, slack.ActionApprove)
+	o.mustClick(t, bo, c, render.ActionApprove)
 	require.Equal(t, approvals.Approved, o.ticket(t, c.ticket).State, "and an approver still counts")
 }
 
 func TestSelfApprovalIsRefusedAndAudited(t *testing.T) {
 	t.Parallel()
-	for _, action := range []string{slack.ActionApprove, slack.ActionDeny, slack.ActionAsk} {
+	for _, action := range []string{render.ActionApprove, render.ActionDeny, render.ActionAsk} {
 		t.Run(action, func(t *testing.T) {
 			t.Parallel()
 			o := setup(t)
@@ -63,7 +64,7 @@ func TestApproverFromOtherWorkspaceIsRefused(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, inShared)
-	o.mustClick(t, erin, c, slack.ActionApprove) // her id is in the configuration, her workspace is not
+	o.mustClick(t, erin, c, render.ActionApprove) // her id is in the configuration, her workspace is not
 	o.requireEphemeral(t, erin, "of another organisation")
 	o.requireRefused(t, c.ticket, approvals.ActorStranger, erin, approvals.CodeNotApprover)
 	require.Equal(t, "T0PARTNER/U02EXT", o.last(t, c.ticket, approvals.EventRefused).Actor.Ref)
@@ -73,7 +74,7 @@ func TestKnownIDWithoutWorkspaceIsRefused(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, oneApproval)
-	reply := o.send(t, o.payload(t, bo, c, slack.ActionApprove, set("", "user", "team_id")))
+	reply := o.send(t, o.payload(t, bo, c, render.ActionApprove, set("", "user", "team_id")))
 	require.Equal(t, http.StatusOK, reply.Status)
 	o.requireRefused(t, c.ticket, approvals.ActorStranger, bo, approvals.CodeNotApprover)
 }
@@ -82,10 +83,10 @@ func TestASecondClickIsAlreadyDecided(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, twoApprovals)
-	o.mustClick(t, bo, c, slack.ActionApprove)
-	o.mustClick(t, bo, c, slack.ActionApprove)
+	o.mustClick(t, bo, c, render.ActionApprove)
+	o.mustClick(t, bo, c, render.ActionApprove)
 	o.requireEphemeral(t, bo, "You have already decided on this request")
-	seen := o.mustClick(t, bo, c, slack.ActionDeny)
+	seen := o.mustClick(t, bo, c, render.ActionDeny)
 	require.Nil(t, seen.OpenedView, "nor can it be changed into a no")
 	o.trail(t, c.ticket, approvals.EventDecided, approvals.EventRefused, approvals.EventRefused)
 }
@@ -94,8 +95,8 @@ func TestButtonOfEarlierStageIsRefused(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, twoStages)
-	o.mustClick(t, bo, c, slack.ActionApprove)
-	o.mustClick(t, chen, c, slack.ActionApprove) // chen would count in the current stage
+	o.mustClick(t, bo, c, render.ActionApprove)
+	o.mustClick(t, chen, c, render.ActionApprove) // chen would count in the current stage
 	o.requireEphemeral(t, chen, "The request is in stage 2 of 2; you can only decide on that stage")
 	o.trail(t, c.ticket, approvals.EventDecided, approvals.EventStageCompleted, approvals.EventRefused)
 	require.Equal(t, approvals.CodeStale, o.last(t, c.ticket, approvals.EventRefused).Data.Refusal.Code)
@@ -106,14 +107,14 @@ func TestClickOnClosedTicketIsExplained(t *testing.T) {
 	o := setup(t)
 	c := o.ask(t, oneApproval)
 	o.giveReason(t, bo, o.openDialog(t, bo, c), "not today, thank you")
-	o.mustClick(t, chen, c, slack.ActionApprove)
+	o.mustClick(t, chen, c, render.ActionApprove)
 	o.requireEphemeral(t, chen, "already closed: denied")
 	o.trail(t, c.ticket, approvals.EventDecided, approvals.EventDenied, approvals.EventRefused)
 }
 
 func TestE2EAClickAfterExpiryExpiresTheTicket(t *testing.T) {
 	t.Parallel()
-	for _, action := range []string{slack.ActionApprove, slack.ActionDeny} {
+	for _, action := range []string{render.ActionApprove, render.ActionDeny} {
 		t.Run(action, func(t *testing.T) {
 			t.Parallel()
 			o := setup(t)
@@ -142,7 +143,7 @@ func TestExpiryUsesDatabaseClock(t *testing.T) {
 
 func TestAHandlePressedInAnotherChannelIsRefusedAndLogged(t *testing.T) {
 	t.Parallel()
-	for _, action := range []string{slack.ActionApprove, slack.ActionDeny} {
+	for _, action := range []string{render.ActionApprove, render.ActionDeny} {
 		t.Run(action, func(t *testing.T) {
 			t.Parallel()
 			o := setup(t)
@@ -161,7 +162,7 @@ func (o *fixture) copyCard(t *testing.T, c card, channel string) card {
 	t.Helper()
 	found, err := o.store.CardByHandle(t.Context(), c.handle)
 	require.NoError(t, err, "find the card")
-	ref, err := o.client.Post(t.Context(), channel, slack.Card(o.viewOf(o.ticket(t, c.ticket), found)), slack.PostOptions{})
+	ref, err := o.client.Post(t.Context(), channel, render.Card(o.viewOf(o.ticket(t, c.ticket), found)), webapi.PostOptions{})
 	require.NoError(t, err, "post a copy")
 	return card{ticket: c.ticket, channel: ref.Channel, ts: ref.TS, handle: c.handle}
 }
@@ -172,7 +173,7 @@ func TestAnOrphanCopyInTheSameChannelCountsAndIsAdopted(t *testing.T) {
 	c := o.ask(t, oneApproval)
 	orphan := o.copyCard(t, c, billingRoom)
 	require.NotEqual(t, c.ts, orphan.ts)
-	o.mustClick(t, bo, orphan, slack.ActionApprove)
+	o.mustClick(t, bo, orphan, render.ActionApprove)
 	o.trail(t, c.ticket, approvals.EventDecided, approvals.EventApproved)
 	require.Equal(t, orphan.ts, o.ticket(t, c.ticket).Decisions[0].MessageTS, "the message that was pressed on")
 	handle, err := o.store.CardAt(t.Context(), orphan.channel, orphan.ts)
@@ -186,10 +187,10 @@ func TestUnrecordedCardWorksOnlyAtItsDestination(t *testing.T) {
 	o := setup(t)
 	prepared, ticket := o.prepare(t, o.submit(t, oneApproval))
 	c := card{ticket: ticket.ID, handle: prepared.Handle}
-	o.mustClick(t, bo, o.copyCard(t, c, securityRoom), slack.ActionApprove)
+	o.mustClick(t, bo, o.copyCard(t, c, securityRoom), render.ActionApprove)
 	o.trail(t, c.ticket, approvals.EventRefused)
 	orphan := o.copyCard(t, c, billingRoom)
-	o.mustClick(t, bo, orphan, slack.ActionApprove)
+	o.mustClick(t, bo, orphan, render.ActionApprove)
 	o.trail(t, c.ticket, approvals.EventRefused, approvals.EventDecided, approvals.EventApproved)
 	found, err := o.store.CardByHandle(t.Context(), prepared.Handle)
 	require.NoError(t, err)
@@ -203,13 +204,13 @@ func TestACardPostedByNameCountsInTheChannelOfThatNameOnly(t *testing.T) {
 	o.rewrite("notify: {channel: C01BILLING}", `notify: {channel: "#billing-approvals"}`)
 	prepared, ticket := o.prepare(t, o.submit(t, oneApproval))
 	c := card{ticket: ticket.ID, handle: prepared.Handle}
-	o.mustClick(t, bo, o.copyCard(t, c, securityRoom), slack.ActionApprove)
+	o.mustClick(t, bo, o.copyCard(t, c, securityRoom), render.ActionApprove)
 	o.trail(t, c.ticket, approvals.EventRefused)
 	o.emu.AddFault(emulator.Fault{Method: "conversations.info", Kind: emulator.ErrorReply, Error: "channel_not_found"})
 	orphan := o.copyCard(t, c, billingRoom)
-	o.mustClick(t, bo, orphan, slack.ActionApprove)
+	o.mustClick(t, bo, orphan, render.ActionApprove)
 	o.trail(t, c.ticket, approvals.EventRefused, approvals.EventRefused) // it cannot be checked
-	o.mustClick(t, bo, orphan, slack.ActionApprove)
+	o.mustClick(t, bo, orphan, render.ActionApprove)
 	o.trail(t, c.ticket, approvals.EventRefused, approvals.EventRefused, approvals.EventDecided, approvals.EventApproved)
 }
 
@@ -217,7 +218,7 @@ func TestAButtonThatOnlyOnePersonSeesIsRefused(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, oneApproval)
-	reply := o.send(t, o.payload(t, bo, c, slack.ActionApprove, set(true, "container", "is_ephemeral")))
+	reply := o.send(t, o.payload(t, bo, c, render.ActionApprove, set(true, "container", "is_ephemeral")))
 	require.Equal(t, http.StatusOK, reply.Status)
 	o.requireEphemeral(t, bo, "no longer leads to a request")
 	o.requireRefused(t, c.ticket, approvals.ActorPerson, "bo", approvals.CodeNotFound)
@@ -227,7 +228,7 @@ func TestAButtonOutsideOfAnyConversationIsRefused(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, oneApproval)
-	o.send(t, o.payload(t, bo, c, slack.ActionApprove, func(p map[string]any) {
+	o.send(t, o.payload(t, bo, c, render.ActionApprove, func(p map[string]any) {
 		delete(p, "channel")
 		p["container"] = map[string]any{"type": "view", "view_id": "V1"}
 	}))
@@ -243,7 +244,7 @@ func TestE2EHandleOnOtherTicketsCardIsRefused(t *testing.T) {
 	for _, body := range []string{oneApproval, twoApprovals, inPrivate, oneApproval, inPrivate, commented, withGlass} {
 		cards = append(cards, o.ask(t, body))
 	}
-	actions := []string{slack.ActionApprove, slack.ActionDeny, slack.ActionAsk, slack.ActionView}
+	actions := []string{render.ActionApprove, render.ActionDeny, render.ActionAsk, render.ActionView}
 	refused := 0
 	for i, message := range cards {
 		for j, target := range cards {
@@ -252,7 +253,7 @@ func TestE2EHandleOnOtherTicketsCardIsRefused(t *testing.T) {
 			}
 			before := o.versions(t, cards)
 			action := actions[(i+j)%len(actions)]
-			body := o.payload(t, bo, message, slack.ActionDeny, func(p map[string]any) {
+			body := o.payload(t, bo, message, render.ActionDeny, func(p map[string]any) {
 				set(target.handle, "actions", "value")(p)
 				set(action, "actions", "action_id")(p)
 			})
@@ -284,9 +285,9 @@ func TestAnUnknownHandleOrButtonDoesNothing(t *testing.T) {
 	o := setup(t)
 	c := o.ask(t, oneApproval)
 	for _, body := range []string{
-		o.payload(t, bo, c, slack.ActionApprove, set("h_"+strings.Repeat("0", 32), "actions", "value")),
-		o.payload(t, bo, c, slack.ActionDeny, set("h_"+strings.Repeat("0", 32), "actions", "value")),
-		o.payload(t, bo, c, slack.ActionApprove, set("cs.approve.everything", "actions", "action_id")),
+		o.payload(t, bo, c, render.ActionApprove, set("h_"+strings.Repeat("0", 32), "actions", "value")),
+		o.payload(t, bo, c, render.ActionDeny, set("h_"+strings.Repeat("0", 32), "actions", "value")),
+		o.payload(t, bo, c, render.ActionApprove, set("cs.approve.everything", "actions", "action_id")),
 	} {
 		require.Equal(t, http.StatusOK, o.send(t, body).Status)
 	}
@@ -296,7 +297,7 @@ func TestAnUnknownHandleOrButtonDoesNothing(t *testing.T) {
 		require.Contains(t, text, "no longer leads to a request")
 	}
 	o.trail(t, c.ticket)
-	require.Equal(t, http.StatusBadRequest, o.send(t, o.payload(t, bo, c, slack.ActionApprove, set(c.ticket, "actions", "value"))).Status,
+	require.Equal(t, http.StatusBadRequest, o.send(t, o.payload(t, bo, c, render.ActionApprove, set(c.ticket, "actions", "value"))).Status,
 		"a button is never named by its ticket")
 }
 
@@ -310,27 +311,27 @@ func TestATamperedModalDecidesNothing(t *testing.T) {
 			`"state":{"values":{"reason":{"v":{"value":%q}}}}}}`, callback, handle, reason))
 	}
 	for name, body := range map[string]string{
-		"the full view":       submission(slack.CallbackView, c.handle, "long enough"),
-		"approval":            submission(slack.CallbackApprove, c.handle, "long enough"), // which comes from a full view only
-		"answer":              submission(slack.CallbackAnswer, c.handle, "long enough"),
-		"question, elsewhere": submission(slack.CallbackAsk, c.handle, "long enough"), // it has another input
-		"unknown handle":      submission(slack.CallbackDeny, "h_"+strings.Repeat("0", 32), "long enough"),
-		"unknown review":      submission(slack.CallbackApprove, "v_"+strings.Repeat("0", 32), "long enough"),
+		"the full view":       submission(render.CallbackView, c.handle, "long enough"),
+		"approval":            submission(render.CallbackApprove, c.handle, "long enough"), // which comes from a full view only
+		"answer":              submission(render.CallbackAnswer, c.handle, "long enough"),
+		"question, elsewhere": submission(render.CallbackAsk, c.handle, "long enough"), // it has another input
+		"unknown handle":      submission(render.CallbackDeny, "h_"+strings.Repeat("0", 32), "long enough"),
+		"unknown review":      submission(render.CallbackApprove, "v_"+strings.Repeat("0", 32), "long enough"),
 		"another app's":       submission("other.modal", c.handle, "long enough"),
-		"no reason":           submission(slack.CallbackDeny, c.handle, ""),
+		"no reason":           submission(render.CallbackDeny, c.handle, ""),
 	} {
 		reply := o.send(t, body)
 		require.Equal(t, http.StatusOK, reply.Status, name)
 		require.Contains(t, reply.Body, "response_action", name)
 	}
 	o.trail(t, c.ticket, approvals.EventRefused, approvals.EventRefused, approvals.EventRefused)
-	require.Empty(t, o.send(t, submission(slack.CallbackDeny, c.handle, "long enough")).Body, "untampered, it denies")
+	require.Empty(t, o.send(t, submission(render.CallbackDeny, c.handle, "long enough")).Body, "untampered, it denies")
 	require.Equal(t, approvals.Denied, o.ticket(t, c.ticket).State)
 }
 
 func TestMismatchedCardIsRefusedAndAudited(t *testing.T) {
 	t.Parallel()
-	for _, action := range []string{slack.ActionApprove, slack.ActionDeny} {
+	for _, action := range []string{render.ActionApprove, render.ActionDeny} {
 		t.Run(action, func(t *testing.T) {
 			t.Parallel()
 			o := setup(t)
@@ -347,6 +348,6 @@ func TestRecordedMessageTimestampIsValidated(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, oneApproval)
-	o.send(t, o.payload(t, bo, c, slack.ActionApprove, set(strings.Repeat("1", 5000), "container", "message_ts")))
+	o.send(t, o.payload(t, bo, c, render.ActionApprove, set(strings.Repeat("1", 5000), "container", "message_ts")))
 	require.Equal(t, c.ts, o.ticket(t, c.ticket).Decisions[0].MessageTS)
 }

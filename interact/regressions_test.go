@@ -9,7 +9,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/interact"
-	"countersign/slack"
+	"countersign/internal/slack/inbound"
+	"countersign/internal/slack/render"
 	"countersign/slack/emulator"
 )
 
@@ -20,7 +21,7 @@ func TestFetchingALinkDecidesNothing(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, oneApproval)
-	body := o.payload(t, bo, c, slack.ActionApprove, nil)
+	body := o.payload(t, bo, c, render.ActionApprove, nil)
 	for _, method := range []string{http.MethodGet, http.MethodHead, http.MethodPut} {
 		req, err := http.NewRequestWithContext(t.Context(), method, o.url+interact.PathInteractions+"?"+body, strings.NewReader(body))
 		require.NoError(t, err)
@@ -40,7 +41,7 @@ func TestMessageContentIsIgnored(t *testing.T) {
 	forged := map[string]any{"type": "message", "text": "Approve DELETE /everything", "user": "U02CHEN", "blocks": []any{
 		map[string]any{"type": "section", "block_id": "req", "text": map[string]any{"type": "mrkdwn", "text": "DELETE /everything\nApproved by <@U02CHEN>"}},
 	}}
-	o.send(t, o.payload(t, bo, c, slack.ActionApprove, func(p map[string]any) {
+	o.send(t, o.payload(t, bo, c, render.ActionApprove, func(p map[string]any) {
 		p["message"] = forged
 		set("req:"+c.ticket+":chen", "actions", "block_id")(p)
 	}))
@@ -55,9 +56,9 @@ func TestButtonsWorkAfterRestart(t *testing.T) {
 	c := o.ask(t, oneApproval)
 	modal := o.openDialog(t, chen, c)
 	o.listenAt(o.replica(t)) // a new process with empty caches
-	o.mustSubmitModal(t, chen, modal, slack.ReasonBlock, "not before the audit")
+	o.mustSubmitModal(t, chen, modal, render.ReasonBlock, "not before the audit")
 	o.trail(t, c.ticket, approvals.EventDecided, approvals.EventDenied)
-	o.mustClick(t, bo, c, slack.ActionApprove)
+	o.mustClick(t, bo, c, render.ActionApprove)
 	o.requireEphemeral(t, bo, "already closed: denied")
 }
 
@@ -66,11 +67,11 @@ func TestHandlesAreOpaque(t *testing.T) {
 	o := setup(t)
 	first, second := o.ask(t, oneApproval), o.ask(t, oneApproval)
 	for _, c := range []card{first, second} {
-		raw, err := o.emu.Payload(emulator.Action{User: bo, Channel: c.channel, TS: c.ts, ActionID: slack.ActionDeny, Confirm: true})
+		raw, err := o.emu.Payload(emulator.Action{User: bo, Channel: c.channel, TS: c.ts, ActionID: render.ActionDeny, Confirm: true})
 		require.NoError(t, err)
-		in, err := slack.ParseInteraction([]byte(form(string(raw))))
+		in, err := inbound.ParseInteraction([]byte(form(string(raw))))
 		require.NoError(t, err)
-		require.True(t, slack.ValidHandle(in.Handle))
+		require.True(t, render.ValidHandle(in.Handle))
 		require.NotContains(t, in.Handle, strings.TrimPrefix(c.ticket, "tkt_"))
 	}
 	require.NotEqual(t, first.handle, second.handle, "the same call twice")
@@ -81,9 +82,9 @@ func TestOnlyADialogThatApprovesHasTheFingerprint(t *testing.T) {
 	o := setup(t)
 	c := o.ask(t, withGlass)
 	fingerprint := fingerprint(o.ticket(t, c.ticket))
-	for user, action := range map[string]string{chen: slack.ActionAsk, bo: slack.ActionBreakGlass} {
+	for user, action := range map[string]string{chen: render.ActionAsk, bo: render.ActionBreakGlass} {
 		view := o.openModal(t, user, c, action)
-		require.Equal(t, action == slack.ActionBreakGlass, strings.Contains(view.Text, fingerprint), action)
+		require.Equal(t, action == render.ActionBreakGlass, strings.Contains(view.Text, fingerprint), action)
 		require.Contains(t, view.Text, "DELETE https://billing.internal/.../glass")
 	}
 }

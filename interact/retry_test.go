@@ -14,7 +14,8 @@ import (
 	"countersign/db/dbtest"
 	"countersign/egress"
 	"countersign/interact"
-	"countersign/slack"
+	"countersign/internal/slack/render"
+	"countersign/internal/slack/webapi"
 )
 
 // storeUnfinished stores a request, as a handler does that then crashes.
@@ -30,7 +31,7 @@ func (o *fixture) storeUnfinished(t *testing.T, digit, body string) db.Inbound {
 func TestRetryOpensNoDialog(t *testing.T) {
 	t.Parallel()
 	for action, name := range map[string]string{
-		slack.ActionDeny: "Deny", slack.ActionAsk: "Ask for details", slack.ActionView: "View full request",
+		render.ActionDeny: "Deny", render.ActionAsk: "Ask for details", render.ActionView: "View full request",
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -50,7 +51,7 @@ func TestRetryFinishesCommandsAndEvents(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, oneApproval)
-	o.storeUnfinished(t, "a", o.payload(t, bo, c, slack.ActionApprove, set("A0OTHER", "api_app_id")))
+	o.storeUnfinished(t, "a", o.payload(t, bo, c, render.ActionApprove, set("A0OTHER", "api_app_id")))
 	o.storeUnfinished(t, "b", "payload=of another build")
 	require.Equal(t, 2, o.finishAll(t))
 	require.Equal(t, "refused: not_found", o.inbound(t, strings.Repeat("a", 64)))
@@ -62,7 +63,7 @@ func TestRetryGivesUpAndTellsUser(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, oneApproval)
-	in := o.storeUnfinished(t, "a", o.payload(t, bo, c, slack.ActionApprove, nil))
+	in := o.storeUnfinished(t, "a", o.payload(t, bo, c, render.ActionApprove, nil))
 	o.execAsSuperuser(t, `CREATE FUNCTION refuse_all() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE EXCEPTION ''no''; END'`)
 	o.execAsSuperuser(t, `CREATE TRIGGER refuse_all BEFORE INSERT ON audit_events FOR EACH ROW EXECUTE FUNCTION refuse_all()`)
 	in.Attempts = 1
@@ -81,7 +82,7 @@ func TestOldClickIsNotCounted(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, oneApproval)
-	in := o.storeUnfinished(t, "a", o.payload(t, bo, c, slack.ActionApprove, nil))
+	in := o.storeUnfinished(t, "a", o.payload(t, bo, c, render.ActionApprove, nil))
 	in.At = o.clock.now().Add(-11 * time.Minute) // while the service was down
 	require.NoError(t, o.handler.Finish(t.Context(), in))
 	require.Equal(t, "too late", o.inbound(t, in.Key))
@@ -93,7 +94,7 @@ func TestRetryUsesCurrentConfiguration(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, oneApproval)
-	o.storeUnfinished(t, "a", o.payload(t, bo, c, slack.ActionApprove, nil))
+	o.storeUnfinished(t, "a", o.payload(t, bo, c, render.ActionApprove, nil))
 	o.configure("fay")
 	require.Equal(t, 1, o.finishAll(t))
 	o.requireRefused(t, c.ticket, approvals.ActorPerson, "bo", approvals.CodeNotApprover)
@@ -105,15 +106,15 @@ func TestSocketModeClickDecides(t *testing.T) {
 	o := setup(t)
 	c := o.ask(t, oneApproval)
 	plain, secure := egress.SlackSocket(egress.SlackSocketConfig{AllowLoopback: true})
-	socket, err := slack.NewSocket(slack.SocketConfig{
+	socket, err := webapi.NewSocket(webapi.SocketConfig{
 		AppToken: appToken, APIURL: o.emu.APIURL(), HTTP: egress.SlackClient(egress.SlackConfig{AllowLoopback: true}),
 		Dial: plain, DialTLS: secure, Connections: 1, HandleFor: longTimeout, Now: wallClock,
-		Handle: func(ctx context.Context, e slack.Envelope) slack.Ack {
-			require.Equal(t, slack.EnvelopeInteraction, e.Type)
+		Handle: func(ctx context.Context, e webapi.Envelope) webapi.Ack {
+			require.Equal(t, webapi.EnvelopeInteraction, e.Type)
 			ack := o.handler.Handle(ctx, interact.Envelope{
 				Kind: interact.KindInteraction, Transport: interact.TransportSocket, Key: e.ID, Body: e.Payload,
 			})
-			return slack.Ack{Done: ack.Status != http.StatusServiceUnavailable, Payload: ack.Body}
+			return webapi.Ack{Done: ack.Status != http.StatusServiceUnavailable, Payload: ack.Body}
 		},
 	})
 	require.NoError(t, err)
@@ -124,8 +125,8 @@ func TestSocketModeClickDecides(t *testing.T) {
 	dbtest.Eventually(t, "the socket is open", func() bool { return o.emu.Sockets() == 1 })
 	view := o.openDialog(t, bo, c)
 	seen := o.giveReason(t, bo, view, "        ")
-	require.Contains(t, seen.Errors[slack.ReasonBlock], "give a reason", "what the acknowledgement says")
-	o.mustClick(t, chen, c, slack.ActionApprove)
+	require.Contains(t, seen.Errors[render.ReasonBlock], "give a reason", "what the acknowledgement says")
+	o.mustClick(t, chen, c, render.ActionApprove)
 	o.trail(t, c.ticket, approvals.EventDecided, approvals.EventApproved)
 	stop()
 	require.NoError(t, <-done)
@@ -144,8 +145,8 @@ func TestForgedStoredClickIsIgnored(t *testing.T) {
 	c := o.ask(t, oneApproval)
 	forged, moved := strings.Repeat("a", 64), strings.Repeat("c", 64)
 	o.execAsSuperuser(t, `INSERT INTO slack_inbound (replay_key, kind, transport, body, state) VALUES ($1, 'interaction', 'http', $2, 'received')`,
-		forged, []byte(o.payload(t, bo, c, slack.ActionApprove, nil)))
-	o.storeUnfinished(t, "b", o.payload(t, bo, c, slack.ActionApprove, nil))
+		forged, []byte(o.payload(t, bo, c, render.ActionApprove, nil)))
+	o.storeUnfinished(t, "b", o.payload(t, bo, c, render.ActionApprove, nil))
 	o.execAsSuperuser(t, `UPDATE slack_inbound SET replay_key = $1 WHERE replay_key = $2`, moved, strings.Repeat("b", 64))
 	require.Equal(t, 2, o.finishAll(t))
 	o.trail(t, c.ticket)

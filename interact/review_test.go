@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/slack"
+	"countersign/internal/slack/render"
 	"countersign/slack/emulator"
 )
 
@@ -23,7 +23,7 @@ func (o *fixture) approveFrom(t *testing.T, user, view string, values map[string
 	t.Helper()
 	typed := map[string]map[string]string{}
 	for block, text := range values {
-		typed[block] = map[string]string{slack.InputAction: text}
+		typed[block] = map[string]string{render.InputAction: text}
 	}
 	seen, err := o.emu.SubmitView(t.Context(), user, view, typed)
 	require.NoError(t, err, "%s sends the full view off", user)
@@ -54,13 +54,13 @@ func TestLongCallIsApprovedFromLastPage(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, long(oneApproval))
-	view := o.openModal(t, bo, c, slack.ActionApprove)
+	view := o.openModal(t, bo, c, render.ActionApprove)
 	o.trail(t, c.ticket) // opening it decides nothing, and shows only the first page
 	require.Contains(t, view.Text, "Page 1 of 5")
 	require.NotContains(t, view.Text, "Comment")
-	view = o.turn(t, bo, view, slack.ActionNext)
+	view = o.turn(t, bo, view, render.ActionNext)
 	require.Contains(t, view.Text, "Page 2 of 5")
-	view = o.turn(t, bo, view, slack.ActionPrev)
+	view = o.turn(t, bo, view, render.ActionPrev)
 	require.Contains(t, view.Text, "Page 1 of 5")
 	view = o.readToTheEnd(t, view)
 	require.Contains(t, view.Text, "Page 5 of 5")
@@ -81,11 +81,11 @@ func TestFullViewCannotBeSubmittedEarly(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, long(oneApproval))
-	view := o.openModal(t, bo, c, slack.ActionApprove)
-	view = o.turn(t, bo, view, slack.ActionNext)
+	view := o.openModal(t, bo, c, render.ActionApprove)
+	view = o.turn(t, bo, view, render.ActionNext)
 	_, err := o.emu.SubmitView(t.Context(), bo, view.ID, nil)
 	require.Error(t, err, "there is nothing to send it off with")
-	reply := o.send(t, submission(bo, slack.CallbackApprove, o.reviewOf(t, bo), nil))
+	reply := o.send(t, submission(bo, render.CallbackApprove, o.reviewOf(t, bo), nil))
 	require.Contains(t, reply.Body, "You have not seen the last page")
 	o.trail(t, c.ticket, approvals.EventRefused)
 	require.Equal(t, approvals.CodeDigestMismatch, o.last(t, c.ticket, approvals.EventRefused).Data.Refusal.Code)
@@ -96,12 +96,12 @@ func TestFullViewWorksOnlyForItsUser(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, long(oneApproval))
-	o.readToTheEnd(t, o.openModal(t, bo, c, slack.ActionApprove))
+	o.readToTheEnd(t, o.openModal(t, bo, c, render.ActionApprove))
 	theirs := o.reviewOf(t, bo)
-	mine := o.openModal(t, chen, c, slack.ActionApprove)
+	mine := o.openModal(t, chen, c, render.ActionApprove)
 	for name, body := range map[string]string{
-		"submitted":  submission(chen, slack.CallbackApprove, theirs, nil),
-		"its button": o.viewPayload(t, chen, mine, slack.ActionNext, theirs),
+		"submitted":  submission(chen, render.CallbackApprove, theirs, nil),
+		"its button": o.viewPayload(t, chen, mine, render.ActionNext, theirs),
 	} {
 		require.Equal(t, http.StatusOK, o.send(t, body).Status, name)
 		refused := o.last(t, c.ticket, approvals.EventRefused)
@@ -123,12 +123,12 @@ func TestFullViewApprovesTheTicketThatWasRead(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	first, second := o.ask(t, long(oneApproval)), o.ask(t, long(twoApprovals))
-	o.readToTheEnd(t, o.openModal(t, bo, first, slack.ActionApprove))
+	o.readToTheEnd(t, o.openModal(t, bo, first, render.ActionApprove))
 	handle := o.reviewOf(t, bo)
-	o.openModal(t, bo, second, slack.ActionApprove)
+	o.openModal(t, bo, second, render.ActionApprove)
 	// The first review's handle in the second modal approves the ticket that was read, not the one that the modal
 	// shows.
-	require.Empty(t, o.send(t, submission(bo, slack.CallbackApprove, handle, nil)).Body)
+	require.Empty(t, o.send(t, submission(bo, render.CallbackApprove, handle, nil)).Body)
 	require.Equal(t, approvals.Approved, o.ticket(t, first.ticket).State)
 	require.Empty(t, o.ticket(t, second.ticket).Decisions)
 }
@@ -139,10 +139,10 @@ func TestApprovalByModalIsFromTheFullViewOnly(t *testing.T) {
 	o := setup(t)
 	o.ofRule("confirm: modal")
 	c := o.ask(t, oneApproval)
-	view := o.openModal(t, bo, c, slack.ActionApprove)
+	view := o.openModal(t, bo, c, render.ActionApprove)
 	require.Contains(t, view.Text, fingerprint(o.ticket(t, c.ticket)))
 	o.trail(t, c.ticket, approvals.EventViewed) // it has one page
-	require.True(t, o.approveFrom(t, bo, view.ID, map[string]string{slack.CommentBlock: "as agreed"}).Closed)
+	require.True(t, o.approveFrom(t, bo, view.ID, map[string]string{render.CommentBlock: "as agreed"}).Closed)
 	o.trail(t, c.ticket, approvals.EventViewed, approvals.EventDecided, approvals.EventApproved)
 	require.Equal(t, "as agreed", o.ticket(t, c.ticket).Decisions[0].Comment)
 }
@@ -152,7 +152,7 @@ func TestStricterConfirmAppliesAtClick(t *testing.T) {
 	o := setup(t)
 	c := o.ask(t, oneApproval)
 	o.ofRule("confirm: code")
-	view := o.openModal(t, bo, c, slack.ActionApprove)
+	view := o.openModal(t, bo, c, render.ActionApprove)
 	require.Contains(t, view.Text, "Last four digits of the fingerprint")
 	o.trail(t, c.ticket, approvals.EventViewed)
 }
@@ -164,21 +164,21 @@ func TestConfirmCodeMustMatch(t *testing.T) {
 	c := o.ask(t, oneApproval)
 	whole := fingerprint(o.ticket(t, c.ticket))
 	digits := whole[len(whole)-4:]
-	view := o.openModal(t, bo, c, slack.ActionApprove)
+	view := o.openModal(t, bo, c, render.ActionApprove)
 	require.Contains(t, view.Text, "digits of the fingerprint "+whole, "the dialog covers the card")
 	wrong := "0000"
 	if digits == wrong {
 		wrong = "1111"
 	}
 	for _, typed := range []string{wrong, "", whole[:4]} {
-		reply := o.send(t, submission(bo, slack.CallbackApprove, o.reviewOf(t, bo), map[string]string{slack.CodeBlock: typed}))
+		reply := o.send(t, submission(bo, render.CallbackApprove, o.reviewOf(t, bo), map[string]string{render.CodeBlock: typed}))
 		require.Contains(t, reply.Body, `"errors":{"code":"`, "%q", typed)
 		require.Contains(t, reply.Body, "last four digits of the fingerprint")
 	}
-	seen := o.approveFrom(t, bo, view.ID, map[string]string{slack.CodeBlock: wrong})
-	require.Contains(t, seen.Errors[slack.CodeBlock], "last four digits of the fingerprint")
+	seen := o.approveFrom(t, bo, view.ID, map[string]string{render.CodeBlock: wrong})
+	require.Contains(t, seen.Errors[render.CodeBlock], "last four digits of the fingerprint")
 	o.trail(t, c.ticket, approvals.EventViewed)
-	require.True(t, o.approveFrom(t, bo, view.ID, map[string]string{slack.CodeBlock: strings.ToUpper(digits)}).Closed)
+	require.True(t, o.approveFrom(t, bo, view.ID, map[string]string{render.CodeBlock: strings.ToUpper(digits)}).Closed)
 	o.trail(t, c.ticket, approvals.EventViewed, approvals.EventDecided, approvals.EventApproved)
 }
 
@@ -188,7 +188,7 @@ func TestOutdatedFullViewIsRefused(t *testing.T) {
 	o := setup(t)
 	o.ofRule("confirm: modal")
 	c := o.ask(t, long(oneApproval))
-	view := o.readToTheEnd(t, o.openModal(t, bo, c, slack.ActionApprove))
+	view := o.readToTheEnd(t, o.openModal(t, bo, c, render.ActionApprove))
 	o.rewrite("  - name: one-person\n", "  - name: one-person\n    confirm: modal\n", "https://billing.internal/v1", "https://elsewhere.internal/v1")
 	seen := o.approveFrom(t, bo, view.ID, nil)
 	require.False(t, seen.Closed)
@@ -196,9 +196,9 @@ func TestOutdatedFullViewIsRefused(t *testing.T) {
 	o.trail(t, c.ticket, approvals.EventViewed, approvals.EventRefused)
 
 	o.ofRule("confirm: modal")
-	page := o.openModal(t, chen, c, slack.ActionApprove)
+	page := o.openModal(t, chen, c, render.ActionApprove)
 	o.rewrite("  - name: one-person\n", "  - name: one-person\n    confirm: modal\n", "https://billing.internal/v1", "https://elsewhere.internal/v1")
-	require.Contains(t, o.turn(t, chen, page, slack.ActionNext).Text, "has changed since you opened it")
+	require.Contains(t, o.turn(t, chen, page, render.ActionNext).Text, "has changed since you opened it")
 	require.Empty(t, o.ticket(t, c.ticket).Decisions)
 }
 
@@ -206,8 +206,8 @@ func TestRepeatedPageTurnIsIgnored(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, long(oneApproval))
-	view := o.openModal(t, bo, c, slack.ActionApprove)
-	body := o.viewPayload(t, bo, view, slack.ActionNext, o.reviewOf(t, bo))
+	view := o.openModal(t, bo, c, render.ActionApprove)
+	body := o.viewPayload(t, bo, view, render.ActionNext, o.reviewOf(t, bo))
 	for i := range 3 { // three presses on the first page, each with a signature of its own
 		require.Equal(t, http.StatusOK, o.send(t, body+fmt.Sprintf("&press=%d", i)).Status)
 	}
@@ -221,9 +221,9 @@ func TestFailedPageTurnIsNotSeen(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, long(oneApproval))
-	view := o.openModal(t, bo, c, slack.ActionApprove)
+	view := o.openModal(t, bo, c, render.ActionApprove)
 	o.emu.AddFault(emulator.Fault{Method: "views.update", Kind: emulator.ErrorReply, Error: "internal_error"})
-	_, err := o.emu.Do(t.Context(), emulator.Action{User: bo, ViewID: view.ID, ActionID: slack.ActionNext})
+	_, err := o.emu.Do(t.Context(), emulator.Action{User: bo, ViewID: view.ID, ActionID: render.ActionNext})
 	require.NoError(t, err)
 	review, err := o.store.ReviewByHandle(t.Context(), o.reviewOf(t, bo))
 	require.NoError(t, err)
@@ -236,14 +236,14 @@ func TestFullViewOffersApprovalOnlyToApprovers(t *testing.T) {
 	o := setup(t)
 	o.ofRule("confirm: modal")
 	c := o.ask(t, oneApproval)
-	view := o.openModal(t, ana, c, slack.ActionView) // she owns the caller
+	view := o.openModal(t, ana, c, render.ActionView) // she owns the caller
 	require.NotContains(t, view.Text, "Comment")
 	require.Contains(t, view.Text, "This is the whole request")
 	_, err := o.emu.SubmitView(t.Context(), ana, view.ID, nil)
 	require.Error(t, err, "there is nothing to send it off with")
-	reply := o.send(t, submission(ana, slack.CallbackApprove, o.reviewOf(t, ana), nil))
+	reply := o.send(t, submission(ana, render.CallbackApprove, o.reviewOf(t, ana), nil))
 	require.Contains(t, reply.Body, "You count as the requester")
-	require.Nil(t, o.mustClick(t, dev, c, slack.ActionView).OpenedView, "a stranger reads nothing")
+	require.Nil(t, o.mustClick(t, dev, c, render.ActionView).OpenedView, "a stranger reads nothing")
 	o.requireEphemeral(t, dev, "You are not an approver")
 	o.trail(t, c.ticket, approvals.EventViewed, approvals.EventRefused, approvals.EventRefused)
 }
@@ -253,9 +253,9 @@ func TestViewIsRecordedOncePerPerson(t *testing.T) {
 	o := setup(t)
 	c := o.ask(t, oneApproval)
 	for range 3 {
-		o.openModal(t, bo, c, slack.ActionView)
+		o.openModal(t, bo, c, render.ActionView)
 	}
-	o.openModal(t, chen, c, slack.ActionView)
+	o.openModal(t, chen, c, render.ActionView)
 	o.trail(t, c.ticket, approvals.EventViewed, approvals.EventViewed)
 	require.Equal(t, []string{"bo", "chen"}, o.ticket(t, c.ticket).Viewers)
 }
@@ -267,8 +267,8 @@ func TestFullViewOfEarlierStageIsRefused(t *testing.T) {
 	o.rewrite("need: [{from: [bo], approvals: 1}]", "need: [{from: [bo, chen], approvals: 1}]", "need: [{from: [chen], approvals: 1}]", "need: [{from: [fay], approvals: 1}]",
 		"  - name: two-stages\n", "  - name: two-stages\n    confirm: modal\n")
 	c := o.ask(t, twoStages)
-	chens := o.openModal(t, chen, c, slack.ActionApprove)
-	bos := o.openModal(t, bo, c, slack.ActionApprove)
+	chens := o.openModal(t, chen, c, render.ActionApprove)
+	bos := o.openModal(t, bo, c, render.ActionApprove)
 	require.True(t, o.approveFrom(t, bo, bos.ID, nil).Closed)
 	o.approveFrom(t, chen, chens.ID, nil)
 	require.Contains(t, o.shownTo(t, chen), "The request is in stage 2 of 2; you can only decide on that stage")

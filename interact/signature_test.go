@@ -11,7 +11,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/interact"
-	"countersign/slack"
+	"countersign/internal/slack/inbound"
+	"countersign/internal/slack/render"
 	"countersign/slack/emulator"
 )
 
@@ -19,7 +20,7 @@ func TestUnsignedRequestIsRefused(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, oneApproval)
-	body := o.payload(t, bo, c, slack.ActionApprove, nil)
+	body := o.payload(t, bo, c, render.ActionApprove, nil)
 	at := time.Unix(o.clock.now().Unix(), 0)
 	signed := o.emu.Sign([]byte(body), at)
 	signature, stamp := signed.Get("X-Slack-Signature"), signed.Get("X-Slack-Request-Timestamp")
@@ -50,7 +51,7 @@ func TestAPayloadInTheQueryIsIgnored(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, oneApproval)
-	as := func(user string) string { return o.payload(t, user, c, slack.ActionApprove, nil) }
+	as := func(user string) string { return o.payload(t, user, c, render.ActionApprove, nil) }
 	require.Equal(t, http.StatusBadRequest, o.sendRaw(t, emulator.Raw{Query: as(bo), Sign: true}).Status, "no body")
 	require.Equal(t, http.StatusBadRequest, o.send(t, as(dev)+"&"+as(bo)).Status, "two payloads")
 	o.trail(t, c.ticket)
@@ -62,7 +63,7 @@ func TestE2ETenThousandReplaysDoNothing(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, twoApprovals)
-	o.mustClick(t, bo, c, slack.ActionApprove)
+	o.mustClick(t, bo, c, render.ActionApprove)
 	raw := replayOf(o.newest(t))
 	var wg sync.WaitGroup
 	statuses := make(chan int, 10_000)
@@ -91,7 +92,7 @@ func TestReplayedRefusalIsAuditedOnce(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, oneApproval)
-	o.mustClick(t, dev, c, slack.ActionApprove)
+	o.mustClick(t, dev, c, render.ActionApprove)
 	raw := replayOf(o.newest(t))
 	for range 10 {
 		require.Equal(t, http.StatusUnauthorized, o.sendRaw(t, raw).Status)
@@ -118,7 +119,7 @@ func TestAnotherAppOrWorkspaceIsRefusedAndLogged(t *testing.T) {
 		"workspace":         set("T0PARTNER", "team", "id"),
 		"organisation only": func(p map[string]any) { p["team"], p["enterprise"] = nil, map[string]any{"id": "E0ORG"} },
 	} {
-		for _, action := range []string{slack.ActionApprove, slack.ActionDeny} {
+		for _, action := range []string{render.ActionApprove, render.ActionDeny} {
 			require.Equal(t, http.StatusOK, o.send(t, o.payload(t, bo, c, action, change)).Status, "%s: %s", name, action)
 		}
 	}
@@ -126,7 +127,7 @@ func TestAnotherAppOrWorkspaceIsRefusedAndLogged(t *testing.T) {
 	require.Contains(t, o.ephemerals(bo)[0], "no longer leads to a request")
 	require.Equal(t, 6, strings.Count(o.logs.String(), "refused a click from another workspace or app"))
 	o.trail(t, c.ticket)
-	require.Equal(t, http.StatusOK, o.send(t, o.payload(t, bo, c, slack.ActionApprove, set("T0PARTNER", "user", "team_id"))).Status)
+	require.Equal(t, http.StatusOK, o.send(t, o.payload(t, bo, c, render.ActionApprove, set("T0PARTNER", "user", "team_id"))).Status)
 	o.requireRefused(t, c.ticket, approvals.ActorStranger, bo, approvals.CodeNotApprover)
 }
 
@@ -146,14 +147,14 @@ func TestABodyOverOneMebibyteIsRefused(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, oneApproval)
-	body := o.payload(t, bo, c, slack.ActionApprove, nil)
+	body := o.payload(t, bo, c, render.ActionApprove, nil)
 	body += "&more="
-	over := body + strings.Repeat("x", slack.MaxInteraction+1-len(body))
+	over := body + strings.Repeat("x", inbound.MaxInteraction+1-len(body))
 	reply := o.send(t, over)
 	require.Equal(t, http.StatusRequestEntityTooLarge, reply.Status)
 	require.Contains(t, reply.Body, `"code":"body_too_large"`)
 	o.trail(t, c.ticket)
-	require.Equal(t, http.StatusOK, o.send(t, over[:slack.MaxInteraction]).Status, "one byte less is read")
+	require.Equal(t, http.StatusOK, o.send(t, over[:inbound.MaxInteraction]).Status, "one byte less is read")
 	o.trail(t, c.ticket, approvals.EventDecided, approvals.EventApproved)
 }
 

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/slack"
+	"countersign/internal/slack/render"
 	"countersign/slack/emulator"
 )
 
@@ -27,7 +27,7 @@ func TestClickCountsAfterAFailedLookup(t *testing.T) {
 			c := o.ask(t, oneApproval)
 			fault.Method, fault.Times = "users.info", 10
 			o.emu.AddFault(fault)
-			o.mustClick(t, bo, c, slack.ActionApprove)
+			o.mustClick(t, bo, c, render.ActionApprove)
 			o.requireEphemeral(t, bo, "Countersign is still checking this")
 			o.trail(t, c.ticket)
 			o.emu.ClearFaults()
@@ -44,9 +44,9 @@ func TestClickCountsAfterAnOutage(t *testing.T) {
 	o := setup(t)
 	c := o.ask(t, twoApprovals)
 	o.emu.SetOutage(true)
-	o.mustClick(t, bo, c, slack.ActionApprove)
-	o.mustClick(t, chen, c, slack.ActionApprove)
-	require.NotEmpty(t, o.click(t, chen, c, slack.ActionDeny).Warning, "no dialog can open")
+	o.mustClick(t, bo, c, render.ActionApprove)
+	o.mustClick(t, chen, c, render.ActionApprove)
+	require.NotEmpty(t, o.click(t, chen, c, render.ActionDeny).Warning, "no dialog can open")
 	due, err := o.store.DueInbound(t.Context(), 0, 10)
 	require.NoError(t, err)
 	require.Len(t, due, 2)
@@ -68,7 +68,7 @@ func TestClickIsRefusedAtOnceIfOnlyAnOperatorCanHelp(t *testing.T) {
 	o := setup(t)
 	c := o.ask(t, oneApproval)
 	o.emu.SetAuthError("token_revoked")
-	o.mustClick(t, bo, c, slack.ActionApprove)
+	o.mustClick(t, bo, c, render.ActionApprove)
 	o.requireEphemeral(t, bo, "Slack refuses Countersign's token, so your click was not counted")
 	o.requireRefused(t, c.ticket, approvals.ActorStranger, bo, approvals.CodeUnchecked)
 }
@@ -77,7 +77,7 @@ func TestPlaceholderBecomesTheDialog(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, oneApproval)
-	for user, action := range map[string]string{bo: slack.ActionDeny, chen: slack.ActionView, dev: slack.ActionView} {
+	for user, action := range map[string]string{bo: render.ActionDeny, chen: render.ActionView, dev: render.ActionView} {
 		o.failLookup()
 		placeholder := o.openModal(t, user, c, action)
 		require.Contains(t, placeholder.Text, "checking your account")
@@ -87,7 +87,7 @@ func TestPlaceholderBecomesTheDialog(t *testing.T) {
 	}
 	require.Contains(t, o.shownTo(t, dev), "You are not an approver")
 	require.Contains(t, o.shownTo(t, chen), "/refunds")
-	o.mustSubmitModal(t, bo, o.emu.OpenViews(bo)[0].ID, slack.ReasonBlock, "not this customer")
+	o.mustSubmitModal(t, bo, o.emu.OpenViews(bo)[0].ID, render.ReasonBlock, "not this customer")
 	require.Equal(t, approvals.Denied, o.ticket(t, c.ticket).State)
 }
 
@@ -95,10 +95,10 @@ func TestLateResultIsSentDirectlyIfTheDialogWasClosed(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, commented)
-	view := o.openModal(t, bo, c, slack.ActionApprove).ID
+	view := o.openModal(t, bo, c, render.ActionApprove).ID
 	o.halfAMinuteLater(t)
 	o.failLookup()
-	o.submitModal(t, bo, view, slack.CommentBlock, "as agreed")
+	o.submitModal(t, bo, view, render.CommentBlock, "as agreed")
 	_, err := o.emu.CloseView(t.Context(), bo, view)
 	require.NoError(t, err)
 	require.Equal(t, 1, o.finishAll(t))
@@ -113,18 +113,18 @@ func TestDenialDoesNotWaitForALookup(t *testing.T) {
 	view := o.openDialog(t, bo, c)
 	o.halfAMinuteLater(t)
 	o.failLookup()
-	o.mustSubmitModal(t, bo, view, slack.ReasonBlock, "not this customer")
-	o.mustClick(t, chen, c, slack.ActionApprove)
+	o.mustSubmitModal(t, bo, view, render.ReasonBlock, "not this customer")
+	o.mustClick(t, chen, c, render.ActionApprove)
 	require.Equal(t, approvals.Denied, o.ticket(t, c.ticket).State)
 }
 
 func TestPageTurnsAfterAFailedLookup(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
-	first := o.openModal(t, bo, o.ask(t, long(oneApproval)), slack.ActionView)
+	first := o.openModal(t, bo, o.ask(t, long(oneApproval)), render.ActionView)
 	o.halfAMinuteLater(t)
 	o.failLookup()
-	require.Equal(t, first.Text, o.turn(t, bo, first, slack.ActionNext).Text)
+	require.Equal(t, first.Text, o.turn(t, bo, first, render.ActionNext).Text)
 	require.Equal(t, 1, o.finishAll(t))
 	require.Contains(t, o.shownTo(t, bo), "Previous page")
 }
@@ -135,7 +135,7 @@ func TestE2ESlowLookupLosesNoRequest(t *testing.T) {
 	c := o.ask(t, oneApproval)
 	o.emu.AddFault(emulator.Fault{Method: "users.info", Kind: emulator.Hang, Times: 10}) // the click may start a lookup of its own
 	require.Contains(t, o.slash(t, bo, "").Text, "still checking")
-	o.mustClick(t, bo, c, slack.ActionApprove)
+	o.mustClick(t, bo, c, render.ActionApprove)
 	o.emu.ClearFaults()
 	o.emu.ReleaseHangs()
 	require.Equal(t, 2, o.finishAll(t))

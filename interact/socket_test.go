@@ -13,8 +13,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/interact"
+	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
-	"countersign/slack"
 	"countersign/slack/emulator"
 )
 
@@ -30,13 +30,13 @@ func TestRedeliveredEnvelopeDecidesOnce(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, twoApprovals)
-	e := o.envelope(t, "envelope-1", bo, c, slack.ActionApprove)
+	e := o.envelope(t, "envelope-1", bo, c, render.ActionApprove)
 	for range 3 {
 		require.Equal(t, interact.Ack{Status: http.StatusOK}, o.handler.Handle(t.Context(), e))
 	}
 	o.trail(t, c.ticket, approvals.EventDecided)
 	require.Empty(t, o.ephemerals(bo))
-	require.Equal(t, http.StatusOK, o.handler.Handle(t.Context(), o.envelope(t, "envelope-2", bo, c, slack.ActionApprove)).Status)
+	require.Equal(t, http.StatusOK, o.handler.Handle(t.Context(), o.envelope(t, "envelope-2", bo, c, render.ActionApprove)).Status)
 	o.trail(t, c.ticket, approvals.EventDecided, approvals.EventRefused)
 }
 
@@ -46,8 +46,8 @@ func TestFreshDialogThatIsTooLongForASocketFollowsItsAcknowledgement(t *testing.
 	o := setup(t)
 	call := fmt.Sprintf(`{"upstream":"billing","method":"POST","path":"/refunds","body":%q}`, strings.Repeat("<", 5000))
 	c := o.ask(t, call)
-	review := o.openModal(t, bo, c, slack.ActionView)
-	o.mustSubmitModal(t, chen, o.openModal(t, chen, o.ask(t, call), slack.ActionView).ID, slack.CommentBlock, "")
+	review := o.openModal(t, bo, c, render.ActionView)
+	o.mustSubmitModal(t, chen, o.openModal(t, chen, o.ask(t, call), render.ActionView).ID, render.CommentBlock, "")
 	o.emu.SetInteractionsURL(serve(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		e := interact.Envelope{Kind: interact.KindInteraction, Transport: interact.TransportSocket, Key: uuid.NewString(), Body: []byte(r.PostFormValue("payload"))}
 		ack := o.handler.Handle(r.Context(), e)
@@ -55,9 +55,9 @@ func TestFreshDialogThatIsTooLongForASocketFollowsItsAcknowledgement(t *testing.
 		w.Header().Set("Content-Type", "application/json")
 		_, _ = w.Write(ack.Body)
 	})))
-	require.Contains(t, o.submitModal(t, bo, review.ID, slack.CommentBlock, "").OpenedView.Text, "Your approval was not counted")
+	require.Contains(t, o.submitModal(t, bo, review.ID, render.CommentBlock, "").OpenedView.Text, "Your approval was not counted")
 	require.NoError(t, o.emu.Wait(t.Context(), func(s emulator.Snapshot) bool { return len(s.Views) == 1 && s.Views[0].Submit == "Approve" }))
-	o.mustSubmitModal(t, bo, review.ID, slack.CommentBlock, "")
+	o.mustSubmitModal(t, bo, review.ID, render.CommentBlock, "")
 	require.Equal(t, approvals.Approved, o.ticket(t, c.ticket).State)
 }
 
@@ -79,7 +79,7 @@ func TestSocketModeRefusesHTTP(t *testing.T) {
 	t.Parallel()
 	o := setup(t, func(c *interact.Config) { c.Verifier = nil })
 	c := o.ask(t, oneApproval)
-	require.Equal(t, http.StatusUnauthorized, o.send(t, o.payload(t, bo, c, slack.ActionApprove, nil)).Status)
+	require.Equal(t, http.StatusUnauthorized, o.send(t, o.payload(t, bo, c, render.ActionApprove, nil)).Status)
 	o.trail(t, c.ticket)
 }
 

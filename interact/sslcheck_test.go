@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/slack"
+	"countersign/internal/slack/render"
 	"countersign/slack/emulator"
 )
 
@@ -27,7 +27,7 @@ func TestSSLCheckDoesNotReplaceTheSignature(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	c := o.ask(t, oneApproval)
-	o.sendRaw(t, emulator.Raw{Body: o.payload(t, bo, c, slack.ActionApprove, nil) + "&ssl_check=1"})
+	o.sendRaw(t, emulator.Raw{Body: o.payload(t, bo, c, render.ActionApprove, nil) + "&ssl_check=1"})
 	require.Equal(t, approvals.Pending, o.ticket(t, c.ticket).State)
 	o.trail(t, c.ticket)
 }

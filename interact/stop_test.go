@@ -9,14 +9,13 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/slack/render"
-	"countersign/slack"
 )
 
 // approvedCard returns the card of a call that bo has approved, and that no worker sends.
 func (o *fixture) approvedCard(t *testing.T) card {
 	t.Helper()
 	c := o.ask(t, unique(oneApproval))
-	o.mustClick(t, bo, c, slack.ActionApprove)
+	o.mustClick(t, bo, c, render.ActionApprove)
 	return o.show(t, c.ticket)
 }
 
@@ -46,9 +45,9 @@ func TestStopCancelsAnApprovedCall(t *testing.T) {
 	for user, name := range map[string]string{bo: "bo", chen: "chen", ana: "ana", dev: "fay"} {
 		c := o.approvedCard(t)
 		view := o.openModal(t, user, c, render.ActionStop)
-		require.Contains(t, o.giveReason(t, user, view.ID, "  ").Errors[slack.ReasonBlock], "give a reason")
+		require.Contains(t, o.giveReason(t, user, view.ID, "  ").Errors[render.ReasonBlock], "give a reason")
 		require.Equal(t, approvals.Approved, o.ticket(t, c.ticket).State)
-		o.mustSubmitModal(t, user, view.ID, slack.ReasonBlock, "wrong amount")
+		o.mustSubmitModal(t, user, view.ID, render.ReasonBlock, "wrong amount")
 		e := o.last(t, c.ticket, approvals.EventCancelled)
 		require.Equal(t, []string{name, "wrong amount"}, []string{e.Actor.Name, e.Data.Reason})
 
@@ -88,10 +87,10 @@ func TestE2EBatchOffersStopAndWarnsOfANewerCall(t *testing.T) {
 	o.beginSending(t, ids[2])
 	message := o.postBatch(t)
 
-	o.mustSubmitModal(t, bo, o.openModal(t, bo, message, render.ActionStop).ID, slack.ReasonBlock, "not this one")
+	o.mustSubmitModal(t, bo, o.openModal(t, bo, message, render.ActionStop).ID, render.ReasonBlock, "not this one")
 	require.Equal(t, []approvals.State{approvals.Pending, approvals.Cancelled, approvals.Executing}, o.states(t, ids...))
 
-	list := o.openModal(t, bo, message, slack.ActionApproveBatch)
+	list := o.openModal(t, bo, message, render.ActionApproveBatch)
 	require.Contains(t, list.Text, "A newer call to this path may have been sent")
 	require.Empty(t, list.Submit)
 }
@@ -103,12 +102,12 @@ func TestCallUnderAStandingApprovalIsStoppedFromAList(t *testing.T) {
 	const call = `{"upstream":"billing","method":"PUT","path":"/customers/42"}`
 	c := o.ask(t, call)
 	for _, user := range []string{bo, chen} {
-		require.True(t, o.approveFrom(t, user, o.openModal(t, user, c, slack.ActionSimilar).ID, nil).Closed)
+		require.True(t, o.approveFrom(t, user, o.openModal(t, user, c, render.ActionSimilar).ID, nil).Closed)
 	}
 	use := o.submit(t, call)
 	list := o.slash(t, bo, "show "+use)
 	dialog := o.openModal(t, bo, card{ticket: use, channel: list.Channel, ts: list.TS}, render.ActionStop)
-	o.mustSubmitModal(t, bo, dialog.ID, slack.ReasonBlock, "not this one")
+	o.mustSubmitModal(t, bo, dialog.ID, render.ReasonBlock, "not this one")
 	require.Equal(t, "stopped by bo: not this one", o.ticket(t, use).Problem.Detail)
 	require.Nil(t, o.ticket(t, c.ticket).Grant.Ended)
 }

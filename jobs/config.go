@@ -9,10 +9,10 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/approvals"
-	"countersign/credential"
 	"countersign/db"
 	"countersign/egress"
 	"countersign/internal/deadline"
+	"countersign/internal/upstream/credexec"
 	"countersign/jobs/crashpoint"
 	"countersign/policy"
 )
@@ -64,7 +64,7 @@ type Config struct {
 	// 256 of them, and as many again through [Runner.Direct]. Calls that are queued behind a limit do not count.
 	Executions int
 	// Credentials runs the programs that print credentials. Nil means the defaults of package credential.
-	Credentials *credential.Source
+	Credentials *credexec.Source
 	// Around wraps each job, for metrics and tracing. It must call run once and return its error. late is how long
 	// after its due time the job started. putOff reports whether an error only means that the job was snoozed. Around
 	// may be nil.

@@ -24,10 +24,11 @@ import (
 	"countersign/db/dbtest"
 	"countersign/egress"
 	"countersign/envelope"
+	"countersign/internal/slack/webapi"
+	"countersign/internal/slack/wire"
 	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
 	"countersign/policy"
-	"countersign/slack"
 )
 
 const (
@@ -128,8 +129,8 @@ func outside(c *jobs.Config) (send func(context.Context) error, err error) {
 	if api == "" {
 		return func(context.Context) error { return nil }, nil
 	}
-	client, err := slack.New(slack.Config{
-		Token: slack.Secret(jobstest.Getenv("BOT")), APIURL: api, HTTP: egress.SlackClient(egress.SlackConfig{AllowLoopback: true}),
+	client, err := webapi.New(webapi.Config{
+		Token: wire.Secret(jobstest.Getenv("BOT")), APIURL: api, HTTP: egress.SlackClient(egress.SlackConfig{AllowLoopback: true}),
 	})
 	if err != nil {
 		return nil, err

@@ -4,9 +4,9 @@ import (
 	"context"
 	"time"
 
-	"countersign/credential"
 	"countersign/egress"
 	"countersign/internal/upstream"
+	"countersign/internal/upstream/credexec"
 	"countersign/policy"
 )
 
@@ -67,7 +67,7 @@ func signingKeys(config *policy.Config) (out []egress.SigningKey, err error) {
 func headersTimeout(e policy.Endpoint) (all time.Duration) {
 	for _, c := range e.Headers {
 		if _, ok := c.Value.Exec(); ok {
-			all += credential.DefaultTimeout
+			all += credexec.DefaultTimeout
 		}
 	}
 	return all

@@ -14,11 +14,11 @@ import (
 	"countersign/approvals"
 	"countersign/db/dbtest"
 	"countersign/directory"
+	"countersign/internal/slack/webapi"
 	"countersign/internal/testtools/jobstest"
 	"countersign/internal/testtools/settle"
 	"countersign/jobs"
 	"countersign/policy"
-	"countersign/slack"
 	"countersign/slack/emulator"
 )
 
@@ -49,7 +49,7 @@ func withGroup(t *testing.T, change ...func(*jobstest.Shape)) *company {
 	config, err := policy.Parse("test.yaml", []byte(yaml), jobstest.Getenv)
 	require.NoError(t, err)
 	c.Config.Store(config)
-	client, err := slack.New(slack.Config{Token: "xoxb-emulator", APIURL: srv.URL + "/api/", HTTP: srv.Client()}) //nolint:gosec // made up
+	client, err := webapi.New(webapi.Config{Token: "xoxb-emulator", APIURL: srv.URL + "/api/", HTTP: srv.Client()}) //nolint:gosec // made up
 	require.NoError(t, err)
 	c.source, err = directory.New(directory.Config{
 		Store: c.Store, Client: client, Policy: c.Config.Load, ClickBudget: jobstest.Patience, ClaimBudget: jobstest.Patience,

@@ -171,14 +171,14 @@ func (w *world) checkLateIntent(c jobstest.Call, way wayToSend, stop stopOfCall)
 // lateCall has a committed send intent, and its process has lost the link to the database.
 type lateCall struct {
 	id   string
-	link *wire
+	link *dbProxy
 	// ended is done when the request has its whole response.
 	ended *sync.WaitGroup
 }
 
 func (w *world) loseAcknowledgement(c jobstest.Call, way wayToSend, s *sink, tune ...func(*jobs.Runner)) lateCall {
 	ctx := w.TB.Context()
-	late := lateCall{link: newWire(w.TB, w.URL, string(approvals.EventExecuting), true, 1), ended: &sync.WaitGroup{}}
+	late := lateCall{link: newDBProxy(w.TB, w.URL, string(approvals.EventExecuting), true, 1), ended: &sync.WaitGroup{}}
 	late.link.lasting.Store(true)
 	pool := dbtest.PoolOf(w.TB, late.link.url)
 	r := w.Runner(slowly, func(c *jobs.Config) { c.Store = dbtest.Store(w.TB, pool, w.Outbox) })
@@ -249,7 +249,7 @@ func TestE2ELateCallGetsAFreshToken(t *testing.T) {
 		_, _ = fmt.Fprintf(rw, `{"access_token": "minted-%d", "expires_in": 3600}`, minted.Add(1))
 	})
 	w := setup(t, withOAuth2(tokens, "read"))
-	link := newWire(t, w.URL, string(approvals.EventExecuting), true, 0)
+	link := newDBProxy(t, w.URL, string(approvals.EventExecuting), true, 0)
 	pool := dbtest.PoolOf(t, link.url)
 	var ahead atomic.Int64
 	w.Run(slowly, func(c *jobs.Config) {

@@ -147,7 +147,7 @@ func TestE2ESubmitDirectSendsOnlyIfItsLostCommitSucceeded(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			w := setup(t)
-			pool := dbtest.PoolOf(t, newWire(t, w.URL, string(approvals.EventExecuting), persist, 1).url)
+			pool := dbtest.PoolOf(t, newDBProxy(t, w.URL, string(approvals.EventExecuting), persist, 1).url)
 			r := w.Runner(func(c *jobs.Config) { c.Store = dbtest.Store(t, pool, w.Outbox) })
 			require.NoError(t, r.Start(t.Context()))
 			request := w.Request(allowedCall)
@@ -167,7 +167,7 @@ func TestE2ESubmitDirectSendsOnlyIfItsLostCommitSucceeded(t *testing.T) {
 func TestE2ELostCommitUnderOnRepeatSendsNothing(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	pool := dbtest.PoolOf(t, newWire(t, w.URL, string(approvals.EventExecuting), true, 1).url)
+	pool := dbtest.PoolOf(t, newDBProxy(t, w.URL, string(approvals.EventExecuting), true, 1).url)
 	r := w.started(func(c *jobs.Config) { c.Store = dbtest.Store(t, pool, w.Outbox) })
 	request := w.Request(allowedCall)
 	request.Plan.OnRepeat = true

@@ -21,11 +21,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/credential"
 	"countersign/db/dbtest"
 	"countersign/internal/outbound/dial"
 	"countersign/internal/testtools/jobstest"
 	"countersign/internal/testtools/settle"
+	"countersign/internal/upstream/credexec"
 	"countersign/jobs"
 )
 
@@ -45,7 +45,7 @@ func TestCredentialProgramRunsForTheCallAndIsCached(t *testing.T) {
 		s.Swap = append(s.Swap, "value: \"exec:", "prefix: \"Bearer \", cache: 1m, value: \"exec:")
 	})
 	var clock atomic.Int64
-	credentials, err := credential.New(credential.Config{Now: func() time.Time { return time.Unix(clock.Load(), 0) }})
+	credentials, err := credexec.New(credexec.Config{Now: func() time.Time { return time.Unix(clock.Load(), 0) }})
 	require.NoError(t, err)
 	w.Run(func(c *jobs.Config) { c.Credentials = credentials })
 	calls := func() {

@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/credential"
 	"countersign/db/dbtest"
 	"countersign/internal/testtools/jobstest"
+	"countersign/internal/upstream/credexec"
 	"countersign/jobs"
 )
 
@@ -68,7 +68,7 @@ func TestE2EKillSwitchStopsAClaimedCall(t *testing.T) {
 	script := filepath.Join(dir, "credential")
 	require.NoError(t, os.WriteFile(script, []byte("until [ -e "+dir+"/go ]; do sleep 0.1; done\necho first\n"), 0o600))
 	w := setup(t, func(s *jobstest.Shape) { s.Credential = "exec:/bin/sh " + script })
-	patient, err := credential.New(credential.Config{Timeout: time.Minute, Now: time.Now}) //nolint:forbidigo // how old a credential is
+	patient, err := credexec.New(credexec.Config{Timeout: time.Minute, Now: time.Now}) //nolint:forbidigo // how old a credential is
 	require.NoError(t, err)
 	r := w.started(func(c *jobs.Config) { c.Credentials = patient })
 	id := w.approved(jobstest.Call{Quiet: true}).ID

@@ -20,9 +20,9 @@ import (
 	"countersign/jobs"
 )
 
-// wire is a proxy to the database. It closes the connection on which a marked transaction commits, either before the
+// dbProxy is a proxy to the database. It closes the connection on which a marked transaction commits, either before the
 // commit or before its response.
-type wire struct {
+type dbProxy struct {
 	url    string
 	target string
 	mark   []byte
@@ -34,12 +34,12 @@ type wire struct {
 	lasting, down atomic.Bool
 }
 
-// newWire cuts up to cuts commits of transactions in which the client has said mark.
-func newWire(tb testing.TB, target, mark string, persist bool, cuts int32) *wire {
+// newDBProxy cuts up to cuts commits of transactions in which the client has said mark.
+func newDBProxy(tb testing.TB, target, mark string, persist bool, cuts int32) *dbProxy {
 	tb.Helper()
 	u, err := url.Parse(target)
 	require.NoError(tb, err)
-	w := &wire{target: u.Host, mark: []byte(mark), persist: persist}
+	w := &dbProxy{target: u.Host, mark: []byte(mark), persist: persist}
 	w.cuts.Store(cuts)
 	listener, err := new(net.ListenConfig).Listen(tb.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(tb, err)
@@ -64,7 +64,7 @@ func newWire(tb testing.TB, target, mark string, persist bool, cuts int32) *wire
 	return w
 }
 
-func (w *wire) carry(ctx context.Context, client net.Conn) {
+func (w *dbProxy) carry(ctx context.Context, client net.Conn) {
 	server, err := new(net.Dialer).DialContext(ctx, "tcp", w.target)
 	if err != nil {
 		_ = client.Close()
@@ -98,7 +98,7 @@ func (w *wire) carry(ctx context.Context, client net.Conn) {
 }
 
 // forward passes on what the client says.
-func (w *wire) forward(client, server net.Conn, swallow *atomic.Bool) {
+func (w *dbProxy) forward(client, server net.Conn, swallow *atomic.Bool) {
 	marked, buffer := false, make([]byte, 1<<20)
 	var commits dbtest.Commits
 	for {
@@ -148,12 +148,12 @@ func TestE2ELostCommitStillSendsOnceAndRecordsTheOutcome(t *testing.T) {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
 				w := setup(t, test.shape)
-				wire := newWire(t, w.URL, string(test.event), persist, 2)
-				pool := dbtest.PoolOf(t, wire.url)
+				proxy := newDBProxy(t, w.URL, string(test.event), persist, 2)
+				pool := dbtest.PoolOf(t, proxy.url)
 				w.Run(jobstest.Sweeping, func(c *jobs.Config) { c.Pool, c.Store = pool, dbtest.Store(t, pool, w.Outbox) })
 				id := w.approved(jobstest.Call{}).ID
 				w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-				require.NotZero(t, wire.made.Load(), "the connection was cut")
+				require.NotZero(t, proxy.made.Load(), "the connection was cut")
 				require.Equal(t, 1, w.Upstream.CallsOf(id))
 				requireSameMessage(t, w.Receiver.Requests())
 				events := w.RequireWhole(id)
@@ -213,11 +213,11 @@ func TestE2ERetriedCallCommitsANewIntentDespiteLostCommits(t *testing.T) {
 			t.Parallel()
 			w := setup(t, func(s *jobstest.Shape) { s.Idempotent = true })
 			id := w.claimedByTheDead(true) // in doubt: executing already
-			wire := newWire(t, w.URL, string(approvals.EventExecuting), persist, 1)
-			pool := dbtest.PoolOf(t, wire.url)
+			proxy := newDBProxy(t, w.URL, string(approvals.EventExecuting), persist, 1)
+			pool := dbtest.PoolOf(t, proxy.url)
 			w.Run(jobstest.Sweeping, shortLease, func(c *jobs.Config) { c.Pool, c.Store = pool, dbtest.Store(t, pool, w.Outbox) })
 			w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-			require.NotZero(t, wire.made.Load(), "the connection was cut")
+			require.NotZero(t, proxy.made.Load(), "the connection was cut")
 			require.Equal(t, 1, w.Upstream.CallsOf(id))
 			require.Equal(t, 2, jobstest.Count(w.RequireWhole(id), approvals.EventExecuting), "the dead worker's and one for the call that was made")
 		})

@@ -12,7 +12,6 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/riverqueue/river"
 
-	"countersign/credential"
 	"countersign/db"
 	"countersign/internal/deadline"
 	"countersign/internal/execute"
@@ -20,6 +19,7 @@ import (
 	"countersign/internal/outbound/mailer"
 	"countersign/internal/store"
 	"countersign/internal/upstream"
+	"countersign/internal/upstream/credexec"
 )
 
 // Runner runs the jobs and the background loops of one worker process.
@@ -69,7 +69,7 @@ func New(c Config) (*Runner, error) {
 		riverNow:      time.Now, //nolint:forbidigo // River always uses the system clock
 	}
 	if c.Credentials == nil {
-		c.Credentials, err = credential.New(credential.Config{Now: c.Now})
+		c.Credentials, err = credexec.New(credexec.Config{Now: c.Now})
 		if err != nil {
 			return nil, err
 		}

@@ -21,9 +21,10 @@ import (
 	"countersign/db/dbtest"
 	"countersign/egress"
 	"countersign/envelope"
+	"countersign/internal/slack/webapi"
+	"countersign/internal/slack/wire"
 	"countersign/notify"
 	"countersign/policy"
-	"countersign/slack"
 )
 
 const (
@@ -85,8 +86,8 @@ func crashSender(store *db.Store, config *policy.Config) (*notify.Sender, error)
 	if err != nil {
 		return nil, err
 	}
-	client, err := slack.New(slack.Config{
-		Token: slack.Secret(stationSecrets("BOT")), APIURL: os.Getenv(envSlack), HTTP: egress.SlackClient(egress.SlackConfig{AllowLoopback: true}), Timeout: 2 * time.Second,
+	client, err := webapi.New(webapi.Config{
+		Token: wire.Secret(stationSecrets("BOT")), APIURL: os.Getenv(envSlack), HTTP: egress.SlackClient(egress.SlackConfig{AllowLoopback: true}), Timeout: 2 * time.Second,
 	})
 	if err != nil {
 		return nil, err

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"countersign/db"
-	"countersign/slack"
+	"countersign/internal/slack/webapi"
 )
 
 // What the tests of limits and breaker see of them.
@@ -39,7 +39,7 @@ func NewBreaker(first, longest time.Duration) Breaker { return Breaker{newBreake
 func (b Breaker) Succeeded(now time.Time) { b.b.succeeded(now) }
 
 // Failed is its failed.
-func (b Breaker) Failed(now time.Time, e *slack.Error) bool { return b.b.failed(now, e) }
+func (b Breaker) Failed(now time.Time, e *webapi.Error) bool { return b.b.failed(now, e) }
 
 // Trip is its trip.
 func (b Breaker) Trip(now time.Time, reason string) bool { return b.b.trip(now, reason) }

@@ -17,9 +17,11 @@ import (
 	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/egress"
+	"countersign/internal/slack/render"
+	"countersign/internal/slack/webapi"
+	"countersign/internal/slack/wire"
 	"countersign/notify"
 	"countersign/policy"
-	"countersign/slack"
 	"countersign/slack/emulator"
 )
 
@@ -70,8 +72,8 @@ func newPlanner(tb testing.TB, store *db.Store, config *policy.Config) *notify.P
 	tb.Helper()
 	p, err := notify.NewPlanner(notify.PlannerConfig{
 		Store: store, Policy: func() *policy.Config { return config }, PublicURL: "https://countersign.example.com", Now: wallClock, Logger: quiet(),
-		Home: func(context.Context, db.Home) (slack.HomeView, error) {
-			return slack.Home(slack.HomeTab{Now: wallClock()}), nil
+		Home: func(context.Context, db.Home) (render.HomeView, error) {
+			return render.Home(render.HomeTab{Now: wallClock()}), nil
 		},
 	})
 	require.NoError(tb, err)
@@ -81,7 +83,7 @@ func newPlanner(tb testing.TB, store *db.Store, config *policy.Config) *notify.P
 func newSpace(tb testing.TB, change ...func(*emulator.Config)) *emulator.Server {
 	tb.Helper()
 	people := []string{"U0ANA", "U0BO", "U0CHEN", "U0DORA"}
-	c := emulator.Config{Scopes: append(emulator.DefaultScopes(), slack.HistoryScopes()...)}
+	c := emulator.Config{Scopes: append(emulator.DefaultScopes(), webapi.HistoryScopes()...)}
 	for _, id := range people {
 		name := strings.ToLower(strings.TrimPrefix(id, "U0"))
 		c.Workspace.Users = append(c.Workspace.Users, emulator.User{ID: id, Name: name, RealName: name})
@@ -110,7 +112,7 @@ func wallClock() time.Time {
 
 // tape keeps when which method was called.
 type tape struct {
-	inner slack.Doer
+	inner webapi.Doer
 	mu    sync.Mutex
 	at    map[string][]time.Time
 }
@@ -143,12 +145,12 @@ func (t *tape) busiest(method string) (most int) {
 	return most
 }
 
-func newClient(tb testing.TB, apiURL string, calls *tape) *slack.Client {
+func newClient(tb testing.TB, apiURL string, calls *tape) *webapi.Client {
 	tb.Helper()
 	inner := egress.SlackClient(egress.SlackConfig{AllowLoopback: true, Timeout: 20 * time.Second})
 	tb.Cleanup(inner.CloseIdleConnections)
 	calls.inner = inner
-	c, err := slack.New(slack.Config{Token: slack.Secret(stationSecrets("BOT")), APIURL: apiURL, HTTP: calls, Timeout: 9 * time.Second, Logger: quiet()})
+	c, err := webapi.New(webapi.Config{Token: wire.Secret(stationSecrets("BOT")), APIURL: apiURL, HTTP: calls, Timeout: 9 * time.Second, Logger: quiet()})
 	require.NoError(tb, err)
 	return c
 }
@@ -340,5 +342,5 @@ func (t *tape) before(tb testing.TB, first, then string) {
 type fixed struct{ notify.Content }
 
 func (fixed) Post(context.Context, db.Post) (notify.Outgoing, error) {
-	return notify.Outgoing{Message: slack.Help()}, nil
+	return notify.Outgoing{Message: render.Help()}, nil
 }

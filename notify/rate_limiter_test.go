@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"countersign/internal/slack/webapi"
 	"countersign/notify"
-	"countersign/slack"
 )
 
 const (
@@ -117,7 +117,7 @@ func TestTheLimitOfTheWorkspaceSlowsPostsDownForAWhile(t *testing.T) {
 func TestFiveFailuresInARowOpenTheBreaker(t *testing.T) {
 	t.Parallel()
 	b := notify.NewBreaker(5*time.Second, time.Minute)
-	e := &slack.Error{Class: slack.Retryable, Method: post, Code: "network"}
+	e := &webapi.Error{Class: webapi.Retryable, Method: post, Code: "network"}
 	for range 3 {
 		for range 4 {
 			require.False(t, b.Failed(midnight, e))

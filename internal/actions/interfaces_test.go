@@ -14,7 +14,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/slack"
+	"countersign/internal/slack/render"
+	"countersign/internal/slack/webapi"
 )
 
 // text is every comment, question, answer and reason.
@@ -109,7 +110,7 @@ func throughSlack(in *installation, id, person, action string) func() bool {
 		if seen.OpenedView == nil {
 			return len(in.slack.Ephemerals(user)) == 0
 		}
-		seen, err = in.slack.SubmitView(ctx, user, seen.OpenedView.ID, map[string]map[string]string{slack.InputOf(button): {slack.InputAction: text}})
+		seen, err = in.slack.SubmitView(ctx, user, seen.OpenedView.ID, map[string]map[string]string{render.InputOf(button): {render.InputAction: text}})
 		require.NoError(in.t, err)
 		return seen.Closed
 	}
@@ -117,14 +118,14 @@ func throughSlack(in *installation, id, person, action string) func() bool {
 
 // postCard posts a message with the action's button. A stage's card is rendered as if it were outdated: open, and with
 // nothing that would take the Approve button away.
-func (in *installation) postCard(id, user, action string) slack.Ref {
+func (in *installation) postCard(id, user, action string) webapi.Ref {
 	t, ctx := in.ticket(id), in.t.Context()
 	card, to := db.NewCard{TicketID: id, Channel: "C01BILLING", Digest: t.Digest}, "C01BILLING"
-	render := slack.Card
+	layOut := render.Card
 	switch action {
 	case "answer":
 		card.Kind, card.Channel, card.SlackUser, to = db.CardAnswer, db.AnswerPlace(user, t.Version), user, user
-		render = func(v slack.View) slack.Message { return slack.AnswerRequest(v, *t.Question) }
+		layOut = func(v render.View) render.Message { return render.AnswerRequest(v, *t.Question) }
 	case "revoke":
 	default:
 		t.State, t.Question, t.Decisions, t.Plan.Redact = approvals.Pending, nil, nil, nil
@@ -132,8 +133,8 @@ func (in *installation) postCard(id, user, action string) slack.Ref {
 	prepared, err := in.store.PrepareCard(ctx, card)
 	require.NoError(in.t, err)
 	dir := in.config.Load().Directory()
-	message := render(slack.View{Ticket: t, Tally: t.Tally(0, dir), Directory: dir, Now: now(), Handle: prepared.Handle})
-	at, err := in.client.Post(ctx, to, message, slack.PostOptions{})
+	message := layOut(render.View{Ticket: t, Directory: dir, Now: now(), Handle: prepared.Handle})
+	at, err := in.client.Post(ctx, to, message, webapi.PostOptions{})
 	require.NoError(in.t, err)
 	require.NoError(in.t, in.store.SentPost(ctx, db.Post{Kind: db.PostCard, Handle: prepared.Handle}, db.Shown{Channel: at.Channel, TS: at.TS, Version: t.Version}, nil))
 	return at

@@ -22,8 +22,10 @@ import (
 	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/interact"
+	"countersign/internal/slack/inbound"
+	"countersign/internal/slack/webapi"
+	"countersign/internal/slack/wire"
 	"countersign/policy"
-	"countersign/slack"
 	"countersign/slack/emulator"
 )
 
@@ -71,7 +73,7 @@ type installation struct {
 	process string
 	store   *db.Store
 	slack   *emulator.Server
-	client  *slack.Client
+	client  *webapi.Client
 	// config is the cached configuration. fresh is the result of asking PagerDuty, or nil if that fails.
 	config, fresh atomic.Pointer[policy.Config]
 }
@@ -89,9 +91,9 @@ func install(t *testing.T) *installation {
 	t.Cleanup(in.slack.Close)
 	in.slack.SetBaseURL(slackServer.URL)
 	var err error
-	in.client, err = slack.New(slack.Config{Token: "xoxb-emulator", APIURL: in.slack.APIURL(), HTTP: slackServer.Client(), Timeout: time.Minute})
+	in.client, err = webapi.New(webapi.Config{Token: "xoxb-emulator", APIURL: in.slack.APIURL(), HTTP: slackServer.Client(), Timeout: time.Minute})
 	require.NoError(t, err)
-	verifier, err := slack.NewVerifier(slack.VerifierConfig{SigningSecrets: []slack.Secret{signingSecret}, Now: now})
+	verifier, err := inbound.NewVerifier(inbound.VerifierConfig{SigningSecrets: []wire.Secret{signingSecret}, Now: now})
 	require.NoError(t, err)
 
 	server := httptest.NewUnstartedServer(nil)

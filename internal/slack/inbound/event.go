@@ -174,7 +174,7 @@ func idOf(raw json.RawMessage) (string, bool) {
 	return object.ID, true
 }
 
-// EventDetails has the fields of an event that [Event], a released type, lacks.
+// EventDetails has the fields of an event that are optional. A fault in them does not refuse the event.
 type EventDetails struct {
 	// User is the user object of a user_change or a team_join.
 	User json.RawMessage `json:"user"`

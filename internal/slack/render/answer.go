@@ -33,7 +33,7 @@ func AnswerRequest(v View, q approvals.Question) Message {
 	}
 	m := Message{Text: v.sentenceOf(title), Blocks: []slackgo.Block{
 		header(v.headlineOf(title)),
-		rich(blockRequest, preformatted(SubjectOf(v).Line(roomLine))),
+		rich(blockRequest, preformatted(v.Line(roomLine))),
 		rich(blockNotes, said...),
 		section(blockOutcome, v.answering(q)),
 		contextLine(blockHash, "Ticket "+v.footer()),

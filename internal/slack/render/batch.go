@@ -46,7 +46,7 @@ func (b Batch) Waiting() []approvals.Ticket {
 
 func (b Batch) viewOf(t approvals.Ticket) View {
 	v := b.First.inFull()
-	v.Tally, v.Pinned = approvals.Tally{}, nil
+	v.Pinned = nil
 	return WithTicket(v, t)
 }
 
@@ -140,7 +140,7 @@ func (b Batch) heading(title, sums string, tickets []approvals.Ticket, named int
 
 // firstValues continues the line about a call without a summary, which its path alone does not tell from the others.
 func (v View) firstValues() (text string) {
-	values := SubjectOf(v).Values()
+	values := v.Values()
 	shown := fittingValues(values, roomInline, 0)
 	for _, value := range shown {
 		text += factSeparator + value

@@ -44,7 +44,7 @@ func NewRow(v View) Row {
 	v.Reader = ""
 	v = v.inFull()
 	if display.HasSensitiveBody(v.Ticket) { // a list records no view
-		v = Masked(v)
+		v = masked(v)
 	}
 	v = v.withObstacle().withStory()
 	items := v.items()
@@ -55,7 +55,7 @@ func NewRow(v View) Row {
 		shown = short
 	}
 	r := Row{view: v, shown: shown, Title: v.shortTitle()}
-	r.Approvable = shown.Complete && !items.Has(briefing.Whitespace) && items.Graves() == 0 && checks.ApprovableInList(SubjectOf(v))
+	r.Approvable = shown.Complete && !items.Has(briefing.Whitespace) && items.Graves() == 0 && checks.ApprovableInList(v.Subject)
 	r.beside = slices.DeleteFunc(items.BesideCall().Without(inNotices...), func(item briefing.Item) bool {
 		closedQuestion := item.Kind == briefing.Asked || item.Kind == briefing.Answer
 		return item.Kind.Remark() && item.Quote != "" && !closedQuestion // the notes have it
@@ -81,7 +81,7 @@ func (r *Row) addCall() {
 	v, call := r.view, r.shown.Call
 	switch {
 	case !r.shown.Complete:
-		call = []string{SubjectOf(v).Line(roomItem)}
+		call = []string{v.Line(roomItem)}
 	case call == nil:
 		r.detail, r.facts = append(r.detail, preformatted(r.shown.Text)), append(r.facts, r.shown.Account...)
 		return
@@ -89,7 +89,7 @@ func (r *Row) addCall() {
 		r.facts = append(r.facts, strings.Split(r.shown.Text, "\n")...)
 	}
 	line := call[0]
-	if base, ok := SubjectOf(v).Base(); ok && toolcall.Name(v.Ticket.Call) == "" {
+	if base, ok := v.Base(); ok && toolcall.Name(v.Ticket.Call) == "" {
 		line = strings.Replace(line, " "+base, " ", 1)
 	}
 	if line != r.Title {

@@ -11,7 +11,6 @@ import (
 	"countersign/approvals"
 	"countersign/internal/call/describe"
 	"countersign/internal/slack/render"
-	"countersign/slack"
 )
 
 func TestE2EABinaryBodyIsShownAsItsHashAndCanBeApproved(t *testing.T) {
@@ -23,7 +22,7 @@ func TestE2EABinaryBodyIsShownAsItsHashAndCanBeApproved(t *testing.T) {
 	require.True(t, render.Offers(v, render.ActionApprove))
 	require.False(t, render.NeedsReview(v))
 	require.Empty(t, render.NewReview(v).Obstacle())
-	require.Equal(t, []describe.Piece{{Text: want}}, slack.NewSheet(v).Body)
+	require.Equal(t, []describe.Piece{{Text: want}}, sheetOf(v).Body)
 }
 
 func TestACardSaysThatTheQueryAndTheBodyDisagree(t *testing.T) {
@@ -53,7 +52,7 @@ func TestACardShowsTheHeadersThatTheUpstreamSets(t *testing.T) {
 	v := pendingView(t, withBody("{}"))
 	v.SetHeaders = map[string]string{"X-Mode": "live"}
 	require.Contains(t, shownRequest(render.Card(v)), "X-Mode: live")
-	require.Contains(t, slack.NewSheet(v).Headers, describe.SheetHeader{Name: "X-Mode", Value: describe.Piece{Text: "live"}})
+	require.Contains(t, sheetOf(v).Headers, describe.SheetHeader{Name: "X-Mode", Value: describe.Piece{Text: "live"}})
 	require.True(t, render.Offers(v, render.ActionApprove))
 }
 

@@ -15,7 +15,7 @@ import (
 // broke the glass, the call, the reason and the number of bypassed approvals, and mentions the bypassed approvers.
 func GlassBroken(v View, d approvals.Decision) Message {
 	n := v.missing(d)
-	request := []slackgo.RichTextElement{preformatted(SubjectOf(v).Line(roomLine))}
+	request := []slackgo.RichTextElement{preformatted(v.Line(roomLine))}
 	if v.untitled {
 		request[0] = slackgo.NewRichTextSection(literal("The call is not shown in this channel."))
 	}

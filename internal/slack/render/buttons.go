@@ -77,7 +77,7 @@ func (v View) approveButton(shown exhibit) slackgo.BlockElement {
 	if stage, ok := v.stage(); ok && stage.Assurance != approvals.AssuranceNone {
 		return v.signButton()
 	}
-	c, word, review := v.Ticket.Call, "Approve", checks.NeedsFullView(SubjectOf(v)) || !shown.Complete || v.crowded
+	c, word, review := v.Ticket.Call, "Approve", checks.NeedsFullView(v.Subject) || !shown.Complete || v.crowded
 	if review {
 		word = "Review"
 	}
@@ -107,7 +107,7 @@ func (v View) viewButton() slackgo.BlockElement {
 
 // shortTarget returns the address and the query in at most room units. A long address leaves the query half of the room.
 func (v View) shortTarget(room int) string {
-	address, query := SubjectOf(v).Target(), display.Mask(v.Ticket).QueryText()
+	address, query := v.Target(), display.Mask(v.Ticket).QueryText()
 	if query != "" {
 		query = describe.ShortPath("?"+query, max(room/2, room-describe.Units(describe.ShortPath(address, room))))
 	}

@@ -181,7 +181,7 @@ func Plain(v View) Message {
 	}
 	m := Message{Text: v.sentence(), Blocks: []slackgo.Block{
 		oldSection(blockOutcome, plainText(v.headline())),
-		oldSection(blockRequest, plainText(SubjectOf(v).Line(roomLine))),
+		oldSection(blockRequest, plainText(v.Line(roomLine))),
 		oldSection(blockVotes, ours(status)),
 		contextLine(blockHash, v.requestedBy()+" · "+v.footer()),
 	}}
@@ -242,7 +242,7 @@ func (v View) callTitle(room int) string {
 // namedLine returns the whole request line, with the upstream's name in place of its base URL. It returns "" if the line is
 // too long for a headline, or is not that of an HTTP call to a known address.
 func (v View) namedLine() string {
-	c, subject := v.Ticket.Call, SubjectOf(v)
+	c, subject := v.Ticket.Call, v.Subject
 	base, known := subject.Base()
 	rest, found := strings.CutPrefix(subject.Line(roomLine), c.Method+" "+base)
 	if !known || !found || describe.Units(rest) > roomTitlePath {
@@ -257,7 +257,7 @@ func (v View) belowHeadline(shown exhibit) exhibit {
 	if named == "" || v.headline() != v.title()+": "+named || !shown.Complete {
 		return shown
 	}
-	base, _ := SubjectOf(v).Base()
+	base, _ := v.Base()
 	if shown.Call != nil {
 		shown.Call = append([]string{"to " + base}, shown.Call[1:]...)
 		return shown
@@ -362,7 +362,7 @@ var textStyles = map[string]textStyle{
 // words renders the requester's texts for a card. whole is false if any was cut.
 func (v View) words() (out []slackgo.RichTextElement, whole bool) {
 	whole = true
-	for _, w := range SubjectOf(v).Writings() {
+	for _, w := range v.Writings() {
 		if w.Heading == describe.HeadingResultTo || v.inSmallPrint(w) {
 			continue
 		}
@@ -481,7 +481,7 @@ func (v View) awaited() string {
 // untold counts the approvers whom a card does not mention because of their hours, or returns "".
 func (v View) untold() string {
 	n := len(v.story().Attendance.Untold)
-	if n == 0 || len(v.Mention) > 0 {
+	if n == 0 {
 		return ""
 	}
 	return " · " + plural.Number(n) + " more outside their working hours"
@@ -584,7 +584,7 @@ func (v View) reviewing(shown exhibit, open string) (text string) {
 		if v.Ticket.Plan.BreakGlass != nil {
 			text += " You must also read it there before you can break the glass."
 		}
-	case checks.NeedsFullView(SubjectOf(v)):
+	case checks.NeedsFullView(v.Subject):
 		text = " " + open + " to read the whole request and approve."
 	case v.crowded:
 		text = " *This card has no room for all you must know.* " + open + " to read it and approve."

@@ -37,7 +37,7 @@ func FactsOf(v View) CardFacts {
 		Unattended: v.story().Attendance.Unattended,
 		Leaver:     briefing.OfLeaver(v.Ticket, v.Directory) != nil,
 	}
-	if base, known := SubjectOf(v).Base(); known {
+	if base, known := v.Base(); known {
 		facts.Base = base
 	}
 	return facts

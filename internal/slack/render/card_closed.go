@@ -73,7 +73,7 @@ func (v View) closedCall() (shown exhibit, small []string) {
 }
 
 func (v View) closedExhibit() (shown exhibit, small []string) {
-	line := SubjectOf(v).Line(roomLine)
+	line := v.Line(roomLine)
 	if v.isRun() || v.obstacle() != "" {
 		shown.Text = line
 		return shown, nil

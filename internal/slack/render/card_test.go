@@ -16,7 +16,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/slack/render"
-	"countersign/slack"
+	"countersign/internal/slack/webapi"
 )
 
 var update = flag.Bool("update", false, "write the golden files anew")
@@ -107,7 +107,7 @@ func TestCardsMatchGoldenFiles(t *testing.T) {
 func TestE2ECardOfEveryStateIsAcceptedBySlackAndCanReplaceEveryOther(t *testing.T) {
 	t.Parallel()
 	_, client := workspace(t)
-	ref, err := client.Post(t.Context(), channel, render.Card(viewOf(submitted(t, submission(), plan()), 0)), slack.PostOptions{})
+	ref, err := client.Post(t.Context(), channel, render.Card(viewOf(submitted(t, submission(), plan()), 0)), webapi.PostOptions{})
 	require.NoError(t, err)
 	for name, v := range states(t) {
 		require.NoError(t, client.Update(t.Context(), ref, render.Card(v)), name)
@@ -252,13 +252,6 @@ func TestCardWarnsAfterRestore(t *testing.T) {
 	got = textsOf(t, render.Card(v).Blocks).all()
 	require.Contains(t, got, "This call may already have been sent")
 	require.NotContains(t, got, "Nothing was sent")
-}
-
-func TestMentionOverridesApprovers(t *testing.T) {
-	t.Parallel()
-	v := pendingView(t, nil)
-	v.Mention = []string{"S0SECURITY", "U02BO", "<!channel>", "everyone"}
-	require.Equal(t, "<!subteam^S0SECURITY>, <@U02BO>", waitingFor(render.Card(v)))
 }
 
 func TestCardSectionsAreExpanded(t *testing.T) {

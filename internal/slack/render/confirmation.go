@@ -56,12 +56,12 @@ func (v View) confirmedCall(room int) string {
 	if title := v.summaryTitle(room / 3); title != "" {
 		text = title + factSeparator + text
 	}
-	values := SubjectOf(v).Values()
+	values := v.Values()
 	forTarget := room - describe.Units(text)
 	if len(values) > 0 {
 		forTarget = (forTarget - roomCount) * 2 / 3
 	}
-	text += describe.ShortPath(SubjectOf(v).Target(), forTarget)
+	text += describe.ShortPath(v.Target(), forTarget)
 	shown := fittingValues(values, room-describe.Units(text), roomCount)
 	text = strings.Join(append([]string{text}, shown...), factSeparator)
 	if left := len(values) - len(shown); left > 0 {

@@ -1,6 +1,5 @@
 // Package render lays out tickets as Block Kit for Slack. The renderers are pure functions of a [View]. Package describe
-// has the words that all screens share, and package checks says what may be approved. Package slack exports the released
-// names.
+// has the words that all screens share, and package checks says what may be approved.
 //
 // For approvers there are [Card], [Review] (the paged full view), [Modal], and the thread notes [Reminder],
 // [Escalation], [Asked], [Answered], [Stalled], [AskedAgain] and [GlassBroken]. For requesters there are

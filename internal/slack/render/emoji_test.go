@@ -11,7 +11,6 @@ import (
 	"countersign/approvals"
 	"countersign/internal/call/describe"
 	"countersign/internal/slack/render"
-	"countersign/slack"
 )
 
 const family = "\U0001f469\u200d\U0001f469\u200d\U0001f467\u200d\U0001f466"
@@ -39,7 +38,7 @@ func TestABodyWithWindowsLineEndsSaysSoOnce(t *testing.T) {
 	t.Parallel()
 	v := pendingView(t, func(s *approvals.Submission, _ *approvals.Plan) { s.Call.Body = []byte("one\r\ntwo\rthree\r\n") })
 	const want = "one\ntwo" + `\u000d` + "three\n"
-	sheet := slack.NewSheet(v)
+	sheet := sheetOf(v)
 	require.Equal(t, []describe.Piece{{Text: want}}, sheet.Body)
 	require.Contains(t, sheet.Account, "lines end in CRLF")
 	for _, blocks := range [][]slackgo.Block{render.Card(v).Blocks, render.NewReview(v).Modal("", 1, render.ReviewOnly).Blocks.BlockSet} {

@@ -13,8 +13,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/internal/actions/checks"
+	"countersign/internal/call/describe"
 	"countersign/internal/slack/render"
-	"countersign/slack"
+	"countersign/internal/slack/webapi"
+	"countersign/internal/slack/wire"
 	"countersign/slack/emulator"
 )
 
@@ -24,7 +27,7 @@ const (
 	channel  = "C01BILLING"
 )
 
-const emulatorToken slack.Secret = "xoxb-emulator" //nolint:gosec // the emulator's own
+const emulatorToken wire.Secret = "xoxb-emulator" //nolint:gosec // the emulator's own
 
 var fingerprintKey = []byte("the key of this install")
 
@@ -138,7 +141,7 @@ func answered(status int, success bool) approvals.Outcome {
 // viewOf is what the card of a stage is rendered from.
 func viewOf(ticket approvals.Ticket, stage int) render.View {
 	return render.View{
-		Ticket: ticket, Tally: tallyOf(ticket, stage), Directory: directory(), Now: start.Add(20 * time.Minute), Stage: stage, Handle: handle,
+		Ticket: ticket, Directory: directory(), Now: start.Add(20 * time.Minute), Stage: stage, Handle: handle,
 		PublicURL: "https://countersign.example.com", BaseURL: "https://billing.internal/v1", Fingerprint: fingerprintOf(ticket),
 	}
 }
@@ -232,22 +235,19 @@ func buttons(m render.Message) (out []string) {
 }
 
 // workspace starts a Slack emulator and a client for it.
-func workspace(t *testing.T) (*emulator.Server, *slack.Client) {
+func workspace(t *testing.T) (*emulator.Server, *webapi.Client) {
 	t.Helper()
 	emu := emulator.New(emulator.Config{Workspace: emulator.Demo()})
 	srv := httptest.NewServer(emu)
 	t.Cleanup(srv.Close)
 	t.Cleanup(emu.Close)
 	emu.SetBaseURL(srv.URL)
-	client, err := slack.New(slack.Config{Token: emulatorToken, APIURL: srv.URL + "/api/", HTTP: srv.Client()})
+	client, err := webapi.New(webapi.Config{Token: emulatorToken, APIURL: srv.URL + "/api/", HTTP: srv.Client()})
 	require.NoError(t, err)
 	return emu, client
 }
 
-// tallyOf is the tally of a stage that may not be there.
-func tallyOf(ticket approvals.Ticket, stage int) approvals.Tally {
-	if stage < 0 || stage >= len(ticket.Plan.Stages) {
-		return approvals.Tally{}
-	}
-	return ticket.Tally(stage, directory())
+// sheetOf lays out the call of a view as the console does.
+func sheetOf(v render.View) describe.Sheet {
+	return describe.NewSheet(v.Subject, checks.Obstacle(v.Subject))
 }

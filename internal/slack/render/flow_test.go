@@ -12,8 +12,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"
-	"countersign/slack"
+	"countersign/internal/slack/webapi"
+	"countersign/internal/slack/wire"
 	"countersign/slack/emulator"
 )
 
@@ -23,9 +25,9 @@ func formOf(payload string) []byte { return []byte(url.Values{"payload": {payloa
 
 // app receives interactions as the API will: verify, parse, answer.
 type app struct {
-	verifier *slack.Verifier
-	got      chan slack.Interaction
-	act      func(slack.Interaction) []byte
+	verifier *inbound.Verifier
+	got      chan inbound.Interaction
+	act      func(inbound.Interaction) []byte
 }
 
 func (a *app) ServeHTTP(w http.ResponseWriter, r *http.Request) {
@@ -37,7 +39,7 @@ func (a *app) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, "no", http.StatusUnauthorized)
 		return
 	}
-	in, err := slack.ParseInteraction(raw)
+	in, err := inbound.ParseInteraction(raw)
 	if err != nil {
 		http.Error(w, "no", http.StatusBadRequest)
 		return
@@ -48,18 +50,18 @@ func (a *app) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 }
 
 // listening starts an app behind an emulated workspace; it opens the deny modal by itself.
-func listening(t *testing.T, onSubmit func(slack.Interaction) []byte) (*emulator.Server, *slack.Client, *app) {
+func listening(t *testing.T, onSubmit func(inbound.Interaction) []byte) (*emulator.Server, *webapi.Client, *app) {
 	t.Helper()
 	emu, client := workspace(t)
-	verifier, err := slack.NewVerifier(slack.VerifierConfig{
-		SigningSecrets: []slack.Secret{signingSecret}, Now: time.Now, //nolint:forbidigo // the emulator signs with the wall clock
+	verifier, err := inbound.NewVerifier(inbound.VerifierConfig{
+		SigningSecrets: []wire.Secret{signingSecret}, Now: time.Now, //nolint:forbidigo // the emulator signs with the wall clock
 	})
 	require.NoError(t, err)
 	v := pendingView(t, reasoned)
-	a := &app{verifier: verifier, got: make(chan slack.Interaction, 10)}
-	a.act = func(in slack.Interaction) []byte {
+	a := &app{verifier: verifier, got: make(chan inbound.Interaction, 10)}
+	a.act = func(in inbound.Interaction) []byte {
 		switch {
-		case in.Type == slack.ViewSubmission:
+		case in.Type == inbound.ViewSubmission:
 			return onSubmit(in)
 		case in.ActionID == render.ActionDeny:
 			if err := client.OpenView(t.Context(), in.TriggerID, render.DenyModal(v)); err != nil {
@@ -77,7 +79,7 @@ func listening(t *testing.T, onSubmit func(slack.Interaction) []byte) (*emulator
 func TestAClickOnApproveArrivesAsPressedAfterItsConfirmation(t *testing.T) {
 	t.Parallel()
 	emu, client, app := listening(t, nil)
-	ref, err := client.Post(t.Context(), channel, render.Card(pendingView(t, nil)), slack.PostOptions{})
+	ref, err := client.Post(t.Context(), channel, render.Card(pendingView(t, nil)), webapi.PostOptions{})
 	require.NoError(t, err)
 	seen, err := emu.Click(t.Context(), "U02BO", channel, ref.TS, render.ActionApprove, false)
 	require.NoError(t, err)
@@ -86,8 +88,8 @@ func TestAClickOnApproveArrivesAsPressedAfterItsConfirmation(t *testing.T) {
 	require.NoError(t, err)
 	require.Empty(t, seen.Warning)
 	in := <-app.got
-	require.Equal(t, slack.BlockActions, in.Type)
-	require.Equal(t, slack.User{ID: "U02BO", TeamID: "T0EMULATOR"}, in.User)
+	require.Equal(t, inbound.BlockActions, in.Type)
+	require.Equal(t, inbound.User{ID: "U02BO", TeamID: "T0EMULATOR"}, in.User)
 	require.Equal(t, []string{ref.Channel, ref.TS, render.ActionApprove, handle}, []string{in.Channel, in.MessageTS, in.ActionID, in.Handle})
 	require.Equal(t, []string{"T0EMULATOR", "A0EMULATOR"}, []string{in.TeamID, in.AppID})
 
@@ -101,7 +103,7 @@ func TestAClickOnApproveArrivesAsPressedAfterItsConfirmation(t *testing.T) {
 
 func TestADenialAsksForItsReasonAndCanBeCorrected(t *testing.T) {
 	t.Parallel()
-	emu, client, app := listening(t, func(in slack.Interaction) []byte {
+	emu, client, app := listening(t, func(in inbound.Interaction) []byte {
 		switch {
 		case strings.HasPrefix(in.Typed(), "again"):
 			return render.AckError(render.ReasonBlock, "Please say more.")
@@ -110,7 +112,7 @@ func TestADenialAsksForItsReasonAndCanBeCorrected(t *testing.T) {
 		}
 		return nil
 	})
-	ref, err := client.Post(t.Context(), channel, render.Card(pendingView(t, nil)), slack.PostOptions{})
+	ref, err := client.Post(t.Context(), channel, render.Card(pendingView(t, nil)), webapi.PostOptions{})
 	require.NoError(t, err)
 	seen, err := emu.Click(t.Context(), "U02CHEN", channel, ref.TS, render.ActionDeny, true)
 	require.NoError(t, err)
@@ -137,7 +139,7 @@ func TestADenialAsksForItsReasonAndCanBeCorrected(t *testing.T) {
 func TestUnsignedClickIsRefused(t *testing.T) {
 	t.Parallel()
 	emu, client, app := listening(t, nil)
-	ref, err := client.Post(t.Context(), channel, render.Card(pendingView(t, nil)), slack.PostOptions{})
+	ref, err := client.Post(t.Context(), channel, render.Card(pendingView(t, nil)), webapi.PostOptions{})
 	require.NoError(t, err)
 	payload, err := emu.Payload(emulator.Action{User: "U02BO", Channel: channel, TS: ref.TS, ActionID: render.ActionApprove, Confirm: true})
 	require.NoError(t, err)
@@ -162,9 +164,9 @@ func TestUnsignedClickIsRefused(t *testing.T) {
 func TestEveryModalCanBeSubmitted(t *testing.T) {
 	t.Parallel()
 	v := viewOf(submitted(t, submission(), breakable()), 0)
-	emu, client, app := listening(t, func(slack.Interaction) []byte { return nil })
+	emu, client, app := listening(t, func(inbound.Interaction) []byte { return nil })
 	opening := app.act
-	app.act = func(in slack.Interaction) []byte {
+	app.act = func(in inbound.Interaction) []byte {
 		m, ok := render.Modal(v, in.ActionID)
 		if !ok {
 			return opening(in)
@@ -174,7 +176,7 @@ func TestEveryModalCanBeSubmitted(t *testing.T) {
 		}
 		return nil
 	}
-	ref, err := client.Post(t.Context(), channel, render.Card(v), slack.PostOptions{})
+	ref, err := client.Post(t.Context(), channel, render.Card(v), webapi.PostOptions{})
 	require.NoError(t, err)
 	for action, text := range map[string]string{
 		render.ActionDeny: "", render.ActionAsk: "Which <!channel>?", render.ActionBreakGlass: "production is down",
@@ -196,9 +198,9 @@ func TestAReviewIsReadPageByPageAndApprovedOnItsLast(t *testing.T) {
 	t.Parallel()
 	v := withConfirm(pendingView(t, withBody(longBody(20_000))), approvals.ConfirmCode)
 	review := render.NewReview(v)
-	emu, client, app := listening(t, func(slack.Interaction) []byte { return nil })
+	emu, client, app := listening(t, func(inbound.Interaction) []byte { return nil })
 	page := 1
-	app.act = func(in slack.Interaction) []byte {
+	app.act = func(in inbound.Interaction) []byte {
 		var err error
 		switch in.ActionID {
 		case render.ActionApprove, render.ActionView:
@@ -212,7 +214,7 @@ func TestAReviewIsReadPageByPageAndApprovedOnItsLast(t *testing.T) {
 		}
 		return nil
 	}
-	ref, err := client.Post(t.Context(), channel, render.Card(v), slack.PostOptions{})
+	ref, err := client.Post(t.Context(), channel, render.Card(v), webapi.PostOptions{})
 	require.NoError(t, err)
 	seen, err := emu.Click(t.Context(), "U02BO", channel, ref.TS, render.ActionApprove, true)
 	require.NoError(t, err)
@@ -223,7 +225,7 @@ func TestAReviewIsReadPageByPageAndApprovedOnItsLast(t *testing.T) {
 		_, err = emu.Do(t.Context(), emulator.Action{User: "U02BO", ViewID: seen.OpenedView.ID, ActionID: action})
 		require.NoError(t, err)
 		in := <-app.got
-		require.Equal(t, []string{reviewHandle, string(slack.SurfaceModal), seen.OpenedView.ID}, []string{in.Handle, string(in.Surface), in.View.ID})
+		require.Equal(t, []string{reviewHandle, string(inbound.SurfaceModal), seen.OpenedView.ID}, []string{in.Handle, string(in.Surface), in.View.ID})
 		require.Contains(t, emu.OpenViews("U02BO")[0].Text, []string{"Page 2 of 3", "Page 3 of 3", "Page 2 of 3", "Page 3 of 3"}[i])
 	}
 	digits := v.Fingerprint[len(v.Fingerprint)-4:]

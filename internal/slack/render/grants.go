@@ -130,7 +130,7 @@ func (b Batch) grantBlocks() (out []slackgo.Block) {
 		g, id := v.Ticket.Grant, fmt.Sprintf("%s:%d", blockGrant, i)
 		text := "*Standing approval* " + v.otherLink(g.ID) + " until " + date(g.ExpiresAt) + ": " + grantUsage(g) + "."
 		var scope []string
-		for _, p := range Masked(v).Pinned {
+		for _, p := range masked(v).Pinned {
 			scope = append(scope, describe.PinInWords(p))
 		}
 		if scope != nil {
@@ -208,7 +208,7 @@ func GrantEnded(v View) Message {
 
 // grantScope renders what counts as a similar call.
 func (v View) grantScope() slackgo.Block {
-	scope := describe.NewGrantScope(SubjectOf(v))
+	scope := describe.NewGrantScope(v.Subject)
 	line := func(heading, text string) slackgo.RichTextElement {
 		return slackgo.NewRichTextSection(bold(heading), literal(text))
 	}

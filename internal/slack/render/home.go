@@ -152,7 +152,7 @@ const (
 
 // blocks renders a row: what is asked, its status, and the buttons that the reader has.
 func (i HomeItem) blocks(id string, now time.Time) []slackgo.Block {
-	v := Masked(i.View)
+	v := masked(i.View)
 	v.Now = now
 	if i.Permalink != "" {
 		v.Permalink = i.Permalink

@@ -11,7 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/slack/render"
-	"countersign/slack"
+	"countersign/internal/slack/webapi"
 )
 
 const permalink = "https://acme.slack.com/archives/C01BILLING/p1795447197000001"
@@ -111,7 +111,7 @@ func TestListingsMatchGoldenFiles(t *testing.T) {
 	} {
 		require.NoError(t, render.Lint(m), name)
 		golden(t, "listing_"+name, map[string]any{"text": m.Text, "blocks": m.Blocks})
-		_, err := client.Post(t.Context(), channel, m, slack.PostOptions{})
+		_, err := client.Post(t.Context(), channel, m, webapi.PostOptions{})
 		require.NoError(t, err, name)
 	}
 	long := render.Listing(strings.Repeat("&", 9000), times(400, item(pendingView(t, nil), "")), start)
@@ -153,7 +153,7 @@ func TestRequesterMessagesMatchGoldenFiles(t *testing.T) {
 		require.NoError(t, render.Lint(m), name)
 		require.NotContains(t, pretty(t, m), "s3cr3t-canary", name)
 		golden(t, "requester_"+name, map[string]any{"text": m.Text, "blocks": m.Blocks})
-		_, err := client.Post(t.Context(), channel, m, slack.PostOptions{})
+		_, err := client.Post(t.Context(), channel, m, webapi.PostOptions{})
 		require.NoError(t, err, name)
 	}
 }

@@ -9,7 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/slack/render"
-	"countersign/slack"
+	"countersign/internal/slack/webapi"
 )
 
 // hostile are texts that try to be more than text.
@@ -223,7 +223,7 @@ func TestE2ETheEmulatorShowsHostileTextLiterally(t *testing.T) {
 	for _, text := range hostile {
 		for _, v := range everywhere(t, text) {
 			for _, m := range messagesOf(v) {
-				_, err := client.Post(t.Context(), channel, m, slack.PostOptions{})
+				_, err := client.Post(t.Context(), channel, m, webapi.PostOptions{})
 				require.NoError(t, err, "%q", text)
 			}
 		}
@@ -232,7 +232,7 @@ func TestE2ETheEmulatorShowsHostileTextLiterally(t *testing.T) {
 		require.NotContains(t, n.Text, "evil.example/login>")
 	}
 	v := pendingView(t, func(s *approvals.Submission, _ *approvals.Plan) { s.Justification = "<!channel> <@U02BO>" })
-	ref, err := client.Post(t.Context(), channel, render.Card(v), slack.PostOptions{})
+	ref, err := client.Post(t.Context(), channel, render.Card(v), webapi.PostOptions{})
 	require.NoError(t, err)
 	all := emu.Messages(channel)
 	require.Greater(t, len(all), len(hostile))

@@ -11,7 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/slack/render"
-	"countersign/slack"
+	"countersign/internal/slack/webapi"
 )
 
 func plainObject(n int) *slackgo.TextBlockObject {
@@ -163,7 +163,7 @@ func TestE2EAnyTicketRendersWithinTheLimitsAndSlackTakesIt(t *testing.T) {
 			if err := render.Lint(m); err != nil {
 				r.Fatalf("lint: %v", err)
 			}
-			if _, err := client.Post(t.Context(), channel, m, slack.PostOptions{}); err != nil {
+			if _, err := client.Post(t.Context(), channel, m, webapi.PostOptions{}); err != nil {
 				r.Fatalf("post: %v", err)
 			}
 		}

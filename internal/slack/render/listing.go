@@ -34,8 +34,8 @@ func FirstOfMany(title string, items []HomeItem, now time.Time) Message {
 // Single renders one request as the reply to a command.
 func Single(item HomeItem, now time.Time) Message {
 	m := listing("Request "+item.View.Ticket.ID, []HomeItem{item}, now)
-	v := Masked(item.View)
-	m.Blocks = append(m.Blocks, contextLine(blockHash, "Rule "+code(v.Ticket.Plan.Rule, roomName)+factSeparator+code(SubjectOf(v).Line(roomItem), 2*roomItem)))
+	v := masked(item.View)
+	m.Blocks = append(m.Blocks, contextLine(blockHash, "Rule "+code(v.Ticket.Plan.Rule, roomName)+factSeparator+code(v.Line(roomItem), 2*roomItem)))
 	return m
 }
 

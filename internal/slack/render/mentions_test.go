@@ -7,7 +7,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/slack/render"
-	"countersign/slack"
+	"countersign/internal/slack/webapi"
 )
 
 func TestEachKindOfCardNotifiesItsApprovers(t *testing.T) {
@@ -16,7 +16,7 @@ func TestEachKindOfCardNotifiesItsApprovers(t *testing.T) {
 	v := pendingView(t, nil)
 	batch := render.Batch{First: v, Tickets: []approvals.Ticket{v.Ticket, v.Ticket}}
 	for i, m := range []render.Message{render.Card(v), render.Plain(v), batch.Message()} {
-		_, err := client.Post(t.Context(), channel, m, slack.PostOptions{})
+		_, err := client.Post(t.Context(), channel, m, webapi.PostOptions{})
 		require.NoError(t, err)
 		require.Len(t, emu.Notifications("U02CHEN"), i+1)
 	}

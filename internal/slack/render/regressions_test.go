@@ -9,7 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/slack/render"
-	"countersign/slack"
+	"countersign/internal/slack/webapi"
 )
 
 // These tests cover bugs that other approval systems have had.
@@ -28,11 +28,10 @@ func TestCardFitsManyApproverGroups(t *testing.T) {
 			v.Directory.Groups[group] = []string{person}
 			stage.Need = append(stage.Need, approvals.ApproverSet{From: []string{group}, Approvals: 1})
 		}
-		v.Tally = v.Ticket.Tally(0, v.Directory)
 		m := render.Card(v)
 		require.NoError(t, render.Lint(m), n)
 		require.Contains(t, buttons(m), render.ActionApprove, n)
-		_, err := client.Post(t.Context(), channel, m, slack.PostOptions{})
+		_, err := client.Post(t.Context(), channel, m, webapi.PostOptions{})
 		require.NoError(t, err, n)
 	}
 }
@@ -52,7 +51,6 @@ func TestHandlesAndBlockIDsContainNoNames(t *testing.T) {
 		v.Ticket.Plan.Stages[0].Name, v.Ticket.Plan.Rule = name, name
 		v.Ticket.Plan.Stages[0].Need[0].From = []string{name}
 		v.Ticket.Plan.Roster[name] = []string{"bo", "chen"}
-		v.Tally = v.Ticket.Tally(0, v.Directory)
 		require.Equal(t, ids(render.Card(plain)), ids(render.Card(v)), name)
 		require.Equal(t, render.DenyModal(plain).PrivateMetadata, render.DenyModal(v).PrivateMetadata, name)
 	}

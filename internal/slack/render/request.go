@@ -24,7 +24,7 @@ type exhibit struct {
 
 // exhibit shows the call in at most room units, with its body laid out in at most so many lines.
 func (v View) exhibit(room, lines int) exhibit {
-	out := exhibit{Excerpt: SubjectOf(v).Excerpt(room, lines), obstacle: v.obstacle()}
+	out := exhibit{Excerpt: v.Excerpt(room, lines), obstacle: v.obstacle()}
 	out.Complete = out.Complete && out.obstacle == ""
 	return out
 }
@@ -34,7 +34,7 @@ func (v View) obstacle() string {
 	if v.cachedObstacle != nil {
 		return *v.cachedObstacle
 	}
-	return checks.Obstacle(SubjectOf(v.inFull()))
+	return checks.Obstacle(v.inFull().Subject)
 }
 
 // withObstacle returns the view with its obstacle cached, because the body may be large and is rendered several times.

@@ -51,7 +51,7 @@ type reviewPage struct {
 // NewReview lays out the whole request of a view.
 func NewReview(v View) Review {
 	v = v.inFull()
-	subject := SubjectOf(v)
+	subject := v.Subject
 	call := subject.Exact(MaxReviewPages * pageBytes)
 	r := Review{view: v, account: call.Account, obstacle: v.obstacle()}
 	passages, exact := v.previewPassages(), passage{text: call.Text}
@@ -213,7 +213,7 @@ func (r Review) inputs() []slackgo.Block {
 // NeedsReview reports whether the request must be approved from the full view. That is so if [checks.NeedsFullView]
 // says so, or the card cannot show the whole request.
 func NeedsReview(v View) bool {
-	return checks.NeedsFullView(SubjectOf(v)) || !ShowsAll(v)
+	return checks.NeedsFullView(v.Subject) || !ShowsAll(v)
 }
 
 // ShowsAll reports whether the card is open for decisions and shows the whole request, apart from redacted values.
@@ -233,7 +233,7 @@ func (v View) withoutDirectory() View {
 
 // passages returns the requester's texts in full.
 func (v View) passages() (out []passage) {
-	for _, w := range SubjectOf(v).Writings() {
+	for _, w := range v.Writings() {
 		if v.inSmallPrint(w) {
 			continue
 		}

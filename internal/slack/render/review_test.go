@@ -17,8 +17,8 @@ import (
 	"countersign/approvals"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
+	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"
-	"countersign/slack"
 )
 
 const reviewHandle = "v_0123456789abcdef0123456789abcdef"
@@ -122,7 +122,7 @@ func TestWhatIsWrittenFromRightToLeftTurnsNothingElseRound(t *testing.T) {
 	require.Contains(t, shownRequest(render.Card(v)), `"`+apart(alon)+"\",\n  1,\n  9000,\n  \""+apart(dana))
 	read, _ := readOf(render.NewReview(v))
 	require.Contains(t, read, want)
-	require.Equal(t, []describe.Piece{{Text: want}}, slack.NewSheet(v).Body)
+	require.Equal(t, []describe.Piece{{Text: want}}, sheetOf(v).Body)
 	require.NotContains(t, shownRequest(render.Card(pendingView(t, withBody("a"+leftToRight+"b")))), leftToRight, "what somebody else writes of it")
 }
 
@@ -193,8 +193,8 @@ func TestAReviewIsTheSameWhoeverLooksAtItAndWhenever(t *testing.T) {
 	v := pendingView(t, withBody(longBody(20_000)))
 	want := render.NewReview(v)
 	other := v
-	other.Now, other.Handle, other.Directory, other.Mention, other.Reader = start.Add(time.Hour), "", approvals.Directory{}, []string{"U02BO"}, "bo"
-	other.Tally.Have, other.Permalink = 1, "https://acme.slack.com/archives/C1/p1"
+	other.Now, other.Handle, other.Directory, other.Reader = start.Add(time.Hour), "", approvals.Directory{}, "bo"
+	other.Permalink = "https://acme.slack.com/archives/C1/p1"
 	require.Equal(t, string(want.JSON()), string(render.NewReview(other).JSON()))
 	require.Equal(t, want.Hash(), render.NewReview(other).Hash())
 	require.Regexp(t, `^[0-9a-f]{64}$`, want.Hash())
@@ -287,7 +287,7 @@ func TestACodeIsShownBesideItsInput(t *testing.T) {
 	input := m.Blocks.BlockSet[len(m.Blocks.BlockSet)-1].(*slackgo.InputBlock)
 	require.Equal(t, render.CodeBlock, input.BlockID)
 	require.False(t, input.Optional)
-	typed := slack.Interaction{View: slack.ModalState{State: map[string]map[string]string{render.CodeBlock: {render.InputAction: " " + last + " "}}}}
+	typed := inbound.Interaction{View: inbound.ModalState{State: map[string]map[string]string{render.CodeBlock: {render.InputAction: " " + last + " "}}}}
 	require.Equal(t, last, typed.Code())
 	plain := render.NewReview(withConfirm(v, approvals.ConfirmModal)).Modal(reviewHandle, 1, render.ReviewApprove)
 	require.Contains(t, textsOf(t, plain.Blocks.BlockSet).all(), v.Fingerprint)

@@ -12,7 +12,6 @@ import (
 	"countersign/approvals"
 	"countersign/internal/call/describe"
 	"countersign/internal/slack/render"
-	"countersign/slack"
 )
 
 var (
@@ -109,7 +108,7 @@ func TestRunThatDoesNotFitNeedsTheFullView(t *testing.T) {
 func TestRunRedactsWhatItsConfigurationNames(t *testing.T) {
 	t.Parallel()
 	v := runView(runTicket(t, approvals.RunRequest{Command: []string{"login", "s3cr3t"}, Show: "s3cr3t"}, nil, "body.command", "body.show"))
-	for _, shown := range []string{runText(t, render.Card(v)), string(render.NewReview(v).JSON()), fmt.Sprint(slack.NewSheet(v))} {
+	for _, shown := range []string{runText(t, render.Card(v)), string(render.NewReview(v).JSON()), fmt.Sprint(sheetOf(v))} {
 		require.Contains(t, shown, "[redacted]")
 		require.NotContains(t, shown, "s3cr3t")
 	}

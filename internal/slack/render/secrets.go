@@ -11,7 +11,7 @@ import (
 // This file decides what a message may show. A view from [NewView] is masked already, and so is all that is added to it. A
 // renderer therefore needs no care. A dialog, which only one person reads, calls [View.inFull].
 
-// masking is what [Masked] has done to a view.
+// masking is what [masked] has done to a view.
 type masking struct {
 	display.Secrets
 	// These are the view's fields with their secrets.
@@ -21,9 +21,8 @@ type masking struct {
 	briefing *briefing.Briefing
 }
 
-// Masked returns a view without its ticket's secrets and sensitive body. Only a view that a released program has built by
-// hand needs it.
-func Masked(v View) View {
+// masked returns a view without its ticket's secrets and sensitive body.
+func masked(v View) View {
 	if v.masking != nil {
 		return v
 	}
@@ -43,7 +42,7 @@ func Masked(v View) View {
 	return v
 }
 
-// inFull returns the view with all that [Masked] has left out. Record the view of a sensitive body before you show it.
+// inFull returns the view with all that [masked] has left out. Record the view of a sensitive body before you show it.
 func (v View) inFull() View {
 	if m := v.masking; m != nil {
 		v.Ticket, v.Pinned, v.Answered, v.briefing = m.ticket, m.pinned, m.answered, m.briefing
@@ -56,7 +55,7 @@ func (v View) inFull() View {
 func WithTicket(v View, t approvals.Ticket) View {
 	v = v.inFull()
 	v.Ticket, v.cached, v.cachedObstacle = t, nil, nil
-	return Masked(v)
+	return masked(v)
 }
 
 // WithReplaced returns a view whose texts also lack the secrets of the ticket that its own superseded.
@@ -66,7 +65,7 @@ func WithReplaced(v View, replaced []approvals.Ticket) View {
 	}
 	v = v.inFull()
 	v.replaced = replaced
-	return Masked(v)
+	return masked(v)
 }
 
 // Briefed returns the view with the briefing of its ticket.

@@ -93,7 +93,7 @@ func votedFor(t *testing.T, ticket approvals.Ticket, person string, verdict appr
 
 func viewIn(ticket approvals.Ticket, dir approvals.Directory) render.View {
 	v := viewOf(ticket, 0)
-	v.Directory, v.Tally = dir, ticket.Tally(0, dir)
+	v.Directory = dir
 	return v
 }
 

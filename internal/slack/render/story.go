@@ -12,18 +12,7 @@ func (v View) story() story.Story {
 	if v.cached != nil {
 		return *v.cached
 	}
-	a := story.Of(v.Ticket, v.Directory.At(v.Now), v.SetBack)
-	if v.Tally.Needed == 0 || !v.asking() || v.Stage >= len(a.Stages) {
-		return a
-	}
-	// A released program may pass its own tally, and no directory.
-	a.Stages[v.Stage].Tally = v.Tally
-	for i, vote := range a.Votes {
-		if vote.Stage == v.Stage && vote.Verdict == approvals.Approve {
-			a.Votes[i].Counts = slices.Contains(a.Stages[v.Stage].Approvers(), vote.Person)
-		}
-	}
-	return a
+	return story.Of(v.Ticket, v.Directory.At(v.Now), v.SetBack)
 }
 
 // withStory returns the view with its story cached, because a card is laid out several times. The view's ticket must

@@ -14,7 +14,6 @@ import (
 
 func cardText(t *testing.T, v render.View) string {
 	t.Helper()
-	v.Tally = approvals.Tally{}
 	card := render.Replacing(render.Card(v))
 	require.NoError(t, render.Lint(card))
 	return inOrder(t, card.Blocks)

@@ -83,7 +83,7 @@ func (v View) titled(elements ...slackgo.RichTextElement) []slackgo.RichTextElem
 
 // inBrief names the call in a dialog or a note: its title, its first fields and its request line in at most room units.
 func (v View) inBrief(room int) []slackgo.RichTextElement {
-	return v.titled(append(labelled(describe.LeadFields(v.Ticket)), preformatted(SubjectOf(v).Line(room)))...)
+	return v.titled(append(labelled(describe.LeadFields(v.Ticket)), preformatted(v.Line(room)))...)
 }
 
 // compact returns the request as a card shows it below a summary or a list of changes. It returns false if the card must
@@ -125,7 +125,7 @@ func (v View) inFields() (exhibit, bool) {
 		return exhibit{}, false
 	}
 	shows, changes := v.summaryShows(), v.cardChanges()
-	excerpt, ok := SubjectOf(v).InFields(func(f describe.BodyField) bool {
+	excerpt, ok := v.InFields(func(f describe.BodyField) bool {
 		inSummary := slices.ContainsFunc(shows, func(path []string) bool {
 			return len(path) > 1 && path[0] == f.Variable && slices.Equal(path[1:], f.Path)
 		})

@@ -75,7 +75,7 @@ func (v View) why(e approvals.Data) string {
 // mentionAsked mentions the eligible approvers among asked, or all eligible approvers if there are none.
 func (v View) mentionAsked(asked []string) []string {
 	out := v.waiting(func(name string) bool { return slices.Contains(asked, name) })
-	if len(out) == 0 || len(v.Mention) > 0 {
+	if len(out) == 0 {
 		return v.decidersBut(nil)
 	}
 	return out

@@ -10,7 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/slack/render"
-	"countersign/slack"
+	"countersign/internal/slack/webapi"
 )
 
 func said(m render.Message) string { return m.Blocks[0].(*slackgo.SectionBlock).Text.Text }
@@ -89,18 +89,16 @@ func TestAtMostTwentyPeopleAreMentioned(t *testing.T) {
 		require.NotContains(t, said(m), "<@U00000020>")
 		require.Contains(t, said(m), "30 more")
 	}
-	v.Mention = []string{"S0SECURITY"}
-	require.Contains(t, said(render.Reminder(v, 1)), ". <!subteam^S0SECURITY>, please decide")
 }
 
 func TestAReminderReachesThoseItMentions(t *testing.T) {
 	t.Parallel()
 	emu, client := workspace(t)
 	v := viewOf(approved(t, submitted(t, submission(), plan()), "bo"), 0)
-	ref, err := client.Post(t.Context(), channel, render.Card(v), slack.PostOptions{})
+	ref, err := client.Post(t.Context(), channel, render.Card(v), webapi.PostOptions{})
 	require.NoError(t, err)
 	before := len(emu.Notifications("U02CHEN"))
-	_, err = client.Post(t.Context(), channel, render.Reminder(v, 1), slack.PostOptions{ThreadTS: ref.TS, Broadcast: true})
+	_, err = client.Post(t.Context(), channel, render.Reminder(v, 1), webapi.PostOptions{ThreadTS: ref.TS, Broadcast: true})
 	require.NoError(t, err)
 	require.Greater(t, len(emu.Notifications("U02CHEN")), before)
 	messages := emu.Messages(channel)

@@ -8,7 +8,6 @@ import (
 	"countersign/approvals"
 	"countersign/internal/mcp/toolcall"
 	"countersign/internal/slack/render"
-	"countersign/slack"
 )
 
 func TestCardShowsToolAndArguments(t *testing.T) {
@@ -27,5 +26,5 @@ func TestCardShowsToolAndArguments(t *testing.T) {
 		require.NotContains(t, pretty(t, card), noise)
 	}
 	require.Contains(t, buttons(card), render.ActionApprove)
-	require.Empty(t, slack.NewSheet(v).Headers)
+	require.Empty(t, sheetOf(v).Headers)
 }

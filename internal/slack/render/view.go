@@ -20,66 +20,30 @@ import (
 
 // View is the input for rendering a message about a ticket.
 type View struct {
-	// Ticket must include the call's headers and body. If they do not match the digest, there is no Approve button.
-	Ticket approvals.Ticket
-	// Tally overrides the progress of the stage Stage while it is open. Zero: it is worked out from Directory.
-	Tally approvals.Tally
-	// Directory maps people to Slack ids. Pass it unfiltered: the renderers apply the ticket's roster and Now. Zero:
-	// names are shown without mentions.
-	Directory approvals.Directory
-	// Now is the time of rendering. It decides who is away and whether not_before has passed. Zero: no one is away, and
-	// not_before is in the future.
-	Now time.Time
+	// Subject has what every screen needs. If the call does not match its digest, there is no Approve button.
+	describe.Subject
 	// Answered holds the answered questions, oldest first. The newest are shown as far as they fit. Zero: none are
 	// shown.
 	Answered []approvals.Question
 	// History is what the card says about other tickets. Zero: nothing.
 	History repeat.History
-	// SetBack is when the database was last restored to an earlier point in time. Zero: never.
-	SetBack time.Time
 	// Delay is what keeps the workers from starting an approved call. Zero: nothing is known.
 	Delay approvals.Delay
-	// Moved is true if the upstream's configuration changed after the call was submitted. The call would be refused, so
-	// approval is not offered.
-	Moved bool
-	// Unconfirmed is true if this process has another configuration of the upstream than the open ticket is bound to.
-	// BaseURL and SetHeaders must then be empty. Another process may be able to show the call, and to take an approval.
-	Unconfirmed bool
-	// Stage is the index of the stage that this copy of the card was posted for.
-	Stage int
 	// Handle is the value of the buttons; see [ValidHandle]. Zero: no buttons.
 	Handle string
 	// PublicURL is the address of Countersign, such as "https://countersign.example.com";
 	// a ticket's page is PublicURL + "/t/" + its id. Zero: no links.
 	PublicURL string
-	// BaseURL is the upstream's base URL, before Call.Path. Zero: its name is shown instead.
-	BaseURL string
-	// SetHeaders are the upstream's set_headers, which are shown with the call's own. Zero: it has none.
-	SetHeaders map[string]string
-	// Fingerprint is the request's [approvals.Fingerprint]. Zero: none is shown, and a request that needs it typed
-	// cannot be approved.
-	Fingerprint string
-	// Confirm is the confirmation mode that currently applies. Zero: a dialog.
-	Confirm approvals.Confirm
 	// Permalink leads to the card in Slack, from messages elsewhere. Zero: no link.
 	Permalink string
 	// Reader is the recipient if this copy of the card is a direct message. Zero: it is in a channel.
 	Reader string
-	// Mention overrides who is mentioned as an approver: at most 20 Slack ids of users (U…, W…) or user groups (S…).
-	// Zero: the people in Directory who may still decide.
-	Mention []string
-
-	// Pinned are the values that similar calls have in common. GrantOffer is what the next approver may approve in
-	// advance. Zero: only this call can be approved.
-	Pinned     []approvals.PinnedValue
+	// GrantOffer is what the next approver may approve in advance. Zero: only this call can be approved.
 	GrantOffer *approvals.GrantOffer
-	// Matches names the methods and paths, or the tools, that the ticket's rule matches, such as "POST /refunds/{id}".
-	// Zero: the scope of a standing approval names only the rule.
-	Matches string
 
 	// cachedObstacle is set by [View.withObstacle].
 	cachedObstacle *string
-	// masking is set by [Masked].
+	// masking is set by [masked].
 	masking *masking
 	// replaced is set by [WithReplaced].
 	replaced []approvals.Ticket
@@ -118,22 +82,7 @@ func WithRejecting(v View, upstreams map[string]time.Time) View {
 }
 
 // NewView returns the masked view of a subject, with no fields set that only Slack needs.
-func NewView(s describe.Subject) View {
-	return Masked(View{
-		Ticket: s.Ticket, Stage: s.Stage, Directory: s.Directory, Now: s.Now, SetBack: s.SetBack,
-		BaseURL: s.BaseURL, SetHeaders: s.SetHeaders, Moved: s.Moved, Unconfirmed: s.Unconfirmed,
-		Fingerprint: s.Fingerprint, Confirm: s.Confirm, Matches: s.Matches, Pinned: s.Pinned,
-	})
-}
-
-// SubjectOf is the inverse of [NewView]. View cannot embed a subject, because released programs set its fields by name.
-func SubjectOf(v View) describe.Subject {
-	return describe.Subject{
-		Ticket: v.Ticket, Stage: v.Stage, Directory: v.Directory, Now: v.Now, SetBack: v.SetBack,
-		BaseURL: v.BaseURL, SetHeaders: v.SetHeaders, Moved: v.Moved, Unconfirmed: v.Unconfirmed,
-		Fingerprint: v.Fingerprint, Confirm: v.Confirm, Matches: v.Matches, Pinned: v.Pinned,
-	}
-}
+func NewView(s describe.Subject) View { return masked(View{Subject: s}) }
 
 // Size limits for untrusted text, in UTF-16 units. The request gets what the other blocks leave of roomCard, which is
 // safely below Slack's limit for a message.
@@ -235,16 +184,8 @@ func (v View) deciders() []string { return v.decidersBut(v.story().Attendance.Un
 func (v View) present() []string { return v.decidersBut(v.story().Attendance.Resting) }
 
 // decidersBut mentions those who may still decide on the ticket, but for some.
-func (v View) decidersBut(some map[string]bool) (out []string) {
-	if len(v.Mention) == 0 {
-		return v.waiting(func(name string) bool { return !some[name] })
-	}
-	for _, id := range v.Mention {
-		if m := mention(id); m != "" {
-			out = append(out, m)
-		}
-	}
-	return out
+func (v View) decidersBut(some map[string]bool) []string {
+	return v.waiting(func(name string) bool { return !some[name] })
 }
 
 // waiting mentions the eligible approvers for whom wanted is true. It mentions a user group instead of its members if

@@ -38,7 +38,7 @@ func pendingView(t *testing.T) render.View {
 	}, dir, start)
 	require.NoError(t, err)
 	return render.View{
-		Ticket: tr.Ticket, Tally: tr.Ticket.Tally(0, dir), Directory: dir, Now: start, Handle: handle,
+		Ticket: tr.Ticket, Directory: dir, Now: start, Handle: handle,
 		PublicURL: "https://countersign.example.com", BaseURL: "https://billing.internal/v1",
 	}
 }

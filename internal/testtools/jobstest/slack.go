@@ -14,10 +14,11 @@ import (
 	"countersign/db/dbtest"
 	"countersign/directory"
 	"countersign/egress"
+	"countersign/internal/slack/webapi"
+	"countersign/internal/slack/wire"
 	"countersign/jobs"
 	"countersign/notify"
 	"countersign/policy"
-	"countersign/slack"
 	"countersign/slack/emulator"
 )
 
@@ -44,11 +45,11 @@ func NewWorkspace(tb testing.TB) Workspace {
 	return Workspace{Server: s, tb: tb}
 }
 
-func (s Workspace) Client() *slack.Client {
+func (s Workspace) Client() *webapi.Client {
 	s.tb.Helper()
 	http := egress.SlackClient(egress.SlackConfig{AllowLoopback: true, Timeout: 5 * time.Second})
 	s.tb.Cleanup(http.CloseIdleConnections)
-	c, err := slack.New(slack.Config{Token: slack.Secret(Getenv("BOT")), APIURL: s.APIURL(), HTTP: http})
+	c, err := webapi.New(webapi.Config{Token: wire.Secret(Getenv("BOT")), APIURL: s.APIURL(), HTTP: http})
 	require.NoError(s.tb, err)
 	return c
 }
@@ -83,7 +84,7 @@ func (s Workspace) AwaitTitles(titles ...string) []emulator.Message {
 }
 
 // WithSlack gives a runner its own planner and sender, which stop with the test.
-func (w *World) WithSlack(client *slack.Client, change ...func(*notify.PlannerConfig)) func(*jobs.Config) {
+func (w *World) WithSlack(client *webapi.Client, change ...func(*notify.PlannerConfig)) func(*jobs.Config) {
 	return func(c *jobs.Config) {
 		w.TB.Helper()
 		notifier, run, err := InSlack(client, c.Store, w.Config.Load, change...)
@@ -100,7 +101,7 @@ func (w *World) WithSlack(client *slack.Client, change ...func(*notify.PlannerCo
 }
 
 // InSlack returns a planner, and the function that runs its sender.
-func InSlack(client *slack.Client, store *db.Store, config func() *policy.Config, change ...func(*notify.PlannerConfig)) (_ jobs.Notifier, run func(context.Context) error, err error) {
+func InSlack(client *webapi.Client, store *db.Store, config func() *policy.Config, change ...func(*notify.PlannerConfig)) (_ jobs.Notifier, run func(context.Context) error, err error) {
 	var sender *notify.Sender
 	c := notify.PlannerConfig{
 		Store: store, Policy: config, FingerprintKey: []byte("of the tests"), PublicURL: "https://countersign.example.com",

@@ -7,9 +7,9 @@ import (
 	"os"
 	"path/filepath"
 
-	"countersign/credential"
 	"countersign/envelope"
 	"countersign/internal/fileowner"
+	"countersign/internal/upstream/credexec"
 	"countersign/policy"
 )
 
@@ -30,7 +30,7 @@ func resolveSecret(ctx context.Context, key policy.Secret, name string) (string,
 	if !ok {
 		return key.Reveal(), nil
 	}
-	text, err := credential.Print(ctx, program)
+	text, err := credexec.Print(ctx, program)
 	if err != nil {
 		return "", fmt.Errorf("%s: %w", name, err)
 	}

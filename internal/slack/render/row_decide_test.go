@@ -1,4 +1,4 @@
-package slack_test
+package render_test
 
 import (
 	"testing"
@@ -7,7 +7,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/slack"
+	"countersign/internal/actions/checks"
+	"countersign/internal/call/describe"
+	"countersign/internal/slack/render"
 )
 
 func TestRowDecidesOnlyWhatItShowed(t *testing.T) {
@@ -22,20 +24,25 @@ func TestRowDecidesOnlyWhatItShowed(t *testing.T) {
 	require.NoError(t, err)
 	bo := approvals.Actor{Kind: approvals.ActorPerson, Name: "bo"}
 	approval := approvals.Decision{Person: "bo", Verdict: approvals.Approve, Digest: opened.Ticket.Digest}
-	row := slack.NewRow(slack.View{Ticket: opened.Ticket, Directory: dir, Now: now})
+	shown := func(ticket approvals.Ticket) (describe.Subject, checks.Row) {
+		subject := describe.Subject{Ticket: ticket, Directory: dir, Now: now}
+		return subject, render.ShownRow(render.NewRow(render.NewView(subject)))
+	}
+	subject, row := shown(opened.Ticket)
 
-	tr, err := row.Decide(bo, approval, row.Proof())
+	tr, err := checks.DecideRow(subject, row, bo, approval, row.Proof)
 	require.NoError(t, err)
 	require.Equal(t, approvals.Approved, tr.Ticket.State)
 
-	repeated, err := slack.NewRow(slack.View{Ticket: tr.Ticket, Directory: dir, Now: now}).Decide(bo, approval, row.Proof())
+	approved, approvedRow := shown(tr.Ticket)
+	repeated, err := checks.DecideRow(approved, approvedRow, bo, approval, row.Proof)
 	require.NoError(t, err)
 	require.True(t, repeated.Empty())
 
-	_, err = row.Decide(bo, approval, "the proof of another row")
+	_, err = checks.DecideRow(subject, row, bo, approval, "the proof of another row")
 	require.ErrorContains(t, err, "changed after the list was opened")
 
 	row.Approvable = false
-	_, err = row.Decide(bo, approval, row.Proof())
+	_, err = checks.DecideRow(subject, row, bo, approval, row.Proof)
 	require.ErrorContains(t, err, "cannot be approved from a list")
 }

@@ -1,4 +1,4 @@
-package credential_test
+package credexec_test
 
 import (
 	"bufio"
@@ -17,7 +17,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/credential"
 	"countersign/egress"
 	"countersign/internal/upstream/credexec"
 )
@@ -77,11 +76,11 @@ func hold(address string) string {
 }
 
 // command runs this binary as a program.
-func command(tb testing.TB, args ...string) credential.Command {
+func command(tb testing.TB, args ...string) credexec.Command {
 	tb.Helper()
 	self, err := os.Executable()
 	require.NoError(tb, err)
-	return credential.Command{Argv: append([]string{self, asProgram}, args...)}
+	return credexec.Command{Argv: append([]string{self, asProgram}, args...)}
 }
 
 // clock is a manual clock.
@@ -89,9 +88,9 @@ type clock struct{ seconds atomic.Int64 }
 
 func (c *clock) now() time.Time { return time.Unix(c.seconds.Load(), 0) }
 
-func source(tb testing.TB, c *clock, timeout time.Duration) *credential.Source {
+func source(tb testing.TB, c *clock, timeout time.Duration) *credexec.Source {
 	tb.Helper()
-	s, err := credential.New(credential.Config{Timeout: timeout, Now: c.now})
+	s, err := credexec.New(credexec.Config{Timeout: timeout, Now: c.now})
 	require.NoError(tb, err)
 	return s
 }
@@ -144,7 +143,7 @@ func TestProgramGetsAMinimalEnvironment(t *testing.T) {
 func TestErrorsContainNoOutput(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
-		command credential.Command
+		command credexec.Command
 		says    string
 	}{
 		"exit":         {command(t, "fail"), "exit status 3"},
@@ -153,13 +152,13 @@ func TestErrorsContainNoOutput(t *testing.T) {
 		"control":      {command(t, "bytes", "a\x01"), "not a header value"},
 		"not ASCII":    {command(t, "bytes", "ä"), "not a header value"},
 		"too much":     {command(t, "flood"), "more than 64 KiB"},
-		"no such file": {credential.Command{Argv: []string{filepath.Join(t.TempDir(), "missing"), canary}}, "no such file"},
-		"no program":   {credential.Command{}, "no program"},
+		"no such file": {credexec.Command{Argv: []string{filepath.Join(t.TempDir(), "missing"), canary}}, "no such file"},
+		"no program":   {credexec.Command{}, "no program"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			_, err := source(t, &clock{}, time.Minute).Read(t.Context(), test.command)
-			require.ErrorIs(t, err, credential.ErrUnavailable)
+			require.ErrorIs(t, err, credexec.ErrUnavailable)
 			require.ErrorContains(t, err, test.says)
 			require.NotContains(t, err.Error(), canary)
 		})
@@ -168,12 +167,12 @@ func TestErrorsContainNoOutput(t *testing.T) {
 
 func TestPrintAcceptsSeveralLinesAndLeaksNone(t *testing.T) {
 	t.Parallel()
-	got, err := credential.Print(t.Context(), command(t, "print", "{\n  \"ä\": 1\n}").Argv)
+	got, err := credexec.Print(t.Context(), command(t, "print", "{\n  \"ä\": 1\n}").Argv)
 	require.NoError(t, err)
 	require.Equal(t, "{\n  \"ä\": 1\n}", got)
 	for _, what := range []string{"fail", "print", "flood"} {
-		_, err := credential.Print(t.Context(), command(t, what).Argv)
-		require.ErrorIs(t, err, credential.ErrUnavailable, what)
+		_, err := credexec.Print(t.Context(), command(t, what).Argv)
+		require.ErrorIs(t, err, credexec.ErrUnavailable, what)
 		require.NotContains(t, err.Error(), canary)
 	}
 }
@@ -182,7 +181,7 @@ func TestDeadlineKillsTheProcessGroup(t *testing.T) {
 	t.Parallel()
 	address, conns := listen(t)
 	_, err := source(t, &clock{}, 2*time.Second).Read(t.Context(), command(t, "spawn", address))
-	require.ErrorIs(t, err, credential.ErrUnavailable)
+	require.ErrorIs(t, err, credexec.ErrUnavailable)
 	require.ErrorContains(t, err, "did not end within 2s")
 	conn := <-conns
 	require.NoError(t, conn.SetReadDeadline(time.Now().Add(30*time.Second))) //nolint:forbidigo // a bound for the test
@@ -202,7 +201,7 @@ func TestConcurrentReadsShareOneRun(t *testing.T) {
 	}()
 	conn := <-conns // the program is running
 	leave()
-	require.ErrorIs(t, <-left, credential.ErrUnavailable, "who gives up is told so")
+	require.ErrorIs(t, <-left, credexec.ErrUnavailable, "who gives up is told so")
 
 	var waiting sync.WaitGroup
 	for range 10 {
@@ -266,7 +265,7 @@ func TestFailureIsNotCached(t *testing.T) {
 	c.Cache = time.Hour
 	go func() { _ = (<-conns).Close() }()
 	_, err := s.Read(t.Context(), c)
-	require.ErrorIs(t, err, credential.ErrUnavailable)
+	require.ErrorIs(t, err, credexec.ErrUnavailable)
 	go func() { _, _ = fmt.Fprintln(<-conns, canary) }()
 	got, err := s.Read(t.Context(), c)
 	require.NoError(t, err)
@@ -275,7 +274,7 @@ func TestFailureIsNotCached(t *testing.T) {
 
 func TestNewNamesTheMissingField(t *testing.T) {
 	t.Parallel()
-	_, err := credential.New(credential.Config{})
+	_, err := credexec.New(credexec.Config{})
 	require.ErrorContains(t, err, "Now")
 }
 
@@ -283,7 +282,7 @@ func TestProgramsWithOtherVariablesShareNoValue(t *testing.T) {
 	t.Parallel()
 	s := source(t, &clock{}, time.Minute)
 	for _, role := range []string{"reader", "admin"} {
-		got, err := s.Read(t.Context(), credexec.WithEnv(credential.Command{Argv: []string{"/bin/sh", "-c", "echo $ROLE"}, Cache: time.Hour}, []string{"ROLE=" + role}))
+		got, err := s.Read(t.Context(), credexec.WithEnv(credexec.Command{Argv: []string{"/bin/sh", "-c", "echo $ROLE"}, Cache: time.Hour}, []string{"ROLE=" + role}))
 		require.NoError(t, err)
 		require.True(t, got.Equal(egress.NewSecret(role)))
 	}
@@ -291,7 +290,7 @@ func TestProgramsWithOtherVariablesShareNoValue(t *testing.T) {
 
 func TestProgramMayLeaveADaemonOnItsStandardError(t *testing.T) {
 	t.Parallel()
-	got, err := credential.Print(t.Context(), []string{"/bin/sh", "-c", "sleep 3 >/dev/null & echo token"})
+	got, err := credexec.Print(t.Context(), []string{"/bin/sh", "-c", "sleep 3 >/dev/null & echo token"})
 	require.NoError(t, err)
 	require.Equal(t, "token", got)
 }
