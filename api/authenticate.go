@@ -19,7 +19,6 @@ import (
 	"countersign/identity"
 	"countersign/internal/call/preset"
 	"countersign/internal/text/shorten"
-	"countersign/internal/unreleased"
 	"countersign/internal/web/problem"
 	"countersign/policy"
 )
@@ -60,7 +59,7 @@ func (s *Server) authenticate(next echo.HandlerFunc) echo.HandlerFunc {
 func (s *Server) refreshRegister(ctx context.Context, x *exchange.Exchange) (err error) {
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
-	x.Config, err = unreleased.Of(x.Config).Refreshed(ctx)
+	x.Config, err = x.Config.Refreshed(ctx)
 	return err
 }
 
@@ -100,7 +99,7 @@ func (s *Server) resolveHolder(ctx context.Context, x *exchange.Exchange, key, i
 			x.Person, x.Ref = person, "key"
 			return nil
 		}
-		return unreleased.Of(x.Config).CheckUnknown(key)
+		return x.Config.CheckUnknown(key)
 	}
 	if caller, k, known := x.Config.CallerByKey(key, s.now()); known {
 		s.acceptCallerKey(ctx, x, caller, k, ip)
@@ -186,7 +185,7 @@ func (s *Server) resolveToken(ctx context.Context, x *exchange.Exchange, token s
 		if who.Email == "" {
 			x.TokenError += "; it has no verified e-mail address (email_verified)"
 		}
-		return cmp.Or(unreleased.Of(x.Config).CheckUnknown(who.Issuer+" "+who.Subject), unreleased.Of(x.Config).CheckUnknown(who.Email))
+		return cmp.Or(x.Config.CheckUnknown(who.Issuer+" "+who.Subject), x.Config.CheckUnknown(who.Email))
 	}
 	return nil
 }

@@ -23,7 +23,6 @@ import (
 	"countersign/internal/gate"
 	"countersign/internal/outcome"
 	"countersign/internal/postgres/notready"
-	"countersign/internal/unreleased"
 	"countersign/internal/web/problem"
 )
 
@@ -118,7 +117,7 @@ func (o laterOperations) openRun(ctx context.Context, x *exchange.Exchange, body
 	if err != nil {
 		return db.SubmitResult{}, err
 	}
-	submission.Callback = unreleased.Of(x.Config).CallbackFor(x.Caller, submission)
+	submission.Callback = x.Config.CallbackFor(x.Caller, submission)
 	now := o.now()
 	plan := x.Config.PlanRun(x.Caller.Name, submission.OnBehalfOf, body.Name, now)
 	plan.Redact = display.WithGuess(plan.Redact, call)
@@ -190,11 +189,11 @@ func (o laterOperations) StartRun(c echo.Context, id string, _ routes.StartRunPa
 		if errors.Is(unproven, notready.ErrEventKeyMissing) { // the ticket is usable again once the key is configured
 			return approvals.Transition{}, unproven
 		}
-		config, err := unreleased.Of(o.policy()).Agreed(t)
+		config, err := o.policy().Agreed(t)
 		if err != nil {
 			return approvals.Transition{}, err
 		}
-		if missing := unreleased.Of(config).Missing(t); missing != "" && t.State == approvals.Approved {
+		if missing := config.Missing(t); missing != "" && t.State == approvals.Approved {
 			return approvals.Transition{}, &approvals.Error{Code: approvals.CodeConflict, Message: "the run was not started, because " + outcome.Orphan + missing}
 		}
 		start := start

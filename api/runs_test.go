@@ -15,7 +15,6 @@ import (
 	goclient "countersign/client"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/internal/unreleased"
 	"countersign/invariants"
 	"countersign/policy"
 )
@@ -282,7 +281,7 @@ func TestRunOutlastsAMissingCallerButNotItsPerson(t *testing.T) {
 	whole := b.config
 	over := func(id string) *approvals.GrantEnd {
 		run := b.stored(t, id)
-		return unreleased.Of(b.config).GrantOver(run, run.UpdatedAt)
+		return b.config.GrantOver(run, run.UpdatedAt)
 	}
 	id, key := b.startedRun(t, b.key, "deploy")
 	forPerson := b.approvedRun(t, b.key, `{"name":"deploy","on_behalf_of":"olaf"}`)

@@ -17,7 +17,6 @@ import (
 	"countersign/db"
 	"countersign/internal/call/callcheck"
 	"countersign/internal/call/describe"
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -74,12 +73,12 @@ func (v *visit) changeRequest(t approvals.Ticket, typed draft) (db.SubmitRequest
 	if err := checkRedactions(t, plan, v.newSheet(t)); err != nil {
 		return db.SubmitRequest{}, err
 	}
-	for _, name := range unreleased.Of(v.config).CarriedOver(t) {
+	for _, name := range v.config.CarriedOver(t) {
 		if !slices.Contains(plan.Excluded, name) {
 			plan.Excluded = append(slices.Clone(plan.Excluded), name)
 		}
 	}
-	s.Summary, s.Callback = v.config.Summarize(plan, s, v.now), unreleased.Of(v.config).CallbackFor(caller, s, plan)
+	s.Summary, s.Callback = v.config.Summarize(plan, s, v.now), v.config.CallbackFor(caller, s, plan)
 	plan, _ = v.config.WithReports(plan, nil, s, v.now)
 	return db.SubmitRequest{Submission: s, Plan: plan, Directory: v.dir(), Key: changeKey(t, typed)}, nil
 }

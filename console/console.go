@@ -15,7 +15,6 @@ import (
 	"countersign/db"
 	"countersign/identity"
 	"countersign/internal/actions/ask"
-	"countersign/internal/store"
 	"countersign/policy"
 )
 
@@ -71,7 +70,7 @@ type Switch interface {
 // Console serves the pages. It is safe for concurrent use.
 type Console struct {
 	c            Config
-	store        *store.Store
+	store        *db.Store
 	secure       bool
 	mux          *http.ServeMux
 	origin       *http.CrossOriginProtection
@@ -93,7 +92,7 @@ func New(c Config) (*Console, error) {
 		c.Logger = slog.Default()
 	}
 	c.PublicURL = strings.TrimSuffix(c.PublicURL, "/")
-	s := &Console{c: c, store: store.Of(c.Store), secure: strings.HasPrefix(c.PublicURL, "https://"), mux: http.NewServeMux(), origin: http.NewCrossOriginProtection()}
+	s := &Console{c: c, store: c.Store, secure: strings.HasPrefix(c.PublicURL, "https://"), mux: http.NewServeMux(), origin: http.NewCrossOriginProtection()}
 	s.asking = ask.New(c.Store, c.Now)
 	s.streams.closing = make(chan struct{})
 	s.refusedLogins = rate.NewLimiter(rate.Every(time.Second), 60)

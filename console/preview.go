@@ -6,7 +6,6 @@ import (
 	"countersign/approvals"
 	"countersign/internal/actions"
 	"countersign/internal/call/describe"
-	"countersign/internal/unreleased"
 )
 
 // withPreview returns a ticket with its preview visible, unless the visitor counts as its requester or the preview is
@@ -18,7 +17,7 @@ func (v *visit) withPreview(t approvals.Ticket) approvals.Ticket {
 // describeCall adds the summary and the preview to a sheet. A page has that sheet only after [visit.recordView].
 func (v *visit) describeCall(s *sheetView, t approvals.Ticket) {
 	s.describe(actions.InFullView(v.config, v.name, t))
-	if unreleased.Of(v.config).WithholdsPreview(v.name, t) && !v.config.Requester(v.name, t) {
+	if v.config.WithholdsPreview(v.name, t) && !v.config.Requester(v.name, t) {
 		s.Preview = &previewView{Withheld: t.PreviewDigest}
 	}
 }

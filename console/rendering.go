@@ -10,7 +10,6 @@ import (
 	"countersign/approvals"
 	"countersign/internal/actions/briefing"
 	"countersign/internal/call/describe"
-	"countersign/internal/unreleased"
 )
 
 // renderingPage is a stored rendering of a call: the console's sheet, or the text of a Slack message.
@@ -43,7 +42,7 @@ func (v *visit) showRendering() error {
 	if err != nil {
 		return err
 	}
-	if page.Withheld = unreleased.Of(v.config).WithholdsPreview(v.name, t); page.Withheld {
+	if page.Withheld = v.config.WithholdsPreview(v.name, t); page.Withheld {
 		return v.render(http.StatusOK, "rendering", page)
 	}
 	if err := v.recordView(t); err != nil {

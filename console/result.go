@@ -14,7 +14,6 @@ import (
 	"countersign/internal/call/resultbody"
 	"countersign/internal/story"
 	"countersign/internal/text/extid"
-	"countersign/internal/unreleased"
 )
 
 // resultPage shows the upstream's response.
@@ -48,7 +47,7 @@ func (v *visit) resultAccess(t approvals.Ticket) (headers bool, refusal error) {
 		return false, errShreddedResult
 	case privileged && !v.config.ResultIsSecret(t):
 		return true, nil
-	case unreleased.Of(v.config).FormDisclosure(v.name, t).Download:
+	case v.config.FormDisclosure(v.name, t).Download:
 		return false, nil
 	case privileged:
 		return false, errSecretResult

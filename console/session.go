@@ -18,7 +18,6 @@ import (
 	"countersign/db"
 	"countersign/internal/call/describe"
 	"countersign/internal/register"
-	"countersign/internal/unreleased"
 )
 
 const (
@@ -82,7 +81,7 @@ func (v *visit) loadSession() error {
 		v.setCookie("session", "", -time.Second)
 		return nil
 	}
-	if v.config, err = unreleased.Of(v.config).Refreshed(v.ctx()); err != nil {
+	if v.config, err = v.config.Refreshed(v.ctx()); err != nil {
 		return err
 	}
 	if x.FromSlack() {

@@ -10,7 +10,6 @@ import (
 
 	"countersign/db"
 	"countersign/internal/absence"
-	"countersign/internal/unreleased"
 )
 
 // absenceUpdate returns a stored Slack request of eve, whose name is request. Zero days end her absence.
@@ -32,14 +31,14 @@ func (f fixture) absenceUpdate(t *testing.T, request string, days int) absence.U
 
 func (f fixture) updateAbsence(t *testing.T, request string, days int) {
 	t.Helper()
-	changed, err := unreleased.Of(f.store).UpdateAbsence(t.Context(), f.absenceUpdate(t, request, days))
+	changed, err := f.store.UpdateAbsence(t.Context(), f.absenceUpdate(t, request, days))
 	require.NoError(t, err)
 	require.True(t, changed)
 }
 
 func absencesIn(t *testing.T, s *db.Store) map[string]absence.Dates {
 	t.Helper()
-	all, err := unreleased.Of(s).Absences(t.Context())
+	all, err := s.Absences(t.Context())
 	require.NoError(t, err)
 	return all
 }
@@ -73,9 +72,9 @@ func TestRetriedRequestChangesAnAbsenceOnce(t *testing.T) {
 	f := setup(t)
 	f.updateAbsence(t, "enter", 3)
 	f.updateAbsence(t, "back", 0)
-	_, err := unreleased.Of(f.store).UpdateAbsence(t.Context(), f.absenceUpdate(t, "enter", 3))
+	_, err := f.store.UpdateAbsence(t.Context(), f.absenceUpdate(t, "enter", 3))
 	require.ErrorIs(t, err, db.ErrTaken)
-	changed, err := unreleased.Of(f.store).UpdateAbsence(t.Context(), f.absenceUpdate(t, "back again", 0))
+	changed, err := f.store.UpdateAbsence(t.Context(), f.absenceUpdate(t, "back again", 0))
 	require.NoError(t, err)
 	require.False(t, changed)
 

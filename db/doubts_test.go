@@ -11,7 +11,6 @@ import (
 	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/internal/call/httpmethod"
-	"countersign/internal/unreleased"
 )
 
 // failedCall returns a ticket whose call has got an error status.
@@ -51,7 +50,7 @@ func TestAllowedWritesThatFailedInDoubtFollowTheApprovedOnes(t *testing.T) {
 	f.failedCall(t, approvals.ActionAllow, "GET", 500)
 	f.advance(t, f.failedCall(t, approvals.ActionAllow, "POST", 500), finding(false))
 
-	doubts, err := unreleased.Of(f.store).CallsInDoubt(t.Context())
+	doubts, err := f.store.CallsInDoubt(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, []string{approved, allowed}, doubts)
 }
@@ -66,7 +65,7 @@ func TestE2EListOfCallsInDoubtReadsNoOtherFailures(t *testing.T) {
 	exec(t, owner, `VACUUM ANALYZE`)
 
 	var list []pgx.QueuedQuery
-	_, err := unreleased.Of(f.store).CallsInDoubt(context.WithValue(t.Context(), made{}, &list))
+	_, err := f.store.CallsInDoubt(context.WithValue(t.Context(), made{}, &list))
 	require.NoError(t, err)
 	require.Len(t, list, 1)
 	require.Less(t, readAsPlanned(t, owner, list[0], returned), 1500)

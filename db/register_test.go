@@ -9,13 +9,11 @@ import (
 	"countersign/db/dbtest"
 	"countersign/envelope"
 	"countersign/internal/register"
-	"countersign/internal/unreleased"
 )
 
 // recordChen has a process offer a configuration in which chen has one key. It reports whether the register then agrees.
-func recordChen(t *testing.T, store *db.Store, w *register.Writer, key string) bool {
+func recordChen(t *testing.T, s *db.Store, w *register.Writer, key string) bool {
 	t.Helper()
-	s := unreleased.Of(store)
 	require.NoError(t, s.LoadRegister(t.Context()))
 	require.NoError(t, s.ReportProcess(t.Context(), db.Process{ID: w.Process, Config: "the same"}))
 	w.Digest = key
@@ -31,7 +29,7 @@ func newWriter() *register.Writer { return &register.Writer{Process: db.NewProce
 // registerAtStart returns the register as a new process reads it.
 func registerAtStart(t *testing.T, f fixture, change ...func(*db.Config)) *register.Register {
 	t.Helper()
-	s := unreleased.Of(dbtest.Store(t, dbtest.PoolOf(t, f.url), &dbtest.Outbox{}, change...))
+	s := dbtest.Store(t, dbtest.PoolOf(t, f.url), &dbtest.Outbox{}, change...)
 	require.NoError(t, s.LoadRegister(t.Context()))
 	return s.Register().Load()
 }
@@ -79,7 +77,7 @@ func TestRegisterSurvivesARotationOfTheKeyset(t *testing.T) {
 	_, err = f.store.Reencrypt(t.Context(), 0, 10)
 	require.NoError(t, err)
 
-	lacking := unreleased.Of(dbtest.Store(t, dbtest.PoolOf(t, f.url), &dbtest.Outbox{}))
+	lacking := dbtest.Store(t, dbtest.PoolOf(t, f.url), &dbtest.Outbox{})
 	require.NoError(t, lacking.LoadRegister(t.Context()))
 	view := register.NewView(lacking.Register().Load(), register.Config{})
 	require.ErrorIs(t, lacking.RecordAccounts(t.Context(), register.Writer{Digest: "first"}, view), db.ErrKeys, "a process that lacks the key replaces nothing")

@@ -92,7 +92,6 @@ type Store struct {
 	*keyStore
 	*reportStore
 	*incidentStore
-	unreleasedMethods
 
 	pool     *pgxpool.Pool
 	shared   *pgxpool.Pool
@@ -103,8 +102,7 @@ type Store struct {
 	running  sync.WaitGroup
 }
 
-// These aliases give the embedded fields of Store distinct, unexported names. Every exported method
-// of these types is public API, so all that no outside program needs are functions.
+// These aliases give the embedded fields of Store distinct, unexported names.
 type (
 	ticketStore    = tickets.Store
 	executionStore = execution.Store

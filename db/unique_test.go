@@ -15,7 +15,6 @@ import (
 	"countersign/db/dbtest"
 	"countersign/envelope"
 	"countersign/internal/call/unique"
-	"countersign/internal/unreleased"
 )
 
 // forInvoices gives each plan of a submit unique values, which are kept for a day.
@@ -83,7 +82,7 @@ func TestTicketReservesItsValuesWhileItsCallMayCount(t *testing.T) {
 	rewrite(`UPDATE tickets SET finished_at = finished_at - interval '30 days'`)
 	require.NoError(t, f.store.Forget(t.Context(), time.Hour, time.Hour))
 	f.requireDuplicate(t, retry, id, unique.InDoubt)
-	doubts, err := unreleased.Of(f.store).CallsInDoubt(t.Context())
+	doubts, err := f.store.CallsInDoubt(t.Context())
 	require.NoError(t, err)
 	require.Equal(t, []string{id}, doubts)
 
@@ -162,7 +161,7 @@ func TestEachSendIntentChecksUniqueValuesAgain(t *testing.T) {
 		if retried {
 			want = approvals.SendStateUnknown
 			f.advance(t, id, verbs["BeginExecution"].do)
-			_, err := unreleased.Of(f.store).RecheckIntent(t.Context(), id, begin)
+			_, err := f.store.RecheckIntent(t.Context(), id, begin)
 			require.Equal(t, approvals.CodeDuplicate, approvals.ErrorCode(err))
 			f.store.Unlearn()
 		}

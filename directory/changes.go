@@ -10,18 +10,8 @@ import (
 
 	"countersign/db"
 	"countersign/internal/slack/webapi"
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
-
-type unreleasedMethods = unreleased.Methods[*wholeSource]
-
-var _ = Source{}.unreleasedMethods // only other packages use the field, which the linter cannot see
-
-// wholeSource adds the methods that no outside program needs. [unreleased.Of] returns it.
-type wholeSource struct{ *Source }
-
-func (*wholeSource) Wrap(s *Source) *wholeSource { return &wholeSource{s} }
 
 // notice is a change that a Slack event reported.
 type notice struct {
@@ -32,7 +22,7 @@ type notice struct {
 
 // UserReported is [Source.UserChanged] for an event that has the user's data. It does nothing if the cached facts agree
 // with that. Slack also sends the event for each new status and each huddle.
-func (s *wholeSource) UserReported(ctx context.Context, user webapi.UserFacts) {
+func (s *Source) UserReported(ctx context.Context, user webapi.UserFacts) {
 	cached, _ := s.User(user.ID)
 	cached.ReadAt = time.Time{}
 	if user.Deleted || !reflect.DeepEqual(cached, userOf(user)) {

@@ -9,7 +9,6 @@ import (
 	"countersign/db/dbtest"
 	"countersign/directory"
 	"countersign/internal/slack/webapi"
-	"countersign/internal/unreleased"
 	"countersign/slack/emulator"
 )
 
@@ -40,7 +39,7 @@ func TestNewStatusNeedsNoLookup(t *testing.T) {
 	event := w.asInSlack("U0ANA")
 	before := w.called("users.info")
 	for range 100 {
-		unreleased.Of(s).UserReported(t.Context(), event)
+		s.UserReported(t.Context(), event)
 		fresh(t, s, []string{"U0ANA"}, nobody)
 	}
 	require.Equal(t, before, w.called("users.info"))
@@ -79,7 +78,7 @@ func TestDeactivationCountsDuringRetryAfter(t *testing.T) {
 	require.ErrorIs(t, err, directory.ErrStale)
 	before := w.called("users.info")
 	s.UserChanged(t.Context(), "U0ANA")
-	unreleased.Of(s).UserReported(t.Context(), lateEvent)
+	s.UserReported(t.Context(), lateEvent)
 	for _, each := range []*directory.Source{s, other} {
 		dbtest.Eventually(t, "dora is inactive", func() bool { return each.Policy().Directory().Inactive["dora"] != "" })
 	}

@@ -22,7 +22,6 @@ import (
 	"countersign/internal/lru"
 	"countersign/internal/postgres/durable"
 	"countersign/internal/slack/webapi"
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -62,7 +61,7 @@ type Config struct {
 // Source combines the configuration with cached Slack facts. It is safe for concurrent use.
 type Source struct {
 	c       Config
-	store   factStore
+	store   *db.Store
 	holder  string
 	cache   *factCache
 	lookups singleflight.Group
@@ -83,8 +82,6 @@ type Source struct {
 	scan     channelScan
 
 	limits lookupLimits
-
-	unreleasedMethods
 }
 
 // joined is a configuration combined with a snapshot of facts.
@@ -115,7 +112,7 @@ func New(c Config) (*Source, error) {
 	var id [8]byte
 	rand.Read(id[:])
 	return &Source{
-		c: c, store: unreleased.Of(c.Store), holder: "directory_" + hex.EncodeToString(id[:]), state: refreshState{tried: lru.New[string, time.Time](maxUsers), postponed: map[string]bool{}},
+		c: c, store: c.Store, holder: "directory_" + hex.EncodeToString(id[:]), state: refreshState{tried: lru.New[string, time.Time](maxUsers), postponed: map[string]bool{}},
 		channels: lru.New[string, cachedChannel](maxChannels), limits: newLookupLimits(), cache: newFactCache(c.Now), notices: make(chan notice, 256), reloads: make(chan struct{}, 1),
 	}, nil
 }
@@ -129,8 +126,8 @@ func (s *Source) Policy() *policy.Config { return s.join().stable }
 func (s *Source) Known() *policy.Config { return s.join().exact }
 
 // WithFacts returns what [Source.Known] would under another configuration.
-func (s *wholeSource) WithFacts(config *policy.Config) *policy.Config {
-	return unreleased.Of(config).WithRegister(*s.cache.facts(), s.store.Register())
+func (s *Source) WithFacts(config *policy.Config) *policy.Config {
+	return config.WithRegister(*s.cache.facts(), s.store.Register())
 }
 
 // join combines the current configuration with the last known facts, and caches the result.
@@ -146,7 +143,7 @@ func (s *Source) join() *joined {
 	before := s.joined.Load()
 	// Read the facts after the configuration, so that they include what Fresh has just added.
 	j := &joined{base: s.c.Policy(), facts: s.cache.facts()}
-	j.exact = unreleased.Of(j.base).WithRegister(*j.facts, s.store.Register())
+	j.exact = j.base.WithRegister(*j.facts, s.store.Register())
 	j.stable = j.exact
 	if before != nil && before.base == j.base && sameApprovers(before.stable.Directory(), j.stable.Directory()) {
 		j.stable = before.stable // a new pointer would make every open ticket be evaluated again

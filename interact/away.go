@@ -15,7 +15,6 @@ import (
 	"countersign/internal/slack/webapi"
 	"countersign/internal/text/extid"
 	"countersign/internal/text/plural"
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -36,7 +35,7 @@ func (d *Desk) readAway(ctx context.Context, config *policy.Config, person strin
 		a.NoDelegate = "To enter an absence, you need a delegate. Ask " + refusal.Operator(config) + " to add “" + key +
 			": NAME” under delegates in the configuration. NAME stands in for you, and must be listed under people."
 	} else {
-		a.Short = unreleased.Of(config).ShortWhileAway(person, a.Remaining(a.Now))
+		a.Short = config.ShortWhileAway(person, a.Remaining(a.Now))
 	}
 	return a, account, nil
 }
@@ -107,7 +106,7 @@ func (d *Desk) enterAbsence(ctx context.Context, in *interaction, a render.Away,
 	if err != nil {
 		return err
 	}
-	a.Short = unreleased.Of(in.config).ShortWhileAway(a.Person, a.Remaining(a.Now))
+	a.Short = in.config.ShortWhileAway(a.Person, a.Remaining(a.Now))
 	in.userText = "Saved, for the time zone " + zone.String() + ". " + a.Status() + d.stalledBy(ctx, a)
 	if delegate := in.dir.Delegates[a.Person]; in.dir.SlackID(delegate) == "" {
 		in.userText += "\nCountersign knows no Slack account of " + delegate + ", so tell them yourself."

@@ -18,7 +18,6 @@ import (
 	"countersign/internal/lru"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/webapi"
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -91,7 +90,7 @@ type ChannelKeeper interface {
 // Desk handles inbound Slack requests. It is safe for concurrent use.
 type Desk struct {
 	c          Config
-	store      store
+	store      *db.Store
 	asking     *ask.Service
 	forgeryLog *rate.Limiter
 	links      lru.Cache[webapi.Ref, string]
@@ -115,5 +114,5 @@ func New(c Config) (*Desk, error) {
 	}
 	c.Budget = cmp.Or(c.Budget, deadline.Of(ackBudget))
 	c.PublicURL = strings.TrimSuffix(c.PublicURL, "/")
-	return &Desk{c: c, store: unreleased.Of(c.Store), asking: ask.New(c.Store, c.Now), links: lru.New[webapi.Ref, string](maxPermalinks), forgeryLog: rate.NewLimiter(rate.Every(forgeryEvery), forgeryBurst)}, nil
+	return &Desk{c: c, store: c.Store, asking: ask.New(c.Store, c.Now), links: lru.New[webapi.Ref, string](maxPermalinks), forgeryLog: rate.NewLimiter(rate.Every(forgeryEvery), forgeryBurst)}, nil
 }

@@ -9,7 +9,6 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -54,7 +53,7 @@ func (w *grantWatch) endIfOver(ctx context.Context, id string) error {
 	}
 	over := func() (*approvals.GrantEnd, approvals.Directory) {
 		config := w.r.cfg.Policy()
-		return unreleased.Of(config).GrantOver(t, store.Now()), config.Directory()
+		return config.GrantOver(t, store.Now()), config.Directory()
 	}
 	end, dir := over()
 	if w.restoredSince(t) {

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -18,7 +17,7 @@ var errOutdated = errors.New("other processes have a newer configuration")
 // accounts.
 func (r *Runner) outdated(ctx context.Context, config *policy.Config) (bool, error) {
 	newer, err := r.store.NewerConfigs(ctx, config.Digest)
-	return len(newer) > 0 || unreleased.Of(config).Latest().Directory().Register.Differs(), err
+	return len(newer) > 0 || config.Latest().Directory().Register.Differs(), err
 }
 
 // timerVerb is a timer that also reassesses its ticket.
@@ -32,7 +31,7 @@ func (r *Runner) fireTimer(ctx context.Context, id string, verb timerVerb) error
 		return err
 	}
 	_, err = advance(ctx, r.store, id, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		config, err := unreleased.Of(config).Agreed(t)
+		config, err := config.Agreed(t)
 		if err != nil && now.Before(t.ExpiresAt) {
 			return approvals.Transition{}, errOutdated
 		}

@@ -9,7 +9,6 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/concurrency/sleep"
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -185,7 +184,7 @@ func (r *Runner) databaseTime(ctx context.Context, id string) (now time.Time, er
 // person changes nothing. One that differs only about callers stalls no orphan, but it can end such a stall. A new pass
 // starts when the process agrees again.
 func reassessed(config *policy.Config, t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-	latest := unreleased.Of(unreleased.Of(config).Latest())
+	latest := config.Latest()
 	accounts := latest.Directory().Register
 	if accounts.Differs() || !accounts.Current() && latest.Missing(t) != "" {
 		return approvals.Transition{}, nil

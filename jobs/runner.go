@@ -17,7 +17,6 @@ import (
 	"countersign/internal/execute"
 	"countersign/internal/lru"
 	"countersign/internal/outbound/mailer"
-	"countersign/internal/store"
 	"countersign/internal/upstream"
 	"countersign/internal/upstream/credexec"
 )
@@ -25,7 +24,7 @@ import (
 // Runner runs the jobs and the background loops of one worker process.
 type Runner struct {
 	cfg      Config
-	store    *store.Store
+	store    *db.Store
 	id       string // the worker id in claims, heartbeats and River's jobs
 	log      *slog.Logger
 	river    *river.Client[pgx.Tx]
@@ -62,7 +61,7 @@ func New(c Config) (*Runner, error) {
 		return nil, fmt.Errorf("generate worker id: %w", err)
 	}
 	r := &Runner{
-		cfg: c, store: store.Of(c.Store), id: "worker_" + id.String(), log: c.Logger,
+		cfg: c, store: c.Store, id: "worker_" + id.String(), log: c.Logger,
 		failureSlots:  make(semaphore, maxFailureWrites),
 		unreachable:   unreachableEndpoints{lru.New[string, time.Time](maxUnreachable)},
 		policyChanged: make(chan struct{}, 1),

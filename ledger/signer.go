@@ -51,7 +51,6 @@ type SignerConfig struct {
 
 // Signer signs checkpoints of the log. Any number of signers may run; one works at a time.
 type Signer struct {
-	unreleasedMethods
 	comparer
 	c         SignerConfig
 	witness   *witness
@@ -313,3 +312,7 @@ func errorText(err error) string {
 	}
 	return err.Error()
 }
+
+// Failing reports whether this signer's last round failed without stopping calls. The log's status does not show that,
+// because another signer overwrites it.
+func (s *Signer) Failing() bool { return s.failing.Load() }

@@ -6,7 +6,6 @@ import (
 	"countersign/db"
 	"countersign/internal/slack/render"
 	"countersign/internal/text/extid"
-	"countersign/internal/unreleased"
 )
 
 // absencePost renders the message about a change of an absence. Such a post has no ticket.
@@ -18,7 +17,7 @@ func (p *Planner) absencePost(ctx context.Context, post db.Post, account string,
 	config := p.c.Policy()
 	dir := config.Directory()
 	person := dir.CurrentName(account)
-	short := unreleased.Of(config).ShortWhileAway(person, event.Remaining(event.At))
+	short := config.ShortWhileAway(person, event.Remaining(event.At))
 	forPerson := extid.Person(post.Destination) == account
 	return Outgoing{Message: render.AbsenceChanged(event, person, dir, forPerson, short...), Priority: post.Priority}, nil
 }

@@ -16,7 +16,6 @@ import (
 	"countersign/internal/lru"
 	"countersign/internal/slack/render"
 	"countersign/internal/story"
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -54,7 +53,7 @@ type PlannerConfig struct {
 // concurrent use.
 type Planner struct {
 	c      PlannerConfig
-	store  plannerStore
+	store  *db.Store
 	log    *slog.Logger
 	failed failedPosts
 	// members caches the members of channels.
@@ -72,7 +71,7 @@ func NewPlanner(c PlannerConfig) (*Planner, error) {
 	if c.Wake == nil {
 		c.Wake = func() {}
 	}
-	return &Planner{c: c, store: unreleased.Of(c.Store), log: c.Logger, members: lru.New[string, memberList](maxChannels)}, nil
+	return &Planner{c: c, store: c.Store, log: c.Logger, members: lru.New[string, memberList](maxChannels)}, nil
 }
 
 // Notify queues the messages for events. It plans from the tickets' current state and skips obsolete events.

@@ -17,7 +17,6 @@ import (
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
 	"countersign/internal/text/ruletext"
-	"countersign/internal/unreleased"
 )
 
 // Post renders a post from the current state. It returns [ErrOver] if the post is obsolete, and an [*Undeliverable] if
@@ -275,7 +274,7 @@ func (p *Planner) view(s snapshot, card db.Card) render.View {
 	reader, _ := v.Directory.BySlack(card.SlackUser)
 	v.Reader = reader.Name
 	if s.ticket.State == approvals.OutcomeUnknown {
-		operators := unreleased.Of(config).ReachableOperators()
+		operators := config.ReachableOperators()
 		v = render.WithResolvers(v, slices.DeleteFunc(operators, func(name string) bool { return config.Requester(name, s.ticket) }))
 	}
 	return v

@@ -8,7 +8,6 @@ import (
 	"countersign/internal/form"
 	"countersign/internal/slack/render"
 	"countersign/internal/text/extid"
-	"countersign/internal/unreleased"
 )
 
 // formView returns what the requester of a form's ticket is shown of the form, but for its answer. It returns false for
@@ -24,7 +23,7 @@ func (p *Planner) formView(s snapshot) (render.FormView, bool) {
 		record = form.Record{Title: cmp.Or(f.Title, t.Plan.Form()), Values: form.Values(f.Fields, t.Call.FormValues)}
 	}
 	person := s.dir.CurrentName(t.OnBehalfOf)
-	readers := unreleased.Of(config).ReachableOperators()
+	readers := config.ReachableOperators()
 	if _, unlisted := extid.Account(person); !unlisted && len(config.Logins()) > 0 {
 		readers = append(readers, person)
 	}

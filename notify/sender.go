@@ -16,7 +16,6 @@ import (
 	"countersign/internal/postgres/durable"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
-	"countersign/internal/unreleased"
 	"countersign/jobs/crashpoint"
 )
 
@@ -108,7 +107,7 @@ type SenderConfig struct {
 // the sender lease sends. A Sender is safe for concurrent use.
 type Sender struct {
 	c             SenderConfig
-	store         senderStore
+	store         *db.Store
 	log           *slog.Logger
 	limiter       *limiter
 	breaker       *breaker
@@ -147,7 +146,7 @@ func NewSender(c SenderConfig) (*Sender, error) {
 	c.Look = cmp.Or(c.Look, 15*time.Minute)
 	c.InFlight = cmp.Or(c.InFlight, 8)
 	return &Sender{
-		c: c, store: unreleased.Of(c.Store), log: c.Logger,
+		c: c, store: c.Store, log: c.Logger,
 		limiter: newLimiter(c.Limits), breaker: newBreaker(c.Pause, c.LongestPause), conversations: newConversations(c),
 		woken: make(chan struct{}, 1), freed: make(chan struct{}, 1), slots: make(chan struct{}, c.InFlight), busy: map[string]bool{},
 	}, nil

@@ -6,13 +6,12 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/slack/render"
-	"countersign/internal/unreleased"
 )
 
 // viewIn is [Planner.view] for a message in a channel that need not have the ticket's card.
 func (p *Planner) viewIn(channel string, s snapshot, card db.Card) render.View {
 	v := p.view(s, card)
-	if unreleased.Of(p.c.Policy()).ShowsTitleIn(s.ticket, channel) {
+	if p.c.Policy().ShowsTitleIn(s.ticket, channel) {
 		return v
 	}
 	return render.Untitled(v)
@@ -20,6 +19,6 @@ func (p *Planner) viewIn(channel string, s snapshot, card db.Card) render.View {
 
 // titledIn keeps the tickets whose titles may appear in a channel.
 func (p *Planner) titledIn(channel string, tickets []approvals.Ticket) []approvals.Ticket {
-	config := unreleased.Of(p.c.Policy())
+	config := p.c.Policy()
 	return slices.DeleteFunc(tickets, func(t approvals.Ticket) bool { return !config.ShowsTitleIn(t, channel) })
 }

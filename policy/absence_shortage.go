@@ -16,7 +16,7 @@ func (d *decoder) adviseOnAbsences(c *Config, now time.Time) (out Problems) {
 	if len(c.Delegates)+len(c.directory.Away) == 0 {
 		return nil
 	}
-	dir, quorums := (&wholeConfig{c}).quorums()
+	dir, quorums := c.quorums()
 	advise := func(at yamlfile.Pos, person string, away approvals.Absence) {
 		if short := shortWhileAway(quorums, dir, person, away); len(short) > 0 {
 			out = append(out, yamlfile.Advice(at, "add an approver, or name a delegate who is neither an approver nor a requester there",
@@ -40,7 +40,7 @@ func (d *decoder) adviseOnAbsences(c *Config, now time.Time) (out Problems) {
 
 // ShortWhileAway names the rules and runs that would refuse some caller's calls during an absence that a person enters. The
 // zero absence stands for a long one, during which no one else is away.
-func (c *wholeConfig) ShortWhileAway(person string, away approvals.Absence) []string {
+func (c *Config) ShortWhileAway(person string, away approvals.Absence) []string {
 	dir, quorums := c.quorums()
 	return shortWhileAway(quorums, dir, person, away)
 }

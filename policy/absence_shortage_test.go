@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -43,7 +42,7 @@ func TestAdviceNamesTheRuleThatAnAbsenceLeavesShort(t *testing.T) {
 		"PastAbsence":         {"name: bo,", "name: bo, away: {until: 2001-02-01},", false},
 	} {
 		config := twoApprovers(t, c.from, c.to)
-		advice := fmt.Sprint(unreleased.Of(config).Advice())
+		advice := fmt.Sprint(config.Advice())
 		require.Equal(t, c.short, strings.Contains(advice, "while bo is away, too few approvers are left for rule both,"), "%s: %s", name, advice)
 		require.NotContains(t, advice, "rule either", name)
 		require.NotContains(t, fmt.Sprint(config.Warnings()), "is away", "--strict must accept the file")
@@ -52,7 +51,7 @@ func TestAdviceNamesTheRuleThatAnAbsenceLeavesShort(t *testing.T) {
 
 func TestAbsenceIsShortOnlyWhileTheDelegateIsAwayToo(t *testing.T) {
 	t.Parallel()
-	config := unreleased.Of(twoApprovers(t, "name: dev", "name: dev, away: {from: 2027-07-10, until: 2027-07-20}"))
+	config := twoApprovers(t, "name: dev", "name: dev, away: {from: 2027-07-10, until: 2027-07-20}")
 	july := func(day int) time.Time { return time.Date(2027, 7, day, 0, 0, 0, 0, time.UTC) }
 	require.Empty(t, config.ShortWhileAway("bo", approvals.Absence{From: july(1), Until: july(10)}))
 	require.Equal(t, []string{"rule both"}, config.ShortWhileAway("bo", approvals.Absence{From: july(1), Until: july(15)}))

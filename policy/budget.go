@@ -9,7 +9,6 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/call/httpmethod"
-	"countersign/internal/unreleased"
 	"countersign/policy/internal/cel"
 	"countersign/policy/internal/phrase"
 	"countersign/policy/internal/urlpath"
@@ -121,7 +120,7 @@ func (c *Config) explainSummary(plan approvals.Plan, caller Caller, s approvals.
 		return c.Summarize(plan, s, now)
 	}
 	next := c.WithRedactions(c.Plan(caller, s.OnBehalfOf, s.Call, now), caller, s.Call)
-	return unreleased.Of(c).BudgetSummary(plan, next, s, now)
+	return c.BudgetSummary(plan, next, s, now)
 }
 
 // describeBudgets adds the state of each budget to the steps of its rule. The figures go in Step.Condition, so that

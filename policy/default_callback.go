@@ -13,7 +13,7 @@ import (
 )
 
 // CallbackFor returns the callback that a submit has named, or else the caller's default, or nil. plans are those that it may get.
-func (c *wholeConfig) CallbackFor(caller Caller, s approvals.Submission, plans ...approvals.Plan) *approvals.Callback {
+func (c *Config) CallbackFor(caller Caller, s approvals.Submission, plans ...approvals.Plan) *approvals.Callback {
 	if s.Callback != nil && !s.Callback.Default {
 		return s.Callback
 	}

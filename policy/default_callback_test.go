@@ -7,7 +7,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -47,7 +46,7 @@ func TestDefaultCallbackHasAResultOnlyOnRequestAndNeverASecret(t *testing.T) {
 		c, err := parseEdited(withDefaultCallback, pairs...)
 		require.NoError(t, err)
 		call := approvals.Call{Upstream: "cluster", Method: "POST", Path: "/api/v1/namespaces/shop/" + path}
-		return *unreleased.Of(c).CallbackFor(c.Callers[0], approvals.Submission{Call: call, Callback: named}, approvals.Plan{})
+		return *c.CallbackFor(c.Callers[0], approvals.Submission{Call: call, Callback: named}, approvals.Plan{})
 	}
 	require.Equal(t, approvals.PayloadThin, callback("pods", nil).Payload)
 	require.Equal(t, approvals.PayloadFull, callback("pods", nil, `/in"`, `/in", payload: full`).Payload)
@@ -71,7 +70,7 @@ rules: [{name: all, match: {}, stages: [{name: a, need: [{from: [ana], approvals
 		c, err := parseEdited(text, "operators", role)
 		require.NoError(t, err)
 		require.Empty(t, c.Warnings())
-		require.NotContains(t, unreleased.Of(c).ReachableOperators(), "shipper")
+		require.NotContains(t, c.ReachableOperators(), "shipper")
 	}
 	c, err := parseEdited(text, "for: [staff]", "for: [readers]")
 	require.NoError(t, err)

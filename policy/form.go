@@ -146,7 +146,7 @@ func (c *Config) rulesOfForm(f Form) (rules []Rule) {
 }
 
 // AsksSensitive reports whether a sensitive rule could match a call of a form.
-func (c *wholeConfig) AsksSensitive(f Form) bool {
+func (c *Config) AsksSensitive(f Form) bool {
 	return slices.ContainsFunc(c.rulesOfForm(f), func(r Rule) bool { return r.Sensitive })
 }
 

@@ -13,7 +13,7 @@ import (
 )
 
 // Advice lists the likely mistakes in forms. Unlike [Config.Warnings], they are no reason to refuse a configuration.
-func (c *wholeConfig) Advice() Problems { return slices.Clone(c.advice) }
+func (c *Config) Advice() Problems { return slices.Clone(c.advice) }
 
 // formAdviser collects the advice on one form.
 type formAdviser struct {
@@ -27,7 +27,7 @@ func (a *formAdviser) advise(at yamlfile.Pos, hint, format string, args ...any) 
 	}
 }
 
-// adviseOnForms returns [wholeConfig.Advice] for the configuration that was built from the draft.
+// adviseOnForms returns [Config.Advice] for the configuration that was built from the draft.
 func (d *decoder) adviseOnForms(c *Config) (out Problems) {
 	for _, f := range d.draft.forms {
 		a := formAdviser{formDraft: f}

@@ -20,7 +20,7 @@ const resultGap = "[not available]"
 
 // FormRecord returns what a new ticket keeps of its form. It leaves out a result that does not apply under the plan, so
 // that the card does not announce it.
-func (c *wholeConfig) FormRecord(f Form, plan approvals.Plan, call approvals.Call) form.Record {
+func (c *Config) FormRecord(f Form, plan approvals.Plan, call approvals.Call) form.Record {
 	out := form.Record{Title: f.Title, Values: form.Values(f.Fields, call.FormValues)}
 	switch {
 	case c.recordsDownload(plan, call):
@@ -34,7 +34,7 @@ func (c *wholeConfig) FormRecord(f Form, plan approvals.Plan, call approvals.Cal
 // FormDisclosure returns what a person may see of the response to a form's call. Slack, the ticket's page and the download
 // all use it. Only the form's requester gets anything. A setting applies only if the ticket has stored it, and the form
 // still has it.
-func (c *wholeConfig) FormDisclosure(person string, t approvals.Ticket) form.Disclosure {
+func (c *Config) FormDisclosure(person string, t approvals.Ticket) form.Disclosure {
 	record, _ := form.RecordOf(t)
 	stored := record.Result
 	if stored == (form.Result{}) || person == "" || !c.directory.Was(person, t.OnBehalfOf, t.CreatedAt) {

@@ -10,7 +10,6 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/form"
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -26,7 +25,7 @@ func formTicket(t *testing.T, config *policy.Config, entered map[string]string) 
 	plan := config.Plan(caller, "ana", call, formTime)
 	plan.RequesterProof = approvals.OwnRequest("ana", f.Name)
 	summary := config.Summarize(plan, approvals.Submission{Caller: f.Caller, OnBehalfOf: "ana", RequesterProof: plan.RequesterProof, Call: call}, formTime)
-	form.Keep(&call, unreleased.Of(config).FormRecord(f, plan, call))
+	form.Keep(&call, config.FormRecord(f, plan, call))
 	return approvals.Ticket{
 		Caller: f.Caller, OnBehalfOf: "ana", Call: call, Plan: plan, Summary: summary, CreatedAt: formTime,
 		State: approvals.Succeeded, Result: &approvals.ResultSummary{Status: 200},
@@ -55,7 +54,7 @@ func TestResultTextReadsTheResponse(t *testing.T) {
 		config := loadText(t, formWithResult(`{success: "`+text+`"}`))
 		require.Empty(t, config.Warnings())
 		response := approvals.Result{ResultSummary: approvals.ResultSummary{Status: 200}, Headers: []approvals.Header{{Name: "Etag", Value: "v1"}}, Body: []byte(body)}
-		got, ok := unreleased.Of(config).FormDisclosure("ana", formTicket(t, config, smallRefund())).Text(response)
+		got, ok := config.FormDisclosure("ana", formTicket(t, config, smallRefund())).Text(response)
 		require.Equal(t, want, got)
 		require.Equal(t, !strings.Contains(want, "[not"), ok)
 	}
@@ -87,7 +86,7 @@ func TestResultTextReadsWhatWasStored(t *testing.T) {
 	} {
 		config := loadText(t, formWithResult(`{success: "{{ `+c.expression+` }}"}`))
 		headers := []approvals.Header{{Name: "Content-Encoding", Value: c.encoding}, {Name: "Content-Type", Value: c.media}}
-		got, _ := unreleased.Of(config).FormDisclosure("ana", formTicket(t, config, smallRefund())).Text(approvals.Result{Headers: headers, Body: []byte(c.body)})
+		got, _ := config.FormDisclosure("ana", formTicket(t, config, smallRefund())).Text(approvals.Result{Headers: headers, Body: []byte(c.body)})
 		require.Equal(t, c.want, got, c)
 	}
 }
@@ -97,7 +96,7 @@ func TestAdviceNamesAHeaderThatIsNotStored(t *testing.T) {
 	for listed, advised := range map[string]bool{"etag": true, "x-job-id": false, `"x-job-*"`: false, `"*"`: false} {
 		config := loadText(t, formWithResult(`{failure: "{{ response.headers['x-job-id'] }}"}`, `example.com"}]`, `example.com", response_headers: [`+listed+`]}]`))
 		require.Empty(t, config.Warnings())
-		require.Equal(t, advised, strings.Contains(fmt.Sprint(unreleased.Of(config).Advice()), `does not store the header "x-job-id"`), listed)
+		require.Equal(t, advised, strings.Contains(fmt.Sprint(config.Advice()), `does not store the header "x-job-id"`), listed)
 	}
 }
 
@@ -124,7 +123,7 @@ func TestResultAppliesOnlyWhileNothingForbidsIt(t *testing.T) {
 		"a sensitive rule more":     {formWithResult(both), added, "ana", false, false},
 		"a preset hides it":         {secret, secret, "ana", false, false},
 	} {
-		shown := unreleased.Of(loadText(t, c.now)).FormDisclosure(c.person, formTicket(t, loadText(t, c.then), smallRefund()))
+		shown := loadText(t, c.now).FormDisclosure(c.person, formTicket(t, loadText(t, c.then), smallRefund()))
 		require.Equal(t, []bool{c.text, c.download}, []bool{shown.Text != nil, shown.Download}, name)
 	}
 }
@@ -227,7 +226,7 @@ func TestAdviceOnForms(t *testing.T) {
 		{"", inPath},
 		{"own_calls of rule refund does not apply", []string{", own_calls: true", ", own_calls: true"}},
 	} {
-		advice := unreleased.Of(loadText(t, formsWith(append(c.pairs, ", own_calls: true", "")...))).Advice()
+		advice := loadText(t, formsWith(append(c.pairs, ", own_calls: true", "")...)).Advice()
 		if c.want == "" {
 			require.Empty(t, advice, c.pairs)
 			continue

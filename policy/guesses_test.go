@@ -7,7 +7,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -88,7 +87,7 @@ func TestDelegatesAreListedPeople(t *testing.T) {
 	c, err := with("{ana: bo, U0BO: ana, 'slack:U03NIA': bo}")
 	require.NoError(t, err)
 	require.Equal(t, map[string]string{"ana": "bo", "bo": "ana", "slack:U03NIA": "bo"}, c.Directory().Delegates)
-	require.ErrorContains(t, unreleased.Of(c).Advice(), "no effect without Slack")
+	require.ErrorContains(t, c.Advice(), "no effect without Slack")
 	away := c.With(policy.Facts{Absences: map[string]approvals.Absence{"slack:U0ANA": {}}})
 	require.Contains(t, away.Directory().Entered, "ana")
 	require.Equal(t, c.Digest, away.Digest)
@@ -134,7 +133,7 @@ func TestMemberWhoIsListedByAddressIsNamedWithTheirID(t *testing.T) {
 	t.Parallel()
 	text := strings.Replace(enrollingConfig, "[security, listed, oncall], approvals: 1", "[security], approvals: 2", 1)
 	c := enrolledWith(t, text, memberWithAddress("U0BO", "bo@example.com"), memberWithAddress("U0DEE", "Dee@example.com"))
-	advice := unreleased.Of(c).Advice()
+	advice := c.Advice()
 	require.Len(t, advice, 1)
 	require.Contains(t, advice[0].Message, `"dee" has no Slack member ID`)
 	require.Empty(t, c.Warnings(), "--strict accepts what a release accepted")
@@ -147,7 +146,7 @@ func TestMemberWhoIsListedByAddressIsNamedWithTheirID(t *testing.T) {
 
 	for before, after := range map[string]string{"name: dee,": "name: dee, slack: U0DEE,", "channel: C0X": "channel: C0X, match_email: true, email_domains: [example.com]"} {
 		c = enrolledWith(t, strings.Replace(text, before, after, 1), memberWithAddress("U0BO", "bo@example.com"), memberWithAddress("U0DEE", "dee@example.com"))
-		require.Empty(t, unreleased.Of(c).Advice())
+		require.Empty(t, c.Advice())
 		require.Empty(t, c.Explain(bot, "", call, noon).Problem)
 	}
 }

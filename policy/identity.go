@@ -138,6 +138,15 @@ func (c *Config) PersonByLogin(issuer, subject, email string) (approvals.Person,
 // Operator reports whether the named person is an operator.
 func (c *Config) Operator(person string) bool { return c.directory.Members(c.Operators)[person] }
 
+// ReachableOperators returns the operators whom advice may name. One with neither a Slack account nor an address is a program.
+func (c *Config) ReachableOperators() []string {
+	dir := c.Directory()
+	return slices.DeleteFunc(approvals.Names(dir.Members(c.Operators)), func(name string) bool {
+		p := dir.People[name]
+		return p.Slack == "" && p.Email == "" && len(p.Accounts) == 0
+	})
+}
+
 // Auditor reports whether the named person is an auditor.
 func (c *Config) Auditor(person string) bool { return c.directory.Members(c.Auditors)[person] }
 

@@ -10,7 +10,7 @@ import (
 
 // ListedByAddress returns the listed person who has an account's e-mail address, but no Slack account. It returns "" if
 // there is none. The account cannot act as that person until their entry has its member ID.
-func (c *wholeConfig) ListedByAddress(account string) string {
+func (c *Config) ListedByAddress(account string) string {
 	address := mailbox(c.facts.Users[account].Email)
 	hasAddress := func(other string) bool { return mailbox(other) == address }
 	for _, p := range c.People {
@@ -33,7 +33,7 @@ func (c *Config) uncounted(f Facts) (out map[string][]string) {
 			if accounts[id] != "" || c.SlackRefusal(f.Users[id]) != "" {
 				continue
 			}
-			if person := (&wholeConfig{c}).ListedByAddress(id); person != "" {
+			if person := c.ListedByAddress(id); person != "" {
 				out[g.Name] = append(out[g.Name], fmt.Sprintf("the entry of %s under people needs slack: %s, if that is their account", person, id))
 			} else if person := c.directory.Register.TiedTo(id); g.Enroll && person != "" {
 				out[g.Name] = append(out[g.Name], fmt.Sprintf("%s was linked to %s or shared their mailbox, so it must be listed under people", id, person))

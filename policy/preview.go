@@ -135,7 +135,7 @@ func hasSensitivePreview(t approvals.Ticket) bool {
 
 // ReadsSensitivePreview reports whether a ticket has a sensitive preview that a person may see. Its approvers and the
 // operators may, unless they count as its requester.
-func (c *wholeConfig) ReadsSensitivePreview(person string, t approvals.Ticket) bool {
+func (c *Config) ReadsSensitivePreview(person string, t approvals.Ticket) bool {
 	if !hasSensitivePreview(t) || person == "" || c.Requester(person, t) {
 		return false
 	}
@@ -143,12 +143,12 @@ func (c *wholeConfig) ReadsSensitivePreview(person string, t approvals.Ticket) b
 }
 
 // WithholdsPreview reports whether a ticket has a sensitive preview that a person may not see.
-func (c *wholeConfig) WithholdsPreview(person string, t approvals.Ticket) bool {
+func (c *Config) WithholdsPreview(person string, t approvals.Ticket) bool {
 	return hasSensitivePreview(t) && !c.ReadsSensitivePreview(person, t)
 }
 
 // ForFullView is [Config.ForApprovers] with a sensitive preview too. Record the view before you show that.
-func (c *wholeConfig) ForFullView(person string, t approvals.Ticket) approvals.Ticket {
+func (c *Config) ForFullView(person string, t approvals.Ticket) approvals.Ticket {
 	if c.ReadsSensitivePreview(person, t) {
 		return c.showPreview(t)
 	}

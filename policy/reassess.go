@@ -39,7 +39,7 @@ func (c *Config) hasRequester(t approvals.Ticket) bool {
 
 // Missing names what the configuration lacks for a ticket, such as "caller payroll" or "requester ana". It returns "" if
 // nothing is missing, or if the ticket must end anyway. [Config.Today] denies such an orphan, so let it wait instead.
-func (c *wholeConfig) Missing(t approvals.Ticket) string {
+func (c *Config) Missing(t approvals.Ticket) string {
 	_, hasCaller := c.Caller(t.Caller)
 	hasRequester := c.hasRequester(t)
 	accounts, requester := c.directory.Register, "requester "+t.OnBehalfOf
@@ -58,7 +58,7 @@ func (c *wholeConfig) Missing(t approvals.Ticket) string {
 
 // Reassess returns what the current people and callers mean for a waiting ticket. It ends one that can never be sent, and
 // stalls an orphan, so that no one approves either in vain.
-func (c *wholeConfig) Reassess(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+func (c *Config) Reassess(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 	if why := c.whyEnded(t); why != "" {
 		return t.EndForLeaver(why, now)
 	}
@@ -67,7 +67,7 @@ func (c *wholeConfig) Reassess(t approvals.Ticket, now time.Time) (approvals.Tra
 
 // GrantOver is [approvals.Ticket.GrantOver] under this configuration. An orphan's standing approval or run only expires,
 // because each use is checked by itself. But a run ends without its person, whose command could name another requester.
-func (c *wholeConfig) GrantOver(t approvals.Ticket, now time.Time) *approvals.GrantEnd {
+func (c *Config) GrantOver(t approvals.Ticket, now time.Time) *approvals.GrantEnd {
 	end := t.GrantOver(c.directory, c.Today(t), now)
 	invalid := end != nil && end.State == approvals.GrantInvalid && t.ShreddedAt.IsZero()
 	lacksPerson := t.Plan.Run != nil && !c.hasRequester(t)

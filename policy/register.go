@@ -57,10 +57,10 @@ func (p personDraft) registerAccounts() (out []string) {
 func keyAccount(hash [32]byte) string { return register.Key.Account(hex.EncodeToString(hash[:])) }
 
 // AccountsDigest is like [Config.Digest], but also covers keys.
-func (c *wholeConfig) AccountsDigest() string { return c.Digest + c.listed.Digest }
+func (c *Config) AccountsDigest() string { return c.Digest + c.listed.Digest }
 
 // WithRegister is [Config.With] for a process that keeps a register of accounts.
-func (c *wholeConfig) WithRegister(f Facts, cache *register.Cache) *Config { return c.with(f, cache) }
+func (c *Config) WithRegister(f Facts, cache *register.Cache) *Config { return c.with(f, cache) }
 
 // registerView applies the configuration to the cached register. People must have their matches by address, and no links yet.
 func (c *Config) registerView(f Facts) *register.View {
@@ -102,9 +102,9 @@ func (f Facts) withOwnLinks(view *register.View) Facts {
 }
 
 // Latest returns the configuration with the register that this process has read last. It reads only memory.
-func (c *wholeConfig) Latest() *Config {
+func (c *Config) Latest() *Config {
 	if c.registers == nil || c.directory.Register.Stored() == c.registers.Load() {
-		return c.Config
+		return c
 	}
 	out := c.With(c.facts)
 	out.Operators = c.Operators // a console session may have dropped the roles
@@ -114,7 +114,7 @@ func (c *wholeConfig) Latest() *Config {
 
 // Refreshed is Latest with the register as it is stored now. Use it before a person reads tickets, because another process
 // may have just passed their name on.
-func (c *wholeConfig) Refreshed(ctx context.Context) (_ *Config, err error) {
+func (c *Config) Refreshed(ctx context.Context) (_ *Config, err error) {
 	if c.registers != nil {
 		err = c.registers.Refresh(ctx)
 	}
@@ -123,7 +123,7 @@ func (c *wholeConfig) Refreshed(ctx context.Context) (_ *Config, err error) {
 
 // Agreed is Latest for a change of a ticket, under its lock. It also returns [register.ErrDiffers] if this process differs
 // from the register about one of the actors, or about a person on whom the ticket depends.
-func (c *wholeConfig) Agreed(t approvals.Ticket, actors ...string) (*Config, error) {
+func (c *Config) Agreed(t approvals.Ticket, actors ...string) (*Config, error) {
 	latest := c.Latest()
 	if !latest.directory.Register.Differs() {
 		return latest, nil
@@ -139,13 +139,13 @@ func (c *wholeConfig) Agreed(t approvals.Ticket, actors ...string) (*Config, err
 }
 
 // AccountsOutdated reports whether a process with a newer configuration writes the register.
-func (c *wholeConfig) AccountsOutdated() bool {
+func (c *Config) AccountsOutdated() bool {
 	return c.registers != nil && c.registers.Outdated.Load()
 }
 
 // CheckUnknown returns [register.ErrDiffers] if a newer configuration has a person whom this one does not know. who is a
 // name, an address, a member ID, a personal key, or an issuer and an ID with a space between them.
-func (c *wholeConfig) CheckUnknown(who string) error {
+func (c *Config) CheckUnknown(who string) error {
 	if !c.AccountsOutdated() {
 		return nil
 	}
@@ -154,7 +154,7 @@ func (c *wholeConfig) CheckUnknown(who string) error {
 }
 
 // CarriedOver lists the people whom a new ticket must exclude if it continues another: as a call of that run, or as its change.
-func (c *wholeConfig) CarriedOver(t approvals.Ticket) []string {
+func (c *Config) CarriedOver(t approvals.Ticket) []string {
 	out := slices.Clone(t.Plan.Excluded)
 	for _, stored := range t.Plan.Excluded {
 		for _, name := range c.directory.Register.Barred(stored, t.CreatedAt) {

@@ -15,6 +15,7 @@ import (
 	"countersign/approvals"
 	"countersign/internal/call/display"
 	"countersign/internal/call/resultbody"
+	"countersign/internal/story"
 	"countersign/policy/internal/cel"
 	"countersign/policy/internal/phrase"
 	"countersign/policy/internal/urlpath"
@@ -74,7 +75,7 @@ func (c *Config) report(rule string, redact []string, s approvals.Submission, no
 
 // ResponseValues evaluates the ResponseReport of a ticket, and leaves out the nulls. It hides what any plan hides that the
 // call could get today, as [Config.WithReports] does. A guarded response gives no value.
-func (c *wholeConfig) ResponseValues(t approvals.Ticket, r approvals.Result) (values map[string]any) {
+func (c *Config) ResponseValues(t approvals.Ticket, r approvals.Result) (values map[string]any) {
 	if len(t.Plan.ResponseReport) == 0 || c.guardsResult(t.Plan, t.Call) {
 		return nil
 	}
@@ -148,7 +149,7 @@ func withEntry[V any](m map[string]V, name string, value V) map[string]V {
 }
 
 // FoundValues checks the values that an operator gives with a finding on a ticket.
-func (*wholeConfig) FoundValues(t approvals.Ticket, given map[string]string) (values map[string]any, _ error) {
+func (*Config) FoundValues(t approvals.Ticket, given map[string]string) (values map[string]any, _ error) {
 	refuse := func(format string, args ...any) (map[string]any, error) {
 		return nil, &approvals.Error{Code: approvals.CodeInvalid, Message: fmt.Sprintf(format, args...)}
 	}
@@ -216,4 +217,13 @@ func (d *decoder) warnOfReport(r *ruleDraft, t targets) {
 			d.Warn(r.reportAt, "report another field", "%s in the report is null, because %s is hidden", name, fields[at])
 		}
 	}
+}
+
+// ReportFinding adds ticket.checked to a transition with a finding that changes took_effect. A mere confirmation gets it only
+// if the ticket's caller has callbacks.findings, because a receiver might act on it again.
+func (c *Config) ReportFinding(t approvals.Ticket, tr approvals.Transition, by approvals.Actor, now time.Time) approvals.Transition {
+	if caller, _ := c.Caller(t.Caller); caller.CallbackFindings || story.Corrects(t, tr.Finding) {
+		return tr.WithFindingCallback(t, by, now)
+	}
+	return tr
 }

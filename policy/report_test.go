@@ -9,7 +9,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -109,7 +108,7 @@ func responseValues(submitted, sent *policy.Config, body string) map[string]any 
 	call := amountCall("5")
 	plan, budgeted := submitted.WithReports(submitted.Plan(bot, "", call, noon), budgetPlans(submitted, call), approvals.Submission{Caller: "bot", Call: call}, noon)
 	t := approvals.Ticket{Caller: "bot", Call: call, Plan: append(budgeted, plan)[0], CreatedAt: noon}
-	return unreleased.Of(sent).ResponseValues(t, approvals.Result{ResultSummary: approvals.ResultSummary{Status: 201}, Body: []byte(body), Headers: []approvals.Header{
+	return sent.ResponseValues(t, approvals.Result{ResultSummary: approvals.ResultSummary{Status: 201}, Body: []byte(body), Headers: []approvals.Header{
 		{Name: "Location", Value: "https://user:secret@bank.example/payouts/po_7?token=secret#secret"}, {Name: "Set-Cookie", Value: "secret"},
 	}})
 }

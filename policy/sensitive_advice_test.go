@@ -6,7 +6,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -29,7 +28,7 @@ func TestCheckAdvisesOnWhatSensitiveCannotCover(t *testing.T) {
 	advice := func(pairs ...string) policy.Problems {
 		c, err := policy.Parse(inputs+"config.yaml", []byte(strings.NewReplacer(pairs...).Replace(sensitiveLookup)), getenv)
 		require.NoError(t, err)
-		return unreleased.Of(c).Advice()
+		return c.Advice()
 	}
 	require.ErrorContains(t, advice(), `the field "mail" is in the query of a sensitive call`)
 	require.ErrorContains(t, advice("type: text", "type: text, pattern: '.+@.+'"), "stays in the audit log")

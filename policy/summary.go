@@ -46,7 +46,7 @@ func (c *Config) Summarize(plan approvals.Plan, s approvals.Submission, now time
 
 // BudgetSummary is [Config.Summarize] for a plan with a budget. If its rule has no summary, it inherits that of next, the plan
 // beyond the budget. That summary hides what either plan hides.
-func (c *wholeConfig) BudgetSummary(budgeted, next approvals.Plan, s approvals.Submission, now time.Time) *approvals.Summary {
+func (c *Config) BudgetSummary(budgeted, next approvals.Plan, s approvals.Submission, now time.Time) *approvals.Summary {
 	_, hasOwn := c.rules.summaries[exactRuleOf(budgeted)]
 	_, inherits := c.rules.summaries[exactRuleOf(next)]
 	exposes := next.Sensitive && !budgeted.Sensitive // lists would show the title

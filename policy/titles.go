@@ -10,7 +10,7 @@ import (
 //
 // A title may appear where the card is posted. The channels for alerts and for broken glass also get the title of a card in
 // the default channel. A call that asks no one has no card, so only sensitive hides its title.
-func (c *wholeConfig) ShowsTitleIn(t approvals.Ticket, channel string) bool {
+func (c *Config) ShowsTitleIn(t approvals.Ticket, channel string) bool {
 	plan, known := c.planOfTitle(t)
 	if !known || plan.Sensitive || t.Plan.Sensitive {
 		return false
@@ -18,7 +18,7 @@ func (c *wholeConfig) ShowsTitleIn(t approvals.Ticket, channel string) bool {
 	return c.planShowsTitleIn(plan, channel)
 }
 
-// planShowsTitleIn is [wholeConfig.ShowsTitleIn] for a plan that is not sensitive.
+// planShowsTitleIn is [Config.ShowsTitleIn] for a plan that is not sensitive.
 func (c *Config) planShowsTitleIn(plan approvals.Plan, channel string) bool {
 	hasCard := func(s approvals.Stage) bool { return s.Channel == channel }
 	hasOwnPlace := func(s approvals.Stage) bool {
@@ -52,7 +52,7 @@ func (c *Config) planOfTitle(t approvals.Ticket) (_ approvals.Plan, known bool) 
 
 // ShowsTitleBeside reports whether the title of the ticket other may appear on the cards that t has in some of its stages.
 // other must include its call.
-func (c *wholeConfig) ShowsTitleBeside(other, t approvals.Ticket, stages []approvals.Stage) bool {
+func (c *Config) ShowsTitleBeside(other, t approvals.Ticket, stages []approvals.Stage) bool {
 	plan, known := c.planOfTitle(other)
 	if !known || plan.Sensitive || other.Plan.Sensitive || other.Caller != t.Caller {
 		return false
@@ -76,7 +76,7 @@ func (c *wholeConfig) ShowsTitleBeside(other, t approvals.Ticket, stages []appro
 }
 
 // AsksAllOf reports whether the ticket other asks everyone whom t asks. The approvers of t can then open it.
-func (*wholeConfig) AsksAllOf(other, t approvals.Ticket) bool {
+func (*Config) AsksAllOf(other, t approvals.Ticket) bool {
 	otherManager := t.Plan.AsksManager() && other.OnBehalfOf != t.OnBehalfOf
 	return !otherManager && includes(other.Plan.Asks(), t.Plan.Asks())
 }

@@ -103,7 +103,7 @@ func (d *summaryDecoder) unique(r *ruleDraft) yamlfile.Field {
 }
 
 // MayMatch reports whether a rule may match a call of which only the upstream, the method and the path are known.
-func (c *wholeConfig) MayMatch(rule int, caller string, call approvals.Call) bool {
+func (c *Config) MayMatch(rule int, caller string, call approvals.Call) bool {
 	match := c.Rules[rule].Match
 	upstream, _ := c.Upstream(call.Upstream)
 	path, _ := upstream.splitPath(call.Path)

@@ -18,7 +18,7 @@ type shortRule struct {
 }
 
 // Unsatisfiable lists the rules and runs that have too few active approvers for any caller.
-func (c *wholeConfig) Unsatisfiable(now time.Time) (out []shortRule) {
+func (c *Config) Unsatisfiable(now time.Time) (out []shortRule) {
 	present, quorums := c.quorums()
 	dir := present.At(now)
 	for _, q := range quorums {
@@ -51,7 +51,7 @@ type quorum struct {
 
 // quorums returns the rules and runs that need approval, and a directory in which no one is away. It takes the requester's
 // manager for granted, and leaves out a rule that asks a group whose members are not known yet.
-func (c *wholeConfig) quorums() (dir approvals.Directory, out []quorum) {
+func (c *Config) quorums() (dir approvals.Directory, out []quorum) {
 	const manager = "the requester's manager"
 	dir = c.Directory().At(time.Time{})
 	dir.People, dir.Groups = maps.Clone(dir.People), maps.Clone(dir.Groups)
@@ -96,7 +96,7 @@ func (q quorum) metForAny(dir approvals.Directory) bool {
 }
 
 // CallersOf returns the callers whose calls a rule can match.
-func (c *wholeConfig) CallersOf(r Rule) (callers []Caller) {
+func (c *Config) CallersOf(r Rule) (callers []Caller) {
 	for _, caller := range c.Callers {
 		named := len(r.Match.Callers) == 0 || slices.Contains(r.Match.Callers, caller.Name)
 		allowed := r.Match.Upstream == "" || slices.Contains(caller.Upstreams, r.Match.Upstream)

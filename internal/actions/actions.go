@@ -14,7 +14,6 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/actions/refusal"
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -54,7 +53,7 @@ func (u User) agreed(change func(User, approvals.Ticket, time.Time) (approvals.T
 		if u.isCaller() {
 			return change(u, t, now)
 		}
-		config, err := unreleased.Of(u.Config).Agreed(t, u.Actor.Name)
+		config, err := u.Config.Agreed(t, u.Actor.Name)
 		if err != nil {
 			return approvals.Transition{}, err
 		}
@@ -118,7 +117,7 @@ func (u User) whoCancels(t approvals.Ticket, now time.Time) string {
 
 // MayCancel reports whether this person has the permission for [User.Cancel].
 func (u User) MayCancel(t approvals.Ticket) bool {
-	return u.Operator || unreleased.Of(u.Config).Latest().MayCancel(u.Actor.Name, t)
+	return u.Operator || u.Config.Latest().MayCancel(u.Actor.Name, t)
 }
 
 // Resolve records the real outcome of a call, as an operator found it. That ends an outcome_unknown ticket. A ticket that has
@@ -136,7 +135,7 @@ type findingVerb func(t approvals.Ticket, by approvals.Actor, tookEffect bool, r
 
 func (u User) find(record findingVerb, succeeded bool, reason string, report map[string]string) db.Decide {
 	return u.asOperator("resolve", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		config, verb := unreleased.Of(u.Config), record
+		verb := record
 		if t.State == approvals.OutcomeUnknown {
 			verb = approvals.Ticket.Resolve
 		}
@@ -144,7 +143,7 @@ func (u User) find(record findingVerb, succeeded bool, reason string, report map
 		if err != nil {
 			return tr, err
 		}
-		values, err := config.FoundValues(t, report)
+		values, err := u.Config.FoundValues(t, report)
 		if err != nil {
 			return approvals.Transition{}, err
 		}
@@ -152,7 +151,7 @@ func (u User) find(record findingVerb, succeeded bool, reason string, report map
 		if t.State == approvals.OutcomeUnknown { // ticket.resolved tells the caller
 			return tr, nil
 		}
-		return config.ReportFinding(t, tr, u.Actor, now), nil
+		return u.Config.ReportFinding(t, tr, u.Actor, now), nil
 	})
 }
 

@@ -18,7 +18,6 @@ import (
 	"countersign/internal/outcome"
 	"countersign/internal/story"
 	"countersign/internal/text/ruletext"
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -109,8 +108,8 @@ func (u User) Decide(v Vote) db.Decide {
 // obstacle is [checks.Obstacle], also for an orphan whose stall is not recorded yet. An outdated process trusts the record,
 // because the others may know the caller.
 func (u User) obstacle(t approvals.Ticket) string {
-	config := unreleased.Of(u.Config)
-	if missing := config.Missing(t); missing != "" && !config.AccountsOutdated() && !u.Status.Outdated(u.Config.Digest) {
+	outdated := u.Config.AccountsOutdated() || u.Status.Outdated(u.Config.Digest)
+	if missing := u.Config.Missing(t); missing != "" && !outdated {
 		return outcome.Orphan + missing
 	}
 	return checks.Obstacle(WithDestination(describe.Subject{Ticket: t}, u.Status, u.Config))

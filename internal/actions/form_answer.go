@@ -6,7 +6,6 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/form"
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -20,7 +19,7 @@ func FormAnswer(ctx context.Context, store ResultStore, config *policy.Config, p
 	if t.Result == nil {
 		return form.Answer{}, nil
 	}
-	shown := unreleased.Of(config).FormDisclosure(person, t)
+	shown := config.FormDisclosure(person, t)
 	out := form.Answer{Download: shown.Download}
 	if shown.Text == nil {
 		return out, nil

@@ -7,7 +7,6 @@ import (
 	"countersign/db"
 	"countersign/internal/call/display"
 	"countersign/internal/call/unique"
-	"countersign/internal/unreleased"
 )
 
 // otherTickets decides what a briefing tells its reader of other tickets. It reads each of them once.
@@ -36,7 +35,7 @@ func (r otherTickets) opens(ctx context.Context, t approvals.Ticket, id string) 
 	case err != nil, other.ID == "":
 		return false
 	case r.Person == "":
-		return unreleased.Of(r.Config).AsksAllOf(other, t)
+		return r.Config.AsksAllOf(other, t)
 	}
 	return r.Config.Sees(r.Person, other)
 }
@@ -85,5 +84,5 @@ func (r otherTickets) readsTitle(t, other approvals.Ticket) bool {
 	case r.Stage < len(stages):
 		stages = stages[r.Stage : r.Stage+1]
 	}
-	return unreleased.Of(r.Config).ShowsTitleBeside(other, t, stages)
+	return r.Config.ShowsTitleBeside(other, t, stages)
 }

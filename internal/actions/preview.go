@@ -6,7 +6,6 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/call/display"
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -24,7 +23,7 @@ func InFullView(c *policy.Config, person string, t approvals.Ticket) approvals.T
 	if t.Preview == nil || !c.Sees(person, t) {
 		return t
 	}
-	return unreleased.Of(c).ForFullView(person, t)
+	return c.ForFullView(person, t)
 }
 
 // ServiceLog appends events that belong to no ticket's own trail.
@@ -38,7 +37,7 @@ const previewRead, bodyRead = "preview.read", "body.read"
 // RecordView records that a person is about to see the full view of a sensitive call, in one event. It does nothing if the
 // call has no body, and [InFullView] shows them no preview. After an error, neither must be shown.
 func RecordView(ctx context.Context, log ServiceLog, c *policy.Config, by approvals.Actor, t approvals.Ticket) error {
-	if unreleased.Of(c).ReadsSensitivePreview(by.Name, t) {
+	if c.ReadsSensitivePreview(by.Name, t) {
 		return recordRead(ctx, log, previewRead, by, t, t.PreviewDigest)
 	}
 	return RecordBodyRead(ctx, log, by, t)

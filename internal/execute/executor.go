@@ -11,7 +11,6 @@ import (
 	"countersign/db"
 	"countersign/internal/concurrency/ratelimit"
 	"countersign/internal/lru"
-	"countersign/internal/store"
 	"countersign/internal/upstream"
 	"countersign/policy"
 )
@@ -54,7 +53,7 @@ func (s *SnoozeError) Error() string { return "the call is postponed for " + s.F
 // Executor sends the calls of one process. It is safe for concurrent use.
 type Executor struct {
 	Config
-	store *store.Store
+	store *db.Store
 
 	// MaxPostpone is the longest snooze of a postponed call. BeginTimeout bounds the quick retries to commit a send
 	// intent; late_intent.go takes over after them. DirectTimeout is Timeout for a direct or late call. Tests shorten
@@ -79,7 +78,7 @@ type Executor struct {
 // New returns an Executor that accepts no direct calls until Start.
 func New(c Config) *Executor {
 	return &Executor{
-		Config: c, store: store.Of(c.Store), MaxPostpone: maxPostpone, BeginTimeout: beginTimeout, DirectTimeout: Timeout, postponed: postponedTickets{lru.New[string, postponedTimes](maxPostponed)},
+		Config: c, store: c.Store, MaxPostpone: maxPostpone, BeginTimeout: beginTimeout, DirectTimeout: Timeout, postponed: postponedTickets{lru.New[string, postponedTimes](maxPostponed)},
 		jobShares: newShares(maxShare, shareWait), directShares: newShares(min(maxShare, c.Executions), 0), accessShares: newShares(maxAccessCalls, 0),
 		memory: newResponseMemory(), queueTimer: newQueueTimer(), queueLog: ratelimit.New[string](maxLoggedLanes),
 	}

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/unreleased"
 )
 
 // contradiction returns the finding for a response that clearly contradicts an operator's resolution of t. For any other
@@ -30,7 +29,7 @@ func (x *execution) contradiction(t approvals.Ticket, o approvals.Outcome, now t
 		},
 	}
 	tr = tr.WithReport(t, o.Result.Report, tr.Finding.By, "", now)
-	return unreleased.Of(x.e.Policy()).ReportFinding(t, tr, tr.Finding.By, now)
+	return x.e.Policy().ReportFinding(t, tr, tr.Finding.By, now)
 }
 
 // provenBy returns the state that a response proves, or "". A success proves that the call took effect. A refusal proves

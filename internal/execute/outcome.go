@@ -17,7 +17,6 @@ import (
 	"countersign/internal/call/httpmethod"
 	"countersign/internal/call/preset"
 	"countersign/internal/outcome"
-	"countersign/internal/unreleased"
 	"countersign/internal/upstream"
 )
 
@@ -60,7 +59,7 @@ func (x *execution) outcomeOf(ctx context.Context, got upstream.Result) approval
 		Headers: upstream.Headers(got.Headers), Body: got.Body,
 	}}
 	response := x.fullResponse(ctx, got)
-	out.Result.Report = unreleased.Of(x.e.Policy()).ResponseValues(x.ticket, response)
+	out.Result.Report = x.e.Policy().ResponseValues(x.ticket, response)
 	out = x.withRetryAdvice(out, got, response)
 	detail := cmp.Or(got.ToolFailure, outcome.Answered(got.Status))
 	switch {

@@ -10,7 +10,6 @@ import (
 	"countersign/db"
 	"countersign/internal/lru"
 	"countersign/internal/register"
-	"countersign/internal/unreleased"
 )
 
 const (
@@ -64,7 +63,7 @@ func (e *Executor) processesDiffer(ctx context.Context) bool {
 	if err != nil {
 		e.Log.WarnContext(ctx, "cannot check whether other processes have another configuration", slog.Any("error", err))
 	}
-	own := unreleased.Of(e.Policy()).AccountsDigest()
+	own := e.Policy().AccountsDigest()
 	return db.Differ(all) || slices.ContainsFunc(all, func(p db.Process) bool { return register.OtherKeys(own, p.Accounts) })
 }
 

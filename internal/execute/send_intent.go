@@ -12,7 +12,6 @@ import (
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/outcome"
 	"countersign/internal/postgres/notready"
-	"countersign/internal/unreleased"
 	"countersign/internal/upstream"
 	"countersign/jobs/crashpoint"
 	"countersign/policy"
@@ -116,7 +115,7 @@ func (x *execution) decide(ctx context.Context, previous decision, t approvals.T
 	if err := x.checkRequest(t, now); err != nil {
 		return decision{}, err
 	}
-	config, differs := unreleased.Of(x.e.Policy()).Agreed(t)
+	config, differs := x.e.Policy().Agreed(t)
 	if later := awaitUndo(config, t, now); later != nil {
 		return decision{}, later
 	}
@@ -168,7 +167,7 @@ func awaitUndo(config *policy.Config, t approvals.Ticket, now time.Time) error {
 	if !approved || left <= 0 || !t.CancelRequestedAt.IsZero() {
 		return nil
 	}
-	missing := unreleased.Of(config).Missing(t)
+	missing := config.Missing(t)
 	if missing == "" {
 		return nil
 	}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/unreleased"
 	"countersign/internal/web/problem"
 	"countersign/policy"
 )
@@ -29,7 +28,7 @@ func (g *Gate) findRequester(ctx context.Context, c *Client, caller policy.Calle
 	case caller.Person != "":
 		given = requester{name: caller.Person, proof: approvals.OwnRequest(caller.Person, "")}
 	case c.Requester != nil && c.Requester.Refusal != "":
-		if err := unreleased.Of(c.Config).CheckUnknown(c.Requester.Proof.Issuer + " " + c.Requester.Proof.ID); err != nil {
+		if err := c.Config.CheckUnknown(c.Requester.Proof.Issuer + " " + c.Requester.Proof.ID); err != nil {
 			return requester{}, err
 		}
 		return requester{}, problem.New(problem.ValidationFailed, "%s", c.Requester.Refusal)
@@ -47,7 +46,7 @@ func (g *Gate) findRequester(ctx context.Context, c *Client, caller policy.Calle
 	case given.proof != nil && caller.Person == "" && stated != "" && name != given.name:
 		return requester{refusal: fmt.Sprintf("is not a known name of the token's person; its %s names %s as the requester, so leave this out", given.proof.Claim, given.name)}, nil
 	case err != nil:
-		return requester{refusal: err.Error()}, unreleased.Of(c.Config).CheckUnknown(who) // a refusal is reported with the other fields
+		return requester{refusal: err.Error()}, c.Config.CheckUnknown(who) // a refusal is reported with the other fields
 	}
 	return requester{name: name, proof: given.proof}, nil
 }

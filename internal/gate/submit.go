@@ -16,7 +16,6 @@ import (
 	"countersign/internal/call/httpmethod"
 	"countersign/internal/call/repeat"
 	"countersign/internal/call/unique"
-	"countersign/internal/unreleased"
 	"countersign/internal/web/problem"
 	"countersign/policy"
 )
@@ -81,7 +80,7 @@ func (g *Gate) Plan(c *Client, submission approvals.Submission, key db.Idempoten
 	addBudgetPlans(c, &request, now)
 	plan, request.Candidates = c.Config.WithReports(plan, request.Candidates, submission, now)
 	plans := append([]approvals.Plan{plan}, request.Candidates...)
-	request.Submission.Callback = unreleased.Of(c.Config).CallbackFor(c.Caller, submission, plans...)
+	request.Submission.Callback = c.Config.CallbackFor(c.Caller, submission, plans...)
 
 	text := justificationOf(c, submission.Justification, plans)
 	request.Submission.Justification = text
@@ -103,7 +102,7 @@ func reads(c *Client, call approvals.Call) bool {
 // excludeRunRequesters makes the requesters of a run count as requesters of each call with its key, whomever the call names.
 func excludeRunRequesters(c *Client, plan approvals.Plan) approvals.Plan {
 	if c.Run != nil {
-		plan.Excluded = slices.Compact(slices.Sorted(slices.Values(slices.Concat(plan.Excluded, unreleased.Of(c.Config).CarriedOver(*c.Run)))))
+		plan.Excluded = slices.Compact(slices.Sorted(slices.Values(slices.Concat(plan.Excluded, c.Config.CarriedOver(*c.Run)))))
 	}
 	return plan
 }
@@ -139,7 +138,7 @@ func addBudgetPlans(c *Client, r *db.SubmitRequest, now time.Time) {
 	}
 	r.Summaries = make(map[string]*approvals.Summary)
 	for _, plan := range r.Candidates {
-		r.Summaries[plan.Rule] = unreleased.Of(c.Config).BudgetSummary(plan, r.Plan, s, now)
+		r.Summaries[plan.Rule] = c.Config.BudgetSummary(plan, r.Plan, s, now)
 	}
 }
 

@@ -16,7 +16,6 @@ import (
 	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/internal/inbox"
-	"countersign/internal/unreleased"
 )
 
 func TestMain(m *testing.M) { dbtest.Main(m) }
@@ -85,7 +84,7 @@ func (s countingStore) OpenFor(ctx context.Context, names, groups []string, afte
 }
 
 func (o *office) of(person string) inbox.Inbox {
-	return inbox.Inbox{Store: countingStore{unreleased.Of(o.store), &o.read}, Directory: o.dir.At(o.store.Now()), Person: o.dir.People[person]}
+	return inbox.Inbox{Store: countingStore{o.store, &o.read}, Directory: o.dir.At(o.store.Now()), Person: o.dir.People[person]}
 }
 
 func (o *office) waiting(person string) inbox.List {

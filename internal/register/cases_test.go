@@ -10,7 +10,6 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/register"
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -114,7 +113,7 @@ func TestBarFollowsAChainOfEditsAndGrantsNothing(t *testing.T) {
 	c.list(entry{name: "third", actor: "7", slack: "U0CHEN"})
 	c.votes(ticket, "U0CHEN", approvals.Approve, approvals.CodeSelfApproval)
 	require.False(t, c.config.Sees("third", *sent) || c.config.MayCancel("third", *sent) || ticket.MayAnswer("third", c.config.Directory()))
-	require.Equal(t, []string{"chen", "third"}, unreleased.Of(c.config).CarriedOver(*ticket))
+	require.Equal(t, []string{"chen", "third"}, c.config.CarriedOver(*ticket))
 
 	c.file.enroll = true
 	c.list()

@@ -14,7 +14,6 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/register"
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -120,7 +119,7 @@ func (c *company) link(name, id string) {
 
 // join returns a process's configuration with Slack's data and the stored register.
 func (c *company) join(config *policy.Config) *policy.Config {
-	return unreleased.Of(config).WithRegister(c.facts, &c.cache)
+	return config.WithRegister(c.facts, &c.cache)
 }
 
 // deploy loads a file in the newest process, which writes the register.
@@ -175,7 +174,7 @@ func (c *company) identify(config *policy.Config, account string) approvals.Acto
 // decide has an account decide at a process, and changes the ticket if that counts.
 func (c *company) decide(config *policy.Config, ticket *approvals.Ticket, account string, d approvals.Decision) error {
 	actor := c.identify(config, account)
-	config, err := unreleased.Of(config).Agreed(*ticket, actor.Name)
+	config, err := config.Agreed(*ticket, actor.Name)
 	if err != nil {
 		return err
 	}
@@ -191,7 +190,7 @@ func (c *company) decide(config *policy.Config, ticket *approvals.Ticket, accoun
 }
 
 func (c *company) reassess(ticket *approvals.Ticket) {
-	if tr, _ := unreleased.Of(c.config).Reassess(*ticket, c.tick()); !tr.Empty() {
+	if tr, _ := c.config.Reassess(*ticket, c.tick()); !tr.Empty() {
 		*ticket = tr.Ticket
 	}
 }

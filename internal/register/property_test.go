@@ -16,7 +16,6 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/register"
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -254,7 +253,7 @@ func (r *request) deniers() (out []*human) {
 // checkSends checks each ticket that a process would send now. The tickets go on waiting, so later edits meet them too.
 func (s *story) checkSends(f file, process *policy.Config) {
 	for _, r := range s.requests {
-		config, err := unreleased.Of(process).Agreed(r.ticket)
+		config, err := process.Agreed(r.ticket)
 		if err != nil || r.ticket.State != approvals.Approved || s.mixedUp(f) {
 			continue
 		}

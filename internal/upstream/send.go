@@ -23,7 +23,6 @@ import (
 	"countersign/internal/incident"
 	"countersign/internal/lru"
 	"countersign/internal/mcp/mcpclient"
-	"countersign/internal/store"
 	"countersign/internal/upstream/credexec"
 	"countersign/internal/upstream/upstreamauth"
 	"countersign/policy"
@@ -53,7 +52,7 @@ type Config struct {
 // Sender sends calls. It is safe for concurrent use.
 type Sender struct {
 	cfg   Config
-	store *store.Store
+	store *db.Store
 	auth  *upstreamauth.Source
 	mcp   *mcpclient.Client
 	tls   lru.Cache[tlsKey, TLS]
@@ -63,7 +62,7 @@ type Sender struct {
 
 // New returns a Sender.
 func New(c Config) *Sender {
-	return &Sender{cfg: c, store: store.Of(c.Store), auth: upstreamauth.New(c.Executor, c.Now), mcp: mcpclient.New(c.Executor, c.Now), tls: lru.New[tlsKey, TLS](tlsCacheSize)}
+	return &Sender{cfg: c, store: c.Store, auth: upstreamauth.New(c.Executor, c.Now), mcp: mcpclient.New(c.Executor, c.Now), tls: lru.New[tlsKey, TLS](tlsCacheSize)}
 }
 
 // Call is a request to an upstream, and how to send it. Only Upstream and Request are required.

@@ -40,7 +40,7 @@ const listings = `SELECT data->>'listed_as' AS listed, substr(stream, length('na
 	WHERE type = 'person.named' AND data->>'listed_as' IS NOT NULL AND seq IS NOT NULL GROUP BY 1, 2`
 
 // ListedAccounts returns [approvals.Directory.ListedAccounts].
-func ListedAccounts(ctx context.Context, s *Store) (map[string]map[string]time.Time, error) {
+func (s *Store) ListedAccounts(ctx context.Context) (map[string]map[string]time.Time, error) {
 	var listed, account string
 	var until *time.Time
 	out := make(map[string]map[string]time.Time)

@@ -215,7 +215,7 @@ func (s *Store) ReleaseDelivery(ctx context.Context, d Delivery, wait time.Durat
 }
 
 // PostponeDelivery makes an unclaimed delivery due after wait. It counts no attempt.
-func PostponeDelivery(ctx context.Context, s *Store, d Delivery, wait time.Duration) error {
+func (s *Store) PostponeDelivery(ctx context.Context, d Delivery, wait time.Duration) error {
 	_, err := s.pool.Exec(ctx, `UPDATE deliveries SET next_attempt_at = greatest(next_attempt_at, clock_timestamp() + $3::interval)
 		WHERE ticket_id = $1 AND seq = $2 AND state || '' = 'pending' AND claimed_by IS NULL`, d.TicketID, d.Seq, wait)
 	return pg.Classify(err)

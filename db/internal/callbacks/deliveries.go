@@ -139,7 +139,7 @@ func (s *Store) Deliveries(ctx context.Context, f DeliveryFilter) ([]Delivery, e
 }
 
 // RetriedDeliveries lists the newest deliveries that are pending after an attempt or for a failing endpoint, without their payloads.
-func RetriedDeliveries(ctx context.Context, s *Store, limit int) ([]Delivery, error) {
+func (s *Store) RetriedDeliveries(ctx context.Context, limit int) ([]Delivery, error) {
 	return pg.All(ctx, s.pool, "list retried deliveries", scanDelivery, `SELECT `+deliveryColumns+fromDeliveries+`
 		WHERE d.state = 'pending' AND (d.attempts > 0 OR d.endpoint_id IN (SELECT id FROM callback_endpoints WHERE failing_since IS NOT NULL))
 		ORDER BY d.created_at DESC, d.message_id DESC LIMIT $1`, limit)

@@ -60,7 +60,7 @@ func (s *Store) Claim(ctx context.Context, id string, lanes func(approvals.Ticke
 //
 // It returns the stored ticket, also with a refusal. A ticket that was approved before a restore gets ErrLogHeld, even
 // after the restore stop has ended.
-func RecheckIntent(ctx context.Context, s *Store, id string, claim DecideClaim) (approvals.Ticket, error) {
+func (s *Store) RecheckIntent(ctx context.Context, id string, claim DecideClaim) (approvals.Ticket, error) {
 	var duplicate uniqueCheck
 	claim = duplicate.before(claim)
 	c := s.provenChange(tickets.Ref{ID: id}, func(t approvals.Ticket, unproven func() error, stops *stopState, now time.Time) (approvals.Transition, error) {
@@ -115,7 +115,7 @@ func queueEvidence(tx *tickets.Tx, e incident.Evidence, t approvals.Ticket) {
 }
 
 // EndAttempt is [Store.EndCall] with the evidence that incidents need. It returns the lanes in which a call may be queued.
-func EndAttempt(ctx context.Context, s *Store, id string, lanes []Lane, health CallHealth, e incident.Evidence, decide tickets.Decide) ([]Lane, error) {
+func (s *Store) EndAttempt(ctx context.Context, id string, lanes []Lane, health CallHealth, e incident.Evidence, decide tickets.Decide) ([]Lane, error) {
 	c, alone := endChange(id, lanes, health, e, decide), false
 	if at := slices.IndexFunc(lanes, Lane.isOrder); at >= 0 {
 		c.Hook.Read = func(tx *tickets.Tx) {

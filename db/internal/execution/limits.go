@@ -26,7 +26,7 @@ type Lane struct {
 	Limits health.Limits
 	// Pausable selects the upstream's second lane, which a 401 or a rate limit pauses. It has no other limit, and allowed calls skip it.
 	Pausable bool
-	// PauseFor makes [EndAttempt] pause the lane. With Probe, the lane then admits one call per pause, until a call ends
+	// PauseFor makes [Store.EndAttempt] pause the lane. With Probe, the lane then admits one call per pause, until a call ends
 	// with EndProbes.
 	PauseFor         time.Duration
 	Probe, EndProbes bool

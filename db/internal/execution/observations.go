@@ -12,8 +12,8 @@ import (
 )
 
 // Observe remembers what an attempt has shown about its upstream. It does not query the database. The observation of an approved
-// call goes to [EndAttempt] instead.
-func Observe(s *Store, seen incident.Observation) { s.observations.Note(seen) }
+// call goes to [Store.EndAttempt] instead.
+func (s *Store) Observe(seen incident.Observation) { s.observations.Note(seen) }
 
 // flushObservations applies the observations of this process, and those that tickets have committed.
 func (s *Store) flushObservations(ctx context.Context) error {
@@ -31,16 +31,16 @@ type Rejection struct {
 	At time.Time
 }
 
-// NoteResponse is [Observe] for a response that is no failure, to a call that began at the given time.
+// NoteResponse is [Store.Observe] for a response that is no failure, to a call that began at the given time.
 func (s *Store) NoteResponse(upstream string, at time.Time) {
-	Observe(s, incident.Observation{Upstream: upstream, Began: at, At: at})
+	s.Observe(incident.Observation{Upstream: upstream, Began: at, At: at})
 }
 
-// NoteRejection is [Observe] for a 401. It writes the observation at once.
+// NoteRejection is [Store.Observe] for a 401. It writes the observation at once.
 //
 // Deprecated: Countersign no longer calls this method.
 func (s *Store) NoteRejection(ctx context.Context, r Rejection) error {
-	Observe(s, incident.Observation{
+	s.Observe(incident.Observation{
 		Upstream: r.Upstream, Began: r.At, At: r.At, Path: incident.PathOf(http.MethodGet, r.Path),
 		Cause: incident.Rejected, Status: http.StatusUnauthorized, Conclusive: r.Conclusive,
 	})

@@ -22,7 +22,7 @@ func (s *Store) ApprovedWaiting(ctx context.Context, after string, limit int) ([
 }
 
 // AwaitingAttempt returns a page of the ids of the approved calls that wait for their first attempt, or for another.
-func AwaitingAttempt(ctx context.Context, s *Store, after string, limit int) ([]string, error) {
+func (s *Store) AwaitingAttempt(ctx context.Context, after string, limit int) ([]string, error) {
 	return s.ticketIDs(ctx, "calls that wait", `finished_at IS NULL AND state IN ('approved', 'executing') AND claimed_by IS NULL`, after, limit)
 }
 

@@ -57,6 +57,6 @@ func scanDoubts(row pgx.CollectableRow) (incident.Incident, error) {
 
 // CallsInDoubt lists the tickets that wait for an operator's resolution, newest first. Allowed calls follow the others,
 // because an outage can leave thousands of them. Allowed reads come last.
-func CallsInDoubt(ctx context.Context, s *Store) ([]string, error) {
+func (s *Store) CallsInDoubt(ctx context.Context) ([]string, error) {
 	return pg.QueryIDs(ctx, s.pool, `SELECT id FROM `+doubtCandidates+failedAllowed+doubtFilter+` ORDER BY allowed, harmless, finished_at DESC, id`)
 }

@@ -35,7 +35,7 @@ func scanTracked(row pgx.CollectableRow) (t incident.Tracked, err error) {
 }
 
 // OpenIncidents counts the incidents that were announced, and were still listed when a worker last looked.
-func OpenIncidents(ctx context.Context, s *Store) (n int, err error) {
+func (s *Store) OpenIncidents(ctx context.Context) (n int, err error) {
 	err = s.pool.QueryRow(durable.Unconfirmed(ctx), `SELECT count(*) FROM incidents WHERE ended_at IS NULL AND missing_since IS NULL`).Scan(&n)
 	return n, pg.Classify(err)
 }

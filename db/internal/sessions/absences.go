@@ -52,7 +52,7 @@ func readAbsences(ctx context.Context, from pg.Querier, box *envelope.Box, condi
 
 // Absences returns the absences that have not ended, by the stored names of Slack accounts. It treats a forged or modified
 // row as missing.
-func Absences(ctx context.Context, s *Store) (map[string]absence.Dates, error) {
+func (s *Store) Absences(ctx context.Context) (map[string]absence.Dates, error) {
 	// The margin is for a process whose clock is behind.
 	rows, err := readAbsences(ctx, s.pool, s.box, ` WHERE ends_at > clock_timestamp() - interval '1 hour'`)
 	if err != nil {
@@ -67,7 +67,7 @@ func Absences(ctx context.Context, s *Store) (map[string]absence.Dates, error) {
 
 // UpdateAbsence applies an update, and reports whether it changed anything. The row, its event and the messages commit
 // together. It returns [slackstate.ErrTaken] if the request was already handled.
-func UpdateAbsence(ctx context.Context, s *Store, u absence.Update) (changed bool, err error) {
+func (s *Store) UpdateAbsence(ctx context.Context, u absence.Update) (changed bool, err error) {
 	err = pg.Retry(ctx, func() error {
 		return pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) (err error) {
 			changed, err = s.updateAbsence(ctx, tx, u)
@@ -134,7 +134,7 @@ func (s *Store) replaceAbsence(ctx context.Context, tx pgx.Tx, r absenceRow) err
 }
 
 // AbsenceEvent reads an event of an account's absence.
-func AbsenceEvent(ctx context.Context, s *Store, account string, seq int64) (e absence.Event, err error) {
+func (s *Store) AbsenceEvent(ctx context.Context, account string, seq int64) (e absence.Event, err error) {
 	var data []byte
 	const query = `SELECT type = $3, at, data FROM service_events WHERE stream = $1 AND seq = $2`
 	err = s.pool.QueryRow(ctx, query, absence.StreamPrefix+account, seq, absence.TypeEnded).Scan(&e.Ended, &e.At, &data)

@@ -28,7 +28,7 @@ const openAnnouncement = `SELECT a.handle FROM (SELECT handle FROM announced_cal
 
 // Announce adds calls of one series, which is their Key, to its open announcement. Without one, the first call starts a new
 // announcement with its Card and Post. A call that was announced before, or has no Post, only refreshes its message.
-func Announce(ctx context.Context, s *Store, calls []BatchCard) error {
+func (s *Store) Announce(ctx context.Context, calls []BatchCard) error {
 	err := pg.Retry(ctx, func() error {
 		return pgx.BeginFunc(ctx, s.pool, func(tx pgx.Tx) error { return announce(ctx, tx, calls) })
 	})
@@ -105,7 +105,7 @@ const announcedCallsSQL = `WITH later AS (
 	FROM later`
 
 // AnnouncedCalls reads what an announcement says of the calls after its first.
-func AnnouncedCalls(ctx context.Context, s *Store, handle string) (a announced.Calls, err error) {
+func (s *Store) AnnouncedCalls(ctx context.Context, handle string) (a announced.Calls, err error) {
 	err = s.pool.QueryRow(ctx, announcedCallsSQL, handle, maxVarious).Scan(&a.Others, &a.NoEffect, &a.InDoubt, &a.Various, &a.Recent)
 	return a, pg.Classify(err)
 }

@@ -177,7 +177,7 @@ func (s *Store) WantCards(ctx context.Context, ticketID string, version int64) e
 // RefreshCards marks the cards of tickets for an update although the tickets have not changed.
 //
 // A card that is being sent was drawn before this call, so it needs another update afterwards. Its post gets a due_at
-// after its claim, which markSent notices. A claimed update gets attempts = 0, which [PlaceUpdated] notices.
+// after its claim, which markSent notices. A claimed update gets attempts = 0, which [Store.PlaceUpdated] notices.
 func (s *Store) RefreshCards(ctx context.Context, ticketIDs []string) error {
 	_, err := s.pool.Exec(ctx, `UPDATE slack_outbox SET due_at = clock_timestamp()
 		WHERE ticket_id = ANY($1) AND `+pg.UnindexedState+` = 'sending'`, ticketIDs)
@@ -341,12 +341,12 @@ func (s *Store) ClaimPlace(ctx context.Context, p Place, lease time.Duration) (P
 // message was claimed again in the meantime, this update may have overwritten a newer one, so another update is
 // scheduled. It is idempotent.
 func (s *Store) PlaceShown(ctx context.Context, p Place, version int64, rendered string) error {
-	return PlaceUpdated(ctx, s, p, Shown{Version: version, Rendered: rendered, Facts: p.Card.Facts})
+	return s.PlaceUpdated(ctx, p, Shown{Version: version, Rendered: rendered, Facts: p.Card.Facts})
 }
 
 // PlaceUpdated is [Store.PlaceShown] with the facts of the new content. It ignores the location in at. The message
 // stays outdated if [Store.RefreshCards] has reset its attempts since the claim.
-func PlaceUpdated(ctx context.Context, s *Store, p Place, at Shown) error {
+func (s *Store) PlaceUpdated(ctx context.Context, p Place, at Shown) error {
 	hash, args := `, rendered = $6, facts = $7`, []any{p.Card.Handle, p.Channel, p.TS, p.Lease, at.Version, at.Rendered, at.Facts}
 	if p.Copy {
 		hash, args = ``, args[:5]

@@ -68,7 +68,7 @@ func (s *Store) AdvanceCheck(ctx context.Context, handle string, progress Check)
 }
 
 // AdvanceFullChecks is [Store.AdvanceCheck] for each running full check whose button a user has pressed.
-func AdvanceFullChecks(ctx context.Context, s *Store, user string, progress Check) error {
+func (s *Store) AdvanceFullChecks(ctx context.Context, user string, progress Check) error {
 	_, err := s.pool.Exec(ctx, `UPDATE slack_state SET value = value || $3
 		WHERE starts_with(name, $1) AND lease_until > now() AND value @> jsonb_build_object('full', true, 'user', $2::text)`,
 		checkReports, user, pg.MustJSON(progress))
@@ -86,17 +86,17 @@ func ReadCheck(ctx context.Context, pool *pgxpool.Pool, handle string) (c Check,
 	return c, pg.Classify(err)
 }
 
-// CheckOf is [ReadCheck] for a store.
-func CheckOf(ctx context.Context, s *Store, handle string) (Check, error) {
+// SlackCheck is [ReadCheck] for a store.
+func (s *Store) SlackCheck(ctx context.Context, handle string) (Check, error) {
 	return ReadCheck(ctx, s.pool, handle)
 }
 
 // ReportChecker records that a process knows the steps of a full check. The report is valid for the given time.
-func ReportChecker(ctx context.Context, s *Store, process string, valid time.Duration) error {
+func (s *Store) ReportChecker(ctx context.Context, process string, valid time.Duration) error {
 	return putReport(ctx, s.pool, checkerReports+process, struct{}{}, valid)
 }
 
-// Checkers lists the processes that [ReportChecker] has recorded.
+// Checkers lists the processes that [Store.ReportChecker] has recorded.
 func Checkers(ctx context.Context, pool *pgxpool.Pool) (ids []string, err error) {
 	err = pool.QueryRow(ctx, `SELECT ARRAY(SELECT substr(name, length($1) + 1) FROM slack_state WHERE starts_with(name, $1))`, checkerReports).Scan(&ids)
 	return ids, pg.Classify(err)

@@ -51,7 +51,7 @@ func (s *Store) OpenNaming(ctx context.Context, person string, limit int) ([]app
 // OpenFor lists the open tickets whose roster has one of names, or that ask one of some Slack user groups, given by their
 // ids. It adds those that predate rosters. The list begins behind the ticket after, which may be zero, and has the earliest
 // expiry first. It loads the same fields as [Store.Outlines].
-func OpenFor(ctx context.Context, s *Store, names, userGroups []string, after approvals.Ticket, limit int) ([]approvals.Ticket, error) {
+func (s *Store) OpenFor(ctx context.Context, names, userGroups []string, after approvals.Ticket, limit int) ([]approvals.Ticket, error) {
 	return s.queryOutlines(ctx, "list tickets that ask a person", fromOpenTickets+`
 		AND (t.expires_at, t.id) > ($3, $4)
 		AND (jsonb_path_query_array(coalesce(t.amended_plan, c.plan), '$.roster.*[*]') ?| $1
@@ -79,7 +79,7 @@ func (s *Store) OpenAskedUnder(ctx context.Context, names []string, limit int) (
 //
 // Deprecated: Countersign no longer calls this method.
 func (s *Store) RequestedBy(ctx context.Context, names, callers []string, limit int) ([]approvals.Ticket, error) {
-	return RequestsOf(ctx, s, names, callers, nil, "", limit)
+	return s.RequestsOf(ctx, names, callers, nil, "", limit)
 }
 
 // RequestedByOpenFirst is [Store.RequestedBy] for a short list. It begins with the tickets that have not ended.
@@ -91,7 +91,7 @@ func (s *Store) RequestedByOpenFirst(ctx context.Context, names, callers []strin
 
 // RequestsOf is a page of [Store.RequestedBy]: the tickets whose id is below before, unless that is "". If unfinished
 // lists states, it has only the tickets that have not ended and are in one of them.
-func RequestsOf(ctx context.Context, s *Store, names, callers []string, unfinished []approvals.State, before string, limit int) ([]approvals.Ticket, error) {
+func (s *Store) RequestsOf(ctx context.Context, names, callers []string, unfinished []approvals.State, before string, limit int) ([]approvals.Ticket, error) {
 	if unfinished != nil {
 		return s.requests(ctx, unfinishedRequests, "", names, callers, before, limit, unfinished)
 	}

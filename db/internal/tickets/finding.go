@@ -49,7 +49,7 @@ func findingType(t approvals.Ticket, f approvals.Finding) string {
 }
 
 // Findings returns the latest findings on a ticket, newest first. For a ticket without any, it makes no query.
-func Findings(ctx context.Context, s *Store, t approvals.Ticket, limit int) ([]approvals.Finding, error) {
+func (s *Store) Findings(ctx context.Context, t approvals.Ticket, limit int) ([]approvals.Finding, error) {
 	if t.Finding == nil {
 		return nil, nil
 	}

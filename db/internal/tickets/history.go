@@ -73,7 +73,7 @@ func (s *Store) CallHistory(ctx context.Context, t approvals.Ticket, preset stri
 }
 
 // OlderWrites returns [repeat.History.Older] of all the tickets, without the rest of their histories. It decrypts no call.
-func OlderWrites(ctx context.Context, s *Store, tickets ...approvals.Ticket) (ids []string, _ error) {
+func (s *Store) OlderWrites(ctx context.Context, tickets ...approvals.Ticket) (ids []string, _ error) {
 	targets := newTargets(tickets, func(string) string { return "" })
 	found, _, err := s.search(ctx, targets, func(b *pgx.Batch, tg target, l *leads) { l.queueWrites(b, tg) })
 	if err != nil {
@@ -93,7 +93,7 @@ const openCallsSQL = `SELECT t.id, c.upstream, c.method, c.path
 
 // OpenRepeats returns the ids of the open tickets that have the same call or similar values as each of the tickets. It starts
 // from the open tickets, so the finished ones of a busy path cost nothing.
-func OpenRepeats(ctx context.Context, s *Store, config *policy.Config, tickets ...approvals.Ticket) (map[string][]string, error) {
+func (s *Store) OpenRepeats(ctx context.Context, config *policy.Config, tickets ...approvals.Ticket) (map[string][]string, error) {
 	targets := newTargets(tickets, presetsOf(config))
 	var upstreams, paths []string
 	for _, g := range targets {

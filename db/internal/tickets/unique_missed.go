@@ -8,7 +8,6 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/internal/pg"
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -27,13 +26,13 @@ const missedSQL = `WITH same AS MATERIALIZED (
 
 // MissedByUnique counts the earlier tickets whose duplicates a rule with unique would not refuse for its whole time. It
 // decrypts no call, so it ignores the rule's condition. After an error, it returns the count so far.
-func MissedByUnique(ctx context.Context, s *Store, config *policy.Config, rule int) (n int, _ error) {
+func (s *Store) MissedByUnique(ctx context.Context, config *policy.Config, rule int) (n int, _ error) {
 	r := config.Rules[rule]
 	rows, _ := s.pool.Query(ctx, missedSQL, r.Match.Upstream, r.Unique.Kind, r.Unique.By, r.Unique.For, r.Match.Methods) // ForEachRow returns the error
 	var caller string
 	call := approvals.Call{Upstream: r.Match.Upstream}
 	_, err := pgx.ForEachRow(rows, []any{&caller, &call.Method, &call.Path}, func() error {
-		if unreleased.Of(config).MayMatch(rule, caller, call) {
+		if config.MayMatch(rule, caller, call) {
 			n++
 		}
 		return nil

@@ -19,7 +19,6 @@ import (
 	"countersign/internal/form"
 	"countersign/internal/gate"
 	"countersign/internal/text/duration"
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -55,7 +54,7 @@ func Open(config *policy.Config, person, name, id string) (form.Sheet, error) {
 	}
 	opening := form.Opening{Form: f.Name, Version: f.Version(), ID: id}
 	return form.Sheet{
-		Opening: opening, Title: f.Title, Fields: f.Fields, Entered: form.Defaults(f.Fields), Sensitive: unreleased.Of(config).AsksSensitive(f),
+		Opening: opening, Title: f.Title, Fields: f.Fields, Entered: form.Defaults(f.Fields), Sensitive: config.AsksSensitive(f),
 	}, nil
 }
 
@@ -129,7 +128,7 @@ func (s *Service) plan(ctx context.Context, config *policy.Config, by approvals.
 		ID: approvals.TicketID(id), Caller: f.Caller, OnBehalfOf: by.Name, RequesterProof: approvals.OwnRequest(by.Name, f.Name), Author: by,
 		Call: call, Justification: why, Supersedes: sheet.Replaces,
 	}, key, gate.ViaForm)
-	form.Keep(&r.Submission.Call, unreleased.Of(config).FormRecord(f, r.Plan, call))
+	form.Keep(&r.Submission.Call, config.FormRecord(f, r.Plan, call))
 	r.Candidates, r.Plan.Grants = nil, nil // neither a budget nor a standing approval covers it
 	if refusal := policy.FormRefusal(r.Plan); refusal != "" {
 		mistakes[""] = refusal

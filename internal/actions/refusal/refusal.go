@@ -14,7 +14,6 @@ import (
 	"countersign/internal/call/describe"
 	"countersign/internal/story"
 	"countersign/internal/text/extid"
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -163,7 +162,7 @@ func NeverAsked(c *policy.Config, person string) string {
 
 // hasOtherCaller reports whether a rule can match a caller for whom a person does not count as the requester.
 func hasOtherCaller(c *policy.Config, r policy.Rule, person string) bool {
-	return slices.ContainsFunc(unreleased.Of(c).CallersOf(r), func(caller policy.Caller) bool {
+	return slices.ContainsFunc(c.CallersOf(r), func(caller policy.Caller) bool {
 		return caller.Person != person && !slices.Contains(c.Directory().Owners[caller.Name], person)
 	})
 }
@@ -225,7 +224,7 @@ func notInUserGroup(c *policy.Config, g policy.Group, p approvals.Person) string
 	if facts.Handle != "" {
 		label = "@" + facts.Handle
 	}
-	own := slices.IndexFunc(facts.Members, func(id string) bool { return p.Slack == "" && unreleased.Of(c).ListedByAddress(id) == p.Name })
+	own := slices.IndexFunc(facts.Members, func(id string) bool { return p.Slack == "" && c.ListedByAddress(id) == p.Name })
 	switch {
 	case facts.ID == "":
 		return fmt.Sprintf("Slack has not listed the members of the user group %s yet; try again, or tell %s.", label, Operator(c))
@@ -247,7 +246,7 @@ func notInUserGroup(c *policy.Config, g policy.Group, p approvals.Person) string
 // Unlisted says why a full member of the workspace is not a person in Countersign. t is the ticket that they acted on, or
 // the zero value. Only the groups that it asks are named.
 func Unlisted(c *policy.Config, id string, t approvals.Ticket) string {
-	if person := unreleased.Of(c).ListedByAddress(id); person != "" {
+	if person := c.ListedByAddress(id); person != "" {
 		return fmt.Sprintf("The entry of %s under people has your e-mail address, but no member ID. If it is yours, %s can add slack: %s to it.", person, Operator(c), id)
 	}
 	if why := c.EnrollRefusal(id); why != "" {
@@ -271,7 +270,7 @@ func Unlisted(c *policy.Config, id string, t approvals.Ticket) string {
 
 // Operator returns a phrase for an operator, with a few of their names.
 func Operator(c *policy.Config) string {
-	names := unreleased.Of(c).ReachableOperators()
+	names := c.ReachableOperators()
 	if len(names) == 0 {
 		return "a Countersign operator"
 	}

@@ -12,7 +12,6 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/testtools/manual"
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -53,7 +52,7 @@ func TestTheDemoWaivesVerificationForThisMachineOnly(t *testing.T) {
 	text, err := os.ReadFile(d.configPath())
 	require.NoError(t, err)
 	require.NoError(t, manual.CheckSchema(t, string(text)))
-	require.Empty(t, unreleased.Of(config).Advice())
+	require.Empty(t, config.Advice())
 	endpoints := 0
 	for _, c := range config.Callers {
 		for _, e := range c.Endpoints {

@@ -24,7 +24,6 @@ import (
 	"countersign/internal/postgres/pgurl"
 	"countersign/internal/postgres/riversql"
 	"countersign/internal/register"
-	"countersign/internal/unreleased"
 	"countersign/migrations"
 	"countersign/policy"
 )
@@ -151,7 +150,7 @@ func (d *doctor) checkProcesses(ctx context.Context, pool *pgxpool.Pool) {
 		switch {
 		case p.Config != d.config.Digest:
 			otherFile = append(otherFile, fmt.Sprintf("%s (process %d, since %s)", p.Host, p.PID, p.ConfigAt.UTC().Format(time.RFC3339)))
-		case register.OtherKeys(unreleased.Of(d.config).AccountsDigest(), p.Accounts):
+		case register.OtherKeys(d.config.AccountsDigest(), p.Accounts):
 			otherKeys = append(otherKeys, fmt.Sprintf("%s (process %d)", p.Host, p.PID))
 		}
 	}

@@ -17,7 +17,6 @@ import (
 	"countersign/internal/incident"
 	"countersign/internal/text/plural"
 	"countersign/internal/text/termtext"
-	"countersign/internal/unreleased"
 	"countersign/invariants"
 	"countersign/policy"
 )
@@ -136,7 +135,7 @@ func (d *doctor) progress(text string) { _, _ = fmt.Fprintln(d.opts.Stderr, text
 // reportWarnings lists the warnings of the configuration, as failures when strict is set. Advice is never a failure.
 func (d *doctor) reportWarnings(warnings policy.Problems, strict bool) {
 	d.area = "configuration"
-	advice := unreleased.Of(d.config).Advice()
+	advice := d.config.Advice()
 	for _, w := range warnings {
 		level := LevelWarn
 		if strict && !slices.Contains(advice, w) {

@@ -13,7 +13,6 @@ import (
 	"countersign/cmd/countersign/internal/service"
 	"countersign/db"
 	"countersign/directory"
-	"countersign/internal/unreleased"
 	"countersign/jobs"
 	"countersign/policy"
 )
@@ -58,7 +57,7 @@ func (d *doctor) tryOnTickets(ctx context.Context, pool *pgxpool.Pool) (cost edi
 	if err != nil {
 		return cost, err
 	}
-	if err := errors.Join(unreleased.Of(store).LoadRegister(ctx), people.Load(ctx)); err != nil {
+	if err := errors.Join(store.LoadRegister(ctx), people.Load(ctx)); err != nil {
 		return cost, err
 	}
 	changes := people.Known().Directory().Register.Changes()

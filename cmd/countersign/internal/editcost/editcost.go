@@ -12,7 +12,6 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/register"
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -123,7 +122,7 @@ func (c *counter) countOpen(ctx context.Context) error {
 
 func (c *counter) countApproved(ctx context.Context) error {
 	for after := ""; ; {
-		ids, err := unreleased.Of(c.store).AwaitingAttempt(ctx, after, pageSize)
+		ids, err := c.store.AwaitingAttempt(ctx, after, pageSize)
 		if err != nil || len(ids) == 0 {
 			return err
 		}
@@ -146,7 +145,7 @@ func (c *counter) countGrants(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		end := unreleased.Of(c.config).GrantOver(t, c.now)
+		end := c.config.GrantOver(t, c.now)
 		_, hasCaller := c.config.Caller(t.Caller)
 		losesKey := t.Running(c.now) && !hasCaller // its command is then stopped
 		if losesKey || end != nil && end.State == approvals.GrantInvalid {
@@ -158,13 +157,13 @@ func (c *counter) countGrants(ctx context.Context) error {
 
 func (c *counter) add(tickets []approvals.Ticket) {
 	for _, t := range tickets {
-		tr, _ := unreleased.Of(c.config).Reassess(t, c.now) // a refusal changes nothing
+		tr, _ := c.config.Reassess(t, c.now) // a refusal changes nothing
 		has := func(typ approvals.EventType) bool {
 			return slices.ContainsFunc(tr.Events, func(e approvals.Event) bool { return e.Type == typ })
 		}
 		switch {
 		case c.stranded[t.ID], has(approvals.EventExpired):
-		case unreleased.Of(c.config).Missing(t) != "":
+		case c.config.Missing(t) != "":
 			c.Orphaned++
 		case !tr.Empty() && tr.Ticket.Done():
 			c.Ended++

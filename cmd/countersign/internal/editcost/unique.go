@@ -10,7 +10,6 @@ import (
 
 	"countersign/db"
 	"countersign/internal/text/plural"
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -83,7 +82,7 @@ func droppedRules(earlier, rules []uniqueRule) (out []Warning) {
 // nothing but its time has changed.
 func missedTickets(ctx context.Context, store *db.Store, config *policy.Config, name string, onlyFor bool) []Warning {
 	i := slices.IndexFunc(config.Rules, func(r policy.Rule) bool { return r.Name == name })
-	n, err := unreleased.Of(store).MissedByUnique(ctx, config, i)
+	n, err := store.MissedByUnique(ctx, config, i)
 	count := plural.Count(n, "earlier ticket", "earlier tickets")
 	switch match := config.Rules[i].Match; {
 	case err != nil:

@@ -14,7 +14,6 @@ import (
 	"countersign/db"
 	"countersign/db/dbtest"
 	entered "countersign/internal/absence"
-	"countersign/internal/unreleased"
 )
 
 // planAbsence stores an absence as another process would. The form offers only midnight, which a test cannot wait for.
@@ -27,7 +26,7 @@ func (i *incidentWorld) planAbsence(person string, from, until time.Time) {
 	key := fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, dates)))
 	_, err := store.TakeInbound(i.t.Context(), db.Inbound{Key: key, Kind: "interaction", Transport: "http", Body: []byte("{}")})
 	require.NoError(i.t, err)
-	_, err = unreleased.Of(store).UpdateAbsence(i.t.Context(), entered.Update{
+	_, err = store.UpdateAbsence(i.t.Context(), entered.Update{
 		Account: "slack:" + slackID(person), Inbound: key, Delegate: operator,
 		By:     approvals.Actor{Kind: approvals.ActorPerson, Name: person, Via: "slack"},
 		Decide: func(entered.Dates, time.Time) (entered.Dates, error) { return dates, nil },

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"countersign/cmd/countersign/internal/envfile"
-	"countersign/internal/unreleased"
 	"countersign/jobs"
 	"countersign/policy"
 )
@@ -83,7 +82,7 @@ func (s *ConfigSource) readEnv() (err error) {
 
 // Warnings lists the warnings about the configuration that Load returned last, and about its env file.
 func (s *ConfigSource) Warnings(config *policy.Config) policy.Problems {
-	return slices.Concat(s.mistakes(config), s.env.Notes, certificateWarnings(s.Path, config), s.movedCheckpointsAdvice(config), unreleased.Of(config).Advice())
+	return slices.Concat(s.mistakes(config), s.env.Notes, certificateWarnings(s.Path, config), s.movedCheckpointsAdvice(config), config.Advice())
 }
 
 // mistakes lists the warnings that --strict refuses.

@@ -10,7 +10,6 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/incident"
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -107,7 +106,7 @@ func (s *Service) heartbeat(ctx context.Context, starting bool) {
 	s.checkLog(ctx)
 	s.reported = s.ownIncidents()
 	if s.slack != nil { // first, so that slack check never takes a running process for an older one
-		_ = unreleased.Of(s.Store).ReportChecker(ctx, s.id, 2*db.ProcessSeen) // the next write reports a failure of the database
+		_ = s.Store.ReportChecker(ctx, s.id, 2*db.ProcessSeen) // the next write reports a failure of the database
 	}
 	err := s.reportProcess(ctx, starting)
 	if err == nil {

@@ -14,7 +14,6 @@ import (
 	"countersign/internal/incident"
 	"countersign/internal/slack/webapi"
 	"countersign/internal/text/plural"
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -64,7 +63,7 @@ func (f *processFaults) signerLate(hold approvals.Hold, now time.Time) bool {
 func (f *processFaults) unsatisfiable(config *policy.Config, now time.Time) []incident.Incident {
 	if config != f.checked || now.Sub(f.checkedAt) >= rulesInterval {
 		f.rules = nil
-		for _, rule := range unreleased.Of(config).Unsatisfiable(now) {
+		for _, rule := range config.Unsatisfiable(now) {
 			f.rules = append(f.rules, incident.Incident{Subject: rule.Name, Detail: plural.People(rule.Away)})
 		}
 		f.checked, f.checkedAt = config, now
@@ -76,8 +75,8 @@ func (f *processFaults) unsatisfiable(config *policy.Config, now time.Time) []in
 func (f *processFaults) difference(config *policy.Config, now time.Time) string {
 	const maxNamed = 10
 	var parts []string
-	if latest := unreleased.Of(config); latest.AccountsOutdated() {
-		people, callers := latest.Latest().Directory().Register.Differences()
+	if config.AccountsOutdated() {
+		people, callers := config.Latest().Directory().Register.Differences()
 		if len(people) > 0 {
 			parts = append(parts, plural.Names(people, maxNamed))
 		}
@@ -126,7 +125,7 @@ func (s *Service) checkLog(ctx context.Context) {
 
 // logStopped reports whether checkpoints are overdue, or this process cannot keep its checkpoint file up to date.
 func (s *Service) logStopped() bool {
-	failing := s.auditLog != nil && s.auditLog.signer != nil && unreleased.Of(s.auditLog.signer).Failing()
+	failing := s.auditLog != nil && s.auditLog.signer != nil && s.auditLog.signer.Failing()
 	return s.faults.logLate.Load() || failing && s.Store.Hold() != approvals.HoldUnseen
 }
 

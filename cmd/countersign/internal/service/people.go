@@ -7,7 +7,6 @@ import (
 	"countersign/directory"
 	"countersign/internal/actions/refusal"
 	"countersign/internal/slack/webapi"
-	"countersign/internal/unreleased"
 )
 
 // openDirectory builds and fills the cache of users, user groups and on-call schedules. client is nil without Slack.
@@ -19,7 +18,7 @@ func (s *Service) openDirectory(ctx context.Context, client *webapi.Client) (err
 	if err != nil {
 		return err
 	}
-	if err := unreleased.Of(s.Store).LoadRegister(ctx); err != nil {
+	if err := s.Store.LoadRegister(ctx); err != nil {
 		return err
 	}
 	if err := s.people.Load(ctx); err != nil {

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"countersign/internal/register"
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -36,7 +35,7 @@ func (s *Service) startRegister(ctx context.Context) {
 	view := config.Directory().Register
 	if view.Superseded() {
 		longAgo := time.Unix(-int64(len(view.Listings)), 0) // also before a process that has started like this, and written since
-		s.register.writer = register.Writer{Process: s.id, Digest: unreleased.Of(config).AccountsDigest(), Since: longAgo}
+		s.register.writer = register.Writer{Process: s.id, Digest: config.AccountsDigest(), Since: longAgo}
 	}
 	if !view.Current() && !view.Stored().Began.IsZero() {
 		s.logCost(ctx, config, view.Changes())
@@ -72,7 +71,7 @@ func (s *Service) freshPeople(ctx context.Context, users, groups []string) (*pol
 	if _, err := s.people.Fresh(ctx, users, groups); err != nil {
 		return nil, err
 	}
-	if err := unreleased.Of(s.Store).RefreshRegister(ctx); err != nil {
+	if err := s.Store.RefreshRegister(ctx); err != nil {
 		return nil, err
 	}
 	if s.people.Known().Directory().Register.Differs() {
@@ -92,46 +91,44 @@ func (s *Service) syncRegister(ctx context.Context, report bool) {
 	case <-ctx.Done():
 		return
 	}
-	store := unreleased.Of(s.Store)
-	err := store.RefreshRegister(ctx)
+	err := s.Store.RefreshRegister(ctx)
 	config := s.people.Known()
 	pending := !config.Directory().Register.Recorded()
-	if digest := unreleased.Of(config).AccountsDigest(); digest != s.register.writer.Digest {
+	if digest := config.AccountsDigest(); digest != s.register.writer.Digest {
 		s.register.writer = register.Writer{Process: s.id, Digest: digest}
 		s.register.notBefore = time.Time{}
-		store.Register().Outdated.Store(false)
+		s.Store.Register().Outdated.Store(false)
 	}
 	if err == nil && (report || pending || s.register.writer.Since.IsZero()) {
 		err = s.writeRegister(ctx, config.Directory().Register)
 	}
-	if store.Register().Outdated.Load() {
+	if s.Store.Register().Outdated.Load() {
 		s.register.notBefore = s.cfg.Now().Add(takeoverDelay)
 	}
 	if err != nil && pending && report {
 		s.cfg.Log.WarnContext(ctx, "cannot record the accounts of people; their submits and votes wait for that", slog.Any("error", err))
 	}
-	if stored := store.Register().Load(); stored != s.register.seen {
+	if stored := s.Store.Register().Load(); stored != s.register.seen {
 		s.register.seen = stored
 		s.recheckTickets()
 	}
 }
 
 func (s *Service) writeRegister(ctx context.Context, view *register.View) error {
-	store := unreleased.Of(s.Store)
-	outdated, err := store.ReportAccounts(ctx, &s.register.writer)
+	outdated, err := s.Store.ReportAccounts(ctx, &s.register.writer)
 	if err != nil {
 		return err
 	}
-	if before := store.Register().Outdated.Swap(outdated); outdated && !before && view.Differs() {
+	if before := s.Store.Register().Outdated.Swap(outdated); outdated && !before && view.Differs() {
 		s.cfg.Log.WarnContext(ctx, "another process has a newer configuration of people; this one cannot act for those people until it has that file")
 	}
 	if outdated || view.Recorded() || s.cfg.Now().Before(s.register.notBefore) {
 		return nil
 	}
-	if err := store.RecordAccounts(ctx, s.register.writer, view); err != nil {
+	if err := s.Store.RecordAccounts(ctx, s.register.writer, view); err != nil {
 		return err
 	}
-	if view.Stored().Unreadable && !store.Register().Load().Unreadable {
+	if view.Stored().Unreadable && !s.Store.Register().Load().Unreadable {
 		s.cfg.Log.ErrorContext(ctx, "the register of accounts could not be read, so every name starts afresh; find out who changed the table account_register")
 	}
 	return nil

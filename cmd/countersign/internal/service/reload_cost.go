@@ -8,7 +8,6 @@ import (
 	"countersign/cmd/countersign/internal/editcost"
 	"countersign/internal/deadline"
 	"countersign/internal/register"
-	"countersign/internal/unreleased"
 	"countersign/policy"
 )
 
@@ -20,10 +19,10 @@ func (s *Service) prepareReload(ctx context.Context, next *policy.Config) {
 	s.recordUpstreams(ctx, next)
 	before := s.people.Known()
 	s.logUnique(ctx, before.Settings(nil), next)
-	if unreleased.Of(before).AccountsDigest() == unreleased.Of(next).AccountsDigest() {
+	if before.AccountsDigest() == next.AccountsDigest() {
 		return
 	}
-	next = unreleased.Of(s.people).WithFacts(next)
+	next = s.people.WithFacts(next)
 
 	// Another process may have recorded the edit already, so it is compared with this process's own configuration.
 	own := before.Directory().Register.Record(s.Store.Now())

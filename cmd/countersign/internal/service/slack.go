@@ -21,7 +21,6 @@ import (
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
 	"countersign/internal/slack/wire"
-	"countersign/internal/unreleased"
 	"countersign/notify"
 	"countersign/policy"
 )
@@ -88,7 +87,7 @@ func (s *Service) newSlackApp(ctx context.Context) (_ *slackApp, err error) {
 	}
 	a.handler, err = interact.New(interact.Config{
 		Store: s.Store, Policy: a.people.Known, Fresh: s.freshForClick, OnCall: s.onCallCheck(), Verifier: a.verifier, Client: a.client, FingerprintKey: key,
-		PublicURL: s.cfg.pageURL(), LoginURL: s.cfg.loginURL(), Console: s.consoleLoginEnabled, Facts: unreleased.Of(a.people), Channels: a,
+		PublicURL: s.cfg.pageURL(), LoginURL: s.cfg.loginURL(), Console: s.consoleLoginEnabled, Facts: a.people, Channels: a,
 		Alarm: func(_ context.Context, what string) { a.sender.Trip(what) }, Now: s.cfg.Now, Logger: s.cfg.Log,
 	})
 	return a, err
