@@ -171,7 +171,7 @@ func (l *listing) filterWaitingFor(who string) error {
 const (
 	// maxScan bounds the rows scanned for one page of endpoints or deliveries.
 	maxScan = 1000
-	// maxWaitingPage bounds a page of waiting_for=me, because each ticket is read in full.
+	// maxWaitingPage bounds a page of waiting_for=me.
 	maxWaitingPage = 50
 )
 
@@ -195,11 +195,7 @@ func (o operations) page(ctx context.Context, x *exchange.Exchange, l listing) (
 	if l.waitingForMe {
 		dir := x.Config.Directory().At(o.now())
 		l.Also = func(t approvals.Ticket) (bool, error) {
-			if !slices.Contains(t.WaitingFor(dir), l.person) {
-				return false, nil
-			}
-			whole, err := o.store.Ticket(ctx, db.Ref{ID: t.ID}) // a released Store lists tickets without their decisions
-			return err == nil && slices.Contains(whole.WaitingFor(dir), l.person), err
+			return slices.Contains(t.WaitingFor(dir), l.person), nil
 		}
 	}
 	return ticketlist.Read(ctx, o.store, l.Request)

@@ -133,7 +133,7 @@ type AnswerSink interface {
 
 // Server serves the HTTP API. It is safe for concurrent use.
 type Server struct {
-	store          store
+	store          Store
 	gate           *gate.Gate
 	policy         func() *policy.Config
 	fresh          func(context.Context, approvals.Ticket) error
@@ -173,7 +173,7 @@ func New(c Config) (*Server, error) {
 	}
 	c = c.withDefaults()
 	s := &Server{
-		store:  completeStore(c.Store),
+		store:  c.Store,
 		policy: c.Policy, onCall: c.OnCall, fresh: c.Fresh,
 		publicURL: strings.TrimSuffix(c.PublicURL, "/"), maxBody: c.MaxBody, maxWait: c.MaxWait, timeout: c.RequestTimeout,
 		now: c.Now, log: c.Logger, observe: c.Observe, version: c.Version, fingerprint: c.FingerprintKey, identify: c.Identify,
@@ -184,10 +184,9 @@ func New(c Config) (*Server, error) {
 		heartbeat: c.Heartbeat, streamWrite: c.StreamWriteTimeout,
 		feeds: stream.NewFeeds(c.Store, func(e approvals.Event) any { return renderEvent(e) }),
 	}
-	ids, _ := c.Store.(gate.IDStore)
 	s.gate = gate.New(gate.Config{
-		WithRequester: c.WithRequester, IDs: ids,
-		Store: s.store, CheckCall: c.CheckCall, CheckCallbackURL: c.CheckCallbackURL, Executor: executor{&c}, HasWorkers: c.Direct != nil,
+		WithRequester: c.WithRequester,
+		Store:         s.store, CheckCall: c.CheckCall, CheckCallbackURL: c.CheckCallbackURL, Executor: executor{&c}, HasWorkers: c.Direct != nil,
 		PublicURL: s.publicURL, MaxWaiters: c.MaxWaitersPerCaller, Timeout: c.RequestTimeout, Now: c.Now, Log: c.Logger,
 	})
 	s.failedLogins = authFailureLog{every: authFailureWindow, note: s.recordAuthFailures, by: make(map[authFailureSource]int)}

@@ -430,11 +430,15 @@ func (broken) NoteServiceEvent(context.Context, string, string, approvals.Actor,
 	return db.ErrUnavailable
 }
 
+func (broken) NoteKeyUse([32]byte, time.Time) {}
+
 // failing is a store that answers every submit with one error.
 type failing struct {
 	api.Store
 	err error
 }
+
+func (failing) NoteKeyUse([32]byte, time.Time) {}
 
 func (f failing) Submit(context.Context, db.SubmitRequest) (db.SubmitResult, error) {
 	return db.SubmitResult{}, f.err

@@ -19,6 +19,7 @@ type Store interface {
 	Keyed(ctx context.Context, caller string, key db.IdempotencyKey) (approvals.Ticket, error)
 	Advance(ctx context.Context, ref db.Ref, decide db.Decide) (approvals.Ticket, error)
 	Ticket(ctx context.Context, ref db.Ref) (approvals.Ticket, error)
+	WholeID(ctx context.Context, text string, sees func(approvals.Ticket) bool) (string, error)
 	Tombstone(ctx context.Context, ref db.Ref, before time.Time) (t db.Tombstone, gone bool, err error)
 	Version(ctx context.Context, ref db.Ref) (int64, approvals.State, error)
 	ReadResult(ctx context.Context, ref db.Ref, by approvals.Actor) (approvals.Result, error)
@@ -29,11 +30,8 @@ type Store interface {
 	SetBack() time.Time
 	Endpoint(ctx context.Context, caller, origin string) (db.Endpoint, error)
 	WantVerification(ctx context.Context, caller, origin, probeURL string) (wait time.Duration, err error)
-	JoinStore
-}
 
-// JoinStore is the part of [Store] that follows held requests and their repeats.
-type JoinStore interface {
+	// Held requests and their repeats
 	Collect(ctx context.Context, ticketID string, until time.Time) error
 	RenewWaiters(ctx context.Context, waiters []repeat.Waiter) (replaced []int, err error)
 	Deliver(ctx context.Context, w repeat.Waiter, errorFor time.Duration) (current bool, err error)
@@ -58,9 +56,7 @@ type Sink = accesscall.Sink
 
 // Config holds the dependencies of a Gate. api.Config documents those of the same name.
 type Config struct {
-	Store Store
-	// IDs is nil if the store cannot resolve short ids.
-	IDs              IDStore
+	Store            Store
 	CheckCall        func(path, rawQuery string, headers []approvals.Header) error
 	CheckCallbackURL func(raw string) (origin string, err error)
 	WithRequester    func(ctx context.Context, config *policy.Config, who string) (*policy.Config, error)

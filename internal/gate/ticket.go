@@ -80,11 +80,6 @@ func (g *Gate) personSees(c *Client, t approvals.Ticket) bool {
 	return c.Sees(t) || slices.Contains(t.WaitingFor(c.Config.Directory().At(g.Now())), c.Person.Name) // the plan may lack a new delegate
 }
 
-// IDStore is the part of [db.Store] that resolves short ids.
-type IDStore interface {
-	WholeID(ctx context.Context, text string, sees func(approvals.Ticket) bool) (string, error)
-}
-
 // FindShown is [Gate.FindTicket] for an operation that only reads. It also takes an id as screens shorten it.
 func (g *Gate) FindShown(ctx context.Context, c *Client, text string) (db.Ref, error) {
 	id, err := g.WholeID(ctx, c, text)
@@ -101,10 +96,7 @@ func (g *Gate) WholeID(ctx context.Context, c *Client, text string) (string, err
 	if !short {
 		return text, nil
 	}
-	if g.IDs == nil {
-		return "", problem.NoTicket()
-	}
-	id, err := g.IDs.WholeID(ctx, text, func(t approvals.Ticket) bool {
+	id, err := g.Store.WholeID(ctx, text, func(t approvals.Ticket) bool {
 		if c.Person.Name == "" {
 			return t.Caller == c.Caller.Name
 		}

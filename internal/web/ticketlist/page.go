@@ -18,8 +18,9 @@ const (
 	maxChunk = 2_000
 )
 
-// Store is the part of [db.Store] that a list reads. If it is also a [People], a filter by person finds former names.
+// Store is the part of [db.Store] that a list reads.
 type Store interface {
+	People
 	ScanTickets(ctx context.Context, f db.Filter, n db.Narrowing) (db.Scanned, error)
 	SetBack() time.Time
 }
@@ -62,8 +63,7 @@ type Page struct {
 
 // Read reads one page. Where the page ends never depends on whether a hidden ticket matches an unindexed filter.
 func Read(ctx context.Context, store Store, r Request) (page Page, err error) {
-	people, _ := store.(People)
-	if r.Query.aliases, err = StoredNames(ctx, people, r.Config, r.Query.Person); err != nil {
+	if r.Query.aliases, err = StoredNames(ctx, store, r.Config, r.Query.Person); err != nil {
 		return Page{}, err
 	}
 	f, narrowing := r.Filter(), r.narrowing()

@@ -210,6 +210,8 @@ func TestRead(t *testing.T) {
 // history is a store of tickets numbered from n down to 1. Only ticket 1 has a justification.
 type history struct{ n int }
 
+func (history) PersonHistories(context.Context) ([]db.PersonHistory, error) { return nil, nil }
+
 func (h history) ScanTickets(_ context.Context, f db.Filter, _ db.Narrowing) (out db.Scanned, _ error) {
 	from := h.n
 	if _, err := fmt.Sscan(f.After.ID, &from); err == nil {

@@ -17,9 +17,9 @@ type People interface {
 
 // StoredNames returns the sorted names under which tickets and events have a person, also before an entry under people was
 // added or after it was removed. who is any of those names, an address, a member ID or a name in Slack. It returns nil for
-// an unknown person. store may be nil.
+// an unknown person.
 func StoredNames(ctx context.Context, store People, config *policy.Config, who string) ([]string, error) {
-	if who == "" || store == nil {
+	if who == "" {
 		return config.SearchNames(who), nil
 	}
 	histories, err := store.PersonHistories(ctx)
