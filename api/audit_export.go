@@ -79,16 +79,10 @@ const (
 	auditStream          = "audit"
 )
 
-// VisitListAuditEventsResponse writes the export.
-func (s streamed) VisitListAuditEventsResponse(w http.ResponseWriter) error { return s(w) }
-
-// VisitListAuditEventsResponse writes the response.
-func (r response) VisitListAuditEventsResponse(w http.ResponseWriter) error { return r.write(w) }
-
 // exportAudit streams every matching event. The export is recorded in the audit log before the first byte, and fails if
 // it cannot be recorded.
-func (o operations) exportAudit(ctx context.Context, x *exchange.Exchange, f db.AuditFilter, filters any) streamed {
-	return o.streaming(ctx, x, func(ctx context.Context, w http.ResponseWriter) error {
+func (o operations) exportAudit(ctx context.Context, x *exchange.Exchange, w http.ResponseWriter, f db.AuditFilter, filters any) error {
+	return o.streaming(ctx, x, func(ctx context.Context) error {
 		media, _, _ := strings.Cut(x.Export, ";")
 		what := map[string]any{"format": media, "filters": filters}
 		if err := o.recordExport(ctx, x, auditExported, what); err != nil {
@@ -123,7 +117,7 @@ func (s *Server) ExportAudit(w http.ResponseWriter, r *http.Request, by approval
 		}
 		return x, nil
 	}
-	return operations{s}.exportAudit(r.Context(), x, f, filters)(w)
+	return operations{s}.exportAudit(r.Context(), x, w, f, filters)
 }
 
 func (o operations) recordExport(ctx context.Context, x *exchange.Exchange, typ string, what any) error {

@@ -1,14 +1,14 @@
 package api
 
 import (
-	"context"
 	"encoding/hex"
 	"errors"
 	"fmt"
 	"strconv"
 	"strings"
 
-	"countersign/api/internal/exchange"
+	"github.com/labstack/echo/v4"
+
 	"countersign/db"
 	"countersign/internal/web/problem"
 )
@@ -16,32 +16,33 @@ import (
 // logStart is the cursor before the log's first entry.
 const logStart = "start"
 
-// followAudit returns the events after a cursor, in the order of the log.
-func (o operations) followAudit(ctx context.Context, x *exchange.Exchange, f db.AuditFilter, p ListAuditEventsParams) (ListAuditEventsResponseObject, error) {
+// followAudit responds with the events after a cursor, in the order of the log.
+func (o operations) followAudit(c echo.Context, f db.AuditFilter, p ListAuditEventsParams) error {
+	ctx, x := requestOf(c)
 	from, ok := parseLogCursor(p.Cursor)
 	switch {
 	case !ok:
-		return nil, problem.BadParameter("cursor", "cursor must be start, or the next_cursor of an earlier response")
+		return problem.BadParameter("cursor", "cursor must be start, or the next_cursor of an earlier response")
 	case x.Export != "" || p.Order != "" || p.PageToken != "":
-		return nil, problem.BadParameter("cursor", "cursor cannot be combined with order, page_token or an export")
+		return problem.BadParameter("cursor", "cursor cannot be combined with order, page_token or an export")
 	}
 	list, err := o.newPager(ctx, x, p.PageSize, "", "audit")
 	if err != nil {
-		return nil, err
+		return err
 	}
 	f.Limit = list.limit
 	found, next, err := o.store.FollowLog(ctx, f, from)
 	if errors.Is(err, db.ErrCursor) {
-		return nil, problem.BadParameter("cursor", "the cursor is not in this audit log: the database was restored, or the cursor is another installation's")
+		return problem.BadParameter("cursor", "the cursor is not in this audit log: the database was restored, or the cursor is another installation's")
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read the audit log: %w", err)
+		return fmt.Errorf("read the audit log: %w", err)
 	}
 	out := AuditEventList{NextCursor: logStart}
 	if next.Size > 0 {
 		out.NextCursor = fmt.Sprintf("%d-%x", next.Size, next.Hash)
 	}
-	return auditPage(x, out, found)
+	return respondAuditPage(c, out, found)
 }
 
 func parseLogCursor(text string) (c db.LogCursor, ok bool) {

@@ -1,7 +1,6 @@
 package api
 
 import (
-	"context"
 	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
@@ -9,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/labstack/echo/v4"
 
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
@@ -19,41 +20,42 @@ import (
 )
 
 // ListAuditEvents searches or exports the events of all tickets and of the service.
-func (o operations) ListAuditEvents(ctx context.Context, r ListAuditEventsRequestObject) (ListAuditEventsResponseObject, error) {
-	x := exchange.Of(ctx)
+func (o operations) ListAuditEvents(c echo.Context, p ListAuditEventsParams) error {
+	ctx, x := requestOf(c)
 	if !x.SeesAll() {
-		return nil, problem.New(problem.NotOperator, "only auditors and operators can read the audit log")
+		return problem.New(problem.NotOperator, "only auditors and operators can read the audit log")
 	}
 	var err error
-	if r.Params.Ticket, err = o.gate.WholeID(ctx, x.Client, r.Params.Ticket); err != nil {
-		return nil, err
+	if p.Ticket, err = o.gate.WholeID(ctx, x.Client, p.Ticket); err != nil {
+		return err
 	}
-	f, err := auditFilter(r.Params, x.Export != "")
+	f, err := auditFilter(p, x.Export != "")
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if f.PersonAliases, err = ticketlist.StoredNames(ctx, o.store, x.Config, f.Person); err != nil {
-		return nil, err
+		return err
 	}
 	f.Register = x.Config.Directory().Register
-	if r.Params.Cursor != "" {
-		return o.followAudit(ctx, x, f, r.Params)
+	if p.Cursor != "" {
+		return o.followAudit(c, f, p)
 	}
 	if x.Export != "" {
-		if r.Params.PageSize != "" || r.Params.PageToken != "" {
-			return nil, problem.BadParameter("page_size", "an export has no pages; leave out page_size and page_token")
+		if p.PageSize != "" || p.PageToken != "" {
+			return problem.BadParameter("page_size", "an export has no pages; leave out page_size and page_token")
 		}
-		return o.exportAudit(ctx, x, f, r.Params), nil
+		return o.exportAudit(ctx, x, c.Response(), f, p)
 	}
-	return o.listAudit(ctx, x, f, r.Params)
+	return o.listAudit(c, f, p)
 }
 
-func (o operations) listAudit(ctx context.Context, x *exchange.Exchange, f db.AuditFilter, p ListAuditEventsParams) (ListAuditEventsResponseObject, error) {
+func (o operations) listAudit(c echo.Context, f db.AuditFilter, p ListAuditEventsParams) error {
+	ctx, x := requestOf(c)
 	asked := f
 	asked.Register = nil // its address differs between processes
 	list, err := o.newPager(ctx, x, p.PageSize, p.PageToken, fmt.Sprintf("audit %+v", asked))
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if list.after != "" {
 		f.After = decodeAuditCursor(list.after)
@@ -61,7 +63,7 @@ func (o operations) listAudit(ctx context.Context, x *exchange.Exchange, f db.Au
 	f.Limit = list.limit + 1 // the extra row shows whether there is a next page
 	found, next, err := o.store.AuditEvents(ctx, f)
 	if err != nil {
-		return nil, fmt.Errorf("read the audit log: %w", err)
+		return fmt.Errorf("read the audit log: %w", err)
 	}
 	if len(found) > list.limit {
 		found = found[:list.limit]
@@ -70,25 +72,26 @@ func (o operations) listAudit(ctx context.Context, x *exchange.Exchange, f db.Au
 	var out AuditEventList
 	if next != nil {
 		if out.NextPageToken, err = o.nextPageToken(ctx, list, encodeAuditCursor(*next)); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	return auditPage(x, out, found)
+	return respondAuditPage(c, out, found)
 }
 
-// auditPage completes a page with its events.
-func auditPage(x *exchange.Exchange, out AuditEventList, events []db.AuditEvent) (ListAuditEventsResponseObject, error) {
+// respondAuditPage completes a page with its events, and writes it.
+func respondAuditPage(c echo.Context, out AuditEventList, events []db.AuditEvent) error {
+	x := exchange.Of(c.Request().Context())
 	out.Items = make([]AuditEvent, 0, len(events))
 	for _, e := range events {
 		shown, err := renderAuditEvent(e, x.Config.Directory())
 		if err != nil {
-			return nil, err
+			return err
 		}
 		out.Items = append(out.Items, shown)
 	}
 	a := privateResponse(out)
 	a.header.Set("Vary", "Accept")
-	return a, nil
+	return a.write(c.Response())
 }
 
 func auditFilter(p ListAuditEventsParams, export bool) (db.AuditFilter, error) {

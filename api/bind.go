@@ -2,6 +2,7 @@ package api
 
 import (
 	"encoding/json"
+	"errors"
 	"io"
 	"mime"
 	"net/http"
@@ -18,8 +19,7 @@ import (
 // ignore trailing data and treat a missing body as an empty object.
 type binder struct{ s *Server }
 
-// Bind decodes the body into dst and keeps it in the exchange. The error for an empty body wraps io.EOF, which tells
-// the generated code that an optional body is absent.
+// Bind decodes the body into dst and keeps it in the exchange. The error for an empty body wraps io.EOF.
 func (b binder) Bind(dst any, c echo.Context) error {
 	r := c.Request()
 	if r.ContentLength == 0 {
@@ -42,6 +42,15 @@ func (b binder) Bind(dst any, c echo.Context) error {
 	}
 	x.Body = doc
 	return nil
+}
+
+// bindOptional is c.Bind for a body that may be absent. It then leaves dst as it is.
+func bindOptional(c echo.Context, dst any) error {
+	err := c.Bind(dst)
+	if errors.Is(err, io.EOF) {
+		return nil
+	}
+	return err
 }
 
 func emptyBody() error {

@@ -1,45 +1,40 @@
 package api
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 	"time"
 
-	"countersign/api/internal/exchange"
+	"github.com/labstack/echo/v4"
+
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/web/problem"
 )
 
 // CancelTicket cancels a ticket. If the call is already being sent, it only records the request.
-func (o operations) CancelTicket(ctx context.Context, r CancelTicketRequestObject) (CancelTicketResponseObject, error) {
-	x := exchange.Of(ctx)
-	ref, err := o.gate.FindTicket(ctx, x.Client, r.ID)
-	if err != nil {
-		return nil, err
+func (o operations) CancelTicket(c echo.Context, id string, p CancelTicketParams) error {
+	ctx, x := requestOf(c)
+	var body CancelRequest
+	if err := bindOptional(c, &body); err != nil {
+		return err
 	}
-	expected, err := parseETags("If-Match", r.Params.IfMatch)
+	ref, err := o.gate.FindTicket(ctx, x.Client, id)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	var reason string
-	if r.Body != nil {
-		reason = r.Body.Reason
-	}
-	t, err := o.store.Advance(ctx, ref, ifMatch(expected, x.User().Cancel(reason)))
+	expected, err := parseETags("If-Match", p.IfMatch)
 	if err != nil {
-		return nil, fmt.Errorf("cancel ticket %s: %w", ref.ID, withState(err, t.State))
+		return err
+	}
+	t, err := o.store.Advance(ctx, ref, ifMatch(expected, x.User().Cancel(body.Reason)))
+	if err != nil {
+		return fmt.Errorf("cancel ticket %s: %w", ref.ID, withState(err, t.State))
 	}
 	if t.State != approvals.Executing {
-		return o.ticketResponse(ctx, x, http.StatusOK, t)
+		return o.respondTicket(c, t)
 	}
-	a, err := o.ticketResponse(ctx, x, http.StatusAccepted, t)
-	if err != nil {
-		return nil, err
-	}
-	a.setLocation(t.ID)
-	return a, nil
+	return o.respondUnfinished(c, t)
 }
 
 // ifMatch applies a change only to a version that the client expects.

@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
-	"strings"
 	"time"
 
 	"github.com/labstack/echo/v4"
@@ -39,100 +37,109 @@ func (o operations) approver(ctx context.Context, x *exchange.Exchange, id strin
 }
 
 // DecideTicket records a person's verdict.
-func (o operations) DecideTicket(ctx context.Context, r DecideTicketRequestObject) (DecideTicketResponseObject, error) {
-	x := exchange.Of(ctx)
-	if r.Body.Stage != nil && *r.Body.Stage < 1 {
-		return nil, problem.List(problem.ValidationFailed, []problem.Item{{Pointer: "#/stage", Detail: "stages are counted from 1"}})
+func (o operations) DecideTicket(c echo.Context, id string) error {
+	ctx, x := requestOf(c)
+	var body DecisionRequest
+	if err := c.Bind(&body); err != nil {
+		return err
 	}
-	u, err := o.approver(ctx, x, r.ID)
+	if body.Stage != nil && *body.Stage < 1 {
+		return problem.List(problem.ValidationFailed, []problem.Item{{Pointer: "#/stage", Detail: "stages are counted from 1"}})
+	}
+	u, err := o.approver(ctx, x, id)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	d := approvals.Decision{Verdict: approvals.Verdict(r.Body.Verdict), Comment: r.Body.Comment, Digest: r.Body.Digest, Grant: parseTerms(r.Body.Grant)}
-	return o.advance(ctx, x, r.ID, "decide on", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	d := approvals.Decision{Verdict: approvals.Verdict(body.Verdict), Comment: body.Comment, Digest: body.Digest, Grant: parseTerms(body.Grant)}
+	return o.advance(c, id, "decide on", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		d.Stage = t.Stage
-		if r.Body.Stage != nil {
-			d.Stage = *r.Body.Stage - 1
+		if body.Stage != nil {
+			d.Stage = *body.Stage - 1
 		}
 		return u.Decide(actions.Vote{Decision: d})(t, now)
 	})
 }
 
 // AskTicket records an approver's question to the requester.
-func (o operations) AskTicket(ctx context.Context, r AskTicketRequestObject) (AskTicketResponseObject, error) {
-	x := exchange.Of(ctx)
-	u, err := o.approver(ctx, x, r.ID)
-	if err != nil {
-		return nil, err
+func (o operations) AskTicket(c echo.Context, id string) error {
+	ctx, x := requestOf(c)
+	var body QuestionRequest
+	if err := c.Bind(&body); err != nil {
+		return err
 	}
-	return o.advance(ctx, x, r.ID, "ask about", u.Ask(r.Body.Question))
+	u, err := o.approver(ctx, x, id)
+	if err != nil {
+		return err
+	}
+	return o.advance(c, id, "ask about", u.Ask(body.Question))
 }
 
 // AnswerTicket records the answer from the caller, one of its owners or the person it acts for.
-func (o operations) AnswerTicket(ctx context.Context, r AnswerTicketRequestObject) (AnswerTicketResponseObject, error) {
-	x := exchange.Of(ctx)
-	expected, err := parseETags("If-Match", x.IfMatch)
+func (o operations) AnswerTicket(c echo.Context, id string, p AnswerTicketParams) error {
+	x := exchange.Of(c.Request().Context())
+	var body AnswerRequest
+	if err := c.Bind(&body); err != nil {
+		return err
+	}
+	expected, err := parseETags("If-Match", p.IfMatch)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	var question int
-	if r.Body.Question != nil {
-		question = *r.Body.Question
+	if body.Question != nil {
+		question = *body.Question
 		if question < 1 {
-			return nil, problem.List(problem.ValidationFailed, []problem.Item{{Pointer: "#/question", Detail: "questions are counted from 1"}})
+			return problem.List(problem.ValidationFailed, []problem.Item{{Pointer: "#/question", Detail: "questions are counted from 1"}})
 		}
 	}
-	return o.advance(ctx, x, r.ID, "answer about", ifMatch(expected, x.User().AnswerTo(question, r.Body.Answer)))
-}
-
-// keepIfMatch passes If-Match to AnswerTicket, whose released signature has no parameters.
-func keepIfMatch(next echo.HandlerFunc) echo.HandlerFunc {
-	return func(c echo.Context) error {
-		exchange.Of(c.Request().Context()).IfMatch = strings.Join(c.Request().Header.Values("If-Match"), ", ")
-		return next(c)
-	}
+	return o.advance(c, id, "answer about", ifMatch(expected, x.User().AnswerTo(question, body.Answer)))
 }
 
 // ResolveTicket records the real outcome of a call, as an operator found it.
-func (o operations) ResolveTicket(ctx context.Context, r ResolveTicketRequestObject) (ResolveTicketResponseObject, error) {
-	x := exchange.Of(ctx)
-	outcome := approvals.State(r.Body.Outcome)
+func (o operations) ResolveTicket(c echo.Context, id string) error {
+	x := exchange.Of(c.Request().Context())
+	var body ResolveRequest
+	if err := c.Bind(&body); err != nil {
+		return err
+	}
+	outcome := approvals.State(body.Outcome)
 	if outcome != approvals.Succeeded && outcome != approvals.Failed {
-		return nil, problem.List(problem.ValidationFailed, []problem.Item{{
-			Pointer: "#/outcome", Detail: "must be succeeded or failed, not " + problem.Quote(r.Body.Outcome),
+		return problem.List(problem.ValidationFailed, []problem.Item{{
+			Pointer: "#/outcome", Detail: "must be succeeded or failed, not " + problem.Quote(body.Outcome),
 		}})
 	}
 	record := x.User().Resolve
-	if r.Body.Correct {
+	if body.Correct {
 		record = x.User().Correct
 	}
-	var report map[string]string
-	if r.Body.Report != nil {
-		report = *r.Body.Report
-	}
-	return o.advance(ctx, x, r.ID, "resolve", record(outcome == approvals.Succeeded, r.Body.Reason, report))
+	return o.advance(c, id, "resolve", record(outcome == approvals.Succeeded, body.Reason, body.Report))
 }
 
 // ShredTicket destroys a ticket's data at an operator's request.
-func (o operations) ShredTicket(ctx context.Context, r ShredTicketRequestObject) (ShredTicketResponseObject, error) {
-	x := exchange.Of(ctx)
-	return o.advance(ctx, x, r.ID, "shred", x.User().Shred(r.Body.Reason))
+func (o operations) ShredTicket(c echo.Context, id string) error {
+	x := exchange.Of(c.Request().Context())
+	var body ShredRequest
+	if err := c.Bind(&body); err != nil {
+		return err
+	}
+	return o.advance(c, id, "shred", x.User().Shred(body.Reason))
 }
 
-// advance finds a ticket for the client, applies an operation to it and renders the result.
-func (o operations) advance(ctx context.Context, x *exchange.Exchange, id, doing string, verb db.Decide) (response, error) {
+// advance finds a ticket for the client, applies an operation to it and responds with the result.
+func (o operations) advance(c echo.Context, id, doing string, verb db.Decide) error {
+	ctx, x := requestOf(c)
 	ref, err := o.gate.FindTicket(ctx, x.Client, id)
 	if err != nil {
-		return response{}, err
+		return err
 	}
 	t, err := o.store.Advance(ctx, ref, verb)
 	if refused, ok := errors.AsType[*approvals.Error](err); ok && refused.Code == approvals.CodeUnchecked {
-		return response{}, problem.New(problem.Unavailable, "%s", refused.Message).RetryAfter(5 * time.Second)
+		return problem.New(problem.Unavailable, "%s", refused.Message).RetryAfter(5 * time.Second)
 	}
 	if err != nil {
-		return response{}, fmt.Errorf("%s ticket %s: %w", doing, ref.ID, withState(err, t.State))
+		return fmt.Errorf("%s ticket %s: %w", doing, ref.ID, withState(err, t.State))
 	}
-	return o.ticketResponse(ctx, x, http.StatusOK, t)
+	return o.respondTicket(c, t)
 }
 
 const (

@@ -7,6 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/labstack/echo/v4"
+
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
@@ -23,59 +25,63 @@ func deliveryStates() []approvals.CallbackState {
 }
 
 // ListDeliveries lists the deliveries that the client may see, newest first.
-func (o operations) ListDeliveries(ctx context.Context, r ListDeliveriesRequestObject) (ListDeliveriesResponseObject, error) {
-	x, p := exchange.Of(ctx), r.Params
+func (o operations) ListDeliveries(c echo.Context, p ListDeliveriesParams) error {
+	x := exchange.Of(c.Request().Context())
 	f := db.DeliveryFilter{EndpointID: p.Endpoint, TicketID: p.Ticket}
 	caller, none := callerFilter(x, p.Caller)
 	f.Caller = caller
 	if none || p.Endpoint != "" && !endpointID.MatchString(p.Endpoint) || p.Ticket != "" && !approvals.ValidTicketID(p.Ticket) {
-		return privateResponse(DeliveryList{Items: []Delivery{}}), nil
+		return privateResponse(DeliveryList{Items: []Delivery{}}).write(c.Response())
 	}
-	return o.deliveries(ctx, x, f, deliveryParams{p.State, p.Since, p.Until, p.PageSize, p.PageToken})
+	return o.respondDeliveries(c, f, deliveryParams{p.State, p.Since, p.Until, p.PageSize, p.PageToken})
 }
 
 // ListCallbackEndpointDeliveries lists the deliveries of an endpoint, newest first.
-func (o operations) ListCallbackEndpointDeliveries(ctx context.Context, r ListCallbackEndpointDeliveriesRequestObject) (ListCallbackEndpointDeliveriesResponseObject, error) {
-	x, p := exchange.Of(ctx), r.Params
-	e, err := o.endpoint(ctx, x, r.ID)
+func (o operations) ListCallbackEndpointDeliveries(c echo.Context, id string, p ListCallbackEndpointDeliveriesParams) error {
+	ctx, x := requestOf(c)
+	e, err := o.endpoint(ctx, x, id)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return o.deliveries(ctx, x, db.DeliveryFilter{Caller: e.Caller, EndpointID: e.ID}, deliveryParams{p.State, p.Since, p.Until, p.PageSize, p.PageToken})
+	return o.respondDeliveries(c, db.DeliveryFilter{Caller: e.Caller, EndpointID: e.ID}, deliveryParams{p.State, p.Since, p.Until, p.PageSize, p.PageToken})
 }
 
 // deliveryParams are the parameters that both delivery lists share.
 type deliveryParams struct{ state, since, until, size, token string }
 
-func (o operations) deliveries(ctx context.Context, x *exchange.Exchange, f db.DeliveryFilter, p deliveryParams) (response, error) {
+func (o operations) respondDeliveries(c echo.Context, f db.DeliveryFilter, p deliveryParams) error {
+	ctx, x := requestOf(c)
 	if f.State = approvals.CallbackState(p.state); p.state != "" && !slices.Contains(deliveryStates(), f.State) {
-		return response{}, problem.BadParameter("state", "%s", unknownState(p.state, deliveryStates()))
+		return problem.BadParameter("state", "%s", unknownState(p.state, deliveryStates()))
 	}
 	var err error
 	if f.Since, err = parseTime("since", p.since); err != nil {
-		return response{}, err
+		return err
 	}
 	if f.Until, err = parseTime("until", p.until); err != nil {
-		return response{}, err
+		return err
 	}
 	s, err := o.newPager(ctx, x, p.size, p.token, fmt.Sprintf("deliveries %q %q %q %q %d %d",
 		f.Caller, f.EndpointID, f.TicketID, f.State, stamp(f.Since), stamp(f.Until)))
 	if err != nil {
-		return response{}, err
+		return err
 	}
 	found, next, err := readPage(s, func(after string, limit int) ([]db.Delivery, error) {
 		f.After, f.Limit = after, limit
 		return o.store.Deliveries(ctx, f)
 	}, func(d db.Delivery) (id, caller string) { return d.MessageID, d.Caller })
 	if err != nil {
-		return response{}, fmt.Errorf("list deliveries: %w", err)
+		return fmt.Errorf("list deliveries: %w", err)
 	}
 	out := DeliveryList{Items: make([]Delivery, 0, len(found))}
 	for _, d := range found {
 		out.Items = append(out.Items, o.showDelivery(x, d))
 	}
 	out.NextPageToken, err = o.nextPageToken(ctx, s, next)
-	return privateResponse(out), err
+	if err != nil {
+		return err
+	}
+	return privateResponse(out).write(c.Response())
 }
 
 // delivery returns a delivery that the client may see. Any other is a 404.
@@ -96,15 +102,15 @@ func (o operations) delivery(ctx context.Context, x *exchange.Exchange, id strin
 }
 
 // GetDelivery shows a delivery and its attempts.
-func (o operations) GetDelivery(ctx context.Context, r GetDeliveryRequestObject) (GetDeliveryResponseObject, error) {
-	x := exchange.Of(ctx)
-	d, err := o.delivery(ctx, x, r.ID)
+func (o operations) GetDelivery(c echo.Context, id string) error {
+	ctx, x := requestOf(c)
+	d, err := o.delivery(ctx, x, id)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	attempts, err := o.store.Attempts(ctx, d.MessageID)
 	if err != nil {
-		return nil, fmt.Errorf("read attempts of %s: %w", d.MessageID, err)
+		return fmt.Errorf("read attempts of %s: %w", d.MessageID, err)
 	}
 	body := struct {
 		Delivery
@@ -117,7 +123,7 @@ func (o operations) GetDelivery(ctx context.Context, r GetDeliveryRequestObject)
 		}
 		body.AttemptLog = append(body.AttemptLog, showAttempt(a, x.SeesAll()))
 	}
-	return privateResponse(body), nil
+	return privateResponse(body).write(c.Response())
 }
 
 // showDelivery renders a delivery without its payload.

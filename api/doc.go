@@ -6,8 +6,6 @@
 // renders the result. Handlers make no approval decisions. problem.go maps every error to a problem document and its
 // HTTP status.
 //
-// This package is not meant for reuse. Its released names stay.
-//
 // # Runs
 //
 // A run is a ticket whose call is never sent. StartRun (runs.go, approvals/run.go) takes the place of the send intent:

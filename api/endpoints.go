@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/labstack/echo/v4"
+
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
@@ -80,38 +82,38 @@ func (o operations) managedEndpoint(ctx context.Context, x *exchange.Exchange, i
 }
 
 // GetCallbackEndpoint shows an endpoint.
-func (o operations) GetCallbackEndpoint(ctx context.Context, r GetCallbackEndpointRequestObject) (GetCallbackEndpointResponseObject, error) {
-	x := exchange.Of(ctx)
-	e, err := o.endpoint(ctx, x, r.ID)
+func (o operations) GetCallbackEndpoint(c echo.Context, id string) error {
+	ctx, x := requestOf(c)
+	e, err := o.endpoint(ctx, x, id)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return privateResponse(o.showEndpoint(x, e)), nil
+	return privateResponse(o.showEndpoint(x, e)).write(c.Response())
 }
 
 // VerifyCallbackEndpoint sends the verification challenge to an endpoint now.
-func (o operations) VerifyCallbackEndpoint(ctx context.Context, r VerifyCallbackEndpointRequestObject) (VerifyCallbackEndpointResponseObject, error) {
-	x := exchange.Of(ctx)
-	e, err := o.managedEndpoint(ctx, x, r.ID)
+func (o operations) VerifyCallbackEndpoint(c echo.Context, id string) error {
+	ctx, x := requestOf(c)
+	e, err := o.managedEndpoint(ctx, x, id)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if _, err := configured(x.Config, e); err != nil {
-		return nil, err
+		return err
 	}
 	if o.verifyEndpoint == nil {
-		return nil, noOutboundCalls()
+		return noOutboundCalls()
 	}
 	if err := o.limitEndpoint(e); err != nil {
-		return nil, err
+		return err
 	}
 	if err := o.store.NoteServiceEvent(ctx, db.EndpointStream(e.ID), verificationRequested, x.Actor(), nil); err != nil {
-		return nil, fmt.Errorf("record the request to verify endpoint %s: %w", e.ID, err)
+		return fmt.Errorf("record the request to verify endpoint %s: %w", e.ID, err)
 	}
 	if err := o.verifyEndpoint(ctx, e.ID); err != nil {
-		return nil, fmt.Errorf("verify endpoint %s: %w", e.ID, err)
+		return fmt.Errorf("verify endpoint %s: %w", e.ID, err)
 	}
-	return o.endpointResponse(ctx, x, e.ID, nil)
+	return o.respondEndpoint(c, e.ID, nil)
 }
 
 // endpointRequestRate limits the verifications, tests and recoveries of one endpoint, across all clients. Each one
@@ -143,83 +145,89 @@ func configured(config *policy.Config, e db.Endpoint) (policy.Endpoint, error) {
 	return policy.Endpoint{}, ErrEndpointGone
 }
 
-// endpointResponse reads an endpoint again after a change and renders it.
-func (o operations) endpointResponse(ctx context.Context, x *exchange.Exchange, id string, waiting *int) (response, error) {
+// respondEndpoint reads an endpoint again after a change and responds with it.
+func (o operations) respondEndpoint(c echo.Context, id string, waiting *int) error {
+	ctx, x := requestOf(c)
 	e, err := o.store.EndpointByID(ctx, id)
 	if err != nil {
-		return response{}, fmt.Errorf("read endpoint %s: %w", id, err)
+		return fmt.Errorf("read endpoint %s: %w", id, err)
 	}
 	shown := o.showEndpoint(x, e)
 	shown.Held = waiting
-	return privateResponse(shown), nil
+	return privateResponse(shown).write(c.Response())
 }
 
 // EnableCallbackEndpoint resumes deliveries to an endpoint.
-func (o operations) EnableCallbackEndpoint(ctx context.Context, r EnableCallbackEndpointRequestObject) (EnableCallbackEndpointResponseObject, error) {
-	x := exchange.Of(ctx)
-	e, err := o.managedEndpoint(ctx, x, r.ID)
+func (o operations) EnableCallbackEndpoint(c echo.Context, id string) error {
+	ctx, x := requestOf(c)
+	e, err := o.managedEndpoint(ctx, x, id)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	waiting, err := o.store.EnableEndpoint(ctx, e.ID, x.Actor())
 	if err != nil {
-		return nil, fmt.Errorf("enable endpoint %s: %w", e.ID, err)
+		return fmt.Errorf("enable endpoint %s: %w", e.ID, err)
 	}
-	return o.endpointResponse(ctx, x, e.ID, &waiting)
+	return o.respondEndpoint(c, e.ID, &waiting)
 }
 
 // DisableCallbackEndpoint stops deliveries to an endpoint.
-func (o operations) DisableCallbackEndpoint(ctx context.Context, r DisableCallbackEndpointRequestObject) (DisableCallbackEndpointResponseObject, error) {
-	x := exchange.Of(ctx)
-	e, err := o.managedEndpoint(ctx, x, r.ID)
-	if err != nil {
-		return nil, err
+func (o operations) DisableCallbackEndpoint(c echo.Context, id string) error {
+	ctx, x := requestOf(c)
+	var body DisableRequest
+	if err := c.Bind(&body); err != nil {
+		return err
 	}
-	why := strings.TrimSpace(r.Body.Reason)
+	e, err := o.managedEndpoint(ctx, x, id)
+	if err != nil {
+		return err
+	}
+	why := strings.TrimSpace(body.Reason)
 	mistake := gate.CheckRunes(why, maxReason)
 	if why == "" {
 		mistake = "is empty"
 	}
 	if mistake != "" {
-		return nil, problem.List(problem.ValidationFailed, []problem.Item{{Pointer: "#/reason", Detail: mistake}})
+		return problem.List(problem.ValidationFailed, []problem.Item{{Pointer: "#/reason", Detail: mistake}})
 	}
 	if err := o.store.DisableEndpoint(ctx, e.ID, x.Actor(), why); err != nil {
-		return nil, fmt.Errorf("disable endpoint %s: %w", e.ID, err)
+		return fmt.Errorf("disable endpoint %s: %w", e.ID, err)
 	}
-	return o.endpointResponse(ctx, x, e.ID, nil)
+	return o.respondEndpoint(c, e.ID, nil)
 }
 
 // TestCallbackEndpoint posts a test event to an endpoint.
-func (o operations) TestCallbackEndpoint(ctx context.Context, r TestCallbackEndpointRequestObject) (TestCallbackEndpointResponseObject, error) {
-	x := exchange.Of(ctx)
-	e, err := o.managedEndpoint(ctx, x, r.ID)
+func (o operations) TestCallbackEndpoint(c echo.Context, id string) error {
+	ctx, x := requestOf(c)
+	var body TestEndpointRequest
+	if err := bindOptional(c, &body); err != nil {
+		return err
+	}
+	e, err := o.managedEndpoint(ctx, x, id)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	address := ""
-	if r.Body != nil {
-		address = r.Body.URL
-	}
+	address := body.URL
 	if address == "" && e.ProbeURL == "" {
 		if address, err = o.lastAddress(ctx, e.ID); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	if err := o.checkTest(x, e, address); err != nil {
-		return nil, err
+		return err
 	}
 	if err := o.limitEndpoint(e); err != nil {
-		return nil, err
+		return err
 	}
 	if err := o.store.NoteServiceEvent(ctx, db.EndpointStream(e.ID), endpointTested, x.Actor(), nil); err != nil {
-		return nil, fmt.Errorf("record the request to test endpoint %s: %w", e.ID, err)
+		return fmt.Errorf("record the request to test endpoint %s: %w", e.ID, err)
 	}
 	got, err := o.testEndpoint(ctx, e.ID, address)
 	if err != nil {
-		return nil, fmt.Errorf("test endpoint %s: %w", e.ID, err)
+		return fmt.Errorf("test endpoint %s: %w", e.ID, err)
 	}
 	got.Response = strings.ToValidUTF8(got.Response, "\ufffd")
-	return privateResponse(got), nil
+	return privateResponse(got).write(c.Response())
 }
 
 // lastAddress returns the URL of the endpoint's newest delivery, or "". An endpoint whose verification is waived has no
@@ -363,30 +371,30 @@ const (
 )
 
 // GetCallbackEndpointStats returns an endpoint's delivery statistics.
-func (o operations) GetCallbackEndpointStats(ctx context.Context, r GetCallbackEndpointStatsRequestObject) (GetCallbackEndpointStatsResponseObject, error) {
-	x := exchange.Of(ctx)
-	e, err := o.endpoint(ctx, x, r.ID)
+func (o operations) GetCallbackEndpointStats(c echo.Context, id string, p GetCallbackEndpointStatsParams) error {
+	ctx, x := requestOf(c)
+	e, err := o.endpoint(ctx, x, id)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	since, err := parseTime("since", r.Params.Since)
+	since, err := parseTime("since", p.Since)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if since.IsZero() {
 		since = o.now().Add(-defaultStats)
 	}
 	if since.Before(o.now().Add(-maxStats)) {
-		return nil, problem.BadParameter("since", "since must not be more than 31 days ago")
+		return problem.BadParameter("since", "since must not be more than 31 days ago")
 	}
 	s, err := o.store.EndpointStats(ctx, e.ID, since)
 	if err != nil {
-		return nil, fmt.Errorf("count deliveries of endpoint %s: %w", e.ID, err)
+		return fmt.Errorf("count deliveries of endpoint %s: %w", e.ID, err)
 	}
 	return privateResponse(EndpointStats{
 		Since: Timestamp{since}, Pending: s.Pending, Due: s.Due, Sending: s.Claimed, OldestDue: Timestamp{s.OldestDue},
 		Delivered: s.Delivered, Exhausted: s.Exhausted, Attempts: s.Attempts, Failed: s.Failed, P50Ms: s.P50, P99Ms: s.P99,
-	}), nil
+	}).write(c.Response())
 }
 
 // acceptedResponse returns a 202.

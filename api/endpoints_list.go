@@ -7,44 +7,49 @@ import (
 	"encoding/base64"
 	"fmt"
 
+	"github.com/labstack/echo/v4"
+
 	"countersign/api/internal/exchange"
 	"countersign/db"
 	"countersign/internal/web/problem"
 )
 
 // ListCallbackEndpoints lists the endpoints that the client may see.
-func (o operations) ListCallbackEndpoints(ctx context.Context, r ListCallbackEndpointsRequestObject) (ListCallbackEndpointsResponseObject, error) {
-	x, p := exchange.Of(ctx), r.Params
+func (o operations) ListCallbackEndpoints(c echo.Context, p ListCallbackEndpointsParams) error {
+	ctx, x := requestOf(c)
 	var f db.EndpointFilter
 	switch p.Disabled {
 	case "", "false":
 	case "true":
 		f.Disabled = true
 	default:
-		return nil, problem.BadParameter("disabled", "disabled must be true or false")
+		return problem.BadParameter("disabled", "disabled must be true or false")
 	}
 	s, err := o.newPager(ctx, x, p.PageSize, p.PageToken, fmt.Sprintf("endpoints %q %t", p.Caller, f.Disabled))
 	if err != nil {
-		return nil, err
+		return err
 	}
 	caller, none := callerFilter(x, p.Caller)
 	f.Caller = caller
 	out := CallbackEndpointList{Items: []CallbackEndpoint{}}
 	if none {
-		return privateResponse(out), nil
+		return privateResponse(out).write(c.Response())
 	}
 	found, next, err := readPage(s, func(after string, limit int) ([]db.Endpoint, error) {
 		f.After, f.Limit = after, limit
 		return o.store.Endpoints(ctx, f)
 	}, func(e db.Endpoint) (id, caller string) { return e.ID, e.Caller })
 	if err != nil {
-		return nil, fmt.Errorf("list endpoints: %w", err)
+		return fmt.Errorf("list endpoints: %w", err)
 	}
 	for _, e := range found {
 		out.Items = append(out.Items, o.showEndpoint(x, e))
 	}
 	out.NextPageToken, err = o.nextPageToken(ctx, s, next)
-	return privateResponse(out), err
+	if err != nil {
+		return err
+	}
+	return privateResponse(out).write(c.Response())
 }
 
 // callerFilter returns the caller to filter a list by, or "" for no filter. None means that the client may see nothing

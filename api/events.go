@@ -5,38 +5,39 @@ import (
 	"fmt"
 	"time"
 
-	"countersign/api/internal/exchange"
+	"github.com/labstack/echo/v4"
+
 	"countersign/api/internal/stream"
 	"countersign/approvals"
 	"countersign/internal/web/problem"
 )
 
 // ListTicketEvents lists or streams a ticket's events, oldest first.
-func (o operations) ListTicketEvents(ctx context.Context, r ListTicketEventsRequestObject) (ListTicketEventsResponseObject, error) {
-	x := exchange.Of(ctx)
+func (o operations) ListTicketEvents(c echo.Context, id string, p ListTicketEventsParams) error {
+	ctx, x := requestOf(c)
 	first, stop := context.WithTimeout(ctx, stream.ReadTimeout) // a stream has no deadline of its own
-	ref, err := o.gate.FindShown(first, x.Client, r.ID)
+	ref, err := o.gate.FindShown(first, x.Client, id)
 	stop()
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if x.Stream {
-		if r.Params.After != "" || r.Params.PageSize != "" {
-			return nil, problem.BadParameter("after", "after and page_size do not apply to a stream; use Last-Event-ID")
+		if p.After != "" || p.PageSize != "" {
+			return problem.BadParameter("after", "after and page_size do not apply to a stream; use Last-Event-ID")
 		}
-		return o.streamTicket(ctx, x, ref, r.Params.LastEventID)
+		return o.streamTicket(c, ref, p.LastEventID)
 	}
-	after, err := parseCount("after", r.Params.After)
+	after, err := parseCount("after", p.After)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	page, err := parsePage(r.Params.PageSize)
+	page, err := parsePage(p.PageSize)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	events, err := o.store.Events(ctx, ref, after, page+1)
 	if err != nil {
-		return nil, fmt.Errorf("read the events of ticket %s: %w", ref.ID, err)
+		return fmt.Errorf("read the events of ticket %s: %w", ref.ID, err)
 	}
 	out := EventList{Items: make([]Event, 0, min(page, len(events))), NextAfter: after, HasMore: len(events) > page}
 	for _, e := range events[:min(page, len(events))] {
@@ -45,7 +46,7 @@ func (o operations) ListTicketEvents(ctx context.Context, r ListTicketEventsRequ
 	}
 	a := privateResponse(out)
 	a.header.Set("Vary", "Accept")
-	return a, nil
+	return a.write(c.Response())
 }
 
 // renderEvent renders an event for clients. It omits internal details: the worker, the Slack message and people's Slack

@@ -7,7 +7,7 @@ import (
 	"countersign/internal/gate"
 )
 
-// executor makes a [gate.Executor] of the released function fields of a Config, each of which may be nil.
+// executor makes a [gate.Executor] of the function fields of a Config, each of which may be nil.
 type executor struct{ config *Config }
 
 func (e executor) SubmitDirect(ctx context.Context, r db.SubmitRequest) (db.SubmitResult, error) {

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/labstack/echo/v4"
+
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/internal/gate"
@@ -13,11 +15,15 @@ import (
 )
 
 // ExplainCall reports what the current policy would do with a call, and who could approve it. It writes nothing.
-func (o operations) ExplainCall(ctx context.Context, r ExplainCallRequestObject) (ExplainCallResponseObject, error) {
-	x, body := exchange.Of(ctx), r.Body
+func (o operations) ExplainCall(c echo.Context) error {
+	ctx, x := requestOf(c)
+	var body ExplainRequest
+	if err := c.Bind(&body); err != nil {
+		return err
+	}
 	caller, err := callerToExplain(x, body.Caller)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	submit := SubmitRequest{
 		Upstream: body.Upstream, Method: body.Method, Path: body.Path, Query: body.Query, Headers: body.Headers,
@@ -26,19 +32,19 @@ func (o operations) ExplainCall(ctx context.Context, r ExplainCallRequestObject)
 	}
 	call, err := o.gate.BuildCall(x.Config, caller, submit.call())
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if err := x.MayCall(call); err != nil {
-		return nil, err
+		return err
 	}
 	person, notBefore, err := o.gate.CheckOptions(ctx, x.Client, caller, submit.options())
 	if err != nil {
-		return nil, err
+		return err
 	}
 	now := o.now()
 	config, err := o.withBudgetsUsed(ctx, x.Config, caller.Name, x.Config.BudgetPlans(caller, person, call, now, notBefore))
 	if err != nil {
-		return nil, err
+		return err
 	}
 	e := config.ExplainSubmit(caller, person, call, now, notBefore)
 	if e.Problem == "" {
@@ -47,7 +53,7 @@ func (o operations) ExplainCall(ctx context.Context, r ExplainCallRequestObject)
 	if !x.IsOperator() {
 		e.Steps = visibleSteps(x.Config, caller, e.Steps)
 	}
-	return privateResponse(explanation(caller.Name, e)), nil
+	return privateResponse(explanation(caller.Name, e)).write(c.Response())
 }
 
 // callerToExplain returns the caller whose call is explained. A caller may name itself, an operator any caller, and

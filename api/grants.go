@@ -2,24 +2,21 @@ package api
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"io"
 	"slices"
 	"time"
 
 	"github.com/labstack/echo/v4"
 
 	"countersign/api/internal/exchange"
-	"countersign/api/internal/routes"
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/web/problem"
 )
 
 // ListGrants lists the standing approvals that have not ended, oldest first.
-func (o laterOperations) ListGrants(c echo.Context, p routes.ListGrantsParams) error {
-	ctx, x := c.Request().Context(), exchange.Of(c.Request().Context())
+func (o operations) ListGrants(c echo.Context, p ListGrantsParams) error {
+	ctx, x := requestOf(c)
 	unexpired := func(t approvals.Ticket) bool { return t.Plan.Run == nil && o.now().Before(t.Grant.ExpiresAt) }
 	page, next, err := o.grantPage(ctx, p.PageSize, p.PageToken, unexpired)
 	if err != nil {
@@ -66,10 +63,10 @@ func (o operations) grantPage(ctx context.Context, pageSize, after string, keep 
 }
 
 // RevokeGrant ends a standing approval, and withdraws it from the calls that were not sent yet.
-func (o laterOperations) RevokeGrant(c echo.Context, id string) error {
-	ctx, x := c.Request().Context(), exchange.Of(c.Request().Context())
+func (o operations) RevokeGrant(c echo.Context, id string) error {
+	ctx, x := requestOf(c)
 	var body CancelRequest
-	if err := c.Bind(&body); err != nil && !errors.Is(err, io.EOF) { // the body is optional
+	if err := bindOptional(c, &body); err != nil {
 		return err
 	}
 	ref, err := o.gate.FindTicket(ctx, x.Client, id)

@@ -1,10 +1,13 @@
 package api
 
 import (
-	"bytes"
 	"context"
 	"errors"
+	"net/http"
+	"strconv"
 	"time"
+
+	"github.com/labstack/echo/v4"
 
 	"countersign"
 	"countersign/approvals"
@@ -18,28 +21,30 @@ import (
 const readyTimeout = 2 * time.Second
 
 // Healthz reports that the process is alive. It checks no dependency.
-func (o operations) Healthz(context.Context, HealthzRequestObject) (HealthzResponseObject, error) {
-	return Healthz200JSONResponse{Status: "ok", Version: o.version}, nil
+func (o operations) Healthz(c echo.Context) error {
+	health := Health{Status: "ok", Version: o.version}
+	return response{status: http.StatusOK, body: health}.write(c.Response())
 }
 
 // Readyz reports whether the server can serve requests.
-func (o operations) Readyz(ctx context.Context, _ ReadyzRequestObject) (ReadyzResponseObject, error) {
+func (o operations) Readyz(c echo.Context) error {
 	if o.gate.Drained() {
-		return nil, problem.New(problem.NotReady, "the server is shutting down").RetryAfter(5 * time.Second)
+		return problem.New(problem.NotReady, "the server is shutting down").RetryAfter(5 * time.Second)
 	}
-	ctx, cancel := context.WithTimeout(ctx, deadline.Of(readyTimeout))
+	ctx, cancel := context.WithTimeout(c.Request().Context(), deadline.Of(readyTimeout))
 	defer cancel()
 	if err := o.store.Ready(ctx); err != nil {
-		return nil, databaseNotReady(err)
+		return databaseNotReady(err)
 	}
 	troubles, err := o.store.LogTroubles(ctx)
 	if err != nil {
-		return nil, databaseNotReady(err)
+		return databaseNotReady(err)
 	}
 	if o.logStopped != nil && o.logStopped() {
 		troubles = append(troubles, db.Trouble{Part: db.Signer})
 	}
-	return Readyz200JSONResponse{Status: "ready", Version: o.version, AuditLog: logHealth(troubles), Calls: callHealth(o.store.Hold())}, nil
+	health := Health{Status: "ready", Version: o.version, AuditLog: logHealth(troubles), Calls: callHealth(o.store.Hold())}
+	return response{status: http.StatusOK, body: health}.write(c.Response())
 }
 
 // databaseNotReady names the cause. The error itself is only logged: it may have addresses, and /readyz needs no key.
@@ -80,8 +85,7 @@ func callHealth(h approvals.Hold) HealthCalls {
 }
 
 // Openapi serves openapi.yaml.
-func (o operations) Openapi(context.Context, OpenapiRequestObject) (OpenapiResponseObject, error) {
-	return Openapi200ApplicationYamlResponse{
-		Body: bytes.NewReader(countersign.OpenAPI), ContentLength: int64(len(countersign.OpenAPI)),
-	}, nil
+func (operations) Openapi(c echo.Context) error {
+	c.Response().Header().Set("Content-Length", strconv.Itoa(len(countersign.OpenAPI)))
+	return c.Blob(http.StatusOK, "application/yaml", countersign.OpenAPI)
 }

@@ -1,32 +1,29 @@
 package api
 
 import (
-	"errors"
-	"io"
 	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/internal/web/problem"
 )
 
 // HaltCalls stops all upstream calls.
-func (o laterOperations) HaltCalls(c echo.Context) error { return o.switchCalls(c, true) }
+func (o operations) HaltCalls(c echo.Context) error { return o.switchCalls(c, true) }
 
 // ResumeCalls ends a halt.
-func (o laterOperations) ResumeCalls(c echo.Context) error { return o.switchCalls(c, false) }
+func (o operations) ResumeCalls(c echo.Context) error { return o.switchCalls(c, false) }
 
-func (o laterOperations) switchCalls(c echo.Context, halt bool) error {
-	ctx, x := c.Request().Context(), exchange.Of(c.Request().Context())
+func (o operations) switchCalls(c echo.Context, halt bool) error {
+	ctx, x := requestOf(c)
 	if !x.IsOperator() {
 		return problem.New(problem.NotOperator, "only operators can halt and resume calls")
 	}
 	var body CancelRequest
-	if err := c.Bind(&body); err != nil && !errors.Is(err, io.EOF) {
+	if err := bindOptional(c, &body); err != nil {
 		return err
 	}
 	why, change := strings.TrimSpace(body.Reason), o.resume

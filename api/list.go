@@ -10,6 +10,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/labstack/echo/v4"
+
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
@@ -24,55 +26,56 @@ const (
 )
 
 // ListTickets lists a caller's tickets, or those that a person may see, newest first.
-func (o operations) ListTickets(ctx context.Context, r ListTicketsRequestObject) (ListTicketsResponseObject, error) {
-	x := exchange.Of(ctx)
-	l, err := listingOf(x, r.Params)
+func (o operations) ListTickets(c echo.Context, p ListTicketsParams) error {
+	ctx, x := requestOf(c)
+	l, err := listingOf(x, p)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if !x.SeesAll() {
 		l.EndedSince = o.gate.RetentionCutoff(x.Client)
 	}
 	if x.Export != "" && l.fields != nil {
-		return nil, problem.BadParameter("fields", "a spreadsheet has fixed columns; leave out fields")
+		return problem.BadParameter("fields", "a spreadsheet has fixed columns; leave out fields")
 	}
 	if x.Export != "" {
-		return o.exportTickets(ctx, x, l, r.Params)
+		return o.exportTickets(c, l, p)
 	}
-	if r.Params.PageToken != "" {
-		if l.From, err = o.tokens.open(ctx, l, r.Params.PageToken); err != nil {
-			return nil, err
+	if p.PageToken != "" {
+		if l.From, err = o.tokens.open(ctx, l, p.PageToken); err != nil {
+			return err
 		}
 	}
-	wait, err := exchange.ParseWait(r.Params.Wait, r.Params.Prefer, o.maxWait)
+	wait, err := exchange.ParseWait(p.Wait, p.Prefer, o.maxWait)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	known, err := l.fields.known(r.Params.IfNoneMatch)
+	known, err := l.fields.known(p.IfNoneMatch)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	fresh := known.given || wait.Length > 0 // a client that watches for changes must not read a lagging replica
 	if l.MayLag = !fresh && !l.waitingForMe; !l.empty && fresh {
 		tag, err := o.awaitList(ctx, x, l, wait, known)
 		if err != nil {
-			return nil, fmt.Errorf("wait for the list: %w", err)
+			return fmt.Errorf("wait for the list: %w", err)
 		}
 		if err := o.checkStillRunning(ctx, x); err != nil {
-			return nil, err
+			return err
 		}
 		if known.has(tag) {
-			return listNotModified(l.fields.tag(tag), wait), nil
+			return listNotModified(l.fields.tag(tag), wait).write(c.Response())
 		}
 	}
-	return o.listResponse(ctx, x, l, wait)
+	return o.respondList(c, l, wait)
 }
 
-// listResponse reads and renders one page.
-func (o operations) listResponse(ctx context.Context, x *exchange.Exchange, l listing, wait exchange.Wait) (ListTicketsResponseObject, error) {
+// respondList responds with one page.
+func (o operations) respondList(c echo.Context, l listing, wait exchange.Wait) error {
+	ctx, x := requestOf(c)
 	page, err := o.page(ctx, x, l)
 	if err != nil {
-		return nil, fmt.Errorf("list tickets: %w", err)
+		return fmt.Errorf("list tickets: %w", err)
 	}
 	out := TicketList{Items: make([]TicketSummary, 0, len(page.Tickets))}
 	for _, t := range page.Tickets {
@@ -88,17 +91,17 @@ func (o operations) listResponse(ctx context.Context, x *exchange.Exchange, l li
 	}
 	if page.Next != (db.Cursor{}) {
 		if out.NextPageToken, err = o.tokens.seal(ctx, l, page.Next); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	body, err := l.fields.ofList(out)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	a := privateResponse(body)
 	a.setETag(l.fields.tag(l.tag(x, versionsOf(page.Tickets), page.Next)))
 	a.setWaitApplied(wait)
-	return a, nil
+	return a.write(c.Response())
 }
 
 // listing is a request for a list of tickets.

@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"maps"
-	"net/http"
 	"slices"
 
 	"github.com/labstack/echo/v4"
@@ -31,21 +30,20 @@ func (s *Server) acceptTicketList(operation string) echo.MiddlewareFunc {
 	}
 }
 
-// VisitListTicketsResponse writes the export.
-func (s streamed) VisitListTicketsResponse(w http.ResponseWriter) error { return s(w) }
-
 // exportTickets streams the console's spreadsheet. The export is recorded in the audit log before the first byte.
-func (o operations) exportTickets(ctx context.Context, x *exchange.Exchange, l listing, p ListTicketsParams) (ListTicketsResponseObject, error) {
+func (o operations) exportTickets(c echo.Context, l listing, p ListTicketsParams) error {
+	ctx, x := requestOf(c)
 	switch {
 	case l.person == "":
-		return nil, problem.New(problem.NotAcceptable, "text/csv needs a personal key or token; a caller gets application/json")
+		return problem.New(problem.NotAcceptable, "text/csv needs a personal key or token; a caller gets application/json")
 	case p.PageSize != "" || p.PageToken != "" || p.Wait != "" || l.waitingForMe:
-		return nil, problem.BadParameter("page_size", "an export has no pages and does not wait; leave out page_size, page_token, wait and waiting_for")
+		return problem.BadParameter("page_size", "an export has no pages and does not wait; leave out page_size, page_token, wait and waiting_for")
 	}
 	l.PreviewsFor, l.MayLag = l.person, true
 	filters := listFilters(p)
 	maps.DeleteFunc(filters, func(_ string, values []string) bool { return slices.Equal(values, []string{""}) || len(values) == 0 })
-	return o.streaming(ctx, x, func(ctx context.Context, w http.ResponseWriter) error {
+	w := c.Response()
+	return o.streaming(ctx, x, func(ctx context.Context) error {
 		if err := o.recordExport(ctx, x, ticketlist.Exported, ticketlist.ExportEvent(filters)); err != nil {
 			return err
 		}
@@ -63,5 +61,5 @@ func (o operations) exportTickets(ctx context.Context, x *exchange.Exchange, l l
 			x.Abort, x.WriteErr = true, err
 		}
 		return nil
-	}), nil
+	})
 }

@@ -13,7 +13,7 @@ import (
 )
 
 // CreateLoginLink returns a single-use link to the console.
-func (o laterOperations) CreateLoginLink(c echo.Context) error {
+func (o operations) CreateLoginLink(c echo.Context) error {
 	ctx, key := c.Request().Context(), requestKey(c.Request())
 	switch {
 	case !strings.HasPrefix(key, personPrefix): // a session must not outlive a short-lived token

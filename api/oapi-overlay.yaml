@@ -4,7 +4,7 @@ info: {title: Generate the server side only, version: "1"}
 actions:
   # The handlers parse query parameters, so that each error names its parameter.
   - {target: "$.paths.*.*.parameters[?(@.in == 'query' && @.schema.type != 'array')].schema", update: {x-go-type: string}}
-  # The Go types of the schemas. Many are released.
+  # The Go types of the schemas.
   - {target: "$.components.schemas.State", update: {x-go-type: approvals.State, x-go-type-import: {path: countersign/approvals}}}
   - {target: "$.components.schemas['CallbackState','DeliveryState']", update: {x-go-type: approvals.CallbackState, x-go-type-import: {path: countersign/approvals}}}
   - {target: "$.components.schemas['CallbackEventType','EventType']", update: {x-go-type: approvals.EventType, x-go-type-import: {path: countersign/approvals}}}
@@ -24,7 +24,6 @@ actions:
   - {target: "$.components.schemas.Run.properties.exit_status", update: {x-go-type: "*int", x-go-type-skip-optional-pointer: true}}
   - {target: "$.components.schemas.AnswerRequest.properties.question", update: {x-go-type-skip-optional-pointer: false}}
   - {target: "$.components.schemas.ResolveRequest.properties.outcome", update: {x-go-type: string}}
-  - {target: "$.components.schemas.ResolveRequest.properties.report", update: {x-go-type-skip-optional-pointer: false}} # the released type is comparable
   - {target: "$.components.schemas.EventData.properties.outcome", update: {x-go-type: string}}
   - {target: "$.components.schemas.Problem.properties.took_effect", update: {x-go-type: string}}
   - {target: "$.components.schemas.Report", update: {x-go-type: "map[string]any"}}
@@ -86,13 +85,12 @@ actions:
   - {target: "$.components.schemas.TicketSummary.properties.id", update: {x-order: 1}}
   - {target: "$.components.schemas.TicketSummary.properties.state", update: {x-order: 2}}
   - {target: "$.components.schemas.TicketSummary.properties.done", update: {x-order: 3}}
-  # Problems are rendered in one place, and package approvals renders callbacks.
+  # The handlers bind bodies and write responses themselves, and package approvals renders callbacks.
+  - {target: "$.paths.*.*.requestBody", remove: true}
+  - {target: "$.paths.*.*.responses.*", remove: true}
   - {target: "$.webhooks", remove: true}
   - {target: "$.paths['/v1/tickets'].post.callbacks", remove: true}
-  - {target: "$.paths.*.*.responses['400','401','403','404','406','409','410','412','413','415','422','429','500','503']", remove: true}
   - {target: "$.paths['/proxy/{upstream}/{path}']", remove: true} # read from the request as it came
-  - {target: "$.paths['/v1/tickets/{id}/answers'].post.parameters", remove: true} # the released interface has none
-  - {target: "$.paths.*.*.responses.*.content['*/*']", remove: true}
   - {target: "$.components.responses", remove: true}
   - {target: "$.components.requestBodies", remove: true}
   - {target: "$.components.schemas.CallbackEvent", remove: true}

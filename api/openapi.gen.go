@@ -4,12 +4,8 @@
 package api
 
 import (
-	"bytes"
-	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"net/http"
 
 	"countersign/approvals"
@@ -1443,7 +1439,7 @@ type ResolveRequest struct {
 	// Report Values for the names that the ticket's report reads from the response. They replace earlier values.
 	//
 	// Examples: {"id":"po_93on"}
-	Report *map[string]string `json:"report,omitempty"`
+	Report map[string]string `json:"report,omitempty"`
 }
 
 // Result The upstream's response. A JSON body is in `body` as JSON, other text is in `body` as a string, and binary data is
@@ -2087,6 +2083,45 @@ type ListEventsParams struct {
 	LastEventID LastEventID `json:"Last-Event-ID,omitempty"`
 }
 
+// ListGrantsParams defines parameters for ListGrants.
+type ListGrantsParams struct {
+	// PageSize The page size. 0 means the default, values above 200 mean 200, and negative values are refused.
+	PageSize string `form:"page_size,omitempty" json:"page_size,omitempty"`
+
+	// PageToken The previous page's `next_page_token`. Empty for the first page.
+	PageToken string `form:"page_token,omitempty" json:"page_token,omitempty"`
+}
+
+// ListRunsParams defines parameters for ListRuns.
+type ListRunsParams struct {
+	// PageSize The page size. 0 means the default, values above 200 mean 200, and negative values are refused.
+	PageSize string `form:"page_size,omitempty" json:"page_size,omitempty"`
+
+	// PageToken The previous page's `next_page_token`. Empty for the first page.
+	PageToken string `form:"page_token,omitempty" json:"page_token,omitempty"`
+}
+
+// RequestRunParams defines parameters for RequestRun.
+type RequestRunParams struct {
+	// IdempotencyKey 1 to 255 printable ASCII characters, bare or as a Structured Fields string (`"8e03978e-…"`). Choose a new key for
+	// each call, and reuse it for retries. Keys are scoped to the caller.
+	IdempotencyKey IdempotencyKey `json:"Idempotency-Key"`
+}
+
+// FinishRunParams defines parameters for FinishRun.
+type FinishRunParams struct {
+	// CountersignTimeLimit `true` says that the caller terminated the command shortly before `ends_at`, so that it could clean up. The run
+	// then ends with `time_limit`, and fails whatever the exit status.
+	CountersignTimeLimit bool `json:"Countersign-Time-Limit,omitempty"`
+}
+
+// StartRunParams defines parameters for StartRun.
+type StartRunParams struct {
+	// IdempotencyKey 1 to 255 printable ASCII characters, bare or as a Structured Fields string (`"8e03978e-…"`). Choose a new key for
+	// each call, and reuse it for retries. Keys are scoped to the caller.
+	IdempotencyKey IdempotencyKey `json:"Idempotency-Key"`
+}
+
 // ListTicketsParams defines parameters for ListTickets.
 type ListTicketsParams struct {
 	// State Only tickets in these states. Repeat the parameter, or separate states with commas.
@@ -2189,6 +2224,12 @@ type GetTicketParams struct {
 	IfNoneMatch IfNoneMatch `json:"If-None-Match,omitempty"`
 }
 
+// AnswerTicketParams defines parameters for AnswerTicket.
+type AnswerTicketParams struct {
+	// IfMatch The ETag the ticket must still have.
+	IfMatch IfMatch `json:"If-Match,omitempty"`
+}
+
 // CancelTicketParams defines parameters for CancelTicket.
 type CancelTicketParams struct {
 	// IfMatch The ETag the ticket must still have.
@@ -2222,47 +2263,14 @@ type GetTicketResultParams struct {
 	Prefer Prefer `json:"Prefer,omitempty"`
 }
 
-// DisableCallbackEndpointJSONRequestBody defines body for DisableCallbackEndpoint for application/json ContentType.
-type DisableCallbackEndpointJSONRequestBody = DisableRequest
-
-// RecoverCallbackEndpointJSONRequestBody defines body for RecoverCallbackEndpoint for application/json ContentType.
-type RecoverCallbackEndpointJSONRequestBody = RecoverRequest
-
-// TestCallbackEndpointJSONRequestBody defines body for TestCallbackEndpoint for application/json ContentType.
-type TestCallbackEndpointJSONRequestBody = TestEndpointRequest
-
-// RedeliverDeliveriesJSONRequestBody defines body for RedeliverDeliveries for application/json ContentType.
-type RedeliverDeliveriesJSONRequestBody = BulkRequest
-
-// ExplainCallJSONRequestBody defines body for ExplainCall for application/json ContentType.
-type ExplainCallJSONRequestBody = ExplainRequest
-
-// SubmitTicketJSONRequestBody defines body for SubmitTicket for application/json ContentType.
-type SubmitTicketJSONRequestBody = SubmitRequest
-
-// AnswerTicketJSONRequestBody defines body for AnswerTicket for application/json ContentType.
-type AnswerTicketJSONRequestBody = AnswerRequest
-
-// CancelTicketJSONRequestBody defines body for CancelTicket for application/json ContentType.
-type CancelTicketJSONRequestBody = CancelRequest
-
-// DecideTicketJSONRequestBody defines body for DecideTicket for application/json ContentType.
-type DecideTicketJSONRequestBody = DecisionRequest
-
-// AskTicketJSONRequestBody defines body for AskTicket for application/json ContentType.
-type AskTicketJSONRequestBody = QuestionRequest
-
-// ResolveTicketJSONRequestBody defines body for ResolveTicket for application/json ContentType.
-type ResolveTicketJSONRequestBody = ResolveRequest
-
-// ShredTicketJSONRequestBody defines body for ShredTicket for application/json ContentType.
-type ShredTicketJSONRequestBody = ShredRequest
-
 // ServerInterface represents all server handlers.
 type ServerInterface interface {
 	// Jwks The public keys that callbacks are signed with
 	// (GET /.well-known/jwks.json)
 	Jwks(ctx echo.Context) error
+	// Docs This document as a web page
+	// (GET /docs)
+	Docs(ctx echo.Context) error
 	// Healthz Liveness probe
 	// (GET /healthz)
 	Healthz(ctx echo.Context) error
@@ -2302,6 +2310,12 @@ type ServerInterface interface {
 	// VerifyCallbackEndpoint Verify an endpoint now
 	// (POST /v1/callback-endpoints/{id}/verify)
 	VerifyCallbackEndpoint(ctx echo.Context, id EndpointID) error
+	// HaltCalls Halt all upstream calls
+	// (POST /v1/calls/halt)
+	HaltCalls(ctx echo.Context) error
+	// ResumeCalls Resume upstream calls
+	// (POST /v1/calls/resume)
+	ResumeCalls(ctx echo.Context) error
 	// ListDeliveries List deliveries, newest first
 	// (GET /v1/deliveries)
 	ListDeliveries(ctx echo.Context, params ListDeliveriesParams) error
@@ -2320,9 +2334,36 @@ type ServerInterface interface {
 	// ExplainCall Explain what the policy would do with a call
 	// (POST /v1/explain)
 	ExplainCall(ctx echo.Context) error
+	// ListGrants List standing approvals
+	// (GET /v1/grants)
+	ListGrants(ctx echo.Context, params ListGrantsParams) error
+	// RevokeGrant Revoke a standing approval
+	// (POST /v1/grants/{id}/revoke)
+	RevokeGrant(ctx echo.Context, id TicketID) error
+	// CreateLoginLink Get a link that logs in to the console
+	// (POST /v1/login-links)
+	CreateLoginLink(ctx echo.Context) error
 	// GetRecovery Read a recovery's progress
 	// (GET /v1/recoveries/{id})
 	GetRecovery(ctx echo.Context, id string) error
+	// ListRuns List running runs
+	// (GET /v1/runs)
+	ListRuns(ctx echo.Context, params ListRunsParams) error
+	// RequestRun Ask for the approval of a whole command
+	// (POST /v1/runs)
+	RequestRun(ctx echo.Context, params RequestRunParams) error
+	// FinishRun Report a run's exit status
+	// (POST /v1/runs/{id}/finish)
+	FinishRun(ctx echo.Context, id TicketID, params FinishRunParams) error
+	// HeartbeatRun Keep a run alive
+	// (POST /v1/runs/{id}/heartbeat)
+	HeartbeatRun(ctx echo.Context, id TicketID) error
+	// StartRun Start an approved run
+	// (POST /v1/runs/{id}/start)
+	StartRun(ctx echo.Context, id TicketID, params StartRunParams) error
+	// StopRun Stop a run
+	// (POST /v1/runs/{id}/stop)
+	StopRun(ctx echo.Context, id TicketID) error
 	// ListTickets List your tickets, newest first
 	// (GET /v1/tickets)
 	ListTickets(ctx echo.Context, params ListTicketsParams) error
@@ -2334,7 +2375,7 @@ type ServerInterface interface {
 	GetTicket(ctx echo.Context, id TicketID, params GetTicketParams) error
 	// AnswerTicket Answer the open question
 	// (POST /v1/tickets/{id}/answers)
-	AnswerTicket(ctx echo.Context, id TicketID) error
+	AnswerTicket(ctx echo.Context, id TicketID, params AnswerTicketParams) error
 	// CancelTicket Cancel a call
 	// (POST /v1/tickets/{id}/cancel)
 	CancelTicket(ctx echo.Context, id TicketID, params CancelTicketParams) error
@@ -2372,6 +2413,15 @@ func (w *ServerInterfaceWrapper) Jwks(ctx echo.Context) error {
 
 	// Invoke the callback with all the unmarshaled arguments
 	err = w.Handler.Jwks(ctx)
+	return err
+}
+
+// Docs converts echo context to params.
+func (w *ServerInterfaceWrapper) Docs(ctx echo.Context) error {
+	var err error
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.Docs(ctx)
 	return err
 }
 
@@ -2724,6 +2774,24 @@ func (w *ServerInterfaceWrapper) VerifyCallbackEndpoint(ctx echo.Context) error 
 	return err
 }
 
+// HaltCalls converts echo context to params.
+func (w *ServerInterfaceWrapper) HaltCalls(ctx echo.Context) error {
+	var err error
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.HaltCalls(ctx)
+	return err
+}
+
+// ResumeCalls converts echo context to params.
+func (w *ServerInterfaceWrapper) ResumeCalls(ctx echo.Context) error {
+	var err error
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.ResumeCalls(ctx)
+	return err
+}
+
 // ListDeliveries converts echo context to params.
 func (w *ServerInterfaceWrapper) ListDeliveries(ctx echo.Context) error {
 	var err error
@@ -2883,6 +2951,56 @@ func (w *ServerInterfaceWrapper) ExplainCall(ctx echo.Context) error {
 	return err
 }
 
+// ListGrants converts echo context to params.
+func (w *ServerInterfaceWrapper) ListGrants(ctx echo.Context) error {
+	var err error
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params ListGrantsParams
+	// ------------- Optional query parameter "page_size" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "page_size", ctx.QueryParams(), &params.PageSize, runtime.BindQueryParameterOptions{Type: "integer", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter page_size: %s", err))
+	}
+
+	// ------------- Optional query parameter "page_token" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "page_token", ctx.QueryParams(), &params.PageToken, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter page_token: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.ListGrants(ctx, params)
+	return err
+}
+
+// RevokeGrant converts echo context to params.
+func (w *ServerInterfaceWrapper) RevokeGrant(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "id" -------------
+	var id TicketID
+
+	err = runtime.BindStyledParameterWithOptions("simple", "id", ctx.Param("id"), &id, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter id: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.RevokeGrant(ctx, id)
+	return err
+}
+
+// CreateLoginLink converts echo context to params.
+func (w *ServerInterfaceWrapper) CreateLoginLink(ctx echo.Context) error {
+	var err error
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.CreateLoginLink(ctx)
+	return err
+}
+
 // GetRecovery converts echo context to params.
 func (w *ServerInterfaceWrapper) GetRecovery(ctx echo.Context) error {
 	var err error
@@ -2896,6 +3014,168 @@ func (w *ServerInterfaceWrapper) GetRecovery(ctx echo.Context) error {
 
 	// Invoke the callback with all the unmarshaled arguments
 	err = w.Handler.GetRecovery(ctx, id)
+	return err
+}
+
+// ListRuns converts echo context to params.
+func (w *ServerInterfaceWrapper) ListRuns(ctx echo.Context) error {
+	var err error
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params ListRunsParams
+	// ------------- Optional query parameter "page_size" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "page_size", ctx.QueryParams(), &params.PageSize, runtime.BindQueryParameterOptions{Type: "integer", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter page_size: %s", err))
+	}
+
+	// ------------- Optional query parameter "page_token" -------------
+
+	err = runtime.BindQueryParameterWithOptions("form", true, false, "page_token", ctx.QueryParams(), &params.PageToken, runtime.BindQueryParameterOptions{Type: "string", Format: ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter page_token: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.ListRuns(ctx, params)
+	return err
+}
+
+// RequestRun converts echo context to params.
+func (w *ServerInterfaceWrapper) RequestRun(ctx echo.Context) error {
+	var err error
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params RequestRunParams
+
+	headers := ctx.Request().Header
+	// ------------- Required header parameter "Idempotency-Key" -------------
+	if valueList, found := headers[http.CanonicalHeaderKey("Idempotency-Key")]; found {
+		var IdempotencyKey IdempotencyKey
+		n := len(valueList)
+		if n != 1 {
+			return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Expected one value for Idempotency-Key, got %d", n))
+		}
+
+		err = runtime.BindStyledParameterWithOptions("simple", "Idempotency-Key", valueList[0], &IdempotencyKey, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: true, Type: "string", Format: ""})
+		if err != nil {
+			return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter Idempotency-Key: %s", err))
+		}
+
+		params.IdempotencyKey = IdempotencyKey
+	} else {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Header parameter Idempotency-Key is required, but not found"))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.RequestRun(ctx, params)
+	return err
+}
+
+// FinishRun converts echo context to params.
+func (w *ServerInterfaceWrapper) FinishRun(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "id" -------------
+	var id TicketID
+
+	err = runtime.BindStyledParameterWithOptions("simple", "id", ctx.Param("id"), &id, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter id: %s", err))
+	}
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params FinishRunParams
+
+	headers := ctx.Request().Header
+	// ------------- Optional header parameter "Countersign-Time-Limit" -------------
+	if valueList, found := headers[http.CanonicalHeaderKey("Countersign-Time-Limit")]; found {
+		var CountersignTimeLimit bool
+		n := len(valueList)
+		if n != 1 {
+			return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Expected one value for Countersign-Time-Limit, got %d", n))
+		}
+
+		err = runtime.BindStyledParameterWithOptions("simple", "Countersign-Time-Limit", valueList[0], &CountersignTimeLimit, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "boolean", Format: ""})
+		if err != nil {
+			return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter Countersign-Time-Limit: %s", err))
+		}
+
+		params.CountersignTimeLimit = CountersignTimeLimit
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.FinishRun(ctx, id, params)
+	return err
+}
+
+// HeartbeatRun converts echo context to params.
+func (w *ServerInterfaceWrapper) HeartbeatRun(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "id" -------------
+	var id TicketID
+
+	err = runtime.BindStyledParameterWithOptions("simple", "id", ctx.Param("id"), &id, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter id: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.HeartbeatRun(ctx, id)
+	return err
+}
+
+// StartRun converts echo context to params.
+func (w *ServerInterfaceWrapper) StartRun(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "id" -------------
+	var id TicketID
+
+	err = runtime.BindStyledParameterWithOptions("simple", "id", ctx.Param("id"), &id, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter id: %s", err))
+	}
+
+	// Parameter object where we will unmarshal all parameters from the context
+	var params StartRunParams
+
+	headers := ctx.Request().Header
+	// ------------- Required header parameter "Idempotency-Key" -------------
+	if valueList, found := headers[http.CanonicalHeaderKey("Idempotency-Key")]; found {
+		var IdempotencyKey IdempotencyKey
+		n := len(valueList)
+		if n != 1 {
+			return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Expected one value for Idempotency-Key, got %d", n))
+		}
+
+		err = runtime.BindStyledParameterWithOptions("simple", "Idempotency-Key", valueList[0], &IdempotencyKey, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: true, Type: "string", Format: ""})
+		if err != nil {
+			return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter Idempotency-Key: %s", err))
+		}
+
+		params.IdempotencyKey = IdempotencyKey
+	} else {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Header parameter Idempotency-Key is required, but not found"))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.StartRun(ctx, id, params)
+	return err
+}
+
+// StopRun converts echo context to params.
+func (w *ServerInterfaceWrapper) StopRun(ctx echo.Context) error {
+	var err error
+	// ------------- Path parameter "id" -------------
+	var id TicketID
+
+	err = runtime.BindStyledParameterWithOptions("simple", "id", ctx.Param("id"), &id, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationPath, Explode: false, Required: true, Type: "string", Format: "", ValueIsUnescaped: ctx.Request().URL.RawPath == ""})
+	if err != nil {
+		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter id: %s", err))
+	}
+
+	// Invoke the callback with all the unmarshaled arguments
+	err = w.Handler.StopRun(ctx, id)
 	return err
 }
 
@@ -3188,8 +3468,28 @@ func (w *ServerInterfaceWrapper) AnswerTicket(ctx echo.Context) error {
 		return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter id: %s", err))
 	}
 
+	// Parameter object where we will unmarshal all parameters from the context
+	var params AnswerTicketParams
+
+	headers := ctx.Request().Header
+	// ------------- Optional header parameter "If-Match" -------------
+	if valueList, found := headers[http.CanonicalHeaderKey("If-Match")]; found {
+		var IfMatch IfMatch
+		n := len(valueList)
+		if n != 1 {
+			return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Expected one value for If-Match, got %d", n))
+		}
+
+		err = runtime.BindStyledParameterWithOptions("simple", "If-Match", valueList[0], &IfMatch, runtime.BindStyledParameterOptions{ParamLocation: runtime.ParamLocationHeader, Explode: false, Required: false, Type: "string", Format: ""})
+		if err != nil {
+			return echo.NewHTTPError(http.StatusBadRequest, fmt.Sprintf("Invalid format for parameter If-Match: %s", err))
+		}
+
+		params.IfMatch = IfMatch
+	}
+
 	// Invoke the callback with all the unmarshaled arguments
-	err = w.Handler.AnswerTicket(ctx, id)
+	err = w.Handler.AnswerTicket(ctx, id, params)
 	return err
 }
 
@@ -3470,6 +3770,7 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	}
 
 	router.GET(options.BaseURL+"/.well-known/jwks.json", wrapper.Jwks, options.OperationMiddlewares["jwks"]...)
+	router.GET(options.BaseURL+"/docs", wrapper.Docs, options.OperationMiddlewares["docs"]...)
 	router.GET(options.BaseURL+"/healthz", wrapper.Healthz, options.OperationMiddlewares["healthz"]...)
 	router.GET(options.BaseURL+"/openapi.yaml", wrapper.Openapi, options.OperationMiddlewares["openapi"]...)
 	router.GET(options.BaseURL+"/readyz", wrapper.Readyz, options.OperationMiddlewares["readyz"]...)
@@ -3483,13 +3784,24 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.GET(options.BaseURL+"/v1/callback-endpoints/:id/stats", wrapper.GetCallbackEndpointStats, options.OperationMiddlewares["getCallbackEndpointStats"]...)
 	router.POST(options.BaseURL+"/v1/callback-endpoints/:id/test", wrapper.TestCallbackEndpoint, options.OperationMiddlewares["testCallbackEndpoint"]...)
 	router.POST(options.BaseURL+"/v1/callback-endpoints/:id/verify", wrapper.VerifyCallbackEndpoint, options.OperationMiddlewares["verifyCallbackEndpoint"]...)
+	router.POST(options.BaseURL+"/v1/calls/halt", wrapper.HaltCalls, options.OperationMiddlewares["haltCalls"]...)
+	router.POST(options.BaseURL+"/v1/calls/resume", wrapper.ResumeCalls, options.OperationMiddlewares["resumeCalls"]...)
 	router.GET(options.BaseURL+"/v1/deliveries", wrapper.ListDeliveries, options.OperationMiddlewares["listDeliveries"]...)
 	router.GET(options.BaseURL+"/v1/deliveries/:id", wrapper.GetDelivery, options.OperationMiddlewares["getDelivery"]...)
 	router.POST(options.BaseURL+"/v1/deliveries/:id/redeliver", wrapper.RedeliverDelivery, options.OperationMiddlewares["redeliverDelivery"]...)
 	router.POST(options.BaseURL+"/v1/deliveries\\:bulk", wrapper.RedeliverDeliveries, options.OperationMiddlewares["redeliverDeliveries"]...)
 	router.GET(options.BaseURL+"/v1/events", wrapper.ListEvents, options.OperationMiddlewares["listEvents"]...)
 	router.POST(options.BaseURL+"/v1/explain", wrapper.ExplainCall, options.OperationMiddlewares["explainCall"]...)
+	router.GET(options.BaseURL+"/v1/grants", wrapper.ListGrants, options.OperationMiddlewares["listGrants"]...)
+	router.POST(options.BaseURL+"/v1/grants/:id/revoke", wrapper.RevokeGrant, options.OperationMiddlewares["revokeGrant"]...)
+	router.POST(options.BaseURL+"/v1/login-links", wrapper.CreateLoginLink, options.OperationMiddlewares["createLoginLink"]...)
 	router.GET(options.BaseURL+"/v1/recoveries/:id", wrapper.GetRecovery, options.OperationMiddlewares["getRecovery"]...)
+	router.GET(options.BaseURL+"/v1/runs", wrapper.ListRuns, options.OperationMiddlewares["listRuns"]...)
+	router.POST(options.BaseURL+"/v1/runs", wrapper.RequestRun, options.OperationMiddlewares["requestRun"]...)
+	router.POST(options.BaseURL+"/v1/runs/:id/finish", wrapper.FinishRun, options.OperationMiddlewares["finishRun"]...)
+	router.POST(options.BaseURL+"/v1/runs/:id/heartbeat", wrapper.HeartbeatRun, options.OperationMiddlewares["heartbeatRun"]...)
+	router.POST(options.BaseURL+"/v1/runs/:id/start", wrapper.StartRun, options.OperationMiddlewares["startRun"]...)
+	router.POST(options.BaseURL+"/v1/runs/:id/stop", wrapper.StopRun, options.OperationMiddlewares["stopRun"]...)
 	router.GET(options.BaseURL+"/v1/tickets", wrapper.ListTickets, options.OperationMiddlewares["listTickets"]...)
 	router.POST(options.BaseURL+"/v1/tickets", wrapper.SubmitTicket, options.OperationMiddlewares["submitTicket"]...)
 	router.GET(options.BaseURL+"/v1/tickets/:id", wrapper.GetTicket, options.OperationMiddlewares["getTicket"]...)
@@ -3503,3243 +3815,4 @@ func RegisterHandlersWithOptions(router EchoRouter, si ServerInterface, options 
 	router.GET(options.BaseURL+"/v1/tickets/:id/result", wrapper.GetTicketResult, options.OperationMiddlewares["getTicketResult"]...)
 	router.POST(options.BaseURL+"/v1/tickets/:id/shred", wrapper.ShredTicket, options.OperationMiddlewares["shredTicket"]...)
 
-}
-
-type JwksRequestObject struct {
-}
-
-type JwksResponseObject interface {
-	VisitJwksResponse(w http.ResponseWriter) error
-}
-
-type Jwks200ResponseHeaders struct {
-	CacheControl string
-}
-
-type Jwks200JSONResponse struct {
-	Body    KeySet
-	Headers Jwks200ResponseHeaders
-}
-
-func (response Jwks200JSONResponse) VisitJwksResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	w.WriteHeader(200)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type HealthzRequestObject struct {
-}
-
-type HealthzResponseObject interface {
-	VisitHealthzResponse(w http.ResponseWriter) error
-}
-
-type Healthz200JSONResponse Health
-
-func (response Healthz200JSONResponse) VisitHealthzResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(200)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type OpenapiRequestObject struct {
-}
-
-type OpenapiResponseObject interface {
-	VisitOpenapiResponse(w http.ResponseWriter) error
-}
-
-type Openapi200ApplicationYamlResponse struct {
-	Body          io.Reader
-	ContentLength int64
-}
-
-func (response Openapi200ApplicationYamlResponse) VisitOpenapiResponse(w http.ResponseWriter) error {
-
-	w.Header().Set("Content-Type", "application/yaml")
-	if response.ContentLength != 0 {
-		w.Header().Set("Content-Length", fmt.Sprint(response.ContentLength))
-	}
-	w.WriteHeader(200)
-
-	if closer, ok := response.Body.(io.ReadCloser); ok {
-		defer closer.Close()
-	}
-	_, err := io.Copy(w, response.Body)
-	return err
-}
-
-type ReadyzRequestObject struct {
-}
-
-type ReadyzResponseObject interface {
-	VisitReadyzResponse(w http.ResponseWriter) error
-}
-
-type Readyz200JSONResponse Health
-
-func (response Readyz200JSONResponse) VisitReadyzResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	w.WriteHeader(200)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type ListAuditEventsRequestObject struct {
-	Params ListAuditEventsParams
-}
-
-type ListAuditEventsResponseObject interface {
-	VisitListAuditEventsResponse(w http.ResponseWriter) error
-}
-
-type ListAuditEvents200ResponseHeaders struct {
-	CacheControl string
-	Vary         string
-}
-
-type ListAuditEvents200JSONResponse struct {
-	Body    AuditEventList
-	Headers ListAuditEvents200ResponseHeaders
-}
-
-func (response ListAuditEvents200JSONResponse) VisitListAuditEventsResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Vary", response.Headers.Vary, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Vary: %w", err)
-		}
-		w.Header().Set("Vary", v)
-	}
-	w.WriteHeader(200)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type ListAuditEvents200ApplicationXNdjsonResponse struct {
-	Body          io.Reader
-	Headers       ListAuditEvents200ResponseHeaders
-	ContentLength int64
-}
-
-func (response ListAuditEvents200ApplicationXNdjsonResponse) VisitListAuditEventsResponse(w http.ResponseWriter) error {
-
-	w.Header().Set("Content-Type", "application/x-ndjson")
-	if response.ContentLength != 0 {
-		w.Header().Set("Content-Length", fmt.Sprint(response.ContentLength))
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Vary", response.Headers.Vary, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Vary: %w", err)
-		}
-		w.Header().Set("Vary", v)
-	}
-	w.WriteHeader(200)
-
-	if closer, ok := response.Body.(io.ReadCloser); ok {
-		defer closer.Close()
-	}
-	flusher, ok := w.(http.Flusher)
-	if !ok {
-		// If w doesn't support flushing, fall back to io.Copy.
-		_, err := io.Copy(w, response.Body)
-		return err
-	}
-	// text/event-stream messages are typically small; use a
-	// modest buffer and flush after each chunk so clients see
-	// events immediately instead of waiting on OS buffering.
-	buf := make([]byte, 4096)
-	for {
-		n, err := response.Body.Read(buf)
-		if n > 0 {
-			if _, writeErr := w.Write(buf[:n]); writeErr != nil {
-				return writeErr
-			}
-			flusher.Flush()
-		}
-		if err != nil {
-			if err == io.EOF {
-				return nil
-			}
-			return err
-		}
-	}
-}
-
-type ListAuditEvents200TextCsvResponse struct {
-	Body          io.Reader
-	Headers       ListAuditEvents200ResponseHeaders
-	ContentLength int64
-}
-
-func (response ListAuditEvents200TextCsvResponse) VisitListAuditEventsResponse(w http.ResponseWriter) error {
-
-	w.Header().Set("Content-Type", "text/csv")
-	if response.ContentLength != 0 {
-		w.Header().Set("Content-Length", fmt.Sprint(response.ContentLength))
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Vary", response.Headers.Vary, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Vary: %w", err)
-		}
-		w.Header().Set("Vary", v)
-	}
-	w.WriteHeader(200)
-
-	if closer, ok := response.Body.(io.ReadCloser); ok {
-		defer closer.Close()
-	}
-	_, err := io.Copy(w, response.Body)
-	return err
-}
-
-type ListCallbackEndpointsRequestObject struct {
-	Params ListCallbackEndpointsParams
-}
-
-type ListCallbackEndpointsResponseObject interface {
-	VisitListCallbackEndpointsResponse(w http.ResponseWriter) error
-}
-
-type ListCallbackEndpoints200ResponseHeaders struct {
-	CacheControl string
-}
-
-type ListCallbackEndpoints200JSONResponse struct {
-	Body    CallbackEndpointList
-	Headers ListCallbackEndpoints200ResponseHeaders
-}
-
-func (response ListCallbackEndpoints200JSONResponse) VisitListCallbackEndpointsResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	w.WriteHeader(200)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type GetCallbackEndpointRequestObject struct {
-	ID EndpointID `json:"id"`
-}
-
-type GetCallbackEndpointResponseObject interface {
-	VisitGetCallbackEndpointResponse(w http.ResponseWriter) error
-}
-
-type GetCallbackEndpoint200ResponseHeaders struct {
-	CacheControl string
-}
-
-type GetCallbackEndpoint200JSONResponse struct {
-	Body    CallbackEndpoint
-	Headers GetCallbackEndpoint200ResponseHeaders
-}
-
-func (response GetCallbackEndpoint200JSONResponse) VisitGetCallbackEndpointResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	w.WriteHeader(200)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type ListCallbackEndpointDeliveriesRequestObject struct {
-	ID     EndpointID `json:"id"`
-	Params ListCallbackEndpointDeliveriesParams
-}
-
-type ListCallbackEndpointDeliveriesResponseObject interface {
-	VisitListCallbackEndpointDeliveriesResponse(w http.ResponseWriter) error
-}
-
-type ListCallbackEndpointDeliveries200ResponseHeaders struct {
-	CacheControl string
-}
-
-type ListCallbackEndpointDeliveries200JSONResponse struct {
-	Body    DeliveryList
-	Headers ListCallbackEndpointDeliveries200ResponseHeaders
-}
-
-func (response ListCallbackEndpointDeliveries200JSONResponse) VisitListCallbackEndpointDeliveriesResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	w.WriteHeader(200)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type DisableCallbackEndpointRequestObject struct {
-	ID   EndpointID `json:"id"`
-	Body *DisableCallbackEndpointJSONRequestBody
-}
-
-type DisableCallbackEndpointResponseObject interface {
-	VisitDisableCallbackEndpointResponse(w http.ResponseWriter) error
-}
-
-type DisableCallbackEndpoint200ResponseHeaders struct {
-	CacheControl string
-}
-
-type DisableCallbackEndpoint200JSONResponse struct {
-	Body    CallbackEndpoint
-	Headers DisableCallbackEndpoint200ResponseHeaders
-}
-
-func (response DisableCallbackEndpoint200JSONResponse) VisitDisableCallbackEndpointResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	w.WriteHeader(200)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type EnableCallbackEndpointRequestObject struct {
-	ID EndpointID `json:"id"`
-}
-
-type EnableCallbackEndpointResponseObject interface {
-	VisitEnableCallbackEndpointResponse(w http.ResponseWriter) error
-}
-
-type EnableCallbackEndpoint200ResponseHeaders struct {
-	CacheControl string
-}
-
-type EnableCallbackEndpoint200JSONResponse struct {
-	Body    CallbackEndpoint
-	Headers EnableCallbackEndpoint200ResponseHeaders
-}
-
-func (response EnableCallbackEndpoint200JSONResponse) VisitEnableCallbackEndpointResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	w.WriteHeader(200)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type RecoverCallbackEndpointRequestObject struct {
-	ID   EndpointID `json:"id"`
-	Body *RecoverCallbackEndpointJSONRequestBody
-}
-
-type RecoverCallbackEndpointResponseObject interface {
-	VisitRecoverCallbackEndpointResponse(w http.ResponseWriter) error
-}
-
-type RecoverCallbackEndpoint202ResponseHeaders struct {
-	CacheControl string
-	Location     string
-	RetryAfter   int
-}
-
-type RecoverCallbackEndpoint202JSONResponse struct {
-	Body    Recovery
-	Headers RecoverCallbackEndpoint202ResponseHeaders
-}
-
-func (response RecoverCallbackEndpoint202JSONResponse) VisitRecoverCallbackEndpointResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Location", response.Headers.Location, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Location: %w", err)
-		}
-		w.Header().Set("Location", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Retry-After", response.Headers.RetryAfter, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "integer", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Retry-After: %w", err)
-		}
-		w.Header().Set("Retry-After", v)
-	}
-	w.WriteHeader(202)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type GetCallbackEndpointStatsRequestObject struct {
-	ID     EndpointID `json:"id"`
-	Params GetCallbackEndpointStatsParams
-}
-
-type GetCallbackEndpointStatsResponseObject interface {
-	VisitGetCallbackEndpointStatsResponse(w http.ResponseWriter) error
-}
-
-type GetCallbackEndpointStats200ResponseHeaders struct {
-	CacheControl string
-}
-
-type GetCallbackEndpointStats200JSONResponse struct {
-	Body    EndpointStats
-	Headers GetCallbackEndpointStats200ResponseHeaders
-}
-
-func (response GetCallbackEndpointStats200JSONResponse) VisitGetCallbackEndpointStatsResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	w.WriteHeader(200)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type TestCallbackEndpointRequestObject struct {
-	ID   EndpointID `json:"id"`
-	Body *TestCallbackEndpointJSONRequestBody
-}
-
-type TestCallbackEndpointResponseObject interface {
-	VisitTestCallbackEndpointResponse(w http.ResponseWriter) error
-}
-
-type TestCallbackEndpoint200ResponseHeaders struct {
-	CacheControl string
-}
-
-type TestCallbackEndpoint200JSONResponse struct {
-	Body    EndpointTest
-	Headers TestCallbackEndpoint200ResponseHeaders
-}
-
-func (response TestCallbackEndpoint200JSONResponse) VisitTestCallbackEndpointResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	w.WriteHeader(200)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type VerifyCallbackEndpointRequestObject struct {
-	ID EndpointID `json:"id"`
-}
-
-type VerifyCallbackEndpointResponseObject interface {
-	VisitVerifyCallbackEndpointResponse(w http.ResponseWriter) error
-}
-
-type VerifyCallbackEndpoint200ResponseHeaders struct {
-	CacheControl string
-}
-
-type VerifyCallbackEndpoint200JSONResponse struct {
-	Body    CallbackEndpoint
-	Headers VerifyCallbackEndpoint200ResponseHeaders
-}
-
-func (response VerifyCallbackEndpoint200JSONResponse) VisitVerifyCallbackEndpointResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	w.WriteHeader(200)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type ListDeliveriesRequestObject struct {
-	Params ListDeliveriesParams
-}
-
-type ListDeliveriesResponseObject interface {
-	VisitListDeliveriesResponse(w http.ResponseWriter) error
-}
-
-type ListDeliveries200ResponseHeaders struct {
-	CacheControl string
-}
-
-type ListDeliveries200JSONResponse struct {
-	Body    DeliveryList
-	Headers ListDeliveries200ResponseHeaders
-}
-
-func (response ListDeliveries200JSONResponse) VisitListDeliveriesResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	w.WriteHeader(200)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type GetDeliveryRequestObject struct {
-	ID DeliveryID `json:"id"`
-}
-
-type GetDeliveryResponseObject interface {
-	VisitGetDeliveryResponse(w http.ResponseWriter) error
-}
-
-type GetDelivery200ResponseHeaders struct {
-	CacheControl string
-}
-
-type GetDelivery200JSONResponse struct {
-	Body    DeliveryDetails
-	Headers GetDelivery200ResponseHeaders
-}
-
-func (response GetDelivery200JSONResponse) VisitGetDeliveryResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	w.WriteHeader(200)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type RedeliverDeliveryRequestObject struct {
-	ID DeliveryID `json:"id"`
-}
-
-type RedeliverDeliveryResponseObject interface {
-	VisitRedeliverDeliveryResponse(w http.ResponseWriter) error
-}
-
-type RedeliverDelivery202ResponseHeaders struct {
-	CacheControl string
-	Location     string
-}
-
-type RedeliverDelivery202JSONResponse struct {
-	Body    Delivery
-	Headers RedeliverDelivery202ResponseHeaders
-}
-
-func (response RedeliverDelivery202JSONResponse) VisitRedeliverDeliveryResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Location", response.Headers.Location, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Location: %w", err)
-		}
-		w.Header().Set("Location", v)
-	}
-	w.WriteHeader(202)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type RedeliverDeliveriesRequestObject struct {
-	Body *RedeliverDeliveriesJSONRequestBody
-}
-
-type RedeliverDeliveriesResponseObject interface {
-	VisitRedeliverDeliveriesResponse(w http.ResponseWriter) error
-}
-
-type RedeliverDeliveries202ResponseHeaders struct {
-	CacheControl string
-}
-
-type RedeliverDeliveries202JSONResponse struct {
-	Body    Redelivered
-	Headers RedeliverDeliveries202ResponseHeaders
-}
-
-func (response RedeliverDeliveries202JSONResponse) VisitRedeliverDeliveriesResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	w.WriteHeader(202)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type ListEventsRequestObject struct {
-	Params ListEventsParams
-}
-
-type ListEventsResponseObject interface {
-	VisitListEventsResponse(w http.ResponseWriter) error
-}
-
-type ListEvents200ResponseHeaders struct {
-	CacheControl string
-	Vary         string
-}
-
-type ListEvents200JSONResponse struct {
-	Body    EventPage
-	Headers ListEvents200ResponseHeaders
-}
-
-func (response ListEvents200JSONResponse) VisitListEventsResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Vary", response.Headers.Vary, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Vary: %w", err)
-		}
-		w.Header().Set("Vary", v)
-	}
-	w.WriteHeader(200)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type ListEvents200TextEventStreamResponse struct {
-	Body          io.Reader
-	Headers       ListEvents200ResponseHeaders
-	ContentLength int64
-}
-
-func (response ListEvents200TextEventStreamResponse) VisitListEventsResponse(w http.ResponseWriter) error {
-
-	w.Header().Set("Content-Type", "text/event-stream")
-	if response.ContentLength != 0 {
-		w.Header().Set("Content-Length", fmt.Sprint(response.ContentLength))
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Vary", response.Headers.Vary, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Vary: %w", err)
-		}
-		w.Header().Set("Vary", v)
-	}
-	w.WriteHeader(200)
-
-	if closer, ok := response.Body.(io.ReadCloser); ok {
-		defer closer.Close()
-	}
-	flusher, ok := w.(http.Flusher)
-	if !ok {
-		// If w doesn't support flushing, fall back to io.Copy.
-		_, err := io.Copy(w, response.Body)
-		return err
-	}
-	// text/event-stream messages are typically small; use a
-	// modest buffer and flush after each chunk so clients see
-	// events immediately instead of waiting on OS buffering.
-	buf := make([]byte, 4096)
-	for {
-		n, err := response.Body.Read(buf)
-		if n > 0 {
-			if _, writeErr := w.Write(buf[:n]); writeErr != nil {
-				return writeErr
-			}
-			flusher.Flush()
-		}
-		if err != nil {
-			if err == io.EOF {
-				return nil
-			}
-			return err
-		}
-	}
-}
-
-type ExplainCallRequestObject struct {
-	Body *ExplainCallJSONRequestBody
-}
-
-type ExplainCallResponseObject interface {
-	VisitExplainCallResponse(w http.ResponseWriter) error
-}
-
-type ExplainCall200ResponseHeaders struct {
-	CacheControl string
-}
-
-type ExplainCall200JSONResponse struct {
-	Body    Explanation
-	Headers ExplainCall200ResponseHeaders
-}
-
-func (response ExplainCall200JSONResponse) VisitExplainCallResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	w.WriteHeader(200)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type GetRecoveryRequestObject struct {
-	ID string `json:"id"`
-}
-
-type GetRecoveryResponseObject interface {
-	VisitGetRecoveryResponse(w http.ResponseWriter) error
-}
-
-type GetRecovery200ResponseHeaders struct {
-	CacheControl string
-	RetryAfter   int
-}
-
-type GetRecovery200JSONResponse struct {
-	Body    Recovery
-	Headers GetRecovery200ResponseHeaders
-}
-
-func (response GetRecovery200JSONResponse) VisitGetRecoveryResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Retry-After", response.Headers.RetryAfter, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "integer", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Retry-After: %w", err)
-		}
-		w.Header().Set("Retry-After", v)
-	}
-	w.WriteHeader(200)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type ListTicketsRequestObject struct {
-	Params ListTicketsParams
-}
-
-type ListTicketsResponseObject interface {
-	VisitListTicketsResponse(w http.ResponseWriter) error
-}
-
-type ListTickets200ResponseHeaders struct {
-	CacheControl      string
-	ETag              string
-	PreferenceApplied string
-	RateLimit         string
-	RateLimitPolicy   string
-	Vary              string
-}
-
-type ListTickets200JSONResponse struct {
-	Body    TicketList
-	Headers ListTickets200ResponseHeaders
-}
-
-func (response ListTickets200JSONResponse) VisitListTicketsResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "ETag", response.Headers.ETag, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header ETag: %w", err)
-		}
-		w.Header().Set("ETag", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Preference-Applied", response.Headers.PreferenceApplied, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Preference-Applied: %w", err)
-		}
-		w.Header().Set("Preference-Applied", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "RateLimit", response.Headers.RateLimit, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header RateLimit: %w", err)
-		}
-		w.Header().Set("RateLimit", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "RateLimit-Policy", response.Headers.RateLimitPolicy, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header RateLimit-Policy: %w", err)
-		}
-		w.Header().Set("RateLimit-Policy", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Vary", response.Headers.Vary, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Vary: %w", err)
-		}
-		w.Header().Set("Vary", v)
-	}
-	w.WriteHeader(200)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type ListTickets200TextCsvResponse struct {
-	Body          io.Reader
-	Headers       ListTickets200ResponseHeaders
-	ContentLength int64
-}
-
-func (response ListTickets200TextCsvResponse) VisitListTicketsResponse(w http.ResponseWriter) error {
-
-	w.Header().Set("Content-Type", "text/csv")
-	if response.ContentLength != 0 {
-		w.Header().Set("Content-Length", fmt.Sprint(response.ContentLength))
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "ETag", response.Headers.ETag, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header ETag: %w", err)
-		}
-		w.Header().Set("ETag", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Preference-Applied", response.Headers.PreferenceApplied, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Preference-Applied: %w", err)
-		}
-		w.Header().Set("Preference-Applied", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "RateLimit", response.Headers.RateLimit, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header RateLimit: %w", err)
-		}
-		w.Header().Set("RateLimit", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "RateLimit-Policy", response.Headers.RateLimitPolicy, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header RateLimit-Policy: %w", err)
-		}
-		w.Header().Set("RateLimit-Policy", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Vary", response.Headers.Vary, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Vary: %w", err)
-		}
-		w.Header().Set("Vary", v)
-	}
-	w.WriteHeader(200)
-
-	if closer, ok := response.Body.(io.ReadCloser); ok {
-		defer closer.Close()
-	}
-	_, err := io.Copy(w, response.Body)
-	return err
-}
-
-type ListTickets304ResponseHeaders struct {
-	CacheControl      string
-	ETag              string
-	PreferenceApplied string
-	Vary              string
-}
-
-type ListTickets304Response struct {
-	Headers ListTickets304ResponseHeaders
-}
-
-func (response ListTickets304Response) VisitListTicketsResponse(w http.ResponseWriter) error {
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "ETag", response.Headers.ETag, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header ETag: %w", err)
-		}
-		w.Header().Set("ETag", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Preference-Applied", response.Headers.PreferenceApplied, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Preference-Applied: %w", err)
-		}
-		w.Header().Set("Preference-Applied", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Vary", response.Headers.Vary, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Vary: %w", err)
-		}
-		w.Header().Set("Vary", v)
-	}
-	w.WriteHeader(304)
-	return nil
-}
-
-type SubmitTicketRequestObject struct {
-	Params SubmitTicketParams
-	Body   *SubmitTicketJSONRequestBody
-}
-
-type SubmitTicketResponseObject interface {
-	VisitSubmitTicketResponse(w http.ResponseWriter) error
-}
-
-type SubmitTicket202ResponseHeaders struct {
-	CacheControl       string
-	ETag               string
-	IdempotentReplayed string
-	Location           string
-	OperationLocation  string
-	PreferenceApplied  string
-	RateLimit          string
-	RateLimitPolicy    string
-	RetryAfter         int
-	Vary               string
-}
-
-type SubmitTicket202JSONResponse struct {
-	Body    Ticket
-	Headers SubmitTicket202ResponseHeaders
-}
-
-func (response SubmitTicket202JSONResponse) VisitSubmitTicketResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "ETag", response.Headers.ETag, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header ETag: %w", err)
-		}
-		w.Header().Set("ETag", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Idempotent-Replayed", response.Headers.IdempotentReplayed, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Idempotent-Replayed: %w", err)
-		}
-		w.Header().Set("Idempotent-Replayed", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Location", response.Headers.Location, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Location: %w", err)
-		}
-		w.Header().Set("Location", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Operation-Location", response.Headers.OperationLocation, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Operation-Location: %w", err)
-		}
-		w.Header().Set("Operation-Location", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Preference-Applied", response.Headers.PreferenceApplied, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Preference-Applied: %w", err)
-		}
-		w.Header().Set("Preference-Applied", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "RateLimit", response.Headers.RateLimit, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header RateLimit: %w", err)
-		}
-		w.Header().Set("RateLimit", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "RateLimit-Policy", response.Headers.RateLimitPolicy, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header RateLimit-Policy: %w", err)
-		}
-		w.Header().Set("RateLimit-Policy", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Retry-After", response.Headers.RetryAfter, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "integer", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Retry-After: %w", err)
-		}
-		w.Header().Set("Retry-After", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Vary", response.Headers.Vary, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Vary: %w", err)
-		}
-		w.Header().Set("Vary", v)
-	}
-	w.WriteHeader(202)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type GetTicketRequestObject struct {
-	ID     TicketID `json:"id"`
-	Params GetTicketParams
-}
-
-type GetTicketResponseObject interface {
-	VisitGetTicketResponse(w http.ResponseWriter) error
-}
-
-type GetTicket200ResponseHeaders struct {
-	CacheControl      string
-	ETag              string
-	PreferenceApplied string
-	RateLimit         string
-	RateLimitPolicy   string
-	RetryAfter        int
-	Vary              string
-}
-
-type GetTicket200JSONResponse struct {
-	Body    Ticket
-	Headers GetTicket200ResponseHeaders
-}
-
-func (response GetTicket200JSONResponse) VisitGetTicketResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "ETag", response.Headers.ETag, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header ETag: %w", err)
-		}
-		w.Header().Set("ETag", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Preference-Applied", response.Headers.PreferenceApplied, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Preference-Applied: %w", err)
-		}
-		w.Header().Set("Preference-Applied", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "RateLimit", response.Headers.RateLimit, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header RateLimit: %w", err)
-		}
-		w.Header().Set("RateLimit", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "RateLimit-Policy", response.Headers.RateLimitPolicy, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header RateLimit-Policy: %w", err)
-		}
-		w.Header().Set("RateLimit-Policy", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Retry-After", response.Headers.RetryAfter, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "integer", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Retry-After: %w", err)
-		}
-		w.Header().Set("Retry-After", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Vary", response.Headers.Vary, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Vary: %w", err)
-		}
-		w.Header().Set("Vary", v)
-	}
-	w.WriteHeader(200)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type GetTicket304ResponseHeaders struct {
-	CacheControl      string
-	ETag              string
-	PreferenceApplied string
-	RetryAfter        int
-	Vary              string
-}
-
-type GetTicket304Response struct {
-	Headers GetTicket304ResponseHeaders
-}
-
-func (response GetTicket304Response) VisitGetTicketResponse(w http.ResponseWriter) error {
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "ETag", response.Headers.ETag, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header ETag: %w", err)
-		}
-		w.Header().Set("ETag", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Preference-Applied", response.Headers.PreferenceApplied, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Preference-Applied: %w", err)
-		}
-		w.Header().Set("Preference-Applied", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Retry-After", response.Headers.RetryAfter, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "integer", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Retry-After: %w", err)
-		}
-		w.Header().Set("Retry-After", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Vary", response.Headers.Vary, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Vary: %w", err)
-		}
-		w.Header().Set("Vary", v)
-	}
-	w.WriteHeader(304)
-	return nil
-}
-
-type AnswerTicketRequestObject struct {
-	ID   TicketID `json:"id"`
-	Body *AnswerTicketJSONRequestBody
-}
-
-type AnswerTicketResponseObject interface {
-	VisitAnswerTicketResponse(w http.ResponseWriter) error
-}
-
-type AnswerTicket200ResponseHeaders struct {
-	CacheControl string
-	ETag         string
-	RetryAfter   int
-}
-
-type AnswerTicket200JSONResponse struct {
-	Body    Ticket
-	Headers AnswerTicket200ResponseHeaders
-}
-
-func (response AnswerTicket200JSONResponse) VisitAnswerTicketResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "ETag", response.Headers.ETag, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header ETag: %w", err)
-		}
-		w.Header().Set("ETag", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Retry-After", response.Headers.RetryAfter, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "integer", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Retry-After: %w", err)
-		}
-		w.Header().Set("Retry-After", v)
-	}
-	w.WriteHeader(200)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type CancelTicketRequestObject struct {
-	ID     TicketID `json:"id"`
-	Params CancelTicketParams
-	Body   *CancelTicketJSONRequestBody
-}
-
-type CancelTicketResponseObject interface {
-	VisitCancelTicketResponse(w http.ResponseWriter) error
-}
-
-type CancelTicket200ResponseHeaders struct {
-	CacheControl string
-	ETag         string
-}
-
-type CancelTicket200JSONResponse struct {
-	Body    Ticket
-	Headers CancelTicket200ResponseHeaders
-}
-
-func (response CancelTicket200JSONResponse) VisitCancelTicketResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "ETag", response.Headers.ETag, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header ETag: %w", err)
-		}
-		w.Header().Set("ETag", v)
-	}
-	w.WriteHeader(200)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type CancelTicket202ResponseHeaders struct {
-	CacheControl string
-	ETag         string
-	Location     string
-	RetryAfter   int
-}
-
-type CancelTicket202JSONResponse struct {
-	Body    Ticket
-	Headers CancelTicket202ResponseHeaders
-}
-
-func (response CancelTicket202JSONResponse) VisitCancelTicketResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "ETag", response.Headers.ETag, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header ETag: %w", err)
-		}
-		w.Header().Set("ETag", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Location", response.Headers.Location, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Location: %w", err)
-		}
-		w.Header().Set("Location", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Retry-After", response.Headers.RetryAfter, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "integer", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Retry-After: %w", err)
-		}
-		w.Header().Set("Retry-After", v)
-	}
-	w.WriteHeader(202)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type DecideTicketRequestObject struct {
-	ID   TicketID `json:"id"`
-	Body *DecideTicketJSONRequestBody
-}
-
-type DecideTicketResponseObject interface {
-	VisitDecideTicketResponse(w http.ResponseWriter) error
-}
-
-type DecideTicket200ResponseHeaders struct {
-	CacheControl string
-	ETag         string
-	RetryAfter   int
-}
-
-type DecideTicket200JSONResponse struct {
-	Body    Ticket
-	Headers DecideTicket200ResponseHeaders
-}
-
-func (response DecideTicket200JSONResponse) VisitDecideTicketResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "ETag", response.Headers.ETag, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header ETag: %w", err)
-		}
-		w.Header().Set("ETag", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Retry-After", response.Headers.RetryAfter, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "integer", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Retry-After: %w", err)
-		}
-		w.Header().Set("Retry-After", v)
-	}
-	w.WriteHeader(200)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type ListTicketEventsRequestObject struct {
-	ID     TicketID `json:"id"`
-	Params ListTicketEventsParams
-}
-
-type ListTicketEventsResponseObject interface {
-	VisitListTicketEventsResponse(w http.ResponseWriter) error
-}
-
-type ListTicketEvents200ResponseHeaders struct {
-	CacheControl string
-	Vary         string
-}
-
-type ListTicketEvents200JSONResponse struct {
-	Body    EventList
-	Headers ListTicketEvents200ResponseHeaders
-}
-
-func (response ListTicketEvents200JSONResponse) VisitListTicketEventsResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Vary", response.Headers.Vary, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Vary: %w", err)
-		}
-		w.Header().Set("Vary", v)
-	}
-	w.WriteHeader(200)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type ListTicketEvents200TextEventStreamResponse struct {
-	Body          io.Reader
-	Headers       ListTicketEvents200ResponseHeaders
-	ContentLength int64
-}
-
-func (response ListTicketEvents200TextEventStreamResponse) VisitListTicketEventsResponse(w http.ResponseWriter) error {
-
-	w.Header().Set("Content-Type", "text/event-stream")
-	if response.ContentLength != 0 {
-		w.Header().Set("Content-Length", fmt.Sprint(response.ContentLength))
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Vary", response.Headers.Vary, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Vary: %w", err)
-		}
-		w.Header().Set("Vary", v)
-	}
-	w.WriteHeader(200)
-
-	if closer, ok := response.Body.(io.ReadCloser); ok {
-		defer closer.Close()
-	}
-	flusher, ok := w.(http.Flusher)
-	if !ok {
-		// If w doesn't support flushing, fall back to io.Copy.
-		_, err := io.Copy(w, response.Body)
-		return err
-	}
-	// text/event-stream messages are typically small; use a
-	// modest buffer and flush after each chunk so clients see
-	// events immediately instead of waiting on OS buffering.
-	buf := make([]byte, 4096)
-	for {
-		n, err := response.Body.Read(buf)
-		if n > 0 {
-			if _, writeErr := w.Write(buf[:n]); writeErr != nil {
-				return writeErr
-			}
-			flusher.Flush()
-		}
-		if err != nil {
-			if err == io.EOF {
-				return nil
-			}
-			return err
-		}
-	}
-}
-
-type ListTicketEvents204ResponseHeaders struct {
-	Vary string
-}
-
-type ListTicketEvents204Response struct {
-	Headers ListTicketEvents204ResponseHeaders
-}
-
-func (response ListTicketEvents204Response) VisitListTicketEventsResponse(w http.ResponseWriter) error {
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Vary", response.Headers.Vary, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Vary: %w", err)
-		}
-		w.Header().Set("Vary", v)
-	}
-	w.WriteHeader(204)
-	return nil
-}
-
-type AskTicketRequestObject struct {
-	ID   TicketID `json:"id"`
-	Body *AskTicketJSONRequestBody
-}
-
-type AskTicketResponseObject interface {
-	VisitAskTicketResponse(w http.ResponseWriter) error
-}
-
-type AskTicket200ResponseHeaders struct {
-	CacheControl string
-	ETag         string
-	RetryAfter   int
-}
-
-type AskTicket200JSONResponse struct {
-	Body    Ticket
-	Headers AskTicket200ResponseHeaders
-}
-
-func (response AskTicket200JSONResponse) VisitAskTicketResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "ETag", response.Headers.ETag, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header ETag: %w", err)
-		}
-		w.Header().Set("ETag", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Retry-After", response.Headers.RetryAfter, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "integer", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Retry-After: %w", err)
-		}
-		w.Header().Set("Retry-After", v)
-	}
-	w.WriteHeader(200)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type GetTicketReceiptRequestObject struct {
-	ID TicketID `json:"id"`
-}
-
-type GetTicketReceiptResponseObject interface {
-	VisitGetTicketReceiptResponse(w http.ResponseWriter) error
-}
-
-type GetTicketReceipt200ResponseHeaders struct {
-	CacheControl string
-}
-
-type GetTicketReceipt200JSONResponse struct {
-	Body    Receipt
-	Headers GetTicketReceipt200ResponseHeaders
-}
-
-func (response GetTicketReceipt200JSONResponse) VisitGetTicketReceiptResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	w.WriteHeader(200)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type ResolveTicketRequestObject struct {
-	ID   TicketID `json:"id"`
-	Body *ResolveTicketJSONRequestBody
-}
-
-type ResolveTicketResponseObject interface {
-	VisitResolveTicketResponse(w http.ResponseWriter) error
-}
-
-type ResolveTicket200ResponseHeaders struct {
-	CacheControl string
-	ETag         string
-	RetryAfter   int
-}
-
-type ResolveTicket200JSONResponse struct {
-	Body    Ticket
-	Headers ResolveTicket200ResponseHeaders
-}
-
-func (response ResolveTicket200JSONResponse) VisitResolveTicketResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "ETag", response.Headers.ETag, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header ETag: %w", err)
-		}
-		w.Header().Set("ETag", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Retry-After", response.Headers.RetryAfter, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "integer", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Retry-After: %w", err)
-		}
-		w.Header().Set("Retry-After", v)
-	}
-	w.WriteHeader(200)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type GetTicketResultRequestObject struct {
-	ID     TicketID `json:"id"`
-	Params GetTicketResultParams
-}
-
-type GetTicketResultResponseObject interface {
-	VisitGetTicketResultResponse(w http.ResponseWriter) error
-}
-
-type GetTicketResult200ResponseHeaders struct {
-	AsyncResult          int
-	CacheControl         string
-	ContentDigest        string
-	CountersignTruncated string
-	ETag                 string
-}
-
-type GetTicketResult200JSONResponse struct {
-	Body    Result
-	Headers GetTicketResult200ResponseHeaders
-}
-
-func (response GetTicketResult200JSONResponse) VisitGetTicketResultResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "AsyncResult", response.Headers.AsyncResult, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "integer", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header AsyncResult: %w", err)
-		}
-		w.Header().Set("AsyncResult", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Content-Digest", response.Headers.ContentDigest, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Content-Digest: %w", err)
-		}
-		w.Header().Set("Content-Digest", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Countersign-Truncated", response.Headers.CountersignTruncated, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Countersign-Truncated: %w", err)
-		}
-		w.Header().Set("Countersign-Truncated", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "ETag", response.Headers.ETag, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header ETag: %w", err)
-		}
-		w.Header().Set("ETag", v)
-	}
-	w.WriteHeader(200)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type GetTicketResult202ResponseHeaders struct {
-	CacheControl string
-	ETag         string
-	Location     string
-	RetryAfter   int
-}
-
-type GetTicketResult202JSONResponse struct {
-	Body    Ticket
-	Headers GetTicketResult202ResponseHeaders
-}
-
-func (response GetTicketResult202JSONResponse) VisitGetTicketResultResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "ETag", response.Headers.ETag, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header ETag: %w", err)
-		}
-		w.Header().Set("ETag", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Location", response.Headers.Location, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Location: %w", err)
-		}
-		w.Header().Set("Location", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Retry-After", response.Headers.RetryAfter, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "integer", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Retry-After: %w", err)
-		}
-		w.Header().Set("Retry-After", v)
-	}
-	w.WriteHeader(202)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-type GetTicketResult304ResponseHeaders struct {
-	CacheControl string
-	ETag         string
-}
-
-type GetTicketResult304Response struct {
-	Headers GetTicketResult304ResponseHeaders
-}
-
-func (response GetTicketResult304Response) VisitGetTicketResultResponse(w http.ResponseWriter) error {
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "ETag", response.Headers.ETag, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header ETag: %w", err)
-		}
-		w.Header().Set("ETag", v)
-	}
-	w.WriteHeader(304)
-	return nil
-}
-
-type ShredTicketRequestObject struct {
-	ID   TicketID `json:"id"`
-	Body *ShredTicketJSONRequestBody
-}
-
-type ShredTicketResponseObject interface {
-	VisitShredTicketResponse(w http.ResponseWriter) error
-}
-
-type ShredTicket200ResponseHeaders struct {
-	CacheControl string
-	ETag         string
-	RetryAfter   int
-}
-
-type ShredTicket200JSONResponse struct {
-	Body    Ticket
-	Headers ShredTicket200ResponseHeaders
-}
-
-func (response ShredTicket200JSONResponse) VisitShredTicketResponse(w http.ResponseWriter) error {
-
-	var buf bytes.Buffer
-	if err := runtime.JSONMarshalWrite(&buf, response.Body); err != nil {
-		return err
-	}
-	w.Header().Set("Content-Type", "application/json")
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Cache-Control", response.Headers.CacheControl, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Cache-Control: %w", err)
-		}
-		w.Header().Set("Cache-Control", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "ETag", response.Headers.ETag, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "string", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header ETag: %w", err)
-		}
-		w.Header().Set("ETag", v)
-	}
-	{
-		v, err := runtime.StyleParamWithOptions("simple", false, "Retry-After", response.Headers.RetryAfter, runtime.StyleParamOptions{ParamLocation: runtime.ParamLocationHeader, Type: "integer", Format: ""})
-		if err != nil {
-			return fmt.Errorf("error styling response header Retry-After: %w", err)
-		}
-		w.Header().Set("Retry-After", v)
-	}
-	w.WriteHeader(200)
-	_, err := buf.WriteTo(w)
-	return err
-}
-
-// StrictServerInterface represents all server handlers.
-type StrictServerInterface interface {
-	// Jwks The public keys that callbacks are signed with
-	// (GET /.well-known/jwks.json)
-	Jwks(ctx context.Context, request JwksRequestObject) (JwksResponseObject, error)
-	// Healthz Liveness probe
-	// (GET /healthz)
-	Healthz(ctx context.Context, request HealthzRequestObject) (HealthzResponseObject, error)
-	// Openapi This document
-	// (GET /openapi.yaml)
-	Openapi(ctx context.Context, request OpenapiRequestObject) (OpenapiResponseObject, error)
-	// Readyz Readiness probe
-	// (GET /readyz)
-	Readyz(ctx context.Context, request ReadyzRequestObject) (ReadyzResponseObject, error)
-	// ListAuditEvents Search or export the audit log
-	// (GET /v1/audit/events)
-	ListAuditEvents(ctx context.Context, request ListAuditEventsRequestObject) (ListAuditEventsResponseObject, error)
-	// ListCallbackEndpoints List callback endpoints
-	// (GET /v1/callback-endpoints)
-	ListCallbackEndpoints(ctx context.Context, request ListCallbackEndpointsRequestObject) (ListCallbackEndpointsResponseObject, error)
-	// GetCallbackEndpoint Read a callback endpoint
-	// (GET /v1/callback-endpoints/{id})
-	GetCallbackEndpoint(ctx context.Context, request GetCallbackEndpointRequestObject) (GetCallbackEndpointResponseObject, error)
-	// ListCallbackEndpointDeliveries List the deliveries of an endpoint
-	// (GET /v1/callback-endpoints/{id}/deliveries)
-	ListCallbackEndpointDeliveries(ctx context.Context, request ListCallbackEndpointDeliveriesRequestObject) (ListCallbackEndpointDeliveriesResponseObject, error)
-	// DisableCallbackEndpoint Disable an endpoint
-	// (POST /v1/callback-endpoints/{id}/disable)
-	DisableCallbackEndpoint(ctx context.Context, request DisableCallbackEndpointRequestObject) (DisableCallbackEndpointResponseObject, error)
-	// EnableCallbackEndpoint Enable an endpoint
-	// (POST /v1/callback-endpoints/{id}/enable)
-	EnableCallbackEndpoint(ctx context.Context, request EnableCallbackEndpointRequestObject) (EnableCallbackEndpointResponseObject, error)
-	// RecoverCallbackEndpoint Redeliver what an endpoint missed
-	// (POST /v1/callback-endpoints/{id}/recover)
-	RecoverCallbackEndpoint(ctx context.Context, request RecoverCallbackEndpointRequestObject) (RecoverCallbackEndpointResponseObject, error)
-	// GetCallbackEndpointStats Read an endpoint's statistics
-	// (GET /v1/callback-endpoints/{id}/stats)
-	GetCallbackEndpointStats(ctx context.Context, request GetCallbackEndpointStatsRequestObject) (GetCallbackEndpointStatsResponseObject, error)
-	// TestCallbackEndpoint Post a test event to an endpoint
-	// (POST /v1/callback-endpoints/{id}/test)
-	TestCallbackEndpoint(ctx context.Context, request TestCallbackEndpointRequestObject) (TestCallbackEndpointResponseObject, error)
-	// VerifyCallbackEndpoint Verify an endpoint now
-	// (POST /v1/callback-endpoints/{id}/verify)
-	VerifyCallbackEndpoint(ctx context.Context, request VerifyCallbackEndpointRequestObject) (VerifyCallbackEndpointResponseObject, error)
-	// ListDeliveries List deliveries, newest first
-	// (GET /v1/deliveries)
-	ListDeliveries(ctx context.Context, request ListDeliveriesRequestObject) (ListDeliveriesResponseObject, error)
-	// GetDelivery Read a delivery and its attempts
-	// (GET /v1/deliveries/{id})
-	GetDelivery(ctx context.Context, request GetDeliveryRequestObject) (GetDeliveryResponseObject, error)
-	// RedeliverDelivery Resend a delivery now
-	// (POST /v1/deliveries/{id}/redeliver)
-	RedeliverDelivery(ctx context.Context, request RedeliverDeliveryRequestObject) (RedeliverDeliveryResponseObject, error)
-	// RedeliverDeliveries Resend several deliveries now
-	// (POST /v1/deliveries:bulk)
-	RedeliverDeliveries(ctx context.Context, request RedeliverDeliveriesRequestObject) (RedeliverDeliveriesResponseObject, error)
-	// ListEvents List or stream the events of all your tickets
-	// (GET /v1/events)
-	ListEvents(ctx context.Context, request ListEventsRequestObject) (ListEventsResponseObject, error)
-	// ExplainCall Explain what the policy would do with a call
-	// (POST /v1/explain)
-	ExplainCall(ctx context.Context, request ExplainCallRequestObject) (ExplainCallResponseObject, error)
-	// GetRecovery Read a recovery's progress
-	// (GET /v1/recoveries/{id})
-	GetRecovery(ctx context.Context, request GetRecoveryRequestObject) (GetRecoveryResponseObject, error)
-	// ListTickets List your tickets, newest first
-	// (GET /v1/tickets)
-	ListTickets(ctx context.Context, request ListTicketsRequestObject) (ListTicketsResponseObject, error)
-	// SubmitTicket Submit a call for approval
-	// (POST /v1/tickets)
-	SubmitTicket(ctx context.Context, request SubmitTicketRequestObject) (SubmitTicketResponseObject, error)
-	// GetTicket Read a ticket, or wait for it
-	// (GET /v1/tickets/{id})
-	GetTicket(ctx context.Context, request GetTicketRequestObject) (GetTicketResponseObject, error)
-	// AnswerTicket Answer the open question
-	// (POST /v1/tickets/{id}/answers)
-	AnswerTicket(ctx context.Context, request AnswerTicketRequestObject) (AnswerTicketResponseObject, error)
-	// CancelTicket Cancel a call
-	// (POST /v1/tickets/{id}/cancel)
-	CancelTicket(ctx context.Context, request CancelTicketRequestObject) (CancelTicketResponseObject, error)
-	// DecideTicket Approve or deny a call, or break the glass
-	// (POST /v1/tickets/{id}/decisions)
-	DecideTicket(ctx context.Context, request DecideTicketRequestObject) (DecideTicketResponseObject, error)
-	// ListTicketEvents List or stream a ticket's events
-	// (GET /v1/tickets/{id}/events)
-	ListTicketEvents(ctx context.Context, request ListTicketEventsRequestObject) (ListTicketEventsResponseObject, error)
-	// AskTicket Ask the requester for details
-	// (POST /v1/tickets/{id}/questions)
-	AskTicket(ctx context.Context, request AskTicketRequestObject) (AskTicketResponseObject, error)
-	// GetTicketReceipt Read the receipt of a call that was sent
-	// (GET /v1/tickets/{id}/receipt)
-	GetTicketReceipt(ctx context.Context, request GetTicketReceiptRequestObject) (GetTicketReceiptResponseObject, error)
-	// ResolveTicket Record the real outcome of a call
-	// (POST /v1/tickets/{id}/resolve)
-	ResolveTicket(ctx context.Context, request ResolveTicketRequestObject) (ResolveTicketResponseObject, error)
-	// GetTicketResult Read the upstream's response
-	// (GET /v1/tickets/{id}/result)
-	GetTicketResult(ctx context.Context, request GetTicketResultRequestObject) (GetTicketResultResponseObject, error)
-	// ShredTicket Destroy the data of a ticket
-	// (POST /v1/tickets/{id}/shred)
-	ShredTicket(ctx context.Context, request ShredTicketRequestObject) (ShredTicketResponseObject, error)
-}
-
-// StrictHandlerFunc and StrictMiddlewareFunc are type aliases rather than
-// distinct named types, so middleware written against one generated package
-// can be shared with every other generated package using the same framework.
-type StrictHandlerFunc = func(ctx echo.Context, request any) (any, error)
-type StrictMiddlewareFunc = func(f StrictHandlerFunc, operationID string) StrictHandlerFunc
-
-func NewStrictHandler(ssi StrictServerInterface, middlewares []StrictMiddlewareFunc) ServerInterface {
-	return &strictHandler{ssi: ssi, middlewares: middlewares}
-}
-
-type strictHandler struct {
-	ssi         StrictServerInterface
-	middlewares []StrictMiddlewareFunc
-}
-
-// Jwks operation middleware
-func (sh *strictHandler) Jwks(ctx echo.Context) error {
-	var request JwksRequestObject
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.Jwks(ctx.Request().Context(), request.(JwksRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "Jwks")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(JwksResponseObject); ok {
-		return validResponse.VisitJwksResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// Healthz operation middleware
-func (sh *strictHandler) Healthz(ctx echo.Context) error {
-	var request HealthzRequestObject
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.Healthz(ctx.Request().Context(), request.(HealthzRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "Healthz")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(HealthzResponseObject); ok {
-		return validResponse.VisitHealthzResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// Openapi operation middleware
-func (sh *strictHandler) Openapi(ctx echo.Context) error {
-	var request OpenapiRequestObject
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.Openapi(ctx.Request().Context(), request.(OpenapiRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "Openapi")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(OpenapiResponseObject); ok {
-		return validResponse.VisitOpenapiResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// Readyz operation middleware
-func (sh *strictHandler) Readyz(ctx echo.Context) error {
-	var request ReadyzRequestObject
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.Readyz(ctx.Request().Context(), request.(ReadyzRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "Readyz")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(ReadyzResponseObject); ok {
-		return validResponse.VisitReadyzResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// ListAuditEvents operation middleware
-func (sh *strictHandler) ListAuditEvents(ctx echo.Context, params ListAuditEventsParams) error {
-	var request ListAuditEventsRequestObject
-
-	request.Params = params
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.ListAuditEvents(ctx.Request().Context(), request.(ListAuditEventsRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "ListAuditEvents")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(ListAuditEventsResponseObject); ok {
-		return validResponse.VisitListAuditEventsResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// ListCallbackEndpoints operation middleware
-func (sh *strictHandler) ListCallbackEndpoints(ctx echo.Context, params ListCallbackEndpointsParams) error {
-	var request ListCallbackEndpointsRequestObject
-
-	request.Params = params
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.ListCallbackEndpoints(ctx.Request().Context(), request.(ListCallbackEndpointsRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "ListCallbackEndpoints")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(ListCallbackEndpointsResponseObject); ok {
-		return validResponse.VisitListCallbackEndpointsResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// GetCallbackEndpoint operation middleware
-func (sh *strictHandler) GetCallbackEndpoint(ctx echo.Context, id EndpointID) error {
-	var request GetCallbackEndpointRequestObject
-
-	request.ID = id
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.GetCallbackEndpoint(ctx.Request().Context(), request.(GetCallbackEndpointRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "GetCallbackEndpoint")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(GetCallbackEndpointResponseObject); ok {
-		return validResponse.VisitGetCallbackEndpointResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// ListCallbackEndpointDeliveries operation middleware
-func (sh *strictHandler) ListCallbackEndpointDeliveries(ctx echo.Context, id EndpointID, params ListCallbackEndpointDeliveriesParams) error {
-	var request ListCallbackEndpointDeliveriesRequestObject
-
-	request.ID = id
-	request.Params = params
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.ListCallbackEndpointDeliveries(ctx.Request().Context(), request.(ListCallbackEndpointDeliveriesRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "ListCallbackEndpointDeliveries")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(ListCallbackEndpointDeliveriesResponseObject); ok {
-		return validResponse.VisitListCallbackEndpointDeliveriesResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// DisableCallbackEndpoint operation middleware
-func (sh *strictHandler) DisableCallbackEndpoint(ctx echo.Context, id EndpointID) error {
-	var request DisableCallbackEndpointRequestObject
-
-	request.ID = id
-
-	var body DisableCallbackEndpointJSONRequestBody
-	var err error
-	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
-		// A request validator built on kin-openapi's openapi3filter with
-		// KeepValidatedValue leaves the value it validated on the body. Bind
-		// that value, matching member names exactly, so the handler receives
-		// what was validated instead of a second, case-insensitive decode.
-		// Otherwise bind only the request body, so that path and query
-		// parameters are not also bound into the body struct.
-		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
-			err = binder.BindBody(ctx, &body)
-		}
-	} else {
-		// A custom binder is installed on the Echo instance; defer to it
-		// entirely, since echo.Binder does not expose body-only binding and
-		// the binder may do more than decode (for example call ctx.Validate).
-		err = ctx.Bind(&body)
-	}
-	if err != nil {
-		return err
-	}
-	request.Body = &body
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.DisableCallbackEndpoint(ctx.Request().Context(), request.(DisableCallbackEndpointRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "DisableCallbackEndpoint")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(DisableCallbackEndpointResponseObject); ok {
-		return validResponse.VisitDisableCallbackEndpointResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// EnableCallbackEndpoint operation middleware
-func (sh *strictHandler) EnableCallbackEndpoint(ctx echo.Context, id EndpointID) error {
-	var request EnableCallbackEndpointRequestObject
-
-	request.ID = id
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.EnableCallbackEndpoint(ctx.Request().Context(), request.(EnableCallbackEndpointRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "EnableCallbackEndpoint")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(EnableCallbackEndpointResponseObject); ok {
-		return validResponse.VisitEnableCallbackEndpointResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// RecoverCallbackEndpoint operation middleware
-func (sh *strictHandler) RecoverCallbackEndpoint(ctx echo.Context, id EndpointID) error {
-	var request RecoverCallbackEndpointRequestObject
-
-	request.ID = id
-
-	var body RecoverCallbackEndpointJSONRequestBody
-	var err error
-	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
-		// A request validator built on kin-openapi's openapi3filter with
-		// KeepValidatedValue leaves the value it validated on the body. Bind
-		// that value, matching member names exactly, so the handler receives
-		// what was validated instead of a second, case-insensitive decode.
-		// Otherwise bind only the request body, so that path and query
-		// parameters are not also bound into the body struct.
-		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
-			err = binder.BindBody(ctx, &body)
-		}
-	} else {
-		// A custom binder is installed on the Echo instance; defer to it
-		// entirely, since echo.Binder does not expose body-only binding and
-		// the binder may do more than decode (for example call ctx.Validate).
-		err = ctx.Bind(&body)
-	}
-	if err != nil {
-		return err
-	}
-	request.Body = &body
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.RecoverCallbackEndpoint(ctx.Request().Context(), request.(RecoverCallbackEndpointRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "RecoverCallbackEndpoint")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(RecoverCallbackEndpointResponseObject); ok {
-		return validResponse.VisitRecoverCallbackEndpointResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// GetCallbackEndpointStats operation middleware
-func (sh *strictHandler) GetCallbackEndpointStats(ctx echo.Context, id EndpointID, params GetCallbackEndpointStatsParams) error {
-	var request GetCallbackEndpointStatsRequestObject
-
-	request.ID = id
-	request.Params = params
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.GetCallbackEndpointStats(ctx.Request().Context(), request.(GetCallbackEndpointStatsRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "GetCallbackEndpointStats")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(GetCallbackEndpointStatsResponseObject); ok {
-		return validResponse.VisitGetCallbackEndpointStatsResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// TestCallbackEndpoint operation middleware
-func (sh *strictHandler) TestCallbackEndpoint(ctx echo.Context, id EndpointID) error {
-	var request TestCallbackEndpointRequestObject
-
-	request.ID = id
-
-	var body TestCallbackEndpointJSONRequestBody
-	var err error
-	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
-		// A request validator built on kin-openapi's openapi3filter with
-		// KeepValidatedValue leaves the value it validated on the body. Bind
-		// that value, matching member names exactly, so the handler receives
-		// what was validated instead of a second, case-insensitive decode.
-		// Otherwise bind only the request body, so that path and query
-		// parameters are not also bound into the body struct.
-		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
-			err = binder.BindBody(ctx, &body)
-		}
-	} else {
-		// A custom binder is installed on the Echo instance; defer to it
-		// entirely, since echo.Binder does not expose body-only binding and
-		// the binder may do more than decode (for example call ctx.Validate).
-		err = ctx.Bind(&body)
-	}
-	if err != nil {
-		if !errors.Is(err, io.EOF) {
-			return err
-		}
-	} else {
-		request.Body = &body
-	}
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.TestCallbackEndpoint(ctx.Request().Context(), request.(TestCallbackEndpointRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "TestCallbackEndpoint")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(TestCallbackEndpointResponseObject); ok {
-		return validResponse.VisitTestCallbackEndpointResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// VerifyCallbackEndpoint operation middleware
-func (sh *strictHandler) VerifyCallbackEndpoint(ctx echo.Context, id EndpointID) error {
-	var request VerifyCallbackEndpointRequestObject
-
-	request.ID = id
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.VerifyCallbackEndpoint(ctx.Request().Context(), request.(VerifyCallbackEndpointRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "VerifyCallbackEndpoint")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(VerifyCallbackEndpointResponseObject); ok {
-		return validResponse.VisitVerifyCallbackEndpointResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// ListDeliveries operation middleware
-func (sh *strictHandler) ListDeliveries(ctx echo.Context, params ListDeliveriesParams) error {
-	var request ListDeliveriesRequestObject
-
-	request.Params = params
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.ListDeliveries(ctx.Request().Context(), request.(ListDeliveriesRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "ListDeliveries")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(ListDeliveriesResponseObject); ok {
-		return validResponse.VisitListDeliveriesResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// GetDelivery operation middleware
-func (sh *strictHandler) GetDelivery(ctx echo.Context, id DeliveryID) error {
-	var request GetDeliveryRequestObject
-
-	request.ID = id
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.GetDelivery(ctx.Request().Context(), request.(GetDeliveryRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "GetDelivery")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(GetDeliveryResponseObject); ok {
-		return validResponse.VisitGetDeliveryResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// RedeliverDelivery operation middleware
-func (sh *strictHandler) RedeliverDelivery(ctx echo.Context, id DeliveryID) error {
-	var request RedeliverDeliveryRequestObject
-
-	request.ID = id
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.RedeliverDelivery(ctx.Request().Context(), request.(RedeliverDeliveryRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "RedeliverDelivery")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(RedeliverDeliveryResponseObject); ok {
-		return validResponse.VisitRedeliverDeliveryResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// RedeliverDeliveries operation middleware
-func (sh *strictHandler) RedeliverDeliveries(ctx echo.Context) error {
-	var request RedeliverDeliveriesRequestObject
-
-	var body RedeliverDeliveriesJSONRequestBody
-	var err error
-	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
-		// A request validator built on kin-openapi's openapi3filter with
-		// KeepValidatedValue leaves the value it validated on the body. Bind
-		// that value, matching member names exactly, so the handler receives
-		// what was validated instead of a second, case-insensitive decode.
-		// Otherwise bind only the request body, so that path and query
-		// parameters are not also bound into the body struct.
-		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
-			err = binder.BindBody(ctx, &body)
-		}
-	} else {
-		// A custom binder is installed on the Echo instance; defer to it
-		// entirely, since echo.Binder does not expose body-only binding and
-		// the binder may do more than decode (for example call ctx.Validate).
-		err = ctx.Bind(&body)
-	}
-	if err != nil {
-		return err
-	}
-	request.Body = &body
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.RedeliverDeliveries(ctx.Request().Context(), request.(RedeliverDeliveriesRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "RedeliverDeliveries")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(RedeliverDeliveriesResponseObject); ok {
-		return validResponse.VisitRedeliverDeliveriesResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// ListEvents operation middleware
-func (sh *strictHandler) ListEvents(ctx echo.Context, params ListEventsParams) error {
-	var request ListEventsRequestObject
-
-	request.Params = params
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.ListEvents(ctx.Request().Context(), request.(ListEventsRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "ListEvents")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(ListEventsResponseObject); ok {
-		return validResponse.VisitListEventsResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// ExplainCall operation middleware
-func (sh *strictHandler) ExplainCall(ctx echo.Context) error {
-	var request ExplainCallRequestObject
-
-	var body ExplainCallJSONRequestBody
-	var err error
-	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
-		// A request validator built on kin-openapi's openapi3filter with
-		// KeepValidatedValue leaves the value it validated on the body. Bind
-		// that value, matching member names exactly, so the handler receives
-		// what was validated instead of a second, case-insensitive decode.
-		// Otherwise bind only the request body, so that path and query
-		// parameters are not also bound into the body struct.
-		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
-			err = binder.BindBody(ctx, &body)
-		}
-	} else {
-		// A custom binder is installed on the Echo instance; defer to it
-		// entirely, since echo.Binder does not expose body-only binding and
-		// the binder may do more than decode (for example call ctx.Validate).
-		err = ctx.Bind(&body)
-	}
-	if err != nil {
-		return err
-	}
-	request.Body = &body
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.ExplainCall(ctx.Request().Context(), request.(ExplainCallRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "ExplainCall")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(ExplainCallResponseObject); ok {
-		return validResponse.VisitExplainCallResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// GetRecovery operation middleware
-func (sh *strictHandler) GetRecovery(ctx echo.Context, id string) error {
-	var request GetRecoveryRequestObject
-
-	request.ID = id
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.GetRecovery(ctx.Request().Context(), request.(GetRecoveryRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "GetRecovery")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(GetRecoveryResponseObject); ok {
-		return validResponse.VisitGetRecoveryResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// ListTickets operation middleware
-func (sh *strictHandler) ListTickets(ctx echo.Context, params ListTicketsParams) error {
-	var request ListTicketsRequestObject
-
-	request.Params = params
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.ListTickets(ctx.Request().Context(), request.(ListTicketsRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "ListTickets")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(ListTicketsResponseObject); ok {
-		return validResponse.VisitListTicketsResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// SubmitTicket operation middleware
-func (sh *strictHandler) SubmitTicket(ctx echo.Context, params SubmitTicketParams) error {
-	var request SubmitTicketRequestObject
-
-	request.Params = params
-
-	var body SubmitTicketJSONRequestBody
-	var err error
-	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
-		// A request validator built on kin-openapi's openapi3filter with
-		// KeepValidatedValue leaves the value it validated on the body. Bind
-		// that value, matching member names exactly, so the handler receives
-		// what was validated instead of a second, case-insensitive decode.
-		// Otherwise bind only the request body, so that path and query
-		// parameters are not also bound into the body struct.
-		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
-			err = binder.BindBody(ctx, &body)
-		}
-	} else {
-		// A custom binder is installed on the Echo instance; defer to it
-		// entirely, since echo.Binder does not expose body-only binding and
-		// the binder may do more than decode (for example call ctx.Validate).
-		err = ctx.Bind(&body)
-	}
-	if err != nil {
-		return err
-	}
-	request.Body = &body
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.SubmitTicket(ctx.Request().Context(), request.(SubmitTicketRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "SubmitTicket")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(SubmitTicketResponseObject); ok {
-		return validResponse.VisitSubmitTicketResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// GetTicket operation middleware
-func (sh *strictHandler) GetTicket(ctx echo.Context, id TicketID, params GetTicketParams) error {
-	var request GetTicketRequestObject
-
-	request.ID = id
-	request.Params = params
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.GetTicket(ctx.Request().Context(), request.(GetTicketRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "GetTicket")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(GetTicketResponseObject); ok {
-		return validResponse.VisitGetTicketResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// AnswerTicket operation middleware
-func (sh *strictHandler) AnswerTicket(ctx echo.Context, id TicketID) error {
-	var request AnswerTicketRequestObject
-
-	request.ID = id
-
-	var body AnswerTicketJSONRequestBody
-	var err error
-	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
-		// A request validator built on kin-openapi's openapi3filter with
-		// KeepValidatedValue leaves the value it validated on the body. Bind
-		// that value, matching member names exactly, so the handler receives
-		// what was validated instead of a second, case-insensitive decode.
-		// Otherwise bind only the request body, so that path and query
-		// parameters are not also bound into the body struct.
-		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
-			err = binder.BindBody(ctx, &body)
-		}
-	} else {
-		// A custom binder is installed on the Echo instance; defer to it
-		// entirely, since echo.Binder does not expose body-only binding and
-		// the binder may do more than decode (for example call ctx.Validate).
-		err = ctx.Bind(&body)
-	}
-	if err != nil {
-		return err
-	}
-	request.Body = &body
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.AnswerTicket(ctx.Request().Context(), request.(AnswerTicketRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "AnswerTicket")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(AnswerTicketResponseObject); ok {
-		return validResponse.VisitAnswerTicketResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// CancelTicket operation middleware
-func (sh *strictHandler) CancelTicket(ctx echo.Context, id TicketID, params CancelTicketParams) error {
-	var request CancelTicketRequestObject
-
-	request.ID = id
-	request.Params = params
-
-	var body CancelTicketJSONRequestBody
-	var err error
-	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
-		// A request validator built on kin-openapi's openapi3filter with
-		// KeepValidatedValue leaves the value it validated on the body. Bind
-		// that value, matching member names exactly, so the handler receives
-		// what was validated instead of a second, case-insensitive decode.
-		// Otherwise bind only the request body, so that path and query
-		// parameters are not also bound into the body struct.
-		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
-			err = binder.BindBody(ctx, &body)
-		}
-	} else {
-		// A custom binder is installed on the Echo instance; defer to it
-		// entirely, since echo.Binder does not expose body-only binding and
-		// the binder may do more than decode (for example call ctx.Validate).
-		err = ctx.Bind(&body)
-	}
-	if err != nil {
-		if !errors.Is(err, io.EOF) {
-			return err
-		}
-	} else {
-		request.Body = &body
-	}
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.CancelTicket(ctx.Request().Context(), request.(CancelTicketRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "CancelTicket")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(CancelTicketResponseObject); ok {
-		return validResponse.VisitCancelTicketResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// DecideTicket operation middleware
-func (sh *strictHandler) DecideTicket(ctx echo.Context, id TicketID) error {
-	var request DecideTicketRequestObject
-
-	request.ID = id
-
-	var body DecideTicketJSONRequestBody
-	var err error
-	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
-		// A request validator built on kin-openapi's openapi3filter with
-		// KeepValidatedValue leaves the value it validated on the body. Bind
-		// that value, matching member names exactly, so the handler receives
-		// what was validated instead of a second, case-insensitive decode.
-		// Otherwise bind only the request body, so that path and query
-		// parameters are not also bound into the body struct.
-		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
-			err = binder.BindBody(ctx, &body)
-		}
-	} else {
-		// A custom binder is installed on the Echo instance; defer to it
-		// entirely, since echo.Binder does not expose body-only binding and
-		// the binder may do more than decode (for example call ctx.Validate).
-		err = ctx.Bind(&body)
-	}
-	if err != nil {
-		return err
-	}
-	request.Body = &body
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.DecideTicket(ctx.Request().Context(), request.(DecideTicketRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "DecideTicket")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(DecideTicketResponseObject); ok {
-		return validResponse.VisitDecideTicketResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// ListTicketEvents operation middleware
-func (sh *strictHandler) ListTicketEvents(ctx echo.Context, id TicketID, params ListTicketEventsParams) error {
-	var request ListTicketEventsRequestObject
-
-	request.ID = id
-	request.Params = params
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.ListTicketEvents(ctx.Request().Context(), request.(ListTicketEventsRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "ListTicketEvents")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(ListTicketEventsResponseObject); ok {
-		return validResponse.VisitListTicketEventsResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// AskTicket operation middleware
-func (sh *strictHandler) AskTicket(ctx echo.Context, id TicketID) error {
-	var request AskTicketRequestObject
-
-	request.ID = id
-
-	var body AskTicketJSONRequestBody
-	var err error
-	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
-		// A request validator built on kin-openapi's openapi3filter with
-		// KeepValidatedValue leaves the value it validated on the body. Bind
-		// that value, matching member names exactly, so the handler receives
-		// what was validated instead of a second, case-insensitive decode.
-		// Otherwise bind only the request body, so that path and query
-		// parameters are not also bound into the body struct.
-		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
-			err = binder.BindBody(ctx, &body)
-		}
-	} else {
-		// A custom binder is installed on the Echo instance; defer to it
-		// entirely, since echo.Binder does not expose body-only binding and
-		// the binder may do more than decode (for example call ctx.Validate).
-		err = ctx.Bind(&body)
-	}
-	if err != nil {
-		return err
-	}
-	request.Body = &body
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.AskTicket(ctx.Request().Context(), request.(AskTicketRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "AskTicket")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(AskTicketResponseObject); ok {
-		return validResponse.VisitAskTicketResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// GetTicketReceipt operation middleware
-func (sh *strictHandler) GetTicketReceipt(ctx echo.Context, id TicketID) error {
-	var request GetTicketReceiptRequestObject
-
-	request.ID = id
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.GetTicketReceipt(ctx.Request().Context(), request.(GetTicketReceiptRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "GetTicketReceipt")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(GetTicketReceiptResponseObject); ok {
-		return validResponse.VisitGetTicketReceiptResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// ResolveTicket operation middleware
-func (sh *strictHandler) ResolveTicket(ctx echo.Context, id TicketID) error {
-	var request ResolveTicketRequestObject
-
-	request.ID = id
-
-	var body ResolveTicketJSONRequestBody
-	var err error
-	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
-		// A request validator built on kin-openapi's openapi3filter with
-		// KeepValidatedValue leaves the value it validated on the body. Bind
-		// that value, matching member names exactly, so the handler receives
-		// what was validated instead of a second, case-insensitive decode.
-		// Otherwise bind only the request body, so that path and query
-		// parameters are not also bound into the body struct.
-		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
-			err = binder.BindBody(ctx, &body)
-		}
-	} else {
-		// A custom binder is installed on the Echo instance; defer to it
-		// entirely, since echo.Binder does not expose body-only binding and
-		// the binder may do more than decode (for example call ctx.Validate).
-		err = ctx.Bind(&body)
-	}
-	if err != nil {
-		return err
-	}
-	request.Body = &body
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.ResolveTicket(ctx.Request().Context(), request.(ResolveTicketRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "ResolveTicket")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(ResolveTicketResponseObject); ok {
-		return validResponse.VisitResolveTicketResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// GetTicketResult operation middleware
-func (sh *strictHandler) GetTicketResult(ctx echo.Context, id TicketID, params GetTicketResultParams) error {
-	var request GetTicketResultRequestObject
-
-	request.ID = id
-	request.Params = params
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.GetTicketResult(ctx.Request().Context(), request.(GetTicketResultRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "GetTicketResult")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(GetTicketResultResponseObject); ok {
-		return validResponse.VisitGetTicketResultResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
-}
-
-// ShredTicket operation middleware
-func (sh *strictHandler) ShredTicket(ctx echo.Context, id TicketID) error {
-	var request ShredTicketRequestObject
-
-	request.ID = id
-
-	var body ShredTicketJSONRequestBody
-	var err error
-	if binder, ok := ctx.Echo().Binder.(*echo.DefaultBinder); ok {
-		// A request validator built on kin-openapi's openapi3filter with
-		// KeepValidatedValue leaves the value it validated on the body. Bind
-		// that value, matching member names exactly, so the handler receives
-		// what was validated instead of a second, case-insensitive decode.
-		// Otherwise bind only the request body, so that path and query
-		// parameters are not also bound into the body struct.
-		if vb, ok := ctx.Request().Body.(interface{ ValidatedValue() any }); !ok || runtime.BindJSONValue(vb.ValidatedValue(), &body) != nil {
-			err = binder.BindBody(ctx, &body)
-		}
-	} else {
-		// A custom binder is installed on the Echo instance; defer to it
-		// entirely, since echo.Binder does not expose body-only binding and
-		// the binder may do more than decode (for example call ctx.Validate).
-		err = ctx.Bind(&body)
-	}
-	if err != nil {
-		return err
-	}
-	request.Body = &body
-
-	handler := func(ctx echo.Context, request any) (any, error) {
-		return sh.ssi.ShredTicket(ctx.Request().Context(), request.(ShredTicketRequestObject))
-	}
-	for _, middleware := range sh.middlewares {
-		handler = middleware(handler, "ShredTicket")
-	}
-
-	response, err := handler(ctx, request)
-
-	if err != nil {
-		return err
-	} else if validResponse, ok := response.(ShredTicketResponseObject); ok {
-		return validResponse.VisitShredTicketResponse(ctx.Response())
-	} else if response != nil {
-		return fmt.Errorf("unexpected response type: %T", response)
-	}
-	return nil
 }

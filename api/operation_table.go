@@ -53,7 +53,7 @@ var operationTable = map[string]operationSpec{
 	"cancelTicket":     {scope: policy.ScopeCancel, people: []role{requester, approver, operator}},
 	"decideTicket":     {people: []role{approver}},
 	"askTicket":        {people: []role{approver}},
-	"answerTicket":     {scope: policy.ScopeAnswer, people: []role{requester}, before: keepIfMatch},
+	"answerTicket":     {scope: policy.ScopeAnswer, people: []role{requester}},
 	"resolveTicket":    {people: []role{operator}},
 	"listGrants":       {scope: policy.ScopeRead, people: []role{anyPerson}, query: "page_size page_token"},
 	"revokeGrant":      {scope: policy.ScopeCancel, people: []role{requester, approver, operator}},

@@ -135,7 +135,7 @@ func (s *Server) problemPage(c echo.Context) error {
 }
 
 // Docs serves openapi.yaml as a page. It needs no key.
-func (laterOperations) Docs(c echo.Context) error {
+func (operations) Docs(c echo.Context) error {
 	page, err := reference.Page()
 	if err != nil {
 		return problem.Unexpected(err)

@@ -1,11 +1,11 @@
 package api
 
 import (
-	"context"
 	"fmt"
 	"regexp"
 
-	"countersign/api/internal/exchange"
+	"github.com/labstack/echo/v4"
+
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/actions"
@@ -18,56 +18,61 @@ var recoveryID = regexp.MustCompile(`^rec_[0-9a-hjkmnp-tv-z]{26}$`)
 const recoveryPause = 2
 
 // RecoverCallbackEndpoint starts a background job that resends an endpoint's missed deliveries.
-func (o operations) RecoverCallbackEndpoint(ctx context.Context, r RecoverCallbackEndpointRequestObject) (RecoverCallbackEndpointResponseObject, error) {
-	x := exchange.Of(ctx)
-	s, err := o.parseRange(r.Body.Since, r.Body.Until, r.Body.States)
-	if err != nil {
-		return nil, err
+func (o operations) RecoverCallbackEndpoint(c echo.Context, id string) error {
+	ctx, x := requestOf(c)
+	var body RecoverRequest
+	if err := c.Bind(&body); err != nil {
+		return err
 	}
-	e, err := o.managedEndpoint(ctx, x, r.ID)
+	s, err := o.parseRange(body.Since, body.Until, body.States)
 	if err != nil {
-		return nil, err
+		return err
+	}
+	e, err := o.managedEndpoint(ctx, x, id)
+	if err != nil {
+		return err
 	}
 	if err := actions.CheckRedelivery(x.Config, e); err != nil {
-		return nil, err
+		return err
 	}
 	if err := o.limitEndpoint(e); err != nil {
-		return nil, err
+		return err
 	}
 	begun, err := o.store.BeginRecovery(ctx, db.Recovery{EndpointID: e.ID, Since: s.since, Until: s.until, States: s.states, Actor: x.Actor()})
 	if err != nil {
-		return nil, fmt.Errorf("recover endpoint %s: %w", e.ID, err)
+		return fmt.Errorf("recover endpoint %s: %w", e.ID, err)
 	}
 	a := acceptedResponse(o.showRecovery(begun))
 	a.setRetryAfter(recoveryPause)
 	a.header.Set("Location", "/v1/recoveries/"+begun.ID)
-	return a, nil
+	return a.write(c.Response())
 }
 
 // GetRecovery returns the progress of a recovery.
-func (o operations) GetRecovery(ctx context.Context, r GetRecoveryRequestObject) (GetRecoveryResponseObject, error) {
+func (o operations) GetRecovery(c echo.Context, id string) error {
+	ctx, x := requestOf(c)
 	none := problem.New(problem.NotFound, "there is no such recovery")
-	if !recoveryID.MatchString(r.ID) {
-		return nil, none
+	if !recoveryID.MatchString(id) {
+		return none
 	}
-	found, err := o.store.Recovery(ctx, r.ID)
+	found, err := o.store.Recovery(ctx, id)
 	if approvals.ErrorCode(err) == approvals.CodeNotFound {
-		return nil, none
+		return none
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read recovery %s: %w", r.ID, err)
+		return fmt.Errorf("read recovery %s: %w", id, err)
 	}
-	if _, err := o.endpoint(ctx, exchange.Of(ctx), found.EndpointID); err != nil {
+	if _, err := o.endpoint(ctx, x, found.EndpointID); err != nil {
 		if problem.Of(err).Code == problem.NotFound {
-			return nil, none
+			return none
 		}
-		return nil, err
+		return err
 	}
 	a := privateResponse(o.showRecovery(found))
 	if found.FinishedAt.IsZero() {
 		a.setRetryAfter(recoveryPause)
 	}
-	return a, nil
+	return a.write(c.Response())
 }
 
 func (o operations) showRecovery(r db.Recovery) Recovery {

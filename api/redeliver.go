@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/labstack/echo/v4"
+
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
@@ -19,16 +21,16 @@ import (
 const maxBulk = 200
 
 // RedeliverDelivery schedules a delivery to be sent again.
-func (o operations) RedeliverDelivery(ctx context.Context, r RedeliverDeliveryRequestObject) (RedeliverDeliveryResponseObject, error) {
-	x := exchange.Of(ctx)
-	d, err := o.redeliver(ctx, x, r.ID)
+func (o operations) RedeliverDelivery(c echo.Context, id string) error {
+	ctx, x := requestOf(c)
+	d, err := o.redeliver(ctx, x, id)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	shown := o.showDelivery(x, d)
 	a := acceptedResponse(shown)
 	a.header.Set("Location", shown.Links.Self)
-	return a, nil
+	return a.write(c.Response())
 }
 
 // redeliver checks the client's access and schedules one delivery to be sent again.
@@ -114,26 +116,30 @@ func reserveTime(ctx context.Context, rest time.Duration) (context.Context, cont
 }
 
 // RedeliverDeliveries schedules several deliveries to be sent again.
-func (o operations) RedeliverDeliveries(ctx context.Context, r RedeliverDeliveriesRequestObject) (RedeliverDeliveriesResponseObject, error) {
-	x, body := exchange.Of(ctx), *r.Body
+func (o operations) RedeliverDeliveries(c echo.Context) error {
+	ctx, x := requestOf(c)
+	var body BulkRequest
+	if err := c.Bind(&body); err != nil {
+		return err
+	}
 	if err := checkBulk(body); err != nil {
-		return nil, err
+		return err
 	}
 	if len(body.Ids) > 0 {
-		return o.redeliverAll(ctx, x, body.Ids)
+		return o.redeliverAll(c, body.Ids)
 	}
 	s, err := o.parseRange(body.Since, body.Until, body.States)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if body.Ticket != "" {
-		return o.redeliverTicket(ctx, x, body.Ticket, s)
+		return o.redeliverTicket(c, body.Ticket, s)
 	}
 	count, complete, err := o.recoverEndpoint(ctx, x, body.Endpoint, s)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return acceptedResponse(Redelivered{Count: count, Complete: complete, Problems: []RedeliveryProblem{}}), nil
+	return acceptedResponse(Redelivered{Count: count, Complete: complete, Problems: []RedeliveryProblem{}}).write(c.Response())
 }
 
 // checkBulk checks that a bulk request selects deliveries in exactly one way.
@@ -162,7 +168,8 @@ func checkBulk(body BulkRequest) error {
 }
 
 // redeliverAll reschedules each delivery it can, and lists a problem for each of the others.
-func (o operations) redeliverAll(ctx context.Context, x *exchange.Exchange, ids []string) (response, error) {
+func (o operations) redeliverAll(c echo.Context, ids []string) error {
+	ctx, x := requestOf(c)
 	out := Redelivered{Complete: true, Problems: []RedeliveryProblem{}}
 	for _, id := range ids {
 		_, err := o.redeliver(ctx, x, id)
@@ -172,21 +179,22 @@ func (o operations) redeliverAll(ctx context.Context, x *exchange.Exchange, ids 
 		}
 		f := classify(err)
 		if f.Status() >= 500 {
-			return response{}, err
+			return err
 		}
 		out.Problems = append(out.Problems, RedeliveryProblem{ID: shorten.Bytes(id, problem.MaxEcho), Code: f.Code, Detail: f.Detail})
 	}
-	return acceptedResponse(out), nil
+	return acceptedResponse(out).write(c.Response())
 }
 
 // redeliverTicket reschedules the matching deliveries of one ticket. There are few, so it reads a single page.
-func (o operations) redeliverTicket(ctx context.Context, x *exchange.Exchange, ticket string, s deliveryRange) (response, error) {
+func (o operations) redeliverTicket(c echo.Context, ticket string, s deliveryRange) error {
+	ctx, x := requestOf(c)
 	if !approvals.ValidTicketID(ticket) {
-		return response{}, problem.NoTicket()
+		return problem.NoTicket()
 	}
 	found, err := o.store.Deliveries(ctx, db.DeliveryFilter{TicketID: ticket, Since: s.since, Until: s.until, Limit: maxBulk})
 	if err != nil {
-		return response{}, fmt.Errorf("list deliveries of %s: %w", ticket, err)
+		return fmt.Errorf("list deliveries of %s: %w", ticket, err)
 	}
 	var ids []string
 	for _, d := range found {
@@ -194,5 +202,5 @@ func (o operations) redeliverTicket(ctx context.Context, x *exchange.Exchange, t
 			ids = append(ids, d.MessageID)
 		}
 	}
-	return o.redeliverAll(ctx, x, ids)
+	return o.redeliverAll(c, ids)
 }

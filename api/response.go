@@ -10,6 +10,8 @@ import (
 	"strconv"
 	"sync"
 
+	"github.com/labstack/echo/v4"
+
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
@@ -19,13 +21,14 @@ import (
 	"countersign/internal/story"
 )
 
-// operations implements the interface that is generated from openapi.yaml.
+// operations implements [ServerInterface], which is generated from openapi.yaml.
 type operations struct{ *Server }
 
-var _ StrictServerInterface = operations{}
-
-// laterOperations implements the operations that were added after [ServerInterface] was released.
-type laterOperations struct{ operations }
+// requestOf returns the context and the exchange of a request.
+func requestOf(c echo.Context) (context.Context, *exchange.Exchange) {
+	ctx := c.Request().Context()
+	return ctx, exchange.Of(ctx)
+}
 
 // response is a JSON response with its headers. All operations share this type.
 type response struct {
@@ -59,47 +62,26 @@ func (r response) write(w http.ResponseWriter) error {
 	return err
 }
 
-// VisitSubmitTicketResponse writes the response.
-func (r response) VisitSubmitTicketResponse(w http.ResponseWriter) error { return r.write(w) }
+// respondTicket responds with 200 and a ticket.
+func (s *Server) respondTicket(c echo.Context, t approvals.Ticket) error {
+	ctx, x := requestOf(c)
+	res, err := s.ticketResponse(ctx, x, http.StatusOK, t)
+	if err != nil {
+		return err
+	}
+	return res.write(c.Response())
+}
 
-// VisitGetTicketResponse writes the response.
-func (r response) VisitGetTicketResponse(w http.ResponseWriter) error { return r.write(w) }
-
-// VisitCancelTicketResponse writes the response.
-func (r response) VisitCancelTicketResponse(w http.ResponseWriter) error { return r.write(w) }
-
-// VisitGetTicketResultResponse writes the response.
-func (r response) VisitGetTicketResultResponse(w http.ResponseWriter) error { return r.write(w) }
-
-// VisitGetTicketReceiptResponse writes the response.
-func (r response) VisitGetTicketReceiptResponse(w http.ResponseWriter) error { return r.write(w) }
-
-// VisitListTicketsResponse writes the response.
-func (r response) VisitListTicketsResponse(w http.ResponseWriter) error { return r.write(w) }
-
-// VisitListTicketEventsResponse writes the response.
-func (r response) VisitListTicketEventsResponse(w http.ResponseWriter) error { return r.write(w) }
-
-// VisitListEventsResponse writes the response.
-func (r response) VisitListEventsResponse(w http.ResponseWriter) error { return r.write(w) }
-
-// VisitDecideTicketResponse writes the response.
-func (r response) VisitDecideTicketResponse(w http.ResponseWriter) error { return r.write(w) }
-
-// VisitAskTicketResponse writes the response.
-func (r response) VisitAskTicketResponse(w http.ResponseWriter) error { return r.write(w) }
-
-// VisitAnswerTicketResponse writes the response.
-func (r response) VisitAnswerTicketResponse(w http.ResponseWriter) error { return r.write(w) }
-
-// VisitResolveTicketResponse writes the response.
-func (r response) VisitResolveTicketResponse(w http.ResponseWriter) error { return r.write(w) }
-
-// VisitShredTicketResponse writes the response.
-func (r response) VisitShredTicketResponse(w http.ResponseWriter) error { return r.write(w) }
-
-// VisitExplainCallResponse writes the response.
-func (r response) VisitExplainCallResponse(w http.ResponseWriter) error { return r.write(w) }
+// respondUnfinished responds with 202, a ticket and where to poll it.
+func (s *Server) respondUnfinished(c echo.Context, t approvals.Ticket) error {
+	ctx, x := requestOf(c)
+	res, err := s.ticketResponse(ctx, x, http.StatusAccepted, t)
+	if err != nil {
+		return err
+	}
+	res.setLocation(t.ID)
+	return res.write(c.Response())
+}
 
 // ticketResponse renders a ticket for the client, with the usual ticket headers.
 func (s *Server) ticketResponse(ctx context.Context, x *exchange.Exchange, status int, t approvals.Ticket) (response, error) {

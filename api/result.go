@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"strconv"
 
+	"github.com/labstack/echo/v4"
+
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
@@ -13,36 +15,36 @@ import (
 )
 
 // GetTicketResult returns the upstream's response, wrapped in JSON or raw, after a long poll if the client asks for one.
-func (o operations) GetTicketResult(ctx context.Context, r GetTicketResultRequestObject) (GetTicketResultResponseObject, error) {
-	x := exchange.Of(ctx)
-	raw, known, err := resultForm(r.Params)
+func (o operations) GetTicketResult(c echo.Context, id string, p GetTicketResultParams) error {
+	ctx, x := requestOf(c)
+	raw, known, err := resultForm(p)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	wait, err := exchange.ParseWait(r.Params.Wait, r.Params.Prefer, o.maxWait)
+	wait, err := exchange.ParseWait(p.Wait, p.Prefer, o.maxWait)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	ref, err := o.gate.FindShown(ctx, x.Client, r.ID)
+	ref, err := o.gate.FindShown(ctx, x.Client, id)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if err := o.checkResultReader(ctx, x, ref); err != nil {
-		return nil, err
+		return err
 	}
 	version, state, err := o.gate.Await(ctx, x.Client, ref, wait.Length, func(_ int64, state approvals.State) bool { return state.Final() })
 	if err != nil {
-		return nil, fmt.Errorf("read ticket %s: %w", ref.ID, err)
+		return fmt.Errorf("read ticket %s: %w", ref.ID, err)
 	}
 	if wait.Length > 0 {
 		if err := o.checkStillRunning(ctx, x); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	if !state.Final() {
-		return o.notDone(ctx, x, ref)
+		return o.respondNotDone(c, ref)
 	}
-	return o.storedResult(ctx, ref, version, state, raw, known)
+	return o.respondResult(c, ref, version, state, raw, known)
 }
 
 // checkResultReader returns a refusal unless a client who sees a ticket may also read its result.
@@ -56,40 +58,40 @@ func (o operations) checkResultReader(ctx context.Context, x *exchange.Exchange,
 	return nil
 }
 
-// storedResult responds with the result of a ticket that is done.
-func (o operations) storedResult(ctx context.Context, ref db.Ref, version int64, state approvals.State, raw bool, known etags) (GetTicketResultResponseObject, error) {
-	x := exchange.Of(ctx)
+// respondResult responds with the result of a ticket that is done.
+func (o operations) respondResult(c echo.Context, ref db.Ref, version int64, state approvals.State, raw bool, known etags) error {
+	ctx, x := requestOf(c)
 	tag := etag(version)
 	if raw {
 		tag = rawTag(version)
 	}
 	if known.lists(tag) {
-		return notModified(tag), nil
+		return notModified(tag).write(c.Response())
 	}
 	result, err := o.store.ReadResult(ctx, ref, x.Actor())
 	if err == nil || approvals.ErrorCode(err) == approvals.CodeNotFound {
 		if err := o.gate.HandOverByID(ctx, x.Client, ref.ID); err != nil {
-			return nil, err
+			return err
 		}
 	}
 	switch {
 	case approvals.ErrorCode(err) == approvals.CodeNotFound:
 		f := problem.New(problem.NoResult, "the ticket is %s and has no upstream response", state)
 		f.State = state
-		return nil, f
+		return f
 	case err != nil:
-		return nil, fmt.Errorf("read the result of ticket %s: %w", ref.ID, err)
+		return fmt.Errorf("read the result of ticket %s: %w", ref.ID, err)
 	}
 	if known.any {
-		return notModified(tag), nil
+		return notModified(tag).write(c.Response())
 	}
 	if raw {
-		return rawResult(result, tag), nil
+		return writeRawResult(c.Response(), result, tag)
 	}
 	a := privateResponse(renderResult(result))
 	a.setETag(tag)
 	a.header["AsyncResult"] = []string{strconv.Itoa(result.Status)}
-	return a, nil
+	return a.write(c.Response())
 }
 
 // resultForm parses the raw parameter and If-None-Match.
@@ -108,18 +110,14 @@ func notModified(tag string) response {
 	return res
 }
 
-// notDone responds with 202 and the ticket. If the ticket has just ended, the client sees that and asks again.
-func (o operations) notDone(ctx context.Context, x *exchange.Exchange, ref db.Ref) (GetTicketResultResponseObject, error) {
+// respondNotDone responds with 202 and the ticket. If the ticket has just ended, the client sees that and asks again.
+func (o operations) respondNotDone(c echo.Context, ref db.Ref) error {
+	ctx := c.Request().Context()
 	t, err := o.store.Ticket(ctx, ref)
 	if err != nil {
-		return nil, fmt.Errorf("read ticket %s: %w", ref.ID, err)
+		return fmt.Errorf("read ticket %s: %w", ref.ID, err)
 	}
-	a, err := o.ticketResponse(ctx, x, http.StatusAccepted, t)
-	if err != nil {
-		return nil, err
-	}
-	a.setLocation(t.ID)
-	return a, nil
+	return o.respondUnfinished(c, t)
 }
 
 func renderResult(r approvals.Result) Result {

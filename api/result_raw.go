@@ -3,6 +3,7 @@ package api
 import (
 	"crypto/sha256"
 	"encoding/base64"
+	"maps"
 	"mime"
 	"net/http"
 	"strconv"
@@ -14,22 +15,6 @@ import (
 	"countersign/approvals"
 )
 
-// rawResponse is a response with the upstream's unchanged body.
-type rawResponse struct {
-	header http.Header
-	body   []byte
-}
-
-// VisitGetTicketResultResponse writes the response.
-func (r rawResponse) VisitGetTicketResultResponse(w http.ResponseWriter) error {
-	for name, values := range r.header {
-		w.Header()[name] = values
-	}
-	w.WriteHeader(http.StatusOK)
-	_, err := w.Write(r.body)
-	return err
-}
-
 // rawResultExcluded are upstream headers that a client would apply to Countersign's own response. The JSON form of the
 // result has them.
 var rawResultExcluded = map[string]bool{
@@ -40,9 +25,9 @@ var rawResultExcluded = map[string]bool{
 	"ratelimit": true, "ratelimit-policy": true, "access-control-allow-origin": true, "access-control-allow-credentials": true,
 }
 
-// rawResult returns the upstream's body and its describing headers. The body is untrusted, so browsers are told to run
+// writeRawResult writes the upstream's body and its describing headers. The body is untrusted, so browsers are told to run
 // nothing, and to display only JSON and plain text.
-func rawResult(r approvals.Result, tag string) rawResponse {
+func writeRawResult(w http.ResponseWriter, r approvals.Result, tag string) error {
 	h := make(http.Header)
 	for _, f := range r.Headers {
 		if proxy.Forwardable(f.Name) && !rawResultExcluded[strings.ToLower(f.Name)] {
@@ -65,7 +50,10 @@ func rawResult(r approvals.Result, tag string) rawResponse {
 	if r.Truncated {
 		h.Set("Countersign-Truncated", "true")
 	}
-	return rawResponse{header: h, body: r.Body}
+	maps.Copy(w.Header(), h)
+	w.WriteHeader(http.StatusOK)
+	_, err := w.Write(r.Body)
+	return err
 }
 
 // asksRaw reports whether the request is for a raw result, which can have any media type.

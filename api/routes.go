@@ -10,7 +10,6 @@ import (
 
 	"countersign/api/internal/mcpserver"
 	"countersign/api/internal/proxy"
-	"countersign/api/internal/routes"
 	"countersign/policy"
 )
 
@@ -41,9 +40,7 @@ func (s *Server) routes(c Config) *echo.Echo {
 		}),
 		s.limitBody,
 	)
-	middlewares := s.operationMiddlewares()
-	RegisterHandlersWithOptions(e, NewStrictHandler(operations{s}, nil), RegisterHandlersOptions{OperationMiddlewares: middlewares})
-	routes.RegisterHandlersWithOptions(e, laterOperations{operations{s}}, routes.RegisterHandlersOptions{OperationMiddlewares: middlewares})
+	RegisterHandlersWithOptions(e, operations{s}, RegisterHandlersOptions{OperationMiddlewares: s.operationMiddlewares()})
 	s.routeProxy(e, c)
 	s.routeMCP(e, c)
 	e.GET("/problems/:code", s.problemPage, noStore)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/netip"
 	"regexp"
@@ -15,7 +14,6 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"countersign/api/internal/exchange"
-	"countersign/api/internal/routes"
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/call/display"
@@ -72,8 +70,8 @@ func endedRunKey(why string) error {
 }
 
 // RequestRun opens the ticket of a run, or returns the one that the Idempotency-Key opened before.
-func (o laterOperations) RequestRun(c echo.Context, _ routes.RequestRunParams) error {
-	ctx, x := c.Request().Context(), exchange.Of(c.Request().Context())
+func (o operations) RequestRun(c echo.Context, _ RequestRunParams) error {
+	ctx, x := requestOf(c)
 	var body RunRequest
 	if err := c.Bind(&body); err != nil {
 		return err
@@ -107,7 +105,7 @@ func errNestedRun() error {
 	return problem.New(problem.ScopeMissing, "a run's key cannot ask for or start a run; use the caller's own key")
 }
 
-func (o laterOperations) openRun(ctx context.Context, x *exchange.Exchange, body RunRequest, key db.IdempotencyKey) (db.SubmitResult, error) {
+func (o operations) openRun(ctx context.Context, x *exchange.Exchange, body RunRequest, key db.IdempotencyKey) (db.SubmitResult, error) {
 	if items := checkRunRequest(x, body); len(items) > 0 {
 		return db.SubmitResult{}, problem.List(problem.ValidationFailed, items[:min(len(items), problem.MaxItems)])
 	}
@@ -163,10 +161,10 @@ func runFiles(files []RunFile) (out []approvals.RunFile) {
 }
 
 // StartRun uses up the approval of a run, and returns the run's key.
-func (o laterOperations) StartRun(c echo.Context, id string, _ routes.StartRunParams) error {
-	ctx, x := c.Request().Context(), exchange.Of(c.Request().Context())
+func (o operations) StartRun(c echo.Context, id string, _ StartRunParams) error {
+	ctx, x := requestOf(c)
 	var body RunStartRequest
-	if err := c.Bind(&body); err != nil && !errors.Is(err, io.EOF) { // the body is optional
+	if err := bindOptional(c, &body); err != nil {
 		return err
 	}
 	if x.Run != nil {
@@ -214,7 +212,7 @@ func (o laterOperations) StartRun(c echo.Context, id string, _ routes.StartRunPa
 }
 
 // prepareStart makes sure that this process can judge the approvals of a run. Otherwise the start would use them up.
-func (o laterOperations) prepareStart(ctx context.Context, t approvals.Ticket) error {
+func (o operations) prepareStart(ctx context.Context, t approvals.Ticket) error {
 	if t.State != approvals.Approved {
 		return nil
 	}
@@ -248,7 +246,7 @@ func refusedStart(err error, t approvals.Ticket) error {
 }
 
 // findRun reads the ticket of a run that the client may see.
-func (o laterOperations) findRun(ctx context.Context, x *exchange.Exchange, id string) (approvals.Ticket, error) {
+func (o operations) findRun(ctx context.Context, x *exchange.Exchange, id string) (approvals.Ticket, error) {
 	ref, err := o.gate.FindTicket(ctx, x.Client, id)
 	if err != nil {
 		return approvals.Ticket{}, err
@@ -264,7 +262,7 @@ func (o laterOperations) findRun(ctx context.Context, x *exchange.Exchange, id s
 }
 
 // ownRun refuses every key but that of the run itself. Other jobs of the same caller cannot speak for the run.
-func (o laterOperations) ownRun(ctx context.Context, x *exchange.Exchange, id string) error {
+func (o operations) ownRun(ctx context.Context, x *exchange.Exchange, id string) error {
 	if x.Run != nil && x.Run.ID == id {
 		x.Ticket = id
 		return nil
@@ -276,8 +274,8 @@ func (o laterOperations) ownRun(ctx context.Context, x *exchange.Exchange, id st
 }
 
 // HeartbeatRun keeps a run alive. After its end, heartbeats do not count, so its ticket soon ends too.
-func (o laterOperations) HeartbeatRun(c echo.Context, id string) error {
-	ctx, x := c.Request().Context(), exchange.Of(c.Request().Context())
+func (o operations) HeartbeatRun(c echo.Context, id string) error {
+	ctx, x := requestOf(c)
 	if err := o.ownRun(ctx, x, id); err != nil {
 		return err
 	}
@@ -290,8 +288,8 @@ func (o laterOperations) HeartbeatRun(c echo.Context, id string) error {
 }
 
 // FinishRun records the exit status of a run's command.
-func (o laterOperations) FinishRun(c echo.Context, id string, p routes.FinishRunParams) error {
-	ctx, x := c.Request().Context(), exchange.Of(c.Request().Context())
+func (o operations) FinishRun(c echo.Context, id string, p FinishRunParams) error {
+	ctx, x := requestOf(c)
 	var body RunFinishRequest
 	if err := c.Bind(&body); err != nil {
 		return err
@@ -319,7 +317,7 @@ func (o laterOperations) FinishRun(c echo.Context, id string, p routes.FinishRun
 }
 
 // awaitUses waits a moment for the calls of a run that are not sent yet.
-func (o laterOperations) awaitUses(ctx context.Context, id string) {
+func (o operations) awaitUses(ctx context.Context, id string) {
 	for range min(unsentGrace, o.timeout/2) / unsentPoll {
 		if unsent, err := o.store.UnsentUses(ctx, id); err != nil || !unsent {
 			return // finishing reports the error
@@ -329,10 +327,10 @@ func (o laterOperations) awaitUses(ctx context.Context, id string) {
 }
 
 // StopRun ends a started run, or cancels one that was not started.
-func (o laterOperations) StopRun(c echo.Context, id string) error {
-	ctx, x := c.Request().Context(), exchange.Of(c.Request().Context())
+func (o operations) StopRun(c echo.Context, id string) error {
+	ctx, x := requestOf(c)
 	var body CancelRequest
-	if err := c.Bind(&body); err != nil && !errors.Is(err, io.EOF) { // the body is optional
+	if err := bindOptional(c, &body); err != nil {
 		return err
 	}
 	t, err := o.findRun(ctx, x, id)
@@ -345,17 +343,8 @@ func (o laterOperations) StopRun(c echo.Context, id string) error {
 	return o.respondTicket(c, t)
 }
 
-func (o laterOperations) respondTicket(c echo.Context, t approvals.Ticket) error {
-	ctx := c.Request().Context()
-	response, err := o.ticketResponse(ctx, exchange.Of(ctx), http.StatusOK, t)
-	if err != nil {
-		return err
-	}
-	return response.write(c.Response())
-}
-
 // ListRuns lists the runs that were started and have not ended, oldest first.
-func (o laterOperations) ListRuns(c echo.Context, p routes.ListRunsParams) error {
+func (o operations) ListRuns(c echo.Context, p ListRunsParams) error {
 	running := func(t approvals.Ticket) bool { return t.Running(o.now()) }
 	page, next, err := o.grantPage(c.Request().Context(), p.PageSize, p.PageToken, running)
 	if err != nil {

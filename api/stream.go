@@ -50,18 +50,17 @@ func (s *Server) reauthenticator(c echo.Context, x *exchange.Exchange, operation
 	return func(ctx context.Context) (*exchange.Exchange, error) { return s.recheck(ctx, x, operation, key, ip) }
 }
 
-// streaming returns a response that counts as one of the client's waiting requests while write runs.
-func (o operations) streaming(ctx context.Context, x *exchange.Exchange, write func(context.Context, http.ResponseWriter) error) streamed {
-	return func(w http.ResponseWriter) error {
-		ctx, cancel := context.WithCancel(ctx)
-		defer cancel()
-		leave, err := o.gate.BeginWait(x.Client, cancel)
-		if err != nil {
-			return err
-		}
-		defer leave()
-		return write(ctx, w)
+// streaming runs write, which sends a long-lived response. The request counts as one of the client's waiting requests
+// meanwhile. An error before the first byte becomes a problem document. After that, an error just ends the stream.
+func (o operations) streaming(ctx context.Context, x *exchange.Exchange, write func(context.Context) error) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	leave, err := o.gate.BeginWait(x.Client, cancel)
+	if err != nil {
+		return err
 	}
+	defer leave()
+	return write(ctx)
 }
 
 // recheck authenticates a stream's client against the current configuration.
@@ -81,16 +80,6 @@ func (s *Server) recheck(ctx context.Context, x *exchange.Exchange, operation, k
 	}
 	return now, nil
 }
-
-// streamed writes a long-lived response. An error before the first byte becomes a problem document. After that, an
-// error just ends the stream.
-type streamed func(w http.ResponseWriter) error
-
-// VisitListTicketEventsResponse writes the stream.
-func (s streamed) VisitListTicketEventsResponse(w http.ResponseWriter) error { return s(w) }
-
-// VisitListEventsResponse writes the stream.
-func (s streamed) VisitListEventsResponse(w http.ResponseWriter) error { return s(w) }
 
 // openEvents starts a stream of server-sent events.
 func (s *Server) openEvents(w http.ResponseWriter) (*httpstream.Events, error) {

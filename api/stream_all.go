@@ -6,29 +6,31 @@ import (
 	"fmt"
 	"net/http"
 
+	"github.com/labstack/echo/v4"
+
 	"countersign/api/internal/exchange"
 	"countersign/db"
 	"countersign/internal/web/problem"
 )
 
 // ListEvents lists or streams the events of a caller's tickets. Auditors and operators get the events of all tickets.
-func (o operations) ListEvents(ctx context.Context, r ListEventsRequestObject) (ListEventsResponseObject, error) {
-	x := exchange.Of(ctx)
+func (o operations) ListEvents(c echo.Context, p ListEventsParams) error {
+	x := exchange.Of(c.Request().Context())
 	caller, err := eventScope(x)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if x.Stream {
-		if r.Params.After != "" || r.Params.PageSize != "" {
-			return nil, problem.BadParameter("after", "after and page_size do not apply to a stream; use Last-Event-ID")
+		if p.After != "" || p.PageSize != "" {
+			return problem.BadParameter("after", "after and page_size do not apply to a stream; use Last-Event-ID")
 		}
-		return o.streamAll(ctx, x, caller, r.Params.LastEventID), nil
+		return o.streamAll(c, caller, p.LastEventID)
 	}
-	size, err := parsePage(r.Params.PageSize)
+	size, err := parsePage(p.PageSize)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return o.listEvents(ctx, caller, r.Params.After, size)
+	return o.listEvents(c, caller, p.After, size)
 }
 
 // eventScope returns the caller whose events the client may follow, or "" for all callers.
@@ -42,16 +44,17 @@ func eventScope(x *exchange.Exchange) (caller string, err error) {
 	return "", nil
 }
 
-// listEvents reads one page. Without a cursor, the page is empty and carries the current position.
-func (o operations) listEvents(ctx context.Context, caller, after string, size int) (ListEventsResponseObject, error) {
+// listEvents responds with one page. Without a cursor, the page is empty and carries the current position.
+func (o operations) listEvents(c echo.Context, caller, after string, size int) error {
+	ctx := c.Request().Context()
 	found, next, more, err := o.feeds.Page(ctx, caller, after, size)
 	if errors.Is(err, db.ErrNoHistory) {
 		f := problem.New(problem.BadPageToken, "the events after that cursor are not available; start again without it, and read the tickets again")
 		f.Items = []problem.Item{{Parameter: "after", Detail: "not a cursor in the available history"}}
-		return nil, f
+		return f
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read events: %w", err)
+		return fmt.Errorf("read events: %w", err)
 	}
 	out := EventPage{Items: make([]Event, 0, len(found)), NextAfter: next, HasMore: more}
 	for _, e := range found {
@@ -59,12 +62,14 @@ func (o operations) listEvents(ctx context.Context, caller, after string, size i
 	}
 	a := privateResponse(out)
 	a.header.Set("Vary", "Accept")
-	return a, nil
+	return a.write(c.Response())
 }
 
 // streamAll streams the events of one caller's tickets, or of all tickets if caller is "".
-func (o operations) streamAll(ctx context.Context, x *exchange.Exchange, caller, lastID string) streamed {
-	return o.streaming(ctx, x, func(ctx context.Context, w http.ResponseWriter) error {
+func (o operations) streamAll(c echo.Context, caller, lastID string) error {
+	ctx, x := requestOf(c)
+	w := c.Response()
+	return o.streaming(ctx, x, func(ctx context.Context) error {
 		if o.gate.Drained() {
 			return o.sendEmptyStream(w)
 		}

@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"strconv"
 
+	"github.com/labstack/echo/v4"
+
 	"countersign/api/internal/exchange"
 	"countersign/api/internal/stream"
 	"countersign/approvals"
@@ -23,19 +25,21 @@ type ticketStream struct {
 }
 
 // streamTicket streams a ticket's events after lastID. The stream ends after the final event.
-func (o operations) streamTicket(ctx context.Context, x *exchange.Exchange, ref db.Ref, lastID string) (streamed, error) {
+func (o operations) streamTicket(c echo.Context, ref db.Ref, lastID string) error {
+	ctx, x := requestOf(c)
 	after, err := parseLastID(lastID)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return o.streaming(ctx, x, func(ctx context.Context, w http.ResponseWriter) error {
+	w := c.Response()
+	return o.streaming(ctx, x, func(ctx context.Context) error {
 		if o.gate.Drained() {
 			return o.sendEmptyStream(w)
 		}
 		t := &ticketStream{o: o, x: x, ref: ref, after: after, sub: o.store.Subscribe(db.Topic{Ticket: ref.ID})}
 		defer t.sub.Close()
 		return t.run(ctx, w)
-	}), nil
+	})
 }
 
 // parseLastID parses a Last-Event-ID, which is a sequence number.

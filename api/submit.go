@@ -17,40 +17,46 @@ import (
 )
 
 // SubmitTicket opens a ticket for a call, or returns the one that the Idempotency-Key opened before.
-func (o operations) SubmitTicket(ctx context.Context, r SubmitTicketRequestObject) (SubmitTicketResponseObject, error) {
-	x := exchange.Of(ctx)
-	wanted, err := parseFields(r.Params.Fields, ticketFields)
+func (o operations) SubmitTicket(c echo.Context, p SubmitTicketParams) error {
+	ctx, x := requestOf(c)
+	var body SubmitRequest
+	if err := c.Bind(&body); err != nil {
+		return err
+	}
+	wanted, err := parseFields(p.Fields, ticketFields)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if wanted.haveResult() {
 		if err := x.NeedScope(policy.ScopeRead); err != nil {
-			return nil, err
+			return err
 		}
 	}
-	t, wait, err := o.openTicket(ctx, x, r)
+	t, wait, err := o.openTicket(ctx, x, body, p.Prefer)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	a, err := o.submitResponse(ctx, x, t, x.Replayed, wait)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	result, unread := o.readInline(ctx, x, wanted, t)
 	if unread != nil {
 		o.log.WarnContext(ctx, "cannot add the result to a submit's ticket", slog.String("ticket_id", t.ID), slog.Any("error", unread))
 		result = omittedResult(omittedUnavailable)
 	}
-	err = a.limitTo(wanted, t, result)
+	if err := a.limitTo(wanted, t, result); err != nil {
+		return err
+	}
 	if unread != nil {
 		a.setETag(ticketTag(t)) // a poll for the result must not get a 304
 	}
-	return a, err
+	return a.write(c.Response())
 }
 
 // openTicket returns the ticket of a submit, after the wait that was granted.
-func (o operations) openTicket(ctx context.Context, x *exchange.Exchange, r SubmitTicketRequestObject) (approvals.Ticket, exchange.Wait, error) {
-	request, err := o.prepare(ctx, x, *r.Body)
+func (o operations) openTicket(ctx context.Context, x *exchange.Exchange, body SubmitRequest, prefer string) (approvals.Ticket, exchange.Wait, error) {
+	request, err := o.prepare(ctx, x, body)
 	if err != nil {
 		return o.replayOrRefuse(ctx, x, err)
 	}
@@ -64,7 +70,7 @@ func (o operations) openTicket(ctx context.Context, x *exchange.Exchange, r Subm
 	}
 	t := result.Ticket
 	x.Ticket, x.Replayed = t.ID, result.Replayed
-	wait, err := exchange.ParseWait("", r.Params.Prefer, o.maxWait)
+	wait, err := exchange.ParseWait("", prefer, o.maxWait)
 	if err != nil {
 		return t, wait, err
 	}
@@ -158,7 +164,7 @@ func (r SubmitRequest) options() gate.Options {
 
 // respondAccepted gives a proxy client the response of a submit.
 func (o operations) respondAccepted(c echo.Context, t approvals.Ticket, wait exchange.Wait) error {
-	ctx, x := c.Request().Context(), exchange.Of(c.Request().Context())
+	ctx, x := requestOf(c)
 	a, err := o.submitResponse(ctx, x, t, x.Replayed, wait)
 	if err != nil {
 		return err

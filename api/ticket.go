@@ -6,61 +6,65 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/labstack/echo/v4"
+
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
 )
 
 // GetTicket returns a ticket, after a long poll if the client asks for one.
-func (o operations) GetTicket(ctx context.Context, r GetTicketRequestObject) (GetTicketResponseObject, error) {
-	x := exchange.Of(ctx)
-	ref, err := o.gate.FindShown(ctx, x.Client, r.ID)
+func (o operations) GetTicket(c echo.Context, id string, p GetTicketParams) error {
+	ctx, x := requestOf(c)
+	ref, err := o.gate.FindShown(ctx, x.Client, id)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	wait, err := exchange.ParseWait(r.Params.Wait, r.Params.Prefer, o.maxWait)
+	wait, err := exchange.ParseWait(p.Wait, p.Prefer, o.maxWait)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	wanted, err := parseFields(r.Params.Fields, ticketFields)
+	wanted, err := parseFields(p.Fields, ticketFields)
 	if err != nil {
-		return nil, err
+		return err
 	}
-	known, err := wanted.known(r.Params.IfNoneMatch)
+	known, err := wanted.known(p.IfNoneMatch)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if known.given || wait.Length > 0 {
 		tag, state, err := o.awaitTag(ctx, x, ref, wait.Length, known)
 		if err != nil {
-			return nil, fmt.Errorf("wait for ticket %s: %w", ref.ID, err)
+			return fmt.Errorf("wait for ticket %s: %w", ref.ID, err)
 		}
 		if known.has(tag) {
 			res := response{status: http.StatusNotModified, header: make(http.Header)}
 			res.setETag(wanted.tag(tag))
 			res.setRetryAfter(o.retryAfterOf(ctx, ref, state))
 			res.setWaitApplied(wait)
-			return res, nil
+			return res.write(c.Response())
 		}
 	}
 	t, err := o.store.Ticket(ctx, ref)
 	if err != nil {
-		return nil, fmt.Errorf("read ticket %s: %w", ref.ID, err)
+		return fmt.Errorf("read ticket %s: %w", ref.ID, err)
 	}
 	a, err := o.polledResponse(ctx, x, t, wanted)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	result, err := o.readInline(ctx, x, wanted, t)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if result.Votes, err = o.tryVotes(ctx, x, wanted, t); err != nil {
-		return nil, err
+		return err
 	}
 	a.setWaitApplied(wait)
-	err = a.limitTo(wanted, t, result)
-	return a, err
+	if err := a.limitTo(wanted, t, result); err != nil {
+		return err
+	}
+	return a.write(c.Response())
 }
 
 // polledResponse renders a ticket with its briefing. It records a person's view of the body only if they will get that.

@@ -17,8 +17,6 @@ type Exchange struct {
 	// Key is the Idempotency-Key of a submit, and Body its decoded body.
 	Key  string
 	Body strictjson.Document
-	// IfMatch is the If-Match header of an answer.
-	IfMatch string
 
 	// ReportsRun is true for a heartbeat or an exit status, which the key of a run that has ended may still send.
 	ReportsRun bool
