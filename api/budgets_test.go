@@ -1,7 +1,6 @@
 package api_test
 
 import (
-	"context"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -47,7 +46,7 @@ func setupBudgets(t *testing.T) *frontWorld {
 	runner := startRunner(t, jobs.Config{Pool: pool, Store: store, Outbox: outbox, Policy: func() *policy.Config { return config }})
 	w.bundle = setupOn(t, store, func(c *api.Config) {
 		c.Now = wallClock
-		c.Direct = func(ctx context.Context, id string, sink api.AnswerSink) error { return runner.Direct(ctx, id, sink) }
+		c.Direct = runner.Direct
 		c.SubmitDirect = runner.SubmitDirect
 	})
 	w.pool, w.config, w.key = pool, config, key

@@ -15,6 +15,7 @@ import (
 	"countersign/api"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/dbtest"
 )
 
 // quiet is an executor that sends nothing.
@@ -89,7 +90,7 @@ func (b *bundle) exhaust(t *testing.T, ticket, id string) {
 // serviceEvents lists what was noted about an endpoint, as "type by kind name".
 func (b *bundle) serviceEvents(t *testing.T, id string) (out []string) {
 	t.Helper()
-	events, err := b.store.ServiceEvents(t.Context(), db.EndpointStream(id), 0, 100)
+	events, err := dbtest.ServiceEvents(t.Context(), b.store, db.EndpointStream(id))
 	require.NoError(t, err, "list service events")
 	for _, e := range events {
 		out = append(out, fmt.Sprintf("%s by %s %s", e.Type, e.Actor.Kind, e.Actor.Name))

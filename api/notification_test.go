@@ -10,6 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/dbtest"
 )
 
 // slackToo puts the same configuration in force with a Slack besides.
@@ -38,7 +39,7 @@ func (b *bundle) owed(t *testing.T, id, channel string) db.Post {
 	require.NoError(t, b.store.QueuePosts(t.Context(), []db.Post{{
 		Name: "card/" + id + "/" + channel, TicketID: id, Kind: db.PostCard, Handle: card.Handle, Destination: channel, Priority: 2,
 	}}))
-	posts, err := b.store.PostsOf(t.Context(), id)
+	posts, err := dbtest.Posts(t.Context(), b.store, id)
 	require.NoError(t, err)
 	post, taken, err := b.store.ClaimPost(t.Context(), posts[len(posts)-1], time.Minute)
 	require.NoError(t, err)

@@ -112,7 +112,7 @@ func (w *holdWorld) startProcess(t *testing.T, config *policy.Config, changes ..
 	b := setupOn(t, store, func(c *api.Config) {
 		c.Now, c.ListTools, c.ToolInstructions = wallClock, runner.ListTools, runner.ToolInstructions
 		c.CheckCallbackURL = func(string) (string, error) { return w.upstream.URL, nil }
-		c.Direct = func(ctx context.Context, id string, sink api.AnswerSink) error { return runner.Direct(ctx, id, sink) }
+		c.Direct = runner.Direct
 		c.SubmitDirect = runner.SubmitDirect
 		for _, change := range changes {
 			change(c)

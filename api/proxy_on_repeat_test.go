@@ -45,7 +45,7 @@ func startOnRepeatProcess(t *testing.T, w *holdWorld, config *policy.Config, key
 	runner := startRunner(t, jobs.Config{Pool: w.pool, Store: store, Outbox: outbox, Policy: func() *policy.Config { return config }})
 	b := setupOn(t, store, func(c *api.Config) {
 		if c.Now, c.RequestSend = wallClock, runner.RequestSend; workers {
-			c.Direct = func(ctx context.Context, id string, sink api.AnswerSink) error { return runner.Direct(ctx, id, sink) }
+			c.Direct = runner.Direct
 			c.SubmitDirect = runner.SubmitDirect
 		}
 	})

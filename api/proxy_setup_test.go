@@ -94,7 +94,7 @@ func setupFront(t *testing.T, workers bool, change ...func(*api.Config)) *frontW
 	if workers {
 		runner := startRunner(t, jobs.Config{Pool: pool, Store: store, Outbox: outbox, Policy: func() *policy.Config { return config }})
 		change = append([]func(*api.Config){func(c *api.Config) {
-			c.Direct = func(ctx context.Context, id string, sink api.AnswerSink) error { return runner.Direct(ctx, id, sink) }
+			c.Direct = runner.Direct
 			c.SubmitDirect = runner.SubmitDirect
 		}}, change...)
 	}

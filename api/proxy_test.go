@@ -17,6 +17,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/internal/call/accesscall"
 	"countersign/internal/postgres/durable"
 	"countersign/policy"
 )
@@ -338,9 +339,9 @@ func TestProxyWithoutWorkersReturnsTheTicket(t *testing.T) {
 
 func TestE2EWorkersMakeTheCallWhenItIsNotMadeDirectly(t *testing.T) {
 	t.Parallel()
-	for name, direct := range map[string]func(context.Context, string, api.AnswerSink) error{
+	for name, direct := range map[string]func(context.Context, string, accesscall.Sink) error{
 		"not at all": nil,
-		"panic":      func(context.Context, string, api.AnswerSink) error { panic("no") },
+		"panic":      func(context.Context, string, accesscall.Sink) error { panic("no") },
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -356,7 +357,7 @@ func TestUnreachableUpstreamIsReported(t *testing.T) {
 	t.Parallel()
 	w := setupFront(t, true, func(c *api.Config) {
 		direct := c.Direct
-		c.Direct = func(ctx context.Context, id string, sink api.AnswerSink) error {
+		c.Direct = func(ctx context.Context, id string, sink accesscall.Sink) error {
 			err := direct(ctx, id, sink)
 			require.NoError(t, err, "the outcome is recorded with or without a response")
 			return err

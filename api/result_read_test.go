@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"countersign/db/dbtest"
 )
 
 func TestE2ESensitiveResultReadIsAuditedFirst(t *testing.T) {
@@ -13,7 +15,7 @@ func TestE2ESensitiveResultReadIsAuditedFirst(t *testing.T) {
 	open := w.send(t, http.MethodGet, "/proxy/billing/customers", "")
 	require.Equal(t, http.StatusOK, open.status)
 	readings := func(id string) int {
-		events, err := w.store.ServiceEvents(t.Context(), "ticket/"+id, 0, 10)
+		events, err := dbtest.ServiceEvents(t.Context(), w.store, "ticket/"+id)
 		require.NoError(t, err)
 		for _, e := range events {
 			require.Equal(t, "result.read", e.Type)

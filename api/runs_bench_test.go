@@ -90,7 +90,7 @@ func newRunBench(b *testing.B) *runBench {
 
 	server, err := api.New(api.Config{
 		Store: g.store, Policy: c.Policy, PublicURL: publicURL, CheckCall: checkCall, CheckCallbackURL: checkCallbackURL, Now: wallClock, Logger: logger,
-		Direct: func(ctx context.Context, id string, sink api.AnswerSink) error { return runner.Direct(ctx, id, sink) }, SubmitDirect: runner.SubmitDirect,
+		Direct: runner.Direct, SubmitDirect: runner.SubmitDirect,
 	})
 	require.NoError(b, err)
 	g.handler = server.Handler()

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"log/slog"
 	"net/http"
 	"net/netip"
@@ -83,7 +82,7 @@ type Config struct {
 	// the outcome is recorded. Cancelling ctx does not stop the call. An error before sink is used means that the call
 	// was not sent here or got no response. An error afterwards means that sink did not get the whole body. Nil:
 	// workers send proxied calls, and the client gets the stored response.
-	Direct func(ctx context.Context, ticketID string, sink AnswerSink) error
+	Direct func(ctx context.Context, ticketID string, sink accesscall.Sink) error
 	// SubmitDirect opens the ticket of a call that Direct sends next, and may start that call. Nil: Store.Submit opens it.
 	SubmitDirect func(ctx context.Context, r db.SubmitRequest) (db.SubmitResult, error)
 	// RequestSend lets a worker send a call with late_approval: on_repeat, for a waiting request that cannot use Direct.
@@ -123,13 +122,6 @@ var (
 	// ErrEndpointUnverified means that the endpoint has not passed verification.
 	ErrEndpointUnverified = errors.New("this endpoint is not verified; verify it first")
 )
-
-// AnswerSink receives an upstream's response as it arrives.
-type AnswerSink interface {
-	// Head is called at most once, with the status and the headers that are kept. Length is the size of the body, or -1
-	// if unknown. The body is written to the returned writer. A write error stops the streaming but not the recording.
-	Head(status int, headers []approvals.Header, length int64) io.Writer
-}
 
 // Server serves the HTTP API. It is safe for concurrent use.
 type Server struct {

@@ -176,12 +176,7 @@ type Evidence struct {
 }
 
 // CallbackPayload renders the callback body for an event. It is rendered once, and every attempt signs and sends the
-// same bytes. t is the ticket after the event, and base is the service's public URL.
-func CallbackPayload(t Ticket, e Event, r *Result, base string, evidence Evidence) ([]byte, error) {
-	return t.CallbackPayload(e, r, base, evidence, time.Time{})
-}
-
-// CallbackPayload is [CallbackPayload] for a database that may have been restored; see [Ticket.MayHaveBeenMade].
+// same bytes. t is the ticket after the event, and base is the service's public URL. For setBack, see [Ticket.MayHaveBeenMade].
 func (t Ticket) CallbackPayload(e Event, r *Result, base string, evidence Evidence, setBack time.Time) ([]byte, error) {
 	return t.CallbackWithFacts(e, r, base, evidence, Facts{SendState: t.SendState(setBack), MayHaveBeenMade: t.InDoubt(setBack)})
 }

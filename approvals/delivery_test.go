@@ -172,7 +172,7 @@ func TestCallbacksCoverFinalAndSubscribedEvents(t *testing.T) {
 
 func payload(t *testing.T, tr approvals.Transition, r *approvals.Result) []byte {
 	t.Helper()
-	b, err := approvals.CallbackPayload(tr.Ticket, tr.Events[len(tr.Events)-1], r, "https://countersign.example.com/", approvals.Evidence{})
+	b, err := tr.Ticket.CallbackPayload(tr.Events[len(tr.Events)-1], r, "https://countersign.example.com/", approvals.Evidence{}, time.Time{})
 	require.NoError(t, err)
 	require.True(t, utf8.Valid(b))
 	var out bytes.Buffer
@@ -287,7 +287,7 @@ func TestOversizedResponseIsOmittedFromTheCallback(t *testing.T) {
 	}
 	tr, err := executing(t, nil).FinishExecution(1, worker, hostile, after(3*time.Minute))
 	require.NoError(t, err)
-	got, err := approvals.CallbackPayload(tr.Ticket, tr.Events[0], tr.Result, "https://countersign.example.com", approvals.Evidence{})
+	got, err := tr.Ticket.CallbackPayload(tr.Events[0], tr.Result, "https://countersign.example.com", approvals.Evidence{}, time.Time{})
 	require.NoError(t, err)
 	require.LessOrEqual(t, len(got), approvals.CallbackLimit)
 	require.Contains(t, string(got), `"state":"succeeded"`)

@@ -32,9 +32,6 @@ func (k Key) Equal(other Key) bool {
 	return k.late == other.late && subtle.ConstantTimeCompare(k.secret[:], other.secret[:]) == 1
 }
 
-// Late reports whether the ticket was submitted without it.
-func (k Key) Late() bool { return k.late }
-
 // Secret returns the key's bytes, for encryption.
 func (k Key) Secret() [32]byte { return k.secret }
 

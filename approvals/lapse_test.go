@@ -119,7 +119,7 @@ func TestDenialCallbackHasTheReason(t *testing.T) {
 	tk = must(t)(tk.Decide(person("ana"), approvals.Decision{Person: "ana", Verdict: approvals.Deny, Digest: tk.Digest, Comment: "金额不对"}, office(), start))
 	tr, err := vote(tk, "bo", approvals.Deny, office(), start)
 	require.NoError(t, err)
-	raw, err := approvals.CallbackPayload(tr.Ticket, tr.Events[len(tr.Events)-1], nil, "", approvals.Evidence{})
+	raw, err := tr.Ticket.CallbackPayload(tr.Events[len(tr.Events)-1], nil, "", approvals.Evidence{}, time.Time{})
 	require.NoError(t, err)
 	var body struct{ Data struct{ Reason string } }
 	require.NoError(t, json.Unmarshal(raw, &body))

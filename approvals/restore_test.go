@@ -103,7 +103,7 @@ func TestTicketFromBeforeARestoreNeverEndsAsUnsent(t *testing.T) {
 		require.True(t, tr.Ticket.MayHaveBeenMade(time.Time{}), name)
 		require.NotContains(t, tr.Ticket.Problem.Detail, "nothing was sent", name)
 		require.Equal(t, tr.Ticket, open.After(tr.Events[0]), name)
-		body, err := approvals.CallbackPayload(tr.Ticket, tr.Events[0], nil, "", approvals.Evidence{})
+		body, err := tr.Ticket.CallbackPayload(tr.Events[0], nil, "", approvals.Evidence{}, time.Time{})
 		require.NoError(t, err, name)
 		require.Contains(t, string(body), `"may_have_been_made":true`, name)
 

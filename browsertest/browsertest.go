@@ -1,7 +1,5 @@
 // Package browsertest drives pages in a real, headless Chromium. It clicks only visible elements, and can save
 // screenshots.
-//
-// This package is not meant for reuse. Its released names stay.
 package browsertest
 
 import (

@@ -23,6 +23,4 @@
 // Pages are tested with HTTP requests against a real store (setup_test.go), and with a browser
 // against the whole product (TestE2EBrowserConsole in cmd/countersign/internal/cli). If SCREENSHOTS names a directory,
 // that test saves its screenshots there.
-//
-// This package is not meant for reuse. Its released names stay.
 package console

@@ -76,7 +76,7 @@ func TestANewDelegateFindsTheWaitingTicket(t *testing.T) {
 	for _, delegate := range []string{"bo", "chen"} {
 		dir.Away = map[string]approvals.Absence{"ana": {Until: x.ExpiresAt, Delegate: delegate}}
 		f.advance(t, x.ID, reassesses(dir))
-		waiting, err := f.store.OpenNaming(t.Context(), delegate, 10)
+		waiting, err := f.store.OpenFor(t.Context(), []string{"ana"}, nil, approvals.Ticket{}, 10)
 		require.NoError(t, err)
 		require.Len(t, waiting, 1, delegate)
 	}
@@ -108,7 +108,7 @@ func TestSearchesIgnoreCaseBeyondASCII(t *testing.T) {
 		}
 		require.Equal(t, want, found, text)
 	}
-	own, err := f.store.RequestedBy(t.Context(), []string{"Özil"}, nil, 10)
+	own, err := f.store.RequestsOf(t.Context(), []string{"Özil"}, nil, nil, "", 10)
 	require.NoError(t, err)
 	require.Len(t, own, len(ids))
 }

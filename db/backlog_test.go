@@ -96,13 +96,19 @@ func TestE2EPeriodicQueriesDoNotScanTheBacklog(t *testing.T) {
 	pool.Reset() // a look may have to open its connection
 
 	for what, look := range map[string]func(ctx context.Context) error{
-		"messages to send":                     func(ctx context.Context) error { _, err := f.store.DuePosts(ctx, 2, 10); return err },
-		"messages that nobody goes on with":    func(ctx context.Context) error { _, err := f.store.AbandonedPosts(ctx); return err },
-		"calls in line whose time is over":     func(ctx context.Context) error { _, err := f.store.TakeOverdue(ctx, 10); return err },
-		"cards to bring up to date":            func(ctx context.Context) error { _, err := f.store.DuePlaces(ctx, 10); return err },
-		"lines":                                func(ctx context.Context) error { _, _, err := f.store.Lines(ctx); return err },
-		"tickets that wait for a person":       func(ctx context.Context) error { _, err := f.store.OpenNaming(ctx, "ana", 10); return err },
-		"tickets that a person asked about":    func(ctx context.Context) error { _, err := f.store.OpenAskedBy(ctx, "ana", 10); return err },
+		"messages to send":                  func(ctx context.Context) error { _, err := f.store.DuePosts(ctx, 2, 10); return err },
+		"messages that nobody goes on with": func(ctx context.Context) error { _, err := f.store.AbandonedPosts(ctx); return err },
+		"calls in line whose time is over":  func(ctx context.Context) error { _, err := f.store.TakeOverdue(ctx, 10); return err },
+		"cards to bring up to date":         func(ctx context.Context) error { _, err := f.store.DuePlaces(ctx, 10); return err },
+		"lines":                             func(ctx context.Context) error { _, _, err := f.store.Lines(ctx); return err },
+		"tickets that wait for a person": func(ctx context.Context) error {
+			_, err := f.store.OpenFor(ctx, []string{"ana"}, []string{"S0"}, approvals.Ticket{}, 10)
+			return err
+		},
+		"tickets that a person asked about": func(ctx context.Context) error {
+			_, err := f.store.OpenAskedUnder(ctx, []string{"ana"}, 10)
+			return err
+		},
 		"open tickets, to look at them again":  func(ctx context.Context) error { _, _, err := f.store.Open(ctx, "", 10); return err },
 		"cards that somebody may have deleted": func(ctx context.Context) error { return f.store.DoubtCards(ctx, 0, 10) },
 		"cards of a channel that is open again": func(ctx context.Context) error {

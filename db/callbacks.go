@@ -39,8 +39,6 @@ type (
 	EndpointFilter = callbacks.EndpointFilter
 	// EndpointStats is [callbacks.EndpointStats].
 	EndpointStats = callbacks.EndpointStats
-	// ServiceEvent is [callbacks.ServiceEvent].
-	ServiceEvent = callbacks.ServiceEvent
 	// EndpointSpec is [callbacks.EndpointSpec].
 	EndpointSpec = callbacks.EndpointSpec
 	// VerificationResult is [callbacks.VerificationResult].

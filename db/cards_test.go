@@ -11,6 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/dbtest"
 )
 
 func newCard(t approvals.Ticket, stage int, channel string) db.NewCard {
@@ -73,7 +74,7 @@ func TestACardKeepsItsHandle(t *testing.T) {
 	elsewhere, err := f.store.PrepareCard(ctx, newCard(ticket, 0, "#oncall"))
 	require.NoError(t, err)
 	require.Len(t, map[string]bool{card.Handle: true, second.Handle: true, elsewhere.Handle: true}, 3, "a handle a stage and channel")
-	cards, err := f.store.Cards(ctx, ticket.ID)
+	cards, err := dbtest.Cards(ctx, f.store, ticket.ID)
 	require.NoError(t, err)
 	require.Equal(t, []db.Card{want, elsewhere, second}, cards)
 
@@ -105,7 +106,7 @@ func TestCardsCanBePreparedAndRequestedConcurrently(t *testing.T) {
 		})
 	}
 	for version := range int64(100) {
-		require.NoError(t, f.store.WantCards(t.Context(), ticket.ID, version+1))
+		require.NoError(t, f.store.Owe(t.Context(), db.Owed{TicketID: ticket.ID, Version: version + 1}))
 	}
 	wg.Wait()
 }
@@ -180,12 +181,12 @@ func TestMessageUpdatesAreSerialAndMonotonic(t *testing.T) {
 	ctx := t.Context()
 	x := f.submit(t, plan(stage(1)))
 	card := f.prepareCard(t, x)
-	require.NoError(t, f.store.WantCards(ctx, x.ID, 1))
+	require.NoError(t, f.store.Owe(ctx, db.Owed{TicketID: x.ID, Version: 1}))
 	require.Empty(t, owed(f.duePlaces(t)), "nothing is updated before it is posted")
 	f.posted(t, card.Handle, db.Shown{Channel: "C1", TS: "1.1", Version: 1})
 	require.NoError(t, f.store.AdoptCopy(ctx, card.Handle, "C1", "1.2"))
 	require.Equal(t, []string{"1.2+"}, owed(f.duePlaces(t)))
-	require.NoError(t, f.store.WantCards(ctx, x.ID, 4))
+	require.NoError(t, f.store.Owe(ctx, db.Owed{TicketID: x.ID, Version: 4}))
 	_, places := f.duePlaces(t)
 	require.Len(t, places, 2)
 
@@ -196,7 +197,7 @@ func TestMessageUpdatesAreSerialAndMonotonic(t *testing.T) {
 		_, again, err := f.store.ClaimPlace(ctx, p, time.Minute)
 		require.NoError(t, err)
 		require.False(t, again, "one at a time")
-		require.NoError(t, f.store.WantCards(ctx, x.ID, 6), "while it is under way")
+		require.NoError(t, f.store.Owe(ctx, db.Owed{TicketID: x.ID, Version: 6}), "while it is under way")
 		require.NotContains(t, strings.Join(owed(f.duePlaces(t)), " "), p.TS)
 		require.NoError(t, f.store.PlaceShown(ctx, first, 5, ""))
 	}
@@ -224,7 +225,7 @@ func TestFailedMessageUpdateStaysPendingUntilRecorded(t *testing.T) {
 	x := f.submit(t, plan(stage(1)))
 	card := f.prepareCard(t, x)
 	f.posted(t, card.Handle, db.Shown{Channel: "C1", TS: "1.1", Version: 1})
-	require.NoError(t, f.store.WantCards(ctx, x.ID, 2))
+	require.NoError(t, f.store.Owe(ctx, db.Owed{TicketID: x.ID, Version: 2}))
 	_, places := f.duePlaces(t)
 	p, _, err := f.store.ClaimPlace(ctx, places[0], time.Minute)
 	require.NoError(t, err)
@@ -240,7 +241,7 @@ func TestFailedMessageUpdateStaysPendingUntilRecorded(t *testing.T) {
 	require.True(t, mine)
 	require.NoError(t, f.store.PlaceLater(ctx, p, time.Hour))
 	require.Empty(t, owed(f.duePlaces(t)), "put off")
-	require.NoError(t, f.store.WantCards(ctx, x.ID, 3))
+	require.NoError(t, f.store.Owe(ctx, db.Owed{TicketID: x.ID, Version: 3}))
 	_, places = f.duePlaces(t)
 	p, _, err = f.store.ClaimPlace(ctx, places[0], time.Minute)
 	require.NoError(t, err)

@@ -21,6 +21,4 @@
 //   - [reports]: the audit export, figures and recorded calls.
 //   - [encryption]: the encryption of a ticket's data.
 //   - [pg]: pools, the watchdog, the standby and migrations.
-//
-// This package is not meant for reuse. Its released names stay.
 package db

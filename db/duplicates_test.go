@@ -22,12 +22,19 @@ func (f fixture) submitBody(t *testing.T, caller, body string, changes ...func(*
 	return submitted(t, f.store, r).Ticket
 }
 
+// wasSent stands for a duplicate that was sent, because a history does not name another caller's ticket.
+const wasSent = "sent"
+
 func (f fixture) duplicates(t *testing.T, of approvals.Ticket) (ids []string) {
 	t.Helper()
-	found, err := f.store.Duplicates(t.Context(), &policy.Config{}, of)
+	found, err := f.store.Histories(t.Context(), &policy.Config{}, of)
 	require.NoError(t, err)
-	for _, d := range found[of.ID] {
-		ids = append(ids, d.ID)
+	history := found[of.ID]
+	if history.Duplicate {
+		ids = append(ids, wasSent)
+	}
+	for _, other := range history.DuplicatesWaiting {
+		ids = append(ids, other.ID)
 	}
 	return ids
 }
@@ -51,10 +58,10 @@ func TestDuplicatesWaitOrWereSent(t *testing.T) {
 		require.Empty(t, f.duplicates(t, f.submitBody(t, "payroll-bot", body, skipped)))
 	}
 	own := f.submitBody(t, "forms", `{"amount": 5,`+strings.Repeat(" ", 5000)+`"charge": "ch_1"}`, func(r *db.SubmitRequest) { r.Submission.Call.Headers = nil })
-	require.ElementsMatch(t, []string{sent.ID, waiting.ID}, f.duplicates(t, own))
+	require.ElementsMatch(t, []string{wasSent, waiting.ID}, f.duplicates(t, own))
 
 	f.advance(t, waiting.ID, verbs["Cancel"].do)
-	require.Equal(t, []string{sent.ID}, f.duplicates(t, own))
+	require.Equal(t, []string{wasSent}, f.duplicates(t, own))
 	f.advance(t, sent.ID, verbs["Shred"].do)
 	require.Empty(t, f.duplicates(t, own))
 }
@@ -74,7 +81,7 @@ func TestE2EBusyPathHidesNoDuplicate(t *testing.T) {
 	const addNewer = `INSERT INTO calls SELECT clone.* FROM calls c, generate_series($2::int, $3::int) n,
 		jsonb_populate_record(c, jsonb_build_object('ticket_id', 'tkt_7' || lpad(n::text, 25, '0'))) clone WHERE c.ticket_id = $1`
 	exec(t, owner, addNewer, own.ID, 1, 9000)
-	require.ElementsMatch(t, []string{sent.ID, waiting.ID}, f.duplicates(t, own))
+	require.ElementsMatch(t, []string{wasSent, waiting.ID}, f.duplicates(t, own))
 	exec(t, owner, addNewer, own.ID, 9001, 11000)
 	require.Equal(t, []string{waiting.ID}, f.duplicates(t, own), "beyond its bound, the search finds only waiting calls")
 }

@@ -195,7 +195,7 @@ func TestEndpointVerificationIsRetriedUntilItSucceeds(t *testing.T) {
 	require.True(t, read().VerifyDueAt.IsZero(), "it need not be asked any more")
 	require.NoError(t, f.store.RecordVerification(t.Context(), read().ID, no))
 	require.Equal(t, db.Verified, read().Verification, "another day it may be out")
-	events, err := f.store.ServiceEvents(t.Context(), db.EndpointStream(read().ID), 0, 100)
+	events, err := dbtest.ServiceEvents(t.Context(), f.store, db.EndpointStream(read().ID))
 	require.NoError(t, err)
 	require.Len(t, events, 7)
 	require.Equal(t, db.EndpointVerified, events[5].Type)
@@ -226,7 +226,7 @@ func TestDeliveriesCanBeFiltered(t *testing.T) {
 	var all []db.Delivery
 	for range 3 {
 		w := f.owed(t)
-		d, err := f.store.Delivery(t.Context(), w.TicketID, w.Seq)
+		d, err := dbtest.Delivery(t.Context(), f.store, w.TicketID, w.Seq)
 		require.NoError(t, err)
 		require.Equal(t, db.EndpointID("payroll-bot", hooks), d.EndpointID)
 		d.Payload = nil
@@ -276,9 +276,9 @@ func TestDeadLetterAlertsAreRateLimited(t *testing.T) {
 		require.NoError(t, err)
 		return len(all)
 	}
-	events := func() []db.ServiceEvent {
+	events := func() []db.AuditEvent {
 		t.Helper()
-		all, err := f.store.ServiceEvents(t.Context(), db.EndpointStream(id), 0, 100)
+		all, err := dbtest.ServiceEvents(t.Context(), f.store, db.EndpointStream(id))
 		require.NoError(t, err)
 		return all
 	}

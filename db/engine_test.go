@@ -197,7 +197,7 @@ func TestAStalledTicketSaysWhyUntilItIsNot(t *testing.T) {
 	got := f.advance(t, id, reassesses(leaving(directory, "ana", "bo", "chen")))
 	require.NotNil(t, got.Stalled)
 	f.whole(t, id, approvals.EventCreated, approvals.EventEscalated, approvals.EventStalled)
-	owed, err := f.store.Delivery(t.Context(), id, 3)
+	owed, err := dbtest.Delivery(t.Context(), f.store, id, 3)
 	require.NoError(t, err, "the caller is told, asked or not")
 	require.Equal(t, approvals.EventStalled, owed.EventType)
 
@@ -368,7 +368,7 @@ func TestE2EAReopenedTicketGoesThroughAllItsStatesAgain(t *testing.T) {
 			do = func(x approvals.Ticket, _ time.Time) (approvals.Transition, error) { return x.Remind(0, 1, x.WakeAt) }
 		}
 		after := f.advance(t, id, do)
-		entries, err := f.store.Entries(t.Context(), db.Ref{ID: id})
+		entries, err := dbtest.Entries(t.Context(), f.store, id)
 		require.NoError(t, err)
 		var types []approvals.EventType
 		for _, e := range entries {

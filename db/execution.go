@@ -27,10 +27,6 @@ type (
 	DecideClaim = execution.DecideClaim
 	// CallHealth is [execution.CallHealth].
 	CallHealth = execution.CallHealth
-	// Verdict is an older name.
-	//
-	// Deprecated: Use [CallHealth].
-	Verdict = execution.CallHealth
 	// Rejection is [execution.Rejection].
 	Rejection = execution.Rejection
 	// Line is [execution.Line].

@@ -190,7 +190,7 @@ func TestE2ESessionsIgnoreTheDatabasesDisplaySettings(t *testing.T) {
 	req.Submission.OnBehalfOf = "İPEK Ýmir"
 	_, err = f.store.Submit(t.Context(), req)
 	require.NoError(t, err)
-	found, err := f.store.RequestedBy(t.Context(), []string{"İPEK Ýmir"}, nil, 9)
+	found, err := f.store.RequestsOf(t.Context(), []string{"İPEK Ýmir"}, nil, nil, "", 9)
 	require.NoError(t, err)
 	require.Len(t, found, 1, "Go and Postgres lower the case of these letters differently")
 }

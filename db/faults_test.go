@@ -334,7 +334,7 @@ func prepare(t *testing.T, s *db.Store, v verb) string {
 
 func requireChain(t *testing.T, s *db.Store, id string) {
 	t.Helper()
-	entries, err := s.Entries(t.Context(), db.Ref{ID: id})
+	entries, err := dbtest.Entries(t.Context(), s, id)
 	require.NoError(t, err)
 	require.NoError(t, audit.VerifyChain(id, entries, dbtest.Keyring(t)))
 	x, err := s.Ticket(t.Context(), db.Ref{ID: id})

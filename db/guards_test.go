@@ -699,7 +699,7 @@ func TestEditThatBypassesTheGuardsIsDetected(t *testing.T) {
 	require.ElementsMatch(t, columns, append(slices.Collect(maps.Keys(edits)), "tx"), "every column is edited, but that for streams, which is no part of the evidence")
 
 	verify := func() error {
-		entries, err := f.store.Entries(t.Context(), db.Ref{ID: id})
+		entries, err := dbtest.Entries(t.Context(), f.store, id)
 		require.NoError(t, err)
 		return audit.VerifyChain(id, entries, keys)
 	}
@@ -720,7 +720,7 @@ func TestEditThatBypassesTheGuardsIsDetected(t *testing.T) {
 	exec(t, conn, `DELETE FROM audit_events`)
 	require.ErrorContains(t, verify(), string(audit.ClassSequence))
 	exec(t, conn, `DELETE FROM tickets`)
-	_, err = f.store.Entries(t.Context(), db.Ref{ID: id})
+	_, err = dbtest.Entries(t.Context(), f.store, id)
 	require.Equal(t, approvals.CodeNotFound, approvals.ErrorCode(err), "no trail and no ticket")
 }
 

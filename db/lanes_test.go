@@ -15,6 +15,7 @@ import (
 	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/health"
+	"countersign/internal/incident"
 )
 
 // ready submits a call that is allowed outright.
@@ -54,7 +55,7 @@ func claim(ctx context.Context, s *db.Store, id string, lanes ...db.Lane) error 
 // ends ends a claimed call without an answer or a byte sent.
 func (f fixture) ends(t *testing.T, id string, v db.CallHealth, lanes ...db.Lane) {
 	t.Helper()
-	_, err := f.store.EndCall(t.Context(), id, lanes, v, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	_, err := f.store.EndAttempt(t.Context(), id, lanes, v, incident.Evidence{}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Abandon(x.Epoch, now)
 	})
 	require.NoError(t, err)

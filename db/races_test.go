@@ -145,7 +145,7 @@ func hold(ctx context.Context, stores []*db.Store, r race, req db.SubmitRequest)
 
 // outcome verifies the trail of a ticket and that the ticket is its fold.
 func outcome(ctx context.Context, s *db.Store, id string, r race) (string, error) {
-	entries, err := s.Entries(ctx, db.Ref{ID: id})
+	entries, err := dbtest.Entries(ctx, s, id)
 	if err != nil {
 		return "", err
 	}

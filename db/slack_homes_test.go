@@ -56,14 +56,14 @@ func TestChangesOfAHomeTabAreCoalescedOverTenSeconds(t *testing.T) {
 		require.NoError(t, f.store.PublishedHome(t.Context(), h.SlackUser, h.DirtyAt))
 	}
 	for range 5 {
-		require.NoError(t, f.store.DirtyHomes(t.Context(), []string{"ana", "chen"}))
+		require.NoError(t, f.store.Owe(t.Context(), db.Owed{Homes: []string{"ana", "chen"}}))
 	}
 	require.Empty(t, due(t, f.store), "published a moment ago")
 	f.age(t, "10 seconds")
 	homes := due(t, f.store)
 	require.Len(t, homes, 1, "ana's, once; nothing has changed for bo, and chen has none")
 	require.Equal(t, "ana", homes[0].Person)
-	require.NoError(t, f.store.DirtyHomes(t.Context(), []string{"ana"}), "while it is being published")
+	require.NoError(t, f.store.Owe(t.Context(), db.Owed{Homes: []string{"ana"}}), "while it is being published")
 	require.NoError(t, f.store.PublishedHome(t.Context(), "U0ANA", homes[0].DirtyAt))
 	require.Empty(t, due(t, f.store))
 	f.age(t, "10 seconds")
@@ -76,8 +76,8 @@ func TestHomeTabUnopenedForAWeekIsNotUpdated(t *testing.T) {
 	require.NoError(t, f.store.OpenedHome(t.Context(), "T0", "U0ANA", "ana"))
 	require.NoError(t, f.store.PublishedHome(t.Context(), "U0ANA", due(t, f.store)[0].DirtyAt))
 	f.age(t, "8 days")
-	require.NoError(t, f.store.DirtyHomes(t.Context(), []string{"ana"}))
-	require.NoError(t, f.store.DirtyHomes(t.Context(), nil))
+	require.NoError(t, f.store.Owe(t.Context(), db.Owed{Homes: []string{"ana"}}))
+	require.NoError(t, f.store.Owe(t.Context(), db.Owed{Homes: nil}))
 	require.Empty(t, due(t, f.store))
 	require.NoError(t, f.store.OpenedHome(t.Context(), "T0", "U0ANA", "ana"))
 	require.Len(t, due(t, f.store), 1)
@@ -108,19 +108,19 @@ func TestListsOfAPersonHoldWhatIsTheirs(t *testing.T) {
 	_, err = f.decide(t, forAll.ID, "ana", approvals.Approve)
 	require.NoError(t, err)
 
-	list, err := f.store.OpenNaming(ctx, "ana", 10)
+	list, err := f.store.OpenFor(ctx, []string{"ana"}, []string{"S0"}, approvals.Ticket{}, 10)
 	require.NoError(t, err)
-	require.Equal(t, []string{forAll.ID, forLive.ID}, ids(list), "a group of Slack may hold anybody")
+	require.Equal(t, []string{forAll.ID, forLive.ID}, ids(list), "ana is in the user group")
 	require.Len(t, list[0].Decisions, 1, "who has decided is known")
 	require.Empty(t, list[0].Call.Body)
 	require.NotContains(t, list[0].WaitingFor(directory), "ana")
-	list, err = f.store.OpenNaming(ctx, "bo", 10)
+	list, err = f.store.OpenFor(ctx, []string{"bo"}, []string{"S0"}, approvals.Ticket{}, 10)
 	require.NoError(t, err)
 	require.Equal(t, []string{forBo.ID, forAll.ID, forLive.ID}, ids(list))
-	list, err = f.store.OpenNaming(ctx, "bo", 1)
+	list, err = f.store.OpenFor(ctx, []string{"bo"}, []string{"S0"}, approvals.Ticket{}, 1)
 	require.NoError(t, err)
 	require.Equal(t, []string{forBo.ID}, ids(list), "those that end first come first")
-	list, err = f.store.OpenNaming(ctx, `" || true || "`, 10)
+	list, err = f.store.OpenFor(ctx, []string{`" || true || "`}, []string{"S0"}, approvals.Ticket{}, 10)
 	require.NoError(t, err)
 	require.Equal(t, []string{forLive.ID}, ids(list), "a name is a name")
 
@@ -128,10 +128,10 @@ func TestListsOfAPersonHoldWhatIsTheirs(t *testing.T) {
 		return x.Ask(approvals.Actor{Kind: approvals.ActorPerson, Name: "chen", Via: "slack"}, approvals.Question{Person: "chen", Text: "why now?"}, directory, now)
 	})
 	require.NoError(t, err)
-	list, err = f.store.OpenAskedBy(ctx, "chen", 10)
+	list, err = f.store.OpenAskedUnder(ctx, []string{"chen"}, 10)
 	require.NoError(t, err)
 	require.Equal(t, []string{forAll.ID}, ids(list))
-	list, err = f.store.OpenAskedBy(ctx, "ana", 10)
+	list, err = f.store.OpenAskedUnder(ctx, []string{"ana"}, 10)
 	require.NoError(t, err)
 	require.Empty(t, list)
 }
@@ -158,11 +158,11 @@ func TestRequestsOfAPersonAreTheNewestOfTheirCallersAndOnTheirBehalf(t *testing.
 		"both, once":      {[]string{"u0ana"}, []string{"payroll-bot", "nobody"}, []string{all[3], all[2]}},
 		"nothing":         {[]string{""}, nil, nil},
 	} {
-		got, err := f.store.RequestedBy(t.Context(), test.names, test.callers, 10)
+		got, err := f.store.RequestsOf(t.Context(), test.names, test.callers, nil, "", 10)
 		require.NoError(t, err)
 		require.Equal(t, test.want, ids(got), what)
 	}
-	got, err := f.store.RequestedBy(t.Context(), []string{"bo"}, []string{"another-bot"}, 1)
+	got, err := f.store.RequestsOf(t.Context(), []string{"bo"}, []string{"another-bot"}, nil, "", 1)
 	require.NoError(t, err)
 	require.Equal(t, all[1:2], ids(got), "the newest")
 }

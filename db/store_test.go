@@ -147,7 +147,7 @@ func TestTicketIsRebuiltFromItsEvents(t *testing.T) {
 	stored, err := f.store.Result(t.Context(), db.Ref{ID: id})
 	require.NoError(t, err)
 	require.Equal(t, *result, stored)
-	d, err := f.store.Delivery(t.Context(), id, final.CallbackSeq)
+	d, err := dbtest.Delivery(t.Context(), f.store, id, final.CallbackSeq)
 	require.NoError(t, err)
 	require.Equal(t, approvals.CallbackDelivered, d.State)
 	require.Equal(t, 2, d.Attempts)
@@ -305,7 +305,12 @@ func TestWaitReturnsWhenAnotherProcessChangesTheTicket(t *testing.T) {
 	go other.Listen(t.Context())
 	id := f.submit(t, plan(stage(1))).ID
 	woken := make(chan error, 1)
-	go func() { woken <- other.Wait(t.Context(), id, 1) }()
+	changes := other.Subscribe(db.Topic{Ticket: id})
+	defer changes.Close()
+	go func() {
+		_, err := changes.Next(t.Context(), 1)
+		woken <- err
+	}()
 	_, err := f.decide(t, id, "ana", approvals.Approve)
 	require.NoError(t, err)
 	require.NoError(t, <-woken)

@@ -54,13 +54,13 @@ func TestE2EASupersedingSubmitClosesTheOldTicketAndLinksBoth(t *testing.T) {
 		require.Equal(t, approvals.Cancelled, closed.State)
 		require.Equal(t, got.ID, closed.SupersededBy)
 		require.Equal(t, got.CreatedAt, closed.FinishedAt, "one transaction, one now")
-		entries, err := f.store.Entries(t.Context(), db.Ref{ID: old})
+		entries, err := dbtest.Entries(t.Context(), f.store, old)
 		require.NoError(t, err)
 		last := entries[len(entries)-1].Event
 		require.Equal(t, approvals.EventCancelled, last.Type)
 		require.Equal(t, approvals.Actor{Kind: approvals.ActorCaller, Name: "payroll-bot", Via: "api"}, last.Actor)
 		requireChain(t, f.store, old)
-		_, err = f.store.Delivery(t.Context(), old, last.Seq)
+		_, err = dbtest.Delivery(t.Context(), f.store, old, last.Seq)
 		require.NoError(t, err, "the old ticket's end is owed to its caller")
 
 		again := instead(t, old)

@@ -179,7 +179,7 @@ func requireAsLived(t *testing.T, s *db.Store, name string, life pastLife) {
 // requireFold asserts what RequireTrail does, of whatever events there are.
 func requireFold(t *testing.T, s *db.Store, id string) {
 	t.Helper()
-	entries, err := s.Entries(t.Context(), db.Ref{ID: id})
+	entries, err := dbtest.Entries(t.Context(), s, id)
 	require.NoError(t, err)
 	var types []approvals.EventType
 	for _, e := range entries {

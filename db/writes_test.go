@@ -15,6 +15,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/health"
+	"countersign/internal/incident"
 	"countersign/policy"
 )
 
@@ -41,7 +42,7 @@ func onCard(do func(ctx context.Context, s *db.Store, c db.Card) error) write {
 		t.Helper()
 		c := s.prepareCard(t, s.submit(t, plan(stage(1))))
 		s.posted(t, c.Handle, db.Shown{Channel: "C0X", TS: s.name(), Version: 1})
-		require.NoError(t, s.store.WantCards(t.Context(), c.TicketID, 2))
+		require.NoError(t, s.store.Owe(t.Context(), db.Owed{TicketID: c.TicketID, Version: 2}))
 		c = s.card(t, c.Handle)
 		return func(ctx context.Context, l *db.Store) (any, error) { return nil, do(ctx, l, c) }
 	}
@@ -64,7 +65,7 @@ func (s *stand) place(t *testing.T) db.Place {
 	c := s.prepareCard(t, s.submit(t, plan(stage(1))))
 	ts := s.name()
 	s.posted(t, c.Handle, db.Shown{Channel: "C0X", TS: ts, Version: 1})
-	require.NoError(t, s.store.WantCards(t.Context(), c.TicketID, 2))
+	require.NoError(t, s.store.Owe(t.Context(), db.Owed{TicketID: c.TicketID, Version: 2}))
 	return db.Place{Card: s.card(t, c.Handle), Channel: "C0X", TS: ts}
 }
 
@@ -175,7 +176,9 @@ func writes(t *testing.T) map[string]write {
 		"PrepareCard": onTicket(func(ctx context.Context, s *db.Store, x approvals.Ticket) (any, error) {
 			return s.PrepareCard(ctx, newCard(x, 0, "C0X"))
 		}),
-		"WantCards": onCard(func(ctx context.Context, s *db.Store, c db.Card) error { return s.WantCards(ctx, c.TicketID, 3) }),
+		"WantCards": onCard(func(ctx context.Context, s *db.Store, c db.Card) error {
+			return s.Owe(ctx, db.Owed{TicketID: c.TicketID, Version: 3})
+		}),
 		"AdoptCopy": onCard(func(ctx context.Context, s *db.Store, c db.Card) error {
 			return s.AdoptCopy(ctx, c.Handle, "C0Y", c.Handle[:20])
 		}),
@@ -267,7 +270,9 @@ func writes(t *testing.T) map[string]write {
 		}),
 		"OpenedHome": does(func(ctx context.Context, s *db.Store, name string) error { return s.OpenedHome(ctx, "T0", name, name) }),
 		"DirtyHomes": after(func(ctx context.Context, s *db.Store, name string) error { return s.OpenedHome(ctx, "T0", name, name) },
-			func(ctx context.Context, s *db.Store, name string) error { return s.DirtyHomes(ctx, []string{name}) }),
+			func(ctx context.Context, s *db.Store, name string) error {
+				return s.Owe(ctx, db.Owed{Homes: []string{name}})
+			}),
 		"PublishedHome": after(func(ctx context.Context, s *db.Store, name string) error { return s.OpenedHome(ctx, "T0", name, name) },
 			func(ctx context.Context, s *db.Store, name string) error {
 				return s.PublishedHome(ctx, name, time.Time{})
@@ -373,7 +378,7 @@ func writes(t *testing.T) map[string]write {
 			t.Helper()
 			id := prepare(t, s.store, verb{after: []string{"Decide", "Claim", "BeginExecution"}})
 			return func(ctx context.Context, l *db.Store) (any, error) {
-				_, err := l.EndCall(ctx, id, nil, db.Nothing, verbs["FinishExecution"].do)
+				_, err := l.EndAttempt(ctx, id, nil, db.Nothing, incident.Evidence{}, verbs["FinishExecution"].do)
 				return nil, err
 			}
 		},

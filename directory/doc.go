@@ -10,6 +10,4 @@
 //
 // The age of a fact is measured on the database's clock, from before the Slack call. A fact therefore never appears
 // newer than it is.
-//
-// This package is not meant for reuse. Its released names stay.
 package directory

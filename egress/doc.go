@@ -12,6 +12,4 @@
 // connection attempt, so neither DNS rebinding nor an unusual address format can bypass it. None of them follows
 // redirects, uses a proxy from the environment, or lets the transport decompress a response. With a configured
 // proxy the check is the same, and the proxy is asked for the address that was checked.
-//
-// This package is not meant for reuse. Its released names stay.
 package egress

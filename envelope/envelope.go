@@ -5,8 +5,6 @@
 //
 // Every ciphertext is bound to its location (ticket, field, number). If it is moved to another row
 // or column it cannot be decrypted, so it cannot replace the original value.
-//
-// This package is not meant for reuse. Its released names stay.
 package envelope
 
 import (

@@ -3,6 +3,4 @@
 //
 // It is pure. All data is in a [State], a few hundred bytes that are stored as JSON with the
 // destination, and the time is an argument. The zero State is an unknown destination, which may be called.
-//
-// This package is not meant for reuse. Its released names stay.
 package health

@@ -7,6 +7,4 @@
 // the cached ones are too old, the error is [ErrUnavailable].
 //
 // This package does not map an [Identity] to a person in the configuration.
-//
-// This package is not meant for reuse. Its released names stay.
 package identity

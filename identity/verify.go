@@ -18,10 +18,6 @@ const (
 	// maxTokenBytes bounds a token. Entra sends up to 200 groups, which take 11 KiB as IDs and more
 	// as names. The API server accepts 64 KiB of headers.
 	maxTokenBytes = 32 << 10
-	// MaxToken is a token size, in bytes, that is always accepted.
-	//
-	// Deprecated: It is not the limit. Tokens of up to 32 KiB are accepted.
-	MaxToken = 8 << 10
 	// MaxSubject bounds a subject, in bytes (OpenID Connect Core 1.0 section 2).
 	MaxSubject = 255
 	// Leeway is how far the clock of a provider may be off.

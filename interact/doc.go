@@ -9,6 +9,4 @@
 // handle's card from the database, and checks the user against Slack data that is at most 30 s old. If Slack is slow or
 // down, it tries again for about five minutes. Then it refuses the request, tells the user and records the refusal.
 // Only a denial or a stop does not wait: it counts on the last known data.
-//
-// This package is not meant for reuse. Its released names stay.
 package interact

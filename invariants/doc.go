@@ -4,8 +4,6 @@
 //
 // It reads one page of tickets at a time, each in a short read-only transaction. It can therefore
 // run alongside the service, and uses little memory however large the database is.
-//
-// This package is not meant for reuse. Its released names stay.
 package invariants
 
 import "countersign/audit"

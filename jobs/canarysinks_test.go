@@ -179,7 +179,7 @@ func (c *canaryWorld) serve(t *testing.T) {
 		Store: store, Policy: c.Config.Load, Now: jobstest.WallClock, Version: "test", Logger: c.book.logger(),
 		CheckCall:        func(string, string, []approvals.Header) error { return nil },
 		CheckCallbackURL: func(raw string) (string, error) { return strings.TrimSuffix(raw, "/hook"), nil },
-		Direct:           func(ctx context.Context, id string, sink api.AnswerSink) error { return runner.Direct(ctx, id, sink) },
+		Direct:           runner.Direct,
 	})
 	require.NoError(t, err)
 	listener := httptest.NewServer(server.Handler())

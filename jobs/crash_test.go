@@ -441,7 +441,7 @@ func TestCrashAfterACardWasPostedLeavesCardsThatActOnOneTicket(t *testing.T) {
 	second := w.start(inSlack)
 	all := space.AwaitTitles("Approval needed", "Approval needed")
 	require.Equal(t, all[0].Buttons[0].Value, all[1].Buttons[0].Value, "both copies carry one handle")
-	cards, err := w.Store.Cards(t.Context(), id)
+	cards, err := dbtest.Cards(t.Context(), w.Store, id)
 	require.NoError(t, err)
 	require.Len(t, cards, 1)
 

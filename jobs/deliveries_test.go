@@ -56,7 +56,7 @@ func TestE2EReceiverThatIsDownIsTriedAgainUntilItIsUp(t *testing.T) {
 	requests := w.Receiver.Requests()
 	require.Len(t, requests, 3)
 	requireSameMessage(t, requests)
-	d, err := w.Store.Delivery(t.Context(), id, w.Ticket(id).CallbackSeq)
+	d, err := dbtest.Delivery(t.Context(), w.Store, id, w.Ticket(id).CallbackSeq)
 	require.NoError(t, err)
 	require.Equal(t, string(d.Payload), requests[0].Body, "what is stored is what was sent")
 	require.Equal(t, d.MessageID, requests[0].Header.Get("Webhook-Id"))

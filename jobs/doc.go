@@ -9,8 +9,6 @@
 //
 // Start reading at runner.go. workers.go lists the jobs, and loops.go the background loops.
 //
-// This package is not meant for reuse. Its released names stay.
-//
 // # Loops
 //
 // Store.PendingWork tells the loops whether they have work, so an idle worker skips them. The main ones are:

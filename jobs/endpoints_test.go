@@ -41,14 +41,14 @@ func (w *world) endpoint(address string) db.Endpoint {
 // delivery is that of a ticket's last final event.
 func (w *world) delivery(id string) db.Delivery {
 	w.TB.Helper()
-	d, err := w.Store.Delivery(w.TB.Context(), id, w.Ticket(id).CallbackSeq)
+	d, err := dbtest.Delivery(w.TB.Context(), w.Store, id, w.Ticket(id).CallbackSeq)
 	require.NoError(w.TB, err)
 	return d
 }
 
 func (w *world) endpointEvents(id string) (out []string) {
 	w.TB.Helper()
-	events, err := w.Store.ServiceEvents(w.TB.Context(), db.EndpointStream(id), 0, 100)
+	events, err := dbtest.ServiceEvents(w.TB.Context(), w.Store, db.EndpointStream(id))
 	require.NoError(w.TB, err)
 	for _, e := range events {
 		out = append(out, e.Type)

@@ -3,36 +3,19 @@ package jobs
 import (
 	"context"
 	"errors"
-	"io"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/riverqueue/river"
 
-	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/call/accesscall"
 	"countersign/internal/execute"
 )
 
-// This file connects package execute, which sends the calls, to River and to the released names of this package.
-
-var (
-	// ErrNotDirect means that [Runner.Direct] did not make the call. The ticket continues as any other would.
-	ErrNotDirect = execute.ErrNotDirect
-	// ErrIncomplete means that the call was made and recorded, but the sink did not get the whole response body.
-	ErrIncomplete = execute.ErrIncomplete
-)
-
-// AnswerSink receives an upstream's response as it arrives.
-type AnswerSink interface {
-	// Head is called at most once, when the response headers have arrived. headers are those that are stored with the
-	// result. length is the body's length, or -1 if it is unknown. The body is written to the returned writer, with
-	// credentials removed. A Write error ends the streaming, but the result is still recorded.
-	Head(status int, headers []approvals.Header, length int64) io.Writer
-}
+// This file connects package execute, which sends the calls, to River.
 
 // Direct makes an approved ticket's call in this process, and streams the response to sink. See [execute.Executor.Direct].
-func (r *Runner) Direct(ctx context.Context, ticketID string, sink AnswerSink) error {
+func (r *Runner) Direct(ctx context.Context, ticketID string, sink accesscall.Sink) error {
 	return r.executor.Direct(ctx, ticketID, sink)
 }
 

@@ -16,6 +16,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/internal/execute"
 	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
 )
@@ -131,7 +132,7 @@ func TestDirectCallIsRecordedAfterTheClientLeaves(t *testing.T) {
 	jobstest.Receive(t, "the call", w.Upstream.Got)
 	leave()
 	release()
-	require.ErrorIs(t, jobstest.Receive(t, "the end of the call", made), jobs.ErrIncomplete)
+	require.ErrorIs(t, jobstest.Receive(t, "the end of the call", made), execute.ErrIncomplete)
 	require.Equal(t, approvals.Succeeded, w.Ticket(id).State)
 	require.Equal(t, `{"ok":"late"}`, string(w.result(id).Body))
 	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
@@ -157,21 +158,21 @@ func TestCallThatCannotBeMadeDirectlyIsLeftToOthers(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	stopped := w.Runner()
-	require.ErrorIs(t, stopped.Direct(t.Context(), w.Submit(jobstest.Call{}).ID, newSink()), jobs.ErrNotDirect, "of a runner that was not started")
+	require.ErrorIs(t, stopped.Direct(t.Context(), w.Submit(jobstest.Call{}).ID, newSink()), execute.ErrNotDirect, "of a runner that was not started")
 	early := w.Submit(outright)
-	require.ErrorIs(t, stopped.Direct(t.Context(), early.ID, newSink()), jobs.ErrNotDirect)
+	require.ErrorIs(t, stopped.Direct(t.Context(), early.ID, newSink()), execute.ErrNotDirect)
 	require.NotZero(t, w.Number(`SELECT count(*) FROM river_job WHERE kind = 'execute' AND args->>'ticket_id' = $1`, early.ID), "it has a job now")
 
 	r := w.started()
-	require.ErrorIs(t, r.Direct(t.Context(), missing, newSink()), jobs.ErrNotDirect)
+	require.ErrorIs(t, r.Direct(t.Context(), missing, newSink()), execute.ErrNotDirect)
 	pending := w.Submit(jobstest.Call{})
-	require.ErrorIs(t, r.Direct(t.Context(), pending.ID, newSink()), jobs.ErrNotDirect)
+	require.ErrorIs(t, r.Direct(t.Context(), pending.ID, newSink()), execute.ErrNotDirect)
 	require.Equal(t, approvals.Pending, w.Ticket(pending.ID).State)
 
 	release := w.Upstream.Hangs()
 	busy := w.Submit(jobstest.Call{Method: http.MethodGet})
 	dbtest.Eventually(t, "a job is at the call", func() bool { return w.Upstream.CallsOf(busy.ID) == 1 })
-	require.ErrorIs(t, r.Direct(t.Context(), busy.ID, newSink()), jobs.ErrNotDirect, "this process has it")
+	require.ErrorIs(t, r.Direct(t.Context(), busy.ID, newSink()), execute.ErrNotDirect, "this process has it")
 	release()
 	w.AwaitTold(busy.ID, approvals.Succeeded, approvals.CallbackDelivered)
 	w.AwaitTold(early.ID, approvals.Succeeded, approvals.CallbackDelivered)
@@ -200,7 +201,7 @@ func TestConcurrentDirectCallsSendOnce(t *testing.T) {
 			made++
 			continue
 		}
-		require.ErrorIs(t, err, jobs.ErrNotDirect)
+		require.ErrorIs(t, err, execute.ErrNotDirect)
 	}
 	require.Equal(t, 1, made)
 	w.awaitNoExecuteJobs()
@@ -224,7 +225,7 @@ func TestStopDrainsDirectCallsAndRefusesNewOnes(t *testing.T) {
 		w.Halt(r)
 	}()
 	dbtest.Eventually(t, "no other is taken", func() bool {
-		return errors.Is(r.Direct(t.Context(), missing, newSink()), jobs.ErrNotDirect)
+		return errors.Is(r.Direct(t.Context(), missing, newSink()), execute.ErrNotDirect)
 	})
 	require.Equal(t, approvals.Executing, w.Ticket(id).State)
 	release()

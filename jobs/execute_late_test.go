@@ -15,6 +15,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/internal/execute"
 	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
 )
@@ -124,7 +125,7 @@ func (w *world) checkNewIntent(c jobstest.Call, stop stopOfCall) {
 	stop.apply(w, id)
 	err := w.started().Direct(w.TB.Context(), id, newSink())
 	if !stop.sent || stop.lift != nil {
-		require.ErrorIs(w.TB, err, jobs.ErrNotDirect)
+		require.ErrorIs(w.TB, err, execute.ErrNotDirect)
 		require.Empty(w.TB, w.Upstream.Requests())
 	}
 	if stop.lift != nil {

@@ -12,6 +12,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
+	"countersign/internal/execute"
 	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
 )
@@ -54,7 +55,7 @@ func TestE2EOnRepeatStreamsALargeResponseAfterARestart(t *testing.T) {
 	_, status, body := w.repeat(second, id).seen()
 	require.Equal(t, http.StatusOK, status)
 	require.True(t, body == download, "the request got %d of %d bytes", len(body), len(download))
-	require.ErrorIs(t, second.Direct(t.Context(), id, newSink()), jobs.ErrNotDirect)
+	require.ErrorIs(t, second.Direct(t.Context(), id, newSink()), execute.ErrNotDirect)
 	require.Equal(t, 1, w.Upstream.CallsOf(id))
 	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved,
 		approvals.EventClaimed, approvals.EventExecuting, approvals.EventSucceeded)
@@ -67,10 +68,10 @@ func TestE2EOnRepeatExpiresWithNothingSent(t *testing.T) {
 	id := w.approved(jobstest.Call{Quiet: true, Plan: func(p *approvals.Plan) { p.OnRepeat, p.ExecuteWithin = true, time.Second }}).ID
 	left, leave := context.WithCancel(t.Context())
 	leave()
-	require.ErrorIs(t, r.Direct(left, id, newSink()), jobs.ErrNotDirect, "the client has left")
+	require.ErrorIs(t, r.Direct(left, id, newSink()), execute.ErrNotDirect, "the client has left")
 	w.AwaitState(id, approvals.Expired)
 	require.Contains(t, w.Ticket(id).Problem.Detail, "not repeated in time")
-	require.ErrorIs(t, r.Direct(t.Context(), id, newSink()), jobs.ErrNotDirect)
+	require.ErrorIs(t, r.Direct(t.Context(), id, newSink()), execute.ErrNotDirect)
 	require.Empty(t, w.Upstream.Requests())
 }
 
@@ -83,7 +84,7 @@ func TestE2EOnRepeatIsNotSentIfTheClientLeavesBeforeTheIntent(t *testing.T) {
 	})
 	id := w.approved(onRepeat).ID
 	w.awaitNoExecuteJobs()
-	require.ErrorIs(t, r.Direct(request, id, newSink()), jobs.ErrNotDirect)
+	require.ErrorIs(t, r.Direct(request, id, newSink()), execute.ErrNotDirect)
 	w.awaitNoExecuteJobs()
 	require.Empty(t, w.Upstream.Requests())
 	w.repeat(r, id)
@@ -115,7 +116,7 @@ func TestE2EOnRepeatIsNotSentFromTheQueueOfALimit(t *testing.T) {
 	jobstest.Receive(t, "the first call", w.Upstream.Got)
 	id := w.approved(onRepeat).ID
 	dbtest.Eventually(t, "the call is queued", func() bool {
-		require.ErrorIs(t, r.Direct(t.Context(), id, newSink()), jobs.ErrNotDirect)
+		require.ErrorIs(t, r.Direct(t.Context(), id, newSink()), execute.ErrNotDirect)
 		return w.Number(`SELECT count(*) FROM lane_waiting`) == 1
 	})
 	behind := w.approved(jobstest.Call{Quiet: true}).ID

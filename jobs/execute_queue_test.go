@@ -18,6 +18,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/internal/execute"
 	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
 )
@@ -245,7 +246,7 @@ func TestE2EDirectCallAtALimitIsQueued(t *testing.T) {
 	second := w.Submit(outright).ID
 	var full *db.NoRoomError
 	err := r.Direct(t.Context(), second, newSink())
-	require.ErrorIs(t, err, jobs.ErrNotDirect)
+	require.ErrorIs(t, err, execute.ErrNotDirect)
 	require.ErrorAs(t, err, &full)
 	require.Equal(t, approvals.Approved, w.Ticket(second).State)
 	slow.let("")

@@ -32,7 +32,7 @@ func TestHaltWaitsForTransactionsThatSawTheSwitchOff(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- r.Halt(ctx, haltingOperator, "a leak") }()
 	dbtest.Eventually(t, "the event", func() bool {
-		noted, err := w.Store.ServiceEvents(t.Context(), "calls", 0, 10)
+		noted, err := dbtest.ServiceEvents(t.Context(), w.Store, "calls")
 		return err == nil && len(noted) == 1
 	})
 	time.AfterFunc(200*time.Millisecond, giveUp) // long enough for a halt that does not wait

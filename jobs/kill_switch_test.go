@@ -11,6 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
+	"countersign/internal/execute"
 	"countersign/internal/testtools/jobstest"
 	"countersign/internal/upstream/credexec"
 	"countersign/jobs"
@@ -29,7 +30,7 @@ func TestAPausedQueueStopsDirectCallsToo(t *testing.T) {
 	}
 	pause("now()")
 	halted := w.Submit(outright).ID
-	require.ErrorIs(t, r.Direct(t.Context(), halted, newSink()), jobs.ErrNotDirect)
+	require.ErrorIs(t, r.Direct(t.Context(), halted, newSink()), execute.ErrNotDirect)
 	require.Zero(t, w.Upstream.CallsOf(halted))
 	require.Equal(t, approvals.Approved, w.Ticket(halted).State, "it waits, like what has a job")
 	pause("null")
@@ -49,12 +50,12 @@ func TestKillSwitchStopsEveryProcessAndIsAudited(t *testing.T) {
 	require.True(t, halted)
 	id := w.Submit(outright).ID
 	dbtest.Eventually(t, "direct calls to be refused", func() bool {
-		return errors.Is(r.Direct(t.Context(), id, newSink()), jobs.ErrNotDirect)
+		return errors.Is(r.Direct(t.Context(), id, newSink()), execute.ErrNotDirect)
 	})
 	require.Zero(t, w.Upstream.CallsOf(id))
 	require.NoError(t, r.Resume(t.Context(), olga, "it is out"))
 	dbtest.Eventually(t, "the call to be made", func() bool { return w.Upstream.CallsOf(id) == 1 })
-	noted, err := w.Store.ServiceEvents(t.Context(), "calls", 0, 10)
+	noted, err := dbtest.ServiceEvents(t.Context(), w.Store, "calls")
 	require.NoError(t, err)
 	require.Len(t, noted, 2)
 	require.Equal(t, []string{"calls.halted", "calls.resumed"}, []string{noted[0].Type, noted[1].Type})
@@ -99,7 +100,7 @@ func TestE2EUnsignedResumeDoesNotEndAHalt(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, halted, "the console goes on to offer to make calls again")
 	job, direct := w.approved(jobstest.Call{}).ID, w.Submit(outright).ID
-	require.ErrorIs(t, other.Direct(t.Context(), direct, newSink()), jobs.ErrNotDirect)
+	require.ErrorIs(t, other.Direct(t.Context(), direct, newSink()), execute.ErrNotDirect)
 	dbtest.Eventually(t, "a job to be put off", func() (put bool) {
 		require.NoError(t, w.Pool.QueryRow(t.Context(), `SELECT EXISTS (SELECT FROM river_job WHERE kind = 'execute' AND state = 'scheduled' AND args->>'ticket_id' = $1)`, job).Scan(&put))
 		return put

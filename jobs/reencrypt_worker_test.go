@@ -31,7 +31,7 @@ func TestE2ERotationReencryptsAllTicketKeys(t *testing.T) {
 	for range 1200 { // more than one transaction encrypts
 		ids = append(ids, w.Submit(jobstest.Call{Quiet: true}).ID)
 	}
-	before, err := w.Store.Entries(t.Context(), db.Ref{ID: ids[0]})
+	before, err := dbtest.Entries(t.Context(), w.Store, ids[0])
 	require.NoError(t, err)
 	next := rotated(t)
 	changed, err := w.Store.TakeKeys(t.Context(), next)
@@ -47,7 +47,7 @@ func TestE2ERotationReencryptsAllTicketKeys(t *testing.T) {
 	require.NoError(t, err)
 	require.Zero(t, keys+older)
 	require.EqualValues(t, len(ids), w.Number(`SELECT rewrapped FROM encryption_keys`), "each once, whoever did it")
-	after, err := w.Store.Entries(t.Context(), db.Ref{ID: ids[0]})
+	after, err := dbtest.Entries(t.Context(), w.Store, ids[0])
 	require.NoError(t, err)
 	require.Equal(t, before, after, "no event was touched")
 	x, err := w.Store.Ticket(t.Context(), db.Ref{ID: ids[0]})

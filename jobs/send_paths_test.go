@@ -17,6 +17,7 @@ import (
 	"countersign/audit"
 	"countersign/db"
 	"countersign/internal/call/accesscall"
+	"countersign/internal/execute"
 	"countersign/internal/mcp/toolcall"
 	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
@@ -84,7 +85,7 @@ func TestE2EToolCallIsSentOnlyWithItsSubmittedDefinition(t *testing.T) {
 
 	tools.down.Store(true)
 	for range 3 {
-		require.ErrorIs(t, r.Direct(t.Context(), down, newSink()), jobs.ErrNotDirect)
+		require.ErrorIs(t, r.Direct(t.Context(), down, newSink()), execute.ErrNotDirect)
 	}
 	require.Equal(t, approvals.Approved, w.Ticket(down).State, "an approved call outlasts an outage")
 	require.EqualValues(t, 1, w.Ticket(down).Epoch, "later attempts add no events")

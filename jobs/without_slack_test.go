@@ -8,6 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/dbtest"
 	"countersign/internal/testtools/jobstest"
 )
 
@@ -17,7 +18,7 @@ func TestTicketsAreExecutedWithoutSlack(t *testing.T) {
 	w.Run()
 	id := w.approved(jobstest.Call{Method: http.MethodPost, Body: "{}"}).ID
 	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	cards, err := w.Store.Cards(t.Context(), id)
+	cards, err := dbtest.Cards(t.Context(), w.Store, id)
 	require.NoError(t, err)
 	require.Equal(t, []db.Card{}, append([]db.Card{}, cards...))
 }

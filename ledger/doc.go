@@ -5,6 +5,4 @@
 // The signer signs only a log that extends the last checkpoint in the database and the last published one. If the log
 // contradicts either, the signer records a restore stop: nothing is signed and no upstream is called until an operator
 // continues the log. Released names call that state "held".
-//
-// This package is not meant for reuse. Its released names stay.
 package ledger

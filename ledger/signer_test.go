@@ -385,7 +385,8 @@ func TestE2ENextProcessRecordsAnUnrecordedPublication(t *testing.T) {
 	require.NoError(t, w.signer.Round(t.Context()))
 	w.exec(`DELETE FROM audit_publications`)
 	require.NoError(t, w.newSigner(w.log, w.path).Round(t.Context()))
-	size, err := w.log.PublishedTo(t.Context(), ledger.NewFile(w.path).Name())
+	var size int
+	err := dbtest.PoolOf(t, w.url).QueryRow(t.Context(), `SELECT max(size) FROM audit_publications WHERE sink = $1`, ledger.NewFile(w.path).Name()).Scan(&size)
 	require.NoError(t, err)
 	require.EqualValues(t, 3, size)
 }

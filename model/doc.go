@@ -19,6 +19,4 @@
 //   - the service can always finish the ticket without a person's help.
 //
 // [Mutants] lists injected bugs, which show that the checker can find violations.
-//
-// This package is not meant for reuse. Its released names stay.
 package model

@@ -212,7 +212,7 @@ func TestE2ESlackRateLimitIsRespectedAndCardsShareOneTicket(t *testing.T) {
 	first, second := all[0].Buttons[0], all[1].Buttons[0]
 	require.Equal(t, first.Value, second.Value, "both copies carry the same handle")
 	w.Await(id, "notified once", func(approvals.Ticket) bool { return jobstest.Count(w.Events(id), approvals.EventNotified) == 1 })
-	cards, err := w.Store.Cards(t.Context(), id)
+	cards, err := dbtest.Cards(t.Context(), w.Store, id)
 	require.NoError(t, err)
 	require.Len(t, cards, 1)
 }

@@ -159,7 +159,7 @@ func (p *process) ends() {
 func (s *station) awaitCurrentCard(id string) {
 	s.tb.Helper()
 	dbtest.Eventually(s.tb, "the card is current", func() bool {
-		cards, err := s.store.Cards(s.tb.Context(), id)
+		cards, err := dbtest.Cards(s.tb.Context(), s.store, id)
 		require.NoError(s.tb, err)
 		return len(cards) > 0 && cards[0].TS != "" && cards[0].Shown >= cards[0].Desired && s.notified(id) > 0
 	})

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/db/dbtest"
 	"countersign/internal/testtools/settle"
 	"countersign/policy"
 )
@@ -41,7 +42,7 @@ func TestE2ENewDelegateIsToldOfAWaitingTicket(t *testing.T) {
 	messages, err := json.Marshal(s.channel("approvals"))
 	require.NoError(t, err)
 	require.Contains(t, string(messages), "chen decides for ana. @chen, please decide")
-	cards, err := s.store.Cards(t.Context(), direct)
+	cards, err := dbtest.Cards(t.Context(), s.store, direct)
 	require.NoError(t, err)
 	posted := make(map[string]bool)
 	for _, card := range cards {

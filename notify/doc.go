@@ -7,6 +7,4 @@
 // therefore loses nothing, and messages that became obsolete in the meantime are dropped.
 //
 // A message either belongs to a card and is updated, or says only what stays true.
-//
-// This package is not meant for reuse. Its released names stay.
 package notify

@@ -216,7 +216,7 @@ func TestCardsFollowAChannelThatGetsAnotherID(t *testing.T) {
 	space.AwaitTitles("Approval needed")
 	w.Await(id, "notified", func(x approvals.Ticket) bool { return x.Version >= 2 })
 	require.NoError(t, planner.ChannelRenamed(t.Context(), "C0APPROVALS", "C0MOVED"))
-	cards, err := w.Store.Cards(t.Context(), id)
+	cards, err := dbtest.Cards(t.Context(), w.Store, id)
 	require.NoError(t, err)
 	require.Equal(t, "C0MOVED", cards[0].PostedTo)
 }

@@ -255,7 +255,7 @@ func (s *station) channel(name string) (out []emulator.Message) {
 // cardOf is the message of a ticket's first card: two that are posted at once may come in either order.
 func (s *station) cardOf(id string) emulator.Message {
 	s.tb.Helper()
-	cards, err := s.store.Cards(s.tb.Context(), id)
+	cards, err := dbtest.Cards(s.tb.Context(), s.store, id)
 	require.NoError(s.tb, err)
 	for _, c := range s.space.Snapshot().Channels {
 		for _, m := range c.Messages {
@@ -275,7 +275,7 @@ func (s *station) cardsIn(name string) []emulator.Message {
 // posts lists what became of the posts of a ticket, as "kind destination state".
 func (s *station) posts(id string) (out []string) {
 	s.tb.Helper()
-	posts, err := s.store.PostsOf(s.tb.Context(), id)
+	posts, err := dbtest.Posts(s.tb.Context(), s.store, id)
 	require.NoError(s.tb, err)
 	for _, p := range posts {
 		out = append(out, fmt.Sprintf("%s %s %s", p.Kind, p.Destination, p.State))
@@ -299,7 +299,7 @@ func (s *station) notified(id string) (n int) {
 // requireShown asserts that what the card of a ticket shows is kept, and is what is in Slack.
 func (s *station) requireShown(id string) {
 	s.tb.Helper()
-	cards, err := s.store.Cards(s.tb.Context(), id)
+	cards, err := dbtest.Cards(s.tb.Context(), s.store, id)
 	require.NoError(s.tb, err)
 	for _, c := range cards {
 		require.NotEmpty(s.tb, c.Rendered, "what card %s shows", c.Handle)
@@ -314,7 +314,7 @@ func (s *station) everyCard() (out []db.Card) {
 	tickets, err := s.store.Tickets(s.tb.Context(), db.Filter{Limit: 1000})
 	require.NoError(s.tb, err)
 	for _, x := range tickets {
-		cards, err := s.store.Cards(s.tb.Context(), x.ID)
+		cards, err := dbtest.Cards(s.tb.Context(), s.store, x.ID)
 		require.NoError(s.tb, err)
 		out = append(out, cards...)
 	}

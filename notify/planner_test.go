@@ -94,7 +94,7 @@ func (b *drawingBoard) submit(change func(*approvals.Plan)) approvals.Ticket {
 
 func (b *drawingBoard) posts(id string) []db.Post {
 	b.tb.Helper()
-	posts, err := b.store.PostsOf(b.tb.Context(), id)
+	posts, err := dbtest.Posts(b.tb.Context(), b.store, id)
 	require.NoError(b.tb, err)
 	return posts
 }
@@ -139,7 +139,7 @@ func TestACardOfOnePersonIsTheirsAlone(t *testing.T) {
 	b := newDrawingBoard(t, "")
 	id := b.submit(func(p *approvals.Plan) { p.Stages[0].Direct = true }).ID
 	require.NoError(t, b.planner.Notify(t.Context(), approvals.Notify{TicketID: id, Seq: 1}))
-	cards, err := b.store.Cards(t.Context(), id)
+	cards, err := dbtest.Cards(t.Context(), b.store, id)
 	require.NoError(t, err)
 	for _, c := range cards {
 		require.Equal(t, c.Channel, c.SlackUser)
@@ -152,7 +152,7 @@ func TestADirectMessageSaysWhetherItsReaderHasDecided(t *testing.T) {
 	ticket := b.submit(func(p *approvals.Plan) { p.Stages[0].Channel, p.Stages[0].Direct = "#approvals", true })
 	require.NoError(t, b.planner.Notify(t.Context(), approvals.Notify{TicketID: ticket.ID, Seq: 1}))
 	says := func(destination string) string {
-		cards, err := b.store.Cards(t.Context(), ticket.ID)
+		cards, err := dbtest.Cards(t.Context(), b.store, ticket.ID)
 		require.NoError(t, err)
 		i := slices.IndexFunc(cards, func(c db.Card) bool { return c.Channel == destination })
 		out, err := b.planner.Card(t.Context(), cards[i])

@@ -135,7 +135,7 @@ func (p *Planner) note(s snapshot, e approvals.Event, card db.Card) (m render.Me
 	case approvals.EventGlassBroken:
 		return render.GlassBroken(v, *e.Data.Decision), true
 	case approvals.EventQuestionAsked:
-		return render.AskedWith(v, *e.Data.Question, s.slack.TellRequesters != tellNothing), false
+		return render.Asked(v, *e.Data.Question, s.slack.TellRequesters != tellNothing), false
 	case approvals.EventAnswered:
 		return render.Answered(v, *e.Data.Question, e.Actor), false
 	default:

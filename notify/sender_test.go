@@ -192,7 +192,7 @@ func TestE2EAnArchivedChannelHasItsFallback(t *testing.T) {
 	require.Empty(t, s.channel("approvals"))
 	require.Len(t, s.channel("fallback"), 1)
 	require.Equal(t, []string{"card #approvals dead", "card #fallback sent"}, s.posts(x.ID))
-	posts, err := s.store.PostsOf(t.Context(), x.ID)
+	posts, err := dbtest.Posts(t.Context(), s.store, x.ID)
 	require.NoError(t, err)
 	require.Equal(t, "is_archived", posts[0].Reason)
 }
@@ -222,7 +222,7 @@ func TestE2EACardThatCannotBeUpdatedHasItsOutcomeBelowOnce(t *testing.T) {
 				dbtest.Eventually(s.tb, "it is tried once more", func() bool { return s.calls.count("chat.update") == 2 })
 				return
 			}
-			cards, err := s.store.Cards(t.Context(), x.ID)
+			cards, err := dbtest.Cards(t.Context(), s.store, x.ID)
 			require.NoError(t, err)
 			require.Equal(t, code, cards[0].Frozen)
 			versions := 1
@@ -260,7 +260,7 @@ func TestE2ECardsOfAnArchivedChannelAreBroughtUpToDateWhenItIsOpenAgain(t *testi
 			settle.Wait(s.tb, s.url)
 			require.Empty(t, s.cardOf(over.ID).Buttons)
 			for _, id := range []string{open.ID, over.ID} {
-				cards, err := s.store.Cards(t.Context(), id)
+				cards, err := dbtest.Cards(t.Context(), s.store, id)
 				require.NoError(t, err)
 				require.Empty(t, cards[0].Frozen)
 			}
@@ -322,7 +322,7 @@ func TestE2EBlocksThatSlackDoesNotTakeAreReplacedByPlainText(t *testing.T) {
 	require.Len(t, all, 1)
 	require.Contains(t, all[0].Summary, "Approval needed")
 	require.Equal(t, 2, s.calls.count("chat.postMessage"))
-	cards, err := s.store.Cards(t.Context(), x.ID)
+	cards, err := dbtest.Cards(t.Context(), s.store, x.ID)
 	require.NoError(t, err)
 	require.Empty(t, cards[0].Rendered, "what was kept is not what is shown")
 }
@@ -389,9 +389,10 @@ func TestE2ETheBreakerStopsEverythingAndClosesByItself(t *testing.T) {
 	}
 	dbtest.Eventually(s.tb, "it opens", func() bool { return sender.Status().Open })
 	require.NotEmpty(t, sender.Status().Reason)
+	pool := dbtest.PoolOf(t, s.url)
 	dbtest.Eventually(s.tb, "every process can see it", func() bool {
-		status, alive, err := s.store.SenderStatus(t.Context())
-		return err == nil && alive && status.Open
+		seen, err := db.SlackConnection(t.Context(), pool)
+		return err == nil && seen.Sending && seen.Sender.Open
 	})
 	dbtest.Eventually(s.tb, "it is probed", func() bool { return s.calls.count("auth.test") > 3 })
 	require.Less(t, s.calls.count("chat.postMessage"), 30, "not everything is tried again and again")
@@ -474,7 +475,7 @@ func TestMessageMetadataHasOnlyItsID(t *testing.T) {
 	s.send()
 	x := s.submit("#approvals")
 	settle.Wait(s.tb, s.url)
-	posts, err := s.store.PostsOf(t.Context(), x.ID)
+	posts, err := dbtest.Posts(t.Context(), s.store, x.ID)
 	require.NoError(t, err)
 	m := s.channel("approvals")[0]
 	require.Equal(t, map[string]any{

@@ -153,17 +153,3 @@ func (c *Config) AsksSensitive(f Form) bool {
 func (r Rule) ownCallsWithoutPasskey() bool {
 	return r.BreakGlass != nil && r.BreakGlass.OwnCalls && r.BreakGlass.Assurance == approvals.AssuranceNone
 }
-
-// FormsWithoutOwnCalls names each form whose rule has own_calls but no passkey, with that rule.
-//
-// Deprecated: Countersign no longer calls this method. The check command reports such forms.
-func (c *Config) FormsWithoutOwnCalls() (pairs [][2]string) {
-	for _, f := range c.Forms {
-		for _, r := range c.rulesOfForm(f) {
-			if r.ownCallsWithoutPasskey() {
-				pairs = append(pairs, [2]string{f.Name, r.Name})
-			}
-		}
-	}
-	return pairs
-}

@@ -3,6 +3,4 @@
 //
 // It only observes. Other packages call plain functions from their configuration and import neither
 // Prometheus nor OpenTelemetry. They never pass it a body, a header or a secret.
-//
-// This package is not meant for reuse. Its released names stay.
 package telemetry

@@ -7,8 +7,6 @@
 //
 // Tests reuse databases and their connections. [Database] deletes the rows of the previous test, and creates a new
 // database if that test changed the schema.
-//
-// This package is not meant for reuse. Its released names stay.
 package dbtest
 
 import (

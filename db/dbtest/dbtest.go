@@ -161,7 +161,7 @@ func Store(tb testing.TB, pool *pgxpool.Pool, outbox db.Outbox, change ...func(*
 // them gives the stored ticket.
 func RequireTrail(tb testing.TB, s *db.Store, id string, types ...approvals.EventType) {
 	tb.Helper()
-	entries, err := s.Entries(tb.Context(), db.Ref{ID: id})
+	entries, err := Entries(tb.Context(), s, id)
 	require.NoError(tb, err, "read the trail of %s", id)
 	require.NoError(tb, audit.VerifyChain(id, entries, Keyring(tb)), "verify the trail of %s", id)
 	var got []approvals.EventType

@@ -24,6 +24,4 @@
 //
 // The child ignores the signals of the terminal and of a service manager: it exits with its parent, after the parent
 // has finished its last transaction. Under systemd use KillMode=mixed, since the default also signals Postgres itself.
-//
-// This package is not meant for reuse. Its released names stay.
 package embedded

@@ -1,6 +1,4 @@
 // Package egresstest has helpers for tests of outbound calls.
-//
-// This package is not meant for reuse. Its released names stay.
 package egresstest
 
 import (

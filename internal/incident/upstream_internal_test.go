@@ -129,7 +129,7 @@ func TestFurtherDoubtsAreToldOnceAMinute(t *testing.T) {
 	more.Doubts = &[]Doubt{{"a", start}, {"b", more.LastAt}}
 	require.Empty(t, Track(tracked, []Incident{more}, "#alerts", start.Add(tellEvery-time.Second)))
 	told := Track(tracked, []Incident{more}, "#alerts", start.Add(tellEvery))[0]
-	require.Equal(t, []any{"b", []string{"#alerts"}}, []any{told.NewDoubts(), told.Tell})
+	require.Equal(t, []any{"b", []string{"#alerts"}}, []any{strings.Join(doubtIDs(told.Incident), ", "), told.Tell})
 	require.Empty(t, Track([]Tracked{told.Tracked}, []Incident{more}, "#alerts", start.Add(time.Hour)))
 }
 

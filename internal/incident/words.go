@@ -3,7 +3,6 @@ package incident
 import (
 	"cmp"
 	"fmt"
-	"strings"
 	"time"
 
 	"countersign/internal/text/plural"
@@ -173,11 +172,6 @@ func (i Incident) upstreamEnded() string {
 	}
 	return "no recovery of upstream " + i.Subject + " was seen, and its failures are no longer tracked. " + i.Losses.String()
 }
-
-// NewDoubts names the calls in doubt that a message announces, or returns "".
-//
-// Deprecated: Countersign no longer calls this method. Read Doubts.
-func (i Incident) NewDoubts() string { return strings.Join(doubtIDs(i), ", ") }
 
 func doubtIDs(i Incident) (ids []string) {
 	for _, d := range i.doubtsAfter(time.Time{}) {

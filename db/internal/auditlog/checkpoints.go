@@ -57,12 +57,6 @@ func (l *Log) Published(ctx context.Context, sink string, size int64, failure st
 	return pg.Classify(err)
 }
 
-// PublishedTo returns the size of the last checkpoint that was published to a sink, or 0.
-func (l *Log) PublishedTo(ctx context.Context, sink string) (size int64, err error) {
-	err = l.pool.QueryRow(ctx, `SELECT coalesce(max(size), 0) FROM audit_publications WHERE sink = $1`, sink).Scan(&size)
-	return size, pg.Classify(err)
-}
-
 // Certify stores the certificate of a key that may sign events. It does not replace an existing one.
 func (l *Log) Certify(ctx context.Context, key audit.PublicKey, certificate string) error {
 	_, err := l.pool.Exec(ctx, `INSERT INTO audit_keys (key_id, public, certificate) VALUES ($1, $2, $3) ON CONFLICT DO NOTHING`,

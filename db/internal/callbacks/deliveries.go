@@ -72,21 +72,10 @@ func scanDeliveryAnd(r pgx.Row, more ...any) (Delivery, error) {
 	return d, err
 }
 
-// Delivery reads a delivery with its payload. It returns CodeNotFound if there is none.
-//
-// Deprecated: Countersign no longer calls this method. Use [Store.DeliveryByID].
-func (s *Store) Delivery(ctx context.Context, ticketID string, seq int64) (Delivery, error) {
-	return s.delivery(ctx, `WHERE d.ticket_id = $1 AND d.seq = $2`, ticketID, seq)
-}
-
-// DeliveryByID is [Store.Delivery] by message id.
+// DeliveryByID reads a delivery with its payload. It returns CodeNotFound if there is none.
 func (s *Store) DeliveryByID(ctx context.Context, messageID string) (Delivery, error) {
-	return s.delivery(ctx, `WHERE d.message_id = $1`, messageID)
-}
-
-func (s *Store) delivery(ctx context.Context, which string, args ...any) (Delivery, error) {
 	var p encryptedPayload
-	d, err := scanDeliveryAnd(s.pool.QueryRow(ctx, `SELECT `+deliveryColumns+payloadColumns+fromDeliveries+which, args...), p.targets()...)
+	d, err := scanDeliveryAnd(s.pool.QueryRow(ctx, `SELECT `+deliveryColumns+payloadColumns+fromDeliveries+`WHERE d.message_id = $1`, messageID), p.targets()...)
 	if err != nil {
 		return Delivery{}, pg.Classify(err)
 	}

@@ -2,7 +2,6 @@ package callbacks
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"time"
@@ -29,33 +28,6 @@ const (
 
 // EndpointStream returns the name of the audit stream of an endpoint.
 func EndpointStream(id string) string { return "endpoint/" + id }
-
-// ServiceEvent is an audit event that belongs to no ticket.
-type ServiceEvent struct {
-	ID    int64
-	At    time.Time
-	Type  string
-	Actor approvals.Actor
-	Data  json.RawMessage
-}
-
-// ServiceEvents lists the events of a stream after an id, in order.
-//
-// Deprecated: Countersign no longer calls this method.
-func (s *Store) ServiceEvents(ctx context.Context, stream string, after int64, limit int) ([]ServiceEvent, error) {
-	rows, err := s.pool.Query(ctx, `SELECT id, at, type, actor_kind, actor_name, actor_via, data FROM service_events
-		WHERE stream = $1 AND id > $2 ORDER BY id LIMIT $3`, stream, after, limit)
-	if err != nil {
-		return nil, pg.Classify(fmt.Errorf("list service events: %w", err))
-	}
-	out, err := pgx.CollectRows(rows, func(r pgx.CollectableRow) (ServiceEvent, error) {
-		var e ServiceEvent
-		err := r.Scan(&e.ID, &e.At, &e.Type, &e.Actor.Kind, &e.Actor.Name, &e.Actor.Via, &e.Data)
-		e.At = e.At.UTC()
-		return e, err
-	})
-	return out, pg.Classify(err)
-}
 
 // DisableEndpoint stops callbacks to an endpoint and keeps its pending deliveries. An endpoint that is already disabled
 // keeps its first reason. It returns CodeNotFound if there is no such endpoint.

@@ -90,14 +90,6 @@ func beforeIntent(t approvals.Ticket) approvals.Ticket {
 	return t
 }
 
-// EndCall is Advance for the transition that ends a claimed call. It also records the call's health in the
-// lanes that have a circuit breaker, and pauses those that have PauseFor.
-//
-// Deprecated: Countersign no longer calls this method.
-func (s *Store) EndCall(ctx context.Context, id string, lanes []Lane, v CallHealth, decide tickets.Decide) (approvals.Ticket, error) {
-	return tickets.Commit(ctx, s.tickets, endChange(id, lanes, v, incident.Evidence{}, decide))
-}
-
 // queueEvidence stores the evidence with the ticket as the attempt leaves it.
 func queueEvidence(tx *tickets.Tx, e incident.Evidence, t approvals.Ticket) {
 	if t.AwaitsRetry() {

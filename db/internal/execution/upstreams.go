@@ -135,16 +135,6 @@ func (s *Store) Destination(t approvals.Ticket, current policy.Upstream) policy.
 	return s.upstreams.addresses[t.Plan.UpstreamDigest]
 }
 
-// Moved reports whether an open ticket cannot be sent because its upstream has changed. upstream is the digest that the
-// upstream has in this process. It is false for a ticket of a configuration that only other processes have loaded yet,
-// and before the first [Store.ReportProcess]. It does not query the database and is at most a second old.
-//
-// Deprecated: A false result does not mean that this process knows the ticket's address. Use [Store.Destination].
-func (s *Store) Moved(t approvals.Ticket, upstream string) bool {
-	return s.config.Load() != nil && t.State.Open() && !s.CompatibleUpstream(t.Plan.UpstreamDigest, upstream) &&
-		!slices.Contains(s.currentStatus().newerConfigs, t.Plan.PolicyDigest)
-}
-
 // strandedTickets selects the unclaimed waiting tickets whose upstream digest and method are not in $1.
 const strandedTickets = ` FROM tickets t JOIN calls c ON c.ticket_id = t.id WHERE t.wake_at IS NOT NULL AND t.claimed_by IS NULL AND NOT ` + isRun + `
 	AND (c.plan ->> 'upstream_digest') || ' ' || c.method <> ALL ($1::text[])`

@@ -3,7 +3,6 @@ package feed
 import (
 	"context"
 	"crypto/rand"
-	"errors"
 	"fmt"
 	"log/slog"
 	"strings"
@@ -14,7 +13,6 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"countersign/approvals"
-	"countersign/db/internal/pg"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/postgres/durable"
 )
@@ -86,24 +84,6 @@ func (n *notifier) broadcast(id string) {
 		default: // a slow subscriber misses a wake-up, but reads the current state itself
 		}
 	}
-}
-
-// Wait returns nil when the ticket's version exceeds version, or when the store closes. The caller then reads the
-// ticket again. It returns ctx's error if ctx ends first, and CodeNotFound if there is no such ticket.
-//
-// Deprecated: Countersign no longer calls this method. Use [Store.Subscribe].
-func (s *Store) Wait(ctx context.Context, id string, version int64) error {
-	sub := s.Subscribe(Topic{Ticket: id})
-	defer sub.Close()
-	// Read after subscribing, so that a concurrent change is either seen here or wakes the subscription.
-	current, err := Current(ctx, s, id)
-	if err != nil || current.Version > version {
-		return err
-	}
-	if _, err := sub.Next(ctx, version); !errors.Is(err, pg.ErrUnavailable) {
-		return err
-	}
-	return nil
 }
 
 // Changes sends the ids of tickets that have changed, in this process or another, until

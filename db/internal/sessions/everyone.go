@@ -34,17 +34,6 @@ func (s *Store) RevokedPasskeys(ctx context.Context) (map[string]bool, error) {
 	return revoked, err
 }
 
-// EverLinked maps each Slack account that has had a confirmed link to the person of its latest one. The links have no
-// seal once they end, so the result may only restrict an account.
-func (s *Store) EverLinked(ctx context.Context) (map[string]string, error) {
-	links, err := s.ConfirmedLinks(ctx)
-	people := make(map[string]string, len(links))
-	for account, l := range links {
-		people[account] = l.Person
-	}
-	return people, err
-}
-
 // ConfirmedLinks is [Store.EverLinked] with the time of each link. Only User, Person and CreatedAt are set.
 func (s *Store) ConfirmedLinks(ctx context.Context) (map[string]SlackLink, error) {
 	const sql = `SELECT slack_user, person, created_at FROM slack_links WHERE confirmed_at IS NOT NULL ORDER BY confirmed_at, id`

@@ -167,13 +167,6 @@ func newHandle() string {
 	return "h_" + hex.EncodeToString(handle[:])
 }
 
-// WantCards marks the cards of a ticket, and their copies, for an update to at least version.
-//
-// Deprecated: Countersign no longer calls this method. Use [Store.Owe].
-func (s *Store) WantCards(ctx context.Context, ticketID string, version int64) error {
-	return s.Owe(ctx, Owed{TicketID: ticketID, Version: version})
-}
-
 // RefreshCards marks the cards of tickets for an update although the tickets have not changed.
 //
 // A card that is being sent was drawn before this call, so it needs another update afterwards. Its post gets a due_at
@@ -267,15 +260,6 @@ func adopt(ctx context.Context, tx pgx.Tx, handle, channel, ts string, shown int
 	_, err = tx.Exec(ctx, `INSERT INTO card_copies (handle, channel, ts, shown, desired)
 		SELECT handle, $2, $3, $4, greatest(desired, shown, 1) FROM cards WHERE handle = $1 ON CONFLICT DO NOTHING`, handle, channel, ts, shown)
 	return err
-}
-
-const cardsOf = `WHERE ticket_id = $1 ORDER BY stage, created_at`
-
-// Cards lists the cards of a ticket in stage order.
-//
-// Deprecated: Countersign no longer calls this method. Use [Store.Messages].
-func (s *Store) Cards(ctx context.Context, ticketID string) ([]Card, error) {
-	return pg.All(ctx, s.pool, "list cards", scanCard, `SELECT `+cardColumns+` FROM cards `+cardsOf, ticketID)
 }
 
 // CardByHandle returns the card that a button belongs to, or CodeNotFound for an unknown handle.

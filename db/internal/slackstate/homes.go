@@ -37,13 +37,6 @@ func (s *Store) OpenedHome(ctx context.Context, team, user, person string) error
 	return pg.Classify(err)
 }
 
-// DirtyHomes marks the tabs of some people as outdated. It skips tabs that were not opened within a week.
-//
-// Deprecated: Countersign no longer calls this method. Use [Store.Owe].
-func (s *Store) DirtyHomes(ctx context.Context, people []string) error {
-	return s.Owe(ctx, Owed{Homes: people})
-}
-
 func queueHomes(b *pgx.Batch, people []string) {
 	b.Queue(`UPDATE slack_homes SET dirty_at = clock_timestamp()
 		WHERE slack_user = ANY (ARRAY(SELECT slack_user FROM slack_homes

@@ -68,15 +68,3 @@ func (s *Store) PutSenderStatus(ctx context.Context, holder string, status Sende
 	_, err = s.pool.Exec(ctx, `UPDATE slack_state SET value = $3 WHERE name = $1 AND holder = $2`, senderTask, holder, value)
 	return pg.Classify(err)
 }
-
-// SenderStatus reads the sender's status. alive is false if no process holds the lease.
-//
-// Deprecated: Countersign no longer calls this method.
-func (s *Store) SenderStatus(ctx context.Context) (status SenderStatus, alive bool, err error) {
-	err = s.pool.QueryRow(ctx, `SELECT value, coalesce(lease_until > clock_timestamp(), false) FROM slack_state WHERE name = $1`,
-		senderTask).Scan(&status, &alive)
-	if errors.Is(err, pgx.ErrNoRows) {
-		return SenderStatus{}, false, nil
-	}
-	return status, alive, pg.Classify(err)
-}

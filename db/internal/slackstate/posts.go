@@ -215,17 +215,9 @@ func nullNumber(n int64) *int64 {
 	return &n
 }
 
-// PostsOf lists up to 1000 posts of a ticket in the order in which they were queued.
-//
-// Deprecated: Countersign no longer calls this method. Use [Store.Messages].
-func (s *Store) PostsOf(ctx context.Context, ticketID string) ([]Post, error) {
-	return s.posts(ctx, postsOf, ticketID)
-}
-
-const postsOf = `WHERE ticket_id = $1 ORDER BY created_at, name LIMIT 1000`
-
-// Messages is [Store.Cards] and [Store.PostsOf] for several tickets, in one snapshot. Separate reads could show a sent
-// post whose card has no message. That card would look lost and be posted again.
+// Messages lists the cards of some tickets in stage order, and up to 1000 posts of each in the order in which they were
+// queued. It reads one snapshot. Separate reads could show a sent post whose card has no message. That card would look lost
+// and be posted again.
 func (s *Store) Messages(ctx context.Context, ticketIDs []string) (cards map[string][]Card, posts map[string][]Post, err error) {
 	cards, posts = make(map[string][]Card), make(map[string][]Post)
 	b := &pgx.Batch{}

@@ -10,15 +10,8 @@ import (
 	"countersign/db/internal/pg"
 )
 
-// DecidedBy lists the tickets on which a person has decided, latest decision first. It loads the same fields as
-// [Store.Outlines].
-//
-// Deprecated: Countersign no longer calls this method. Use [Store.DecidedUnder].
-func (s *Store) DecidedBy(ctx context.Context, person string, limit int) ([]approvals.Ticket, error) {
-	return s.DecidedUnder(ctx, []string{person}, limit)
-}
-
-// DecidedUnder is [Store.DecidedBy] for all the stored names of a person.
+// DecidedUnder lists the tickets on which a person has decided under any of their stored names, latest decision first. It
+// loads the same fields as [Store.Outlines].
 func (s *Store) DecidedUnder(ctx context.Context, names []string, limit int) ([]approvals.Ticket, error) {
 	return s.queryOutlines(ctx, "list tickets decided by a person", From+`
 		JOIN (SELECT ticket_id, max(at) AS decided_at FROM unnest($1::text[]) AS who (name),
@@ -34,20 +27,6 @@ func (s *Store) queryOutlines(ctx context.Context, op, sql string, args ...any) 
 	return pg.All(ctx, s.pool, op, s.scanListed, `SELECT`+outlineColumns+sql, args...)
 }
 
-// OpenNaming lists open tickets on which a person may have to decide, earliest expiry first. Their plans name the
-// person as an approver or a delegate, or name a Slack user group, whose members the database does not know. The caller
-// must check with the domain whether the person can decide now. The tickets include their decisions, but not the
-// headers and bodies of their calls.
-//
-// Deprecated: Countersign no longer calls this method.
-func (s *Store) OpenNaming(ctx context.Context, person string, limit int) ([]approvals.Ticket, error) {
-	return s.queryOutlines(ctx, "list tickets that name a person", fromOpenTickets+`
-		AND (coalesce(t.amended_plan, c.plan) ? 'live' OR NOT coalesce(t.amended_plan, c.plan) ? 'roster'
-			OR jsonb_path_exists(coalesce(t.amended_plan, c.plan), '$.roster.*[*] ? (@ == $p)', jsonb_build_object('p', $1::text))
-			OR jsonb_path_exists(coalesce(t.amended_plan, c.plan), '$.delegates.* ? (@ == $p)', jsonb_build_object('p', $1::text)))
-		ORDER BY t.expires_at, t.id LIMIT $2`, person, limit)
-}
-
 // OpenFor lists the open tickets whose roster has one of names, or that ask one of some Slack user groups, given by their
 // ids. It adds those that predate rosters. The list begins behind the ticket after, which may be zero, and has the earliest
 // expiry first. It loads the same fields as [Store.Outlines].
@@ -60,42 +39,21 @@ func (s *Store) OpenFor(ctx context.Context, names, userGroups []string, after a
 		ORDER BY t.expires_at, t.id LIMIT $5`, names, userGroups, after.ExpiresAt, after.ID, limit)
 }
 
-// OpenAskedBy lists open tickets with an unanswered question from a person, oldest first. It loads the same fields as
-// [Store.Outlines].
-//
-// Deprecated: Countersign no longer calls this method. Use [Store.OpenAskedUnder].
-func (s *Store) OpenAskedBy(ctx context.Context, person string, limit int) ([]approvals.Ticket, error) {
-	return s.OpenAskedUnder(ctx, []string{person}, limit)
-}
-
-// OpenAskedUnder is [Store.OpenAskedBy] for all the stored names of a person.
+// OpenAskedUnder lists the open tickets with an unanswered question from a person under any of their stored names, oldest
+// first. It loads the same fields as [Store.Outlines].
 func (s *Store) OpenAskedUnder(ctx context.Context, names []string, limit int) ([]approvals.Ticket, error) {
 	return s.queryOutlines(ctx, "list tickets with a question from a person", fromOpenTickets+`
 		AND t.state = 'needs_info' AND t.question ->> 'person' = ANY($1) ORDER BY t.id LIMIT $2`, names, limit)
 }
 
-// RequestedBy lists the newest tickets that one of callers submitted, or that were submitted on behalf of one of names,
-// ignoring case. Each caller and each name is an index scan. It loads the same fields as [Store.Outlines].
-//
-// Deprecated: Countersign no longer calls this method.
-func (s *Store) RequestedBy(ctx context.Context, names, callers []string, limit int) ([]approvals.Ticket, error) {
-	return s.RequestsOf(ctx, names, callers, nil, "", limit)
-}
-
-// RequestedByOpenFirst is [Store.RequestedBy] for a short list. It begins with the tickets that have not ended.
-//
-// Deprecated: Countersign no longer calls this method.
-func (s *Store) RequestedByOpenFirst(ctx context.Context, names, callers []string, limit int) ([]approvals.Ticket, error) {
-	return s.requests(ctx, unfinishedRequests+` UNION `+newestRequests, "t.finished_at IS NOT NULL, ", names, callers, "", limit, approvals.States())
-}
-
-// RequestsOf is a page of [Store.RequestedBy]: the tickets whose id is below before, unless that is "". If unfinished
-// lists states, it has only the tickets that have not ended and are in one of them.
+// RequestsOf lists the newest tickets that one of callers submitted, or that were submitted on behalf of one of names,
+// ignoring case. The list begins behind the id before, unless that is "". If unfinished lists states, it has only the tickets
+// that have not ended and are in one of them. It loads the same fields as [Store.Outlines].
 func (s *Store) RequestsOf(ctx context.Context, names, callers []string, unfinished []approvals.State, before string, limit int) ([]approvals.Ticket, error) {
 	if unfinished != nil {
-		return s.requests(ctx, unfinishedRequests, "", names, callers, before, limit, unfinished)
+		return s.requests(ctx, unfinishedRequests, names, callers, before, limit, unfinished)
 	}
-	return s.requests(ctx, newestRequests, "", names, callers, before, limit)
+	return s.requests(ctx, newestRequests, names, callers, before, limit)
 }
 
 // These select the ids of up to $4 tickets below the id $3, for each of the callers $1 and the names $2.
@@ -116,8 +74,8 @@ const (
 // behindEveryID sorts after the id of every ticket.
 const behindEveryID = "u"
 
-// requests reads the newest tickets whose ids a query selects. first begins their ORDER BY.
-func (s *Store) requests(ctx context.Context, ids, first string, names, callers []string, before string, limit int, more ...any) ([]approvals.Ticket, error) {
+// requests reads the newest tickets whose ids a query selects.
+func (s *Store) requests(ctx context.Context, ids string, names, callers []string, before string, limit int, more ...any) ([]approvals.Ticket, error) {
 	// The database's locale decides what lower() does, so it is applied to both sides. In the C locale, it changes only ASCII.
 	spellings := make([]string, 0, 2*len(names))
 	for _, n := range names {
@@ -126,5 +84,5 @@ func (s *Store) requests(ctx context.Context, ids, first string, names, callers 
 		}
 	}
 	args := append([]any{callers, slices.Compact(spellings), cmp.Or(before, behindEveryID), limit}, more...)
-	return s.queryOutlines(ctx, "list the requests of a person", From+`WHERE t.id IN (`+ids+`) ORDER BY `+first+`t.id DESC LIMIT $4`, args...)
+	return s.queryOutlines(ctx, "list the requests of a person", From+`WHERE t.id IN (`+ids+`) ORDER BY t.id DESC LIMIT $4`, args...)
 }

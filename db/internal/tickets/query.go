@@ -55,7 +55,7 @@ func (s *Store) Version(ctx context.Context, ref Ref) (int64, approvals.State, e
 // Events reads, in order, up to limit events of a ticket whose sequence number is above after. The error has
 // CodeNotFound if ref matches no ticket.
 func (s *Store) Events(ctx context.Context, ref Ref, after int64, limit int) ([]approvals.Event, error) {
-	entries, err := s.readEntries(ctx, ref, after, limit)
+	entries, err := s.Entries(ctx, ref, after, limit)
 	if err != nil {
 		return nil, err
 	}
@@ -95,15 +95,8 @@ func decodeEvents(entries []audit.Entry) ([]approvals.Event, error) {
 	return out, nil
 }
 
-// Entries reads all events of a ticket with their hashes and signatures. It does not verify them; [audit.VerifyChain]
-// does. The error has CodeNotFound if ref matches no ticket.
-//
-// Deprecated: Countersign no longer calls this method.
-func (s *Store) Entries(ctx context.Context, ref Ref) ([]audit.Entry, error) {
-	return s.readEntries(ctx, ref, 0, 1<<30)
-}
-
-func (s *Store) readEntries(ctx context.Context, ref Ref, after int64, limit int) ([]audit.Entry, error) {
+// Entries is [Store.Events] with the hashes and signatures. It does not verify them.
+func (s *Store) Entries(ctx context.Context, ref Ref, after int64, limit int) ([]audit.Entry, error) {
 	if ref.Caller != "" {
 		if _, _, err := s.Version(ctx, ref); err != nil {
 			return nil, err

@@ -13,13 +13,6 @@ import (
 	"countersign/internal/call/display"
 )
 
-// Duplicate is another ticket, of any caller, on which the same call waits or was sent.
-type Duplicate struct {
-	ID string
-	// Open means that approvers can still decide on it.
-	Open bool
-}
-
 // Digests are what is compared to tell approvers that two tickets have the same call. They are not stored, and join no
 // requests.
 type Digests struct {

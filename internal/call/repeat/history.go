@@ -91,18 +91,6 @@ func OfRead(h History) History {
 	return h
 }
 
-// Settled reports whether the same call was denied or sent, or a newer one was sent.
-//
-// Deprecated: Countersign no longer calls this method. It does not tell which warnings are grave.
-func (h History) Settled() bool { return len(h.Denied)+len(h.Sent)+len(h.Restored)+len(h.Newer) > 0 }
-
-// SameCall reports whether the history names a ticket for the same call.
-//
-// Deprecated: Countersign no longer calls this method.
-func (h History) SameCall() bool {
-	return len(h.Denied)+len(h.Sent)+len(h.Restored)+len(h.Waiting)+len(h.Approved) > 0
-}
-
 // Other is a ticket that a search has found.
 type Other struct {
 	// Ticket has no headers, body or decisions.

@@ -9,5 +9,5 @@
 // Text from callers and approvers appears only in rich text or plain text objects, never in mrkdwn, and invisible
 // characters are escaped. The fingerprint identifies a request. It is computed elsewhere, with a key that this package
 // never has. A request that does not fit its card must be approved from the full view ([NeedsReview]). If even that
-// cannot show it, it cannot be approved in Slack ([Review.Obstacle]). [Offers] reports which actions a card offers.
+// cannot show it, it cannot be approved in Slack ([Review.Obstacle]).
 package render

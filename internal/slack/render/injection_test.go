@@ -69,7 +69,7 @@ func messagesOf(v render.View) []render.Message {
 		broken.Person, broken.Comment = d.Person, d.Comment
 	}
 	return []render.Message{
-		render.Card(v), render.Plain(v), render.Reminder(v, 1), render.Escalation(v, escalationOf(v, 1)), render.Asked(v, said),
+		render.Card(v), render.Plain(v), render.Reminder(v, 1), render.Escalation(v, escalationOf(v, 1)), render.Asked(v, said, true),
 		render.Answered(v, said, approvals.Actor{Kind: approvals.ActorCaller, Name: v.Ticket.Caller}), render.Stalled(v, "2 approvals are needed"),
 		render.AskedAgain(v, "an approval is no longer valid"), render.GlassBroken(v, broken),
 		render.OutcomeNotice(v), render.AnswerRequest(v, said), render.Listing("Waiting for you", []render.HomeItem{{View: v, Handle: v.Handle}}, v.Now),

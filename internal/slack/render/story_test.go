@@ -130,7 +130,7 @@ func TestNotesDoNotStateTheCurrentState(t *testing.T) {
 	v := pendingView(t, nil)
 	q := approvals.Question{Person: "bo", Text: "Why?", Answer: "Because."}
 	for _, m := range []render.Message{
-		render.Reminder(v, 1), render.Escalation(v, approvals.Data{Number: 1}), render.Asked(v, q), render.Answered(v, q, approvals.Actor{}),
+		render.Reminder(v, 1), render.Escalation(v, approvals.Data{Number: 1}), render.Asked(v, q, true), render.Answered(v, q, approvals.Actor{}),
 		render.Stalled(v, "x"), render.AskedAgain(v, "x"), render.NowAwaited(v, []string{"U02BO"}),
 		render.Batch{First: v, Tickets: []approvals.Ticket{v.Ticket}}.Note(approvals.Event{Type: approvals.EventReminded}),
 	} {

@@ -81,11 +81,9 @@ func (v View) mentionAsked(asked []string) []string {
 	return out
 }
 
-// Asked renders a question for a card's thread. It mentions the known requesters.
-func Asked(v View, q approvals.Question) Message { return AskedWith(v, q, true) }
-
-// AskedWith is [Asked] for requesters who may get no direct message.
-func AskedWith(v View, q approvals.Question, direct bool) Message {
+// Asked renders a question for a card's thread. It mentions the known requesters. direct says whether they also get the
+// question in a direct message.
+func Asked(v View, q approvals.Question, direct bool) Message {
 	q = v.secrets().Question(q)
 	text := ":question: " + v.person(q.Person) + " asked "
 	otherwise := "with " + code("POST /v1/tickets/"+v.Ticket.ID+"/answers", 80) + "."

@@ -128,7 +128,7 @@ func TestNotesMatchGoldenFiles(t *testing.T) {
 	tr, err := pending.Reassess(without("bo", "chen"), start.Add(time.Minute))
 	early := next(t, tr, err)
 	for name, m := range map[string]render.Message{
-		"asked":         render.Asked(viewOf(open, 0), *open.Question),
+		"asked":         render.Asked(viewOf(open, 0), *open.Question, true),
 		"answered":      render.Answered(viewOf(after, 0), question, approvals.Actor{Kind: approvals.ActorCaller, Name: "payroll-bot"}),
 		"answered_by":   render.Answered(viewOf(after, 0), question, approvals.Actor{Kind: approvals.ActorPerson, Name: "ana"}),
 		"stalled":       render.Stalled(states(t)["stalled"], states(t)["stalled"].Ticket.Stalled.Reason),
@@ -162,7 +162,7 @@ func TestAQuestionMentionsThoseWhoCanAnswerIt(t *testing.T) {
 	} {
 		v := viewOf(asked(t, submitted(t, submission(), plan()), "Which ticket?"), 0)
 		v.Ticket.OnBehalfOf, v.Directory.Owners = test.behalf, map[string][]string{"payroll-bot": test.owners}
-		require.Contains(t, said(render.Asked(v, *v.Ticket.Question)), test.want, name)
+		require.Contains(t, said(render.Asked(v, *v.Ticket.Question, true)), test.want, name)
 	}
 }
 

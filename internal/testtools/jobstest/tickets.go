@@ -131,13 +131,15 @@ func (w *World) Await(id, what string, want func(approvals.Ticket) bool) approva
 	w.TB.Helper()
 	ctx, cancel := context.WithTimeout(w.TB.Context(), Patience)
 	defer cancel()
+	changes := w.Store.Subscribe(db.Topic{Ticket: id})
+	defer changes.Close()
 	for {
 		t := w.Ticket(id)
 		if want(t) {
 			return t
 		}
 		quick, stop := context.WithTimeout(ctx, 250*time.Millisecond) // other processes change it, too
-		err := w.Store.Wait(quick, id, t.Version)
+		_, err := changes.Next(quick, t.Version)
 		stop()
 		if ctx.Err() != nil {
 			w.TB.Fatalf("waiting until %s is %s: it is %s, callback %s, problem %v, events %v (last: %v)",
@@ -161,7 +163,7 @@ func (w *World) AwaitTold(id string, s approvals.State, c approvals.CallbackStat
 
 func (w *World) Trail(id string) []approvals.EventType {
 	w.TB.Helper()
-	entries, err := w.Store.Entries(w.TB.Context(), db.Ref{ID: id})
+	entries, err := dbtest.Entries(w.TB.Context(), w.Store, id)
 	require.NoError(w.TB, err)
 	out := make([]approvals.EventType, 0, len(entries))
 	for _, e := range entries {
@@ -178,7 +180,7 @@ func (w *World) RequireWhole(id string) []approvals.Event {
 	var t approvals.Ticket
 	dbtest.Eventually(w.TB, "the row and the trail are read at one moment", func() bool { // a card may be noted in between
 		var err error
-		entries, err = w.Store.Entries(w.TB.Context(), db.Ref{ID: id})
+		entries, err = dbtest.Entries(w.TB.Context(), w.Store, id)
 		require.NoError(w.TB, err, "read the trail of %s", id)
 		t = w.Ticket(id)
 		return t.Version == int64(len(entries))

@@ -8,18 +8,17 @@ import (
 
 	"countersign/api"
 	"countersign/egress"
+	"countersign/internal/call/accesscall"
 	"countersign/jobs"
 	"countersign/policy"
 )
 
 // direct lets the API send an allowed call from this process and stream its response. It returns nil without workers.
-func (s *Service) direct() func(ctx context.Context, ticketID string, sink api.AnswerSink) error {
+func (s *Service) direct() func(ctx context.Context, ticketID string, sink accesscall.Sink) error {
 	if !s.cfg.Workers {
 		return nil
 	}
-	return func(ctx context.Context, ticketID string, sink api.AnswerSink) error {
-		return s.runner.Direct(ctx, ticketID, sink)
-	}
+	return s.runner.Direct
 }
 
 // verifyEndpoint sends the verification challenge to a callback endpoint. It returns nil without workers.
