@@ -259,7 +259,6 @@ func TestE2EOnlyReadsCostACommitForTheStandby(t *testing.T) {
 	} {
 		for _, in := range []context.Context{ctx, unconfirmed} {
 			err := interrupted(t, admin, "pg_cancel_backend", func() error { _, err := pool.Exec(in, sql); return err })
-			t.Logf("DBG %T %v", err, err)
 			require.Error(t, err, "a cancelled wait is no success: %s", sql)
 		}
 	}
