@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
 	"strings"
 )
 
@@ -15,9 +14,6 @@ var (
 	completedCommand = regexp.MustCompile(`(?m)^\s+"countersign ?([a-z -]*)"\) words=`)
 	helpFlag         = regexp.MustCompile(`(?m)^  (?:(-\w), |    )--(\[no-\])?([\w-]+)(=\S+)?(?:  |$)`)
 )
-
-// flagAliases are spellings that the release accepts for some commands and does not list in its help.
-var flagAliases = []string{"--database", "--reason", "--why"}
 
 // checkCLI reports commands and flags that the release accepts and the current build does not.
 func checkCLI(ctx context.Context, b *builds) ([]string, error) {
@@ -63,7 +59,7 @@ func checkCommand(ctx context.Context, b *builds, command string) ([]string, err
 	return problems, ctx.Err()
 }
 
-// flagsOf returns every spelling of every flag of a command, each with a value if it takes one.
+// flagsOf returns the flags in the help of a command, each with a value if it takes one.
 func flagsOf(ctx context.Context, release build, command string) ([]string, error) {
 	text, err := help(ctx, release, command)
 	if err != nil {
@@ -78,11 +74,6 @@ func flagsOf(ctx context.Context, release build, command string) ([]string, erro
 		}
 		if negatable {
 			flags = append(flags, "--no-"+long)
-		}
-	}
-	for _, alias := range flagAliases {
-		if _, err := help(ctx, release, command, alias+" 1"); err == nil && !slices.Contains(flags, alias+" 1") {
-			flags = append(flags, alias+" 1")
 		}
 	}
 	_, err = help(ctx, release, command, flags...) // the release must accept its own flags

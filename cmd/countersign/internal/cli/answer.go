@@ -47,7 +47,7 @@ func (c askCmd) Run(env environment) error {
 
 type cancelCmd struct {
 	remoteFlags
-	Reason string `help:"The reason." placeholder:"TEXT" short:"m" aliases:"why"`
+	Reason string `help:"The reason." placeholder:"TEXT" short:"m"`
 	ID     string `arg:"" type:"id" help:"The ticket."`
 }
 

@@ -41,8 +41,8 @@ type auditCmd struct {
 type auditExportCmd struct {
 	databaseFlags
 	Out        string `help:"Tar file to write, - for standard output, or a directory if it ends in /." required:"" placeholder:"FILE"`
-	From       string `help:"Start of the range: a time, a date, or an age (12h, 7d)." placeholder:"TIME" aliases:"since"`
-	To         string `help:"End of the range (exclusive), in the same formats." placeholder:"TIME" aliases:"until"`
+	From       string `help:"Start of the range: a time, a date, or an age (12h, 7d)." placeholder:"TIME"`
+	To         string `help:"End of the range (exclusive), in the same formats." placeholder:"TIME"`
 	Ticket     string `help:"Only the events of this ticket." placeholder:"ID"`
 	WholeLog   bool   `help:"With --ticket: include every hash and checkpoint of the log, not only proofs. Any older checkpoint can then be compared, and release 5142a22 can verify the bundle."`
 	Unrecorded bool   `help:"Do not record this export in the audit log. Use this if you have no signing key."`

@@ -39,7 +39,7 @@ type auditQueryCmd struct {
 	auditFlags
 	Since string `help:"Start of the range: a time, a date, or an age (12h, 7d)." placeholder:"TIME"`
 	Until string `help:"End of the range, in the same formats. A date means the start of that day, in UTC." placeholder:"TIME"`
-	Limit int    `help:"Maximum number of events (default 50). CSV output has no limit." placeholder:"N" aliases:"page-size"`
+	Limit int    `help:"Maximum number of events (default 50). CSV output has no limit." placeholder:"N"`
 	CSV   bool   `help:"Print all matching events as CSV that is safe to open in a spreadsheet." name:"csv"`
 }
 

@@ -19,7 +19,7 @@ import (
 
 type auditSignCmd struct {
 	logFlags
-	Database string   `name:"database-url" aliases:"database" help:"Postgres that holds the log (or $DATABASE_URL). The login needs the role countersign_signer only." placeholder:"URL"`
+	Database string   `name:"database-url" help:"Postgres that holds the log (or $DATABASE_URL). The login needs the role countersign_signer only." placeholder:"URL"`
 	Key      string   `help:"File that holds the private key for checkpoints (or $COUNTERSIGN_CHECKPOINT_KEY holds the key)." placeholder:"FILE"`
 	EventKey []string `help:"Public key to certify for signing events. May be repeated." placeholder:"KEY"`
 	File     string   `help:"Append checkpoints to this file, and check the database against it." required:"" placeholder:"FILE"`

@@ -208,7 +208,7 @@ func (c callbacksEnableCmd) Run(env environment) error {
 
 type callbacksDisableCmd struct {
 	endpointArg
-	Reason string `help:"The reason." required:"" placeholder:"TEXT" short:"m" aliases:"why"`
+	Reason string `help:"The reason." required:"" placeholder:"TEXT" short:"m"`
 }
 
 // Help is shown below the flags.
@@ -259,7 +259,7 @@ type callbacksDeliveriesCmd struct {
 	remoteFlags
 	deliveryFlags
 	Caller string `help:"Only this caller's deliveries." placeholder:"NAME"`
-	Limit  int    `help:"Maximum number of rows (default 50)." placeholder:"N" aliases:"page-size"`
+	Limit  int    `help:"Maximum number of rows (default 50)." placeholder:"N"`
 	ID     string `arg:"" type:"id" optional:"" help:"One delivery, msg_…, with its attempts."`
 }
 
@@ -267,7 +267,7 @@ type callbacksDeliveriesCmd struct {
 type deliveryFlags struct {
 	Endpoint string   `help:"Only deliveries to this endpoint." placeholder:"ID"`
 	Ticket   string   `help:"Only deliveries of this ticket." placeholder:"ID"`
-	State    []string `help:"Only deliveries in this state: pending, delivered or exhausted." placeholder:"STATE" aliases:"states" completes:"pending,delivered,exhausted"`
+	State    []string `help:"Only deliveries in this state: pending, delivered or exhausted." placeholder:"STATE" completes:"pending,delivered,exhausted"`
 	Since    string   `help:"Only deliveries of events since: a time, a date, or an age (12h, 7d)." placeholder:"TIME"`
 	Until    string   `help:"Only deliveries of events before: a time, a date, or an age." placeholder:"TIME"`
 }

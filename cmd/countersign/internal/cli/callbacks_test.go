@@ -68,7 +68,7 @@ func TestE2ECallbacksAreListedPausedAndRedelivered(t *testing.T) {
 	r = o.run(t, "bot", "callbacks", "test", endpoint)
 	require.Equal(t, 0, r.code, r.stderr)
 	require.Equal(t, "endpoint.test", arrival(t, got, "the test event, where the newest callback went").Type)
-	r = o.run(t, "bot", "callbacks", "disable", endpoint, "--why", "it is being moved")
+	r = o.run(t, "bot", "callbacks", "disable", endpoint, "--reason", "it is being moved")
 	require.Equal(t, 0, r.code, r.stderr)
 	require.Contains(t, r.stdout.String(), "it is being moved")
 	o.run(t, "bot", "redeliver", first.ID).requireRefused(t, exitFailed, "endpoint_disabled")

@@ -34,7 +34,7 @@ var tabbed = map[string]string{
 	"callbacks deliveries --state ex":        "callbacks deliveries --state exhausted",
 	"audit verify --key ":                    "audit verify --key list.txt",
 	"audit query --type ticket.gl":           "audit query --type ticket.glass_broken",
-	"submit --callback-events ticket.ap":     "submit --callback-events ticket.approved",
+	"submit --callback-event ticket.ap":      "submit --callback-event ticket.approved",
 	"submit --just":                          "submit --justification",
 	"resolve tkt_1 -m su":                    "resolve tkt_1 -m su",
 	"serve --log-level w":                    "serve --log-level warn",

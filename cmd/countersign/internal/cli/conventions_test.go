@@ -23,24 +23,9 @@ func parsed(t *testing.T, line string) any {
 	return reflect.Indirect(command.Model.Target).Interface()
 }
 
-func TestFlagsHaveTheNamesOfTheAPI(t *testing.T) {
+func TestSubmitTakesJustificationForWhy(t *testing.T) {
 	t.Parallel()
-	for api, released := range map[string]string{
-		"submit b POST /x --justification a --body b --headers c:d --callback-url e --callback-events f": "submit b POST /x --why a --data b --header c:d --callback e --callback-event f",
-
-		"tickets --created-after 2d --created-before 1d --page-size 3": "tickets --since 2d --until 1d --limit 3",
-		"run deploy --files a --callback-url b":                        "run deploy --file a --callback b",
-		"policy explain b POST /x --caller c --body b --headers c:d":   "policy explain b POST /x --caller c --data b --header c:d",
-		"approve tkt_1 --grant 1h --calls 3":                           "approve tkt_1 --similar 1h --similar-calls 3",
-		"redeliver tkt_1 --states pending":                             "redeliver tkt_1 --state pending",
-		"audit export --out x --since 2d --until 1d":                   "audit export --out x --from 2d --to 1d",
-	} {
-		require.Equal(t, parsed(t, released), parsed(t, api))
-	}
-	filter, err := parsed(t, "tickets --q cus_42 --waiting-for me").(commands).Tickets.filter(time.Time{})
-	require.NoError(t, err)
-	require.Equal(t, "cus_42", filter.Search)
-	require.True(t, filter.Mine)
+	require.Equal(t, parsed(t, "submit b POST /x --why a"), parsed(t, "submit b POST /x --justification a"))
 }
 
 func TestDurationsAreWrittenAsInTheConfiguration(t *testing.T) {

@@ -20,7 +20,7 @@ import (
 // databaseFlags are shared by the commands that connect to the database.
 type databaseFlags struct {
 	policyFlags
-	Database string `name:"database-url" aliases:"database" help:"Postgres to use. Default: database.url in the configuration, $DATABASE_URL, or the embedded database." placeholder:"URL"`
+	Database string `name:"database-url" help:"Postgres to use. Default: database.url in the configuration, $DATABASE_URL, or the embedded database." placeholder:"URL"`
 }
 
 // installation is a configuration and its database. The caller must close it.

@@ -17,7 +17,7 @@ import (
 // decideFlags are shared by approve and deny.
 type decideFlags struct {
 	remoteFlags
-	Comment string `help:"The reason. Some rules require one." placeholder:"TEXT" short:"m" aliases:"why,reason"`
+	Comment string `help:"The reason. Some rules require one." placeholder:"TEXT" short:"m"`
 	Stage   int    `help:"Stage to decide on, starting at 1. Default: the current stage." placeholder:"N"`
 	Digest  string `help:"Digest of the call that you reviewed. The decision is refused if the ticket's differs." placeholder:"HEX"`
 	Yes     bool   `help:"Skip the confirmation. Needs --digest."`

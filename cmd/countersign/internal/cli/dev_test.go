@@ -72,7 +72,7 @@ func TestE2EFreshStartsOverUnlessDevIsRunning(t *testing.T) {
 		return err == nil && info.Size() > 0
 	}, startLimit, 10*time.Millisecond, "a checkpoint")
 	bundle := filepath.Join(t.TempDir(), "evidence.tar")
-	require.Equal(t, 0, command(t, nil, "audit", "export", "--unrecorded", "--database", at["database_url"], "--out", bundle).code)
+	require.Equal(t, 0, command(t, nil, "audit", "export", "--unrecorded", "--database-url", at["database_url"], "--out", bundle).code)
 	verified := command(t, nil, "audit", "verify", bundle, "--key", at["log_key"])
 	require.Equal(t, 0, verified.code, "what dev printed is the key of its log: %s", verified.stderr)
 	first.stop()

@@ -54,7 +54,7 @@ func (c grantsListCmd) Run(env environment) error {
 
 type grantsRevokeCmd struct {
 	remoteFlags
-	Reason string `help:"The reason, for the audit log." placeholder:"TEXT" short:"m" aliases:"why"`
+	Reason string `help:"The reason, for the audit log." placeholder:"TEXT" short:"m"`
 	ID     string `arg:"" type:"id" help:"The standing approval: the ticket on which it was approved."`
 }
 
@@ -82,8 +82,8 @@ func (c grantsRevokeCmd) Run(env environment) error {
 
 // similarFlags let an approval cover similar calls.
 type similarFlags struct {
-	Similar      time.Duration `help:"Also approve similar calls for this long, such as 30m, if the rule offers it." placeholder:"DURATION" aliases:"grant"`
-	SimilarCalls int           `help:"How many similar calls to approve. Default: as many as the rule offers." placeholder:"N" aliases:"calls,grant-calls"`
+	Similar      time.Duration `help:"Also approve similar calls for this long, such as 30m, if the rule offers it." placeholder:"DURATION"`
+	SimilarCalls int           `help:"How many similar calls to approve. Default: as many as the rule offers." placeholder:"N"`
 }
 
 func (f similarFlags) check(breakGlass bool) error {

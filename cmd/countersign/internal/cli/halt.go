@@ -18,7 +18,7 @@ import (
 
 type haltCmd struct {
 	remoteFlags
-	Reason  string `help:"The reason, for the audit log." required:"" placeholder:"TEXT" short:"m" aliases:"why"`
+	Reason  string `help:"The reason, for the audit log." required:"" placeholder:"TEXT" short:"m"`
 	Offline bool   `help:"Halt in the database instead of through the service, as before a start. It needs the configuration's database and keys."`
 	policyFlags
 }
@@ -52,7 +52,7 @@ func (c haltCmd) Run(env environment) error {
 
 type resumeCmd struct {
 	remoteFlags
-	Reason string `help:"The reason, for the audit log." placeholder:"TEXT" short:"m" aliases:"why"`
+	Reason string `help:"The reason, for the audit log." placeholder:"TEXT" short:"m"`
 }
 
 // Help is shown below the flags.

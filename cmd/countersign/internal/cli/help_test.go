@@ -141,16 +141,7 @@ func lineOf(t *testing.T, args string) string {
 	return command(t, nil, strings.Fields(args)...).stderr.String()
 }
 
-func TestE2EAReasonMayBeGivenAsWhyAndAsReason(t *testing.T) {
-	t.Parallel()
-	for _, args := range []string{"callbacks disable end_1", "cancel tkt_1", "resolve tkt_1 failed", "deny tkt_1 --yes", "approve tkt_1 --yes", "submit billing GET /x"} {
-		for _, flag := range []string{"--why", "--reason"} {
-			require.NotContains(t, lineOf(t, args+" "+flag+" because"), "unknown flag", "%s %s", args, flag)
-		}
-	}
-}
-
-// One flag says where the database is, whatever the command. --database is what some of them called it.
+// One flag says where the database is, whatever the command.
 func TestE2EEveryCommandTakesTheDatabaseByOneName(t *testing.T) {
 	t.Parallel()
 	for _, args := range []string{
@@ -160,11 +151,6 @@ func TestE2EEveryCommandTakesTheDatabaseByOneName(t *testing.T) {
 		parser, err := newParser(io.Discard, io.Discard, func(int) {})
 		require.NoError(t, err)
 		_, err = parser.Parse(append(strings.Fields(args), "--database-url", "postgres://db/x"))
-		require.NoError(t, err, args)
-		if args == "migrate" || args == "doctor" {
-			continue
-		}
-		_, err = parser.Parse(append(strings.Fields(args), "--database", "postgres://db/x"))
 		require.NoError(t, err, args)
 	}
 }

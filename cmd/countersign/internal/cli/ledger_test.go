@@ -266,7 +266,7 @@ func TestE2EExitingProcessLeavesNoUnsignedEvent(t *testing.T) {
 			require.Equal(t, 0, s.end(t, startLimit), s.stderr)
 
 			bundle := filepath.Join(t.TempDir(), "evidence.tar")
-			require.Equal(t, 0, command(t, nil, "audit", "export", "--unrecorded", "--database", database, "--out", bundle).code)
+			require.Equal(t, 0, command(t, nil, "audit", "export", "--unrecorded", "--database-url", database, "--out", bundle).code)
 			r := command(t, nil, "audit", "verify", bundle, "--key", checkpointKey(t))
 			require.Equal(t, 0, r.code, "%s%s", r.stdout, s.stderr)
 			lag, err := db.NewLog(pool, nil).Lag(t.Context())

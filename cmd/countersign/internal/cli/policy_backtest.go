@@ -19,7 +19,7 @@ type policyBacktestCmd struct {
 	Since     string `help:"Start of the range: a time, a date, or an age (12h, 7d). Default: 30d." default:"30d" placeholder:"TIME"`
 	Until     string `help:"End of the range, in the same formats. Default: now." placeholder:"TIME"`
 	Config    string `help:"Configuration to compare with, a file or a directory. Default: the plan recorded for each call." placeholder:"CURRENT" file:""`
-	Database  string `name:"database-url" aliases:"database" help:"Postgres with the recorded calls. Default: the configured database, or $DATABASE_URL." placeholder:"URL"`
+	Database  string `name:"database-url" help:"Postgres with the recorded calls. Default: the configured database, or $DATABASE_URL." placeholder:"URL"`
 	Keyset    string `help:"File with the database's keyset, to decrypt headers and bodies (or its text in $COUNTERSIGN_KEYSET). Default: the configured one." placeholder:"FILE" type:"path"`
 	Limit     int    `help:"Replay only the latest N calls; 0, the default, means all." placeholder:"N"`
 	JSON      bool   `help:"Print one JSON object."`

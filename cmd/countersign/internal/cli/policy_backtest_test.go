@@ -135,7 +135,7 @@ func TestE2EPolicyBacktestOfThePolicyInForceChangesNothing(t *testing.T) {
 	for name, more := range map[string][]string{"as recorded": nil, "as configured": {"--config", policyConfig}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := command(t, map[string]string{"COUNTERSIGN_KEYSET": dbtest.Keyset}, append([]string{"policy", "backtest", "--database", w.url, policyConfig}, more...)...)
+			r := command(t, map[string]string{"COUNTERSIGN_KEYSET": dbtest.Keyset}, append([]string{"policy", "backtest", "--database-url", w.url, policyConfig}, more...)...)
 			require.Equal(t, 0, r.code, r.stderr)
 			require.Contains(t, r.stdout.String(), "\n8 the same, 0 different\n")
 			require.NotContains(t, r.stdout.String(), "BEFORE")
@@ -146,7 +146,7 @@ func TestE2EPolicyBacktestOfThePolicyInForceChangesNothing(t *testing.T) {
 func TestPolicyBacktestAsJSONIsOneObject(t *testing.T) {
 	t.Parallel()
 	w := recordedCalls(t)
-	r := command(t, map[string]string{"COUNTERSIGN_KEYSET": dbtest.Keyset}, "policy", "backtest", "--database", w.url, "--json", "--since", "1h", candidate(t))
+	r := command(t, map[string]string{"COUNTERSIGN_KEYSET": dbtest.Keyset}, "policy", "backtest", "--database-url", w.url, "--json", "--since", "1h", candidate(t))
 	require.Equal(t, 0, r.code, r.stderr)
 	var got struct {
 		Since, Until time.Time
@@ -165,11 +165,11 @@ func TestPolicyBacktestAsJSONIsOneObject(t *testing.T) {
 func TestPolicyBacktestReplaysWhatIsAskedForOnly(t *testing.T) {
 	t.Parallel()
 	w := recordedCalls(t)
-	r := command(t, map[string]string{"COUNTERSIGN_KEYSET": dbtest.Keyset}, "policy", "backtest", "--database", w.url, "--limit", "2", policyConfig)
+	r := command(t, map[string]string{"COUNTERSIGN_KEYSET": dbtest.Keyset}, "policy", "backtest", "--database-url", w.url, "--limit", "2", policyConfig)
 	require.Equal(t, 0, r.code, r.stderr)
 	require.Contains(t, r.stdout.String(), "2 calls from ")
 	require.Contains(t, r.stdout.String(), "only the latest were replayed (--limit)")
-	r = command(t, map[string]string{"COUNTERSIGN_KEYSET": dbtest.Keyset}, "policy", "backtest", "--database", w.url, "--since", "2020-01-01", "--until", "2020-02-01T00:00:00Z", policyConfig)
+	r = command(t, map[string]string{"COUNTERSIGN_KEYSET": dbtest.Keyset}, "policy", "backtest", "--database-url", w.url, "--since", "2020-01-01", "--until", "2020-02-01T00:00:00Z", policyConfig)
 	require.Equal(t, 0, r.code, r.stderr)
 	require.Equal(t, "no call was recorded from 2020-01-01 00:00 UTC to 2020-02-01 00:00 UTC\n", r.stdout.String())
 }
@@ -182,7 +182,7 @@ func TestPolicyBacktestSaysWhyItCannotRead(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			r := command(t, nil, "policy", "backtest", "--database", c.url, policyConfig)
+			r := command(t, nil, "policy", "backtest", "--database-url", c.url, policyConfig)
 			r.requireRefused(t, exitFailed, c.says)
 			require.NotContains(t, r.stderr.String(), "hunter2")
 		})

@@ -23,8 +23,8 @@ type policyExplainCmd struct {
 	Caller     string            `help:"Caller that would submit the call." required:"" placeholder:"NAME"`
 	OnBehalfOf string            `help:"Person it would act for: name, e-mail address or Slack id." placeholder:"PERSON"`
 	At         string            `help:"Submit time in RFC 3339 format. Default: now." placeholder:"TIME"`
-	Header     []string          `help:"Header of the call, as name:value. May be repeated." placeholder:"K:V" sep:"none" aliases:"headers"`
-	Data       []string          `help:"Body of the call: text, @FILE, or - for standard input. Several are joined with &." placeholder:"TEXT" sep:"none" aliases:"body" file:""`
+	Header     []string          `help:"Header of the call, as name:value. May be repeated." placeholder:"K:V" sep:"none"`
+	Data       []string          `help:"Body of the call: text, @FILE, or - for standard input. Several are joined with &." placeholder:"TEXT" sep:"none" file:""`
 	BudgetUsed map[string]string `help:"What the caller has already used of a rule's budget. May be repeated. Default: nothing." placeholder:"RULE=AMOUNT"`
 	Preview    string            `help:"JSON that the upstream would return for the rule's preview: text, @FILE, or - for standard input." placeholder:"JSON" file:""`
 	JSON       bool              `help:"Print one JSON object."`

@@ -153,13 +153,13 @@ func TestPolicyCommandsSayWhatIsBrokenWithExitCode2(t *testing.T) {
 		"policy explain --config " + policyConfig + " --caller ci --header nonsense GET billing /":  "--header",
 		"policy explain --config " + policyConfig + " --caller ci --data @none.json GET billing /":  "none.json",
 		"policy explain --caller ci GET billing /":                                                  "--config",
-		"policy backtest":                                                                        "new.yaml",
-		"policy backtest " + policyConfig:                                                        "--database",
-		"policy backtest --since soon " + policyConfig:                                           "--since",
-		"policy backtest --since 1h --until 2h " + policyConfig:                                  "not before",
-		"policy backtest --limit -1 " + policyConfig:                                             "--limit",
-		"policy backtest --database postgres://127.0.0.1:1/x none.yaml":                          "none.yaml",
-		"policy backtest --database postgres://127.0.0.1:1/x --config none.yaml " + policyConfig: "none.yaml",
+		"policy backtest":                                                                            "new.yaml",
+		"policy backtest " + policyConfig:                                                            "--database",
+		"policy backtest --since soon " + policyConfig:                                               "--since",
+		"policy backtest --since 1h --until 2h " + policyConfig:                                      "not before",
+		"policy backtest --limit -1 " + policyConfig:                                                 "--limit",
+		"policy backtest --database-url postgres://127.0.0.1:1/x none.yaml":                          "none.yaml",
+		"policy backtest --database-url postgres://127.0.0.1:1/x --config none.yaml " + policyConfig: "none.yaml",
 	} {
 		t.Run(args, func(t *testing.T) {
 			t.Parallel()

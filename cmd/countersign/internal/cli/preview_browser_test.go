@@ -148,7 +148,7 @@ func previewExplained(d demo) {
 func previewVerifies(d demo) {
 	bundle := filepath.Join(d.t.TempDir(), "evidence.tar")
 	require.Eventually(d.t, func() bool { // once there is a checkpoint
-		return command(d.t, nil, "audit", "export", "--unrecorded", "--database", d.at["database_url"], "--out", bundle).code == 0
+		return command(d.t, nil, "audit", "export", "--unrecorded", "--database-url", d.at["database_url"], "--out", bundle).code == 0
 	}, startLimit, startLimit/100)
 	d.cli("audit", "verify", bundle, "--key", d.at["log_key"])
 }

@@ -22,7 +22,7 @@ var outcomeWords = map[string]client.State{
 
 type resolveCmd struct {
 	remoteFlags
-	Reason  string            `help:"How you confirmed the outcome." required:"" placeholder:"TEXT" short:"m" aliases:"why"`
+	Reason  string            `help:"How you confirmed the outcome." required:"" placeholder:"TEXT" short:"m"`
 	Correct bool              `help:"Also record it for a call that is not in doubt, or that has a finding."`
 	Report  map[string]string `help:"A value that the rule's report reads from the response, such as the provider's ID. May be repeated." placeholder:"NAME=VALUE" mapsep:"none"`
 	// Kong allows no argument after a list.

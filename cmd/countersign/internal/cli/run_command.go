@@ -24,12 +24,12 @@ import (
 type runCmd struct {
 	remoteFlags
 	waitFlags
-	Justification  string    `help:"Why the command must run. The approvers read it." placeholder:"TEXT" short:"m" aliases:"why,reason"`
-	File           []string  `help:"Bind the approval to this file's hash. May be repeated." placeholder:"FILE" sep:"none" aliases:"files"`
+	Justification  string    `help:"Why the command must run. The approvers read it." placeholder:"TEXT" short:"m"`
+	File           []string  `help:"Bind the approval to this file's hash. May be repeated." placeholder:"FILE" sep:"none"`
 	Show           string    `help:"Text file that approvers must read in the full view." placeholder:"FILE"`
 	Redact         []string  `help:"Secret to remove from the command line, --justification and --show before they are sent. May be repeated." placeholder:"TEXT" sep:"none"`
 	Metadata       []string  `help:"Metadata that comes back with the ticket, as name=value. May be repeated." placeholder:"K=V" sep:"none"`
-	Callback       string    `help:"Where the outcome is posted." placeholder:"URL" aliases:"callback-url"`
+	Callback       string    `help:"Where the outcome is posted." placeholder:"URL"`
 	OnBehalfOf     filled    `help:"Person the run is for, who then cannot approve it." placeholder:"PERSON"`
 	IdempotencyKey filled    `help:"Key with which a restarted job resumes its ticket." placeholder:"KEY"`
 	Name           string    `arg:"" help:"Name of the run in the configuration."`
@@ -82,7 +82,7 @@ type gatedCommand struct {
 
 type stopCmd struct {
 	remoteFlags
-	Reason string `help:"The reason, for the caller and the audit log." placeholder:"TEXT" short:"m" aliases:"why"`
+	Reason string `help:"The reason, for the caller and the audit log." placeholder:"TEXT" short:"m"`
 	ID     string `arg:"" type:"id" help:"The run's ticket."`
 }
 

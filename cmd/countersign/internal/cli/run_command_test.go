@@ -316,7 +316,7 @@ func TestE2ERunStartsNothingWithoutAValidApproval(t *testing.T) {
 		require.NoFileExists(t, trace)
 	}
 	r := start("apply")
-	g.decide(t, "deny", waitsForApproval(t, r), "--reason", "not during the freeze")
+	g.decide(t, "deny", waitsForApproval(t, r), "--comment", "not during the freeze")
 	requireUnstarted(r, exitDenied, "not during the freeze")
 	requireUnstarted(start("hurried"), exitEnded, "expired")
 	requireUnstarted(start("misspelt"), exitFailed, "it has: refunds, apply")

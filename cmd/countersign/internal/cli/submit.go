@@ -25,13 +25,13 @@ type submitCmd struct {
 	remoteFlags
 	waitFlags
 	interruptFlags
-	Why            string   `help:"Justification, which the approvers read." placeholder:"TEXT" short:"m" aliases:"justification,reason"`
-	Data           []string `help:"Body of the call: text, @FILE, or - for standard input. Several are joined with &." placeholder:"TEXT" short:"d" sep:"none" aliases:"body" file:""`
-	Header         []string `help:"Header of the call, as name:value. May be repeated." placeholder:"K:V" short:"H" sep:"none" aliases:"headers"`
+	Why            string   `help:"Justification, which the approvers read." placeholder:"TEXT" short:"m" aliases:"justification"`
+	Data           []string `help:"Body of the call: text, @FILE, or - for standard input. Several are joined with &." placeholder:"TEXT" short:"d" sep:"none" file:""`
+	Header         []string `help:"Header of the call, as name:value. May be repeated." placeholder:"K:V" short:"H" sep:"none"`
 	Query          []string `help:"Query parameter, as name=value. May be repeated." placeholder:"K=V" sep:"none"`
 	Metadata       []string `help:"Metadata that comes back with the ticket, as name=value. May be repeated." placeholder:"K=V" sep:"none"`
-	Callback       string   `help:"Where the result is posted." placeholder:"URL" aliases:"callback-url"`
-	CallbackEvent  []string `help:"Event type to post in addition to the final ones. May be repeated." placeholder:"TYPE" aliases:"callback-events" completes:"$callbackEvents"`
+	Callback       string   `help:"Where the result is posted." placeholder:"URL"`
+	CallbackEvent  []string `help:"Event type to post in addition to the final ones. May be repeated." placeholder:"TYPE" completes:"$callbackEvents"`
 	OnBehalfOf     filled   `help:"Person the call is for, who then cannot approve it." placeholder:"PERSON"`
 	NotBefore      string   `help:"Earliest time to send the call, in RFC 3339 format." placeholder:"TIME"`
 	Supersedes     string   `help:"Earlier ticket that this one replaces." placeholder:"ID"`

@@ -61,7 +61,7 @@ func TestE2ESummaryLifecycle(t *testing.T) {
 
 	bundle := filepath.Join(t.TempDir(), "evidence.tar")
 	require.Eventually(t, func() bool { // once there is a checkpoint
-		return command(t, nil, "audit", "export", "--unrecorded", "--database", at["database_url"], "--out", bundle).code == 0
+		return command(t, nil, "audit", "export", "--unrecorded", "--database-url", at["database_url"], "--out", bundle).code == 0
 	}, startLimit, startLimit/100)
 	run("audit", "verify", bundle, "--key", at["log_key"])
 }

@@ -29,15 +29,11 @@ type ticketsCmd struct {
 	Report     *string  `help:"Only tickets whose report has exactly this value, such as the provider's ID." placeholder:"VALUE"`
 	Metadata   []string `help:"Only tickets whose metadata has exactly this key and value, such as invoice:12." placeholder:"KEY:VALUE" sep:"none"`
 	TookEffect []string `help:"Only finished tickets whose call took effect: yes, no or unknown. May be repeated or comma-separated." placeholder:"EFFECT" completes:"yes,no,unknown"`
-	Since      string   `help:"Only tickets submitted since: a time, a date (in UTC), or an age (12h, 7d)." placeholder:"TIME" aliases:"created-after"`
-	Until      string   `help:"Only tickets submitted before: a time, a date (in UTC), or an age." placeholder:"TIME" aliases:"created-before"`
-	Limit      int      `help:"Maximum number of rows (default 50)." placeholder:"N" aliases:"page-size"`
+	Since      string   `help:"Only tickets submitted since: a time, a date (in UTC), or an age (12h, 7d)." placeholder:"TIME"`
+	Until      string   `help:"Only tickets submitted before: a time, a date (in UTC), or an age." placeholder:"TIME"`
+	Limit      int      `help:"Maximum number of rows (default 50)." placeholder:"N"`
 	Result     bool     `help:"Print only the ticket's upstream response body."`
 	CSV        bool     `help:"Print all matching tickets as a spreadsheet, with their approvers. Needs a person's key." name:"csv"`
-
-	// These are the API's names for --search and --mine. As an alias, q would be spelled -q.
-	Q          string  `hidden:"" help:"The same as --search."`
-	WaitingFor *string `hidden:"" enum:"me" help:"The same as --mine."`
 
 	List struct{} `cmd:"" aliases:"ls" help:"List tickets, newest first. This is the default."`
 	Show struct {
@@ -53,8 +49,6 @@ var isWord = regexp.MustCompile(`^[a-z]+$`)
 
 // id returns the ticket to show, or "" for a list.
 func (c ticketsCmd) id() string { return cmp.Or(c.Show.ID, c.Bare.ID) }
-
-func (c ticketsCmd) mine() bool { return c.Mine || c.WaitingFor != nil }
 
 // Help is shown below the flags.
 func (ticketsCmd) Help() string {
@@ -82,7 +76,7 @@ func (c ticketsCmd) Run(env environment) error {
 	if c.Result && c.id() == "" {
 		return usageError{fmt.Errorf("--result needs a ticket id")}
 	}
-	if c.CSV && (c.JSON || c.mine() || c.Limit > 0 || c.id() != "") {
+	if c.CSV && (c.JSON || c.Mine || c.Limit > 0 || c.id() != "") {
 		return usageError{errors.New("--csv cannot be combined with --json, --mine, --limit or a ticket id")}
 	}
 	remote, err := c.connect(env)
@@ -119,7 +113,7 @@ func (c ticketsCmd) one(env environment, remote *client.Client) error {
 
 // filter returns the filter that the flags describe.
 func (c ticketsCmd) filter(now time.Time) (filter client.Filter, err error) {
-	filter = client.Filter{Caller: c.Caller, Mine: c.mine(), Rule: c.Rule, Upstream: c.Upstream, Person: c.Person, Path: c.Path, Search: cmp.Or(c.Search, c.Q)}
+	filter = client.Filter{Caller: c.Caller, Mine: c.Mine, Rule: c.Rule, Upstream: c.Upstream, Person: c.Person, Path: c.Path, Search: c.Search}
 	if c.Report != nil {
 		if filter.Report = strings.TrimSpace(*c.Report); filter.Report == "" { // a script would take the first of all tickets for its match
 			return filter, errors.New("--report is empty")
