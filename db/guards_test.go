@@ -547,7 +547,6 @@ var privileges = []string{
 	"countersign_app: EXECUTE on person",
 	"countersign_app: EXECUTE on ticket_finding",
 	"countersign_app: INSERT SELECT on upstream_addresses",
-	"countersign_app: DELETE INSERT SELECT UPDATE on upstream_rejections",
 	"countersign_app: DELETE INSERT SELECT UPDATE on call_failures",
 	"countersign_app: DELETE INSERT SELECT UPDATE on incidents",
 	"countersign_app: DELETE INSERT SELECT UPDATE on run_calls",

@@ -3629,17 +3629,6 @@ COMMENT ON TABLE public.upstream_lanes IS 'The shared circuit breaker and token 
 
 COMMENT ON COLUMN public.upstream_lanes.name IS 'upstream/ or caller/ and its name.';
 
-CREATE TABLE public.upstream_rejections (
-    upstream text NOT NULL,
-    source text NOT NULL,
-    first_at timestamp with time zone NOT NULL,
-    last_at timestamp with time zone NOT NULL
-);
-
-COMMENT ON TABLE public.upstream_rejections IS 'Only processes of schema 64 use it.';
-
-COMMENT ON COLUMN public.upstream_rejections.source IS 'The SHA-256 of the path of an allowed call. It is empty for a call that people approved, or a listing of tools.';
-
 CREATE TABLE public.upstream_settings (
     digest text NOT NULL,
     upstream text NOT NULL,
@@ -3952,9 +3941,6 @@ ALTER TABLE ONLY public.upstream_faults
 
 ALTER TABLE ONLY public.upstream_lanes
     ADD CONSTRAINT upstream_lanes_pkey PRIMARY KEY (name);
-
-ALTER TABLE ONLY public.upstream_rejections
-    ADD CONSTRAINT upstream_rejections_pkey PRIMARY KEY (upstream, source);
 
 ALTER TABLE ONLY public.upstream_settings
     ADD CONSTRAINT upstream_settings_pkey PRIMARY KEY (digest);
