@@ -13,6 +13,7 @@ import (
 
 	"countersign/audit"
 	"countersign/internal/fileowner"
+	"countersign/internal/text/lenient"
 )
 
 // tailBytes is how much of the file's end is read back. It holds hundreds of checkpoints.
@@ -132,7 +133,8 @@ func (f *File) Adopt(ctx context.Context, path string, key audit.PublicKey) erro
 	if err != nil {
 		return err
 	}
-	text = strings.TrimSpace(strings.ReplaceAll(strings.TrimPrefix(text, "\ufeff"), "\r\n", "\n")) + "\n" // as a mail may have left it
+	text = string(lenient.UTF8([]byte(text)))
+	text = strings.TrimSpace(strings.ReplaceAll(text, "\r\n", "\n")) + "\n" // as a mail may have left it
 	theirs, err := audit.ReadCheckpoints(text, key)
 	if err != nil {
 		return fmt.Errorf("%s has no checkpoint signed by %s, or has one signed by another key", path, key.ID)

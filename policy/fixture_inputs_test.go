@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"golang.org/x/text/encoding"
 	"golang.org/x/text/encoding/unicode"
 
 	"countersign/policy"
@@ -38,7 +39,7 @@ func TestOrdinaryFixtureFormsMakeTheSameCalls(t *testing.T) {
 	}
 }
 
-func TestUpdateKeepsLineEndsAndEncoding(t *testing.T) {
+func TestUpdateKeepsLineEnds(t *testing.T) {
 	t.Parallel()
 	config := loadText(t, edited(t))
 	crlf := strings.ReplaceAll(input(t, "reference-fixture.yaml"), "\n", "\r\n")
@@ -46,18 +47,24 @@ func TestUpdateKeepsLineEndsAndEncoding(t *testing.T) {
 		"CRLF":            func(text string) string { return text },
 		"CR":              func(text string) string { return strings.ReplaceAll(text, "\n", "") },
 		"mixed":           func(text string) string { return strings.Replace(text, "\r", "", 5) },
-		"byte order mark": func(text string) string { return "\ufeff" + text },
 		"Latin-1 comment": func(text string) string { return strings.ReplaceAll(text, "\r", " # caf\xe9\r") },
-		"UTF-16": func(text string) string {
-			out, err := unicode.UTF16(unicode.LittleEndian, unicode.UseBOM).NewEncoder().String(text)
-			require.NoError(t, err)
-			return out
-		},
 	} {
 		f := parseFixtureText(t, save(strings.Replace(crlf, "rule: large-refund", "rule: old", 1)))
 		text, replaced := f.Update(config, f.Run(config))
 		require.Equal(t, 1, replaced, name)
 		require.Equal(t, save(crlf), string(text), name)
+	}
+}
+
+func TestUpdateWritesUTF8(t *testing.T) {
+	t.Parallel()
+	config, want := loadText(t, edited(t)), input(t, "reference-fixture.yaml")
+	for _, saved := range []encoding.Encoding{unicode.UTF8BOM, unicode.UTF16(unicode.LittleEndian, unicode.UseBOM)} {
+		old, err := saved.NewEncoder().String(strings.Replace(want, "rule: large-refund", "rule: old", 1))
+		require.NoError(t, err)
+		f := parseFixtureText(t, old)
+		text, _ := f.Update(config, f.Run(config))
+		require.Equal(t, want, string(text), saved)
 	}
 }
 

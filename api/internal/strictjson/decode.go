@@ -38,8 +38,8 @@ type Document struct {
 // unpaired surrogates and deep nesting. Every unknown, missing and mistyped field is
 // reported at once, with its JSON pointer.
 //
-// It accepts what has only one meaning: a byte order mark, UTF-16, null for an optional
-// field or an entry of a map, and a number or boolean where a string is expected.
+// It accepts what has only one meaning: a byte order mark, UTF-16 that has one, null for an
+// optional field or an entry of a map, and a number or boolean where a string is expected.
 func Decode(raw []byte, dst any) (Document, error) {
 	raw = lenient.UTF8(raw)
 	if !utf8.Valid(raw) {

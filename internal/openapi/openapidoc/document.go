@@ -19,6 +19,7 @@ import (
 	"go.yaml.in/yaml/v4"
 
 	"countersign/internal/text/boundedjson"
+	"countersign/internal/text/lenient"
 )
 
 const (
@@ -93,7 +94,7 @@ func ReadFile(path string) ([]byte, error) {
 
 // Parse decodes a document.
 func Parse(text []byte) (*Document, error) {
-	root, err := decode(bytes.TrimPrefix(text, []byte("\ufeff")))
+	root, err := decode(lenient.UTF8(text))
 	if err != nil {
 		return nil, fmt.Errorf("it cannot be read as JSON or YAML: %w", err)
 	}

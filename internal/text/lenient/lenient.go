@@ -2,47 +2,20 @@
 package lenient
 
 import (
-	"bytes"
 	"cmp"
-	"encoding/binary"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
-	"unicode/utf16"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
 )
 
-// UTF8 removes a byte order mark and converts UTF-16 to UTF-8. UTF-16 without a mark is recognized if it starts with an
-// ASCII character, as JSON does. Any other input, malformed UTF-16 included, is returned unchanged.
+// UTF8 removes a byte order mark, and converts the text if the mark says UTF-16. Any other input keeps its bytes, so the
+// caller can still refuse invalid UTF-8.
 func UTF8(raw []byte) []byte {
-	if text, marked := bytes.CutPrefix(raw, []byte("\ufeff")); marked {
-		return text
-	}
-	order := utf16Order(raw)
-	if order == nil {
-		return raw
-	}
-	units := make([]uint16, len(raw)/2)
-	for i := range units {
-		units[i] = order.Uint16(raw[2*i:])
-	}
-	runes := utf16.Decode(units)
-	if !slices.Equal(utf16.Encode(runes), units) { // Decode replaced half a surrogate pair
-		return raw
-	}
-	return []byte(strings.TrimPrefix(string(runes), "\ufeff"))
-}
-
-func utf16Order(raw []byte) binary.ByteOrder {
-	if len(raw) == 0 || len(raw)%2 != 0 {
-		return nil
-	}
-	for _, order := range []binary.ByteOrder{binary.LittleEndian, binary.BigEndian} {
-		if first := order.Uint16(raw); first == 0xfeff || first > 0 && first < 0x80 {
-			return order
-		}
-	}
-	return nil
+	text, _, _ := transform.Bytes(unicode.BOMOverride(transform.Nop), raw) // it replaces malformed UTF-16, and never fails
+	return text
 }
 
 // timePattern captures the date, the hour and minute, the seconds, and the hours and minutes of a numeric offset.

@@ -27,10 +27,11 @@ func TestTime(t *testing.T) {
 
 func TestUTF8(t *testing.T) {
 	t.Parallel()
-	for _, raw := range []string{"[ö", "\ufeff[ö", "\xff\xfe[\x00\xf6\x00", "\xfe\xff\x00[\x00\xf6", "[\x00\xf6\x00", "\x00[\x00\xf6"} {
+	for _, raw := range []string{"[ö", "\ufeff[ö", "\xff\xfe[\x00\xf6\x00", "\xfe\xff\x00[\x00\xf6"} {
 		require.Equal(t, "[ö", string(lenient.UTF8([]byte(raw))), "%q", raw)
 	}
-	for _, raw := range []string{"", "[\xf6", "\xff\xfe\x00\xd8", "\xff\xfe["} {
+	for _, raw := range []string{"", "[\xf6", "[\x00\xf6\x00"} {
 		require.Equal(t, raw, string(lenient.UTF8([]byte(raw))), "%q", raw)
 	}
+	require.Equal(t, "[\xf6", string(lenient.UTF8([]byte("\ufeff[\xf6"))), "invalid UTF-8 is not replaced")
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/goccy/go-yaml/ast"
 
+	"countersign/internal/text/lenient"
 	"countersign/policy/internal/yamlfile"
 )
 
@@ -154,7 +155,7 @@ func readSecret(ref, path string) (string, error) {
 	}
 	defer func() { _ = f.Close() }() // nothing was written
 	content, err := io.ReadAll(io.LimitReader(f, maxSecret+1))
-	value := yamlfile.SecretText(yamlfile.ToUTF8(content))
+	value := yamlfile.SecretText(string(lenient.UTF8(content)))
 	switch {
 	case err != nil:
 		return "", fmt.Errorf("the file of %s cannot be read: %s", ref, FileReason(err))

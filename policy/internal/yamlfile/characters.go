@@ -92,7 +92,11 @@ func (d *Decoder) reportCharacter(at Pos) {
 		d.Problem(at, "save the file as UTF-8", "the line has a byte that is not UTF-8")
 		return
 	}
-	d.Problem(at, "remove it", "the line has the invisible character %U", r)
+	hint := "remove it"
+	if r == 0 {
+		hint = "save the file as UTF-8" // it is probably UTF-32, or UTF-16 without a byte order mark
+	}
+	d.Problem(at, hint, "the line has the invisible character %U", r)
 }
 
 // checkTabs reports the first tab that indents a block or is part of a value. Any other tab
