@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"countersign/internal/text/shorten"
+	"countersign/internal/text/typo"
 )
 
 const (
@@ -66,30 +67,9 @@ func Nearest(name string, known []string) string {
 	}
 	best, limit := "", max(1, len(name)/3)+1
 	for _, k := range known {
-		if d := distance(strings.ToLower(name), k); d < limit {
+		if d := typo.Distance(strings.ToLower(name), k); d < limit {
 			best, limit = k, d
 		}
 	}
 	return best
-}
-
-// distance returns the Levenshtein distance.
-func distance(a, b string) int {
-	row := make([]int, len(b)+1)
-	for j := range row {
-		row[j] = j
-	}
-	for i := range len(a) {
-		diagonal := row[0]
-		row[0] = i + 1
-		for j := range len(b) {
-			change := diagonal
-			if a[i] != b[j] {
-				change++
-			}
-			diagonal = row[j+1]
-			row[j+1] = min(change, row[j]+1, row[j+1]+1)
-		}
-	}
-	return row[len(b)]
 }

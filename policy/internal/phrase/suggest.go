@@ -3,6 +3,8 @@ package phrase
 import (
 	"fmt"
 	"strings"
+
+	"countersign/internal/text/typo"
 )
 
 // DidYouMean returns a hint naming the known word closest to a mistaken one, "" when none
@@ -10,7 +12,7 @@ import (
 func DidYouMean(word string, known []string) string {
 	best, most := "", 1+len(word)/3
 	for _, k := range known {
-		if d := Distance(strings.ToLower(word), strings.ToLower(k)); d <= most && (best == "" || d < most) {
+		if d := typo.Distance(strings.ToLower(word), strings.ToLower(k)); d <= most && (best == "" || d < most) {
 			best, most = k, d
 		}
 	}
@@ -18,33 +20,4 @@ func DidYouMean(word string, known []string) string {
 		return ""
 	}
 	return fmt.Sprintf("did you mean %q?", best)
-}
-
-// maxCompared bounds the length of words that are compared, in bytes.
-const maxCompared = 64
-
-// Distance returns the edit distance of two words: insertions, deletions, replacements and adjacent swaps.
-func Distance(a, b string) int {
-	if len(a) > maxCompared || len(b) > maxCompared {
-		return maxCompared
-	}
-	before, last, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
-	for j := range last {
-		last[j] = j
-	}
-	for i := 1; i <= len(a); i++ {
-		row[0] = i
-		for j := 1; j <= len(b); j++ {
-			change := 1
-			if a[i-1] == b[j-1] {
-				change = 0
-			}
-			row[j] = min(last[j]+1, row[j-1]+1, last[j-1]+change)
-			if i > 1 && j > 1 && a[i-1] == b[j-2] && a[i-2] == b[j-1] {
-				row[j] = min(row[j], before[j-2]+1)
-			}
-		}
-		before, last, row = last, row, before
-	}
-	return last[len(b)]
 }

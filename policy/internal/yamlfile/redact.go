@@ -8,7 +8,7 @@ import (
 
 	"github.com/goccy/go-yaml/token"
 
-	"countersign/policy/internal/phrase"
+	"countersign/internal/text/typo"
 )
 
 // A literal secret in a file must be reported without repeating it. Excerpts quote lines, so values of fields that may
@@ -36,7 +36,7 @@ func mayBeSecret(field string) bool {
 	return slices.ContainsFunc(secretFields, func(known string) bool {
 		const typos = 2
 		similarLength := max(len(field)-len(known), len(known)-len(field)) <= typos
-		return len(field) > 3 && similarLength && phrase.Distance(field, known) <= typos
+		return len(field) > 3 && similarLength && typo.Distance(field, known) <= typos
 	})
 }
 
