@@ -94,7 +94,7 @@ func TestLateApprovalOnRepeat(t *testing.T) {
 			}
 			first := a.send(t, "POST", url, "amount=5", "Prefer", "wait=0")
 			id := requireOurs(t, first, approvals.Pending)
-			require.Contains(t, string(first.raw), "Run the same command again within 4 hours after the approval")
+			require.Contains(t, string(first.raw), "Run the same command again within 4 h after the approval")
 			require.Contains(t, string(first.raw), "also repeats its earlier calls")
 			detail := first.field(t, "detail").(string)
 			require.True(t, strings.HasPrefix(detail, "still waiting for approval from bo"), detail)

@@ -158,7 +158,7 @@ func (r *Request) RequestSend(ctx context.Context) {
 // onRepeatStatus describes an unsent call that is sent only while a request waits.
 func (r *Request) onRepeatStatus(restored bool) string {
 	t := r.Ticket
-	status, when := r.awaited(restored), "within "+duration.InWords(t.Plan.ExecuteWithin)+" after the approval"
+	status, when := r.awaited(restored), "within "+duration.AllUnits(t.Plan.ExecuteWithin)+" after the approval"
 	if t.AwaitsRequest() {
 		status, when = "the call is approved", "before "+UTC(t.ExecuteBy)
 		if !restored {

@@ -165,7 +165,7 @@ func (s *Server) unfinishedText(ctx context.Context, x *exchange.Exchange, h *ga
 		text += " A call with identical arguments also joins this ticket " + terms + ". Any other call is a new one."
 	}
 	if t.SentOnRepeat() && t.State != approvals.Executing {
-		text += " It is sent only while you wait for it, within " + duration.InWords(t.Plan.ExecuteWithin) + " after its approval."
+		text += " It is sent only while you wait for it, within " + duration.AllUnits(t.Plan.ExecuteWithin) + " after its approval."
 	} else if t.State.Open() {
 		text += " If it is approved before " + t.ExpiresAt.UTC().Format(time.RFC3339) + ", it is sent even if you stop waiting; cancel_ticket withdraws it."
 	}

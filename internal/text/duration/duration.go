@@ -6,8 +6,6 @@ import (
 	"strconv"
 	"strings"
 	"time"
-
-	"countersign/internal/text/plural"
 )
 
 const day = 24 * time.Hour
@@ -27,7 +25,7 @@ func AsConfigured(d time.Duration) string {
 }
 
 // AllUnits gives the days, hours and minutes that are not zero: 15 min, 2 h 30 min, 3 d 5 min. It gives seconds only
-// below a minute.
+// below a minute. Its text is part of digests, and must not change.
 func AllUnits(d time.Duration) string {
 	if d < time.Minute {
 		return fmt.Sprintf("%d s", int(d/time.Second))
@@ -82,22 +80,4 @@ func OneUnit(d time.Duration) string {
 		return fmt.Sprintf("%dh", int(d/time.Hour))
 	}
 	return fmt.Sprintf("%dd", int(d/day))
-}
-
-// InWords is exact to the second, and fits in a sentence: 15 minutes, 1 hour 30 minutes, 3 days.
-func InWords(d time.Duration) string {
-	var parts []string
-	for _, u := range []struct {
-		size time.Duration
-		name string
-	}{{day, "day"}, {time.Hour, "hour"}, {time.Minute, "minute"}, {time.Second, "second"}} {
-		if n := d / u.size; n > 0 {
-			parts = append(parts, plural.Count(int(n), u.name, u.name+"s"))
-			d -= n * u.size
-		}
-	}
-	if parts == nil {
-		return "less than a second"
-	}
-	return strings.Join(parts, " ")
 }

@@ -9,13 +9,6 @@ import (
 	"countersign/internal/text/duration"
 )
 
-func TestInWords(t *testing.T) {
-	t.Parallel()
-	for d, want := range map[time.Duration]string{15 * time.Minute: "15 minutes", 90 * time.Minute: "1 hour 30 minutes", 48 * time.Hour: "2 days"} {
-		require.Equal(t, want, duration.InWords(d))
-	}
-}
-
 func TestTwoUnitsRounds(t *testing.T) {
 	t.Parallel()
 	for span, want := range map[time.Duration]string{
