@@ -259,6 +259,8 @@ func (s *Server) urlOf(p appRequest) string {
 	return target
 }
 
+var errRedirects = errors.New("too many redirects")
+
 // maxRedirects is how many redirects Slack follows for an event; interactions follow none.
 const maxRedirects = 2
 
@@ -274,7 +276,7 @@ func (s *Server) roundTrip(ctx context.Context, target string, p appRequest, h h
 		case next == "" || p.class != ForEvents:
 			return a
 		case hop == maxRedirects:
-			return ack{err: errors.New("too many redirects")}
+			return ack{err: errRedirects}
 		}
 		target = next
 	}

@@ -3,6 +3,7 @@ package emulator
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -266,7 +267,7 @@ func (a ack) reason() string {
 	switch {
 	case a.late:
 		return "http_timeout"
-	case a.err != nil && strings.Contains(a.err.Error(), "redirect"):
+	case errors.Is(a.err, errRedirects):
 		return "too_many_redirects"
 	case a.err != nil:
 		return "connection_failed"

@@ -2,6 +2,7 @@ package dbaccess
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -71,6 +72,9 @@ func (m migrator) missing(version int) []string {
 	return sql
 }
 
+// ErrCannotMigrate means that the login needs more privileges. Its text follows the name of the login.
+var ErrCannotMigrate = errors.New("lacks privileges that the migrations need")
+
 // CheckPrivileges fails if the login cannot migrate from a version. The error ends with the SQL
 // that an administrator has to run. It changes nothing.
 func CheckPrivileges(ctx context.Context, conn Conn, version int) error {
@@ -83,8 +87,8 @@ func CheckPrivileges(ctx context.Context, conn Conn, version int) error {
 		return fmt.Errorf("read the login's privileges: %w", err)
 	}
 	if sql := m.missing(version); len(sql) > 0 {
-		return fmt.Errorf("the login %s lacks privileges that the migrations need. Nothing was changed. "+
-			"Have an administrator run this in the database %s, then migrate again:\n\n  %s", m.Login, m.Database, strings.Join(sql, "\n  "))
+		return fmt.Errorf("the login %s %w. Nothing was changed. "+
+			"Have an administrator run this in the database %s, then migrate again:\n\n  %s", m.Login, ErrCannotMigrate, m.Database, strings.Join(sql, "\n  "))
 	}
 	return nil
 }

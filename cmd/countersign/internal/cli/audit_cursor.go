@@ -10,6 +10,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"slices"
 	"strings"
 
 	"countersign/client"
@@ -37,7 +38,7 @@ func (c auditTailCmd) follow(env environment, remote *client.Client) error {
 		switch {
 		case env.ctx.Err() != nil:
 			return nil //nolint:nilerr // a signal is the normal end
-		case err != nil && strings.Contains(err.Error(), "cursor is not in"):
+		case cursorRefused(err):
 			return fmt.Errorf("%w. Delete %s to print the log from its start", err, c.Cursor)
 		case err != nil:
 			return withExitCode(err)
@@ -116,4 +117,13 @@ func saveCursor(path, cursor string) error {
 	}
 	fileowner.Inherit(path + ".new")
 	return os.Rename(path+".new", path)
+}
+
+// cursorRefused reports whether the server refused the parameter cursor.
+func cursorRefused(err error) bool {
+	problem, ok := errors.AsType[*client.ProblemError](err)
+	if !ok {
+		return false
+	}
+	return slices.ContainsFunc(problem.Errors, func(item client.ProblemItem) bool { return item.Parameter == "cursor" })
 }

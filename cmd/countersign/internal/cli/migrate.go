@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
-	"strings"
 
 	"countersign/cmd/countersign/internal/backup"
 	"countersign/cmd/countersign/internal/service"
@@ -70,7 +69,8 @@ func (c migrateCmd) migrate(env environment, in *installation) error {
 		}
 	}
 	from, to, err := db.Migrate(env.ctx, c.DatabaseURL)
-	if err != nil && in.dir == "" && c.DatabaseURL == in.url && strings.Contains(err.Error(), "lacks privileges") {
+	asService := in.dir == "" && c.DatabaseURL == in.url
+	if asService && errors.Is(err, dbaccess.ErrCannotMigrate) {
 		address, _ := backup.ParseAddress(in.url) // Migrate has connected to it
 		if c.DatabaseURL = askAdministrator(env, address.Database()); c.DatabaseURL != "" {
 			return c.migrate(env, in)

@@ -132,9 +132,6 @@ func withExitCode(err error) error {
 	if errors.As(err, &problem) && problem.Status == http.StatusUnauthorized {
 		err = fmt.Errorf("the server rejected the key (from --key-file or $COUNTERSIGN_KEY, or by default from keys/ in init's folder): %w", err)
 	}
-	if problem != nil && problem.Status == http.StatusNotFound && strings.Contains(err.Error(), "no such path") {
-		err = fmt.Errorf("the server lacks this command's route. It may run an older release: upgrade and restart it, or check its address: %w", err)
-	}
 	if _, unknown := errors.AsType[x509.UnknownAuthorityError](err); unknown {
 		err = fmt.Errorf("%w; name the server's CA with --ca-file", err)
 	}

@@ -11,8 +11,8 @@ import (
 	"net"
 	"net/http"
 	"os"
-	"strings"
 	"sync"
+	"syscall"
 	"time"
 
 	"countersign/api"
@@ -361,7 +361,7 @@ func Listen(ctx context.Context, address, how string) (net.Listener, error) {
 	if err == nil {
 		return l, nil
 	}
-	if strings.Contains(err.Error(), "address already in use") {
+	if errors.Is(err, syscall.EADDRINUSE) {
 		return nil, fmt.Errorf("%s is in use by another program: stop it, or choose another address with %s", address, how)
 	}
 	return nil, fmt.Errorf("cannot listen on %s: %w", address, err)
