@@ -102,6 +102,6 @@ type Writer struct {
 	Since time.Time
 }
 
-// OtherKeys reports whether another process is known to have other keys. Both arguments are a [Writer.Digest], and an
-// older release reports none.
+// OtherKeys reports whether another process is known to have other keys. Both arguments are a [Writer.Digest]. The
+// other is empty until that process has reported it.
 func OtherKeys(own, other string) bool { return other != "" && other != own }

@@ -58,8 +58,7 @@ const (
 )
 
 // NewKey creates a ticket key: 192 random bits, and 64 bits derived from them and the caller. Write access to the
-// tables is then not enough to give a ticket and its result to another caller. The key has the usual size, so the
-// previous release can still read it.
+// tables is then not enough to give a ticket and its result to another caller.
 func NewKey(caller string) approvals.Key {
 	var secret [32]byte
 	rand.Read(secret[:24])

@@ -142,7 +142,7 @@ func (n *notifier) payloads() []string {
 	var b strings.Builder
 	for id := range n.unannounced {
 		if b.Len() == 0 {
-			b.WriteString(n.prefix) // an older release ignores this prefix as an unknown ticket id
+			b.WriteString(n.prefix)
 		}
 		if b.Len()+len(id)+1 > maxPayload {
 			out = append(out, b.String())

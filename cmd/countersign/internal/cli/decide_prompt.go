@@ -37,7 +37,7 @@ type triedVote struct {
 // returns the comment.
 func (p prompt) ask(t client.Ticket, comment string) (string, error) {
 	var votes map[client.Verdict]triedVote
-	_ = p.remote.TicketField(p.env.ctx, t.ID, "your_vote", &votes) // an older server lacks it, and checks the decision itself
+	_ = p.remote.TicketField(p.env.ctx, t.ID, "your_vote", &votes) // after an error, the server still checks the decision
 	vote := votes[p.verdict]
 	if vote.Code != "" {
 		return "", withExitCode(&client.ProblemError{Status: vote.Status, Code: vote.Code, Detail: vote.Detail, Instance: "/v1/tickets/" + t.ID})

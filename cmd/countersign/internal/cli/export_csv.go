@@ -14,7 +14,7 @@ import (
 
 // printCSV prints a spreadsheet from the server, and reports whether it has a row below its heading.
 func printCSV(env environment, export func(io.Writer) error) (found bool, err error) {
-	out := termtext.NewWriter(env.stdout) // an older server does not escape
+	out := termtext.NewWriter(env.stdout) // the terminal must not depend on the server to escape
 	var lines lineCounter
 	err = export(io.MultiWriter(out, &lines))
 	return lines > 1, cmp.Or(withExitCode(err), out.Flush())

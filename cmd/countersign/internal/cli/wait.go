@@ -142,13 +142,7 @@ func (to follower) end(ctx context.Context, env environment, remote *client.Clie
 
 // safeToRepeat reports whether a script may run the command again after an error.
 func (to follower) safeToRepeat(t client.Ticket) bool {
-	if !to.submitted {
-		return true
-	}
-	if !t.ResultTruncated { // an older server does not say which calls read
-		return t.Method == http.MethodGet
-	}
-	return t.Reads
+	return !to.submitted || t.Reads
 }
 
 // errTruncated ends a command after [printBody] has warned.
