@@ -47,6 +47,4 @@
 //
 // db.Store.Advance is the only code that changes a ticket. It calls a verb with the database's
 // time, and commits the new state, events and jobs in one transaction.
-//
-// This package is meant for reuse in other programs.
 package approvals

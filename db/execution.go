@@ -27,8 +27,6 @@ type (
 	DecideClaim = execution.DecideClaim
 	// CallHealth is [execution.CallHealth].
 	CallHealth = execution.CallHealth
-	// Rejection is [execution.Rejection].
-	Rejection = execution.Rejection
 	// Line is [execution.Line].
 	Line = execution.Line
 	// Process is [execution.Process].

@@ -357,7 +357,7 @@ func TestE2EIncidentsOfUpstreamsOutlastTheUpgrade(t *testing.T) {
 	require.NoError(t, err)
 	migrateTo(t, url, migrations.Latest, released, migrations.Latest)
 	s := dbtest.Store(t, dbtest.PoolOf(t, url), &dbtest.Outbox{})
-	dbtest.Eventually(t, "the rejection is known", func() bool { return len(s.Rejecting()) == 1 })
+	dbtest.Eventually(t, "the rejection is known", func() bool { return len(s.RejectedSince()) == 1 })
 	_, _, err = s.TrackIncidents(t.Context(), "")
 	require.NoError(t, err)
 	list, err := s.Incidents(t.Context())

@@ -103,7 +103,7 @@ func TestE2EAnExpiredAWSTokenIsAnIncident(t *testing.T) {
 	w.Run()
 	rejectsAfter := func(code string, want int) {
 		w.AwaitState(w.approved(jobstest.Call{Method: http.MethodPost, Path: "/" + code}).ID, []approvals.State{approvals.Succeeded, approvals.Failed}[want])
-		dbtest.Eventually(t, code, func() bool { return len(w.Store.Rejecting()) == want })
+		dbtest.Eventually(t, code, func() bool { return len(w.Store.RejectedSince()) == want })
 	}
 	rejectsAfter("ExpiredToken", 1)
 	rejectsAfter("AccessDenied", 1)

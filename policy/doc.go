@@ -36,6 +36,4 @@
 // to the time zone or the file do not affect them.
 //
 // The settings of the service itself, and secrets, are decoded in policy/internal/config.
-//
-// This package is meant for reuse in other programs.
 package policy

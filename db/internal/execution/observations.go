@@ -2,9 +2,6 @@ package execution
 
 import (
 	"context"
-	"maps"
-	"net/http"
-	"slices"
 	"time"
 
 	"countersign/db/internal/pg"
@@ -22,29 +19,9 @@ func (s *Store) flushObservations(ctx context.Context) error {
 	return s.observations.Flush(ctx, s.pool, s.currentStatus().faults, s.Now())
 }
 
-// Rejection is a call that an upstream has answered with 401.
-type Rejection struct {
-	Upstream, Path string
-	// Conclusive means that this response is enough to show that the credential is at fault. Otherwise it takes two paths.
-	Conclusive bool
-	// At is when the call began, by [Store.Now].
-	At time.Time
-}
-
 // NoteResponse is [Store.Observe] for a response that is no failure, to a call that began at the given time.
 func (s *Store) NoteResponse(upstream string, at time.Time) {
 	s.Observe(incident.Observation{Upstream: upstream, Began: at, At: at})
-}
-
-// NoteRejection is [Store.Observe] for a 401. It writes the observation at once.
-//
-// Deprecated: Countersign no longer calls this method.
-func (s *Store) NoteRejection(ctx context.Context, r Rejection) error {
-	s.Observe(incident.Observation{
-		Upstream: r.Upstream, Began: r.At, At: r.At, Path: incident.PathOf(http.MethodGet, r.Path),
-		Cause: incident.Rejected, Status: http.StatusUnauthorized, Conclusive: r.Conclusive,
-	})
-	return s.flushObservations(ctx)
 }
 
 // forgetRemovedUpstreams deletes the records of the upstreams that are not in $1, unless a process has another configuration
@@ -63,11 +40,6 @@ func (s *Store) RejectedSince() map[string]time.Time {
 	}
 	return since
 }
-
-// Rejecting lists the upstreams of [Store.RejectedSince], sorted.
-//
-// Deprecated: Countersign no longer calls this method. Use [Store.RejectedSince].
-func (s *Store) Rejecting() []string { return slices.Sorted(maps.Keys(s.RejectedSince())) }
 
 // OpenAt lists up to n open tickets whose cards depend on these upstreams, oldest first. They include the runs.
 func (s *Store) OpenAt(ctx context.Context, upstreams []string, n int) ([]string, error) {

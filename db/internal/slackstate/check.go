@@ -91,7 +91,7 @@ func (s *Store) SlackCheck(ctx context.Context, handle string) (Check, error) {
 	return ReadCheck(ctx, s.pool, handle)
 }
 
-// ReportChecker records that a process knows the steps of a full check. The report is valid for the given time.
+// ReportChecker records that a process has Slack, and so can take part in a full check. The report is valid for the given time.
 func (s *Store) ReportChecker(ctx context.Context, process string, valid time.Duration) error {
 	return putReport(ctx, s.pool, checkerReports+process, struct{}{}, valid)
 }

@@ -169,7 +169,7 @@ func (c *slackCheck) checkService(ctx context.Context) {
 		c.checkProcesses(ctx, c.pool)
 		c.reportConnections(state)
 		if c.full {
-			c.refuseOlderProcesses(ctx)
+			c.requireSlackEverywhere(ctx)
 		}
 	}
 }

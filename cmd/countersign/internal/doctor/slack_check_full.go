@@ -32,8 +32,8 @@ func (c *slackCheck) fullSteps() []checkStep {
 	}
 }
 
-// refuseOlderProcesses fails if a process that does not know the full check could receive one of its requests.
-func (c *slackCheck) refuseOlderProcesses(ctx context.Context) {
+// requireSlackEverywhere fails if a process without Slack could receive a request of the full check.
+func (c *slackCheck) requireSlackEverywhere(ctx context.Context) {
 	running, err := db.Processes(ctx, c.pool)
 	var current []string
 	if err == nil {
@@ -45,8 +45,8 @@ func (c *slackCheck) refuseOlderProcesses(ctx context.Context) {
 	}
 	for _, p := range running {
 		if !slices.Contains(current, p.ID) {
-			c.fail(fmt.Sprintf("process %d on %s (version %s) is older than this command, or runs without Slack, so it cannot take part in --full", p.PID, p.Host, p.Version),
-				"upgrade or stop it, or leave out --full")
+			c.fail(fmt.Sprintf("process %d on %s (version %s) runs without Slack, so it cannot take part in --full", p.PID, p.Host, p.Version),
+				"configure Slack there or stop it, or leave out --full")
 		}
 	}
 }

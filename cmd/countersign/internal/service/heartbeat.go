@@ -105,7 +105,7 @@ func (s *Service) heartbeat(ctx context.Context, starting bool) {
 	s.checkSwitch(ctx)
 	s.checkLog(ctx)
 	s.reported = s.ownIncidents()
-	if s.slack != nil { // first, so that slack check never takes a running process for an older one
+	if s.slack != nil { // first, so that slack check never takes a running process for one without Slack
 		_ = s.Store.ReportChecker(ctx, s.id, 2*db.ProcessSeen) // the next write reports a failure of the database
 	}
 	err := s.reportProcess(ctx, starting)
