@@ -6,7 +6,7 @@ import (
 
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
-	"countersign/internal/actions"
+	"countersign/db/reader"
 	"countersign/internal/actions/briefing"
 )
 
@@ -15,7 +15,7 @@ func (s *Server) addBriefing(ctx context.Context, x *exchange.Exchange, t approv
 	if x.Person.Name == "" || !t.State.Open() {
 		return nil
 	}
-	reader := actions.Reader{Store: s.store, Config: x.Config, Log: s.log, Now: s.now(), Person: x.Person.Name}
+	reader := reader.Reader{Store: s.store, Config: x.Config, Log: s.log, Now: s.now(), Person: x.Person.Name}
 	items, err := reader.Brief(ctx, t)
 	for _, item := range items {
 		text := item.Sentence(x.Config.Directory())

@@ -160,7 +160,7 @@ func (v *visit) decideBatch() error {
 	if err != nil {
 		return err
 	}
-	submission, err := v.reader().NewSubmission(v.ctx(), verdict, tickets)
+	submission, err := actions.NewSubmission(v.ctx(), v.reader(), verdict, tickets)
 	if err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/reader"
 	"countersign/internal/actions"
 	"countersign/internal/actions/briefing"
 )
@@ -18,8 +19,8 @@ func (v *visit) user() actions.User {
 }
 
 // reader returns the visitor as the reader of briefings.
-func (v *visit) reader() actions.Reader {
-	return actions.Reader{Store: v.store, Config: v.config, Log: v.c.Logger, Now: v.now, Person: v.name}
+func (v *visit) reader() reader.Reader {
+	return reader.Reader{Store: v.store, Config: v.config, Log: v.c.Logger, Now: v.now, Person: v.name}
 }
 
 // approver is user with current PagerDuty data and absences for a ticket.

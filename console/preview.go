@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
+	"countersign/db/reader"
 	"countersign/internal/actions"
 	"countersign/internal/call/describe"
 )
@@ -16,7 +17,7 @@ func (v *visit) withPreview(t approvals.Ticket) approvals.Ticket {
 
 // describeCall adds the summary and the preview to a sheet. A page has that sheet only after [visit.recordView].
 func (v *visit) describeCall(s *sheetView, t approvals.Ticket) {
-	s.describe(actions.InFullView(v.config, v.name, t))
+	s.describe(reader.InFullView(v.config, v.name, t))
 	if v.config.WithholdsPreview(v.name, t) && !v.config.Requester(v.name, t) {
 		s.Preview = &previewView{Withheld: t.PreviewDigest}
 	}

@@ -17,6 +17,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/reader"
 	"countersign/internal/actions"
 	"countersign/internal/actions/briefing"
 	"countersign/internal/actions/checks"
@@ -262,7 +263,7 @@ func (v *visit) ticketPage(t approvals.Ticket) (page ticketPage, body []byte, er
 	if page.Status, err = v.status(t); err != nil {
 		return page, nil, err
 	}
-	if page.Answer, err = actions.FormAnswer(v.ctx(), v.store, v.config, v.name, t); err != nil {
+	if page.Answer, err = reader.FormAnswer(v.ctx(), v.store, v.config, v.name, t); err != nil {
 		return page, nil, err
 	}
 	v.addResponse(&page, t)

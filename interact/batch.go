@@ -135,7 +135,7 @@ func (d *Desk) decideSelected(ctx context.Context, in *interaction, cards map[st
 		_, err := d.advance(ctx, in, nil)
 		return err
 	}
-	submission, err := d.reader(in).NewSubmission(ctx, batchVerdicts[in.action()], tickets)
+	submission, err := actions.NewSubmission(ctx, d.reader(in), batchVerdicts[in.action()], tickets)
 	if err != nil {
 		return err
 	}

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"countersign/approvals"
+	"countersign/db/reader"
 	"countersign/internal/actions"
 	"countersign/internal/slack/render"
 )
@@ -16,8 +17,8 @@ var briefedActions = []string{
 }
 
 // reader returns the interaction's user as the reader of briefings.
-func (d *Desk) reader(in *interaction) actions.Reader {
-	return actions.Reader{Store: d.store, Config: in.config, Log: d.c.Logger, Now: d.c.Now(), Person: in.actor.Name}
+func (d *Desk) reader(in *interaction) reader.Reader {
+	return reader.Reader{Store: d.store, Config: in.config, Log: d.c.Logger, Now: d.c.Now(), Person: in.actor.Name}
 }
 
 // brief reads the ticket's briefing, if the action needs it. The decision and the screen that follows it share that.
@@ -31,7 +32,7 @@ func (d *Desk) brief(ctx context.Context, in *interaction) (err error) {
 // briefedView is [Desk.view] for a dialog from which the user can approve. Such a dialog can show a sensitive preview or
 // body, so it opens only after [Desk.recordView].
 func (d *Desk) briefedView(in *interaction, t approvals.Ticket) render.View {
-	v := render.Briefed(d.view(in, actions.InFullView(in.config, in.actor.Name, t)), in.briefing)
+	v := render.Briefed(d.view(in, reader.InFullView(in.config, in.actor.Name, t)), in.briefing)
 	if in.unwarned {
 		v = render.Unwarned(v)
 	}

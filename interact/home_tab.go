@@ -7,7 +7,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/actions"
+	"countersign/db/reader"
 	refusals "countersign/internal/actions/refusal"
 	"countersign/internal/call/describe"
 	"countersign/internal/deadline"
@@ -163,7 +163,7 @@ func (d *Desk) items(ctx context.Context, v viewer, tickets []approvals.Ticket, 
 	for _, t := range tickets {
 		ids = append(ids, t.ID)
 	}
-	if err := actions.AddCalls(ctx, d.store, tickets, nil); err != nil {
+	if err := reader.AddCalls(ctx, d.store, tickets, nil); err != nil {
 		return nil, err
 	}
 	cards, err := d.store.CardsFor(ctx, ids, v.user)
@@ -223,8 +223,8 @@ func (d *Desk) personalHandle(ctx context.Context, v viewer, t approvals.Ticket,
 // listView returns the input for rendering a ticket in a list.
 func (d *Desk) listView(v viewer, t approvals.Ticket, handle string) render.View {
 	stage := max(0, min(t.Stage, len(t.Plan.Stages)-1))
-	view := render.NewView(actions.WithDestination(describe.Subject{
-		Ticket: actions.WithPreview(v.config, v.person.Name, t), Directory: v.dir, Now: v.now, Stage: stage,
+	view := render.NewView(reader.WithDestination(describe.Subject{
+		Ticket: reader.WithPreview(v.config, v.person.Name, t), Directory: v.dir, Now: v.now, Stage: stage,
 		Fingerprint: approvals.Fingerprint(d.c.FingerprintKey, t.Digest), SetBack: d.store.SetBack(),
 	}, d.store, v.config))
 	view.Handle, view.PublicURL, view.Reader = handle, d.c.PublicURL, v.person.Name

@@ -11,7 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/actions"
+	"countersign/db/reader"
 	"countersign/internal/outbound/mailer"
 	"countersign/policy"
 )
@@ -139,7 +139,7 @@ func (r *Runner) mail(ctx context.Context, args mailArgs) error {
 	case disturbs(t, events[0], args.Person, dir):
 		return deferMail(events[0], dir, now)
 	}
-	replaced, err := actions.Replaced(ctx, r.store, t)
+	replaced, err := reader.Replaced(ctx, r.store, t)
 	if err != nil {
 		return err
 	}
@@ -161,10 +161,10 @@ func (r *Runner) mailBatch(ctx context.Context, args mailArgs, e approvals.Event
 	if !slices.ContainsFunc(tickets, func(t approvals.Ticket) bool { return !disturbs(t, e, args.Person, dir) }) {
 		return deferMail(e, dir, now)
 	}
-	if err := actions.AddCalls(ctx, r.store, tickets, nil); err != nil {
+	if err := reader.AddCalls(ctx, r.store, tickets, nil); err != nil {
 		return err
 	}
-	replaced, err := actions.Replaced(ctx, r.store, tickets[0])
+	replaced, err := reader.Replaced(ctx, r.store, tickets[0])
 	if err != nil {
 		return err
 	}

@@ -9,7 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/actions"
+	"countersign/db/reader"
 	"countersign/internal/deadline"
 	"countersign/internal/slack/render"
 	"countersign/internal/text/extid"
@@ -67,13 +67,13 @@ func (p *Planner) requestMessage(ctx context.Context, s snapshot, card db.Card) 
 	card.Stage = lastStage(s.ticket)
 	v := p.view(s, card)
 	if f, isForm := p.formView(s); isForm {
-		reader := cmp.Or(v.Reader, extid.Person(card.SlackUser)) // a person who is not listed may have left their group
-		if f.Answer, err = actions.FormAnswer(ctx, p.store, p.c.Policy(), reader, s.ticket); err != nil {
+		viewer := cmp.Or(v.Reader, extid.Person(card.SlackUser)) // a person who is not listed may have left their group
+		if f.Answer, err = reader.FormAnswer(ctx, p.store, p.c.Policy(), viewer, s.ticket); err != nil {
 			return Outgoing{}, err
 		}
 		v = render.WithForm(v, f)
 	}
-	if v.Answered, err = actions.ClosedQuestions(ctx, p.store, s.ticket); err != nil {
+	if v.Answered, err = reader.ClosedQuestions(ctx, p.store, s.ticket); err != nil {
 		return Outgoing{}, err
 	}
 	if v.Delay, err = p.store.Delay(ctx, s.ticket); err != nil {

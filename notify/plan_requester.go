@@ -8,7 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/actions"
+	"countersign/db/reader"
 	"countersign/internal/slack/render"
 	"countersign/internal/story"
 )
@@ -101,7 +101,7 @@ func (p *Planner) answerCard(ctx context.Context, s snapshot, card db.Card) (Out
 	if e.Data.Question == nil {
 		return Outgoing{}, fmt.Errorf("event %d of %s asks no question", seq, card.TicketID)
 	}
-	answered, err := actions.ClosedQuestions(ctx, p.store, s.ticket)
+	answered, err := reader.ClosedQuestions(ctx, p.store, s.ticket)
 	if err != nil {
 		return Outgoing{}, err
 	}

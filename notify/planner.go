@@ -12,7 +12,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/actions"
+	"countersign/db/reader"
 	"countersign/internal/lru"
 	"countersign/internal/slack/render"
 	"countersign/internal/story"
@@ -211,7 +211,7 @@ func (p *Planner) loadSnapshot(ctx context.Context, ticketID string) (snapshot, 
 	if s.runFailures, err = p.store.RunFailures(ctx, s.ticket); err != nil {
 		return s, err
 	}
-	s.replaced, err = actions.Replaced(ctx, p.store, s.ticket)
+	s.replaced, err = reader.Replaced(ctx, p.store, s.ticket)
 	return s, err
 }
 

@@ -9,9 +9,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/reader"
 	"countersign/directory"
 	"countersign/internal/absence"
-	"countersign/internal/actions"
 	"countersign/internal/call/describe"
 	"countersign/internal/incident"
 	"countersign/internal/slack/render"
@@ -136,7 +136,7 @@ func (p *Planner) stageCard(ctx context.Context, s snapshot, card db.Card) (Outg
 		plain := func() render.Message { return render.Plain(v) }
 		return Outgoing{Message: render.Continued(v), Version: s.ticket.Version, Priority: priorityProgress, Plain: plain, onlyCounts: s.onlyCounts(card, v.Now)}, nil
 	}
-	reader := actions.Reader{Store: p.store, Config: p.c.Policy(), Log: p.log, Now: v.Now, Person: v.Reader, Card: true, Stage: card.Stage}
+	reader := reader.Reader{Store: p.store, Config: p.c.Policy(), Log: p.log, Now: v.Now, Person: v.Reader, Card: true, Stage: card.Stage}
 	items, err := reader.Brief(ctx, s.ticket)
 	if err != nil {
 		return Outgoing{}, err
@@ -266,7 +266,7 @@ func (p *Planner) view(s snapshot, card db.Card) render.View {
 	}
 	var offer *approvals.GrantOffer
 	subject.Pinned, offer = config.GrantScope(s.ticket)
-	v := render.WithReplaced(render.NewView(actions.WithDestination(subject, p.store, config)), s.replaced)
+	v := render.WithReplaced(render.NewView(reader.WithDestination(subject, p.store, config)), s.replaced)
 	v = render.WithRunFailures(render.WithRejecting(v, p.store.RejectedSince()), s.runFailures)
 	v.Handle, v.PublicURL = card.Handle, p.c.PublicURL
 	v.Matches = ruletext.Matches(config, s.ticket)

@@ -8,7 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/actions"
+	"countersign/db/reader"
 	"countersign/internal/slack/render"
 )
 
@@ -34,7 +34,7 @@ func (p *Planner) loadBatch(ctx context.Context, s snapshot, card db.Card) (rend
 // addNamedCalls adds their calls to the tickets that a message names, so that it can mask the secrets in their summaries.
 func (p *Planner) addNamedCalls(ctx context.Context, b render.Batch) error {
 	named := render.NamedIn(b)
-	return actions.AddCalls(ctx, p.store, b.Tickets, func(id string) bool { return slices.Contains(named, id) })
+	return reader.AddCalls(ctx, p.store, b.Tickets, func(id string) bool { return slices.Contains(named, id) })
 }
 
 // batchMessage renders the message of a batch. first must have been read before this call: its revision is then no

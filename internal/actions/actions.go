@@ -13,6 +13,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/reader"
 	"countersign/internal/actions/refusal"
 	"countersign/policy"
 )
@@ -25,18 +26,11 @@ type User struct {
 	// Operator is true if the person has the operator role. In the console, the role can come from the login.
 	Operator bool
 	// Status is required to decide and to render.
-	Status Status
+	Status reader.Status
 	// FingerprintKey is the key for [approvals.Fingerprint]. Empty: no typed code is accepted.
 	FingerprintKey []byte
 	// OnCallUnknown is set by [User.RefreshOnCall] if PagerDuty failed. Every decision is then refused.
 	OnCallUnknown bool
-}
-
-// Status is the part of [db.Store] that knows what happened around a ticket. Its methods read only memory.
-type Status interface {
-	Destination(t approvals.Ticket, current policy.Upstream) policy.Destination
-	Outdated(config string) bool
-	SetBack() time.Time
 }
 
 func (u User) isCaller() bool { return u.Actor.Kind == approvals.ActorCaller }

@@ -11,6 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/reader"
 	"countersign/internal/actions/briefing"
 	"countersign/internal/actions/checks"
 	"countersign/internal/actions/refusal"
@@ -112,7 +113,7 @@ func (u User) obstacle(t approvals.Ticket) string {
 	if missing := u.Config.Missing(t); missing != "" && !outdated {
 		return outcome.Orphan + missing
 	}
-	return checks.Obstacle(WithDestination(describe.Subject{Ticket: t}, u.Status, u.Config))
+	return checks.Obstacle(reader.WithDestination(describe.Subject{Ticket: t}, u.Status, u.Config))
 }
 
 // outdatedCount is the obstacle for an approval that would also bring back one which a newer configuration has taken away.
@@ -210,8 +211,8 @@ func (u User) RefreshOnCall(ctx context.Context, check refusal.OnCallCheck, t ap
 // Subject returns what a ticket is described from for this user, at one of its stages.
 func (u User) Subject(t approvals.Ticket, stage int, now time.Time) describe.Subject {
 	c := u.Config
-	return WithDestination(describe.Subject{
-		Ticket: WithPreview(c, u.Actor.Name, t), Directory: c.Directory(), Now: now, Stage: stage,
+	return reader.WithDestination(describe.Subject{
+		Ticket: reader.WithPreview(c, u.Actor.Name, t), Directory: c.Directory(), Now: now, Stage: stage,
 		Fingerprint: approvals.Fingerprint(u.FingerprintKey, t.Digest), Confirm: c.Confirm(t), SetBack: u.Status.SetBack(),
 		Matches: ruletext.Matches(c, t),
 	}, u.Status, c)

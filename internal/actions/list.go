@@ -8,6 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/reader"
 	"countersign/internal/actions/briefing"
 	"countersign/internal/actions/checks"
 	"countersign/internal/call/describe"
@@ -46,7 +47,7 @@ type Submission struct {
 }
 
 // NewSubmission searches once for the warnings of the selected tickets. A denial needs none.
-func (r Reader) NewSubmission(ctx context.Context, verdict approvals.Verdict, selected []approvals.Ticket) (s *Submission, err error) {
+func NewSubmission(ctx context.Context, r reader.Reader, verdict approvals.Verdict, selected []approvals.Ticket) (s *Submission, err error) {
 	s = &Submission{}
 	if verdict != approvals.Deny {
 		s.briefings, err = r.BriefAll(ctx, selected)

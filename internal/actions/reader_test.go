@@ -10,6 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/reader"
 	"countersign/internal/actions"
 	"countersign/internal/actions/briefing"
 	"countersign/internal/call/repeat"
@@ -43,7 +44,7 @@ func TestSlowSearchIsAGraveWarningAndBlocksNoDecision(t *testing.T) {
 	}}
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 	defer cancel()
-	reader := actions.Reader{Store: hanging, Config: in.config.Load(), Log: slog.New(slog.DiscardHandler), Now: now(), Person: "bo"}
+	reader := reader.Reader{Store: hanging, Config: in.config.Load(), Log: slog.New(slog.DiscardHandler), Now: now(), Person: "bo"}
 	current, err := reader.Brief(ctx, ticket)
 	require.NoError(t, err)
 	require.True(t, current.Has(briefing.Unchecked))
@@ -62,7 +63,7 @@ func TestDuplicateIsNoGraveWarningForARequester(t *testing.T) {
 	ticket := in.ticket(in.submit(""))
 	store := searchedStore{in.store, func(context.Context) (repeat.History, error) { return repeat.History{Duplicate: true}, nil }}
 	for name, want := range map[string]string{"ana": "", "bo": "effect", "": "effect"} {
-		current, err := actions.Reader{Store: store, Config: in.config.Load(), Now: now(), Person: name}.Brief(t.Context(), ticket)
+		current, err := reader.Reader{Store: store, Config: in.config.Load(), Now: now(), Person: name}.Brief(t.Context(), ticket)
 		require.NoError(t, err)
 		require.Equal(t, want, current.Graves().String(), name)
 	}

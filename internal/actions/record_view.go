@@ -9,23 +9,6 @@ import (
 	"countersign/policy"
 )
 
-// WithPreview returns a ticket with its preview visible, if the person may see the ticket and is not its requester. A
-// sensitive preview stays hidden.
-func WithPreview(c *policy.Config, person string, t approvals.Ticket) approvals.Ticket {
-	if t.Preview == nil || !c.Sees(person, t) {
-		return t
-	}
-	return c.ForApprovers(person, t)
-}
-
-// InFullView is [WithPreview] with a sensitive preview too. Call [RecordView] before you show it.
-func InFullView(c *policy.Config, person string, t approvals.Ticket) approvals.Ticket {
-	if t.Preview == nil || !c.Sees(person, t) {
-		return t
-	}
-	return c.ForFullView(person, t)
-}
-
 // ServiceLog appends events that belong to no ticket's own trail.
 type ServiceLog interface {
 	NoteServiceEvent(ctx context.Context, stream, typ string, actor approvals.Actor, data any) error
@@ -35,7 +18,7 @@ type ServiceLog interface {
 const previewRead, bodyRead = "preview.read", "body.read"
 
 // RecordView records that a person is about to see the full view of a sensitive call, in one event. It does nothing if the
-// call has no body, and [InFullView] shows them no preview. After an error, neither must be shown.
+// call has no body, and [reader.InFullView] shows them no preview. After an error, neither must be shown.
 func RecordView(ctx context.Context, log ServiceLog, c *policy.Config, by approvals.Actor, t approvals.Ticket) error {
 	if c.ReadsSensitivePreview(by.Name, t) {
 		return recordRead(ctx, log, previewRead, by, t, t.PreviewDigest)

@@ -1,4 +1,6 @@
-package actions
+// Package reader reads what a screen shows beside a ticket: its briefing, questions, destination and response. It leaves out
+// what the screen's reader may not see. The ways in and the workers that send messages share it.
+package reader
 
 import (
 	"context"
