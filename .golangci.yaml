@@ -9,13 +9,13 @@ linters:
     depguard:
       rules:               # strict: only what is allowed; a pkg is a prefix unless it ends in $
         approvals-is-pure:
-          {list-mode: strict, files: ["**/approvals/*.go", "**/internal/register/*.go", "**/internal/outcome/*.go", "!$test"],
-            allow: [$gostd, countersign/internal/register, countersign/internal/outcome, countersign/internal/text/extid, countersign/internal/call/httpmethod], deny: [
+          {list-mode: strict, files: ["**/approvals/*.go", "**/approvals/register/*.go", "**/approvals/outcome/*.go", "!$test"],
+            allow: [$gostd, countersign/approvals/register, countersign/approvals/outcome, countersign/approvals/extid, countersign/approvals/httpmethod], deny: [
             {pkg: net/http, desc: the domain knows nothing of transport}, {pkg: log/slog, desc: it returns and does not log},
             {pkg: database/sql, desc: the domain knows nothing of storage}]}
         audit-is-pure:
           {list-mode: strict, files: ["**/audit/*.go", "!$test"],
-            allow: [$gostd, countersign/approvals, countersign/internal/outcome, countersign/internal/story, countersign/internal/concurrency/parallel, golang.org/x/mod, github.com/transparency-dev/formats], deny: [
+            allow: [$gostd, countersign/approvals, countersign/approvals/outcome, countersign/approvals/story, countersign/internal/concurrency/parallel, golang.org/x/mod, github.com/transparency-dev/formats], deny: [
             {pkg: net/http, desc: verifying needs no network}, {pkg: database/sql, desc: verifying needs no database}]}
         client-is-light: {list-mode: strict, files: ["**/client/*.go", "!$test"], allow: [$gostd, countersign/audit]}
         health-is-pure:
@@ -78,7 +78,7 @@ linters:
   exclusions:
     rules:
       - {path: ^(egress|client)/|_test\.go$, linters: [forbidigo], text: calls go through egress}
-      - {path: ^(approvals|audit|model|internal/story)/|_test\.go$, linters: [forbidigo], text: counts no votes}
+      - {path: ^(approvals|audit|model|approvals/story)/|_test\.go$, linters: [forbidigo], text: counts no votes}
       # Only the code that shows calls to people is kept from their plain values. The form that changes a call needs them.
       - {path-except: ^(console|notify|interact|internal/(actions|slack|outbound/mailer|web/ticketlist|call/(amounts|describe)|text/ruletext))/, linters: [forbidigo], text: hidden value}
       - {path: ^console/change_submit\.go$|_test\.go$, linters: [forbidigo], text: hidden value}

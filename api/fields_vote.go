@@ -6,10 +6,10 @@ import (
 
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/internal/actions"
 	"countersign/internal/actions/checks"
 	"countersign/internal/call/describe"
-	"countersign/internal/story"
 	"countersign/internal/web/problem"
 )
 

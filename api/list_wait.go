@@ -11,9 +11,9 @@ import (
 
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/db"
 	"countersign/internal/concurrency/sleep"
-	"countersign/internal/story"
 	"countersign/internal/web/problem"
 	"countersign/internal/web/ticketlist"
 )

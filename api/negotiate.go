@@ -11,7 +11,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"countersign/approvals"
-	"countersign/internal/story"
+	"countersign/approvals/story"
 	"countersign/internal/web/problem"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"countersign/api/internal/reference"
-	"countersign/internal/outcome"
+	"countersign/approvals/outcome"
 	"countersign/internal/web/problem"
 )
 

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/outcome"
+	"countersign/approvals/story"
 	"countersign/internal/call/describe"
 	"countersign/internal/facts"
-	"countersign/internal/outcome"
-	"countersign/internal/story"
 	"countersign/internal/web/problem"
 	"countersign/internal/web/ticketlist"
 )

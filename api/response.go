@@ -14,11 +14,11 @@ import (
 
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/db"
 	"countersign/internal/actions"
 	"countersign/internal/call/display"
 	"countersign/internal/gate"
-	"countersign/internal/story"
 )
 
 // operations implements [ServerInterface], which is generated from openapi.yaml.

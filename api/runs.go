@@ -15,11 +15,11 @@ import (
 
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
+	"countersign/approvals/outcome"
 	"countersign/db"
 	"countersign/internal/call/display"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/gate"
-	"countersign/internal/outcome"
 	"countersign/internal/postgres/notready"
 	"countersign/internal/web/problem"
 )

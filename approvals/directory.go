@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"countersign/internal/register"
+	"countersign/approvals/register"
 )
 
 // Person is one human and their known identities. Approvals are counted per person, never per identity.

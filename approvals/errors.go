@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"time"
 
-	"countersign/internal/outcome"
+	"countersign/approvals/outcome"
 )
 
 // Code classifies an [Error]. The API renders it as a problem document and Slack as a sentence. A job uses it to

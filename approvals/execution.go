@@ -3,7 +3,7 @@ package approvals
 import (
 	"time"
 
-	"countersign/internal/outcome"
+	"countersign/approvals/outcome"
 )
 
 // OutcomeKind says how an attempt to make the call ended.

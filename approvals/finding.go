@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"countersign/internal/outcome"
+	"countersign/approvals/outcome"
 )
 
 // Finding is what an operator found at the upstream, about a call that has ended. If By is a worker, it is a late response

@@ -3,7 +3,7 @@ package approvals
 import (
 	"time"
 
-	"countersign/internal/outcome"
+	"countersign/approvals/outcome"
 )
 
 // GrantCovers reports whether the grant that was approved on t covers a new call. It must be active, and the call must

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"time"
 
-	"countersign/internal/text/extid"
+	"countersign/approvals/extid"
 )
 
 // An act is stored under a name, and the name can pass to another human. This file says whose act it was. Rights use the

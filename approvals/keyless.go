@@ -3,7 +3,7 @@ package approvals
 import (
 	"time"
 
-	"countersign/internal/outcome"
+	"countersign/approvals/outcome"
 )
 
 // A client may retry a write that has no idempotency key. If such a write passes without a card, no approver would see the

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"countersign/internal/outcome"
+	"countersign/approvals/outcome"
 )
 
 // Lapsed reports whether the ticket has recorded that this approval no longer counts.

@@ -3,7 +3,7 @@ package approvals
 import (
 	"slices"
 
-	"countersign/internal/text/extid"
+	"countersign/approvals/extid"
 )
 
 // CurrentName returns the name that the person with a stored name has now. A person who is not listed is stored under their

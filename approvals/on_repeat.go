@@ -1,6 +1,6 @@
 package approvals
 
-import "countersign/internal/outcome"
+import "countersign/approvals/outcome"
 
 // SentOnRepeat reports whether the call is sent only while a request waits for it; see [Plan.OnRepeat].
 func (t Ticket) SentOnRepeat() bool { return t.Plan.OnRepeat }

@@ -3,7 +3,7 @@ package approvals
 import (
 	"time"
 
-	"countersign/internal/outcome"
+	"countersign/approvals/outcome"
 )
 
 // A ticket is an orphan while the configuration lacks its caller or its requester. The edit may be a mistake, so nothing

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"countersign/internal/outcome"
+	"countersign/approvals/outcome"
 )
 
 // MaxReopenings limits how often a ticket reopens because an approval is no longer valid. Without it, processes with

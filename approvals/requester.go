@@ -3,7 +3,7 @@ package approvals
 import (
 	"time"
 
-	"countersign/internal/outcome"
+	"countersign/approvals/outcome"
 )
 
 // RequesterProof says how the person on whose behalf a call is made was identified.

@@ -5,8 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"countersign/internal/call/httpmethod"
-	"countersign/internal/outcome"
+	"countersign/approvals/httpmethod"
+	"countersign/approvals/outcome"
 )
 
 // A ticket stays executing between its attempts, but holds no claim. Whatever would stop or reopen an approved call ends

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"countersign/internal/outcome"
+	"countersign/approvals/outcome"
 )
 
 // People give up on a ticket that says it needs an approval, and ask again. If a lapsed approval then completed the old

@@ -10,7 +10,7 @@ import (
 	"strings"
 	"time"
 
-	"countersign/internal/outcome"
+	"countersign/approvals/outcome"
 )
 
 // A run is a ticket that approves a whole command. Its call is never sent: it only describes the command. Starting the

@@ -3,7 +3,7 @@ package approvals
 import (
 	"time"
 
-	"countersign/internal/outcome"
+	"countersign/approvals/outcome"
 )
 
 // Release records that an approved call has reached its scheduled time. It returns CodeNotDue before that time, and

@@ -3,7 +3,7 @@ package approvals
 import (
 	"time"
 
-	"countersign/internal/outcome"
+	"countersign/approvals/outcome"
 )
 
 // SendState says whether a ticket's call reached its upstream. For a run, it says whether the command was started.

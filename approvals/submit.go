@@ -7,7 +7,7 @@ import (
 	"time"
 	"unicode/utf8"
 
-	"countersign/internal/outcome"
+	"countersign/approvals/outcome"
 )
 
 // Limits on text that people write. They count characters, as forms do, so text that fits a form is never too long.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"countersign/internal/outcome"
+	"countersign/approvals/outcome"
 )
 
 // MaxReminders bounds the reminders of one stage.

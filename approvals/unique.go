@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"countersign/internal/outcome"
+	"countersign/approvals/outcome"
 )
 
 // Unique is a value that a call must not share with another ticket. The store enforces that.

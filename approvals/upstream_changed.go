@@ -3,7 +3,7 @@ package approvals
 import (
 	"time"
 
-	"countersign/internal/outcome"
+	"countersign/approvals/outcome"
 )
 
 // EndStranded ends a waiting ticket whose call cannot be sent because its upstream's configuration has changed. An open

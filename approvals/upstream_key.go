@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"countersign/internal/outcome"
+	"countersign/approvals/outcome"
 )
 
 // This file says with which idempotency key a call is sent, and when a success may be the upstream's replay for that key.

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"countersign/internal/text/extid"
+	"countersign/approvals/extid"
 )
 
 // MaxViewers is how many people are recorded as having been shown the whole call.

@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/internal/story"
+	"countersign/approvals/story"
 )
 
 // TypeChecked is the type of the service event that records an operator's finding about a call that ended in doubt. Its

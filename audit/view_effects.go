@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/internal/story"
+	"countersign/approvals/story"
 )
 
 // effect is what a ticket's events and its findings say about its call.

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/internal/story"
+	"countersign/approvals/story"
 )
 
 // recordViewRow returns the ticket's row in audit.records, without the columns of [recordEffectColumns].

@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/outcome"
-	"countersign/internal/story"
+	"countersign/approvals/outcome"
+	"countersign/approvals/story"
 )
 
 // This file computes the rows of the audit.* views from signed events. It is a second

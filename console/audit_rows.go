@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"countersign/approvals"
+	"countersign/approvals/absence"
+	"countersign/approvals/story"
 	"countersign/db"
-	"countersign/internal/absence"
 	"countersign/internal/call/describe"
-	"countersign/internal/story"
 )
 
 // auditRows puts events into words. A ticket's events read as they do on its own page.

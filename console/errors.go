@@ -14,9 +14,9 @@ import (
 	"github.com/go-webauthn/webauthn/protocol"
 
 	"countersign/approvals"
+	"countersign/approvals/register"
 	"countersign/db"
 	"countersign/envelope"
-	"countersign/internal/register"
 )
 
 // failure is an error page: what went wrong, and what to do about it.

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/internal/call/describe"
 	"countersign/internal/inbox"
 	"countersign/internal/mcp/toolcall"
-	"countersign/internal/story"
 )
 
 // maxListed bounds each list, and maxOlder bounds the lists of past tickets after "Show older".

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"countersign/approvals"
+	"countersign/approvals/register"
 	"countersign/internal/actions"
-	"countersign/internal/register"
 )
 
 // batchResult is the outcome of a decision on a list.

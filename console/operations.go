@@ -10,10 +10,10 @@ import (
 	"unicode/utf8"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/db"
 	"countersign/internal/deadline"
 	"countersign/internal/incident"
-	"countersign/internal/story"
 )
 
 // operationsPage shows the service's health, and what needs an operator.

@@ -15,8 +15,8 @@ import (
 	"sync"
 
 	"countersign/approvals"
-	"countersign/internal/story"
-	"countersign/internal/text/extid"
+	"countersign/approvals/extid"
+	"countersign/approvals/story"
 	"countersign/policy"
 )
 

@@ -26,9 +26,9 @@ import (
 	"github.com/go-webauthn/webauthn/webauthn"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/db"
 	"countersign/internal/call/describe"
-	"countersign/internal/story"
 )
 
 // newRelyingParty returns the WebAuthn relying party for the public URL's domain. It returns nil if there is no domain, as

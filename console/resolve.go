@@ -6,8 +6,8 @@ import (
 	"slices"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/db"
-	"countersign/internal/story"
 )
 
 // maxResolved is how many calls in doubt System lists with a checkbox.

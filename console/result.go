@@ -8,12 +8,12 @@ import (
 	"strconv"
 
 	"countersign/approvals"
+	"countersign/approvals/extid"
+	"countersign/approvals/story"
 	"countersign/db"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
 	"countersign/internal/call/resultbody"
-	"countersign/internal/story"
-	"countersign/internal/text/extid"
 )
 
 // resultPage shows the upstream's response.

@@ -15,9 +15,9 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/register"
 	"countersign/db"
 	"countersign/internal/call/describe"
-	"countersign/internal/register"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/db"
-	"countersign/internal/story"
 )
 
 // slackPage shows the visitor's Slack account. For an operator, it also lists the accounts that others have linked.

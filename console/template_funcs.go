@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/db"
 	"countersign/internal/call/describe"
-	"countersign/internal/story"
 	"countersign/internal/text/duration"
 	"countersign/internal/text/plural"
 	"countersign/internal/text/shorten"

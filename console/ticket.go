@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/db"
 	"countersign/db/reader"
 	"countersign/internal/actions"
@@ -26,7 +27,6 @@ import (
 	"countersign/internal/call/unique"
 	askform "countersign/internal/form"
 	"countersign/internal/mcp/toolcall"
-	"countersign/internal/story"
 )
 
 // ticketPage is a ticket with everything that the visitor may see and do.

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/story"
+	"countersign/approvals/story"
 	"countersign/internal/text/duration"
 )
 

@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/internal/inbox"
-	"countersign/internal/story"
 	"countersign/internal/web/ticketlist"
 	"countersign/policy"
 )

@@ -4,9 +4,9 @@ import (
 	"strings"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/internal/call/describe"
 	"countersign/internal/facts"
-	"countersign/internal/story"
 )
 
 // story returns the story of a ticket as of this request.

@@ -10,10 +10,10 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/outcome"
+	"countersign/approvals/story"
 	"countersign/db"
 	"countersign/internal/call/describe"
-	"countersign/internal/outcome"
-	"countersign/internal/story"
 	"countersign/internal/text/duration"
 	"countersign/internal/text/plural"
 )

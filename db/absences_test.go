@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"countersign/approvals/absence"
 	"countersign/db"
-	"countersign/internal/absence"
 )
 
 // absenceUpdate returns a stored Slack request of eve, whose name is request. Zero days end her absence.

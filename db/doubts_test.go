@@ -8,9 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/approvals/httpmethod"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/internal/call/httpmethod"
 )
 
 // failedCall returns a ticket whose call has got an error status.

@@ -13,11 +13,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/audit"
 	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/health"
-	"countersign/internal/story"
 )
 
 // auditorLogin creates a login that is only a member of the auditor role, and returns its name and URL.

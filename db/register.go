@@ -5,8 +5,8 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"countersign/approvals/register"
 	"countersign/db/internal/keys"
-	"countersign/internal/register"
 )
 
 // Register returns this process's copy of the register of accounts.

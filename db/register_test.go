@@ -5,10 +5,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"countersign/approvals/register"
 	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/envelope"
-	"countersign/internal/register"
 )
 
 // recordChen has a process offer a configuration in which chen has one key. It reports whether the register then agrees.

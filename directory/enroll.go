@@ -8,8 +8,8 @@ import (
 	"slices"
 
 	"countersign/approvals"
+	"countersign/approvals/extid"
 	"countersign/internal/slack/webapi"
-	"countersign/internal/text/extid"
 	"countersign/policy"
 )
 

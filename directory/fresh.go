@@ -12,8 +12,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"countersign/approvals"
+	"countersign/approvals/extid"
 	"countersign/internal/deadline"
-	"countersign/internal/text/extid"
 	"countersign/policy"
 )
 

@@ -5,8 +5,8 @@ import (
 	"maps"
 	"slices"
 
+	"countersign/approvals/extid"
 	"countersign/audit"
-	"countersign/internal/text/extid"
 )
 
 // maxNamesPerTick bounds the events that one tick records.

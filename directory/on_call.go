@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/text/extid"
+	"countersign/approvals/extid"
 	"countersign/policy"
 )
 

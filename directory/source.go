@@ -16,8 +16,8 @@ import (
 	"golang.org/x/sync/singleflight"
 
 	"countersign/approvals"
+	"countersign/approvals/absence"
 	"countersign/db"
-	"countersign/internal/absence"
 	"countersign/internal/deadline"
 	"countersign/internal/lru"
 	"countersign/internal/postgres/durable"

@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/absence"
+	"countersign/approvals/absence"
+	"countersign/approvals/extid"
 	"countersign/internal/actions/refusal"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
-	"countersign/internal/text/extid"
 	"countersign/internal/text/plural"
 	"countersign/policy"
 )

@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/db"
 	"countersign/internal/slack/render"
-	"countersign/internal/story"
 	"countersign/policy"
 )
 

@@ -5,10 +5,10 @@ import (
 	"context"
 	"log/slog"
 
+	"countersign/approvals/extid"
 	"countersign/db"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/webapi"
-	"countersign/internal/text/extid"
 )
 
 // outcomeIgnored is the outcome of an event that needs no action.

@@ -7,13 +7,13 @@ import (
 	"slices"
 
 	"countersign/approvals"
+	"countersign/approvals/extid"
 	"countersign/internal/actions/ask"
 	"countersign/internal/call/describe"
 	"countersign/internal/form"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
-	"countersign/internal/text/extid"
 	"countersign/policy"
 )
 

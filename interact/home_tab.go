@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/extid"
 	"countersign/db"
 	"countersign/db/reader"
 	refusals "countersign/internal/actions/refusal"
@@ -14,7 +15,6 @@ import (
 	"countersign/internal/inbox"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
-	"countersign/internal/text/extid"
 	"countersign/policy"
 )
 

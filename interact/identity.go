@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/extid"
 	"countersign/internal/actions/refusal"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
-	"countersign/internal/text/extid"
 	"countersign/policy"
 )
 

@@ -3,9 +3,9 @@ package notify
 import (
 	"context"
 
+	"countersign/approvals/extid"
 	"countersign/db"
 	"countersign/internal/slack/render"
-	"countersign/internal/text/extid"
 )
 
 // absencePost renders the message about a change of an absence. Such a post has no ticket.

@@ -7,8 +7,8 @@ import (
 	"github.com/google/uuid"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/db"
-	"countersign/internal/story"
 )
 
 // A stage can end before its card is posted, because Slack is down or because the approvers use the API. Its channel still

@@ -11,8 +11,8 @@ import (
 	"github.com/google/uuid"
 
 	"countersign/approvals"
+	"countersign/approvals/absence"
 	"countersign/db"
-	"countersign/internal/absence"
 	"countersign/internal/slack/webapi"
 )
 

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/db"
 	"countersign/internal/slack/render"
-	"countersign/internal/story"
 )
 
 // findingPrefix begins the name of a message about an operator's finding on a ticket that keeps its state.

@@ -4,8 +4,8 @@ import (
 	"cmp"
 	"slices"
 
+	"countersign/approvals/story"
 	"countersign/db"
-	"countersign/internal/story"
 )
 
 // lateResponsePrefix begins the name of a message about a response that contradicts an operator's resolution.

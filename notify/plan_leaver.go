@@ -2,9 +2,9 @@ package notify
 
 import (
 	"countersign/approvals"
+	"countersign/approvals/outcome"
+	"countersign/approvals/story"
 	"countersign/db"
-	"countersign/internal/outcome"
-	"countersign/internal/story"
 )
 
 // leaverPrefix begins the name of the message that tells an approver of a leaver's call that has ended.

@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/extid"
 	"countersign/db"
 	"countersign/db/reader"
 	"countersign/internal/deadline"
 	"countersign/internal/slack/render"
-	"countersign/internal/text/extid"
 )
 
 // requestSubject names the direct message that follows a person's own request, and its card.

@@ -7,10 +7,10 @@ import (
 	"strings"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/db"
 	"countersign/db/reader"
 	"countersign/internal/slack/render"
-	"countersign/internal/story"
 )
 
 // Values of slack.tell_requesters.

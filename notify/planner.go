@@ -11,11 +11,11 @@ import (
 	"github.com/google/uuid"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/db"
 	"countersign/db/reader"
 	"countersign/internal/lru"
 	"countersign/internal/slack/render"
-	"countersign/internal/story"
 	"countersign/policy"
 )
 

@@ -8,10 +8,10 @@ import (
 	"strings"
 
 	"countersign/approvals"
+	"countersign/approvals/absence"
 	"countersign/db"
 	"countersign/db/reader"
 	"countersign/directory"
-	"countersign/internal/absence"
 	"countersign/internal/call/describe"
 	"countersign/internal/incident"
 	"countersign/internal/slack/render"

@@ -4,10 +4,10 @@ import (
 	"cmp"
 
 	"countersign/approvals"
+	"countersign/approvals/extid"
 	"countersign/db"
 	"countersign/internal/form"
 	"countersign/internal/slack/render"
-	"countersign/internal/text/extid"
 )
 
 // formView returns what the requester of a form's ticket is shown of the form, but for its answer. It returns false for

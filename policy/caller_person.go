@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/internal/outcome"
+	"countersign/approvals/outcome"
 )
 
 // Leaver says why a ticket's call must not be sent, if it is a person's own request and that person is inactive. Otherwise

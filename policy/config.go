@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/register"
+	"countersign/approvals/register"
 	"countersign/policy/internal/cel"
 )
 

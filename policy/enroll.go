@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/internal/text/extid"
+	"countersign/approvals/extid"
 	"countersign/policy/internal/config"
 	"countersign/policy/internal/yamlfile"
 )

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/extid"
 	"countersign/internal/form"
-	"countersign/internal/text/extid"
 	"countersign/policy/internal/fixtures"
 	"countersign/policy/internal/phrase"
 )

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"countersign/internal/absence"
+	"countersign/approvals/absence"
 	"countersign/policy/internal/config"
 	"countersign/policy/internal/yamlfile"
 )

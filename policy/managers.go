@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/internal/text/extid"
+	"countersign/approvals/extid"
 	"countersign/policy/internal/phrase"
 	"countersign/policy/internal/yamlfile"
 )

@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/internal/register"
+	"countersign/approvals/register"
 )
 
 // registerConfig returns the accounts that the file gives to people and callers. The people are in the order of c.People.

@@ -13,9 +13,9 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/internal/call/display"
 	"countersign/internal/call/resultbody"
-	"countersign/internal/story"
 	"countersign/policy/internal/cel"
 	"countersign/policy/internal/phrase"
 	"countersign/policy/internal/urlpath"

@@ -8,9 +8,9 @@ import (
 	"unicode"
 
 	"countersign/approvals"
-	"countersign/internal/absence"
-	"countersign/internal/register"
-	"countersign/internal/text/extid"
+	"countersign/approvals/absence"
+	"countersign/approvals/extid"
+	"countersign/approvals/register"
 	"countersign/internal/text/shorten"
 )
 

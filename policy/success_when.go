@@ -8,7 +8,7 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"countersign/approvals"
-	"countersign/internal/call/httpmethod"
+	"countersign/approvals/httpmethod"
 	"countersign/internal/call/preset"
 	"countersign/policy/internal/cel"
 	"countersign/policy/internal/yamlfile"

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/internal/text/extid"
+	"countersign/approvals/extid"
 )
 
 // userGroup returns the groups that refer to the ID of a Slack user group or a PagerDuty schedule.

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/internal/text/extid"
+	"countersign/approvals/extid"
 	"countersign/internal/text/fold"
 )
 

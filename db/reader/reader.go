@@ -8,11 +8,11 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/db"
 	"countersign/internal/actions/briefing"
 	"countersign/internal/call/repeat"
 	"countersign/internal/deadline"
-	"countersign/internal/story"
 	"countersign/policy"
 )
 

@@ -10,14 +10,14 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/outcome"
+	"countersign/approvals/story"
 	"countersign/db"
 	"countersign/db/reader"
 	"countersign/internal/actions/briefing"
 	"countersign/internal/actions/checks"
 	"countersign/internal/actions/refusal"
 	"countersign/internal/call/describe"
-	"countersign/internal/outcome"
-	"countersign/internal/story"
 	"countersign/internal/text/ruletext"
 	"countersign/policy"
 )

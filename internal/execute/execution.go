@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/db"
 	"countersign/internal/concurrency/sleep"
-	"countersign/internal/story"
 	"countersign/internal/upstream"
 	"countersign/jobs/crashpoint"
 	"countersign/policy"

@@ -9,10 +9,10 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/outcome"
 	"countersign/db"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/deadline"
-	"countersign/internal/outcome"
 	"countersign/internal/postgres/notready"
 )
 

@@ -13,10 +13,10 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/httpmethod"
+	"countersign/approvals/outcome"
 	"countersign/egress"
-	"countersign/internal/call/httpmethod"
 	"countersign/internal/call/preset"
-	"countersign/internal/outcome"
 	"countersign/internal/upstream"
 )
 

@@ -7,9 +7,9 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/register"
 	"countersign/db"
 	"countersign/internal/lru"
-	"countersign/internal/register"
 )
 
 const (

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/internal/call/httpmethod"
+	"countersign/approvals/httpmethod"
 )
 
 // doubtReplay applies [approvals.Ticket.DoubtReplay] to the outcome of a write.

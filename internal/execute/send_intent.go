@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/outcome"
 	"countersign/db"
 	"countersign/internal/concurrency/sleep"
-	"countersign/internal/outcome"
 	"countersign/internal/postgres/notready"
 	"countersign/internal/upstream"
 	"countersign/jobs/crashpoint"

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/internal/call/display"
-	"countersign/internal/story"
 )
 
 // Of returns the facts of a ticket, which needs its decisions but not its headers and body. dir names the people in

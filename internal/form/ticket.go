@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/internal/story"
+	"countersign/approvals/story"
 	"countersign/internal/text/plural"
 	"countersign/internal/text/shorten"
 )

@@ -8,10 +8,10 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/outcome"
+	"countersign/approvals/story"
 	"countersign/db"
 	"countersign/internal/call/repeat"
-	"countersign/internal/outcome"
-	"countersign/internal/story"
 	"countersign/internal/text/plural"
 	"countersign/internal/web/problem"
 	"countersign/policy"

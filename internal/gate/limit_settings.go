@@ -2,8 +2,8 @@ package gate
 
 import (
 	"countersign/approvals"
-	"countersign/internal/outcome"
-	"countersign/internal/story"
+	"countersign/approvals/outcome"
+	"countersign/approvals/story"
 	"countersign/internal/web/problem"
 )
 

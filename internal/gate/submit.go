@@ -12,8 +12,8 @@ import (
 	"github.com/google/uuid"
 
 	"countersign/approvals"
+	"countersign/approvals/httpmethod"
 	"countersign/db"
-	"countersign/internal/call/httpmethod"
 	"countersign/internal/call/repeat"
 	"countersign/internal/call/unique"
 	"countersign/internal/web/problem"

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/db"
-	"countersign/internal/story"
 	"countersign/internal/web/problem"
 )
 

@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/absence"
+	"countersign/approvals/extid"
 	"countersign/audit"
 	"countersign/db"
-	"countersign/internal/absence"
-	"countersign/internal/text/extid"
 )
 
 // Approver is one way in which a person could approve under a rule.

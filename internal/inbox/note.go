@@ -4,7 +4,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/internal/story"
+	"countersign/approvals/story"
 	"countersign/internal/text/shorten"
 )
 

@@ -15,11 +15,11 @@ import (
 
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
+	"countersign/approvals/httpmethod"
+	"countersign/approvals/story"
 	"countersign/internal/call/callcheck"
-	"countersign/internal/call/httpmethod"
 	"countersign/internal/gate"
 	"countersign/internal/openapi/openapitool"
-	"countersign/internal/story"
 	"countersign/internal/web/problem"
 	"countersign/policy"
 )

@@ -14,10 +14,10 @@ import (
 
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
+	"countersign/approvals/outcome"
+	"countersign/approvals/story"
 	"countersign/internal/gate"
 	"countersign/internal/mcp/toolcall"
-	"countersign/internal/outcome"
-	"countersign/internal/story"
 	"countersign/internal/text/duration"
 	"countersign/internal/text/shorten"
 	"countersign/internal/web/problem"

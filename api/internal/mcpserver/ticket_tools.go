@@ -8,9 +8,9 @@ import (
 
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/db"
 	"countersign/internal/gate"
-	"countersign/internal/story"
 	"countersign/policy"
 )
 

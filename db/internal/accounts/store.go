@@ -12,11 +12,11 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"countersign/approvals/register"
 	"countersign/db/internal/auditlog"
 	"countersign/db/internal/pg"
 	"countersign/envelope"
 	"countersign/internal/postgres/durable"
-	"countersign/internal/register"
 )
 
 const (

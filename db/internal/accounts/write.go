@@ -9,10 +9,10 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"countersign/approvals"
+	"countersign/approvals/register"
 	"countersign/db/internal/auditlog"
 	"countersign/db/internal/pg"
 	"countersign/envelope"
-	"countersign/internal/register"
 )
 
 // selectNewest selects the digest that running processes loaded last. $1 is how long a heartbeat lasts.

@@ -4,7 +4,7 @@ import (
 	"maps"
 
 	"countersign/approvals"
-	"countersign/internal/story"
+	"countersign/approvals/story"
 )
 
 // reportEvents selects the events of the ticket m that have set its report by the time of the event l. It is null until the

@@ -12,10 +12,10 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/approvals"
+	"countersign/approvals/register"
 	"countersign/db/internal/pg"
 	"countersign/internal/call/display"
 	"countersign/internal/deadline"
-	"countersign/internal/register"
 	"countersign/internal/text/fold"
 )
 

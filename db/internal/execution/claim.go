@@ -8,10 +8,10 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/db/internal/faults"
 	"countersign/db/internal/tickets"
 	"countersign/internal/incident"
-	"countersign/internal/story"
 )
 
 // DecideClaim computes the transition that claims a ticket; see [Store.Claim].

@@ -7,9 +7,9 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"countersign/approvals/outcome"
 	"countersign/db/internal/pg"
 	"countersign/internal/incident"
-	"countersign/internal/outcome"
 	"countersign/internal/postgres/durable"
 	"countersign/internal/postgres/riversql"
 )

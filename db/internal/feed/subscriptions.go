@@ -6,8 +6,8 @@ import (
 	"sync"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/db/internal/pg"
-	"countersign/internal/story"
 )
 
 // Change says that a ticket has reached a version.

@@ -5,11 +5,11 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"countersign/approvals/httpmethod"
+	"countersign/approvals/outcome"
 	"countersign/db/internal/pg"
 	"countersign/db/internal/reservations"
-	"countersign/internal/call/httpmethod"
 	"countersign/internal/incident"
-	"countersign/internal/outcome"
 )
 
 // inDoubt selects the unknown outcomes, and the unresolved calls of the last week that may have taken effect: approved ones

@@ -10,9 +10,9 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"countersign/approvals/absence"
 	"countersign/audit"
 	"countersign/db/internal/pg"
-	"countersign/internal/absence"
 )
 
 // ConfigHistory reads the history of the configuration and of Slack user groups. It also works for [AuditorRole].

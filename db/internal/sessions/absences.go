@@ -9,12 +9,12 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"countersign/approvals/absence"
 	"countersign/db/internal/auditlog"
 	"countersign/db/internal/encryption"
 	"countersign/db/internal/pg"
 	"countersign/db/internal/slackstate"
 	"countersign/envelope"
-	"countersign/internal/absence"
 )
 
 // absenceRow is a stored absence. seq is the number of the latest event of its stream.

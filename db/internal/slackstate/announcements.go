@@ -8,9 +8,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"countersign/approvals/httpmethod"
 	"countersign/db/internal/pg"
 	"countersign/internal/announced"
-	"countersign/internal/call/httpmethod"
 )
 
 // An announcement is a card that names one call of a rule and a caller, and counts those that follow it. Like the first card

@@ -11,9 +11,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"countersign/approvals"
+	"countersign/approvals/register"
 	"countersign/db/internal/pg"
 	"countersign/db/internal/tickets"
-	"countersign/internal/register"
 )
 
 // ErrTaken means that a Slack request was already handled. Nothing was written.

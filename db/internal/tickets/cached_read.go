@@ -8,8 +8,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/db/internal/pg"
-	"countersign/internal/story"
 )
 
 // selectVersions is the start of the query that a cachedRead compares the cache with.

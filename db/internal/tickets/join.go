@@ -12,11 +12,11 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/db/internal/auditlog"
 	"countersign/db/internal/encryption"
 	"countersign/db/internal/pg"
 	"countersign/internal/call/repeat"
-	"countersign/internal/story"
 )
 
 // JoinMode says which earlier tickets of the same request a submit may join. The ticket of its own key always counts.

@@ -13,11 +13,11 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/db/internal/auditlog"
 	"countersign/db/internal/pg"
 	"countersign/db/internal/reservations"
 	"countersign/internal/call/unique"
-	"countersign/internal/story"
 )
 
 // This file refuses a submit whose unique values another ticket reserves, and finds the possible copies. A batch without

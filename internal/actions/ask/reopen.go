@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/db"
 	"countersign/internal/form"
-	"countersign/internal/story"
 	"countersign/policy"
 )
 

@@ -9,9 +9,9 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/internal/call/display"
 	"countersign/internal/call/repeat"
-	"countersign/internal/story"
 )
 
 // Facts are what a briefing is made from. They must hold only what its reader may see.

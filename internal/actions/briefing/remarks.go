@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/internal/story"
+	"countersign/approvals/story"
 )
 
 // remarks returns what people decided, asked and answered, the most important first. The hash of a list's row covers their

@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/extid"
+	"countersign/approvals/story"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
-	"countersign/internal/story"
-	"countersign/internal/text/extid"
 	"countersign/internal/text/plural"
 )
 

@@ -6,9 +6,9 @@ import (
 	"slices"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
-	"countersign/internal/story"
 )
 
 // Unconfirmed is the [Obstacle] for [describe.Subject.Unconfirmed]. Unlike the others, it may be gone in a moment.

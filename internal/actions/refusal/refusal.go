@@ -11,9 +11,9 @@ import (
 	"strings"
 
 	"countersign/approvals"
+	"countersign/approvals/extid"
+	"countersign/approvals/story"
 	"countersign/internal/call/describe"
-	"countersign/internal/story"
-	"countersign/internal/text/extid"
 	"countersign/policy"
 )
 

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/internal/call/httpmethod"
+	"countersign/approvals/httpmethod"
 	"countersign/internal/call/request"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/internal/call/httpmethod"
+	"countersign/approvals/httpmethod"
 )
 
 // GaveUp reports whether a status says that a server or a gateway stopped waiting. The work behind it may go on.

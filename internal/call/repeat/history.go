@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/internal/call/unique"
-	"countersign/internal/story"
 )
 
 // HistoryWindow is how far before its ticket's submit a card looks for a call that was denied or sent.

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/call/httpmethod"
+	"countersign/approvals/httpmethod"
 )
 
 // Identity is the same for a request and its repeats, except for Token.

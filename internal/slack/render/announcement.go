@@ -7,8 +7,8 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/internal/announced"
-	"countersign/internal/story"
 	"countersign/internal/text/plural"
 )
 

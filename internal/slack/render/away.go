@@ -7,7 +7,7 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
-	"countersign/internal/absence"
+	"countersign/approvals/absence"
 	"countersign/internal/call/describe"
 	"countersign/internal/text/plural"
 )

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/internal/absence"
+	"countersign/approvals/absence"
 	"countersign/internal/slack/render"
 )
 

@@ -9,12 +9,12 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/approvals/outcome"
+	"countersign/approvals/story"
 	"countersign/internal/actions/briefing"
 	"countersign/internal/call/amounts"
 	"countersign/internal/call/describe"
 	"countersign/internal/mcp/toolcall"
-	"countersign/internal/outcome"
-	"countersign/internal/story"
 	"countersign/internal/text/plural"
 )
 

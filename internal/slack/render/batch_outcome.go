@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/internal/call/amounts"
-	"countersign/internal/story"
 	"countersign/internal/text/plural"
 )
 

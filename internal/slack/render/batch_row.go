@@ -10,12 +10,12 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/approvals/extid"
 	"countersign/internal/actions/briefing"
 	"countersign/internal/actions/checks"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
 	"countersign/internal/mcp/toolcall"
-	"countersign/internal/text/extid"
 )
 
 // Row is one ticket in a list from which several are decided at once. It shows what the ticket's card would show.

@@ -7,9 +7,9 @@ import (
 
 	slackgo "github.com/slack-go/slack"
 
+	"countersign/approvals/extid"
 	"countersign/internal/actions/briefing"
 	"countersign/internal/call/describe"
-	"countersign/internal/text/extid"
 )
 
 const (

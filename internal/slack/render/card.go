@@ -8,11 +8,11 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/internal/actions/briefing"
 	"countersign/internal/actions/checks"
 	"countersign/internal/call/describe"
 	"countersign/internal/mcp/toolcall"
-	"countersign/internal/story"
 	"countersign/internal/text/plural"
 )
 

@@ -8,8 +8,8 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/internal/call/describe"
-	"countersign/internal/story"
 )
 
 // finishedBlocks returns the blocks of a card whose ticket has ended. The card stays in its channel for good, so it has

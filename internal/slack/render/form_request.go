@@ -8,9 +8,9 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/internal/call/describe"
 	"countersign/internal/form"
-	"countersign/internal/story"
 	"countersign/internal/text/plural"
 )
 

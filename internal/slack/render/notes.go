@@ -7,10 +7,10 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/approvals/outcome"
+	"countersign/approvals/story"
 	"countersign/internal/actions/briefing"
 	"countersign/internal/call/describe"
-	"countersign/internal/outcome"
-	"countersign/internal/story"
 	"countersign/internal/text/plural"
 )
 

@@ -7,9 +7,9 @@ import (
 	"strings"
 
 	"countersign/approvals"
+	"countersign/approvals/outcome"
+	"countersign/approvals/story"
 	"countersign/internal/call/describe"
-	"countersign/internal/outcome"
-	"countersign/internal/story"
 	"countersign/internal/text/plural"
 )
 

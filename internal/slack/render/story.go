@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/internal/story"
+	"countersign/approvals/story"
 )
 
 // story returns what happened to the ticket. The renderers only put that into words.

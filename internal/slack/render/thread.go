@@ -9,9 +9,9 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
+	"countersign/approvals/outcome"
+	"countersign/approvals/story"
 	"countersign/internal/call/describe"
-	"countersign/internal/outcome"
-	"countersign/internal/story"
 	"countersign/internal/text/duration"
 )
 

@@ -10,11 +10,11 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/extid"
+	"countersign/approvals/story"
 	"countersign/internal/actions/briefing"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/repeat"
-	"countersign/internal/story"
-	"countersign/internal/text/extid"
 	"countersign/internal/text/plural"
 )
 

@@ -6,8 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"countersign/approvals/outcome"
 	"countersign/client"
-	"countersign/internal/outcome"
 )
 
 // The gate usually learns of a change in Slack within leaverKnownAfter, and a busy process by leaverKnownAtLatest. If it has

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"countersign/internal/outcome"
+	"countersign/approvals/outcome"
 )
 
 // reloadWithin is how long a busy process may go on with an edit that was reverted.

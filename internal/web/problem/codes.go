@@ -4,7 +4,7 @@ import (
 	"net/http"
 	"strings"
 
-	"countersign/internal/outcome"
+	"countersign/approvals/outcome"
 )
 
 // Problem codes, as clients see them.

@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/register"
 	"countersign/db"
 	"countersign/envelope"
 	"countersign/internal/call/unique"
 	"countersign/internal/postgres/durable"
-	"countersign/internal/register"
 )
 
 // Error is an error that becomes a problem document. Every field is shown to the client except Cause, which is only

@@ -10,10 +10,10 @@ import (
 	"strings"
 	"time"
 
+	"countersign/approvals/story"
 	"countersign/db"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
-	"countersign/internal/story"
 	"countersign/internal/text/termtext"
 	"countersign/internal/web/httpstream"
 	"countersign/policy"

@@ -13,9 +13,9 @@ import (
 	"unicode/utf8"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
-	"countersign/internal/story"
 	"countersign/internal/text/fold"
 	"countersign/internal/text/lenient"
 	"countersign/internal/web/problem"

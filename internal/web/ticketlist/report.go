@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/internal/story"
+	"countersign/approvals/story"
 	"countersign/policy"
 )
 

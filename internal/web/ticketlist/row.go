@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/internal/facts"
-	"countersign/internal/story"
 	"countersign/internal/text/plural"
 	"countersign/policy"
 )

@@ -9,9 +9,9 @@ import (
 	"strings"
 	"time"
 
+	"countersign/approvals/absence"
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
-	"countersign/internal/absence"
 	"countersign/internal/concurrency/sleep"
 )
 

@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/outcome"
+	"countersign/approvals/story"
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/internal/actions"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/unique"
-	"countersign/internal/outcome"
-	"countersign/internal/story"
 )
 
 // callbackFailure returns the rows about the newest callback of a ticket that is not delivered. It returns none if the key

@@ -9,10 +9,10 @@ import (
 	"syscall"
 	"time"
 
+	"countersign/approvals/outcome"
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/internal/deadline"
-	"countersign/internal/outcome"
 )
 
 // interruptFlags are nil unless they were given, because their default depends on the command.

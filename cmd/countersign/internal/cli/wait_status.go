@@ -10,11 +10,11 @@ import (
 	"strings"
 	"time"
 
+	"countersign/approvals/extid"
+	"countersign/approvals/story"
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/internal/call/describe"
-	"countersign/internal/story"
-	"countersign/internal/text/extid"
 )
 
 // styleFor returns the colours and the width of w, if it is a terminal.

@@ -11,10 +11,10 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/story"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/db"
 	"countersign/internal/history"
-	"countersign/internal/story"
 	"countersign/internal/text/termtext"
 )
 

@@ -16,6 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"countersign/approvals/register"
 	"countersign/cmd/countersign/internal/service"
 	"countersign/db"
 	"countersign/envelope"
@@ -23,7 +24,6 @@ import (
 	"countersign/internal/postgres/durable"
 	"countersign/internal/postgres/pgurl"
 	"countersign/internal/postgres/riversql"
-	"countersign/internal/register"
 	"countersign/migrations"
 	"countersign/policy"
 )

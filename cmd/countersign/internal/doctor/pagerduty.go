@@ -7,8 +7,8 @@ import (
 	"strings"
 
 	"countersign/approvals"
+	"countersign/approvals/extid"
 	"countersign/cmd/countersign/internal/service"
-	"countersign/internal/text/extid"
 	"countersign/policy"
 )
 

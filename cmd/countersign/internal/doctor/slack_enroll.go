@@ -8,8 +8,8 @@ import (
 	"strings"
 
 	"countersign/approvals"
+	"countersign/approvals/extid"
 	"countersign/internal/slack/webapi"
-	"countersign/internal/text/extid"
 	"countersign/internal/text/plural"
 	"countersign/policy"
 )

@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/register"
 	"countersign/db"
-	"countersign/internal/register"
 	"countersign/policy"
 )
 

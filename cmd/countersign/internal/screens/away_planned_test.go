@@ -11,9 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	entered "countersign/approvals/absence"
 	"countersign/db"
 	"countersign/db/dbtest"
-	entered "countersign/internal/absence"
 )
 
 // planAbsence stores an absence as another process would. The form offers only midnight, which a test cannot wait for.

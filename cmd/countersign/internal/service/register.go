@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"time"
 
-	"countersign/internal/register"
+	"countersign/approvals/register"
 	"countersign/policy"
 )
 

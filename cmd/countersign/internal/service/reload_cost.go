@@ -5,9 +5,9 @@ import (
 	"log/slog"
 	"time"
 
+	"countersign/approvals/register"
 	"countersign/cmd/countersign/internal/editcost"
 	"countersign/internal/deadline"
-	"countersign/internal/register"
 	"countersign/policy"
 )
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/internal/text/extid"
+	"countersign/approvals/extid"
 )
 
 // Delegates returns [approvals.Directory.Delegates] for the entries of delegates. A name wins over a member ID that turns

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/outcome"
+	"countersign/approvals/outcome"
 )
 
 // words has the states whose word differs from their name.

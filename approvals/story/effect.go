@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/outcome"
+	"countersign/approvals/outcome"
 )
 
 // Effect says whether a call took effect.

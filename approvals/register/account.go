@@ -4,7 +4,7 @@ import (
 	"slices"
 	"strings"
 
-	"countersign/internal/text/extid"
+	"countersign/approvals/extid"
 )
 
 // Kind is a kind of account.

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/internal/call/httpmethod"
+	"countersign/approvals/httpmethod"
 )
 
 // LateCompletion warns an operator who is about to record that a call with a 500 had no effect. Stripe reconciles such

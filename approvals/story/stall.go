@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/internal/outcome"
+	"countersign/approvals/outcome"
 )
 
 // AskAgain is the advice for a ticket that [NeedsNewRequest].

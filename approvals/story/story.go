@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/outcome"
+	"countersign/approvals/outcome"
 )
 
 // statusAccepted is HTTP's 202. The verifier imports this package, and must not link net/http.

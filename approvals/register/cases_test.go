@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/internal/register"
+	"countersign/approvals/register"
 	"countersign/policy"
 )
 

@@ -2,7 +2,7 @@ package story
 
 import (
 	"countersign/approvals"
-	"countersign/internal/outcome"
+	"countersign/approvals/outcome"
 )
 
 // Found says what became of a call. It follows the finder's name.

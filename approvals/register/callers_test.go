@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/internal/register"
+	"countersign/approvals/register"
 )
 
 func TestFormerCallers(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/text/extid"
+	"countersign/approvals/extid"
 )
 
 // NameOn returns a stored name as a ticket's screens show it. It marks the name of an approver or a requester who no longer

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/internal/absence"
+	"countersign/approvals/absence"
 )
 
 var now = time.Date(2027, 3, 1, 20, 0, 0, 0, time.UTC)
