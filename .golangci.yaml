@@ -19,25 +19,25 @@ linters:
             {pkg: net/http, desc: verifying needs no network}, {pkg: database/sql, desc: verifying needs no database}]}
         client-is-light: {list-mode: strict, files: ["**/client/*.go", "!$test"], allow: [$gostd, countersign/audit]}
         health-is-pure:
-          {list-mode: strict, files: ["**/health/*.go", "!$test"], allow: [$gostd]}
-        tink-in-envelope: {files: ["!**/envelope/*.go"], deny: [{pkg: github.com/tink-crypto, desc: only envelope}]}
+          {list-mode: strict, files: ["**/internal/health/*.go", "!$test"], allow: [$gostd]}
+        tink-in-envelope: {files: ["!**/internal/envelope/*.go"], deny: [{pkg: github.com/tink-crypto, desc: only envelope}]}
         telemetry-alone:
           {files: ["!**/telemetry/*.go"], deny: [
             {pkg: github.com/prometheus, desc: only telemetry}, {pkg: go.opentelemetry.io, desc: only telemetry; others are configured with functions}]}
         model-is-pure:
           {list-mode: strict, files: ["**/model/*.go", "!$test"], allow: [$gostd, countersign/approvals]}
         leaves-look-down:
-          {files: ["**/policy/*.go", "**/policy/**/*.go", "**/egress/*.go", "**/slack/*.go", "**/slack/**/*.go", "**/identity/*.go", "!$test"], deny: [
+          {files: ["**/policy/*.go", "**/policy/**/*.go", "**/internal/egress/*.go", "**/slack/*.go", "**/slack/**/*.go", "**/internal/identity/*.go", "!$test"], deny: [
             {pkg: countersign/db, desc: below db}, {pkg: countersign/jobs, desc: below jobs}, {pkg: countersign/api, desc: below api}]}
         db-looks-down:
           {files: ["**/db/*.go", "**/db/internal/**/*.go", "!$test"], deny: [
             {pkg: countersign/api, desc: below api}, {pkg: countersign/jobs, desc: below jobs; use Outbox},
-            {pkg: countersign/slack, desc: no call out near a transaction}, {pkg: countersign/internal/slack, desc: likewise}, {pkg: countersign/egress, desc: likewise},
+            {pkg: countersign/slack, desc: no call out near a transaction}, {pkg: countersign/internal/slack, desc: likewise}, {pkg: countersign/internal/egress, desc: likewise},
             {pkg: countersign/internal/upstream, desc: likewise}, {pkg: countersign/internal/outbound, desc: likewise}, {pkg: countersign/internal/mcp/mcpclient, desc: likewise}]}
         execute-below-jobs: {files: ["**/internal/execute/*.go"], deny: [{pkg: countersign/api, desc: below api}, {pkg: countersign/jobs$, desc: below jobs}]}
         jobs-beside-api: {files: ["**/jobs/*.go", "!$test"], deny: [{pkg: countersign/api, desc: siblings}]}
         api-beside-jobs: {files: ["**/api/*.go", "**/api/internal/**/*.go", "**/internal/gate/*.go", "!$test"], deny: [
-            {pkg: countersign/jobs, desc: siblings}, {pkg: countersign/egress, desc: handlers never call out},
+            {pkg: countersign/jobs, desc: siblings}, {pkg: countersign/internal/egress, desc: handlers never call out},
             {pkg: countersign/internal/execute, desc: likewise}, {pkg: countersign/internal/upstream, desc: likewise}, {pkg: countersign/internal/mcp/mcpclient, desc: likewise}]}
         slack-is-one-interface:
           {files: ["**/api/*.go", "**/api/internal/**/*.go", "**/console/*.go", "**/internal/actions/*.go", "**/internal/actions/**/*.go", "**/internal/gate/*.go",
@@ -45,17 +45,17 @@ linters:
             {pkg: countersign/slack, desc: use internal/actions and internal/call/describe}, {pkg: countersign/internal/slack/webapi, desc: likewise},
             {pkg: countersign/internal/slack/inbound, desc: likewise}, {pkg: countersign/internal/slack/render, desc: likewise}]}
         renderer-decides-nothing:
-          {files: ["**/internal/slack/render/*.go", "**/internal/call/describe/*.go", "**/internal/actions/checks/*.go", "**/internal/actions/briefing/*.go", "!$test"], deny: [
+          {files: ["**/internal/slack/render/*.go", "**/internal/call/describe/*.go", "**/internal/call/checks/*.go", "**/internal/call/briefing/*.go", "!$test"], deny: [
             {pkg: countersign/db, desc: screens get their facts passed in}, {pkg: countersign/internal/actions$, desc: below actions}]}
         racing-tests-never-settle:
           {files: ["**/*crash*_test.go", "**/*race*_test.go", "**/*halt*_test.go", "**/*kill_switch*_test.go", "**/*hold*_test.go", "**/*repeat*_test.go"], deny: [
             {pkg: countersign/internal/testtools/settle, desc: this test must race; wait for the one effect that it needs}]}
         beside-each-other:
           {files: ["**/interact/*.go", "**/notify/*.go", "**/directory/*.go", "!$test"], deny: [
-            {pkg: countersign/api, desc: siblings}, {pkg: countersign/jobs$, desc: siblings}, {pkg: countersign/egress, desc: cmd hands in the ways out}]}
+            {pkg: countersign/api, desc: siblings}, {pkg: countersign/jobs$, desc: siblings}, {pkg: countersign/internal/egress, desc: cmd hands in the ways out}]}
         console-beside-api:
           {files: ["**/console/*.go", "!$test"], deny: [
-            {pkg: countersign/api, desc: siblings}, {pkg: countersign/jobs$, desc: siblings}, {pkg: countersign/egress, desc: cmd hands in the ways out},
+            {pkg: countersign/api, desc: siblings}, {pkg: countersign/jobs$, desc: siblings}, {pkg: countersign/internal/egress, desc: cmd hands in the ways out},
             {pkg: countersign/interact, desc: siblings}, {pkg: countersign/notify, desc: siblings}]}
         interact-beside-notify: {files: ["**/interact/*.go", "!$test"], deny: [{pkg: countersign/notify, desc: siblings}]}
         notify-beside-interact: {files: ["**/notify/*.go", "!$test"], deny: [{pkg: countersign/interact, desc: siblings}]}
@@ -63,7 +63,7 @@ linters:
         slack-go-in-slack:
           {files: ["!**/slack/*.go", "!**/slack/**/*.go"], deny: [{pkg: github.com/slack-go/slack, desc: only slack and render}]}
         river-in-jobs: {files: ["!**/jobs/*.go", "!**/jobs/internal/riverx/*.go", "!**/riversql/*_test.go"], deny: [{pkg: riverqueue.com/riverui, desc: only jobs}, {pkg: github.com/riverqueue/river, desc: only jobs}]}
-        oidc-in-identity: {files: ["!**/identity/*.go"], deny: [{pkg: github.com/coreos/go-oidc, desc: only identity}]}
+        oidc-in-identity: {files: ["!**/internal/identity/*.go"], deny: [{pkg: github.com/coreos/go-oidc, desc: only identity}]}
         echo-in-api: {files: ["!**/api/*.go", "!**/api/internal/**/*.go"], deny: [{pkg: github.com/labstack/echo, desc: only api}]}
     forbidigo:
       analyze-types: true

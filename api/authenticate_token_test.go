@@ -18,7 +18,7 @@ import (
 
 	"countersign/api"
 	"countersign/db"
-	"countersign/identity"
+	"countersign/internal/identity"
 	"countersign/policy"
 )
 

@@ -18,7 +18,7 @@ import (
 
 	"countersign/api"
 	"countersign/approvals"
-	"countersign/identity"
+	"countersign/internal/identity"
 	"countersign/policy"
 )
 

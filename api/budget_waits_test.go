@@ -13,7 +13,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/egress/egresstest"
+	"countersign/internal/egress/egresstest"
 )
 
 func TestE2EWriteUnderABudgetFollowsRetryOn(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"countersign"
 	"countersign/api"
 	"countersign/approvals"
-	"countersign/egress"
+	"countersign/internal/egress"
 )
 
 // TestContractCallbacks has rows about what the API says of callbacks. How they are sent is

@@ -8,7 +8,7 @@ import (
 	"countersign/approvals"
 	"countersign/approvals/story"
 	"countersign/internal/actions"
-	"countersign/internal/actions/checks"
+	"countersign/internal/call/checks"
 	"countersign/internal/call/describe"
 	"countersign/internal/web/problem"
 )

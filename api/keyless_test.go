@@ -16,7 +16,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/egress/egresstest"
+	"countersign/internal/egress/egresstest"
 )
 
 // held overrides the header that the tests' client adds for an upstream without a preset.

@@ -22,7 +22,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/identity"
+	"countersign/internal/identity"
 )
 
 // as makes a request in the name of a person, by their personal key.

@@ -10,7 +10,7 @@ import (
 	"countersign/approvals/outcome"
 	"countersign/approvals/story"
 	"countersign/internal/call/describe"
-	"countersign/internal/facts"
+	"countersign/internal/call/facts"
 	"countersign/internal/web/problem"
 	"countersign/internal/web/ticketlist"
 )

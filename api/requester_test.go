@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/api"
-	"countersign/identity"
+	"countersign/internal/identity"
 )
 
 const jobsSection = `

@@ -22,7 +22,7 @@ import (
 	goclient "countersign/client"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/egress"
+	"countersign/internal/egress"
 	"countersign/jobs"
 	"countersign/policy"
 )

@@ -17,10 +17,10 @@ import (
 	"countersign/api/internal/stream"
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/identity"
 	"countersign/internal/call/accesscall"
 	"countersign/internal/concurrency/ratelimit"
 	"countersign/internal/gate"
+	"countersign/internal/identity"
 	"countersign/internal/mcp/toolcall"
 	"countersign/policy"
 )

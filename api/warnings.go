@@ -7,7 +7,7 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db/reader"
-	"countersign/internal/actions/briefing"
+	"countersign/internal/call/briefing"
 )
 
 // addBriefing adds the briefing of an open ticket to its details. A caller gets none.

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/client"
-	"countersign/egress"
+	"countersign/internal/egress"
 )
 
 // vectorPrivate is the key of the published test vector.

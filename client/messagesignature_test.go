@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/client"
-	"countersign/egress"
+	"countersign/internal/egress"
 )
 
 // captured is a callback as Countersign has posted it to an address.

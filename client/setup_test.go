@@ -18,7 +18,7 @@ import (
 	"countersign/client"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/egress"
+	"countersign/internal/egress"
 	"countersign/policy"
 )
 

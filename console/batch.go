@@ -11,9 +11,9 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/actions"
-	"countersign/internal/actions/briefing"
-	"countersign/internal/actions/checks"
 	"countersign/internal/call/amounts"
+	"countersign/internal/call/briefing"
+	"countersign/internal/call/checks"
 	"countersign/internal/call/describe"
 	"countersign/internal/slack/render" //nolint:depguard // see shownRow
 )

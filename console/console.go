@@ -13,8 +13,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/identity"
 	"countersign/internal/actions/ask"
+	"countersign/internal/identity"
 	"countersign/policy"
 )
 

@@ -10,7 +10,7 @@ import (
 	"countersign/db"
 	"countersign/db/reader"
 	"countersign/internal/actions"
-	"countersign/internal/actions/briefing"
+	"countersign/internal/call/briefing"
 )
 
 // user returns the visitor as package actions knows them.

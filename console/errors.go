@@ -16,7 +16,7 @@ import (
 	"countersign/approvals"
 	"countersign/approvals/register"
 	"countersign/db"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 )
 
 // failure is an error page: what went wrong, and what to do about it.

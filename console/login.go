@@ -14,7 +14,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/identity"
+	"countersign/internal/identity"
 	"countersign/policy"
 )
 

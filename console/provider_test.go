@@ -20,8 +20,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/console"
-	"countersign/egress"
-	"countersign/identity"
+	"countersign/internal/egress"
+	"countersign/internal/identity"
 )
 
 // provider is an OpenID Connect provider on loopback. It logs every visitor in as Email.

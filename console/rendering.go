@@ -8,7 +8,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/internal/actions/briefing"
+	"countersign/internal/call/briefing"
 	"countersign/internal/call/describe"
 )
 

@@ -24,7 +24,7 @@ import (
 	"countersign/console"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/egress"
+	"countersign/internal/egress"
 	"countersign/policy"
 )
 

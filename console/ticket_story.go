@@ -6,7 +6,7 @@ import (
 	"countersign/approvals"
 	"countersign/approvals/story"
 	"countersign/internal/call/describe"
-	"countersign/internal/facts"
+	"countersign/internal/call/facts"
 )
 
 // story returns the story of a ticket as of this request.

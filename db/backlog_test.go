@@ -20,7 +20,7 @@ import (
 	"countersign/audit"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/health"
+	"countersign/internal/health"
 )
 
 // made is under which a context has the list of the statements that were made with it.

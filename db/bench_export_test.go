@@ -6,7 +6,7 @@ import (
 	"countersign/db/internal/encryption"
 	"countersign/db/internal/pg"
 	"countersign/db/internal/tickets"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 )
 
 // SealForBenchmark does for one call what a submit does: it makes a key, encrypts the call under

@@ -10,7 +10,7 @@ import (
 	"countersign/audit"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 )
 
 // noteVersion records that a process loaded a version with a revision and a policy digest, and returns the version.

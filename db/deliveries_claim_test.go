@@ -8,7 +8,7 @@ import (
 
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/health"
+	"countersign/internal/health"
 )
 
 // One transaction per claim would pass the endpoint's lock between processes for every callback.

@@ -17,7 +17,7 @@ import (
 	"countersign/audit"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/health"
+	"countersign/internal/health"
 )
 
 // auditorLogin creates a login that is only a member of the auditor role, and returns its name and URL.

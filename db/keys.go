@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/db/internal/keys"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 )
 
 // Reencrypted is [keys.Reencrypted].

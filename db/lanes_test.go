@@ -14,7 +14,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/health"
+	"countersign/internal/health"
 	"countersign/internal/incident"
 )
 

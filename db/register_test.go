@@ -8,7 +8,7 @@ import (
 	"countersign/approvals/register"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 )
 
 // recordChen has a process offer a configuration in which chen has one key. It reports whether the register then agrees.

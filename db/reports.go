@@ -10,7 +10,7 @@ import (
 	"countersign/audit"
 	"countersign/db/internal/auditlog"
 	"countersign/db/internal/reports"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 )
 
 type (

@@ -8,8 +8,8 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/envelope"
-	"countersign/health"
+	"countersign/internal/envelope"
+	"countersign/internal/health"
 )
 
 func TestStoreWithWrongKeysFailsAtStart(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 )
 
 // blob is a place in the database that holds something encrypted, and the way that the service

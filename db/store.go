@@ -28,7 +28,7 @@ import (
 	"countersign/db/internal/sessions"
 	"countersign/db/internal/slackstate"
 	"countersign/db/internal/tickets"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 	"countersign/internal/postgres/durable"
 	"countersign/migrations"
 )

@@ -16,7 +16,7 @@ import (
 	"countersign/audit"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/health"
+	"countersign/internal/health"
 )
 
 // approveInSlack is an approval with everything that a Slack interaction adds.

@@ -13,8 +13,8 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/envelope"
 	"countersign/internal/call/unique"
+	"countersign/internal/envelope"
 )
 
 // forInvoices gives each plan of a submit unique values, which are kept for a day.

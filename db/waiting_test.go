@@ -10,7 +10,7 @@ import (
 
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/health"
+	"countersign/internal/health"
 )
 
 func (f fixture) woken(t *testing.T, terms func(db.Delivery) db.Terms) int {

@@ -14,7 +14,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/health"
+	"countersign/internal/health"
 	"countersign/internal/incident"
 	"countersign/policy"
 )

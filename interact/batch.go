@@ -12,7 +12,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/actions"
-	"countersign/internal/actions/checks"
+	"countersign/internal/call/checks"
 	"countersign/internal/call/describe"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"

@@ -12,7 +12,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/actions/briefing"
+	"countersign/internal/call/briefing"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
 	"countersign/notify"

@@ -9,8 +9,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/actions"
-	"countersign/internal/actions/checks"
 	"countersign/internal/actions/refusal"
+	"countersign/internal/call/checks"
 	"countersign/internal/call/describe"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"

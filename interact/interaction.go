@@ -11,7 +11,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/actions/ask"
-	"countersign/internal/actions/briefing"
+	"countersign/internal/call/briefing"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"
 )

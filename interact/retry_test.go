@@ -12,8 +12,8 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/egress"
 	"countersign/interact"
+	"countersign/internal/egress"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
 )

@@ -14,8 +14,8 @@ import (
 
 	"countersign/audit"
 	"countersign/db"
-	"countersign/envelope"
 	"countersign/internal/concurrency/parallel"
+	"countersign/internal/envelope"
 )
 
 const (

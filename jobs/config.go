@@ -10,8 +10,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/egress"
 	"countersign/internal/deadline"
+	"countersign/internal/egress"
 	"countersign/internal/upstream/credexec"
 	"countersign/jobs/crashpoint"
 	"countersign/policy"

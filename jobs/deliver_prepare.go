@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"countersign/egress"
+	"countersign/internal/egress"
 	"countersign/internal/upstream"
 	"countersign/internal/upstream/credexec"
 	"countersign/policy"

@@ -13,7 +13,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
-	"countersign/egress"
+	"countersign/internal/egress"
 	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
 )

@@ -9,10 +9,10 @@ import (
 	"github.com/riverqueue/river"
 
 	"countersign/db"
-	"countersign/egress"
-	"countersign/health"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/deadline"
+	"countersign/internal/egress"
+	"countersign/internal/health"
 	"countersign/jobs/crashpoint"
 	"countersign/policy"
 )

@@ -16,8 +16,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/egress"
 	"countersign/internal/call/callcheck"
+	"countersign/internal/egress"
 	"countersign/policy"
 )
 

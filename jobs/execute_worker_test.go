@@ -22,7 +22,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
-	"countersign/internal/outbound/dial"
+	"countersign/internal/dial"
 	"countersign/internal/testtools/jobstest"
 	"countersign/internal/testtools/settle"
 	"countersign/internal/upstream/credexec"

@@ -14,8 +14,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/egress"
 	"countersign/internal/call/accesscall"
+	"countersign/internal/egress"
 	"countersign/internal/upstream"
 	"countersign/policy"
 )

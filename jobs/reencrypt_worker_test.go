@@ -8,7 +8,7 @@ import (
 
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
 )

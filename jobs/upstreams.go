@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	"countersign/egress"
+	"countersign/internal/egress"
 	"countersign/internal/mcp/toolcall"
 	"countersign/internal/upstream"
 	"countersign/policy"

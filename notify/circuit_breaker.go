@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"countersign/db"
-	"countersign/health"
+	"countersign/internal/health"
 	"countersign/internal/slack/webapi"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/actions/briefing"
+	"countersign/internal/call/briefing"
 )
 
 // The tickets of a batch plan their messages one by one. They give a shared message the same name, so the outbox keeps

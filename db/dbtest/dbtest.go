@@ -12,7 +12,7 @@ import (
 	"countersign/approvals"
 	"countersign/audit"
 	"countersign/db"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 )
 
 // Empty creates a database without a schema.

@@ -10,7 +10,7 @@ import (
 	"countersign/approvals"
 	"countersign/approvals/story"
 	"countersign/db"
-	"countersign/internal/actions/briefing"
+	"countersign/internal/call/briefing"
 	"countersign/internal/call/repeat"
 	"countersign/internal/deadline"
 	"countersign/policy"

@@ -12,7 +12,7 @@ import (
 	"countersign/db"
 	"countersign/db/reader"
 	"countersign/internal/actions"
-	"countersign/internal/actions/briefing"
+	"countersign/internal/call/briefing"
 	"countersign/internal/call/repeat"
 	"countersign/policy"
 )

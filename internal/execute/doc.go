@@ -35,5 +35,5 @@
 //
 // A read under "record: access" has no ticket. access.go applies the limits, commits the record and calls Sender.Send.
 // Only these reads reuse connections to an upstream, and each ticket gets a new one. Such a read is repeated once if
-// its reused connection was closed (egress/execute.go).
+// its reused connection was closed (internal/egress/execute.go).
 package execute

@@ -5,8 +5,8 @@ import (
 	"errors"
 
 	"countersign/db"
-	"countersign/egress"
 	"countersign/internal/concurrency/sleep"
+	"countersign/internal/egress"
 )
 
 // The upstream can go away between the connection and the first byte. The send intent is then committed, and released

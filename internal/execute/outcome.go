@@ -15,8 +15,8 @@ import (
 	"countersign/approvals"
 	"countersign/approvals/httpmethod"
 	"countersign/approvals/outcome"
-	"countersign/egress"
 	"countersign/internal/call/preset"
+	"countersign/internal/egress"
 	"countersign/internal/upstream"
 )
 

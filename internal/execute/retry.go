@@ -9,8 +9,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/egress"
 	"countersign/internal/call/preset"
+	"countersign/internal/egress"
 	"countersign/internal/upstream"
 	"countersign/policy"
 )

@@ -4,7 +4,7 @@ import (
 	"slices"
 	"time"
 
-	"countersign/egress"
+	"countersign/internal/egress"
 	"countersign/internal/upstream/upstreamauth"
 	"countersign/policy"
 )

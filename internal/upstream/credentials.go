@@ -10,8 +10,8 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/egress"
 	"countersign/internal/call/callcheck"
+	"countersign/internal/egress"
 	"countersign/internal/upstream/credexec"
 	"countersign/internal/upstream/upstreamauth"
 	"countersign/policy"

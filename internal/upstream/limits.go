@@ -11,9 +11,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/egress"
-	"countersign/health"
 	"countersign/internal/concurrency/sleep"
+	"countersign/internal/egress"
+	"countersign/internal/health"
 	"countersign/policy"
 )
 

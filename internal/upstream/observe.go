@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/egress"
 	"countersign/internal/call/preset"
+	"countersign/internal/egress"
 	"countersign/internal/incident"
 )
 

@@ -16,10 +16,10 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/egress"
 	"countersign/internal/call/accesscall"
 	"countersign/internal/call/preset"
 	"countersign/internal/concurrency/sleep"
+	"countersign/internal/egress"
 	"countersign/internal/incident"
 	"countersign/internal/lru"
 	"countersign/internal/mcp/mcpclient"

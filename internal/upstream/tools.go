@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/egress"
+	"countersign/internal/egress"
 	"countersign/internal/mcp/mcpclient"
 	"countersign/internal/mcp/toolcall"
 	"countersign/internal/upstream/credexec"

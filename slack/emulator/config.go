@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"countersign/internal/deadline"
-	"countersign/internal/outbound/dial"
+	"countersign/internal/dial"
 )
 
 // Config configures a workspace and its one installed app.

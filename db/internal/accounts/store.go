@@ -15,7 +15,7 @@ import (
 	"countersign/approvals/register"
 	"countersign/db/internal/auditlog"
 	"countersign/db/internal/pg"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 	"countersign/internal/postgres/durable"
 )
 

@@ -12,7 +12,7 @@ import (
 	"countersign/approvals/register"
 	"countersign/db/internal/auditlog"
 	"countersign/db/internal/pg"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 )
 
 // selectNewest selects the digest that running processes loaded last. $1 is how long a heartbeat lasts.

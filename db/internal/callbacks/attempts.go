@@ -12,7 +12,7 @@ import (
 	"countersign/db/internal/encryption"
 	"countersign/db/internal/pg"
 	"countersign/db/internal/tickets"
-	"countersign/health"
+	"countersign/internal/health"
 )
 
 // AttemptRecord describes an attempt made under a claim, beyond what its event records.

@@ -10,9 +10,9 @@ import (
 	"countersign/approvals"
 	"countersign/db/internal/execution"
 	"countersign/db/internal/pg"
-	"countersign/health"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/deadline"
+	"countersign/internal/health"
 )
 
 // Admission says whether a delivery may be sent now, and if not, why.

@@ -10,8 +10,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"countersign/db/internal/pg"
-	"countersign/envelope"
 	"countersign/internal/concurrency/batch"
+	"countersign/internal/envelope"
 )
 
 const (

@@ -11,7 +11,7 @@ import (
 	"countersign/approvals"
 	"countersign/db/internal/encryption"
 	"countersign/db/internal/pg"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 )
 
 // Trigger says why an attempt is made.

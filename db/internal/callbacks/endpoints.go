@@ -16,7 +16,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/internal/pg"
-	"countersign/health"
+	"countersign/internal/health"
 )
 
 // ErrEndpointDisabled means that the endpoint gets no callbacks until it is enabled.

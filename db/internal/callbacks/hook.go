@@ -12,7 +12,7 @@ import (
 	"countersign/db/internal/execution"
 	"countersign/db/internal/pg"
 	"countersign/db/internal/tickets"
-	"countersign/internal/facts"
+	"countersign/internal/call/facts"
 )
 
 // wasDelivered holds if the receiver has accepted the delivery d before. A failed repeat does not undo that.

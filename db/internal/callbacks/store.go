@@ -9,8 +9,8 @@ import (
 	"countersign/db/internal/auditlog"
 	"countersign/db/internal/execution"
 	"countersign/db/internal/tickets"
-	"countersign/envelope"
 	"countersign/internal/concurrency/batch"
+	"countersign/internal/envelope"
 )
 
 // Config configures a Store. All fields but PublicURL and Directory are required.

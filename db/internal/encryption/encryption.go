@@ -15,7 +15,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"countersign/approvals"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 )
 
 // The names of the encrypted fields. Each ciphertext is bound to its field's name.

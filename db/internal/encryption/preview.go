@@ -5,7 +5,7 @@ import (
 	"fmt"
 
 	"countersign/approvals"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 )
 
 const fieldPreview = "preview"

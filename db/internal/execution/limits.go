@@ -13,7 +13,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/internal/tickets"
-	"countersign/health"
+	"countersign/internal/health"
 )
 
 // Lane is a limit on the calls to one upstream, or on those of one caller. All processes share it.

@@ -9,7 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/internal/tickets"
-	"countersign/health"
+	"countersign/internal/health"
 )
 
 // A 401 or a rate limit pauses an upstream's approved calls. It may concern only one object, so the calls take turns after

@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"countersign/db/internal/pg"
-	"countersign/health"
+	"countersign/internal/health"
 	"countersign/internal/postgres/durable"
 )
 

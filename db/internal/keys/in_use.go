@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/db/internal/pg"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 )
 
 // For each key in use, encryption_keys holds checkText, encrypted with that key and bound to checkContext.

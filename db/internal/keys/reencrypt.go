@@ -13,7 +13,7 @@ import (
 	"countersign/db/internal/pg"
 	"countersign/db/internal/reservations"
 	"countersign/db/internal/sessions"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 )
 
 // KeySettled is how long a key must be unused before its data is re-encrypted. Processes report their primary key every

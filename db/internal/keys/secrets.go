@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"countersign/db/internal/pg"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 )
 
 // Secret returns 32 random bytes that are created once per name and shared by all processes. They are stored

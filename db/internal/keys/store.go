@@ -4,7 +4,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/db/internal/auditlog"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 )
 
 // Store tracks and rotates the keys of a database.

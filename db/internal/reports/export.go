@@ -18,7 +18,7 @@ import (
 	"countersign/db/internal/auditlog"
 	"countersign/db/internal/pg"
 	"countersign/db/internal/tickets"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 )
 
 // Selection selects the events to export. The zero value selects all.

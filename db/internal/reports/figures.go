@@ -10,7 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/internal/pg"
-	"countersign/health"
+	"countersign/internal/health"
 )
 
 // Figures is the data of the console's charts. It counts the tickets of a period.

@@ -13,7 +13,7 @@ import (
 	"countersign/db/internal/encryption"
 	"countersign/db/internal/pg"
 	"countersign/db/internal/tickets"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 )
 
 // RecordedCall is a call as it was submitted, with its outcome.

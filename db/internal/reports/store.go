@@ -4,7 +4,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/db/internal/pg"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 )
 
 // Store runs reports, on the standby if it is close behind.

@@ -13,7 +13,7 @@ import (
 	"countersign/db/internal/execution"
 	"countersign/db/internal/pg"
 	"countersign/db/internal/tickets"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 )
 
 // Trail is a ticket as its rows describe it, with the events that should produce it.

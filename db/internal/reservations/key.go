@@ -11,8 +11,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/db/internal/pg"
-	"countersign/envelope"
 	"countersign/internal/call/unique"
+	"countersign/internal/envelope"
 )
 
 // keyName is the context to which the encryption of the key is bound.

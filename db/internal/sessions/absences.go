@@ -14,7 +14,7 @@ import (
 	"countersign/db/internal/encryption"
 	"countersign/db/internal/pg"
 	"countersign/db/internal/slackstate"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 )
 
 // absenceRow is a stored absence. seq is the number of the latest event of its stream.

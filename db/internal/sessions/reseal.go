@@ -6,7 +6,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"countersign/db/internal/encryption"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 )
 
 // sealedWithOtherKey matches rows that are sealed with a key other than $1.

@@ -6,7 +6,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/db/internal/auditlog"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 )
 
 // Store reads and writes sessions, passkeys, Slack links and absences.

@@ -7,7 +7,7 @@ import (
 
 	"countersign/db/internal/pg"
 	"countersign/db/internal/tickets"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 )
 
 // Store reads and writes the Slack tables.

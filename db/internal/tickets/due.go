@@ -11,7 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/internal/pg"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 	"countersign/internal/postgres/riversql"
 )
 

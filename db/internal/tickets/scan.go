@@ -10,8 +10,8 @@ import (
 	"countersign/audit"
 	"countersign/db/internal/encryption"
 	"countersign/db/internal/pg"
-	"countersign/envelope"
 	"countersign/internal/call/display"
+	"countersign/internal/envelope"
 )
 
 // Columns select a ticket and its call, without the headers, the body and the decisions.

@@ -12,8 +12,8 @@ import (
 	"countersign/db/internal/auditlog"
 	"countersign/db/internal/feed"
 	"countersign/db/internal/pg"
-	"countersign/envelope"
 	"countersign/internal/concurrency/batch"
+	"countersign/internal/envelope"
 	"countersign/internal/lru"
 )
 

@@ -8,7 +8,7 @@ import (
 	"net/http"
 	"strings"
 
-	"countersign/egress"
+	"countersign/internal/egress"
 	"countersign/internal/mcp/mcptool"
 	"countersign/internal/mcp/toolcall"
 )

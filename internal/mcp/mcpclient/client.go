@@ -11,7 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"countersign/egress"
+	"countersign/internal/egress"
 	"countersign/internal/lru"
 	"countersign/internal/mcp/toolcall"
 )

@@ -9,7 +9,7 @@ import (
 	"regexp"
 	"strings"
 
-	"countersign/egress"
+	"countersign/internal/egress"
 	"countersign/internal/mcp/mcptool"
 	"countersign/internal/mcp/toolcall"
 )

@@ -15,8 +15,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/egress"
 	"countersign/internal/deadline"
+	"countersign/internal/egress"
 	"countersign/internal/mcp/mcpclient"
 	"countersign/internal/mcp/toolcall"
 )

@@ -9,7 +9,7 @@ import (
 	"sync"
 	"time"
 
-	"countersign/egress"
+	"countersign/internal/egress"
 )
 
 // maxServerRequests bounds the requests of a server that are answered during one call.

@@ -13,8 +13,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"countersign/egress"
 	"countersign/internal/deadline"
+	"countersign/internal/egress"
 	"countersign/internal/mcp/mcptool"
 	"countersign/internal/mcp/toolcall"
 	"countersign/internal/text/boundedjson"

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"countersign/egress"
+	"countersign/internal/egress"
 	"countersign/internal/mcp/mcptool"
 )
 

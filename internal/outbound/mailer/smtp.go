@@ -19,8 +19,8 @@ import (
 	"github.com/wneessen/go-mail"
 	"github.com/wneessen/go-mail/smtp"
 
-	"countersign/egress"
-	"countersign/internal/outbound/dial"
+	"countersign/internal/dial"
+	"countersign/internal/egress"
 	"countersign/internal/upstream/upstreamauth"
 	"countersign/policy"
 )

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/internal/actions/briefing"
+	"countersign/internal/call/briefing"
 	"countersign/internal/form"
 	"countersign/internal/slack/render"
 	"countersign/internal/text/boundedjson"

@@ -8,8 +8,8 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
-	"countersign/internal/actions/briefing"
-	"countersign/internal/actions/checks"
+	"countersign/internal/call/briefing"
+	"countersign/internal/call/checks"
 	"countersign/internal/call/describe"
 	"countersign/internal/text/plural"
 )

@@ -11,8 +11,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/approvals/extid"
-	"countersign/internal/actions/briefing"
-	"countersign/internal/actions/checks"
+	"countersign/internal/call/briefing"
+	"countersign/internal/call/checks"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
 	"countersign/internal/mcp/toolcall"

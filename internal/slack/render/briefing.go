@@ -8,7 +8,7 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals/extid"
-	"countersign/internal/actions/briefing"
+	"countersign/internal/call/briefing"
 	"countersign/internal/call/describe"
 )
 

@@ -6,7 +6,7 @@ import (
 	slackgo "github.com/slack-go/slack"
 
 	"countersign/approvals"
-	"countersign/internal/actions/checks"
+	"countersign/internal/call/checks"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
 )

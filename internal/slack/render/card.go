@@ -9,8 +9,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/approvals/story"
-	"countersign/internal/actions/briefing"
-	"countersign/internal/actions/checks"
+	"countersign/internal/call/briefing"
+	"countersign/internal/call/checks"
 	"countersign/internal/call/describe"
 	"countersign/internal/mcp/toolcall"
 	"countersign/internal/text/plural"

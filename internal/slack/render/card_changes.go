@@ -5,7 +5,7 @@ import (
 	"encoding/hex"
 	"slices"
 
-	"countersign/internal/actions/briefing"
+	"countersign/internal/call/briefing"
 	"countersign/internal/call/describe"
 )
 

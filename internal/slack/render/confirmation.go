@@ -3,7 +3,7 @@ package render
 import (
 	"strings"
 
-	"countersign/internal/actions/briefing"
+	"countersign/internal/call/briefing"
 	"countersign/internal/call/describe"
 	"countersign/internal/text/plural"
 )

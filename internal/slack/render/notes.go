@@ -9,7 +9,7 @@ import (
 	"countersign/approvals"
 	"countersign/approvals/outcome"
 	"countersign/approvals/story"
-	"countersign/internal/actions/briefing"
+	"countersign/internal/call/briefing"
 	"countersign/internal/call/describe"
 	"countersign/internal/text/plural"
 )

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/internal/actions/briefing"
+	"countersign/internal/call/briefing"
 	"countersign/internal/slack/render"
 )
 

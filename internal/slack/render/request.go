@@ -1,7 +1,7 @@
 package render
 
 import (
-	"countersign/internal/actions/checks"
+	"countersign/internal/call/checks"
 	"countersign/internal/call/describe"
 )
 

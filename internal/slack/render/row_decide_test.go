@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/internal/actions/checks"
+	"countersign/internal/call/checks"
 	"countersign/internal/call/describe"
 	"countersign/internal/slack/render"
 )

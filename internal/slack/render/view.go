@@ -12,7 +12,7 @@ import (
 	"countersign/approvals"
 	"countersign/approvals/extid"
 	"countersign/approvals/story"
-	"countersign/internal/actions/briefing"
+	"countersign/internal/call/briefing"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/repeat"
 	"countersign/internal/text/plural"

@@ -18,7 +18,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/egress/egresstest"
+	"countersign/internal/egress/egresstest"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
 	"countersign/slack/emulator"

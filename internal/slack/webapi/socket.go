@@ -18,7 +18,7 @@ import (
 	"github.com/gorilla/websocket"
 
 	"countersign/internal/concurrency/sleep"
-	"countersign/internal/outbound/dial"
+	"countersign/internal/dial"
 	"countersign/internal/slack/wire"
 )
 

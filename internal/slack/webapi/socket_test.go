@@ -15,7 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/egress"
+	"countersign/internal/egress"
 	"countersign/internal/slack/webapi"
 	"countersign/slack/emulator"
 )

@@ -15,7 +15,7 @@ import (
 
 	"countersign/audit"
 	"countersign/db"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 )
 
 // Log is the audit log of one installation.

@@ -15,7 +15,7 @@ import (
 
 	"countersign/audit"
 	"countersign/db"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 	"countersign/internal/testtools/auditcheck"
 	"countersign/internal/testtools/harness"
 	"countersign/invariants"

@@ -5,7 +5,7 @@ import (
 	"errors"
 
 	"countersign/audit"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 )
 
 // Keys are the secrets that all processes of one installation share.

@@ -13,7 +13,7 @@ import (
 	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/directory"
-	"countersign/egress"
+	"countersign/internal/egress"
 	"countersign/internal/slack/webapi"
 	"countersign/internal/slack/wire"
 	"countersign/jobs"

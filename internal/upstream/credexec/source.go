@@ -8,7 +8,7 @@ import (
 	"sync"
 	"time"
 
-	"countersign/egress"
+	"countersign/internal/egress"
 )
 
 const (

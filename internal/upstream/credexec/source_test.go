@@ -17,7 +17,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/egress"
+	"countersign/internal/egress"
 	"countersign/internal/upstream/credexec"
 )
 

@@ -12,8 +12,8 @@ import (
 	"github.com/aws/aws-sdk-go-v2/service/sts"
 	"github.com/aws/aws-sdk-go-v2/service/sts/types"
 
-	"countersign/egress"
 	"countersign/internal/call/callcheck"
+	"countersign/internal/egress"
 	"countersign/policy"
 )
 

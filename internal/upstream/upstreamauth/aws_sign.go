@@ -12,8 +12,8 @@ import (
 	v4 "github.com/aws/aws-sdk-go-v2/aws/signer/v4"
 	"github.com/aws/smithy-go/encoding/httpbinding"
 
-	"countersign/egress"
 	"countersign/internal/call/preset"
+	"countersign/internal/egress"
 	"countersign/policy"
 )
 

@@ -11,7 +11,7 @@ import (
 
 	"golang.org/x/oauth2"
 
-	"countersign/egress"
+	"countersign/internal/egress"
 )
 
 // jwtPattern matches a JSON Web Token. A token service may quote the assertion that it rejects.

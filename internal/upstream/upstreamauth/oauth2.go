@@ -12,8 +12,8 @@ import (
 	"golang.org/x/oauth2"
 	"golang.org/x/oauth2/clientcredentials"
 
-	"countersign/egress"
 	"countersign/internal/call/callcheck"
+	"countersign/internal/egress"
 	"countersign/internal/text/boundedjson"
 	"countersign/policy"
 )

@@ -20,7 +20,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/egress"
+	"countersign/internal/egress"
 	"countersign/internal/upstream/upstreamauth"
 	"countersign/policy"
 )

@@ -17,7 +17,7 @@ import (
 
 	"golang.org/x/sync/singleflight"
 
-	"countersign/egress"
+	"countersign/internal/egress"
 	"countersign/internal/lru"
 	"countersign/policy"
 )

@@ -5,8 +5,8 @@ import (
 	"net/http"
 	"net/url"
 
-	"countersign/egress"
 	"countersign/internal/call/callcheck"
+	"countersign/internal/egress"
 	"countersign/policy"
 )
 

@@ -13,8 +13,8 @@ import (
 	"countersign/approvals"
 	"countersign/approvals/register"
 	"countersign/db"
-	"countersign/envelope"
 	"countersign/internal/call/unique"
+	"countersign/internal/envelope"
 	"countersign/internal/postgres/durable"
 )
 

@@ -7,7 +7,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/approvals/story"
-	"countersign/internal/facts"
+	"countersign/internal/call/facts"
 	"countersign/internal/text/plural"
 	"countersign/policy"
 )

@@ -16,7 +16,7 @@ import (
 
 	"countersign/cmd/countersign/internal/doctor"
 	"countersign/db/dbtest"
-	"countersign/internal/outbound/pagerduty/pagerdutytest"
+	"countersign/internal/pagerduty/pagerdutytest"
 	"countersign/slack/emulator"
 )
 

@@ -20,7 +20,7 @@ import (
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/db"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 	"countersign/internal/postgres/pgurl"
 	"countersign/internal/text/plural"
 )

@@ -12,7 +12,7 @@ import (
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/db"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 	"countersign/jobs"
 	"countersign/policy"
 )

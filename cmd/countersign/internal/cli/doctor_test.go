@@ -25,7 +25,7 @@ import (
 	"countersign/cmd/countersign/internal/doctor"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 	"countersign/invariants"
 	"countersign/slack/emulator"
 )

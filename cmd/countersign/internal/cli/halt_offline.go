@@ -5,7 +5,7 @@ import (
 	"log/slog"
 	"strings"
 
-	"countersign/egress"
+	"countersign/internal/egress"
 	"countersign/jobs"
 	"countersign/policy"
 )

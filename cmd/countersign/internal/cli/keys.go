@@ -19,7 +19,7 @@ import (
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/setup"
 	"countersign/cmd/countersign/internal/term"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 	"countersign/internal/fileowner"
 	"countersign/policy"
 )

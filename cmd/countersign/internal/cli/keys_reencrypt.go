@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/db"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 )
 
 type reencryptCmd struct {

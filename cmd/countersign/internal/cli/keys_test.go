@@ -14,8 +14,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/egress"
-	"countersign/envelope"
+	"countersign/internal/egress"
+	"countersign/internal/envelope"
 )
 
 func TestKeysNewPrintsAKeyAndTheHashOfIt(t *testing.T) {

@@ -14,7 +14,7 @@ import (
 	"countersign/cmd/countersign/internal/service"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 	"countersign/policy"
 )
 

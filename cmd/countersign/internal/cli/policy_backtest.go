@@ -10,7 +10,7 @@ import (
 
 	"countersign/cmd/countersign/internal/term"
 	"countersign/db"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 	"countersign/policy"
 )
 

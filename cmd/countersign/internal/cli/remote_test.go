@@ -24,7 +24,7 @@ import (
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/db/dbtest"
-	"countersign/internal/actions/briefing"
+	"countersign/internal/call/briefing"
 	"countersign/internal/call/describe"
 	"countersign/internal/concurrency/sleep"
 )

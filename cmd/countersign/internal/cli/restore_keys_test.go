@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/db/dbtest"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 )
 
 func TestE2EOneCommandRestoresInAnEmptyFolder(t *testing.T) {

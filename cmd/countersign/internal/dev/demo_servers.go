@@ -11,7 +11,7 @@ import (
 	"sync"
 	"time"
 
-	"countersign/egress"
+	"countersign/internal/egress"
 )
 
 // serveDemo serves a handler until ctx ends.

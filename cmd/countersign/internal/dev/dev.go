@@ -19,7 +19,7 @@ import (
 	"countersign/cmd/countersign/internal/setup"
 	"countersign/cmd/countersign/internal/slackapp"
 	"countersign/db/embedded"
-	"countersign/egress"
+	"countersign/internal/egress"
 	"countersign/policy"
 	"countersign/slack/emulator"
 )

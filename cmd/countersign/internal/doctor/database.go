@@ -19,7 +19,7 @@ import (
 	"countersign/approvals/register"
 	"countersign/cmd/countersign/internal/service"
 	"countersign/db"
-	"countersign/envelope"
+	"countersign/internal/envelope"
 	"countersign/internal/postgres/dbconns"
 	"countersign/internal/postgres/durable"
 	"countersign/internal/postgres/pgurl"

@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"strings"
 
-	"countersign/egress"
+	"countersign/internal/egress"
 	"countersign/internal/mcp/mcpclient"
 	"countersign/internal/mcp/toolcall"
 	"countersign/internal/text/plural"

@@ -17,8 +17,8 @@ import (
 
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/slackapp"
-	"countersign/egress"
 	"countersign/interact"
+	"countersign/internal/egress"
 	"countersign/internal/slack/webapi"
 	"countersign/internal/slack/wire"
 	"countersign/policy"

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/egress"
+	"countersign/internal/egress"
 	"countersign/internal/outbound/mailer"
 	"countersign/policy"
 )

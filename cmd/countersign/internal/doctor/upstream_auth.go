@@ -3,7 +3,7 @@ package doctor
 import (
 	"context"
 
-	"countersign/egress"
+	"countersign/internal/egress"
 	"countersign/internal/upstream"
 	"countersign/internal/upstream/upstreamauth"
 	"countersign/jobs"

@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/db/dbtest"
-	"countersign/internal/actions/briefing"
+	"countersign/internal/call/briefing"
 	"countersign/slack/emulator"
 )
 

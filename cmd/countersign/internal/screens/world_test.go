@@ -23,7 +23,7 @@ import (
 
 	"countersign/cmd/countersign/internal/service"
 	"countersign/db/dbtest"
-	"countersign/egress/egresstest"
+	"countersign/internal/egress/egresstest"
 	versions "countersign/internal/history"
 	"countersign/internal/slack/webapi"
 	"countersign/internal/testtools/auditcheck"

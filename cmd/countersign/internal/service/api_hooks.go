@@ -7,8 +7,8 @@ import (
 	"log/slog"
 
 	"countersign/api"
-	"countersign/egress"
 	"countersign/internal/call/accesscall"
+	"countersign/internal/egress"
 	"countersign/jobs"
 	"countersign/policy"
 )

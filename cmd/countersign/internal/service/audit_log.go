@@ -8,9 +8,9 @@ import (
 
 	"countersign/cmd/countersign/internal/logkey"
 	"countersign/db"
-	"countersign/egress"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/deadline"
+	"countersign/internal/egress"
 	"countersign/ledger"
 	"countersign/policy"
 )

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"net/url"
 
-	"countersign/egress"
+	"countersign/internal/egress"
 	"countersign/policy"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"countersign/egress"
+	"countersign/internal/egress"
 	"countersign/jobs"
 	"countersign/policy"
 )

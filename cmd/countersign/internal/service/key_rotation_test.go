@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/db/dbtest"
-	"countersign/egress/egresstest"
-	"countersign/envelope"
+	"countersign/internal/egress/egresstest"
+	"countersign/internal/envelope"
 	"countersign/policy"
 )
 

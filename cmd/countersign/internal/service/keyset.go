@@ -7,7 +7,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"countersign/envelope"
+	"countersign/internal/envelope"
 	"countersign/internal/fileowner"
 	"countersign/internal/upstream/credexec"
 	"countersign/policy"

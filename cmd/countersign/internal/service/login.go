@@ -8,8 +8,8 @@ import (
 	"slices"
 	"time"
 
-	"countersign/egress"
-	"countersign/identity"
+	"countersign/internal/egress"
+	"countersign/internal/identity"
 	"countersign/internal/upstream"
 	"countersign/policy"
 )

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"countersign/identity"
+	"countersign/internal/identity"
 	"countersign/policy"
 )
 

@@ -7,8 +7,8 @@ import (
 	"sync"
 	"time"
 
-	"countersign/egress"
-	"countersign/internal/outbound/pagerduty"
+	"countersign/internal/egress"
+	"countersign/internal/pagerduty"
 	"countersign/policy"
 )
 

@@ -14,9 +14,9 @@ import (
 
 	"countersign/db"
 	"countersign/directory"
-	"countersign/egress"
 	"countersign/interact"
 	"countersign/internal/concurrency/sleep"
+	"countersign/internal/egress"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
