@@ -59,7 +59,7 @@ linters:
             {pkg: countersign/interact, desc: siblings}, {pkg: countersign/notify, desc: siblings}]}
         interact-beside-notify: {files: ["**/interact/*.go", "!$test"], deny: [{pkg: countersign/notify, desc: siblings}]}
         notify-beside-interact: {files: ["**/notify/*.go", "!$test"], deny: [{pkg: countersign/interact, desc: siblings}]}
-        cel-in-policy: {files: ["!**/policy/internal/cel/*.go"], deny: [{pkg: cel.dev/cel-go, desc: only policy/internal/cel}]}
+        cel-in-policy: {files: ["!**/policy/cel/*.go"], deny: [{pkg: cel.dev/cel-go, desc: only policy/cel}]}
         slack-go-in-slack:
           {files: ["!**/slack/*.go", "!**/slack/**/*.go"], deny: [{pkg: github.com/slack-go/slack, desc: only slack and render}]}
         river-in-jobs: {files: ["!**/jobs/*.go", "!**/jobs/internal/riverx/*.go", "!**/riversql/*_test.go"], deny: [{pkg: riverqueue.com/riverui, desc: only jobs}, {pkg: github.com/riverqueue/river, desc: only jobs}]}

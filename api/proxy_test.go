@@ -17,9 +17,9 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/internal/call/accesscall"
 	"countersign/internal/postgres/durable"
 	"countersign/policy"
+	"countersign/policy/accesscall"
 )
 
 // headersOf returns a response's headers without the framing and the date.

@@ -17,12 +17,12 @@ import (
 	"countersign/api/internal/stream"
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/call/accesscall"
 	"countersign/internal/concurrency/ratelimit"
 	"countersign/internal/gate"
 	"countersign/internal/identity"
 	"countersign/internal/mcp/toolcall"
 	"countersign/policy"
+	"countersign/policy/accesscall"
 )
 
 // Defaults for Config.MaxWait and Config.RequestTimeout.

@@ -11,8 +11,8 @@ import (
 	"countersign/db"
 	"countersign/internal/call/callcheck"
 	"countersign/internal/history"
-	"countersign/internal/text/ruletext"
 	"countersign/policy"
+	"countersign/policy/ruletext"
 )
 
 // policiesPage shows the rules, and a form to try a call against them.

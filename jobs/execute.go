@@ -8,8 +8,8 @@ import (
 	"github.com/riverqueue/river"
 
 	"countersign/db"
-	"countersign/internal/call/accesscall"
 	"countersign/internal/execute"
+	"countersign/policy/accesscall"
 )
 
 // This file connects package execute, which sends the calls, to River.

@@ -14,10 +14,10 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/call/accesscall"
 	"countersign/internal/egress"
 	"countersign/internal/upstream"
 	"countersign/policy"
+	"countersign/policy/accesscall"
 )
 
 const (

@@ -16,11 +16,11 @@ import (
 	"countersign/approvals"
 	"countersign/audit"
 	"countersign/db"
-	"countersign/internal/call/accesscall"
 	"countersign/internal/execute"
 	"countersign/internal/mcp/toolcall"
 	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
+	"countersign/policy/accesscall"
 )
 
 // toolServer is an MCP server of the official SDK with the one tool erase.

@@ -16,7 +16,7 @@ import (
 	"countersign/internal/incident"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
-	"countersign/internal/text/ruletext"
+	"countersign/policy/ruletext"
 )
 
 // Post renders a post from the current state. It returns [ErrOver] if the post is obsolete, and an [*Undeliverable] if

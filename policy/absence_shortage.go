@@ -8,7 +8,7 @@ import (
 	"countersign/approvals"
 	"countersign/approvals/extid"
 	"countersign/internal/text/plural"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/yamlfile"
 )
 
 // adviseOnAbsences names the rules that an absence leaves short, for each entry of delegates and each away that has not ended.

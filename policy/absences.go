@@ -8,7 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/text/lenient"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/yamlfile"
 )
 
 // maxDelegates bounds a chain of delegates. Package approvals has the same limit.

@@ -4,7 +4,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/policy/internal/backtest"
+	"countersign/policy/backtest"
 )
 
 // BacktestConfig says which policies a [Backtest] compares.

@@ -5,7 +5,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/call/display"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/yamlfile"
 )
 
 // Batches reports whether a ticket is listed with similar ones for a common decision. The current configuration

@@ -9,9 +9,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/approvals/httpmethod"
-	"countersign/policy/internal/cel"
-	"countersign/policy/internal/phrase"
-	"countersign/policy/internal/urlpath"
+	"countersign/policy/cel"
+	"countersign/policy/phrase"
+	"countersign/policy/urlpath"
 )
 
 // Budget limits what an allow rule lets each caller do within a rolling window.

@@ -8,8 +8,8 @@ import (
 	"strconv"
 	"strings"
 
-	"countersign/policy/internal/config"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/config"
+	"countersign/policy/yamlfile"
 )
 
 // origin returns a callback origin in the canonical form scheme://host:port. It reports an origin that callbacks could

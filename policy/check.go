@@ -6,9 +6,9 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/policy/internal/config"
-	"countersign/policy/internal/phrase"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/config"
+	"countersign/policy/phrase"
+	"countersign/policy/yamlfile"
 )
 
 // check runs the checks that need all files: names and references first, then quorums and unreachable rules.

@@ -4,7 +4,7 @@ import (
 	"regexp"
 
 	"countersign/approvals"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/yamlfile"
 )
 
 // doubt records a likely mistake in a rule's match, such as a test that is never true.

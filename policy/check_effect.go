@@ -12,9 +12,9 @@ import (
 	"countersign/internal/call/callcheck"
 	"countersign/internal/call/display"
 	"countersign/internal/call/request"
-	"countersign/policy/internal/cel"
-	"countersign/policy/internal/urlpath"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/cel"
+	"countersign/policy/urlpath"
+	"countersign/policy/yamlfile"
 )
 
 // This file warns about settings that load but cannot take effect for the calls that their rule matches.

@@ -9,9 +9,9 @@ import (
 	"countersign/internal/call/display"
 	"countersign/internal/call/request"
 	"countersign/internal/form"
-	"countersign/policy/internal/phrase"
-	"countersign/policy/internal/urlpath"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/phrase"
+	"countersign/policy/urlpath"
+	"countersign/policy/yamlfile"
 )
 
 // checkForms checks what forms refer to, and completes their fields.

@@ -8,7 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/text/plural"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/yamlfile"
 )
 
 // directory returns the people, groups and owners as configured.

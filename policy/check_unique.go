@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/yamlfile"
 )
 
 // checkUnique reports each rule with unique that a call could get past.

@@ -5,8 +5,8 @@ import (
 	"iter"
 	"slices"
 
-	"countersign/policy/internal/phrase"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/phrase"
+	"countersign/policy/yamlfile"
 )
 
 // maxAtoms bounds the search for rules that several earlier rules hide together. A rule that a

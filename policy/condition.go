@@ -11,11 +11,11 @@ import (
 	"github.com/goccy/go-yaml/token"
 
 	"countersign/approvals/extid"
-	"countersign/policy/internal/cel"
-	"countersign/policy/internal/config"
-	"countersign/policy/internal/phrase"
-	"countersign/policy/internal/urlpath"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/cel"
+	"countersign/policy/config"
+	"countersign/policy/phrase"
+	"countersign/policy/urlpath"
+	"countersign/policy/yamlfile"
 )
 
 // ConditionHeaders returns the request headers that the conditions of an upstream's rules read,

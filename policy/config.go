@@ -7,7 +7,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/approvals/register"
-	"countersign/policy/internal/cel"
+	"countersign/policy/cel"
 )
 
 // Config is a complete, validated configuration. It is safe for concurrent use. Callers must not modify it or anything

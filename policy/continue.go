@@ -9,8 +9,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/call/display"
-	"countersign/policy/internal/cel"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/cel"
+	"countersign/policy/yamlfile"
 )
 
 // whyContinues completes "Rule … was added: " for a rule with continue that matches the call as it is written.

@@ -9,9 +9,9 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"countersign/approvals"
-	"countersign/policy/internal/cel"
-	"countersign/policy/internal/phrase"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/cel"
+	"countersign/policy/phrase"
+	"countersign/policy/yamlfile"
 )
 
 const (

@@ -9,10 +9,10 @@ import (
 
 	"github.com/goccy/go-yaml/ast"
 
-	"countersign/policy/internal/config"
-	"countersign/policy/internal/phrase"
-	"countersign/policy/internal/urlpath"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/config"
+	"countersign/policy/phrase"
+	"countersign/policy/urlpath"
+	"countersign/policy/yamlfile"
 )
 
 const (

@@ -7,8 +7,8 @@ import (
 
 	"github.com/goccy/go-yaml/ast"
 
-	"countersign/policy/internal/cel"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/cel"
+	"countersign/policy/yamlfile"
 )
 
 // These limits keep a form, and the list of all forms, within one of Slack's dialogs. Lengths count UTF-16 units.

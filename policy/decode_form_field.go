@@ -10,9 +10,9 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"countersign/internal/form"
-	"countersign/policy/internal/cel"
-	"countersign/policy/internal/phrase"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/cel"
+	"countersign/policy/phrase"
+	"countersign/policy/yamlfile"
 )
 
 // maxDecimals bounds the decimal places of money. With more, ordinary amounts would not fit 64 bits.

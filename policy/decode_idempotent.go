@@ -10,7 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/call/callcheck"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/yamlfile"
 )
 
 // namesKeyHeader tells the name of a header from a boolean, also from a mistyped one.

@@ -8,8 +8,8 @@ import (
 
 	"countersign/internal/call/callcheck"
 	"countersign/internal/call/preset"
-	"countersign/policy/internal/phrase"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/phrase"
+	"countersign/policy/yamlfile"
 )
 
 // keyFrom decodes the places where a client may put its key. An entry is one of [preset.KeySources] or a header name.

@@ -7,8 +7,8 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"countersign/internal/openapi/openapitool"
-	"countersign/policy/internal/config"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/config"
+	"countersign/policy/yamlfile"
 )
 
 // maxToolWarnings bounds the warnings about one OpenAPI document.

@@ -11,9 +11,9 @@ import (
 
 	"github.com/goccy/go-yaml/ast"
 
-	"countersign/policy/internal/config"
-	"countersign/policy/internal/phrase"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/config"
+	"countersign/policy/phrase"
+	"countersign/policy/yamlfile"
 )
 
 // maxAccounts bounds the accounts of one kind that a person has.

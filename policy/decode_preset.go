@@ -11,8 +11,8 @@ import (
 
 	"countersign/internal/call/callcheck"
 	"countersign/internal/call/preset"
-	"countersign/policy/internal/phrase"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/phrase"
+	"countersign/policy/yamlfile"
 )
 
 // presetEntry stands for the preset's own entries in a list that overrides them.

@@ -6,9 +6,9 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"countersign/approvals"
-	"countersign/policy/internal/phrase"
-	"countersign/policy/internal/urlpath"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/phrase"
+	"countersign/policy/urlpath"
+	"countersign/policy/yamlfile"
 )
 
 // previewDecoder decodes the preview of one rule.

@@ -9,8 +9,8 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"countersign/approvals"
-	"countersign/policy/internal/urlpath"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/urlpath"
+	"countersign/policy/yamlfile"
 )
 
 const day = 24 * time.Hour

@@ -10,8 +10,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/text/plural"
-	"countersign/policy/internal/phrase"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/phrase"
+	"countersign/policy/yamlfile"
 )
 
 const (

@@ -10,8 +10,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/call/callcheck"
-	"countersign/policy/internal/config"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/config"
+	"countersign/policy/yamlfile"
 )
 
 const (

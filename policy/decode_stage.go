@@ -7,7 +7,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/text/duration"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/yamlfile"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 
 	"countersign/internal/call/callcheck"
 	"countersign/internal/mcp/toolcall"
-	"countersign/policy/internal/phrase"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/phrase"
+	"countersign/policy/yamlfile"
 )
 
 const maxToolPatterns = 200

@@ -15,9 +15,9 @@ import (
 
 	"countersign/internal/call/callcheck"
 	"countersign/internal/call/preset"
-	"countersign/policy/internal/config"
-	"countersign/policy/internal/phrase"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/config"
+	"countersign/policy/phrase"
+	"countersign/policy/yamlfile"
 )
 
 const (

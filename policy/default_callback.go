@@ -8,8 +8,8 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"countersign/approvals"
-	"countersign/policy/internal/phrase"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/phrase"
+	"countersign/policy/yamlfile"
 )
 
 // CallbackFor returns the callback that a submit has named, or else the caller's default, or nil. plans are those that it may get.

@@ -6,9 +6,9 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"countersign/approvals/extid"
-	"countersign/policy/internal/config"
-	"countersign/policy/internal/phrase"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/config"
+	"countersign/policy/phrase"
+	"countersign/policy/yamlfile"
 )
 
 // delegateDraft is an entry of delegates. person is a name or a member ID.

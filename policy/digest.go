@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/policy/internal/config"
+	"countersign/policy/config"
 )
 
 // A digest is the hash of a domain prefix and the JSON of a canonical struct. Canonical structs have a fixed field

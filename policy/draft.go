@@ -9,9 +9,9 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"countersign/approvals"
-	"countersign/policy/internal/cel"
-	"countersign/policy/internal/urlpath"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/cel"
+	"countersign/policy/urlpath"
+	"countersign/policy/yamlfile"
 )
 
 // draft is the configuration as written. It keeps positions for the checks that run after all files are read.

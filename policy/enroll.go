@@ -8,8 +8,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/approvals/extid"
-	"countersign/policy/internal/config"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/config"
+	"countersign/policy/yamlfile"
 )
 
 // Enrolls reports whether a group enrolls the members of its Slack user group as people.

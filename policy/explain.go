@@ -7,10 +7,10 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/policy/internal/cel"
-	"countersign/policy/internal/phrase"
-	"countersign/policy/internal/trial"
-	"countersign/policy/internal/urlpath"
+	"countersign/policy/cel"
+	"countersign/policy/phrase"
+	"countersign/policy/trial"
+	"countersign/policy/urlpath"
 )
 
 // Explanation shows how a configuration arrives at the plan for a call, and who could approve it.

@@ -1,6 +1,6 @@
 package policy
 
-import "countersign/policy/internal/yamlfile"
+import "countersign/policy/yamlfile"
 
 // ParseObserved is Parse with a [yamlfile.Decoder.Observe].
 func ParseObserved(name string, src []byte, getenv func(string) string, observe func([]string, yamlfile.Fields)) error {

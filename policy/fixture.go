@@ -8,9 +8,9 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"countersign/approvals"
-	"countersign/policy/internal/config"
-	"countersign/policy/internal/fixtures"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/config"
+	"countersign/policy/fixtures"
+	"countersign/policy/yamlfile"
 )
 
 // FixtureTime is the submission time of a case that names none: a Monday at noon UTC. It is fixed so that results do

@@ -1,8 +1,8 @@
 package policy
 
 import (
-	"countersign/policy/internal/fixtures"
-	"countersign/policy/internal/phrase"
+	"countersign/policy/fixtures"
+	"countersign/policy/phrase"
 )
 
 // submitSimilar submits the later calls of a case, after its decisions.

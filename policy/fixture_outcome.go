@@ -10,8 +10,8 @@ import (
 	"countersign/approvals"
 	"countersign/approvals/extid"
 	"countersign/internal/form"
-	"countersign/policy/internal/fixtures"
-	"countersign/policy/internal/phrase"
+	"countersign/policy/fixtures"
+	"countersign/policy/phrase"
 )
 
 // outcomeOf runs a case. It first gives the case of a form its caller and its call.

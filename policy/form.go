@@ -7,7 +7,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/form"
-	"countersign/policy/internal/urlpath"
+	"countersign/policy/urlpath"
 )
 
 // Form lets people ask for a call. It only builds the call, which the rules then treat like any other.

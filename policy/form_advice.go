@@ -8,8 +8,8 @@ import (
 
 	"countersign/internal/call/callcheck"
 	"countersign/internal/form"
-	"countersign/policy/internal/cel"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/cel"
+	"countersign/policy/yamlfile"
 )
 
 // Advice lists the likely mistakes in forms. Unlike [Config.Warnings], they are no reason to refuse a configuration.

@@ -11,7 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/call/callcheck"
-	"countersign/policy/internal/cel"
+	"countersign/policy/cel"
 )
 
 // textTemplate is a text with expressions between {{ and }}.

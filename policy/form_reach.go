@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/policy/internal/cel"
-	"countersign/policy/internal/urlpath"
+	"countersign/policy/cel"
+	"countersign/policy/urlpath"
 )
 
 // formReach says which rules the calls of a form can get, whatever is entered.

@@ -9,7 +9,7 @@ import (
 	"countersign/internal/call/preset"
 	"countersign/internal/form"
 	"countersign/internal/text/shorten"
-	"countersign/policy/internal/cel"
+	"countersign/policy/cel"
 )
 
 // maxResultText bounds a text of a form's result, in characters.

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/policy/internal/cel"
+	"countersign/policy/cel"
 )
 
 const reachDomain = "countersign-rule-reach/v1\n"

@@ -14,9 +14,9 @@ import (
 	"countersign/internal/call/callcheck"
 	"countersign/internal/call/display"
 	"countersign/internal/call/request"
-	"countersign/policy/internal/cel"
-	"countersign/policy/internal/phrase"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/cel"
+	"countersign/policy/phrase"
+	"countersign/policy/yamlfile"
 )
 
 // Grants lets the approvers of a rule approve similar calls in advance.

@@ -8,8 +8,8 @@ import (
 	"github.com/goccy/go-yaml/ast"
 
 	"countersign/approvals"
-	"countersign/policy/internal/phrase"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/phrase"
+	"countersign/policy/yamlfile"
 )
 
 // Hours are the working hours of a group.

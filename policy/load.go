@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"countersign/approvals/absence"
-	"countersign/policy/internal/config"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/config"
+	"countersign/policy/yamlfile"
 )
 
 // The default drain is defaultDrain, or exceeds every upstream's timeout by drainMargin.

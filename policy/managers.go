@@ -6,8 +6,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/approvals/extid"
-	"countersign/policy/internal/phrase"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/phrase"
+	"countersign/policy/yamlfile"
 )
 
 // managers returns [approvals.Directory.Managers] for the members that the groups have now.

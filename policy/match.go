@@ -4,8 +4,8 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/policy/internal/cel"
-	"countersign/policy/internal/urlpath"
+	"countersign/policy/cel"
+	"countersign/policy/urlpath"
 )
 
 // match is a rule that matches one reading of a call.

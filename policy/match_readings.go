@@ -4,9 +4,9 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/policy/internal/cel"
-	"countersign/policy/internal/phrase"
-	"countersign/policy/internal/urlpath"
+	"countersign/policy/cel"
+	"countersign/policy/phrase"
+	"countersign/policy/urlpath"
 )
 
 // splitPath splits and unescapes a path. It returns false if the upstream does not accept the path.

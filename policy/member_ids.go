@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/yamlfile"
 )
 
 // ListedByAddress returns the listed person who has an account's e-mail address, but no Slack account. It returns "" if

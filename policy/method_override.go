@@ -5,7 +5,7 @@ import (
 
 	"countersign/internal/call/callcheck"
 	"countersign/internal/call/request"
-	"countersign/policy/internal/cel"
+	"countersign/policy/cel"
 )
 
 // overrides are the parameters that make servers treat a request as another one. Rails, Laravel, Symfony and Express

@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/policy/internal/config"
+	"countersign/policy/config"
 )
 
 // approvedUnder is the configuration that a call is approved under. It has something in every

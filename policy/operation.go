@@ -9,7 +9,7 @@ import (
 	"countersign/internal/call/preset"
 	"countersign/internal/call/request"
 	"countersign/internal/text/shorten"
-	"countersign/policy/internal/urlpath"
+	"countersign/policy/urlpath"
 )
 
 // api identifies the upstream's API for its preset. An AWS upstream that Countersign does not sign for is recognised by

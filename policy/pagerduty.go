@@ -8,7 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/approvals/extid"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/yamlfile"
 )
 
 // schedulePattern matches the ID of a schedule. It also matches that of a Slack user group, so fixtures use it for both.

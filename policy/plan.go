@@ -10,8 +10,8 @@ import (
 	"countersign/approvals"
 	"countersign/internal/call/request"
 	"countersign/internal/mcp/toolcall"
-	"countersign/policy/internal/cel"
-	"countersign/policy/internal/urlpath"
+	"countersign/policy/cel"
+	"countersign/policy/urlpath"
 )
 
 // Reasons for denials that come from no rule. The caller sees them.

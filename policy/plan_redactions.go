@@ -8,8 +8,8 @@ import (
 	"countersign/internal/call/display"
 	"countersign/internal/call/preset"
 	"countersign/internal/mcp/toolcall"
-	"countersign/policy/internal/cel"
-	"countersign/policy/internal/urlpath"
+	"countersign/policy/cel"
+	"countersign/policy/urlpath"
 )
 
 // This file works out what people may not see of a call. Package display applies the result.

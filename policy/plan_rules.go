@@ -8,7 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/text/plural"
-	"countersign/policy/internal/cel"
+	"countersign/policy/cel"
 )
 
 // This file turns the rules of a call into its plan. What restricts comes from all of them. What permits must hold for

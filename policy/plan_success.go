@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/policy/internal/cel"
+	"countersign/policy/cel"
 )
 
 // whySuccessAdds is the reason for applying a rule of [ruleMatch].success.

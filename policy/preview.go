@@ -15,9 +15,9 @@ import (
 	"countersign/approvals"
 	"countersign/internal/call/display"
 	"countersign/internal/text/shorten"
-	"countersign/policy/internal/cel"
-	"countersign/policy/internal/objectdiff"
-	"countersign/policy/internal/urlpath"
+	"countersign/policy/cel"
+	"countersign/policy/objectdiff"
+	"countersign/policy/urlpath"
 )
 
 // Limits of a stored preview: the fields and the changes that are kept, the characters of a name, and those of both values

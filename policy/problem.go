@@ -1,6 +1,6 @@
 package policy
 
-import "countersign/policy/internal/yamlfile"
+import "countersign/policy/yamlfile"
 
 // Problem is one mistake in a configuration or fixture. Its String method formats it for a
 // terminal. Its fields are:

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/yamlfile"
 )
 
 // RecordAccess is the value of [Rule].Record for "record: access".

@@ -16,10 +16,10 @@ import (
 	"countersign/approvals/story"
 	"countersign/internal/call/display"
 	"countersign/internal/call/resultbody"
-	"countersign/policy/internal/cel"
-	"countersign/policy/internal/phrase"
-	"countersign/policy/internal/urlpath"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/cel"
+	"countersign/policy/phrase"
+	"countersign/policy/urlpath"
+	"countersign/policy/yamlfile"
 )
 
 const (

@@ -12,9 +12,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/approvals/extid"
-	"countersign/policy/internal/config"
-	"countersign/policy/internal/phrase"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/config"
+	"countersign/policy/phrase"
+	"countersign/policy/yamlfile"
 )
 
 // RequestersSlack is the value of [Caller.Requesters] that lets a caller act for any colleague in Slack.

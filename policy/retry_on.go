@@ -9,7 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/call/preset"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/yamlfile"
 )
 
 // throttled is the entry of retry_on for a preset's own signs of a rate limit.

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/policy/internal/cel"
+	"countersign/policy/cel"
 )
 
 const runDomain = "countersign-run/v1\n"

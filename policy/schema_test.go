@@ -16,7 +16,7 @@ import (
 
 	"countersign/internal/testtools/manual"
 	"countersign/policy"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/yamlfile"
 )
 
 // shape is an object of the configuration. Several paths can share one, such as the stages of rules and of runs.
@@ -104,7 +104,7 @@ func TestReferencePageOfTheSchema(t *testing.T) {
 	encoder.SetEscapeHTML(false)
 	encoder.SetIndent("", "  ")
 	require.NoError(t, encoder.Encode(top))
-	manual.RequireCurrent(t, "internal/configschema/schema.json", text.String())
+	manual.RequireCurrent(t, "policy/configschema/schema.json", text.String())
 }
 
 // schema refuses unknown keys, and nothing else. So it has no required keys, and allows every type.

@@ -7,7 +7,7 @@ import (
 
 	"countersign/internal/call/display"
 	"countersign/internal/form"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/yamlfile"
 )
 
 // adviseOnSensitiveBatches advises on each rule with batch whose calls can have a sensitive body.

@@ -3,10 +3,10 @@ package policy
 import (
 	"reflect"
 
-	"countersign/policy/internal/config"
+	"countersign/policy/config"
 )
 
-// The settings of the service itself. Package policy/internal/config decodes them, and documents their fields.
+// The settings of the service itself. Package policy/config decodes them, and documents their fields.
 type (
 	// Secret is the value behind an env:NAME or file:PATH reference, or the name of a program that prints it. It prints as
 	// *** with every fmt verb, in JSON, in text encodings and in slog. The zero Secret is empty.

@@ -16,8 +16,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/text/duration"
-	"countersign/policy/internal/config"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/config"
+	"countersign/policy/yamlfile"
 )
 
 // settingNames has the fields whose key in the configuration is not their Go name. "key=text" is for a true value that

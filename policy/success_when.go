@@ -10,8 +10,8 @@ import (
 	"countersign/approvals"
 	"countersign/approvals/httpmethod"
 	"countersign/internal/call/preset"
-	"countersign/policy/internal/cel"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/cel"
+	"countersign/policy/yamlfile"
 )
 
 // CheckResponse says why a response with a successful status is a failure, or returns "". inconclusive means that the call

@@ -10,8 +10,8 @@ import (
 	"countersign/approvals"
 	"countersign/internal/call/display"
 	"countersign/internal/text/shorten"
-	"countersign/policy/internal/cel"
-	"countersign/policy/internal/urlpath"
+	"countersign/policy/cel"
+	"countersign/policy/urlpath"
 )
 
 // Limits of an evaluated summary, in characters. A value in the title is short, so that it cannot push the operator's

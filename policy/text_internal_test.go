@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"countersign/policy/internal/phrase"
+	"countersign/policy/phrase"
 )
 
 func TestACommentBeginsOutsideOfTextsOnly(t *testing.T) {

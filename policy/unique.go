@@ -9,8 +9,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/call/unique"
-	"countersign/policy/internal/cel"
-	"countersign/policy/internal/yamlfile"
+	"countersign/policy/cel"
+	"countersign/policy/yamlfile"
 )
 
 const (

@@ -18,8 +18,8 @@ import (
 	"countersign/internal/call/briefing"
 	"countersign/internal/call/checks"
 	"countersign/internal/call/describe"
-	"countersign/internal/text/ruletext"
 	"countersign/policy"
+	"countersign/policy/ruletext"
 )
 
 // Vote is a decision, with what its form knows about the approver's view of the call.

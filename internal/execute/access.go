@@ -12,11 +12,11 @@ import (
 	"countersign/approvals"
 	"countersign/audit"
 	"countersign/db"
-	"countersign/internal/call/accesscall"
 	"countersign/internal/egress"
 	"countersign/internal/incident"
 	"countersign/internal/upstream"
 	"countersign/policy"
+	"countersign/policy/accesscall"
 )
 
 const (

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/internal/call/accesscall"
+	"countersign/policy/accesscall"
 )
 
 var (

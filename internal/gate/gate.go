@@ -7,10 +7,10 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/call/accesscall"
 	"countersign/internal/call/repeat"
 	"countersign/internal/lru"
 	"countersign/policy"
+	"countersign/policy/accesscall"
 )
 
 // Store is the part of [db.Store] that the gate uses. The methods are documented there.

@@ -16,7 +16,6 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/call/accesscall"
 	"countersign/internal/call/preset"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/egress"
@@ -26,6 +25,7 @@ import (
 	"countersign/internal/upstream/credexec"
 	"countersign/internal/upstream/upstreamauth"
 	"countersign/policy"
+	"countersign/policy/accesscall"
 )
 
 // Error classes of a call that was not sent, in addition to those of package egress.

@@ -13,11 +13,11 @@ import (
 	"countersign/approvals"
 	"countersign/audit"
 	"countersign/db"
-	"countersign/internal/call/accesscall"
 	"countersign/internal/call/display"
 	"countersign/internal/gate"
 	"countersign/internal/postgres/notready"
 	"countersign/internal/web/problem"
+	"countersign/policy/accesscall"
 )
 
 // recordsAccess reports whether a proxied call gets an access record instead of a ticket. It needs a ticket if it

@@ -9,11 +9,11 @@ import (
 	"countersign/api/internal/exchange"
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/call/accesscall"
 	"countersign/internal/call/repeat"
 	"countersign/internal/gate"
 	"countersign/internal/web/problem"
 	"countersign/policy"
+	"countersign/policy/accesscall"
 )
 
 // Handler serves /proxy. It is an adapter over the gate.

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v4"
 
-	"countersign/internal/configschema"
+	"countersign/policy/configschema"
 )
 
 var compiledSchema = sync.OnceValues(func() (*jsonschema.Schema, error) {

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"countersign/internal/configschema"
+	"countersign/policy/configschema"
 )
 
 // leftOut has the keys that the simulation does not draw, by the reason. A key stands for those below it too.

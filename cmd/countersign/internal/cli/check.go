@@ -9,10 +9,10 @@ import (
 
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/term"
-	"countersign/internal/configschema"
 	"countersign/internal/postgres/dbconns"
 	"countersign/internal/postgres/pgurl"
 	"countersign/policy"
+	"countersign/policy/configschema"
 )
 
 type checkCmd struct {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/internal/configschema"
+	"countersign/policy/configschema"
 )
 
 func TestCheckDoesWhatServeCheckDoes(t *testing.T) {

@@ -13,9 +13,9 @@ import (
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/setup"
 	"countersign/cmd/countersign/internal/term"
-	"countersign/internal/configschema"
 	"countersign/internal/fileowner"
 	"countersign/migrations"
+	"countersign/policy/configschema"
 )
 
 // unpackKeys unpacks --keys, and returns the environment with the configuration and the variables that it had.

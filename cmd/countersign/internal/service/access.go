@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"countersign/internal/call/accesscall"
+	"countersign/policy/accesscall"
 )
 
 // beginAccess lets the API make calls that have an access record and no ticket, and counts their outcomes. It returns nil

@@ -7,10 +7,10 @@ import (
 	"log/slog"
 
 	"countersign/api"
-	"countersign/internal/call/accesscall"
 	"countersign/internal/egress"
 	"countersign/jobs"
 	"countersign/policy"
+	"countersign/policy/accesscall"
 )
 
 // direct lets the API send an allowed call from this process and stream its response. It returns nil without workers.

@@ -20,11 +20,11 @@ import (
 	"countersign/cmd/countersign/internal/envfile"
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/systemd"
-	"countersign/internal/configschema"
 	"countersign/internal/envelope"
 	"countersign/internal/fileowner"
 	"countersign/internal/openapi/openapirule"
 	"countersign/policy"
+	"countersign/policy/configschema"
 )
 
 // ConfigFile is the name of the configuration that init writes.
