@@ -78,7 +78,7 @@ test-race: postgres ## Run the race detector; needs a C compiler
 	@CGO_ENABLED=1 GOGC=400 RAPID_SEED=1 $(GO_TEST) -race -parallel 4 -timeout 20m -skip '$(LONG)' $(ARGS) $(RACE_PKGS)
 
 # pgx is no longer tested against Postgres 14. These packages have the SQL, the connections and the commands.
-SQL_PKGS := ./db/... ./audit ./invariants ./jobs/... ./ledger ./internal/postgres/... ./cmd/countersign/internal/cli
+SQL_PKGS := ./db/... ./audit ./db/invariants ./jobs/... ./ledger ./internal/postgres/... ./cmd/countersign/internal/cli
 
 test-postgres-14: ## Run the tests of the store on the oldest supported Postgres; needs micromamba
 	@programs=$$(scripts/ensure-postgres-versions 14) && if [[ -n $$programs ]]; then \

@@ -12,8 +12,8 @@ import (
 	"countersign"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/durable"
 	"countersign/internal/deadline"
-	"countersign/internal/postgres/durable"
 	"countersign/internal/web/problem"
 )
 

@@ -17,7 +17,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/internal/postgres/durable"
+	"countersign/db/durable"
 	"countersign/policy"
 	"countersign/policy/accesscall"
 )

@@ -15,7 +15,7 @@ import (
 	goclient "countersign/client"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/invariants"
+	"countersign/db/invariants"
 	"countersign/policy"
 )
 

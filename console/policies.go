@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"countersign/db"
+	"countersign/db/history"
 	"countersign/internal/call/callcheck"
-	"countersign/internal/history"
 	"countersign/policy"
 	"countersign/policy/ruletext"
 )

@@ -9,7 +9,7 @@ import (
 	"strconv"
 
 	"countersign/db"
-	"countersign/internal/history"
+	"countersign/db/history"
 )
 
 const (

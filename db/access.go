@@ -1,6 +1,6 @@
 package db
 
-import "countersign/db/internal/execution"
+import "countersign/db/execution"
 
 type (
 	// Access is [execution.Access].

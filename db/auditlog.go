@@ -8,8 +8,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/audit"
-	"countersign/db/internal/auditlog"
-	"countersign/db/internal/pg"
+	"countersign/db/auditlog"
+	"countersign/db/pg"
 )
 
 type (

@@ -2,10 +2,10 @@ package db
 
 import (
 	"countersign/approvals"
-	"countersign/db/internal/callbacks"
-	"countersign/db/internal/encryption"
-	"countersign/db/internal/pg"
-	"countersign/db/internal/tickets"
+	"countersign/db/callbacks"
+	"countersign/db/encryption"
+	"countersign/db/pg"
+	"countersign/db/tickets"
 	"countersign/internal/envelope"
 )
 

@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"countersign/approvals"
-	"countersign/db/internal/budgets"
+	"countersign/db/budgets"
 )
 
 // BudgetsUsed returns what a caller has used of the budgets of some plans, by rule. Every plan must have a budget.

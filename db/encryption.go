@@ -1,6 +1,6 @@
 package db
 
-import "countersign/db/internal/encryption"
+import "countersign/db/encryption"
 
 // ErrShredded is [encryption.ErrShredded].
 var ErrShredded = encryption.ErrShredded

@@ -7,7 +7,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/audit"
-	"countersign/db/internal/execution"
+	"countersign/db/execution"
 	"countersign/internal/postgres/notready"
 	"countersign/policy"
 )

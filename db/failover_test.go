@@ -14,7 +14,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/internal/postgres/durable"
+	"countersign/db/durable"
 )
 
 // ownCluster starts a migrated server whose settings a test may change.

@@ -1,6 +1,6 @@
 package db
 
-import "countersign/db/internal/feed"
+import "countersign/db/feed"
 
 type (
 	// Change is [feed.Change].

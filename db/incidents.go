@@ -5,7 +5,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"countersign/db/internal/incidents"
+	"countersign/db/incidents"
 	"countersign/internal/incident"
 )
 

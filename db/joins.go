@@ -1,6 +1,6 @@
 package db
 
-import "countersign/db/internal/tickets"
+import "countersign/db/tickets"
 
 type (
 	// Join is [tickets.Join].

@@ -9,7 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"countersign/db/internal/pg"
+	"countersign/db/pg"
 )
 
 // keyID identifies an API key by the first half of its hash.

@@ -16,7 +16,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/internal/postgres/durable"
+	"countersign/db/durable"
 )
 
 func TestNothingEndsUnsentBeforeTheDatabaseIsCompared(t *testing.T) {

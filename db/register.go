@@ -6,7 +6,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"countersign/approvals/register"
-	"countersign/db/internal/keys"
+	"countersign/db/keys"
 )
 
 // Register returns this process's copy of the register of accounts.

@@ -8,8 +8,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/audit"
-	"countersign/db/internal/auditlog"
-	"countersign/db/internal/reports"
+	"countersign/db/auditlog"
+	"countersign/db/reports"
 	"countersign/internal/envelope"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/audit"
-	"countersign/db/internal/retention"
+	"countersign/db/retention"
 )
 
 type (

@@ -1,6 +1,6 @@
 package db
 
-import "countersign/db/internal/sessions"
+import "countersign/db/sessions"
 
 type (
 	// Passkey is [sessions.Passkey].

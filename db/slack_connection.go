@@ -6,7 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"countersign/db/internal/slackstate"
+	"countersign/db/slackstate"
 )
 
 type (

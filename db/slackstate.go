@@ -1,6 +1,6 @@
 package db
 
-import "countersign/db/internal/slackstate"
+import "countersign/db/slackstate"
 
 type (
 	// CardKind is [slackstate.CardKind].

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"countersign/db"
-	"countersign/internal/postgres/durable"
+	"countersign/db/durable"
 	"countersign/internal/slack/webapi"
 	"countersign/policy"
 )

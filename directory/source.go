@@ -18,9 +18,9 @@ import (
 	"countersign/approvals"
 	"countersign/approvals/absence"
 	"countersign/db"
+	"countersign/db/durable"
 	"countersign/internal/deadline"
 	"countersign/internal/lru"
-	"countersign/internal/postgres/durable"
 	"countersign/internal/slack/webapi"
 	"countersign/policy"
 )

@@ -19,7 +19,7 @@
 //     stage never had. A process with an outdated configuration skips it.
 //   - restore redraws open cards after a restore, and ends the tickets that were approved before it (Ticket.Doubt).
 //   - incidents compares the list of incidents with those that were announced, with the pure incident.Track. An
-//     upstream's incident comes from its incident.Record, which db/internal/faults stores.
+//     upstream's incident comes from its incident.Record, which db/faults stores.
 //
 // Every process, with or without workers, also reloads the configuration and refreshes the directory. It reads the kill
 // switch and restore stops each second.

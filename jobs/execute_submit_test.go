@@ -12,7 +12,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/internal/postgres/durable"
+	"countersign/db/durable"
 	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
 )

@@ -9,7 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/postgres/riversql"
+	"countersign/db/riversql"
 )
 
 // Halted reports whether the kill switch is on. See [Runner.Halt].

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"countersign/db"
-	"countersign/internal/postgres/durable"
+	"countersign/db/durable"
 )
 
 const (

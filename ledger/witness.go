@@ -5,8 +5,8 @@ import (
 	"sync"
 
 	"countersign/db"
+	"countersign/db/durable"
 	"countersign/internal/deadline"
-	"countersign/internal/postgres/durable"
 )
 
 // witness remembers the newest position of the log that this process has seen, whichever process wrote it. A failover

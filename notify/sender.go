@@ -12,8 +12,8 @@ import (
 	"github.com/google/uuid"
 
 	"countersign/db"
+	"countersign/db/durable"
 	"countersign/internal/deadline"
-	"countersign/internal/postgres/durable"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
 	"countersign/jobs/crashpoint"

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/audit"
-	"countersign/internal/history"
+	"countersign/db/history"
 	"countersign/policy"
 )
 

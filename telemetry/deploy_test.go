@@ -16,8 +16,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/durable"
 	"countersign/internal/incident"
-	"countersign/internal/postgres/durable"
 )
 
 var (

@@ -6,7 +6,7 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"countersign/internal/postgres/durable"
+	"countersign/db/durable"
 )
 
 // failoverReader is a [Vital] that also knows whether a failover can lose commits.

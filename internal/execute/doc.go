@@ -24,7 +24,7 @@
 // # Allowed calls
 //
 // An allowed call takes two commits. [Executor.SubmitDirect] commits the ticket with its claim and its send intent, and
-// sends nothing (submit.go, db/internal/tickets/sequel.go). The proxy's relay then calls [Executor.Direct] in a
+// sends nothing (submit.go, db/tickets/sequel.go). The proxy's relay then calls [Executor.Direct] in a
 // goroutine of its own. That continues the same execution: it connects, sends the call and commits the outcome. Any
 // call that must wait takes the separate steps.
 //

@@ -8,7 +8,7 @@
 // # Joining
 //
 // [Gate.Submit] opens a ticket. In that transaction, the pure repeat.Decide says whether the request joins an earlier
-// ticket instead (db/internal/tickets/join.go). If a run covers the call, closeForRun cancels a joined ticket that
+// ticket instead (db/tickets/join.go). If a run covers the call, closeForRun cancels a joined ticket that
 // still waits, and the request is submitted again.
 //
 // Requests that may need approval take an advisory lock on their digest. Allowed ones do not wait for each other.

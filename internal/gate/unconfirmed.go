@@ -7,7 +7,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/postgres/durable"
+	"countersign/db/durable"
 	"countersign/internal/web/problem"
 )
 

@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/audit"
-	"countersign/invariants"
+	"countersign/db/invariants"
 )
 
 // Calls below budgetPath share a budget that about two of them use up, and the others are denied.

@@ -15,10 +15,10 @@ import (
 
 	"countersign/audit"
 	"countersign/db"
+	"countersign/db/invariants"
 	"countersign/internal/envelope"
 	"countersign/internal/testtools/auditcheck"
 	"countersign/internal/testtools/harness"
-	"countersign/invariants"
 )
 
 // checker checks the invariants against the database, and the database against what the peers observed.

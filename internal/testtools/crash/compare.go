@@ -12,7 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/audit"
-	"countersign/invariants"
+	"countersign/db/invariants"
 )
 
 // ticket has the fields of a stored ticket that the peers can check.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"countersign/invariants"
+	"countersign/db/invariants"
 )
 
 // cycleLimit bounds a cycle, including the recovery, on a busy machine.

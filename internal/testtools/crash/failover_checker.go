@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"countersign/audit"
-	"countersign/invariants"
+	"countersign/db/invariants"
 )
 
 // reading is a response that a caller got about its call. Without a ticket in it, only Status is known.

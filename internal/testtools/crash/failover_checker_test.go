@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/audit"
-	"countersign/invariants"
+	"countersign/db/invariants"
 )
 
 func TestCheckRecords(t *testing.T) {

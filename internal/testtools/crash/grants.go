@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"countersign/audit"
-	"countersign/invariants"
+	"countersign/db/invariants"
 )
 
 // In each cycle, one call below grantPath gets a standing approval for grantCalls more, and similarCalls race for them.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"countersign/internal/postgres/riversql"
+	"countersign/db/riversql"
 	"countersign/internal/testtools/harness"
 )
 

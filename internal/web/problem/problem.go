@@ -13,9 +13,9 @@ import (
 	"countersign/approvals"
 	"countersign/approvals/register"
 	"countersign/db"
+	"countersign/db/durable"
 	"countersign/internal/call/unique"
 	"countersign/internal/envelope"
-	"countersign/internal/postgres/durable"
 )
 
 // Error is an error that becomes a problem document. Every field is shown to the client except Cause, which is only

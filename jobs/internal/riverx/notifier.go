@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/riverqueue/river/riverdriver"
 
-	"countersign/internal/postgres/riversql"
+	"countersign/db/riversql"
 )
 
 // LocalNotifier wakes this process's River client without a Postgres NOTIFY.

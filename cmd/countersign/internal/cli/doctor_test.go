@@ -25,8 +25,8 @@ import (
 	"countersign/cmd/countersign/internal/doctor"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/invariants"
 	"countersign/internal/envelope"
-	"countersign/invariants"
 	"countersign/slack/emulator"
 )
 

@@ -10,7 +10,7 @@ import (
 	"countersign/approvals"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/db"
-	"countersign/internal/history"
+	"countersign/db/history"
 	"countersign/internal/text/termtext"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"countersign/cmd/countersign/internal/term"
 	"countersign/db"
-	"countersign/internal/history"
+	"countersign/db/history"
 )
 
 // historyHelp ends the help of the commands that read the history.

@@ -14,7 +14,7 @@ import (
 	"countersign/approvals/story"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/db"
-	"countersign/internal/history"
+	"countersign/db/history"
 	"countersign/internal/text/termtext"
 )
 

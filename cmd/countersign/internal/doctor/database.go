@@ -19,11 +19,11 @@ import (
 	"countersign/approvals/register"
 	"countersign/cmd/countersign/internal/service"
 	"countersign/db"
+	"countersign/db/durable"
+	"countersign/db/riversql"
 	"countersign/internal/envelope"
 	"countersign/internal/postgres/dbconns"
-	"countersign/internal/postgres/durable"
 	"countersign/internal/postgres/pgurl"
-	"countersign/internal/postgres/riversql"
 	"countersign/migrations"
 	"countersign/policy"
 )

@@ -5,7 +5,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"countersign/internal/postgres/durable"
+	"countersign/db/durable"
 )
 
 // checkDurable fails if the database cannot make a change durable. It reports whether the database can still be read.

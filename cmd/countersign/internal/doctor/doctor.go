@@ -14,10 +14,10 @@ import (
 	"countersign/approvals"
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/term"
+	"countersign/db/invariants"
 	"countersign/internal/incident"
 	"countersign/internal/text/plural"
 	"countersign/internal/text/termtext"
-	"countersign/invariants"
 	"countersign/policy"
 )
 

@@ -12,8 +12,8 @@ import (
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/db"
+	"countersign/db/invariants"
 	"countersign/internal/text/plural"
-	"countersign/invariants"
 	"countersign/policy"
 )
 

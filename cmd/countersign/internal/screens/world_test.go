@@ -23,8 +23,8 @@ import (
 
 	"countersign/cmd/countersign/internal/service"
 	"countersign/db/dbtest"
+	versions "countersign/db/history"
 	"countersign/internal/egress/egresstest"
-	versions "countersign/internal/history"
 	"countersign/internal/slack/webapi"
 	"countersign/internal/testtools/auditcheck"
 	"countersign/notify"

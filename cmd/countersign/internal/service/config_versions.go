@@ -7,7 +7,7 @@ import (
 
 	"countersign/audit"
 	"countersign/db"
-	"countersign/internal/history"
+	"countersign/db/history"
 	"countersign/policy"
 )
 

@@ -12,7 +12,7 @@ import (
 
 	"countersign/cmd/countersign/internal/envfile"
 	"countersign/db"
-	"countersign/internal/history"
+	"countersign/db/history"
 	"countersign/policy"
 )
 

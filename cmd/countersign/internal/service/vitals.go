@@ -6,7 +6,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/db"
-	"countersign/internal/postgres/durable"
+	"countersign/db/durable"
 )
 
 // vitals is the source of the database's metrics.
