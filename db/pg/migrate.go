@@ -14,9 +14,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/stdlib"
 
-	"countersign/internal/postgres/dbaccess"
-	"countersign/internal/postgres/dbconns"
-	"countersign/internal/postgres/pgurl"
+	"countersign/db/pgadmin"
 	"countersign/migrations"
 )
 
@@ -29,17 +27,17 @@ func Migrate(ctx context.Context, url string) (from, to int, err error) {
 
 // MigrateTo migrates the database up or down to a version. Version 0 removes the schema.
 func MigrateTo(ctx context.Context, url string, version int) (from, to int, err error) {
-	cfg, err := pgurl.Parse(url)
+	cfg, err := pgadmin.ParseURL(url)
 	if err != nil {
 		return 0, 0, err
 	}
-	if err := dbconns.CheckPooler(ctx, cfg); err != nil {
+	if err := pgadmin.CheckPooler(ctx, cfg); err != nil {
 		return 0, 0, fmt.Errorf("connect to the database: %w", err)
 	}
 	conn := stdlib.OpenDB(*cfg, stdlib.OptionAfterConnect(func(ctx context.Context, conn *pgx.Conn) error {
 		// The operator's timeouts do not suit migrations: building an index is slow, and the lock's session is idle meanwhile.
 		// From Postgres 16 on, the creator of a role can act as it only with createrole_self_grant.
-		_, err := conn.Exec(ctx, dbconns.NoTimeouts+`; `+dbconns.FixedSettings+`; SET lock_timeout = '`+lockWait+`';
+		_, err := conn.Exec(ctx, pgadmin.NoTimeouts+`; `+pgadmin.FixedSettings+`; SET lock_timeout = '`+lockWait+`';
 			SELECT set_config('createrole_self_grant', 'set, inherit', false) WHERE current_setting('server_version_num')::int >= 160000`)
 		return err
 	}))
@@ -75,14 +73,14 @@ func MigrateTo(ctx context.Context, url string, version int) (from, to int, err 
 
 // preflight checks the privileges and name conflicts that would stop a migration, before anything is written.
 func preflight(ctx context.Context, conn *pgx.Conn, to int) error {
-	from, err := dbaccess.Version(ctx, conn)
+	from, err := pgadmin.SchemaVersion(ctx, conn)
 	if err != nil || from >= to {
 		return err
 	}
-	if err := dbaccess.CheckPrivileges(ctx, conn, from); err != nil || from > 0 {
+	if err := pgadmin.CheckPrivileges(ctx, conn, from); err != nil || from > 0 {
 		return err
 	}
-	return dbaccess.CheckNamesFree(ctx, conn)
+	return pgadmin.CheckNamesFree(ctx, conn)
 }
 
 func withPgx(conn *sql.Conn, f func(*pgx.Conn) error) error {

@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"countersign/internal/postgres/dbaccess"
+	"countersign/db/pgadmin"
 )
 
 // OwnerRole is the Postgres role that owns Countersign's objects. It cannot log in.
@@ -23,7 +23,7 @@ func transferOwnership(ctx context.Context, conn *pgx.Conn, version int) error {
 	if version < ownedSince {
 		return nil
 	}
-	if err := retryLockConflicts(ctx, func() error { return dbaccess.TransferOwnership(ctx, conn) }); err != nil {
+	if err := retryLockConflicts(ctx, func() error { return pgadmin.TransferOwnership(ctx, conn) }); err != nil {
 		return fmt.Errorf("transfer the schema to %s: %w", OwnerRole, err)
 	}
 	return nil
@@ -45,7 +45,7 @@ func ServiceLogin(ctx context.Context, raw string) (string, error) {
 	}
 	defer conn.Close(ctx) //nolint:errcheck // the work is done
 	password := rand.Text()
-	verifier, err := dbaccess.Verifier(password)
+	verifier, err := pgadmin.PasswordVerifier(password)
 	if err != nil {
 		return "", err
 	}

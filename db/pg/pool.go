@@ -12,9 +12,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/db/durable"
+	"countersign/db/pgadmin"
 	"countersign/internal/deadline"
-	"countersign/internal/postgres/dbconns"
-	"countersign/internal/postgres/pgurl"
 )
 
 // The Postgres roles that the parts of the service use. They own no objects.
@@ -63,7 +62,7 @@ func Open(ctx context.Context, c PoolConfig) (*pgxpool.Pool, error) {
 		c.Logger = slog.Default()
 	}
 	c.Role = cmp.Or(c.Role, AppRole)
-	url, err := pgurl.Clean(c.URL)
+	url, err := pgadmin.CleanURL(c.URL)
 	if err != nil {
 		return nil, fmt.Errorf("the database URL is %w", err)
 	}
@@ -71,7 +70,7 @@ func Open(ctx context.Context, c PoolConfig) (*pgxpool.Pool, error) {
 	if err != nil {
 		return nil, fmt.Errorf("parse the database URL: %w", err)
 	}
-	pgurl.VerifyByDefault(&cfg.ConnConfig.Config, url)
+	pgadmin.VerifyByDefault(&cfg.ConnConfig.Config, url)
 	cfg.MaxConns = c.MaxConns
 	if cfg.MaxConns == 0 {
 		cfg.MaxConns = 20
@@ -106,14 +105,14 @@ func Open(ctx context.Context, c PoolConfig) (*pgxpool.Pool, error) {
 	if c.Standby {
 		settings["default_transaction_read_only"] = "on"
 	}
-	setup := "SET ROLE " + c.Role + "; " + dbconns.FixedSettings
+	setup := "SET ROLE " + c.Role + "; " + pgadmin.FixedSettings
 	for name, value := range settings { // poolers refuse these as startup parameters
 		setup += fmt.Sprintf("; SET %s = '%s'", name, value)
 	}
 	if !c.Standby { // a standby's address may lead to several servers, and reads fall back to the primary
 		check := cfg.ConnConfig.Copy()
 		tryRespondingHostFirst(check)
-		if err := dbconns.CheckPooler(ctx, check); err != nil {
+		if err := pgadmin.CheckPooler(ctx, check); err != nil {
 			return nil, fmt.Errorf("connect to the database: %w", err)
 		}
 		installWatchdog(cfg.ConnConfig, c.Logger)

@@ -15,8 +15,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"countersign/db/pgadmin"
 	"countersign/internal/deadline"
-	"countersign/internal/postgres/dbconns"
 )
 
 const (
@@ -68,7 +68,7 @@ func (d *watchdog) register(ctx context.Context, c *pgconn.PgConn) error {
 	defer cancel()
 	r := c.ExecParams(ctx, `SELECT `+sessionName+` FROM pg_stat_get_activity(pg_backend_pid())`, nil, nil, nil, nil).Read()
 	if r.Err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		return fmt.Errorf("%w (%w)", dbconns.ErrPoolerFull, r.Err)
+		return fmt.Errorf("%w (%w)", pgadmin.ErrPoolerFull, r.Err)
 	}
 	if _, refused := errors.AsType[*pgconn.PgError](r.Err); r.Err != nil && (!refused || c.IsClosed()) {
 		return fmt.Errorf("query the session id: %w", r.Err)

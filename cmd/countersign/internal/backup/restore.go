@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"countersign/internal/postgres/dbaccess"
+	"countersign/db/pgadmin"
 )
 
 const (
@@ -69,7 +69,7 @@ func (d Database) Restore(ctx context.Context, path string, latest bool, accept 
 	if err := accept(contents); err != nil {
 		return r, err
 	}
-	suffix, err := dbaccess.LoginSuffix(ctx, server)
+	suffix, err := pgadmin.LoginSuffix(ctx, server)
 	if err != nil {
 		return r, err
 	}
@@ -131,7 +131,7 @@ func (d Database) create(ctx context.Context, server *pgx.Conn, encoding string)
 	if err := checkEncoding(ctx, server, admin, encoding); err != nil {
 		return admin, err
 	}
-	createLogin, err := dbaccess.CreateLogin(ctx, server, d.role, service.Password)
+	createLogin, err := pgadmin.CreateLogin(ctx, server, d.role, service.Password)
 	if err != nil {
 		return admin, err
 	}
@@ -193,7 +193,7 @@ func (d Database) prepare(ctx context.Context, conn *pgx.Conn, roles []string) (
 	if err := d.grant(ctx, conn); err != nil {
 		return nil, fmt.Errorf("set up the roles: %w", err)
 	}
-	if _, err := dbaccess.Restrict(ctx, conn, []string{d.role}, true); err != nil {
+	if _, err := pgadmin.Restrict(ctx, conn, []string{d.role}, true); err != nil {
 		return nil, err
 	}
 	same, err := Same(ctx, d.Admin.in(d.Service.Database()), d.Service)
@@ -232,7 +232,7 @@ func finish(ctx context.Context, conn *pgx.Conn, r *Restored) error {
 		if tickets != r.Tickets || events != r.Events {
 			return fmt.Errorf("the database has %d of %d tickets and %d of %d events", tickets, r.Tickets, events, r.Events)
 		}
-		if err := dbaccess.AllowBackups(ctx, tx); err != nil {
+		if err := pgadmin.AllowBackups(ctx, tx); err != nil {
 			return err
 		}
 		b := &pgx.Batch{}

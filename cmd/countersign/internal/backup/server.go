@@ -21,8 +21,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"countersign/internal/postgres/dbconns"
-	"countersign/internal/postgres/pgurl"
+	"countersign/db/pgadmin"
 )
 
 const connectTimeout = 30 * time.Second
@@ -35,7 +34,7 @@ type Address struct {
 
 // ParseAddress parses a Postgres URL, or key=value settings.
 func ParseAddress(raw string) (Address, error) {
-	config, err := pgurl.Parse(raw)
+	config, err := pgadmin.ParseURL(raw)
 	if err != nil {
 		return Address{}, err
 	}
@@ -61,7 +60,7 @@ func (a Address) in(database string) Address {
 // sessionSQL turns off the operator's timeouts, because a session waits for pg_dump and pg_restore. It also overrides the
 // settings that change how names and text are written.
 const sessionSQL = `SET client_encoding = 'UTF8'; SET standard_conforming_strings = on; SET quote_all_identifiers = off; SET search_path = public; ` +
-	dbconns.NoTimeouts + "; " + dbconns.DurableCommits
+	pgadmin.NoTimeouts + "; " + pgadmin.DurableCommits
 
 func (a Address) connect(ctx context.Context) (*pgx.Conn, error) {
 	conn, err := pgx.ConnectConfig(ctx, a.config)
@@ -118,7 +117,7 @@ func (a Address) environ() []string {
 	c := a.config
 	var hosts, ports []string
 	var verified *tls.Config
-	for _, attempt := range pgurl.Attempts(&c.Config) {
+	for _, attempt := range pgadmin.Attempts(&c.Config) {
 		if n, port := len(hosts), strconv.Itoa(int(attempt.Port)); n == 0 || hosts[n-1] != attempt.Host || ports[n-1] != port {
 			hosts, ports = append(hosts, attempt.Host), append(ports, port)
 		}
@@ -130,10 +129,10 @@ func (a Address) environ() []string {
 		"PGHOST=" + strings.Join(hosts, ","), "PGPORT=" + strings.Join(ports, ","), "PGDATABASE=" + c.Database,
 		"PGUSER=" + c.User, "PGPASSWORD=" + c.Password, "PGCONNECT_TIMEOUT=" + strconv.Itoa(int(c.ConnectTimeout.Seconds())),
 	}
-	settings := pgurl.Settings(a.raw)
+	settings := pgadmin.URLSettings(a.raw)
 	if verified != nil { // libpq has one mode for all hosts, so it gets the strictest
 		settings["sslmode"] = cmp.Or(settings["sslmode"], "verify-full")
-		if !pgurl.HasOwnCA(verified) { // libpq does not read the system's CAs by default
+		if !pgadmin.HasOwnCA(verified) { // libpq does not read the system's CAs by default
 			settings["sslmode"], settings["sslrootcert"] = "verify-full", systemRoots()
 		}
 	}

@@ -20,8 +20,8 @@ import (
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/db"
+	"countersign/db/pgadmin"
 	"countersign/internal/envelope"
-	"countersign/internal/postgres/pgurl"
 	"countersign/internal/text/plural"
 )
 
@@ -109,7 +109,7 @@ func (c auditExportCmd) Run(env environment) error {
 		_, err = db.Behind(env.ctx, pool, standby) // waits until the standby has this export's event
 	}
 	if err != nil {
-		_, _ = fmt.Fprintf(env.stderr, "warning: reading from the primary, because the standby is unusable: %s\n", term.Line(pgurl.Explain(err)))
+		_, _ = fmt.Fprintf(env.stderr, "warning: reading from the primary, because the standby is unusable: %s\n", term.Line(pgadmin.ExplainError(err)))
 		return c.write(env, pool, from.box, selection)
 	}
 	return c.write(env, standby, from.box, selection)

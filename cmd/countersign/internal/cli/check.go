@@ -9,8 +9,7 @@ import (
 
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/term"
-	"countersign/internal/postgres/dbconns"
-	"countersign/internal/postgres/pgurl"
+	"countersign/db/pgadmin"
 	"countersign/policy"
 	"countersign/policy/configschema"
 )
@@ -73,11 +72,11 @@ func checkConfig(env environment, from *service.ConfigSource, config *policy.Con
 func checkDatabaseURLs(env environment, config *policy.Config) error {
 	check := func(configured policy.Secret, variable string) error {
 		name := cmp.Or(configured.Ref(), variable)
-		address, err := pgurl.Clean(cmp.Or(configured.Reveal(), env.getenv(variable)))
+		address, err := pgadmin.CleanURL(cmp.Or(configured.Reveal(), env.getenv(variable)))
 		if err != nil {
 			return usageError{fmt.Errorf("%s is %w", name, err)}
 		}
-		_, err = dbconns.ParseURL(address)
+		_, err = pgadmin.ConnConfig(address)
 		if missing, ok := errors.AsType[*fs.PathError](err); ok { // it may exist where the service runs
 			_, _ = fmt.Fprintf(env.stderr, "warning: %s names a file that cannot be read here, so serve would not start: %s\n", name, term.Line(missing.Error()))
 		}

@@ -19,7 +19,7 @@ import (
 
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/term"
-	"countersign/internal/postgres/pgurl"
+	"countersign/db/pgadmin"
 	"countersign/internal/text/termtext"
 	"countersign/policy"
 	"countersign/telemetry"
@@ -170,7 +170,7 @@ func exitCode(err error, stderr io.Writer) int {
 	if err == nil {
 		return 0
 	}
-	text := pgurl.Explain(err)
+	text := pgadmin.ExplainError(err)
 	if errors.Is(err, context.Canceled) {
 		text = strings.ReplaceAll(text, context.Canceled.Error(), "interrupted")
 	}

@@ -8,9 +8,7 @@ import (
 	"countersign/cmd/countersign/internal/backup"
 	"countersign/cmd/countersign/internal/service"
 	"countersign/db"
-	"countersign/internal/postgres/dbaccess"
-	"countersign/internal/postgres/dbconns"
-	"countersign/internal/postgres/pgurl"
+	"countersign/db/pgadmin"
 )
 
 type migrateCmd struct {
@@ -70,7 +68,7 @@ func (c migrateCmd) migrate(env environment, in *installation) error {
 	}
 	from, to, err := db.Migrate(env.ctx, c.DatabaseURL)
 	asService := in.dir == "" && c.DatabaseURL == in.url
-	if asService && errors.Is(err, dbaccess.ErrCannotMigrate) {
+	if asService && errors.Is(err, pgadmin.ErrCannotMigrate) {
 		address, _ := backup.ParseAddress(in.url) // Migrate has connected to it
 		if c.DatabaseURL = askAdministrator(env, address.Database()); c.DatabaseURL != "" {
 			return c.migrate(env, in)
@@ -142,21 +140,21 @@ func (c migrateCmd) checkSame(env environment, in *installation) error {
 // restrictAccess keeps the logins of other installations out of the database. In an external one, it lets the service's
 // login take backups.
 func (c migrateCmd) restrictAccess(env environment, fresh, external bool) error {
-	conn, err := pgurl.Connect(env.ctx, c.DatabaseURL)
+	conn, err := pgadmin.Connect(env.ctx, c.DatabaseURL)
 	if err != nil {
 		return fmt.Errorf("connect to the database: %w", err)
 	}
 	defer conn.Close(env.ctx) //nolint:errcheck // the work is done
 	// Concurrent grants on one database fail, so take the migration lock again. Closing releases it.
-	if _, err := conn.Exec(env.ctx, dbconns.NoTimeouts+`; SET lock_timeout = 0; SELECT pg_advisory_lock(hashtextextended('countersign/migrate', 0))`); err != nil {
+	if _, err := conn.Exec(env.ctx, pgadmin.NoTimeouts+`; SET lock_timeout = 0; SELECT pg_advisory_lock(hashtextextended('countersign/migrate', 0))`); err != nil {
 		return fmt.Errorf("wait for other migrations: %w", err)
 	}
-	messages, err := dbaccess.Restrict(env.ctx, conn, c.Login, fresh)
+	messages, err := pgadmin.Restrict(env.ctx, conn, c.Login, fresh)
 	for _, message := range messages {
 		_, _ = fmt.Fprintln(env.stderr, message)
 	}
 	if err != nil || !external {
 		return err
 	}
-	return dbaccess.AllowBackups(env.ctx, conn)
+	return pgadmin.AllowBackups(env.ctx, conn)
 }

@@ -7,14 +7,14 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"countersign/approvals"
-	"countersign/internal/postgres/pgurl"
+	"countersign/db/pgadmin"
 	"countersign/jobs"
 )
 
 // repostCards enqueues new cards for all open tickets. The emulator loses its messages when it stops, and a ticket
 // without a card could not be decided. url must be the owner's, because the service's login cannot delete these rows.
 func repostCards(ctx context.Context, url string) error {
-	conn, err := pgurl.Connect(ctx, url)
+	conn, err := pgadmin.Connect(ctx, url)
 	if err != nil {
 		return fmt.Errorf("list open tickets: %w", err)
 	}

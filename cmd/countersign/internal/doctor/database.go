@@ -20,10 +20,9 @@ import (
 	"countersign/cmd/countersign/internal/service"
 	"countersign/db"
 	"countersign/db/durable"
+	"countersign/db/pgadmin"
 	"countersign/db/riversql"
 	"countersign/internal/envelope"
-	"countersign/internal/postgres/dbconns"
-	"countersign/internal/postgres/pgurl"
 	"countersign/migrations"
 	"countersign/policy"
 )
@@ -85,11 +84,11 @@ func (d *doctor) reportNoDatabase(err error) {
 }
 
 // oneLine joins the lines of an error. pgx prints one for each attempt to connect.
-func oneLine(err error) string { return strings.Join(strings.Fields(pgurl.Explain(err)), " ") }
+func oneLine(err error) string { return strings.Join(strings.Fields(pgadmin.ExplainError(err)), " ") }
 
 // connectAdvice returns advice for a connection error, based on its SQLSTATE.
 func connectAdvice(err error) string {
-	if errors.Is(err, dbconns.ErrTransactionMode) || errors.Is(err, dbconns.ErrPoolerFull) || pgurl.CertificateAdvice(err) != "" {
+	if errors.Is(err, pgadmin.ErrTransactionMode) || errors.Is(err, pgadmin.ErrPoolerFull) || pgadmin.CertificateAdvice(err) != "" {
 		return "" // the error says what to do
 	}
 	if outage := durable.Cause(err); outage != nil {

@@ -14,7 +14,7 @@ import (
 	"strings"
 	"time"
 
-	"countersign/internal/postgres/pgurl"
+	"countersign/db/pgadmin"
 	"countersign/policy"
 )
 
@@ -103,7 +103,7 @@ func (e *Env) Getenv(name string) string {
 }
 
 // locate finds the certificates of a database URL beside the file, so that they move with the folder.
-func (e *Env) locate(value string) string { return pgurl.Locate(value, filepath.Dir(e.path)) }
+func (e *Env) locate(value string) string { return pgadmin.LocateFiles(value, filepath.Dir(e.path)) }
 
 // At returns a problem at the line that assigns a variable. Its Line is 0 if there is none.
 func (e *Env) At(name, message, hint string) policy.Problem {

@@ -15,9 +15,8 @@ import (
 
 	"countersign/cmd/countersign/internal/envfile"
 	"countersign/db/embedded"
+	"countersign/db/pgadmin"
 	"countersign/internal/fileowner"
-	"countersign/internal/postgres/dbaccess"
-	"countersign/internal/postgres/pgurl"
 	"countersign/policy"
 )
 
@@ -144,7 +143,7 @@ func CheckNotEmptied(ctx context.Context, config *policy.Config, url string) err
 // isEmpty reports whether a database has no schema.
 func isEmpty(ctx context.Context, url string) bool {
 	return ask(ctx, url, func(ctx context.Context, conn *pgx.Conn) bool {
-		version, err := dbaccess.Version(ctx, conn)
+		version, err := pgadmin.SchemaVersion(ctx, conn)
 		return err == nil && version == 0
 	})
 }
@@ -160,7 +159,7 @@ func isUnused(ctx context.Context, url string) bool {
 func ask(ctx context.Context, url string, question func(context.Context, *pgx.Conn) bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	conn, err := pgurl.Connect(ctx, url)
+	conn, err := pgadmin.Connect(ctx, url)
 	if err != nil {
 		return false
 	}

@@ -9,25 +9,25 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/db"
-	"countersign/internal/postgres/dbconns"
+	"countersign/db/pgadmin"
 	"countersign/policy"
 )
 
 // ConnectionLimit returns how many connections a process with this configuration opens at most.
-func ConnectionLimit(config *policy.Config, supply dbconns.Supply) int {
+func ConnectionLimit(config *policy.Config, supply pgadmin.Supply) int {
 	if config.Database.MaxConnections > 0 {
 		return config.Database.MaxConnections
 	}
-	return dbconns.Default(supply, runtime.GOMAXPROCS(0))
+	return pgadmin.DefaultConnections(supply, runtime.GOMAXPROCS(0))
 }
 
 // planConnections sizes the pools from the configuration and the server's supply.
 func (s *Service) planConnections(ctx context.Context) error {
-	config, err := dbconns.ParseURL(s.cfg.DatabaseURL)
+	config, err := pgadmin.ConnConfig(s.cfg.DatabaseURL)
 	if err != nil {
 		return err
 	}
-	supply, err := dbconns.Query(ctx, config)
+	supply, err := pgadmin.QuerySupply(ctx, config)
 	if err != nil {
 		return fmt.Errorf("connect to the database: %w", err)
 	}
@@ -37,7 +37,7 @@ func (s *Service) planConnections(ctx context.Context) error {
 			"lower database.max_connections, or raise the server's limit",
 			slog.Int("max_connections", limit), slog.Int("free", free), slog.String("limited_by", supply.Setting))
 	}
-	s.conns = dbconns.Split(limit, s.cfg.Workers)
+	s.conns = pgadmin.SplitConnections(limit, s.cfg.Workers)
 	return nil
 }
 

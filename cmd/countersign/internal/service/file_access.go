@@ -14,8 +14,8 @@ import (
 
 	"countersign/cmd/countersign/internal/envfile"
 	"countersign/cmd/countersign/internal/systemd"
+	"countersign/db/pgadmin"
 	"countersign/internal/fileowner"
-	"countersign/internal/postgres/pgurl"
 	"countersign/ledger"
 	"countersign/policy"
 )
@@ -168,7 +168,7 @@ func (s *ConfigSource) ownCheckpointFile(config *policy.Config) string {
 // databaseFiles lists the certificates and keys that the service's database URLs name.
 func (s *ConfigSource) databaseFiles(config *policy.Config) []string {
 	standby := cmp.Or(config.Database.ReadURL.Reveal(), s.env.Getenv("READ_DATABASE_URL"))
-	return slices.Concat(pgurl.Files(DatabaseURL(config, s.env.Getenv)), pgurl.Files(standby))
+	return slices.Concat(pgadmin.URLFiles(DatabaseURL(config, s.env.Getenv)), pgadmin.URLFiles(standby))
 }
 
 // AccessWarnings is [ConfigSource.AccessWarnings] for a restored installation.

@@ -21,11 +21,11 @@ import (
 	"countersign/console"
 	"countersign/db"
 	"countersign/db/history"
+	"countersign/db/pgadmin"
 	"countersign/directory"
 	"countersign/internal/egress"
 	"countersign/internal/envelope"
 	"countersign/internal/incident"
-	"countersign/internal/postgres/dbconns"
 	"countersign/internal/slack/webapi"
 	"countersign/jobs"
 	"countersign/notify"
@@ -81,7 +81,7 @@ func (c Config) consoleURL() string { return cmp.Or(c.ConsoleURL, c.Policy.Serve
 type Service struct {
 	cfg        Config
 	config     *reloader
-	conns      dbconns.Budget
+	conns      pgadmin.ConnectionBudget
 	Store      *db.Store
 	slack      *slackApp // nil without a slack section
 	people     *directory.Source

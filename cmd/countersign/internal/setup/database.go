@@ -15,9 +15,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"countersign/db"
-	"countersign/internal/postgres/dbaccess"
-	"countersign/internal/postgres/dbconns"
-	"countersign/internal/postgres/pgurl"
+	"countersign/db/pgadmin"
 )
 
 // database is the external database to create, and the service's login for it.
@@ -48,7 +46,7 @@ func (in *installation) chooseDatabase(ctx context.Context) error {
 		if err != nil || (admin.Scheme != "postgres" && admin.Scheme != "postgresql") {
 			return errors.New("the administrator's URL is not a Postgres URL. Write postgres://user:password@host:5432/postgres, and percent-encode the password")
 		}
-		if _, err := pgurl.Clean(admin.String()); err != nil {
+		if _, err := pgadmin.CleanURL(admin.String()); err != nil {
 			return fmt.Errorf("the administrator's URL is %w", err)
 		}
 		use := func() error { return in.useDatabase(ctx, admin) }
@@ -106,18 +104,18 @@ const (
 // checkPooler refuses a pooler in the wrong mode, and measures its pool. It assumes the pool of Supabase's pooler, which
 // the login's suffix identifies.
 func (d *database) checkPooler(ctx context.Context) error {
-	config, err := dbconns.ParseURL(d.admin.String())
+	config, err := pgadmin.ConnConfig(d.admin.String())
 	if err != nil {
 		return err
 	}
-	supply, err := dbconns.Query(ctx, config)
+	supply, err := pgadmin.QuerySupply(ctx, config)
 	if err != nil {
-		return fmt.Errorf("check the administrator's connection: %s", pgurl.Explain(err))
+		return fmt.Errorf("check the administrator's connection: %s", pgadmin.ExplainError(err))
 	}
 	if d.suffix != "" {
 		d.Pool = supabasePool
 	} else if supply.Pooled {
-		if served := dbconns.Reserve(ctx, config, usualPool); served < usualPool {
+		if served := pgadmin.MeasurePool(ctx, config, usualPool); served < usualPool {
 			d.Pool = served
 		}
 	}
@@ -125,7 +123,7 @@ func (d *database) checkPooler(ctx context.Context) error {
 }
 
 // MaxConnections returns the limit that fits the pool.
-func (d *database) MaxConnections() int { return max(d.Pool-spareConnections, dbconns.Min) }
+func (d *database) MaxConnections() int { return max(d.Pool-spareConnections, pgadmin.Min) }
 
 func (d *database) checkPrivileges(ctx context.Context) error {
 	return connect(ctx, d.admin.String(), func(conn *pgx.Conn) error {
@@ -163,9 +161,9 @@ func encodeQuery(query url.Values) string { return strings.ReplaceAll(query.Enco
 func connect(ctx context.Context, address string, use func(*pgx.Conn) error) error {
 	limited, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	conn, err := pgurl.Connect(limited, address)
+	conn, err := pgadmin.Connect(limited, address)
 	if err != nil {
-		return fmt.Errorf("connect as the Postgres administrator: %s", pgurl.Explain(err))
+		return fmt.Errorf("connect as the Postgres administrator: %s", pgadmin.ExplainError(err))
 	}
 	defer conn.Close(ctx) //nolint:errcheck // the work is done
 	return use(conn)
@@ -175,7 +173,7 @@ func connect(ctx context.Context, address string, use func(*pgx.Conn) error) err
 func (d *database) checkUnused(ctx context.Context) error {
 	var used bool
 	err := connect(ctx, d.admin.String(), func(conn *pgx.Conn) (err error) {
-		d.suffix, err = dbaccess.LoginSuffix(ctx, conn)
+		d.suffix, err = pgadmin.LoginSuffix(ctx, conn)
 		if err != nil {
 			return err
 		}
@@ -198,19 +196,19 @@ func (d *database) create(ctx context.Context, out io.Writer) error {
 	name, login := pgx.Identifier{d.name}.Sanitize(), pgx.Identifier{d.login}.Sanitize()
 	var undo []string
 	err := connect(ctx, d.admin.String(), func(conn *pgx.Conn) error {
-		createLogin, err := dbaccess.CreateLogin(ctx, conn, d.login, d.password)
+		createLogin, err := pgadmin.CreateLogin(ctx, conn, d.login, d.password)
 		if err == nil {
 			_, err = conn.Exec(ctx, createLogin)
 		}
 		if err != nil {
-			return fmt.Errorf("create the login: %w", dbaccess.Needs("CREATEROLE", err))
+			return fmt.Errorf("create the login: %w", pgadmin.Needs("CREATEROLE", err))
 		}
 		undo = []string{`DROP ROLE ` + login}
 		if d.exists {
 			return nil
 		}
 		if _, err := conn.Exec(ctx, `CREATE DATABASE `+name); err != nil {
-			return fmt.Errorf("create the database: %w", dbaccess.Needs("CREATEDB", err))
+			return fmt.Errorf("create the database: %w", pgadmin.Needs("CREATEDB", err))
 		}
 		undo = []string{`DROP DATABASE ` + name, `DROP ROLE ` + login}
 		return nil
@@ -235,16 +233,16 @@ func (d *database) migrate(ctx context.Context, quotedLogin string, out io.Write
 		return err
 	}
 	return connect(ctx, d.adminURL(), func(conn *pgx.Conn) error {
-		if _, err := conn.Exec(ctx, dbconns.DurableCommits); err != nil {
+		if _, err := conn.Exec(ctx, pgadmin.DurableCommits); err != nil {
 			return err
 		}
 		if _, err := conn.Exec(ctx, `GRANT countersign_app, countersign_integrator, countersign_signer, countersign_shredder TO `+quotedLogin); err != nil {
 			return fmt.Errorf("grant the service's roles: %w", err)
 		}
-		if err := dbaccess.AllowBackups(ctx, conn); err != nil {
+		if err := pgadmin.AllowBackups(ctx, conn); err != nil {
 			return err
 		}
-		messages, err := dbaccess.Restrict(ctx, conn, []string{d.login}, true)
+		messages, err := pgadmin.Restrict(ctx, conn, []string{d.login}, true)
 		for _, message := range messages {
 			_, _ = fmt.Fprintln(out, message)
 		}

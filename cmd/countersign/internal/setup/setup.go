@@ -20,10 +20,10 @@ import (
 	"countersign/cmd/countersign/internal/doctor"
 	"countersign/cmd/countersign/internal/envfile"
 	"countersign/cmd/countersign/internal/service"
+	"countersign/db/pgadmin"
 	"countersign/internal/call/preset"
 	"countersign/internal/openapi/openapidoc"
 	"countersign/internal/openapi/openapirule"
-	"countersign/internal/postgres/pgurl"
 	"countersign/policy"
 )
 
@@ -139,7 +139,7 @@ func (in *installation) checkSettings() error {
 }
 
 func (in *installation) path(name string) string   { return filepath.Join(in.Dir, name) }
-func (in *installation) lookup(name string) string { return pgurl.Locate(in.env[name], in.Dir) }
+func (in *installation) lookup(name string) string { return pgadmin.LocateFiles(in.env[name], in.Dir) }
 func (in *installation) printf(format string, args ...any) {
 	_, _ = fmt.Fprintf(in.Stdout, format, args...)
 }

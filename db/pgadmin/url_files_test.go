@@ -1,4 +1,4 @@
-package pgurl_test
+package pgadmin_test
 
 import (
 	"os"
@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
-	"countersign/internal/postgres/pgurl"
+	"countersign/db/pgadmin"
 )
 
 func TestLocateGivesTheDriverTheFileInTheFolder(t *testing.T) {
@@ -20,13 +20,13 @@ func TestLocateGivesTheDriverTheFileInTheFolder(t *testing.T) {
 		"postgres://a@one,two/db?sslrootcert=keys/ca.pem&sslmode=verify-full", "postgresql://db?sslmode=verify-ca&sslrootcert=.%2Fkeys%2Fca.pem",
 		"sslrootcert=keys/ca.pem host=db sslmode=verify-full", "host=db sslmode=verify-full sslrootcert = 'keys/ca.pem'",
 	} {
-		located := pgurl.Locate(text, dir)
-		require.Equal(t, []string{dir + "/keys/ca.pem"}, pgurl.Files(located))
-		require.Equal(t, located, pgurl.Locate(located, dir))
+		located := pgadmin.LocateFiles(text, dir)
+		require.Equal(t, []string{dir + "/keys/ca.pem"}, pgadmin.URLFiles(located))
+		require.Equal(t, located, pgadmin.LocateFiles(located, dir))
 		_, err := pgconn.ParseConfig(located)
 		require.ErrorContains(t, err, "unable to add CA", "the driver has read the file")
 	}
 	for _, text := range []string{"", "Bearer token", "postgres://db?sslrootcert=system", "postgres://db?sslrootcert=other.pem", "postgres://db?sslrootcert=/keys/ca.pem"} {
-		require.Equal(t, text, pgurl.Locate(text, dir))
+		require.Equal(t, text, pgadmin.LocateFiles(text, dir))
 	}
 }

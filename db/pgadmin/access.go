@@ -1,4 +1,4 @@
-package dbaccess
+package pgadmin
 
 import (
 	"context"
@@ -72,7 +72,7 @@ func Restrict(ctx context.Context, conn Conn, logins []string, fresh bool) ([]st
 	}
 	if len(a.OpenOthers) > 0 {
 		messages = append(messages, "warning: this installation's logins can read other Countersign databases on this server: "+
-			Summary(a.OpenOthers)+". Run countersign migrate --login NAME on each of them.")
+			FirstNames(a.OpenOthers)+". Run countersign migrate --login NAME on each of them.")
 	}
 	grantees, err := Grantees(ctx, conn)
 	for _, g := range grantees {
@@ -122,11 +122,11 @@ const OpenAdvice = "run countersign migrate with --login NAME for each login of 
 
 // OpenWarning describes a database that other installations can read.
 func (a Access) OpenWarning() string {
-	return "every login can connect to " + a.Database + ", so the logins of other Countersign databases on this server (" + Summary(a.Others) + ") can read it"
+	return "every login can connect to " + a.Database + ", so the logins of other Countersign databases on this server (" + FirstNames(a.Others) + ") can read it"
 }
 
-// Summary joins the first names of a list, and counts the rest.
-func Summary(names []string) string {
+// FirstNames joins the first names of a list, and counts the rest.
+func FirstNames(names []string) string {
 	const most = 20
 	if len(names) > most {
 		return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)

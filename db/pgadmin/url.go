@@ -1,7 +1,4 @@
-// Package pgurl checks Postgres connection strings before the driver sees them. The driver reads
-// any text that is not a URL as key=value settings, so a mistyped URL can silently connect to the
-// default host and database.
-package pgurl
+package pgadmin
 
 import (
 	"cmp"
@@ -16,9 +13,9 @@ import (
 
 var keyValue = regexp.MustCompile(`^[A-Za-z_][A-Za-z0-9_.]*\s*=`)
 
-// Parse checks and parses a connection string, and applies [VerifyByDefault].
-func Parse(raw string) (*pgx.ConnConfig, error) {
-	text, err := Clean(raw)
+// ParseURL checks and parses a connection string, and applies [VerifyByDefault].
+func ParseURL(raw string) (*pgx.ConnConfig, error) {
+	text, err := CleanURL(raw)
 	if err != nil {
 		return nil, fmt.Errorf("the database URL is %w", err)
 	}
@@ -30,19 +27,19 @@ func Parse(raw string) (*pgx.ConnConfig, error) {
 	return config, nil
 }
 
-// Connect opens one connection with the settings of [Parse].
+// Connect opens one connection with the settings of [ParseURL].
 func Connect(ctx context.Context, raw string) (*pgx.Conn, error) {
-	config, err := Parse(raw)
+	config, err := ParseURL(raw)
 	if err != nil {
 		return nil, err
 	}
 	return pgx.ConnectConfig(ctx, config)
 }
 
-// Clean returns a connection string without surrounding white space. It returns an error if the
+// CleanURL returns a connection string without surrounding white space. It returns an error if the
 // text is neither a Postgres URL nor key=value settings, or if the driver would print a part of its
 // password. The error never quotes the text.
-func Clean(raw string) (string, error) {
+func CleanURL(raw string) (string, error) {
 	text := strings.TrimSpace(strings.TrimPrefix(raw, "\ufeff"))
 	switch {
 	case raw == "":

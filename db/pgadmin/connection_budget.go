@@ -1,6 +1,4 @@
-// Package dbconns decides how many database connections a process may open and what each is for. It also finds out
-// how many the server or its pooler offers.
-package dbconns
+package pgadmin
 
 const (
 	// Min is the fewest connections with which everything works.
@@ -12,9 +10,9 @@ const (
 	small = 16
 )
 
-// Default returns the limit for a process that has no database.max_connections. It takes a third of the server's
+// DefaultConnections returns the limit for a process that has no database.max_connections. It takes a third of the server's
 // supply, so that two processes can overlap during an upgrade, but no more than its CPUs can use.
-func Default(s Supply, cpus int) int {
+func DefaultConnections(s Supply, cpus int) int {
 	useful := min(max(32, 24+4*cpus), 64)
 	if s.Pooled {
 		useful = small
@@ -22,17 +20,17 @@ func Default(s Supply, cpus int) int {
 	return max(Min, min(useful, max(small, s.Limit/3), s.Limit-2))
 }
 
-// Budget is the size of each connection pool of a process. A zero Batches or River shares the Main pool.
-type Budget struct {
+// ConnectionBudget is the size of each connection pool of a process. A zero Batches or River shares the Main pool.
+type ConnectionBudget struct {
 	Main, Batches, River, Integrator, Signer int32
 	// Standby counts against the read replica, not against the primary.
 	Standby int32
 }
 
-// Split divides a limit of at least [Min] connections. It sets aside one connection for each LISTEN, and one for the
+// SplitConnections divides a limit of at least [Min] connections. It sets aside one connection for each LISTEN, and one for the
 // watchdog's checks.
-func Split(limit int, workers bool) Budget {
-	b := Budget{Standby: Min}
+func SplitConnections(limit int, workers bool) ConnectionBudget {
+	b := ConnectionBudget{Standby: Min}
 	rest := int32(min(limit, Max)) - 2 //nolint:gosec // bounded by Max
 	if workers {
 		b.Integrator, b.Signer = 1, 2 // the signer holds a lock on one connection while it works on the other

@@ -1,4 +1,4 @@
-package pgurl
+package pgadmin
 
 import (
 	"cmp"
@@ -17,7 +17,7 @@ import (
 // VerifyByDefault gives each host on another machine the mode verify-full, unless sslmode is set. The driver's default
 // accepts any certificate, and plain text too. config is the parsed form of text.
 func VerifyByDefault(config *pgconn.Config, text string) {
-	if Settings(text)["sslmode"] != "" {
+	if URLSettings(text)["sslmode"] != "" {
 		return
 	}
 	var kept []*pgconn.FallbackConfig
@@ -53,9 +53,9 @@ var (
 	escaped  = regexp.MustCompile(`(?s)\\(.)`)
 )
 
-// Settings returns the settings that the driver reads but does not expose. A connection string overrides its service
+// URLSettings returns the settings that the driver reads but does not expose. A connection string overrides its service
 // file, which overrides PGSSLMODE.
-func Settings(text string) map[string]string {
+func URLSettings(text string) map[string]string {
 	own := writtenSettings(text)
 	all := map[string]string{"sslmode": os.Getenv("PGSSLMODE")}
 	if name := cmp.Or(own["service"], os.Getenv("PGSERVICE")); name != "" {

@@ -1,4 +1,4 @@
-package pgurl
+package pgadmin
 
 import (
 	"errors"

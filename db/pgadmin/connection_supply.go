@@ -1,4 +1,4 @@
-package dbconns
+package pgadmin
 
 import (
 	"context"
@@ -10,7 +10,6 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"countersign/internal/deadline"
-	"countersign/internal/postgres/pgurl"
 )
 
 // responseTimeout bounds connecting, and each query of a check. A full pooler accepts a connection and then waits.
@@ -36,9 +35,9 @@ type Supply struct {
 	Pooled bool
 }
 
-// ParseURL returns the settings for one of Countersign's connections.
-func ParseURL(url string) (*pgx.ConnConfig, error) {
-	config, err := pgurl.Parse(url)
+// ConnConfig returns the settings for one of Countersign's connections.
+func ConnConfig(url string) (*pgx.ConnConfig, error) {
+	config, err := ParseURL(url)
 	if err != nil {
 		return nil, err
 	}
@@ -59,8 +58,8 @@ const supplyQuery = `WITH a AS (SELECT usename, datname, application_name = 'cou
 	) l(n, setting, others, applies)
 	WHERE r.rolname = session_user AND d.datname = current_database() AND l.applies AND l.n >= 0 ORDER BY l.n LIMIT 1`
 
-// Query asks the server for its supply. It fails with [ErrTransactionMode] behind an unsuitable pooler.
-func Query(ctx context.Context, config *pgx.ConnConfig) (Supply, error) {
+// QuerySupply asks the server for its supply. It fails with [ErrTransactionMode] behind an unsuitable pooler.
+func QuerySupply(ctx context.Context, config *pgx.ConnConfig) (Supply, error) {
 	conn, pooled, err := connectChecked(ctx, config)
 	if err != nil {
 		return Supply{}, err
@@ -80,9 +79,9 @@ func CheckPooler(ctx context.Context, config *pgx.ConnConfig) error {
 	return conn.Close(ctx)
 }
 
-// Reserve opens up to n connections at once, closes them again, and returns how many were served. It measures the
+// MeasurePool opens up to n connections at once, closes them again, and returns how many were served. It measures the
 // free part of a pooler's pool.
-func Reserve(ctx context.Context, config *pgx.ConnConfig, n int) int {
+func MeasurePool(ctx context.Context, config *pgx.ConnConfig, n int) int {
 	for served := range n {
 		conn, err := pgx.ConnectConfig(ctx, config)
 		if err != nil {

@@ -1,4 +1,4 @@
-package dbaccess
+package pgadmin
 
 import (
 	"context"
@@ -93,8 +93,8 @@ func CheckPrivileges(ctx context.Context, conn Conn, version int) error {
 	return nil
 }
 
-// Version returns the schema version. It is 0 if the database was never migrated, or if the login cannot read the version.
-func Version(ctx context.Context, conn Conn) (int, error) {
+// SchemaVersion returns the schema version. It is 0 if the database was never migrated, or if the login cannot read the version.
+func SchemaVersion(ctx context.Context, conn Conn) (int, error) {
 	var readable bool
 	var version int
 	err := conn.QueryRow(ctx, `SELECT coalesce(has_table_privilege(to_regclass('schema_migrations'), 'SELECT'), false)`).Scan(&readable)

@@ -1,4 +1,4 @@
-package pgurl_test
+package pgadmin_test
 
 import (
 	"testing"
@@ -6,7 +6,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
-	"countersign/internal/postgres/pgurl"
+	"countersign/db/pgadmin"
 )
 
 func TestCleanAcceptsURLsAndSettings(t *testing.T) {
@@ -17,7 +17,7 @@ func TestCleanAcceptsURLsAndSettings(t *testing.T) {
 		"\ufeffpostgresql:///x\r\n": "postgresql:///x",
 		"host = db dbname='a b'":    "host = db dbname='a b'",
 	} {
-		got, err := pgurl.Clean(raw)
+		got, err := pgadmin.CleanURL(raw)
 		require.NoError(t, err, raw)
 		require.Equal(t, want, got)
 	}
@@ -33,7 +33,7 @@ func TestCleanNamesTheMistakeWithoutQuotingIt(t *testing.T) {
 		"db:5432/canary":                         "not a Postgres URL",
 		"\n":                                     "not a Postgres URL",
 	} {
-		_, err := pgurl.Clean(raw)
+		_, err := pgadmin.CleanURL(raw)
 		require.ErrorContains(t, err, want)
 		require.NotContains(t, err.Error(), "canary")
 	}
@@ -45,7 +45,7 @@ func TestCleanAcceptsPasswordsThatTheDriverReadsWhole(t *testing.T) {
 		"postgres://gate:Xq7%40Zr9%2Fk@db/x", "postgres://gate:a?b:c#d&e=f@db:5432/x?sslmode=disable", "postgres://me%40corp:pw@[::1]:5432,db/x",
 		"postgres://db/x?user=me@corp&password=a@b", "postgres://gate:pw@db/x?sslmode=verify-full&sslrootcert=/missing.pem", `host=db password='a b\'c'`,
 	} {
-		_, err := pgurl.Clean(raw)
+		_, err := pgadmin.CleanURL(raw)
 		require.NoError(t, err, raw)
 	}
 }
@@ -55,18 +55,18 @@ func TestCleanPrintsNoPartOfAPassword(t *testing.T) {
 	for _, password := range []string{
 		"Xq7@canary", "canary/canary", "123/canary", "/canary", "a@b/canary", "a@b?canary=canary", "1/b?canary=canary", "a/b?user=canary", "canary%zz", "can ary%",
 	} {
-		_, err := pgurl.Clean("postgres://gate:" + password + "@db/x")
+		_, err := pgadmin.CleanURL("postgres://gate:" + password + "@db/x")
 		require.ErrorContains(t, err, "Percent-encode the password", password)
 		require.NotContains(t, err.Error(), "canary")
 	}
 	for _, raw := range []string{
 		"postgres://db/x?password=a&canary", "postgres://db:5432?password=a@canary", "host=db password=a canary", "host=db password = canary port=x",
 	} {
-		_, err := pgurl.Clean(raw)
+		_, err := pgadmin.CleanURL(raw)
 		require.ErrorContains(t, err, "the password", raw)
 		require.NotContains(t, err.Error(), "canary")
 	}
 	_, err := pgconn.ParseConfig("host=db password = canary sslmode=verify-full sslrootcert=/missing.pem")
-	require.Contains(t, pgurl.Explain(err), "/missing.pem")
-	require.NotContains(t, pgurl.Explain(err), "canary")
+	require.Contains(t, pgadmin.ExplainError(err), "/missing.pem")
+	require.NotContains(t, pgadmin.ExplainError(err), "canary")
 }

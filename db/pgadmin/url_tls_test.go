@@ -1,4 +1,4 @@
-package pgurl_test
+package pgadmin_test
 
 import (
 	"os"
@@ -8,16 +8,16 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/internal/postgres/pgurl"
+	"countersign/db/pgadmin"
 )
 
 // attempts describes how the driver would connect.
 func attempts(t *testing.T, text string) string {
 	t.Helper()
-	config, err := pgurl.Parse(text)
+	config, err := pgadmin.ParseURL(text)
 	require.NoError(t, err)
 	var out []string
-	for _, a := range pgurl.Attempts(&config.Config) {
+	for _, a := range pgadmin.Attempts(&config.Config) {
 		switch {
 		case a.TLSConfig == nil:
 			out = append(out, "plain")

@@ -1,4 +1,4 @@
-package dbaccess
+package pgadmin
 
 import (
 	"context"
@@ -19,9 +19,9 @@ import (
 // scramIterations is the default of Postgres.
 const scramIterations = 4096
 
-// Verifier returns what Postgres stores for a password (RFC 5802). Use it in place of the password in CREATE ROLE, because
+// PasswordVerifier returns what Postgres stores for a password (RFC 5802). Use it in place of the password in CREATE ROLE, because
 // the server may log that statement. It needs no escaping. An empty password gives "".
-func Verifier(password string) (string, error) {
+func PasswordVerifier(password string) (string, error) {
 	if password == "" {
 		return "", nil
 	}
@@ -43,10 +43,10 @@ func Verifier(password string) (string, error) {
 	return fmt.Sprintf("SCRAM-SHA-256$%d:%s$%s:%s", scramIterations, text(salt), text(stored[:]), text(key("Server Key"))), nil
 }
 
-// CreateLogin returns the statement that creates a login. It has the password's [Verifier], except on Neon, which accepts
+// CreateLogin returns the statement that creates a login. It has the password's [PasswordVerifier], except on Neon, which accepts
 // only plain passwords.
 func CreateLogin(ctx context.Context, conn Conn, name, password string) (sql string, err error) {
-	verifier, err := Verifier(password)
+	verifier, err := PasswordVerifier(password)
 	if err != nil {
 		return "", err
 	}

@@ -1,4 +1,4 @@
-package dbconns
+package pgadmin
 
 // FixedSettings is a script that makes a session independent of how the server, the database or the login is set to
 // display and parse values. A transaction's isolation is fixed too, because a read after a lock must see the latest rows.

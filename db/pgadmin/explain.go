@@ -1,4 +1,4 @@
-package pgurl
+package pgadmin
 
 import (
 	"crypto/tls"
@@ -11,9 +11,9 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// Explain returns an error's text, with a failed connection on one line. The driver lists every attempt, with and
+// ExplainError returns an error's text, with a failed connection on one line. The driver lists every attempt, with and
 // without TLS and for each address. If a server refused one of them, only that refusal is kept.
-func Explain(err error) string {
+func ExplainError(err error) string {
 	if invalid, ok := errors.AsType[*pgconn.ParseConfigError](err); ok { // the driver masks only some forms of a password
 		return strings.Replace(err.Error(), invalid.Error(), withoutInput(invalid), 1)
 	}
@@ -31,7 +31,7 @@ func Explain(err error) string {
 	return strings.Join(strings.Fields(text), " ")
 }
 
-// CertificateAdvice says what to do about a server's certificate that is missing or was refused, or returns "". [Explain] includes it.
+// CertificateAdvice says what to do about a server's certificate that is missing or was refused, or returns "". [ExplainError] includes it.
 func CertificateAdvice(err error) string {
 	const addCA = "If the provider has its own CA, add sslrootcert=FILE to the database's URL. init keeps a copy of that file as keys/database-ca.pem"
 	if _, unknown := errors.AsType[x509.UnknownAuthorityError](err); unknown {

@@ -1,10 +1,14 @@
-// Package dbaccess manages ownership of and access to Countersign's database: the privileges that
-// migrating needs, the owner of the objects, and the logins that may connect.
+// Package pgadmin deals with the Postgres server before a store is open.
+//
+//   - The url files check connection strings. The driver reads any text that is not a URL as key=value settings, so a
+//     mistyped URL could silently connect to the default host and database.
+//   - The connection files decide how many connections a process may open, and find out how many the server offers.
+//   - The other files manage access: the privileges that migrating needs, the owner of the objects, and the logins.
 //
 // Postgres roles belong to the whole server, so every installation on a server shares the
 // countersign_* roles. Only the CONNECT privilege keeps one installation's logins out of
 // another's database.
-package dbaccess
+package pgadmin
 
 import (
 	"context"

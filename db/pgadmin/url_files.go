@@ -1,4 +1,4 @@
-package pgurl
+package pgadmin
 
 import (
 	"net/url"
@@ -14,8 +14,8 @@ var (
 	settingFile = regexp.MustCompile(`(?:^|\s)ssl(?:rootcert|cert|key)\s*=\s*(?:'[^']*'|\S+)`)
 )
 
-// Files lists the certificates and keys that a connection string names.
-func Files(text string) (paths []string) {
+// URLFiles lists the certificates and keys that a connection string names.
+func URLFiles(text string) (paths []string) {
 	replaceFiles(text, func(path string) string {
 		paths = append(paths, path)
 		return path
@@ -23,8 +23,8 @@ func Files(text string) (paths []string) {
 	return paths
 }
 
-// Locate makes each relative path in a connection string absolute, if dir has that file. It leaves any other text as it is.
-func Locate(text, dir string) string {
+// LocateFiles makes each relative path in a connection string absolute, if dir has that file. It leaves any other text as it is.
+func LocateFiles(text, dir string) string {
 	return replaceFiles(text, func(path string) string {
 		beside, _ := filepath.Abs(filepath.Join(dir, path)) // Stat fails for ""
 		if _, err := os.Stat(beside); err != nil || filepath.IsAbs(path) {
