@@ -17,10 +17,10 @@ import (
 	"countersign/approvals"
 	"countersign/approvals/outcome"
 	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/call/display"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/gate"
-	"countersign/internal/postgres/notready"
 	"countersign/internal/web/problem"
 )
 
@@ -184,7 +184,7 @@ func (o operations) StartRun(c echo.Context, id string, _ StartRunParams) error 
 	noLanes := func(approvals.Ticket) []db.Lane { return nil }
 	t, err = o.store.Claim(ctx, id, noLanes, func(t approvals.Ticket, verify func() error, now time.Time) (approvals.Transition, error) {
 		unproven := verify()
-		if errors.Is(unproven, notready.ErrEventKeyMissing) { // the ticket is usable again once the key is configured
+		if errors.Is(unproven, tickets.ErrEventKeyMissing) { // the ticket is usable again once the key is configured
 			return approvals.Transition{}, unproven
 		}
 		config, err := o.policy().Agreed(t)
@@ -237,7 +237,7 @@ func refusedStart(err error, t approvals.Ticket) error {
 	switch {
 	case errors.Is(err, db.ErrHalted):
 		return problem.New(problem.Unavailable, "an operator has halted all calls, so the run was not started; try again later").RetryAfter(10 * time.Second).Because(err)
-	case errors.Is(err, db.ErrLogHeld), errors.Is(err, notready.ErrLogUnchecked), errors.Is(err, notready.ErrEventKeyMissing):
+	case errors.Is(err, db.ErrLogHeld), errors.Is(err, tickets.ErrLogUnchecked), errors.Is(err, tickets.ErrEventKeyMissing):
 		return problem.New(problem.Unavailable, "the audit log cannot be checked now, so the run was not started; try again later").RetryAfter(2 * time.Second).Because(err)
 	case refusal != nil && refusal.Code == approvals.CodeStalePolicy:
 		err = problem.New(problem.Conflict, "%s", refusal.Message)

@@ -8,7 +8,6 @@ import (
 	"countersign/approvals"
 	"countersign/audit"
 	"countersign/db/execution"
-	"countersign/internal/postgres/notready"
 	"countersign/policy"
 )
 
@@ -48,12 +47,6 @@ const (
 	Unwell       = execution.Unwell
 	Nothing      = execution.Nothing
 	ProcessSeen  = execution.ProcessSeen
-)
-
-// These values are documented in package [notready].
-var (
-	ErrUnseen  = notready.ErrLogUnchecked
-	ErrUnnamed = notready.ErrEventKeyMissing
 )
 
 // These values are documented in package [execution].

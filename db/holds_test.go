@@ -9,7 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/postgres/notready"
+	"countersign/db/tickets"
 )
 
 func TestSendIntentRespectsHaltAndRestoreStop(t *testing.T) {
@@ -23,7 +23,7 @@ func TestSendIntentRespectsHaltAndRestoreStop(t *testing.T) {
 	}{
 		{`UPDATE river_queue SET paused_at = now()`, `UPDATE river_queue SET paused_at = NULL`, db.ErrHalted},
 		{`INSERT INTO audit_status (part, held, red_since, reason) VALUES ('signer', true, now(), 'of the test')`, `DELETE FROM audit_status`, db.ErrLogHeld},
-		{`INSERT INTO audit_status (part, timeline) VALUES ('signer', '7/00000001')`, `UPDATE audit_status SET timeline = server_timeline()`, notready.ErrLogUnchecked},
+		{`INSERT INTO audit_status (part, timeline) VALUES ('signer', '7/00000001')`, `UPDATE audit_status SET timeline = server_timeline()`, tickets.ErrLogUnchecked},
 	} {
 		unclaimed, claimed := prepare(t, f.store, verb{after: []string{"Decide"}}), prepare(t, f.store, verb{after: []string{"Decide", "Claim"}})
 		exec(t, super, hold.set)

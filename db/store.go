@@ -16,7 +16,6 @@ import (
 	"countersign/audit"
 	"countersign/db/accounts"
 	"countersign/db/auditlog"
-	"countersign/db/budgets"
 	"countersign/db/callbacks"
 	"countersign/db/durable"
 	"countersign/db/execution"
@@ -173,8 +172,8 @@ func compose(c Config, standby *pg.Standby, trusted audit.Keyring) *Store {
 	s.reportStore = reports.New(c.Pool, standby, c.Box)
 	s.incidentStore = incidents.New(c.Pool)
 	tickets.AddHooks(s.ticketStore, callbacks.Hook(s.callbackStore), tickets.Hook{Write: retention.ShredHook}, tickets.Hook{Write: execution.OrderHook},
-		tickets.Hook{Write: budgets.WithdrawHook})
-	tickets.AddPlanChoosers(s.ticketStore, budgets.Choose, tickets.GrantChooser(s.ticketStore, execution.Prover(s.executionStore)))
+		tickets.Hook{Write: tickets.WithdrawFromBudget})
+	tickets.AddPlanChoosers(s.ticketStore, tickets.ChooseByBudget, tickets.GrantChooser(s.ticketStore, execution.Prover(s.executionStore)))
 	return s
 }
 

@@ -13,7 +13,7 @@ import (
 	"github.com/riverqueue/river/rivertype"
 
 	"countersign/approvals"
-	"countersign/internal/postgres/aftercommit"
+	"countersign/db/tickets"
 	"countersign/jobs/internal/riverx"
 )
 
@@ -96,7 +96,7 @@ func (o *Outbox) insert(ctx context.Context, tx pgx.Tx, params []river.InsertMan
 		}
 	}
 	client := o.client
-	if o.hasWorkers.Load() && aftercommit.Register(ctx, wakeOwnWorkers) {
+	if o.hasWorkers.Load() && tickets.AfterCommit(ctx, wakeOwnWorkers) {
 		client = o.quietClient
 	}
 	inserted, err = client.InsertManyTx(ctx, tx, params)

@@ -8,7 +8,7 @@ import (
 	"github.com/riverqueue/river"
 
 	"countersign/approvals"
-	"countersign/internal/postgres/notready"
+	"countersign/db/tickets"
 )
 
 // comparedWithin is how long the signer usually takes to compare a restarted database. No ticket expires until it has.
@@ -44,7 +44,7 @@ func (w timerWorker) expire(ctx context.Context, args ExpireArgs) error {
 	_, err := advance(ctx, w.store, args.TicketID, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return t.Expire(now)
 	})
-	if errors.Is(err, notready.ErrLogUnchecked) {
+	if errors.Is(err, tickets.ErrLogUnchecked) {
 		return river.JobSnooze(comparedWithin)
 	}
 	return err

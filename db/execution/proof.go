@@ -13,7 +13,6 @@ import (
 	"countersign/audit"
 	"countersign/db/auditlog"
 	"countersign/db/tickets"
-	"countersign/internal/postgres/notready"
 )
 
 // AdvanceProven is Advance for a change that must not rely on the rows alone. decide gets nil if the
@@ -108,7 +107,7 @@ func (s *Store) verifyAfter(earlier *provenTrail, t approvals.Ticket, r ticketEv
 		err = audit.ProveAfter(earlier.last, r.entries, s.trusted, ours)
 	}
 	if err != nil && r.hasUntrustedKey(s.trusted) {
-		return provenTrail{}, fmt.Errorf("%w: %w", notready.ErrEventKeyMissing, err)
+		return provenTrail{}, fmt.Errorf("%w: %w", tickets.ErrEventKeyMissing, err)
 	}
 	if err != nil {
 		return provenTrail{}, fmt.Errorf("%w: %w", tickets.ErrUnproven, err)

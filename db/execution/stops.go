@@ -13,7 +13,6 @@ import (
 	"countersign/db/auditlog"
 	"countersign/db/pg"
 	"countersign/db/tickets"
-	"countersign/internal/postgres/notready"
 )
 
 // ErrLogHeld means that calls are stopped because the database was restored, or has lost events. An operator
@@ -70,7 +69,7 @@ func (st stopState) reason() approvals.Hold {
 	switch err := st.check(); {
 	case errors.Is(err, ErrLogHeld):
 		return approvals.HoldLog
-	case errors.Is(err, notready.ErrLogUnchecked):
+	case errors.Is(err, tickets.ErrLogUnchecked):
 		return approvals.HoldUnseen
 	case errors.Is(err, ErrHalted):
 		return approvals.HoldHalted
@@ -83,7 +82,7 @@ func (st stopState) check() error {
 	case st.restoreStop:
 		return ErrLogHeld
 	case st.logUnchecked:
-		return notready.ErrLogUnchecked
+		return tickets.ErrLogUnchecked
 	}
 	return st.killSwitch.Forbids()
 }

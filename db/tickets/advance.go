@@ -17,7 +17,6 @@ import (
 	"countersign/db/encryption"
 	"countersign/db/pg"
 	"countersign/internal/concurrency/batch"
-	"countersign/internal/postgres/notready"
 )
 
 const (
@@ -213,7 +212,7 @@ func (s *Store) applyOne(ctx context.Context, tx *Tx, c *Change, t approvals.Tic
 
 // errUncompared refuses to end a ticket as unsent while the database may be a restored one. A final state is never
 // corrected, and callers act on it.
-var errUncompared = fmt.Errorf("%w: %w", notready.ErrLogUnchecked, &durable.Outage{
+var errUncompared = fmt.Errorf("%w: %w", ErrLogUnchecked, &durable.Outage{
 	What:   "the database was restarted or restored, so this ticket cannot end until the audit log has been checked; nothing was changed",
 	Advice: "start the signer, or read its log",
 })

@@ -13,7 +13,6 @@ import (
 	"countersign/db/feed"
 	"countersign/db/pg"
 	"countersign/internal/concurrency/batch"
-	"countersign/internal/postgres/aftercommit"
 )
 
 // Tx is a transaction that opens or changes tickets. The methods of pgx.Tx run at once. Queue and AddRow collect
@@ -50,7 +49,7 @@ func parallelDelay(l batch.Load) time.Duration {
 // commits. It then publishes the transitions.
 func (s *Store) inTicketTx(ctx context.Context, pool *pgxpool.Pool, exclusive bool, write func(context.Context, *Tx) error) error {
 	return pg.Retry(ctx, func() error {
-		ctx, committed := aftercommit.Begin(ctx)
+		ctx, committed := withAfterCommit(ctx)
 		tx := &Tx{Exclusive: exclusive}
 		err := pg.InLazyTx(ctx, pool, func(lazy *pg.LazyTx) error {
 			tx.Tx = lazy

@@ -8,8 +8,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/concurrency/sleep"
-	"countersign/internal/postgres/notready"
 )
 
 // haltedSnooze is the wait while calls are blocked. unseenSnooze is the wait after notready.ErrLogUnchecked, which clears
@@ -72,10 +72,10 @@ func (x *execution) result(ctx context.Context) result {
 		if refusal.Code == approvals.CodeNotDue { // the limit lets the job notice that retry_on was removed
 			r.need, r.snooze = needSnooze, min(max(refusal.DueAt.Sub(e.store.Now()), minQueueDelay), e.MaxPostpone)
 		}
-	case errors.Is(x.err, db.ErrLogHeld), errors.Is(x.err, db.ErrHalted), errors.Is(x.err, notready.ErrEventKeyMissing):
+	case errors.Is(x.err, db.ErrLogHeld), errors.Is(x.err, db.ErrHalted), errors.Is(x.err, tickets.ErrEventKeyMissing):
 		e.Log.ErrorContext(ctx, "a call is not made while calls are blocked; it will be retried", slog.String("ticket_id", x.id), slog.Any("error", x.err))
 		r.need, r.snooze = needSnooze, haltedSnooze
-	case errors.Is(x.err, notready.ErrLogUnchecked):
+	case errors.Is(x.err, tickets.ErrLogUnchecked):
 		e.Log.WarnContext(ctx, "a call is postponed briefly", slog.String("ticket_id", x.id), slog.Any("error", x.err))
 		r.need, r.snooze = needSnooze, unseenSnooze
 	default:

@@ -11,9 +11,9 @@ import (
 	"countersign/approvals"
 	"countersign/approvals/outcome"
 	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/deadline"
-	"countersign/internal/postgres/notready"
 )
 
 // A call leaves right after its checks. If anything comes between them, such as an outage of the database, the send intent
@@ -126,7 +126,7 @@ var refusalProblems = map[approvals.Code]string{
 func (x *execution) refusedOutcome(ctx context.Context) approvals.Outcome {
 	x.e.Log.WarnContext(ctx, "a delayed call is not sent", slog.String("ticket_id", x.id), slog.Any("error", x.err))
 	// An unchecked database may be a restored one. Another worker may have repeated an idempotent call in the lost time.
-	unchecked := errors.Is(x.err, notready.ErrLogUnchecked)
+	unchecked := errors.Is(x.err, tickets.ErrLogUnchecked)
 	if errors.Is(x.err, db.ErrLogHeld) || unchecked && x.ticket.Plan.Idempotent {
 		const detail = "the database may have been restored to an earlier state; the call may have been sent since, and is not sent again"
 		return approvals.Outcome{Kind: approvals.Unknown, Problem: &approvals.Problem{Code: outcome.TraceLost, Detail: detail}}
@@ -155,7 +155,7 @@ func (x *execution) refusedOutcome(ctx context.Context) approvals.Outcome {
 // isTemporary reports whether err leaves open if a call may be sent.
 func isTemporary(err error) bool {
 	var later *postponement
-	return mayHaveCommitted(err) || errors.Is(err, errLateIntent) || errors.Is(err, notready.ErrLogUnchecked) || errors.As(err, &later)
+	return mayHaveCommitted(err) || errors.Is(err, errLateIntent) || errors.Is(err, tickets.ErrLogUnchecked) || errors.As(err, &later)
 }
 
 // mayHaveCommitted reports whether a transaction that returned err may have been committed.

@@ -10,8 +10,8 @@ import (
 	"countersign/approvals"
 	"countersign/approvals/outcome"
 	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/concurrency/sleep"
-	"countersign/internal/postgres/notready"
 	"countersign/internal/upstream"
 	"countersign/jobs/crashpoint"
 	"countersign/policy"
@@ -139,7 +139,7 @@ func (x *execution) decide(ctx context.Context, previous decision, t approvals.T
 
 	// 4. Verify the ticket's signed events, its digest, and its approvals under the current policy.
 	intent, err := x.authorize(config, d.claim, t, verify(), now)
-	if errors.Is(err, notready.ErrEventKeyMissing) { // the ticket is usable again once the key is configured
+	if errors.Is(err, tickets.ErrEventKeyMissing) { // the ticket is usable again once the key is configured
 		return decision{}, err
 	} else if err != nil {
 		d.transition = d.transition.Then(intent)
@@ -204,7 +204,7 @@ func (x *execution) connectionOutdated(c claim) bool {
 func (x *execution) authorize(config *policy.Config, c claim, t approvals.Ticket, unproven error, now time.Time) (approvals.Transition, error) {
 	digest := "" // an empty digest matches no ticket
 	switch {
-	case errors.Is(unproven, notready.ErrEventKeyMissing):
+	case errors.Is(unproven, tickets.ErrEventKeyMissing):
 		return approvals.Transition{}, unproven
 	case unproven != nil:
 		x.e.Log.Error("a ticket was modified outside Countersign, so its call is refused; run countersign audit verify", slog.String("ticket_id", x.id), slog.Any("error", unproven))

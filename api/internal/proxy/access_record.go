@@ -13,9 +13,9 @@ import (
 	"countersign/approvals"
 	"countersign/audit"
 	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/call/display"
 	"countersign/internal/gate"
-	"countersign/internal/postgres/notready"
 	"countersign/internal/web/problem"
 	"countersign/policy/accesscall"
 )
@@ -81,7 +81,7 @@ func refusedAccess(err error) error {
 		return problem.New(problem.Unavailable, "an operator has halted all calls, so this one was not sent; try again later").RetryAfter(10 * time.Second).Because(err)
 	case errors.Is(err, db.ErrLogHeld):
 		return problem.New(problem.Unavailable, "calls are stopped after a restore until an operator continues them, so this one was not sent").RetryAfter(10 * time.Second).Because(err)
-	case errors.Is(err, notready.ErrLogUnchecked):
+	case errors.Is(err, tickets.ErrLogUnchecked):
 		return problem.New(problem.Unavailable, "calls are held while the audit log is checked, so this one was not sent; try again later").RetryAfter(2 * time.Second).Because(err)
 	case errors.Is(err, accesscall.ErrBusy):
 		return problem.New(problem.Overloaded, "this server cannot start another call now; try again").RetryAfter(time.Second)

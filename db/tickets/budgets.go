@@ -1,9 +1,4 @@
-// Package budgets counts calls against the budgets of allow rules.
-//
-// Each counted call is a row of budget_uses, written in the transaction that opens its ticket. A row has the running
-// total of its budget, so the amount used in a window takes two index lookups however many calls it has. The row of a
-// withdrawn call stays in the totals, and is subtracted.
-package budgets
+package tickets
 
 import (
 	"context"
@@ -12,21 +7,25 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/approvals"
 	"countersign/db/pg"
-	"countersign/db/tickets"
 )
 
-// key identifies one caller's budget. A rule that changes between sum and calls starts a new one.
-type key struct{ caller, rule, counts string }
+// This file counts calls against the budgets of allow rules.
+//
+// Each counted call is a row of budget_uses, written in the transaction that opens its ticket. A row has the running
+// total of its budget, so the amount used in a window takes two index lookups however many calls it has. The row of a
+// withdrawn call stays in the totals, and is subtracted.
 
-func keyOf(caller string, b approvals.Budget) key {
+// budgetKey identifies one caller's budget. A rule that changes between sum and calls starts a new one.
+type budgetKey struct{ caller, rule, counts string }
+
+func budgetKeyOf(caller string, b approvals.Budget) budgetKey {
 	if b.Sum == "" {
-		return key{caller, b.Rule, "calls"}
+		return budgetKey{caller, b.Rule, "calls"}
 	}
-	return key{caller, b.Rule, "sum"}
+	return budgetKey{caller, b.Rule, "sum"}
 }
 
 // balance is the state of one budget.
@@ -38,7 +37,7 @@ type balance struct {
 	used map[time.Duration]string
 }
 
-type balances map[key]*balance
+type balances map[budgetKey]*balance
 
 const readBalance = `SELECT coalesce(latest.total, 0)::text, coalesce(latest.at, 'epoch'),
 		trim_scale(coalesce(latest.total - earliest.total + earliest.amount - withdrawn.amount, 0))::text
@@ -50,7 +49,7 @@ const readBalance = `SELECT coalesce(latest.total, 0)::text, coalesce(latest.at,
 
 // queueRead queues the query for one budget, unless it is queued already.
 func (all balances) queueRead(queue func(string, ...any) *pgx.QueuedQuery, caller string, b approvals.Budget) {
-	k := keyOf(caller, b)
+	k := budgetKeyOf(caller, b)
 	if all[k] == nil {
 		all[k] = &balance{used: make(map[time.Duration]string)}
 	}
@@ -67,8 +66,9 @@ func (all balances) queueRead(queue func(string, ...any) *pgx.QueuedQuery, calle
 	})
 }
 
-// Used returns what a caller has used of the budgets of some plans, by rule. It takes no lock.
-func Used(ctx context.Context, pool *pgxpool.Pool, caller string, plans []approvals.Plan) (map[string]string, error) {
+// BudgetsUsed returns what a caller has used of the budgets of some plans, by rule. Every plan must have a budget. It
+// takes no lock.
+func (s *Store) BudgetsUsed(ctx context.Context, caller string, plans []approvals.Plan) (map[string]string, error) {
 	out, all := make(map[string]string), make(balances)
 	if len(plans) == 0 {
 		return out, nil
@@ -77,23 +77,23 @@ func Used(ctx context.Context, pool *pgxpool.Pool, caller string, plans []approv
 	for _, plan := range plans {
 		all.queueRead(batch.Queue, caller, *plan.Budget)
 	}
-	if err := pool.SendBatch(ctx, &batch).Close(); err != nil {
+	if err := s.pool.SendBatch(ctx, &batch).Close(); err != nil {
 		return nil, pg.Classify(fmt.Errorf("read budgets: %w", err))
 	}
 	for _, plan := range plans {
-		out[plan.Rule] = all[keyOf(caller, *plan.Budget)].used[plan.Budget.Per]
+		out[plan.Rule] = all[budgetKeyOf(caller, *plan.Budget)].used[plan.Budget.Per]
 	}
 	return out, nil
 }
 
-// Choose is the [tickets.PlanChooser] for budgets. It gives each new ticket the first budgeted plan that covers its
+// ChooseByBudget is the [PlanChooser] for budgets. It gives each new ticket the first budgeted plan that covers its
 // call, and counts the call. A lock per caller makes the count exact across processes.
-func Choose(ctx context.Context, tx *tickets.Tx, openings []*tickets.Opening) error {
-	openings = slices.DeleteFunc(openings, func(o *tickets.Opening) bool { return len(o.Request.Candidates) == 0 })
+func ChooseByBudget(ctx context.Context, tx *Tx, openings []*Opening) error {
+	openings = slices.DeleteFunc(openings, func(o *Opening) bool { return len(o.Request.Candidates) == 0 })
 	if len(openings) == 0 {
 		return nil
 	}
-	all, now, err := lockAndRead(ctx, tx, openings)
+	all, now, err := lockBalances(ctx, tx, openings)
 	if err != nil {
 		return fmt.Errorf("read budgets: %w", err)
 	}
@@ -106,8 +106,8 @@ func Choose(ctx context.Context, tx *tickets.Tx, openings []*tickets.Opening) er
 	return nil
 }
 
-// lockAndRead locks the callers in order, and then reads their budgets and the clock.
-func lockAndRead(ctx context.Context, tx *tickets.Tx, openings []*tickets.Opening) (all balances, now time.Time, err error) {
+// lockBalances locks the callers in order, and then reads their budgets and the clock.
+func lockBalances(ctx context.Context, tx *Tx, openings []*Opening) (all balances, now time.Time, err error) {
 	var callers []string
 	for _, o := range openings {
 		callers = append(callers, o.Request.Submission.Caller)
@@ -126,10 +126,10 @@ func lockAndRead(ctx context.Context, tx *tickets.Tx, openings []*tickets.Openin
 	return all, now.UTC(), err
 }
 
-func (all balances) choose(tx *tickets.Tx, o *tickets.Opening) (err error) {
+func (all balances) choose(tx *Tx, o *Opening) (err error) {
 	s := o.Request.Submission
 	plan := approvals.ChooseBudget(o.Request.Candidates, o.Request.Plan, func(b approvals.Budget) string {
-		return all[keyOf(s.Caller, b)].used[b.Per]
+		return all[budgetKeyOf(s.Caller, b)].used[b.Per]
 	})
 	switch {
 	case plan.Budget != nil:
@@ -143,8 +143,8 @@ func (all balances) choose(tx *tickets.Tx, o *tickets.Opening) (err error) {
 }
 
 // count records a use. Uses of one budget get increasing times, even if the clock goes back.
-func (all balances) count(tx *tickets.Tx, s approvals.Submission, b approvals.Budget, now time.Time) {
-	k := keyOf(s.Caller, b)
+func (all balances) count(tx *Tx, s approvals.Submission, b approvals.Budget, now time.Time) {
+	k := budgetKeyOf(s.Caller, b)
 	one := all[k]
 	one.last = one.last.Add(time.Microsecond)
 	if now.After(one.last) {
@@ -159,8 +159,8 @@ func (all balances) count(tx *tickets.Tx, s approvals.Submission, b approvals.Bu
 		s.ID, k.caller, k.rule, k.counts, one.last, b.Amount, one.total, one.last.Add(b.Per))
 }
 
-// WithdrawHook gives the amount of a withdrawn call back to its budget. It must run for every transition.
-func WithdrawHook(_ context.Context, tx *tickets.Tx, c *tickets.Change) error {
+// WithdrawFromBudget gives the amount of a withdrawn call back to its budget. It must run for every transition.
+func WithdrawFromBudget(_ context.Context, tx *Tx, c *Change) error {
 	if t := c.Transition.Ticket; t.Plan.Budget != nil && t.Withdrawn() && !c.Before.Done() {
 		tx.Queue(`UPDATE budget_uses SET withdrawn = true WHERE ticket_id = $1`, t.ID)
 	}

@@ -1,7 +1,8 @@
-// Package notready has the store's errors for a call that cannot be sent yet. The ticket stays as it is.
-package notready
+package tickets
 
 import "errors"
+
+// These errors are for a call that cannot be sent yet. The ticket stays as it is.
 
 // ErrLogUnchecked means that the database was started, promoted or restored, and the signer has not yet compared the
 // audit log with its published checkpoints. That takes seconds.
