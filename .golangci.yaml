@@ -33,15 +33,15 @@ linters:
           {files: ["**/db/*.go", "**/db/internal/**/*.go", "!$test"], deny: [
             {pkg: countersign/api, desc: below api}, {pkg: countersign/jobs, desc: below jobs; use Outbox},
             {pkg: countersign/slack, desc: no call out near a transaction}, {pkg: countersign/internal/slack, desc: likewise}, {pkg: countersign/internal/egress, desc: likewise},
-            {pkg: countersign/internal/upstream, desc: likewise}, {pkg: countersign/internal/outbound, desc: likewise}, {pkg: countersign/internal/mcp/mcpclient, desc: likewise}]}
-        execute-below-jobs: {files: ["**/internal/execute/*.go"], deny: [{pkg: countersign/api, desc: below api}, {pkg: countersign/jobs$, desc: below jobs}]}
+            {pkg: countersign/jobs/upstream, desc: likewise}, {pkg: countersign/internal/outbound, desc: likewise}, {pkg: countersign/internal/mcp/mcpclient, desc: likewise}]}
+        execute-below-jobs: {files: ["**/jobs/execute/*.go"], deny: [{pkg: countersign/api, desc: below api}, {pkg: countersign/jobs$, desc: below jobs}]}
         jobs-beside-api: {files: ["**/jobs/*.go", "!$test"], deny: [{pkg: countersign/api, desc: siblings}]}
         api-beside-jobs: {files: ["**/api/*.go", "**/api/internal/**/*.go", "**/internal/gate/*.go", "!$test"], deny: [
             {pkg: countersign/jobs, desc: siblings}, {pkg: countersign/internal/egress, desc: handlers never call out},
-            {pkg: countersign/internal/execute, desc: likewise}, {pkg: countersign/internal/upstream, desc: likewise}, {pkg: countersign/internal/mcp/mcpclient, desc: likewise}]}
+            {pkg: countersign/jobs/execute, desc: likewise}, {pkg: countersign/jobs/upstream, desc: likewise}, {pkg: countersign/internal/mcp/mcpclient, desc: likewise}]}
         slack-is-one-interface:
           {files: ["**/api/*.go", "**/api/internal/**/*.go", "**/console/*.go", "**/internal/actions/*.go", "**/internal/actions/**/*.go", "**/internal/gate/*.go",
-            "**/internal/call/**/*.go", "**/internal/text/**/*.go", "**/internal/web/**/*.go", "**/internal/outbound/mailer/*.go", "**/jobs/mail_worker.go", "!$test"], deny: [
+            "**/internal/call/**/*.go", "**/internal/text/**/*.go", "**/internal/web/**/*.go", "**/jobs/mail/*.go", "**/jobs/mail_worker.go", "!$test"], deny: [
             {pkg: countersign/slack, desc: use internal/actions and internal/call/describe}, {pkg: countersign/internal/slack/webapi, desc: likewise},
             {pkg: countersign/internal/slack/inbound, desc: likewise}, {pkg: countersign/internal/slack/render, desc: likewise}]}
         renderer-decides-nothing:
@@ -51,18 +51,18 @@ linters:
           {files: ["**/*crash*_test.go", "**/*race*_test.go", "**/*halt*_test.go", "**/*kill_switch*_test.go", "**/*hold*_test.go", "**/*repeat*_test.go"], deny: [
             {pkg: countersign/internal/testtools/settle, desc: this test must race; wait for the one effect that it needs}]}
         beside-each-other:
-          {files: ["**/interact/*.go", "**/notify/*.go", "**/directory/*.go", "!$test"], deny: [
+          {files: ["**/interact/*.go", "**/jobs/notify/*.go", "**/jobs/directory/*.go", "!$test"], deny: [
             {pkg: countersign/api, desc: siblings}, {pkg: countersign/jobs$, desc: siblings}, {pkg: countersign/internal/egress, desc: cmd hands in the ways out}]}
         console-beside-api:
           {files: ["**/console/*.go", "!$test"], deny: [
             {pkg: countersign/api, desc: siblings}, {pkg: countersign/jobs$, desc: siblings}, {pkg: countersign/internal/egress, desc: cmd hands in the ways out},
-            {pkg: countersign/interact, desc: siblings}, {pkg: countersign/notify, desc: siblings}]}
-        interact-beside-notify: {files: ["**/interact/*.go", "!$test"], deny: [{pkg: countersign/notify, desc: siblings}]}
-        notify-beside-interact: {files: ["**/notify/*.go", "!$test"], deny: [{pkg: countersign/interact, desc: siblings}]}
+            {pkg: countersign/interact, desc: siblings}, {pkg: countersign/jobs/notify, desc: siblings}]}
+        interact-beside-notify: {files: ["**/interact/*.go", "!$test"], deny: [{pkg: countersign/jobs/notify, desc: siblings}]}
+        notify-beside-interact: {files: ["**/jobs/notify/*.go", "!$test"], deny: [{pkg: countersign/interact, desc: siblings}]}
         cel-in-policy: {files: ["!**/policy/cel/*.go"], deny: [{pkg: cel.dev/cel-go, desc: only policy/cel}]}
         slack-go-in-slack:
           {files: ["!**/slack/*.go", "!**/slack/**/*.go"], deny: [{pkg: github.com/slack-go/slack, desc: only slack and render}]}
-        river-in-jobs: {files: ["!**/jobs/*.go", "!**/jobs/internal/riverx/*.go", "!**/riversql/*_test.go"], deny: [{pkg: riverqueue.com/riverui, desc: only jobs}, {pkg: github.com/riverqueue/river, desc: only jobs}]}
+        river-in-jobs: {files: ["!**/jobs/*.go", "!**/jobs/riverx/*.go", "!**/riversql/*_test.go"], deny: [{pkg: riverqueue.com/riverui, desc: only jobs}, {pkg: github.com/riverqueue/river, desc: only jobs}]}
         oidc-in-identity: {files: ["!**/internal/identity/*.go"], deny: [{pkg: github.com/coreos/go-oidc, desc: only identity}]}
         echo-in-api: {files: ["!**/api/*.go", "!**/api/internal/**/*.go"], deny: [{pkg: github.com/labstack/echo, desc: only api}]}
     forbidigo:

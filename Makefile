@@ -72,13 +72,13 @@ test-long: postgres ## Run the slow tests, and those with a browser or Node.js; 
 		$$(echo "$(TESTED)" | $(WAITING_FIRST))
 
 # The packages that send, store and serve calls.
-RACE_PKGS := ./api/... ./db ./internal/egress ./jobs/... ./internal/execute ./internal/gate ./internal/concurrency/... ./internal/upstream/...
+RACE_PKGS := ./api/... ./db ./internal/egress ./jobs/... ./jobs/execute ./internal/gate ./internal/concurrency/... ./jobs/upstream/...
 
 test-race: postgres ## Run the race detector; needs a C compiler
 	@CGO_ENABLED=1 GOGC=400 RAPID_SEED=1 $(GO_TEST) -race -parallel 4 -timeout 20m -skip '$(LONG)' $(ARGS) $(RACE_PKGS)
 
 # pgx is no longer tested against Postgres 14. These packages have the SQL, the connections and the commands.
-SQL_PKGS := ./db/... ./audit ./db/invariants ./jobs/... ./ledger ./internal/postgres/... ./cmd/countersign/internal/cli
+SQL_PKGS := ./db/... ./audit ./db/invariants ./jobs/... ./jobs/ledger ./internal/postgres/... ./cmd/countersign/internal/cli
 
 test-postgres-14: ## Run the tests of the store on the oldest supported Postgres; needs micromamba
 	@programs=$$(scripts/ensure-postgres-versions 14) && if [[ -n $$programs ]]; then \
@@ -129,7 +129,7 @@ lint: ## Run the linters
 
 # The files that lint does not see.
 lint-tagged:
-	go vet -tags faultinject,servers,conformance,examples ./jobs/... ./notify ./internal/testtools/sdktest
+	go vet -tags faultinject,servers,conformance,examples ./jobs/... ./jobs/notify ./internal/testtools/sdktest
 	go run $(GOLANGCI) run --build-tags deploy ./internal/testtools/deploytest
 
 lint-contract:
@@ -176,7 +176,7 @@ simulate: postgres ## Check the three promises in a simulation of DURATION=90s, 
 	SEED=$$seed DURATION=$(or $(DURATION),90s) UPGRADE=$(UPGRADE) $(GO_TEST) -count 1 -timeout 0 -v -run TestSimulation ./internal/testtools/simulation
 
 crashpoints: postgres ## Kill a worker at each crash point, N=1 times
-	$(GO_TEST) -timeout 10m -tags faultinject -run Crash -v -count $(or $(N),1) ./jobs/ ./notify/
+	$(GO_TEST) -timeout 10m -tags faultinject -run Crash -v -count $(or $(N),1) ./jobs/ ./jobs/notify/
 
 # go run reports Ctrl-C as a failure, so the tool is built first.
 CRASH := go build -o bin/crash ./internal/testtools/crash && bin/crash

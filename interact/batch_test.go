@@ -15,7 +15,7 @@ import (
 	"countersign/internal/call/briefing"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
-	"countersign/notify"
+	"countersign/jobs/notify"
 	"countersign/slack/emulator"
 )
 

@@ -12,8 +12,8 @@ import (
 	"countersign/db"
 	"countersign/internal/deadline"
 	"countersign/internal/egress"
-	"countersign/internal/upstream/credexec"
 	"countersign/jobs/crashpoint"
+	"countersign/jobs/upstream/credexec"
 	"countersign/policy"
 )
 

@@ -5,8 +5,8 @@ import (
 	"time"
 
 	"countersign/internal/egress"
-	"countersign/internal/upstream"
-	"countersign/internal/upstream/credexec"
+	"countersign/jobs/upstream"
+	"countersign/jobs/upstream/credexec"
 	"countersign/policy"
 )
 

@@ -8,7 +8,7 @@ import (
 	"github.com/riverqueue/river"
 
 	"countersign/db"
-	"countersign/internal/execute"
+	"countersign/jobs/execute"
 	"countersign/policy/accesscall"
 )
 

@@ -16,9 +16,9 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/internal/execute"
 	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
+	"countersign/jobs/execute"
 )
 
 // sink records a streamed response.

@@ -13,11 +13,11 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
-	"countersign/directory"
 	"countersign/internal/slack/webapi"
 	"countersign/internal/testtools/jobstest"
 	"countersign/internal/testtools/settle"
 	"countersign/jobs"
+	"countersign/jobs/directory"
 	"countersign/policy"
 	"countersign/slack/emulator"
 )

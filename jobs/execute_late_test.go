@@ -15,9 +15,9 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/internal/execute"
 	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
+	"countersign/jobs/execute"
 )
 
 var operator = approvals.Actor{Kind: approvals.ActorPerson, Name: "hal", Via: "api"}

@@ -12,9 +12,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
-	"countersign/internal/execute"
 	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
+	"countersign/jobs/execute"
 )
 
 // onRepeat is a held request under late_approval: on_repeat.

@@ -25,8 +25,8 @@ import (
 	"countersign/internal/dial"
 	"countersign/internal/testtools/jobstest"
 	"countersign/internal/testtools/settle"
-	"countersign/internal/upstream/credexec"
 	"countersign/jobs"
+	"countersign/jobs/upstream/credexec"
 )
 
 // keep writes a file for a configuration to name.

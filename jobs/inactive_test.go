@@ -11,10 +11,10 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
-	"countersign/directory"
 	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
-	"countersign/notify"
+	"countersign/jobs/directory"
+	"countersign/jobs/notify"
 	"countersign/slack/emulator"
 )
 

@@ -11,10 +11,10 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
-	"countersign/internal/execute"
 	"countersign/internal/testtools/jobstest"
-	"countersign/internal/upstream/credexec"
 	"countersign/jobs"
+	"countersign/jobs/execute"
+	"countersign/jobs/upstream/credexec"
 )
 
 func TestAPausedQueueStopsDirectCallsToo(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/reader"
-	"countersign/internal/outbound/mailer"
+	"countersign/jobs/mail"
 	"countersign/policy"
 )
 
@@ -127,7 +127,7 @@ func (r *Runner) mail(ctx context.Context, args mailArgs) error {
 		return err
 	}
 	config, now := r.cfg.Policy(), r.store.Now()
-	route, wanted := mailer.Plan(config, t, events[0], events[1:], now)
+	route, wanted := mail.Plan(config, t, events[0], events[1:], now)
 	dir := config.Directory().At(now)
 	switch {
 	case !wanted:
@@ -143,7 +143,7 @@ func (r *Runner) mail(ctx context.Context, args mailArgs) error {
 	if err != nil {
 		return err
 	}
-	return r.sendMail(ctx, config, events[0], mailer.Render(config, t, events[0], dir.People[args.Person], route, replaced...))
+	return r.sendMail(ctx, config, events[0], mail.Render(config, t, events[0], dir.People[args.Person], route, replaced...))
 }
 
 // mailBatch mails the tickets of a batch that wait for the person now. The job's own ticket need not be among them.
@@ -168,8 +168,8 @@ func (r *Runner) mailBatch(ctx context.Context, args mailArgs, e approvals.Event
 	if err != nil {
 		return err
 	}
-	route := mailer.Route{Fallback: b.Fallback}
-	return r.sendMail(ctx, config, e, mailer.RenderBatch(config, tickets, args.TicketID, e, dir.People[args.Person], route, replaced...))
+	route := mail.Route{Fallback: b.Fallback}
+	return r.sendMail(ctx, config, e, mail.RenderBatch(config, tickets, args.TicketID, e, dir.People[args.Person], route, replaced...))
 }
 
 // disturbs reports whether the mail of an event must spare a person, because they are outside their working hours.
@@ -191,7 +191,7 @@ func deferMail(e approvals.Event, dir approvals.Directory, now time.Time) error 
 }
 
 // sendMail sends the notice of event e. It never gives up: the job ends when its ticket no longer waits.
-func (r *Runner) sendMail(ctx context.Context, config *policy.Config, e approvals.Event, n mailer.Notice) error {
+func (r *Runner) sendMail(ctx context.Context, config *policy.Config, e approvals.Event, n mail.Notice) error {
 	if n.To == "" {
 		return nil // the address was removed from the configuration
 	}
@@ -204,7 +204,7 @@ func (r *Runner) sendMail(ctx context.Context, config *policy.Config, e approval
 }
 
 // planMail inserts a job for each approver who has an address. A fallback first waits for Slack.
-func (r *Runner) planMail(ctx context.Context, t approvals.Ticket, e approvals.Event, route mailer.Route, dir approvals.Directory) error {
+func (r *Runner) planMail(ctx context.Context, t approvals.Ticket, e approvals.Event, route mail.Route, dir approvals.Directory) error {
 	if route.Fallback {
 		if wait := route.Due.Sub(r.store.Now()); wait > 0 {
 			return river.JobSnooze(max(wait, minSnooze))
@@ -240,7 +240,7 @@ func (r *Runner) planMail(ctx context.Context, t approvals.Ticket, e approvals.E
 }
 
 // mailedBatchOf returns the notice that an event shares with other tickets, or nil if its ticket is not batched.
-func (r *Runner) mailedBatchOf(ctx context.Context, t approvals.Ticket, e approvals.Event, route mailer.Route) (*mailedBatch, error) {
+func (r *Runner) mailedBatchOf(ctx context.Context, t approvals.Ticket, e approvals.Event, route mail.Route) (*mailedBatch, error) {
 	if !r.cfg.Policy().Batches(t) {
 		return nil, nil
 	}
@@ -248,7 +248,7 @@ func (r *Runner) mailedBatchOf(ctx context.Context, t approvals.Ticket, e approv
 	if err != nil {
 		return nil, err
 	}
-	due := mailer.BatchDue(t, e, route, append(oldest, t)[0].CreatedAt)
+	due := mail.BatchDue(t, e, route, append(oldest, t)[0].CreatedAt)
 	return &mailedBatch{Caller: t.Caller, Rule: t.Plan.Rule, Stage: t.Stage, Event: e.Type, Fallback: route.Fallback, Due: due.UTC()}, nil
 }
 

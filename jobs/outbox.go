@@ -14,7 +14,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/tickets"
-	"countersign/jobs/internal/riverx"
+	"countersign/jobs/riverx"
 )
 
 // remoteNotifyEvery limits NOTIFYs per queue in a process that wakes its own workers. Its jobs are cheapest

@@ -15,7 +15,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/egress"
-	"countersign/internal/upstream"
+	"countersign/jobs/upstream"
 	"countersign/policy"
 	"countersign/policy/accesscall"
 )

@@ -14,11 +14,11 @@ import (
 
 	"countersign/db"
 	"countersign/internal/deadline"
-	"countersign/internal/execute"
 	"countersign/internal/lru"
-	"countersign/internal/outbound/mailer"
-	"countersign/internal/upstream"
-	"countersign/internal/upstream/credexec"
+	"countersign/jobs/execute"
+	"countersign/jobs/mail"
+	"countersign/jobs/upstream"
+	"countersign/jobs/upstream/credexec"
 )
 
 // Runner runs the jobs and the background loops of one worker process.
@@ -39,7 +39,7 @@ type Runner struct {
 	unreachable  unreachableEndpoints
 
 	// E-mail notices.
-	mailSender *mailer.Sender
+	mailSender *mail.Sender
 
 	// Background loops.
 	runningJobs   runningJobs
@@ -79,7 +79,7 @@ func New(c Config) (*Runner, error) {
 		Store: c.Store, Sender: r.sender, Worker: r.id, Policy: c.Policy, Fresh: c.Fresh, Enqueue: r.enqueueExecute,
 		Executions: c.Executions, Now: c.Now, Log: c.Logger,
 	})
-	r.mailSender = mailer.NewSender(c.Executor, c.Now)
+	r.mailSender = mail.NewSender(c.Executor, c.Now)
 	r.river, err = river.NewClient(r.riverDriver(), r.riverConfig())
 	if err != nil {
 		return nil, fmt.Errorf("create River client: %w", err)

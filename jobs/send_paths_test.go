@@ -16,10 +16,10 @@ import (
 	"countersign/approvals"
 	"countersign/audit"
 	"countersign/db"
-	"countersign/internal/execute"
 	"countersign/internal/mcp/toolcall"
 	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
+	"countersign/jobs/execute"
 	"countersign/policy/accesscall"
 )
 

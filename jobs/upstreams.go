@@ -8,7 +8,7 @@ import (
 
 	"countersign/internal/egress"
 	"countersign/internal/mcp/toolcall"
-	"countersign/internal/upstream"
+	"countersign/jobs/upstream"
 	"countersign/policy"
 )
 

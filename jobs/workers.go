@@ -15,8 +15,8 @@ import (
 	"github.com/riverqueue/river/rivertype"
 
 	"countersign/approvals"
-	"countersign/internal/execute"
-	"countersign/jobs/internal/riverx"
+	"countersign/jobs/execute"
+	"countersign/jobs/riverx"
 )
 
 const (

@@ -13,7 +13,7 @@ import (
 	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/db/invariants"
-	"countersign/ledger"
+	"countersign/jobs/ledger"
 )
 
 func TestMain(m *testing.M) { dbtest.Main(m) }

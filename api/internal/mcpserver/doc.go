@@ -3,5 +3,5 @@
 // callTool in call.go has the flow. A toolSource turns the arguments into a call, and the gate does the rest.
 //
 // For an MCP server, the call is a POST to the tool's name, with a digest of the tool's definition. Sender.Send lists
-// the tools and compares that digest before the send intent (internal/upstream/tools.go).
+// the tools and compares that digest before the send intent (jobs/upstream/tools.go).
 package mcpserver

@@ -12,12 +12,12 @@ import (
 
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/directory"
 	"countersign/internal/egress"
 	"countersign/internal/slack/webapi"
 	"countersign/internal/slack/wire"
 	"countersign/jobs"
-	"countersign/notify"
+	"countersign/jobs/directory"
+	"countersign/jobs/notify"
 	"countersign/policy"
 	"countersign/slack/emulator"
 )

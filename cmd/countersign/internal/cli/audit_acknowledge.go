@@ -5,7 +5,7 @@ import (
 
 	"countersign/audit"
 	"countersign/db"
-	"countersign/ledger"
+	"countersign/jobs/ledger"
 )
 
 type auditAcknowledgeCmd struct {

@@ -9,7 +9,7 @@ import (
 	"countersign/cmd/countersign/internal/logkey"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/db"
-	"countersign/ledger"
+	"countersign/jobs/ledger"
 )
 
 type auditReplaceKeyCmd struct {

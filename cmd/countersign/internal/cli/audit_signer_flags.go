@@ -7,7 +7,7 @@ import (
 
 	"countersign/cmd/countersign/internal/service"
 	"countersign/db"
-	"countersign/ledger"
+	"countersign/jobs/ledger"
 	"countersign/policy"
 )
 

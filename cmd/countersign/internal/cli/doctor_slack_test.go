@@ -9,8 +9,8 @@ import (
 
 	"countersign/cmd/countersign/internal/doctor"
 	"countersign/db/dbtest"
-	"countersign/directory"
 	"countersign/internal/slack/webapi"
+	"countersign/jobs/directory"
 	"countersign/slack/emulator"
 )
 

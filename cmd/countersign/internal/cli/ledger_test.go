@@ -19,7 +19,7 @@ import (
 	"countersign/audit"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/ledger"
+	"countersign/jobs/ledger"
 	"countersign/slack/emulator"
 )
 

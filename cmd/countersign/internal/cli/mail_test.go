@@ -23,7 +23,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/db/dbtest"
-	"countersign/internal/outbound/mailer"
+	mailer "countersign/jobs/mail"
 	"countersign/policy"
 )
 

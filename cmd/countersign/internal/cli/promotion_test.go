@@ -15,7 +15,7 @@ import (
 
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/ledger"
+	"countersign/jobs/ledger"
 )
 
 // pair is a primary and a standby that streams from it. A service is given the address of both, and so finds

@@ -12,8 +12,8 @@ import (
 	"countersign/cmd/countersign/internal/editcost"
 	"countersign/cmd/countersign/internal/service"
 	"countersign/db"
-	"countersign/directory"
 	"countersign/jobs"
+	"countersign/jobs/directory"
 	"countersign/policy"
 )
 

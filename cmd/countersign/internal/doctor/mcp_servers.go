@@ -10,7 +10,7 @@ import (
 	"countersign/internal/mcp/mcpclient"
 	"countersign/internal/mcp/toolcall"
 	"countersign/internal/text/plural"
-	"countersign/internal/upstream"
+	"countersign/jobs/upstream"
 	"countersign/policy"
 )
 

@@ -6,7 +6,7 @@ import (
 
 	"countersign/cmd/countersign/internal/service"
 	"countersign/db"
-	"countersign/ledger"
+	"countersign/jobs/ledger"
 )
 
 // checkPublished compares the database with the last published checkpoint. A restored backup

@@ -10,7 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/internal/egress"
-	"countersign/internal/outbound/mailer"
+	"countersign/jobs/mail"
 	"countersign/policy"
 )
 
@@ -30,10 +30,10 @@ func (d *doctor) checkSMTP(ctx context.Context) {
 	}
 	executor, err := egress.NewExecutor(egress.ExecutorConfig{Now: d.opts.Now})
 	if err == nil {
-		err = mailer.NewSender(executor, d.opts.Now).Check(ctx, c, recipient)
+		err = mail.NewSender(executor, d.opts.Now).Check(ctx, c, recipient)
 	}
 	switch {
-	case errors.Is(err, mailer.ErrRecipientRefused):
+	case errors.Is(err, mail.ErrRecipientRefused):
 		d.fail(server+": "+err.Error(), "check that person's email under people. If it is right, the server may need a login to relay")
 	case err != nil:
 		d.fail(server+": "+err.Error(), "no mail can be sent; check smtp.address, tls, ca, helo, from and the login")

@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"countersign/internal/egress"
-	"countersign/internal/upstream"
-	"countersign/internal/upstream/upstreamauth"
 	"countersign/jobs"
+	"countersign/jobs/upstream"
+	"countersign/jobs/upstream/upstreamauth"
 	"countersign/policy"
 )
 

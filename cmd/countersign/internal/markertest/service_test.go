@@ -28,7 +28,7 @@ import (
 	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/internal/testtools/auditcheck"
-	"countersign/notify"
+	"countersign/jobs/notify"
 	"countersign/policy"
 	"countersign/slack/emulator"
 )

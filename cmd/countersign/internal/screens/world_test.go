@@ -27,7 +27,7 @@ import (
 	"countersign/internal/egress/egresstest"
 	"countersign/internal/slack/webapi"
 	"countersign/internal/testtools/auditcheck"
-	"countersign/notify"
+	"countersign/jobs/notify"
 	"countersign/slack/emulator"
 )
 

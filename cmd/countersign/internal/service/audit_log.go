@@ -11,7 +11,7 @@ import (
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/deadline"
 	"countersign/internal/egress"
-	"countersign/ledger"
+	"countersign/jobs/ledger"
 	"countersign/policy"
 )
 

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"countersign/cmd/countersign/internal/systemd"
-	"countersign/ledger"
+	"countersign/jobs/ledger"
 	"countersign/policy"
 )
 

@@ -16,7 +16,7 @@ import (
 	"countersign/cmd/countersign/internal/systemd"
 	"countersign/db/pgadmin"
 	"countersign/internal/fileowner"
-	"countersign/ledger"
+	"countersign/jobs/ledger"
 	"countersign/policy"
 )
 

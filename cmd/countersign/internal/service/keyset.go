@@ -9,7 +9,7 @@ import (
 
 	"countersign/internal/envelope"
 	"countersign/internal/fileowner"
-	"countersign/internal/upstream/credexec"
+	"countersign/jobs/upstream/credexec"
 	"countersign/policy"
 )
 

@@ -10,7 +10,7 @@ import (
 
 	"countersign/internal/egress"
 	"countersign/internal/identity"
-	"countersign/internal/upstream"
+	"countersign/jobs/upstream"
 	"countersign/policy"
 )
 

@@ -4,9 +4,9 @@ import (
 	"context"
 
 	"countersign/approvals"
-	"countersign/directory"
 	"countersign/internal/actions/refusal"
 	"countersign/internal/slack/webapi"
+	"countersign/jobs/directory"
 )
 
 // openDirectory builds and fills the cache of users, user groups and on-call schedules. client is nil without Slack.

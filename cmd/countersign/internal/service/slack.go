@@ -13,7 +13,6 @@ import (
 	"time"
 
 	"countersign/db"
-	"countersign/directory"
 	"countersign/interact"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/egress"
@@ -21,7 +20,8 @@ import (
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
 	"countersign/internal/slack/wire"
-	"countersign/notify"
+	"countersign/jobs/directory"
+	"countersign/jobs/notify"
 	"countersign/policy"
 )
 
