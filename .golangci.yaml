@@ -36,29 +36,29 @@ linters:
             {pkg: countersign/jobs/upstream, desc: likewise}, {pkg: countersign/internal/outbound, desc: likewise}, {pkg: countersign/internal/mcp/mcpclient, desc: likewise}]}
         execute-below-jobs: {files: ["**/jobs/execute/*.go"], deny: [{pkg: countersign/api, desc: below api}, {pkg: countersign/jobs$, desc: below jobs}]}
         jobs-beside-api: {files: ["**/jobs/*.go", "!$test"], deny: [{pkg: countersign/api, desc: siblings}]}
-        api-beside-jobs: {files: ["**/api/*.go", "**/api/internal/**/*.go", "**/internal/gate/*.go", "!$test"], deny: [
+        api-beside-jobs: {files: ["**/api/*.go", "**/api/internal/**/*.go", "**/api/gate/*.go", "!$test"], deny: [
             {pkg: countersign/jobs, desc: siblings}, {pkg: countersign/internal/egress, desc: handlers never call out},
             {pkg: countersign/jobs/execute, desc: likewise}, {pkg: countersign/jobs/upstream, desc: likewise}, {pkg: countersign/internal/mcp/mcpclient, desc: likewise}]}
         slack-is-one-interface:
-          {files: ["**/api/*.go", "**/api/internal/**/*.go", "**/console/*.go", "**/internal/actions/*.go", "**/internal/actions/**/*.go", "**/internal/gate/*.go",
+          {files: ["**/api/*.go", "**/api/internal/**/*.go", "**/api/console/*.go", "**/api/actions/*.go", "**/api/actions/**/*.go", "**/api/gate/*.go",
             "**/internal/call/**/*.go", "**/internal/text/**/*.go", "**/internal/web/**/*.go", "**/jobs/mail/*.go", "**/jobs/mail_worker.go", "!$test"], deny: [
-            {pkg: countersign/slack, desc: use internal/actions and internal/call/describe}, {pkg: countersign/internal/slack/webapi, desc: likewise},
+            {pkg: countersign/slack, desc: use api/actions and internal/call/describe}, {pkg: countersign/internal/slack/webapi, desc: likewise},
             {pkg: countersign/internal/slack/inbound, desc: likewise}, {pkg: countersign/internal/slack/render, desc: likewise}]}
         renderer-decides-nothing:
           {files: ["**/internal/slack/render/*.go", "**/internal/call/describe/*.go", "**/internal/call/checks/*.go", "**/internal/call/briefing/*.go", "!$test"], deny: [
-            {pkg: countersign/db, desc: screens get their facts passed in}, {pkg: countersign/internal/actions$, desc: below actions}]}
+            {pkg: countersign/db, desc: screens get their facts passed in}, {pkg: countersign/api/actions$, desc: below actions}]}
         racing-tests-never-settle:
           {files: ["**/*crash*_test.go", "**/*race*_test.go", "**/*halt*_test.go", "**/*kill_switch*_test.go", "**/*hold*_test.go", "**/*repeat*_test.go"], deny: [
             {pkg: countersign/internal/testtools/settle, desc: this test must race; wait for the one effect that it needs}]}
         beside-each-other:
-          {files: ["**/interact/*.go", "**/jobs/notify/*.go", "**/jobs/directory/*.go", "!$test"], deny: [
+          {files: ["**/api/slack/*.go", "**/jobs/notify/*.go", "**/jobs/directory/*.go", "!$test"], deny: [
             {pkg: countersign/api, desc: siblings}, {pkg: countersign/jobs$, desc: siblings}, {pkg: countersign/internal/egress, desc: cmd hands in the ways out}]}
         console-beside-api:
-          {files: ["**/console/*.go", "!$test"], deny: [
+          {files: ["**/api/console/*.go", "!$test"], deny: [
             {pkg: countersign/api, desc: siblings}, {pkg: countersign/jobs$, desc: siblings}, {pkg: countersign/internal/egress, desc: cmd hands in the ways out},
-            {pkg: countersign/interact, desc: siblings}, {pkg: countersign/jobs/notify, desc: siblings}]}
-        interact-beside-notify: {files: ["**/interact/*.go", "!$test"], deny: [{pkg: countersign/jobs/notify, desc: siblings}]}
-        notify-beside-interact: {files: ["**/jobs/notify/*.go", "!$test"], deny: [{pkg: countersign/interact, desc: siblings}]}
+            {pkg: countersign/api/slack, desc: siblings}, {pkg: countersign/jobs/notify, desc: siblings}]}
+        interact-beside-notify: {files: ["**/api/slack/*.go", "!$test"], deny: [{pkg: countersign/jobs/notify, desc: siblings}]}
+        notify-beside-interact: {files: ["**/jobs/notify/*.go", "!$test"], deny: [{pkg: countersign/api/slack, desc: siblings}]}
         cel-in-policy: {files: ["!**/policy/cel/*.go"], deny: [{pkg: cel.dev/cel-go, desc: only policy/cel}]}
         slack-go-in-slack:
           {files: ["!**/slack/*.go", "!**/slack/**/*.go"], deny: [{pkg: github.com/slack-go/slack, desc: only slack and render}]}
@@ -81,7 +81,7 @@ linters:
       - {path: ^(approvals|audit|model|approvals/story)/|_test\.go$, linters: [forbidigo], text: counts no votes}
       # Only the code that shows calls to people is kept from their plain values. The form that changes a call needs them.
       - {path-except: ^(console|notify|interact|internal/(actions|slack|outbound/mailer|web/ticketlist|call/(amounts|describe)|text/ruletext))/, linters: [forbidigo], text: hidden value}
-      - {path: ^console/change_submit\.go$|_test\.go$, linters: [forbidigo], text: hidden value}
+      - {path: ^api/console/change_submit\.go$|_test\.go$, linters: [forbidigo], text: hidden value}
       # gosec's taint analysis (G70x) reports an unchanged line in some runs and not in others. Tests have no untrusted input.
       - {path: _test\.go$, linters: [gosec], text: "^G70\\d"}
       - {path: _test\.go$, linters: [gosec], text: "^G101"} # tests make up their credentials

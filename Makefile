@@ -72,7 +72,7 @@ test-long: postgres ## Run the slow tests, and those with a browser or Node.js; 
 		$$(echo "$(TESTED)" | $(WAITING_FIRST))
 
 # The packages that send, store and serve calls.
-RACE_PKGS := ./api/... ./db ./internal/egress ./jobs/... ./jobs/execute ./internal/gate ./internal/concurrency/... ./jobs/upstream/...
+RACE_PKGS := ./api/... ./db ./internal/egress ./jobs/... ./jobs/execute ./api/gate ./internal/concurrency/... ./jobs/upstream/...
 
 test-race: postgres ## Run the race detector; needs a C compiler
 	@CGO_ENABLED=1 GOGC=400 RAPID_SEED=1 $(GO_TEST) -race -parallel 4 -timeout 20m -skip '$(LONG)' $(ARGS) $(RACE_PKGS)

@@ -12,13 +12,13 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/exchange"
-	"countersign/api/internal/stream"
+	"countersign/api/exchange"
+	"countersign/api/httpstream"
+	"countersign/api/problem"
+	"countersign/api/stream"
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/text/termtext"
-	"countersign/internal/web/httpstream"
-	"countersign/internal/web/problem"
 )
 
 // exportFormat is a file format for exports.

@@ -9,8 +9,8 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"countersign/api/problem"
 	"countersign/db"
-	"countersign/internal/web/problem"
 )
 
 // logStart is the cursor before the log's first entry.

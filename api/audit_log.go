@@ -11,12 +11,12 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/exchange"
+	"countersign/api/exchange"
+	"countersign/api/problem"
+	"countersign/api/ticketlist"
 	"countersign/approvals"
 	"countersign/approvals/story"
 	"countersign/db"
-	"countersign/internal/web/problem"
-	"countersign/internal/web/ticketlist"
 )
 
 // ListAuditEvents searches or exports the events of all tickets and of the service.

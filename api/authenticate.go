@@ -13,13 +13,13 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/exchange"
-	"countersign/api/internal/proxy"
+	"countersign/api/exchange"
+	"countersign/api/problem"
+	"countersign/api/proxy"
 	"countersign/approvals"
 	"countersign/internal/call/preset"
 	"countersign/internal/identity"
 	"countersign/internal/text/shorten"
-	"countersign/internal/web/problem"
 	"countersign/policy"
 )
 

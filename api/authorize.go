@@ -5,8 +5,8 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/exchange"
-	"countersign/internal/web/problem"
+	"countersign/api/exchange"
+	"countersign/api/problem"
 	"countersign/policy"
 )
 

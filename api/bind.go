@@ -10,9 +10,9 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/exchange"
-	"countersign/api/internal/strictjson"
-	"countersign/internal/web/problem"
+	"countersign/api/exchange"
+	"countersign/api/problem"
+	"countersign/api/strictjson"
 )
 
 // binder decodes request bodies strictly. echo's own binder would also bind path and query parameters into the struct,

@@ -10,8 +10,8 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/exchange"
-	"countersign/api/internal/proxy"
+	"countersign/api/exchange"
+	"countersign/api/proxy"
 	"countersign/internal/deadline"
 )
 

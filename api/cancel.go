@@ -7,9 +7,9 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"countersign/api/problem"
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/web/problem"
 )
 
 // CancelTicket cancels a ticket. If the call is already being sent, it only records the request.

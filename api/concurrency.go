@@ -6,8 +6,8 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/exchange"
-	"countersign/internal/web/problem"
+	"countersign/api/exchange"
+	"countersign/api/problem"
 )
 
 // limitConcurrency holds one of the caller's limits.submitting slots until the request ends or starts to wait.

@@ -20,7 +20,7 @@ import (
 
 	"countersign"
 	"countersign/api"
-	"countersign/api/internal/stream"
+	"countersign/api/stream"
 	"countersign/approvals"
 )
 

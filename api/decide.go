@@ -8,11 +8,11 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/exchange"
+	"countersign/api/actions"
+	"countersign/api/exchange"
+	"countersign/api/problem"
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/actions"
-	"countersign/internal/web/problem"
 )
 
 // approver returns the client with current PagerDuty data and absences for a ticket.

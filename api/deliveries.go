@@ -9,12 +9,12 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/exchange"
+	"countersign/api/exchange"
+	"countersign/api/problem"
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/call/resultbody"
 	"countersign/internal/text/lenient"
-	"countersign/internal/web/problem"
 )
 
 func noDelivery() *problem.Error { return problem.New(problem.NotFound, "there is no such delivery") }

@@ -11,12 +11,12 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/exchange"
+	"countersign/api/exchange"
+	"countersign/api/gate"
+	"countersign/api/problem"
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/gate"
 	"countersign/internal/text/shorten"
-	"countersign/internal/web/problem"
 	"countersign/policy"
 )
 

@@ -9,9 +9,9 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/exchange"
+	"countersign/api/exchange"
+	"countersign/api/problem"
 	"countersign/db"
-	"countersign/internal/web/problem"
 )
 
 // ListCallbackEndpoints lists the endpoints that the client may see.

@@ -7,9 +7,9 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/stream"
+	"countersign/api/problem"
+	"countersign/api/stream"
 	"countersign/approvals"
-	"countersign/internal/web/problem"
 )
 
 // ListTicketEvents lists or streams a ticket's events, oldest first.

@@ -3,8 +3,8 @@ package api
 import (
 	"context"
 
+	"countersign/api/gate"
 	"countersign/db"
-	"countersign/internal/gate"
 )
 
 // executor makes a [gate.Executor] of the function fields of a Config, each of which may be nil.

@@ -7,10 +7,10 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/exchange"
+	"countersign/api/exchange"
+	"countersign/api/gate"
+	"countersign/api/problem"
 	"countersign/approvals"
-	"countersign/internal/gate"
-	"countersign/internal/web/problem"
 	"countersign/policy"
 )
 

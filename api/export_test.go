@@ -12,18 +12,18 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/exchange"
-	"countersign/api/internal/mcpserver"
-	"countersign/api/internal/proxy"
-	"countersign/api/internal/stream"
-	"countersign/api/internal/strictjson"
+	"countersign/api/exchange"
+	"countersign/api/gate"
+	"countersign/api/mcp"
+	"countersign/api/problem"
+	"countersign/api/proxy"
+	"countersign/api/stream"
+	"countersign/api/strictjson"
+	"countersign/api/ticketlist"
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/call/callcheck"
 	"countersign/internal/concurrency/ratelimit"
-	"countersign/internal/gate"
-	"countersign/internal/web/problem"
-	"countersign/internal/web/ticketlist"
 	"countersign/policy"
 )
 
@@ -41,7 +41,7 @@ func Routes(s *Server) []string {
 			}
 		}
 		// The MCP endpoints follow their own specification.
-		if r.Method != echo.RouteNotFound && !strings.HasPrefix(r.Path, mcpserver.Path) && !strings.HasPrefix(r.Path, mcpserver.MetadataPath) {
+		if r.Method != echo.RouteNotFound && !strings.HasPrefix(r.Path, mcp.Path) && !strings.HasPrefix(r.Path, mcp.MetadataPath) {
 			out = append(out, r.Method+" "+strings.Join(segments, "/"))
 		}
 	}

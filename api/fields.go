@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"countersign/internal/web/problem"
+	"countersign/api/problem"
 )
 
 // fields are the names in the parameter fields, in the order of the response. Nil means the whole ticket.

@@ -5,10 +5,10 @@ import (
 	"errors"
 	"fmt"
 
-	"countersign/api/internal/exchange"
+	"countersign/api/exchange"
+	"countersign/api/problem"
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/web/problem"
 )
 
 // Reasons why a ticket omits its result, besides [approvals.OmittedTooLarge].

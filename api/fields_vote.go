@@ -4,13 +4,13 @@ import (
 	"context"
 	"slices"
 
-	"countersign/api/internal/exchange"
+	"countersign/api/actions"
+	"countersign/api/exchange"
+	"countersign/api/problem"
 	"countersign/approvals"
 	"countersign/approvals/story"
-	"countersign/internal/actions"
 	"countersign/internal/call/checks"
 	"countersign/internal/call/describe"
-	"countersign/internal/web/problem"
 )
 
 const voteField = "your_vote"

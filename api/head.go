@@ -6,7 +6,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/proxy"
+	"countersign/api/proxy"
 )
 
 // headAsGet serves HEAD like GET; net/http omits the body. The exceptions are the proxy, where HEAD is a call, and

@@ -10,11 +10,11 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"countersign"
+	"countersign/api/problem"
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/durable"
 	"countersign/internal/deadline"
-	"countersign/internal/web/problem"
 )
 
 // readyTimeout bounds the database queries of /readyz.

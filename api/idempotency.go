@@ -8,11 +8,11 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/exchange"
-	"countersign/api/internal/strictjson"
+	"countersign/api/exchange"
+	"countersign/api/gate"
+	"countersign/api/problem"
+	"countersign/api/strictjson"
 	"countersign/db"
-	"countersign/internal/gate"
-	"countersign/internal/web/problem"
 )
 
 // submitRoute scopes the Idempotency-Keys of submits.

@@ -7,7 +7,7 @@ import (
 	"github.com/gowebpki/jcs"
 	"github.com/stretchr/testify/require"
 
-	"countersign/api/internal/strictjson"
+	"countersign/api/strictjson"
 )
 
 // FuzzFingerprintsStayAsTheyWere holds the canonical form against a second implementation of RFC 8785, the one that keys in

@@ -7,8 +7,8 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"countersign/api/problem"
 	"countersign/approvals"
-	"countersign/internal/web/problem"
 )
 
 // HaltCalls stops all upstream calls.

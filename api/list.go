@@ -12,12 +12,12 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/exchange"
+	"countersign/api/exchange"
+	"countersign/api/problem"
+	"countersign/api/ticketlist"
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/text/lenient"
-	"countersign/internal/web/problem"
-	"countersign/internal/web/ticketlist"
 )
 
 const (

@@ -7,10 +7,10 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/exchange"
-	"countersign/api/internal/stream"
-	"countersign/internal/web/problem"
-	"countersign/internal/web/ticketlist"
+	"countersign/api/exchange"
+	"countersign/api/problem"
+	"countersign/api/stream"
+	"countersign/api/ticketlist"
 	"countersign/policy"
 )
 

@@ -9,13 +9,13 @@ import (
 	"net/http"
 	"time"
 
-	"countersign/api/internal/exchange"
+	"countersign/api/exchange"
+	"countersign/api/problem"
+	"countersign/api/ticketlist"
 	"countersign/approvals"
 	"countersign/approvals/story"
 	"countersign/db"
 	"countersign/internal/concurrency/sleep"
-	"countersign/internal/web/problem"
-	"countersign/internal/web/ticketlist"
 )
 
 const (

@@ -8,8 +8,8 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/exchange"
-	"countersign/internal/web/problem"
+	"countersign/api/exchange"
+	"countersign/api/problem"
 )
 
 // CreateLoginLink returns a single-use link to the console.

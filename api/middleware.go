@@ -15,12 +15,12 @@ import (
 	"github.com/labstack/echo/v4"
 	"github.com/labstack/echo/v4/middleware"
 
-	"countersign/api/internal/exchange"
-	"countersign/api/internal/proxy"
+	"countersign/api/exchange"
+	"countersign/api/gate"
+	"countersign/api/problem"
+	"countersign/api/proxy"
 	"countersign/approvals"
-	"countersign/internal/gate"
 	"countersign/internal/text/shorten"
-	"countersign/internal/web/problem"
 )
 
 func setContext(ctx context.Context, c echo.Context) { c.SetRequest(c.Request().WithContext(ctx)) }

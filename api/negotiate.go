@@ -10,9 +10,9 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"countersign/api/problem"
 	"countersign/approvals"
 	"countersign/approvals/story"
-	"countersign/internal/web/problem"
 )
 
 // acceptJSON refuses requests that do not accept JSON (RFC 9110 section 12.5.1).

@@ -10,10 +10,10 @@ import (
 	"sync"
 	"time"
 
+	"countersign/api/problem"
+	"countersign/api/ticketlist"
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/web/problem"
-	"countersign/internal/web/ticketlist"
 )
 
 // pageTokens signs list positions. A token is bound to its list's filters and grants no access: the client still needs

@@ -7,10 +7,10 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/exchange"
-	"countersign/api/internal/mcpserver"
-	"countersign/api/internal/proxy"
-	"countersign/internal/web/problem"
+	"countersign/api/exchange"
+	"countersign/api/mcp"
+	"countersign/api/problem"
+	"countersign/api/proxy"
 )
 
 // handleError is echo's error handler. It writes every error.
@@ -35,8 +35,8 @@ func (s *Server) handleError(err error, c echo.Context) {
 // writeProblem writes a failure as a problem document, as a JSON-RPC error, or in the error format of a held
 // request's upstream.
 func writeProblem(c echo.Context, f *problem.Error) error {
-	if mcpserver.Serves(c) {
-		return mcpserver.WriteError(c, f)
+	if mcp.Serves(c) {
+		return mcp.WriteError(c, f)
 	}
 	if upstream, ok := proxy.UpstreamOf(c.Request()); ok && !exchange.IsAsync(c.Request().Header) {
 		return proxy.WriteError(c, f, upstream)

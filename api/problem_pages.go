@@ -10,9 +10,9 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/reference"
+	"countersign/api/problem"
+	"countersign/api/reference"
 	"countersign/approvals/outcome"
-	"countersign/internal/web/problem"
 )
 
 // problemHelp is the text of a problem's help page.

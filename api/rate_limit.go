@@ -9,9 +9,9 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/exchange"
+	"countersign/api/exchange"
+	"countersign/api/problem"
 	"countersign/internal/concurrency/ratelimit"
-	"countersign/internal/web/problem"
 	"countersign/policy"
 )
 

@@ -6,8 +6,8 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"countersign/api/problem"
 	"countersign/db"
-	"countersign/internal/web/problem"
 )
 
 // GetTicketReceipt returns the receipt of a call that was sent.

@@ -6,10 +6,10 @@ import (
 
 	"github.com/labstack/echo/v4"
 
+	"countersign/api/actions"
+	"countersign/api/problem"
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/actions"
-	"countersign/internal/web/problem"
 )
 
 var recoveryID = regexp.MustCompile(`^rec_[0-9a-hjkmnp-tv-z]{26}$`)

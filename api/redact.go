@@ -5,12 +5,12 @@ import (
 	"fmt"
 	"net/url"
 
-	"countersign/api/internal/exchange"
+	"countersign/api/exchange"
+	"countersign/api/gate"
+	"countersign/api/problem"
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/call/display"
-	"countersign/internal/gate"
-	"countersign/internal/web/problem"
 )
 
 // redact removes what people may not see. The callback URL is reduced to its origin, because callers put tokens in the

@@ -9,12 +9,12 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/exchange"
+	"countersign/api/actions"
+	"countersign/api/exchange"
+	"countersign/api/problem"
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/actions"
 	"countersign/internal/text/shorten"
-	"countersign/internal/web/problem"
 )
 
 // maxBulk bounds the ids in one bulk request.

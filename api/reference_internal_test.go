@@ -6,8 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"countersign/api/problem"
 	"countersign/internal/testtools/manual"
-	"countersign/internal/web/problem"
 )
 
 func TestReferencePageOfErrors(t *testing.T) {

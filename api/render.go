@@ -6,13 +6,13 @@ import (
 	"slices"
 	"time"
 
+	"countersign/api/problem"
+	"countersign/api/ticketlist"
 	"countersign/approvals"
 	"countersign/approvals/outcome"
 	"countersign/approvals/story"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/facts"
-	"countersign/internal/web/problem"
-	"countersign/internal/web/ticketlist"
 )
 
 // TicketDetails is a ticket as its caller sees it.

@@ -12,13 +12,13 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/exchange"
+	"countersign/api/actions"
+	"countersign/api/exchange"
+	"countersign/api/gate"
 	"countersign/approvals"
 	"countersign/approvals/story"
 	"countersign/db"
-	"countersign/internal/actions"
 	"countersign/internal/call/display"
-	"countersign/internal/gate"
 )
 
 // operations implements [ServerInterface], which is generated from openapi.yaml.

@@ -8,10 +8,10 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/exchange"
+	"countersign/api/exchange"
+	"countersign/api/problem"
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/web/problem"
 )
 
 // GetTicketResult returns the upstream's response, wrapped in JSON or raw, after a long poll if the client asks for one.

@@ -11,7 +11,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/proxy"
+	"countersign/api/proxy"
 	"countersign/approvals"
 )
 

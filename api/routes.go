@@ -8,8 +8,8 @@ import (
 	"github.com/labstack/echo/v4"
 	"github.com/labstack/echo/v4/middleware"
 
-	"countersign/api/internal/mcpserver"
-	"countersign/api/internal/proxy"
+	"countersign/api/mcp"
+	"countersign/api/proxy"
 	"countersign/policy"
 )
 
@@ -83,14 +83,14 @@ func (s *Server) routeProxy(e *echo.Echo, c Config) {
 
 // routeMCP adds the MCP endpoints. They follow the Model Context Protocol, so openapi.yaml does not describe them.
 func (s *Server) routeMCP(e *echo.Echo, c Config) {
-	m := mcpserver.New(mcpserver.Config{
+	m := mcp.New(mcp.Config{
 		Gate: s.gate, Bodies: s.bodies, Policy: s.policy, ListTools: c.ListTools, ToolInstructions: c.ToolInstructions, MaxBody: c.MaxBody, Version: c.Version,
 		LimitReads: s.rateLimit(reads), LimitSubmits: s.rateLimit(submits),
 	})
-	for _, path := range []string{mcpserver.Path, mcpserver.Path + "/", mcpserver.Path + "/:upstream", mcpserver.Path + "/:upstream/"} {
-		e.Any(path, m.Serve, noStore, m.CheckOrigin, m.ChallengeWithMetadata, s.authenticate, mcpserver.OnlyCallers, s.limitConcurrency)
+	for _, path := range []string{mcp.Path, mcp.Path + "/", mcp.Path + "/:upstream", mcp.Path + "/:upstream/"} {
+		e.Any(path, m.Serve, noStore, m.CheckOrigin, m.ChallengeWithMetadata, s.authenticate, mcp.OnlyCallers, s.limitConcurrency)
 	}
-	for _, resource := range []string{"", mcpserver.Path, mcpserver.Path + "/:upstream"} {
-		e.GET(mcpserver.MetadataPath+resource, m.ResourceMetadata, noStore)
+	for _, resource := range []string{"", mcp.Path, mcp.Path + "/:upstream"} {
+		e.GET(mcp.MetadataPath+resource, m.ResourceMetadata, noStore)
 	}
 }

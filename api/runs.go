@@ -13,15 +13,15 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/exchange"
+	"countersign/api/exchange"
+	"countersign/api/gate"
+	"countersign/api/problem"
 	"countersign/approvals"
 	"countersign/approvals/outcome"
 	"countersign/db"
 	"countersign/db/tickets"
 	"countersign/internal/call/display"
 	"countersign/internal/concurrency/sleep"
-	"countersign/internal/gate"
-	"countersign/internal/web/problem"
 )
 
 const (

@@ -12,13 +12,13 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/exchange"
-	"countersign/api/internal/proxy"
-	"countersign/api/internal/stream"
+	"countersign/api/exchange"
+	"countersign/api/gate"
+	"countersign/api/proxy"
+	"countersign/api/stream"
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/internal/concurrency/ratelimit"
-	"countersign/internal/gate"
 	"countersign/internal/identity"
 	"countersign/internal/mcp/toolcall"
 	"countersign/policy"

@@ -4,14 +4,14 @@ import (
 	"context"
 	"time"
 
-	"countersign/api/internal/stream"
+	"countersign/api/gate"
+	"countersign/api/stream"
+	"countersign/api/ticketlist"
 	"countersign/approvals"
 	"countersign/audit"
 	"countersign/db"
 	"countersign/internal/call/repeat"
 	"countersign/internal/call/unique"
-	"countersign/internal/gate"
-	"countersign/internal/web/ticketlist"
 	"countersign/policy"
 )
 

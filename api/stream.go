@@ -8,11 +8,11 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/exchange"
+	"countersign/api/exchange"
+	"countersign/api/gate"
+	"countersign/api/httpstream"
+	"countersign/api/problem"
 	"countersign/db"
-	"countersign/internal/gate"
-	"countersign/internal/web/httpstream"
-	"countersign/internal/web/problem"
 )
 
 // acceptEvents chooses between a stream and JSON from the Accept header, and refuses a request that accepts neither.

@@ -8,9 +8,9 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/exchange"
+	"countersign/api/exchange"
+	"countersign/api/problem"
 	"countersign/db"
-	"countersign/internal/web/problem"
 )
 
 // ListEvents lists or streams the events of a caller's tickets. Auditors and operators get the events of all tickets.

@@ -8,11 +8,11 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/exchange"
-	"countersign/api/internal/stream"
+	"countersign/api/exchange"
+	"countersign/api/httpstream"
+	"countersign/api/stream"
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/web/httpstream"
 )
 
 // ticketStream sends the events of one ticket to one client.

@@ -9,10 +9,10 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/exchange"
+	"countersign/api/exchange"
+	"countersign/api/gate"
 	"countersign/approvals"
 	"countersign/db"
-	"countersign/internal/gate"
 	"countersign/policy"
 )
 

@@ -8,7 +8,7 @@ import (
 
 	"github.com/labstack/echo/v4"
 
-	"countersign/api/internal/exchange"
+	"countersign/api/exchange"
 	"countersign/approvals"
 	"countersign/db"
 )

@@ -4,7 +4,7 @@ import (
 	"context"
 	"strings"
 
-	"countersign/api/internal/exchange"
+	"countersign/api/exchange"
 	"countersign/approvals"
 	"countersign/db/reader"
 	"countersign/internal/call/briefing"

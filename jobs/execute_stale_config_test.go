@@ -6,10 +6,10 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"countersign/api/actions"
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/internal/actions"
 	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
 	"countersign/policy"

@@ -8,12 +8,12 @@ import (
 	"strings"
 	"time"
 
+	"countersign/api/actions"
 	"countersign/approvals"
 	"countersign/approvals/outcome"
 	"countersign/approvals/story"
 	"countersign/client"
 	"countersign/cmd/countersign/internal/term"
-	"countersign/internal/actions"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/unique"
 )

@@ -6,9 +6,9 @@ import (
 	"slices"
 	"time"
 
+	"countersign/api/slack"
 	"countersign/cmd/countersign/internal/service"
 	"countersign/db"
-	"countersign/interact"
 	"countersign/internal/slack/render"
 )
 
@@ -73,7 +73,7 @@ func (c *slackCheck) explainNoClick(ctx context.Context) {
 		}
 		return
 	}
-	address := c.config.Server.PublicURL + interact.PathInteractions
+	address := c.config.Server.PublicURL + slack.PathInteractions
 	if err := c.callRequestURL(ctx); err != nil {
 		c.fail(what+", and the Request URL is unreachable from here too: "+err.Error(),
 			"Slack must reach "+address+", the Request URL under Interactivity & Shortcuts in the app's settings: "+c.requestURLAdvice())
@@ -99,7 +99,7 @@ func (c *slackCheck) awaitDialog(ctx context.Context) {
 		c.fail("the dialog arrived, but not with only its second row cleared", "run this again, and clear that row")
 	case !arrived:
 		c.fail("the dialog was not submitted within "+c.timeout.String(), "if you submitted it, another installation may be connected to this app; run this again")
-	case progress.Rows[0] == interact.RowOmitted:
+	case progress.Rows[0] == slack.RowOmitted:
 		c.user = progress.User
 		c.warn("Slack left the untouched row out of the submitted dialog, so a list counts only the rows that an approver ticks",
 			"with batch: true, tell approvers to press Select none and tick each row, or to use the console; please report this as a bug")

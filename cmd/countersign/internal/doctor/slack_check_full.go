@@ -7,8 +7,8 @@ import (
 	"strings"
 	"time"
 
+	"countersign/api/slack"
 	"countersign/db"
-	"countersign/interact"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
@@ -128,7 +128,7 @@ func (c *slackCheck) awaitHome(ctx context.Context) {
 	if _, opened := c.await(ctx, c.timeout, func(p db.SlackCheck) bool { return p.HomeOpened }); !opened {
 		advice := "if you opened it, turn on Event Subscriptions in the app's settings, and subscribe to the bot event app_home_opened"
 		if !c.socketMode() {
-			advice += ", with the verified Request URL " + c.config.Server.PublicURL + interact.PathEvents
+			advice += ", with the verified Request URL " + c.config.Server.PublicURL + slack.PathEvents
 		}
 		c.failUnlessEnded(ctx, fmt.Sprintf("no event said that %s opened the Home tab within %s", c.user, c.timeout),
 			advice+". If the app has no Home tab, turn it on under App Home")
@@ -151,7 +151,7 @@ func (c *slackCheck) awaitCommand(ctx context.Context) {
 	advice := "Slack gives a command to the app that was installed last. If another app replied, rename this app's command under Slash Commands in its settings. " +
 		"If Slack does not know the command, add it there"
 	if !c.socketMode() {
-		advice += ". Its Request URL is " + c.config.Server.PublicURL + interact.PathCommands
+		advice += ". Its Request URL is " + c.config.Server.PublicURL + slack.PathCommands
 	}
 	c.failUnlessEnded(ctx, fmt.Sprintf("no slash command of %s reached the service within %s", c.user, c.timeout), advice)
 }

@@ -15,9 +15,9 @@ import (
 	"strconv"
 	"strings"
 
+	"countersign/api/slack"
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/slackapp"
-	"countersign/interact"
 	"countersign/internal/egress"
 	"countersign/internal/slack/webapi"
 	"countersign/internal/slack/wire"
@@ -102,7 +102,7 @@ func (d *doctor) requestURLAdvice() string {
 
 // callRequestURL sends the challenge with which Slack verifies a request URL. The service stores nothing for it.
 func (d *doctor) callRequestURL(ctx context.Context) error {
-	address, err := url.Parse(d.config.Server.PublicURL + interact.PathEvents)
+	address, err := url.Parse(d.config.Server.PublicURL + slack.PathEvents)
 	if err != nil || address.Host == "" {
 		return errors.New("server.public_url is not set")
 	}

@@ -11,9 +11,9 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"countersign/api/slack"
 	"countersign/cmd/countersign/internal/service"
 	"countersign/db"
-	"countersign/interact"
 	"countersign/internal/incident"
 	"countersign/internal/text/plural"
 )
@@ -27,7 +27,7 @@ const (
 // refusedAdvice says what to do about a click that the service refused.
 func refusedAdvice(why string) string {
 	switch {
-	case strings.HasPrefix(why, interact.ForeignClick):
+	case strings.HasPrefix(why, slack.ForeignClick):
 		return "if those are yours, set slack.app_id and slack.team_ids to them, and restart the service"
 	case strings.HasPrefix(why, "its timestamp"):
 		return "set the clock of the service's machine (NTP)"

@@ -3,8 +3,8 @@ package service
 import (
 	"context"
 
+	"countersign/api/actions/refusal"
 	"countersign/approvals"
-	"countersign/internal/actions/refusal"
 	"countersign/internal/slack/webapi"
 	"countersign/jobs/directory"
 )

@@ -16,9 +16,9 @@ import (
 	"time"
 
 	"countersign/api"
+	"countersign/api/console"
 	"countersign/approvals"
 	"countersign/cmd/countersign/internal/systemd"
-	"countersign/console"
 	"countersign/db"
 	"countersign/db/history"
 	"countersign/db/pgadmin"

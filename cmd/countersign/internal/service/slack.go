@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"countersign/api/slack"
 	"countersign/db"
-	"countersign/interact"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/egress"
 	"countersign/internal/slack/inbound"
@@ -40,7 +40,7 @@ type slackApp struct {
 	people   *directory.Source
 	planner  *notify.Planner
 	sender   *notify.Sender
-	handler  *interact.Desk
+	handler  *slack.Desk
 	socket   *webapi.Socket // nil in HTTP mode
 	// socketChanged has the state of the socket reported soon.
 	socketChanged func()
@@ -85,7 +85,7 @@ func (s *Service) newSlackApp(ctx context.Context) (_ *slackApp, err error) {
 	if err != nil {
 		return nil, err
 	}
-	a.handler, err = interact.New(interact.Config{
+	a.handler, err = slack.New(slack.Config{
 		Store: s.Store, Policy: a.people.Known, Fresh: s.freshForClick, OnCall: s.onCallCheck(), Verifier: a.verifier, Client: a.client, FingerprintKey: key,
 		PublicURL: s.cfg.pageURL(), LoginURL: s.cfg.loginURL(), Console: s.consoleLoginEnabled, Facts: a.people, Channels: a,
 		Alarm: func(_ context.Context, what string) { a.sender.Trip(what) }, Now: s.cfg.Now, Logger: s.cfg.Log,
@@ -180,7 +180,7 @@ func (a *slackApp) home(ctx context.Context, h db.Home) (render.HomeView, error)
 	return a.handler.Home(ctx, h)
 }
 
-func (s *Service) freshForClick(ctx context.Context, need interact.FreshNeed) (*policy.Config, error) {
+func (s *Service) freshForClick(ctx context.Context, need slack.FreshNeed) (*policy.Config, error) {
 	return s.freshPeople(ctx, need.Users, need.Groups)
 }
 
@@ -222,8 +222,8 @@ func (a *slackApp) ChannelRenamed(ctx context.Context, before, after string) err
 }
 
 // envelopeKinds maps Socket Mode envelope types to request kinds.
-var envelopeKinds = map[string]interact.Kind{
-	webapi.EnvelopeInteraction: interact.KindInteraction, webapi.EnvelopeCommand: interact.KindCommand, webapi.EnvelopeEvent: interact.KindEvent,
+var envelopeKinds = map[string]slack.Kind{
+	webapi.EnvelopeInteraction: slack.KindInteraction, webapi.EnvelopeCommand: slack.KindCommand, webapi.EnvelopeEvent: slack.KindEvent,
 }
 
 // envelope passes a Socket Mode request to the handler. A request that cannot be stored is not
@@ -233,7 +233,7 @@ func (a *slackApp) envelope(ctx context.Context, e webapi.Envelope) webapi.Ack {
 	if !known {
 		return webapi.Ack{Done: true}
 	}
-	ack := a.handler.Handle(ctx, interact.Envelope{Kind: kind, Transport: interact.TransportSocket, Key: e.ID, Body: e.Payload})
+	ack := a.handler.Handle(ctx, slack.Envelope{Kind: kind, Transport: slack.TransportSocket, Key: e.ID, Body: e.Payload})
 	return webapi.Ack{Done: ack.Status != http.StatusServiceUnavailable, Payload: ack.Body}
 }
 

@@ -1,8 +1,0 @@
-package exchange
-
-import "countersign/internal/actions"
-
-// User returns the client as package actions knows it.
-func (x *Exchange) User() actions.User {
-	return actions.User{Actor: x.Actor(), Config: x.Config, Operator: x.IsOperator()}
-}
