@@ -22,7 +22,7 @@ linters:
           {list-mode: strict, files: ["**/internal/health/*.go", "!$test"], allow: [$gostd]}
         tink-in-envelope: {files: ["!**/internal/envelope/*.go"], deny: [{pkg: github.com/tink-crypto, desc: only envelope}]}
         telemetry-alone:
-          {files: ["!**/telemetry/*.go"], deny: [
+          {files: ["!**/cmd/countersign/internal/telemetry/*.go"], deny: [
             {pkg: github.com/prometheus, desc: only telemetry}, {pkg: go.opentelemetry.io, desc: only telemetry; others are configured with functions}]}
         model-is-pure:
           {list-mode: strict, files: ["**/model/*.go", "!$test"], allow: [$gostd, countersign/approvals]}

@@ -18,11 +18,11 @@ import (
 	"github.com/lmittmann/tint"
 
 	"countersign/cmd/countersign/internal/service"
+	"countersign/cmd/countersign/internal/telemetry"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/db/pgadmin"
 	"countersign/internal/text/termtext"
 	"countersign/policy"
-	"countersign/telemetry"
 )
 
 // Exit codes of all commands. remote.go has those of the commands that call a server.

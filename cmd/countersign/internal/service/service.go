@@ -19,6 +19,7 @@ import (
 	"countersign/api/console"
 	"countersign/approvals"
 	"countersign/cmd/countersign/internal/systemd"
+	"countersign/cmd/countersign/internal/telemetry"
 	"countersign/db"
 	"countersign/db/history"
 	"countersign/db/pgadmin"
@@ -30,7 +31,6 @@ import (
 	"countersign/jobs/directory"
 	"countersign/jobs/notify"
 	"countersign/policy"
-	"countersign/telemetry"
 )
 
 // Config holds the inputs of a Service. The dev and serve commands differ only in this.

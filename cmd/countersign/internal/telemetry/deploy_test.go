@@ -36,9 +36,9 @@ func (replicated) Incidents(context.Context) ([]incident.Incident, error) { retu
 
 func TestEachKindOfIncidentHasAnAlertAndASection(t *testing.T) {
 	t.Parallel()
-	alerts, err := os.ReadFile("../deploy/prometheus/alerts.yaml")
+	alerts, err := os.ReadFile("../../../../deploy/prometheus/alerts.yaml")
 	require.NoError(t, err)
-	runbook, err := os.ReadFile("../docs/runbook.md")
+	runbook, err := os.ReadFile("../../../../docs/runbook.md")
 	require.NoError(t, err)
 	for _, kind := range incident.Kinds() {
 		link := incident.Incident{Kind: kind}.Words().Runbook
@@ -73,7 +73,7 @@ func TestAlertsAndDashboardsUseExistingMetrics(t *testing.T) {
 		there[suffix.ReplaceAllString(name, "")] = true
 	}
 	for _, file := range []string{"prometheus/alerts.yaml", "grafana/countersign.json"} {
-		text, err := os.ReadFile(filepath.Join("../deploy", file)) //nolint:gosec // of this repository
+		text, err := os.ReadFile(filepath.Join("../../../../deploy", file)) //nolint:gosec // of this repository
 		require.NoError(t, err)
 		for _, name := range named.FindAllString(string(text), -1) {
 			require.True(t, there[suffix.ReplaceAllString(name, "")], "%s names %s", file, name)
@@ -86,9 +86,9 @@ func TestAlertsAndDashboardsUseExistingMetrics(t *testing.T) {
 // TestE2EAlertRulesFire, and not otherwise: Prometheus itself says so of made-up figures, for every alarm.
 func TestE2EAlertRulesFire(t *testing.T) {
 	t.Parallel()
-	alarms, err := os.ReadFile("../deploy/prometheus/alerts.yaml")
+	alarms, err := os.ReadFile("../../../../deploy/prometheus/alerts.yaml")
 	require.NoError(t, err)
-	tried, err := os.ReadFile("../deploy/prometheus/alerts_test.yaml")
+	tried, err := os.ReadFile("../../../../deploy/prometheus/alerts_test.yaml")
 	require.NoError(t, err)
 	names := regexp.MustCompile(`alert: (\w+)`).FindAllStringSubmatch(string(alarms), -1)
 	require.NotEmpty(t, names)
@@ -103,16 +103,16 @@ func TestE2EAlertRulesFire(t *testing.T) {
 	if err != nil {
 		t.Skip("SKIPPED, NOT TESTED: the alarms are tried by promtool, which is not here and which scripts/ensure-promtool gets on Debian only; install Prometheus, which has it")
 	}
-	out, err := exec.CommandContext(t.Context(), promtool, "test", "rules", "../deploy/prometheus/alerts_test.yaml").CombinedOutput() //nolint:gosec // that of this machine
+	out, err := exec.CommandContext(t.Context(), promtool, "test", "rules", "../../../../deploy/prometheus/alerts_test.yaml").CombinedOutput() //nolint:gosec // that of this machine
 	require.NoError(t, err, "%s", out)
 }
 
 // TestWhatIsDeployedCanBeRead parses each deployment file.
 func TestWhatIsDeployedCanBeRead(t *testing.T) {
 	t.Parallel()
-	files, err := filepath.Glob("../deploy/*/*.yaml")
+	files, err := filepath.Glob("../../../../deploy/*/*.yaml")
 	require.NoError(t, err)
-	files = append(files, "../.goreleaser.yaml")
+	files = append(files, "../../../../.goreleaser.yaml")
 	for _, file := range files {
 		text, err := os.ReadFile(file) //nolint:gosec // of this repository
 		require.NoError(t, err)
@@ -122,7 +122,7 @@ func TestWhatIsDeployedCanBeRead(t *testing.T) {
 		}
 	}
 
-	dashboard, err := os.ReadFile("../deploy/grafana/countersign.json")
+	dashboard, err := os.ReadFile("../../../../deploy/grafana/countersign.json")
 	require.NoError(t, err)
 	require.True(t, json.Valid(dashboard))
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/cmd/countersign/internal/telemetry"
 	"countersign/db"
-	"countersign/telemetry"
 )
 
 var at = time.Date(2026, 3, 2, 10, 0, 0, 0, time.UTC)
