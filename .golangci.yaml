@@ -25,7 +25,7 @@ linters:
           {files: ["!**/cmd/countersign/internal/telemetry/*.go"], deny: [
             {pkg: github.com/prometheus, desc: only telemetry}, {pkg: go.opentelemetry.io, desc: only telemetry; others are configured with functions}]}
         model-is-pure:
-          {list-mode: strict, files: ["**/model/*.go", "!$test"], allow: [$gostd, countersign/approvals]}
+          {list-mode: strict, files: ["**/test/model/*.go", "!$test"], allow: [$gostd, countersign/approvals]}
         leaves-look-down:
           {files: ["**/policy/*.go", "**/policy/**/*.go", "**/internal/egress/*.go", "**/slack/*.go", "**/slack/**/*.go", "**/internal/identity/*.go", "!$test"], deny: [
             {pkg: countersign/db, desc: below db}, {pkg: countersign/jobs, desc: below jobs}, {pkg: countersign/api, desc: below api}]}
@@ -49,7 +49,7 @@ linters:
             {pkg: countersign/db, desc: screens get their facts passed in}, {pkg: countersign/api/actions$, desc: below actions}]}
         racing-tests-never-settle:
           {files: ["**/*crash*_test.go", "**/*race*_test.go", "**/*halt*_test.go", "**/*kill_switch*_test.go", "**/*hold*_test.go", "**/*repeat*_test.go"], deny: [
-            {pkg: countersign/internal/testtools/settle, desc: this test must race; wait for the one effect that it needs}]}
+            {pkg: countersign/test/settle, desc: this test must race; wait for the one effect that it needs}]}
         beside-each-other:
           {files: ["**/api/slack/*.go", "**/jobs/notify/*.go", "**/jobs/directory/*.go", "!$test"], deny: [
             {pkg: countersign/api, desc: siblings}, {pkg: countersign/jobs$, desc: siblings}, {pkg: countersign/internal/egress, desc: cmd hands in the ways out}]}
@@ -88,9 +88,9 @@ linters:
       - {path: _test\.go$|^db/dbtest/, linters: [staticcheck], text: Countersign no longer calls this method} # released methods keep their tests
       - {linters: [nolintlint], text: is unused for linter "gosec"}
       # Test programs are not part of the product. They use the real clock and plain HTTP clients.
-      - {path: ^internal/testtools/(bench|compat|crash|harness|simulation|smoke)/, linters: [forbidigo, gosec, errcheck, noctx, contextcheck]}
-      - {path: ^internal/testtools/jobstest/, linters: [revive], text: "^exported"} # test helpers that two packages share
-      - {path: ^internal/testtools/jobstest/, linters: [forbidigo], text: calls go through egress}
+      - {path: ^test/(bench|compat|crash|harness|simulation|smoke)/, linters: [forbidigo, gosec, errcheck, noctx, contextcheck]}
+      - {path: ^test/jobstest/, linters: [revive], text: "^exported"} # test helpers that two packages share
+      - {path: ^test/jobstest/, linters: [forbidigo], text: calls go through egress}
       - {path: ^cmd/countersign/internal/dev/demo_servers\.go$, linters: [forbidigo], text: calls go through egress}
       # These packages are tested from the inside, as package main would be.
       - {path: ^cmd/countersign/internal/, linters: [testpackage]}

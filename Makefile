@@ -1,4 +1,4 @@
-# `make` lists the targets. internal/testtools/README.md has their options, and the commands for rarer checks.
+# `make` lists the targets. test/README.md has their options, and the commands for rarer checks.
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 
@@ -112,32 +112,32 @@ test-examples: lint-examples ## Check the examples, and run each against the gat
 
 test-conformance: postgres ## Run the official MCP conformance suite
 	@scripts/ensure-sdks
-	$(GO_TEST) -tags conformance -timeout 15m -count 1 -v -run TestConformance ./internal/testtools/sdktest
+	$(GO_TEST) -tags conformance -timeout 15m -count 1 -v -run TestConformance ./test/sdktest
 
 test-openapi: ## Make tools and rules from seven vendors' OpenAPI documents
 	@scripts/test-openapi
 
 smoke: postgres ## Take tickets through the built binary
-	go test -vet=off -count 1 -v ./internal/testtools/smoke
+	go test -vet=off -count 1 -v ./test/smoke
 
 recording: postgres ## Record docs/demo.gif from the demo, in a real browser
 	@scripts/ensure-chromium
-	RECORDING=$(CURDIR)/docs/demo.gif go test -vet=off -count 1 -v -run TestRecording ./internal/testtools/smoke
+	RECORDING=$(CURDIR)/docs/demo.gif go test -vet=off -count 1 -v -run TestRecording ./test/smoke
 
 lint: ## Run the linters
 	go run $(GOLANGCI) run $(PKGS)
 
 # The files that lint does not see.
 lint-tagged:
-	go vet -tags faultinject,servers,conformance,examples ./jobs/... ./jobs/notify ./internal/testtools/sdktest
-	go run $(GOLANGCI) run --build-tags deploy ./internal/testtools/deploytest
+	go vet -tags faultinject,servers,conformance,examples ./jobs/... ./jobs/notify ./test/sdktest
+	go run $(GOLANGCI) run --build-tags deploy ./test/deploytest
 
 lint-contract:
 	cd scripts/contract/go && go run $(GOLANGCI) run --no-config .
 
 lint-examples:
 	cd examples/temporal && go run $(GOLANGCI) run --no-config .
-	go run $(GOLANGCI) run --build-tags examples ./internal/testtools/sdktest
+	go run $(GOLANGCI) run --build-tags examples ./test/sdktest
 
 check-generated: generate
 	@unformatted=$$(git ls-files '*.go' | xargs gofmt -l); test -z "$$unformatted" || { echo "Run gofmt on: $$unformatted"; exit 1; }
@@ -155,7 +155,7 @@ schema: postgres ## Generate db/schema.sql from the migrations
 	UPDATE_REFERENCE=1 $(GO_TEST) -count 1 -run TestE2ESchemaFileIsCurrent ./db
 
 compat: postgres ## Open the data of every release, and compare with the last one; ONLY=last is quicker; needs the git history
-	go run ./internal/testtools/compat $(ONLY)
+	go run ./test/compat $(ONLY)
 
 races: postgres ## Have two approvers decide at once, N=10000 times
 	RACES=$(or $(N),10000) $(GO_TEST) -timeout 60m -count 1 -v -run TestTwoApproversAtOnce ./db
@@ -173,13 +173,13 @@ test-screens: postgres ## Check that all screens agree in N=150 random histories
 simulate: postgres ## Check the three promises in a simulation of DURATION=90s, from a new seed or SEED; UPGRADE=1 starts with the last release
 	@scripts/ensure-postgres-versions
 	@seed=$(or $(SEED),$$((RANDOM * 32768 + RANDOM + 1))); echo "SEED=$$seed"; \
-	SEED=$$seed DURATION=$(or $(DURATION),90s) UPGRADE=$(UPGRADE) $(GO_TEST) -count 1 -timeout 0 -v -run TestSimulation ./internal/testtools/simulation
+	SEED=$$seed DURATION=$(or $(DURATION),90s) UPGRADE=$(UPGRADE) $(GO_TEST) -count 1 -timeout 0 -v -run TestSimulation ./test/simulation
 
 crashpoints: postgres ## Kill a worker at each crash point, N=1 times
 	$(GO_TEST) -timeout 10m -tags faultinject -run Crash -v -count $(or $(N),1) ./jobs/ ./jobs/notify/
 
 # go run reports Ctrl-C as a failure, so the tool is built first.
-CRASH := go build -o bin/crash ./internal/testtools/crash && bin/crash
+CRASH := go build -o bin/crash ./test/crash && bin/crash
 
 crash: postgres ## Inject faults under load, CYCLES=100 times
 	@$(CRASH) -cycles $(or $(CYCLES),100) -seed $(or $(SEED),0) $(ARGS)
@@ -189,11 +189,11 @@ tamper: postgres ## Check that changes to the audit log are detected, N=1000 tim
 	TAMPER=1 go test -vet=off -timeout 60m -count 1 -v -run TestE2ETampering ./db
 
 bench: postgres ## Compare speed with the last release
-	go run ./internal/testtools/bench $(ARGS)
+	go run ./test/bench $(ARGS)
 
 # Each release may lose a tenth against the last. A fixed baseline keeps those losses from adding up.
 bench-drift: postgres ## Compare the rates of allowed calls and whole tickets with 0.5.0
-	go run ./internal/testtools/bench -against 0.5.0 -only allowed,whole -turns 48 $(ARGS)
+	go run ./test/bench -against 0.5.0 -only allowed,whole -turns 48 $(ARGS)
 
 overload: postgres ## Check that a flood from one caller does not hurt another
 	@$(CRASH) -measure overload $(ARGS)
@@ -227,7 +227,7 @@ release-check: ## Run the slower checks that a release needs besides .ci/run; ne
 		'crash CYCLES=3 ARGS="-faults failover -tickets 12"'
 
 publish: ## Write a copy for go install, as MODULE at VERSION
-	go run ./internal/testtools/publish -module '$(MODULE)' -version '$(VERSION)'
+	go run ./test/publish -module '$(MODULE)' -version '$(VERSION)'
 
 bin/cyclonedx-gomod:
 	GOBIN="$(CURDIR)/bin" go install github.com/CycloneDX/cyclonedx-gomod/cmd/cyclonedx-gomod@v1.10.0

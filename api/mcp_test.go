@@ -13,7 +13,7 @@ import (
 	"countersign/policy"
 )
 
-// The scenarios with the official client are in internal/testtools/sdktest.
+// The scenarios with the official client are in test/sdktest.
 
 const toolConfiguration = `
 callers:

@@ -7,7 +7,7 @@ import (
 	"testing"
 
 	"countersign/api/problem"
-	"countersign/internal/testtools/manual"
+	"countersign/test/manual"
 )
 
 func TestReferencePageOfErrors(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 	"countersign/db/dbtest"
 )
 
-// These are quick copies of the cases that internal/testtools/sdktest runs with real programs.
+// These are quick copies of the cases that test/sdktest runs with real programs.
 func TestE2ERepeats(t *testing.T) {
 	t.Parallel()
 	w := setupHold(t)

@@ -14,7 +14,7 @@ import (
 	"countersign/db/dbtest"
 )
 
-// These are quick copies of the cases that internal/testtools/sdktest runs with Vault, gh, git and OpenAI's Agents SDK.
+// These are quick copies of the cases that test/sdktest runs with Vault, gh, git and OpenAI's Agents SDK.
 func TestE2EOldResultNeverPassesForANewOne(t *testing.T) {
 	t.Parallel()
 	w := setupHold(t)

@@ -19,8 +19,8 @@ import (
 
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/harness"
 	"countersign/migrations"
+	"countersign/test/harness"
 )
 
 // rivers is the last of River's steps; the ones after it are ours.

@@ -14,7 +14,7 @@ import (
 
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/harness"
+	"countersign/test/harness"
 )
 
 const schemaHeader = `-- Today's schema, for reading. make schema generates it from the migrations, so do not edit it.

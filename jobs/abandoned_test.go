@@ -8,7 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/jobstest"
+	"countersign/test/jobstest"
 )
 
 func TestFirstWorkerCancelsACallThatTheUpgradeAbandoned(t *testing.T) {

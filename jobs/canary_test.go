@@ -14,7 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/internal/testtools/jobstest"
+	"countersign/test/jobstest"
 )
 
 // canaries are the secrets that must appear nowhere, by name.

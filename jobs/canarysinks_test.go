@@ -24,10 +24,10 @@ import (
 	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/internal/egress"
-	"countersign/internal/testtools/jobstest"
-	"countersign/internal/testtools/settle"
 	"countersign/jobs"
 	"countersign/policy"
+	"countersign/test/jobstest"
+	"countersign/test/settle"
 )
 
 const canaryConfiguration = `

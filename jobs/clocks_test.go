@@ -14,8 +14,8 @@ import (
 	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/internal/egress"
-	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
+	"countersign/test/jobstest"
 )
 
 // offClocks is by how much the clock of a process may be off.

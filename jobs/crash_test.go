@@ -26,9 +26,9 @@ import (
 	"countersign/internal/envelope"
 	"countersign/internal/slack/webapi"
 	"countersign/internal/slack/wire"
-	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
 	"countersign/policy"
+	"countersign/test/jobstest"
 )
 
 const (

@@ -12,10 +12,10 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/jobstest"
-	"countersign/internal/testtools/settle"
 	"countersign/jobs"
 	"countersign/policy"
+	"countersign/test/jobstest"
+	"countersign/test/settle"
 )
 
 // jobless deletes all delivery jobs, as if they had run while their endpoints were at a limit.

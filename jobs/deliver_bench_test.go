@@ -18,8 +18,8 @@ import (
 	"countersign/approvals"
 	"countersign/db/dbtest"
 	"countersign/internal/egress"
-	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
+	"countersign/test/jobstest"
 )
 
 // receivers has healthy receivers, which record the delay from an event to its callback, and receivers that never

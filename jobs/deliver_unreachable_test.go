@@ -14,8 +14,8 @@ import (
 	"countersign/approvals"
 	"countersign/db/dbtest"
 	"countersign/internal/egress"
-	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
+	"countersign/test/jobstest"
 )
 
 // cutOff returns the resolver of a process without a network.

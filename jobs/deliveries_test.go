@@ -12,9 +12,9 @@ import (
 	"countersign/approvals"
 	"countersign/db/dbtest"
 	"countersign/internal/egress/egresstest"
-	"countersign/internal/testtools/jobstest"
-	"countersign/internal/testtools/settle"
 	"countersign/jobs"
+	"countersign/test/jobstest"
+	"countersign/test/settle"
 )
 
 // attempts reads what was recorded of the attempts for a ticket's last event.

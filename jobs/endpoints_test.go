@@ -17,9 +17,9 @@ import (
 	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/internal/egress/egresstest"
-	"countersign/internal/testtools/jobstest"
-	"countersign/internal/testtools/settle"
 	"countersign/jobs"
+	"countersign/test/jobstest"
+	"countersign/test/settle"
 )
 
 // origins has the caller's callbacks go to these origins, each in YAML, instead of to the

@@ -27,9 +27,9 @@ import (
 	"countersign/internal/call/callcheck"
 	"countersign/internal/egress"
 	"countersign/internal/egress/egresstest"
-	"countersign/internal/testtools/jobstest"
-	"countersign/internal/testtools/settle"
 	"countersign/jobs"
+	"countersign/test/jobstest"
+	"countersign/test/settle"
 )
 
 // by has a runner post callbacks under another policy.

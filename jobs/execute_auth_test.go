@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/internal/testtools/jobstest"
+	"countersign/test/jobstest"
 )
 
 // withOAuth2 replaces the upstream's fixed credential with tokens from a token service.

@@ -16,9 +16,9 @@ import (
 	"countersign/approvals"
 	"countersign/db/dbtest"
 	"countersign/internal/egress"
-	"countersign/internal/testtools/jobstest"
-	"countersign/internal/testtools/settle"
 	"countersign/jobs"
+	"countersign/test/jobstest"
+	"countersign/test/settle"
 )
 
 // down has the upstream refuse connections until it is back.

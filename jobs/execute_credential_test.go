@@ -10,7 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/jobstest"
+	"countersign/test/jobstest"
 )
 
 func TestE2EApprovedCallOutlastsAFailingCredential(t *testing.T) {

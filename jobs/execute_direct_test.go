@@ -16,9 +16,9 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
 	"countersign/jobs/execute"
+	"countersign/test/jobstest"
 )
 
 // sink records a streamed response.

@@ -10,7 +10,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/jobstest"
+	"countersign/test/jobstest"
 )
 
 // Every ticket is submitted before the freeze begins, so only the time of sending can stop it.

@@ -14,12 +14,12 @@ import (
 	"countersign/approvals"
 	"countersign/db/dbtest"
 	"countersign/internal/slack/webapi"
-	"countersign/internal/testtools/jobstest"
-	"countersign/internal/testtools/settle"
 	"countersign/jobs"
 	"countersign/jobs/directory"
 	"countersign/policy"
 	"countersign/slack/emulator"
+	"countersign/test/jobstest"
+	"countersign/test/settle"
 )
 
 // company is a world whose approvers are a Slack user group.

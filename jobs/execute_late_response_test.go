@@ -10,8 +10,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/jobstest"
-	"countersign/internal/testtools/settle"
+	"countersign/test/jobstest"
+	"countersign/test/settle"
 )
 
 func TestE2EResponseAfterAResolutionIsAFindingIfItContradicts(t *testing.T) {

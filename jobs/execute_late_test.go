@@ -15,9 +15,9 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
 	"countersign/jobs/execute"
+	"countersign/test/jobstest"
 )
 
 var operator = approvals.Actor{Kind: approvals.ActorPerson, Name: "hal", Via: "api"}

@@ -12,9 +12,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
 	"countersign/jobs/execute"
+	"countersign/test/jobstest"
 )
 
 // onRepeat is a held request under late_approval: on_repeat.

@@ -15,7 +15,7 @@ import (
 	"countersign/approvals"
 	"countersign/audit"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/jobstest"
+	"countersign/test/jobstest"
 )
 
 func TestE2EOneObjectStarvesNoOtherCall(t *testing.T) {

@@ -18,9 +18,9 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
 	"countersign/jobs/execute"
+	"countersign/test/jobstest"
 )
 
 // bounded gives the upstream of a shape further fields.

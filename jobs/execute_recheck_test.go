@@ -11,10 +11,10 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/jobstest"
-	"countersign/internal/testtools/settle"
 	"countersign/jobs"
 	"countersign/policy"
+	"countersign/test/jobstest"
+	"countersign/test/settle"
 )
 
 // quorumOfTwo is a policy stricter than the one of [shape]'s zero value.

@@ -7,8 +7,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/jobstest"
-	"countersign/internal/testtools/settle"
+	"countersign/test/jobstest"
+	"countersign/test/settle"
 )
 
 // Calls that were approved after the restore, and idempotent calls, are still sent.

@@ -12,7 +12,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/jobstest"
+	"countersign/test/jobstest"
 )
 
 // upstreamWith replaces the upstream's further settings.

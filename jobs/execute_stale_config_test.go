@@ -10,9 +10,9 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
 	"countersign/policy"
+	"countersign/test/jobstest"
 )
 
 // reports records that a process runs with a configuration.

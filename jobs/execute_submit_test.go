@@ -13,8 +13,8 @@ import (
 	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/db/durable"
-	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
+	"countersign/test/jobstest"
 )
 
 var allowedCall = jobstest.Call{Method: http.MethodGet, Direct: true, Quiet: true}

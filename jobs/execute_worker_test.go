@@ -23,10 +23,10 @@ import (
 	"countersign/approvals"
 	"countersign/db/dbtest"
 	"countersign/internal/dial"
-	"countersign/internal/testtools/jobstest"
-	"countersign/internal/testtools/settle"
 	"countersign/jobs"
 	"countersign/jobs/upstream/credexec"
+	"countersign/test/jobstest"
+	"countersign/test/settle"
 )
 
 // keep writes a file for a configuration to name.

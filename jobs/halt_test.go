@@ -13,7 +13,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/jobstest"
+	"countersign/test/jobstest"
 )
 
 var haltingOperator = approvals.Actor{Kind: approvals.ActorPerson, Name: "olga", Via: "api"}

@@ -11,11 +11,11 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
 	"countersign/jobs/directory"
 	"countersign/jobs/notify"
 	"countersign/slack/emulator"
+	"countersign/test/jobstest"
 )
 
 // informed starts a runner that takes its people from Slack.

@@ -11,10 +11,10 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
 	"countersign/jobs/execute"
 	"countersign/jobs/upstream/credexec"
+	"countersign/test/jobstest"
 )
 
 func TestAPausedQueueStopsDirectCallsToo(t *testing.T) {

@@ -11,7 +11,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/jobstest"
+	"countersign/test/jobstest"
 )
 
 // payload is the part of a callback that the tests look at.

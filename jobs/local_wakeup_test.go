@@ -7,8 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
+	"countersign/test/jobstest"
 )
 
 // onlyWhenTold disables a runner's polling.

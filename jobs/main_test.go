@@ -10,7 +10,7 @@ import (
 	"go.uber.org/goleak"
 
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/jobstest"
+	"countersign/test/jobstest"
 )
 
 // asWorker, where the build has it, turns the process into one of the crash tests' workers.

@@ -16,8 +16,8 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
+	"countersign/test/jobstest"
 )
 
 // dbProxy is a proxy to the database. It closes the connection on which a marked transaction commits, either before the

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/internal/testtools/jobstest"
+	"countersign/test/jobstest"
 )
 
 func TestScheduledCallAsksAgainWhenItsApproverLeaves(t *testing.T) {

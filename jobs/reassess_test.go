@@ -10,8 +10,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
+	"countersign/test/jobstest"
 )
 
 // lost removes so many approvers of the roster that two approvals are impossible. The rule is still valid, because the

@@ -9,8 +9,8 @@ import (
 	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/internal/envelope"
-	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
+	"countersign/test/jobstest"
 )
 
 // rotated is the keyset of the tests with another key in front.

@@ -8,9 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/internal/testtools/jobstest"
-	"countersign/internal/testtools/settle"
 	"countersign/slack/emulator"
+	"countersign/test/jobstest"
+	"countersign/test/settle"
 )
 
 // stopForRestore records a restore stop, as the signer does.

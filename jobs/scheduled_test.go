@@ -9,9 +9,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/jobstest"
-	"countersign/internal/testtools/settle"
 	"countersign/jobs"
+	"countersign/test/jobstest"
+	"countersign/test/settle"
 )
 
 // One ticket is approved long before its time, and one needs no approval.

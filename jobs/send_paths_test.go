@@ -17,10 +17,10 @@ import (
 	"countersign/audit"
 	"countersign/db"
 	"countersign/internal/mcp/toolcall"
-	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
 	"countersign/jobs/execute"
 	"countersign/policy/accesscall"
+	"countersign/test/jobstest"
 )
 
 // toolServer is an MCP server of the official SDK with the one tool erase.

@@ -6,7 +6,7 @@ import (
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 	"github.com/stretchr/testify/require"
 
-	"countersign/internal/testtools/jobstest"
+	"countersign/test/jobstest"
 )
 
 // requireSigned verifies a callback with the library callers use.

@@ -10,8 +10,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
+	"countersign/test/jobstest"
 )
 
 func TestE2EStopWaitsForARunningCall(t *testing.T) {

@@ -10,9 +10,9 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/jobstest"
-	"countersign/internal/testtools/settle"
 	"countersign/jobs"
+	"countersign/test/jobstest"
+	"countersign/test/settle"
 )
 
 // lost deletes every job of a kind, as if River had forgotten it.

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/internal/testtools/jobstest"
+	"countersign/test/jobstest"
 )
 
 // The database's owner edits the rows of an approved ticket. Only the signatures reveal that.

@@ -8,8 +8,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
+	"countersign/test/jobstest"
 )
 
 // The sweep is off, and a job that is inserted as due needs no scheduler of River's. So only the timer scheduler fires them.

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/internal/testtools/jobstest"
+	"countersign/test/jobstest"
 )
 
 // behind edits rows directly, with the triggers disabled.

@@ -9,8 +9,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/jobstest"
 	"countersign/jobs"
+	"countersign/test/jobstest"
 )
 
 // TestE2EJobsOfTheNextReleaseAreLeftToIt: while processes are replaced the old ones see jobs of kinds that they do

@@ -9,7 +9,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/jobstest"
+	"countersign/test/jobstest"
 )
 
 func TestTicketsAreExecutedWithoutSlack(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/internal/testtools/jobstest"
+	"countersign/test/jobstest"
 )
 
 // world adds the helpers that only this package's tests need.

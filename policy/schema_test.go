@@ -14,9 +14,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/internal/testtools/manual"
 	"countersign/policy"
 	"countersign/policy/yamlfile"
+	"countersign/test/manual"
 )
 
 // shape is an object of the configuration. Several paths can share one, such as the stages of rules and of runs.

@@ -16,9 +16,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/browsertest"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/test/browsertest"
 )
 
 // listsConfiguration adds Slack, a budget, a grant and summaries.

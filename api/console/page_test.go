@@ -12,8 +12,8 @@ import (
 
 	"countersign/api/console"
 	"countersign/approvals"
-	"countersign/browsertest"
 	"countersign/db"
+	"countersign/test/browsertest"
 )
 
 // openInBrowser opens a page in a real browser, logged in as a person.

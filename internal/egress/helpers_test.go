@@ -23,7 +23,7 @@ import (
 	"golang.org/x/net/dns/dnsmessage"
 
 	"countersign/internal/egress"
-	"countersign/internal/testtools/ports"
+	"countersign/test/ports"
 )
 
 // proxyHits counts connections to the proxy that the environment of every test names.

@@ -13,10 +13,10 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/settle"
 	"countersign/jobs/notify"
 	"countersign/policy"
 	"countersign/slack/emulator"
+	"countersign/test/settle"
 )
 
 // newBatchStation is a station whose rule has batch: true.

@@ -6,8 +6,8 @@ import (
 	"testing"
 
 	"countersign/db"
-	"countersign/internal/testtools/settle"
 	"countersign/jobs/notify"
+	"countersign/test/settle"
 )
 
 // BenchmarkSend measures how many posts a sender brings to a Slack that answers at once, with

@@ -10,11 +10,11 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/jobstest"
-	"countersign/internal/testtools/settle"
 	"countersign/jobs"
 	"countersign/jobs/notify"
 	"countersign/slack/emulator"
+	"countersign/test/jobstest"
+	"countersign/test/settle"
 )
 
 func TestE2ECardIsPostedAndFollowsTheTicketToItsEnd(t *testing.T) {

@@ -10,8 +10,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/settle"
 	"countersign/policy"
+	"countersign/test/settle"
 )
 
 func TestE2ENewDelegateIsToldOfAWaitingTicket(t *testing.T) {

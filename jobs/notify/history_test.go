@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/internal/call/briefing"
-	"countersign/internal/testtools/settle"
+	"countersign/test/settle"
 )
 
 func TestE2ECardOfDeniedCallSaysSoAndStaysOutOfBatches(t *testing.T) {

@@ -10,9 +10,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/jobstest"
-	"countersign/internal/testtools/settle"
 	"countersign/slack/emulator"
+	"countersign/test/jobstest"
+	"countersign/test/settle"
 )
 
 // withGlass lets chen bypass two approvals, with an announcement in another channel.

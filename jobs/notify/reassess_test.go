@@ -11,9 +11,9 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/settle"
 	"countersign/jobs/notify"
 	"countersign/policy"
+	"countersign/test/settle"
 )
 
 // changingStation is a station whose configuration and clock can change while its sender runs.

@@ -7,8 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/internal/testtools/jobstest"
-	"countersign/internal/testtools/settle"
+	"countersign/test/jobstest"
+	"countersign/test/settle"
 )
 
 func TestE2EOutcomeRecipients(t *testing.T) {

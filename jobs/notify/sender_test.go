@@ -11,9 +11,9 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/settle"
 	"countersign/jobs/notify"
 	"countersign/slack/emulator"
+	"countersign/test/settle"
 )
 
 // badAnswers are ways in which a call can end without anybody knowing what came of it, or

@@ -9,9 +9,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/jobstest"
-	"countersign/internal/testtools/settle"
 	"countersign/slack/emulator"
+	"countersign/test/jobstest"
+	"countersign/test/settle"
 )
 
 func TestE2ESlackMessagesOfATwoStageRequest(t *testing.T) {

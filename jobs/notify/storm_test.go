@@ -10,9 +10,9 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/settle"
 	"countersign/jobs/notify"
 	"countersign/slack/emulator"
+	"countersign/test/settle"
 )
 
 // rooms are the channels that many tickets are spread over.

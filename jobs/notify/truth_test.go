@@ -10,9 +10,9 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/settle"
 	"countersign/jobs/notify"
 	"countersign/slack/emulator"
+	"countersign/test/settle"
 )
 
 // open submits a call that ana can approve in #approvals. It plans nothing.

@@ -1,4 +1,4 @@
-// Makes calls through one SDK for the Go tests in internal/testtools/sdktest. Each input line is a command, and each output line is
+// Makes calls through one SDK for the Go tests in test/sdktest. Each input line is a command, and each output line is
 // its result. The tests prepend the recipe from docs/reference/clients.md, which builds the client.
 import { createInterface } from "node:readline";
 import { Readable } from "node:stream";

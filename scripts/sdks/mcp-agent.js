@@ -1,4 +1,4 @@
-// Drives /mcp and /mcp/<name> with the official TypeScript client. TestE2EAgents in internal/testtools/sdktest starts the service and runs this.
+// Drives /mcp and /mcp/<name> with the official TypeScript client. TestE2EAgents in test/sdktest starts the service and runs this.
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";

@@ -16,7 +16,7 @@ import (
 	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/db/embedded"
-	"countersign/internal/testtools/harness"
+	"countersign/test/harness"
 )
 
 func TestMain(m *testing.M) { dbtest.Main(m) }

@@ -13,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/internal/testtools/pty"
+	"countersign/test/pty"
 )
 
 // TestMain lets the test binary be the parent, and a command that prints the signals that it gets.

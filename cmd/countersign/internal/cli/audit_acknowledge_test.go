@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/auditcheck"
+	"countersign/test/auditcheck"
 )
 
 // askingRule continues the rules with one under which bo is asked.

@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/browsertest"
+	"countersign/test/browsertest"
 )
 
 // The demo's rebate rule, in the Slack page and the console.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/internal/testtools/pty"
+	"countersign/test/pty"
 )
 
 // tabbed gives the line that a shell has after a tab, in a directory whose only file is list.txt.

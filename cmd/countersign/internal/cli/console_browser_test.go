@@ -13,7 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/browsertest"
+	"countersign/test/browsertest"
 )
 
 // be opens a console page as a person.

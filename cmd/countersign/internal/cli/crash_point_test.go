@@ -15,7 +15,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/harness"
+	"countersign/test/harness"
 )
 
 // crashSymbol exists only with the tag faultinject. The empty Hit also stays in a build without inlining.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/browsertest"
+	"countersign/test/browsertest"
 )
 
 // sam is in the demo's user group for support, and is not listed.

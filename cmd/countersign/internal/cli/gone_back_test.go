@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/auditcheck"
+	"countersign/test/auditcheck"
 )
 
 // copiedFolder copies init's data directory while a call waits, and then has that call sent.

@@ -17,7 +17,7 @@ import (
 	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/db/embedded"
-	"countersign/internal/testtools/harness"
+	"countersign/test/harness"
 )
 
 // twoMachines sets up two folders with their own checkpoint files. The second machine stops before the recovery's target.

@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
-	"countersign/browsertest"
+	"countersign/test/browsertest"
 )
 
 // previewSecrets matches what only the preview of the demo's contact contains.

@@ -19,9 +19,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/harness"
-	"countersign/internal/testtools/manual"
 	"countersign/migrations"
+	"countersign/test/harness"
+	"countersign/test/manual"
 )
 
 // tutorialFolder leaves what the tutorial does: a stopped service that has sent a read. One ticket still waits for approval.

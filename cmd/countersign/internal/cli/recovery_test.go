@@ -12,7 +12,7 @@ import (
 
 	"countersign/audit"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/auditcheck"
+	"countersign/test/auditcheck"
 )
 
 var allowedRead = map[string]any{"upstream": "billing", "method": "GET", "path": "/customers/42"}

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"countersign/internal/testtools/manual"
+	"countersign/test/manual"
 )
 
 func TestReferencePageOfCommands(t *testing.T) {

@@ -20,8 +20,8 @@ import (
 
 	"countersign/cmd/countersign/internal/envfile"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/settle"
 	"countersign/slack/emulator"
+	"countersign/test/settle"
 )
 
 // written is a policy file that the tests change while the service runs.

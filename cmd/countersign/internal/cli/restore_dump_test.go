@@ -11,7 +11,7 @@ import (
 
 	"countersign/db/dbtest"
 	"countersign/db/embedded"
-	"countersign/internal/testtools/auditcheck"
+	"countersign/test/auditcheck"
 )
 
 // plainRestore loads a backup with the first installed pg_restore that can.

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/pty"
+	"countersign/test/pty"
 )
 
 // The recipe runs as the manual has it, in a real interactive bash, except that its hour is shorter.

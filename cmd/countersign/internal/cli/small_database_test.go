@@ -18,7 +18,7 @@ import (
 
 	"countersign/db/dbtest"
 	"countersign/db/embedded"
-	"countersign/internal/testtools/ports"
+	"countersign/test/ports"
 )
 
 // readableDir returns a directory that a server's own account can enter.

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
-	"countersign/internal/testtools/pty"
+	"countersign/test/pty"
 )
 
 // onScreen returns what a command prints in a terminal of a given width.

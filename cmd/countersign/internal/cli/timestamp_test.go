@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"countersign/internal/testtools/manual"
+	"countersign/test/manual"
 )
 
 const makeAuthority = `

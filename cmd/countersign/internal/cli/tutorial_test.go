@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/db/embedded"
-	"countersign/internal/testtools/ports"
 	"countersign/slack/emulator"
+	"countersign/test/ports"
 )
 
 // TestE2ETutorial runs the commands of docs/tutorial.md and types its answers. Only addresses and secrets are replaced,

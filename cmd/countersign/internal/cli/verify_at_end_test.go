@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 
-	"countersign/internal/testtools/auditcheck"
+	"countersign/test/auditcheck"
 )
 
 // verifyLog verifies the audit log that a serve or a dev command has written. It runs when the test ends, before the

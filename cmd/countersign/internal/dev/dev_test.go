@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/internal/testtools/manual"
 	"countersign/policy"
+	"countersign/test/manual"
 )
 
 func TestDevSaysWhatHappensInWords(t *testing.T) {

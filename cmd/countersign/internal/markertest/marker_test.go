@@ -16,8 +16,8 @@ import (
 
 	"countersign/client"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/settle"
 	"countersign/slack/emulator"
+	"countersign/test/settle"
 )
 
 // MARKER_SEEDS is the number of seeds, up to 10,000. Each service takes 50 of them.

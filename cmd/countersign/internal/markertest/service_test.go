@@ -27,10 +27,10 @@ import (
 	"countersign/cmd/countersign/internal/service"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/auditcheck"
 	"countersign/jobs/notify"
 	"countersign/policy"
 	"countersign/slack/emulator"
+	"countersign/test/auditcheck"
 )
 
 func TestMain(m *testing.M) { dbtest.Main(m) }

@@ -13,7 +13,7 @@ import (
 	"countersign/cmd/countersign/internal/service"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/slack/render"
-	"countersign/internal/testtools/settle"
+	"countersign/test/settle"
 )
 
 // TestE2EReportsTheTimeOfAListOnABusyPath is a benchmark. Each of its clicks goes to a new process, which has no digest cached.

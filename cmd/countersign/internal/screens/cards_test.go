@@ -16,8 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/browsertest"
 	"countersign/slack/emulator"
+	"countersign/test/browsertest"
 )
 
 const oldPolicy = `{"Statement":[{"Sid":"Read","Action":["s3:GetObject","s3:GetObjectAcl","s3:GetObjectTagging","s3:ListBucket","s3:ListBucketVersions"]},

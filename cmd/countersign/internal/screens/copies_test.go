@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"countersign/browsertest"
+	"countersign/test/browsertest"
 )
 
 func (i *incidentWorld) awaitLog(text string) {

@@ -18,7 +18,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/client"
-	"countersign/internal/testtools/settle"
+	"countersign/test/settle"
 )
 
 // hookWorld gives the callers bot-office and bot-owned a default callback.

@@ -12,9 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/browsertest"
 	"countersign/cmd/countersign/internal/cli"
 	"countersign/slack/emulator"
+	"countersign/test/browsertest"
 )
 
 // typedLines is standard input on a terminal.

@@ -14,9 +14,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"countersign/browsertest"
 	"countersign/cmd/countersign/internal/service"
-	"countersign/internal/testtools/settle"
+	"countersign/test/browsertest"
+	"countersign/test/settle"
 )
 
 // secondProcess starts another process, and returns a world that talks to it.

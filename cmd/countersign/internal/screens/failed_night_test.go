@@ -17,10 +17,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"countersign/browsertest"
 	"countersign/cmd/countersign/internal/cli"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/settle"
+	"countersign/test/browsertest"
+	"countersign/test/settle"
 )
 
 // refundWorld runs the configuration that init writes, with batches. Its upstream keeps a ledger.

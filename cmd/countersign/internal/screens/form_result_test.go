@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/settle"
 	"countersign/slack/emulator"
+	"countersign/test/settle"
 )
 
 var signedLink = "https://files.example.com/?signature=" + strings.Repeat("s", 2000)

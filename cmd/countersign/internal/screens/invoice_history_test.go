@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"countersign/browsertest"
-	"countersign/internal/testtools/settle"
+	"countersign/test/browsertest"
+	"countersign/test/settle"
 )
 
 // newInvoiceWorld has the guide's rules with unique, a budget for payouts below 100, and then a rule with the settings more.

@@ -19,7 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/browsertest"
+	"countersign/test/browsertest"
 )
 
 const (

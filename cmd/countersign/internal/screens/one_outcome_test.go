@@ -5,7 +5,7 @@ import (
 	"net/http"
 	"testing"
 
-	"countersign/internal/testtools/settle"
+	"countersign/test/settle"
 )
 
 func TestE2ERequesterKeepsOneOutcomeThroughFindings(t *testing.T) {

@@ -21,8 +21,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/harness"
 	"countersign/slack/emulator"
+	"countersign/test/harness"
 )
 
 // recordValue is in every value of a customer's record, other than its ID.

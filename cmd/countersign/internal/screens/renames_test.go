@@ -15,7 +15,7 @@ import (
 	"countersign/cmd/countersign/internal/service"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/settle"
+	"countersign/test/settle"
 )
 
 // The keys and Slack accounts in these tests keep the names of their humans: una is the first chen, and vic the second.

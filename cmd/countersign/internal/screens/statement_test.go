@@ -20,11 +20,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/browsertest"
 	"countersign/client"
 	"countersign/db"
 	"countersign/db/dbtest"
-	"countersign/internal/testtools/settle"
+	"countersign/test/browsertest"
+	"countersign/test/settle"
 )
 
 // newPayoutWorld is a refundWorld whose rule also reports the provider's ID. callbacks are the settings of its caller.

@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/browsertest"
+	"countersign/test/browsertest"
 )
 
 func TestE2ETicksOnSystemStayWithTheirCalls(t *testing.T) {

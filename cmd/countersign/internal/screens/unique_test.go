@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"countersign/browsertest"
 	"countersign/client"
+	"countersign/test/browsertest"
 )
 
 // uniqueRefunds turns on the rule that init writes as a comment. An amount stands for an invoice.

@@ -19,8 +19,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/internal/concurrency/sleep"
-	"countersign/internal/testtools/harness"
-	"countersign/internal/testtools/ports"
+	"countersign/test/harness"
+	"countersign/test/ports"
 )
 
 // newBudgetWorld lets a budget allow each POST to /pay. The upstream offline gets settings, and refuses connections at first.

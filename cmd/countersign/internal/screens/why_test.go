@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/internal/testtools/settle"
 	"countersign/slack/emulator"
+	"countersign/test/settle"
 )
 
 // edit replaces parts of the configuration.

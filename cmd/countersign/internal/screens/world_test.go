@@ -26,9 +26,9 @@ import (
 	versions "countersign/db/history"
 	"countersign/internal/egress/egresstest"
 	"countersign/internal/slack/webapi"
-	"countersign/internal/testtools/auditcheck"
 	"countersign/jobs/notify"
 	"countersign/slack/emulator"
+	"countersign/test/auditcheck"
 )
 
 // teamCount is how many histories are played at once. It shares no factor with the number of endings.

@@ -8,9 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/internal/call/preset"
-	"countersign/internal/testtools/manual"
 	"countersign/policy"
 	"countersign/policy/configschema"
+	"countersign/test/manual"
 )
 
 // chosen runs init's questions about the upstream. Without answers, it asks nothing.
