@@ -17,7 +17,7 @@ import (
 	"countersign/api/problem"
 	"countersign/api/stream"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/auditlog"
 	"countersign/internal/text/termtext"
 )
 
@@ -81,7 +81,7 @@ const (
 
 // exportAudit streams every matching event. The export is recorded in the audit log before the first byte, and fails if
 // it cannot be recorded.
-func (o operations) exportAudit(ctx context.Context, x *exchange.Exchange, w http.ResponseWriter, f db.AuditFilter, filters any) error {
+func (o operations) exportAudit(ctx context.Context, x *exchange.Exchange, w http.ResponseWriter, f auditlog.AuditFilter, filters any) error {
 	return o.streaming(ctx, x, func(ctx context.Context) error {
 		media, _, _ := strings.Cut(x.Export, ";")
 		what := map[string]any{"format": media, "filters": filters}
@@ -108,7 +108,7 @@ func (o operations) exportAudit(ctx context.Context, x *exchange.Exchange, w htt
 
 // ExportAudit streams every matching event as CSV, for a person whom the console has authenticated. It calls still
 // periodically and stops if that returns false. Filters is recorded in the audit log.
-func (s *Server) ExportAudit(w http.ResponseWriter, r *http.Request, by approvals.Actor, f db.AuditFilter, filters any, still func() bool) error {
+func (s *Server) ExportAudit(w http.ResponseWriter, r *http.Request, by approvals.Actor, f auditlog.AuditFilter, filters any, still func() bool) error {
 	x := exchange.Of(r.Context())
 	x.Person.Name, x.Ref, x.Via, x.Export = by.Name, by.Ref, by.Via, csv.media
 	x.Reauthenticate = func(context.Context) (*exchange.Exchange, error) {
@@ -130,7 +130,7 @@ func (o operations) recordExport(ctx context.Context, x *exchange.Exchange, typ 
 }
 
 // writeExport writes all matching events and returns their number. It checks the client's access on each heartbeat.
-func (o operations) writeExport(ctx context.Context, x *exchange.Exchange, out *httpstream.Writer, f db.AuditFilter) (count int, err error) {
+func (o operations) writeExport(ctx context.Context, x *exchange.Exchange, out *httpstream.Writer, f auditlog.AuditFilter) (count int, err error) {
 	ticker := time.NewTicker(o.heartbeat)
 	defer ticker.Stop()
 	out.Add(exportFormats[x.Export].head)
@@ -158,13 +158,13 @@ func (o operations) writeExport(ctx context.Context, x *exchange.Exchange, out *
 	return count, out.Flush()
 }
 
-func (o operations) auditPage(ctx context.Context, f db.AuditFilter) ([]db.AuditEvent, *db.AuditPlace, error) {
+func (o operations) auditPage(ctx context.Context, f auditlog.AuditFilter) ([]auditlog.AuditEvent, *auditlog.AuditPlace, error) {
 	ctx, cancel := context.WithTimeout(ctx, stream.ReadTimeout)
 	defer cancel()
 	return o.store.AuditEvents(ctx, f)
 }
 
-func writeEvents(as *exportFormat, out *httpstream.Writer, found []db.AuditEvent, dir approvals.Directory) error {
+func writeEvents(as *exportFormat, out *httpstream.Writer, found []auditlog.AuditEvent, dir approvals.Directory) error {
 	var line strings.Builder
 	for _, e := range found {
 		shown, err := renderAuditEvent(e, dir)

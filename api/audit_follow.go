@@ -10,14 +10,14 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"countersign/api/problem"
-	"countersign/db"
+	"countersign/db/auditlog"
 )
 
 // logStart is the cursor before the log's first entry.
 const logStart = "start"
 
 // followAudit responds with the events after a cursor, in the order of the log.
-func (o operations) followAudit(c echo.Context, f db.AuditFilter, p ListAuditEventsParams) error {
+func (o operations) followAudit(c echo.Context, f auditlog.AuditFilter, p ListAuditEventsParams) error {
 	ctx, x := requestOf(c)
 	from, ok := parseLogCursor(p.Cursor)
 	switch {
@@ -32,7 +32,7 @@ func (o operations) followAudit(c echo.Context, f db.AuditFilter, p ListAuditEve
 	}
 	f.Limit = list.limit
 	found, next, err := o.store.FollowLog(ctx, f, from)
-	if errors.Is(err, db.ErrCursor) {
+	if errors.Is(err, auditlog.ErrCursor) {
 		return problem.BadParameter("cursor", "the cursor is not in this audit log: the database was restored, or the cursor is another installation's")
 	}
 	if err != nil {
@@ -45,12 +45,12 @@ func (o operations) followAudit(c echo.Context, f db.AuditFilter, p ListAuditEve
 	return respondAuditPage(c, out, found)
 }
 
-func parseLogCursor(text string) (c db.LogCursor, ok bool) {
+func parseLogCursor(text string) (c auditlog.LogCursor, ok bool) {
 	size, hash, _ := strings.Cut(text, "-")
 	n, sizeErr := strconv.ParseUint(size, 10, 62)
 	raw, hashErr := hex.DecodeString(hash)
 	if sizeErr != nil || hashErr != nil || n == 0 {
 		return c, text == logStart
 	}
-	return db.LogCursor{Size: int64(n), Hash: raw}, true //nolint:gosec // it has 62 bits
+	return auditlog.LogCursor{Size: int64(n), Hash: raw}, true //nolint:gosec // it has 62 bits
 }

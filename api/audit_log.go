@@ -16,7 +16,8 @@ import (
 	"countersign/api/ticketlist"
 	"countersign/approvals"
 	"countersign/approvals/story"
-	"countersign/db"
+	"countersign/db/auditlog"
+	"countersign/db/tickets"
 )
 
 // ListAuditEvents searches or exports the events of all tickets and of the service.
@@ -49,7 +50,7 @@ func (o operations) ListAuditEvents(c echo.Context, p ListAuditEventsParams) err
 	return o.listAudit(c, f, p)
 }
 
-func (o operations) listAudit(c echo.Context, f db.AuditFilter, p ListAuditEventsParams) error {
+func (o operations) listAudit(c echo.Context, f auditlog.AuditFilter, p ListAuditEventsParams) error {
 	ctx, x := requestOf(c)
 	asked := f
 	asked.Register = nil // its address differs between processes
@@ -79,7 +80,7 @@ func (o operations) listAudit(c echo.Context, f db.AuditFilter, p ListAuditEvent
 }
 
 // respondAuditPage completes a page with its events, and writes it.
-func respondAuditPage(c echo.Context, out AuditEventList, events []db.AuditEvent) error {
+func respondAuditPage(c echo.Context, out AuditEventList, events []auditlog.AuditEvent) error {
 	x := exchange.Of(c.Request().Context())
 	out.Items = make([]AuditEvent, 0, len(events))
 	for _, e := range events {
@@ -94,8 +95,8 @@ func respondAuditPage(c echo.Context, out AuditEventList, events []db.AuditEvent
 	return a.write(c.Response())
 }
 
-func auditFilter(p ListAuditEventsParams, export bool) (db.AuditFilter, error) {
-	f := db.AuditFilter{
+func auditFilter(p ListAuditEventsParams, export bool) (auditlog.AuditFilter, error) {
+	f := auditlog.AuditFilter{
 		Caller: p.Caller, Person: p.Person, Upstream: p.Upstream, Text: p.Text, Type: p.Type,
 		State: approvals.State(p.State), OldestFirst: p.Order == "oldest" || p.Order == "" && export,
 	}
@@ -125,14 +126,14 @@ func auditFilter(p ListAuditEventsParams, export bool) (db.AuditFilter, error) {
 	case p.Ticket != "" && p.Stream != "":
 		return f, problem.BadParameter("stream", "give a ticket or a stream, not both")
 	case p.Ticket != "":
-		f.Streams = []string{p.Ticket, db.TicketStream(p.Ticket)}
+		f.Streams = []string{p.Ticket, tickets.TicketStream(p.Ticket)}
 	case p.Stream != "":
 		f.Streams = []string{p.Stream}
 	}
 	return f, nil
 }
 
-func renderAuditEvent(e db.AuditEvent, dir approvals.Directory) (AuditEvent, error) {
+func renderAuditEvent(e auditlog.AuditEvent, dir approvals.Directory) (AuditEvent, error) {
 	out := AuditEvent{
 		At: Timestamp{e.At}, Stream: e.Stream, Sequence: e.Seq, Type: e.Type, Actor: actorOf(e.Actor), State: string(e.State),
 		Caller: e.Caller, Upstream: e.Upstream, Method: e.Method, Path: e.Path, Query: e.Query, Justification: e.Justification,
@@ -156,7 +157,7 @@ func renderAuditEvent(e db.AuditEvent, dir approvals.Directory) (AuditEvent, err
 }
 
 // namesIn returns the names to show for the people in an event, where they differ from the stored ones.
-func namesIn(e db.AuditEvent, data approvals.Data, dir approvals.Directory) map[string]string {
+func namesIn(e auditlog.AuditEvent, data approvals.Data, dir approvals.Directory) map[string]string {
 	people := slices.Concat(e.Requesters, data.Asked)
 	if e.Actor.Kind == approvals.ActorPerson {
 		people = append(people, e.Actor.Name)
@@ -177,19 +178,19 @@ func namesIn(e db.AuditEvent, data approvals.Data, dir approvals.Directory) map[
 }
 
 // encodeAuditCursor encodes a position in the audit log for a page token.
-func encodeAuditCursor(p db.AuditPlace) string {
+func encodeAuditCursor(p auditlog.AuditPlace) string {
 	raw := binary.BigEndian.AppendUint64(nil, uint64(p.At.UnixMicro()))
 	raw = binary.BigEndian.AppendUint64(raw, uint64(p.Seq)) //nolint:gosec // never negative
 	return string(raw) + p.Stream
 }
 
 // decodeAuditCursor reverses encodeAuditCursor. The input is trusted, because page tokens are signed.
-func decodeAuditCursor(text string) db.AuditPlace {
+func decodeAuditCursor(text string) auditlog.AuditPlace {
 	if len(text) < 16 {
-		return db.AuditPlace{}
+		return auditlog.AuditPlace{}
 	}
 	raw := []byte(text)
-	return db.AuditPlace{
+	return auditlog.AuditPlace{
 		At:     time.UnixMicro(int64(binary.BigEndian.Uint64(raw))).UTC(), //nolint:gosec // written by encodeAuditCursor
 		Seq:    int64(binary.BigEndian.Uint64(raw[8:])),                   //nolint:gosec // likewise
 		Stream: text[16:],

@@ -18,7 +18,7 @@ import (
 
 	"countersign/api"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/auditlog"
 	"countersign/db/dbtest"
 	"countersign/internal/text/termtext"
 )
@@ -180,15 +180,15 @@ type endless struct {
 	fail  int64 // at which reading it fails; 0: never
 }
 
-func (e *endless) AuditEvents(ctx context.Context, f db.AuditFilter) ([]db.AuditEvent, *db.AuditPlace, error) {
+func (e *endless) AuditEvents(ctx context.Context, f auditlog.AuditFilter) ([]auditlog.AuditEvent, *auditlog.AuditPlace, error) {
 	if n := e.reads.Add(1); n == e.fail {
 		return nil, nil, errors.New("the disk is gone")
 	}
-	out := make([]db.AuditEvent, f.Limit)
+	out := make([]auditlog.AuditEvent, f.Limit)
 	for i := range out {
-		out[i] = db.AuditEvent{AuditPlace: db.AuditPlace{Stream: "config", Seq: 1}, Type: "config.loaded", Data: json.RawMessage(`{}`)}
+		out[i] = auditlog.AuditEvent{AuditPlace: auditlog.AuditPlace{Stream: "config", Seq: 1}, Type: "config.loaded", Data: json.RawMessage(`{}`)}
 	}
-	return out, &db.AuditPlace{}, ctx.Err()
+	return out, &auditlog.AuditPlace{}, ctx.Err()
 }
 
 func (b *bundle) export(t *testing.T) *http.Response {

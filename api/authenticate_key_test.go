@@ -13,7 +13,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/policy"
 )
 
@@ -166,7 +166,7 @@ func TestKeyNameIsAuditedButNotReturned(t *testing.T) {
 	id := b.submit(t, deletion).id(t)
 	r := b.do(t, call{method: "POST", path: "/v1/tickets/" + id + "/cancel", key: b.people["cancelkey"]})
 	require.Equal(t, http.StatusOK, r.status, "cancel: %s", r.raw)
-	events, err := b.store.Events(t.Context(), db.Ref{ID: id}, 0, 10)
+	events, err := b.store.Events(t.Context(), tickets.Ref{ID: id}, 0, 10)
 	require.NoError(t, err, "read the events")
 	require.Equal(t, []string{"payroll", "key main"}, []string{events[0].Actor.Name, events[0].Actor.Ref}, "who submitted")
 	last := events[len(events)-1]

@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/api"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/identity"
 	"countersign/policy"
 )
@@ -143,7 +143,7 @@ func TestE2ETokenIdentifiesTheCallerWithItsClaims(t *testing.T) {
 	require.Equal(t, http.StatusNotFound, b.do(t, call{method: "GET", path: "/v1/tickets/" + mine, key: other}).status, "another's ticket")
 	r := b.do(t, call{method: "POST", path: "/v1/tickets/" + mine + "/cancel", key: p.token(t, b.clock.now(), nil)})
 	require.Equal(t, http.StatusOK, r.status, "cancel: %s", r.raw)
-	events, err := b.store.Events(t.Context(), db.Ref{ID: mine}, 1, 10)
+	events, err := b.store.Events(t.Context(), tickets.Ref{ID: mine}, 1, 10)
 	require.NoError(t, err, "read the events")
 	require.Equal(t, p.url+" repo:acme/pay", events[0].Actor.Ref, "the trail says whose token it was")
 }

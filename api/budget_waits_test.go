@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 	"countersign/internal/egress/egresstest"
 )
 
@@ -56,7 +56,7 @@ func TestE2EOnlyAWriteUnderABudgetWaitsForItsUpstream(t *testing.T) {
 	query := w.submitBudgeted(t, "POST", "/graphql", `{"query": "{ viewer { login } }"}`)
 	w.a.until(t, query, approvals.Failed)
 	for id, waits := range map[string]bool{mutation: true, query: false} {
-		x, err := w.a.store.Ticket(t.Context(), db.Ref{ID: id})
+		x, err := w.a.store.Ticket(t.Context(), tickets.Ref{ID: id})
 		require.NoError(t, err)
 		require.Equal(t, "budgeted", x.Plan.Rule)
 		require.Equal(t, []bool{waits, waits}, []bool{x.State == approvals.Approved, x.Plan.HasRetryOn()})

@@ -11,8 +11,8 @@ import (
 
 	"countersign/api"
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 	"countersign/jobs"
 	"countersign/policy"
 )
@@ -79,7 +79,7 @@ func TestBudgets(t *testing.T) {
 		require.Equal(t, "ask", w.submit(t, refund(-999)).field(t, "rule"))
 
 		beyond := w.submit(t, refund(999)).id(t)
-		stored, err := w.store.Ticket(t.Context(), db.Ref{ID: beyond})
+		stored, err := w.store.Ticket(t.Context(), tickets.Ref{ID: beyond})
 		require.NoError(t, err)
 		require.Equal(t, "small", stored.Plan.OverBudget.Rule)
 		w.approve(t, beyond, "bo")

@@ -9,7 +9,7 @@ import (
 
 	"countersign/api/problem"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 )
 
 // CancelTicket cancels a ticket. If the call is already being sent, it only records the request.
@@ -38,7 +38,7 @@ func (o operations) CancelTicket(c echo.Context, id string, p CancelTicketParams
 }
 
 // ifMatch applies a change only to a version that the client expects.
-func ifMatch(expected etags, change db.Decide) db.Decide {
+func ifMatch(expected etags, change tickets.Decide) tickets.Decide {
 	return func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		if expected.given && !expected.strong(t) {
 			return approvals.Transition{}, versionMismatch(t)

@@ -8,11 +8,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 )
 
-func refOf(id string) db.Ref { return db.Ref{ID: id} }
+func refOf(id string) tickets.Ref { return tickets.Ref{ID: id} }
 
 func (b *bundle) cancel(t *testing.T, id, body string, pairs ...string) reply {
 	t.Helper()

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 )
 
 // deed is something that happens to a ticket; most of them come over the API.
@@ -66,7 +66,7 @@ func unused(t *testing.T, b *bundle, id string) {
 func overtaken(t *testing.T, b *bundle, id string) {
 	t.Helper()
 	today := parseConfig(t, strings.Replace(b.text(t, "", ""), "members: [ana, bo, chen]", "members: [ana, chen, dora]", 1))
-	_, err := b.store.Advance(t.Context(), db.Ref{ID: id}, func(tk approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	_, err := b.store.Advance(t.Context(), tickets.Ref{ID: id}, func(tk approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return tk.Claim("worker-7", today.Directory(), tk.Plan, now)
 	})
 	require.Equal(t, approvals.CodeConflict, approvals.ErrorCode(err), "the claim is refused: %v", err)

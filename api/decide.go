@@ -12,7 +12,7 @@ import (
 	"countersign/api/exchange"
 	"countersign/api/problem"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 )
 
 // approver returns the client with current PagerDuty data and absences for a ticket.
@@ -22,7 +22,7 @@ func (o operations) approver(ctx context.Context, x *exchange.Exchange, id strin
 	if o.onCall == nil || !actions.NeedsRefresh(x.Config) || !approvals.ValidTicketID(id) {
 		return u, nil
 	}
-	t, err := o.store.Ticket(ctx, db.Ref{ID: id})
+	t, err := o.store.Ticket(ctx, tickets.Ref{ID: id})
 	switch {
 	case approvals.ErrorCode(err) == approvals.CodeNotFound:
 		return u, nil // advance reports it
@@ -126,7 +126,7 @@ func (o operations) ShredTicket(c echo.Context, id string) error {
 }
 
 // advance finds a ticket for the client, applies an operation to it and responds with the result.
-func (o operations) advance(c echo.Context, id, doing string, verb db.Decide) error {
+func (o operations) advance(c echo.Context, id, doing string, verb tickets.Decide) error {
 	ctx, x := requestOf(c)
 	ref, err := o.gate.FindTicket(ctx, x.Client, id)
 	if err != nil {
@@ -155,7 +155,7 @@ func (s *Server) lastAnsweredQuestion(ctx context.Context, id string) (*Question
 	var after int64
 	asked := 0
 	for range maxSearchPages {
-		events, err := s.store.Events(ctx, db.Ref{ID: id}, after, searchPage)
+		events, err := s.store.Events(ctx, tickets.Ref{ID: id}, after, searchPage)
 		if err != nil {
 			return nil, fmt.Errorf("read the events of ticket %s: %w", id, err)
 		}

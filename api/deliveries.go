@@ -12,7 +12,8 @@ import (
 	"countersign/api/exchange"
 	"countersign/api/problem"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/callbacks"
+	"countersign/db/tickets"
 	"countersign/internal/call/resultbody"
 	"countersign/internal/text/lenient"
 )
@@ -27,7 +28,7 @@ func deliveryStates() []approvals.CallbackState {
 // ListDeliveries lists the deliveries that the client may see, newest first.
 func (o operations) ListDeliveries(c echo.Context, p ListDeliveriesParams) error {
 	x := exchange.Of(c.Request().Context())
-	f := db.DeliveryFilter{EndpointID: p.Endpoint, TicketID: p.Ticket}
+	f := callbacks.DeliveryFilter{EndpointID: p.Endpoint, TicketID: p.Ticket}
 	caller, none := callerFilter(x, p.Caller)
 	f.Caller = caller
 	if none || p.Endpoint != "" && !endpointID.MatchString(p.Endpoint) || p.Ticket != "" && !approvals.ValidTicketID(p.Ticket) {
@@ -43,13 +44,13 @@ func (o operations) ListCallbackEndpointDeliveries(c echo.Context, id string, p 
 	if err != nil {
 		return err
 	}
-	return o.respondDeliveries(c, db.DeliveryFilter{Caller: e.Caller, EndpointID: e.ID}, deliveryParams{p.State, p.Since, p.Until, p.PageSize, p.PageToken})
+	return o.respondDeliveries(c, callbacks.DeliveryFilter{Caller: e.Caller, EndpointID: e.ID}, deliveryParams{p.State, p.Since, p.Until, p.PageSize, p.PageToken})
 }
 
 // deliveryParams are the parameters that both delivery lists share.
 type deliveryParams struct{ state, since, until, size, token string }
 
-func (o operations) respondDeliveries(c echo.Context, f db.DeliveryFilter, p deliveryParams) error {
+func (o operations) respondDeliveries(c echo.Context, f callbacks.DeliveryFilter, p deliveryParams) error {
 	ctx, x := requestOf(c)
 	if f.State = approvals.CallbackState(p.state); p.state != "" && !slices.Contains(deliveryStates(), f.State) {
 		return problem.BadParameter("state", "%s", unknownState(p.state, deliveryStates()))
@@ -66,10 +67,10 @@ func (o operations) respondDeliveries(c echo.Context, f db.DeliveryFilter, p del
 	if err != nil {
 		return err
 	}
-	found, next, err := readPage(s, func(after string, limit int) ([]db.Delivery, error) {
+	found, next, err := readPage(s, func(after string, limit int) ([]callbacks.Delivery, error) {
 		f.After, f.Limit = after, limit
 		return o.store.Deliveries(ctx, f)
-	}, func(d db.Delivery) (id, caller string) { return d.MessageID, d.Caller })
+	}, func(d callbacks.Delivery) (id, caller string) { return d.MessageID, d.Caller })
 	if err != nil {
 		return fmt.Errorf("list deliveries: %w", err)
 	}
@@ -85,9 +86,9 @@ func (o operations) respondDeliveries(c echo.Context, f db.DeliveryFilter, p del
 }
 
 // delivery returns a delivery that the client may see. Any other is a 404.
-func (o operations) delivery(ctx context.Context, x *exchange.Exchange, id string) (db.Delivery, error) {
+func (o operations) delivery(ctx context.Context, x *exchange.Exchange, id string) (callbacks.Delivery, error) {
 	if !messageID.MatchString(id) {
-		return db.Delivery{}, noDelivery()
+		return callbacks.Delivery{}, noDelivery()
 	}
 	d, err := o.store.DeliveryByID(ctx, id)
 	switch {
@@ -96,7 +97,7 @@ func (o operations) delivery(ctx context.Context, x *exchange.Exchange, id strin
 	case err != nil:
 		return d, fmt.Errorf("read delivery %s: %w", id, err)
 	case !seesCaller(x, d.Caller):
-		return db.Delivery{}, noDelivery()
+		return callbacks.Delivery{}, noDelivery()
 	}
 	return d, nil
 }
@@ -116,7 +117,7 @@ func (o operations) GetDelivery(c echo.Context, id string) error {
 		Delivery
 		AttemptLog []LoggedAttempt `json:"attempt_log"`
 	}{Delivery: o.showDelivery(x, d), AttemptLog: make([]LoggedAttempt, 0, len(attempts))}
-	withheld := resultbody.InCallback(d.Payload) != nil && o.mayReadResult(ctx, x, db.Ref{ID: d.TicketID}) != nil
+	withheld := resultbody.InCallback(d.Payload) != nil && o.mayReadResult(ctx, x, tickets.Ref{ID: d.TicketID}) != nil
 	for _, a := range attempts {
 		if withheld {
 			a.Snippet = nil
@@ -127,7 +128,7 @@ func (o operations) GetDelivery(c echo.Context, id string) error {
 }
 
 // showDelivery renders a delivery without its payload.
-func (o operations) showDelivery(x *exchange.Exchange, d db.Delivery) Delivery {
+func (o operations) showDelivery(x *exchange.Exchange, d callbacks.Delivery) Delivery {
 	self := o.publicURL + "/v1/deliveries/" + d.MessageID
 	return Delivery{
 		ID: d.MessageID, TicketID: d.TicketID, Sequence: d.Seq, Type: d.EventType, Caller: d.Caller, EndpointID: d.EndpointID,
@@ -141,7 +142,7 @@ func (o operations) showDelivery(x *exchange.Exchange, d db.Delivery) Delivery {
 }
 
 // showAttempt renders an attempt. Only operators and auditors get the IP address.
-func showAttempt(a db.Attempt, address bool) LoggedAttempt {
+func showAttempt(a callbacks.Attempt, address bool) LoggedAttempt {
 	out := LoggedAttempt{
 		Number: a.Number, At: Timestamp{a.At}, Trigger: string(a.Trigger), Status: a.Status, Error: a.Error, Class: a.Class,
 		DurationMs: a.Duration.Milliseconds(), NextAt: Timestamp{a.NextAt}, Response: strings.ToValidUTF8(string(a.Snippet), "\ufffd"),

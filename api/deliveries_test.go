@@ -11,7 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/callbacks"
+	"countersign/db/tickets"
 	"countersign/internal/call/callcheck"
 	"countersign/internal/concurrency/sleep"
 )
@@ -72,7 +73,7 @@ func TestDeliveriesCanBeFiltered(t *testing.T) {
 		"/v1/deliveries": both, "/v1/deliveries?state=exhausted": {gone}, "/v1/deliveries?state=pending": {second},
 		"/v1/deliveries?ticket=" + first: {gone}, "/v1/deliveries?endpoint=" + id: both, "/v1/callback-endpoints/" + id + "/deliveries": both,
 		"/v1/callback-endpoints/" + id + "/deliveries?state=exhausted": {gone}, "/v1/deliveries?caller=other": nil, "/v1/deliveries?ticket=nonsense": nil,
-		"/v1/deliveries?endpoint=nonsense": nil, "/v1/deliveries?endpoint=" + db.EndpointID("other", originOf["other"]): nil,
+		"/v1/deliveries?endpoint=nonsense": nil, "/v1/deliveries?endpoint=" + callbacks.EndpointID("other", originOf["other"]): nil,
 		"/v1/deliveries?until=2026-01-01T00:00:00Z": nil, "/v1/deliveries?since=2026-01-01T00:00:00Z": both,
 	} {
 		got, next := b.listed(t, b.key, path)
@@ -113,7 +114,7 @@ func TestADeliveryIsSentAgainUnderItsOwnID(t *testing.T) {
 	after := b.stored(t, ticket)
 	require.Equal(t, before+1, after.Version)
 	require.Equal(t, approvals.CallbackPending, after.CallbackState)
-	events, err := b.store.Events(t.Context(), db.Ref{ID: ticket}, before, 10)
+	events, err := b.store.Events(t.Context(), tickets.Ref{ID: ticket}, before, 10)
 	require.NoError(t, err)
 	require.Equal(t, approvals.EventRedeliveryRequested, events[0].Type)
 	require.Equal(t, "olaf", events[0].Actor.Name)
@@ -171,7 +172,7 @@ func (b *bundle) recoverAll(t *testing.T) {
 
 func newRecovery(t *testing.T, b *bundle, caller string) string {
 	t.Helper()
-	r, err := b.store.BeginRecovery(t.Context(), db.Recovery{
+	r, err := b.store.BeginRecovery(t.Context(), callbacks.Recovery{
 		EndpointID: freshEndpoint(t, b, caller), Since: b.clock.now().Add(-time.Hour), Until: b.clock.now(), States: []approvals.CallbackState{approvals.CallbackExhausted},
 		Actor: approvals.Actor{Kind: approvals.ActorCaller, Name: caller, Via: "api"},
 	})
@@ -224,8 +225,8 @@ func TestSubmitNeedsAVerifiedCallbackEndpoint(t *testing.T) {
 		return b.do(t, call{method: "POST", path: "/v1/tickets", body: told, header: headers("Idempotency-Key", freshKey())})
 	}
 	strict(`"https://hooks.example.com"`)
-	id := db.EndpointID("payroll", originOf["payroll"])
-	answered := b.answerChallenge(t, db.VerificationResult{Err: "it answered 404"})
+	id := callbacks.EndpointID("payroll", originOf["payroll"])
+	answered := b.answerChallenge(t, callbacks.VerificationResult{Err: "it answered 404"})
 	r := submit()
 	requireProblem(t, r, http.StatusUnprocessableEntity, "callback_unverified")
 	require.Equal(t, "https://hooks.example.com/hook?token=1", (<-answered).ProbeURL, "it is asked where the submit said")
@@ -238,7 +239,7 @@ func TestSubmitNeedsAVerifiedCallbackEndpoint(t *testing.T) {
 	_, err := superuser(t, b.pool.Config().ConnString()).Exec(t.Context(), `UPDATE callback_endpoints SET verify_due_at = now() + interval '1 day', verify_asked_at = now() + interval '1 hour'`)
 	require.NoError(t, err)
 	require.Regexp(t, `Submit again in 3[56]\d\d s`, string(submit().raw), "a submit waits only for a challenge that is near")
-	require.NoError(t, b.store.RecordVerification(t.Context(), id, db.VerificationResult{OK: true, How: "challenge"}))
+	require.NoError(t, b.store.RecordVerification(t.Context(), id, callbacks.VerificationResult{OK: true, How: "challenge"}))
 	r = submit()
 	require.Equal(t, http.StatusAccepted, r.status, "%s", r.raw)
 
@@ -258,7 +259,7 @@ func TestRefusalNamesAnIgnoredChallenge(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.config = parseConfig(t, replaceOnce(t, b.text(t, "", ""), `{verification: waived, origins: ["https://hooks.example.com"]`, `{origins: ["https://hooks.example.com"]`))
-	answered := b.answerChallenge(t, db.VerificationResult{Err: callcheck.IgnoredChallenge})
+	answered := b.answerChallenge(t, callbacks.VerificationResult{Err: callcheck.IgnoredChallenge})
 	r := b.do(t, call{method: "POST", path: "/v1/tickets", body: told, header: headers("Idempotency-Key", freshKey())})
 	<-answered
 	requireProblem(t, r, http.StatusUnprocessableEntity, "callback_unverified")
@@ -270,16 +271,16 @@ func TestEndpointIsVerifiedAtItsConfiguredPath(t *testing.T) {
 	t.Parallel()
 	b := setup(t)
 	b.config = parseConfig(t, replaceOnce(t, b.text(t, "", ""), `{verification: waived, origins: ["https://hooks.example.com"]`, `{origins: [{origin: "https://hooks.example.com", verify: /verify}]`))
-	answered := b.answerChallenge(t, db.VerificationResult{OK: true, How: "challenge"})
+	answered := b.answerChallenge(t, callbacks.VerificationResult{OK: true, How: "challenge"})
 	r := b.do(t, call{method: "POST", path: "/v1/tickets", body: told, header: headers("Idempotency-Key", freshKey())})
 	require.Equal(t, http.StatusAccepted, r.status, "the first submit waits for the challenge: %s", r.raw)
 	require.Equal(t, "https://hooks.example.com:443/verify", (<-answered).ProbeURL)
 }
 
 // answerChallenge plays the worker for the next challenge that is due, and returns its endpoint.
-func (b *bundle) answerChallenge(t *testing.T, result db.VerificationResult) <-chan db.Endpoint {
+func (b *bundle) answerChallenge(t *testing.T, result callbacks.VerificationResult) <-chan callbacks.Endpoint {
 	t.Helper()
-	answered := make(chan db.Endpoint, 1)
+	answered := make(chan callbacks.Endpoint, 1)
 	go func() {
 		for t.Context().Err() == nil {
 			if due, _ := b.store.DueVerifications(t.Context(), 1); len(due) > 0 && b.store.RecordVerification(t.Context(), due[0].ID, result) == nil {

@@ -15,8 +15,9 @@ import (
 
 	"countersign/api"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/callbacks"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 	"countersign/policy"
 )
 
@@ -224,19 +225,19 @@ func TestMissingConfigurationIsNotReady(t *testing.T) {
 // silent is a store whose database says nothing any more.
 type silent struct{ broken }
 
-func (silent) Submit(ctx context.Context, _ db.SubmitRequest) (db.SubmitResult, error) {
+func (silent) Submit(ctx context.Context, _ tickets.SubmitRequest) (tickets.SubmitResult, error) {
 	<-ctx.Done()
-	return db.SubmitResult{}, ctx.Err()
+	return tickets.SubmitResult{}, ctx.Err()
 }
 
-func (silent) Keyed(ctx context.Context, _ string, _ db.IdempotencyKey) (approvals.Ticket, error) {
+func (silent) Keyed(ctx context.Context, _ string, _ tickets.IdempotencyKey) (approvals.Ticket, error) {
 	<-ctx.Done()
 	return approvals.Ticket{}, ctx.Err()
 }
 
-func (silent) Endpoint(ctx context.Context, _, _ string) (db.Endpoint, error) {
+func (silent) Endpoint(ctx context.Context, _, _ string) (callbacks.Endpoint, error) {
 	<-ctx.Done()
-	return db.Endpoint{}, ctx.Err()
+	return callbacks.Endpoint{}, ctx.Err()
 }
 
 func TestNoHandlerWaitsForeverForAHungDatabase(t *testing.T) {

@@ -15,7 +15,7 @@ import (
 	"countersign/api/gate"
 	"countersign/api/problem"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/callbacks"
 	"countersign/internal/text/shorten"
 	"countersign/policy"
 )
@@ -56,9 +56,9 @@ func mayManage(x *exchange.Exchange, caller string) error {
 }
 
 // endpoint returns an endpoint that the client may see. Any other is a 404.
-func (o operations) endpoint(ctx context.Context, x *exchange.Exchange, id string) (db.Endpoint, error) {
+func (o operations) endpoint(ctx context.Context, x *exchange.Exchange, id string) (callbacks.Endpoint, error) {
 	if !endpointID.MatchString(id) {
-		return db.Endpoint{}, noEndpoint()
+		return callbacks.Endpoint{}, noEndpoint()
 	}
 	e, err := o.store.EndpointByID(ctx, id)
 	switch {
@@ -67,13 +67,13 @@ func (o operations) endpoint(ctx context.Context, x *exchange.Exchange, id strin
 	case err != nil:
 		return e, fmt.Errorf("read endpoint %s: %w", id, err)
 	case !seesCaller(x, e.Caller):
-		return db.Endpoint{}, noEndpoint()
+		return callbacks.Endpoint{}, noEndpoint()
 	}
 	return e, nil
 }
 
 // managedEndpoint returns an endpoint that the client may change.
-func (o operations) managedEndpoint(ctx context.Context, x *exchange.Exchange, id string) (db.Endpoint, error) {
+func (o operations) managedEndpoint(ctx context.Context, x *exchange.Exchange, id string) (callbacks.Endpoint, error) {
 	e, err := o.endpoint(ctx, x, id)
 	if err != nil {
 		return e, err
@@ -107,7 +107,7 @@ func (o operations) VerifyCallbackEndpoint(c echo.Context, id string) error {
 	if err := o.limitEndpoint(e); err != nil {
 		return err
 	}
-	if err := o.store.NoteServiceEvent(ctx, db.EndpointStream(e.ID), verificationRequested, x.Actor(), nil); err != nil {
+	if err := o.store.NoteServiceEvent(ctx, callbacks.EndpointStream(e.ID), verificationRequested, x.Actor(), nil); err != nil {
 		return fmt.Errorf("record the request to verify endpoint %s: %w", e.ID, err)
 	}
 	if err := o.verifyEndpoint(ctx, e.ID); err != nil {
@@ -121,7 +121,7 @@ func (o operations) VerifyCallbackEndpoint(c echo.Context, id string) error {
 var endpointRequestRate = policy.Rate{N: 20, Per: time.Minute}
 
 // limitEndpoint applies endpointRequestRate.
-func (o operations) limitEndpoint(e db.Endpoint) error {
+func (o operations) limitEndpoint(e callbacks.Endpoint) error {
 	g := o.take(bucket{"asks", e.ID}, endpointRequestRate)
 	if g.Allowed {
 		return nil
@@ -137,7 +137,7 @@ func noOutboundCalls() error {
 }
 
 // configured returns an endpoint's settings, or ErrEndpointGone.
-func configured(config *policy.Config, e db.Endpoint) (policy.Endpoint, error) {
+func configured(config *policy.Config, e callbacks.Endpoint) (policy.Endpoint, error) {
 	caller, known := config.Caller(e.Caller)
 	if settings, listed := caller.Endpoint(e.Origin); known && listed {
 		return settings, nil
@@ -219,7 +219,7 @@ func (o operations) TestCallbackEndpoint(c echo.Context, id string) error {
 	if err := o.limitEndpoint(e); err != nil {
 		return err
 	}
-	if err := o.store.NoteServiceEvent(ctx, db.EndpointStream(e.ID), endpointTested, x.Actor(), nil); err != nil {
+	if err := o.store.NoteServiceEvent(ctx, callbacks.EndpointStream(e.ID), endpointTested, x.Actor(), nil); err != nil {
 		return fmt.Errorf("record the request to test endpoint %s: %w", e.ID, err)
 	}
 	got, err := o.testEndpoint(ctx, e.ID, address)
@@ -233,7 +233,7 @@ func (o operations) TestCallbackEndpoint(c echo.Context, id string) error {
 // lastAddress returns the URL of the endpoint's newest delivery, or "". An endpoint whose verification is waived has no
 // other known URL.
 func (o operations) lastAddress(ctx context.Context, id string) (string, error) {
-	found, err := o.store.Deliveries(ctx, db.DeliveryFilter{EndpointID: id, Limit: 1})
+	found, err := o.store.Deliveries(ctx, callbacks.DeliveryFilter{EndpointID: id, Limit: 1})
 	if err != nil {
 		return "", fmt.Errorf("find the newest delivery to endpoint %s: %w", id, err)
 	}
@@ -244,12 +244,12 @@ func (o operations) lastAddress(ctx context.Context, id string) (string, error) 
 }
 
 // checkTest returns an error if the endpoint cannot be tested at address. An empty address means the verification URL.
-func (o operations) checkTest(x *exchange.Exchange, e db.Endpoint, address string) error {
+func (o operations) checkTest(x *exchange.Exchange, e callbacks.Endpoint, address string) error {
 	settings, err := configured(x.Config, e)
 	if err != nil {
 		return err
 	}
-	if e.Verification != db.Verified && !settings.Waived {
+	if e.Verification != callbacks.Verified && !settings.Waived {
 		return ErrEndpointUnverified
 	}
 	why := ""
@@ -272,7 +272,7 @@ func (o operations) checkTest(x *exchange.Exchange, e db.Endpoint, address strin
 }
 
 // showEndpoint renders an endpoint for the client.
-func (o operations) showEndpoint(x *exchange.Exchange, e db.Endpoint) CallbackEndpoint {
+func (o operations) showEndpoint(x *exchange.Exchange, e callbacks.Endpoint) CallbackEndpoint {
 	settings, err := configured(x.Config, e)
 	self := o.publicURL + "/v1/callback-endpoints/" + e.ID
 	out := CallbackEndpoint{
@@ -305,7 +305,7 @@ func (o operations) futureOrNull(at time.Time) Timestamp {
 }
 
 // shownDisabler returns who disabled an endpoint. It hides the names of worker processes.
-func shownDisabler(e db.Endpoint) string {
+func shownDisabler(e callbacks.Endpoint) string {
 	if e.DisabledBy != e.Caller && strings.HasPrefix(e.DisabledBy, "worker_") {
 		return "Countersign"
 	}
@@ -313,13 +313,13 @@ func shownDisabler(e db.Endpoint) string {
 }
 
 // endpointState returns the first reason why the endpoint gets no callbacks, or "active".
-func endpointState(e db.Endpoint, settings policy.Endpoint, known bool, now time.Time) string {
+func endpointState(e callbacks.Endpoint, settings policy.Endpoint, known bool, now time.Time) string {
 	switch {
 	case !known:
 		return "unconfigured"
 	case e.Disabled():
 		return "disabled"
-	case e.Verification != db.Verified && !settings.Waived:
+	case e.Verification != callbacks.Verified && !settings.Waived:
 		return "unverified"
 	case e.HeldUntil.After(now):
 		return "held"
@@ -329,7 +329,7 @@ func endpointState(e db.Endpoint, settings policy.Endpoint, known bool, now time
 	return "active"
 }
 
-func showSettings(s policy.Endpoint, e db.Endpoint) *EndpointSettings {
+func showSettings(s policy.Endpoint, e callbacks.Endpoint) *EndpointSettings {
 	out := &EndpointSettings{
 		Payload: s.Payload, Signature: "hmac", Concurrency: s.Concurrency, TimeoutMs: s.Timeout.Milliseconds(),
 		ScheduleS: []float64{}, DisableAfterS: int64(s.DisableAfter / time.Second), RatePerMinute: float64(e.AllowedRate),

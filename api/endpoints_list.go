@@ -11,13 +11,13 @@ import (
 
 	"countersign/api/exchange"
 	"countersign/api/problem"
-	"countersign/db"
+	"countersign/db/callbacks"
 )
 
 // ListCallbackEndpoints lists the endpoints that the client may see.
 func (o operations) ListCallbackEndpoints(c echo.Context, p ListCallbackEndpointsParams) error {
 	ctx, x := requestOf(c)
-	var f db.EndpointFilter
+	var f callbacks.EndpointFilter
 	switch p.Disabled {
 	case "", "false":
 	case "true":
@@ -35,10 +35,10 @@ func (o operations) ListCallbackEndpoints(c echo.Context, p ListCallbackEndpoint
 	if none {
 		return privateResponse(out).write(c.Response())
 	}
-	found, next, err := readPage(s, func(after string, limit int) ([]db.Endpoint, error) {
+	found, next, err := readPage(s, func(after string, limit int) ([]callbacks.Endpoint, error) {
 		f.After, f.Limit = after, limit
 		return o.store.Endpoints(ctx, f)
-	}, func(e db.Endpoint) (id, caller string) { return e.ID, e.Caller })
+	}, func(e callbacks.Endpoint) (id, caller string) { return e.ID, e.Caller })
 	if err != nil {
 		return fmt.Errorf("list endpoints: %w", err)
 	}

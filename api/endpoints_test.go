@@ -14,7 +14,7 @@ import (
 
 	"countersign/api"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/callbacks"
 	"countersign/db/dbtest"
 )
 
@@ -34,7 +34,7 @@ func (b *bundle) endpoint(t *testing.T, caller, origin string) string {
 	t.Helper()
 	_, err := b.store.WantVerification(t.Context(), caller, origin, origin+"/hook?token=1")
 	require.NoError(t, err, "write %s down", origin)
-	return db.EndpointID(caller, origin)
+	return callbacks.EndpointID(caller, origin)
 }
 
 // freshEndpoint makes an endpoint of its own.
@@ -68,7 +68,7 @@ func (b *bundle) owed1(t *testing.T, caller string) (ticket, id string) {
 	ticket = r.id(t)
 	r = b.do(t, call{method: "POST", path: "/v1/tickets/" + ticket + "/cancel", key: key})
 	require.Equal(t, http.StatusOK, r.status, "cancel: %s", r.raw)
-	found, err := b.store.Deliveries(t.Context(), db.DeliveryFilter{TicketID: ticket, Limit: 10})
+	found, err := b.store.Deliveries(t.Context(), callbacks.DeliveryFilter{TicketID: ticket, Limit: 10})
 	require.NoError(t, err, "list deliveries")
 	require.Len(t, found, 1, "deliveries of %s", ticket)
 	return ticket, found[0].MessageID
@@ -90,7 +90,7 @@ func (b *bundle) exhaust(t *testing.T, ticket, id string) {
 // serviceEvents lists what was noted about an endpoint, as "type by kind name".
 func (b *bundle) serviceEvents(t *testing.T, id string) (out []string) {
 	t.Helper()
-	events, err := dbtest.ServiceEvents(t.Context(), b.store, db.EndpointStream(id))
+	events, err := dbtest.ServiceEvents(t.Context(), b.store, callbacks.EndpointStream(id))
 	require.NoError(t, err, "list service events")
 	for _, e := range events {
 		out = append(out, fmt.Sprintf("%s by %s %s", e.Type, e.Actor.Kind, e.Actor.Name))
@@ -201,7 +201,7 @@ func TestEndpointIsVerifiedOnRequest(t *testing.T) {
 	var b *bundle
 	b = setup(t, func(c *api.Config) {
 		c.VerifyEndpoint = func(ctx context.Context, id string) error {
-			return b.store.RecordVerification(ctx, id, db.VerificationResult{OK: true, How: "challenge", Rate: 60})
+			return b.store.RecordVerification(ctx, id, callbacks.VerificationResult{OK: true, How: "challenge", Rate: 60})
 		}
 	})
 	id := knownEndpoint(t, b, "payroll")
@@ -302,8 +302,8 @@ func TestUnverifiedEndpointIsTestedAtTheNewestDeliveryURL(t *testing.T) {
 			return api.EndpointTest{Delivered: true, Status: 204}, nil
 		}
 	})
-	require.NoError(t, b.store.SyncEndpoints(t.Context(), []db.EndpointSpec{{Caller: "payroll", Origin: originOf["payroll"], Waived: true}}))
-	at := "/v1/callback-endpoints/" + db.EndpointID("payroll", originOf["payroll"]) + "/test"
+	require.NoError(t, b.store.SyncEndpoints(t.Context(), []callbacks.EndpointSpec{{Caller: "payroll", Origin: originOf["payroll"], Waived: true}}))
+	at := "/v1/callback-endpoints/" + callbacks.EndpointID("payroll", originOf["payroll"]) + "/test"
 	r := b.do(t, call{method: "POST", path: at})
 	requireProblem(t, r, http.StatusUnprocessableEntity, "validation_failed")
 	require.Contains(t, string(r.raw), `"pointer":"#/url"`, "which is to be given")

@@ -4,13 +4,13 @@ import (
 	"context"
 
 	"countersign/api/gate"
-	"countersign/db"
+	"countersign/db/tickets"
 )
 
 // executor makes a [gate.Executor] of the function fields of a Config, each of which may be nil.
 type executor struct{ config *Config }
 
-func (e executor) SubmitDirect(ctx context.Context, r db.SubmitRequest) (db.SubmitResult, error) {
+func (e executor) SubmitDirect(ctx context.Context, r tickets.SubmitRequest) (tickets.SubmitResult, error) {
 	if e.config.SubmitDirect == nil {
 		return e.config.Store.Submit(ctx, r)
 	}

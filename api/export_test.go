@@ -21,7 +21,7 @@ import (
 	"countersign/api/strictjson"
 	"countersign/api/ticketlist"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/call/callcheck"
 	"countersign/internal/concurrency/ratelimit"
 	"countersign/policy"
@@ -173,7 +173,7 @@ func ReopenPlace(id string) (again string, err error) {
 
 // PageToken makes a token for a place in the list of a caller, and OpensPageToken reports whether one
 // opens there.
-func PageToken(caller string, at db.Cursor) (string, error) {
+func PageToken(caller string, at tickets.Cursor) (string, error) {
 	return (&pageTokens{secret: fixedSecret}).seal(context.Background(), listing{Request: ticketlist.Request{Query: ticketlist.Query{Caller: caller}}}, at)
 }
 

@@ -8,7 +8,7 @@ import (
 	"countersign/api/exchange"
 	"countersign/api/problem"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 )
 
 // Reasons why a ticket omits its result, besides [approvals.OmittedTooLarge].
@@ -55,7 +55,7 @@ func (o operations) readInline(ctx context.Context, x *exchange.Exchange, f fiel
 	if t.Result == nil {
 		return inlineResult{}, o.gate.HandOverByID(ctx, x.Client, t.ID)
 	}
-	ref := db.Ref{ID: t.ID}
+	ref := tickets.Ref{ID: t.ID}
 	if err := o.checkResultReader(ctx, x, ref); err != nil {
 		return omissionFor(err)
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/api"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/policy"
 )
 
@@ -48,7 +48,7 @@ func FuzzHeaders(f *testing.F) {
 
 // FuzzPageToken looks for a token that opens a place in a list that it was not made for.
 func FuzzPageToken(f *testing.F) {
-	at := db.Cursor{CreatedAt: time.Unix(1_700_000_000, 0), ID: "tkt_" + strings.Repeat("0", 26)}
+	at := tickets.Cursor{CreatedAt: time.Unix(1_700_000_000, 0), ID: "tkt_" + strings.Repeat("0", 26)}
 	ours, err := api.PageToken("payroll-bot", at)
 	require.NoError(f, err)
 	require.True(f, api.OpensPageToken("payroll-bot", ours))

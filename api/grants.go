@@ -11,7 +11,7 @@ import (
 	"countersign/api/exchange"
 	"countersign/api/problem"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 )
 
 // ListGrants lists the standing approvals that have not ended, oldest first.
@@ -24,7 +24,7 @@ func (o operations) ListGrants(c echo.Context, p ListGrantsParams) error {
 	}
 	out := GrantList{Items: []Grant{}, NextPageToken: next}
 	for _, outline := range page {
-		t, err := o.store.Ticket(ctx, db.Ref{ID: outline.ID}) // the pinned values need the whole call
+		t, err := o.store.Ticket(ctx, tickets.Ref{ID: outline.ID}) // the pinned values need the whole call
 		if err != nil {
 			return fmt.Errorf("read ticket %s: %w", outline.ID, err)
 		}

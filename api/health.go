@@ -12,8 +12,9 @@ import (
 	"countersign"
 	"countersign/api/problem"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/auditlog"
 	"countersign/db/durable"
+	"countersign/db/pg"
 	"countersign/internal/deadline"
 )
 
@@ -41,7 +42,7 @@ func (o operations) Readyz(c echo.Context) error {
 		return databaseNotReady(err)
 	}
 	if o.logStopped != nil && o.logStopped() {
-		troubles = append(troubles, db.Trouble{Part: db.Signer})
+		troubles = append(troubles, auditlog.Trouble{Part: auditlog.Signer})
 	}
 	health := Health{Status: "ready", Version: o.version, AuditLog: logHealth(troubles), Calls: callHealth(o.store.Hold())}
 	return response{status: http.StatusOK, body: health}.write(c.Response())
@@ -55,7 +56,7 @@ func databaseNotReady(err error) *problem.Error {
 		detail = outage.What
 	case errors.Is(err, context.DeadlineExceeded):
 		detail += ": Postgres does not respond in time"
-	case errors.Is(err, db.ErrUnavailable):
+	case errors.Is(err, pg.ErrUnavailable):
 		detail += ": Postgres is down, or cannot be reached"
 	}
 	return problem.New(problem.NotReady, "%s", detail).RetryAfter(5 * time.Second).Because(err)
@@ -63,7 +64,7 @@ func databaseNotReady(err error) *problem.Error {
 
 // logHealth summarizes the state of the audit log. It does not affect readiness: tickets can be submitted and decided
 // while calls are on hold.
-func logHealth(troubles []db.Trouble) HealthAuditLog {
+func logHealth(troubles []auditlog.Trouble) HealthAuditLog {
 	health := Ok
 	for _, t := range troubles {
 		if health != Held {

@@ -12,7 +12,7 @@ import (
 	"countersign/api/gate"
 	"countersign/api/problem"
 	"countersign/api/strictjson"
-	"countersign/db"
+	"countersign/db/tickets"
 )
 
 // submitRoute scopes the Idempotency-Keys of submits.
@@ -33,17 +33,17 @@ func requireKey(next echo.HandlerFunc) echo.HandlerFunc {
 
 // idempotencyKey binds a key to what was sent with it. An optional field that is null or empty counts as absent, because
 // clients differ in which of these they write.
-func idempotencyKey(key string, body strictjson.Document) (db.IdempotencyKey, error) {
+func idempotencyKey(key string, body strictjson.Document) (tickets.IdempotencyKey, error) {
 	return keyOfDocument(key, withoutEmptyFields(body.Distinct()))
 }
 
 // keyOfDocument returns a key with the SHA-256 over the route and the canonical form (RFC 8785) of a JSON document.
-func keyOfDocument(key string, document []byte) (db.IdempotencyKey, error) {
+func keyOfDocument(key string, document []byte) (tickets.IdempotencyKey, error) {
 	canonical := jsontext.Value(document).Clone()
 	if err := canonical.Canonicalize(); err != nil {
-		return db.IdempotencyKey{}, problem.New(problem.MalformedJSON, "the request body has no canonical form").Because(err)
+		return tickets.IdempotencyKey{}, problem.New(problem.MalformedJSON, "the request body has no canonical form").Because(err)
 	}
-	return db.IdempotencyKey{
+	return tickets.IdempotencyKey{
 		Route: submitRoute, Key: key,
 		Fingerprint: sha256.Sum256(append([]byte(submitRoute+"\x00"), canonical...)),
 	}, nil

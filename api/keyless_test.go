@@ -14,8 +14,8 @@ import (
 
 	"countersign/api"
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/execution"
 	"countersign/internal/egress/egresstest"
 )
 
@@ -219,14 +219,14 @@ func TestWithdrawnCallDoesNotFailItsRun(t *testing.T) {
 	post := func() reply { return w.a.send(t, "POST", "/proxy/api/step", "a", "Authorization", "Bearer "+key) }
 	setHalt := func(event string, want approvals.Hold) {
 		operator := approvals.Actor{Kind: approvals.ActorPerson, Name: "ana"}
-		require.NoError(t, w.a.store.NoteServiceEvent(t.Context(), db.CallsStream, event, operator, map[string]string{}))
+		require.NoError(t, w.a.store.NoteServiceEvent(t.Context(), execution.CallsStream, event, operator, map[string]string{}))
 		dbtest.Eventually(t, "the process to see that", func() bool { return w.a.store.Hold() == want })
 	}
-	setHalt(db.CallsHalted, approvals.HoldHalted)
+	setHalt(execution.CallsHalted, approvals.HoldHalted)
 	for range 3 {
 		requireWithdrawn(t, post())
 	}
-	setHalt(db.CallsResumed, approvals.HoldNone)
+	setHalt(execution.CallsResumed, approvals.HoldNone)
 	dbtest.Eventually(t, "two calls", func() bool { return post().status == http.StatusOK && w.sent("/step") == 2 })
 	require.Equal(t, http.StatusOK, w.a.keyed(t, key, "/v1/runs/"+run+"/finish", `{"exit_status":0}`).status)
 	require.Equal(t, approvals.Succeeded, w.a.stored(t, run).State)

@@ -16,7 +16,7 @@ import (
 	"countersign/api/problem"
 	"countersign/api/ticketlist"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/text/lenient"
 )
 
@@ -89,7 +89,7 @@ func (o operations) respondList(c echo.Context, l listing, wait exchange.Wait) e
 	if page.Partial {
 		out.SearchedBackTo = &Timestamp{page.Next.CreatedAt}
 	}
-	if page.Next != (db.Cursor{}) {
+	if page.Next != (tickets.Cursor{}) {
 		if out.NextPageToken, err = o.tokens.seal(ctx, l, page.Next); err != nil {
 			return err
 		}

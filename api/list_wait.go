@@ -14,7 +14,8 @@ import (
 	"countersign/api/ticketlist"
 	"countersign/approvals"
 	"countersign/approvals/story"
-	"countersign/db"
+	"countersign/db/feed"
+	"countersign/db/tickets"
 	"countersign/internal/concurrency/sleep"
 )
 
@@ -27,7 +28,7 @@ const (
 
 // tag returns the ETag of a page. It covers everything that determines the content: the client, the configuration, the
 // filters, the tickets' versions and findings, and the end of the page.
-func (l listing) tag(x *exchange.Exchange, tickets []db.Seen, next db.Cursor) string {
+func (l listing) tag(x *exchange.Exchange, tickets []tickets.Seen, next tickets.Cursor) string {
 	h := sha256.New()
 	_, _ = fmt.Fprintf(h, "%q %s %d ", x.Principal(), x.Config.Digest, l.Size)
 	_, _ = h.Write(filterHash(l))
@@ -41,10 +42,10 @@ func (l listing) tag(x *exchange.Exchange, tickets []db.Seen, next db.Cursor) st
 	return `"` + base64.RawURLEncoding.EncodeToString(h.Sum(nil)[:16]) + `"`
 }
 
-func versionsOf(tickets []approvals.Ticket) []db.Seen {
-	out := make([]db.Seen, 0, len(tickets))
-	for _, t := range tickets {
-		out = append(out, db.Seen{Cursor: db.Cursor{CreatedAt: t.CreatedAt, ID: t.ID}, Version: t.Version, Findings: story.Findings(t)})
+func versionsOf(all []approvals.Ticket) []tickets.Seen {
+	out := make([]tickets.Seen, 0, len(all))
+	for _, t := range all {
+		out = append(out, tickets.Seen{Cursor: tickets.Cursor{CreatedAt: t.CreatedAt, ID: t.ID}, Version: t.Version, Findings: story.Findings(t)})
 	}
 	return out
 }
@@ -58,16 +59,16 @@ func (o operations) currentTag(ctx context.Context, x *exchange.Exchange, l list
 	}
 	f := l.Filter()
 	f.Limit++ // the extra row shows whether there is a next page
-	tickets, err := o.store.Validators(ctx, f)
+	all, err := o.store.Validators(ctx, f)
 	if err != nil {
 		return "", err
 	}
-	var next db.Cursor
-	if len(tickets) > l.Size {
-		tickets = tickets[:l.Size]
-		next = tickets[l.Size-1].Cursor
+	var next tickets.Cursor
+	if len(all) > l.Size {
+		all = all[:l.Size]
+		next = all[l.Size-1].Cursor
 	}
-	return l.tag(x, tickets, next), nil
+	return l.tag(x, all, next), nil
 }
 
 // awaitList waits until the page's ETag is not among the known ones, and returns it. Without known tags it waits for
@@ -83,7 +84,7 @@ func (o operations) awaitList(ctx context.Context, x *exchange.Exchange, l listi
 		return "", err
 	}
 	defer leave()
-	sub := o.store.Subscribe(db.Topic{Caller: l.Query.Caller})
+	sub := o.store.Subscribe(feed.Topic{Caller: l.Query.Caller})
 	defer sub.Close()
 	tag, err := o.currentTag(ctx, x, l)
 	if !known.given {
@@ -110,7 +111,7 @@ func (o operations) checkStillRunning(ctx context.Context, x *exchange.Exchange)
 	if x.Run == nil {
 		return nil
 	}
-	run, err := o.store.Ticket(ctx, db.Ref{ID: x.Run.ID})
+	run, err := o.store.Ticket(ctx, tickets.Ref{ID: x.Run.ID})
 	if err != nil {
 		return fmt.Errorf("read the run of a key: %w", err)
 	}

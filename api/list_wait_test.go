@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/api"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 )
 
 // lookedAt counts how often the service has looked whether a list is still the same.
@@ -19,7 +19,7 @@ type lookedAt struct {
 	times *atomic.Int64
 }
 
-func (l lookedAt) Validators(ctx context.Context, f db.Filter) ([]db.Seen, error) {
+func (l lookedAt) Validators(ctx context.Context, f tickets.Filter) ([]tickets.Seen, error) {
 	defer l.times.Add(1)
 	return l.Store.Validators(ctx, f)
 }

@@ -9,8 +9,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/slackstate"
+	"countersign/db/tickets"
 )
 
 // slackToo puts the same configuration in force with a Slack besides.
@@ -30,14 +31,14 @@ slack: {bot_token: "env:BOT", signing_secrets: ["env:SIGNING"], team_ids: [T0EMU
 }
 
 // owed enqueues a card for a ticket's first stage, and returns it as a sender has claimed it.
-func (b *bundle) owed(t *testing.T, id, channel string) db.Post {
+func (b *bundle) owed(t *testing.T, id, channel string) slackstate.Post {
 	t.Helper()
-	ticket, err := b.store.Ticket(t.Context(), db.Ref{ID: id})
+	ticket, err := b.store.Ticket(t.Context(), tickets.Ref{ID: id})
 	require.NoError(t, err)
-	card, err := b.store.PrepareCard(t.Context(), db.NewCard{TicketID: id, Stage: ticket.Stage, Channel: channel, Digest: ticket.Digest})
+	card, err := b.store.PrepareCard(t.Context(), slackstate.NewCard{TicketID: id, Stage: ticket.Stage, Channel: channel, Digest: ticket.Digest})
 	require.NoError(t, err)
-	require.NoError(t, b.store.QueuePosts(t.Context(), []db.Post{{
-		Name: "card/" + id + "/" + channel, TicketID: id, Kind: db.PostCard, Handle: card.Handle, Destination: channel, Priority: 2,
+	require.NoError(t, b.store.QueuePosts(t.Context(), []slackstate.Post{{
+		Name: "card/" + id + "/" + channel, TicketID: id, Kind: slackstate.PostCard, Handle: card.Handle, Destination: channel, Priority: 2,
 	}}))
 	posts, err := dbtest.Posts(t.Context(), b.store, id)
 	require.NoError(t, err)
@@ -47,9 +48,9 @@ func (b *bundle) owed(t *testing.T, id, channel string) db.Post {
 	return post
 }
 
-func (b *bundle) sent(t *testing.T, p db.Post) {
+func (b *bundle) sent(t *testing.T, p slackstate.Post) {
 	t.Helper()
-	require.NoError(t, b.store.SentPost(t.Context(), p, db.Shown{Channel: "C0C", TS: "1700000000.0000" + p.Destination[1:], Version: 1}, nil))
+	require.NoError(t, b.store.SentPost(t.Context(), p, slackstate.Shown{Channel: "C0C", TS: "1700000000.0000" + p.Destination[1:], Version: 1}, nil))
 }
 
 func (b *bundle) requireNotification(t *testing.T, id, status, detail string) {
@@ -93,9 +94,9 @@ func TestATicketSaysWhySlackRefusesItsMessage(t *testing.T) {
 	b.slackToo(t)
 	id := b.submit(t, orderedCall).id(t)
 	b.clock.move(2 * time.Second)
-	require.NoError(t, b.store.GiveUpPost(t.Context(), b.owed(t, id, "#1"), db.PostDead, "channel_not_found"))
+	require.NoError(t, b.store.GiveUpPost(t.Context(), b.owed(t, id, "#1"), slackstate.PostDead, "channel_not_found"))
 	b.requireNotification(t, id, "failed", "Slack rejected the message: channel not found")
-	require.NoError(t, b.store.GiveUpPost(t.Context(), b.owed(t, id, "#2"), db.PostDropped, "over"))
+	require.NoError(t, b.store.GiveUpPost(t.Context(), b.owed(t, id, "#2"), slackstate.PostDropped, "over"))
 	b.requireNotification(t, id, "failed", "Slack rejected the message: channel not found")
 	b.sent(t, b.owed(t, id, "#3"))
 	b.requireNotification(t, id, "sent", "1 of 2 messages are in Slack")
@@ -111,9 +112,9 @@ func TestATicketSaysThatSlackTakesNoMessages(t *testing.T) {
 	held, err := b.store.HoldSender(t.Context(), "the sender", time.Minute)
 	require.NoError(t, err)
 	require.True(t, held)
-	require.NoError(t, b.store.PutSenderStatus(t.Context(), "the sender", db.SenderStatus{Open: true, Reason: "invalid_auth"}))
+	require.NoError(t, b.store.PutSenderStatus(t.Context(), "the sender", slackstate.SenderStatus{Open: true, Reason: "invalid_auth"}))
 	b.requireNotification(t, id, "delayed", "Slack is not accepting messages")
-	require.NoError(t, b.store.PutSenderStatus(t.Context(), "the sender", db.SenderStatus{}))
+	require.NoError(t, b.store.PutSenderStatus(t.Context(), "the sender", slackstate.SenderStatus{}))
 	b.requireNotification(t, id, "queued", "")
 }
 

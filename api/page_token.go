@@ -13,7 +13,7 @@ import (
 	"countersign/api/problem"
 	"countersign/api/ticketlist"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 )
 
 // pageTokens signs list positions. A token is bound to its list's filters and grants no access: the client still needs
@@ -59,7 +59,7 @@ func stamp(t time.Time) int64 {
 }
 
 // seal returns the token for a cursor.
-func (p *pageTokens) seal(ctx context.Context, l listing, at db.Cursor) (string, error) {
+func (p *pageTokens) seal(ctx context.Context, l listing, at tickets.Cursor) (string, error) {
 	body := []byte{tokenVersion}
 	body = binary.BigEndian.AppendUint64(body, uint64(at.CreatedAt.UnixMicro()))
 	body = append(body, at.ID...)
@@ -71,22 +71,22 @@ func (p *pageTokens) seal(ctx context.Context, l listing, at db.Cursor) (string,
 }
 
 // open verifies that a token was made for the same filters, and returns its cursor.
-func (p *pageTokens) open(ctx context.Context, l listing, token string) (db.Cursor, error) {
+func (p *pageTokens) open(ctx context.Context, l listing, token string) (tickets.Cursor, error) {
 	raw, err := base64.RawURLEncoding.Strict().DecodeString(token)
 	if err != nil || len(raw) <= 1+tokenTimeSize+tokenMACSize || len(raw) > 256 {
-		return db.Cursor{}, badToken()
+		return tickets.Cursor{}, badToken()
 	}
 	body, got := raw[:len(raw)-tokenMACSize], raw[len(raw)-tokenMACSize:]
 	want, err := p.mac(ctx, l, body)
 	if err != nil {
-		return db.Cursor{}, err
+		return tickets.Cursor{}, err
 	}
 	id := string(body[1+tokenTimeSize:])
 	if !hmac.Equal(got, want) || body[0] != tokenVersion || !approvals.ValidTicketID(id) {
-		return db.Cursor{}, badToken()
+		return tickets.Cursor{}, badToken()
 	}
 	micros := int64(binary.BigEndian.Uint64(body[1:])) //nolint:gosec // as written by seal
-	return db.Cursor{CreatedAt: time.UnixMicro(micros).UTC(), ID: id}, nil
+	return tickets.Cursor{CreatedAt: time.UnixMicro(micros).UTC(), ID: id}, nil
 }
 
 func (p *pageTokens) mac(ctx context.Context, l listing, body []byte) ([]byte, error) {

@@ -20,8 +20,8 @@ import (
 
 	"countersign/api"
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 	"countersign/internal/identity"
 )
 
@@ -38,7 +38,7 @@ func (b *bundle) post(t *testing.T, person, id, what, body string) reply {
 
 func (b *bundle) stored(t *testing.T, id string) approvals.Ticket {
 	t.Helper()
-	out, err := b.store.Ticket(t.Context(), db.Ref{ID: id})
+	out, err := b.store.Ticket(t.Context(), tickets.Ref{ID: id})
 	require.NoError(t, err, "read ticket %s", id)
 	return out
 }
@@ -155,7 +155,7 @@ func TestPeopleDecideOverTheAPI(t *testing.T) {
 	r = b.post(t, "chen", id, "decisions", b.verdict(t, id, "approve", ""))
 	require.Equal(t, "approved", r.field(t, "state"), "two of two")
 	require.Nil(t, r.field(t, "break_glass"), "nothing was bypassed")
-	events, err := b.store.Events(t.Context(), db.Ref{ID: id}, 1, 10)
+	events, err := b.store.Events(t.Context(), tickets.Ref{ID: id}, 1, 10)
 	require.NoError(t, err, "read the events")
 	require.Equal(t, approvals.Actor{Kind: approvals.ActorPerson, Name: "bo", Via: "api", Ref: "key"}, events[0].Actor, "actor")
 	require.NotContains(t, string(b.get(t, "/v1/tickets/"+id+"/events").raw), `"ref"`, "how we know is not shown")
@@ -353,7 +353,7 @@ func TestQuestionsAreAskedAndAnswered(t *testing.T) {
 	b.post(t, "chen", id, "questions", `{"question":"since when?"}`)
 	r = b.post(t, "olaf", id, "answers", `{"answer":"May"}`)
 	require.Equal(t, []any{"since when?", "May"}, []any{r.field(t, "question", "text"), r.field(t, "question", "answer")}, "the latest")
-	events, err := b.store.Events(t.Context(), db.Ref{ID: id}, 0, 100)
+	events, err := b.store.Events(t.Context(), tickets.Ref{ID: id}, 0, 100)
 	require.NoError(t, err, "read the events")
 	var answered []approvals.Actor
 	for _, e := range events {

@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/execution"
 )
 
 func TestE2EAllowedCallDuringAHaltWaitsOnlyAsAskedAndNamesTheHalt(t *testing.T) {
@@ -20,7 +20,7 @@ func TestE2EAllowedCallDuringAHaltWaitsOnlyAsAskedAndNamesTheHalt(t *testing.T) 
 	p := w.startProcess(t, parseConfig(t, text))
 	p.key = w.a.key
 	operator := approvals.Actor{Kind: approvals.ActorPerson, Name: "ana"}
-	require.NoError(t, p.store.NoteServiceEvent(t.Context(), db.CallsStream, db.CallsHalted, operator, map[string]string{}))
+	require.NoError(t, p.store.NoteServiceEvent(t.Context(), execution.CallsStream, execution.CallsHalted, operator, map[string]string{}))
 	dbtest.Eventually(t, "the process to see the halt", func() bool { return p.store.Hold() == approvals.HoldHalted })
 
 	r := p.send(t, "POST", "/proxy/api/allowed/halted", "amount=5", "Idempotency-Key", "a")

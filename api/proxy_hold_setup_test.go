@@ -16,8 +16,8 @@ import (
 
 	"countersign/api"
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 	"countersign/jobs"
 	"countersign/policy"
 )
@@ -187,7 +187,7 @@ func (w *holdWorld) cancel(t *testing.T, id string) {
 	t.Helper()
 	r := w.a.send(t, "POST", "/v1/tickets/"+id+"/cancel", "{}", "Content-Type", "application/json")
 	require.Less(t, r.status, 300, "%s", r.raw)
-	_, state, err := w.a.store.Version(t.Context(), db.Ref{ID: id})
+	_, state, err := w.a.store.Version(t.Context(), tickets.Ref{ID: id})
 	require.NoError(t, err)
 	require.Equal(t, approvals.Cancelled, state)
 }

@@ -12,8 +12,8 @@ import (
 
 	"countersign/api"
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 	"countersign/jobs"
 	"countersign/policy"
 )
@@ -143,7 +143,7 @@ func TestLateApprovalOnRepeat(t *testing.T) {
 		approveLate(t, id, "/tool")
 		text, _ = callTool(t, b, key, "wait_for_ticket", `{"ticket":"`+id+`"}`)
 		require.Contains(t, text, "done")
-		_, state, err := a.store.Version(t.Context(), db.Ref{ID: id})
+		_, state, err := a.store.Version(t.Context(), tickets.Ref{ID: id})
 		require.NoError(t, err)
 		require.Equal(t, approvals.Succeeded, state)
 	})

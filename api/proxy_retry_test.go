@@ -15,6 +15,8 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
+	"countersign/db/tickets"
 )
 
 // respondWith makes a path respond with these statuses and a Retry-After, and then with 200. 0 closes the connection.
@@ -83,7 +85,7 @@ func TestE2ERetryUnderOnRepeatNeedsARequest(t *testing.T) {
 	require.Equal(t, id, requireOurs(t, got, approvals.Executing))
 	require.Contains(t, string(got.raw), "the upstream answered 429")
 	dbtest.Eventually(t, "the attempt is overdue", func() bool {
-		x, err := w.a.store.Ticket(t.Context(), db.Ref{ID: id})
+		x, err := w.a.store.Ticket(t.Context(), tickets.Ref{ID: id})
 		return err == nil && wallClock().Sub(x.RetryAt()) > 2*time.Second
 	})
 	require.Equal(t, 1, w.sent("/refund"))
@@ -120,8 +122,8 @@ func TestE2ERequestThatIsToldToRetryLeavesNoCall(t *testing.T) {
 
 type unreadableResults struct{ *db.Store }
 
-func (unreadableResults) ReadResult(context.Context, db.Ref, approvals.Actor) (approvals.Result, error) {
-	return approvals.Result{}, db.ErrUnavailable
+func (unreadableResults) ReadResult(context.Context, tickets.Ref, approvals.Actor) (approvals.Result, error) {
+	return approvals.Result{}, pg.ErrUnavailable
 }
 
 func TestE2ESentWriteIsNotToldToRetry(t *testing.T) {
@@ -146,7 +148,7 @@ func TestFailedConditionLeavesTheResponseUnchanged(t *testing.T) {
 	require.Equal(t, []any{http.StatusAccepted, `{"ok":false}`}, []any{got.status, string(got.raw)})
 	require.Contains(t, got.header.Get("Operation-Location"), "/proxy/api/operations/1")
 	require.Contains(t, got.header.Get("Azure-Asyncoperation"), "/proxy/api/operations/2")
-	_, state, err := w.a.store.Version(t.Context(), db.Ref{ID: requireTheirs(t, got)})
+	_, state, err := w.a.store.Version(t.Context(), tickets.Ref{ID: requireTheirs(t, got)})
 	require.NoError(t, err)
 	require.Equal(t, approvals.Failed, state)
 

@@ -16,8 +16,8 @@ import (
 
 	"countersign/api"
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 	"countersign/internal/egress"
 	"countersign/jobs"
 	"countersign/policy"
@@ -228,7 +228,7 @@ func requireTheirs(t *testing.T, r reply) string {
 func (w *frontWorld) until(t *testing.T, id string, state approvals.State) {
 	t.Helper()
 	dbtest.Eventually(t, "ticket "+id+" is "+string(state), func() bool {
-		_, now, err := w.store.Version(t.Context(), db.Ref{ID: id})
+		_, now, err := w.store.Version(t.Context(), tickets.Ref{ID: id})
 		return err == nil && now == state
 	})
 }

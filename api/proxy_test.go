@@ -15,9 +15,10 @@ import (
 
 	"countersign/api"
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/db/durable"
+	"countersign/db/pg"
+	"countersign/db/tickets"
 	"countersign/policy"
 	"countersign/policy/accesscall"
 )
@@ -292,7 +293,7 @@ func TestTicketWithoutAResponseIsAProblem(t *testing.T) {
 			w.advance(t, id, func(tk approvals.Ticket, now time.Time) (approvals.Transition, error) {
 				return tk.Claim("worker-7", w.config.Directory(), tk.Plan, now)
 			})
-			_, err := w.store.Advance(t.Context(), db.Ref{ID: id}, func(tk approvals.Ticket, now time.Time) (approvals.Transition, error) {
+			_, err := w.store.Advance(t.Context(), tickets.Ref{ID: id}, func(tk approvals.Ticket, now time.Time) (approvals.Transition, error) {
 				return tk.BeginExecution(tk.Epoch, "worker-7", strings.Repeat("0", 64), w.config.Directory(), tk.Plan, now)
 			})
 			require.Equal(t, approvals.CodeDigestMismatch, approvals.ErrorCode(err), "the send intent is refused")
@@ -533,7 +534,7 @@ func TestACallGoesOnWhenItsClientLeaves(t *testing.T) {
 	dbtest.Eventually(t, "the server has noticed", func() bool { return strings.Contains(w.logs.String(), `"client_gone":true`) })
 	gone.fire()
 	w.until(t, id, approvals.Succeeded)
-	result, err := w.store.Result(t.Context(), db.Ref{ID: id})
+	result, err := w.store.Result(t.Context(), tickets.Ref{ID: id})
 	require.NoError(t, err, "read the result")
 	require.False(t, result.Truncated, "all of it is recorded")
 	require.Equal(t, strings.Repeat("x", 1000)+"the end", string(result.Body), "the result")
@@ -561,7 +562,7 @@ func TestHTTP10ClientGetsTheStoredResponse(t *testing.T) {
 
 func TestProxyReportsAnUnavailableStore(t *testing.T) {
 	t.Parallel()
-	b := setupOn(t, failing{err: errors.Join(db.ErrUnavailable)})
+	b := setupOn(t, failing{err: errors.Join(pg.ErrUnavailable)})
 	r := b.do(t, call{method: "PUT", path: "/proxy/billing/x"})
 	requireProblem(t, r, 503, "unavailable")
 }
@@ -569,7 +570,7 @@ func TestProxyReportsAnUnavailableStore(t *testing.T) {
 // A client would retry a 503, and each try would leave a ticket whose call is sent when the database is back.
 func TestProxyDoesNotInviteARetryOfAnUnconfirmedWrite(t *testing.T) {
 	t.Parallel()
-	b := setupOn(t, failing{err: errors.Join(db.ErrUnavailable, durable.ErrCommitUnknown)})
+	b := setupOn(t, failing{err: errors.Join(pg.ErrUnavailable, durable.ErrCommitUnknown)})
 	r := b.do(t, call{method: "PUT", path: "/proxy/billing/x"})
 	requireProblem(t, r, 409, "no_result")
 	require.Contains(t, r.field(t, "detail"), "may still be sent")

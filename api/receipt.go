@@ -7,7 +7,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"countersign/api/problem"
-	"countersign/db"
+	"countersign/db/execution"
 )
 
 // GetTicketReceipt returns the receipt of a call that was sent.
@@ -18,7 +18,7 @@ func (o operations) GetTicketReceipt(c echo.Context, id string) error {
 		return err
 	}
 	doc, err := o.store.Receipt(ctx, ref)
-	if errors.Is(err, db.ErrNoReceipt) {
+	if errors.Is(err, execution.ErrNoReceipt) {
 		return problem.New(problem.NoResult, "the ticket has no receipt, because its call has not been sent")
 	}
 	if err != nil {

@@ -9,7 +9,7 @@ import (
 	"countersign/api/actions"
 	"countersign/api/problem"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/callbacks"
 )
 
 var recoveryID = regexp.MustCompile(`^rec_[0-9a-hjkmnp-tv-z]{26}$`)
@@ -38,7 +38,7 @@ func (o operations) RecoverCallbackEndpoint(c echo.Context, id string) error {
 	if err := o.limitEndpoint(e); err != nil {
 		return err
 	}
-	begun, err := o.store.BeginRecovery(ctx, db.Recovery{EndpointID: e.ID, Since: s.since, Until: s.until, States: s.states, Actor: x.Actor()})
+	begun, err := o.store.BeginRecovery(ctx, callbacks.Recovery{EndpointID: e.ID, Since: s.since, Until: s.until, States: s.states, Actor: x.Actor()})
 	if err != nil {
 		return fmt.Errorf("recover endpoint %s: %w", e.ID, err)
 	}
@@ -75,7 +75,7 @@ func (o operations) GetRecovery(c echo.Context, id string) error {
 	return a.write(c.Response())
 }
 
-func (o operations) showRecovery(r db.Recovery) Recovery {
+func (o operations) showRecovery(r callbacks.Recovery) Recovery {
 	out := Recovery{
 		ID: r.ID, Endpoint: r.EndpointID, State: "running", Since: Timestamp{r.Since}, Until: Timestamp{r.Until}, States: r.States,
 		Total: r.Total, Redelivered: r.Redelivered, Refused: r.Refused, Reason: r.Stopped,

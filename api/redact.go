@@ -9,7 +9,7 @@ import (
 	"countersign/api/gate"
 	"countersign/api/problem"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/call/display"
 )
 
@@ -31,7 +31,7 @@ func redact(s *TicketSummary, t approvals.Ticket) {
 
 // mayReadResult refuses people other than operators, the caller's owners and the person it acts for. The upstream's
 // response is meant for the requester.
-func (o operations) mayReadResult(ctx context.Context, x *exchange.Exchange, ref db.Ref) error {
+func (o operations) mayReadResult(ctx context.Context, x *exchange.Exchange, ref tickets.Ref) error {
 	if x.Person.Name == "" {
 		return nil
 	}

@@ -13,7 +13,7 @@ import (
 	"countersign/api/exchange"
 	"countersign/api/problem"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/callbacks"
 	"countersign/internal/text/shorten"
 )
 
@@ -34,7 +34,7 @@ func (o operations) RedeliverDelivery(c echo.Context, id string) error {
 }
 
 // redeliver checks the client's access and schedules one delivery to be sent again.
-func (o operations) redeliver(ctx context.Context, x *exchange.Exchange, id string) (db.Delivery, error) {
+func (o operations) redeliver(ctx context.Context, x *exchange.Exchange, id string) (callbacks.Delivery, error) {
 	d, err := o.delivery(ctx, x, id)
 	if err != nil {
 		return d, err
@@ -91,7 +91,7 @@ func (o operations) recoverEndpoint(ctx context.Context, x *exchange.Exchange, i
 	case err != nil:
 		return 0, false, err
 	case e.Disabled():
-		return 0, false, db.ErrEndpointDisabled
+		return 0, false, callbacks.ErrEndpointDisabled
 	}
 	if err := actions.CheckRedelivery(x.Config, e); err != nil {
 		return 0, false, err
@@ -192,7 +192,7 @@ func (o operations) redeliverTicket(c echo.Context, ticket string, s deliveryRan
 	if !approvals.ValidTicketID(ticket) {
 		return problem.NoTicket()
 	}
-	found, err := o.store.Deliveries(ctx, db.DeliveryFilter{TicketID: ticket, Since: s.since, Until: s.until, Limit: maxBulk})
+	found, err := o.store.Deliveries(ctx, callbacks.DeliveryFilter{TicketID: ticket, Since: s.since, Until: s.until, Limit: maxBulk})
 	if err != nil {
 		return fmt.Errorf("list deliveries of %s: %w", ticket, err)
 	}

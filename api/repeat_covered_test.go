@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 	"countersign/policy"
 )
 
@@ -121,7 +121,7 @@ func TestE2ERunReplacesAWaitingCardOnlyIfItSendsTheCall(t *testing.T) {
 		path := fmt.Sprint("/race", i)
 		card := w.a.stored(t, askOnce(t, w.a, "/proxy/api"+path))
 		response := postAsync(t, w.b, "/proxy/api"+path, "Authorization", "Bearer "+key)
-		_, _ = w.a.store.Advance(t.Context(), db.Ref{ID: card.ID}, func(tk approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		_, _ = w.a.store.Advance(t.Context(), tickets.Ref{ID: card.ID}, func(tk approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			return tk.Decide(approvals.Actor{Kind: approvals.ActorPerson, Name: "bo", Via: "slack", Ref: "T1/U1"},
 				approvals.Decision{Person: "bo", Verdict: approvals.Approve, Digest: card.Digest}, w.a.config.Directory(), now)
 		})

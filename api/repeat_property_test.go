@@ -17,8 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 )
 
 // statefulServer is an upstream with values, counters and sets. A DELETE also removes everything below its path.
@@ -294,7 +294,7 @@ func (s *scenario) decideOpen(path string, verdict approvals.Verdict) {
 	for _, id := range s.ticketIDs(path, `state = 'pending'`) {
 		s.w.b.decide(s.t, id, "bo", verdict)
 		dbtest.Eventually(s.t, "the ticket to end", func() bool {
-			_, state, err := s.w.a.store.Version(s.t.Context(), db.Ref{ID: id})
+			_, state, err := s.w.a.store.Version(s.t.Context(), tickets.Ref{ID: id})
 			return err == nil && state.Final()
 		})
 	}

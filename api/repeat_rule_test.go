@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 )
 
 // setupOnRepeat is setupHold with on_repeat on the upstreams api, aws and stripe. Paths below /secret are sensitive.
@@ -175,7 +175,7 @@ func reportsWriteDespiteCallback(t *testing.T, w *holdWorld) {
 	id, finish := w.interrupt(t, "POST", "api", "/called-back", "amount=5", "Countersign-Callback-Url", w.upstream.URL+"/hook")
 	finish()
 	dbtest.Eventually(t, "the callback", func() bool {
-		ticket, err := w.a.store.Ticket(t.Context(), db.Ref{ID: id})
+		ticket, err := w.a.store.Ticket(t.Context(), tickets.Ref{ID: id})
 		return err == nil && ticket.CallbackState == approvals.CallbackDelivered
 	})
 	require.Equal(t, id, requireOurs(t, w.b.send(t, "POST", "/proxy/api/called-back", "amount=5", "Prefer", "wait=0"), approvals.Succeeded))

@@ -13,8 +13,8 @@ import (
 
 	"countersign/api"
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 )
 
 // These are quick copies of the cases that test/sdktest runs with real programs.
@@ -180,7 +180,7 @@ func auditsJoin(t *testing.T, w *holdWorld) {
 	requireWarned(t, r, id)
 	var events []string
 	require.NoError(t, w.pool.QueryRow(t.Context(), `SELECT ARRAY(SELECT concat_ws(' ', type, actor_name, actor_ref, data->>'idempotency_key', data->>'justification')
-		FROM service_events WHERE stream = $1)`, db.TicketStream(id)).Scan(&events))
+		FROM service_events WHERE stream = $1)`, tickets.TicketStream(id)).Scan(&events))
 	require.Equal(t, []string{"request.joined payroll key main stripe-node-retry-audit-3 again"}, events)
 
 	own := []string{"Idempotency-Key", "own-retry", "Authorization", "Bearer " + w.submitKey}
@@ -196,7 +196,7 @@ func deliversByAnyRoute(t *testing.T, w *holdWorld) {
 
 	id = w.approveLate(t, "POST", "/proxy/api/routes", "callback", "Countersign-Callback-Url", w.upstream.URL+"/hook")
 	dbtest.Eventually(t, "the callback", func() bool {
-		ticket, err := w.a.store.Ticket(t.Context(), db.Ref{ID: id})
+		ticket, err := w.a.store.Ticket(t.Context(), tickets.Ref{ID: id})
 		return err == nil && ticket.CallbackState == approvals.CallbackDelivered
 	})
 	requireWarned(t, w.b.send(t, "POST", "/proxy/api/routes", "callback"), id) // a callback does not stop a retry

@@ -17,7 +17,7 @@ import (
 	"countersign/api/gate"
 	"countersign/approvals"
 	"countersign/approvals/story"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/call/display"
 )
 
@@ -176,7 +176,7 @@ func privateResponse(body any) response {
 
 // retryAfterOf returns the Retry-After for a ticket's id and state. It reads an approved ticket, because not_before may
 // be days away.
-func (s *Server) retryAfterOf(ctx context.Context, ref db.Ref, state approvals.State) int {
+func (s *Server) retryAfterOf(ctx context.Context, ref tickets.Ref, state approvals.State) int {
 	t := approvals.Ticket{State: state, CreatedAt: gate.CreatedAtOf(ref.ID), ApprovedAt: s.now()}
 	if state == approvals.Approved {
 		if whole, err := s.store.Ticket(ctx, ref); err == nil && whole.State == state {

@@ -11,7 +11,7 @@ import (
 	"countersign/api/exchange"
 	"countersign/api/problem"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 )
 
 // GetTicketResult returns the upstream's response, wrapped in JSON or raw, after a long poll if the client asks for one.
@@ -48,7 +48,7 @@ func (o operations) GetTicketResult(c echo.Context, id string, p GetTicketResult
 }
 
 // checkResultReader returns a refusal unless a client who sees a ticket may also read its result.
-func (o operations) checkResultReader(ctx context.Context, x *exchange.Exchange, ref db.Ref) error {
+func (o operations) checkResultReader(ctx context.Context, x *exchange.Exchange, ref tickets.Ref) error {
 	if err := o.mayReadResult(ctx, x, ref); err != nil {
 		return err
 	}
@@ -59,7 +59,7 @@ func (o operations) checkResultReader(ctx context.Context, x *exchange.Exchange,
 }
 
 // respondResult responds with the result of a ticket that is done.
-func (o operations) respondResult(c echo.Context, ref db.Ref, version int64, state approvals.State, raw bool, known etags) error {
+func (o operations) respondResult(c echo.Context, ref tickets.Ref, version int64, state approvals.State, raw bool, known etags) error {
 	ctx, x := requestOf(c)
 	tag := etag(version)
 	if raw {
@@ -111,7 +111,7 @@ func notModified(tag string) response {
 }
 
 // respondNotDone responds with 202 and the ticket. If the ticket has just ended, the client sees that and asks again.
-func (o operations) respondNotDone(c echo.Context, ref db.Ref) error {
+func (o operations) respondNotDone(c echo.Context, ref tickets.Ref) error {
 	ctx := c.Request().Context()
 	t, err := o.store.Ticket(ctx, ref)
 	if err != nil {

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 )
 
 func TestE2EResultIsTheUpstreamResponse(t *testing.T) {
@@ -125,7 +125,7 @@ func TestEventsArePagedInOrder(t *testing.T) {
 // refuseStranger records an attempt by a user who may not decide.
 func (b *bundle) refuseStranger(t *testing.T, id string) {
 	t.Helper()
-	_, err := b.store.Advance(t.Context(), db.Ref{ID: id}, func(tk approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	_, err := b.store.Advance(t.Context(), tickets.Ref{ID: id}, func(tk approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return tk.Stranger(approvals.Actor{Kind: approvals.ActorStranger, Name: "T1/U-secret", Via: "slack", Ref: "T1/U-secret"}, "approve", now)
 	})
 	require.Equal(t, approvals.CodeNotApprover, approvals.ErrorCode(err), "the refusal")

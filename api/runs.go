@@ -18,7 +18,7 @@ import (
 	"countersign/api/problem"
 	"countersign/approvals"
 	"countersign/approvals/outcome"
-	"countersign/db"
+	"countersign/db/execution"
 	"countersign/db/tickets"
 	"countersign/internal/call/display"
 	"countersign/internal/concurrency/sleep"
@@ -42,7 +42,7 @@ func (s *Server) resolveRunKey(ctx context.Context, x *exchange.Exchange, key, i
 	id := approvals.RunOfKey(key)
 	ctx, cancel := context.WithTimeout(ctx, s.timeout)
 	defer cancel()
-	t, err := s.store.Ticket(ctx, db.Ref{ID: id})
+	t, err := s.store.Ticket(ctx, tickets.Ref{ID: id})
 	if err != nil && approvals.ErrorCode(err) != approvals.CodeNotFound {
 		return fmt.Errorf("read the run of a key: %w", err)
 	}
@@ -91,7 +91,7 @@ func (o operations) RequestRun(c echo.Context, _ RequestRunParams) error {
 		if missing != nil {
 			return err
 		}
-		result = db.SubmitResult{Ticket: earlier, Replayed: true}
+		result = tickets.SubmitResult{Ticket: earlier, Replayed: true}
 	}
 	x.Ticket, x.Replayed = result.Ticket.ID, result.Replayed
 	response, err := o.submitResponse(ctx, x, result.Ticket, result.Replayed, exchange.Wait{})
@@ -105,22 +105,22 @@ func errNestedRun() error {
 	return problem.New(problem.ScopeMissing, "a run's key cannot ask for or start a run; use the caller's own key")
 }
 
-func (o operations) openRun(ctx context.Context, x *exchange.Exchange, body RunRequest, key db.IdempotencyKey) (db.SubmitResult, error) {
+func (o operations) openRun(ctx context.Context, x *exchange.Exchange, body RunRequest, key tickets.IdempotencyKey) (tickets.SubmitResult, error) {
 	if items := checkRunRequest(x, body); len(items) > 0 {
-		return db.SubmitResult{}, problem.List(problem.ValidationFailed, items[:min(len(items), problem.MaxItems)])
+		return tickets.SubmitResult{}, problem.List(problem.ValidationFailed, items[:min(len(items), problem.MaxItems)])
 	}
 	options := SubmitRequest{Justification: body.Justification, OnBehalfOf: body.OnBehalfOf, Metadata: body.Metadata, Callback: body.Callback}.options()
 	call := approvals.RunRequest{Command: body.Command, Files: runFiles(body.Files), Show: body.Show}.Call(body.Name)
 	submission, err := o.gate.Prepare(ctx, x.Client, call, options)
 	if err != nil {
-		return db.SubmitResult{}, err
+		return tickets.SubmitResult{}, err
 	}
 	submission.Callback = x.Config.CallbackFor(x.Caller, submission)
 	now := o.now()
 	plan := x.Config.PlanRun(x.Caller.Name, submission.OnBehalfOf, body.Name, now)
 	plan.Redact = display.WithGuess(plan.Redact, call)
 	plan = gate.Justify(x.Config, plan, submission.Justification, gate.ViaRun)
-	result, err := o.store.Submit(ctx, db.SubmitRequest{
+	result, err := o.store.Submit(ctx, tickets.SubmitRequest{
 		Submission: submission, Key: key, Plan: plan, Directory: x.Config.Directory().At(now), Quota: x.Caller.Limits.Open, Traceparent: x.Trace,
 	})
 	if err != nil {
@@ -181,7 +181,7 @@ func (o operations) StartRun(c echo.Context, id string, _ StartRunParams) error 
 		return err
 	}
 	start := approvals.RunStart{Nonce: x.Key, Command: body.Command, Files: runFiles(body.Files), CallerKey: x.APIKey.ID()}
-	noLanes := func(approvals.Ticket) []db.Lane { return nil }
+	noLanes := func(approvals.Ticket) []execution.Lane { return nil }
 	t, err = o.store.Claim(ctx, id, noLanes, func(t approvals.Ticket, verify func() error, now time.Time) (approvals.Transition, error) {
 		unproven := verify()
 		if errors.Is(unproven, tickets.ErrEventKeyMissing) { // the ticket is usable again once the key is configured
@@ -235,9 +235,9 @@ func (o operations) prepareStart(ctx context.Context, t approvals.Ticket) error 
 func refusedStart(err error, t approvals.Ticket) error {
 	refusal, _ := errors.AsType[*approvals.Error](err)
 	switch {
-	case errors.Is(err, db.ErrHalted):
+	case errors.Is(err, execution.ErrHalted):
 		return problem.New(problem.Unavailable, "an operator has halted all calls, so the run was not started; try again later").RetryAfter(10 * time.Second).Because(err)
-	case errors.Is(err, db.ErrLogHeld), errors.Is(err, tickets.ErrLogUnchecked), errors.Is(err, tickets.ErrEventKeyMissing):
+	case errors.Is(err, execution.ErrLogHeld), errors.Is(err, tickets.ErrLogUnchecked), errors.Is(err, tickets.ErrEventKeyMissing):
 		return problem.New(problem.Unavailable, "the audit log cannot be checked now, so the run was not started; try again later").RetryAfter(2 * time.Second).Because(err)
 	case refusal != nil && refusal.Code == approvals.CodeStalePolicy:
 		err = problem.New(problem.Conflict, "%s", refusal.Message)
@@ -305,11 +305,11 @@ func (o operations) FinishRun(c echo.Context, id string, p FinishRunParams) erro
 	}
 	if p.CountersignTimeLimit && x.Run.Running(o.now()) { // so that a command that cleaned up and exited with 0 is no success
 		end := approvals.GrantEnd{State: approvals.GrantExpired, Run: approvals.RunTimeLimit}
-		if _, err := o.store.EndGrant(ctx, db.Ref{ID: id}, x.Actor(), end, x.Config.Directory()); err != nil {
+		if _, err := o.store.EndGrant(ctx, tickets.Ref{ID: id}, x.Actor(), end, x.Config.Directory()); err != nil {
 			return fmt.Errorf("end the run %s: %w", id, err)
 		}
 	}
-	t, err := o.store.FinishRun(ctx, db.Ref{ID: id}, x.Actor(), *body.ExitStatus, x.Config.Directory())
+	t, err := o.store.FinishRun(ctx, tickets.Ref{ID: id}, x.Actor(), *body.ExitStatus, x.Config.Directory())
 	if err != nil {
 		return fmt.Errorf("finish the run %s: %w", id, withState(err, t.State))
 	}

@@ -22,6 +22,7 @@ import (
 	goclient "countersign/client"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 	"countersign/internal/egress"
 	"countersign/jobs"
 	"countersign/policy"
@@ -106,7 +107,7 @@ func (g *runBench) start(b *testing.B, calls int) *goclient.StartedRun {
 	b.Helper()
 	ticket, err := g.client.RequestRun(b.Context(), goclient.RunRequest{Name: "deploy"})
 	require.NoError(b, err)
-	_, err = g.store.Advance(b.Context(), db.Ref{ID: ticket.ID}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	_, err = g.store.Advance(b.Context(), tickets.Ref{ID: ticket.ID}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		bo := approvals.Actor{Kind: approvals.ActorPerson, Name: "bo", Via: "api"}
 		return t.Decide(bo, approvals.Decision{Person: "bo", Verdict: approvals.Approve, Digest: t.Digest}, g.config.Directory(), now)
 	})

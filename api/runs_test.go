@@ -13,8 +13,8 @@ import (
 	"countersign/api"
 	"countersign/approvals"
 	goclient "countersign/client"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/execution"
 	"countersign/db/invariants"
 	"countersign/policy"
 )
@@ -320,7 +320,7 @@ func TestRunDoesNotStartDuringAHalt(t *testing.T) {
 	t.Parallel()
 	b := setupRuns(t)
 	id := newApprovedRun(t, b, "payroll")
-	require.NoError(t, b.store.NoteServiceEvent(t.Context(), db.CallsStream, db.CallsHalted, approvals.Actor{Kind: approvals.ActorPerson, Name: "dora"}, map[string]string{}))
+	require.NoError(t, b.store.NoteServiceEvent(t.Context(), execution.CallsStream, execution.CallsHalted, approvals.Actor{Kind: approvals.ActorPerson, Name: "dora"}, map[string]string{}))
 	requireProblem(t, b.keyed(t, b.key, "/v1/runs/"+id+"/start", ""), http.StatusServiceUnavailable, "unavailable")
 	require.Equal(t, approvals.Approved, b.stored(t, id).State)
 }
@@ -424,7 +424,7 @@ func TestRunIsNotLostForAnOutageOfTheGate(t *testing.T) {
 	t.Parallel()
 	b := setupRuns(t)
 	id, _ := b.startedRun(t, b.key, "deploy")
-	lostAfter := func(sql string) []db.Claim {
+	lostAfter := func(sql string) []execution.Claim {
 		_, err := b.pool.Exec(t.Context(), sql)
 		require.NoError(t, err)
 		require.NoError(t, b.store.Heartbeat(t.Context(), "worker-7"))

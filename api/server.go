@@ -17,7 +17,7 @@ import (
 	"countersign/api/proxy"
 	"countersign/api/stream"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/concurrency/ratelimit"
 	"countersign/internal/identity"
 	"countersign/internal/mcp/toolcall"
@@ -84,7 +84,7 @@ type Config struct {
 	// workers send proxied calls, and the client gets the stored response.
 	Direct func(ctx context.Context, ticketID string, sink accesscall.Sink) error
 	// SubmitDirect opens the ticket of a call that Direct sends next, and may start that call. Nil: Store.Submit opens it.
-	SubmitDirect func(ctx context.Context, r db.SubmitRequest) (db.SubmitResult, error)
+	SubmitDirect func(ctx context.Context, r tickets.SubmitRequest) (tickets.SubmitResult, error)
 	// RequestSend lets a worker send a call with late_approval: on_repeat, for a waiting request that cannot use Direct.
 	// Nil: such a request does not send its call.
 	RequestSend func(ctx context.Context, ticketID string) error

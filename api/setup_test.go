@@ -22,6 +22,8 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
+	"countersign/db/tickets"
 	"countersign/internal/egress"
 	"countersign/policy"
 )
@@ -358,7 +360,7 @@ func (b *bundle) approve(t *testing.T, id, person string) {
 
 func (b *bundle) decide(t *testing.T, id, person string, v approvals.Verdict) {
 	t.Helper()
-	_, err := b.store.Advance(t.Context(), db.Ref{ID: id}, func(tk approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	_, err := b.store.Advance(t.Context(), tickets.Ref{ID: id}, func(tk approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		actor := approvals.Actor{Kind: approvals.ActorPerson, Name: person, Via: "slack", Ref: "T1/U-secret"}
 		return tk.Decide(actor, approvals.Decision{
 			Person: person, Verdict: v, Stage: tk.Stage, Digest: tk.Digest, Comment: "looks right",
@@ -397,9 +399,9 @@ func (b *bundle) finish(t *testing.T, id string, status int, body string) {
 	})
 }
 
-func (b *bundle) advance(t *testing.T, id string, decide db.Decide) {
+func (b *bundle) advance(t *testing.T, id string, decide tickets.Decide) {
 	t.Helper()
-	_, err := b.store.Advance(t.Context(), db.Ref{ID: id}, decide)
+	_, err := b.store.Advance(t.Context(), tickets.Ref{ID: id}, decide)
 	require.NoError(t, err, "advance %s", id)
 }
 
@@ -427,7 +429,7 @@ type broken struct{ api.Store }
 
 // NoteServiceEvent fails like the rest would: refusals are noted a while after they happened.
 func (broken) NoteServiceEvent(context.Context, string, string, approvals.Actor, any) error {
-	return db.ErrUnavailable
+	return pg.ErrUnavailable
 }
 
 func (broken) NoteKeyUse([32]byte, time.Time) {}
@@ -440,15 +442,15 @@ type failing struct {
 
 func (failing) NoteKeyUse([32]byte, time.Time) {}
 
-func (f failing) Submit(context.Context, db.SubmitRequest) (db.SubmitResult, error) {
-	return db.SubmitResult{}, f.err
+func (f failing) Submit(context.Context, tickets.SubmitRequest) (tickets.SubmitResult, error) {
+	return tickets.SubmitResult{}, f.err
 }
 
-func (f failing) Keyed(context.Context, string, db.IdempotencyKey) (approvals.Ticket, error) {
+func (f failing) Keyed(context.Context, string, tickets.IdempotencyKey) (approvals.Ticket, error) {
 	return approvals.Ticket{}, f.err
 }
 
-func (broken) Keyed(context.Context, string, db.IdempotencyKey) (approvals.Ticket, error) {
+func (broken) Keyed(context.Context, string, tickets.IdempotencyKey) (approvals.Ticket, error) {
 	return approvals.Ticket{}, &approvals.Error{Code: approvals.CodeNotFound, Message: "there is no such ticket"}
 }
 

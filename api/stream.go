@@ -12,7 +12,7 @@ import (
 	"countersign/api/gate"
 	"countersign/api/httpstream"
 	"countersign/api/problem"
-	"countersign/db"
+	"countersign/db/feed"
 )
 
 // acceptEvents chooses between a stream and JSON from the Accept header, and refuses a request that accepts neither.
@@ -97,7 +97,7 @@ func (s *Server) sendEmptyStream(w http.ResponseWriter) error {
 // runStream runs a stream until it is done, the client leaves, the server drains or the client loses access. It calls
 // send at the start and whenever there may be new events. It calls check with the client's current identity on each
 // heartbeat, and before new events if the client may have lost access.
-func (s *Server) runStream(ctx context.Context, x *exchange.Exchange, sub *db.Subscription, out *httpstream.Events,
+func (s *Server) runStream(ctx context.Context, x *exchange.Exchange, sub *feed.Subscription, out *httpstream.Events,
 	send func() (done bool, err error), check func(now *exchange.Exchange) error,
 ) error {
 	ticker := time.NewTicker(s.heartbeat)

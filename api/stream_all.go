@@ -10,7 +10,7 @@ import (
 
 	"countersign/api/exchange"
 	"countersign/api/problem"
-	"countersign/db"
+	"countersign/db/feed"
 )
 
 // ListEvents lists or streams the events of a caller's tickets. Auditors and operators get the events of all tickets.
@@ -48,7 +48,7 @@ func eventScope(x *exchange.Exchange) (caller string, err error) {
 func (o operations) listEvents(c echo.Context, caller, after string, size int) error {
 	ctx := c.Request().Context()
 	found, next, more, err := o.feeds.Page(ctx, caller, after, size)
-	if errors.Is(err, db.ErrNoHistory) {
+	if errors.Is(err, feed.ErrNoHistory) {
 		f := problem.New(problem.BadPageToken, "the events after that cursor are not available; start again without it, and read the tickets again")
 		f.Items = []problem.Item{{Parameter: "after", Detail: "not a cursor in the available history"}}
 		return f
@@ -73,13 +73,13 @@ func (o operations) streamAll(c echo.Context, caller, lastID string) error {
 		if o.gate.Drained() {
 			return o.sendEmptyStream(w)
 		}
-		sub := o.store.Subscribe(db.Topic{Caller: caller})
+		sub := o.store.Subscribe(feed.Topic{Caller: caller})
 		defer sub.Close()
 		return o.runFeed(ctx, x, w, sub, caller, lastID)
 	})
 }
 
-func (o operations) runFeed(ctx context.Context, x *exchange.Exchange, w http.ResponseWriter, sub *db.Subscription, caller, lastID string) error {
+func (o operations) runFeed(ctx context.Context, x *exchange.Exchange, w http.ResponseWriter, sub *feed.Subscription, caller, lastID string) error {
 	feed, err := o.feeds.Open(ctx, sub, caller, lastID)
 	if err != nil {
 		return fmt.Errorf("find the start of the stream: %w", err)

@@ -19,8 +19,8 @@ import (
 
 	"countersign/api"
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 	"countersign/policy"
 )
 
@@ -360,7 +360,7 @@ func TestStreamDisconnectsAClientThatDoesNotRead(t *testing.T) {
 	dbtest.Eventually(t, "the stream to be open", func() bool { return api.Waiting(b.server) == 1 })
 	long := strings.Repeat("x", 1000) // more in all than what lies between the two can hold
 	for range approvals.MaxQuestions {
-		for _, verb := range []db.Decide{
+		for _, verb := range []tickets.Decide{
 			func(tk approvals.Ticket, now time.Time) (approvals.Transition, error) {
 				return tk.Ask(approvals.Actor{Kind: approvals.ActorPerson, Name: "bo", Via: "slack"}, approvals.Question{Person: "bo", Text: long}, b.config.Directory(), now)
 			},
@@ -368,13 +368,13 @@ func TestStreamDisconnectsAClientThatDoesNotRead(t *testing.T) {
 				return tk.Answer(approvals.Actor{Kind: approvals.ActorCaller, Name: tk.Caller, Via: "api"}, long, now)
 			},
 		} {
-			_, err := b.store.Advance(t.Context(), db.Ref{ID: id}, verb)
+			_, err := b.store.Advance(t.Context(), tickets.Ref{ID: id}, verb)
 			require.NoError(t, err, "fill the stream")
 		}
 	}
 	dbtest.Eventually(t, "the stream to be let go", func() bool {
 		for range 20 {
-			_, err := b.store.Advance(t.Context(), db.Ref{ID: id}, func(tk approvals.Ticket, now time.Time) (approvals.Transition, error) {
+			_, err := b.store.Advance(t.Context(), tickets.Ref{ID: id}, func(tk approvals.Ticket, now time.Time) (approvals.Transition, error) {
 				return tk.Decide(approvals.Actor{Kind: approvals.ActorPerson, Name: "ana", Via: "slack"}, approvals.Decision{
 					Person: "ana", Verdict: approvals.Approve, Stage: tk.Stage, Digest: tk.Digest,
 				}, b.config.Directory(), now)

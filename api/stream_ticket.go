@@ -12,20 +12,21 @@ import (
 	"countersign/api/httpstream"
 	"countersign/api/stream"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/feed"
+	"countersign/db/tickets"
 )
 
 // ticketStream sends the events of one ticket to one client.
 type ticketStream struct {
 	o     operations
 	x     *exchange.Exchange
-	ref   db.Ref
-	sub   *db.Subscription
+	ref   tickets.Ref
+	sub   *feed.Subscription
 	after int64 // the last event that was sent
 }
 
 // streamTicket streams a ticket's events after lastID. The stream ends after the final event.
-func (o operations) streamTicket(c echo.Context, ref db.Ref, lastID string) error {
+func (o operations) streamTicket(c echo.Context, ref tickets.Ref, lastID string) error {
 	ctx, x := requestOf(c)
 	after, err := parseLastID(lastID)
 	if err != nil {
@@ -36,7 +37,7 @@ func (o operations) streamTicket(c echo.Context, ref db.Ref, lastID string) erro
 		if o.gate.Drained() {
 			return o.sendEmptyStream(w)
 		}
-		t := &ticketStream{o: o, x: x, ref: ref, after: after, sub: o.store.Subscribe(db.Topic{Ticket: ref.ID})}
+		t := &ticketStream{o: o, x: x, ref: ref, after: after, sub: o.store.Subscribe(feed.Topic{Ticket: ref.ID})}
 		defer t.sub.Close()
 		return t.run(ctx, w)
 	})
@@ -111,7 +112,7 @@ func (t *ticketStream) read(ctx context.Context) ([]approvals.Event, error) {
 	ctx, cancel := context.WithTimeout(ctx, stream.ReadTimeout)
 	defer cancel()
 	// Ownership was checked when the stream was opened, and it never changes.
-	return t.o.store.Events(ctx, db.Ref{ID: t.ref.ID}, t.after, stream.PageSize)
+	return t.o.store.Events(ctx, tickets.Ref{ID: t.ref.ID}, t.after, stream.PageSize)
 }
 
 // checkVisible returns errAccessRevoked if a new configuration hides the ticket from the person.
@@ -121,7 +122,7 @@ func (t *ticketStream) checkVisible(ctx context.Context, now *exchange.Exchange)
 	}
 	ctx, cancel := context.WithTimeout(ctx, stream.ReadTimeout)
 	defer cancel()
-	ticket, err := t.o.store.Ticket(ctx, db.Ref{ID: t.ref.ID})
+	ticket, err := t.o.store.Ticket(ctx, tickets.Ref{ID: t.ref.ID})
 	if err == nil && !now.Sees(ticket) {
 		err = errAccessRevoked
 	}

@@ -12,7 +12,7 @@ import (
 	"countersign/api/exchange"
 	"countersign/api/gate"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/policy"
 )
 
@@ -129,18 +129,18 @@ func (o operations) submitResponse(ctx context.Context, x *exchange.Exchange, t 
 }
 
 // prepare validates a submit and evaluates the policy. It does not use up the key, so a corrected request can reuse it.
-func (o operations) prepare(ctx context.Context, x *exchange.Exchange, body SubmitRequest) (db.SubmitRequest, error) {
+func (o operations) prepare(ctx context.Context, x *exchange.Exchange, body SubmitRequest) (tickets.SubmitRequest, error) {
 	call, err := o.gate.BuildCall(x.Config, x.Caller, body.call())
 	if err != nil {
-		return db.SubmitRequest{}, err
+		return tickets.SubmitRequest{}, err
 	}
 	submission, err := o.gate.Prepare(ctx, x.Client, call, body.options())
 	if err != nil {
-		return db.SubmitRequest{}, err
+		return tickets.SubmitRequest{}, err
 	}
 	key, err := idempotencyKey(x.Key, x.Body)
 	if err != nil {
-		return db.SubmitRequest{}, err
+		return tickets.SubmitRequest{}, err
 	}
 	request := o.gate.Plan(x.Client, submission, key, gate.ViaREST)
 	return request, x.LimitSubmit(request)

@@ -15,8 +15,8 @@ import (
 
 	"countersign/api"
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 )
 
 func TestSubmitReturnsATicketAndItsLocation(t *testing.T) {
@@ -51,7 +51,7 @@ func TestSubmitReturnsATicketAndItsLocation(t *testing.T) {
 	require.Regexp(t, `^\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z$`, got["created_at"], "times are RFC 3339, UTC, milliseconds")
 	require.Equal(t, publicURL+"/v1/tickets/"+id+"/cancel", r.field(t, "links", "cancel"), "link to cancel")
 
-	stored, err := b.store.Ticket(t.Context(), db.Ref{ID: id})
+	stored, err := b.store.Ticket(t.Context(), tickets.Ref{ID: id})
 	require.NoError(t, err, "read the ticket")
 	require.JSONEq(t, `{"reason":"gdpr"}`, string(stored.Call.Body), "body")
 	require.Equal(t, []approvals.Header{
@@ -77,7 +77,7 @@ func TestE2ESubmitKeepsTheBytesOfTheBody(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := b.submit(t, `{"upstream":"billing","method":"POST","path":"/x",`+c.field+`}`)
-			stored, err := b.store.Ticket(t.Context(), db.Ref{ID: r.id(t)})
+			stored, err := b.store.Ticket(t.Context(), tickets.Ref{ID: r.id(t)})
 			require.NoError(t, err, "read the ticket")
 			require.Equal(t, c.want, string(stored.Call.Body), "bytes of the body")
 			var contentType string
@@ -421,8 +421,8 @@ func TestOtherRefusalsOfTheStore(t *testing.T) {
 		code   string
 		after  string
 	}{
-		{db.ErrOverloaded, 503, "overloaded", "1"},
-		{db.ErrKeyInProgress, 409, "idempotency_in_progress", "1"},
+		{tickets.ErrOverloaded, 503, "overloaded", "1"},
+		{tickets.ErrKeyInProgress, 409, "idempotency_in_progress", "1"},
 		{http.ErrBodyNotAllowed, 500, "internal", ""},
 	} {
 		b := setupOn(t, failing{err: c.err})
@@ -438,7 +438,7 @@ func TestBase64IsTheStandardOne(t *testing.T) {
 	b := setup(t)
 	raw := []byte{0xfb, 0xff, 0xfe}
 	r := b.submit(t, `{"upstream":"billing","method":"POST","path":"/x","body_base64":"`+base64.StdEncoding.EncodeToString(raw)+`"}`)
-	stored, err := b.store.Ticket(t.Context(), db.Ref{ID: r.id(t)})
+	stored, err := b.store.Ticket(t.Context(), tickets.Ref{ID: r.id(t)})
 	require.NoError(t, err, "read the ticket")
 	require.Equal(t, raw, stored.Call.Body, "bytes")
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 )
 
 const withCredentials = "credentials: {header: X-Api-Key, value: env:API_TOKEN},"
@@ -50,7 +50,7 @@ func (w *holdWorld) ending(t *testing.T, path string) string {
 	var x approvals.Ticket
 	dbtest.Eventually(t, "the ticket has ended", func() bool {
 		var err error
-		x, err = w.a.store.Ticket(t.Context(), db.Ref{ID: ids[len(ids)-1]})
+		x, err = w.a.store.Ticket(t.Context(), tickets.Ref{ID: ids[len(ids)-1]})
 		return err == nil && !x.FinishedAt.IsZero()
 	})
 	if x.MayHaveTakenEffect() && x.Problem != nil && strings.Contains(x.Problem.Detail, "does not meet success_when") {
@@ -84,7 +84,7 @@ func TestE2EConditionReadsEveryHeader(t *testing.T) {
 			got := w.a.send(t, "POST", "/proxy/api"+path, "amount=5")
 			require.Equal(t, c.want, w.ending(t, path), "%s, case %d", condition, i)
 			require.NotContains(t, got.header, "X-Status")
-			stored, err := w.a.store.ReadResult(t.Context(), db.Ref{ID: requireTheirs(t, got)}, approvals.Actor{Kind: approvals.ActorCaller, Name: "payroll"})
+			stored, err := w.a.store.ReadResult(t.Context(), tickets.Ref{ID: requireTheirs(t, got)}, approvals.Actor{Kind: approvals.ActorCaller, Name: "payroll"})
 			require.NoError(t, err)
 			require.NotContains(t, fmt.Sprint(stored.Headers), "{X-Status")
 		}

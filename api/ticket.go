@@ -10,7 +10,7 @@ import (
 
 	"countersign/api/exchange"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 )
 
 // GetTicket returns a ticket, after a long poll if the client asks for one.
@@ -81,7 +81,7 @@ func (o operations) polledResponse(ctx context.Context, x *exchange.Exchange, t 
 
 // awaitTag waits until a ticket's tag is not among the known ones, or without any until it is done. The version is enough
 // for a ticket that has not ended, so only a finished one is read.
-func (o operations) awaitTag(ctx context.Context, x *exchange.Exchange, ref db.Ref, length time.Duration, known etags) (string, approvals.State, error) {
+func (o operations) awaitTag(ctx context.Context, x *exchange.Exchange, ref tickets.Ref, length time.Duration, known etags) (string, approvals.State, error) {
 	end := o.now().Add(length)
 	version, state, err := o.gate.Await(ctx, x.Client, ref, length, func(version int64, state approvals.State) bool {
 		changed := known.given && !known.has(etag(version))

@@ -17,7 +17,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/client"
-	"countersign/db"
+	"countersign/db/tickets"
 )
 
 func TestSubmitWaitAndReadResult(t *testing.T) {
@@ -72,7 +72,7 @@ func TestBodyArrivesUnchanged(t *testing.T) {
 				call.Header = map[string]string{"content-type": row.mediaType}
 			}
 			id := submit(t, c, call).ID
-			stored, err := w.store.Ticket(t.Context(), db.Ref{ID: id})
+			stored, err := w.store.Ticket(t.Context(), tickets.Ref{ID: id})
 			require.NoError(t, err)
 			require.Equal(t, row.want, string(stored.Call.Body))
 			var mediaType string

@@ -18,6 +18,7 @@ import (
 	"countersign/client"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 	"countersign/internal/egress"
 	"countersign/policy"
 )
@@ -116,9 +117,9 @@ func clientAt(tb testing.TB, url string, change ...func(*client.Config)) *client
 	return c
 }
 
-func (w *world) advance(tb testing.TB, id string, decide db.Decide) {
+func (w *world) advance(tb testing.TB, id string, decide tickets.Decide) {
 	tb.Helper()
-	_, err := w.store.Advance(context.WithoutCancel(tb.Context()), db.Ref{ID: id}, decide)
+	_, err := w.store.Advance(context.WithoutCancel(tb.Context()), tickets.Ref{ID: id}, decide)
 	require.NoError(tb, err, "advance %s", id)
 }
 

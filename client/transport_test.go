@@ -13,7 +13,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/client"
-	"countersign/db"
+	"countersign/db/tickets"
 )
 
 // ordinary is an http.Client whose calls wait for approval.
@@ -92,7 +92,7 @@ func TestOrdinaryClientWaitsForApprovalAndGetsTheResponse(t *testing.T) {
 	require.Equal(t, "POST billing /customers/a%2Bb?x=1&y=%20", tk.Target())
 	require.Equal(t, "größe – 100 %", tk.Justification)
 	require.Equal(t, "ü😀", tk.Metadata["case"])
-	stored, err := w.store.Ticket(t.Context(), db.Ref{ID: tk.ID})
+	stored, err := w.store.Ticket(t.Context(), tickets.Ref{ID: tk.ID})
 	require.NoError(t, err)
 	require.Equal(t, `{ "amount": 1.50 }`, string(stored.Call.Body))
 	for _, h := range stored.Call.Headers {

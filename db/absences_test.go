@@ -10,13 +10,14 @@ import (
 
 	"countersign/approvals/absence"
 	"countersign/db"
+	"countersign/db/slackstate"
 )
 
 // absenceUpdate returns a stored Slack request of eve, whose name is request. Zero days end her absence.
 func (f fixture) absenceUpdate(t *testing.T, request string, days int) absence.Update {
 	t.Helper()
 	key := fmt.Sprintf("%x", sha256.Sum256([]byte(request)))
-	_, err := f.store.TakeInbound(t.Context(), db.Inbound{Key: key, Kind: "interaction", Transport: "http", Body: []byte("{}")})
+	_, err := f.store.TakeInbound(t.Context(), slackstate.Inbound{Key: key, Kind: "interaction", Transport: "http", Body: []byte("{}")})
 	require.NoError(t, err)
 	return absence.Update{
 		Account: "slack:U0EVE", Inbound: key, By: operatorOf("eve"), Delegate: "fay", Told: []string{"U0EVE", "U0FAY"},
@@ -73,7 +74,7 @@ func TestRetriedRequestChangesAnAbsenceOnce(t *testing.T) {
 	f.updateAbsence(t, "enter", 3)
 	f.updateAbsence(t, "back", 0)
 	_, err := f.store.UpdateAbsence(t.Context(), f.absenceUpdate(t, "enter", 3))
-	require.ErrorIs(t, err, db.ErrTaken)
+	require.ErrorIs(t, err, slackstate.ErrTaken)
 	changed, err := f.store.UpdateAbsence(t.Context(), f.absenceUpdate(t, "back again", 0))
 	require.NoError(t, err)
 	require.False(t, changed)

@@ -8,8 +8,10 @@ import (
 	"github.com/google/uuid"
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/execution"
+	"countersign/db/pg"
+	"countersign/db/tickets"
 )
 
 func TestEveryWriteMayFailForAnAccessSlot(t *testing.T) {
@@ -21,15 +23,15 @@ func TestEveryWriteMayFailForAnAccessSlot(t *testing.T) {
 	// use takes the only slot and frees it, as a call does: it releases even after an error, until that succeeds.
 	use := func(c *cut) {
 		ctx := context.WithValue(t.Context(), cutKey{}, c)
-		slot := db.AccessSlot{ID: uuid.New(), Worker: "w1", Upstream: "billing", Caller: "ci", Lanes: []db.Lane{{Upstream: "billing", Slots: 1}}}
+		slot := execution.AccessSlot{ID: uuid.New(), Worker: "w1", Upstream: "billing", Caller: "ci", Lanes: []execution.Lane{{Upstream: "billing", Slots: 1}}}
 		if err := store.AdmitAccess(ctx, slot); err != nil {
-			require.ErrorIs(t, err, db.ErrUnavailable)
+			require.ErrorIs(t, err, pg.ErrUnavailable)
 		} else {
 			require.Len(t, rowsOf(t, super, `SELECT 1 FROM access_slots`), 1)
 		}
-		if err := store.ReleaseAccess(ctx, slot, db.Well); err != nil {
-			require.ErrorIs(t, err, db.ErrUnavailable)
-			require.NoError(t, store.ReleaseAccess(t.Context(), slot, db.Well))
+		if err := store.ReleaseAccess(ctx, slot, execution.Well); err != nil {
+			require.ErrorIs(t, err, pg.ErrUnavailable)
+			require.NoError(t, store.ReleaseAccess(t.Context(), slot, execution.Well))
 		}
 		require.Equal(t, c.at > 0, c.fired, "statement %d", c.at)
 		require.Empty(t, rowsOf(t, super, `SELECT 1 FROM access_slots`), "statement %d, committed: %t", c.at, c.late)
@@ -50,11 +52,11 @@ func TestEveryWriteMayFailForAHeldRequest(t *testing.T) {
 	store := dbtest.Store(t, sawedPool(t, f.url), &dbtest.Outbox{})
 	for i, late := range []bool{false, true} {
 		req := request(t, eventful())
-		req.Join = &db.Join{Mode: db.JoinUncollected, Request: [32]byte{byte(i)}, Hold: time.Hour}
+		req.Join = &tickets.Join{Mode: tickets.JoinUncollected, Request: [32]byte{byte(i)}, Hold: time.Hour}
 		res, err := f.store.Submit(t.Context(), req)
 		require.NoError(t, err)
 		id := res.Ticket.ID
-		_, err = f.store.Advance(t.Context(), db.Ref{ID: id}, verbs["Decide"].do)
+		_, err = f.store.Advance(t.Context(), tickets.Ref{ID: id}, verbs["Decide"].do)
 		require.NoError(t, err)
 		held := func() bool {
 			held, err := store.Held(t.Context(), id, time.Hour)
@@ -63,7 +65,7 @@ func TestEveryWriteMayFailForAHeldRequest(t *testing.T) {
 		}
 		require.True(t, held())
 		cutOff := context.WithValue(t.Context(), cutKey{}, &cut{at: 1, late: late})
-		require.ErrorIs(t, store.EndHold(cutOff, id, req.Submission.ID), db.ErrUnavailable)
+		require.ErrorIs(t, store.EndHold(cutOff, id, req.Submission.ID), pg.ErrUnavailable)
 		require.Equal(t, !late, held())
 		require.NoError(t, store.EndHold(t.Context(), id, req.Submission.ID))
 		require.False(t, held())

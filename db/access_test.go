@@ -15,6 +15,10 @@ import (
 	"countersign/audit"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/execution"
+	"countersign/db/pg"
+	"countersign/db/reports"
+	"countersign/db/retention"
 )
 
 func accessOf(caller, path string) audit.AccessRecord {
@@ -66,7 +70,7 @@ func TestE2EAccessRecordsAreBatchedExportedAndVerified(t *testing.T) {
 	entered(t, super)
 
 	login, url := auditorLogin(t, f)
-	for _, s := range []db.Selection{{}, {From: retired}} {
+	for _, s := range []reports.Selection{{}, {From: retired}} {
 		b, err := exportAsAuditor(t, url, s)
 		require.NoError(t, err)
 		for _, r := range []audit.Report{verify(t, b), verify(t, exported(t, f, s))} {
@@ -95,7 +99,7 @@ func TestE2ETamperingWithAccessRecordsIsFound(t *testing.T) {
 		{`DELETE FROM access_batches`, `its event is missing`},
 	} {
 		exec(t, w.conn, c.sql)
-		requireFinding(t, w.verify(t, db.Selection{}), c.want, c.sql)
+		requireFinding(t, w.verify(t, reports.Selection{}), c.want, c.sql)
 		restore()
 	}
 	w.requireClean(t)
@@ -112,14 +116,14 @@ func TestHoldsStopAccess(t *testing.T) {
 		return err
 	}
 	require.NoError(t, record("/before"))
-	s.note(t, db.CallsHalted)
-	require.ErrorIs(t, record("/halted"), db.ErrHalted, "at once, whatever is cached")
+	s.note(t, execution.CallsHalted)
+	require.ErrorIs(t, record("/halted"), execution.ErrHalted, "at once, whatever is cached")
 	require.NoError(t, s.other.LookAtLog(t.Context()))
-	require.ErrorIs(t, record("/unrecorded"), db.ErrHalted)
-	s.note(t, db.CallsResumed)
+	require.ErrorIs(t, record("/unrecorded"), execution.ErrHalted)
+	s.note(t, execution.CallsResumed)
 	require.NoError(t, record("/resumed"), "at once, whatever is cached")
 	exec(t, s.super, `INSERT INTO audit_status (part, red_since, reason, held) VALUES ('signer', now(), 'restored', true)`)
-	require.ErrorIs(t, record("/restored"), db.ErrLogHeld)
+	require.ErrorIs(t, record("/restored"), execution.ErrLogHeld)
 	s.other.Close()
 	require.Equal(t, []string{"/before", "/resumed"}, queryTexts(t, s.super, `SELECT path FROM audit.access WHERE error IS DISTINCT FROM 'held' ORDER BY at`))
 	require.Empty(t, rowsOf(t, s.super, `SELECT 1 FROM audit.access WHERE path = '/unrecorded'`))
@@ -132,7 +136,7 @@ func TestEveryWriteMayFailForAnAccessRecord(t *testing.T) {
 			t.Parallel()
 			f := setup(t)
 			store := dbtest.Store(t, sawedPool(t, f.url), &dbtest.Outbox{})
-			record := func(c *cut, path string) (db.Access, error) {
+			record := func(c *cut, path string) (execution.Access, error) {
 				return store.RecordAccess(context.WithValue(t.Context(), cutKey{}, c), accessOf("ci", path))
 			}
 			whole := &cut{}
@@ -141,7 +145,7 @@ func TestEveryWriteMayFailForAnAccessRecord(t *testing.T) {
 			require.Len(t, whole.commits, 1, "one round trip")
 			first.Finish(audit.AccessResult{Status: 200})
 			_, err = record(&cut{at: whole.commits[0], late: committed}, "/2")
-			require.ErrorIs(t, err, db.ErrUnavailable)
+			require.ErrorIs(t, err, pg.ErrUnavailable)
 			third, err := record(&cut{}, "/3")
 			require.NoError(t, err)
 			third.Finish(audit.AccessResult{Status: 204})
@@ -150,7 +154,7 @@ func TestEveryWriteMayFailForAnAccessRecord(t *testing.T) {
 			super := superuser(t, f.url)
 			require.Equal(t, []string{"/1 200", "/2 database", "/3 204"}, accessRows(t, super))
 			entered(t, super)
-			require.Empty(t, verify(t, exported(t, f, db.Selection{})).Findings)
+			require.Empty(t, verify(t, exported(t, f, reports.Selection{})).Findings)
 		})
 	}
 }
@@ -169,7 +173,7 @@ func TestAccessStartsANewStreamAfterAFailover(t *testing.T) {
 	super := superuser(t, f.url)
 	require.Equal(t, []string{"/kept", "/later"}, accessRows(t, super))
 	entered(t, super)
-	require.Empty(t, verify(t, exported(t, f, db.Selection{})).Findings)
+	require.Empty(t, verify(t, exported(t, f, reports.Selection{})).Findings)
 }
 
 func TestE2ERetentionDeletesAccessRecords(t *testing.T) {
@@ -181,20 +185,20 @@ func TestE2ERetentionDeletesAccessRecords(t *testing.T) {
 	recordAccesses(t, f, at(retired.Add(-time.Millisecond)))
 	recordAccesses(t, f, at(retired))
 	super, pool := superuser(t, f.url), dbtest.PoolOf(t, f.url)
-	_, _, err := db.Retain(t.Context(), pool, dbtest.Signer(t), retired, person("vera"))
+	_, _, err := retention.Retain(t.Context(), pool, dbtest.Signer(t), retired, person("vera"))
 	require.ErrorContains(t, err, "no signed checkpoint")
 	entered(t, super)
-	_, _, err = db.Retain(t.Context(), pool, dbtest.Signer(t), retired, person("vera"))
+	_, _, err = retention.Retain(t.Context(), pool, dbtest.Signer(t), retired, person("vera"))
 	require.NoError(t, err)
-	require.Empty(t, verify(t, exported(t, f, db.Selection{})).Findings, "before the rows are deleted")
+	require.Empty(t, verify(t, exported(t, f, reports.Selection{})).Findings, "before the rows are deleted")
 	progress := map[string]int64{}
-	_, err = db.DeleteRetained(t.Context(), pool, func(what string, n int64) { progress[what] = n })
+	_, err = retention.DeleteRetained(t.Context(), pool, func(what string, n int64) { progress[what] = n })
 	require.NoError(t, err)
 	require.EqualValues(t, 2, progress["access records deleted"])
 	require.Len(t, rowsOf(t, super, `SELECT 1 FROM access_batches`), 3)
 	require.Len(t, rowsOf(t, super, `SELECT 1 FROM audit_leaves`), 3)
 	entered(t, super)
-	r := verify(t, exported(t, f, db.Selection{}))
+	r := verify(t, exported(t, f, reports.Selection{}))
 	require.Empty(t, r.Findings)
 	require.EqualValues(t, 3, r.Retained)
 	require.EqualValues(t, 2, r.AccessRecords)
@@ -203,16 +207,16 @@ func TestE2ERetentionDeletesAccessRecords(t *testing.T) {
 func TestAccessSharesSlotsWithTickets(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	ctx, lane := t.Context(), db.Lane{Upstream: "billing", Slots: 1}
+	ctx, lane := t.Context(), execution.Lane{Upstream: "billing", Slots: 1}
 	require.NoError(t, f.store.Heartbeat(ctx, "w9"))
-	newSlot := func() db.AccessSlot {
-		return db.AccessSlot{ID: uuid.New(), Worker: "w9", Upstream: "billing", Caller: "ci", Lanes: []db.Lane{lane}}
+	newSlot := func() execution.AccessSlot {
+		return execution.AccessSlot{ID: uuid.New(), Worker: "w9", Upstream: "billing", Caller: "ci", Lanes: []execution.Lane{lane}}
 	}
-	full := new(*db.NoRoomError)
+	full := new(*execution.NoRoomError)
 	slot := newSlot()
 	require.NoError(t, f.store.AdmitAccess(ctx, slot))
 	require.ErrorAs(t, f.store.AdmitAccess(ctx, newSlot()), full)
-	require.NoError(t, f.store.ReleaseAccess(ctx, slot, db.Well))
+	require.NoError(t, f.store.ReleaseAccess(ctx, slot, execution.Well))
 	require.NoError(t, f.store.AdmitAccess(ctx, newSlot()))
 
 	id := prepare(t, f.store, verb{after: []string{"Decide"}})

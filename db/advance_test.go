@@ -11,6 +11,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 )
 
 // occupied blocks every batch worker, so that the changes requested before release are batched.
@@ -21,7 +22,7 @@ func (f fixture) occupied(t *testing.T) (release func()) {
 	for range db.ChangeWorkers {
 		id := f.submit(t, plan(stage(1))).ID
 		busy.Go(func() {
-			_, _ = f.store.Advance(t.Context(), db.Ref{ID: id}, func(approvals.Ticket, time.Time) (approvals.Transition, error) {
+			_, _ = f.store.Advance(t.Context(), tickets.Ref{ID: id}, func(approvals.Ticket, time.Time) (approvals.Transition, error) {
 				entered <- struct{}{}
 				<-leave
 				return approvals.Transition{}, nil
@@ -41,7 +42,7 @@ func viewed(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 }
 
 // together queues a change of each ticket while the workers are blocked, and returns the results.
-func (f fixture) together(t *testing.T, ids []string, verbs map[string]db.Decide, meanwhile func(answered <-chan string)) map[string]error {
+func (f fixture) together(t *testing.T, ids []string, verbs map[string]tickets.Decide, meanwhile func(answered <-chan string)) map[string]error {
 	t.Helper()
 	release := f.occupied(t)
 	defer release()
@@ -54,7 +55,7 @@ func (f fixture) together(t *testing.T, ids []string, verbs map[string]db.Decide
 			if verb == nil {
 				verb = viewed
 			}
-			_, err := f.store.Advance(t.Context(), db.Ref{ID: id}, verb)
+			_, err := f.store.Advance(t.Context(), tickets.Ref{ID: id}, verb)
 			mu.Lock()
 			defer mu.Unlock()
 			errs[id] = err
@@ -96,7 +97,7 @@ func TestBadChangeDoesNotFailItsBatch(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	ids := f.submits(t, 6)
-	bad := map[string]db.Decide{
+	bad := map[string]tickets.Decide{
 		ids[1]: func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			tr, err := viewed(t, now)
 			tr.Ticket.State = "nonsense" // which no constraint lets through
@@ -126,9 +127,9 @@ func TestPanicInDecideReachesItsCaller(t *testing.T) {
 	f := setup(t)
 	id := f.submits(t, 1)[0]
 	require.PanicsWithValue(t, "mine", func() {
-		_, _ = f.store.Advance(t.Context(), db.Ref{ID: id}, func(approvals.Ticket, time.Time) (approvals.Transition, error) { panic("mine") })
+		_, _ = f.store.Advance(t.Context(), tickets.Ref{ID: id}, func(approvals.Ticket, time.Time) (approvals.Transition, error) { panic("mine") })
 	})
-	_, err := f.store.Advance(t.Context(), db.Ref{ID: id}, viewed)
+	_, err := f.store.Advance(t.Context(), tickets.Ref{ID: id}, viewed)
 	require.NoError(t, err)
 }
 
@@ -157,7 +158,7 @@ func TestCancelledQueuedChangeIsNotApplied(t *testing.T) {
 	ctx, leave := context.WithCancel(t.Context())
 	answered := make(chan error, 1)
 	go func() {
-		_, err := f.store.Advance(ctx, db.Ref{ID: id}, func(approvals.Ticket, time.Time) (approvals.Transition, error) {
+		_, err := f.store.Advance(ctx, tickets.Ref{ID: id}, func(approvals.Ticket, time.Time) (approvals.Transition, error) {
 			t.Error("a verb was called for somebody who has gone away")
 			return approvals.Transition{}, nil
 		})
@@ -178,7 +179,7 @@ func TestVersionConflictIsTypedAndWritesNothing(t *testing.T) {
 	exec(t, conn, `CREATE FUNCTION skip_row() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RETURN NULL; END $$;
 		CREATE TRIGGER skip_row BEFORE UPDATE ON tickets FOR EACH ROW EXECUTE FUNCTION skip_row()`)
 	before := contents(t, conn)
-	_, err := f.store.Advance(t.Context(), db.Ref{ID: id}, viewed)
+	_, err := f.store.Advance(t.Context(), tickets.Ref{ID: id}, viewed)
 	var conflict *db.ConflictError
 	require.ErrorAs(t, err, &conflict)
 	require.ErrorContains(t, err, "write conflict in tickets: 0 of 1 rows")

@@ -9,15 +9,17 @@ import (
 
 	"countersign/approvals"
 	"countersign/audit"
-	"countersign/db"
+	"countersign/db/auditlog"
 	"countersign/db/dbtest"
+	"countersign/db/reports"
+	"countersign/db/tickets"
 )
 
 // TestE2ETheManualsQuerySaysWhoApprovedEveryCall sends a call on each basis, and one after an approval has lapsed.
 func TestE2ETheManualsQuerySaysWhoApprovedEveryCall(t *testing.T) {
 	t.Parallel()
 	f, gone := setup(t), leaving(directory, "bo")
-	send := func(id string, first ...db.Decide) string {
+	send := func(id string, first ...tickets.Decide) string {
 		f.advance(t, id, append(first, claims(gone, asSubmitted), begins(gone, asSubmitted), verbs["FinishExecution"].do)...)
 		return id
 	}
@@ -50,7 +52,7 @@ func TestE2ETheManualsQuerySaysWhoApprovedEveryCall(t *testing.T) {
 
 	stored := f.whole(t, lapse, approvals.EventCreated, approvals.EventDecided, approvals.EventApprovalLapsed, approvals.EventDecided,
 		approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed, approvals.EventExecuting, approvals.EventSucceeded)
-	doc, err := f.store.Receipt(t.Context(), db.Ref{ID: lapse})
+	doc, err := f.store.Receipt(t.Context(), tickets.Ref{ID: lapse})
 	require.NoError(t, err)
 	key, err := audit.ParsePublicKey(dbtest.Signer(t).Public())
 	require.NoError(t, err)
@@ -62,9 +64,9 @@ func TestE2ETheManualsQuerySaysWhoApprovedEveryCall(t *testing.T) {
 
 	super := superuser(t, f.url)
 	entered(t, super)
-	require.Empty(t, verify(t, exported(t, f, db.Selection{})).Findings)
+	require.Empty(t, verify(t, exported(t, f, reports.Selection{})).Findings)
 	exec(t, super, `SET session_replication_role = replica; UPDATE tickets SET lapses = NULL`)
-	requireFinding(t, verify(t, exported(t, f, db.Selection{})), `audit.approvals: lapsed_at is null`, "a hidden lapse")
+	requireFinding(t, verify(t, exported(t, f, reports.Selection{})), `audit.approvals: lapsed_at is null`, "a hidden lapse")
 }
 
 func TestANewDelegateFindsTheWaitingTicket(t *testing.T) {
@@ -89,13 +91,13 @@ func TestSearchesIgnoreCaseBeyondASCII(t *testing.T) {
 	f := setup(t)
 	var ids []string
 	for _, why := range []string{"Überweisung", "Ärger", "U\u0308BERWEISUNG 2", "plain STRASSE", "Ärger", "eine überweisung"} {
-		ids = append(ids, f.open(t, plan(stage(1)), func(r *db.SubmitRequest) {
+		ids = append(ids, f.open(t, plan(stage(1)), func(r *tickets.SubmitRequest) {
 			r.Submission.Justification, r.Submission.OnBehalfOf = why, "Özil"
 		}).ID)
 	}
 	for text, want := range map[string][]string{"überweisung": {ids[0], ids[2], ids[5]}, "Straße": {ids[3]}, "öl": nil} {
 		var found []string
-		for filter := (db.AuditFilter{Text: text, OldestFirst: true, Limit: 2}); ; {
+		for filter := (auditlog.AuditFilter{Text: text, OldestFirst: true, Limit: 2}); ; {
 			page, next, err := f.store.AuditEvents(t.Context(), filter)
 			require.NoError(t, err)
 			for _, e := range page {

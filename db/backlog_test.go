@@ -18,8 +18,13 @@ import (
 
 	"countersign/approvals"
 	"countersign/audit"
-	"countersign/db"
+	"countersign/db/callbacks"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
+	"countersign/db/reports"
+	"countersign/db/retention"
+	"countersign/db/slackstate"
+	"countersign/db/tickets"
 	"countersign/internal/health"
 )
 
@@ -79,7 +84,7 @@ func (n node) read() (rows float64) {
 func listed(t *testing.T) (fixture, *pgxpool.Pool) {
 	t.Helper()
 	url := dbtest.Fresh(t)
-	pool, err := db.Open(t.Context(), db.PoolConfig{URL: url, Tracer: listing{}, MaxConns: 8})
+	pool, err := pg.Open(t.Context(), pg.PoolConfig{URL: url, Tracer: listing{}, MaxConns: 8})
 	require.NoError(t, err)
 	t.Cleanup(pool.Close)
 	return fixture{store: dbtest.Store(t, pool, &dbtest.Outbox{}), url: url}, pool
@@ -116,7 +121,7 @@ func TestE2EPeriodicQueriesDoNotScanTheBacklog(t *testing.T) {
 			return err
 		},
 		"callbacks that were given up": func(ctx context.Context) error {
-			_, err := f.store.Deliveries(ctx, db.DeliveryFilter{State: approvals.CallbackExhausted, Limit: 10})
+			_, err := f.store.Deliveries(ctx, callbacks.DeliveryFilter{State: approvals.CallbackExhausted, Limit: 10})
 			return err
 		},
 	} {
@@ -222,7 +227,7 @@ func TestE2ETheCallbacksOfAQuietEndpointAreListedWithoutReadingThoseOfOthers(t *
 	quiet := f.claimDelivery(t, f.owed(t), "worker", terms(8, health.Rate{})).EndpointID
 
 	var list []pgx.QueuedQuery
-	got, err := f.store.Deliveries(context.WithValue(t.Context(), made{}, &list), db.DeliveryFilter{EndpointID: quiet, Limit: 50})
+	got, err := f.store.Deliveries(context.WithValue(t.Context(), made{}, &list), callbacks.DeliveryFilter{EndpointID: quiet, Limit: 50})
 	require.NoError(t, err)
 	require.Len(t, got, 1)
 	require.Less(t, rowsRead(t, pool, list[0]), 50.0)
@@ -234,8 +239,8 @@ func statementsOfTelling(t *testing.T, f fixture, x approvals.Ticket) (list []pg
 	ctx := context.WithValue(t.Context(), made{}, &list)
 	card, err := f.store.PrepareCard(ctx, newCard(x, 0, "C1"))
 	require.NoError(t, err)
-	post := db.Post{ID: uuid.New(), Name: "card", TicketID: x.ID, Kind: db.PostCard, Handle: card.Handle, Destination: "C1", Priority: 2}
-	require.NoError(t, f.store.Owe(ctx, db.Owed{TicketID: x.ID, Version: 1, Posts: []db.Post{post}, Over: []uuid.UUID{post.ID}}))
+	post := slackstate.Post{ID: uuid.New(), Name: "card", TicketID: x.ID, Kind: slackstate.PostCard, Handle: card.Handle, Destination: "C1", Priority: 2}
+	require.NoError(t, f.store.Owe(ctx, slackstate.Owed{TicketID: x.ID, Version: 1, Posts: []slackstate.Post{post}, Over: []uuid.UUID{post.ID}}))
 	_, _, err = f.store.Messages(ctx, []string{x.ID})
 	require.NoError(t, err)
 	_, err = f.store.DuePosts(ctx, 2, 10)
@@ -244,11 +249,11 @@ func statementsOfTelling(t *testing.T, f fixture, x approvals.Ticket) (list []pg
 	require.NoError(t, err)
 	_, _, err = f.store.ClaimPost(ctx, post, time.Minute)
 	require.NoError(t, err)
-	require.NoError(t, f.store.ReturnPost(ctx, post, db.PostQueued, 0, ""))
+	require.NoError(t, f.store.ReturnPost(ctx, post, slackstate.PostQueued, 0, ""))
 	require.NoError(t, f.store.AbsentPost(ctx, post, 0))
-	require.NoError(t, f.store.GiveUpPost(ctx, post, db.PostDead, ""))
-	require.NoError(t, f.store.SentPost(ctx, post, db.Shown{Channel: "C1", TS: "1.1"}, nil))
-	_, err = f.store.ClaimDelivery(ctx, db.Wanted{TicketID: x.ID, Seq: 1}, "worker", func(db.Delivery) db.Terms { return db.Terms{} })
+	require.NoError(t, f.store.GiveUpPost(ctx, post, slackstate.PostDead, ""))
+	require.NoError(t, f.store.SentPost(ctx, post, slackstate.Shown{Channel: "C1", TS: "1.1"}, nil))
+	_, err = f.store.ClaimDelivery(ctx, callbacks.Wanted{TicketID: x.ID, Seq: 1}, "worker", func(callbacks.Delivery) callbacks.Terms { return callbacks.Terms{} })
 	require.NoError(t, err)
 	return slices.DeleteFunc(list, func(q pgx.QueuedQuery) bool { return len(q.Arguments) == 0 }) // begin and commit
 }
@@ -275,7 +280,7 @@ func TestE2EAnExportOfOneTicketReadsNoOthers(t *testing.T) {
 	fill(t, superuser(t, f.url), open.ID)
 
 	var list []pgx.QueuedQuery
-	_, err := db.Export(context.WithValue(t.Context(), made{}, &list), pool, nil, db.Selection{Ticket: open.ID}, audit.NewBundleWriter(io.Discard, time.Unix(0, 0)), nil)
+	_, err := reports.Export(context.WithValue(t.Context(), made{}, &list), pool, nil, reports.Selection{Ticket: open.ID}, audit.NewBundleWriter(io.Discard, time.Unix(0, 0)), nil)
 	require.NoError(t, err)
 	read := 0
 	for _, q := range list {
@@ -322,7 +327,7 @@ func TestHistoryOfABusyPathKeepsItsDenialAndReadsFewRows(t *testing.T) {
 	t.Parallel()
 	f, pool := listed(t)
 	denied := f.submit(t, plan(stage(1)))
-	_, err := f.store.Advance(t.Context(), db.Ref{ID: denied.ID}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	_, err := f.store.Advance(t.Context(), tickets.Ref{ID: denied.ID}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Decide(person("ana"), approvals.Decision{Person: "ana", Verdict: approvals.Deny, Comment: "no", Digest: x.Digest}, directory, now)
 	})
 	require.NoError(t, err)
@@ -381,7 +386,7 @@ func TestE2EPeriodicStatementsReadNoHistoryUnderAGenericPlan(t *testing.T) {
 	_, vitalsErr := f.store.Vitals(ctx)
 	_, postsErr := f.store.AbandonedPosts(ctx)
 	_, grantsErr := f.store.Grants(ctx, "")
-	require.NoError(t, errors.Join(vitalsErr, postsErr, grantsErr, f.store.Forget(ctx, time.Hour, db.KeysKept), f.store.ForgetWaiting(ctx)))
+	require.NoError(t, errors.Join(vitalsErr, postsErr, grantsErr, f.store.Forget(ctx, time.Hour, retention.KeysKept), f.store.ForgetWaiting(ctx)))
 	_, err := f.store.PendingWork(context.WithValue(t.Context(), made{}, &shared), 0)
 	require.NoError(t, err)
 	require.NotEmpty(t, list)

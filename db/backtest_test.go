@@ -10,8 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
+	"countersign/db/reports"
 )
 
 // ever bounds a window that holds every call of a test.
@@ -26,8 +27,8 @@ func TestRecordedCallsHaveTheirRequestAndOutcome(t *testing.T) {
 	_, err = f.decide(t, first.ID, "bo", approvals.Approve)
 	require.NoError(t, err)
 	second := f.submit(t, plan(stage(1)))
-	var got []db.RecordedCall
-	err = db.RecordedCalls(t.Context(), dbtest.PoolOf(t, f.url), dbtest.Box(t), ever[0], ever[1], func(r db.RecordedCall) error {
+	var got []reports.RecordedCall
+	err = reports.RecordedCalls(t.Context(), dbtest.PoolOf(t, f.url), dbtest.Box(t), ever[0], ever[1], func(r reports.RecordedCall) error {
 		got = append(got, r)
 		return nil
 	})
@@ -68,7 +69,7 @@ func TestRecordedCallsOfAWindowOnly(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			n := 0
-			err := db.RecordedCalls(t.Context(), dbtest.PoolOf(t, f.url), dbtest.Box(t), c.since, c.until, func(db.RecordedCall) error { n++; return nil })
+			err := reports.RecordedCalls(t.Context(), dbtest.PoolOf(t, f.url), dbtest.Box(t), c.since, c.until, func(reports.RecordedCall) error { n++; return nil })
 			require.NoError(t, err)
 			require.Equal(t, c.want, n)
 		})
@@ -95,7 +96,7 @@ func TestRecordedCallsAreReadPageByPageEachOnceAsOfOneMoment(t *testing.T) {
 	all.Wait()
 	require.Len(t, want, calls)
 	got, last := make(map[string]bool), ""
-	err := db.RecordedCalls(t.Context(), dbtest.PoolOf(t, f.url), dbtest.Box(t), ever[0], ever[1], func(r db.RecordedCall) error {
+	err := reports.RecordedCalls(t.Context(), dbtest.PoolOf(t, f.url), dbtest.Box(t), ever[0], ever[1], func(r reports.RecordedCall) error {
 		if len(got) == 0 {
 			f.submit(t, plan(stage(1))) // comes too late to be seen
 		}
@@ -116,9 +117,9 @@ func TestRecordedCallsNeedOnlyReadAccessAndCanBeCancelled(t *testing.T) {
 	pool := dbtest.PoolOf(t, f.url)
 	var role string
 	require.NoError(t, pool.QueryRow(t.Context(), `SELECT current_user`).Scan(&role))
-	require.Equal(t, db.AppRole, role, "it reads as the service does")
+	require.Equal(t, pg.AppRole, role, "it reads as the service does")
 	enough, n := errors.New("enough"), 0
-	err := db.RecordedCalls(t.Context(), pool, dbtest.Box(t), ever[0], ever[1], func(db.RecordedCall) error { n++; return enough })
+	err := reports.RecordedCalls(t.Context(), pool, dbtest.Box(t), ever[0], ever[1], func(reports.RecordedCall) error { n++; return enough })
 	require.ErrorIs(t, err, enough)
 	require.Equal(t, 1, n)
 	require.NoError(t, pool.Ping(t.Context()), "the connection is given back")
@@ -129,6 +130,6 @@ func TestRecordedCallsFailOnAnUnreachableDatabase(t *testing.T) {
 	pool := dbtest.Pool(t)
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	err := db.RecordedCalls(ctx, pool, dbtest.Box(t), ever[0], ever[1], func(db.RecordedCall) error { return nil })
+	err := reports.RecordedCalls(ctx, pool, dbtest.Box(t), ever[0], ever[1], func(reports.RecordedCall) error { return nil })
 	require.ErrorIs(t, err, context.Canceled)
 }

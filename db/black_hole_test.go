@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
 )
 
 // hole is a way to the database that, once shut, swallows everything and says nothing, as
@@ -107,7 +107,7 @@ func TestE2ELockIsReleasedOnABlackHoleNetwork(t *testing.T) {
 	defer patience.Stop()
 	select {
 	case err := <-done:
-		require.ErrorIs(t, err, db.ErrUnavailable)
+		require.ErrorIs(t, err, pg.ErrUnavailable)
 	case <-patience.C:
 		t.Fatal("a turn bounded to a second has not ended after twenty")
 	}

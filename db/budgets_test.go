@@ -9,10 +9,12 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/reports"
+	"countersign/db/tickets"
 )
 
 // budgeted is a submit of an amount against a budget of 100 per hour. Beyond it, one approval is needed.
-func budgeted(t *testing.T, caller, amount string) db.SubmitRequest {
+func budgeted(t *testing.T, caller, amount string) tickets.SubmitRequest {
 	t.Helper()
 	within := allowed()
 	within.Rule = "small"
@@ -25,7 +27,7 @@ func budgeted(t *testing.T, caller, amount string) db.SubmitRequest {
 func TestBudgets(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	submit := func(t *testing.T, req db.SubmitRequest) approvals.Ticket {
+	submit := func(t *testing.T, req tickets.SubmitRequest) approvals.Ticket {
 		t.Helper()
 		res, err := f.store.Submit(t.Context(), req)
 		require.NoError(t, err)
@@ -40,7 +42,7 @@ func TestBudgets(t *testing.T) {
 
 	t.Run("ExactAcrossProcessesAndReplays", func(t *testing.T) {
 		t.Parallel()
-		var requests []db.SubmitRequest
+		var requests []tickets.SubmitRequest
 		for range 60 {
 			req := budgeted(t, "racer", "7")
 			requests = append(requests, req, req)
@@ -105,5 +107,5 @@ func TestSupersedingCallWithinABudgetVerifies(t *testing.T) {
 
 	past(t, f)(`UPDATE budget_uses SET at = at - interval '1 second', expires_at = expires_at - interval '1 second'`) // as 0.10.0 stored it
 	entered(t, superuser(t, f.url))
-	require.Empty(t, verify(t, exported(t, f, db.Selection{})).Findings)
+	require.Empty(t, verify(t, exported(t, f, reports.Selection{})).Findings)
 }

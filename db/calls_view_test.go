@@ -13,6 +13,8 @@ import (
 	"countersign/audit"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/reports"
+	"countersign/db/tickets"
 	"countersign/internal/call/display"
 )
 
@@ -21,12 +23,12 @@ func (f fixture) refund(t *testing.T, approver string, amount any, status int) s
 	t.Helper()
 	p := plan(stage(1))
 	p.Report = map[string]any{"amount": amount, "currency": "eur"}
-	x := f.open(t, p, func(r *db.SubmitRequest) { r.Submission.Call.Method, r.Submission.Call.Path = "POST", "/refunds" })
+	x := f.open(t, p, func(r *tickets.SubmitRequest) { r.Submission.Call.Method, r.Submission.Call.Path = "POST", "/refunds" })
 	f.advance(t, x.ID, sendingSteps(approver, status, "")...)
 	return x.ID
 }
 
-func finds(tookEffect bool) db.Decide {
+func finds(tookEffect bool) tickets.Decide {
 	return func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.RecordFinding(person("chen"), tookEffect, "seen in the ledger", now)
 	}
@@ -48,7 +50,7 @@ func TestCallsViewHasTheFactsOfEachTicket(t *testing.T) {
 			slack_channel, slack_message)::text FROM audit.calls WHERE ticket = $1`, id))
 	}
 	entered(t, superuser(t, f.url))
-	require.Empty(t, verify(t, exported(t, f, db.Selection{})).Findings)
+	require.Empty(t, verify(t, exported(t, f, reports.Selection{})).Findings)
 }
 
 func TestFindingIsRecordedOnce(t *testing.T) {
@@ -56,18 +58,18 @@ func TestFindingIsRecordedOnce(t *testing.T) {
 	f := setup(t)
 	elsewhere := dbtest.Store(t, dbtest.PoolOf(t, f.url), &dbtest.Outbox{})
 	id := f.refund(t, "ana", "1", 502)
-	before, err := elsewhere.Ticket(t.Context(), db.Ref{ID: id})
+	before, err := elsewhere.Ticket(t.Context(), tickets.Ref{ID: id})
 	require.NoError(t, err)
 
 	f.outbox.Fail = os.ErrClosed
-	_, err = f.store.Advance(t.Context(), db.Ref{ID: id}, finds(false))
+	_, err = f.store.Advance(t.Context(), tickets.Ref{ID: id}, finds(false))
 	require.ErrorIs(t, err, os.ErrClosed, "the event and the card's job commit together")
 	f.outbox.Fail = nil
 
 	errs := make(chan error)
 	for _, s := range []*db.Store{f.store, elsewhere, f.store, elsewhere} {
 		go func() {
-			_, err := s.Advance(t.Context(), db.Ref{ID: id}, finds(true))
+			_, err := s.Advance(t.Context(), tickets.Ref{ID: id}, finds(true))
 			errs <- err
 		}()
 	}
@@ -79,7 +81,7 @@ func TestFindingIsRecordedOnce(t *testing.T) {
 	require.Equal(t, []string{"chen succeeded"}, queryTexts(t, superuser(t, f.url),
 		`SELECT actor_name || ' ' || (data->>'outcome') FROM service_events WHERE type = 'call.checked'`))
 
-	after, err := elsewhere.Ticket(t.Context(), db.Ref{ID: id})
+	after, err := elsewhere.Ticket(t.Context(), tickets.Ref{ID: id})
 	require.NoError(t, err)
 	require.True(t, after.Finding.TookEffect())
 	after.Finding = nil
@@ -150,11 +152,11 @@ func TestVerifierAgreesOnWhichQueriesAreShown(t *testing.T) {
 		} {
 			p := plan(stage(1))
 			p.Redact = []string{redact}
-			f.open(t, p, func(r *db.SubmitRequest) { r.Submission.Call.Query = query })
+			f.open(t, p, func(r *tickets.SubmitRequest) { r.Submission.Call.Query = query })
 		}
 	}
 	conn := superuser(t, f.url)
 	entered(t, conn)
-	require.Empty(t, verify(t, exported(t, f, db.Selection{})).Findings)
+	require.Empty(t, verify(t, exported(t, f, reports.Selection{})).Findings)
 	require.ElementsMatch(t, []string{"true", "false"}, queryTexts(t, conn, `SELECT DISTINCT (query IS NULL)::text FROM audit.calls`))
 }

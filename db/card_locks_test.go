@@ -16,8 +16,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
+	"countersign/db/slackstate"
 )
 
 // deadlocks counts the statements that Postgres ended to break a deadlock. The store repeats them, so no caller sees one.
@@ -44,36 +45,36 @@ func (d *deadlocks) TraceBatchEnd(_ context.Context, _ *pgx.Conn, b pgx.TraceBat
 func TestE2ECardsThatAreSentAndUpdatedAtOnceDoNotDeadlock(t *testing.T) {
 	t.Parallel()
 	url, seen := dbtest.Fresh(t), &deadlocks{}
-	pool, err := db.Open(t.Context(), db.PoolConfig{URL: url, Tracer: seen, MaxConns: 16})
+	pool, err := pg.Open(t.Context(), pg.PoolConfig{URL: url, Tracer: seen, MaxConns: 16})
 	require.NoError(t, err)
 	t.Cleanup(pool.Close)
 	f := fixture{store: dbtest.Store(t, pool, &dbtest.Outbox{}), url: url}
 	unchanged := func(approvals.Ticket, time.Time) (approvals.Transition, error) { return approvals.Transition{}, nil }
 
 	for round := range 12 {
-		var posts []db.Post
+		var posts []slackstate.Post
 		var ids []string
 		for range 24 {
 			x := f.submit(t, plan(stage(1)))
 			card, err := f.store.PrepareCard(t.Context(), newCard(x, 0, "C1"))
 			require.NoError(t, err)
-			posts = append(posts, db.Post{ID: uuid.New(), Name: x.ID, TicketID: x.ID, Kind: db.PostCard, Handle: card.Handle, Destination: "C1", Priority: 2})
+			posts = append(posts, slackstate.Post{ID: uuid.New(), Name: x.ID, TicketID: x.ID, Kind: slackstate.PostCard, Handle: card.Handle, Destination: "C1", Priority: 2})
 			ids = append(ids, x.ID)
 		}
 		f.queue(t, posts...)
 		var all sync.WaitGroup
 		for _, post := range posts {
 			all.Go(func() {
-				assert.NoError(t, f.store.SentPost(t.Context(), post, db.Shown{Channel: "C1", TS: post.Name, Version: 1}, unchanged))
+				assert.NoError(t, f.store.SentPost(t.Context(), post, slackstate.Shown{Channel: "C1", TS: post.Name, Version: 1}, unchanged))
 			})
 		}
 		for writer := range 3 {
 			all.Go(func() {
 				random := rand.New(rand.NewPCG(uint64(round), uint64(writer))) //nolint:gosec // it must repeat
 				for version := range int64(8) {
-					var owed []db.Owed
+					var owed []slackstate.Owed
 					for _, i := range random.Perm(len(ids)) {
-						owed = append(owed, db.Owed{TicketID: ids[i], Version: 2 + 3*version + int64(writer)})
+						owed = append(owed, slackstate.Owed{TicketID: ids[i], Version: 2 + 3*version + int64(writer)})
 					}
 					assert.NoError(t, errors.Join(f.store.Owe(t.Context(), owed...), f.store.RefreshCards(t.Context(), ids)))
 				}

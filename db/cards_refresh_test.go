@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
+	"countersign/db/slackstate"
 )
 
 // updateCards records an update of each outdated message, and returns their number. meanwhile runs while they are claimed.
@@ -30,7 +30,7 @@ func TestRefreshDuringAnUpdateIsNotLost(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	card := f.prepareCard(t, f.submit(t, plan(stage(1))))
-	f.posted(t, card.Handle, db.Shown{Channel: "C1", TS: "1.1", Version: 1})
+	f.posted(t, card.Handle, slackstate.Shown{Channel: "C1", TS: "1.1", Version: 1})
 	require.NoError(t, f.store.AdoptCopy(t.Context(), card.Handle, "C1", "1.2"))
 	refresh := func() { require.NoError(t, f.store.RefreshCards(t.Context(), []string{card.TicketID})) }
 
@@ -48,8 +48,8 @@ func TestRefreshDuringAPostIsNotLost(t *testing.T) {
 			f := setup(t)
 			ctx := t.Context()
 			card := f.prepareCard(t, f.submit(t, plan(stage(1))))
-			post := db.Post{Name: "card", TicketID: card.TicketID, Kind: db.PostCard, Handle: card.Handle, Destination: "C1", Priority: 2}
-			require.NoError(t, f.store.QueuePosts(ctx, []db.Post{post}))
+			post := slackstate.Post{Name: "card", TicketID: card.TicketID, Kind: slackstate.PostCard, Handle: card.Handle, Destination: "C1", Priority: 2}
+			require.NoError(t, f.store.QueuePosts(ctx, []slackstate.Post{post}))
 			due, err := f.store.DuePosts(ctx, 1, 1)
 			require.NoError(t, err)
 			require.Len(t, due, 1)
@@ -63,7 +63,7 @@ func TestRefreshDuringAPostIsNotLost(t *testing.T) {
 			if when == "during" {
 				require.NoError(t, f.store.RefreshCards(ctx, []string{card.TicketID}))
 			}
-			require.NoError(t, f.store.SentPost(ctx, post, db.Shown{Channel: "C1", TS: "1.1", Version: 1}, nil))
+			require.NoError(t, f.store.SentPost(ctx, post, slackstate.Shown{Channel: "C1", TS: "1.1", Version: 1}, nil))
 
 			require.Equal(t, updates, f.updateCards(t, func() {}))
 			require.Zero(t, f.updateCards(t, func() {}))

@@ -10,16 +10,17 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/slackstate"
+	"countersign/db/tickets"
 )
 
-func newCard(t approvals.Ticket, stage int, channel string) db.NewCard {
-	return db.NewCard{TicketID: t.ID, Stage: stage, Channel: channel, Digest: t.Digest}
+func newCard(t approvals.Ticket, stage int, channel string) slackstate.NewCard {
+	return slackstate.NewCard{TicketID: t.ID, Stage: stage, Channel: channel, Digest: t.Digest}
 }
 
 // prepareCard makes the card of a ticket's first stage.
-func (f fixture) prepareCard(t *testing.T, x approvals.Ticket) db.Card {
+func (f fixture) prepareCard(t *testing.T, x approvals.Ticket) slackstate.Card {
 	t.Helper()
 	card, err := f.store.PrepareCard(t.Context(), newCard(x, 0, "#approvals"))
 	require.NoError(t, err)
@@ -27,7 +28,7 @@ func (f fixture) prepareCard(t *testing.T, x approvals.Ticket) db.Card {
 }
 
 // card reads a card again.
-func (f fixture) card(t *testing.T, handle string) db.Card {
+func (f fixture) card(t *testing.T, handle string) slackstate.Card {
 	t.Helper()
 	card, err := f.store.CardByHandle(t.Context(), handle)
 	require.NoError(t, err)
@@ -35,9 +36,9 @@ func (f fixture) card(t *testing.T, handle string) db.Card {
 }
 
 // posted has the message of a card be in Slack, where it shows a version of its ticket.
-func (f fixture) posted(t *testing.T, handle string, at db.Shown) {
+func (f fixture) posted(t *testing.T, handle string, at slackstate.Shown) {
 	t.Helper()
-	require.NoError(t, f.store.SentPost(t.Context(), db.Post{Kind: db.PostCard, Handle: handle}, at, nil))
+	require.NoError(t, f.store.SentPost(t.Context(), slackstate.Post{Kind: slackstate.PostCard, Handle: handle}, at, nil))
 }
 
 func TestACardKeepsItsHandle(t *testing.T) {
@@ -47,9 +48,9 @@ func TestACardKeepsItsHandle(t *testing.T) {
 	ticket := f.submit(t, plan(stage(1), stage(1)))
 	card := f.prepareCard(t, ticket)
 	require.Regexp(t, `^h_[0-9a-f]{32}$`, card.Handle)
-	want := db.Card{Handle: card.Handle, TicketID: ticket.ID, Kind: db.CardStage, Channel: "#approvals", Digest: ticket.Digest}
+	want := slackstate.Card{Handle: card.Handle, TicketID: ticket.ID, Kind: slackstate.CardStage, Channel: "#approvals", Digest: ticket.Digest}
 	require.Equal(t, want, card)
-	f.posted(t, card.Handle, db.Shown{Channel: "C0APPROVALS", TS: "1.2", Version: 3})
+	f.posted(t, card.Handle, slackstate.Shown{Channel: "C0APPROVALS", TS: "1.2", Version: 3})
 	want.PostedTo, want.TS, want.Shown = "C0APPROVALS", "1.2", 3
 
 	var wg sync.WaitGroup
@@ -63,11 +64,11 @@ func TestACardKeepsItsHandle(t *testing.T) {
 	}
 	wg.Wait()
 	for _, version := range []int64{2, 1} {
-		f.posted(t, card.Handle, db.Shown{Channel: "C0APPROVALS", TS: "1.2", Version: version, Rendered: strings.Repeat("a", 64)})
+		f.posted(t, card.Handle, slackstate.Shown{Channel: "C0APPROVALS", TS: "1.2", Version: version, Rendered: strings.Repeat("a", 64)})
 	}
 	require.Equal(t, want, f.card(t, card.Handle), "what is shown never goes back")
 	want.Shown, want.Rendered = 5, strings.Repeat("b", 64)
-	f.posted(t, card.Handle, db.Shown{Channel: "C0APPROVALS", TS: "1.2", Version: 5, Rendered: want.Rendered})
+	f.posted(t, card.Handle, slackstate.Shown{Channel: "C0APPROVALS", TS: "1.2", Version: 5, Rendered: want.Rendered})
 
 	second, err := f.store.PrepareCard(ctx, newCard(ticket, 1, "#approvals"))
 	require.NoError(t, err)
@@ -76,7 +77,7 @@ func TestACardKeepsItsHandle(t *testing.T) {
 	require.Len(t, map[string]bool{card.Handle: true, second.Handle: true, elsewhere.Handle: true}, 3, "a handle a stage and channel")
 	cards, err := dbtest.Cards(ctx, f.store, ticket.ID)
 	require.NoError(t, err)
-	require.Equal(t, []db.Card{want, elsewhere, second}, cards)
+	require.Equal(t, []slackstate.Card{want, elsewhere, second}, cards)
 
 	_, err = f.store.CardByHandle(ctx, "h_"+strings.Repeat("0", 32))
 	require.Equal(t, approvals.CodeNotFound, approvals.ErrorCode(err))
@@ -89,7 +90,7 @@ func TestCardsCanBePreparedAndRequestedConcurrently(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	ticket := f.submit(t, plan(stage(1)))
-	var all []db.NewCard
+	var all []slackstate.NewCard
 	for n := range 50 { // in the table they lie in another order than the one in which they are prepared
 		all = append(all, newCard(ticket, 0, fmt.Sprintf("#channel-%02d", 49-n)))
 		_, err := f.store.PrepareCard(t.Context(), all[n])
@@ -106,7 +107,7 @@ func TestCardsCanBePreparedAndRequestedConcurrently(t *testing.T) {
 		})
 	}
 	for version := range int64(100) {
-		require.NoError(t, f.store.Owe(t.Context(), db.Owed{TicketID: ticket.ID, Version: version + 1}))
+		require.NoError(t, f.store.Owe(t.Context(), slackstate.Owed{TicketID: ticket.ID, Version: version + 1}))
 	}
 	wg.Wait()
 }
@@ -116,16 +117,16 @@ func TestCardNeverChangesItsOwner(t *testing.T) {
 	f := setup(t)
 	x := f.submit(t, plan(stage(1)))
 	n := newCard(x, 0, "home")
-	n.Kind, n.SlackUser = db.CardPersonal, "U0ANA"
+	n.Kind, n.SlackUser = slackstate.CardPersonal, "U0ANA"
 	_, err := f.store.PrepareCard(t.Context(), n)
 	require.NoError(t, err)
 	_, err = f.store.PrepareCard(t.Context(), n)
 	require.NoError(t, err)
-	for _, other := range []db.NewCard{newCard(x, 0, "home"), {TicketID: x.ID, Kind: db.CardPersonal, SlackUser: "U0BO", Channel: "home", Digest: x.Digest}} {
+	for _, other := range []slackstate.NewCard{newCard(x, 0, "home"), {TicketID: x.ID, Kind: slackstate.CardPersonal, SlackUser: "U0BO", Channel: "home", Digest: x.Digest}} {
 		_, err = f.store.PrepareCard(t.Context(), other)
 		require.ErrorContains(t, err, "a different kind or user")
 	}
-	_, err = f.store.PrepareCard(t.Context(), db.NewCard{TicketID: x.ID, Kind: db.CardAnswer, Channel: "U0DORA", Digest: x.Digest})
+	_, err = f.store.PrepareCard(t.Context(), slackstate.NewCard{TicketID: x.ID, Kind: slackstate.CardAnswer, Channel: "U0DORA", Digest: x.Digest})
 	require.ErrorContains(t, err, "personal_is_somebodys")
 }
 
@@ -148,7 +149,7 @@ func TestClickedDuplicateIsStoredAsACopyOfItsCard(t *testing.T) {
 			require.NoError(t, f.store.AdoptCopy(ctx, card.Handle, "C1", fmt.Sprintf("2.%d", i)))
 		}
 	}
-	require.ErrorIs(t, f.store.AdoptCopy(ctx, card.Handle, "C1", "2.11"), db.ErrCopies)
+	require.ErrorIs(t, f.store.AdoptCopy(ctx, card.Handle, "C1", "2.11"), slackstate.ErrCopies)
 	require.NoError(t, f.store.AdoptCopy(ctx, card.Handle, "C1", "2.3"), "one that is known")
 	due, err := f.store.DuePlaces(ctx, 100)
 	require.NoError(t, err)
@@ -158,7 +159,7 @@ func TestClickedDuplicateIsStoredAsACopyOfItsCard(t *testing.T) {
 
 // duePlaces lists what is to be updated as "ts", with "+" for copies and "!" for finished
 // tickets.
-func (f fixture) duePlaces(t *testing.T) (out []string, places []db.Place) {
+func (f fixture) duePlaces(t *testing.T) (out []string, places []slackstate.Place) {
 	t.Helper()
 	places, err := f.store.DuePlaces(t.Context(), 100)
 	require.NoError(t, err)
@@ -181,12 +182,12 @@ func TestMessageUpdatesAreSerialAndMonotonic(t *testing.T) {
 	ctx := t.Context()
 	x := f.submit(t, plan(stage(1)))
 	card := f.prepareCard(t, x)
-	require.NoError(t, f.store.Owe(ctx, db.Owed{TicketID: x.ID, Version: 1}))
+	require.NoError(t, f.store.Owe(ctx, slackstate.Owed{TicketID: x.ID, Version: 1}))
 	require.Empty(t, owed(f.duePlaces(t)), "nothing is updated before it is posted")
-	f.posted(t, card.Handle, db.Shown{Channel: "C1", TS: "1.1", Version: 1})
+	f.posted(t, card.Handle, slackstate.Shown{Channel: "C1", TS: "1.1", Version: 1})
 	require.NoError(t, f.store.AdoptCopy(ctx, card.Handle, "C1", "1.2"))
 	require.Equal(t, []string{"1.2+"}, owed(f.duePlaces(t)))
-	require.NoError(t, f.store.Owe(ctx, db.Owed{TicketID: x.ID, Version: 4}))
+	require.NoError(t, f.store.Owe(ctx, slackstate.Owed{TicketID: x.ID, Version: 4}))
 	_, places := f.duePlaces(t)
 	require.Len(t, places, 2)
 
@@ -197,7 +198,7 @@ func TestMessageUpdatesAreSerialAndMonotonic(t *testing.T) {
 		_, again, err := f.store.ClaimPlace(ctx, p, time.Minute)
 		require.NoError(t, err)
 		require.False(t, again, "one at a time")
-		require.NoError(t, f.store.Owe(ctx, db.Owed{TicketID: x.ID, Version: 6}), "while it is under way")
+		require.NoError(t, f.store.Owe(ctx, slackstate.Owed{TicketID: x.ID, Version: 6}), "while it is under way")
 		require.NotContains(t, strings.Join(owed(f.duePlaces(t)), " "), p.TS)
 		require.NoError(t, f.store.PlaceShown(ctx, first, 5, ""))
 	}
@@ -216,7 +217,7 @@ func TestMessageUpdatesAreSerialAndMonotonic(t *testing.T) {
 	require.Len(t, owed(f.duePlaces(t)), 2, "it may show an older version by now, so it is owed again")
 }
 
-func owed(out []string, _ []db.Place) []string { return out }
+func owed(out []string, _ []slackstate.Place) []string { return out }
 
 func TestFailedMessageUpdateStaysPendingUntilRecorded(t *testing.T) {
 	t.Parallel()
@@ -224,14 +225,14 @@ func TestFailedMessageUpdateStaysPendingUntilRecorded(t *testing.T) {
 	ctx := t.Context()
 	x := f.submit(t, plan(stage(1)))
 	card := f.prepareCard(t, x)
-	f.posted(t, card.Handle, db.Shown{Channel: "C1", TS: "1.1", Version: 1})
-	require.NoError(t, f.store.Owe(ctx, db.Owed{TicketID: x.ID, Version: 2}))
+	f.posted(t, card.Handle, slackstate.Shown{Channel: "C1", TS: "1.1", Version: 1})
+	require.NoError(t, f.store.Owe(ctx, slackstate.Owed{TicketID: x.ID, Version: 2}))
 	_, places := f.duePlaces(t)
 	p, _, err := f.store.ClaimPlace(ctx, places[0], time.Minute)
 	require.NoError(t, err)
 	require.NoError(t, f.store.FreezePlace(ctx, p, "edit_window_closed"))
 	require.Equal(t, "edit_window_closed", f.card(t, card.Handle).Frozen)
-	_, err = f.store.Advance(ctx, db.Ref{ID: x.ID}, verbs["Cancel"].do)
+	_, err = f.store.Advance(ctx, tickets.Ref{ID: x.ID}, verbs["Cancel"].do)
 	require.NoError(t, err)
 	due, places := f.duePlaces(t)
 	require.Equal(t, []string{"1.1!"}, due)
@@ -241,7 +242,7 @@ func TestFailedMessageUpdateStaysPendingUntilRecorded(t *testing.T) {
 	require.True(t, mine)
 	require.NoError(t, f.store.PlaceLater(ctx, p, time.Hour))
 	require.Empty(t, owed(f.duePlaces(t)), "put off")
-	require.NoError(t, f.store.Owe(ctx, db.Owed{TicketID: x.ID, Version: 3}))
+	require.NoError(t, f.store.Owe(ctx, slackstate.Owed{TicketID: x.ID, Version: 3}))
 	_, places = f.duePlaces(t)
 	p, _, err = f.store.ClaimPlace(ctx, places[0], time.Minute)
 	require.NoError(t, err)

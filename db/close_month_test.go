@@ -10,7 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
+	"countersign/db/tickets"
 )
 
 // closeMarch runs examples/close-month.sql with psql, as an auditor. It returns each line's result, ID and amount, and "no
@@ -57,7 +57,7 @@ func newDated(t *testing.T) dated {
 }
 
 // ended makes a payout that ends on a day such as "03-31".
-func (d dated) ended(day string, amount any, steps []db.Decide, more ...db.Decide) string {
+func (d dated) ended(day string, amount any, steps []tickets.Decide, more ...tickets.Decide) string {
 	id := d.payout(d.t, amount, steps, more...)
 	d.rewrite(`UPDATE tickets SET finished_at = $2::text::timestamptz WHERE id = $1`, id, "2026-"+day+"T12:00Z")
 	d.rewrite(`UPDATE service_events SET at = $2::text::timestamptz WHERE stream = 'ticket/' || $1`, id, "2026-"+day+"T13:00Z")

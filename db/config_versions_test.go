@@ -8,8 +8,10 @@ import (
 
 	"countersign/approvals"
 	"countersign/audit"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/execution"
+	"countersign/db/reports"
+	"countersign/db/retention"
 	"countersign/internal/envelope"
 )
 
@@ -60,7 +62,7 @@ func TestHistoryIsOutdatedOnceTheProcessOfItsLastVersionHasStopped(t *testing.T)
 	require.False(t, outdated(mine, time.Hour), "the other process may not have reported itself yet")
 	require.False(t, outdated(other, 0))
 	require.True(t, outdated(mine, 0))
-	require.NoError(t, f.store.ReportProcess(t.Context(), db.Process{ID: db.NewProcessID(), Host: "host-other", Config: "b"}))
+	require.NoError(t, f.store.ReportProcess(t.Context(), execution.Process{ID: execution.NewProcessID(), Host: "host-other", Config: "b"}))
 	exec(t, superuser(t, f.url), `UPDATE processes SET seen_at = now() + interval '1 hour'`)
 	require.False(t, outdated(mine, 0))
 }
@@ -73,7 +75,7 @@ func TestE2ERetentionKeepsTheVersionsThatAreNeeded(t *testing.T) {
 	for _, load := range [][2]string{{"old", "a"}, {"again", "b"}, {"before-ticket", policy}, {"ticket", policy}, {"running", "c"}, {"replaced", "c"}, {"last", "d"}} {
 		noteVersion(t, f, load[0], load[1])
 	}
-	require.NoError(t, f.store.ReportProcess(t.Context(), db.Process{ID: db.NewProcessID(), Host: "host-running", Config: "c"}))
+	require.NoError(t, f.store.ReportProcess(t.Context(), execution.Process{ID: execution.NewProcessID(), Host: "host-running", Config: "c"}))
 	super := superuser(t, f.url)
 	moveEvents := func(by time.Duration) { // the signed times are put back before the log is verified
 		exec(t, super, `SET session_replication_role = replica`)
@@ -85,10 +87,10 @@ func TestE2ERetentionKeepsTheVersionsThatAreNeeded(t *testing.T) {
 	const years = 50 * 365 * 24 * time.Hour
 	moveEvents(-years)
 	stored := func() []string { return queryTexts(t, super, `SELECT revision FROM audit.config_versions ORDER BY 1`) }
-	_, _, err := db.WouldRetain(t.Context(), dbtest.PoolOf(t, f.url), dbtest.Signer(t), retired)
+	_, _, err := retention.WouldRetain(t.Context(), dbtest.PoolOf(t, f.url), dbtest.Signer(t), retired)
 	require.NoError(t, err)
 	require.Len(t, stored(), 7)
-	_, _, err = db.Retain(t.Context(), dbtest.PoolOf(t, f.url), dbtest.Signer(t), retired, person("vera"))
+	_, _, err = retention.Retain(t.Context(), dbtest.PoolOf(t, f.url), dbtest.Signer(t), retired, person("vera"))
 	require.NoError(t, err)
 	require.Equal(t, []string{"again", "last", "running", "ticket"}, stored())
 
@@ -96,7 +98,7 @@ func TestE2ERetentionKeepsTheVersionsThatAreNeeded(t *testing.T) {
 	noteVersion(t, f, "old", "a")
 	entered(t, super)
 	require.Contains(t, stored(), "old", "a deleted version can come into force again")
-	require.Empty(t, verify(t, exported(t, f, db.Selection{})).Findings)
+	require.Empty(t, verify(t, exported(t, f, reports.Selection{})).Findings)
 }
 
 func TestTheKeyOfFingerprintsOutlastsARotation(t *testing.T) {

@@ -6,7 +6,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
+	"countersign/db/callbacks"
 	"countersign/db/dbtest"
 	"countersign/internal/health"
 )
@@ -18,16 +18,16 @@ func TestClaimsAtALockedEndpointShareATransaction(t *testing.T) {
 	const many = 16
 	free := terms(2*many, health.Rate{})
 	first := f.claimDelivery(t, f.owed(t), "w1", free) // which makes the endpoint known
-	wanted := make([]db.Wanted, many)
+	wanted := make([]callbacks.Wanted, many)
 	for i := range wanted {
 		wanted[i] = f.owed(t)
 	}
 	tx := dbtest.Hold(t, dbtest.PoolOf(t, f.url), `SELECT FROM callback_endpoints FOR NO KEY UPDATE`)
-	claims := make(chan db.DeliveryClaim, many)
-	claim := func(w db.Wanted) {
+	claims := make(chan callbacks.DeliveryClaim, many)
+	claim := func(w callbacks.Wanted) {
 		c, err := f.store.ClaimDelivery(t.Context(), w, "w1", free)
 		if err != nil {
-			c.Admission = db.Admission(err.Error())
+			c.Admission = callbacks.Admission(err.Error())
 		}
 		claims <- c
 	}
@@ -40,10 +40,10 @@ func TestClaimsAtALockedEndpointShareATransaction(t *testing.T) {
 		go claim(w)
 	}
 	dbtest.Eventually(t, "the other claims to be queued", func() bool { return f.store.QueuedClaims() == many-1 })
-	require.Equal(t, db.NothingDue, f.claimDelivery(t, db.Wanted{EndpointID: "another"}, "w1", free).Admission, "other endpoints do not wait")
+	require.Equal(t, callbacks.NothingDue, f.claimDelivery(t, callbacks.Wanted{EndpointID: "another"}, "w1", free).Admission, "other endpoints do not wait")
 	require.NoError(t, tx.Rollback(t.Context()))
 	for range many {
-		require.Equal(t, db.Admitted, (<-claims).Admission)
+		require.Equal(t, callbacks.Admitted, (<-claims).Admission)
 	}
 	rows := rowsOf(t, watch, `SELECT DISTINCT xmin::text FROM deliveries WHERE claimed_by = 'w1' AND ticket_id <> $1`, first.TicketID)
 	require.Len(t, rows, 2, "transactions")

@@ -9,14 +9,14 @@ import (
 
 	"countersign/approvals"
 	"countersign/approvals/httpmethod"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 )
 
 // failedCall returns a ticket whose call has got an error status.
 func (f fixture) failedCall(t *testing.T, action approvals.Action, method string, status int) string {
 	t.Helper()
-	id := f.submitBody(t, "bot", `{}`, func(r *db.SubmitRequest) {
+	id := f.submitBody(t, "bot", `{}`, func(r *tickets.SubmitRequest) {
 		r.Submission.Call.Method = method
 		if action == approvals.ActionAllow {
 			r.Plan.Action, r.Plan.Stages = action, nil

@@ -7,11 +7,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/policy"
 )
 
-func (f fixture) submitBody(t *testing.T, caller, body string, changes ...func(*db.SubmitRequest)) approvals.Ticket {
+func (f fixture) submitBody(t *testing.T, caller, body string, changes ...func(*tickets.SubmitRequest)) approvals.Ticket {
 	t.Helper()
 	r := request(t, plan(stage(1)))
 	r.Submission.Caller = caller
@@ -43,21 +43,21 @@ func TestDuplicatesWaitOrWereSent(t *testing.T) {
 	t.Parallel()
 	const body = `{"charge":"ch_1","amount":5}`
 	f := setup(t)
-	redact := func(rule string) func(*db.SubmitRequest) {
-		return func(r *db.SubmitRequest) { r.Plan.Redact = []string{rule} }
+	redact := func(rule string) func(*tickets.SubmitRequest) {
+		return func(r *tickets.SubmitRequest) { r.Plan.Redact = []string{rule} }
 	}
 	sent := f.submitBody(t, "payroll-bot", body)
 	sendCall(t, f.store, sent.ID)
 	waiting := f.submitBody(t, "payroll-bot", body, redact("body.absent"))
-	for _, skipped := range []func(*db.SubmitRequest){
+	for _, skipped := range []func(*tickets.SubmitRequest){
 		redact("body.charge"), redact("query.hard"),
-		func(r *db.SubmitRequest) { r.Plan.Sensitive = true },
-		func(r *db.SubmitRequest) { r.Submission.Call.Query = "hard=false" },
-		func(r *db.SubmitRequest) { r.Submission.Call.Upstream = "other" },
+		func(r *tickets.SubmitRequest) { r.Plan.Sensitive = true },
+		func(r *tickets.SubmitRequest) { r.Submission.Call.Query = "hard=false" },
+		func(r *tickets.SubmitRequest) { r.Submission.Call.Upstream = "other" },
 	} {
 		require.Empty(t, f.duplicates(t, f.submitBody(t, "payroll-bot", body, skipped)))
 	}
-	own := f.submitBody(t, "forms", `{"amount": 5,`+strings.Repeat(" ", 5000)+`"charge": "ch_1"}`, func(r *db.SubmitRequest) { r.Submission.Call.Headers = nil })
+	own := f.submitBody(t, "forms", `{"amount": 5,`+strings.Repeat(" ", 5000)+`"charge": "ch_1"}`, func(r *tickets.SubmitRequest) { r.Submission.Call.Headers = nil })
 	require.ElementsMatch(t, []string{wasSent, waiting.ID}, f.duplicates(t, own))
 
 	f.advance(t, waiting.ID, verbs["Cancel"].do)

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 )
 
 // edits are changes to a plan, or to a ticket's stage, that only the database's owner can make.
@@ -42,7 +42,7 @@ func TestE2ENoTransitionPanicsOnAnEditedPlan(t *testing.T) {
 					changed = changed || len(tr.Events) > 0
 					return tr, err
 				}
-				require.NotPanics(t, func() { _, _ = f.store.Advance(t.Context(), db.Ref{ID: id}, do) }, fmt.Sprintf("%s after %v, then %s", what, steps[:n], name))
+				require.NotPanics(t, func() { _, _ = f.store.Advance(t.Context(), tickets.Ref{ID: id}, do) }, fmt.Sprintf("%s after %v, then %s", what, steps[:n], name))
 			}
 		}
 	}

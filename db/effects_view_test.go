@@ -11,15 +11,17 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/reports"
+	"countersign/db/tickets"
 )
 
-func corrects(tookEffect bool) db.Decide {
+func corrects(tookEffect bool) tickets.Decide {
 	return func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Correct(person("dora"), tookEffect, "by the statement", now)
 	}
 }
 
-func withCallback(find db.Decide) db.Decide {
+func withCallback(find tickets.Decide) tickets.Decide {
 	return func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		tr, err := find(x, now)
 		return tr.WithFindingCallback(x, person("dora"), now), err
@@ -29,7 +31,7 @@ func withCallback(find db.Decide) db.Decide {
 func TestEffectsViewHasTheNewestFindingAndIsVerified(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	after := func(id string, changes ...db.Decide) string {
+	after := func(id string, changes ...tickets.Decide) string {
 		f.advance(t, id, changes...)
 		return id
 	}
@@ -61,7 +63,7 @@ func TestEffectsViewHasTheNewestFindingAndIsVerified(t *testing.T) {
 	root := superuser(t, f.url)
 	require.Equal(t, []string{"2"}, queryTexts(t, root, `SELECT count(*)::text FROM deliveries WHERE event_type = 'ticket.checked'`))
 	entered(t, root)
-	for _, s := range []db.Selection{{}, {Ticket: bounced}} {
+	for _, s := range []reports.Selection{{}, {Ticket: bounced}} {
 		require.Empty(t, verify(t, exported(t, f, s)).Findings)
 	}
 
@@ -78,7 +80,7 @@ func TestEffectsViewHasTheNewestFindingAndIsVerified(t *testing.T) {
 	exec(t, root, `CREATE OR REPLACE VIEW findings AS SELECT replace(stream, '`+bounced+`', '`+paid+`') AS stream, seq, data->>'outcome' AS outcome,
 		data->>'reason' AS reason, at, actor_kind, actor_name, actor_via, actor_ref FROM service_events WHERE type LIKE 'call.%'`)
 	var reported []string
-	for _, finding := range verify(t, exported(t, f, db.Selection{})).Findings {
+	for _, finding := range verify(t, exported(t, f, reports.Selection{})).Findings {
 		view, _, _ := strings.Cut(finding.Detail, ":")
 		reported = append(reported, view+finding.Stream)
 	}
@@ -95,7 +97,7 @@ func TestConcurrentRepeatsOfACorrectionRecordItOnce(t *testing.T) {
 		stores, errs := []*db.Store{f.store, elsewhere, f.store, elsewhere}, make(chan error)
 		for _, s := range stores {
 			go func() {
-				_, err := s.Advance(t.Context(), db.Ref{ID: id}, corrects(round%2 == 1))
+				_, err := s.Advance(t.Context(), tickets.Ref{ID: id}, corrects(round%2 == 1))
 				errs <- err
 			}()
 		}
@@ -103,7 +105,7 @@ func TestConcurrentRepeatsOfACorrectionRecordItOnce(t *testing.T) {
 			require.NoError(t, <-errs)
 		}
 		for _, s := range stores {
-			got, err := s.Ticket(t.Context(), db.Ref{ID: id})
+			got, err := s.Ticket(t.Context(), tickets.Ref{ID: id})
 			require.NoError(t, err)
 			require.Equal(t, round, got.Finding.Earlier)
 		}
@@ -119,7 +121,7 @@ func TestRepeatOfAFindingAddsOnlyAMissingCallback(t *testing.T) {
 	id := f.refund(t, "ana", "1", 200)
 	for _, tookEffect := range []bool{false, true} {
 		f.advance(t, id, corrects(tookEffect), withCallback(corrects(tookEffect)), withCallback(corrects(tookEffect)))
-		_, err := dbtest.Store(t, dbtest.PoolOf(t, f.url), &dbtest.Outbox{}).Advance(t.Context(), db.Ref{ID: id}, withCallback(corrects(tookEffect)))
+		_, err := dbtest.Store(t, dbtest.PoolOf(t, f.url), &dbtest.Outbox{}).Advance(t.Context(), tickets.Ref{ID: id}, withCallback(corrects(tookEffect)))
 		require.NoError(t, err)
 	}
 	require.Equal(t, []string{"(2,2)"}, queryTexts(t, superuser(t, f.url),

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/callbacks"
 	"countersign/db/dbtest"
 	"countersign/internal/health"
 )
@@ -18,11 +18,11 @@ func TestSuccessesAtAHealthyEndpointTakeNoLockAndAreRecorded(t *testing.T) {
 	f := setup(t)
 	pool := dbtest.PoolOf(t, f.url)
 	many := terms(10, health.Rate{})
-	var claims []db.DeliveryClaim
+	var claims []callbacks.DeliveryClaim
 	for range 4 {
 		claims = append(claims, f.claimDelivery(t, f.owed(t), "w1", many))
 	}
-	endpoint := func() db.Endpoint {
+	endpoint := func() callbacks.Endpoint {
 		e, err := f.store.EndpointByID(t.Context(), claims[0].EndpointID)
 		require.NoError(t, err)
 		return e
@@ -60,9 +60,9 @@ func TestFinishedDeliveryWakesAWaitingOne(t *testing.T) {
 	_, err = dbtest.PoolOf(t, f.url).Exec(t.Context(), `UPDATE callback_endpoints SET succeeded_at = clock_timestamp() + interval '1 hour'`) // so that its row rests
 	require.NoError(t, err)
 	sending := f.claimDelivery(t, f.owed(t), "w1", one)
-	require.Equal(t, db.NoRoom, f.claimDelivery(t, f.owed(t), "w2", one).Admission)
-	rec := db.AttemptRecord{Delivery: sending.Delivery, OK: true, Concurrency: 1, Limits: health.Limits{Breaker: health.Endpoints()}}
-	got, err := f.store.RecordAttempt(t.Context(), rec, func(x approvals.Ticket, _ db.Delivery, now time.Time) (approvals.Transition, error) {
+	require.Equal(t, callbacks.NoRoom, f.claimDelivery(t, f.owed(t), "w2", one).Admission)
+	rec := callbacks.AttemptRecord{Delivery: sending.Delivery, OK: true, Concurrency: 1, Limits: health.Limits{Breaker: health.Endpoints()}}
+	got, err := f.store.RecordAttempt(t.Context(), rec, func(x approvals.Ticket, _ callbacks.Delivery, now time.Time) (approvals.Transition, error) {
 		return x.Delivered("w1", approvals.DeliveryAttempt{Seq: sending.Seq, Number: 1}, now)
 	})
 	require.NoError(t, err)
@@ -79,7 +79,7 @@ func TestClaimOfAFinishedDeliveryDoesNotWaitForItsEndpoint(t *testing.T) {
 	require.NoError(t, pgx.BeginFunc(t.Context(), pool, func(tx pgx.Tx) error {
 		_, err := tx.Exec(t.Context(), `SELECT 1 FROM callback_endpoints FOR UPDATE`)
 		require.NoError(t, err)
-		require.Equal(t, db.NothingDue, f.claimDelivery(t, w, "w2", terms(1, health.Rate{})).Admission)
+		require.Equal(t, callbacks.NothingDue, f.claimDelivery(t, w, "w2", terms(1, health.Rate{})).Admission)
 		return nil
 	}))
 }

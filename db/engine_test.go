@@ -7,32 +7,32 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 )
 
 // advance takes a ticket through verbs, none of which may be refused.
-func (f fixture) advance(t *testing.T, id string, steps ...db.Decide) approvals.Ticket {
+func (f fixture) advance(t *testing.T, id string, steps ...tickets.Decide) approvals.Ticket {
 	t.Helper()
 	var out approvals.Ticket
 	for i, do := range steps {
 		var err error
-		out, err = f.store.Advance(t.Context(), db.Ref{ID: id}, do)
+		out, err = f.store.Advance(t.Context(), tickets.Ref{ID: id}, do)
 		require.NoError(t, err, "step %d", i+1)
 	}
 	return out
 }
 
 // turned takes a ticket through a verb that answers with an error and a change.
-func (f fixture) turned(t *testing.T, id string, want approvals.Code, do db.Decide) approvals.Ticket {
+func (f fixture) turned(t *testing.T, id string, want approvals.Code, do tickets.Decide) approvals.Ticket {
 	t.Helper()
-	out, err := f.store.Advance(t.Context(), db.Ref{ID: id}, do)
+	out, err := f.store.Advance(t.Context(), tickets.Ref{ID: id}, do)
 	require.Equal(t, want, approvals.ErrorCode(err), "%v", err)
 	return out
 }
 
 // open submits under a plan as edited.
-func (f fixture) open(t *testing.T, p approvals.Plan, edit func(*db.SubmitRequest)) approvals.Ticket {
+func (f fixture) open(t *testing.T, p approvals.Plan, edit func(*tickets.SubmitRequest)) approvals.Ticket {
 	t.Helper()
 	req := request(t, p)
 	if edit != nil {
@@ -51,7 +51,7 @@ func (f fixture) now(t *testing.T) time.Time {
 	return now.UTC()
 }
 
-func votes(name string, v approvals.Verdict, dir approvals.Directory) db.Decide {
+func votes(name string, v approvals.Verdict, dir approvals.Directory) tickets.Decide {
 	return func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Decide(person(name), approvals.Decision{
 			Person: name, Verdict: v, Stage: x.Stage, Digest: x.Digest, Comment: "seen",
@@ -59,13 +59,13 @@ func votes(name string, v approvals.Verdict, dir approvals.Directory) db.Decide 
 	}
 }
 
-func claims(dir approvals.Directory, today func(approvals.Ticket) approvals.Plan) db.Decide {
+func claims(dir approvals.Directory, today func(approvals.Ticket) approvals.Plan) tickets.Decide {
 	return func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Claim("w1", dir, today(x), now)
 	}
 }
 
-func begins(dir approvals.Directory, today func(approvals.Ticket) approvals.Plan) db.Decide {
+func begins(dir approvals.Directory, today func(approvals.Ticket) approvals.Plan) tickets.Decide {
 	return func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.BeginExecution(x.Epoch, "w1", x.Binding("u").Digest(), dir, today(x), now)
 	}
@@ -73,7 +73,7 @@ func begins(dir approvals.Directory, today func(approvals.Ticket) approvals.Plan
 
 func asSubmitted(x approvals.Ticket) approvals.Plan { return x.Plan }
 
-func reassesses(dir approvals.Directory) db.Decide {
+func reassesses(dir approvals.Directory) tickets.Decide {
 	return func(x approvals.Ticket, now time.Time) (approvals.Transition, error) { return x.Reassess(dir, now) }
 }
 
@@ -104,9 +104,9 @@ func (f fixture) plans(t *testing.T, id string) (frozenStages int, amendedStages
 func (f fixture) whole(t *testing.T, id string, types ...approvals.EventType) approvals.Ticket {
 	t.Helper()
 	dbtest.RequireTrail(t, f.store, id, types...)
-	got, err := f.store.Ticket(t.Context(), db.Ref{ID: id})
+	got, err := f.store.Ticket(t.Context(), tickets.Ref{ID: id})
 	require.NoError(t, err)
-	list, err := f.store.Tickets(t.Context(), db.Filter{Limit: 1000})
+	list, err := f.store.Tickets(t.Context(), tickets.Filter{Limit: 1000})
 	require.NoError(t, err)
 	for _, x := range list {
 		if x.ID == id {
@@ -148,7 +148,7 @@ func TestDelegateDecisionRecordsTheAbsentPerson(t *testing.T) {
 	}
 	now := f.now(t)
 	dir.Away = map[string]approvals.Absence{"ana": {Until: now.Add(time.Hour), Delegate: "eve"}}
-	x := f.open(t, plan(stage(2)), func(r *db.SubmitRequest) { r.Directory = dir.At(now) })
+	x := f.open(t, plan(stage(2)), func(r *tickets.SubmitRequest) { r.Directory = dir.At(now) })
 	require.Equal(t, map[string]string{"ana": "eve"}, x.Plan.Delegates)
 	f.advance(t, x.ID, votes("eve", approvals.Approve, dir))
 	f.turned(t, x.ID, approvals.CodeAlreadyDecided, votes("ana", approvals.Approve, directory)) // back, but spoken for
@@ -222,7 +222,7 @@ func TestEscalationToOtherApproversAmendsThePlan(t *testing.T) {
 	dir.Groups = map[string][]string{"security": {"ana", "bo"}, "oncall": {"chen"}}
 	p := eventful()
 	p.Stages[0].Escalate[0].To = []string{"oncall"}
-	x := f.open(t, p, func(r *db.SubmitRequest) { r.Directory = dir })
+	x := f.open(t, p, func(r *tickets.SubmitRequest) { r.Directory = dir })
 	_, amended := f.plans(t, x.ID)
 	require.Nil(t, amended)
 	got := f.advance(t, x.ID, reassesses(leaving(dir, "ana", "bo")))
@@ -243,7 +243,7 @@ func TestATicketThatNeedsOthersFromTheStartIsStoredWithThem(t *testing.T) {
 	p := plan(stage(1), stage(1))
 	p.Stages[0].Need[0].From = []string{"night"}
 	p.Stages[0].Escalate = []approvals.Tier{{After: 2 * time.Minute, To: []string{"oncall"}, Mode: approvals.ModeAdd}}
-	x := f.open(t, p, func(r *db.SubmitRequest) { r.Directory = dir })
+	x := f.open(t, p, func(r *tickets.SubmitRequest) { r.Directory = dir })
 	require.Equal(t, []int{1, 0}, x.Tiers)
 	got := f.whole(t, x.ID, approvals.EventCreated, approvals.EventEscalated)
 	x.Call = got.Call
@@ -257,7 +257,7 @@ func TestAScheduledCallWaitsForItsHourAndIsReleased(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	hour := f.now(t).Add(time.Hour).Truncate(time.Microsecond)
-	wait := func(r *db.SubmitRequest) { r.Submission.NotBefore = hour }
+	wait := func(r *tickets.SubmitRequest) { r.Submission.NotBefore = hour }
 	allowed := plan()
 	allowed.Action = approvals.ActionAllow
 	asked, free := f.open(t, plan(stage(1)), wait), f.open(t, allowed, wait)
@@ -271,7 +271,7 @@ func TestAScheduledCallWaitsForItsHourAndIsReleased(t *testing.T) {
 	}
 	require.Empty(t, unstarted(), "it is no lost job that they wait for")
 	for _, id := range []string{asked.ID, free.ID} {
-		got, err := f.store.Ticket(t.Context(), db.Ref{ID: id})
+		got, err := f.store.Ticket(t.Context(), tickets.Ref{ID: id})
 		require.NoError(t, err)
 		require.Equal(t, approvals.Approved, got.State)
 		require.Equal(t, hour, got.NotBefore)
@@ -398,7 +398,7 @@ func TestOpenTicketsAreReadPageByPage(t *testing.T) {
 		}
 		require.LessOrEqual(t, len(page), 4)
 		for _, x := range page {
-			whole, err := f.store.Ticket(t.Context(), db.Ref{ID: x.ID})
+			whole, err := f.store.Ticket(t.Context(), tickets.Ref{ID: x.ID})
 			require.NoError(t, err)
 			require.Equal(t, whole, x)
 			got = append(got, x.ID)

@@ -15,8 +15,11 @@ import (
 
 	"countersign/approvals"
 	"countersign/audit"
-	"countersign/db"
+	"countersign/db/auditlog"
 	"countersign/db/dbtest"
+	"countersign/db/reports"
+	"countersign/db/retention"
+	"countersign/db/sessions"
 )
 
 // plainEvents are the types whose data no verifier reads, by their stream. The other types need their real writer.
@@ -62,7 +65,7 @@ func TestE2ELogWithEveryTypeOfServiceEventVerifies(t *testing.T) {
 
 	written := queryTexts(t, super, `SELECT DISTINCT type FROM service_events`)
 	require.ElementsMatch(t, serviceEventTypes(t), written, "write each new type of service event in this test")
-	for _, s := range []db.Selection{{}, {From: retired}} {
+	for _, s := range []reports.Selection{{}, {From: retired}} {
 		report := verify(t, exported(t, f, s))
 		require.Empty(t, report.Findings)
 		require.EqualValues(t, 2, report.AccessRecords)
@@ -80,7 +83,7 @@ func (f fixture) retainOldMonths(t *testing.T, super *pgx.Conn) {
 	require.NoError(t, f.store.NoteConfigVersion(t.Context(), audit.TypeConfigLoaded, person("vera"), []byte(`{}`), map[string]any{"policy": "b"}))
 	entered(t, super)
 	past(t, f)(`UPDATE service_events SET at = at - interval '20000 days'`) // the signed times are put back below
-	_, _, err := db.Retain(t.Context(), dbtest.PoolOf(t, f.url), dbtest.Signer(t), retired, person("vera"))
+	_, _, err := retention.Retain(t.Context(), dbtest.PoolOf(t, f.url), dbtest.Signer(t), retired, person("vera"))
 	require.NoError(t, err)
 	past(t, f)(`UPDATE service_events SET at = at + interval '20000 days' WHERE at < '2000-01-01'`)
 	entered(t, super)
@@ -91,10 +94,10 @@ func (f fixture) acknowledgeAnEvent(t *testing.T, super *pgx.Conn) {
 	id := prepare(t, f.store, verb{after: []string{"Decide"}})
 	past(t, f)(`UPDATE audit_events SET signature = sha512(signature) WHERE ticket_id = $1 AND type = 'ticket.approved'`, id)
 	_, err := integrator(t, f.url).Integrate(t.Context(), dbtest.Keyring(t), 1000)
-	var refused *db.EventError
+	var refused *auditlog.EventError
 	require.ErrorAs(t, err, &refused)
 	at := audit.Position{Stream: refused.Stream, Seq: refused.Seq}
-	require.NoError(t, db.Acknowledge(t.Context(), dbtest.PoolOf(t, f.url), dbtest.Signer(t), refused, at, person("ana"), "a stolen login"))
+	require.NoError(t, auditlog.Acknowledge(t.Context(), dbtest.PoolOf(t, f.url), dbtest.Signer(t), refused, at, person("ana"), "a stolen login"))
 	entered(t, super)
 }
 
@@ -108,13 +111,13 @@ func (f fixture) changePeople(t *testing.T) {
 	require.NoError(t, f.store.NamePerson(ctx, "slack:U0EVE", audit.PersonName{Name: "Eve"}))
 	require.NoError(t, f.store.NoteGroupMembers(ctx, "crew", audit.GroupMembers{UserGroup: "S1", Accounts: []string{"U0EVE"}, People: []string{"slack:U0EVE"}}))
 
-	passkey, err := f.store.AddPasskey(ctx, db.Passkey{Person: "bo", Label: "laptop", CredentialID: []byte{1}, Credential: []byte(`{"publicKey":"AQ=="}`)}, person("bo"))
+	passkey, err := f.store.AddPasskey(ctx, sessions.Passkey{Person: "bo", Label: "laptop", CredentialID: []byte{1}, Credential: []byte(`{"publicKey":"AQ=="}`)}, person("bo"))
 	require.NoError(t, err)
 	require.NoError(t, f.store.ConfirmPasskey(ctx, passkey.ID, person("vera")))
 	require.NoError(t, f.store.RevokePasskey(ctx, passkey.ID, person("vera")))
 
 	token := make([]byte, 32)
-	require.NoError(t, f.store.OfferSlackLink(ctx, db.SlackAccount{User: "U0BO", Team: "T1", Name: "Bo"}, token, time.Hour))
+	require.NoError(t, f.store.OfferSlackLink(ctx, sessions.SlackAccount{User: "U0BO", Team: "T1", Name: "Bo"}, token, time.Hour))
 	link, err := f.store.LinkSlack(ctx, token, "bo", "bo@example.com", person("bo"))
 	require.NoError(t, err)
 	require.NoError(t, f.store.ConfirmSlackLink(ctx, link.ID, person("vera")))
@@ -122,10 +125,10 @@ func (f fixture) changePeople(t *testing.T) {
 }
 
 // exportedServiceStreams returns the stream of each event in a bundle that belongs to no ticket.
-func exportedServiceStreams(t *testing.T, f fixture, s db.Selection) (streams []string) {
+func exportedServiceStreams(t *testing.T, f fixture, s reports.Selection) (streams []string) {
 	t.Helper()
 	var file bytes.Buffer
-	_, err := db.Export(t.Context(), dbtest.PoolOf(t, f.url), nil, s, audit.NewBundleWriter(&file, time.Unix(0, 0)), nil)
+	_, err := reports.Export(t.Context(), dbtest.PoolOf(t, f.url), nil, s, audit.NewBundleWriter(&file, time.Unix(0, 0)), nil)
 	require.NoError(t, err)
 	archive := tar.NewReader(&file)
 	for header, err := archive.Next(); err != io.EOF; header, err = archive.Next() {

@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/audit"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/reports"
 )
 
 // grown adds tickets to the log, signs a checkpoint after each three, and returns the checkpoints so far.
@@ -38,7 +38,7 @@ func TestE2EExportOfOneTicketDoesNotGrowWithTheLog(t *testing.T) {
 	id := f.submit(t, plan(stage(1))).ID
 	size := func() int {
 		var out bytes.Buffer
-		_, err := db.Export(t.Context(), pool, nil, db.Selection{Ticket: id, Pruned: true}, audit.NewBundleWriter(&out, time.Unix(0, 0)), nil)
+		_, err := reports.Export(t.Context(), pool, nil, reports.Selection{Ticket: id, Pruned: true}, audit.NewBundleWriter(&out, time.Unix(0, 0)), nil)
 		require.NoError(t, err)
 		return out.Len()
 	}
@@ -48,7 +48,7 @@ func TestE2EExportOfOneTicketDoesNotGrowWithTheLog(t *testing.T) {
 	require.Less(t, size(), before*3/2)
 
 	_, key := logKey(t)
-	pruned := exported(t, f, db.Selection{Ticket: id, Pruned: true})
+	pruned := exported(t, f, reports.Selection{Ticket: id, Pruned: true})
 	against := func(b *audit.Bundle, c ...audit.Checkpoint) (audit.Report, error) {
 		return audit.VerifyBundle(t.Context(), b, audit.VerifyConfig{Key: key, Checkpoints: c})
 	}
@@ -65,7 +65,7 @@ func TestE2EExportOfOneTicketDoesNotGrowWithTheLog(t *testing.T) {
 	require.Equal(t, 1, r.Kept)
 	_, err = against(pruned, kept[2])
 	require.ErrorIs(t, err, audit.ErrPruned, "a checkpoint that was not compared is no success")
-	r, err = against(exported(t, f, db.Selection{Ticket: id}), kept[2])
+	r, err = against(exported(t, f, reports.Selection{Ticket: id}), kept[2])
 	require.NoError(t, err)
 	require.Equal(t, 1, r.Kept, "the released format has every hash")
 
@@ -92,7 +92,7 @@ func TestE2EEveryChangeToTheProofsOfOneTicketIsDetected(t *testing.T) {
 	dir := t.TempDir()
 	to, err := audit.NewBundleDirWriter(dir)
 	require.NoError(t, err)
-	_, err = db.Export(t.Context(), dbtest.PoolOf(t, f.url), nil, db.Selection{Ticket: id, Pruned: true}, to, nil)
+	_, err = reports.Export(t.Context(), dbtest.PoolOf(t, f.url), nil, reports.Selection{Ticket: id, Pruned: true}, to, nil)
 	require.NoError(t, err)
 	verified := func() bool {
 		b, err := audit.OpenBundle(dir)

@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/audit"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/reports"
 	"countersign/migrations"
 )
 
@@ -55,7 +55,7 @@ func TestE2EReleasedRowsVerifyWithViewsAfterMigrating(t *testing.T) {
 	}
 	migrateTo(t, url, migrations.Latest, releasedSchema, migrations.Latest)
 
-	r := verify(t, exported(t, fixture{url: url}, db.Selection{}))
+	r := verify(t, exported(t, fixture{url: url}, reports.Selection{}))
 	require.Empty(t, r.Findings)
 	require.True(t, r.ViewsChecked)
 	require.NotZero(t, r.Retained)
@@ -64,5 +64,5 @@ func TestE2EReleasedRowsVerifyWithViewsAfterMigrating(t *testing.T) {
 		rowsOf(t, conn, `SELECT slack_user, slack_channel, slack_message FROM audit.decisions WHERE person = 'chen'`))
 
 	exec(t, conn, `UPDATE decisions SET person = 'eve' WHERE person = 'chen'`)
-	requireFinding(t, verify(t, exported(t, fixture{url: url}, db.Selection{})), `person is "eve"`, "an edited decision")
+	requireFinding(t, verify(t, exported(t, fixture{url: url}, reports.Selection{})), `person is "eve"`, "an edited decision")
 }

@@ -16,8 +16,11 @@ import (
 
 	"countersign/approvals"
 	"countersign/audit"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/execution"
+	"countersign/db/pg"
+	"countersign/db/reports"
+	"countersign/db/tickets"
 )
 
 // logKey is the key that signs checkpoints in tests.
@@ -54,10 +57,10 @@ func entered(t *testing.T, conn *pgx.Conn) {
 }
 
 // exported is the database as a bundle.
-func exported(t *testing.T, f fixture, s db.Selection) *audit.Bundle {
+func exported(t *testing.T, f fixture, s reports.Selection) *audit.Bundle {
 	t.Helper()
 	var out bytes.Buffer
-	_, err := db.Export(t.Context(), dbtest.PoolOf(t, f.url), dbtest.Box(t), s, audit.NewBundleWriter(&out, time.Unix(0, 0)), nil)
+	_, err := reports.Export(t.Context(), dbtest.PoolOf(t, f.url), dbtest.Box(t), s, audit.NewBundleWriter(&out, time.Unix(0, 0)), nil)
 	require.NoError(t, err)
 	b, err := audit.ReadBundle(bytes.NewReader(out.Bytes()), int64(out.Len()))
 	require.NoError(t, err)
@@ -77,7 +80,7 @@ func everyVerb(t *testing.T, f fixture) {
 	t.Helper()
 	for _, name := range slices.Sorted(maps.Keys(verbs)) {
 		id := prepare(t, f.store, verbs[name])
-		_, err := f.store.Advance(t.Context(), db.Ref{ID: id}, verbs[name].do)
+		_, err := f.store.Advance(t.Context(), tickets.Ref{ID: id}, verbs[name].do)
 		require.NoError(t, err, name)
 	}
 }
@@ -93,7 +96,7 @@ func TestE2EExportVerifiesAfterEveryTransition(t *testing.T) {
 	entered(t, conn)
 	last := f.submit(t, plan(stage(1))).ID
 
-	r := verify(t, exported(t, f, db.Selection{}))
+	r := verify(t, exported(t, f, reports.Selection{}))
 	require.Empty(t, r.Findings)
 	var tickets int64
 	require.NoError(t, conn.QueryRow(t.Context(), `SELECT count(*) FROM tickets`).Scan(&tickets))
@@ -102,7 +105,7 @@ func TestE2EExportVerifiesAfterEveryTransition(t *testing.T) {
 	require.Equal(t, int64(1), r.Open, "the last is not in the log yet")
 	require.Equal(t, int64(2), r.Checkpoints)
 
-	one := exported(t, f, db.Selection{Ticket: last})
+	one := exported(t, f, reports.Selection{Ticket: last})
 	require.Equal(t, "ticket "+last, one.Manifest.Selection)
 	r = verify(t, one)
 	require.Empty(t, r.Findings)
@@ -122,9 +125,9 @@ func TestFullDiskIsNotReportedAsUnavailable(t *testing.T) {
 	f := setup(t)
 	f.of(t, retired)
 	entered(t, superuser(t, f.url))
-	_, err := db.Export(t.Context(), dbtest.PoolOf(t, f.url), nil, db.Selection{}, audit.NewBundleWriter(full{}, time.Unix(0, 0)), nil)
+	_, err := reports.Export(t.Context(), dbtest.PoolOf(t, f.url), nil, reports.Selection{}, audit.NewBundleWriter(full{}, time.Unix(0, 0)), nil)
 	require.ErrorIs(t, err, syscall.ENOSPC)
-	require.NotErrorIs(t, err, db.ErrUnavailable)
+	require.NotErrorIs(t, err, pg.ErrUnavailable)
 }
 
 func TestE2EExportOfATimeRangeIsComplete(t *testing.T) {
@@ -145,7 +148,7 @@ func TestE2EExportOfATimeRangeIsComplete(t *testing.T) {
 	}
 	entered(t, conn)
 
-	b := exported(t, f, db.Selection{From: from, To: to})
+	b := exported(t, f, reports.Selection{From: from, To: to})
 	r := verify(t, b)
 	require.Empty(t, r.Findings)
 	require.Equal(t, int64(1), b.Manifest.From, "one entry before")
@@ -156,7 +159,7 @@ func TestE2EExportOfATimeRangeIsComplete(t *testing.T) {
 	exec(t, conn, `SET session_replication_role = replica`)
 	exec(t, conn, `DELETE FROM audit_events WHERE ticket_id = $1`, within)
 	exec(t, conn, `DELETE FROM tickets WHERE id = $1`, within)
-	r = verify(t, exported(t, f, db.Selection{From: from, To: to}))
+	r = verify(t, exported(t, f, reports.Selection{From: from, To: to}))
 	require.Equal(t, audit.ClassMissing, r.Findings[0].Class)
 	require.Equal(t, within, r.Findings[0].Stream, "whoever leaves out a ticket of the range is found out")
 }
@@ -172,8 +175,8 @@ func TestE2EEveryReceiptAgreesWithTheLog(t *testing.T) {
 	_, key := logKey(t)
 	var kept []audit.Kept
 	for _, row := range rowsOf(t, superuser(t, f.url), `SELECT id FROM tickets`) {
-		doc, err := f.store.Receipt(t.Context(), db.Ref{ID: row["id"].(string)}) //nolint:forcetypeassert // text
-		if errors.Is(err, db.ErrNoReceipt) {
+		doc, err := f.store.Receipt(t.Context(), tickets.Ref{ID: row["id"].(string)}) //nolint:forcetypeassert // text
+		if errors.Is(err, execution.ErrNoReceipt) {
 			continue
 		}
 		require.NoError(t, err)
@@ -184,7 +187,7 @@ func TestE2EEveryReceiptAgreesWithTheLog(t *testing.T) {
 		kept = append(kept, audit.Kept{Stream: r.TicketID, Seq: r.Sequence, Hash: audit.Hash(leaf), Receipt: &r})
 	}
 	require.GreaterOrEqual(t, len(kept), 5)
-	report, err := audit.VerifyBundle(t.Context(), exported(t, f, db.Selection{}), audit.VerifyConfig{Key: key, Kept: kept})
+	report, err := audit.VerifyBundle(t.Context(), exported(t, f, reports.Selection{}), audit.VerifyConfig{Key: key, Kept: kept})
 	require.NoError(t, err)
 	require.Empty(t, report.Findings)
 	require.Equal(t, len(kept), report.Kept)
@@ -198,7 +201,7 @@ func TestRangeExportIncludesPendingEvents(t *testing.T) {
 	entered(t, superuser(t, f.url))
 	last := f.submit(t, plan(stage(1))).ID
 	require.NoError(t, f.store.NoteServiceEvent(t.Context(), "config", "config.loaded", approvals.Actor{Kind: approvals.ActorWorker, Name: "w"}, nil))
-	r := verify(t, exported(t, f, db.Selection{From: time.Now().Add(-time.Hour)})) //nolint:forbidigo // as an auditor says it
+	r := verify(t, exported(t, f, reports.Selection{From: time.Now().Add(-time.Hour)})) //nolint:forbidigo // as an auditor says it
 	require.Empty(t, r.Findings)
 	require.Equal(t, []int64{2, 1, 2}, []int64{r.Tickets, r.Streams, r.Open}, last)
 }

@@ -15,8 +15,11 @@ import (
 	"countersign/approvals"
 	"countersign/approvals/story"
 	"countersign/audit"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
+	"countersign/db/reports"
+	"countersign/db/retention"
+	"countersign/db/tickets"
 	"countersign/internal/health"
 )
 
@@ -32,18 +35,18 @@ func auditorLogin(t *testing.T, f fixture) (login, loginURL string) {
 	return login, u.String()
 }
 
-func exportAsAuditor(t *testing.T, loginURL string, s db.Selection) (*audit.Bundle, error) {
+func exportAsAuditor(t *testing.T, loginURL string, s reports.Selection) (*audit.Bundle, error) {
 	t.Helper()
-	pool, err := db.Open(t.Context(), db.PoolConfig{URL: loginURL, Role: db.AuditorRole, MaxConns: 1})
+	pool, err := pg.Open(t.Context(), pg.PoolConfig{URL: loginURL, Role: reports.AuditorRole, MaxConns: 1})
 	require.NoError(t, err)
 	defer pool.Close()
 	return exportFrom(t, pool, s)
 }
 
-func exportFrom(t *testing.T, pool *pgxpool.Pool, s db.Selection) (*audit.Bundle, error) {
+func exportFrom(t *testing.T, pool *pgxpool.Pool, s reports.Selection) (*audit.Bundle, error) {
 	t.Helper()
 	var out bytes.Buffer
-	if _, err := db.Export(t.Context(), pool, nil, s, audit.NewBundleWriter(&out, time.Unix(0, 0)), nil); err != nil {
+	if _, err := reports.Export(t.Context(), pool, nil, s, audit.NewBundleWriter(&out, time.Unix(0, 0)), nil); err != nil {
 		return nil, err
 	}
 	return audit.ReadBundle(bytes.NewReader(out.Bytes()), int64(out.Len()))
@@ -58,7 +61,7 @@ func requireViewsMatch(t *testing.T, f fixture, id string) {
 	certificate, err := audit.Certify(log, key)
 	require.NoError(t, err)
 	exec(t, superuser(t, f.url), `INSERT INTO audit_keys (key_id, public, certificate) VALUES ($1, $2, $3) ON CONFLICT DO NOTHING`, key.ID, key.Text, certificate)
-	r := verify(t, exported(t, f, db.Selection{Ticket: id}))
+	r := verify(t, exported(t, f, reports.Selection{Ticket: id}))
 	require.Equal(t, map[audit.Class]int64{audit.ClassCheckpointGone: 1}, r.Counts, "%+v", r.Findings)
 }
 
@@ -85,15 +88,15 @@ func TestE2EAuditorExportVerifiesWithRetainedAndShreddedTickets(t *testing.T) {
 	require.NoError(t, f.store.NoteServiceEvent(t.Context(), "ticket/"+shredded, "result.read", person("ana"), map[string]any{"reason": []any{"a", 1}}))
 	entered(t, conn)
 	pool := dbtest.PoolOf(t, f.url)
-	_, _, err := db.Retain(t.Context(), pool, dbtest.Signer(t), retired, person("vera"))
+	_, _, err := retention.Retain(t.Context(), pool, dbtest.Signer(t), retired, person("vera"))
 	require.NoError(t, err)
 	entered(t, conn)
-	require.Empty(t, verify(t, exported(t, f, db.Selection{})).Findings, "before the retained tickets are deleted")
-	_, err = db.DeleteRetained(t.Context(), pool, nil)
+	require.Empty(t, verify(t, exported(t, f, reports.Selection{})).Findings, "before the retained tickets are deleted")
+	_, err = retention.DeleteRetained(t.Context(), pool, nil)
 	require.NoError(t, err)
 
 	_, loginURL := auditorLogin(t, f)
-	for _, s := range []db.Selection{{}, {Ticket: shredded}, {From: retired}} {
+	for _, s := range []reports.Selection{{}, {Ticket: shredded}, {From: retired}} {
 		b, err := exportAsAuditor(t, loginURL, s)
 		require.NoError(t, err, s)
 		got, want := verify(t, b), verify(t, exported(t, f, s))
@@ -113,7 +116,7 @@ func TestE2ELimitedAuditorCannotExportOrReadTheExportViews(t *testing.T) {
 		WHERE table_schema = 'audit_export' AND column_name IN ('sealed', 'key', 'body', 'headers', 'payload')`))
 
 	exec(t, w.conn, `INSERT INTO auditor_limits VALUES ($1, 'ci')`, login)
-	_, err := exportAsAuditor(t, loginURL, db.Selection{})
+	_, err := exportAsAuditor(t, loginURL, reports.Selection{})
 	require.ErrorContains(t, err, "is limited to some callers")
 	for _, view := range queryTexts(t, w.conn, `SELECT viewname::text FROM pg_views WHERE schemaname = 'audit_export' AND viewname <> 'access'`) {
 		require.Empty(t, rowsOf(t, conn, `SELECT * FROM audit_export.`+view), view)
@@ -133,7 +136,7 @@ func TestDecisionsViewNamesTheSlackAction(t *testing.T) {
 	require.Equal(t, []map[string]any{
 		{"slack_team": "T0TEAM", "slack_user": "U0ANA", "slack_channel": "C0X", "slack_message": "1700000000.000100"},
 		{"slack_team": nil, "slack_user": nil, "slack_channel": nil, "slack_message": nil},
-	}, rowsOf(t, asRole(t, f.url, db.AuditorRole), `SELECT slack_team, slack_user, slack_channel, slack_message FROM audit.decisions ORDER BY person`))
+	}, rowsOf(t, asRole(t, f.url, reports.AuditorRole), `SELECT slack_team, slack_user, slack_channel, slack_message FROM audit.decisions ORDER BY person`))
 }
 
 // Attempts recorded without a Ref sign only an error text, from which the class is inferred.
@@ -146,11 +149,11 @@ func TestE2EErrorClassOfAnAttemptWithoutRefIsChecked(t *testing.T) {
 	entered(t, superuser(t, f.url))
 	edit := past(t, f)
 	edit(`UPDATE delivery_attempts SET class = 'timeout'`)
-	r := verify(t, exported(t, f, db.Selection{}))
+	r := verify(t, exported(t, f, reports.Selection{}))
 	require.Empty(t, r.Findings)
 	require.EqualValues(t, 1, r.UnsignedMessages)
 	edit(`UPDATE delivery_attempts SET class = 'dns'`)
-	requireFinding(t, verify(t, exported(t, f, db.Selection{})), `last_error is "dns", but the signed events say "timeout"`, "another class")
+	requireFinding(t, verify(t, exported(t, f, reports.Selection{})), `last_error is "dns", but the signed events say "timeout"`, "another class")
 }
 
 func TestCallbackStaysDeliveredAfterAFailedRepeat(t *testing.T) {
@@ -173,7 +176,7 @@ func TestCallbackStaysDeliveredAfterAFailedRepeat(t *testing.T) {
 
 	require.NoError(t, super.QueryRow(t.Context(), row).Scan(&message, &after))
 	require.Equal(t, before, after)
-	listed, err := f.store.Tickets(t.Context(), db.Filter{Limit: 1})
+	listed, err := f.store.Tickets(t.Context(), tickets.Filter{Limit: 1})
 	require.NoError(t, err)
 	require.Equal(t, approvals.CallbackDelivered, story.CallbackOf(failed))
 	require.Equal(t, approvals.CallbackDelivered, story.CallbackOf(listed[0]))

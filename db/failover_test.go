@@ -12,9 +12,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/db/durable"
+	"countersign/db/pg"
+	"countersign/db/tickets"
 )
 
 // ownCluster starts a migrated server whose settings a test may change.
@@ -24,7 +25,7 @@ func ownCluster(t *testing.T) (cluster *dbtest.Cluster, url string) {
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = cluster.Stop(context.Background()) })
 	url = cluster.URL().Reveal()
-	_, _, err = db.Migrate(t.Context(), url)
+	_, _, err = pg.Migrate(t.Context(), url)
 	require.NoError(t, err)
 	return cluster, url
 }
@@ -88,26 +89,29 @@ func TestE2EStoreReturnsOnlyWhatTheStandbyHas(t *testing.T) {
 
 	// A commit whose wait is cancelled is visible, although the standby lacks it.
 	err = interrupted(t, admin, "pg_cancel_backend", func() error { _, err := f.decide(t, id, "ana", approvals.Approve); return err })
-	require.ErrorIs(t, err, db.ErrUnavailable)
+	require.ErrorIs(t, err, pg.ErrUnavailable)
 	awaitTrue(t, admin, `SELECT state = 'approved' FROM tickets`)
 
 	req := request(t, plan(stage(1)))
 	failing := dbtest.Store(t, pool, &dbtest.Outbox{Fail: errors.New("refused inside the transaction")})
 	for name, do := range map[string]func() error{
-		"a read":     func() error { _, err := f.store.Ticket(ctx, db.Ref{ID: id}); return err },
-		"a list":     func() error { _, err := f.store.Tickets(ctx, db.Filter{Caller: "payroll-bot", Limit: 9}); return err },
+		"a read": func() error { _, err := f.store.Ticket(ctx, tickets.Ref{ID: id}); return err },
+		"a list": func() error {
+			_, err := f.store.Tickets(ctx, tickets.Filter{Caller: "payroll-bot", Limit: 9})
+			return err
+		},
 		"a refusal":  func() error { _, err := f.decide(t, id, "bo", approvals.Approve); return err },
 		"a submit":   func() error { _, err := f.store.Submit(ctx, req); return err }, // and then its replay
 		"a rollback": func() error { _, err := failing.Submit(ctx, request(t, plan(stage(1)))); return err },
 		"a cancel": func() error {
-			_, err := f.store.Advance(ctx, db.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+			_, err := f.store.Advance(ctx, tickets.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 				return x.Cancel(approvals.Actor{Kind: approvals.ActorCaller, Name: "payroll-bot"}, "", now)
 			})
 			return err
 		},
 	} {
 		for _, how := range []string{"pg_cancel_backend", "pg_terminate_backend"} {
-			require.ErrorIs(t, interrupted(t, admin, how, do), db.ErrUnavailable, "%s, with %s", name, how)
+			require.ErrorIs(t, interrupted(t, admin, how, do), pg.ErrUnavailable, "%s, with %s", name, how)
 		}
 	}
 	require.ErrorIs(t, pool.QueryRow(ctx, longQuery, 1<<20).Scan(&long), durable.ErrNotReplicated, "the wait ends by itself")
@@ -140,7 +144,7 @@ func TestE2EStoreLeavesAPrimaryThatTurnsReadOnly(t *testing.T) {
 	exec(t, admin, `ALTER DATABASE `+name+` SET default_transaction_read_only = on`)
 	alterSystem(t, admin, "default_transaction_read_only", "on")
 	dbtest.Eventually(t, "reads fail, because they may be stale", func() bool {
-		_, err := f.store.Ticket(t.Context(), db.Ref{ID: id})
+		_, err := f.store.Ticket(t.Context(), tickets.Ref{ID: id})
 		return durable.Cause(err) == durable.ErrReadOnly
 	})
 	require.ErrorIs(t, f.store.Ready(t.Context()), durable.ErrReadOnly)
@@ -156,7 +160,7 @@ func TestE2EStoreLeavesAPrimaryThatTurnsReadOnly(t *testing.T) {
 
 func TestStoreIsNotReadyAfterTheDiskWasFull(t *testing.T) {
 	t.Parallel()
-	pool, err := db.Open(t.Context(), db.PoolConfig{URL: dbtest.Database(t), MaxConns: 2})
+	pool, err := pg.Open(t.Context(), pg.PoolConfig{URL: dbtest.Database(t), MaxConns: 2})
 	require.NoError(t, err)
 	t.Cleanup(pool.Close)
 	store := dbtest.Store(t, pool, &dbtest.Outbox{})
@@ -177,7 +181,7 @@ func TestE2ESessionsIgnoreTheDatabasesDisplaySettings(t *testing.T) {
 	} {
 		exec(t, admin, `ALTER DATABASE `+pgx.Identifier{admin.Config().Database}.Sanitize()+` SET `+setting)
 	}
-	_, _, err := db.Migrate(t.Context(), url)
+	_, _, err := pg.Migrate(t.Context(), url)
 	require.NoError(t, err)
 	pool := dbtest.PoolOf(t, url)
 	var shown string

@@ -23,6 +23,8 @@ import (
 	"countersign/audit"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
+	"countersign/db/tickets"
 )
 
 // saboteur makes statements fail from inside the database.
@@ -134,17 +136,17 @@ func (h *hook) set(f func(ctx context.Context, tx pgx.Tx) error) {
 // verb is one of the domain's verbs and how a ticket comes to where it applies: what is
 // special about its submission, and the verbs before it.
 type verb struct {
-	with  func(t *testing.T, s *db.Store, r *db.SubmitRequest)
+	with  func(t *testing.T, s *db.Store, r *tickets.SubmitRequest)
 	after []string
-	do    db.Decide
+	do    tickets.Decide
 }
 
-func previewed(_ *testing.T, _ *db.Store, r *db.SubmitRequest) {
+func previewed(_ *testing.T, _ *db.Store, r *tickets.SubmitRequest) {
 	r.Plan.Preview = &approvals.PreviewRequest{Path: "/customers/42"}
 }
 
 // asRun asks for a run that covers the calls of eventful.
-func asRun(_ *testing.T, _ *db.Store, r *db.SubmitRequest) {
+func asRun(_ *testing.T, _ *db.Store, r *tickets.SubmitRequest) {
 	r.Submission.Call = approvals.RunRequest{}.Call("deploy")
 	r.Plan.Rule, r.Plan.Run = "deploy", &approvals.RunScope{
 		Name: "deploy", MaxDuration: time.Hour, MaxCalls: 1, Digest: "scope", Covers: []approvals.RunCover{{Rule: r.Plan.Rule, Upstreams: []string{"billing"}}},
@@ -292,12 +294,12 @@ var verbs = map[string]verb{
 }
 
 // keyless calls are allowed, and never queue.
-func keyless(_ *testing.T, _ *db.Store, r *db.SubmitRequest) {
+func keyless(_ *testing.T, _ *db.Store, r *tickets.SubmitRequest) {
 	r.Plan.Action, r.Plan.Stages, r.Plan.Keyless = approvals.ActionAllow, nil, true
 }
 
 // scheduled calls may be made in a minute.
-func scheduled(t *testing.T, s *db.Store, r *db.SubmitRequest) {
+func scheduled(t *testing.T, s *db.Store, r *tickets.SubmitRequest) {
 	t.Helper()
 	probe, err := s.Submit(t.Context(), request(t, eventful())) // the database's clock
 	require.NoError(t, err)
@@ -305,7 +307,7 @@ func scheduled(t *testing.T, s *db.Store, r *db.SubmitRequest) {
 }
 
 // replaced tickets know another one that exists.
-func replaced(t *testing.T, s *db.Store, r *db.SubmitRequest) {
+func replaced(t *testing.T, s *db.Store, r *tickets.SubmitRequest) {
 	t.Helper()
 	other, err := s.Submit(t.Context(), request(t, eventful()))
 	require.NoError(t, err)
@@ -326,7 +328,7 @@ func prepare(t *testing.T, s *db.Store, v verb) string {
 	res, err := s.Submit(t.Context(), req)
 	require.NoError(t, err)
 	for _, name := range v.after {
-		_, err := s.Advance(t.Context(), db.Ref{ID: res.Ticket.ID}, verbs[name].do)
+		_, err := s.Advance(t.Context(), tickets.Ref{ID: res.Ticket.ID}, verbs[name].do)
 		require.NoError(t, err, name)
 	}
 	return res.Ticket.ID
@@ -337,7 +339,7 @@ func requireChain(t *testing.T, s *db.Store, id string) {
 	entries, err := dbtest.Entries(t.Context(), s, id)
 	require.NoError(t, err)
 	require.NoError(t, audit.VerifyChain(id, entries, dbtest.Keyring(t)))
-	x, err := s.Ticket(t.Context(), db.Ref{ID: id})
+	x, err := s.Ticket(t.Context(), tickets.Ref{ID: id})
 	require.NoError(t, err)
 	require.EqualValues(t, len(entries), x.Version)
 }
@@ -366,7 +368,7 @@ func TestE2EEveryTransitionIsAtomic(t *testing.T) {
 	for name, v := range verbs {
 		probe := prepare(t, f.store, v)
 		before := contents(t, saboteur.conn)
-		_, err := f.store.Advance(t.Context(), db.Ref{ID: probe}, v.do)
+		_, err := f.store.Advance(t.Context(), tickets.Ref{ID: probe}, v.do)
 		require.NoError(t, err, name)
 		after := contents(t, saboteur.conn)
 
@@ -382,7 +384,7 @@ func TestE2EEveryTransitionIsAtomic(t *testing.T) {
 		require.NotEqual(t, before["audit_events"], after["audit_events"], "%s has an event", name)
 		require.NotEqual(t, before["tickets"], after["tickets"], "%s makes a version", name)
 		failsWithoutTrace(t, f, saboteur, id, v.do, "outbox down", func() { f.outbox.Fail = errors.New("outbox down") })
-		_, err = f.store.Advance(t.Context(), db.Ref{ID: id}, v.do)
+		_, err = f.store.Advance(t.Context(), tickets.Ref{ID: id}, v.do)
 		require.NoError(t, err, "%s once the faults are gone", name)
 		requireChain(t, f.store, id)
 	}
@@ -390,15 +392,15 @@ func TestE2EEveryTransitionIsAtomic(t *testing.T) {
 		slices.Collect(maps.Keys(seen)), "tables that verbs write")
 }
 
-func failsWithoutTrace(t *testing.T, f fixture, s saboteur, id string, do db.Decide, want string, arm func()) {
+func failsWithoutTrace(t *testing.T, f fixture, s saboteur, id string, do tickets.Decide, want string, arm func()) {
 	t.Helper()
 	before := contents(t, s.conn)
 	arm()
-	_, err := f.store.Advance(t.Context(), db.Ref{ID: id}, do)
+	_, err := f.store.Advance(t.Context(), tickets.Ref{ID: id}, do)
 	s.disarm(t)
 	f.outbox.Fail = nil
 	require.ErrorContains(t, err, want)
-	require.NotErrorIs(t, err, db.ErrUnavailable)
+	require.NotErrorIs(t, err, pg.ErrUnavailable)
 	require.Empty(t, approvals.ErrorCode(err), "not a refusal")
 	require.Equal(t, before, contents(t, s.conn))
 }
@@ -416,7 +418,7 @@ func TestSubmitIsAllOrNothing(t *testing.T) {
 		s.disarm(t)
 		f.outbox.Fail = nil
 		require.ErrorContains(t, err, want)
-		require.NotErrorIs(t, err, db.ErrUnavailable)
+		require.NotErrorIs(t, err, pg.ErrUnavailable)
 		require.Equal(t, empty, contents(t, s.conn))
 	}
 	tables := []string{"idempotency_keys", "tickets", "calls", "audit_events", "deliveries"}
@@ -479,17 +481,17 @@ func TestALostConnectionIsUnavailableAndLeavesNothing(t *testing.T) {
 		err := call()
 		s.disarm(t)
 		outbox.set(nil)
-		require.ErrorIs(t, err, db.ErrUnavailable, doing)
+		require.ErrorIs(t, err, pg.ErrUnavailable, doing)
 		require.Equal(t, before, contents(t, s.conn), doing)
 	}
 	for doing, arm := range advances {
 		fails("advance, "+doing, arm, func() error {
-			_, err := store.Advance(t.Context(), db.Ref{ID: id}, decide)
+			_, err := store.Advance(t.Context(), tickets.Ref{ID: id}, decide)
 			return err
 		})
 	}
 	fails("advance, while deciding", func() {}, func() error {
-		_, err := store.Advance(t.Context(), db.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		_, err := store.Advance(t.Context(), tickets.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			if err := s.kill(t.Context(), "application_name = 'countersign' AND state = 'idle in transaction'"); err != nil {
 				return approvals.Transition{}, err
 			}
@@ -497,7 +499,7 @@ func TestALostConnectionIsUnavailableAndLeavesNothing(t *testing.T) {
 		})
 		return err
 	})
-	_, err := store.Advance(t.Context(), db.Ref{ID: id}, decide)
+	_, err := store.Advance(t.Context(), tickets.Ref{ID: id}, decide)
 	require.NoError(t, err, "the next advance")
 	requireChain(t, store, id)
 
@@ -527,7 +529,7 @@ func TestASerializationFailureIsTriedAgain(t *testing.T) {
 	require.False(t, res.Replayed)
 	exec(t, s.conn, `ALTER SEQUENCE faults.fired RESTART`)
 	tries := 0
-	_, err = f.store.Advance(t.Context(), db.Ref{ID: res.Ticket.ID}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	_, err = f.store.Advance(t.Context(), tickets.Ref{ID: res.Ticket.ID}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		tries++
 		return verbs["Decide"].do(x, now)
 	})
@@ -616,7 +618,7 @@ func TestCommitWithALostResponseHappensOnce(t *testing.T) {
 	req := request(t, plan(stage(2)))
 	wire.armed.Store(true)
 	_, err := store.Submit(t.Context(), req)
-	require.ErrorIs(t, err, db.ErrUnavailable)
+	require.ErrorIs(t, err, pg.ErrUnavailable)
 	<-wire.lost
 	before := contents(t, conn)
 	require.NotEmpty(t, before["tickets"], "the commit happened")
@@ -627,10 +629,10 @@ func TestCommitWithALostResponseHappensOnce(t *testing.T) {
 	require.Equal(t, before, contents(t, conn), "and nothing was written again")
 
 	wire.armed.Store(true)
-	_, err = store.Advance(t.Context(), db.Ref{ID: res.Ticket.ID}, verbs["Decide"].do)
-	require.ErrorIs(t, err, db.ErrUnavailable)
+	_, err = store.Advance(t.Context(), tickets.Ref{ID: res.Ticket.ID}, verbs["Decide"].do)
+	require.ErrorIs(t, err, pg.ErrUnavailable)
 	<-wire.lost
-	_, err = store.Advance(t.Context(), db.Ref{ID: res.Ticket.ID}, verbs["Decide"].do)
+	_, err = store.Advance(t.Context(), tickets.Ref{ID: res.Ticket.ID}, verbs["Decide"].do)
 	require.Equal(t, approvals.CodeAlreadyDecided, approvals.ErrorCode(err), "the vote counted once: %v", err)
 	dbtest.RequireTrail(t, store, res.Ticket.ID, approvals.EventCreated, approvals.EventDecided, approvals.EventRefused)
 }
@@ -649,7 +651,7 @@ func holdSubmits(t *testing.T, url string) (release func()) {
 // with room for two more behind it.
 type small struct {
 	fixture
-	first    db.SubmitRequest
+	first    tickets.SubmitRequest
 	forget   context.CancelFunc // makes the first caller go away
 	answered chan error         // what the first caller is told
 	release  func()             // lets the committer go on
@@ -681,7 +683,7 @@ func setupSmall(t *testing.T) small {
 }
 
 // leave submits and goes away at once.
-func (f fixture) leave(t *testing.T, req db.SubmitRequest) {
+func (f fixture) leave(t *testing.T, req tickets.SubmitRequest) {
 	t.Helper()
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -696,21 +698,21 @@ func TestFullQueueIsReportedAndUsesNoKey(t *testing.T) {
 	f.leave(t, second)
 	f.leave(t, third)
 	_, err := f.store.Submit(t.Context(), fourth)
-	require.ErrorIs(t, err, db.ErrOverloaded)
+	require.ErrorIs(t, err, tickets.ErrOverloaded)
 	other := request(t, plan(stage(1)))
 	other.Submission.Caller = "who asks for little"
 	f.leave(t, other) // is taken all the same
 	f.release()
 	require.NoError(t, <-f.answered)
-	var res db.SubmitResult
+	var res tickets.SubmitResult
 	dbtest.Eventually(t, "room in the queue", func() bool {
 		res, err = f.store.Submit(t.Context(), fourth)
-		return !errors.Is(err, db.ErrOverloaded)
+		return !errors.Is(err, tickets.ErrOverloaded)
 	})
 	require.NoError(t, err)
 	require.False(t, res.Replayed)
 	f.store.Close()
-	for _, req := range []db.SubmitRequest{f.first, second, third, fourth, other} {
+	for _, req := range []tickets.SubmitRequest{f.first, second, third, fourth, other} {
 		requireChain(t, f.store, req.Submission.ID)
 	}
 }
@@ -723,12 +725,12 @@ func TestSubmitStaysIdempotentWhenItsCallerLeaves(t *testing.T) {
 	again := request(t, plan(stage(1)))
 	again.Key = f.first.Key
 	_, err := f.store.Submit(t.Context(), again)
-	require.ErrorIs(t, err, db.ErrKeyInProgress)
+	require.ErrorIs(t, err, tickets.ErrKeyInProgress)
 	f.release()
-	var res db.SubmitResult
+	var res tickets.SubmitResult
 	dbtest.Eventually(t, "the key to be answered", func() bool {
 		res, err = f.store.Submit(t.Context(), again)
-		return !errors.Is(err, db.ErrKeyInProgress)
+		return !errors.Is(err, tickets.ErrKeyInProgress)
 	})
 	require.NoError(t, err)
 	require.True(t, res.Replayed)
@@ -751,7 +753,7 @@ func TestCloseFinishesWhatIsQueuedAndTakesNoMore(t *testing.T) {
 	var err error
 	dbtest.Eventually(t, "the door to be shut", func() bool {
 		_, err = f.store.Submit(gone, request(t, plan(stage(1))))
-		return errors.Is(err, db.ErrUnavailable)
+		return errors.Is(err, pg.ErrUnavailable)
 	})
 	select {
 	case <-closed:

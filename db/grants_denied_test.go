@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 )
 
 func TestGrantDoesNotCoverACallThatAPersonDeniedOrStopped(t *testing.T) {
@@ -35,7 +35,7 @@ func TestGrantDoesNotCoverACallThatAPersonDeniedOrStopped(t *testing.T) {
 			require.Equal(t, approvals.Pending, submit("/db/prod", `{"pin": 1, "hard": true}`).State, "another spelling")
 			require.True(t, submit("/db/staging", body).UsesGrant(), "another path")
 			require.True(t, submit("/db/prod", `{"hard":false,"pin":1}`).UsesGrant(), "another body")
-			owner, err := f.store.Ticket(t.Context(), db.Ref{ID: owner.ID})
+			owner, err := f.store.Ticket(t.Context(), tickets.Ref{ID: owner.ID})
 			require.NoError(t, err)
 			require.Equal(t, 2, owner.Grant.Used)
 

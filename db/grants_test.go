@@ -10,6 +10,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 )
 
 func grantPlan(customer string) approvals.Plan {
@@ -18,7 +19,7 @@ func grantPlan(customer string) approvals.Plan {
 	return p
 }
 
-func approveWithGrant(calls int) db.Decide {
+func approveWithGrant(calls int) tickets.Decide {
 	return func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		d := approvals.Decision{Person: "ana", Verdict: approvals.Approve, Digest: x.Digest, Grant: &approvals.GrantTerms{Duration: time.Hour, Calls: calls}}
 		return x.Decide(person("ana"), d, directory, now)
@@ -26,12 +27,12 @@ func approveWithGrant(calls int) db.Decide {
 }
 
 // granted makes a request that a new grant covers.
-func granted(t *testing.T, s *db.Store, r *db.SubmitRequest) {
+func granted(t *testing.T, s *db.Store, r *tickets.SubmitRequest) {
 	t.Helper()
 	r.Plan = grantPlan(r.Submission.ID)
 	owner, err := s.Submit(t.Context(), request(t, r.Plan))
 	require.NoError(t, err)
-	_, err = s.Advance(t.Context(), db.Ref{ID: owner.Ticket.ID}, approveWithGrant(1))
+	_, err = s.Advance(t.Context(), tickets.Ref{ID: owner.Ticket.ID}, approveWithGrant(1))
 	require.NoError(t, err)
 }
 
@@ -95,13 +96,13 @@ func TestGrants(t *testing.T) {
 		owner, p := grant(t, 50)
 		first := f.submit(t, p)
 		require.True(t, first.UsesGrant())
-		tickets := submitAll(t, p, 20, func() {
-			_, err := other.EndGrant(t.Context(), db.Ref{ID: owner.ID}, person("bo"), revoked, directory)
+		all := submitAll(t, p, 20, func() {
+			_, err := other.EndGrant(t.Context(), tickets.Ref{ID: owner.ID}, person("bo"), revoked, directory)
 			require.NoError(t, err)
 		})
-		tickets[first.ID] = first
-		for id := range tickets {
-			x, err := f.store.Ticket(t.Context(), db.Ref{ID: id})
+		all[first.ID] = first
+		for id := range all {
+			x, err := f.store.Ticket(t.Context(), tickets.Ref{ID: id})
 			require.NoError(t, err)
 			require.Equal(t, approvals.Pending, x.State)
 		}
@@ -117,14 +118,14 @@ func TestGrants(t *testing.T) {
 		f := setup(t)
 		owner := f.advance(t, f.submit(t, grantPlan("a")).ID, approveWithGrant(2))
 		use := f.submit(t, grantPlan("a"))
-		_, err := f.store.EndGrant(t.Context(), db.Ref{ID: use.ID}, person("bo"), revoked, directory)
+		_, err := f.store.EndGrant(t.Context(), tickets.Ref{ID: use.ID}, person("bo"), revoked, directory)
 		require.Equal(t, approvals.CodeConflict, approvals.ErrorCode(err))
-		_, err = f.store.EndGrant(t.Context(), db.Ref{ID: owner.ID, Caller: "other"}, person("bo"), revoked, directory)
+		_, err = f.store.EndGrant(t.Context(), tickets.Ref{ID: owner.ID, Caller: "other"}, person("bo"), revoked, directory)
 		require.Equal(t, approvals.CodeNotFound, approvals.ErrorCode(err))
 		saboteur := sabotage(t, f.url)
 		before := contents(t, saboteur.conn)
 		saboteur.arm(t, "audit_events", "commit", "raise")
-		_, err = f.store.EndGrant(t.Context(), db.Ref{ID: owner.ID}, person("bo"), revoked, directory)
+		_, err = f.store.EndGrant(t.Context(), tickets.Ref{ID: owner.ID}, person("bo"), revoked, directory)
 		require.ErrorContains(t, err, "injected")
 		_, err = f.store.Submit(t.Context(), request(t, grantPlan("a")))
 		require.ErrorContains(t, err, "injected")

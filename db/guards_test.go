@@ -20,7 +20,10 @@ import (
 	"countersign/approvals"
 	"countersign/audit"
 	"countersign/db"
+	"countersign/db/callbacks"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
+	"countersign/db/tickets"
 )
 
 // SQLSTATEs of the refusals that are tested for.
@@ -36,7 +39,7 @@ const (
 func asService(t *testing.T, url string) *pgx.Conn {
 	t.Helper()
 	conn := superuser(t, url)
-	exec(t, conn, `SET SESSION AUTHORIZATION `+db.AppRole)
+	exec(t, conn, `SET SESSION AUTHORIZATION `+pg.AppRole)
 	return conn
 }
 
@@ -70,7 +73,7 @@ func refusedAtCommit(t *testing.T, conn *pgx.Conn, constraint string, statements
 func lived(t *testing.T, s *db.Store) string {
 	t.Helper()
 	id := prepare(t, s, verb{after: []string{"Decide", "Claim", "BeginExecution", "FinishExecution"}})
-	_, err := s.Advance(t.Context(), db.Ref{ID: id}, verbs["DeliveryFailed"].do)
+	_, err := s.Advance(t.Context(), tickets.Ref{ID: id}, verbs["DeliveryFailed"].do)
 	require.NoError(t, err)
 	return id
 }
@@ -93,8 +96,8 @@ func TestFactsAreNeverChanged(t *testing.T) {
 	require.Equal(t, before, contents(t, superuser(t, f.url)))
 }
 
-// sessions are both who may write tickets at all.
-func sessions(t *testing.T, url string) []*pgx.Conn {
+// sessionsOf are both who may write tickets at all.
+func sessionsOf(t *testing.T, url string) []*pgx.Conn {
 	t.Helper()
 	return []*pgx.Conn{asService(t, url), superuser(t, url)}
 }
@@ -111,7 +114,7 @@ func TestATicketChangesByANewVersionOnly(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	f.submit(t, plan(stage(1)))
-	for _, conn := range sessions(t, f.url) {
+	for _, conn := range sessionsOf(t, f.url) {
 		refused(t, conn, restrictViolation, `UPDATE tickets SET state = 'cancelled', finished_at = now(), wake_at = NULL`)
 		refused(t, conn, restrictViolation, `UPDATE tickets SET reminders = 1`)
 		refused(t, conn, restrictViolation, `UPDATE tickets SET version = version - 1`)
@@ -126,7 +129,7 @@ func TestNoVersionCommitsWithoutItsEvent(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	id := f.submit(t, plan(stage(1))).ID
-	for _, conn := range sessions(t, f.url) {
+	for _, conn := range sessionsOf(t, f.url) {
 		before := contents(t, superuser(t, f.url))
 		refusedAtCommit(t, conn, "version_has_its_event", step)
 		refusedAtCommit(t, conn, "version_has_its_event", `UPDATE tickets SET version = version + 2`, event)
@@ -154,7 +157,7 @@ func TestAPersonDecidesOnce(t *testing.T) {
 	require.Equal(t, approvals.CodeAlreadyDecided, approvals.ErrorCode(err), "by the domain")
 	const again = `INSERT INTO decisions (ticket_id, person, in_place_of, seq, stage, verdict, comment, digest, groups, via, ref, message_ts, at)
 		SELECT ticket_id, $2, $3, $4, $5, $6, 'why', digest, '{}', '', '', '', now() FROM decisions WHERE ticket_id = $1`
-	for _, conn := range sessions(t, f.url) {
+	for _, conn := range sessionsOf(t, f.url) {
 		for _, vote := range []struct {
 			person, inPlaceOf string
 			seq, stage        int
@@ -382,8 +385,8 @@ func TestDatabaseEnumsMatchTheDomain(t *testing.T) {
 	require.ElementsMatch(t, texts(approvals.CallbackPending, approvals.CallbackDelivered, approvals.CallbackExhausted),
 		words(t, conn, "deliveries", "deliveries_state_check"))
 	require.ElementsMatch(t, []string{"", approvals.PayloadFull, approvals.PayloadThin}, words(t, conn, "calls", "calls_callback_payload_check"))
-	require.ElementsMatch(t, texts(db.Auto, db.Manual), words(t, conn, "deliveries", "deliveries_trigger_check"))
-	require.ElementsMatch(t, texts(db.Unverified, db.Verified, db.Waived), words(t, conn, "callback_endpoints", "callback_endpoints_verification_check"))
+	require.ElementsMatch(t, texts(callbacks.Auto, callbacks.Manual), words(t, conn, "deliveries", "deliveries_trigger_check"))
+	require.ElementsMatch(t, texts(callbacks.Unverified, callbacks.Verified, callbacks.Waived), words(t, conn, "callback_endpoints", "callback_endpoints_verification_check"))
 	final := slices.DeleteFunc(approvals.States(), func(s approvals.State) bool { return !s.Final() })
 	require.ElementsMatch(t, texts(final...), words(t, conn, "tickets", "final_has_finished"))
 }
@@ -591,7 +594,7 @@ FROM acl LEFT JOIN pg_roles r ON r.oid = grantee WHERE grantee = 0 OR rolname = 
 func TestTheServiceMayDoWhatIsListedAndNoMore(t *testing.T) {
 	t.Parallel()
 	conn := superuser(t, dbtest.Database(t))
-	rows, err := conn.Query(t.Context(), privilegesSQL, db.AppRole)
+	rows, err := conn.Query(t.Context(), privilegesSQL, pg.AppRole)
 	require.NoError(t, err)
 	got, err := pgx.CollectRows(rows, pgx.RowTo[string])
 	require.NoError(t, err)
@@ -603,7 +606,7 @@ func TestTheServiceMayDoWhatIsListedAndNoMore(t *testing.T) {
 		(SELECT count(*) FROM pg_shdepend WHERE refclassid = 'pg_authid'::regclass AND refobjid = r.oid AND deptype = 'o'),
 		(SELECT count(*) FROM pg_auth_members WHERE member = r.oid),
 		rolsuper OR rolcreaterole OR rolcreatedb OR rolcanlogin OR rolreplication OR rolbypassrls
-		FROM pg_roles r WHERE rolname = $1`, db.AppRole).Scan(&owned, &memberships, &attributes))
+		FROM pg_roles r WHERE rolname = $1`, pg.AppRole).Scan(&owned, &memberships, &attributes))
 	require.Zero(t, owned, "things owned, in any database")
 	require.Zero(t, memberships, "roles that it could become")
 	require.False(t, attributes, "powers of the role itself")
@@ -730,12 +733,12 @@ func TestEventsOfABrokenTrailAreNotMadeUp(t *testing.T) {
 	conn := superuser(t, f.url)
 	exec(t, conn, `SET session_replication_role = replica`)
 	exec(t, conn, `UPDATE audit_events SET data = '{"epoch": "no number"}'`)
-	_, err := f.store.Events(t.Context(), db.Ref{ID: id}, 0, 10)
+	_, err := f.store.Events(t.Context(), tickets.Ref{ID: id}, 0, 10)
 	require.ErrorContains(t, err, "read the data of event "+id+"/1")
-	more, err := f.store.Events(t.Context(), db.Ref{ID: id}, 1, 10)
+	more, err := f.store.Events(t.Context(), tickets.Ref{ID: id}, 1, 10)
 	require.NoError(t, err)
 	require.Empty(t, more, "after the last")
-	_, err = f.store.Events(t.Context(), db.Ref{ID: "tkt_00000000000000000000000000"}, 0, 10)
+	_, err = f.store.Events(t.Context(), tickets.Ref{ID: "tkt_00000000000000000000000000"}, 0, 10)
 	require.Equal(t, approvals.CodeNotFound, approvals.ErrorCode(err))
 }
 

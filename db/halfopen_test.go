@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
 )
 
 // proxied returns a URL that leads to the same database through a proxy.
@@ -58,7 +58,7 @@ func TestTheProxyRecognisesTheCommitOfATicket(t *testing.T) {
 	req := request(t, plan(stage(2)))
 	stop := proxy.AtCommit(func() dbtest.Fate { return dbtest.Lost })
 	_, err := store.Submit(t.Context(), req)
-	require.ErrorIs(t, err, db.ErrUnavailable)
+	require.ErrorIs(t, err, pg.ErrUnavailable)
 	stop()
 	again, err := store.Submit(t.Context(), req)
 	require.NoError(t, err)

@@ -8,18 +8,19 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/db"
+	"countersign/db/execution"
 )
 
-func beatOf(t *testing.T, s *db.Store, worker string) db.Beat {
+func beatOf(t *testing.T, s *db.Store, worker string) execution.Beat {
 	t.Helper()
 	beats, err := s.Heartbeats(t.Context())
 	require.NoError(t, err)
-	i := slices.IndexFunc(beats, func(b db.Beat) bool { return b.Worker == worker })
+	i := slices.IndexFunc(beats, func(b execution.Beat) bool { return b.Worker == worker })
 	require.NotEqual(t, -1, i, "%s is not among %v", worker, beats)
 	return beats[i]
 }
 
-func dismiss(t *testing.T, s *db.Store, last db.Beat) bool {
+func dismiss(t *testing.T, s *db.Store, last execution.Beat) bool {
 	t.Helper()
 	dismissed, err := s.Dismiss(t.Context(), last)
 	require.NoError(t, err)

@@ -19,6 +19,8 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
+	"countersign/db/tickets"
 )
 
 // asked is what a client asks of a ticket.
@@ -47,13 +49,13 @@ func (a asked) decide(x approvals.Ticket, now time.Time) (approvals.Transition, 
 }
 
 // ask does what a client wants, with the store.
-func ask(ctx context.Context, s *db.Store, req db.SubmitRequest, a asked) told {
+func ask(ctx context.Context, s *db.Store, req tickets.SubmitRequest, a asked) told {
 	var x approvals.Ticket
 	var err error
-	ref := db.Ref{ID: req.Submission.ID}
+	ref := tickets.Ref{ID: req.Submission.ID}
 	switch a.verb {
 	case "submit":
-		var res db.SubmitResult
+		var res tickets.SubmitResult
 		res, err = s.Submit(ctx, req)
 		x = res.Ticket
 	case "poll":
@@ -61,7 +63,7 @@ func ask(ctx context.Context, s *db.Store, req db.SubmitRequest, a asked) told {
 	default:
 		x, err = s.Advance(ctx, ref, a.decide)
 	}
-	if errors.Is(err, db.ErrUnavailable) {
+	if errors.Is(err, pg.ErrUnavailable) {
 		return told{unanswered: true}
 	}
 	if err != nil {
@@ -72,7 +74,7 @@ func ask(ctx context.Context, s *db.Store, req db.SubmitRequest, a asked) told {
 
 // domain is the ticket as the pure verbs make it, one after the other: what the store says has to be
 // what they would have said in some order that agrees with who waited for whom.
-func domain(req db.SubmitRequest, now time.Time) porcupine.Model {
+func domain(req tickets.SubmitRequest, now time.Time) porcupine.Model {
 	step := func(x approvals.Ticket, a asked) (told, approvals.Ticket) {
 		var tr approvals.Transition
 		var err error
@@ -115,7 +117,7 @@ func summary(state any) string {
 
 // history runs concurrent clients against one ticket on two replicas, and cuts some of their connections. A final
 // client polls. With stale, it gets the first state, which is a seeded bug.
-func history(t *testing.T, stores []*db.Store, r *rand.Rand, req db.SubmitRequest, stale bool) []porcupine.Operation {
+func history(t *testing.T, stores []*db.Store, r *rand.Rand, req tickets.SubmitRequest, stale bool) []porcupine.Operation {
 	t.Helper()
 	var clock atomic.Int64
 	var mu sync.Mutex

@@ -8,7 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/auditlog"
+	"countersign/db/execution"
 	"countersign/db/tickets"
 )
 
@@ -21,16 +22,16 @@ func TestSendIntentRespectsHaltAndRestoreStop(t *testing.T) {
 		set, lift string
 		want      error
 	}{
-		{`UPDATE river_queue SET paused_at = now()`, `UPDATE river_queue SET paused_at = NULL`, db.ErrHalted},
-		{`INSERT INTO audit_status (part, held, red_since, reason) VALUES ('signer', true, now(), 'of the test')`, `DELETE FROM audit_status`, db.ErrLogHeld},
+		{`UPDATE river_queue SET paused_at = now()`, `UPDATE river_queue SET paused_at = NULL`, execution.ErrHalted},
+		{`INSERT INTO audit_status (part, held, red_since, reason) VALUES ('signer', true, now(), 'of the test')`, `DELETE FROM audit_status`, execution.ErrLogHeld},
 		{`INSERT INTO audit_status (part, timeline) VALUES ('signer', '7/00000001')`, `UPDATE audit_status SET timeline = server_timeline()`, tickets.ErrLogUnchecked},
 	} {
 		unclaimed, claimed := prepare(t, f.store, verb{after: []string{"Decide"}}), prepare(t, f.store, verb{after: []string{"Decide", "Claim"}})
 		exec(t, super, hold.set)
-		_, err := f.store.Claim(t.Context(), unclaimed, func(approvals.Ticket) []db.Lane { return nil }, claimNow)
+		_, err := f.store.Claim(t.Context(), unclaimed, func(approvals.Ticket) []execution.Lane { return nil }, claimNow)
 		require.ErrorIs(t, err, hold.want, "at the claim")
 		require.ErrorIs(t, begin(t, f.store, claimed), hold.want, "at the door")
-		x, err := f.store.Ticket(t.Context(), db.Ref{ID: claimed})
+		x, err := f.store.Ticket(t.Context(), tickets.Ref{ID: claimed})
 		require.NoError(t, err)
 		require.Equal(t, approvals.Approved, x.State, "nothing was written")
 		exec(t, super, hold.lift)
@@ -48,12 +49,12 @@ func TestOnlyAHealthyCheckRecordsTheTimeline(t *testing.T) {
 		require.NoError(t, super.QueryRow(t.Context(), `SELECT timeline = server_timeline() FROM audit_status WHERE part = 'signer'`).Scan(&here))
 		return here
 	}
-	require.NoError(t, log.Report(t.Context(), db.Signer, "", false))
+	require.NoError(t, log.Report(t.Context(), auditlog.Signer, "", false))
 	require.True(t, seen())
 	exec(t, super, `UPDATE audit_status SET timeline = '7/00000001'`)
-	require.NoError(t, log.Report(t.Context(), db.Signer, "the file is gone", false))
+	require.NoError(t, log.Report(t.Context(), auditlog.Signer, "the file is gone", false))
 	require.False(t, seen())
-	require.NoError(t, log.Report(t.Context(), db.Signer, "", false))
+	require.NoError(t, log.Report(t.Context(), auditlog.Signer, "", false))
 	require.True(t, seen())
 }
 
@@ -81,15 +82,15 @@ func TestRestoreStopDatesFromTheLatestRestore(t *testing.T) {
 		require.NoError(t, super.QueryRow(t.Context(), `SELECT coalesce(held_since, 'epoch') FROM audit_status WHERE part = 'signer'`).Scan(&at))
 		return at
 	}
-	require.NoError(t, log.Report(t.Context(), db.Signer, "the file is gone", false))
+	require.NoError(t, log.Report(t.Context(), auditlog.Signer, "the file is gone", false))
 	require.Equal(t, time.Unix(0, 0).UTC(), since().UTC(), "calls are made while it has only stopped")
-	require.NoError(t, log.Report(t.Context(), db.Signer, "it is older", true))
+	require.NoError(t, log.Report(t.Context(), auditlog.Signer, "it is older", true))
 	first := since()
-	require.NoError(t, log.Report(t.Context(), db.Signer, "it is older", true))
-	require.NoError(t, log.Report(t.Context(), db.Signer, "", false))
+	require.NoError(t, log.Report(t.Context(), auditlog.Signer, "it is older", true))
+	require.NoError(t, log.Report(t.Context(), auditlog.Signer, "", false))
 	require.Equal(t, first, since(), "it stays held, since then")
 	exec(t, super, `UPDATE audit_status SET timeline = '7/00000001'`)
-	require.NoError(t, log.Report(t.Context(), db.Signer, "it is older", true))
+	require.NoError(t, log.Report(t.Context(), auditlog.Signer, "it is older", true))
 	require.Greater(t, since(), first)
 }
 
@@ -102,7 +103,7 @@ func TestLogFaultIsRecordedWithAnyBytes(t *testing.T) {
 		"the answer was 500 Gr\xf6\xdfe\x00": "the answer was 500 Gr\uFFFDe\uFFFD",
 		"x" + strings.Repeat("\u00e9", 1000): "x" + strings.Repeat("\u00e9", 999), // and half of one more
 	} {
-		require.NoError(t, log.Report(t.Context(), db.Signer, given, false))
+		require.NoError(t, log.Report(t.Context(), auditlog.Signer, given, false))
 		troubles, err := log.Troubles(t.Context())
 		require.NoError(t, err)
 		require.Len(t, troubles, 1)

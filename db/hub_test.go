@@ -15,6 +15,8 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/feed"
+	"countersign/db/tickets"
 )
 
 // patience is longer than anything here may take: what has not come by then does not come.
@@ -60,7 +62,7 @@ func (f fixture) submitMany(t *testing.T, n int) []string {
 	return ids
 }
 
-func signalled(t *testing.T, sub *db.Subscription, what string) {
+func signalled(t *testing.T, sub *feed.Subscription, what string) {
 	t.Helper()
 	timer := time.NewTimer(patience)
 	defer timer.Stop()
@@ -77,9 +79,9 @@ func TestE2EAThousandWaitersCostNoQueriesOfTheirOwn(t *testing.T) {
 	ids := f.submitMany(t, 1000)
 	other, asked := f.counted(t)
 	go other.Listen(t.Context())
-	subs := make([]*db.Subscription, len(ids))
+	subs := make([]*feed.Subscription, len(ids))
 	for i, id := range ids {
-		subs[i] = other.Subscribe(db.Topic{Ticket: id})
+		subs[i] = other.Subscribe(feed.Topic{Ticket: id})
 		_, past := subs[i].Past(1)
 		require.False(t, past, "nothing is known yet")
 	}
@@ -92,7 +94,7 @@ func TestE2EAThousandWaitersCostNoQueriesOfTheirOwn(t *testing.T) {
 		c, err := sub.Next(ctx, 1)
 		cancel()
 		require.NoError(t, err, "wait for ticket %d", i)
-		require.Equal(t, db.Change{ID: ids[i], Version: 2, State: approvals.Pending, Caller: "payroll-bot"}, c, "the change")
+		require.Equal(t, feed.Change{ID: ids[i], Version: 2, State: approvals.Pending, Caller: "payroll-bot"}, c, "the change")
 	}
 	require.Less(t, asked.statements.Load(), int64(150), "statements for a thousand waiters")
 	for i, sub := range subs[50:] {
@@ -104,14 +106,14 @@ func TestWaiterIsNotWokenForAKnownVersion(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	id := f.submit(t, plan(stage(2))).ID
-	sub := f.store.Subscribe(db.Topic{Ticket: id})
+	sub := f.store.Subscribe(feed.Topic{Ticket: id})
 	defer sub.Close()
 	_, past := sub.Past(2)
 	require.False(t, past)
 	_, err := f.decide(t, id, "ana", approvals.Approve)
 	require.NoError(t, err)
 	require.Empty(t, sub.C, "woken for version 2, which it knows")
-	_, err = f.store.Advance(t.Context(), db.Ref{ID: id}, func(approvals.Ticket, time.Time) (approvals.Transition, error) {
+	_, err = f.store.Advance(t.Context(), tickets.Ref{ID: id}, func(approvals.Ticket, time.Time) (approvals.Transition, error) {
 		return approvals.Transition{}, nil
 	})
 	require.NoError(t, err)
@@ -136,7 +138,7 @@ func TestE2ENothingIsLostWhileTheListeningConnectionIsCut(t *testing.T) {
 		return n
 	}
 	for i, id := range ids {
-		sub := other.Subscribe(db.Topic{Ticket: id})
+		sub := other.Subscribe(feed.Topic{Ticket: id})
 		_, past := sub.Past(1)
 		require.False(t, past)
 		if i%5 == 0 {
@@ -153,7 +155,7 @@ func TestE2EWaitersLearnThatATicketIsGone(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	id := f.submit(t, plan(stage(1))).ID
-	sub := f.store.Subscribe(db.Topic{Ticket: id})
+	sub := f.store.Subscribe(feed.Topic{Ticket: id})
 	defer sub.Close()
 	root := superuser(t, f.url)
 	for _, q := range []string{`SET session_replication_role = replica`, `DELETE FROM tickets`} {
@@ -171,13 +173,13 @@ func TestACallersSubscriptionHearsOfItsTicketsOnly(t *testing.T) {
 	f := setup(t)
 	other, _ := f.counted(t)
 	go other.Listen(t.Context())
-	own, all, foreign := other.Subscribe(db.Topic{Caller: "payroll-bot"}), other.Subscribe(db.Topic{}), other.Subscribe(db.Topic{Caller: "crm-bot"})
-	for _, sub := range []*db.Subscription{own, all, foreign} { // what comes behind it is found, announced or not
+	own, all, foreign := other.Subscribe(feed.Topic{Caller: "payroll-bot"}), other.Subscribe(feed.Topic{}), other.Subscribe(feed.Topic{Caller: "crm-bot"})
+	for _, sub := range []*feed.Subscription{own, all, foreign} { // what comes behind it is found, announced or not
 		signalled(t, sub, "the first horizon")
 		sub.Take()
 	}
 	id := f.submit(t, plan(stage(1))).ID
-	for name, sub := range map[string]*db.Subscription{"the caller's": own, "everybody's": all} {
+	for name, sub := range map[string]*feed.Subscription{"the caller's": own, "everybody's": all} {
 		require.Eventually(t, func() bool { return slices.Contains(sub.Take().IDs, id) }, patience, 5*time.Millisecond, name)
 	}
 	require.Empty(t, foreign.Take().IDs, "another caller's")
@@ -187,14 +189,14 @@ func TestE2EResyncFindsUnannouncedChanges(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	deaf, _ := f.counted(t) // it does not listen
-	sub := deaf.Subscribe(db.Topic{Caller: "payroll-bot"})
+	sub := deaf.Subscribe(feed.Topic{Caller: "payroll-bot"})
 	defer sub.Close()
 	signalled(t, sub, "the first horizon")
 	first := sub.Take()
 	require.True(t, first.Lost, "of what was before, nothing is known")
 	require.Positive(t, first.Horizon, "the horizon")
 	id := f.submit(t, plan(stage(1))).ID
-	var news db.News
+	var news feed.News
 	require.Eventually(t, func() bool { news = sub.Take(); return len(news.IDs) > 0 }, patience, 20*time.Millisecond, "news")
 	require.Equal(t, []string{id}, news.IDs, "found without having been told")
 	require.False(t, news.Lost)
@@ -204,7 +206,7 @@ func TestE2EResyncFindsUnannouncedChanges(t *testing.T) {
 func TestE2ESlowSubscriberGetsAnOverflowSignal(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	sub := f.store.Subscribe(db.Topic{Caller: "payroll-bot"})
+	sub := f.store.Subscribe(feed.Topic{Caller: "payroll-bot"})
 	defer sub.Close()
 	signalled(t, sub, "the first horizon")
 	require.True(t, sub.Take().Lost)

@@ -9,11 +9,13 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/slackstate"
+	"countersign/db/tickets"
 	"countersign/internal/call/repeat"
 )
 
 // heldRequest is a request without a key that waits for its outcome. Requests with the same path are equal.
-func heldRequest(t *testing.T, path, preset string, changes ...func(*approvals.Submission)) db.SubmitRequest {
+func heldRequest(t *testing.T, path, preset string, changes ...func(*approvals.Submission)) tickets.SubmitRequest {
 	t.Helper()
 	r := request(t, plan(stage(1)))
 	r.Submission.Call.Path, r.Submission.Callback = path, nil
@@ -22,11 +24,11 @@ func heldRequest(t *testing.T, path, preset string, changes ...func(*approvals.S
 	}
 	waiting := &repeat.Request{Identity: repeat.Identify(r.Submission, preset), Effect: repeat.EffectOf(r.Submission.Call), MayRead: true}
 	waiting.Key = repeat.KeyOfClient("", "", waiting.Identity)
-	r.Join = &db.Join{Mode: db.JoinUncollected, Request: waiting.Digest, Waiting: waiting}
+	r.Join = &tickets.Join{Mode: tickets.JoinUncollected, Request: waiting.Digest, Waiting: waiting}
 	return r
 }
 
-func submitted(t *testing.T, s *db.Store, r db.SubmitRequest) db.SubmitResult {
+func submitted(t *testing.T, s *db.Store, r tickets.SubmitRequest) tickets.SubmitResult {
 	t.Helper()
 	result, err := s.Submit(t.Context(), r)
 	require.NoError(t, err)
@@ -36,7 +38,7 @@ func submitted(t *testing.T, s *db.Store, r db.SubmitRequest) db.SubmitResult {
 func sendCall(t *testing.T, s *db.Store, id string) {
 	t.Helper()
 	for _, name := range []string{"Decide", "Claim", "BeginExecution", "FinishExecution"} {
-		_, err := s.Advance(t.Context(), db.Ref{ID: id}, verbs[name].do)
+		_, err := s.Advance(t.Context(), tickets.Ref{ID: id}, verbs[name].do)
 		require.NoError(t, err, name)
 	}
 }
@@ -69,7 +71,7 @@ func waiterWrites() map[string]write {
 		"RefreshCards": func(t *testing.T, s *stand) func(context.Context, *db.Store) (any, error) {
 			t.Helper()
 			c := s.prepareCard(t, s.submit(t, plan(stage(1))))
-			s.posted(t, c.Handle, db.Shown{Channel: "C0X", TS: s.name(), Version: 1})
+			s.posted(t, c.Handle, slackstate.Shown{Channel: "C0X", TS: s.name(), Version: 1})
 			return func(ctx context.Context, lossy *db.Store) (any, error) {
 				return nil, lossy.RefreshCards(ctx, []string{c.TicketID})
 			}
@@ -146,7 +148,7 @@ func TestJoins(t *testing.T) {
 	})
 	t.Run("AllowedCallIsJoinedOnlyOnceItsClientHasLeft", func(t *testing.T) {
 		t.Parallel()
-		allowed := func() db.SubmitRequest {
+		allowed := func() tickets.SubmitRequest {
 			r := heldRequest(t, "/former-allowed", "")
 			r.Plan.Action, r.Plan.Stages = approvals.ActionAllow, nil
 			return r
@@ -159,9 +161,9 @@ func TestJoins(t *testing.T) {
 	})
 	t.Run("ReleasedJoinFieldsStillWork", func(t *testing.T) {
 		t.Parallel()
-		released := func() db.SubmitRequest {
+		released := func() tickets.SubmitRequest {
 			r := heldRequest(t, "/released", "")
-			r.Join = &db.Join{Mode: db.JoinUncollected, Request: [32]byte{1}}
+			r.Join = &tickets.Join{Mode: tickets.JoinUncollected, Request: [32]byte{1}}
 			return r
 		}
 		id := submitted(t, s, released()).Ticket.ID
@@ -179,7 +181,7 @@ func TestJoins(t *testing.T) {
 		}
 		otherBody := func(s *approvals.Submission) { s.Call.Body = []byte(`{"reason":"else"}`) }
 		denied, sent, waiting, nearby := open(), open(), open(), open(otherBody)
-		_, err := s.Advance(t.Context(), db.Ref{ID: denied.ID}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		_, err := s.Advance(t.Context(), tickets.Ref{ID: denied.ID}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			return x.Decide(person("ana"), approvals.Decision{Person: "ana", Verdict: approvals.Deny, Comment: "no", Digest: x.Digest}, directory, now)
 		})
 		require.NoError(t, err)

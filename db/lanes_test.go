@@ -14,6 +14,8 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/execution"
+	"countersign/db/tickets"
 	"countersign/internal/health"
 	"countersign/internal/incident"
 )
@@ -38,8 +40,8 @@ func (f fixture) readies(t *testing.T, n int, caller string) (out []string) {
 	return out
 }
 
-func through(lanes ...db.Lane) func(approvals.Ticket) []db.Lane {
-	return func(approvals.Ticket) []db.Lane { return lanes }
+func through(lanes ...execution.Lane) func(approvals.Ticket) []execution.Lane {
+	return func(approvals.Ticket) []execution.Lane { return lanes }
 }
 
 func claimNow(t approvals.Ticket, _ func() error, now time.Time) (approvals.Transition, error) {
@@ -47,13 +49,13 @@ func claimNow(t approvals.Ticket, _ func() error, now time.Time) (approvals.Tran
 }
 
 // claim is a claim of any worker.
-func claim(ctx context.Context, s *db.Store, id string, lanes ...db.Lane) error {
+func claim(ctx context.Context, s *db.Store, id string, lanes ...execution.Lane) error {
 	_, err := s.Claim(ctx, id, through(lanes...), claimNow)
 	return err
 }
 
 // ends ends a claimed call without an answer or a byte sent.
-func (f fixture) ends(t *testing.T, id string, v db.CallHealth, lanes ...db.Lane) {
+func (f fixture) ends(t *testing.T, id string, v execution.CallHealth, lanes ...execution.Lane) {
 	t.Helper()
 	_, err := f.store.EndAttempt(t.Context(), id, lanes, v, incident.Evidence{}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Abandon(x.Epoch, now)
@@ -71,13 +73,13 @@ func (f fixture) taken(t *testing.T, lane string, n int) []string {
 // requireNoRoom asserts that a lane was full, and says for how long and whether it is shut.
 func requireNoRoom(t *testing.T, err error, lane string) (wait time.Duration, open bool) {
 	t.Helper()
-	var full *db.NoRoomError
+	var full *execution.NoRoomError
 	require.ErrorAs(t, err, &full)
 	require.Equal(t, lane, full.Lane)
 	return full.Wait, full.Open
 }
 
-var billing = db.Lane{Upstream: "billing", Slots: 3}
+var billing = execution.Lane{Upstream: "billing", Slots: 3}
 
 func TestE2EConcurrentClaimsRespectTheLimit(t *testing.T) {
 	t.Parallel()
@@ -90,7 +92,7 @@ func TestE2EConcurrentClaimsRespectTheLimit(t *testing.T) {
 		store := []*db.Store{f.store, other}[i%2]
 		claims.Go(func() {
 			err := claim(t.Context(), store, id, billing)
-			var none *db.NoRoomError
+			var none *execution.NoRoomError
 			switch {
 			case err == nil:
 				got.Add(1)
@@ -111,7 +113,7 @@ func TestE2EConcurrentClaimsRespectTheLimit(t *testing.T) {
 	require.Equal(t, "upstream/billing", lines[0].Lane)
 	require.Equal(t, []int{13, 3}, []int{lines[0].Waiting, lines[0].Claimed})
 	for _, id := range ids {
-		x, err := f.store.Ticket(t.Context(), db.Ref{ID: id})
+		x, err := f.store.Ticket(t.Context(), tickets.Ref{ID: id})
 		require.NoError(t, err)
 		if x.Worker == "" {
 			dbtest.RequireTrail(t, f.store, id, approvals.EventCreated, approvals.EventApproved)
@@ -125,7 +127,7 @@ func TestE2EQueuedCallIsNotUnstartedAndIsRemovedWhenFinal(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	ids := f.readies(t, 2, "payroll-bot")
-	one := db.Lane{Upstream: "billing", Slots: 1}
+	one := execution.Lane{Upstream: "billing", Slots: 1}
 	require.NoError(t, claim(t.Context(), f.store, ids[0], one))
 	requireNoRoom(t, claim(t.Context(), f.store, ids[1], one), "upstream/billing")
 	past(t, f)(`UPDATE tickets SET updated_at = updated_at - interval '2 minutes'`)
@@ -155,7 +157,7 @@ func TestE2EQueuedCallIsNotUnstartedAndIsRemovedWhenFinal(t *testing.T) {
 func TestQueueOrdersByFewestRunningCallsThenAge(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	lane := db.Lane{Upstream: "billing", Slots: 2}
+	lane := execution.Lane{Upstream: "billing", Slots: 2}
 	greedy := f.readies(t, 5, "greedy")
 	modest := f.readies(t, 2, "modest")
 	for _, id := range greedy[:2] {
@@ -165,7 +167,7 @@ func TestQueueOrdersByFewestRunningCallsThenAge(t *testing.T) {
 		requireNoRoom(t, claim(t.Context(), f.store, id, lane), "upstream/billing")
 	}
 	elsewhere := f.ready(t, "modest", "elsewhere")
-	require.NoError(t, claim(t.Context(), f.store, elsewhere, db.Lane{Upstream: "elsewhere", Slots: 1}))
+	require.NoError(t, claim(t.Context(), f.store, elsewhere, execution.Lane{Upstream: "elsewhere", Slots: 1}))
 	require.Equal(t, []string{modest[0]}, f.taken(t, "upstream/billing", 1), "who has nothing there goes before who came first")
 	require.Equal(t, []string{modest[1], greedy[2]}, f.taken(t, "upstream/billing", 2))
 	require.Equal(t, greedy[3:], f.taken(t, "upstream/billing", 9), "the oldest of one caller first")
@@ -174,12 +176,12 @@ func TestQueueOrdersByFewestRunningCallsThenAge(t *testing.T) {
 func TestCallerMayHaveItsOwnBoundWhicheverUpstreamItCalls(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	own := db.Lane{Caller: "payroll-bot", Slots: 1}
-	rated := db.Lane{Upstream: "billing", Limits: health.Limits{Rate: health.Rate{N: 1, Per: time.Hour}}}
+	own := execution.Lane{Caller: "payroll-bot", Slots: 1}
+	rated := execution.Lane{Upstream: "billing", Limits: health.Limits{Rate: health.Rate{N: 1, Per: time.Hour}}}
 	first, second := f.ready(t, "payroll-bot", "elsewhere"), f.ready(t, "payroll-bot", "billing")
 	require.NoError(t, claim(t.Context(), f.store, first, own))
 	requireNoRoom(t, claim(t.Context(), f.store, second, rated, own), "caller/payroll-bot")
-	f.ends(t, first, db.Nothing, own)
+	f.ends(t, first, execution.Nothing, own)
 	require.Equal(t, []string{second}, f.taken(t, "caller/payroll-bot", 1))
 	require.NoError(t, claim(t.Context(), f.store, second, rated, own), "the token it could not use before was not taken")
 }
@@ -187,7 +189,7 @@ func TestCallerMayHaveItsOwnBoundWhicheverUpstreamItCalls(t *testing.T) {
 func TestRateLimitAdmitsAndReportsTheNextTime(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	lane := db.Lane{Upstream: "billing", Limits: health.Limits{Rate: health.Rate{N: 2, Per: time.Hour}}}
+	lane := execution.Lane{Upstream: "billing", Limits: health.Limits{Rate: health.Rate{N: 2, Per: time.Hour}}}
 	ids := f.readies(t, 2, "payroll-bot")
 	require.NoError(t, claim(t.Context(), f.store, ids[0], lane))
 	wait, open := requireNoRoom(t, claim(t.Context(), f.store, ids[1], lane), "upstream/billing")
@@ -206,14 +208,14 @@ func TestRateLimitAdmitsAndReportsTheNextTime(t *testing.T) {
 func TestBreakerStaysOpenUntilATrialSucceeds(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	lane := db.Lane{Upstream: "billing", Limits: health.Limits{Breaker: health.Breaker{Failures: 2, For: time.Hour}}}
+	lane := execution.Lane{Upstream: "billing", Limits: health.Limits{Breaker: health.Breaker{Failures: 2, For: time.Hour}}}
 	ids := f.readies(t, 6, "payroll-bot")
 	for _, id := range ids[:3] {
 		require.NoError(t, claim(t.Context(), f.store, id, lane))
 	}
-	f.ends(t, ids[0], db.Unwell, lane)
-	f.ends(t, ids[1], db.Nothing, lane)
-	f.ends(t, ids[2], db.Unwell, lane)
+	f.ends(t, ids[0], execution.Unwell, lane)
+	f.ends(t, ids[1], execution.Nothing, lane)
+	f.ends(t, ids[2], execution.Unwell, lane)
 	wait, open := requireNoRoom(t, claim(t.Context(), f.store, ids[3], lane), "upstream/billing")
 	require.True(t, open)
 	require.Greater(t, wait, 59*time.Minute)
@@ -225,15 +227,15 @@ func TestBreakerStaysOpenUntilATrialSucceeds(t *testing.T) {
 	require.NoError(t, claim(t.Context(), f.store, ids[3], lane), "the trial")
 	_, open = requireNoRoom(t, claim(t.Context(), f.store, ids[4], lane), "upstream/billing")
 	require.False(t, open)
-	f.ends(t, ids[3], db.Nothing, lane)
+	f.ends(t, ids[3], execution.Nothing, lane)
 	require.NoError(t, claim(t.Context(), f.store, ids[3], lane), "a trial that was not made is followed by another")
-	f.ends(t, ids[3], db.Unwell, lane)
+	f.ends(t, ids[3], execution.Unwell, lane)
 	_, open = requireNoRoom(t, claim(t.Context(), f.store, ids[4], lane), "upstream/billing")
 	require.True(t, open)
 
 	over()
 	require.NoError(t, claim(t.Context(), f.store, ids[4], lane))
-	f.ends(t, ids[4], db.Well, lane)
+	f.ends(t, ids[4], execution.Well, lane)
 	for _, id := range ids[:3] {
 		require.NoError(t, claim(t.Context(), f.store, id, lane), "all is well again")
 	}
@@ -242,7 +244,7 @@ func TestBreakerStaysOpenUntilATrialSucceeds(t *testing.T) {
 func TestRefusedClaimTakesNoSlotAndIsNotQueued(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	lane := db.Lane{Upstream: "billing", Slots: 1, Limits: health.Limits{Rate: health.Rate{N: 1, Per: time.Hour}}}
+	lane := execution.Lane{Upstream: "billing", Slots: 1, Limits: health.Limits{Rate: health.Rate{N: 1, Per: time.Hour}}}
 	id := f.readies(t, 1, "payroll-bot")[0]
 	f.advance(t, id, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Cancel(approvals.Actor{Kind: approvals.ActorCaller, Name: "payroll-bot", Via: "api"}, "", now)
@@ -258,16 +260,16 @@ func TestRefusedClaimTakesNoSlotAndIsNotQueued(t *testing.T) {
 func TestFreeSlotsAreBoundedByWaitersAndRequest(t *testing.T) {
 	t.Parallel()
 	for _, test := range []struct {
-		line db.Line
-		lane db.Lane
+		line execution.Line
+		lane execution.Lane
 		most int
 		want int
 	}{
-		{db.Line{Waiting: 5}, db.Lane{}, 10, 5},
-		{db.Line{Waiting: 50}, db.Lane{}, 10, 10},
-		{db.Line{Waiting: 5, Claimed: 1}, db.Lane{Slots: 3}, 10, 2},
-		{db.Line{Waiting: 5, Claimed: 9}, db.Lane{Slots: 3}, 10, 0},
-		{db.Line{Waiting: 5}, db.Lane{Limits: health.Limits{Rate: health.Rate{N: 2, Per: time.Second}}}, 10, 2},
+		{execution.Line{Waiting: 5}, execution.Lane{}, 10, 5},
+		{execution.Line{Waiting: 50}, execution.Lane{}, 10, 10},
+		{execution.Line{Waiting: 5, Claimed: 1}, execution.Lane{Slots: 3}, 10, 2},
+		{execution.Line{Waiting: 5, Claimed: 9}, execution.Lane{Slots: 3}, 10, 0},
+		{execution.Line{Waiting: 5}, execution.Lane{Limits: health.Limits{Rate: health.Rate{N: 2, Per: time.Second}}}, 10, 2},
 	} {
 		t.Run(fmt.Sprintf("%+v", test), func(t *testing.T) {
 			t.Parallel()

@@ -12,21 +12,24 @@ import (
 
 	"countersign/approvals"
 	"countersign/audit"
-	"countersign/db"
+	"countersign/db/auditlog"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
+	"countersign/db/reports"
+	"countersign/db/tickets"
 	"countersign/migrations"
 )
 
-func integrator(t *testing.T, url string) *db.Log {
+func integrator(t *testing.T, url string) *auditlog.Log {
 	t.Helper()
-	pool, err := db.Open(t.Context(), db.PoolConfig{URL: url, Role: db.IntegratorRole})
+	pool, err := pg.Open(t.Context(), pg.PoolConfig{URL: url, Role: pg.IntegratorRole})
 	require.NoError(t, err)
 	t.Cleanup(pool.Close)
-	return db.NewLog(pool, nil)
+	return auditlog.NewLog(pool, nil)
 }
 
 // drain gives all that waits its place, and returns how many events that were.
-func drain(t *testing.T, log *db.Log, limit int) (total int) {
+func drain(t *testing.T, log *auditlog.Log, limit int) (total int) {
 	t.Helper()
 	for {
 		n, err := log.Integrate(t.Context(), dbtest.Keyring(t), limit)
@@ -39,7 +42,7 @@ func drain(t *testing.T, log *db.Log, limit int) (total int) {
 
 // requireLog demands that the log has every event once, in consecutive places, under the tree
 // that its tiles have, each event after the one before it of its stream.
-func requireLog(t *testing.T, url string, log *db.Log) int64 {
+func requireLog(t *testing.T, url string, log *auditlog.Log) int64 {
 	t.Helper()
 	conn := superuser(t, url)
 	rows, err := conn.Query(t.Context(), `SELECT coalesce(l.leaf_index, -1), e.canon, e.hash, l.hash, l.leaf_index > p.leaf_index OR e.seq = 1
@@ -90,7 +93,7 @@ func TestE2EEveryEventGetsOneLogIndexWith32Writers(t *testing.T) {
 				if !noError(t, err) {
 					return
 				}
-				_, err = f.store.Advance(t.Context(), db.Ref{ID: res.Ticket.ID}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+				_, err = f.store.Advance(t.Context(), tickets.Ref{ID: res.Ticket.ID}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 					return x.Cancel(approvals.Actor{Kind: approvals.ActorCaller, Name: "payroll-bot"}, "", now)
 				})
 				noError(t, err)
@@ -118,7 +121,7 @@ func noError(t *testing.T, err error) bool {
 
 func assertTurnTaken(t *testing.T, err error) {
 	t.Helper()
-	if !errors.Is(err, db.ErrTurnTaken) {
+	if !errors.Is(err, auditlog.ErrTurnTaken) {
 		t.Errorf("integrate: %v", err)
 	}
 }
@@ -222,7 +225,7 @@ func TestE2EAForgedEventStopsTheLogAndNothingPassesIt(t *testing.T) {
 		c.forge()
 		f.submit(t, plan(stage(1)))
 		n, err := log.Integrate(t.Context(), dbtest.Keyring(t), 1000)
-		var refused *db.EventError
+		var refused *auditlog.EventError
 		require.ErrorAs(t, err, &refused, c.name)
 		require.Contains(t, refused.Why, c.why, c.name)
 		require.Equal(t, 1, n, "%s: what is before it is let in", c.name)
@@ -250,10 +253,10 @@ func TestLogIndexIsNeverReused(t *testing.T) {
 func TestSignatureCacheRecognisesOwnEvents(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	pool, err := db.Open(t.Context(), db.PoolConfig{URL: f.url, Role: db.IntegratorRole})
+	pool, err := pg.Open(t.Context(), pg.PoolConfig{URL: f.url, Role: pg.IntegratorRole})
 	require.NoError(t, err)
 	t.Cleanup(pool.Close)
-	log := db.NewLog(pool, f.store.Own())
+	log := auditlog.NewLog(pool, f.store.Own())
 	f.submit(t, plan(stage(1)))
 	n, err := log.Integrate(t.Context(), audit.Keyring{}, 10) // no key is needed
 	require.NoError(t, err)
@@ -324,14 +327,14 @@ func TestCheckpointTimeNeverGoesBack(t *testing.T) {
 	signer, _ := logKey(t)
 	note, err := audit.SignCheckpoint(signer, tree.Size(), tree.Root())
 	require.NoError(t, err)
-	pool, err := db.Open(t.Context(), db.PoolConfig{URL: f.url, Role: db.SignerRole})
+	pool, err := pg.Open(t.Context(), pg.PoolConfig{URL: f.url, Role: pg.SignerRole})
 	require.NoError(t, err)
 	t.Cleanup(pool.Close)
-	log := db.NewLog(pool, nil)
+	log := auditlog.NewLog(pool, nil)
 	last, err := log.LastCheckpoint(t.Context())
 	require.NoError(t, err)
 	require.NoError(t, log.AddCheckpoint(t.Context(), last.Size, audit.Checkpoint{Size: tree.Size(), Root: tree.Root()}, note))
-	require.Empty(t, verify(t, exported(t, f, db.Selection{})).Findings)
+	require.Empty(t, verify(t, exported(t, f, reports.Selection{})).Findings)
 }
 
 func TestLogNamesSortInOrder(t *testing.T) {

@@ -21,6 +21,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
 )
 
 // wire is a connection to Postgres that can be cut: before a statement gets there, or after it was
@@ -126,7 +127,7 @@ func (s saw) TraceBatchEnd(ctx context.Context, conn *pgx.Conn, _ pgx.TraceBatch
 // sawedPool is a pool whose connections can be cut.
 func sawedPool(t *testing.T, url string) *pgxpool.Pool {
 	t.Helper()
-	plain, err := db.Open(t.Context(), db.PoolConfig{URL: url, MaxConns: 4, Tracer: saw{}})
+	plain, err := pg.Open(t.Context(), pg.PoolConfig{URL: url, MaxConns: 4, Tracer: saw{}})
 	require.NoError(t, err)
 	config := plain.Config()
 	plain.Close()
@@ -253,7 +254,7 @@ func TestE2EEveryWriteMayFailDoneOrNotDone(t *testing.T) { //nolint:tparallel //
 		got, err := call(context.WithValue(t.Context(), cutKey{}, c), lossy)
 		require.Equal(t, c.at > 0, c.fired, "statement %d", c.at)
 		if c.at > 0 && err != nil {
-			require.ErrorIs(t, err, db.ErrUnavailable, "statement %d, done: %t", c.at, c.late)
+			require.ErrorIs(t, err, pg.ErrUnavailable, "statement %d, done: %t", c.at, c.late)
 			got, err = call(t.Context(), lossy)
 		}
 		return masked(fmt.Sprintf("%+v %v", got, err)), change(before, everything(t, super, tables))

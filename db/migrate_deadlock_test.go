@@ -6,8 +6,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
 	"countersign/migrations"
 )
 
@@ -47,7 +47,7 @@ func TestE2EMigrateOutlastsADeadlockWithCallbacks(t *testing.T) {
 	exec(t, service, `DO $$ BEGIN EXECUTE format('ALTER DATABASE %I SET deadlock_timeout = 10', current_database()); END $$`)
 	done := make(chan error, 1)
 	go func() {
-		_, _, err := db.Migrate(t.Context(), url)
+		_, _, err := pg.Migrate(t.Context(), url)
 		done <- err
 	}()
 	attempts := 0
@@ -75,7 +75,7 @@ func TestE2EMigrateClearsItsMarkAfterABackup(t *testing.T) {
 	exec(t, backup, `BEGIN; LOCK TABLE processes IN ACCESS SHARE MODE`)
 	done := make(chan error, 1)
 	go func() {
-		_, _, err := db.Migrate(t.Context(), url)
+		_, _, err := pg.Migrate(t.Context(), url)
 		done <- err
 	}()
 	awaitLockWait(t, conn, "processes", done)

@@ -17,8 +17,8 @@ import (
 	"github.com/riverqueue/river/rivermigrate"           //nolint:depguard // likewise
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
 	"countersign/migrations"
 	"countersign/test/harness"
 )
@@ -78,7 +78,7 @@ func without(lines []string, pattern string) []string {
 
 func migrateTo(t *testing.T, url string, version, from, to int) {
 	t.Helper()
-	gotFrom, gotTo, err := db.MigrateTo(t.Context(), url, version)
+	gotFrom, gotTo, err := pg.MigrateTo(t.Context(), url, version)
 	require.NoError(t, err, "migrate to %d", version)
 	require.Equal(t, []int{from, to}, []int{gotFrom, gotTo}, "versions before and after migrating to %d", version)
 }
@@ -128,7 +128,7 @@ func TestMigratingTwiceChangesNothing(t *testing.T) {
 	t.Parallel()
 	url := dbtest.Database(t)
 	before := schemaOf(t, url)
-	from, to, err := db.Migrate(t.Context(), url)
+	from, to, err := pg.Migrate(t.Context(), url)
 	require.NoError(t, err)
 	require.Equal(t, []int{migrations.Latest, migrations.Latest}, []int{from, to})
 	require.Equal(t, before, schemaOf(t, url))
@@ -142,7 +142,7 @@ func TestE2EConcurrentMigratorsAllSucceed(t *testing.T) {
 	errs := make(chan error, migrators)
 	for range migrators {
 		go func() {
-			_, to, err := db.Migrate(t.Context(), url)
+			_, to, err := pg.Migrate(t.Context(), url)
 			if err == nil && to != migrations.Latest {
 				err = fmt.Errorf("migrated to %d", to)
 			}
@@ -164,7 +164,7 @@ func TestE2EMigrateLocksBeforeItReadsTheVersion(t *testing.T) {
 	exec(t, other, `SELECT pg_advisory_lock(hashtextextended('countersign/migrate', 0))`)
 	done := make(chan error, 1)
 	go func() {
-		_, _, err := db.Migrate(t.Context(), url)
+		_, _, err := pg.Migrate(t.Context(), url)
 		done <- err
 	}()
 	conn := superuser(t, url)
@@ -181,7 +181,7 @@ func TestE2EMigrateLocksBeforeItReadsTheVersion(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	exec(t, other, `SELECT pg_advisory_lock(hashtextextended('countersign/migrate', 0))`)
 	cancel()
-	_, _, err := db.Migrate(ctx, url)
+	_, _, err := pg.Migrate(ctx, url)
 	require.ErrorIs(t, err, context.Canceled, "waiting ends with the context")
 }
 
@@ -192,12 +192,12 @@ func TestE2EAFailedMigrationSaysWhatIsWrongAndHowToGoOn(t *testing.T) {
 	conn := superuser(t, url)
 	exec(t, conn, `CREATE TABLE cards (id int)`)
 	before := schemaOf(t, url)
-	_, _, err := db.Migrate(t.Context(), url)
+	_, _, err := pg.Migrate(t.Context(), url)
 	require.ErrorContains(t, err, "migrate from 8 to")
 	require.ErrorContains(t, err, `relation "cards" already exists`)
 	require.Less(t, len(err.Error()), 300, "the error repeats the whole step: %v", err)
 	require.Equal(t, before, schemaOf(t, url), "a failed step leaves nothing behind")
-	_, _, err = db.Migrate(t.Context(), url)
+	_, _, err = pg.Migrate(t.Context(), url)
 	require.ErrorContains(t, err, "the schema is marked dirty at version 9")
 	advice := regexp.MustCompile(`run "(.*)"`).FindStringSubmatch(err.Error())
 	require.NotNil(t, advice, err)
@@ -227,7 +227,7 @@ func migrateBesideABackup(t *testing.T, from int) {
 	require.NoError(t, err)
 	done := make(chan error, 1)
 	go func() {
-		_, _, err := db.Migrate(t.Context(), url)
+		_, _, err := pg.Migrate(t.Context(), url)
 		done <- err
 	}()
 	conn := superuser(t, url)
@@ -264,9 +264,9 @@ func TestE2ETheFirstMigrationMayFailToo(t *testing.T) {
 	url := dbtest.Empty(t)
 	conn := superuser(t, url)
 	exec(t, conn, `CREATE TABLE river_migration (id int)`)
-	_, _, err := db.Migrate(t.Context(), url)
+	_, _, err := pg.Migrate(t.Context(), url)
 	require.ErrorContains(t, err, `relation "river_migration" already exists`)
-	_, _, err = db.Migrate(t.Context(), url)
+	_, _, err = pg.Migrate(t.Context(), url)
 	require.ErrorContains(t, err, `run "DELETE FROM schema_migrations"`)
 	exec(t, conn, `DROP TABLE river_migration`)
 	exec(t, conn, `DELETE FROM schema_migrations`)
@@ -283,16 +283,16 @@ func TestE2EMigrateWorksWithExistingRolesWithoutCreateRole(t *testing.T) {
 	exec(t, superuser(t, owner.String()), `CREATE ROLE "migrates_`+name+`" LOGIN PASSWORD 'secret' IN ROLE countersign_owner, countersign_views;
 		ALTER DATABASE "`+name+`" OWNER TO "migrates_`+name+`"; ALTER SCHEMA public OWNER TO "migrates_`+name+`"`)
 	owner.User = url.UserPassword("migrates_"+name, "secret")
-	_, to, err := db.Migrate(t.Context(), owner.String())
+	_, to, err := pg.Migrate(t.Context(), owner.String())
 	require.NoError(t, err)
 	require.Equal(t, migrations.Latest, to)
 }
 
 func TestMigrateNeedsADatabase(t *testing.T) {
 	t.Parallel()
-	_, _, err := db.Migrate(t.Context(), "postgres://nobody@127.0.0.1:1/nowhere?connect_timeout=1")
+	_, _, err := pg.Migrate(t.Context(), "postgres://nobody@127.0.0.1:1/nowhere?connect_timeout=1")
 	require.ErrorContains(t, err, "connect to the database")
-	_, _, err = db.Migrate(t.Context(), "postgres://%zz")
+	_, _, err = pg.Migrate(t.Context(), "postgres://%zz")
 	require.ErrorContains(t, err, "parse the database URL")
 }
 

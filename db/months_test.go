@@ -10,8 +10,10 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
+	"countersign/db/reports"
+	"countersign/db/retention"
 	"countersign/migrations"
 )
 
@@ -108,25 +110,25 @@ func TestE2ERetentionDropsAWholePartition(t *testing.T) {
 	old, kept := f.of(t, monthOf(now, 0).Add(-time.Hour), delivered...), f.of(t, now, delivered...)
 	entered(t, super)
 	pool := dbtest.PoolOf(t, f.url)
-	_, due, err := db.Retain(t.Context(), pool, dbtest.Signer(t), monthOf(now, 0), person("vera"))
+	_, due, err := retention.Retain(t.Context(), pool, dbtest.Signer(t), monthOf(now, 0), person("vera"))
 	require.NoError(t, err)
 	require.True(t, due)
 	shredder := asRole(t, f.url, "countersign_shredder")
 	refused(t, shredder, "55000", `SELECT drop_retained_month()`)
 	reader := dbtest.Hold(t, pool, `SELECT count(*) FROM audit_events`)
-	_, err = db.DeleteRetained(t.Context(), pool, nil)
+	_, err = retention.DeleteRetained(t.Context(), pool, nil)
 	require.ErrorContains(t, err, "another session is reading the audit trail; run this again")
 	require.NoError(t, reader.Rollback(t.Context()))
-	report := verify(t, exported(t, f, db.Selection{}))
+	report := verify(t, exported(t, f, reports.Selection{}))
 	require.True(t, report.OK(), "half done, and before the log has the event that says so: %+v", report.Findings)
-	n, err := db.DeleteRetained(t.Context(), pool, nil)
+	n, err := retention.DeleteRetained(t.Context(), pool, nil)
 	require.NoError(t, err)
 	require.Zero(t, n, "the tickets are gone already")
 	require.Empty(t, rowsOf(t, super, `SELECT to_regclass('audit_events_first') AS gone WHERE to_regclass('audit_events_first') IS NOT NULL`))
 	requireNoTraceOf(t, f, old)
 	requireChain(t, f.store, kept)
 	entered(t, super)
-	report = verify(t, exported(t, f, db.Selection{}))
+	report = verify(t, exported(t, f, reports.Selection{}))
 	require.True(t, report.OK(), "%+v", report.Findings)
 	require.Positive(t, report.Retained)
 }
@@ -152,7 +154,7 @@ func TestE2EUpgradePartitionsExistingEventsWithoutLoss(t *testing.T) {
 	}
 	require.Equal(t, "audit_events_first", lies(t, super, open), "as does what comes after it")
 	entered(t, super)
-	report := verify(t, exported(t, f, db.Selection{}))
+	report := verify(t, exported(t, f, reports.Selection{}))
 	require.True(t, report.OK(), "%+v", report.Findings)
 	refusedAtCommit(t, super, "version_has_its_event", `UPDATE tickets SET version = version + 1 WHERE id = '`+open+`'`)
 }
@@ -165,7 +167,7 @@ func TestE2EPartitionsAreCreatedDuringWrites(t *testing.T) {
 	tx := dbtest.Hold(t, dbtest.PoolOf(t, f.url), `LOCK TABLE audit_events IN ROW EXCLUSIVE MODE`)
 	done := make(chan error, 1)
 	go func() {
-		_, _, err := db.MigrateTo(t.Context(), f.url, 29)
+		_, _, err := pg.MigrateTo(t.Context(), f.url, 29)
 		done <- err
 	}()
 	watch := superuser(t, f.url)

@@ -14,9 +14,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/db/durable"
+	"countersign/db/pg"
+	"countersign/db/tickets"
 )
 
 func TestNothingEndsUnsentBeforeTheDatabaseIsCompared(t *testing.T) {
@@ -24,7 +25,7 @@ func TestNothingEndsUnsentBeforeTheDatabaseIsCompared(t *testing.T) {
 	f := setup(t)
 	super, ctx := superuser(t, f.url), t.Context()
 	ticket := f.submit(t, plan(stage(1)))
-	ends := map[string]db.Decide{
+	ends := map[string]tickets.Decide{
 		"deny": votes("ana", approvals.Deny, directory),
 		"cancel": func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			return x.Cancel(approvals.Actor{Kind: approvals.ActorCaller, Name: "payroll-bot"}, "", now)
@@ -33,8 +34,8 @@ func TestNothingEndsUnsentBeforeTheDatabaseIsCompared(t *testing.T) {
 	}
 	exec(t, super, `INSERT INTO audit_status (part, timeline) VALUES ('signer', '7/00000001')`)
 	for name, end := range ends {
-		_, err := f.store.Advance(ctx, db.Ref{ID: ticket.ID}, end)
-		require.ErrorIs(t, err, db.ErrUnavailable, name)
+		_, err := f.store.Advance(ctx, tickets.Ref{ID: ticket.ID}, end)
+		require.ErrorIs(t, err, pg.ErrUnavailable, name)
 		require.ErrorContains(t, durable.Cause(err), "nothing was changed", name)
 	}
 	dbtest.Eventually(t, "the open ticket warns", func() bool {
@@ -48,7 +49,7 @@ func TestNothingEndsUnsentBeforeTheDatabaseIsCompared(t *testing.T) {
 		require.NoError(t, f.store.LookAtLog(ctx))
 		return f.store.SetBack().IsZero()
 	})
-	cancelled, err := f.store.Advance(ctx, db.Ref{ID: ticket.ID}, ends["cancel"])
+	cancelled, err := f.store.Advance(ctx, tickets.Ref{ID: ticket.ID}, ends["cancel"])
 	require.NoError(t, err)
 	require.False(t, cancelled.MayHaveBeenMade(time.Time{}))
 }
@@ -62,7 +63,7 @@ func TestCommitsAreDurableWhateverTheDefault(t *testing.T) {
 		query := u.Query()
 		query.Set("synchronous_commit", setting)
 		u.RawQuery = query.Encode()
-		pool, err := db.Open(t.Context(), db.PoolConfig{URL: u.String(), MaxConns: 1})
+		pool, err := pg.Open(t.Context(), pg.PoolConfig{URL: u.String(), MaxConns: 1})
 		require.NoError(t, err)
 		var got string
 		require.NoError(t, pool.QueryRow(t.Context(), `SHOW synchronous_commit`).Scan(&got))
@@ -111,7 +112,7 @@ func TestE2EPoolLeavesAFrozenFirstHost(t *testing.T) {
 	if strings.Contains(both, "?") {
 		separator = "&"
 	}
-	pool, err := db.Open(t.Context(), db.PoolConfig{URL: both + separator + "target_session_attrs=read-write", MaxConns: 1})
+	pool, err := pg.Open(t.Context(), pg.PoolConfig{URL: both + separator + "target_session_attrs=read-write", MaxConns: 1})
 	require.NoError(t, err)
 	t.Cleanup(pool.Close)
 	t.Cleanup(first.close)

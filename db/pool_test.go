@@ -12,8 +12,8 @@ import (
 	"github.com/jackc/pgx/v5/pgproto3"
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
 )
 
 // PgBouncer refuses a connection with startup parameters that it does not track.
@@ -34,16 +34,16 @@ func TestAPoolerInSessionModeWillDo(t *testing.T) {
 			asked <- slices.Sorted(maps.Keys(m.Parameters))
 		}
 	}()
-	_, err = db.Open(t.Context(), db.PoolConfig{URL: "postgres://gate@" + pooler.Addr().String() + "/countersign?sslmode=disable"})
+	_, err = pg.Open(t.Context(), pg.PoolConfig{URL: "postgres://gate@" + pooler.Addr().String() + "/countersign?sslmode=disable"})
 	require.ErrorContains(t, err, "connect to the database", "it has hung up")
 	require.Equal(t, []string{"application_name", "database", "timezone", "user"}, <-asked)
 
 	var timeout, role string
-	pool, err := db.Open(t.Context(), db.PoolConfig{URL: dbtest.Database(t)})
+	pool, err := pg.Open(t.Context(), pg.PoolConfig{URL: dbtest.Database(t)})
 	require.NoError(t, err)
 	defer pool.Close()
 	require.NoError(t, pool.QueryRow(t.Context(), `SELECT current_setting('statement_timeout'), current_user`).Scan(&timeout, &role))
-	require.Equal(t, []string{"30s", db.AppRole}, []string{timeout, role}, "what each session begins with")
+	require.Equal(t, []string{"30s", pg.AppRole}, []string{timeout, role}, "what each session begins with")
 }
 
 func first(conn net.Conn) pgproto3.FrontendMessage {
@@ -57,7 +57,7 @@ func first(conn net.Conn) pgproto3.FrontendMessage {
 func TestE2EYoungQueryPlansAreRenewedAfterLittleUse(t *testing.T) {
 	t.Parallel()
 	var said discards
-	pool, err := db.Open(t.Context(), db.PoolConfig{URL: dbtest.Database(t), MaxConns: 1, Replan: true, Tracer: &said})
+	pool, err := pg.Open(t.Context(), pg.PoolConfig{URL: dbtest.Database(t), MaxConns: 1, Replan: true, Tracer: &said})
 	require.NoError(t, err)
 	defer pool.Close()
 	for range 4 {
@@ -71,7 +71,7 @@ func TestE2EYoungQueryPlansAreRenewedAfterLittleUse(t *testing.T) {
 func TestE2EQueryPlansAreRenewedByUseNotByTime(t *testing.T) {
 	t.Parallel()
 	var said discards
-	pool, err := db.Open(t.Context(), db.PoolConfig{URL: dbtest.Database(t), MaxConns: 1, Tracer: &said})
+	pool, err := pg.Open(t.Context(), pg.PoolConfig{URL: dbtest.Database(t), MaxConns: 1, Tracer: &said})
 	require.NoError(t, err)
 	defer pool.Close()
 	after := func(seconds float64) int32 {

@@ -11,6 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/tickets"
 )
 
 // harmless are the columns that no call depends on, and why. Whatever else there is, or comes to
@@ -57,7 +58,7 @@ func begin(t *testing.T, s *db.Store, id string) error {
 }
 
 func beginOn(ctx context.Context, s *db.Store, id string) error {
-	_, err := s.AdvanceProven(ctx, db.Ref{ID: id}, func(x approvals.Ticket, unproven error, now time.Time) (approvals.Transition, error) {
+	_, err := s.AdvanceProven(ctx, tickets.Ref{ID: id}, func(x approvals.Ticket, unproven error, now time.Time) (approvals.Transition, error) {
 		digest := ""
 		if unproven == nil {
 			digest = x.Binding("u").Digest()
@@ -97,7 +98,7 @@ func TestE2ECallIsNotSentIfAnyTicketColumnWasChanged(t *testing.T) {
 			require.EqualValues(t, 1, tag.RowsAffected(), "%s.%s", c.table, c.column)
 			f.store.Unlearn()
 			for _, name := range steps[step:] {
-				_, _ = f.store.Advance(t.Context(), db.Ref{ID: id}, verbs[name].do) // may be refused
+				_, _ = f.store.Advance(t.Context(), tickets.Ref{ID: id}, verbs[name].do) // may be refused
 			}
 			if err = begin(t, f.store, id); err == nil {
 				made[c.table+"."+c.column] = append(made[c.table+"."+c.column], step)

@@ -16,6 +16,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 )
 
 func allowed() approvals.Plan {
@@ -36,7 +37,7 @@ func TestDirectSubmitInsertsNoExecuteJob(t *testing.T) {
 			_, ok := e.(approvals.Execute)
 			executes = executes || ok
 		}
-		events, err := f.store.Events(t.Context(), db.Ref{ID: res.Ticket.ID}, 0, 10)
+		events, err := f.store.Events(t.Context(), tickets.Ref{ID: res.Ticket.ID}, 0, 10)
 		require.NoError(t, err)
 		for _, e := range events {
 			trail = append(trail, e.Type)
@@ -55,7 +56,7 @@ func TestDirectSubmitInsertsNoExecuteJob(t *testing.T) {
 }
 
 // limited is a request of a caller with a quota.
-func limited(t *testing.T, caller string, quota int) db.SubmitRequest {
+func limited(t *testing.T, caller string, quota int) tickets.SubmitRequest {
 	t.Helper()
 	req := request(t, plan(stage(1)))
 	req.Submission.Caller, req.Submission.Callback, req.Quota = caller, nil, quota
@@ -64,7 +65,7 @@ func limited(t *testing.T, caller string, quota int) db.SubmitRequest {
 
 func requireOverQuota(t *testing.T, err error, quota int) {
 	t.Helper()
-	var over *db.QuotaError
+	var over *tickets.QuotaError
 	require.ErrorAs(t, err, &over)
 	require.Equal(t, quota, over.Open)
 }
@@ -72,8 +73,8 @@ func requireOverQuota(t *testing.T, err error, quota int) {
 func TestACallerHasNoMoreUnfinishedTicketsThanItsQuota(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	var open []db.SubmitResult
-	var first db.SubmitRequest
+	var open []tickets.SubmitResult
+	var first tickets.SubmitRequest
 	for i := range 3 {
 		req := limited(t, "payroll-bot", 3)
 		if i == 0 {
@@ -97,7 +98,7 @@ func TestACallerHasNoMoreUnfinishedTicketsThanItsQuota(t *testing.T) {
 	require.Equal(t, open[0].Ticket.ID, res.Ticket.ID)
 	again.Key.Fingerprint[0]++
 	_, err = f.store.Submit(t.Context(), again)
-	require.ErrorIs(t, err, db.ErrKeyReused)
+	require.ErrorIs(t, err, tickets.ErrKeyReused)
 
 	_, err = f.store.Submit(t.Context(), limited(t, "another", 3))
 	require.NoError(t, err, "others have a quota of their own")
@@ -127,7 +128,7 @@ func TestACallerHasNoMoreUnfinishedTicketsThanItsQuota(t *testing.T) {
 }
 
 // together submits from two processes at once and tells how many were opened and refused.
-func together(t *testing.T, stores []*db.Store, requests []db.SubmitRequest) (opened, refused int64) {
+func together(t *testing.T, stores []*db.Store, requests []tickets.SubmitRequest) (opened, refused int64) {
 	t.Helper()
 	var ok, over atomic.Int64
 	var wg sync.WaitGroup
@@ -136,7 +137,7 @@ func together(t *testing.T, stores []*db.Store, requests []db.SubmitRequest) (op
 		wg.Go(func() {
 			<-start
 			_, err := stores[i%len(stores)].Submit(t.Context(), req)
-			var quota *db.QuotaError
+			var quota *tickets.QuotaError
 			switch {
 			case err == nil:
 				ok.Add(1)
@@ -156,7 +157,7 @@ func TestASmallQuotaIsExactAcrossProcesses(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	other := dbtest.Store(t, dbtest.PoolOf(t, f.url), &dbtest.Outbox{})
-	requests := make([]db.SubmitRequest, 0, 150)
+	requests := make([]tickets.SubmitRequest, 0, 150)
 	for range 150 {
 		requests = append(requests, limited(t, "payroll-bot", 9))
 	}
@@ -168,7 +169,7 @@ func TestALargeQuotaIsOvershotByASixteenthForEachProcessAtMost(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	other := dbtest.Store(t, dbtest.PoolOf(t, f.url), &dbtest.Outbox{})
-	requests := make([]db.SubmitRequest, 0, 300)
+	requests := make([]tickets.SubmitRequest, 0, 300)
 	for range 300 {
 		requests = append(requests, limited(t, "payroll-bot", 160))
 	}
@@ -183,7 +184,7 @@ func TestACallerOverItsQuotaHarmsNobodyWhoSharesItsTransaction(t *testing.T) {
 	f := setup(t)
 	_, err := f.store.Submit(t.Context(), limited(t, "greedy", 1))
 	require.NoError(t, err)
-	var requests []db.SubmitRequest
+	var requests []tickets.SubmitRequest
 	for i := range 90 {
 		requests = append(requests, limited(t, []string{"greedy", "modest", "modest"}[i%3], []int{1, 1000, 0}[i%3]))
 	}

@@ -21,6 +21,7 @@ import (
 	"countersign/audit"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 )
 
 // defaultRaces is how many there are unless RACES says otherwise, as `make races` does.
@@ -106,7 +107,7 @@ func TestTwoApproversAtOnceMakeOneDecision(t *testing.T) {
 
 // hold opens a ticket, lets everybody decide on it at once, and returns how it ended. The
 // error says what was not as it should be.
-func hold(ctx context.Context, stores []*db.Store, r race, req db.SubmitRequest) (end string, err error) {
+func hold(ctx context.Context, stores []*db.Store, r race, req tickets.SubmitRequest) (end string, err error) {
 	res, err := stores[0].Submit(ctx, req)
 	if err != nil {
 		return "", err
@@ -117,7 +118,7 @@ func hold(ctx context.Context, stores []*db.Store, r race, req db.SubmitRequest)
 	for i, name := range slices.Sorted(maps.Keys(r.verdicts)) {
 		go func() {
 			<-start
-			_, err := stores[i%len(stores)].Advance(ctx, db.Ref{ID: x.ID}, func(now approvals.Ticket, at time.Time) (approvals.Transition, error) {
+			_, err := stores[i%len(stores)].Advance(ctx, tickets.Ref{ID: x.ID}, func(now approvals.Ticket, at time.Time) (approvals.Transition, error) {
 				return now.Decide(person(name), approvals.Decision{
 					Person: name, Verdict: r.verdicts[name], Stage: x.Stage, Digest: x.Digest, // what they were shown
 				}, directory, at)
@@ -162,7 +163,7 @@ func outcome(ctx context.Context, s *db.Store, id string, r race) (string, error
 	if !slices.Contains(r.ends, end) {
 		return "", fmt.Errorf("it ended in %q", end)
 	}
-	stored, err := s.Ticket(ctx, db.Ref{ID: id})
+	stored, err := s.Ticket(ctx, tickets.Ref{ID: id})
 	if err != nil {
 		return "", err
 	}

@@ -7,8 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 )
 
 func TestReadsAtTheSameTimeShareQueries(t *testing.T) {
@@ -19,13 +19,13 @@ func TestReadsAtTheSameTimeShareQueries(t *testing.T) {
 	want := make([]approvals.Ticket, len(ids))
 	for i, id := range ids[:3] {
 		var err error
-		want[i], err = f.store.Ticket(t.Context(), db.Ref{ID: id})
+		want[i], err = f.store.Ticket(t.Context(), tickets.Ref{ID: id})
 		require.NoError(t, err, "a lone read")
 	}
 	var wg sync.WaitGroup
 	got, errs := make([]approvals.Ticket, len(ids)), make([]error, len(ids))
 	for i, id := range ids {
-		wg.Go(func() { got[i], errs[i] = other.Ticket(t.Context(), db.Ref{ID: id, Caller: "payroll-bot"}) })
+		wg.Go(func() { got[i], errs[i] = other.Ticket(t.Context(), tickets.Ref{ID: id, Caller: "payroll-bot"}) })
 	}
 	wg.Wait()
 	for _, err := range errs {
@@ -45,7 +45,7 @@ func TestBatchedReadEqualsASingleRead(t *testing.T) {
 	var wg sync.WaitGroup
 	for i := range 200 {
 		wg.Go(func() {
-			ref, want := db.Ref{ID: id}, approvals.Code("")
+			ref, want := tickets.Ref{ID: id}, approvals.Code("")
 			switch i % 4 {
 			case 0:
 				ref.Caller = "payroll-bot"
@@ -68,11 +68,11 @@ func TestBatchedReadEqualsASingleRead(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	x, err := f.store.Ticket(t.Context(), db.Ref{ID: id})
+	x, err := f.store.Ticket(t.Context(), tickets.Ref{ID: id})
 	require.NoError(t, err)
 	require.Equal(t, "991", x.Metadata["case"])
 	f.store.Close()
-	_, err = f.store.Ticket(t.Context(), db.Ref{ID: id})
+	_, err = f.store.Ticket(t.Context(), tickets.Ref{ID: id})
 	require.NoError(t, err, "a store that is closed still reads")
 	dbtest.RequireTrail(t, f.store, id, approvals.EventCreated)
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 )
 
 // monthQuery returns the query of the script that closes a month, for the month of from.
@@ -70,7 +70,7 @@ func newPastPayouts(tb testing.TB, perMonth int) *pastPayouts {
 	opened, err := store.Submit(tb.Context(), r)
 	require.NoError(tb, err)
 	for _, step := range sendingSteps("bo", 200, "po_0") {
-		_, err = store.Advance(tb.Context(), db.Ref{ID: opened.Ticket.ID}, step)
+		_, err = store.Advance(tb.Context(), tickets.Ref{ID: opened.Ticket.ID}, step)
 		require.NoError(tb, err)
 	}
 	return &pastPayouts{

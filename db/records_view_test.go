@@ -9,7 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/reports"
+	"countersign/db/tickets"
 )
 
 // payoutPlan reports an amount, and the ID in the response.
@@ -20,8 +21,8 @@ func payoutPlan(amount any) approvals.Plan {
 }
 
 // sendingSteps approve a ticket in Slack, and send it. The upstream responds with a status, and with an ID unless that is "".
-func sendingSteps(approver string, status int, id string) []db.Decide {
-	return []db.Decide{
+func sendingSteps(approver string, status int, id string) []tickets.Decide {
+	return []tickets.Decide{
 		verbs["Notified"].do, approveInSlack(approver), verbs["Claim"].do, verbs["BeginExecution"].do,
 		func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			result := &approvals.Result{ResultSummary: approvals.ResultSummary{Status: status, Size: 2, Digest: "d", ExecutedAt: now}, Body: []byte("{}")}
@@ -34,16 +35,16 @@ func sendingSteps(approver string, status int, id string) []db.Decide {
 }
 
 // payout opens a payout, and takes it through some steps.
-func (f fixture) payout(t *testing.T, amount any, steps []db.Decide, more ...db.Decide) string {
+func (f fixture) payout(t *testing.T, amount any, steps []tickets.Decide, more ...tickets.Decide) string {
 	t.Helper()
-	x := f.open(t, payoutPlan(amount), func(r *db.SubmitRequest) {
+	x := f.open(t, payoutPlan(amount), func(r *tickets.SubmitRequest) {
 		r.Submission.Call.Upstream, r.Submission.Call.Method, r.Submission.Call.Path = "bank", "POST", "/payouts"
 	})
 	f.advance(t, x.ID, append(steps, more...)...)
 	return x.ID
 }
 
-func withID(find db.Decide, id string) db.Decide {
+func withID(find tickets.Decide, id string) tickets.Decide {
 	return func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		tr, err := find(x, now)
 		return tr.WithReport(x, map[string]any{"id": id}, person("dora"), "by the statement", now), err
@@ -53,7 +54,7 @@ func withID(find db.Decide, id string) db.Decide {
 func TestRecordsViewHasTodaysTruthAndIsVerified(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	lost := slices.Concat(sendingSteps("bo", 0, "")[:4], []db.Decide{verbs["Abandon"].do})
+	lost := slices.Concat(sendingSteps("bo", 0, "")[:4], []tickets.Decide{verbs["Abandon"].do})
 	resolves := func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Resolve(person("chen"), true, "in the ledger", now)
 	}
@@ -76,7 +77,7 @@ func TestRecordsViewHasTodaysTruthAndIsVerified(t *testing.T) {
 	}
 	root, auditor := superuser(t, f.url), asRole(t, f.url, "countersign_auditor")
 	entered(t, root)
-	for _, s := range []db.Selection{{}, {Ticket: bounced}} {
+	for _, s := range []reports.Selection{{}, {Ticket: bounced}} {
 		require.Empty(t, verify(t, exported(t, f, s)).Findings)
 	}
 	exec(t, root, `INSERT INTO auditor_limits VALUES ('countersign_auditor', 'ci')`)
@@ -93,7 +94,7 @@ func TestRecordsViewHasTodaysTruthAndIsVerified(t *testing.T) {
 	past(t, f)(`UPDATE tickets SET reported = '{"id": "po_other"}' WHERE id = $1`, bounced)
 	exec(t, root, `CREATE OR REPLACE VIEW reversals AS SELECT id AS ticket, finished_at AS at FROM tickets WHERE false`)
 	var details string
-	for _, finding := range verify(t, exported(t, f, db.Selection{})).Findings {
+	for _, finding := range verify(t, exported(t, f, reports.Selection{})).Findings {
 		details += finding.Detail + "\n"
 	}
 	require.Contains(t, details, "audit.records: report is")
@@ -129,11 +130,11 @@ func TestRecordsViewSaysHowACallWasApproved(t *testing.T) {
 	}
 	root := superuser(t, f.url)
 	entered(t, root)
-	require.Empty(t, verify(t, exported(t, f, db.Selection{})).Findings)
+	require.Empty(t, verify(t, exported(t, f, reports.Selection{})).Findings)
 
 	definition := strings.TrimSuffix(queryTexts(t, root, `SELECT pg_get_viewdef('audit.records')`)[0], ";")
 	exec(t, root, `CREATE OR REPLACE VIEW audit.records AS `+strings.ReplaceAll(definition, `'break glass'`, `''`))
-	findings := verify(t, exported(t, f, db.Selection{})).Findings
+	findings := verify(t, exported(t, f, reports.Selection{})).Findings
 	require.Len(t, findings, 1)
 	require.Contains(t, findings[0].Detail, `audit.records: approved_through is null, but the signed events say "break glass"`)
 }

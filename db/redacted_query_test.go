@@ -10,8 +10,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/audit"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/reports"
+	"countersign/db/tickets"
 )
 
 func TestRedactedQueryValueIsStoredOnlyEncrypted(t *testing.T) {
@@ -31,7 +32,7 @@ func TestRedactedQueryValueIsStoredOnlyEncrypted(t *testing.T) {
 	id, same, other := submit(query), submit(query), submit("token=another&hard=true")
 
 	elsewhere := dbtest.Store(t, dbtest.PoolOf(t, f.url), &dbtest.Outbox{}) // it has no cached copy
-	stored, err := elsewhere.AdvanceProven(t.Context(), db.Ref{ID: id}, func(_ approvals.Ticket, unproven error, _ time.Time) (approvals.Transition, error) {
+	stored, err := elsewhere.AdvanceProven(t.Context(), tickets.Ref{ID: id}, func(_ approvals.Ticket, unproven error, _ time.Time) (approvals.Transition, error) {
 		return approvals.Transition{}, unproven
 	})
 	require.NoError(t, err)
@@ -43,11 +44,11 @@ func TestRedactedQueryValueIsStoredOnlyEncrypted(t *testing.T) {
 
 	entered(t, super)
 	var bundle bytes.Buffer
-	_, err = db.Export(t.Context(), dbtest.PoolOf(t, f.url), dbtest.Box(t), db.Selection{}, audit.NewBundleWriter(&bundle, time.Unix(0, 0)), nil)
+	_, err = reports.Export(t.Context(), dbtest.PoolOf(t, f.url), dbtest.Box(t), reports.Selection{}, audit.NewBundleWriter(&bundle, time.Unix(0, 0)), nil)
 	require.NoError(t, err)
 	require.Contains(t, bundle.String(), "token=[redacted]")
 	require.NotContains(t, bundle.String(), "canary")
-	require.Empty(t, verify(t, exported(t, f, db.Selection{})).Findings)
+	require.Empty(t, verify(t, exported(t, f, reports.Selection{})).Findings)
 	rows, _ := super.Query(t.Context(), `SELECT format('%I.%I', table_schema, table_name) FROM information_schema.tables WHERE table_schema IN ('public', 'audit', 'audit_export')`)
 	tables, err := pgx.CollectRows(rows, pgx.RowTo[string])
 	require.NoError(t, err)
@@ -60,7 +61,7 @@ func TestRedactedQueryValueIsStoredOnlyEncrypted(t *testing.T) {
 	f.advance(t, id, verbs["Cancel"].do)
 	f.advance(t, id, verbs["Shred"].do)
 	requireChain(t, f.store, id)
-	shredded, err := elsewhere.Ticket(t.Context(), db.Ref{ID: id})
+	shredded, err := elsewhere.Ticket(t.Context(), tickets.Ref{ID: id})
 	require.NoError(t, err)
 	require.Equal(t, recorded, shredded.Call.Query)
 	require.Empty(t, audit.NewReceipt(shredded, approvals.Event{}, audit.Hash{}).Call.TargetSHA256, "it would be the hash of another call")

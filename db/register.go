@@ -6,6 +6,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"countersign/approvals/register"
+	"countersign/db/execution"
 	"countersign/db/keys"
 )
 
@@ -20,10 +21,10 @@ func (s *Store) RefreshRegister(ctx context.Context) error { return s.accounts.R
 
 // ReportAccounts adds a writer's configuration to its heartbeat. It reports whether a running process has a newer one.
 func (s *Store) ReportAccounts(ctx context.Context, w *register.Writer) (outdated bool, err error) {
-	return s.accounts.Report(ctx, w, ProcessSeen)
+	return s.accounts.Report(ctx, w, execution.ProcessSeen)
 }
 
 // RecordAccounts stores what a view adds to the register, if the writer has the newest configuration.
 func (s *Store) RecordAccounts(ctx context.Context, w register.Writer, view *register.View) error {
-	return s.accounts.Record(ctx, w, ProcessSeen, view, func(tx pgx.Tx) error { return keys.CheckIn(ctx, s.keyStore, tx) })
+	return s.accounts.Record(ctx, w, execution.ProcessSeen, view, func(tx pgx.Tx) error { return keys.CheckIn(ctx, s.keyStore, tx) })
 }

@@ -8,6 +8,8 @@ import (
 	"countersign/approvals/register"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/execution"
+	"countersign/db/keys"
 	"countersign/internal/envelope"
 )
 
@@ -15,7 +17,7 @@ import (
 func recordChen(t *testing.T, s *db.Store, w *register.Writer, key string) bool {
 	t.Helper()
 	require.NoError(t, s.LoadRegister(t.Context()))
-	require.NoError(t, s.ReportProcess(t.Context(), db.Process{ID: w.Process, Config: "the same"}))
+	require.NoError(t, s.ReportProcess(t.Context(), execution.Process{ID: w.Process, Config: "the same"}))
 	w.Digest = key
 	_, err := s.ReportAccounts(t.Context(), w)
 	require.NoError(t, err)
@@ -24,7 +26,7 @@ func recordChen(t *testing.T, s *db.Store, w *register.Writer, key string) bool 
 	return view.On(s.Register().Load()).Recorded()
 }
 
-func newWriter() *register.Writer { return &register.Writer{Process: db.NewProcessID()} }
+func newWriter() *register.Writer { return &register.Writer{Process: execution.NewProcessID()} }
 
 // registerAtStart returns the register as a new process reads it.
 func registerAtStart(t *testing.T, f fixture, change ...func(*db.Config)) *register.Register {
@@ -80,6 +82,6 @@ func TestRegisterSurvivesARotationOfTheKeyset(t *testing.T) {
 	lacking := dbtest.Store(t, dbtest.PoolOf(t, f.url), &dbtest.Outbox{})
 	require.NoError(t, lacking.LoadRegister(t.Context()))
 	view := register.NewView(lacking.Register().Load(), register.Config{})
-	require.ErrorIs(t, lacking.RecordAccounts(t.Context(), register.Writer{Digest: "first"}, view), db.ErrKeys, "a process that lacks the key replaces nothing")
+	require.ErrorIs(t, lacking.RecordAccounts(t.Context(), register.Writer{Digest: "first"}, view), keys.ErrKeys, "a process that lacks the key replaces nothing")
 	require.Len(t, registerAtStart(t, f, func(c *db.Config) { c.Box = box }).Listings, 1)
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/feed"
 )
 
 // TestEventsOfARestoredDatabaseAreFollowed: the transactions of a dump are numbered as where it
@@ -22,7 +22,7 @@ func TestEventsOfARestoredDatabaseAreFollowed(t *testing.T) {
 	require.NoError(t, f.store.Follows(t.Context(), restored), "whoever begins now")
 
 	fresh := f.submit(t, plan(stage(1))).ID
-	for name, from := range map[string]db.Mark{"from the beginning": {}, "from now on": restored} {
+	for name, from := range map[string]feed.Mark{"from the beginning": {}, "from now on": restored} {
 		dbtest.Eventually(t, name, func() bool {
 			got, _ := readAll(t, f.store, "payroll-bot", from, 10)
 			return len(got) > 0 && got[len(got)-1].id == fresh

@@ -13,8 +13,11 @@ import (
 
 	"countersign/approvals"
 	"countersign/audit"
-	"countersign/db"
+	"countersign/db/auditlog"
 	"countersign/db/dbtest"
+	"countersign/db/reports"
+	"countersign/db/retention"
+	"countersign/db/tickets"
 	"countersign/migrations"
 )
 
@@ -34,7 +37,7 @@ func (f fixture) keyedOf(t *testing.T, at time.Time, after ...string) string {
 	for i := range 6 {
 		id[i] = byte(at.UnixMilli() >> (40 - 8*i)) //nolint:gosec // a byte of it
 	}
-	x := f.open(t, eventful(), func(r *db.SubmitRequest) { r.Submission.ID = approvals.TicketID(id) })
+	x := f.open(t, eventful(), func(r *tickets.SubmitRequest) { r.Submission.ID = approvals.TicketID(id) })
 	for _, name := range after {
 		f.advance(t, x.ID, verbs[name].do)
 	}
@@ -53,29 +56,29 @@ func TestE2ERetentionDeletesOldTicketsAndTheRestStillVerifies(t *testing.T) {
 	f.advance(t, old[0], verbs["Refuse"].do) // between the events of others
 	super := superuser(t, f.url)
 	entered(t, super)
-	report := verify(t, exported(t, f, db.Selection{}))
+	report := verify(t, exported(t, f, reports.Selection{}))
 	require.True(t, report.OK(), "%+v", report.Findings)
 	leaves := hashes(t, super)
 
 	pool, signer := dbtest.PoolOf(t, f.url), dbtest.Signer(t)
-	would, due, err := db.WouldRetain(t.Context(), pool, signer, retired)
+	would, due, err := retention.WouldRetain(t.Context(), pool, signer, retired)
 	require.NoError(t, err)
 	require.True(t, due)
 	require.EqualValues(t, 2, would.Tickets)
 	require.Empty(t, rowsOf(t, super, `SELECT * FROM retentions`), "only tried")
-	did, due, err := db.Retain(t.Context(), pool, signer, retired, person("vera"))
+	did, due, err := retention.Retain(t.Context(), pool, signer, retired, person("vera"))
 	require.NoError(t, err)
 	require.True(t, due)
 	require.Equal(t, would, did)
 	said := map[string]int64{}
 	entries := len(rowsOf(t, super, `SELECT * FROM audit_leaves`))
-	n, err := db.DeleteRetained(t.Context(), pool, func(what string, n int64) { said[what] = n })
+	n, err := retention.DeleteRetained(t.Context(), pool, func(what string, n int64) { said[what] = n })
 	require.NoError(t, err)
 	require.EqualValues(t, 2, n)
 	require.EqualValues(t, 2, said["tickets deleted"])
 	require.NotZero(t, said["log entries processed"], "which takes as long as the tickets")
 	require.EqualValues(t, entries-len(rowsOf(t, super, `SELECT * FROM audit_leaves`)), said["log entries processed"])
-	_, due, err = db.Retain(t.Context(), pool, signer, retired, person("vera"))
+	_, due, err = retention.Retain(t.Context(), pool, signer, retired, person("vera"))
 	require.NoError(t, err)
 	require.False(t, due, "it was done before")
 
@@ -83,21 +86,21 @@ func TestE2ERetentionDeletesOldTicketsAndTheRestStillVerifies(t *testing.T) {
 	require.Equal(t, leaves, hashes(t, super), "the log as it was")
 	require.Len(t, rowsOf(t, super, `SELECT 1 FROM audit_leaves WHERE stream = ANY($1)`, old), 1, "the last entry, which says where the log goes on")
 	entered(t, super)
-	_, err = db.DeleteRetained(t.Context(), pool, nil)
+	_, err = retention.DeleteRetained(t.Context(), pool, nil)
 	require.NoError(t, err)
 	for _, id := range old {
 		requireNoTraceOf(t, f, id)
 	}
 	require.Equal(t, leaves, hashes(t, super)[:len(leaves)], "the log as it was")
-	report = verify(t, exported(t, f, db.Selection{}))
+	report = verify(t, exported(t, f, reports.Selection{}))
 	require.True(t, report.OK(), "%+v", report.Findings)
 	require.EqualValues(t, len(leaves)-len(rowsOf(t, super, `SELECT 1 FROM audit_events`)), report.Retained)
-	report = verify(t, exported(t, f, db.Selection{Ticket: kept}))
+	report = verify(t, exported(t, f, reports.Selection{Ticket: kept}))
 	require.True(t, report.OK(), "%+v", report.Findings)
 
 	exec(t, super, `SET session_replication_role = replica`)
 	exec(t, super, `DELETE FROM audit_events WHERE ticket_id = $1 AND seq = 2`, kept)
-	require.False(t, verify(t, exported(t, f, db.Selection{})).OK(), "another event that is gone is missed all the same")
+	require.False(t, verify(t, exported(t, f, reports.Selection{})).OK(), "another event that is gone is missed all the same")
 }
 
 // TestE2ETicketMarkedForDeletionCannotChange: the event would be one that nothing answers for, and, without a place in
@@ -114,7 +117,7 @@ func TestE2ETicketMarkedForDeletionCannotChange(t *testing.T) {
 	changing := dbtest.Hold(t, pool, `SELECT 1 FROM tickets WHERE id = $1 FOR NO KEY UPDATE`, old)
 	done := make(chan error, 1)
 	go func() {
-		_, _, err := db.Retain(t.Context(), pool, signer, retired, person("vera"))
+		_, _, err := retention.Retain(t.Context(), pool, signer, retired, person("vera"))
 		done <- err
 	}()
 	dbtest.Eventually(t, "the retention to wait for who is changing a ticket", func() bool {
@@ -124,22 +127,22 @@ func TestE2ETicketMarkedForDeletionCannotChange(t *testing.T) {
 	require.NoError(t, <-done)
 
 	for _, name := range []string{"Shred", "Refuse"} {
-		_, err := f.store.Advance(t.Context(), db.Ref{ID: old}, verbs[name].do)
+		_, err := f.store.Advance(t.Context(), tickets.Ref{ID: old}, verbs[name].do)
 		require.Equal(t, approvals.CodeNotFound, approvals.ErrorCode(err), name)
 	}
 	f.advance(t, next, verbs["Shred"].do)
 	entered(t, super)
-	_, _, err := db.WouldRetain(t.Context(), pool, signer, retired.AddDate(0, 1, 0))
+	_, _, err := retention.WouldRetain(t.Context(), pool, signer, retired.AddDate(0, 1, 0))
 	require.ErrorContains(t, err, "without --dry-run to finish it", "the events that are left are not taken for some that the log lacks")
-	_, err = db.DeleteRetained(t.Context(), pool, nil)
+	_, err = retention.DeleteRetained(t.Context(), pool, nil)
 	require.NoError(t, err)
-	_, due, err := db.Retain(t.Context(), pool, signer, retired.AddDate(0, 1, 0), person("vera"))
+	_, due, err := retention.Retain(t.Context(), pool, signer, retired.AddDate(0, 1, 0), person("vera"))
 	require.NoError(t, err)
 	require.True(t, due)
-	_, err = db.DeleteRetained(t.Context(), pool, nil)
+	_, err = retention.DeleteRetained(t.Context(), pool, nil)
 	require.NoError(t, err)
 	entered(t, super)
-	report := verify(t, exported(t, f, db.Selection{}))
+	report := verify(t, exported(t, f, reports.Selection{}))
 	require.True(t, report.OK(), "%+v", report.Findings)
 }
 
@@ -148,7 +151,7 @@ func hashes(t *testing.T, conn *pgx.Conn) (out []audit.Hash) {
 	t.Helper()
 	var size int64
 	require.NoError(t, conn.QueryRow(t.Context(), `SELECT max(leaf_index) + 1 FROM audit_leaves`).Scan(&size))
-	require.NoError(t, db.EachLeaf(t.Context(), conn, size, func(index int64, hash []byte) error {
+	require.NoError(t, auditlog.EachLeaf(t.Context(), conn, size, func(index int64, hash []byte) error {
 		require.EqualValues(t, len(out), index)
 		out = append(out, audit.Hash(hash))
 		return nil
@@ -185,7 +188,7 @@ func TestE2ERetentionKeepsTicketsThatAreStillNeeded(t *testing.T) {
 			entered(t, superuser(t, f.url))
 		}
 		before := contents(t, superuser(t, f.url))
-		_, _, err := db.Retain(t.Context(), dbtest.PoolOf(t, f.url), dbtest.Signer(t), c.month, person("vera"))
+		_, _, err := retention.Retain(t.Context(), dbtest.PoolOf(t, f.url), dbtest.Signer(t), c.month, person("vera"))
 		require.ErrorContains(t, err, want)
 		require.Equal(t, before, contents(t, superuser(t, f.url)), want)
 	}
@@ -235,7 +238,7 @@ func TestE2EOnlyEntriesCoveredByRetentionCanBeDeleted(t *testing.T) {
 	require.Equal(t, before, count(), "nothing was let go yet")
 	refused(t, super, restrictViolation, `DELETE FROM audit_leaves WHERE stream = $1`, old)
 
-	_, _, err := db.Retain(t.Context(), dbtest.PoolOf(t, f.url), dbtest.Signer(t), retired, person("vera"))
+	_, _, err := retention.Retain(t.Context(), dbtest.PoolOf(t, f.url), dbtest.Signer(t), retired, person("vera"))
 	require.NoError(t, err)
 	for _, stream := range []string{kept, "test"} {
 		refused(t, super, restrictViolation, `DELETE FROM audit_leaves WHERE stream = $1`, stream)
@@ -254,11 +257,11 @@ func TestE2EAnEntryStaysWhoseHashTheTreeDoesNotHave(t *testing.T) {
 	f, old, _ := letGo(t)
 	super := superuser(t, f.url)
 	pool := dbtest.PoolOf(t, f.url)
-	_, _, err := db.Retain(t.Context(), pool, dbtest.Signer(t), retired, person("vera"))
+	_, _, err := retention.Retain(t.Context(), pool, dbtest.Signer(t), retired, person("vera"))
 	require.NoError(t, err)
 	exec(t, super, `SET session_replication_role = replica`)
 	exec(t, super, `UPDATE audit_leaves SET hash = sha256(hash) WHERE stream = $1 AND seq = 2`, old)
-	_, err = db.DeleteRetained(t.Context(), pool, nil)
+	_, err = retention.DeleteRetained(t.Context(), pool, nil)
 	require.ErrorContains(t, err, "is not what the tree over it has")
 	require.Len(t, rowsOf(t, super, `SELECT 1 FROM audit_leaves WHERE stream = $1 AND seq = 2`, old), 1)
 }
@@ -269,18 +272,18 @@ func TestE2EDeletedEntryIsDetectedBesideRetention(t *testing.T) {
 	f, _, kept := letGo(t)
 	super := superuser(t, f.url)
 	pool := dbtest.PoolOf(t, f.url)
-	_, _, err := db.Retain(t.Context(), pool, dbtest.Signer(t), retired, person("vera"))
+	_, _, err := retention.Retain(t.Context(), pool, dbtest.Signer(t), retired, person("vera"))
 	require.NoError(t, err)
-	_, err = db.DeleteRetained(t.Context(), pool, nil)
+	_, err = retention.DeleteRetained(t.Context(), pool, nil)
 	require.NoError(t, err)
 	entered(t, super)
-	require.Empty(t, verify(t, exported(t, f, db.Selection{})).Findings)
+	require.Empty(t, verify(t, exported(t, f, reports.Selection{})).Findings)
 
 	exec(t, super, `SET session_replication_role = replica`)
 	exec(t, super, `DELETE FROM audit_leaves WHERE stream = $1 AND seq = 2`, kept)
-	require.NotEmpty(t, verify(t, exported(t, f, db.Selection{})).Findings)
+	require.NotEmpty(t, verify(t, exported(t, f, reports.Selection{})).Findings)
 	exec(t, super, `DELETE FROM audit_events WHERE ticket_id = $1 AND seq = 2`, kept)
-	require.NotEmpty(t, verify(t, exported(t, f, db.Selection{})).Findings)
+	require.NotEmpty(t, verify(t, exported(t, f, reports.Selection{})).Findings)
 }
 
 // This test migrates a database in which retention deleted months but not their log entries.
@@ -289,14 +292,14 @@ func TestE2ERetentionOfAnEarlierReleaseIsFinished(t *testing.T) {
 	f, old, _ := letGo(t)
 	super := superuser(t, f.url)
 	pool := dbtest.PoolOf(t, f.url)
-	_, _, err := db.Retain(t.Context(), pool, dbtest.Signer(t), retired, person("vera"))
+	_, _, err := retention.Retain(t.Context(), pool, dbtest.Signer(t), retired, person("vera"))
 	require.NoError(t, err)
 	exec(t, super, `ALTER TABLE retentions DROP COLUMN last_entry`)
 	step, err := migrations.FS.ReadFile("036_entries.up.sql")
 	require.NoError(t, err)
 	_, err = super.PgConn().Exec(t.Context(), string(step)).ReadAll()
 	require.NoError(t, err)
-	_, err = db.DeleteRetained(t.Context(), pool, nil)
+	_, err = retention.DeleteRetained(t.Context(), pool, nil)
 	require.NoError(t, err)
 	require.Empty(t, rowsOf(t, super, `SELECT 1 FROM audit_leaves WHERE stream = $1`, old))
 }
@@ -308,9 +311,9 @@ func TestE2EDeletedTicketCannotBeReinserted(t *testing.T) {
 	super := superuser(t, f.url)
 	pool := dbtest.PoolOf(t, f.url)
 	exec(t, super, `CREATE TEMP TABLE backup AS SELECT * FROM audit_events WHERE ticket_id = $1`, old)
-	_, _, err := db.Retain(t.Context(), pool, dbtest.Signer(t), retired, person("vera"))
+	_, _, err := retention.Retain(t.Context(), pool, dbtest.Signer(t), retired, person("vera"))
 	require.NoError(t, err)
-	_, err = db.DeleteRetained(t.Context(), pool, nil)
+	_, err = retention.DeleteRetained(t.Context(), pool, nil)
 	require.NoError(t, err)
 	entered(t, super)
 
@@ -342,13 +345,16 @@ func TestRetentionDoesNotCauseASecondSend(t *testing.T) {
 	entered(t, superuser(t, f.url))
 	pool, signer := dbtest.PoolOf(t, f.url), dbtest.Signer(t)
 	for _, try := range []func() error{
-		func() error { _, _, err := db.WouldRetain(t.Context(), pool, signer, retired); return err },
-		func() error { _, _, err := db.Retain(t.Context(), pool, signer, retired, person("vera")); return err },
+		func() error { _, _, err := retention.WouldRetain(t.Context(), pool, signer, retired); return err },
+		func() error {
+			_, _, err := retention.Retain(t.Context(), pool, signer, retired, person("vera"))
+			return err
+		},
 	} {
 		require.ErrorContains(t, try(), id+" ended less than a day ago")
 	}
 	back(`UPDATE tickets SET finished_at = finished_at - interval '1 hour'`)
-	_, due, err := db.Retain(t.Context(), pool, signer, retired, person("vera"))
+	_, due, err := retention.Retain(t.Context(), pool, signer, retired, person("vera"))
 	require.NoError(t, err)
 	require.True(t, due)
 }
@@ -359,19 +365,19 @@ func TestRetentionKeepsAnUnknownOutcome(t *testing.T) {
 	id := f.keyedOf(t, retired.AddDate(0, -1, 0), "Decide", "Claim", "BeginExecution", "Abandon", "DeliveryFailed", "Delivered")
 	past(t, f)(`UPDATE tickets SET finished_at = clock_timestamp() - interval '2 days'`)
 	entered(t, superuser(t, f.url))
-	_, _, err := db.Retain(t.Context(), dbtest.PoolOf(t, f.url), dbtest.Signer(t), retired, person("vera"))
+	_, _, err := retention.Retain(t.Context(), dbtest.PoolOf(t, f.url), dbtest.Signer(t), retired, person("vera"))
 	require.ErrorContains(t, err, "unknown outcome: 1, the first is "+id)
 }
 
 func TestRetentionRunsOneAtATime(t *testing.T) {
 	t.Parallel()
 	pool := dbtest.PoolOf(t, setup(t).url)
-	err := db.Retaining(t.Context(), pool, func(ctx context.Context) error {
-		require.ErrorIs(t, db.Retaining(ctx, pool, func(context.Context) error { panic("beside another") }), db.ErrRetaining)
+	err := retention.Retaining(t.Context(), pool, func(ctx context.Context) error {
+		require.ErrorIs(t, retention.Retaining(ctx, pool, func(context.Context) error { panic("beside another") }), retention.ErrRetaining)
 		return io.EOF
 	})
 	require.ErrorIs(t, err, io.EOF)
-	require.NoError(t, db.Retaining(t.Context(), pool, func(context.Context) error { return nil }))
+	require.NoError(t, retention.Retaining(t.Context(), pool, func(context.Context) error { return nil }))
 }
 
 // An investigation needs all the data that is left.
@@ -383,7 +389,7 @@ func TestRetentionRefusesDuringARestoreStop(t *testing.T) {
 	entered(t, super)
 	exec(t, super, `INSERT INTO audit_status (part, red_since, reason, held) VALUES ('signer', now(), 'it is older than what was published', true)
 		ON CONFLICT (part) DO UPDATE SET red_since = now(), reason = excluded.reason, held = true`)
-	_, _, err := db.Retain(t.Context(), dbtest.PoolOf(t, f.url), dbtest.Signer(t), retired, person("vera"))
+	_, _, err := retention.Retain(t.Context(), dbtest.PoolOf(t, f.url), dbtest.Signer(t), retired, person("vera"))
 	require.ErrorContains(t, err, "it is older than what was published")
 	require.Empty(t, rowsOf(t, super, `SELECT * FROM retentions`))
 }
@@ -403,7 +409,7 @@ func TestE2ERetentionEventsStayBoundedForScatteredTickets(t *testing.T) {
 	exec(t, super, `INSERT INTO audit_leaves SELECT 1000 + 2 * (seq - 100), ticket_id, seq, hash FROM audit_events WHERE seq > 100`)
 	exec(t, super, `INSERT INTO audit_checkpoints SELECT 1000000, max(size), '\x00'::bytea || substring(max(root::text)::bytea FOR 31), '' FROM audit_checkpoints`)
 
-	did, due, err := db.Retain(t.Context(), dbtest.PoolOf(t, f.url), dbtest.Signer(t), retired, person("vera"))
+	did, due, err := retention.Retain(t.Context(), dbtest.PoolOf(t, f.url), dbtest.Signer(t), retired, person("vera"))
 	require.NoError(t, err)
 	require.True(t, due)
 	require.Greater(t, len(did.Entries), scattered)

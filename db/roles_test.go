@@ -13,8 +13,9 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
+	"countersign/db/tickets"
 	"countersign/migrations"
 )
 
@@ -122,12 +123,12 @@ func TestTheLoginOfAnEmbeddedDatabaseOwnsNothing(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	require.Empty(t, rowsOf(t, superuser(t, f.url), ownedByLogins))
-	url, err := db.ServiceLogin(t.Context(), f.url)
+	url, err := pg.ServiceLogin(t.Context(), f.url)
 	require.NoError(t, err)
 	pool := dbtest.PoolOf(t, url)
 	store := dbtest.Store(t, pool, f.outbox)
 	id := lived(t, store)
-	x, err := store.Advance(t.Context(), db.Ref{ID: id}, verbs["Shred"].do)
+	x, err := store.Advance(t.Context(), tickets.Ref{ID: id}, verbs["Shred"].do)
 	require.NoError(t, err, "whoever tries the product can destroy data")
 	require.NotZero(t, x.ShreddedAt)
 	requireChain(t, store, id)

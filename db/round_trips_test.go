@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 )
 
 // The outbox of this test sends no SQL, so the round trips are: BEGIN with the reads, the writes, and COMMIT.
@@ -29,11 +29,11 @@ func TestTicketTransactionTakesThreeRoundTrips(t *testing.T) {
 		return err
 	})
 	count(func(ctx context.Context) error {
-		_, err := store.Advance(ctx, db.Ref{ID: id}, verbs["Decide"].do)
+		_, err := store.Advance(ctx, tickets.Ref{ID: id}, verbs["Decide"].do)
 		return err
 	})
 	count(func(ctx context.Context) error {
-		_, err := store.AdvanceProven(ctx, db.Ref{ID: id}, func(x approvals.Ticket, _ error, now time.Time) (approvals.Transition, error) {
+		_, err := store.AdvanceProven(ctx, tickets.Ref{ID: id}, func(x approvals.Ticket, _ error, now time.Time) (approvals.Transition, error) {
 			return verbs["Claim"].do(x, now)
 		})
 		return err

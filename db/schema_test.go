@@ -12,8 +12,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
 	"countersign/test/harness"
 )
 
@@ -33,7 +33,7 @@ func TestE2ESchemaFileIsCurrent(t *testing.T) {
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, cluster.Stop(context.WithoutCancel(t.Context()))) })
 	url := cluster.URL().Reveal()
-	_, _, err = db.Migrate(t.Context(), url)
+	_, _, err = pg.Migrate(t.Context(), url)
 	require.NoError(t, err)
 
 	var args []string // the partitions' names depend on the date

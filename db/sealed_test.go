@@ -7,7 +7,10 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/callbacks"
 	"countersign/db/dbtest"
+	"countersign/db/keys"
+	"countersign/db/tickets"
 	"countersign/internal/envelope"
 	"countersign/internal/health"
 )
@@ -28,7 +31,7 @@ func TestStoreWithWrongKeysFailsAtStart(t *testing.T) {
 	}
 	other, err := envelope.NewKeyset()
 	require.NoError(t, err)
-	require.ErrorIs(t, with(other).CheckKeys(t.Context()), db.ErrKeys)
+	require.ErrorIs(t, with(other).CheckKeys(t.Context()), keys.ErrKeys)
 	rotated, err := envelope.Rotate(dbtest.Keyset)
 	require.NoError(t, err)
 	require.NoError(t, with(rotated).CheckKeys(t.Context()), "with one key more")
@@ -41,17 +44,17 @@ func TestResultCannotBeReadByAnotherCaller(t *testing.T) {
 	super := superuser(t, f.url)
 	exec(t, super, `SET session_replication_role = replica`)
 	id := prepare(t, f.store, verb{after: []string{"Decide", "Claim", "BeginExecution", "FinishExecution"}})
-	own := db.Ref{ID: id, Caller: caller().Name}
+	own := tickets.Ref{ID: id, Caller: caller().Name}
 	want, err := f.store.Result(t.Context(), own)
 	require.NoError(t, err)
 
 	exec(t, super, `UPDATE tickets SET caller = 'eve'`)
-	_, err = f.store.Ticket(t.Context(), db.Ref{ID: id, Caller: "eve"})
+	_, err = f.store.Ticket(t.Context(), tickets.Ref{ID: id, Caller: "eve"})
 	require.Equal(t, approvals.CodeNotFound, approvals.ErrorCode(err), "by a process that knows the ticket")
 	f.store.Unlearn()
-	_, err = f.store.Result(t.Context(), db.Ref{ID: id, Caller: "eve"})
+	_, err = f.store.Result(t.Context(), tickets.Ref{ID: id, Caller: "eve"})
 	require.ErrorIs(t, err, envelope.ErrSealed)
-	_, err = f.store.Ticket(t.Context(), db.Ref{ID: id, Caller: "eve"})
+	_, err = f.store.Ticket(t.Context(), tickets.Ref{ID: id, Caller: "eve"})
 	require.ErrorIs(t, err, envelope.ErrSealed)
 
 	exec(t, super, `UPDATE tickets SET caller = $1`, own.Caller)
@@ -78,6 +81,6 @@ func TestForgedCallbackRowIsNotSent(t *testing.T) {
 	w := f.owed(t)
 	exec(t, super, `UPDATE deliveries SET payload = '{"type": "ticket.succeeded"}', sealed = NULL`)
 	c := f.claimDelivery(t, w, "w1", terms(1, health.Rate{}))
-	require.Equal(t, db.Unreadable, c.Admission)
+	require.Equal(t, callbacks.Unreadable, c.Admission)
 	require.Empty(t, c.Payload)
 }

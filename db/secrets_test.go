@@ -13,7 +13,12 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/callbacks"
 	"countersign/db/dbtest"
+	"countersign/db/encryption"
+	"countersign/db/keys"
+	"countersign/db/retention"
+	"countersign/db/tickets"
 	"countersign/internal/envelope"
 )
 
@@ -28,10 +33,10 @@ type blob struct {
 func blobs(t *testing.T, f fixture) (id string, out []blob) {
 	t.Helper()
 	id = prepare(t, f.store, verb{after: []string{"Decide", "Claim", "BeginExecution", "FinishExecution"}})
-	ref := db.Ref{ID: id}
+	ref := tickets.Ref{ID: id}
 	hash, err := f.store.KeepRendering(t.Context(), id, []byte(`{"pages":[]}`))
 	require.NoError(t, err)
-	list, err := f.store.Deliveries(t.Context(), db.DeliveryFilter{TicketID: id, Limit: 100})
+	list, err := f.store.Deliveries(t.Context(), callbacks.DeliveryFilter{TicketID: id, Limit: 100})
 	require.NoError(t, err)
 	require.NotEmpty(t, list)
 	of := "ticket_id = '" + id + "'"
@@ -90,13 +95,13 @@ func TestAShreddedTicketHasNoDataAndAllItsProofs(t *testing.T) {
 	f := setup(t)
 	id, all := blobs(t, f)
 	other, others := blobs(t, f)
-	x, err := f.store.Advance(t.Context(), db.Ref{ID: id}, verbs["Shred"].do)
+	x, err := f.store.Advance(t.Context(), tickets.Ref{ID: id}, verbs["Shred"].do)
 	require.NoError(t, err)
 	require.Equal(t, approvals.Succeeded, x.State)
 	for _, b := range all[2:] {
-		require.ErrorIs(t, b.read(), db.ErrShredded, b.table)
+		require.ErrorIs(t, b.read(), encryption.ErrShredded, b.table)
 	}
-	x, err = f.store.Ticket(t.Context(), db.Ref{ID: id})
+	x, err = f.store.Ticket(t.Context(), tickets.Ref{ID: id})
 	require.NoError(t, err, "what was decided and done can be read")
 	require.Empty(t, x.Call.Headers)
 	require.Empty(t, x.Call.Body)
@@ -112,7 +117,7 @@ func TestAShreddedTicketHasNoDataAndAllItsProofs(t *testing.T) {
 	require.Zero(t, keys)
 	require.Zero(t, pending, "nothing is sent any more")
 	_, err = f.store.KeepRendering(t.Context(), id, []byte(`{"new":1}`))
-	require.ErrorIs(t, err, db.ErrShredded, "nothing new is kept")
+	require.ErrorIs(t, err, encryption.ErrShredded, "nothing new is kept")
 }
 
 // A shredded request must not be sent again because it is no longer recognised.
@@ -124,7 +129,7 @@ func TestTheIdempotencyKeyOfAShreddedTicketStaysUsed(t *testing.T) {
 	require.NoError(t, err)
 	f.advance(t, res.Ticket.ID, verbs["Cancel"].do, verbs["Shred"].do)
 	_, err = f.store.Submit(t.Context(), req)
-	require.ErrorIs(t, err, db.ErrKeyReused)
+	require.ErrorIs(t, err, tickets.ErrKeyReused)
 }
 
 // A call holds an amount, a name or a PIN, of which there are few: against a plain digest of it they are soon tried out.
@@ -168,7 +173,7 @@ func TestShreddingNeedsItsEvent(t *testing.T) {
 		tx, err := conn.Begin(t.Context())
 		require.NoError(t, err)
 		if name == "the shredder" {
-			_, err = tx.Exec(t.Context(), `SET LOCAL ROLE `+db.ShredderRole)
+			_, err = tx.Exec(t.Context(), `SET LOCAL ROLE `+retention.ShredderRole)
 			require.NoError(t, err)
 		}
 		_, err = tx.Exec(t.Context(), `DELETE FROM ticket_keys WHERE ticket_id = $1`, id)
@@ -183,9 +188,9 @@ func TestAServiceThatMayNotShredSaysSoAndLeavesTheTicket(t *testing.T) {
 	f := setup(t)
 	id := prepare(t, f.store, verb{after: []string{"Cancel"}})
 	store := dbtest.Store(t, dbtest.PoolOf(t, plainLogin(t, f.url)), &dbtest.Outbox{})
-	_, err := store.Advance(t.Context(), db.Ref{ID: id}, verbs["Shred"].do)
-	require.ErrorIs(t, err, db.ErrMayNotShred)
-	x, err := f.store.Ticket(t.Context(), db.Ref{ID: id})
+	_, err := store.Advance(t.Context(), tickets.Ref{ID: id}, verbs["Shred"].do)
+	require.ErrorIs(t, err, retention.ErrMayNotShred)
+	x, err := f.store.Ticket(t.Context(), tickets.Ref{ID: id})
 	require.NoError(t, err)
 	require.Zero(t, x.ShreddedAt)
 }
@@ -248,35 +253,35 @@ func TestOldKeyCanBeRemovedAfterReencryption(t *testing.T) {
 	}
 
 	early := with(next)
-	require.ErrorIs(t, early.CheckKeys(t.Context()), db.ErrKeys, "too early: the service does not start")
-	_, err = early.Ticket(t.Context(), db.Ref{ID: id})
+	require.ErrorIs(t, early.CheckKeys(t.Context()), keys.ErrKeys, "too early: the service does not start")
+	_, err = early.Ticket(t.Context(), tickets.Ref{ID: id})
 	require.ErrorIs(t, err, envelope.ErrSealed)
 	require.ErrorContains(t, err, id, "it says of which ticket")
 	fresh, err := early.Submit(t.Context(), request(t, plan(stage(1))))
 	require.NoError(t, err)
-	_, err = early.Ticket(t.Context(), db.Ref{ID: fresh.Ticket.ID})
+	_, err = early.Ticket(t.Context(), tickets.Ref{ID: fresh.Ticket.ID})
 	require.NoError(t, err, "what is new is none the worse")
 
-	keys, _, err := db.StillUnder(t.Context(), pool, both)
+	keyring, _, err := keys.StillUnder(t.Context(), pool, both)
 	require.NoError(t, err)
-	require.EqualValues(t, 1, keys)
-	require.NoError(t, db.UseKeys(t.Context(), pool, both))
+	require.EqualValues(t, 1, keyring)
+	require.NoError(t, keys.UseKeys(t.Context(), pool, both))
 	exec(t, superuser(t, f.url), `UPDATE encryption_keys SET used_at = used_at - interval '1 hour'`)
-	step, err := db.Reencrypt(t.Context(), pool, both, time.Minute, 100)
+	step, err := keys.Reencrypt(t.Context(), pool, both, time.Minute, 100)
 	require.NoError(t, err)
-	require.Equal(t, db.Reencrypted{Keys: 1, Total: 1}, step)
+	require.Equal(t, keys.Reencrypted{Keys: 1, Total: 1}, step)
 	for !step.Over {
-		step, err = db.Reencrypt(t.Context(), pool, both, time.Minute, 100)
+		step, err = keys.Reencrypt(t.Context(), pool, both, time.Minute, 100)
 		require.NoError(t, err)
 		require.Zero(t, step.Keys, "once is enough")
 	}
 	late := with(next)
 	require.NoError(t, late.CheckKeys(t.Context()))
 	require.Len(t, absencesIn(t, late), 1)
-	x, err := late.Ticket(t.Context(), db.Ref{ID: id})
+	x, err := late.Ticket(t.Context(), tickets.Ref{ID: id})
 	require.NoError(t, err)
 	require.NotEmpty(t, x.Call.Body)
-	_, err = late.Result(t.Context(), db.Ref{ID: id})
+	_, err = late.Result(t.Context(), tickets.Ref{ID: id})
 	require.NoError(t, err)
 	require.NotEmpty(t, all)
 	links, err := late.SlackLinks(t.Context())

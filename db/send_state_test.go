@@ -9,10 +9,11 @@ import (
 
 	"countersign/approvals"
 	"countersign/approvals/story"
-	"countersign/db"
+	"countersign/db/reports"
+	"countersign/db/tickets"
 )
 
-func endsWith(kind approvals.OutcomeKind) db.Decide {
+func endsWith(kind approvals.OutcomeKind) tickets.Decide {
 	return func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.FinishExecution(x.Epoch, x.Worker, approvals.Outcome{Kind: kind, Problem: &approvals.Problem{Code: "no_response", Detail: "none"}}, now)
 	}
@@ -21,9 +22,9 @@ func endsWith(kind approvals.OutcomeKind) db.Decide {
 func TestViewsSayWhetherACallWasSent(t *testing.T) {
 	t.Parallel()
 	f, dora := setup(t), approvals.Actor{Kind: approvals.ActorPerson, Name: "dora", Via: "api", Ref: "key"}
-	approve := []db.Decide{votes("ana", approvals.Approve, directory)}
-	begin := slices.Concat(approve, []db.Decide{claims(directory, asSubmitted), begins(directory, asSubmitted)})
-	play := func(first []db.Decide, then ...db.Decide) string {
+	approve := []tickets.Decide{votes("ana", approvals.Approve, directory)}
+	begin := slices.Concat(approve, []tickets.Decide{claims(directory, asSubmitted), begins(directory, asSubmitted)})
+	play := func(first []tickets.Decide, then ...tickets.Decide) string {
 		return f.advance(t, f.submit(t, plan(stage(1))).ID, slices.Concat(first, then)...).ID
 	}
 	refused := play(begin, endsWith(approvals.NotSent))
@@ -43,7 +44,7 @@ func TestViewsSayWhetherACallWasSent(t *testing.T) {
 		FROM audit.outcomes JOIN audit.tickets USING (ticket)`))
 	require.ElementsMatch(t, []string{sent, lost, resolved}, queryTexts(t, conn, `SELECT ticket FROM audit.approvals`))
 
-	listed, err := f.store.Tickets(t.Context(), db.Filter{Limit: 10}) // a list does not use the ticket cache
+	listed, err := f.store.Tickets(t.Context(), tickets.Filter{Limit: 10}) // a list does not use the ticket cache
 	require.NoError(t, err)
 	endings := map[string]string{}
 	for _, x := range listed {
@@ -56,11 +57,11 @@ func TestViewsSayWhetherACallWasSent(t *testing.T) {
 
 	super := superuser(t, f.url)
 	entered(t, super)
-	for _, s := range []db.Selection{{}, {Ticket: refused}} {
+	for _, s := range []reports.Selection{{}, {Ticket: refused}} {
 		require.Empty(t, verify(t, exported(t, f, s)).Findings)
 	}
 	exec(t, super, `SET session_replication_role = replica; UPDATE tickets SET result = NULL, state = 'failed', problem = '{"code": "x", "detail": "x"}' WHERE result IS NOT NULL`)
-	requireFinding(t, verify(t, exported(t, f, db.Selection{})), `audit.outcomes: send_state is "not_sent"`, "a hidden send")
+	requireFinding(t, verify(t, exported(t, f, reports.Selection{})), `audit.outcomes: send_state is "not_sent"`, "a hidden send")
 }
 
 // Releases before 0.4.0 recorded no lapses. Their tallies and reopenings still show which approvals counted.
@@ -70,8 +71,8 @@ func TestApprovalsOfOldTicketsCountAsTheirEventsSay(t *testing.T) {
 	cancel := func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Cancel(approvals.Actor{Kind: approvals.ActorCaller, Name: x.Caller}, "", now)
 	}
-	approved := []db.Decide{votes("ana", approvals.Approve, directory), votes("bo", approvals.Approve, directory)}
-	play := func(then ...db.Decide) string {
+	approved := []tickets.Decide{votes("ana", approvals.Approve, directory), votes("bo", approvals.Approve, directory)}
+	play := func(then ...tickets.Decide) string {
 		return f.advance(t, f.submit(t, plan(stage(2))).ID, slices.Concat(approved, then)...).ID
 	}
 	whole, reopened, replaced := play(cancel), play(reassesses(gone), cancel), play(reassesses(gone), votes("chen", approvals.Approve, gone), cancel)
@@ -103,10 +104,10 @@ func TestViewsNameWhoStoppedARunOrItsRetries(t *testing.T) {
 		refusal, _ := x.Claim("worker", directory, x.Plan, now)
 		return refusal, nil
 	}
-	play := func(p approvals.Plan, steps ...db.Decide) approvals.Ticket {
-		return f.advance(t, f.submit(t, p).ID, append([]db.Decide{votes("ana", approvals.Approve, directory)}, steps...)...)
+	play := func(p approvals.Plan, steps ...tickets.Decide) approvals.Ticket {
+		return f.advance(t, f.submit(t, p).ID, append([]tickets.Decide{votes("ana", approvals.Approve, directory)}, steps...)...)
 	}
-	attempt := []db.Decide{claims(directory, asSubmitted), begins(directory, asSubmitted)}
+	attempt := []tickets.Decide{claims(directory, asSubmitted), begins(directory, asSubmitted)}
 	cancelled, stopped := play(run, start, cancel, exit), play(run, start, stop, exit)
 	retried := play(idempotent, append(attempt, endsWith(approvals.Unknown), cancel, retry)...)
 	play(run, start, exit)
@@ -115,7 +116,7 @@ func TestViewsNameWhoStoppedARunOrItsRetries(t *testing.T) {
 	require.Contains(t, retried.Problem.Detail, "not retried because it was stopped by dora: incident")
 	require.ElementsMatch(t, []string{cancelled.ID, stopped.ID, retried.ID}, queryTexts(t, asRole(t, f.url, "countersign_auditor"),
 		`SELECT ticket FROM audit.outcomes WHERE (ended_by_kind, ended_by, reason) = ('person', 'dora', 'incident')`))
-	listed, err := f.store.Tickets(t.Context(), db.Filter{Limit: 10}) // a list does not use the ticket cache
+	listed, err := f.store.Tickets(t.Context(), tickets.Filter{Limit: 10}) // a list does not use the ticket cache
 	require.NoError(t, err)
 	for _, x := range listed {
 		end := story.OfFinal(x).End
@@ -123,5 +124,5 @@ func TestViewsNameWhoStoppedARunOrItsRetries(t *testing.T) {
 		require.False(t, end.Resolved)
 	}
 	entered(t, superuser(t, f.url))
-	require.Empty(t, verify(t, exported(t, f, db.Selection{})).Findings)
+	require.Empty(t, verify(t, exported(t, f, reports.Selection{})).Findings)
 }

@@ -7,7 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/retention"
+	"countersign/db/tickets"
 )
 
 func TestOnlyOldFinishedTicketsWithAKeyAreShreddable(t *testing.T) {
@@ -37,7 +38,7 @@ func TestOnlyOldFinishedTicketsWithAKeyAreShreddable(t *testing.T) {
 	require.Equal(t, due, got, "in pages, without %s and %s", done, young)
 	left, err := f.store.Unshredded(t.Context(), border)
 	require.NoError(t, err)
-	require.Equal(t, db.Unshredded{Due: 3, Open: 1, InDoubt: 1, Keyless: 1}, left)
+	require.Equal(t, retention.Unshredded{Due: 3, Open: 1, InDoubt: 1, Keyless: 1}, left)
 	for _, id := range got {
 		f.advance(t, id, verbs["Shred"].do)
 		requireChain(t, f.store, id)
@@ -52,7 +53,7 @@ func TestFailedCallInDoubtIsShreddedOnlyAfterItsFinding(t *testing.T) {
 	f := setup(t)
 	inDoubt, refused := f.failedCall(t, approvals.ActionApprove, "POST", 502), f.failedCall(t, approvals.ActionApprove, "POST", 404)
 	border := time.Now().Add(time.Hour) //nolint:forbidigo // compared with the database's clock, on this machine
-	requireLeft := func(want db.Unshredded, due ...string) {
+	requireLeft := func(want retention.Unshredded, due ...string) {
 		t.Helper()
 		ids, err := f.store.Shreddable(t.Context(), border, "", 10)
 		require.NoError(t, err)
@@ -61,12 +62,12 @@ func TestFailedCallInDoubtIsShreddedOnlyAfterItsFinding(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, want, left)
 	}
-	requireLeft(db.Unshredded{Due: 1, InDoubt: 1}, refused)
-	_, err := f.store.Advance(t.Context(), db.Ref{ID: inDoubt}, verbs["Shred"].do)
+	requireLeft(retention.Unshredded{Due: 1, InDoubt: 1}, refused)
+	_, err := f.store.Advance(t.Context(), tickets.Ref{ID: inDoubt}, verbs["Shred"].do)
 	require.ErrorContains(t, err, "resolve it first")
 
 	f.advance(t, inDoubt, finding(false))
-	requireLeft(db.Unshredded{Due: 2}, inDoubt, refused)
+	requireLeft(retention.Unshredded{Due: 2}, inDoubt, refused)
 	f.advance(t, inDoubt, verbs["Shred"].do)
 }
 
@@ -74,7 +75,7 @@ func TestAnsweredCallInDoubtIsShreddedIfNoPersonApprovedIt(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	allowed := f.failedCall(t, approvals.ActionAllow, "POST", 502)
-	reserving := f.submitBody(t, "bot", `{}`, func(r *db.SubmitRequest) {
+	reserving := f.submitBody(t, "bot", `{}`, func(r *tickets.SubmitRequest) {
 		r.Plan.Action, r.Plan.Stages = approvals.ActionAllow, nil
 		r.Plan.Unique = []approvals.Unique{{Kind: "payout", For: time.Hour, Hash: [32]byte{1}}}
 	}).ID
@@ -85,7 +86,7 @@ func TestAnsweredCallInDoubtIsShreddedIfNoPersonApprovedIt(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []string{allowed}, ids)
 	f.advance(t, allowed, verbs["Shred"].do)
-	_, err = f.store.Advance(t.Context(), db.Ref{ID: reserving}, verbs["Shred"].do)
+	_, err = f.store.Advance(t.Context(), tickets.Ref{ID: reserving}, verbs["Shred"].do)
 	require.ErrorContains(t, err, "resolve it first")
 	f.advance(t, allowed, finding(true))
 }

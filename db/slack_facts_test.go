@@ -12,22 +12,23 @@ import (
 
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/slackstate"
 )
 
-func factOf(key, body string, age time.Duration) db.SlackFact {
-	return db.SlackFact{Key: key, Facts: json.RawMessage(body), ReadAt: time.Now().Add(-age)} //nolint:forbidigo // as the database judges it
+func factOf(key, body string, age time.Duration) slackstate.SlackFact {
+	return slackstate.SlackFact{Key: key, Facts: json.RawMessage(body), ReadAt: time.Now().Add(-age)} //nolint:forbidigo // as the database judges it
 }
 
-func putFacts(ctx context.Context, s *db.Store, kind db.SlackFacts, facts []db.SlackFact) error {
+func putFacts(ctx context.Context, s *db.Store, kind slackstate.SlackFacts, facts []slackstate.SlackFact) error {
 	return s.PutSlackFacts(ctx, kind, time.Now, facts) //nolint:forbidigo // as the database judges it
 }
 
 func TestSlackCacheAgeUsesTheDatabaseClock(t *testing.T) {
 	t.Parallel()
 	s := dbtest.Store(t, dbtest.Pool(t), &dbtest.Outbox{})
-	for _, kind := range []db.SlackFacts{db.SlackUsers, db.SlackGroups, db.SlackChannels} {
+	for _, kind := range []slackstate.SlackFacts{slackstate.SlackUsers, slackstate.SlackGroups, slackstate.SlackChannels} {
 		require.NoError(t, putFacts(t.Context(), s, kind, nil))
-		require.NoError(t, putFacts(t.Context(), s, kind, []db.SlackFact{
+		require.NoError(t, putFacts(t.Context(), s, kind, []slackstate.SlackFact{
 			factOf("A", `{"id": "A"}`, time.Hour), factOf("B", `{"id": "B"}`, 0), factOf("B", `{"id": "again"}`, 0),
 		}))
 		got, err := s.SlackFacts(t.Context(), kind, []string{"A", "C"})
@@ -57,7 +58,7 @@ func TestDelayedSlackCacheWriteKeepsItsAge(t *testing.T) {
 	watch, err := pgx.ConnectConfig(t.Context(), pool.Config().ConnConfig)
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = watch.Close(context.Background()) })
-	said := []db.SlackFact{factOf("A", `{}`, 0)}
+	said := []slackstate.SlackFact{factOf("A", `{}`, 0)}
 	asked := rowsOf(t, watch, `SELECT clock_timestamp() AS at`)[0]["at"].(time.Time) //nolint:forcetypeassert // a time
 
 	all := make([]*pgxpool.Conn, pool.Config().MaxConns)
@@ -66,14 +67,14 @@ func TestDelayedSlackCacheWriteKeepsItsAge(t *testing.T) {
 		require.NoError(t, err)
 	}
 	waited, done := pool.Stat().EmptyAcquireCount(), make(chan error, 1)
-	go func() { done <- putFacts(t.Context(), s, db.SlackUsers, said) }()
+	go func() { done <- putFacts(t.Context(), s, slackstate.SlackUsers, said) }()
 	exec(t, watch, `SELECT pg_sleep(0.2)`) // longer than everything before it
 	for _, c := range all {
 		c.Release()
 	}
 	require.NoError(t, <-done)
 	require.Greater(t, pool.Stat().EmptyAcquireCount(), waited)
-	got, err := s.SlackFacts(t.Context(), db.SlackUsers, []string{"A"})
+	got, err := s.SlackFacts(t.Context(), slackstate.SlackUsers, []string{"A"})
 	require.NoError(t, err)
 	require.Len(t, got, 1)
 	require.False(t, got[0].ReadAt.After(asked), "%s is after %s", got[0].ReadAt, asked)
@@ -83,10 +84,10 @@ func TestLaterSlackLookupWins(t *testing.T) {
 	t.Parallel()
 	s := dbtest.Store(t, dbtest.Pool(t), &dbtest.Outbox{})
 	put := func(body string, age time.Duration) {
-		require.NoError(t, putFacts(t.Context(), s, db.SlackUsers, []db.SlackFact{factOf("A", body, age)}))
+		require.NoError(t, putFacts(t.Context(), s, slackstate.SlackUsers, []slackstate.SlackFact{factOf("A", body, age)}))
 	}
 	body := func() string {
-		got, err := s.SlackFacts(t.Context(), db.SlackUsers, []string{"A"})
+		got, err := s.SlackFacts(t.Context(), slackstate.SlackUsers, []string{"A"})
 		require.NoError(t, err)
 		return string(got[0].Facts)
 	}
@@ -94,9 +95,9 @@ func TestLaterSlackLookupWins(t *testing.T) {
 	put(`{"n": 2}`, time.Minute)
 	put(`{"n": 3}`, 10*time.Minute) // an answer that took its time
 	require.JSONEq(t, `{"n": 2}`, body())
-	require.NoError(t, s.OutdateSlackFact(t.Context(), db.SlackUsers, "A"))
-	require.NoError(t, s.OutdateSlackFact(t.Context(), db.SlackUsers, "A"), "twice is as good as once")
-	got, err := s.SlackFacts(t.Context(), db.SlackUsers, []string{"A"})
+	require.NoError(t, s.OutdateSlackFact(t.Context(), slackstate.SlackUsers, "A"))
+	require.NoError(t, s.OutdateSlackFact(t.Context(), slackstate.SlackUsers, "A"), "twice is as good as once")
+	got, err := s.SlackFacts(t.Context(), slackstate.SlackUsers, []string{"A"})
 	require.NoError(t, err)
 	require.GreaterOrEqual(t, got[0].Age, 24*time.Hour)
 	put(`{"n": 3}`, 10*time.Minute)
@@ -106,11 +107,11 @@ func TestLaterSlackLookupWins(t *testing.T) {
 func TestOutdatedChannelsAreFoundByTheirNamesToo(t *testing.T) {
 	t.Parallel()
 	s := dbtest.Store(t, dbtest.Pool(t), &dbtest.Outbox{})
-	require.NoError(t, putFacts(t.Context(), s, db.SlackChannels, []db.SlackFact{
+	require.NoError(t, putFacts(t.Context(), s, slackstate.SlackChannels, []slackstate.SlackFact{
 		factOf("#billing", `{"id": "C1"}`, 0), factOf("C1", `{"id": "C1"}`, 0), factOf("#other", `{"id": "C2"}`, 0),
 	}))
-	require.NoError(t, s.OutdateSlackFact(t.Context(), db.SlackChannels, "C1"))
-	recent, err := s.RecentSlackFacts(t.Context(), db.SlackChannels, time.Hour)
+	require.NoError(t, s.OutdateSlackFact(t.Context(), slackstate.SlackChannels, "C1"))
+	recent, err := s.RecentSlackFacts(t.Context(), slackstate.SlackChannels, time.Hour)
 	require.NoError(t, err)
 	require.Len(t, recent, 1)
 	require.Equal(t, "#other", recent[0].Key)
@@ -129,7 +130,7 @@ func TestSlackTokensReplaceOnlyThePairTheyWereMadeWith(t *testing.T) {
 		if before != "" {
 			b = []byte(before)
 		}
-		kept, err := s.PutSlackTokens(t.Context(), app, db.SlackTokens{Sealed: []byte(sealed), Left: left}, b)
+		kept, err := s.PutSlackTokens(t.Context(), app, slackstate.SlackTokens{Sealed: []byte(sealed), Left: left}, b)
 		require.NoError(t, err)
 		return kept
 	}
@@ -161,19 +162,19 @@ func TestForgedSlackCacheRowIsRejected(t *testing.T) {
 		"copied":   `UPDATE slack_users SET facts = (SELECT facts FROM slack_users WHERE id = 'U0ANA') WHERE id = 'U0EVE'`,
 	} {
 		exec(t, super, `DELETE FROM slack_users`) // after a slow query, the next write could look older than these rows
-		said := []db.SlackFact{
+		said := []slackstate.SlackFact{
 			factOf("U0EVE", `{"id": "U0EVE", "email": "eve@example.com", "n": 9007199254740993, "name": "<é & ü>"}`, 0), factOf("U0ANA", `{"id": "U0ANA", "email": "ana@example.com"}`, 0),
 		}
-		require.NoError(t, putFacts(t.Context(), f.store, db.SlackUsers, said))
-		got, err := f.store.SlackFacts(t.Context(), db.SlackUsers, []string{"U0EVE"})
+		require.NoError(t, putFacts(t.Context(), f.store, slackstate.SlackUsers, said))
+		got, err := f.store.SlackFacts(t.Context(), slackstate.SlackUsers, []string{"U0EVE"})
 		require.NoError(t, err)
 		require.Len(t, got, 1, name)
 		require.JSONEq(t, string(said[0].Facts), string(got[0].Facts))
 		exec(t, super, sql)
-		got, err = f.store.SlackFacts(t.Context(), db.SlackUsers, []string{"U0EVE"})
+		got, err = f.store.SlackFacts(t.Context(), slackstate.SlackUsers, []string{"U0EVE"})
 		require.NoError(t, err)
 		require.Empty(t, got, name)
-		all, err := f.store.RecentSlackFacts(t.Context(), db.SlackUsers, 0)
+		all, err := f.store.RecentSlackFacts(t.Context(), slackstate.SlackUsers, 0)
 		require.NoError(t, err)
 		require.Len(t, all, 1, name)
 	}
@@ -185,17 +186,17 @@ func TestReplayedSlackCacheRowIsNotCurrent(t *testing.T) {
 	f := setup(t)
 	conn := asService(t, f.url)
 	put := func(body string, age time.Duration) {
-		require.NoError(t, putFacts(t.Context(), f.store, db.SlackGroups, []db.SlackFact{factOf("S0ONCALL", body, age)}))
+		require.NoError(t, putFacts(t.Context(), f.store, slackstate.SlackGroups, []slackstate.SlackFact{factOf("S0ONCALL", body, age)}))
 	}
 	put(`{"members": ["U0EVE"]}`, time.Hour)
 	exec(t, conn, `CREATE TEMP TABLE kept AS SELECT * FROM slack_groups`)
 	put(`{"members": ["U0ANA"]}`, 0)
 	exec(t, conn, `UPDATE slack_groups SET facts = (SELECT facts FROM kept)`)
-	got, err := f.store.SlackFacts(t.Context(), db.SlackGroups, []string{"S0ONCALL"})
+	got, err := f.store.SlackFacts(t.Context(), slackstate.SlackGroups, []string{"S0ONCALL"})
 	require.NoError(t, err)
 	require.Empty(t, got)
 	exec(t, conn, `UPDATE slack_groups SET read_at = (SELECT read_at FROM kept)`)
-	got, err = f.store.SlackFacts(t.Context(), db.SlackGroups, []string{"S0ONCALL"})
+	got, err = f.store.SlackFacts(t.Context(), slackstate.SlackGroups, []string{"S0ONCALL"})
 	require.NoError(t, err)
 	require.Len(t, got, 1)
 	require.GreaterOrEqual(t, got[0].Age, time.Hour, "too old to be relied on")

@@ -11,9 +11,11 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/slackstate"
+	"countersign/db/tickets"
 )
 
-func due(t *testing.T, s *db.Store) []db.Home {
+func due(t *testing.T, s *db.Store) []slackstate.Home {
 	t.Helper()
 	homes, err := s.DueHomes(t.Context(), 10)
 	require.NoError(t, err)
@@ -56,14 +58,14 @@ func TestChangesOfAHomeTabAreCoalescedOverTenSeconds(t *testing.T) {
 		require.NoError(t, f.store.PublishedHome(t.Context(), h.SlackUser, h.DirtyAt))
 	}
 	for range 5 {
-		require.NoError(t, f.store.Owe(t.Context(), db.Owed{Homes: []string{"ana", "chen"}}))
+		require.NoError(t, f.store.Owe(t.Context(), slackstate.Owed{Homes: []string{"ana", "chen"}}))
 	}
 	require.Empty(t, due(t, f.store), "published a moment ago")
 	f.age(t, "10 seconds")
 	homes := due(t, f.store)
 	require.Len(t, homes, 1, "ana's, once; nothing has changed for bo, and chen has none")
 	require.Equal(t, "ana", homes[0].Person)
-	require.NoError(t, f.store.Owe(t.Context(), db.Owed{Homes: []string{"ana"}}), "while it is being published")
+	require.NoError(t, f.store.Owe(t.Context(), slackstate.Owed{Homes: []string{"ana"}}), "while it is being published")
 	require.NoError(t, f.store.PublishedHome(t.Context(), "U0ANA", homes[0].DirtyAt))
 	require.Empty(t, due(t, f.store))
 	f.age(t, "10 seconds")
@@ -76,8 +78,8 @@ func TestHomeTabUnopenedForAWeekIsNotUpdated(t *testing.T) {
 	require.NoError(t, f.store.OpenedHome(t.Context(), "T0", "U0ANA", "ana"))
 	require.NoError(t, f.store.PublishedHome(t.Context(), "U0ANA", due(t, f.store)[0].DirtyAt))
 	f.age(t, "8 days")
-	require.NoError(t, f.store.Owe(t.Context(), db.Owed{Homes: []string{"ana"}}))
-	require.NoError(t, f.store.Owe(t.Context(), db.Owed{Homes: nil}))
+	require.NoError(t, f.store.Owe(t.Context(), slackstate.Owed{Homes: []string{"ana"}}))
+	require.NoError(t, f.store.Owe(t.Context(), slackstate.Owed{Homes: nil}))
 	require.Empty(t, due(t, f.store))
 	require.NoError(t, f.store.OpenedHome(t.Context(), "T0", "U0ANA", "ana"))
 	require.Len(t, due(t, f.store), 1)
@@ -124,7 +126,7 @@ func TestListsOfAPersonHoldWhatIsTheirs(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []string{forLive.ID}, ids(list), "a name is a name")
 
-	_, err = f.store.Advance(ctx, db.Ref{ID: forAll.ID}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	_, err = f.store.Advance(ctx, tickets.Ref{ID: forAll.ID}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Ask(approvals.Actor{Kind: approvals.ActorPerson, Name: "chen", Via: "slack"}, approvals.Question{Person: "chen", Text: "why now?"}, directory, now)
 	})
 	require.NoError(t, err)

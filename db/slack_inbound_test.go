@@ -10,15 +10,16 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/slackstate"
+	"countersign/db/tickets"
 )
 
 // clickOf is a request of Slack, by a digit.
-func clickOf(digit string) db.Inbound {
-	return db.Inbound{Key: strings.Repeat(digit, 64), Kind: "interaction", Transport: "http", Body: []byte("payload=" + digit)}
+func clickOf(digit string) slackstate.Inbound {
+	return slackstate.Inbound{Key: strings.Repeat(digit, 64), Kind: "interaction", Transport: "http", Body: []byte("payload=" + digit)}
 }
 
-func (f fixture) take(t *testing.T, in db.Inbound) {
+func (f fixture) take(t *testing.T, in slackstate.Inbound) {
 	t.Helper()
 	fresh, err := f.store.TakeInbound(t.Context(), in)
 	require.NoError(t, err)
@@ -36,7 +37,7 @@ func (f fixture) unfinished(t *testing.T) (keys []string) {
 }
 
 // outcome is what came of a request, and whether its body is still kept.
-func (f fixture) outcome(t *testing.T, in db.Inbound) (outcome string, kept bool) {
+func (f fixture) outcome(t *testing.T, in slackstate.Inbound) (outcome string, kept bool) {
 	t.Helper()
 	require.NoError(t, superuser(t, f.url).QueryRow(t.Context(), `SELECT state || ' ' || outcome, body IS NOT NULL FROM slack_inbound WHERE replay_key = $1`,
 		in.Key).Scan(&outcome, &kept))
@@ -104,21 +105,21 @@ func TestDecisionAndRequestCompletionAreAtomic(t *testing.T) {
 		return x.Cancel(approvals.Actor{Kind: approvals.ActorCaller, Name: x.Caller, Via: "api"}, "", now)
 	}
 	f.take(t, clickOf("a"))
-	_, err := f.store.AdvanceInbound(t.Context(), clickOf("a").Key, db.Ref{ID: id}, cancel)
+	_, err := f.store.AdvanceInbound(t.Context(), clickOf("a").Key, tickets.Ref{ID: id}, cancel)
 	require.NoError(t, err)
 	state, _ := f.outcome(t, clickOf("a"))
 	require.Equal(t, "done counted", state)
-	_, err = f.store.AdvanceInbound(t.Context(), clickOf("a").Key, db.Ref{ID: id}, cancel)
-	require.ErrorIs(t, err, db.ErrTaken)
-	_, err = f.store.AdvanceInbound(t.Context(), clickOf("b").Key, db.Ref{ID: id}, cancel)
-	require.ErrorIs(t, err, db.ErrTaken, "one that was never taken")
-	events, err := f.store.Events(t.Context(), db.Ref{ID: id}, 0, 10)
+	_, err = f.store.AdvanceInbound(t.Context(), clickOf("a").Key, tickets.Ref{ID: id}, cancel)
+	require.ErrorIs(t, err, slackstate.ErrTaken)
+	_, err = f.store.AdvanceInbound(t.Context(), clickOf("b").Key, tickets.Ref{ID: id}, cancel)
+	require.ErrorIs(t, err, slackstate.ErrTaken, "one that was never taken")
+	events, err := f.store.Events(t.Context(), tickets.Ref{ID: id}, 0, 10)
 	require.NoError(t, err)
 	require.Len(t, events, 2, "created and cancelled")
 
 	for digit, want := range map[string]string{"c": "done refused", "d": "done allowed"} {
 		f.take(t, clickOf(digit))
-		_, err = f.store.AdvanceInbound(t.Context(), clickOf(digit).Key, db.Ref{ID: id}, func(approvals.Ticket, time.Time) (approvals.Transition, error) {
+		_, err = f.store.AdvanceInbound(t.Context(), clickOf(digit).Key, tickets.Ref{ID: id}, func(approvals.Ticket, time.Time) (approvals.Transition, error) {
 			if digit == "c" {
 				return approvals.Transition{}, decided
 			}
@@ -138,12 +139,12 @@ func TestARequestWhoseDecisionFailsStaysUnfinished(t *testing.T) {
 	f.take(t, clickOf("a"))
 	exec(t, superuser(t, f.url), `CREATE FUNCTION refuse_all() RETURNS trigger LANGUAGE plpgsql AS 'BEGIN RAISE EXCEPTION ''no''; END';
 		CREATE TRIGGER refuse_all BEFORE INSERT ON audit_events FOR EACH ROW EXECUTE FUNCTION refuse_all()`)
-	_, err := f.store.AdvanceInbound(t.Context(), clickOf("a").Key, db.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	_, err := f.store.AdvanceInbound(t.Context(), clickOf("a").Key, tickets.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Cancel(approvals.Actor{Kind: approvals.ActorCaller, Name: x.Caller, Via: "api"}, "", now)
 	})
 	require.Error(t, err)
 	require.Equal(t, []string{"a"}, f.unfinished(t))
-	_, err = f.store.AdvanceInbound(t.Context(), clickOf("a").Key, db.Ref{ID: "tkt_00000000000000000000000000"}, nil)
+	_, err = f.store.AdvanceInbound(t.Context(), clickOf("a").Key, tickets.Ref{ID: "tkt_00000000000000000000000000"}, nil)
 	require.Equal(t, approvals.CodeNotFound, approvals.ErrorCode(err))
 	state, kept := f.outcome(t, clickOf("a"))
 	require.Equal(t, []any{"received ", true}, []any{state, kept})
@@ -152,7 +153,7 @@ func TestARequestWhoseDecisionFailsStaysUnfinished(t *testing.T) {
 func TestACardIsFoundByThePlaceOfItsMessageOrACopy(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	card, err := f.store.PrepareCard(t.Context(), db.NewCard{TicketID: f.submit(t, plan(stage(1))).ID, Channel: "C1", Digest: strings.Repeat("a", 64)})
+	card, err := f.store.PrepareCard(t.Context(), slackstate.NewCard{TicketID: f.submit(t, plan(stage(1))).ID, Channel: "C1", Digest: strings.Repeat("a", 64)})
 	require.NoError(t, err)
 	at := func(channel, ts string) string {
 		handle, err := f.store.CardAt(t.Context(), channel, ts)
@@ -160,7 +161,7 @@ func TestACardIsFoundByThePlaceOfItsMessageOrACopy(t *testing.T) {
 		return handle
 	}
 	require.Empty(t, at("", ""), "not posted yet")
-	f.posted(t, card.Handle, db.Shown{Channel: "C1", TS: "1.1", Version: 1})
+	f.posted(t, card.Handle, slackstate.Shown{Channel: "C1", TS: "1.1", Version: 1})
 	require.NoError(t, f.store.AdoptCopy(t.Context(), card.Handle, "C1", "1.2"))
 	require.Equal(t, []string{card.Handle, card.Handle, "", ""}, []string{at("C1", "1.1"), at("C1", "1.2"), at("C2", "1.1"), at("C1", "1.3")})
 }

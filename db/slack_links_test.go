@@ -7,26 +7,26 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/sessions"
 )
 
 func TestSlackConfirmsOnlyTheExactAddress(t *testing.T) {
 	t.Parallel()
-	require.True(t, db.SlackAccount{Email: "Mask@Example.com"}.Vouches("mask@example.com"))
+	require.True(t, sessions.SlackAccount{Email: "Mask@Example.com"}.Vouches("mask@example.com"))
 	for _, other := range []string{"", "ma\u017fk@example.com", "mas\u212a@example.com", "mask@example.org"} {
-		require.False(t, db.SlackAccount{Email: other}.Vouches("mask@example.com"), other)
+		require.False(t, sessions.SlackAccount{Email: other}.Vouches("mask@example.com"), other)
 	}
-	require.False(t, db.SlackAccount{}.Vouches(""), "nobody's address is not everybody's")
+	require.False(t, sessions.SlackAccount{}.Vouches(""), "nobody's address is not everybody's")
 }
 
 // The attacker with write access also has a Slack account and a passkey. confirmed links both to eve, and returns her
 // passkeys.
-func (f fixture) confirmed(t *testing.T) []db.Passkey {
+func (f fixture) confirmed(t *testing.T) []sessions.Passkey {
 	t.Helper()
-	require.NoError(t, f.store.OfferSlackLink(t.Context(), db.SlackAccount{User: "U0EVE", Team: "T0", Email: "eve@example.com"}, make([]byte, 32), time.Hour))
+	require.NoError(t, f.store.OfferSlackLink(t.Context(), sessions.SlackAccount{User: "U0EVE", Team: "T0", Email: "eve@example.com"}, make([]byte, 32), time.Hour))
 	_, err := f.store.LinkSlack(t.Context(), make([]byte, 32), "eve", "eve@example.com", operatorOf("eve"))
 	require.NoError(t, err)
-	_, err = f.store.AddPasskey(t.Context(), db.Passkey{Person: "eve", Label: "key", CredentialID: []byte("1"), Credential: []byte(`{"publicKey": "AQID", "n": 1}`)}, operatorOf("eve"))
+	_, err = f.store.AddPasskey(t.Context(), sessions.Passkey{Person: "eve", Label: "key", CredentialID: []byte("1"), Credential: []byte(`{"publicKey": "AQID", "n": 1}`)}, operatorOf("eve"))
 	require.NoError(t, err)
 	keys, err := f.store.Passkeys(t.Context(), "eve")
 	require.NoError(t, err)
@@ -72,11 +72,11 @@ func TestEndedSlackLinkCannotBeRestoredInTheDatabase(t *testing.T) {
 	f := setup(t)
 	conn := asService(t, f.url)
 	by := operatorOf("olga")
-	require.NoError(t, f.store.OfferSlackLink(t.Context(), db.SlackAccount{User: "U0OLD", Team: "T0", Email: "ana@example.com"}, hashOf("a"), time.Hour))
+	require.NoError(t, f.store.OfferSlackLink(t.Context(), sessions.SlackAccount{User: "U0OLD", Team: "T0", Email: "ana@example.com"}, hashOf("a"), time.Hour))
 	link, err := f.store.LinkSlack(t.Context(), hashOf("a"), "ana", "ana@example.com", operatorOf("ana"))
 	require.NoError(t, err)
 	require.NoError(t, f.store.EndSlackLink(t.Context(), link.ID, by))
-	key, err := f.store.AddPasskey(t.Context(), db.Passkey{Person: "ana", Label: "lost", CredentialID: []byte("1"), Credential: []byte(`{"publicKey": "AQID"}`)}, operatorOf("ana"))
+	key, err := f.store.AddPasskey(t.Context(), sessions.Passkey{Person: "ana", Label: "lost", CredentialID: []byte("1"), Credential: []byte(`{"publicKey": "AQID"}`)}, operatorOf("ana"))
 	require.NoError(t, err)
 	require.NoError(t, f.store.ConfirmPasskey(t.Context(), key.ID, by))
 	require.NoError(t, f.store.RevokePasskey(t.Context(), key.ID, by))
@@ -97,12 +97,12 @@ func TestAOneTimeLinkIsForTheAccountThatAskedForIt(t *testing.T) {
 	f := setup(t)
 	conn := asService(t, f.url)
 	hash := hashOf("token")
-	ana := db.SlackAccount{User: "U0ANA", Team: "T0", Name: "Ana", Email: "ana@example.com"}
+	ana := sessions.SlackAccount{User: "U0ANA", Team: "T0", Name: "Ana", Email: "ana@example.com"}
 	for _, change := range []string{
 		`slack_user = 'U0EVE'`, `slack_team = 'T1'`, `name = 'Somebody'`, `email = 'ana@example.com'`,
 		`email = (SELECT email FROM slack_link_offers WHERE slack_user = 'U0BO')`,
 	} {
-		require.NoError(t, f.store.OfferSlackLink(t.Context(), db.SlackAccount{User: "U0BO", Team: "T0", Email: "bo@example.com"}, hashOf("bo"), time.Hour))
+		require.NoError(t, f.store.OfferSlackLink(t.Context(), sessions.SlackAccount{User: "U0BO", Team: "T0", Email: "bo@example.com"}, hashOf("bo"), time.Hour))
 		require.NoError(t, f.store.OfferSlackLink(t.Context(), ana, hash, time.Hour))
 		offered, err := f.store.OfferedSlackLink(t.Context(), hash)
 		require.NoError(t, err)

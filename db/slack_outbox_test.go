@@ -12,22 +12,23 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/slackstate"
+	"countersign/db/tickets"
 )
 
 // note is a post without a ticket.
-func note(name, destination string, priority int) db.Post {
-	return db.Post{Name: name, Kind: db.PostNotice, Destination: destination, Priority: priority}
+func note(name, destination string, priority int) slackstate.Post {
+	return slackstate.Post{Name: name, Kind: slackstate.PostNotice, Destination: destination, Priority: priority}
 }
 
-func (f fixture) queue(t *testing.T, posts ...db.Post) {
+func (f fixture) queue(t *testing.T, posts ...slackstate.Post) {
 	t.Helper()
 	require.NoError(t, f.store.QueuePosts(t.Context(), posts))
 }
 
 // due lists the names of what is to be sent.
-func (f fixture) due(t *testing.T) (names []string, posts []db.Post) {
+func (f fixture) due(t *testing.T) (names []string, posts []slackstate.Post) {
 	t.Helper()
 	posts, err := f.store.DuePosts(t.Context(), 2, 100)
 	require.NoError(t, err)
@@ -37,7 +38,7 @@ func (f fixture) due(t *testing.T) (names []string, posts []db.Post) {
 	return names, posts
 }
 
-func (f fixture) claim(t *testing.T, p db.Post, lease time.Duration) db.Post {
+func (f fixture) claim(t *testing.T, p slackstate.Post, lease time.Duration) slackstate.Post {
 	t.Helper()
 	got, mine, err := f.store.ClaimPost(t.Context(), p, lease)
 	require.NoError(t, err)
@@ -51,7 +52,7 @@ func TestPostsAreDeduplicatedByName(t *testing.T) {
 	var wg sync.WaitGroup
 	for range 10 {
 		wg.Go(func() {
-			if err := f.store.QueuePosts(t.Context(), []db.Post{note("a", "C1", 2), note("b", "C1", 3)}); err != nil {
+			if err := f.store.QueuePosts(t.Context(), []slackstate.Post{note("a", "C1", 2), note("b", "C1", 3)}); err != nil {
 				t.Errorf("queue: %v", err)
 			}
 		})
@@ -61,11 +62,11 @@ func TestPostsAreDeduplicatedByName(t *testing.T) {
 	require.Equal(t, []string{"a", "b"}, names)
 	require.NotEqual(t, posts[0].ID, posts[1].ID)
 	f.queue(t)
-	require.Error(t, f.store.QueuePosts(t.Context(), []db.Post{note("c", "C1", 2), note("", "C1", 2)}))
+	require.Error(t, f.store.QueuePosts(t.Context(), []slackstate.Post{note("c", "C1", 2), note("", "C1", 2)}))
 	require.Equal(t, []string{"a", "b"}, named(f.due(t)), "all or none")
 }
 
-func named(names []string, _ []db.Post) []string { return names }
+func named(names []string, _ []slackstate.Post) []string { return names }
 
 func TestPostsAreListedByPriorityAndAtMostAFewOfEachDestination(t *testing.T) {
 	t.Parallel()
@@ -80,14 +81,14 @@ func TestPostsAreListedByPriorityAndAtMostAFewOfEachDestination(t *testing.T) {
 func TestCardsOfABusyCallerDoNotHoldUpThoseOfOthers(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	card := func(caller, name string) db.Post {
-		return db.Post{Name: name, TicketID: caller, Seq: 1, Kind: db.PostCard, Destination: "#approvals", Priority: 2}
+	card := func(caller, name string) slackstate.Post {
+		return slackstate.Post{Name: name, TicketID: caller, Seq: 1, Kind: slackstate.PostCard, Destination: "#approvals", Priority: 2}
 	}
 	of := func(caller string) string {
-		return f.open(t, plan(stage(1)), func(r *db.SubmitRequest) { r.Submission.Caller = caller }).ID
+		return f.open(t, plan(stage(1)), func(r *tickets.SubmitRequest) { r.Submission.Caller = caller }).ID
 	}
 	wild, calm := of("wild"), of("calm")
-	var many []db.Post
+	var many []slackstate.Post
 	for i := range 50 {
 		many = append(many, card(wild, fmt.Sprintf("together %02d", i)))
 		f.queue(t, card(wild, fmt.Sprintf("one by one %02d", i)))
@@ -96,7 +97,7 @@ func TestCardsOfABusyCallerDoNotHoldUpThoseOfOthers(t *testing.T) {
 	f.queue(t, card(calm, "calm"))
 	posts, err := f.store.DuePosts(t.Context(), 50, 50)
 	require.NoError(t, err)
-	require.True(t, slices.ContainsFunc(posts, func(p db.Post) bool { return p.Name == "calm" }), "it is among the next")
+	require.True(t, slices.ContainsFunc(posts, func(p slackstate.Post) bool { return p.Name == "calm" }), "it is among the next")
 	require.Equal(t, "one by one 00", posts[0].Name, "and nobody's first ones wait for it")
 	posts, err = f.store.DuePosts(t.Context(), 1000, 1000)
 	require.NoError(t, err)
@@ -107,15 +108,15 @@ func TestCardsOfABusyCallerDoNotHoldUpThoseOfOthers(t *testing.T) {
 func TestOutcomesOfABusyCallerDoNotDelayCards(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	post := db.Post{TicketID: f.submit(t, plan(stage(1))).ID, Seq: 1, Kind: db.PostOutcome, Destination: "U02BO", Priority: 1}
+	post := slackstate.Post{TicketID: f.submit(t, plan(stage(1))).ID, Seq: 1, Kind: slackstate.PostOutcome, Destination: "U02BO", Priority: 1}
 	for i := range 50 {
 		post.Name = fmt.Sprintf("outcome %02d", i)
 		f.queue(t, post)
 	}
-	f.queue(t, db.Post{Name: "card", TicketID: post.TicketID, Seq: 1, Kind: db.PostCard, Destination: "U02BO", Priority: 2})
+	f.queue(t, slackstate.Post{Name: "card", TicketID: post.TicketID, Seq: 1, Kind: slackstate.PostCard, Destination: "U02BO", Priority: 2})
 	posts, err := f.store.DuePosts(t.Context(), 25, 25)
 	require.NoError(t, err)
-	require.True(t, slices.ContainsFunc(posts, func(p db.Post) bool { return p.Name == "card" }))
+	require.True(t, slices.ContainsFunc(posts, func(p slackstate.Post) bool { return p.Name == "card" }))
 }
 
 func TestThreadReplyWaitsForItsCard(t *testing.T) {
@@ -123,15 +124,15 @@ func TestThreadReplyWaitsForItsCard(t *testing.T) {
 	f := setup(t)
 	x := f.submit(t, plan(stage(1)))
 	card := f.prepareCard(t, x)
-	below := db.Post{Name: "note", TicketID: x.ID, Seq: 1, Kind: db.PostNote, Handle: card.Handle, Destination: "#approvals", Priority: 1}
-	f.queue(t, db.Post{Name: "card", TicketID: x.ID, Seq: 1, Kind: db.PostCard, Handle: card.Handle, Destination: "#approvals", Priority: 2}, below)
+	below := slackstate.Post{Name: "note", TicketID: x.ID, Seq: 1, Kind: slackstate.PostNote, Handle: card.Handle, Destination: "#approvals", Priority: 1}
+	f.queue(t, slackstate.Post{Name: "card", TicketID: x.ID, Seq: 1, Kind: slackstate.PostCard, Handle: card.Handle, Destination: "#approvals", Priority: 2}, below)
 	names, posts := f.due(t)
 	require.Equal(t, []string{"card"}, names)
 	p := f.claim(t, posts[0], time.Minute)
 	require.Empty(t, named(f.due(t)))
-	require.NoError(t, f.store.ReturnPost(t.Context(), p, db.PostUnknown, time.Hour, "doubt"))
+	require.NoError(t, f.store.ReturnPost(t.Context(), p, slackstate.PostUnknown, time.Hour, "doubt"))
 	require.Empty(t, named(f.due(t)))
-	require.NoError(t, f.store.GiveUpPost(t.Context(), p, db.PostDead, "is_archived"))
+	require.NoError(t, f.store.GiveUpPost(t.Context(), p, slackstate.PostDead, "is_archived"))
 	require.Equal(t, []string{"note"}, named(f.due(t)), "it never will be")
 }
 
@@ -168,35 +169,35 @@ func TestPostOfADeadSenderBecomesUnknown(t *testing.T) {
 	f.queue(t, note("a", "C1", 2))
 	_, posts := f.due(t)
 	dead := f.claim(t, posts[0], time.Microsecond)
-	require.Equal(t, db.PostSending, dead.State)
+	require.Equal(t, slackstate.PostSending, dead.State)
 	require.False(t, dead.SentFrom.IsZero())
 	n, err := f.store.AbandonedPosts(ctx)
 	require.NoError(t, err)
 	require.EqualValues(t, 1, n)
 	_, posts = f.due(t)
-	require.Equal(t, db.PostUnknown, posts[0].State)
+	require.Equal(t, slackstate.PostUnknown, posts[0].State)
 
 	require.NoError(t, f.store.AbsentPost(ctx, posts[0], time.Hour))
 	require.Empty(t, named(f.due(t)), "given time to settle")
 	require.NoError(t, f.store.AbsentPost(ctx, posts[0], 0))
 	_, posts = f.due(t)
-	require.Equal(t, db.PostQueued, posts[0].State)
+	require.Equal(t, slackstate.PostQueued, posts[0].State)
 	next := f.claim(t, posts[0], time.Minute)
 	require.Equal(t, dead.SentFrom, next.SentFrom, "the search goes back to the first try")
 	require.True(t, next.SentLast.After(dead.SentLast))
 
-	require.NoError(t, f.store.ReturnPost(ctx, dead, db.PostQueued, 0, "late"), "of somebody whose claim is over")
-	require.NoError(t, f.store.GiveUpPost(ctx, dead, db.PostDropped, "late"))
+	require.NoError(t, f.store.ReturnPost(ctx, dead, slackstate.PostQueued, 0, "late"), "of somebody whose claim is over")
+	require.NoError(t, f.store.GiveUpPost(ctx, dead, slackstate.PostDropped, "late"))
 	require.NoError(t, f.store.AbsentPost(ctx, dead, 0))
 	require.Empty(t, named(f.due(t)), "changes nothing")
-	require.NoError(t, f.store.ReturnPost(ctx, next, db.PostQueued, 0, strings.Repeat("x", 600)))
+	require.NoError(t, f.store.ReturnPost(ctx, next, slackstate.PostQueued, 0, strings.Repeat("x", 600)))
 	_, posts = f.due(t)
 	require.True(t, posts[0].SentFrom.IsZero(), "nothing was sent")
 	require.Len(t, posts[0].Reason, 500)
 }
 
 // recording makes a ticket.notified of a card.
-func recording(ts string) db.Decide {
+func recording(ts string) tickets.Decide {
 	return func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Notified("sender", approvals.Card{Channel: "C1", TS: ts, Version: x.Version}, now)
 	}
@@ -208,28 +209,28 @@ func TestACardIsSentRecordedAndPlacedTogether(t *testing.T) {
 	ctx := t.Context()
 	x := f.submit(t, plan(stage(1)))
 	card := f.prepareCard(t, x)
-	f.queue(t, db.Post{Name: "card", TicketID: x.ID, Seq: 1, Kind: db.PostCard, Handle: card.Handle, Destination: "#approvals", Priority: 2})
+	f.queue(t, slackstate.Post{Name: "card", TicketID: x.ID, Seq: 1, Kind: slackstate.PostCard, Handle: card.Handle, Destination: "#approvals", Priority: 2})
 	_, posts := f.due(t)
 	p := f.claim(t, posts[0], time.Minute)
 	hash := strings.Repeat("a", 64)
 	for i, ts := range []string{"1.1", "1.1", "1.2"} { // the last by another sender that did not know of the first
-		require.NoError(t, f.store.SentPost(ctx, p, db.Shown{Channel: "C1", TS: ts, Version: 1, Rendered: hash}, recording(ts)), i)
+		require.NoError(t, f.store.SentPost(ctx, p, slackstate.Shown{Channel: "C1", TS: ts, Version: 1, Rendered: hash}, recording(ts)), i)
 	}
 	got := f.card(t, card.Handle)
 	require.Equal(t, []any{"C1", "1.1", int64(1), hash}, []any{got.PostedTo, got.TS, got.Shown, got.Rendered})
-	require.NoError(t, f.store.Owe(ctx, db.Owed{TicketID: x.ID, Version: 2}))
+	require.NoError(t, f.store.Owe(ctx, slackstate.Owed{TicketID: x.ID, Version: 2}))
 	require.ElementsMatch(t, []string{"1.1", "1.2+"}, owed(f.duePlaces(t)), "the second message is a copy")
 	stored, err := dbtest.Posts(ctx, f.store, x.ID)
 	require.NoError(t, err)
 	require.Len(t, stored, 1)
-	require.Equal(t, []any{db.PostSent, "C1", "1.1"}, []any{stored[0].State, stored[0].Channel, stored[0].TS})
+	require.Equal(t, []any{slackstate.PostSent, "C1", "1.1"}, []any{stored[0].State, stored[0].Channel, stored[0].TS})
 	requireChain(t, f.store, x.ID)
 	require.Equal(t, int64(2), f.ticket(t, x.ID).Version, "notified once")
 }
 
 func (f fixture) ticket(t *testing.T, id string) approvals.Ticket {
 	t.Helper()
-	x, err := f.store.Ticket(t.Context(), db.Ref{ID: id})
+	x, err := f.store.Ticket(t.Context(), tickets.Ref{ID: id})
 	require.NoError(t, err)
 	return x
 }
@@ -244,16 +245,16 @@ func TestThereIsOneSender(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, want, got)
 	}
-	before, err := db.SlackConnection(ctx, dbtest.PoolOf(t, f.url))
+	before, err := slackstate.ReadConnection(ctx, dbtest.PoolOf(t, f.url))
 	require.NoError(t, err)
 	require.False(t, before.Sending)
 	hold("one", time.Minute, true)
 	hold("one", time.Minute, true)
 	hold("two", time.Minute, false)
-	require.NoError(t, f.store.PutSenderStatus(ctx, "two", db.SenderStatus{Open: true}), "not the sender's")
-	want := db.SenderStatus{Open: true, Reason: "auth.test: token_revoked", Since: time.Unix(1, 0).UTC()}
+	require.NoError(t, f.store.PutSenderStatus(ctx, "two", slackstate.SenderStatus{Open: true}), "not the sender's")
+	want := slackstate.SenderStatus{Open: true, Reason: "auth.test: token_revoked", Since: time.Unix(1, 0).UTC()}
 	require.NoError(t, f.store.PutSenderStatus(ctx, "one", want))
-	after, err := db.SlackConnection(ctx, dbtest.PoolOf(t, f.url))
+	after, err := slackstate.ReadConnection(ctx, dbtest.PoolOf(t, f.url))
 	require.NoError(t, err)
 	require.True(t, after.Sending)
 	require.Equal(t, want, after.Sender)
@@ -287,7 +288,7 @@ func TestCardsAndPostsAreReadAtOneMoment(t *testing.T) {
 	f := setup(t)
 	c := f.prepareCard(t, f.submit(t, plan(stage(1))))
 	p := note("card", "C0X", 2)
-	p.Kind, p.TicketID, p.Handle = db.PostCard, c.TicketID, c.Handle
+	p.Kind, p.TicketID, p.Handle = slackstate.PostCard, c.TicketID, c.Handle
 	f.queue(t, p)
 	_, _, err := f.store.Messages(t.Context(), []string{c.TicketID}) // or it would wait where its statements are prepared, before both
 	require.NoError(t, err)
@@ -295,8 +296,8 @@ func TestCardsAndPostsAreReadAtOneMoment(t *testing.T) {
 	sender, watch := superuser(t, f.url), superuser(t, f.url)
 	exec(t, sender, `BEGIN; LOCK slack_outbox; UPDATE cards SET posted_to = 'C0X', ts = '1.1';
 		UPDATE slack_outbox SET state = 'sent', done_at = now(), channel = 'C0X', ts = '1.1'`)
-	var cards map[string][]db.Card
-	var posts map[string][]db.Post
+	var cards map[string][]slackstate.Card
+	var posts map[string][]slackstate.Post
 	read := make(chan error, 1)
 	go func() {
 		var err error

@@ -7,16 +7,17 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/slackstate"
+	"countersign/db/tickets"
 )
 
-func (f fixture) review(t *testing.T, pages int) db.Review {
+func (f fixture) review(t *testing.T, pages int) slackstate.Review {
 	t.Helper()
 	id := f.submit(t, plan(stage(1))).ID
-	card, err := f.store.PrepareCard(t.Context(), db.NewCard{TicketID: id, Channel: "C1", Digest: strings.Repeat("a", 64)})
+	card, err := f.store.PrepareCard(t.Context(), slackstate.NewCard{TicketID: id, Channel: "C1", Digest: strings.Repeat("a", 64)})
 	require.NoError(t, err)
-	want := db.Review{
+	want := slackstate.Review{
 		Card: card.Handle, TicketID: id, Stage: 0, Digest: strings.Repeat("a", 64), Person: "bo", SlackTeam: "T0", SlackUser: "U0BO",
 		Pages: pages, Rendered: strings.Repeat("b", 64),
 	}
@@ -68,7 +69,7 @@ func TestWhatWasShownIsKeptByItsHashAndNeverChanged(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	id, body := f.submit(t, plan(stage(1))).ID, []byte(`{"pages":[]}`)
-	x, err := f.store.Ticket(t.Context(), db.Ref{ID: id})
+	x, err := f.store.Ticket(t.Context(), tickets.Ref{ID: id})
 	require.NoError(t, err)
 	want := x.Call.Key.Commit(approvals.CommitRendering, body)
 	for range 2 {

@@ -5,7 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
+	"countersign/db/tickets"
 )
 
 // An attacker with write access removes a plan's stages. No decision is possible then.
@@ -19,8 +19,8 @@ func TestAnOpenTicketWhosePlanHasLostItsStagesIsAnErrorAndNoPanic(t *testing.T) 
 	f.store.Unlearn()
 	before := contents(t, super)
 	for _, name := range []string{"Decide", "Ask", "Remind", "Escalate", "Cancel"} {
-		_, err := f.store.Advance(t.Context(), db.Ref{ID: id}, verbs[name].do)
-		require.ErrorIs(t, err, db.ErrUnproven, name)
+		_, err := f.store.Advance(t.Context(), tickets.Ref{ID: id}, verbs[name].do)
+		require.ErrorIs(t, err, tickets.ErrUnproven, name)
 	}
 	require.Equal(t, before, contents(t, super), "nothing was written")
 }

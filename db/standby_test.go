@@ -11,7 +11,11 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/auditlog"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
+	"countersign/db/reports"
+	"countersign/db/tickets"
 )
 
 // TestE2EStandbyServesOnlyReadsThatMayBeStale stops a real standby at a moment, and so sees who answers: what
@@ -56,9 +60,9 @@ func each(counts map[string]int, want int) bool {
 // lists counts the tickets on everything that a standby may answer.
 func lists(t *testing.T, s *db.Store) map[string]int {
 	t.Helper()
-	tickets, err := s.Tickets(t.Context(), db.Filter{Caller: "payroll-bot", Limit: 9, MayLag: true})
+	tickets, err := s.Tickets(t.Context(), tickets.Filter{Caller: "payroll-bot", Limit: 9, MayLag: true})
 	require.NoError(t, err)
-	events, _, err := s.AuditEvents(t.Context(), db.AuditFilter{Type: "ticket.created", Limit: 9})
+	events, _, err := s.AuditEvents(t.Context(), auditlog.AuditFilter{Type: "ticket.created", Limit: 9})
 	require.NoError(t, err)
 	now := time.Now() //nolint:forbidigo // an hour more or less does not matter
 	figures, err := s.Figures(t.Context(), now.Add(-time.Hour))
@@ -67,7 +71,7 @@ func lists(t *testing.T, s *db.Store) map[string]int {
 	for _, day := range figures.Days {
 		charted += int(day.Tickets)
 	}
-	err = s.RecordedCalls(t.Context(), now.Add(-time.Hour), now.Add(time.Hour), func(db.RecordedCall) error { recorded++; return nil })
+	err = s.RecordedCalls(t.Context(), now.Add(-time.Hour), now.Add(time.Hour), func(reports.RecordedCall) error { recorded++; return nil })
 	require.NoError(t, err)
 	return map[string]int{"a list of tickets": len(tickets), "the audit trail": len(events), "figures": charted, "recorded calls": recorded}
 }
@@ -75,10 +79,10 @@ func lists(t *testing.T, s *db.Store) map[string]int {
 // requireTheTruth reads and decides as what happened since the standby stopped demands.
 func requireTheTruth(t *testing.T, f fixture, before string, after approvals.Ticket) {
 	t.Helper()
-	stored, err := f.store.Ticket(t.Context(), db.Ref{ID: after.ID, Caller: "payroll-bot"})
+	stored, err := f.store.Ticket(t.Context(), tickets.Ref{ID: after.ID, Caller: "payroll-bot"})
 	require.NoError(t, err, "its caller reads it")
 	require.Equal(t, after, stored)
-	list, err := f.store.Tickets(t.Context(), db.Filter{Caller: "payroll-bot", Limit: 9})
+	list, err := f.store.Tickets(t.Context(), tickets.Filter{Caller: "payroll-bot", Limit: 9})
 	require.NoError(t, err)
 	require.Len(t, list, 2, "a list that may not lag")
 	decided, err := f.decide(t, before, "ana", approvals.Approve)
@@ -95,12 +99,12 @@ func followed(t *testing.T) (url string, standby *pgxpool.Pool) {
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = primary.Stop(context.Background()) })
 	url = primary.URL().Reveal()
-	_, _, err = db.Migrate(t.Context(), url)
+	_, _, err = pg.Migrate(t.Context(), url)
 	require.NoError(t, err)
 	copied, err := primary.Standby(t.Context())
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = copied.Stop(context.Background()) })
-	standby, err = db.Open(t.Context(), db.PoolConfig{URL: copied.URL().Reveal(), Standby: true, MaxConns: 3})
+	standby, err = pg.Open(t.Context(), pg.PoolConfig{URL: copied.URL().Reveal(), Standby: true, MaxConns: 3})
 	require.NoError(t, err)
 	t.Cleanup(standby.Close)
 	return url, standby

@@ -40,11 +40,10 @@ type Config struct {
 	Standby *pgxpool.Pool
 	// MostBehind is the largest replication lag at which Standby is used; 0 means ten seconds.
 	MostBehind time.Duration
-	// Shared is the pool for batched writes and reads, so that they do not wait behind other queries.
-	// It should have [SharedConns] connections. Nil: Pool.
+	// Shared is the pool for batched writes and reads, so that they do not wait behind other queries. Nil: Pool.
 	Shared *pgxpool.Pool
 	// Outbox enqueues the jobs of each transition. Required.
-	Outbox Outbox
+	Outbox tickets.Outbox
 	// Box encrypts calls, results and callbacks. Required.
 	Box *envelope.Box
 	// Signer signs every event, with a key that the database does not hold. Required.
@@ -73,9 +72,6 @@ type Config struct {
 	Queue int
 }
 
-// SharedConns is the size of the pool for Config.Shared.
-const SharedConns = 12
-
 // Store reads and writes tickets and their related data. It is safe for concurrent use. Close it when done.
 //
 // Most of its methods come from the embedded stores. The package comment lists them.
@@ -94,7 +90,7 @@ type Store struct {
 
 	pool     *pgxpool.Pool
 	shared   *pgxpool.Pool
-	own      *Own
+	own      *auditlog.Own
 	accounts *accounts.Store
 	keyUses  keyUses
 	stop     context.CancelFunc
@@ -195,13 +191,13 @@ func (s *Store) Close() {
 }
 
 // Own returns the signature cache of this process.
-func (s *Store) Own() *Own { return s.own }
+func (s *Store) Own() *auditlog.Own { return s.own }
 
 // Ready returns nil if the database can make a change durable and has the schema of this build. A later migration, even a
 // running or failed one, belongs to the next release and does not make this process unready.
 func (s *Store) Ready(ctx context.Context) error {
 	if err := durable.Probe(ctx, s.pool, s.shared); err != nil {
-		return fmt.Errorf("%w: %w", ErrUnavailable, err)
+		return fmt.Errorf("%w: %w", pg.ErrUnavailable, err)
 	}
 	var version int
 	var dirty bool
@@ -210,7 +206,7 @@ func (s *Store) Ready(ctx context.Context) error {
 	case pg.NotMigrated(err):
 		return errors.New("the database has no Countersign schema: run countersign migrate")
 	case err != nil:
-		return fmt.Errorf("%w: %w", ErrUnavailable, err)
+		return fmt.Errorf("%w: %w", pg.ErrUnavailable, err)
 	case version < migrations.Latest || dirty && version == migrations.Latest:
 		return fmt.Errorf("the database is at schema %d (dirty: %t), this build needs %d: run countersign migrate",
 			version, dirty, migrations.Latest)

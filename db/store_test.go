@@ -14,6 +14,8 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/feed"
+	"countersign/db/tickets"
 )
 
 func TestMain(m *testing.M) { dbtest.Main(m) }
@@ -42,11 +44,11 @@ func stage(approvalsNeeded int) approvals.Stage {
 	}
 }
 
-func request(tb testing.TB, p approvals.Plan) db.SubmitRequest {
+func request(tb testing.TB, p approvals.Plan) tickets.SubmitRequest {
 	tb.Helper()
 	id, err := uuid.NewV7()
 	require.NoError(tb, err)
-	return db.SubmitRequest{
+	return tickets.SubmitRequest{
 		Submission: approvals.Submission{
 			ID: approvals.TicketID(id), Caller: "payroll-bot",
 			Call: approvals.Call{
@@ -60,7 +62,7 @@ func request(tb testing.TB, p approvals.Plan) db.SubmitRequest {
 			},
 		},
 		Plan: p, Directory: directory,
-		Key: db.IdempotencyKey{Route: "POST /v1/tickets", Key: approvals.TicketID(id)},
+		Key: tickets.IdempotencyKey{Route: "POST /v1/tickets", Key: approvals.TicketID(id)},
 	}
 }
 
@@ -86,7 +88,7 @@ func (f fixture) submit(t *testing.T, p approvals.Plan) approvals.Ticket {
 func (f fixture) decide(t *testing.T, id, person string, v approvals.Verdict) (approvals.Ticket, error) {
 	t.Helper()
 	actor := approvals.Actor{Kind: approvals.ActorPerson, Name: person, Via: "slack"}
-	return f.store.Advance(t.Context(), db.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	return f.store.Advance(t.Context(), tickets.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Decide(actor, approvals.Decision{Person: person, Verdict: v, Stage: x.Stage, Digest: x.Digest}, directory, now)
 	})
 }
@@ -96,7 +98,7 @@ func TestSubmitWritesTicketEventAndJobsTogether(t *testing.T) {
 	f := setup(t)
 	got := f.submit(t, plan(stage(2)))
 	require.Equal(t, approvals.Pending, got.State)
-	stored, err := f.store.Ticket(t.Context(), db.Ref{ID: got.ID})
+	stored, err := f.store.Ticket(t.Context(), tickets.Ref{ID: got.ID})
 	require.NoError(t, err)
 	require.Equal(t, got, stored, "the ticket returned against the one stored")
 	dbtest.RequireTrail(t, f.store, got.ID, approvals.EventCreated)
@@ -116,7 +118,7 @@ func TestTicketIsRebuiltFromItsEvents(t *testing.T) {
 	_, err = f.decide(t, id, "bo", approvals.Approve)
 	require.NoError(t, err)
 	advance := func(verb func(approvals.Ticket, time.Time) (approvals.Transition, error)) {
-		_, err := f.store.Advance(t.Context(), db.Ref{ID: id}, verb)
+		_, err := f.store.Advance(t.Context(), tickets.Ref{ID: id}, verb)
 		require.NoError(t, err)
 	}
 	advance(func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
@@ -132,7 +134,7 @@ func TestTicketIsRebuiltFromItsEvents(t *testing.T) {
 	advance(func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.FinishExecution(1, "w1", approvals.Outcome{Kind: approvals.Answered, Success: true, Result: result}, now)
 	})
-	final, err := f.store.Ticket(t.Context(), db.Ref{ID: id})
+	final, err := f.store.Ticket(t.Context(), tickets.Ref{ID: id})
 	require.NoError(t, err)
 	advance(func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.DeliveryFailed("w1", approvals.DeliveryAttempt{Seq: x.CallbackSeq, Number: 1, Status: 500, NextAt: now.Add(time.Second)}, now)
@@ -144,7 +146,7 @@ func TestTicketIsRebuiltFromItsEvents(t *testing.T) {
 		approvals.EventCreated, approvals.EventDecided, approvals.EventStageCompleted, approvals.EventRefused, approvals.EventDecided,
 		approvals.EventApproved, approvals.EventClaimed, approvals.EventExecuting, approvals.EventSucceeded,
 		approvals.EventCallbackFailed, approvals.EventCallbackDelivered)
-	stored, err := f.store.Result(t.Context(), db.Ref{ID: id})
+	stored, err := f.store.Result(t.Context(), tickets.Ref{ID: id})
 	require.NoError(t, err)
 	require.Equal(t, *result, stored)
 	d, err := dbtest.Delivery(t.Context(), f.store, id, final.CallbackSeq)
@@ -161,7 +163,7 @@ func TestAdvanceLeavesNothingBehindWhenJobsCannotBeEnqueued(t *testing.T) {
 	_, err := f.decide(t, before.ID, "ana", approvals.Approve)
 	require.ErrorContains(t, err, "outbox down")
 	f.outbox.Fail = nil
-	after, err := f.store.Ticket(t.Context(), db.Ref{ID: before.ID})
+	after, err := f.store.Ticket(t.Context(), tickets.Ref{ID: before.ID})
 	require.NoError(t, err)
 	require.Equal(t, before, after)
 	dbtest.RequireTrail(t, f.store, before.ID, approvals.EventCreated)
@@ -181,7 +183,7 @@ func TestAnotherCallersTicketLooksMissing(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	id := f.submit(t, plan(stage(1))).ID
-	other := db.Ref{ID: id, Caller: "somebody-else"}
+	other := tickets.Ref{ID: id, Caller: "somebody-else"}
 	_, err := f.store.Ticket(t.Context(), other)
 	require.Equal(t, approvals.CodeNotFound, approvals.ErrorCode(err))
 	_, _, err = f.store.Version(t.Context(), other)
@@ -211,7 +213,7 @@ func TestTheSameKeyFindsTheSameTicket(t *testing.T) {
 	require.Equal(t, first.Ticket, second.Ticket)
 	again.Key.Fingerprint[0]++
 	_, err = f.store.Submit(t.Context(), again)
-	require.ErrorIs(t, err, db.ErrKeyReused)
+	require.ErrorIs(t, err, tickets.ErrKeyReused)
 }
 
 // TestConcurrentSubmitsOfOneKeyMakeOneTicket runs two stores on one database, as two
@@ -222,7 +224,7 @@ func TestConcurrentSubmitsOfOneKeyMakeOneTicket(t *testing.T) {
 	other := dbtest.Store(t, dbtest.PoolOf(t, f.url), &dbtest.Outbox{})
 	const keys, tries = 10, 20
 	var wg sync.WaitGroup
-	tickets := make([]sync.Map, keys)
+	all := make([]sync.Map, keys)
 	for k := range keys {
 		for n := range tries {
 			wg.Go(func() {
@@ -233,23 +235,23 @@ func TestConcurrentSubmitsOfOneKeyMakeOneTicket(t *testing.T) {
 					store = other
 				}
 				res, err := store.Submit(t.Context(), req)
-				if errors.Is(err, db.ErrKeyInProgress) {
+				if errors.Is(err, tickets.ErrKeyInProgress) {
 					dbtest.Eventually(t, "the key to be answered", func() bool {
 						res, err = store.Submit(t.Context(), req)
-						return !errors.Is(err, db.ErrKeyInProgress)
+						return !errors.Is(err, tickets.ErrKeyInProgress)
 					})
 				}
 				if err != nil {
 					t.Errorf("submit: %v", err)
 				}
-				tickets[k].Store(res.Ticket.ID, true)
+				all[k].Store(res.Ticket.ID, true)
 			})
 		}
 	}
 	wg.Wait()
-	for k := range tickets {
+	for k := range all {
 		n := 0
-		tickets[k].Range(func(_, _ any) bool { n++; return true })
+		all[k].Range(func(_, _ any) bool { n++; return true })
 		require.Equal(t, 1, n, "tickets for key %d", k)
 	}
 }
@@ -272,7 +274,7 @@ func TestBadSubmitDoesNotFailItsBatch(t *testing.T) {
 		})
 	}
 	wg.Wait()
-	list, err := f.store.Tickets(t.Context(), db.Filter{Limit: 100})
+	list, err := f.store.Tickets(t.Context(), tickets.Filter{Limit: 100})
 	require.NoError(t, err)
 	require.Len(t, list, 39)
 }
@@ -291,7 +293,7 @@ func TestTwoApproversAtOnceBothCount(t *testing.T) {
 			})
 		}
 		wg.Wait()
-		got, err := f.store.Ticket(t.Context(), db.Ref{ID: id})
+		got, err := f.store.Ticket(t.Context(), tickets.Ref{ID: id})
 		require.NoError(t, err)
 		require.Equal(t, approvals.Approved, got.State)
 		dbtest.RequireTrail(t, f.store, id, approvals.EventCreated, approvals.EventDecided, approvals.EventDecided, approvals.EventApproved)
@@ -305,7 +307,7 @@ func TestWaitReturnsWhenAnotherProcessChangesTheTicket(t *testing.T) {
 	go other.Listen(t.Context())
 	id := f.submit(t, plan(stage(1))).ID
 	woken := make(chan error, 1)
-	changes := other.Subscribe(db.Topic{Ticket: id})
+	changes := other.Subscribe(feed.Topic{Ticket: id})
 	defer changes.Close()
 	go func() {
 		_, err := changes.Next(t.Context(), 1)
@@ -323,9 +325,9 @@ func TestListPagesThroughEveryTicketOnce(t *testing.T) {
 	for range 7 {
 		want[f.submit(t, plan(stage(1))).ID] = true
 	}
-	var after db.Cursor
+	var after tickets.Cursor
 	for range 10 {
-		page, err := f.store.Tickets(t.Context(), db.Filter{Caller: "payroll-bot", States: []approvals.State{approvals.Pending}, Limit: 3, After: after})
+		page, err := f.store.Tickets(t.Context(), tickets.Filter{Caller: "payroll-bot", States: []approvals.State{approvals.Pending}, Limit: 3, After: after})
 		require.NoError(t, err)
 		if len(page) == 0 {
 			break
@@ -335,7 +337,7 @@ func TestListPagesThroughEveryTicketOnce(t *testing.T) {
 			delete(want, x.ID)
 		}
 		last := page[len(page)-1]
-		after = db.Cursor{CreatedAt: last.CreatedAt, ID: last.ID}
+		after = tickets.Cursor{CreatedAt: last.CreatedAt, ID: last.ID}
 	}
 	require.Empty(t, want)
 }

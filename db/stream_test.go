@@ -13,6 +13,9 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/feed"
+	"countersign/db/pg"
+	"countersign/db/tickets"
 )
 
 // gate is an outbox that keeps each transaction open, with its rows written, until it is released.
@@ -39,7 +42,7 @@ type happened struct {
 	seq int64
 }
 
-func steps(events []db.Written) []happened {
+func steps(events []feed.Written) []happened {
 	var out []happened
 	for _, e := range events {
 		out = append(out, happened{e.TicketID, e.Seq})
@@ -48,7 +51,7 @@ func steps(events []db.Written) []happened {
 }
 
 // readAll reads from a place until nothing more is complete.
-func readAll(t *testing.T, s *db.Store, caller string, from db.Mark, page int) ([]happened, db.Mark) {
+func readAll(t *testing.T, s *db.Store, caller string, from feed.Mark, page int) ([]happened, feed.Mark) {
 	t.Helper()
 	var out []happened
 	for range 1000 {
@@ -67,10 +70,10 @@ func TestEventsOfTransactionsThatCommitOutOfOrderAreAllReadOnce(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	slow, quick := f.submit(t, plan(stage(2))).ID, f.submit(t, plan(stage(2))).ID
-	var here db.Mark
+	var here feed.Mark
 	dbtest.Eventually(t, "what there is to be complete", func() bool {
 		var got []happened
-		got, here = readAll(t, f.store, "payroll-bot", db.Mark{}, 10)
+		got, here = readAll(t, f.store, "payroll-bot", feed.Mark{}, 10)
 		return len(got) == 2
 	})
 	g := newGate()
@@ -106,7 +109,7 @@ func TestEventsAreReadPageByPageAcrossLargeTransactions(t *testing.T) {
 	ids := f.submitMany(t, 90) // few transactions of many tickets
 	var got []happened
 	dbtest.Eventually(t, "all to be complete", func() bool {
-		got, _ = readAll(t, f.store, "payroll-bot", db.Mark{}, 7)
+		got, _ = readAll(t, f.store, "payroll-bot", feed.Mark{}, 7)
 		return len(got) == len(ids)
 	})
 	var read []string
@@ -116,9 +119,9 @@ func TestEventsAreReadPageByPageAcrossLargeTransactions(t *testing.T) {
 	slices.Sort(read)
 	slices.Sort(ids)
 	require.Equal(t, ids, read, "each once")
-	none, _ := readAll(t, f.store, "crm-bot", db.Mark{}, 7)
+	none, _ := readAll(t, f.store, "crm-bot", feed.Mark{}, 7)
 	require.Empty(t, none, "another caller's")
-	all, _ := readAll(t, f.store, "", db.Mark{}, 7)
+	all, _ := readAll(t, f.store, "", feed.Mark{}, 7)
 	require.Equal(t, got, all, "everybody's")
 }
 
@@ -127,17 +130,17 @@ func TestCursorFromAnotherHistoryIsRefused(t *testing.T) {
 	f := setup(t)
 	here, err := f.store.Here(t.Context())
 	require.NoError(t, err)
-	require.Equal(t, db.Mark{}, here, "where nothing has happened, the beginning")
+	require.Equal(t, feed.Mark{}, here, "where nothing has happened, the beginning")
 	id := f.submit(t, plan(stage(1))).ID
 	dbtest.Eventually(t, "the event to be complete", func() bool {
 		here, err = f.store.Here(t.Context())
 		return err == nil && here.Tx > 0
 	})
 	require.NoError(t, f.store.Follows(t.Context(), here))
-	_, _, _, err = f.store.EventsAfter(t.Context(), "", db.Mark{Tx: 1 << 60}, 10)
-	require.ErrorIs(t, err, db.ErrNoHistory, "a place of the future")
-	require.ErrorIs(t, f.store.Follows(t.Context(), db.Mark{Tx: 3}), db.ErrNoHistory, "a place before all that is left")
-	got, _ := readAll(t, f.store, "", db.Mark{}, 10)
+	_, _, _, err = f.store.EventsAfter(t.Context(), "", feed.Mark{Tx: 1 << 60}, 10)
+	require.ErrorIs(t, err, feed.ErrNoHistory, "a place of the future")
+	require.ErrorIs(t, f.store.Follows(t.Context(), feed.Mark{Tx: 3}), feed.ErrNoHistory, "a place before all that is left")
+	got, _ := readAll(t, f.store, "", feed.Mark{}, 10)
 	require.Equal(t, []happened{{id, 1}}, got, "from the beginning")
 }
 
@@ -145,7 +148,7 @@ func TestValidatorsListWhatTicketsLists(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	f.submitMany(t, 9)
-	for _, filter := range []db.Filter{
+	for _, filter := range []tickets.Filter{
 		{Limit: 4},
 		{Caller: "payroll-bot", Limit: 4},
 		{Caller: "crm-bot", Limit: 4},
@@ -153,13 +156,13 @@ func TestValidatorsListWhatTicketsLists(t *testing.T) {
 		{Caller: "payroll-bot", CreatedAfter: time.Unix(1, 0), CreatedBefore: f.now(t), Limit: 100},
 	} {
 		for page := range 3 {
-			tickets, err := f.store.Tickets(t.Context(), filter)
+			all, err := f.store.Tickets(t.Context(), filter)
 			require.NoError(t, err)
 			seen, err := f.store.Validators(t.Context(), filter)
 			require.NoError(t, err)
-			want := []db.Seen{}
-			for _, x := range tickets {
-				want = append(want, db.Seen{Cursor: db.Cursor{CreatedAt: x.CreatedAt, ID: x.ID}, Version: x.Version})
+			want := []tickets.Seen{}
+			for _, x := range all {
+				want = append(want, tickets.Seen{Cursor: tickets.Cursor{CreatedAt: x.CreatedAt, ID: x.ID}, Version: x.Version})
 			}
 			require.Equal(t, want, slices.Clip(seen), "page %d of %+v", page, filter)
 			if len(seen) == 0 {
@@ -173,10 +176,10 @@ func TestValidatorsListWhatTicketsLists(t *testing.T) {
 func TestWaitingEndsWithTheStore(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	sub := f.store.Subscribe(db.Topic{Ticket: f.submit(t, plan(stage(1))).ID})
+	sub := f.store.Subscribe(feed.Topic{Ticket: f.submit(t, plan(stage(1))).ID})
 	f.store.Close()
 	_, err := sub.Next(t.Context(), 1)
-	require.True(t, errors.Is(err, db.ErrUnavailable), "%v", err)
+	require.True(t, errors.Is(err, pg.ErrUnavailable), "%v", err)
 	_, open := <-f.store.Closed()
 	require.False(t, open)
 }

@@ -14,10 +14,12 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
+	"countersign/db/tickets"
 )
 
 // instead is a request that takes a ticket's place.
-func instead(t *testing.T, id string) db.SubmitRequest {
+func instead(t *testing.T, id string) tickets.SubmitRequest {
 	t.Helper()
 	req := request(t, eventful())
 	req.Submission.Supersedes = id
@@ -29,7 +31,7 @@ func TestE2EASupersedingSubmitClosesTheOldTicketAndLinksBoth(t *testing.T) {
 	f := setup(t)
 	for _, after := range [][]string{nil, {"Ask"}, {"Decide"}, {"Decide", "Claim"}} {
 		old := prepare(t, f.store, verb{after: after})
-		before, err := f.store.Ticket(t.Context(), db.Ref{ID: old})
+		before, err := f.store.Ticket(t.Context(), tickets.Ref{ID: old})
 		require.NoError(t, err)
 		f.outbox.Take()
 		req := instead(t, old)
@@ -49,7 +51,7 @@ func TestE2EASupersedingSubmitClosesTheOldTicketAndLinksBoth(t *testing.T) {
 
 		got := f.whole(t, res.Ticket.ID, approvals.EventCreated)
 		require.Equal(t, res.Ticket, got)
-		closed, err := f.store.Ticket(t.Context(), db.Ref{ID: old})
+		closed, err := f.store.Ticket(t.Context(), tickets.Ref{ID: old})
 		require.NoError(t, err)
 		require.Equal(t, approvals.Cancelled, closed.State)
 		require.Equal(t, got.ID, closed.SupersededBy)
@@ -71,7 +73,7 @@ func TestE2EASupersedingSubmitClosesTheOldTicketAndLinksBoth(t *testing.T) {
 		require.Equal(t, got, replay.Ticket)
 		again.Key.Fingerprint[0]++
 		_, err = f.store.Submit(t.Context(), again)
-		require.ErrorIs(t, err, db.ErrKeyReused)
+		require.ErrorIs(t, err, tickets.ErrKeyReused)
 	}
 }
 
@@ -103,7 +105,7 @@ func TestE2EATicketThatCannotBeSupersededLeavesNothingOfTheNewOne(t *testing.T) 
 		_, err := f.store.Submit(t.Context(), req)
 		require.Equal(t, c.want, approvals.ErrorCode(err), "%s: %v", doing, err)
 		require.ErrorContains(t, err, "supersede", doing)
-		require.NotErrorIs(t, err, db.ErrUnavailable)
+		require.NotErrorIs(t, err, pg.ErrUnavailable)
 		require.Equal(t, before, contents(t, conn), doing)
 		require.Empty(t, f.outbox.Take(), doing)
 		req.Submission.Supersedes = ""
@@ -121,7 +123,7 @@ func TestE2EOneOfConcurrentSupersedesWins(t *testing.T) {
 	for round := range 25 {
 		old := prepare(t, f.store, verb{})
 		var won atomic.Value
-		var wins, tickets atomic.Int32
+		var wins, all atomic.Int32
 		var wg sync.WaitGroup
 		for n := range 6 {
 			req := instead(t, old)
@@ -134,16 +136,16 @@ func TestE2EOneOfConcurrentSupersedesWins(t *testing.T) {
 				case approvals.ErrorCode(err) != approvals.CodeAlreadyFinal:
 					t.Errorf("round %d: %v", round, err)
 				}
-				if _, err := f.store.Ticket(t.Context(), db.Ref{ID: req.Submission.ID}); err == nil {
-					tickets.Add(1)
+				if _, err := f.store.Ticket(t.Context(), tickets.Ref{ID: req.Submission.ID}); err == nil {
+					all.Add(1)
 				}
 			})
 		}
 		wg.Go(func() { _, _ = f.decide(t, old, "ana", approvals.Approve) }) // before or after, no matter
 		wg.Wait()
 		require.EqualValues(t, 1, wins.Load(), "round %d", round)
-		require.EqualValues(t, 1, tickets.Load(), "tickets of round %d", round)
-		closed, err := f.store.Ticket(t.Context(), db.Ref{ID: old})
+		require.EqualValues(t, 1, all.Load(), "tickets of round %d", round)
+		closed, err := f.store.Ticket(t.Context(), tickets.Ref{ID: old})
 		require.NoError(t, err)
 		require.Equal(t, won.Load(), closed.SupersededBy)
 		requireChain(t, f.store, old)
@@ -169,12 +171,12 @@ func TestE2ESupersedesDoNotDeadlock(t *testing.T) {
 			}
 			wg.Go(func() {
 				_, err := stores[n%2].Submit(t.Context(), req)
-				if err != nil && !errors.Is(err, db.ErrKeyInProgress) && approvals.ErrorCode(err) != approvals.CodeAlreadyFinal {
+				if err != nil && !errors.Is(err, tickets.ErrKeyInProgress) && approvals.ErrorCode(err) != approvals.CodeAlreadyFinal {
 					t.Errorf("submit: %v", err)
 				}
 			})
 			wg.Go(func() {
-				_, err := stores[n%2].Advance(t.Context(), db.Ref{ID: olds[n%2]}, verbs["Notified"].do)
+				_, err := stores[n%2].Advance(t.Context(), tickets.Ref{ID: olds[n%2]}, verbs["Notified"].do)
 				if err != nil {
 					t.Errorf("advance: %v", err)
 				}
@@ -228,7 +230,7 @@ func TestE2EASupersedingSubmitIsAllOrNothing(t *testing.T) {
 	s.arm(t, "audit_events", "commit", "terminate")
 	_, err := f.store.Submit(t.Context(), req)
 	s.disarm(t)
-	require.ErrorIs(t, err, db.ErrUnavailable)
+	require.ErrorIs(t, err, pg.ErrUnavailable)
 	require.Equal(t, before, contents(t, s.conn))
 	s.arm(t, "tickets", "commit", "twice")
 	res, err := f.store.Submit(t.Context(), req)
@@ -300,7 +302,7 @@ func TestSubmitsThatSupersedeWaitApartAndBounded(t *testing.T) {
 		return err == nil && waiting == 2
 	})
 	_, err = store.Submit(t.Context(), instead(t, old))
-	require.ErrorIs(t, err, db.ErrOverloaded)
+	require.ErrorIs(t, err, tickets.ErrOverloaded)
 	_, err = store.Submit(t.Context(), request(t, eventful()))
 	require.NoError(t, err, "nobody else waits")
 
@@ -311,7 +313,7 @@ func TestSubmitsThatSupersedeWaitApartAndBounded(t *testing.T) {
 	}()
 	dbtest.Eventually(t, "the door to be shut", func() bool {
 		_, err := store.Submit(t.Context(), instead(t, old))
-		return errors.Is(err, db.ErrUnavailable)
+		return errors.Is(err, pg.ErrUnavailable)
 	})
 	select {
 	case <-closed:

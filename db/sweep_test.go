@@ -12,8 +12,10 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/execution"
+	"countersign/db/slackstate"
+	"countersign/db/tickets"
 )
 
 // past edits rows as if time had passed; the guards look away.
@@ -46,8 +48,8 @@ func TestClaimIsOrphanedWhenHeartbeatsStop(t *testing.T) {
 	executing := prepare(t, f.store, verb{after: []string{"Decide", "Claim", "BeginExecution"}})
 	prepare(t, f.store, verb{after: []string{"Decide"}})
 	lived(t, f.store)
-	both := []db.Claim{{TicketID: claimed, Epoch: 1}, {TicketID: executing, Epoch: 1}}
-	orphans := func() []db.Claim {
+	both := []execution.Claim{{TicketID: claimed, Epoch: 1}, {TicketID: executing, Epoch: 1}}
+	orphans := func() []execution.Claim {
 		t.Helper()
 		got, err := f.store.Orphans(ctx, 10)
 		require.NoError(t, err)
@@ -106,7 +108,7 @@ func TestUnstartedListsWhatIsReadyAndHasNoJob(t *testing.T) {
 	require.NoError(t, err)
 	again := res.Ticket.ID
 	for _, name := range []string{"Decide", "Claim", "BeginExecution", "Abandon"} {
-		_, err := f.store.Advance(t.Context(), db.Ref{ID: again}, verbs[name].do)
+		_, err := f.store.Advance(t.Context(), tickets.Ref{ID: again}, verbs[name].do)
 		require.NoError(t, err, name)
 	}
 	prepare(t, f.store, verbs["BeginExecution"]) // claimed
@@ -231,13 +233,13 @@ func TestCleanupDeletesOnlyExpiredRows(t *testing.T) {
 	f := setup(t)
 	ctx := t.Context()
 	back := past(t, f)
-	submit := func(age string, finished bool) db.SubmitRequest {
+	submit := func(age string, finished bool) tickets.SubmitRequest {
 		t.Helper()
 		req := request(t, eventful())
 		_, err := f.store.Submit(ctx, req)
 		require.NoError(t, err)
 		if finished {
-			_, err := f.store.Advance(ctx, db.Ref{ID: req.Submission.ID}, verbs["Cancel"].do)
+			_, err := f.store.Advance(ctx, tickets.Ref{ID: req.Submission.ID}, verbs["Cancel"].do)
 			require.NoError(t, err)
 		}
 		back(`UPDATE idempotency_keys SET created_at = created_at - $2::interval WHERE ticket_id = $1`, req.Submission.ID, age)
@@ -259,18 +261,18 @@ func TestCleanupDeletesOnlyExpiredRows(t *testing.T) {
 	for range 2 {
 		require.NoError(t, f.store.Forget(ctx, 10*time.Minute, 24*time.Hour))
 	}
-	reuse := func(req db.SubmitRequest) (db.SubmitResult, error) {
+	reuse := func(req tickets.SubmitRequest) (tickets.SubmitResult, error) {
 		again := request(t, eventful())
 		again.Key = req.Key
 		return f.store.Submit(ctx, again)
 	}
-	for _, req := range []db.SubmitRequest{open, recent, long} {
+	for _, req := range []tickets.SubmitRequest{open, recent, long} {
 		res, err := reuse(req)
 		require.NoError(t, err)
 		require.True(t, res.Replayed)
 	}
 	_, err := reuse(over)
-	require.Equal(t, &db.KeyReusedError{Ticket: over.Submission.ID, Why: db.KeyTooLate}, err)
+	require.Equal(t, &tickets.KeyReusedError{Ticket: over.Submission.ID, Why: tickets.TooLate}, err)
 	taken, err := f.store.TakeInbound(ctx, inbound(old))
 	require.NoError(t, err)
 	require.True(t, taken, "forgotten; its signature is long out of date")
@@ -303,8 +305,8 @@ func TestE2ECleanupContinuesAfterAFailure(t *testing.T) {
 	require.Empty(t, rowsOf(t, super, `SELECT 1 FROM slack_inbound`))
 }
 
-func inbound(key string) db.Inbound {
-	return db.Inbound{Key: key, Kind: "interaction", Transport: "http", Body: []byte("payload={}")}
+func inbound(key string) slackstate.Inbound {
+	return slackstate.Inbound{Key: key, Kind: "interaction", Transport: "http", Body: []byte("payload={}")}
 }
 
 func TestAReplayFromSlackIsTakenOnce(t *testing.T) {

@@ -8,7 +8,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/audit"
-	"countersign/db"
+	"countersign/db/reports"
+	"countersign/db/tickets"
 )
 
 func TestE2ETamperingWithGrantsAndBudgets(t *testing.T) {
@@ -18,7 +19,7 @@ func TestE2ETamperingWithGrantsAndBudgets(t *testing.T) {
 	owner := f.advance(t, f.submit(t, grantPlan("cus_1")).ID, approveWithGrant(2)).ID
 	use := f.submit(t, grantPlan("cus_1")).ID
 	revoked := f.advance(t, f.submit(t, grantPlan("cus_2")).ID, approveWithGrant(2)).ID
-	_, err := f.store.EndGrant(t.Context(), db.Ref{ID: revoked}, person("bo"), approvals.GrantEnd{State: approvals.GrantRevoked, By: "bo"}, directory)
+	_, err := f.store.EndGrant(t.Context(), tickets.Ref{ID: revoked}, person("bo"), approvals.GrantEnd{State: approvals.GrantRevoked, By: "bo"}, directory)
 	require.NoError(t, err)
 	plain := prepare(t, f.store, verb{after: []string{"Decide"}})
 	spend := func(caller, sum, amount string) string {
@@ -34,16 +35,16 @@ func TestE2ETamperingWithGrantsAndBudgets(t *testing.T) {
 	entered(t, conn)
 
 	_, auditor := auditorLogin(t, f)
-	withoutKeys := func(s db.Selection) audit.Report {
+	withoutKeys := func(s reports.Selection) audit.Report {
 		b, err := exportAsAuditor(t, auditor, s)
 		require.NoError(t, err)
 		return verify(t, b)
 	}
-	clean := verify(t, exported(t, f, db.Selection{}))
+	clean := verify(t, exported(t, f, reports.Selection{}))
 	require.Empty(t, clean.Findings)
 	require.Equal(t, []int64{4, 0}, []int64{clean.BudgetUses, clean.BudgetAmountsUnchecked})
-	require.Equal(t, int64(3), withoutKeys(db.Selection{}).BudgetAmountsUnchecked)
-	for _, s := range []db.Selection{{}, {Ticket: middle}, {Ticket: use}, {Ticket: owner}} {
+	require.Equal(t, int64(3), withoutKeys(reports.Selection{}).BudgetAmountsUnchecked)
+	for _, s := range []reports.Selection{{}, {Ticket: middle}, {Ticket: use}, {Ticket: owner}} {
 		require.Empty(t, withoutKeys(s).Findings, s)
 	}
 
@@ -80,11 +81,11 @@ func TestE2ETamperingWithGrantsAndBudgets(t *testing.T) {
 		{ticket: "tkt_invented", sql: `INSERT INTO budget_uses VALUES ($1, 'bot', 'small', 'sum', now(), 0, 0, now())`},
 	} {
 		exec(t, conn, edit.sql, edit.ticket)
-		reports := []audit.Report{verify(t, exported(t, f, db.Selection{}))}
+		seen := []audit.Report{verify(t, exported(t, f, reports.Selection{}))}
 		if !edit.needsKeys {
-			reports = append(reports, withoutKeys(db.Selection{}))
+			seen = append(seen, withoutKeys(reports.Selection{}))
 		}
-		for _, r := range reports {
+		for _, r := range seen {
 			r.Findings = slices.DeleteFunc(r.Findings, func(f audit.Finding) bool { return f.Class == audit.ClassView }) // audit.calls shows some edits
 			require.NotEmpty(t, r.Findings, edit.sql)
 			require.Equal(t, []any{audit.ClassTicket, edit.ticket}, []any{r.Findings[0].Class, r.Findings[0].Stream}, "%s: %+v", edit.sql, r.Findings)
@@ -92,7 +93,7 @@ func TestE2ETamperingWithGrantsAndBudgets(t *testing.T) {
 		exec(t, conn, `UPDATE tickets t SET grant_state = c.grant_state FROM clean_tickets c WHERE c.id = t.id;
 			DELETE FROM decisions; INSERT INTO decisions TABLE clean_decisions; DELETE FROM budget_uses; INSERT INTO budget_uses TABLE clean_uses`)
 	}
-	require.Empty(t, withoutKeys(db.Selection{}).Findings, "after the rows are restored")
+	require.Empty(t, withoutKeys(reports.Selection{}).Findings, "after the rows are restored")
 
 	// A row that was hidden while another call was counted, and then put back with correct totals.
 	exec(t, conn, budget(`caller = 'hidden'`), last)
@@ -102,5 +103,5 @@ func TestE2ETamperingWithGrantsAndBudgets(t *testing.T) {
 	entered(t, conn)
 	require.Equal(t, []audit.Finding{{
 		Class: audit.ClassInvariant, Stream: beyond, Detail: `rule "small" allowed it beyond the budget of 100 of body.amount per 1h`,
-	}}, withoutKeys(db.Selection{}).Findings)
+	}}, withoutKeys(reports.Selection{}).Findings)
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/audit"
-	"countersign/db"
+	"countersign/db/reports"
 )
 
 // evidence are the tables that an export reads, in an order in which they can be filled.
@@ -80,7 +80,7 @@ func TestE2ETamperingByASuperuserIsDetected(t *testing.T) {
 	kept, err := audit.ReadCheckpoints(note, key)
 	require.NoError(t, err)
 	look := func() audit.Report {
-		r, err := audit.VerifyBundle(t.Context(), exported(t, f, db.Selection{}), audit.VerifyConfig{Key: key, Checkpoints: kept})
+		r, err := audit.VerifyBundle(t.Context(), exported(t, f, reports.Selection{}), audit.VerifyConfig{Key: key, Checkpoints: kept})
 		require.NoError(t, err)
 		return r
 	}

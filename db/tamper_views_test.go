@@ -14,13 +14,15 @@ import (
 
 	"countersign/approvals"
 	"countersign/audit"
-	"countersign/db"
+	"countersign/db/callbacks"
 	"countersign/db/dbtest"
+	"countersign/db/reports"
+	"countersign/db/tickets"
 	"countersign/internal/health"
 )
 
 // approveInSlack is an approval with everything that a Slack interaction adds.
-func approveInSlack(name string) db.Decide {
+func approveInSlack(name string) tickets.Decide {
 	return func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		actor := approvals.Actor{Kind: approvals.ActorPerson, Name: name, Via: "slack", Ref: "T0TEAM/" + directory.People[name].Slack}
 		return x.Decide(actor, approvals.Decision{
@@ -34,8 +36,8 @@ func approveInSlack(name string) db.Decide {
 func failCallback(t *testing.T, f fixture) string {
 	t.Helper()
 	c := f.claimDelivery(t, f.owed(t), "w1", terms(4, health.Rate{}))
-	rec := db.AttemptRecord{Delivery: c.Delivery, Class: "dns", Limits: health.Limits{Breaker: health.Endpoints()}}
-	_, err := f.store.RecordAttempt(t.Context(), rec, func(x approvals.Ticket, _ db.Delivery, now time.Time) (approvals.Transition, error) {
+	rec := callbacks.AttemptRecord{Delivery: c.Delivery, Class: "dns", Limits: health.Limits{Breaker: health.Endpoints()}}
+	_, err := f.store.RecordAttempt(t.Context(), rec, func(x approvals.Ticket, _ callbacks.Delivery, now time.Time) (approvals.Transition, error) {
 		return x.DeliveryFailed("w1", approvals.DeliveryAttempt{Seq: c.Seq, Number: 1, Error: "no such host", NextAt: now.Add(time.Hour)}, now)
 	})
 	require.NoError(t, err)
@@ -55,7 +57,7 @@ func newTamperWorld(t *testing.T) tamperWorld {
 	t.Helper()
 	w := tamperWorld{fixture: setup(t)}
 	w.approved = w.submit(t, plan(stage(1), stage(1))).ID
-	for _, do := range []db.Decide{approveInSlack("ana"), approveInSlack("bo"), verbs["Claim"].do, verbs["BeginExecution"].do, verbs["FinishExecution"].do} {
+	for _, do := range []tickets.Decide{approveInSlack("ana"), approveInSlack("bo"), verbs["Claim"].do, verbs["BeginExecution"].do, verbs["FinishExecution"].do} {
 		w.advance(t, w.approved, do)
 	}
 	w.open, w.failing = prepare(t, w.store, verb{after: []string{"Ask"}}), failCallback(t, w.fixture)
@@ -77,7 +79,7 @@ func newTamperWorld(t *testing.T) tamperWorld {
 	return w
 }
 
-func (w tamperWorld) verify(t *testing.T, s db.Selection) audit.Report {
+func (w tamperWorld) verify(t *testing.T, s reports.Selection) audit.Report {
 	t.Helper()
 	b, err := exportFrom(t, w.pool, s)
 	require.NoError(t, err)
@@ -86,7 +88,7 @@ func (w tamperWorld) verify(t *testing.T, s db.Selection) audit.Report {
 
 func (w tamperWorld) requireClean(t *testing.T) {
 	t.Helper()
-	r := w.verify(t, db.Selection{})
+	r := w.verify(t, reports.Selection{})
 	require.Empty(t, r.Findings)
 	require.True(t, r.ViewsChecked)
 }
@@ -184,7 +186,7 @@ func TestE2ETamperingWithViewTables(t *testing.T) {
 		{`DELETE FROM service_events WHERE stream = 'config'`, `its event is missing`},
 	} {
 		exec(t, w.conn, ids.Replace(c.sql))
-		requireFinding(t, w.verify(t, db.Selection{}), c.want, c.sql)
+		requireFinding(t, w.verify(t, reports.Selection{}), c.want, c.sql)
 		restore()
 	}
 	w.requireClean(t)
@@ -194,7 +196,7 @@ func TestE2ETamperingWithViewTables(t *testing.T) {
 	require.Equal(t, before, w.viewContents(t), "an event outside the log is in no view")
 
 	exec(t, w.conn, `UPDATE decisions SET person = 'eve' WHERE person = 'ana'`)
-	for _, s := range []db.Selection{{Ticket: w.approved}, {From: retired}} {
+	for _, s := range []reports.Selection{{Ticket: w.approved}, {From: retired}} {
 		r := w.verify(t, s)
 		require.Equal(t, map[audit.Class]int64{audit.ClassView: 4}, r.Counts, "in audit.decisions, audit.approvals, audit.calls and audit.records: %v", s)
 		require.Equal(t, w.approved, r.Findings[0].Stream)
@@ -219,7 +221,7 @@ func TestE2ETamperingWithViewDefinitions(t *testing.T) {
 		definition := strings.TrimSuffix(queryTexts(t, w.conn, `SELECT pg_get_viewdef($1::regclass)`, view)[0], ";")
 		redefine := func(columns, condition string) audit.Report {
 			exec(t, w.conn, `CREATE OR REPLACE VIEW `+view+` WITH (security_barrier) AS SELECT `+columns+` FROM (`+definition+`) v WHERE `+condition)
-			return w.verify(t, db.Selection{})
+			return w.verify(t, reports.Selection{})
 		}
 		columns := columnsOf(t, w.conn, view)
 		exported := strings.Replace(view, "attempted_", "", 1) // a bundle has those rows under their released name
@@ -241,7 +243,7 @@ func TestE2ETamperingWithViewDefinitions(t *testing.T) {
 	}
 	definition := strings.TrimSuffix(queryTexts(t, w.conn, `SELECT pg_get_viewdef('audit.tickets')`)[0], ";")
 	exec(t, w.conn, `CREATE OR REPLACE VIEW audit.tickets AS SELECT *, NULL::text AS added FROM (`+definition+`) v`)
-	require.Empty(t, w.verify(t, db.Selection{}).Findings, "an export leaves out the columns of a newer schema")
+	require.Empty(t, w.verify(t, reports.Selection{}).Findings, "an export leaves out the columns of a newer schema")
 }
 
 // TestE2ETamperingWithEveryColumnBehindAView edits each column that a view reads, one row at a time with TAMPER set and
@@ -252,7 +254,7 @@ func TestE2ETamperingWithEveryColumnBehindAView(t *testing.T) {
 	for _, id := range queryTexts(t, w.conn, `SELECT message_id FROM deliveries WHERE attempts = 0`) { // the first attempt signs the message ID
 		d, err := w.store.DeliveryByID(t.Context(), id)
 		require.NoError(t, err)
-		_, err = w.record(t, w.claimDelivery(t, db.Wanted{TicketID: d.TicketID, Seq: d.Seq}, "w1", terms(4, health.Rate{})), true)
+		_, err = w.record(t, w.claimDelivery(t, callbacks.Wanted{TicketID: d.TicketID, Seq: d.Seq}, "w1", terms(4, health.Rate{})), true)
 		require.NoError(t, err)
 	}
 	w.requireClean(t)
@@ -263,7 +265,7 @@ func TestE2ETamperingWithEveryColumnBehindAView(t *testing.T) {
 			exec(t, w.conn, sql)
 			if edits++; w.viewContents(t) != clean {
 				visible++
-				require.False(t, w.verify(t, db.Selection{}).OK(), "not found: %s", sql)
+				require.False(t, w.verify(t, reports.Selection{}).OK(), "not found: %s", sql)
 			}
 			restore()
 		}

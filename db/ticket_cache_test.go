@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 )
 
 func TestE2ECachedTicketEqualsStoredTicket(t *testing.T) {
@@ -18,12 +18,12 @@ func TestE2ECachedTicketEqualsStoredTicket(t *testing.T) {
 	f := setup(t)
 	for name, v := range verbs {
 		id := prepare(t, f.store, v)
-		changed, err := f.store.Advance(t.Context(), db.Ref{ID: id}, v.do)
+		changed, err := f.store.Advance(t.Context(), tickets.Ref{ID: id}, v.do)
 		require.NoError(t, err, name)
-		known, err := f.store.Ticket(t.Context(), db.Ref{ID: id})
+		known, err := f.store.Ticket(t.Context(), tickets.Ref{ID: id})
 		require.NoError(t, err, name)
 		f.store.Unlearn()
-		read, err := f.store.Ticket(t.Context(), db.Ref{ID: id})
+		read, err := f.store.Ticket(t.Context(), tickets.Ref{ID: id})
 		require.NoError(t, err, name)
 		require.Equal(t, read, known, name)
 		require.Equal(t, read.Version, changed.Version, name)
@@ -36,10 +36,10 @@ func TestAChangeByAnotherProcessIsSeenAtOnce(t *testing.T) {
 	other := dbtest.Store(t, dbtest.PoolOf(t, f.url), f.outbox)
 	ids := []string{f.open(t, eventful(), nil).ID, f.open(t, eventful(), nil).ID, f.open(t, eventful(), nil).ID}
 	for i, id := range ids {
-		_, err := other.Advance(t.Context(), db.Ref{ID: id}, verbs["Decide"].do)
+		_, err := other.Advance(t.Context(), tickets.Ref{ID: id}, verbs["Decide"].do)
 		require.NoError(t, err)
 		if i == 0 {
-			one, err := f.store.Ticket(t.Context(), db.Ref{ID: id})
+			one, err := f.store.Ticket(t.Context(), tickets.Ref{ID: id})
 			require.NoError(t, err)
 			require.Len(t, one.Decisions, 1)
 		}
@@ -50,9 +50,9 @@ func TestAChangeByAnotherProcessIsSeenAtOnce(t *testing.T) {
 	for _, x := range all {
 		require.Len(t, x.Decisions, 1)
 	}
-	_, err = other.Advance(t.Context(), db.Ref{ID: ids[0]}, verbs["Claim"].do)
+	_, err = other.Advance(t.Context(), tickets.Ref{ID: ids[0]}, verbs["Claim"].do)
 	require.NoError(t, err)
-	x, err := f.store.Advance(t.Context(), db.Ref{ID: ids[0]}, verbs["BeginExecution"].do)
+	x, err := f.store.Advance(t.Context(), tickets.Ref{ID: ids[0]}, verbs["BeginExecution"].do)
 	require.NoError(t, err, "it is claimed")
 	require.Equal(t, approvals.Executing, x.State)
 }
@@ -63,8 +63,10 @@ func TestOnlySmallTicketsAreCached(t *testing.T) {
 	f := setup(t)
 	conn := superuser(t, f.url)
 	small := f.open(t, eventful(), nil).ID
-	long := f.open(t, eventful(), func(r *db.SubmitRequest) { r.Submission.Call.Body = []byte(`"` + strings.Repeat("x", 100<<10) + `"`) }).ID
-	crowded := f.open(t, eventful(), func(r *db.SubmitRequest) {
+	long := f.open(t, eventful(), func(r *tickets.SubmitRequest) {
+		r.Submission.Call.Body = []byte(`"` + strings.Repeat("x", 100<<10) + `"`)
+	}).ID
+	crowded := f.open(t, eventful(), func(r *tickets.SubmitRequest) {
 		r.Directory.People, r.Directory.Groups = maps.Clone(directory.People), maps.Clone(directory.Groups)
 		for i := range 1000 {
 			name := fmt.Sprintf("p%d", i)

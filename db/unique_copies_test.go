@@ -12,6 +12,8 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/execution"
+	"countersign/db/tickets"
 	"countersign/internal/call/unique"
 	"countersign/policy"
 )
@@ -27,7 +29,7 @@ func (f fixture) originals(t *testing.T, x approvals.Ticket) []unique.Original {
 	return originals
 }
 
-func smallPayout(t *testing.T, invoice string) db.SubmitRequest {
+func smallPayout(t *testing.T, invoice string) tickets.SubmitRequest {
 	t.Helper()
 	return forInvoices(budgeted(t, "job", "1"), invoice)
 }
@@ -130,9 +132,9 @@ func TestOnlyAFindingThatChangesTheEffectRestartsFor(t *testing.T) {
 func TestFailureInsideA2xxKeepsItsValues(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	fail := func(r db.SubmitRequest) approvals.Ticket {
+	fail := func(r tickets.SubmitRequest) approvals.Ticket {
 		x := submitted(t, f.store, r).Ticket
-		for _, step := range []db.Decide{verbs["Decide"].do, verbs["Claim"].do, verbs["BeginExecution"].do, failWith(200)} {
+		for _, step := range []tickets.Decide{verbs["Decide"].do, verbs["Claim"].do, verbs["BeginExecution"].do, failWith(200)} {
 			x = f.advance(t, x.ID, step)
 		}
 		return x
@@ -144,7 +146,7 @@ func TestFailureInsideA2xxKeepsItsValues(t *testing.T) {
 func TestReplacementOfABouncedCallNeedsANewKey(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	keyed := func(invoice, key string) db.SubmitRequest {
+	keyed := func(invoice, key string) tickets.SubmitRequest {
 		r := payout(t, invoice)
 		r.Submission.Call.Headers = []approvals.Header{{Name: "Idempotency-Key", Value: key}}
 		return r
@@ -154,12 +156,12 @@ func TestReplacementOfABouncedCallNeedsANewKey(t *testing.T) {
 		sendCall(t, f.store, id)
 		f.advance(t, id, finding(false))
 	}
-	for _, r := range []db.SubmitRequest{keyed("a", "k"), keyed("b", unkeyed.DefaultKey())} {
+	for _, r := range []tickets.SubmitRequest{keyed("a", "k"), keyed("b", unkeyed.DefaultKey())} {
 		_, err := f.store.Submit(t.Context(), r)
 		require.ErrorContains(t, err, "a new Idempotency-Key")
 	}
 	failed := submitted(t, f.store, keyed("a", "other")).Ticket.ID
-	for _, step := range []db.Decide{verbs["Decide"].do, verbs["Claim"].do, verbs["BeginExecution"].do, failWith(502), finding(false)} {
+	for _, step := range []tickets.Decide{verbs["Decide"].do, verbs["Claim"].do, verbs["BeginExecution"].do, failWith(502), finding(false)} {
 		f.advance(t, failed, step)
 	}
 	require.Equal(t, approvals.Pending, submitted(t, f.store, keyed("a", "other")).Ticket.State, "after a 502, the same key is the safe retry")
@@ -189,7 +191,7 @@ func TestCorrectionStopsASimilarCallThatABudgetCovers(t *testing.T) {
 	f.advance(t, asked, verbs["Decide"].do)
 	for id, want := range map[string]approvals.Code{covered: approvals.CodeDuplicate, asked: ""} {
 		f.advance(t, id, verbs["Claim"].do)
-		_, err := f.store.Claim(t.Context(), id, func(approvals.Ticket) []db.Lane { return nil },
+		_, err := f.store.Claim(t.Context(), id, func(approvals.Ticket) []execution.Lane { return nil },
 			func(x approvals.Ticket, _ func() error, now time.Time) (approvals.Transition, error) {
 				return verbs["BeginExecution"].do(x, now)
 			})

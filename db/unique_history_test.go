@@ -7,18 +7,19 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/execution"
+	"countersign/db/tickets"
 	"countersign/internal/call/unique"
 )
 
-func cancels(name string) db.Decide {
+func cancels(name string) tickets.Decide {
 	return func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Cancel(person(name), "possible fraud", now)
 	}
 }
 
 // asking puts the values of a submit under copies: ask.
-func asking(r db.SubmitRequest) db.SubmitRequest {
+func asking(r tickets.SubmitRequest) tickets.SubmitRequest {
 	for i := range r.Plan.Unique {
 		r.Plan.Unique[i].Ask = true
 	}
@@ -29,7 +30,7 @@ func asking(r db.SubmitRequest) db.SubmitRequest {
 func (f fixture) send(t *testing.T, id string) error {
 	t.Helper()
 	f.advance(t, id, verbs["Claim"].do)
-	_, err := f.store.Claim(t.Context(), id, func(approvals.Ticket) []db.Lane { return nil },
+	_, err := f.store.Claim(t.Context(), id, func(approvals.Ticket) []execution.Lane { return nil },
 		func(x approvals.Ticket, _ func() error, now time.Time) (approvals.Transition, error) {
 			return verbs["BeginExecution"].do(x, now)
 		})
@@ -39,8 +40,8 @@ func (f fixture) send(t *testing.T, id string) error {
 func TestStoppedCallMakesAPossibleCopy(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	inFlight := []db.Decide{verbs["Decide"].do, verbs["Claim"].do, verbs["BeginExecution"].do}
-	for name, steps := range map[string][]db.Decide{
+	inFlight := []tickets.Decide{verbs["Decide"].do, verbs["Claim"].do, verbs["BeginExecution"].do}
+	for name, steps := range map[string][]tickets.Decide{
 		"open":                  {cancels("ana")},
 		"approved":              {verbs["Decide"].do, cancels("ana")},
 		"between retries":       append(inFlight[:3:3], failWith(429), cancels("ana")),

@@ -13,12 +13,16 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/execution"
+	"countersign/db/keys"
+	"countersign/db/retention"
+	"countersign/db/tickets"
 	"countersign/internal/call/unique"
 	"countersign/internal/envelope"
 )
 
 // forInvoices gives each plan of a submit unique values, which are kept for a day.
-func forInvoices(r db.SubmitRequest, invoices ...string) db.SubmitRequest {
+func forInvoices(r tickets.SubmitRequest, invoices ...string) tickets.SubmitRequest {
 	for _, invoice := range invoices {
 		values := []string{invoice}
 		r.Plan.Unique = append(r.Plan.Unique, approvals.Unique{Kind: "payout", For: 24 * time.Hour, Hash: unique.Hash("payout", values), Spellings: unique.Spellings("payout", values)})
@@ -30,12 +34,12 @@ func forInvoices(r db.SubmitRequest, invoices ...string) db.SubmitRequest {
 	return r
 }
 
-func payout(t *testing.T, invoices ...string) db.SubmitRequest {
+func payout(t *testing.T, invoices ...string) tickets.SubmitRequest {
 	t.Helper()
 	return forInvoices(request(t, plan(stage(1))), invoices...)
 }
 
-func (f fixture) requireDuplicate(t *testing.T, r db.SubmitRequest, first string, status unique.Status) {
+func (f fixture) requireDuplicate(t *testing.T, r tickets.SubmitRequest, first string, status unique.Status) {
 	t.Helper()
 	_, err := f.store.Submit(t.Context(), r)
 	var duplicate *unique.DuplicateError
@@ -49,13 +53,13 @@ func (f fixture) number(t *testing.T, sql string) (n int) {
 	return n
 }
 
-func finding(tookEffect bool) db.Decide {
+func finding(tookEffect bool) tickets.Decide {
 	return func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Correct(person("vera"), tookEffect, "by the ledger", now)
 	}
 }
 
-func failWith(status int) db.Decide {
+func failWith(status int) tickets.Decide {
 	return func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.FinishExecution(x.Epoch, "w1", approvals.Outcome{
 			Kind: approvals.Answered, Problem: &approvals.Problem{Code: "upstream_error"}, RateLimited: status == 429,
@@ -72,7 +76,7 @@ func TestTicketReservesItsValuesWhileItsCallMayCount(t *testing.T) {
 	first.Submission.ID = payout(t).Submission.ID
 	require.True(t, submitted(t, f.store, first).Replayed)
 	retry := payout(t, "a")
-	for _, step := range []db.Decide{verbs["Decide"].do, verbs["Claim"].do, verbs["BeginExecution"].do, failWith(502)} {
+	for _, step := range []tickets.Decide{verbs["Decide"].do, verbs["Claim"].do, verbs["BeginExecution"].do, failWith(502)} {
 		f.requireDuplicate(t, retry, id, unique.Waiting)
 		f.advance(t, id, step)
 	}
@@ -128,7 +132,7 @@ func TestSupersedingIgnoresOnlyTheReplacedTicket(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	a, b := submitted(t, f.store, payout(t, "a")).Ticket.ID, submitted(t, f.store, payout(t, "b")).Ticket.ID
-	replacing := func(id, invoice string) db.SubmitRequest {
+	replacing := func(id, invoice string) tickets.SubmitRequest {
 		r := payout(t, invoice)
 		r.Submission.Supersedes = id
 		return r
@@ -165,7 +169,7 @@ func TestEachSendIntentChecksUniqueValuesAgain(t *testing.T) {
 			require.Equal(t, approvals.CodeDuplicate, approvals.ErrorCode(err))
 			f.store.Unlearn()
 		}
-		x, err := f.store.Claim(t.Context(), id, func(approvals.Ticket) []db.Lane { return nil }, begin)
+		x, err := f.store.Claim(t.Context(), id, func(approvals.Ticket) []execution.Lane { return nil }, begin)
 		require.Equal(t, approvals.CodeDuplicate, approvals.ErrorCode(err))
 		require.True(t, x.Done())
 		require.Equal(t, want, x.SendState(time.Time{}))
@@ -188,7 +192,7 @@ func TestKeyOfUniqueValuesIsNeverReplaced(t *testing.T) {
 		_, err = f.store.TakeKeys(t.Context(), box)
 		require.NoError(t, err)
 		f.requireDuplicate(t, payout(t, "a"), id, unique.Waiting)
-		for step := (db.Reencrypted{}); !step.Over; {
+		for step := (keys.Reencrypted{}); !step.Over; {
 			step, err = f.store.Reencrypt(t.Context(), 0, 10)
 			require.NoError(t, err)
 		}
@@ -211,12 +215,12 @@ func TestRetentionKeepsATicketThatReservesAValue(t *testing.T) {
 	rewrite, pool := past(t, f), dbtest.PoolOf(t, f.url)
 	rewrite(`INSERT INTO unique_values VALUES (sha256('a'), $1, 'payout', '1 day')`, id)
 	entered(t, superuser(t, f.url))
-	_, _, err := db.Retain(t.Context(), pool, dbtest.Signer(t), retired, person("vera"))
+	_, _, err := retention.Retain(t.Context(), pool, dbtest.Signer(t), retired, person("vera"))
 	require.ErrorContains(t, err, id+" reserves a unique payout until")
 	rewrite(`UPDATE unique_values SET kept_for = '0'`)
-	_, _, err = db.Retain(t.Context(), pool, dbtest.Signer(t), retired, person("vera"))
+	_, _, err = retention.Retain(t.Context(), pool, dbtest.Signer(t), retired, person("vera"))
 	require.NoError(t, err)
-	_, err = db.DeleteRetained(t.Context(), pool, nil)
+	_, err = retention.DeleteRetained(t.Context(), pool, nil)
 	require.NoError(t, err)
 	require.Zero(t, f.number(t, `SELECT count(*) FROM unique_values`))
 }
@@ -224,7 +228,7 @@ func TestRetentionKeepsATicketThatReservesAValue(t *testing.T) {
 func TestReservationIsFoundThroughIndexes(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	var requests []db.SubmitRequest
+	var requests []tickets.SubmitRequest
 	for i := range 100 {
 		requests = append(requests, payout(t, strconv.Itoa(i)))
 	}

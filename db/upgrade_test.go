@@ -14,7 +14,10 @@ import (
 	"countersign/approvals"
 	"countersign/audit"
 	"countersign/db"
+	"countersign/db/callbacks"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
+	"countersign/db/tickets"
 	"countersign/migrations"
 )
 
@@ -28,7 +31,7 @@ type pastLife struct {
 	events []approvals.Event
 }
 
-func live(t *testing.T, at time.Time, steps ...db.Decide) pastLife {
+func live(t *testing.T, at time.Time, steps ...tickets.Decide) pastLife {
 	t.Helper()
 	req := request(t, eventful())
 	tr, err := approvals.Submit(req.Submission, req.Plan, directory, at)
@@ -160,7 +163,7 @@ func TestE2ETicketsFromAnOlderSchemaContinue(t *testing.T) {
 		"pending": "Decide", "needs_info": "Answer", "escalated": "Decide", "approved": "Claim", "executing": "FinishExecution",
 	} {
 		id := lives[name].ticket.ID
-		_, err := s.Advance(t.Context(), db.Ref{ID: id}, verbs[verb].do)
+		_, err := s.Advance(t.Context(), tickets.Ref{ID: id}, verbs[verb].do)
 		require.NoError(t, err, name)
 		requireFold(t, s, id)
 	}
@@ -168,7 +171,7 @@ func TestE2ETicketsFromAnOlderSchemaContinue(t *testing.T) {
 
 func requireAsLived(t *testing.T, s *db.Store, name string, life pastLife) {
 	t.Helper()
-	got, err := s.Ticket(t.Context(), db.Ref{ID: life.ticket.ID})
+	got, err := s.Ticket(t.Context(), tickets.Ref{ID: life.ticket.ID})
 	require.NoError(t, err, name)
 	require.NotZero(t, got.Head, "the hash of its last event")
 	life.ticket.Head = got.Head // what was lived without a store has none
@@ -216,10 +219,10 @@ func TestE2EInterruptedUpgradeResumes(t *testing.T) {
 		life.store(t, conn)
 		exec(t, conn, `SET session_replication_role = replica`)
 		exec(t, conn, stop.sabotage)
-		_, _, err := db.Migrate(t.Context(), url)
+		_, _, err := pg.Migrate(t.Context(), url)
 		require.ErrorContains(t, err, stop.want, doing)
 		require.Less(t, len(err.Error()), 400, "the error repeats the whole step: %v", err)
-		_, _, err = db.Migrate(t.Context(), url)
+		_, _, err = pg.Migrate(t.Context(), url)
 		advice := regexp.MustCompile(`run "(.*)"`).FindStringSubmatch(err.Error())
 		require.NotNil(t, advice, err)
 		exec(t, conn, stop.mend)
@@ -276,7 +279,7 @@ func TestE2EDownMigrationRefusesToLoseData(t *testing.T) {
 		}, "only this schema can hold"},
 		"what an endpoint did": {15, func(t *testing.T, f fixture) {
 			t.Helper()
-			require.NoError(t, f.store.NoteServiceEvent(t.Context(), db.EndpointStream("end_1"), db.EndpointEnabled, caller(), nil))
+			require.NoError(t, f.store.NoteServiceEvent(t.Context(), callbacks.EndpointStream("end_1"), callbacks.EndpointEnabled, caller(), nil))
 		}, "only this schema can hold"},
 		"a signed event": {16, func(t *testing.T, f fixture) {
 			t.Helper()
@@ -296,7 +299,7 @@ func TestE2EDownMigrationRefusesToLoseData(t *testing.T) {
 		}
 		before := schemaOf(t, f.url)
 		rows := contents(t, superuser(t, f.url))
-		_, _, err := db.MigrateTo(t.Context(), f.url, c.step-1)
+		_, _, err := pg.MigrateTo(t.Context(), f.url, c.step-1)
 		require.ErrorContains(t, err, c.want, doing)
 		require.Equal(t, before, schemaOf(t, f.url), doing)
 		require.Equal(t, rows, contents(t, superuser(t, f.url)), doing)

@@ -14,7 +14,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/audit"
-	"countersign/db"
+	"countersign/db/tickets"
 )
 
 // asRole is a session of a role and nothing else.
@@ -41,7 +41,7 @@ func eventfulWorld(t *testing.T, f fixture) {
 	glass := plan(stage(2))
 	glass.BreakGlass = &approvals.BreakGlass{From: []string{"bo"}, Announce: "#security"}
 	f.advance(t, f.submit(t, glass).ID, votes("bo", approvals.GlassBroken, directory))
-	f.open(t, eventful(), func(r *db.SubmitRequest) { r.Submission.Caller = "ci" })
+	f.open(t, eventful(), func(r *tickets.SubmitRequest) { r.Submission.Caller = "ci" })
 	require.NoError(t, f.store.NoteServiceEvent(t.Context(), "config", "config.loaded", approvals.Actor{Kind: approvals.ActorWorker, Name: "w1"}, nil))
 	noteVersion(t, f, "one", "p")
 	require.NoError(t, f.store.NoteGroupMembers(t.Context(), "support", audit.GroupMembers{UserGroup: "S0X", Accounts: []string{"U0SAM"}, People: []string{"sam"}}))
@@ -135,7 +135,7 @@ func TestAuditViewsHoldNoSecrets(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	const canary = "c4n4ry"
-	f.open(t, eventful(), func(r *db.SubmitRequest) {
+	f.open(t, eventful(), func(r *tickets.SubmitRequest) {
 		r.Plan.Redact = []string{"query.token"}
 		c := &r.Submission.Call
 		c.Query, c.Body, c.Headers = "token="+canary, []byte(canary), []approvals.Header{{Name: "X-Api-Key", Value: canary}}

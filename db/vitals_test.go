@@ -8,7 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/execution"
+	"countersign/db/slackstate"
 )
 
 func TestVitalsCountBacklogAndUnknownOutcomes(t *testing.T) {
@@ -27,7 +28,7 @@ func TestVitalsCountBacklogAndUnknownOutcomes(t *testing.T) {
 	back(`UPDATE river_job SET state = 'discarded', finalized_at = now() WHERE id = $1`, lost)
 	require.NoError(t, f.store.Heartbeat(t.Context(), "w1"))
 	for _, config := range []string{"old", "new", "new"} {
-		require.NoError(t, f.store.ReportProcess(t.Context(), db.Process{ID: db.NewProcessID(), Config: config}))
+		require.NoError(t, f.store.ReportProcess(t.Context(), execution.Process{ID: execution.NewProcessID(), Config: config}))
 	}
 
 	got, err := f.store.Vitals(t.Context())
@@ -122,11 +123,11 @@ func TestDeadWorkerIsNotCountedAfterTheClockGoesBack(t *testing.T) {
 func TestPostponedMessageReportsItsRealDelay(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	require.NoError(t, f.store.QueuePosts(t.Context(), []db.Post{note("a", "C1", 2)}))
+	require.NoError(t, f.store.QueuePosts(t.Context(), []slackstate.Post{note("a", "C1", 2)}))
 	past(t, f)(`UPDATE slack_outbox SET created_at = created_at - interval '1 hour', attempts = 9, due_at = now() + interval '1 minute'`)
 	got, err := f.store.Vitals(t.Context())
 	require.NoError(t, err)
-	at := slices.IndexFunc(got.Queues, func(q db.QueueVitals) bool { return q.Name == "slack" })
+	at := slices.IndexFunc(got.Queues, func(q execution.QueueVitals) bool { return q.Name == "slack" })
 	require.EqualValues(t, 1, got.Queues[at].Waiting)
 	require.GreaterOrEqual(t, got.Queues[at].Oldest, time.Hour)
 }

@@ -8,12 +8,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
+	"countersign/db/callbacks"
 	"countersign/db/dbtest"
 	"countersign/internal/health"
 )
 
-func (f fixture) woken(t *testing.T, terms func(db.Delivery) db.Terms) int {
+func (f fixture) woken(t *testing.T, terms func(callbacks.Delivery) callbacks.Terms) int {
 	t.Helper()
 	got, err := f.store.WaitingDeliveries(t.Context(), 0, 100, terms)
 	require.NoError(t, err)
@@ -23,23 +23,23 @@ func (f fixture) woken(t *testing.T, terms func(db.Delivery) db.Terms) int {
 func TestWakeupsRespectTheEndpointLimit(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	var wanted []db.Wanted
+	var wanted []callbacks.Wanted
 	for range 5 {
 		wanted = append(wanted, f.owed(t))
 	}
 	two, hourly := terms(2, health.Rate{}), terms(2, health.Rate{N: 1, Per: time.Hour})
-	unlisted := func(d db.Delivery) db.Terms {
+	unlisted := func(d callbacks.Delivery) callbacks.Terms {
 		require.Equal(t, hooks, d.URL)
-		return db.Terms{}
+		return callbacks.Terms{}
 	}
 	first := f.claimDelivery(t, wanted[0], "w1", hourly) // which makes the endpoint known
-	require.Equal(t, db.Admitted, first.Admission)
+	require.Equal(t, callbacks.Admitted, first.Admission)
 	require.Equal(t, 1, f.woken(t, two), "the other place")
 	require.Zero(t, f.woken(t, terms(1, health.Rate{})))
 	require.Zero(t, f.woken(t, hourly), "there is no token")
 	second := f.claimDelivery(t, wanted[1], "w1", two)
 	require.Zero(t, f.woken(t, two))
-	for _, c := range []db.DeliveryClaim{first, second} {
+	for _, c := range []callbacks.DeliveryClaim{first, second} {
 		require.NoError(t, f.store.ReleaseDelivery(t.Context(), c.Delivery, 0))
 	}
 	require.Equal(t, 2, f.woken(t, two))
@@ -79,15 +79,15 @@ func TestE2EBacklogOfOneReceiverDelaysNoOther(t *testing.T) {
 	t.Parallel()
 	f := fixture{url: dbtest.Fresh(t), outbox: &dbtest.Outbox{}}
 	f.store = dbtest.Store(t, dbtest.PoolOf(t, f.url), f.outbox)
-	outlastsTheTest := func(d db.Delivery) db.Terms {
+	outlastsTheTest := func(d callbacks.Delivery) callbacks.Terms {
 		long := terms(8, health.Rate{})(d)
 		long.Lease = 24 * time.Hour
 		return long
 	}
 	well := f.claimDelivery(t, f.owed(t), "w1", outlastsTheTest) // which makes the endpoint known
-	require.Equal(t, db.Admitted, well.Admission)
+	require.Equal(t, callbacks.Admitted, well.Admission)
 	back := past(t, f)
-	away := db.EndpointID("payroll-bot", "https://away.example.com:443")
+	away := callbacks.EndpointID("payroll-bot", "https://away.example.com:443")
 	back(`INSERT INTO callback_endpoints SELECT (jsonb_populate_record(e, jsonb_build_object('id', $1::text, 'disabled_at', now(), 'disabled_why', 'away', 'origin', 'away'))).* FROM callback_endpoints e`, away)
 	// In the select list, Postgres would call jsonb_populate_record once for each column.
 	back(`INSERT INTO deliveries SELECT clone.* FROM deliveries d, generate_series(1, 60000) n,
@@ -100,9 +100,9 @@ func TestE2EBacklogOfOneReceiverDelaysNoOther(t *testing.T) {
 	for range 50 {
 		_, err := f.store.WaitingDeliveries(ctx, 0, 100, terms(8, health.Rate{}))
 		require.NoError(t, err)
-		next, err := f.store.ClaimDelivery(ctx, db.Wanted{EndpointID: well.EndpointID}, "w1", terms(8, health.Rate{}))
+		next, err := f.store.ClaimDelivery(ctx, callbacks.Wanted{EndpointID: well.EndpointID}, "w1", terms(8, health.Rate{}))
 		require.NoError(t, err)
-		require.Equal(t, db.NothingDue, next.Admission)
+		require.Equal(t, callbacks.NothingDue, next.Admission)
 	}
 	_, err := recordOn(ctx, f.store, well, false)
 	require.NoError(t, err)

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/call/repeat"
 	"countersign/policy"
 )
@@ -45,7 +45,7 @@ func TestOnlyAWriteToTheSameObjectOverwrites(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	write := func(method, query, account string) approvals.Ticket {
-		return f.submitBody(t, "bot", `{}`, func(r *db.SubmitRequest) {
+		return f.submitBody(t, "bot", `{}`, func(r *tickets.SubmitRequest) {
 			call := &r.Submission.Call
 			call.Method, call.Query = method, query
 			call.Headers = []approvals.Header{{Name: "Stripe-Account", Value: account}, {Name: "X-Amz-Meta-Project", Value: method}}
@@ -62,7 +62,7 @@ func TestOnlyAWriteToTheSameObjectOverwrites(t *testing.T) {
 func TestHiddenValueLeavesANoteThatConfirmsNoGuess(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	hide := func(r *db.SubmitRequest) { r.Plan.Redact = []string{"body.iban"} }
+	hide := func(r *tickets.SubmitRequest) { r.Plan.Redact = []string{"body.iban"} }
 	sendCall(t, f.store, f.submitBody(t, "bot", `{"iban":"DE1","amount":5}`, hide).ID)
 	for body, want := range map[string]bool{`{"amount":5,"iban":"DE1"}`: true, `{"amount":5,"iban":"DE22"}`: true, `{"amount":6,"iban":"DE1"}`: false} {
 		x := f.submitBody(t, "forms", body, hide)

@@ -14,6 +14,11 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/callbacks"
+	"countersign/db/execution"
+	"countersign/db/sessions"
+	"countersign/db/slackstate"
+	"countersign/db/tickets"
 	"countersign/internal/health"
 	"countersign/internal/incident"
 	"countersign/policy"
@@ -37,19 +42,19 @@ func onTicket(do func(ctx context.Context, s *db.Store, x approvals.Ticket) (any
 }
 
 // onCard is a write about a card that is in Slack, and shows less than it should.
-func onCard(do func(ctx context.Context, s *db.Store, c db.Card) error) write {
+func onCard(do func(ctx context.Context, s *db.Store, c slackstate.Card) error) write {
 	return func(t *testing.T, s *stand) func(context.Context, *db.Store) (any, error) {
 		t.Helper()
 		c := s.prepareCard(t, s.submit(t, plan(stage(1))))
-		s.posted(t, c.Handle, db.Shown{Channel: "C0X", TS: s.name(), Version: 1})
-		require.NoError(t, s.store.Owe(t.Context(), db.Owed{TicketID: c.TicketID, Version: 2}))
+		s.posted(t, c.Handle, slackstate.Shown{Channel: "C0X", TS: s.name(), Version: 1})
+		require.NoError(t, s.store.Owe(t.Context(), slackstate.Owed{TicketID: c.TicketID, Version: 2}))
 		c = s.card(t, c.Handle)
 		return func(ctx context.Context, l *db.Store) (any, error) { return nil, do(ctx, l, c) }
 	}
 }
 
 // onPlace is a write to a message that a worker has claimed for an update.
-func onPlace(do func(ctx context.Context, s *db.Store, p db.Place) error) write {
+func onPlace(do func(ctx context.Context, s *db.Store, p slackstate.Place) error) write {
 	return func(t *testing.T, s *stand) func(context.Context, *db.Store) (any, error) {
 		t.Helper()
 		p := s.place(t)
@@ -60,22 +65,22 @@ func onPlace(do func(ctx context.Context, s *db.Store, p db.Place) error) write 
 	}
 }
 
-func (s *stand) place(t *testing.T) db.Place {
+func (s *stand) place(t *testing.T) slackstate.Place {
 	t.Helper()
 	c := s.prepareCard(t, s.submit(t, plan(stage(1))))
 	ts := s.name()
-	s.posted(t, c.Handle, db.Shown{Channel: "C0X", TS: ts, Version: 1})
-	require.NoError(t, s.store.Owe(t.Context(), db.Owed{TicketID: c.TicketID, Version: 2}))
-	return db.Place{Card: s.card(t, c.Handle), Channel: "C0X", TS: ts}
+	s.posted(t, c.Handle, slackstate.Shown{Channel: "C0X", TS: ts, Version: 1})
+	require.NoError(t, s.store.Owe(t.Context(), slackstate.Owed{TicketID: c.TicketID, Version: 2}))
+	return slackstate.Place{Card: s.card(t, c.Handle), Channel: "C0X", TS: ts}
 }
 
 // post is one that is due.
-func (s *stand) post(t *testing.T, card bool) db.Post {
+func (s *stand) post(t *testing.T, card bool) slackstate.Post {
 	t.Helper()
 	p := note(s.name(), "C0X", 5)
 	if card {
 		c := s.prepareCard(t, s.submit(t, plan(stage(1))))
-		p.Kind, p.TicketID, p.Handle = db.PostCard, c.TicketID, c.Handle
+		p.Kind, p.TicketID, p.Handle = slackstate.PostCard, c.TicketID, c.Handle
 	}
 	s.queue(t, p)
 	posts, err := s.store.DuePosts(t.Context(), 100_000, 100_000)
@@ -90,7 +95,7 @@ func (s *stand) post(t *testing.T, card bool) db.Post {
 }
 
 // onPost is a write about a post that was taken up.
-func onPost(card bool, do func(ctx context.Context, s *db.Store, p db.Post) error) write {
+func onPost(card bool, do func(ctx context.Context, s *db.Store, p slackstate.Post) error) write {
 	return func(t *testing.T, s *stand) func(context.Context, *db.Store) (any, error) {
 		t.Helper()
 		p := s.claim(t, s.post(t, card), time.Hour)
@@ -110,18 +115,18 @@ func onEndpoint(do func(ctx context.Context, s *db.Store, id string) (any, error
 func (s *stand) endpoint(t *testing.T, waived bool) (id string) {
 	t.Helper()
 	name := s.name()
-	require.NoError(t, s.store.SyncEndpoints(t.Context(), []db.EndpointSpec{{Caller: name, Origin: "https://" + name + ".example.com:443", Waived: waived}}))
+	require.NoError(t, s.store.SyncEndpoints(t.Context(), []callbacks.EndpointSpec{{Caller: name, Origin: "https://" + name + ".example.com:443", Waived: waived}}))
 	e, err := s.store.Endpoint(t.Context(), name, "https://"+name+".example.com:443")
 	require.NoError(t, err)
 	return e.ID
 }
 
 // onDelivery is a write about a callback that was claimed.
-func onDelivery(do func(ctx context.Context, s *db.Store, c db.DeliveryClaim) (any, error)) write {
+func onDelivery(do func(ctx context.Context, s *db.Store, c callbacks.DeliveryClaim) (any, error)) write {
 	return func(t *testing.T, s *stand) func(context.Context, *db.Store) (any, error) {
 		t.Helper()
 		c := s.claimDelivery(t, s.owed(t), "w1", terms(1000, health.Rate{}))
-		require.Equal(t, db.Admitted, c.Admission)
+		require.Equal(t, callbacks.Admitted, c.Admission)
 		return func(ctx context.Context, l *db.Store) (any, error) { return do(ctx, l, c) }
 	}
 }
@@ -150,13 +155,13 @@ func writes(t *testing.T) map[string]write {
 			}
 		},
 		"ReportProcess": does(func(ctx context.Context, s *db.Store, name string) error {
-			return s.ReportProcess(ctx, db.Process{ID: "prc_" + keyOf(name)[:32]})
+			return s.ReportProcess(ctx, execution.Process{ID: "prc_" + keyOf(name)[:32]})
 		}),
 		"RecordUpstreams": does(func(ctx context.Context, s *db.Store, name string) error {
 			return s.RecordUpstreams(ctx, []policy.Upstream{{Name: name, BaseURL: &url.URL{}, Digest: keyOf(name)}})
 		}),
 		"ForgetProcess": after(func(ctx context.Context, s *db.Store, name string) error {
-			return s.ReportProcess(ctx, db.Process{ID: "prc_" + keyOf(name)[:32]})
+			return s.ReportProcess(ctx, execution.Process{ID: "prc_" + keyOf(name)[:32]})
 		}, func(ctx context.Context, s *db.Store, name string) error {
 			return s.ForgetProcess(ctx, "prc_"+keyOf(name)[:32])
 		}),
@@ -176,10 +181,10 @@ func writes(t *testing.T) map[string]write {
 		"PrepareCard": onTicket(func(ctx context.Context, s *db.Store, x approvals.Ticket) (any, error) {
 			return s.PrepareCard(ctx, newCard(x, 0, "C0X"))
 		}),
-		"WantCards": onCard(func(ctx context.Context, s *db.Store, c db.Card) error {
-			return s.Owe(ctx, db.Owed{TicketID: c.TicketID, Version: 3})
+		"WantCards": onCard(func(ctx context.Context, s *db.Store, c slackstate.Card) error {
+			return s.Owe(ctx, slackstate.Owed{TicketID: c.TicketID, Version: 3})
 		}),
-		"AdoptCopy": onCard(func(ctx context.Context, s *db.Store, c db.Card) error {
+		"AdoptCopy": onCard(func(ctx context.Context, s *db.Store, c slackstate.Card) error {
 			return s.AdoptCopy(ctx, c.Handle, "C0Y", c.Handle[:20])
 		}),
 		"MoveConversation": func(t *testing.T, s *stand) func(context.Context, *db.Store) (any, error) {
@@ -198,11 +203,15 @@ func writes(t *testing.T) map[string]write {
 				return mine, err
 			}
 		},
-		"PlaceShown":  onPlace(func(ctx context.Context, s *db.Store, p db.Place) error { return s.PlaceShown(ctx, p, 2, keyOf("x")) }),
-		"PlaceLater":  onPlace(func(ctx context.Context, s *db.Store, p db.Place) error { return s.PlaceLater(ctx, p, time.Hour) }),
-		"FreezePlace": onPlace(func(ctx context.Context, s *db.Store, p db.Place) error { return s.FreezePlace(ctx, p, "gone") }),
+		"PlaceShown": onPlace(func(ctx context.Context, s *db.Store, p slackstate.Place) error {
+			return s.PlaceShown(ctx, p, 2, keyOf("x"))
+		}),
+		"PlaceLater": onPlace(func(ctx context.Context, s *db.Store, p slackstate.Place) error {
+			return s.PlaceLater(ctx, p, time.Hour)
+		}),
+		"FreezePlace": onPlace(func(ctx context.Context, s *db.Store, p slackstate.Place) error { return s.FreezePlace(ctx, p, "gone") }),
 		"QueuePosts": does(func(ctx context.Context, s *db.Store, name string) error {
-			return s.QueuePosts(ctx, []db.Post{note(name, "C0X", 1)})
+			return s.QueuePosts(ctx, []slackstate.Post{note(name, "C0X", 1)})
 		}),
 		"ClaimPost": func(t *testing.T, s *stand) func(context.Context, *db.Store) (any, error) {
 			t.Helper()
@@ -212,22 +221,24 @@ func writes(t *testing.T) map[string]write {
 				return mine, err
 			}
 		},
-		"SentPost": onPost(false, func(ctx context.Context, s *db.Store, p db.Post) error {
-			return s.SentPost(ctx, p, db.Shown{Channel: "C0X", TS: p.Name}, nil)
+		"SentPost": onPost(false, func(ctx context.Context, s *db.Store, p slackstate.Post) error {
+			return s.SentPost(ctx, p, slackstate.Shown{Channel: "C0X", TS: p.Name}, nil)
 		}),
-		"SentPost, of a card": onPost(true, func(ctx context.Context, s *db.Store, p db.Post) error {
-			return s.SentPost(ctx, p, db.Shown{Channel: "C0X", TS: p.Name, Version: 1}, verbs["Notified"].do)
+		"SentPost, of a card": onPost(true, func(ctx context.Context, s *db.Store, p slackstate.Post) error {
+			return s.SentPost(ctx, p, slackstate.Shown{Channel: "C0X", TS: p.Name, Version: 1}, verbs["Notified"].do)
 		}),
-		"ReturnPost": onPost(false, func(ctx context.Context, s *db.Store, p db.Post) error {
-			return s.ReturnPost(ctx, p, db.PostUnknown, time.Hour, "x")
+		"ReturnPost": onPost(false, func(ctx context.Context, s *db.Store, p slackstate.Post) error {
+			return s.ReturnPost(ctx, p, slackstate.PostUnknown, time.Hour, "x")
 		}),
 		"AbsentPost": func(t *testing.T, s *stand) func(context.Context, *db.Store) (any, error) {
 			t.Helper()
 			p := s.claim(t, s.post(t, false), time.Hour)
-			require.NoError(t, s.store.ReturnPost(t.Context(), p, db.PostUnknown, 0, "x"))
+			require.NoError(t, s.store.ReturnPost(t.Context(), p, slackstate.PostUnknown, 0, "x"))
 			return func(ctx context.Context, l *db.Store) (any, error) { return nil, l.AbsentPost(ctx, p, 0) }
 		},
-		"GiveUpPost": onPost(false, func(ctx context.Context, s *db.Store, p db.Post) error { return s.GiveUpPost(ctx, p, db.PostDead, "x") }),
+		"GiveUpPost": onPost(false, func(ctx context.Context, s *db.Store, p slackstate.Post) error {
+			return s.GiveUpPost(ctx, p, slackstate.PostDead, "x")
+		}),
 		"KeepRendering": onTicket(func(ctx context.Context, s *db.Store, x approvals.Ticket) (any, error) {
 			return s.KeepRendering(ctx, x.ID, []byte("what is shown"))
 		}),
@@ -252,26 +263,26 @@ func writes(t *testing.T) map[string]write {
 			id, in := s.submit(t, plan(stage(1))).ID, inbound(keyOf(s.name()))
 			require.NoError(t, mine(s.store.TakeInbound(t.Context(), in)))
 			return func(ctx context.Context, l *db.Store) (any, error) {
-				_, err := l.AdvanceInbound(ctx, in.Key, db.Ref{ID: id}, verbs["Decide"].do)
+				_, err := l.AdvanceInbound(ctx, in.Key, tickets.Ref{ID: id}, verbs["Decide"].do)
 				return nil, err
 			}
 		},
 		"PutSlackFacts": does(func(ctx context.Context, s *db.Store, name string) error {
-			return putFacts(ctx, s, db.SlackUsers, []db.SlackFact{{Key: name, Facts: []byte(`{}`)}})
+			return putFacts(ctx, s, slackstate.SlackUsers, []slackstate.SlackFact{{Key: name, Facts: []byte(`{}`)}})
 		}),
 		"OutdateSlackFact": after(func(ctx context.Context, s *db.Store, name string) error {
-			return putFacts(ctx, s, db.SlackUsers, []db.SlackFact{factOf(name, `{}`, 0)})
+			return putFacts(ctx, s, slackstate.SlackUsers, []slackstate.SlackFact{factOf(name, `{}`, 0)})
 		},
 			func(ctx context.Context, s *db.Store, name string) error {
-				return s.OutdateSlackFact(ctx, db.SlackUsers, name)
+				return s.OutdateSlackFact(ctx, slackstate.SlackUsers, name)
 			}),
 		"PutSlackTokens": does(func(ctx context.Context, s *db.Store, name string) error {
-			return mine(s.PutSlackTokens(ctx, name, db.SlackTokens{Sealed: []byte(name)}, nil))
+			return mine(s.PutSlackTokens(ctx, name, slackstate.SlackTokens{Sealed: []byte(name)}, nil))
 		}),
 		"OpenedHome": does(func(ctx context.Context, s *db.Store, name string) error { return s.OpenedHome(ctx, "T0", name, name) }),
 		"DirtyHomes": after(func(ctx context.Context, s *db.Store, name string) error { return s.OpenedHome(ctx, "T0", name, name) },
 			func(ctx context.Context, s *db.Store, name string) error {
-				return s.Owe(ctx, db.Owed{Homes: []string{name}})
+				return s.Owe(ctx, slackstate.Owed{Homes: []string{name}})
 			}),
 		"PublishedHome": after(func(ctx context.Context, s *db.Store, name string) error { return s.OpenedHome(ctx, "T0", name, name) },
 			func(ctx context.Context, s *db.Store, name string) error {
@@ -281,7 +292,7 @@ func writes(t *testing.T) map[string]write {
 			func(ctx context.Context, s *db.Store, name string) error { return s.ForgetHome(ctx, name) }),
 		"OfferSlackLogin": does(offerLogin),
 		"OpenSlackSession": after(offerLogin, func(ctx context.Context, s *db.Store, name string) error {
-			x := db.Session{Person: name, How: "login", Issuer: "slack", Subject: name}
+			x := sessions.Session{Person: name, How: "login", Issuer: "slack", Subject: name}
 			_, err := s.OpenSlackSession(ctx, hashOf(name), x, hashOf(name), time.Hour)
 			return err
 		}),
@@ -306,23 +317,23 @@ func writes(t *testing.T) map[string]write {
 				return c.Admission, err
 			}
 		},
-		"ReleaseDelivery": onDelivery(func(ctx context.Context, s *db.Store, c db.DeliveryClaim) (any, error) {
+		"ReleaseDelivery": onDelivery(func(ctx context.Context, s *db.Store, c callbacks.DeliveryClaim) (any, error) {
 			return nil, s.ReleaseDelivery(ctx, c.Delivery, time.Hour)
 		}),
-		"RecordAttempt": onDelivery(func(ctx context.Context, s *db.Store, c db.DeliveryClaim) (any, error) {
+		"RecordAttempt": onDelivery(func(ctx context.Context, s *db.Store, c callbacks.DeliveryClaim) (any, error) {
 			_, err := recordOn(ctx, s, c, true)
 			return nil, err
 		}),
-		"RecordAttempt, in vain": onDelivery(func(ctx context.Context, s *db.Store, c db.DeliveryClaim) (any, error) {
+		"RecordAttempt, in vain": onDelivery(func(ctx context.Context, s *db.Store, c callbacks.DeliveryClaim) (any, error) {
 			_, err := recordOn(ctx, s, c, false)
 			return nil, err
 		}),
-		"Redeliver": onDelivery(func(ctx context.Context, s *db.Store, c db.DeliveryClaim) (any, error) {
+		"Redeliver": onDelivery(func(ctx context.Context, s *db.Store, c callbacks.DeliveryClaim) (any, error) {
 			_, err := s.Redeliver(ctx, c.MessageID, operatorOf("ana"))
 			return nil, err
 		}),
 		"SyncEndpoints": does(func(ctx context.Context, s *db.Store, name string) error {
-			return s.SyncEndpoints(ctx, []db.EndpointSpec{{Caller: name, Origin: "https://x.example.com:443", Waived: true}})
+			return s.SyncEndpoints(ctx, []callbacks.EndpointSpec{{Caller: name, Origin: "https://x.example.com:443", Waived: true}})
 		}),
 		"DisableEndpoint": onEndpoint(func(ctx context.Context, s *db.Store, id string) (any, error) {
 			return nil, s.DisableEndpoint(ctx, id, operatorOf("ana"), "x")
@@ -342,11 +353,11 @@ func writes(t *testing.T) map[string]write {
 
 		// The console.
 		"OpenSession": does(func(ctx context.Context, s *db.Store, name string) error {
-			_, err := s.OpenSession(ctx, db.Session{Person: name, How: "dev"}, hashOf(name), time.Hour)
+			_, err := s.OpenSession(ctx, sessions.Session{Person: name, How: "dev"}, hashOf(name), time.Hour)
 			return err
 		}),
 		"EndSessions": after(func(ctx context.Context, s *db.Store, name string) error {
-			_, err := s.OpenSession(ctx, db.Session{Person: name, How: "dev"}, hashOf(name), time.Hour)
+			_, err := s.OpenSession(ctx, sessions.Session{Person: name, How: "dev"}, hashOf(name), time.Hour)
 			return err
 		}, func(ctx context.Context, s *db.Store, name string) error {
 			_, err := s.EndSessions(ctx, name, "", operatorOf(name), "x")
@@ -378,7 +389,7 @@ func writes(t *testing.T) map[string]write {
 			t.Helper()
 			id := prepare(t, s.store, verb{after: []string{"Decide", "Claim", "BeginExecution"}})
 			return func(ctx context.Context, l *db.Store) (any, error) {
-				_, err := l.EndAttempt(ctx, id, nil, db.Nothing, incident.Evidence{}, verbs["FinishExecution"].do)
+				_, err := l.EndAttempt(ctx, id, nil, execution.Nothing, incident.Evidence{}, verbs["FinishExecution"].do)
 				return nil, err
 			}
 		},
@@ -392,7 +403,7 @@ func writes(t *testing.T) map[string]write {
 			t.Helper()
 			id := prepare(t, s.store, v)
 			return func(ctx context.Context, l *db.Store) (any, error) {
-				_, err := l.Advance(ctx, db.Ref{ID: id}, v.do)
+				_, err := l.Advance(ctx, tickets.Ref{ID: id}, v.do)
 				return nil, err
 			}
 		}
@@ -451,11 +462,11 @@ func hashOf(name string) []byte {
 }
 
 func offerLink(ctx context.Context, s *db.Store, name string) error {
-	return s.OfferSlackLink(ctx, db.SlackAccount{User: name, Team: "T0", Name: name}, hashOf(name), time.Hour)
+	return s.OfferSlackLink(ctx, sessions.SlackAccount{User: name, Team: "T0", Name: name}, hashOf(name), time.Hour)
 }
 
 func offerLogin(ctx context.Context, s *db.Store, name string) error {
-	return s.OfferSlackLogin(ctx, db.SlackAccount{User: name, Team: "T0"}, name, hashOf(name), time.Hour)
+	return s.OfferSlackLogin(ctx, sessions.SlackAccount{User: name, Team: "T0"}, name, hashOf(name), time.Hour)
 }
 
 // onLink is a write about a link that waits to be confirmed.
@@ -471,7 +482,7 @@ func onLink(do func(ctx context.Context, s *db.Store, id string) error) write {
 }
 
 func addPasskey(ctx context.Context, s *db.Store, name string) error {
-	_, err := s.AddPasskey(ctx, db.Passkey{Person: name, Label: "key", CredentialID: []byte(name), Credential: []byte(`{}`)}, operatorOf(name))
+	_, err := s.AddPasskey(ctx, sessions.Passkey{Person: name, Label: "key", CredentialID: []byte(name), Credential: []byte(`{}`)}, operatorOf(name))
 	return err
 }
 

@@ -6,18 +6,18 @@ import (
 	"fmt"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 )
 
 // advancer changes tickets. *db.Store implements it.
 type advancer interface {
-	Advance(ctx context.Context, ref db.Ref, decide db.Decide) (approvals.Ticket, error)
+	Advance(ctx context.Context, ref tickets.Ref, decide tickets.Decide) (approvals.Ticket, error)
 }
 
 // advance changes one ticket, and returns a panic as an error.
-func advance(ctx context.Context, store advancer, id string, decide db.Decide) (_ approvals.Ticket, err error) {
+func advance(ctx context.Context, store advancer, id string, decide tickets.Decide) (_ approvals.Ticket, err error) {
 	defer recoverAsError(&err)
-	return store.Advance(ctx, db.Ref{ID: id}, decide)
+	return store.Advance(ctx, tickets.Ref{ID: id}, decide)
 }
 
 // recoverAsError turns a panic into an error. Defer it around the work on one ticket in a loop. The domain may panic on

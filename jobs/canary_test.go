@@ -150,10 +150,10 @@ func TestE2ECanaryIsFoundInEverySpellingAndPlace(t *testing.T) {
 			places[table] = found
 		}
 	}
-	require.ElementsMatch(t, []string{"slack_state", "river_job", "calls"}, keys(places), "%v", places)
+	require.ElementsMatch(t, []string{"slack_state", "river_job", "calls"}, keysOf(places), "%v", places)
 }
 
-func keys[V any](m map[string]V) (out []string) {
+func keysOf[V any](m map[string]V) (out []string) {
 	for k := range m {
 		out = append(out, k)
 	}

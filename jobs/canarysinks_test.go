@@ -23,6 +23,7 @@ import (
 	"countersign/audit"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/reports"
 	"countersign/internal/egress"
 	"countersign/jobs"
 	"countersign/policy"
@@ -276,7 +277,7 @@ func (c *canaryWorld) sinks() map[string][]byte {
 		out["table "+table] = content
 	}
 	var bundle bytes.Buffer
-	_, err := db.Export(c.TB.Context(), c.Pool, dbtest.Box(c.TB), db.Selection{}, audit.NewBundleWriter(&bundle, jobstest.WallClock()), nil)
+	_, err := reports.Export(c.TB.Context(), c.Pool, dbtest.Box(c.TB), reports.Selection{}, audit.NewBundleWriter(&bundle, jobstest.WallClock()), nil)
 	require.NoError(c.TB, err)
 	out["an export of the log"] = bundle.Bytes()
 	for _, r := range c.Receiver.Requests() {

@@ -13,6 +13,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/execution"
 	"countersign/internal/egress"
 	"countersign/jobs"
 	"countersign/test/jobstest"
@@ -29,7 +30,7 @@ func (w *world) runOff(by time.Duration, change ...func(*jobs.Config)) {
 	r := w.Runner(append(change, func(c *jobs.Config) {
 		c.Now = func() time.Time { return jobstest.WallClock().Add(by) }
 		c.Store = dbtest.Store(w.TB, w.Pool, w.Outbox, func(d *db.Config) { d.Now = c.Now })
-		require.NoError(w.TB, c.Store.ReportProcess(w.TB.Context(), db.Process{ID: db.NewProcessID()}))
+		require.NoError(w.TB, c.Store.ReportProcess(w.TB.Context(), execution.Process{ID: execution.NewProcessID()}))
 		deliverer, err := egress.NewDeliverer(egress.DelivererConfig{Policy: egress.Policy{AllowLoopback: true, AllowHTTP: true}, Now: c.Store.Now})
 		require.NoError(w.TB, err)
 		w.TB.Cleanup(deliverer.Close)

@@ -10,6 +10,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/keys"
+	"countersign/db/pg"
 	"countersign/internal/deadline"
 	"countersign/internal/egress"
 	"countersign/jobs/crashpoint"
@@ -58,7 +60,7 @@ type Config struct {
 	// configuration. During a rollout, another process may already have the endpoint. 0 means 2 min.
 	UnlistedGrace time.Duration
 	// KeysEvery is how often the Runner checks for a new primary key in the keyset; 0 means 1 min. KeysSettled is how
-	// long an older key must be unused before its data is re-encrypted; 0 means db.KeySettled.
+	// long an older key must be unused before its data is re-encrypted; 0 means keys.KeySettled.
 	KeysEvery, KeysSettled time.Duration
 	// Executions is how many upstream calls this process makes at once from jobs; 0 means 512. One upstream gets at most
 	// 256 of them, and as many again through [Runner.Direct]. Calls that are queued behind a limit do not count.
@@ -91,7 +93,7 @@ func (c Config) withDefaults() Config {
 	c.UndeliveredGrace = cmp.Or(c.UndeliveredGrace, 45*time.Second)
 	c.UnlistedGrace = cmp.Or(c.UnlistedGrace, 2*time.Minute)
 	c.KeysEvery = cmp.Or(c.KeysEvery, time.Minute)
-	c.KeysSettled = cmp.Or(c.KeysSettled, db.KeySettled)
+	c.KeysSettled = cmp.Or(c.KeysSettled, keys.KeySettled)
 	c.Executions = cmp.Or(c.Executions, 512)
 	return c
 }
@@ -101,6 +103,6 @@ func (c Config) withDefaults() Config {
 // Planning a fetch takes longer than running it, so plans are cached. They are also refreshed, because a plan made for
 // an empty table scans all jobs. Commits do not wait for the disk. If Postgres loses a fetch or a completion, the job
 // runs again, which is safe.
-func RiverPool() db.PoolConfig {
-	return db.PoolConfig{MaxConns: 4, Generic: true, Replan: true, Hasty: true}
+func RiverPool() pg.PoolConfig {
+	return pg.PoolConfig{MaxConns: 4, Generic: true, Replan: true, Hasty: true}
 }

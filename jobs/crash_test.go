@@ -22,6 +22,7 @@ import (
 	"countersign/audit"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
 	"countersign/internal/egress"
 	"countersign/internal/envelope"
 	"countersign/internal/slack/webapi"
@@ -56,7 +57,7 @@ func work(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 	if err != nil {
 		return err
 	}
-	pool, err := db.Open(ctx, db.PoolConfig{URL: os.Getenv(envDatabase), MaxConns: 12, Logger: jobstest.Quiet()})
+	pool, err := pg.Open(ctx, pg.PoolConfig{URL: os.Getenv(envDatabase), MaxConns: 12, Logger: jobstest.Quiet()})
 	if err != nil {
 		return err
 	}

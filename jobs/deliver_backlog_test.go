@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/callbacks"
 	"countersign/db/dbtest"
 	"countersign/jobs"
 	"countersign/policy"
@@ -28,13 +28,13 @@ func TestE2EBacklogDoesNotBlockOtherEndpoints(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	items := []string{fmt.Sprintf(`{origin: %q, concurrency: 100}`, w.Receiver.URL())}
-	specs := []db.EndpointSpec{{Caller: jobstest.CallerName, Origin: w.Receiver.URL(), Waived: true}}
+	specs := []callbacks.EndpointSpec{{Caller: jobstest.CallerName, Origin: w.Receiver.URL(), Waived: true}}
 	releases := []func(){}
 	for range 3 {
 		hung := jobstest.Serve(t)
 		releases = append(releases, hung.Hangs())
 		items = append(items, fmt.Sprintf(`{origin: %q, concurrency: 1, timeout: 30s}`, hung.URL()))
-		specs = append(specs, db.EndpointSpec{Caller: jobstest.CallerName, Origin: hung.URL(), Waived: true})
+		specs = append(specs, callbacks.EndpointSpec{Caller: jobstest.CallerName, Origin: hung.URL(), Waived: true})
 	}
 	w.origins(items...)
 	require.NoError(t, w.Store.SyncEndpoints(t.Context(), specs))

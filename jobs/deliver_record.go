@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/callbacks"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/deadline"
 	"countersign/internal/egress"
@@ -16,12 +16,12 @@ import (
 )
 
 // finishAttempt records and logs an attempt.
-func (r *Runner) finishAttempt(ctx context.Context, c db.DeliveryClaim, e policy.Endpoint, got egress.AttemptResult) (waiting bool, err error) {
+func (r *Runner) finishAttempt(ctx context.Context, c callbacks.DeliveryClaim, e policy.Endpoint, got egress.AttemptResult) (waiting bool, err error) {
 	release := func() {}
 	if got.Class != egress.Delivered {
 		release = r.failureSlots.acquire(ctx)
 	}
-	var recorded db.Recorded
+	var recorded callbacks.Recorded
 	err = untilRecorded(ctx, func() error {
 		recorded, err = r.recordAttempt(ctx, c, e, got)
 		return err
@@ -68,8 +68,8 @@ func untilRecorded(ctx context.Context, record func() error) error {
 	}
 }
 
-func (r *Runner) recordAttempt(ctx context.Context, c db.DeliveryClaim, e policy.Endpoint, got egress.AttemptResult) (db.Recorded, error) {
-	return r.store.RecordAttempt(ctx, recordOf(c, e, got), func(t approvals.Ticket, d db.Delivery, now time.Time) (approvals.Transition, error) {
+func (r *Runner) recordAttempt(ctx context.Context, c callbacks.DeliveryClaim, e policy.Endpoint, got egress.AttemptResult) (callbacks.Recorded, error) {
+	return r.store.RecordAttempt(ctx, recordOf(c, e, got), func(t approvals.Ticket, d callbacks.Delivery, now time.Time) (approvals.Transition, error) {
 		a := attemptOf(c.Delivery, got)
 		if got.Class == egress.Delivered {
 			return t.Delivered(r.id, a, now)
@@ -85,7 +85,7 @@ func (r *Runner) recordAttempt(ctx context.Context, c db.DeliveryClaim, e policy
 // lastAttempt is appended to a retryable error when no attempts are left. Package audit matches this text.
 const lastAttempt = ", and this was the last attempt"
 
-func attemptOf(d db.Delivery, got egress.AttemptResult) approvals.DeliveryAttempt {
+func attemptOf(d callbacks.Delivery, got egress.AttemptResult) approvals.DeliveryAttempt {
 	return approvals.DeliveryAttempt{
 		Seq: d.Seq, Number: d.Attempts + 1, Status: got.Status, DurationMS: got.Duration.Milliseconds(), Error: got.Err,
 	}
@@ -93,8 +93,8 @@ func attemptOf(d db.Delivery, got egress.AttemptResult) approvals.DeliveryAttemp
 
 // nextAttemptAt returns when a failed delivery is retried, or zero if it is not. A manual redelivery that was requested
 // meanwhile is due at once.
-func (r *Runner) nextAttemptAt(e policy.Endpoint, present db.Delivery, number int, got egress.AttemptResult, now time.Time) time.Time {
-	if present.Trigger == db.Manual {
+func (r *Runner) nextAttemptAt(e policy.Endpoint, present callbacks.Delivery, number int, got egress.AttemptResult, now time.Time) time.Time {
+	if present.Trigger == callbacks.Manual {
 		return now
 	}
 	schedule := r.cfg.Schedule
@@ -108,14 +108,14 @@ func (r *Runner) nextAttemptAt(e policy.Endpoint, present db.Delivery, number in
 }
 
 // recordOf returns what is stored about an attempt in addition to its event.
-func recordOf(c db.DeliveryClaim, e policy.Endpoint, got egress.AttemptResult) db.AttemptRecord {
-	rec := db.AttemptRecord{
+func recordOf(c callbacks.DeliveryClaim, e policy.Endpoint, got egress.AttemptResult) callbacks.AttemptRecord {
+	rec := callbacks.AttemptRecord{
 		Delivery: c.Delivery, OK: got.Class == egress.Delivered, Uncharged: got.Class == egress.Blocked,
 		Class: got.ErrorClass, Address: got.Address,
 		DNS: got.Timing.DNS, Connect: got.Timing.Connect, TLS: got.Timing.TLS, FirstByte: got.Timing.FirstByte,
 		Hold: got.RetryAfter, Concurrency: e.Concurrency, Limits: limitsOf(e), DisableAfter: e.DisableAfter, DisableTrips: tripsToDisable,
 	}
-	if c.Endpoint.Verification == db.Verified {
+	if c.Endpoint.Verification == callbacks.Verified {
 		rec.Snippet = got.ResponseSnippet
 	}
 	if got.DisableEndpoint {
@@ -128,7 +128,7 @@ func recordOf(c db.DeliveryClaim, e policy.Endpoint, got egress.AttemptResult) d
 }
 
 // giveUp ends a delivery that is no longer allowed, without an attempt. Package audit matches the text of why.
-func (r *Runner) giveUp(ctx context.Context, d db.Delivery, why string) error {
+func (r *Runner) giveUp(ctx context.Context, d callbacks.Delivery, why string) error {
 	_, err := advance(ctx, r.store, d.TicketID, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return t.DeliveryFailed(r.id, approvals.DeliveryAttempt{Seq: d.Seq, Number: d.Attempts + 1, Error: why}, now)
 	})
@@ -139,7 +139,7 @@ func (r *Runner) giveUp(ctx context.Context, d db.Delivery, why string) error {
 }
 
 // logDeadLetter logs a callback that will not be retried. reportEndpointTrouble notifies people.
-func (r *Runner) logDeadLetter(ctx context.Context, d db.Delivery, more ...any) {
+func (r *Runner) logDeadLetter(ctx context.Context, d callbacks.Delivery, more ...any) {
 	r.log.WarnContext(ctx, "callback failed permanently; redeliver it once the endpoint works", append([]any{
 		slog.String("ticket_id", d.TicketID), slog.String("message_id", d.MessageID), slog.String("endpoint_id", d.EndpointID),
 		slog.String("caller", d.Caller), slog.Int("attempts", d.Attempts+1),
@@ -147,7 +147,7 @@ func (r *Runner) logDeadLetter(ctx context.Context, d db.Delivery, more ...any) 
 }
 
 // reportAttempt logs how an attempt changed its endpoint's health, and alerts people if the circuit breaker opened.
-func (r *Runner) reportAttempt(ctx context.Context, c db.DeliveryClaim, recorded db.Recorded, got egress.AttemptResult) {
+func (r *Runner) reportAttempt(ctx context.Context, c callbacks.DeliveryClaim, recorded callbacks.Recorded, got egress.AttemptResult) {
 	attrs := []any{slog.String("endpoint_id", c.EndpointID), slog.String("caller", c.Caller), slog.String("class", got.ErrorClass)}
 	if recorded.Exhausted {
 		r.logDeadLetter(ctx, c.Delivery, slog.String("class", got.ErrorClass), slog.String("reason", got.Err))

@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/callbacks"
 )
 
 // deliveryGrace is how long a delivery may be due at an endpoint with room before the sweep inserts a job. Its own job,
@@ -18,13 +18,13 @@ const deliveryGrace = 2 * time.Second
 // sweepDeliveries inserts jobs for due deliveries at endpoints with room. Their job was lost, or ran while the endpoint
 // was full. It also inserts jobs for deliveries that are no longer allowed, which end them.
 func (r *Runner) sweepDeliveries(ctx context.Context) error {
-	return r.enqueueDeliveries(ctx, func(ctx context.Context) ([]db.Waiting, error) {
+	return r.enqueueDeliveries(ctx, func(ctx context.Context) ([]callbacks.Waiting, error) {
 		return r.store.WaitingDeliveries(ctx, min(deliveryGrace, r.cfg.UndeliveredGrace), sweepBatch, termsOf(r.cfg.Policy()))
 	})
 }
 
 // enqueueDeliveries inserts a job for each listed delivery that has none.
-func (r *Runner) enqueueDeliveries(ctx context.Context, list func(context.Context) ([]db.Waiting, error)) error {
+func (r *Runner) enqueueDeliveries(ctx context.Context, list func(context.Context) ([]callbacks.Waiting, error)) error {
 	waiting, err := list(ctx)
 	if err != nil || len(waiting) == 0 {
 		return err

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/callbacks"
 	"countersign/internal/deadline"
 	"countersign/internal/lru"
 )
@@ -32,7 +32,7 @@ func (u unreachableEndpoints) add(endpointID string, now time.Time) (added bool)
 
 // passToOthers leaves a callback to another process, if there is one that has not also failed to reach the receiver.
 // Nothing was sent, so the attempt does not count. If passToOthers returns false, it counts.
-func (r *Runner) passToOthers(ctx context.Context, c db.DeliveryClaim) bool {
+func (r *Runner) passToOthers(ctx context.Context, c callbacks.DeliveryClaim) bool {
 	passed, err := r.store.PassDelivery(ctx, c.Delivery, r.cfg.Lease)
 	if err != nil {
 		r.log.WarnContext(ctx, "cannot pass a callback to another process", slog.String("endpoint_id", c.EndpointID), slog.Any("error", err))
@@ -45,7 +45,7 @@ func (r *Runner) passToOthers(ctx context.Context, c db.DeliveryClaim) bool {
 
 // offer inserts a new job for a delivery, which any process may fetch. A snoozed job would keep going to the same
 // process.
-func (r *Runner) offer(ctx context.Context, d db.Delivery) error {
+func (r *Runner) offer(ctx context.Context, d callbacks.Delivery) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deadline.Of(requeueTimeout))
 	defer cancel()
 	return r.enqueue(ctx, approvals.Deliver{TicketID: d.TicketID, Seq: d.Seq})

@@ -8,7 +8,7 @@ import (
 
 	"github.com/riverqueue/river"
 
-	"countersign/db"
+	"countersign/db/callbacks"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/deadline"
 	"countersign/internal/egress"
@@ -52,14 +52,14 @@ const (
 // endpoint, or the sweep, picks it up.
 func (r *Runner) deliver(ctx context.Context, args DeliverArgs) error {
 	until := r.cfg.Now().Add(deliverMoreFor)
-	c, err := r.claimDelivery(ctx, db.Wanted{TicketID: args.TicketID, Seq: args.Seq})
+	c, err := r.claimDelivery(ctx, callbacks.Wanted{TicketID: args.TicketID, Seq: args.Seq})
 	if err != nil {
 		return err
 	}
-	if c.Admission == db.TooEarly && c.Wait <= maxEarly {
+	if c.Admission == callbacks.TooEarly && c.Wait <= maxEarly {
 		return river.JobSnooze(c.Wait)
 	}
-	for c.Admission == db.Admitted || c.Admission == db.Unreadable {
+	for c.Admission == callbacks.Admitted || c.Admission == callbacks.Unreadable {
 		waiting, err := r.post(ctx, c)
 		if err != nil || !waiting {
 			return ignoreRefusal(err)
@@ -71,21 +71,21 @@ func (r *Runner) deliver(ctx context.Context, args DeliverArgs) error {
 			return err
 		}
 	}
-	if c.Admission == db.Elsewhere {
+	if c.Admission == callbacks.Elsewhere {
 		sleep.For(ctx, offerDelay)
 		return r.offer(ctx, c.Delivery)
 	}
-	if c.Admission == db.Unlisted {
+	if c.Admission == callbacks.Unlisted {
 		return r.unlisted(ctx, c)
 	}
-	if c.Admission == db.Shut && c.Endpoint.Verification == db.Unverified { // no submit has waited for a default callback's challenge
+	if c.Admission == callbacks.Shut && c.Endpoint.Verification == callbacks.Unverified { // no submit has waited for a default callback's challenge
 		_, err = r.store.WantVerification(ctx, c.Endpoint.Caller, c.Endpoint.Origin, c.URL)
 	}
 	return err
 }
 
 // unlisted handles a callback whose origin this process's configuration lacks.
-func (r *Runner) unlisted(ctx context.Context, c db.DeliveryClaim) error {
+func (r *Runner) unlisted(ctx context.Context, c callbacks.DeliveryClaim) error {
 	if left := r.cfg.UnlistedGrace - c.Age; left > 0 {
 		return river.JobSnooze(min(left, unlistedRetry))
 	}
@@ -99,25 +99,25 @@ func (r *Runner) unlisted(ctx context.Context, c db.DeliveryClaim) error {
 func (r *Runner) requeueDue(ctx context.Context, endpointID string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deadline.Of(requeueTimeout))
 	defer cancel()
-	return r.enqueueDeliveries(ctx, func(ctx context.Context) ([]db.Waiting, error) {
+	return r.enqueueDeliveries(ctx, func(ctx context.Context) ([]callbacks.Waiting, error) {
 		return r.store.DueAt(ctx, endpointID, requeueJobs)
 	})
 }
 
 // claimNext claims the oldest due callback of an endpoint. It waits briefly for the endpoint's rate limit, and holds no
 // slot meanwhile.
-func (r *Runner) claimNext(ctx context.Context, endpointID string) (db.DeliveryClaim, error) {
-	c, err := r.claimDelivery(ctx, db.Wanted{EndpointID: endpointID})
-	if err == nil && c.Admission == db.Resting && c.Wait <= maxTokenWait && !c.Endpoint.Health.Open(r.store.Now()) {
+func (r *Runner) claimNext(ctx context.Context, endpointID string) (callbacks.DeliveryClaim, error) {
+	c, err := r.claimDelivery(ctx, callbacks.Wanted{EndpointID: endpointID})
+	if err == nil && c.Admission == callbacks.Resting && c.Wait <= maxTokenWait && !c.Endpoint.Health.Open(r.store.Now()) {
 		sleep.For(ctx, c.Wait)
-		c, err = r.claimDelivery(ctx, db.Wanted{EndpointID: endpointID})
+		c, err = r.claimDelivery(ctx, callbacks.Wanted{EndpointID: endpointID})
 	}
 	return c, err
 }
 
-func (r *Runner) claimDelivery(ctx context.Context, w db.Wanted) (db.DeliveryClaim, error) {
+func (r *Runner) claimDelivery(ctx context.Context, w callbacks.Wanted) (callbacks.DeliveryClaim, error) {
 	terms := termsOf(r.cfg.Policy())
-	return r.store.ClaimDelivery(ctx, w, r.id, func(d db.Delivery) db.Terms {
+	return r.store.ClaimDelivery(ctx, w, r.id, func(d callbacks.Delivery) callbacks.Terms {
 		t := terms(d)
 		t.Elsewhere = r.unreachable.is(d.EndpointID, r.cfg.Now())
 		return t
@@ -125,10 +125,10 @@ func (r *Runner) claimDelivery(ctx context.Context, w db.Wanted) (db.DeliveryCla
 }
 
 // termsOf returns a function that looks up the configured limits of a delivery's endpoint.
-func termsOf(config *policy.Config) func(db.Delivery) db.Terms {
-	return func(d db.Delivery) db.Terms {
+func termsOf(config *policy.Config) func(callbacks.Delivery) callbacks.Terms {
+	return func(d callbacks.Delivery) callbacks.Terms {
 		_, e, ok := endpointOf(config, d.Caller, d.URL)
-		return db.Terms{
+		return callbacks.Terms{
 			Listed: ok, Waived: e.Waived, Concurrency: e.Concurrency, Limits: limitsOf(e), Lease: headersTimeout(e) + e.Timeout + recordTimeout + claimMargin,
 		}
 	}
@@ -159,8 +159,8 @@ func endpointOf(config *policy.Config, caller, address string) (policy.Caller, p
 // post makes the attempt for a claim and records the result: delivered, scheduled for a retry, or exhausted. If this
 // process dies in between, the receiver sees the callback twice, with the same id. waiting reports whether more
 // callbacks are due at the endpoint.
-func (r *Runner) post(ctx context.Context, c db.DeliveryClaim) (waiting bool, err error) {
-	if c.Admission == db.Unreadable {
+func (r *Runner) post(ctx context.Context, c callbacks.DeliveryClaim) (waiting bool, err error) {
+	if c.Admission == callbacks.Unreadable {
 		r.log.ErrorContext(ctx, "cannot decrypt a callback, so it is postponed; check that the keyset has all keys", slog.String("ticket_id", c.TicketID), slog.String("message_id", c.MessageID))
 		return true, nil
 	}
@@ -189,12 +189,12 @@ func (r *Runner) post(ctx context.Context, c db.DeliveryClaim) (waiting bool, er
 
 // localRetryWait is the wait after a callback failed for a reason on our side: a tenth of its age. Such a failure is
 // not the receiver's fault, so it never exhausts the callback.
-func (r *Runner) localRetryWait(d db.Delivery) time.Duration {
+func (r *Runner) localRetryWait(d callbacks.Delivery) time.Duration {
 	return min(max(r.store.Now().Sub(d.CreatedAt)/10, minLocalRetry), maxLocalRetry)
 }
 
 // attempt signs and posts a callback. A failure to prepare it is not charged to the receiver.
-func (r *Runner) attempt(ctx context.Context, config *policy.Config, caller policy.Caller, e policy.Endpoint, d db.DeliveryClaim) egress.AttemptResult {
+func (r *Runner) attempt(ctx context.Context, config *policy.Config, caller policy.Caller, e policy.Endpoint, d callbacks.DeliveryClaim) egress.AttemptResult {
 	a, err := r.prepareAttempt(ctx, config, caller, e)
 	var unusable *unusableError
 	if errors.As(err, &unusable) {
@@ -204,7 +204,7 @@ func (r *Runner) attempt(ctx context.Context, config *policy.Config, caller poli
 		return egress.AttemptResult{Verdict: egress.Verdict{Class: egress.Failed, Retry: true}, Ours: true, Cause: err}
 	}
 	a.URL, a.ID, a.Body, a.Number, a.Trigger = d.URL, d.MessageID, d.Payload, d.Attempts+1, egress.Trigger(d.Trigger)
-	a.Traceparent, a.EndpointID = d.Traceparent, db.EndpointID(caller.Name, e.Origin)
+	a.Traceparent, a.EndpointID = d.Traceparent, callbacks.EndpointID(caller.Name, e.Origin)
 	got := r.cfg.Deliverer.Do(ctx, a)
 	if got.Cause != nil {
 		r.log.InfoContext(ctx, "callback attempt failed", slog.String("ticket_id", d.TicketID),

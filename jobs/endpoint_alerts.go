@@ -5,13 +5,13 @@ import (
 	"errors"
 	"log/slog"
 
-	"countersign/db"
+	"countersign/db/callbacks"
 )
 
 // EndpointNotifier is an optional interface of a Notifier, for alerts about callback endpoints. It must be idempotent.
 type EndpointNotifier interface {
 	// EndpointTrouble tells the caller's owners that the endpoint is failing, has a dead letter, or was disabled.
-	EndpointTrouble(ctx context.Context, e db.Endpoint) error
+	EndpointTrouble(ctx context.Context, e callbacks.Endpoint) error
 }
 
 // alert tells people that an endpoint is failing, at most once per alertEvery.

@@ -15,7 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/callbacks"
 	"countersign/internal/call/callcheck"
 	"countersign/internal/egress"
 	"countersign/policy"
@@ -39,7 +39,7 @@ var ErrNotConfigured = errors.New("the callback endpoint is not in the configura
 var ErrNotVerified = errors.New("the callback endpoint is not verified")
 
 // syncEndpoints stores the configured endpoints if they differ from before.
-func (r *Runner) syncEndpoints(ctx context.Context, before []db.EndpointSpec) ([]db.EndpointSpec, error) {
+func (r *Runner) syncEndpoints(ctx context.Context, before []callbacks.EndpointSpec) ([]callbacks.EndpointSpec, error) {
 	specs := specsOf(r.cfg.Policy())
 	if before != nil && slices.Equal(specs, before) {
 		return before, nil
@@ -47,11 +47,11 @@ func (r *Runner) syncEndpoints(ctx context.Context, before []db.EndpointSpec) ([
 	return specs, r.store.SyncEndpoints(ctx, specs)
 }
 
-func specsOf(config *policy.Config) []db.EndpointSpec {
-	out := []db.EndpointSpec{}
+func specsOf(config *policy.Config) []callbacks.EndpointSpec {
+	out := []callbacks.EndpointSpec{}
 	for _, c := range config.Callers {
 		for _, e := range c.Endpoints {
-			spec := db.EndpointSpec{Caller: c.Name, Origin: e.Origin, Waived: e.Waived}
+			spec := callbacks.EndpointSpec{Caller: c.Name, Origin: e.Origin, Waived: e.Waived}
 			if e.Verify != "" {
 				spec.ProbeURL = e.Origin + e.Verify
 			} else if c.DefaultCallback != nil {
@@ -67,7 +67,7 @@ func specsOf(config *policy.Config) []db.EndpointSpec {
 
 // maintainEndpoints stores the configured endpoints, verifies those that are due, and reports disabled
 // endpoints and dead letters. stored is what this process stored last.
-func (r *Runner) maintainEndpoints(ctx context.Context, stored *[]db.EndpointSpec) error {
+func (r *Runner) maintainEndpoints(ctx context.Context, stored *[]callbacks.EndpointSpec) error {
 	specs, err := r.syncEndpoints(ctx, *stored)
 	if err != nil {
 		return err
@@ -97,13 +97,13 @@ func (r *Runner) verifyDue(ctx context.Context) error {
 
 // verifyOne verifies an endpoint that is due. A failure on our side is recorded as a failed verification, so that it is
 // not retried on every run.
-func (r *Runner) verifyOne(ctx context.Context, e db.Endpoint) error {
+func (r *Runner) verifyOne(ctx context.Context, e callbacks.Endpoint) error {
 	by := approvals.Actor{Kind: approvals.ActorWorker, Name: r.id, Via: "job"}
 	err := r.verify(ctx, e, by)
 	if err == nil || ctx.Err() != nil {
 		return err
 	}
-	return errors.Join(err, r.store.RecordVerification(ctx, e.ID, db.VerificationResult{Err: "Countersign could not send the challenge; see its log", By: by}))
+	return errors.Join(err, r.store.RecordVerification(ctx, e.ID, callbacks.VerificationResult{Err: "Countersign could not send the challenge; see its log", By: by}))
 }
 
 // Verify sends a verification challenge to an endpoint and records the result. Read the endpoint afterwards to see it.
@@ -118,7 +118,7 @@ func (r *Runner) Verify(ctx context.Context, endpointID string) error {
 	return r.verify(ctx, e, approvals.Actor{Kind: approvals.ActorWorker, Name: r.id, Via: "api"})
 }
 
-func (r *Runner) verify(ctx context.Context, e db.Endpoint, by approvals.Actor) error {
+func (r *Runner) verify(ctx context.Context, e callbacks.Endpoint, by approvals.Actor) error {
 	got, err := r.challenge(ctx, e)
 	var unusable *unusableError
 	if errors.As(err, &unusable) {
@@ -145,7 +145,7 @@ func (r *Runner) verify(ctx context.Context, e db.Endpoint, by approvals.Actor) 
 	case got.Err == egress.ErrBlocked.Error():
 		got.Err += "; to reach a private address, add it to egress.callbacks.allow_prefixes and restart"
 	}
-	err = r.store.RecordVerification(ctx, e.ID, db.VerificationResult{
+	err = r.store.RecordVerification(ctx, e.ID, callbacks.VerificationResult{
 		OK: got.Verified, How: string(got.Method), Rate: got.AllowedRate, Err: got.Err, By: by,
 	})
 	if err == nil && got.Verified {
@@ -159,7 +159,7 @@ func challengeNotSent(why string) egress.ChallengeResult {
 	return egress.ChallengeResult{AttemptResult: egress.AttemptResult{ErrorClass: egress.ErrorInvalid, Err: why}}
 }
 
-func (r *Runner) challenge(ctx context.Context, e db.Endpoint) (egress.ChallengeResult, error) {
+func (r *Runner) challenge(ctx context.Context, e callbacks.Endpoint) (egress.ChallengeResult, error) {
 	if e.ProbeURL == "" {
 		return challengeNotSent("there is no URL to verify; set verify in the configuration, or submit a ticket with a callback"), nil
 	}
@@ -210,22 +210,22 @@ func (r *Runner) TestEndpoint(ctx context.Context, endpointID, address string) (
 	if !ok || endpoint.Origin != e.Origin {
 		return egress.AttemptResult{}, ErrNotConfigured
 	}
-	if e.Verification == db.Unverified {
+	if e.Verification == callbacks.Unverified {
 		return egress.AttemptResult{}, ErrNotVerified
 	}
 	body, id, err := r.testEvent(e)
 	if err != nil {
 		return egress.AttemptResult{}, err
 	}
-	d := db.Delivery{MessageID: id, URL: address, Payload: body, Trigger: db.Manual}
-	got := r.attempt(ctx, config, caller, endpoint, db.DeliveryClaim{Delivery: d})
-	if e.Verification != db.Verified {
+	d := callbacks.Delivery{MessageID: id, URL: address, Payload: body, Trigger: callbacks.Manual}
+	got := r.attempt(ctx, config, caller, endpoint, callbacks.DeliveryClaim{Delivery: d})
+	if e.Verification != callbacks.Verified {
 		got.ResponseSnippet = nil
 	}
 	return got, nil
 }
 
-func (r *Runner) testEvent(e db.Endpoint) (body []byte, messageID string, err error) {
+func (r *Runner) testEvent(e callbacks.Endpoint) (body []byte, messageID string, err error) {
 	body, err = json.Marshal(map[string]any{
 		"type": "endpoint.test", "timestamp": r.store.Now().UTC(), "data": map[string]string{"endpoint_id": e.ID, "caller": e.Caller},
 	})

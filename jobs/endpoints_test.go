@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/callbacks"
 	"countersign/db/dbtest"
 	"countersign/internal/egress/egresstest"
 	"countersign/jobs"
@@ -31,7 +31,7 @@ func (w *world) origins(items ...string) {
 	})
 }
 
-func (w *world) endpoint(address string) db.Endpoint {
+func (w *world) endpoint(address string) callbacks.Endpoint {
 	w.TB.Helper()
 	e, err := w.Store.Endpoint(w.TB.Context(), jobstest.CallerName, address)
 	require.NoError(w.TB, err)
@@ -39,7 +39,7 @@ func (w *world) endpoint(address string) db.Endpoint {
 }
 
 // delivery is that of a ticket's last final event.
-func (w *world) delivery(id string) db.Delivery {
+func (w *world) delivery(id string) callbacks.Delivery {
 	w.TB.Helper()
 	d, err := dbtest.Delivery(w.TB.Context(), w.Store, id, w.Ticket(id).CallbackSeq)
 	require.NoError(w.TB, err)
@@ -48,7 +48,7 @@ func (w *world) delivery(id string) db.Delivery {
 
 func (w *world) endpointEvents(id string) (out []string) {
 	w.TB.Helper()
-	events, err := dbtest.ServiceEvents(w.TB.Context(), w.Store, db.EndpointStream(id))
+	events, err := dbtest.ServiceEvents(w.TB.Context(), w.Store, callbacks.EndpointStream(id))
 	require.NoError(w.TB, err)
 	for _, e := range events {
 		out = append(out, e.Type)
@@ -259,10 +259,10 @@ func TestE2EDisabledEndpointKeepsItsCallbacksUntilEnabled(t *testing.T) {
 	require.Equal(t, approvals.CallbackPending, w.Ticket(held).CallbackState)
 	for _, id := range []string{gone, held} {
 		_, err := w.Store.Redeliver(t.Context(), w.delivery(id).MessageID, dora())
-		require.ErrorIs(t, err, db.ErrEndpointDisabled)
+		require.ErrorIs(t, err, callbacks.ErrEndpointDisabled)
 	}
 	_, err := w.Store.Recover(t.Context(), e.ID, time.Time{}, time.Time{}, nil, dora())
-	require.ErrorIs(t, err, db.ErrEndpointDisabled)
+	require.ErrorIs(t, err, callbacks.ErrEndpointDisabled)
 	require.Zero(t, jobstest.Count(w.Events(gone), approvals.EventRedeliveryRequested))
 
 	w.Receiver.Status(http.StatusOK)
@@ -271,7 +271,7 @@ func TestE2EDisabledEndpointKeepsItsCallbacksUntilEnabled(t *testing.T) {
 	require.Equal(t, 1, n, "what is owed")
 	w.AwaitTold(held, approvals.Succeeded, approvals.CallbackDelivered)
 	require.Len(t, w.attempts(held), 1)
-	require.Equal(t, []string{db.EndpointDisabled, db.EndpointDeadLetter, db.EndpointEnabled}, w.endpointEvents(e.ID), "a refused recovery leaves no event")
+	require.Equal(t, []string{callbacks.EndpointDisabled, callbacks.EndpointDeadLetter, callbacks.EndpointEnabled}, w.endpointEvents(e.ID), "a refused recovery leaves no event")
 
 	n, err = w.Store.Recover(t.Context(), e.ID, time.Time{}, time.Time{}, nil, dora())
 	require.NoError(t, err)
@@ -329,7 +329,7 @@ func (w *world) awaitAttempts(id string, n int) {
 	})
 }
 
-func (w *world) attempt(id string, number int) db.Attempt {
+func (w *world) attempt(id string, number int) callbacks.Attempt {
 	w.TB.Helper()
 	all, err := w.Store.Attempts(w.TB.Context(), w.delivery(id).MessageID)
 	require.NoError(w.TB, err)
@@ -397,7 +397,7 @@ func TestE2EFailingEndpointIsPausedAndRetried(t *testing.T) {
 	e = w.endpoint(w.Receiver.URL())
 	require.Zero(t, e.Health.Trips)
 	require.Zero(t, e.Failures)
-	require.Equal(t, []string{db.EndpointTripped, db.EndpointRecovered}, w.endpointEvents(e.ID))
+	require.Equal(t, []string{callbacks.EndpointTripped, callbacks.EndpointRecovered}, w.endpointEvents(e.ID))
 }
 
 func TestEndpointThatNeverRespondsIsDisabled(t *testing.T) {
@@ -417,7 +417,7 @@ func TestEndpointThatNeverRespondsIsDisabled(t *testing.T) {
 			e := w.endpoint(w.Receiver.URL())
 			require.True(t, e.Disabled())
 			require.Equal(t, approvals.CallbackPending, w.Ticket(id).CallbackState, "held, not discarded")
-			require.Contains(t, w.endpointEvents(e.ID), db.EndpointDisabled)
+			require.Contains(t, w.endpointEvents(e.ID), callbacks.EndpointDisabled)
 		})
 	}
 }
@@ -454,7 +454,7 @@ func TestE2EUnverifiedEndpointGetsNoCallbacks(t *testing.T) {
 	w.AwaitState(id, approvals.Succeeded)
 	e := w.endpoint(w.Receiver.URL())
 	dbtest.Eventually(t, "asked in vain", func() bool { e = w.endpoint(w.Receiver.URL()); return e.VerifyTries > 0 })
-	require.Equal(t, db.Unverified, e.Verification)
+	require.Equal(t, callbacks.Unverified, e.Verification)
 	require.NotEmpty(t, e.VerifyError)
 	settle.Wait(w.TB, w.URL)
 	for _, x := range w.Receiver.Requests() {
@@ -472,7 +472,7 @@ func TestE2EUnverifiedEndpointGetsNoCallbacks(t *testing.T) {
 	})
 	require.NoError(t, r.Verify(t.Context(), e.ID))
 	e = w.endpoint(w.Receiver.URL())
-	require.Equal(t, db.Verified, e.Verification)
+	require.Equal(t, callbacks.Verified, e.Verification)
 	require.Equal(t, "challenge", e.VerifiedHow)
 	require.Empty(t, e.VerifyError)
 	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)

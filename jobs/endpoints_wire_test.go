@@ -22,7 +22,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/client"
-	"countersign/db"
+	"countersign/db/callbacks"
 	"countersign/db/dbtest"
 	"countersign/internal/call/callcheck"
 	"countersign/internal/egress"
@@ -259,7 +259,7 @@ func TestE2EDeadLetterAlertsAreRateLimitedAcrossProcesses(t *testing.T) {
 	require.NoError(t, err)
 	require.Empty(t, untold, "not within the hour")
 	require.Equal(t, 1, w.Number(`SELECT count(*) FROM slack_outbox`))
-	require.Equal(t, []string{db.EndpointDeadLetter, db.EndpointDeadLetter}, w.endpointEvents(w.endpoint(w.Receiver.URL()).ID))
+	require.Equal(t, []string{callbacks.EndpointDeadLetter, callbacks.EndpointDeadLetter}, w.endpointEvents(w.endpoint(w.Receiver.URL()).ID))
 
 	// An hour has passed. As in a burst, the third dead letter came in the same second as the first.
 	w.SQL(`UPDATE callback_endpoints SET alerted_at = now() - interval '61 minutes', dead_letter_at = $1`, first.Add(time.Microsecond))

@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/riverqueue/river"
 
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/jobs/execute"
 	"countersign/policy/accesscall"
 )
@@ -20,7 +20,7 @@ func (r *Runner) Direct(ctx context.Context, ticketID string, sink accesscall.Si
 }
 
 // SubmitDirect is [db.Store.Submit] for a request that calls [Runner.Direct] next. See [execute.Executor.SubmitDirect].
-func (r *Runner) SubmitDirect(ctx context.Context, req db.SubmitRequest) (db.SubmitResult, error) {
+func (r *Runner) SubmitDirect(ctx context.Context, req tickets.SubmitRequest) (tickets.SubmitResult, error) {
 	return r.executor.SubmitDirect(ctx, req)
 }
 

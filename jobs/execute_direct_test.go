@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 	"countersign/jobs"
 	"countersign/jobs/execute"
 	"countersign/test/jobstest"
@@ -75,7 +75,7 @@ var outright = jobstest.Call{Method: http.MethodGet, Direct: true}
 
 func (w *world) result(id string) approvals.Result {
 	w.TB.Helper()
-	got, err := w.Store.Result(w.TB.Context(), db.Ref{ID: id})
+	got, err := w.Store.Result(w.TB.Context(), tickets.Ref{ID: id})
 	require.NoError(w.TB, err)
 	return got
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 	"countersign/test/jobstest"
 )
 
@@ -58,7 +58,7 @@ rules:
 	require.Nil(t, w.Ticket(grant.ID).Grant.Ended, "the grant outlasts the freeze")
 }
 
-func (w *world) open(r db.SubmitRequest) approvals.Ticket {
+func (w *world) open(r tickets.SubmitRequest) approvals.Ticket {
 	w.TB.Helper()
 	res, err := w.Store.Submit(w.TB.Context(), r)
 	require.NoError(w.TB, err)

@@ -13,8 +13,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/execution"
+	"countersign/db/pg"
+	"countersign/db/tickets"
 	"countersign/jobs"
 	"countersign/jobs/execute"
 	"countersign/test/jobstest"
@@ -70,7 +72,7 @@ func reloading(change func(*jobstest.Shape)) func(*world, string) {
 }
 
 func haltCalls(w *world, _ string) {
-	require.NoError(w.TB, w.Store.NoteServiceEvent(w.TB.Context(), db.CallsStream, db.CallsHalted, operator, nil))
+	require.NoError(w.TB, w.Store.NoteServiceEvent(w.TB.Context(), execution.CallsStream, execution.CallsHalted, operator, nil))
 }
 
 var restartPostgres = asSuperuser(`INSERT INTO audit_status (part, timeline) VALUES ('signer', '7/00000001')`)
@@ -197,7 +199,7 @@ func (w *world) loseAcknowledgement(c jobstest.Call, way wayToSend, s *sink, tun
 		request := w.Request(c)
 		late.id = request.Submission.ID
 		_, err := r.SubmitDirect(ctx, request)
-		require.ErrorIs(w.TB, err, db.ErrUnavailable)
+		require.ErrorIs(w.TB, err, pg.ErrUnavailable)
 	} else {
 		late.id = w.approvedWithoutJob(c, way.earlier)
 	}
@@ -218,7 +220,7 @@ func (w *world) approvedWithoutJob(c jobstest.Call, earlier *approvals.Outcome) 
 	config := w.Config.Load()
 	dir := config.Directory()
 	id := w.Submit(c).ID
-	steps := []db.Decide{func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	steps := []tickets.Decide{func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		ana := approvals.Actor{Kind: approvals.ActorPerson, Name: "ana", Via: "api"}
 		return t.Decide(ana, approvals.Decision{Person: "ana", Verdict: approvals.Approve, Digest: t.Digest}, dir, now)
 	}}

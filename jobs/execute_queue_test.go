@@ -16,8 +16,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/execution"
 	"countersign/jobs"
 	"countersign/jobs/execute"
 	"countersign/test/jobstest"
@@ -244,7 +244,7 @@ func TestE2EDirectCallAtALimitIsQueued(t *testing.T) {
 	go func() { made <- r.Direct(t.Context(), first, newSink()) }()
 	slow.arrived(t, 1)
 	second := w.Submit(outright).ID
-	var full *db.NoRoomError
+	var full *execution.NoRoomError
 	err := r.Direct(t.Context(), second, newSink())
 	require.ErrorIs(t, err, execute.ErrNotDirect)
 	require.ErrorAs(t, err, &full)

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 	"countersign/jobs"
 	"countersign/policy"
 	"countersign/test/jobstest"
@@ -191,7 +191,7 @@ func TestE2EShorterExecuteWithinApplies(t *testing.T) {
 // claimed reports whether a ticket has ever been claimed. It is asked by the runner, which
 // outlives the test by a little.
 func (w *world) claimed(id string) bool {
-	x, err := w.Store.Ticket(context.WithoutCancel(w.TB.Context()), db.Ref{ID: id})
+	x, err := w.Store.Ticket(context.WithoutCancel(w.TB.Context()), tickets.Ref{ID: id})
 	return err == nil && x.Epoch > 0
 }
 

@@ -8,8 +8,8 @@ import (
 
 	"countersign/api/actions"
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/execution"
 	"countersign/jobs"
 	"countersign/policy"
 	"countersign/test/jobstest"
@@ -18,7 +18,7 @@ import (
 // reports records that a process runs with a configuration.
 func (w *world) reports(n string, config *policy.Config) {
 	w.TB.Helper()
-	p := db.Process{ID: "prc_" + strings.Repeat(n, 32), Host: "host-" + n, PID: 1, Version: "1", Works: true, Config: config.Digest}
+	p := execution.Process{ID: "prc_" + strings.Repeat(n, 32), Host: "host-" + n, PID: 1, Version: "1", Works: true, Config: config.Digest}
 	require.NoError(w.TB, w.Store.ReportProcess(w.TB.Context(), p))
 }
 

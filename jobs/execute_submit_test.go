@@ -10,9 +10,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/db/durable"
+	"countersign/db/pg"
+	"countersign/db/tickets"
 	"countersign/jobs"
 	"countersign/test/jobstest"
 )
@@ -107,7 +108,7 @@ func TestE2ESubmitDirectCommitsNoIntentThatItMayNotSend(t *testing.T) {
 
 // slowOutbox keeps transactions from committing until proceed is closed.
 type slowOutbox struct {
-	db.Outbox
+	tickets.Outbox
 	reached chan struct{}
 	proceed chan struct{}
 }
@@ -153,7 +154,7 @@ func TestE2ESubmitDirectSendsOnlyIfItsLostCommitSucceeded(t *testing.T) {
 			request := w.Request(allowedCall)
 			_, err := r.SubmitDirect(t.Context(), request)
 			w.Halt(r) // waits for the call
-			require.ErrorIs(t, err, db.ErrUnavailable)
+			require.ErrorIs(t, err, pg.ErrUnavailable)
 			if persist {
 				w.requireSentOnce(request.Submission.ID)
 				return

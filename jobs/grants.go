@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/policy"
 )
 
@@ -47,7 +47,7 @@ func (w *grantWatch) run(ctx context.Context) error {
 
 func (w *grantWatch) endIfOver(ctx context.Context, id string) error {
 	store := w.r.store
-	t, err := store.Ticket(ctx, db.Ref{ID: id})
+	t, err := store.Ticket(ctx, tickets.Ref{ID: id})
 	if err != nil {
 		return err
 	}
@@ -106,7 +106,7 @@ func (w *grantWatch) endRestoredUses(ctx context.Context, id string) error {
 }
 
 func (w *grantWatch) end(ctx context.Context, id string, end approvals.GrantEnd, dir approvals.Directory) error {
-	if _, err := w.r.store.EndGrant(ctx, db.Ref{ID: id}, approvals.Actor{Kind: approvals.ActorTimer, Name: "timer", Via: "job"}, end, dir); err != nil {
+	if _, err := w.r.store.EndGrant(ctx, tickets.Ref{ID: id}, approvals.Actor{Kind: approvals.ActorTimer, Name: "timer", Via: "job"}, end, dir); err != nil {
 		return err
 	}
 	w.r.log.InfoContext(ctx, "a standing approval ended", slog.String("ticket_id", id), slog.String("cause", end.String()))

@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"time"
 
-	"countersign/db"
+	"countersign/db/execution"
 )
 
 // peerHeartbeats holds each worker's latest heartbeat, and since when it has been the latest by this process's clock.
@@ -14,13 +14,13 @@ import (
 type peerHeartbeats map[string]peerHeartbeat
 
 type peerHeartbeat struct {
-	last  db.Beat
+	last  execution.Beat
 	since time.Time
 }
 
 // after returns the state after reading beats. A new heartbeat gets the age that the database reports, so a late read
 // does not delay a takeover. That age is capped at one heartbeat interval.
-func (s peerHeartbeats) after(beats []db.Beat, now time.Time, lease time.Duration) peerHeartbeats {
+func (s peerHeartbeats) after(beats []execution.Beat, now time.Time, lease time.Duration) peerHeartbeats {
 	next := make(peerHeartbeats, len(beats))
 	for _, b := range beats {
 		known, ok := s[b.Worker]
@@ -52,7 +52,7 @@ func (r *Runner) dismissSilent(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-func (r *Runner) dismiss(ctx context.Context, last db.Beat) error {
+func (r *Runner) dismiss(ctx context.Context, last execution.Beat) error {
 	dismissed, err := r.store.Dismiss(ctx, last)
 	if dismissed {
 		r.log.WarnContext(ctx, "removed a worker that stopped sending heartbeats", slog.String("worker", last.Worker), slog.Time("heartbeat_at", last.At))

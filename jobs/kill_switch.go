@@ -8,7 +8,7 @@ import (
 	"github.com/riverqueue/river"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/execution"
 	"countersign/db/riversql"
 )
 
@@ -25,7 +25,7 @@ func (r *Runner) Halt(ctx context.Context, by approvals.Actor, why string) error
 	if err := r.switchQueue(ctx, r.river.QueuePauseTx); err != nil {
 		return fmt.Errorf("halt all calls: %w", err)
 	}
-	if err := r.store.NoteServiceEvent(ctx, db.CallsStream, db.CallsHalted, by, map[string]string{"reason": why}); err != nil {
+	if err := r.store.NoteServiceEvent(ctx, execution.CallsStream, execution.CallsHalted, by, map[string]string{"reason": why}); err != nil {
 		return err
 	}
 	if err := r.store.AwaitSwitchReaders(ctx); err != nil {
@@ -36,7 +36,7 @@ func (r *Runner) Halt(ctx context.Context, by approvals.Actor, why string) error
 
 // Resume turns the kill switch off. It writes the audit event first.
 func (r *Runner) Resume(ctx context.Context, by approvals.Actor, why string) error {
-	if err := r.store.NoteServiceEvent(ctx, db.CallsStream, db.CallsResumed, by, map[string]string{"reason": why}); err != nil {
+	if err := r.store.NoteServiceEvent(ctx, execution.CallsStream, execution.CallsResumed, by, map[string]string{"reason": why}); err != nil {
 		return err
 	}
 	if err := r.switchQueue(ctx, r.river.QueueResumeTx); err != nil {

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 	"countersign/test/jobstest"
 )
 
@@ -65,7 +65,7 @@ func TestAllowedCallIsMadeAndItsResultDelivered(t *testing.T) {
 	require.Equal(t, string(approvals.EventSucceeded), told[0].Type)
 	require.Equal(t, 200, told[0].Data.Result.Status)
 	require.JSONEq(t, `{"ok":true}`, string(told[0].Data.Result.Body))
-	result, err := w.Store.Result(t.Context(), db.Ref{ID: id})
+	result, err := w.Store.Result(t.Context(), tickets.Ref{ID: id})
 	require.NoError(t, err)
 	require.JSONEq(t, `{"ok":true}`, string(result.Body))
 }

@@ -6,8 +6,10 @@ import (
 	"log/slog"
 	"time"
 
-	"countersign/db"
+	"countersign/db/callbacks"
 	"countersign/db/durable"
+	"countersign/db/execution"
+	"countersign/db/retention"
 )
 
 const (
@@ -26,27 +28,27 @@ type loop struct {
 	atStart bool            // run once before the first wait
 	timeout time.Duration   // bounds one run
 	// needed reports whether a run may find work. If it is nil, or the pending work cannot be read, each run takes place.
-	needed func(db.PendingWork) bool
+	needed func(execution.PendingWork) bool
 	run    func(context.Context) error
 }
 
 // loops lists the Runner's background tasks. endpoints are the callback endpoints that Start has stored.
-func (r *Runner) loops(endpoints []db.EndpointSpec) []loop {
+func (r *Runner) loops(endpoints []callbacks.EndpointSpec) []loop {
 	scheduleTimers, sweeps := r.timerScheduler(), &sweepLock{last: r.cfg.Now()}
 	reassessment := &reassessPass{done: true}
-	sweepNeeded := func(work db.PendingWork) bool {
+	sweepNeeded := func(work execution.PendingWork) bool {
 		needed := r.sweepNeeded(work)
 		if !needed {
 			sweeps.last = r.cfg.Now() // no process has kept this one from sweeping
 		}
 		return needed
 	}
-	hasGrants := func(work db.PendingWork) bool { return work.Grants }
-	hasRedeliveries := func(work db.PendingWork) bool { return work.Redeliveries }
+	hasGrants := func(work execution.PendingWork) bool { return work.Grants }
+	hasRedeliveries := func(work execution.PendingWork) bool { return work.Redeliveries }
 	return []loop{
 		{name: "heartbeat", every: r.cfg.Lease / heartbeatsPerLease, timeout: max(r.cfg.Lease/2, time.Second), run: r.heartbeat},
 		{name: "poll", every: r.cfg.PollEvery, timeout: timerTimeout, run: r.pollQueues},
-		{name: "timers", every: r.cfg.AlarmEvery, timeout: timerTimeout, needed: db.PendingWork.TimerDue, run: scheduleTimers},
+		{name: "timers", every: r.cfg.AlarmEvery, timeout: timerTimeout, needed: execution.PendingWork.TimerDue, run: scheduleTimers},
 		{name: "sweep", every: r.cfg.SweepEvery, timeout: sweepTimeout, needed: sweepNeeded, run: func(ctx context.Context) error {
 			ctx = durable.Unconfirmed(ctx) // each repair checks its row again
 			return errors.Join(r.sweepExclusively(ctx, sweeps), r.releaseOwnClaims(ctx), r.requeueStrayJobs(ctx))
@@ -74,7 +76,7 @@ func (r *Runner) loops(endpoints []db.EndpointSpec) []loop {
 		// At start too, because the service may have been down for longer than its partitions last.
 		{name: "partitions", every: cleanupEvery, atStart: true, timeout: cleanupTimeout, run: r.store.PrepareMonths},
 		{name: "cleanup", every: cleanupEvery, timeout: cleanupTimeout, run: func(ctx context.Context) error {
-			return errors.Join(r.store.Forget(ctx, replayKept, db.KeysKept), r.store.ForgetWaiting(ctx))
+			return errors.Join(r.store.Forget(ctx, replayKept, retention.KeysKept), r.store.ForgetWaiting(ctx))
 		}},
 	}
 }

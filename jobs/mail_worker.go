@@ -10,8 +10,9 @@ import (
 	"github.com/riverqueue/river"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/reader"
+	"countersign/db/slackstate"
+	"countersign/db/tickets"
 	"countersign/jobs/mail"
 	"countersign/policy"
 )
@@ -114,7 +115,7 @@ func (r *Runner) insertMail(ctx context.Context, jobs []river.InsertManyParams) 
 
 // mail runs a mail job. Every attempt reads the ticket again, so nothing is sent for a ticket that has closed.
 func (r *Runner) mail(ctx context.Context, args mailArgs) error {
-	ref := db.Ref{ID: args.TicketID}
+	ref := tickets.Ref{ID: args.TicketID}
 	events, err := r.store.Events(ctx, ref, args.Seq-1, maxLaterEvents)
 	if err != nil || len(events) == 0 {
 		return err
@@ -260,7 +261,9 @@ func (r *Runner) deliveredInSlack(ctx context.Context, t approvals.Ticket, seq i
 		return false, err
 	}
 	_, posts, err := r.store.Messages(ctx, []string{t.ID})
-	notes := slices.DeleteFunc(posts[t.ID], func(p db.Post) bool { return p.Kind != db.PostNote || p.Seq != seq })
-	done := func(p db.Post) bool { return p.State == db.PostSent || p.State == db.PostDropped }
+	notes := slices.DeleteFunc(posts[t.ID], func(p slackstate.Post) bool { return p.Kind != slackstate.PostNote || p.Seq != seq })
+	done := func(p slackstate.Post) bool {
+		return p.State == slackstate.PostSent || p.State == slackstate.PostDropped
+	}
 	return len(notes) == 0 || slices.ContainsFunc(notes, done), err
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/pg"
 	"countersign/internal/concurrency/batch"
 )
 
@@ -65,7 +65,7 @@ func newJobBatcher[T any](run func(context.Context, []T) error) *batch.Batcher[[
 	pauseEnd.Store(&time.Time{})
 	return batch.New(batch.Config[[]T]{
 		Timeout: jobTimeout,
-		Fatal:   func(err error) bool { return errors.Is(err, db.ErrUnavailable) },
+		Fatal:   func(err error) bool { return errors.Is(err, pg.ErrUnavailable) },
 		Delay:   func(l batch.Load) time.Duration { return max(batchLinger-l.Waited, time.Until(*pauseEnd.Load())) },
 		Run: func(ctx context.Context, jobs [][]T) error {
 			began := time.Now()

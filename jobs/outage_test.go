@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 	"countersign/jobs"
 	"countersign/test/jobstest"
 )
@@ -191,7 +191,7 @@ func TestE2EOneCallPerTicketWhileSessionsAreTerminated(t *testing.T) {
 	}
 	for _, id := range ids {
 		dbtest.Eventually(t, id+" is delivered", func() bool {
-			x, err := w.Store.Ticket(t.Context(), db.Ref{ID: id})
+			x, err := w.Store.Ticket(t.Context(), tickets.Ref{ID: id})
 			return err == nil && x.State == approvals.Succeeded && x.CallbackState == approvals.CallbackDelivered
 		})
 		require.Equal(t, 1, w.Upstream.CallsOf(id))

@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 	"countersign/jobs"
 	"countersign/test/jobstest"
 )
@@ -147,7 +147,7 @@ func TestATransactionThatRollsBackLeavesNoJob(t *testing.T) {
 	require.ErrorIs(t, err, errRolledBack)
 	require.Empty(t, w.jobRows())
 
-	_, err = w.Store.Advance(t.Context(), db.Ref{ID: missing}, func(approvals.Ticket, time.Time) (approvals.Transition, error) {
+	_, err = w.Store.Advance(t.Context(), tickets.Ref{ID: missing}, func(approvals.Ticket, time.Time) (approvals.Transition, error) {
 		t.Error("a verb was called for a missing ticket")
 		return approvals.Transition{}, nil
 	})

@@ -3,7 +3,7 @@ package jobs
 import (
 	"context"
 
-	"countersign/db"
+	"countersign/db/execution"
 )
 
 // pollQueues wakes the queues whose jobs came without a notification, or have become due.
@@ -18,10 +18,10 @@ func (r *Runner) pollQueues(ctx context.Context) error {
 
 // sweepNeeded reports whether a sweep may find anything. It also notes the heartbeats, because a worker's silence counts
 // from when this process first saw its last one.
-func (r *Runner) sweepNeeded(work db.PendingWork) bool {
-	beats := make([]db.Beat, len(work.Heartbeats))
+func (r *Runner) sweepNeeded(work execution.PendingWork) bool {
+	beats := make([]execution.Beat, len(work.Heartbeats))
 	for i, h := range work.Heartbeats {
-		beats[i] = db.Beat{Worker: h.Worker, At: h.At, Age: h.Age + work.Age()}
+		beats[i] = execution.Beat{Worker: h.Worker, At: h.At, Age: h.Age + work.Age()}
 	}
 	now := r.cfg.Now()
 	r.peers = r.peers.after(beats, now, r.cfg.Lease)

@@ -13,7 +13,8 @@ import (
 	"github.com/riverqueue/river"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/execution"
+	"countersign/db/tickets"
 	"countersign/internal/egress"
 	"countersign/jobs/upstream"
 	"countersign/policy"
@@ -36,7 +37,7 @@ const (
 // preview that cannot be read is recorded as failed, so that people are still asked.
 func (r *Runner) preview(ctx context.Context, args previewArgs) error {
 	var unproven error
-	t, err := r.store.AdvanceProven(ctx, db.Ref{ID: args.TicketID}, func(_ approvals.Ticket, why error, _ time.Time) (approvals.Transition, error) {
+	t, err := r.store.AdvanceProven(ctx, tickets.Ref{ID: args.TicketID}, func(_ approvals.Ticket, why error, _ time.Time) (approvals.Transition, error) {
 		unproven = why
 		return approvals.Transition{}, nil
 	})
@@ -69,9 +70,9 @@ func (r *Runner) readPreview(ctx context.Context, t approvals.Ticket) (approvals
 		return approvals.Preview{Error: why}, nil
 	}
 	place, err := r.executor.Admit(ctx, config, t.Call.Upstream, t.Caller)
-	health := db.Nothing
+	health := execution.Nothing
 	defer func() { place.Release(health) }()
-	switch full, isFull := errors.AsType[*db.NoRoomError](err); {
+	switch full, isFull := errors.AsType[*execution.NoRoomError](err); {
 	case errors.Is(err, accesscall.ErrBusy):
 		return approvals.Preview{}, river.JobSnooze(previewSnooze)
 	case isFull && full.Open:

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/pg"
 	"countersign/internal/concurrency/sleep"
 	"countersign/policy"
 )
@@ -148,7 +148,7 @@ func (r *Runner) reassessPage(ctx context.Context, p *reassessPass, page []appro
 		return err
 	}
 	if planner, ok := r.cfg.Notifier.(missingCardPlanner); ok {
-		if err := planner.PlanMissingCards(ctx, page); errors.Is(err, db.ErrUnavailable) {
+		if err := planner.PlanMissingCards(ctx, page); errors.Is(err, pg.ErrUnavailable) {
 			return err
 		} else if err != nil && ctx.Err() == nil {
 			r.log.ErrorContext(ctx, "cannot update the cards of open tickets", slog.Any("error", err))
@@ -157,7 +157,7 @@ func (r *Runner) reassessPage(ctx context.Context, p *reassessPass, page []appro
 	for _, t := range page {
 		changed, err := r.reassessOne(ctx, p.config, t, now)
 		switch {
-		case errors.Is(err, db.ErrUnavailable) || ctx.Err() != nil:
+		case errors.Is(err, pg.ErrUnavailable) || ctx.Err() != nil:
 			return errors.Join(err, ctx.Err())
 		case err != nil:
 			p.failed++

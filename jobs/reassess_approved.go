@@ -6,7 +6,8 @@ import (
 	"log/slog"
 	"time"
 
-	"countersign/db"
+	"countersign/db/pg"
+	"countersign/db/tickets"
 )
 
 // reassessApproved is the last part of a pass. It checks the approved tickets that wait, for example for their scheduled
@@ -27,7 +28,7 @@ func (r *Runner) reassessApproved(ctx context.Context, p *reassessPass, start ti
 			}
 			p.waiting = id
 			err := r.reopenIfLapsed(ctx, p, id)
-			if errors.Is(err, db.ErrUnavailable) || ctx.Err() != nil {
+			if errors.Is(err, pg.ErrUnavailable) || ctx.Err() != nil {
 				return errors.Join(err, ctx.Err())
 			}
 			if err != nil {
@@ -41,7 +42,7 @@ func (r *Runner) reassessApproved(ctx context.Context, p *reassessPass, start ti
 // reopenIfLapsed reopens one approved ticket that has lost an approval. It first refreshes the approvers, because a user
 // group whose members are not known yet looks empty.
 func (r *Runner) reopenIfLapsed(ctx context.Context, p *reassessPass, id string) error {
-	t, err := r.store.Ticket(ctx, db.Ref{ID: id})
+	t, err := r.store.Ticket(ctx, tickets.Ref{ID: id})
 	if err != nil || t.MayHaveBeenMade(r.store.SetBack()) { // the restore loop ends such a ticket
 		return err
 	}

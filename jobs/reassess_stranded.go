@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/pg"
 	"countersign/policy"
 )
 
@@ -65,7 +65,7 @@ func (r *Runner) endStrandedTicket(ctx context.Context, config *policy.Config, i
 		return t.EndStranded(now)
 	})
 	switch {
-	case errors.Is(err, db.ErrUnavailable) || ctx.Err() != nil:
+	case errors.Is(err, pg.ErrUnavailable) || ctx.Err() != nil:
 		return errors.Join(err, ctx.Err())
 	case ignoreRefusal(err) != nil:
 		r.log.ErrorContext(ctx, "cannot end a ticket whose upstream has changed", slog.String("ticket_id", id), slog.Any("error", err))

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/callbacks"
 	"countersign/db/dbtest"
 	"countersign/jobs"
 	"countersign/test/jobstest"
@@ -32,9 +32,9 @@ func (w *world) missed(n int) (ids []string) {
 	return ids
 }
 
-func (w *world) recovery() db.Recovery {
+func (w *world) recovery() callbacks.Recovery {
 	w.TB.Helper()
-	r, err := w.Store.BeginRecovery(w.TB.Context(), db.Recovery{
+	r, err := w.Store.BeginRecovery(w.TB.Context(), callbacks.Recovery{
 		EndpointID: w.endpoint(w.Receiver.URL()).ID, Until: jobstest.WallClock().Add(time.Hour),
 		States: []approvals.CallbackState{approvals.CallbackExhausted}, Actor: dora(),
 	})
@@ -80,8 +80,8 @@ func TestE2EARecoveryGoesOnWhereAnotherProcessStopped(t *testing.T) {
 	})
 	require.Equal(t, []any{4, 0, ""}, []any{r.Redelivered, r.Refused, r.Stopped}, "and counted once")
 	events := w.endpointEvents(r.EndpointID)
-	require.Contains(t, events, db.EndpointRecoveryWanted)
-	require.Contains(t, events, db.EndpointRedelivered)
+	require.Contains(t, events, callbacks.EndpointRecoveryWanted)
+	require.Contains(t, events, callbacks.EndpointRedelivered)
 }
 
 func TestARecoveryStopsWhenItsEndpointIsDisabled(t *testing.T) {
@@ -98,7 +98,7 @@ func TestARecoveryStopsWhenItsEndpointIsDisabled(t *testing.T) {
 	require.Equal(t, []any{0, "the endpoint was disabled"}, []any{r.Redelivered, r.Stopped})
 	require.Equal(t, approvals.CallbackExhausted, w.Ticket(ids[0]).CallbackState)
 	_, err = w.Store.BeginRecovery(t.Context(), r)
-	require.ErrorIs(t, err, db.ErrEndpointDisabled)
+	require.ErrorIs(t, err, callbacks.ErrEndpointDisabled)
 }
 
 func TestE2ECallbacksRepeatTheTraceContextOfTheSubmit(t *testing.T) {

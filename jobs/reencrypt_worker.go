@@ -8,7 +8,7 @@ import (
 	"github.com/riverqueue/river"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/keys"
 	"countersign/internal/concurrency/sleep"
 )
 
@@ -36,7 +36,7 @@ func (r *Runner) scheduleReencryption(ctx context.Context) error {
 
 type keyStore interface {
 	ReencryptionDue(ctx context.Context, settled time.Duration) (bool, error)
-	Reencrypt(ctx context.Context, settled time.Duration, limit int) (db.Reencrypted, error)
+	Reencrypt(ctx context.Context, settled time.Duration, limit int) (keys.Reencrypted, error)
 	NoteServiceEvent(ctx context.Context, stream, typ string, actor approvals.Actor, data any) error
 }
 

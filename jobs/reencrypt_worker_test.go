@@ -6,8 +6,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/keys"
+	"countersign/db/tickets"
 	"countersign/internal/envelope"
 	"countersign/jobs"
 	"countersign/test/jobstest"
@@ -43,14 +44,14 @@ func TestE2ERotationReencryptsAllTicketKeys(t *testing.T) {
 	dbtest.Eventually(t, "nothing needs the old key", func() bool {
 		return w.Number(`SELECT count(*) FROM encryption_keys`) == 1 && w.Number(`SELECT count(*) FROM service_events WHERE type = 'encryption.finished'`) > 0
 	})
-	keys, older, err := db.StillUnder(t.Context(), w.Pool, next)
+	keys, older, err := keys.StillUnder(t.Context(), w.Pool, next)
 	require.NoError(t, err)
 	require.Zero(t, keys+older)
 	require.EqualValues(t, len(ids), w.Number(`SELECT rewrapped FROM encryption_keys`), "each once, whoever did it")
 	after, err := dbtest.Entries(t.Context(), w.Store, ids[0])
 	require.NoError(t, err)
 	require.Equal(t, before, after, "no event was touched")
-	x, err := w.Store.Ticket(t.Context(), db.Ref{ID: ids[0]})
+	x, err := w.Store.Ticket(t.Context(), tickets.Ref{ID: ids[0]})
 	require.NoError(t, err)
 	require.False(t, x.Call.Key.IsZero())
 }

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/pg"
 )
 
 // restoreKnownAfter is how long after a restore stop every process knows of it, and so draws cards with the warning.
@@ -98,7 +98,7 @@ func (r *Runner) endRestored(ctx context.Context, id string, setBack time.Time) 
 	_, err := advance(ctx, r.store, id, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return t.Doubt(setBack, now)
 	})
-	if errors.Is(err, db.ErrUnavailable) || ctx.Err() != nil {
+	if errors.Is(err, pg.ErrUnavailable) || ctx.Err() != nil {
 		return errors.Join(err, ctx.Err())
 	}
 	if ignoreRefusal(err) != nil {

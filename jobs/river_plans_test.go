@@ -10,8 +10,8 @@ import (
 	"github.com/riverqueue/river/rivertype"
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
 	"countersign/jobs"
 )
 
@@ -29,7 +29,7 @@ func TestRiverReplansItsFetchAfterABacklog(t *testing.T) {
 	}
 	run(`ALTER TABLE river_job SET (autovacuum_enabled = off)`)
 	run(`VACUUM ANALYZE river_job`)
-	pool, err := db.Open(t.Context(), c)
+	pool, err := pg.Open(t.Context(), c)
 	require.NoError(t, err)
 	defer pool.Close()
 	reads := func() int {

@@ -13,6 +13,7 @@ import (
 	"github.com/riverqueue/river"
 
 	"countersign/db"
+	"countersign/db/pg"
 	"countersign/internal/deadline"
 	"countersign/internal/lru"
 	"countersign/jobs/execute"
@@ -104,7 +105,7 @@ func (r *Runner) Start(ctx context.Context) error {
 		return fmt.Errorf("first heartbeat: %w", err)
 	}
 	endpoints, err := r.syncEndpoints(ctx, nil)
-	if errors.Is(err, db.ErrUnavailable) { // a stuck process may hold a row lock; the endpoints loop retries
+	if errors.Is(err, pg.ErrUnavailable) { // a stuck process may hold a row lock; the endpoints loop retries
 		r.log.WarnContext(ctx, "cannot store the callback endpoints yet; retrying in the background", slog.Any("error", err))
 		endpoints, err = nil, nil
 	}

@@ -15,7 +15,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/audit"
-	"countersign/db"
+	"countersign/db/execution"
 	"countersign/internal/mcp/toolcall"
 	"countersign/jobs"
 	"countersign/jobs/execute"
@@ -142,7 +142,7 @@ func TestAccessCallIsStreamedAndCountsForTheBreaker(t *testing.T) {
 		require.Equal(t, want, status)
 	}
 	_, err := r.BeginAccess(t.Context(), request)
-	var full *db.NoRoomError
+	var full *execution.NoRoomError
 	require.ErrorAs(t, err, &full)
 	require.True(t, full.Open)
 	require.Equal(t, "Bearer first", w.Upstream.Requests()[0].Header.Get("Authorization"))

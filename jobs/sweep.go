@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/execution"
 )
 
 const (
@@ -80,7 +80,7 @@ func (r *Runner) releaseOwnClaims(ctx context.Context) error {
 }
 
 // notExecuting filters out the claims that this process is executing.
-func (r *Runner) notExecuting(claims []db.Claim) []db.Claim {
+func (r *Runner) notExecuting(claims []execution.Claim) []execution.Claim {
 	left := claims[:0]
 	for _, c := range claims {
 		if !r.executor.Executing(c.TicketID) {
@@ -90,7 +90,7 @@ func (r *Runner) notExecuting(claims []db.Claim) []db.Claim {
 	return left
 }
 
-func (r *Runner) abandon(ctx context.Context, claims []db.Claim) error {
+func (r *Runner) abandon(ctx context.Context, claims []execution.Claim) error {
 	var errs []error
 	for _, c := range claims {
 		t, err := advance(ctx, r.store, c.TicketID, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {

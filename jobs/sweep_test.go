@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 	"countersign/jobs"
 	"countersign/test/jobstest"
 	"countersign/test/settle"
@@ -330,7 +330,7 @@ func TestProcessReleasesItsOwnStrayClaim(t *testing.T) {
 	res, err := jobless.Submit(t.Context(), req)
 	require.NoError(t, err)
 	id := res.Ticket.ID
-	_, err = jobless.Advance(t.Context(), db.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	_, err = jobless.Advance(t.Context(), tickets.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Claim(worker, req.Directory, x.Plan, now)
 	})
 	require.NoError(t, err)

@@ -7,8 +7,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/slackstate"
 	"countersign/test/jobstest"
 )
 
@@ -20,5 +20,5 @@ func TestTicketsAreExecutedWithoutSlack(t *testing.T) {
 	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 	cards, err := dbtest.Cards(t.Context(), w.Store, id)
 	require.NoError(t, err)
-	require.Equal(t, []db.Card{}, append([]db.Card{}, cards...))
+	require.Equal(t, []slackstate.Card{}, append([]slackstate.Card{}, cards...))
 }

@@ -2,7 +2,7 @@
 // shred and revoke. The API, MCP, the console and Slack all call it, so they refuse the same things and audit each
 // refusal in the same way. A new check on approvals belongs in [User.Decide].
 //
-// Most methods return a pure [db.Decide], which the handler passes to the store's Advance. A handler only identifies
+// Most methods return a pure [tickets.Decide], which the handler passes to the store's Advance. A handler only identifies
 // the user, finds the ticket, parses its own input and words the result.
 package actions
 
@@ -13,8 +13,8 @@ import (
 
 	"countersign/api/actions/refusal"
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/reader"
+	"countersign/db/tickets"
 	"countersign/policy"
 )
 
@@ -42,7 +42,7 @@ func (u User) refuse(t approvals.Ticket, tried string, code approvals.Code, mess
 
 // agreed returns a change that runs with the register of accounts as it is under the ticket's lock. The change fails with
 // register.ErrDiffers if this process differs from the register about the person, or about the ticket's people.
-func (u User) agreed(change func(User, approvals.Ticket, time.Time) (approvals.Transition, error)) db.Decide {
+func (u User) agreed(change func(User, approvals.Ticket, time.Time) (approvals.Transition, error)) tickets.Decide {
 	return func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		if u.isCaller() {
 			return change(u, t, now)
@@ -58,7 +58,7 @@ func (u User) agreed(change func(User, approvals.Ticket, time.Time) (approvals.T
 }
 
 // Ask puts an approver's question to the requester.
-func (u User) Ask(text string) db.Decide {
+func (u User) Ask(text string) tickets.Decide {
 	return u.agreed(func(u User, t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		tr, err := t.Ask(u.Actor, approvals.Question{Person: u.Actor.Name, Text: text}, u.Config.Directory(), now)
 		return tr, refusal.Explain(err, u.Config, t, approvals.Decision{Person: u.Actor.Name})
@@ -66,7 +66,7 @@ func (u User) Ask(text string) db.Decide {
 }
 
 // Answer answers the open question.
-func (u User) Answer(text string) db.Decide {
+func (u User) Answer(text string) tickets.Decide {
 	return u.agreed(func(u User, t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		if !u.isCaller() && !t.MayAnswer(u.Actor.Name, u.Config.Directory().At(now)) {
 			return u.refuse(t, "answer", approvals.CodeNotRequester, "only the caller, its owners or the person it acts for can answer", now)
@@ -76,7 +76,7 @@ func (u User) Answer(text string) db.Decide {
 }
 
 // AnswerTo is [User.Answer] for the question with a number, counted from 1. Zero means the open question.
-func (u User) AnswerTo(question int, text string) db.Decide {
+func (u User) AnswerTo(question int, text string) tickets.Decide {
 	return func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		tr, err := u.Answer(text)(t, now)
 		if err == nil && question != 0 && question != t.Questions {
@@ -88,7 +88,7 @@ func (u User) AnswerTo(question int, text string) db.Decide {
 }
 
 // Cancel withdraws a call, or stops one that has an approval. If the call is already being sent, it only records the request.
-func (u User) Cancel(reason string) db.Decide {
+func (u User) Cancel(reason string) tickets.Decide {
 	return func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		if !u.isCaller() && !u.MayCancel(t) {
 			return u.refuse(t, "cancel", approvals.CodeNotRequester, u.whoCancels(t, now), now)
@@ -116,18 +116,18 @@ func (u User) MayCancel(t approvals.Ticket) bool {
 
 // Resolve records the real outcome of a call, as an operator found it. That ends an outcome_unknown ticket. A ticket that has
 // ended in doubt keeps its state, and gets a finding. report has values for the names that the report reads from the response.
-func (u User) Resolve(succeeded bool, reason string, report map[string]string) db.Decide {
+func (u User) Resolve(succeeded bool, reason string, report map[string]string) tickets.Decide {
 	return u.find(approvals.Ticket.RecordFinding, succeeded, reason, report)
 }
 
 // Correct is [User.Resolve] for an operator who has confirmed that the finding may overrule the record.
-func (u User) Correct(succeeded bool, reason string, report map[string]string) db.Decide {
+func (u User) Correct(succeeded bool, reason string, report map[string]string) tickets.Decide {
 	return u.find(approvals.Ticket.Correct, succeeded, reason, report)
 }
 
 type findingVerb func(t approvals.Ticket, by approvals.Actor, tookEffect bool, reason string, now time.Time) (approvals.Transition, error)
 
-func (u User) find(record findingVerb, succeeded bool, reason string, report map[string]string) db.Decide {
+func (u User) find(record findingVerb, succeeded bool, reason string, report map[string]string) tickets.Decide {
 	return u.asOperator("resolve", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		verb := record
 		if t.State == approvals.OutcomeUnknown {
@@ -150,14 +150,14 @@ func (u User) find(record findingVerb, succeeded bool, reason string, report map
 }
 
 // Shred destroys a ticket's data.
-func (u User) Shred(reason string) db.Decide {
+func (u User) Shred(reason string) tickets.Decide {
 	return u.asOperator("shred", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return t.Shred(u.Actor, reason, now)
 	})
 }
 
 // asOperator allows a change only to an operator who did not request the call.
-func (u User) asOperator(verb string, change db.Decide) db.Decide {
+func (u User) asOperator(verb string, change tickets.Decide) tickets.Decide {
 	return u.agreed(func(u User, t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		switch {
 		case !u.Operator:
@@ -171,14 +171,14 @@ func (u User) asOperator(verb string, change db.Decide) db.Decide {
 
 // GrantStore is the part of [db.Store] that [User.Revoke] uses.
 type GrantStore interface {
-	Advance(ctx context.Context, ref db.Ref, decide db.Decide) (approvals.Ticket, error)
-	EndGrant(ctx context.Context, ref db.Ref, actor approvals.Actor, end approvals.GrantEnd, dir approvals.Directory) (approvals.Ticket, error)
+	Advance(ctx context.Context, ref tickets.Ref, decide tickets.Decide) (approvals.Ticket, error)
+	EndGrant(ctx context.Context, ref tickets.Ref, actor approvals.Actor, end approvals.GrantEnd, dir approvals.Directory) (approvals.Ticket, error)
 }
 
 // Revoke ends the standing approval that was approved on t, or stops its run, and returns the changed ticket. Revoking it
 // again changes nothing.
 func (u User) Revoke(ctx context.Context, store GrantStore, t approvals.Ticket, reason string) (approvals.Ticket, error) {
-	ref := db.Ref{ID: t.ID}
+	ref := tickets.Ref{ID: t.ID}
 	switch {
 	case t.Grant == nil && t.Plan.Run == nil:
 		return t, &approvals.Error{Code: approvals.CodeConflict, Message: "this ticket has no standing approval"}

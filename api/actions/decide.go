@@ -13,8 +13,8 @@ import (
 	"countersign/approvals"
 	"countersign/approvals/outcome"
 	"countersign/approvals/story"
-	"countersign/db"
 	"countersign/db/reader"
+	"countersign/db/tickets"
 	"countersign/internal/call/briefing"
 	"countersign/internal/call/checks"
 	"countersign/internal/call/describe"
@@ -65,7 +65,7 @@ func IsUnwarned(err error) bool { return errors.As(err, new(unwarnedError)) }
 
 // Decide approves, denies or breaks the glass. Call [User.RefreshOnCall] first. Permission is checked before the call
 // and the input, so only an approver learns what is wrong with those.
-func (u User) Decide(v Vote) db.Decide {
+func (u User) Decide(v Vote) tickets.Decide {
 	v.Person = u.Actor.Name
 	return u.agreed(func(u User, t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		tried := string(v.Verdict)

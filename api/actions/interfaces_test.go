@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
 )
@@ -120,11 +120,11 @@ func throughSlack(in *installation, id, person, action string) func() bool {
 // nothing that would take the Approve button away.
 func (in *installation) postCard(id, user, action string) webapi.Ref {
 	t, ctx := in.ticket(id), in.t.Context()
-	card, to := db.NewCard{TicketID: id, Channel: "C01BILLING", Digest: t.Digest}, "C01BILLING"
+	card, to := slackstate.NewCard{TicketID: id, Channel: "C01BILLING", Digest: t.Digest}, "C01BILLING"
 	layOut := render.Card
 	switch action {
 	case "answer":
-		card.Kind, card.Channel, card.SlackUser, to = db.CardAnswer, db.AnswerPlace(user, t.Version), user, user
+		card.Kind, card.Channel, card.SlackUser, to = slackstate.CardAnswer, slackstate.AnswerPlace(user, t.Version), user, user
 		layOut = func(v render.View) render.Message { return render.AnswerRequest(v, *t.Question) }
 	case "revoke":
 	default:
@@ -136,6 +136,6 @@ func (in *installation) postCard(id, user, action string) webapi.Ref {
 	message := layOut(render.View{Ticket: t, Directory: dir, Now: now(), Handle: prepared.Handle})
 	at, err := in.client.Post(ctx, to, message, webapi.PostOptions{})
 	require.NoError(in.t, err)
-	require.NoError(in.t, in.store.SentPost(ctx, db.Post{Kind: db.PostCard, Handle: prepared.Handle}, db.Shown{Channel: at.Channel, TS: at.TS, Version: t.Version}, nil))
+	require.NoError(in.t, in.store.SentPost(ctx, slackstate.Post{Kind: slackstate.PostCard, Handle: prepared.Handle}, slackstate.Shown{Channel: at.Channel, TS: at.TS, Version: t.Version}, nil))
 	return at
 }

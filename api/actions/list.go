@@ -7,8 +7,8 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/reader"
+	"countersign/db/tickets"
 	"countersign/internal/call/briefing"
 	"countersign/internal/call/checks"
 	"countersign/internal/call/describe"
@@ -17,7 +17,7 @@ import (
 
 // RowStore is the part of [db.Store] that [User.DecideRow] uses.
 type RowStore interface {
-	Advance(ctx context.Context, ref db.Ref, decide db.Decide) (approvals.Ticket, error)
+	Advance(ctx context.Context, ref tickets.Ref, decide tickets.Decide) (approvals.Ticket, error)
 	KeepRendering(ctx context.Context, ticketID string, body []byte) (hash string, err error)
 }
 
@@ -86,7 +86,7 @@ func (u User) DecideRow(ctx context.Context, store RowStore, s *Submission, r Ro
 	}
 	upstream, _ := u.Config.Upstream(t.Call.Upstream)
 	call := repeat.DigestsOf(t, upstream.Preset)
-	after, err := store.Advance(ctx, db.Ref{ID: t.ID}, u.agreed(func(u User, t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	after, err := store.Advance(ctx, tickets.Ref{ID: t.ID}, u.agreed(func(u User, t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		locked := r.Subject(t)
 		locked.Now, locked.Directory = now, u.Config.Directory()
 		tr, err := checks.DecideRow(locked, r.LayOut(locked), u.Actor, d, r.Proof)

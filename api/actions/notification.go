@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/policy"
 )
 
@@ -40,7 +40,7 @@ func (n Notification) Trouble() string {
 
 // NotificationStore counts the messages of a stage.
 type NotificationStore interface {
-	Notified(ctx context.Context, ticketID string, stage int) (db.Notified, error)
+	Notified(ctx context.Context, ticketID string, stage int) (slackstate.Notified, error)
 }
 
 // NotificationOf reads the notification of a ticket.
@@ -60,7 +60,7 @@ func NotificationOf(ctx context.Context, store NotificationStore, config *policy
 
 // notified summarizes the messages of a stage. One delivered message makes the status "sent". If no message is planned
 // yet, the delay counts from the start of the stage.
-func notified(n db.Notified, since time.Time) Notification {
+func notified(n slackstate.Notified, since time.Time) Notification {
 	if !n.OwedSince.IsZero() {
 		since = n.OwedSince
 	}

@@ -22,6 +22,8 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/execution"
+	"countersign/db/tickets"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/webapi"
 	"countersign/internal/slack/wire"
@@ -83,7 +85,7 @@ func install(t *testing.T) *installation {
 	workspace := emulator.Demo()
 	workspace.Users = append(workspace.Users, emulator.User{ID: "U02OLGA", Name: "olga"}, emulator.User{ID: "U02FAY", Name: "fay"})
 	workspace.Channels[0].Members = append(workspace.Channels[0].Members, "U02OLGA", "U02FAY")
-	in := &installation{t: t, process: db.NewProcessID(), store: dbtest.Store(t, dbtest.Pool(t), &dbtest.Outbox{}), slack: emulator.New(emulator.Config{Workspace: workspace})}
+	in := &installation{t: t, process: execution.NewProcessID(), store: dbtest.Store(t, dbtest.Pool(t), &dbtest.Outbox{}), slack: emulator.New(emulator.Config{Workspace: workspace})}
 	in.configure("https://billing.internal/v1")
 
 	slackServer := httptest.NewServer(in.slack)
@@ -134,7 +136,7 @@ func (in *installation) configure(baseURL string) {
 	}
 	config, err := policy.Parse("test.yaml", []byte(text), func(string) string { return signingSecret })
 	require.NoError(in.t, err)
-	require.NoError(in.t, in.store.ReportProcess(in.t.Context(), db.Process{ID: in.process, Host: "test", Config: config.Digest})) // enables Store.Moved
+	require.NoError(in.t, in.store.ReportProcess(in.t.Context(), execution.Process{ID: in.process, Host: "test", Config: config.Digest})) // enables Store.Moved
 	in.config.Store(config)
 	onCall("ana", "bo", "chen", "dev")(in)
 	in.config.Store(in.fresh.Load())
@@ -171,30 +173,30 @@ func (in *installation) submit(body string) string {
 	if body != "" {
 		call.Body, call.Headers = []byte(body), []approvals.Header{{Name: "Content-Type", Value: "application/json"}}
 	}
-	_, err := in.store.Submit(in.t.Context(), db.SubmitRequest{
+	_, err := in.store.Submit(in.t.Context(), tickets.SubmitRequest{
 		Submission: approvals.Submission{ID: id, Caller: "payroll", Call: call},
 		Plan:       plan, Directory: config.Directory().At(now()),
-		Key: db.IdempotencyKey{Route: "POST /v1/tickets", Key: id},
+		Key: tickets.IdempotencyKey{Route: "POST /v1/tickets", Key: id},
 	})
 	require.NoError(in.t, err)
 	return id
 }
 
 func (in *installation) ticket(id string) approvals.Ticket {
-	t, err := in.store.Ticket(in.t.Context(), db.Ref{ID: id})
+	t, err := in.store.Ticket(in.t.Context(), tickets.Ref{ID: id})
 	require.NoError(in.t, err)
 	return t
 }
 
 func (in *installation) events(id string) []approvals.Event {
-	events, err := in.store.Events(in.t.Context(), db.Ref{ID: id}, 0, 100)
+	events, err := in.store.Events(in.t.Context(), tickets.Ref{ID: id}, 0, 100)
 	require.NoError(in.t, err)
 	return events
 }
 
 // advance applies a step of the domain to a ticket.
 func (in *installation) advance(id string, step func(approvals.Ticket, approvals.Directory, time.Time) (approvals.Transition, error)) {
-	_, err := in.store.Advance(in.t.Context(), db.Ref{ID: id}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	_, err := in.store.Advance(in.t.Context(), tickets.Ref{ID: id}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return step(t, in.config.Load().Directory(), now)
 	})
 	require.NoError(in.t, err)

@@ -3,7 +3,7 @@ package console
 import (
 	"net/http"
 
-	"countersign/db"
+	"countersign/db/sessions"
 )
 
 // accountPage shows the visitor's account and sessions.
@@ -11,7 +11,7 @@ type accountPage struct {
 	Name, Email, Slack string
 	Groups             []string
 	Roles              []string
-	Sessions           []db.Session
+	Sessions           []sessions.Session
 	Current            string
 }
 

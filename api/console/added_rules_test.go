@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 )
 
 func TestTicketPageSaysWhichRuleWasAdded(t *testing.T) {
@@ -19,9 +19,9 @@ func TestTicketPageSaysWhichRuleWasAdded(t *testing.T) {
 	call := approvals.Call{Upstream: "billing", Method: http.MethodPost, Path: "/refunds"}
 	plan := h.policy().Plan(caller, "", call, realTime())
 	plan.Reason = "Rule a was added: it matches /<b>."
-	_, err := h.store.Submit(t.Context(), db.SubmitRequest{
+	_, err := h.store.Submit(t.Context(), tickets.SubmitRequest{
 		Submission: approvals.Submission{ID: id, Caller: "payroll", Call: call},
-		Plan:       plan, Directory: h.policy().Directory(), Key: db.IdempotencyKey{Route: "POST /v1/tickets", Key: id},
+		Plan:       plan, Directory: h.policy().Directory(), Key: tickets.IdempotencyKey{Route: "POST /v1/tickets", Key: id},
 	})
 	require.NoError(t, err)
 	require.Contains(t, h.as(t, "bo").get("/console/t/"+id).body, "More than one rule applies: </p><blockquote>Rule a was added: it matches /&lt;b&gt;.")

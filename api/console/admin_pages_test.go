@@ -14,8 +14,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/audit"
-	"countersign/db"
+	"countersign/db/callbacks"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 )
 
 // unknownOutcome returns an outcome_unknown ticket.
@@ -156,7 +157,7 @@ func TestTryCallWritesNothing(t *testing.T) {
 	require.Contains(t, none.body, "Enter an upstream and a path that begins with /")
 	unknown := vera.post("/console/policies", url.Values{"caller": {"payroll"}, "method": {"POST"}, "upstream": {"biling"}, "path": {"/transfers"}})
 	require.Contains(t, unknown.body, "There is no upstream &#34;biling&#34;. Choose one of: billing.")
-	tickets, err := h.store.Tickets(t.Context(), db.Filter{Limit: 1})
+	tickets, err := h.store.Tickets(t.Context(), tickets.Filter{Limit: 1})
 	require.NoError(t, err)
 	require.Empty(t, tickets)
 }
@@ -212,8 +213,8 @@ func TestE2EResponseIsShownLaidOutAndRaw(t *testing.T) {
 func TestDisableAndEnableEndpoint(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
-	require.NoError(t, h.store.SyncEndpoints(t.Context(), []db.EndpointSpec{{Caller: "payroll", Origin: "https://payroll.example.com:443", Waived: true}}))
-	id := db.EndpointID("payroll", "https://payroll.example.com:443")
+	require.NoError(t, h.store.SyncEndpoints(t.Context(), []callbacks.EndpointSpec{{Caller: "payroll", Origin: "https://payroll.example.com:443", Waived: true}}))
+	id := callbacks.EndpointID("payroll", "https://payroll.example.com:443")
 	olga := h.as(t, "olga")
 	require.Contains(t, olga.get("/console/operations").body, "Switch off")
 	got := olga.post("/console/operations/receivers/"+id, url.Values{"to": {"off"}, "reason": {"it moves house"}}).body
@@ -232,7 +233,7 @@ func TestRedeliverExhaustedCallback(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	h.callback = &approvals.Callback{URL: "https://payroll.example.com/outcomes"}
-	require.NoError(t, h.store.SyncEndpoints(t.Context(), []db.EndpointSpec{{Caller: "payroll", Origin: "https://payroll.example.com:443", Waived: true}}))
+	require.NoError(t, h.store.SyncEndpoints(t.Context(), []callbacks.EndpointSpec{{Caller: "payroll", Origin: "https://payroll.example.com:443", Waived: true}}))
 	id := h.submit(t, "/refunds", "").ID
 	h.vote(t, id, "bo", approvals.Deny)
 	_, err := h.pool.Exec(t.Context(), `UPDATE deliveries SET state = 'exhausted', attempts = 10, next_attempt_at = NULL WHERE ticket_id = $1`, id)
@@ -240,7 +241,7 @@ func TestRedeliverExhaustedCallback(t *testing.T) {
 	olga := h.as(t, "olga")
 	page := olga.get("/console/operations").body
 	require.Contains(t, page, "https://payroll.example.com/outcomes", "where it should have gone")
-	owed, err := h.store.Deliveries(t.Context(), db.DeliveryFilter{TicketID: id, Limit: 10})
+	owed, err := h.store.Deliveries(t.Context(), callbacks.DeliveryFilter{TicketID: id, Limit: 10})
 	require.NoError(t, err)
 	require.Len(t, owed, 1)
 	require.NotContains(t, olga.post("/console/operations/deliveries/"+owed[0].MessageID, url.Values{}).body, "Callbacks given up")
@@ -250,10 +251,10 @@ func TestRedeliverExhaustedCallback(t *testing.T) {
 	require.Contains(t, refused.body, "The receiver is switched off")
 
 	h.callback = &approvals.Callback{URL: "https://removed.example.com/outcomes"}
-	require.NoError(t, h.store.SyncEndpoints(t.Context(), []db.EndpointSpec{{Caller: "payroll", Origin: "https://removed.example.com:443", Waived: true}}))
+	require.NoError(t, h.store.SyncEndpoints(t.Context(), []callbacks.EndpointSpec{{Caller: "payroll", Origin: "https://removed.example.com:443", Waived: true}}))
 	id = h.submit(t, "/refunds/2", "").ID
 	h.vote(t, id, "bo", approvals.Deny)
-	owed, err = h.store.Deliveries(t.Context(), db.DeliveryFilter{TicketID: id, Limit: 10})
+	owed, err = h.store.Deliveries(t.Context(), callbacks.DeliveryFilter{TicketID: id, Limit: 10})
 	require.NoError(t, err)
 	require.Contains(t, olga.post("/console/operations/deliveries/"+owed[0].MessageID, url.Values{}).body, "removed from the configuration")
 }

@@ -10,7 +10,7 @@ import (
 
 	"countersign/api/ticketlist"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/auditlog"
 )
 
 // auditPage is a search of the audit trail.
@@ -31,13 +31,13 @@ type auditPage struct {
 
 // auditRow is one event in a list.
 type auditRow struct {
-	db.AuditEvent
+	auditlog.AuditEvent
 	Entry timelineEntry
 	Hash  string
 	// Ticket is the ticket that the event is about, or nil.
 	Ticket *item
 	// Place is its position in the Merkle log, or nil if it has none yet.
-	Place *db.LogPlace
+	Place *auditlog.LogPlace
 }
 
 // searchFields are the form's query parameters.
@@ -116,7 +116,7 @@ func (v *visit) exportAudit() error {
 	})
 }
 
-func (v *visit) addAliases(f *db.AuditFilter) (err error) {
+func (v *visit) addAliases(f *auditlog.AuditFilter) (err error) {
 	f.Register = v.config.Directory().Register
 	f.PersonAliases, err = ticketlist.StoredNames(v.ctx(), v.store, v.config, f.Person)
 	return err
@@ -125,8 +125,8 @@ func (v *visit) addAliases(f *db.AuditFilter) (err error) {
 const eventsPerPage = 50
 
 // auditFilter parses the search fields and the page cursor.
-func (v *visit) auditFilter(kept, q url.Values) (f db.AuditFilter, mistake string) {
-	f = db.AuditFilter{
+func (v *visit) auditFilter(kept, q url.Values) (f auditlog.AuditFilter, mistake string) {
+	f = auditlog.AuditFilter{
 		Caller: kept.Get("caller"), Person: kept.Get("person"), Upstream: kept.Get("upstream"), Text: kept.Get("text"),
 		Type: kept.Get("type"), State: approvals.State(kept.Get("state")), Limit: eventsPerPage,
 	}
@@ -158,7 +158,7 @@ func (v *visit) auditFilter(kept, q url.Values) (f db.AuditFilter, mistake strin
 		if err != nil || wrong != nil {
 			return f, "This page's address is not valid. Search again."
 		}
-		f.After = db.AuditPlace{At: when, Stream: q.Get("stream"), Seq: seq}
+		f.After = auditlog.AuditPlace{At: when, Stream: q.Get("stream"), Seq: seq}
 	}
 	return f, ""
 }

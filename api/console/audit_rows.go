@@ -10,19 +10,20 @@ import (
 	"countersign/approvals"
 	"countersign/approvals/absence"
 	"countersign/approvals/story"
-	"countersign/db"
+	"countersign/db/auditlog"
+	"countersign/db/tickets"
 	"countersign/internal/call/describe"
 )
 
 // auditRows puts events into words. A ticket's events read as they do on its own page.
-func (v *visit) auditRows(events []db.AuditEvent) ([]auditRow, error) {
+func (v *visit) auditRows(events []auditlog.AuditEvent) ([]auditRow, error) {
 	places, err := v.store.LogPlaces(v.ctx(), events)
 	if err != nil {
 		return nil, err
 	}
 	ids := make([]string, 0, len(events))
 	for _, e := range events {
-		ids = append(ids, strings.TrimPrefix(e.Stream, db.TicketStream("")))
+		ids = append(ids, strings.TrimPrefix(e.Stream, tickets.TicketStream("")))
 	}
 	tickets, err := v.store.Outlines(v.ctx(), ids)
 	if err != nil {
@@ -46,7 +47,7 @@ func (v *visit) auditRows(events []db.AuditEvent) ([]auditRow, error) {
 }
 
 // serviceEntry puts an event into words that is not a step of a ticket.
-func serviceEntry(e db.AuditEvent) timelineEntry {
+func serviceEntry(e auditlog.AuditEvent) timelineEntry {
 	var facts struct {
 		Reason, Error string
 		Outcome       approvals.State

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"countersign/db"
+	"countersign/db/reports"
 	"countersign/internal/call/display"
 	"countersign/policy"
 )
@@ -65,7 +65,7 @@ func (v *visit) replay(page *backtestPage) error {
 	test := policy.NewBacktest(policy.BacktestConfig{Candidate: candidate, Current: v.config})
 	asking := hasNewCondition(candidate, v.config)
 	end, n := time.Now().Add(replayTimeout), 0 //nolint:forbidigo // a time limit, not part of a decision
-	err = v.store.RecordedCalls(v.ctx(), v.now.AddDate(0, 0, -days), v.now, func(r db.RecordedCall) error {
+	err = v.store.RecordedCalls(v.ctx(), v.now.AddDate(0, 0, -days), v.now, func(r reports.RecordedCall) error {
 		if n++; n > maxReplayed || time.Now().After(end) { //nolint:forbidigo // see above
 			return errReplayLimit
 		}
@@ -95,7 +95,7 @@ func hasNewCondition(candidate, current *policy.Config) bool {
 }
 
 // redacts reports whether a call's rule redacts parts of it. If not, it blanks the headers that are always hidden.
-func redacts(r *db.RecordedCall) bool {
+func redacts(r *reports.RecordedCall) bool {
 	if len(r.Plan.Redact) > 0 {
 		return true
 	}

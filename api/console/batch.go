@@ -10,7 +10,7 @@ import (
 
 	"countersign/api/actions"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/call/amounts"
 	"countersign/internal/call/briefing"
 	"countersign/internal/call/checks"
@@ -187,16 +187,16 @@ func (v *visit) decideBatch() error {
 }
 
 // selectedTickets reads the selected tickets. missing has the ids of those that the visitor cannot see.
-func (v *visit) selectedTickets(selected map[string]selection) (tickets []approvals.Ticket, missing []string, _ error) {
+func (v *visit) selectedTickets(selected map[string]selection) (all []approvals.Ticket, missing []string, _ error) {
 	for id := range selected {
-		switch t, err := v.store.Ticket(v.ctx(), db.Ref{ID: id}); {
+		switch t, err := v.store.Ticket(v.ctx(), tickets.Ref{ID: id}); {
 		case approvals.ErrorCode(err) == approvals.CodeNotFound, err == nil && !v.sees(t):
 			missing = append(missing, id)
 		case err != nil:
 			return nil, nil, err
 		default:
-			tickets = append(tickets, t)
+			all = append(all, t)
 		}
 	}
-	return tickets, missing, nil
+	return all, missing, nil
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 )
 
 func TestTicketPageShowsExhaustedBudget(t *testing.T) {
@@ -20,9 +20,9 @@ func TestTicketPageShowsExhaustedBudget(t *testing.T) {
 	call := approvals.Call{Upstream: "billing", Method: http.MethodPost, Path: "/refunds"}
 	plan := h.policy().Plan(caller, "", call, realTime())
 	plan.OverBudget = &approvals.Budget{Rule: "small", Max: "20", Per: time.Hour}
-	_, err := h.store.Submit(t.Context(), db.SubmitRequest{
+	_, err := h.store.Submit(t.Context(), tickets.SubmitRequest{
 		Submission: approvals.Submission{ID: id, Caller: "payroll", Call: call},
-		Plan:       plan, Directory: h.policy().Directory(), Key: db.IdempotencyKey{Route: "POST /v1/tickets", Key: id},
+		Plan:       plan, Directory: h.policy().Directory(), Key: tickets.IdempotencyKey{Route: "POST /v1/tickets", Key: id},
 	})
 	require.NoError(t, err)
 	require.Contains(t, h.as(t, "bo").get("/console/t/"+id).body, "This call would exceed a budget.</b> Without approval, rule <code>small</code> allows 20 calls per hour")

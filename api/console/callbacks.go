@@ -9,7 +9,7 @@ import (
 
 	"countersign/api/actions"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/callbacks"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/resultbody"
 	"countersign/internal/text/shorten"
@@ -26,7 +26,7 @@ var errNoRedelivery = &failure{http.StatusForbidden, "You cannot send this callb
 
 // callbackView is a callback on its ticket's page.
 type callbackView struct {
-	db.Delivery
+	callbacks.Delivery
 	// Detailed is true if the visitor may see the attempts. Log then has them, the latest first.
 	Detailed bool
 	Log      []attemptView
@@ -44,7 +44,7 @@ type callbackView struct {
 
 // attemptView is an attempt with the start of the receiver's response as text.
 type attemptView struct {
-	db.Attempt
+	callbacks.Attempt
 	Response string
 }
 
@@ -65,7 +65,7 @@ func (v *visit) callbacks(t approvals.Ticket) (out []callbackView, err error) {
 	if t.Callback == nil {
 		return nil, nil
 	}
-	deliveries, err := v.store.Deliveries(v.ctx(), db.DeliveryFilter{TicketID: t.ID, Limit: maxCallbacks})
+	deliveries, err := v.store.Deliveries(v.ctx(), callbacks.DeliveryFilter{TicketID: t.ID, Limit: maxCallbacks})
 	if err != nil {
 		return nil, err
 	}
@@ -116,17 +116,17 @@ func (v *visit) addAttempts(view *callbackView) error {
 	if approvals.ErrorCode(err) == approvals.CodeNotFound { // no attempt has created it yet
 		return nil
 	}
-	view.Off, view.Unverified = endpoint.Disabled(), endpoint.Verification != db.Verified
+	view.Off, view.Unverified = endpoint.Disabled(), endpoint.Verification != callbacks.Verified
 	return err
 }
 
 // deliveryRow is a callback on the System page.
 type deliveryRow struct {
-	db.Delivery
+	callbacks.Delivery
 	Ticket item
 }
 
-func (v *visit) deliveryRows(deliveries []db.Delivery) ([]deliveryRow, error) {
+func (v *visit) deliveryRows(deliveries []callbacks.Delivery) ([]deliveryRow, error) {
 	ids := make([]string, 0, len(deliveries))
 	for _, d := range deliveries {
 		ids = append(ids, d.TicketID)
@@ -147,7 +147,7 @@ func (v *visit) failedCallbacks() (retried, givenUp []deliveryRow, err error) {
 	if err != nil {
 		return nil, nil, err
 	}
-	exhausted, err := v.store.Deliveries(v.ctx(), db.DeliveryFilter{State: approvals.CallbackExhausted, Limit: maxListed})
+	exhausted, err := v.store.Deliveries(v.ctx(), callbacks.DeliveryFilter{State: approvals.CallbackExhausted, Limit: maxListed})
 	if err != nil {
 		return nil, nil, err
 	}
@@ -186,7 +186,7 @@ func (v *visit) redeliver() error {
 	return v.sendAgain(d, "/console/operations?done=redelivered")
 }
 
-func (v *visit) sendAgain(d db.Delivery, then string) error {
+func (v *visit) sendAgain(d callbacks.Delivery, then string) error {
 	if _, err := actions.Redeliver(v.ctx(), v.store, v.config, d, v.actor()); err != nil {
 		return err
 	}

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/call/describe"
 	"countersign/internal/mcp/toolcall"
 )
@@ -69,12 +69,12 @@ func (v *visit) change() error {
 	value := v.r.PostFormValue
 	typed := draft{Path: value("path"), Query: value("query"), Body: value("body"), Justification: strings.TrimSpace(restoreLineEnds(t.Justification, value("justification")))}
 	request, err := v.changeRequest(t, typed)
-	var done db.SubmitResult
+	var done tickets.SubmitResult
 	if err == nil {
 		done, err = v.store.Submit(v.ctx(), request)
 		err = v.asking.Refusal(v.ctx(), v.config, v.name, err)
 	}
-	if errors.Is(err, db.ErrKeyInProgress) {
+	if errors.Is(err, tickets.ErrKeyInProgress) {
 		err = &approvals.Error{Code: approvals.CodeConflict, Message: "the same change is already being submitted"}
 	}
 	var refusal *approvals.Error

@@ -14,7 +14,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/audit"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/call/callcheck"
 	"countersign/internal/call/describe"
 	"countersign/policy"
@@ -49,14 +49,14 @@ func draftOf(t approvals.Ticket) draft {
 
 // changeRequest builds the submission of an edited call. It is made on behalf of the visitor, who therefore cannot decide on
 // it. The people who were excluded from the old ticket stay excluded.
-func (v *visit) changeRequest(t approvals.Ticket, typed draft) (db.SubmitRequest, error) {
+func (v *visit) changeRequest(t approvals.Ticket, typed draft) (tickets.SubmitRequest, error) {
 	caller, call, err := v.editedCall(t, typed)
 	if err != nil {
-		return db.SubmitRequest{}, err
+		return tickets.SubmitRequest{}, err
 	}
 	id, err := uuid.NewV7()
 	if err != nil {
-		return db.SubmitRequest{}, fmt.Errorf("make a ticket id: %w", err)
+		return tickets.SubmitRequest{}, fmt.Errorf("make a ticket id: %w", err)
 	}
 	s := approvals.Submission{
 		ID: approvals.TicketID(id), Caller: t.Caller, OnBehalfOf: v.name, Author: v.actor(), Supersedes: t.ID, Call: call,
@@ -71,7 +71,7 @@ func (v *visit) changeRequest(t approvals.Ticket, typed draft) (db.SubmitRequest
 	plan := v.config.PlanAt(caller, v.name, call, v.now, s.NotBefore)
 	plan = v.config.Justify(v.config.WithRedactions(plan, caller, call), s.Justification)
 	if err := checkRedactions(t, plan, v.newSheet(t)); err != nil {
-		return db.SubmitRequest{}, err
+		return tickets.SubmitRequest{}, err
 	}
 	for _, name := range v.config.CarriedOver(t) {
 		if !slices.Contains(plan.Excluded, name) {
@@ -80,7 +80,7 @@ func (v *visit) changeRequest(t approvals.Ticket, typed draft) (db.SubmitRequest
 	}
 	s.Summary, s.Callback = v.config.Summarize(plan, s, v.now), v.config.CallbackFor(caller, s, plan)
 	plan, _ = v.config.WithReports(plan, nil, s, v.now)
-	return db.SubmitRequest{Submission: s, Plan: plan, Directory: v.dir(), Key: changeKey(t, typed)}, nil
+	return tickets.SubmitRequest{Submission: s, Plan: plan, Directory: v.dir(), Key: changeKey(t, typed)}, nil
 }
 
 // editedCall applies the draft to the call, and checks that the caller may still submit the result.
@@ -168,12 +168,12 @@ func checkRedactions(t approvals.Ticket, plan approvals.Plan, s describe.Sheet) 
 
 // changeKey makes a double click submit only once. The key is hashed with the old ticket's key, because idempotency
 // keys outlive shredding and must not allow guessing what was typed.
-func changeKey(t approvals.Ticket, typed draft) db.IdempotencyKey {
+func changeKey(t approvals.Ticket, typed draft) tickets.IdempotencyKey {
 	h := sha256.New()
 	for _, part := range []string{typed.Path, typed.Query, typed.Body, typed.Justification} {
 		_, _ = h.Write(binary.BigEndian.AppendUint64(nil, uint64(len(part)))) // a hash never fails
 		_, _ = h.Write([]byte(part))
 	}
 	sum := [32]byte(h.Sum(nil))
-	return db.IdempotencyKey{Route: "POST /console/t/" + t.ID + "/change", Key: t.Call.Key.Commit(approvals.CommitChange, sum[:]), Fingerprint: sum}
+	return tickets.IdempotencyKey{Route: "POST /console/t/" + t.ID + "/change", Key: t.Call.Key.Commit(approvals.CommitChange, sum[:]), Fingerprint: sum}
 }

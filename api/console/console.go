@@ -14,6 +14,7 @@ import (
 	"countersign/api/actions/ask"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/auditlog"
 	"countersign/internal/identity"
 	"countersign/policy"
 )
@@ -53,7 +54,7 @@ type Config struct {
 	LogKey string
 	// Export writes all events that match a search as a download. Its still argument checks that the visitor still has
 	// access. If Export is nil, downloads are off.
-	Export func(w http.ResponseWriter, r *http.Request, by approvals.Actor, f db.AuditFilter, filters any, still func() bool) error
+	Export func(w http.ResponseWriter, r *http.Request, by approvals.Actor, f auditlog.AuditFilter, filters any, still func() bool) error
 	// Jobs is River's UI, served to operators under /console/river. Optional.
 	Jobs http.Handler
 	// Logger defaults to slog.Default().

@@ -8,8 +8,8 @@ import (
 
 	"countersign/api/actions"
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/reader"
+	"countersign/db/tickets"
 	"countersign/internal/call/briefing"
 )
 
@@ -109,12 +109,12 @@ func (v *visit) offersCancel(t approvals.Ticket) bool {
 
 // advance applies a change to the ticket that the URL names, and redirects to its page. A refusal is shown on that page,
 // with the typed text kept.
-func (v *visit) advance(done string, typed form, verb db.Decide) error {
+func (v *visit) advance(done string, typed form, verb tickets.Decide) error {
 	before, err := v.ticketOf()
 	if err != nil {
 		return err
 	}
-	t, err := v.store.Advance(v.ctx(), db.Ref{ID: before.ID}, verb)
+	t, err := v.store.Advance(v.ctx(), tickets.Ref{ID: before.ID}, verb)
 	var refusal *approvals.Error
 	switch {
 	case err == nil:

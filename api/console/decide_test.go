@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 )
 
 func TestDecisionRecordsItsRendering(t *testing.T) {
@@ -132,7 +132,7 @@ func TestTypedTextUsesLF(t *testing.T) {
 	ana := h.as(t, "ana")
 	require.Equal(t, http.StatusOK, ana.post("/console/t/"+id+"/answer", lines()).status)
 	require.Equal(t, http.StatusOK, ana.post("/console/t/"+id+"/cancel", lines()).status)
-	events, err := h.store.Events(t.Context(), db.Ref{ID: id}, 0, 100)
+	events, err := h.store.Events(t.Context(), tickets.Ref{ID: id}, 0, 100)
 	require.NoError(t, err)
 	raw, err := json.Marshal(events)
 	require.NoError(t, err)

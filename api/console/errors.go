@@ -15,7 +15,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/approvals/register"
-	"countersign/db"
+	"countersign/db/callbacks"
+	"countersign/db/pg"
+	"countersign/db/tickets"
 	"countersign/internal/envelope"
 )
 
@@ -179,15 +181,15 @@ func (v *visit) fail(err error) {
 	case errors.As(err, &f):
 	case errors.As(err, &refusal):
 		f = &failure{statusOf(refusal.Code), "That was not possible", "Not done: " + refusal.Message + "."}
-	case errors.Is(err, db.ErrEndpointDisabled):
+	case errors.Is(err, callbacks.ErrEndpointDisabled):
 		f = &failure{http.StatusConflict, "The receiver is switched off", "Nothing was sent. Switch the receiver on, and try again."}
-	case errors.Is(err, db.ErrUnavailable):
+	case errors.Is(err, pg.ErrUnavailable):
 		f = &failure{http.StatusServiceUnavailable, "The database cannot be reached, or is busy", again + " Slack and the API may be affected as well."}
 	case errors.Is(err, register.ErrDiffers):
 		f = &failure{http.StatusServiceUnavailable, "The list of people is being changed", "This server does not agree with the others yet. Try again in a minute."}
 	case errors.Is(err, envelope.ErrOtherKey):
 		f = &failure{http.StatusServiceUnavailable, "This server lacks a key", "The keyset is being replaced. " + again}
-	case errors.Is(err, db.ErrOverloaded):
+	case errors.Is(err, tickets.ErrOverloaded):
 		f = &failure{http.StatusServiceUnavailable, "The service is overloaded", again}
 	default:
 		f = &failure{http.StatusInternalServerError, "Internal error", "The error was logged. " + again + " If it keeps failing, tell an operator when it happened."}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/reports"
 )
 
 // figuresPage charts ticket volume, outcomes and approval times.
@@ -17,7 +17,7 @@ type figuresPage struct {
 	Days int
 	// Since is the first day.
 	Since time.Time
-	db.Figures
+	reports.Figures
 	Volume   []column
 	Segments []segment
 	// Most is the number of tickets on the busiest day, and Total the number on all days.
@@ -62,7 +62,7 @@ func (s segment) has(state approvals.State) bool {
 }
 
 // ruleFigure is what a rule asked of approvers, and whether that was worth their attention.
-type ruleFigure struct{ db.RuleFigure }
+type ruleFigure struct{ reports.RuleFigure }
 
 const (
 	// enoughCards is how many cards must have ended before a rule is pointed out.
@@ -183,7 +183,7 @@ func number(v any) float64 {
 }
 
 // slowest returns the longest time in a list, which sets the scale of the bars.
-func slowest(paces []db.PaceFigure) (most time.Duration) {
+func slowest(paces []reports.PaceFigure) (most time.Duration) {
 	for _, p := range paces {
 		most = max(most, p.Slow)
 	}

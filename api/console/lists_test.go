@@ -16,8 +16,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/execution"
+	"countersign/db/slackstate"
+	"countersign/db/tickets"
 	"countersign/test/browsertest"
 )
 
@@ -48,15 +50,15 @@ func setupLists(t *testing.T) *fixture {
 }
 
 // open submits a POST as the gate does, with its summary and its budgets.
-func (h *fixture) open(t *testing.T, path, body, why string, change ...func(*db.SubmitRequest)) string {
+func (h *fixture) open(t *testing.T, path, body, why string, change ...func(*tickets.SubmitRequest)) string {
 	t.Helper()
 	id, config := approvals.TicketID(uuid.Must(uuid.NewV7())), h.policy()
 	caller, _ := config.Caller("payroll")
 	call := approvals.Call{Upstream: "billing", Method: http.MethodPost, Path: path, Body: []byte(body), Headers: []approvals.Header{{Name: "Content-Type", Value: "application/json"}}}
-	r := db.SubmitRequest{
+	r := tickets.SubmitRequest{
 		Submission: approvals.Submission{ID: id, Caller: caller.Name, Justification: why, Call: call},
 		Plan:       config.Plan(caller, "", call, realTime()), Candidates: config.BudgetPlans(caller, "", call, realTime(), time.Time{}),
-		Directory: config.Directory(), Key: db.IdempotencyKey{Route: "POST /v1/tickets", Key: id},
+		Directory: config.Directory(), Key: tickets.IdempotencyKey{Route: "POST /v1/tickets", Key: id},
 	}
 	r.Submission.Summary = config.Summarize(r.Plan, r.Submission, realTime())
 	for _, f := range change {
@@ -84,7 +86,7 @@ func (h *fixture) grantWithUse(t *testing.T) (owner, use string) {
 func (h *fixture) running(t *testing.T) string {
 	t.Helper()
 	command := []string{"terraform", "apply"}
-	id := h.open(t, "/transfers", "{}", "release 12", func(r *db.SubmitRequest) {
+	id := h.open(t, "/transfers", "{}", "release 12", func(r *tickets.SubmitRequest) {
 		r.Submission.Call = approvals.RunRequest{Command: command}.Call("deploy")
 		r.Plan.Rule, r.Plan.Run = "deploy", &approvals.RunScope{Name: "deploy", Covers: []approvals.RunCover{{Rule: "erasures"}}, MaxDuration: time.Hour, MaxCalls: 100, Digest: "d"}
 	})
@@ -228,7 +230,7 @@ func TestCallUnderARunIsNoCard(t *testing.T) {
 	t.Parallel()
 	h := setupLists(t)
 	run := h.running(t)
-	h.open(t, "/erasures", `{"customer":"cus_1"}`, "", func(r *db.SubmitRequest) { r.Plan.InRun = &approvals.RunRef{ID: run, Name: "deploy", Digest: "d"} })
+	h.open(t, "/erasures", `{"customer":"cus_1"}`, "", func(r *tickets.SubmitRequest) { r.Plan.InRun = &approvals.RunRef{ID: run, Name: "deploy", Digest: "d"} })
 	vera := h.as(t, "vera")
 	require.Contains(t, plain(vera.get("/console/figures")), "erasures 0 none yet 0 none yet 1")
 	require.Contains(t, plain(vera.get("/console/tickets")), "payroll bo (run)")
@@ -297,10 +299,10 @@ func TestOperationsShowSlackAsAllProcessesSeeIt(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, other.ReportSocket(ctx, time.Hour))
 	shows("Messages to Slack working", "Clicks from Slack connected")
-	require.NoError(t, other.PutSenderStatus(ctx, "other", db.SenderStatus{Open: true, Reason: "invalid_auth"}))
+	require.NoError(t, other.PutSenderStatus(ctx, "other", slackstate.SenderStatus{Open: true, Reason: "invalid_auth"}))
 	require.NoError(t, other.ReportSocket(ctx, -time.Second))
 	shows("failing invalid_auth", "not connected")
-	require.NoError(t, other.ReportProcess(ctx, db.Process{ID: db.NewProcessID(), Host: "api", PID: 7, Version: "1", Works: true}))
+	require.NoError(t, other.ReportProcess(ctx, execution.Process{ID: execution.NewProcessID(), Host: "api", PID: 7, Version: "1", Works: true}))
 	require.NoError(t, other.LeaveSender(ctx, "other")) // as during a long outage
 	shows("failing invalid_auth")
 	require.NoError(t, other.ReportSharedApp(ctx, true))
@@ -416,7 +418,7 @@ func TestDownloadHasAColumnForEachNameInAReport(t *testing.T) {
 	for body, want := range map[string]string{
 		`4900`: "4900", `-12.5`: "-12.5", `"0042"`: "'0042", `"12345678901234567890"`: "'12345678901234567890", `"-1+cmd"`: "'-1+cmd", `null`: "",
 	} {
-		id := h.open(t, "/reported", `{"value":`+body+`}`, "", func(r *db.SubmitRequest) {
+		id := h.open(t, "/reported", `{"value":`+body+`}`, "", func(r *tickets.SubmitRequest) {
 			r.Plan, _ = h.policy().WithReports(r.Plan, nil, r.Submission, realTime())
 		})
 		got := vera.get("/console/tickets.csv?q=" + id)

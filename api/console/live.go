@@ -8,7 +8,8 @@ import (
 	"time"
 
 	"countersign/api/httpstream"
-	"countersign/db"
+	"countersign/db/feed"
+	"countersign/db/tickets"
 )
 
 const (
@@ -74,13 +75,13 @@ func (v *visit) live() error {
 		case <-ctx.Done():
 		}
 	}()
-	sub := v.store.Subscribe(db.Topic{Ticket: t.ID})
+	sub := v.store.Subscribe(feed.Topic{Ticket: t.ID})
 	defer sub.Close()
 	seen, err := strconv.ParseInt(v.r.URL.Query().Get("v"), 10, 64)
 	if err != nil {
 		seen = t.Version
 	}
-	now, _, err := v.store.Version(ctx, db.Ref{ID: t.ID}) // catches a change from before the subscription
+	now, _, err := v.store.Version(ctx, tickets.Ref{ID: t.ID}) // catches a change from before the subscription
 	if err != nil {
 		return err
 	}
@@ -89,7 +90,7 @@ func (v *visit) live() error {
 
 // streamChanges sends changes until the client disconnects or loses access, or the service stops. The response has begun, so
 // an error only ends it, and the browser reconnects.
-func (v *visit) streamChanges(ctx context.Context, sub *db.Subscription, id string, seen, version int64) error {
+func (v *visit) streamChanges(ctx context.Context, sub *feed.Subscription, id string, seen, version int64) error {
 	out, err := httpstream.OpenEvents(v.w, writeTimeout)
 	if err != nil || version > seen && !sendChanged(out, version) {
 		return nil // the client has disconnected
@@ -129,7 +130,7 @@ func (v *visit) stillSees(id string) bool {
 	if again == nil {
 		return false
 	}
-	t, err := v.store.Ticket(v.ctx(), db.Ref{ID: id})
+	t, err := v.store.Ticket(v.ctx(), tickets.Ref{ID: id})
 	return err == nil && again.sees(t)
 }
 

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/sessions"
 	"countersign/internal/identity"
 	"countersign/policy"
 )
@@ -78,7 +78,7 @@ func (v *visit) demoLogin() error {
 	if _, known := dir.People[name]; !known || dir.Inactive[name] != "" {
 		return v.refuseLogin(stranger(name), errUnknownAccount, "no active person has this name")
 	}
-	return v.openSession(db.Session{Person: name, How: "dev"}, v.r.PostFormValue("to"))
+	return v.openSession(sessions.Session{Person: name, How: "dev"}, v.r.PostFormValue("to"))
 }
 
 // provider is an identity provider's display name and issuer.
@@ -195,7 +195,7 @@ func (v *visit) logInAccount(who identity.Identity, to string) error {
 	case inactive != "":
 		return v.refuseLogin(stranger(p.Name), errInactive, "the person is inactive: "+inactive)
 	}
-	return v.openSession(db.Session{
+	return v.openSession(sessions.Session{
 		Person: p.Name, How: "login", Issuer: who.Issuer, Subject: who.Subject, Email: who.Email, Claimed: v.config.LoginRoles(who.Issuer).Telling(who.Claims),
 	}, to)
 }

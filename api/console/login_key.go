@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/sessions"
 )
 
 // This file handles logins with a link from countersign login. Such a session has the person's roles. It proves only that
@@ -57,7 +57,7 @@ func (v *visit) useKeyLogin() error {
 }
 
 // keyLogin returns the session that a link's token would open.
-func (v *visit) keyLogin(token string) (db.Session, error) {
+func (v *visit) keyLogin(token string) (sessions.Session, error) {
 	x, err := v.store.OfferedKeyLogin(v.ctx(), token)
 	if errors.Is(err, &approvals.Error{Code: approvals.CodeNotFound}) {
 		err = errNoKeyLink
@@ -66,7 +66,7 @@ func (v *visit) keyLogin(token string) (db.Session, error) {
 }
 
 // keyRefusal says why a session's key no longer qualifies, or returns "".
-func (v *visit) keyRefusal(x db.Session) string {
+func (v *visit) keyRefusal(x sessions.Session) string {
 	if !slices.Contains(v.config.PersonalKeys(v.now)[x.Person], x.Subject) {
 		return "the personal key has expired or was removed"
 	}

@@ -11,7 +11,11 @@ import (
 
 	"countersign/approvals"
 	"countersign/approvals/story"
-	"countersign/db"
+	"countersign/db/callbacks"
+	"countersign/db/execution"
+	"countersign/db/reports"
+	"countersign/db/slackstate"
+	"countersign/db/tickets"
 	"countersign/internal/deadline"
 	"countersign/internal/incident"
 )
@@ -19,8 +23,8 @@ import (
 // operationsPage shows the service's health, and what needs an operator.
 type operationsPage struct {
 	Incidents []incident.Incident
-	Vitals    db.Vitals
-	Processes []db.Process
+	Vitals    execution.Vitals
+	Processes []execution.Process
 	// Unknown and MoreUnknown list the calls in doubt. Stuck lists those that have been executing for too long.
 	Unknown     []doubtRow
 	Stuck       []item
@@ -28,15 +32,15 @@ type operationsPage struct {
 	// Waiting lists the approved calls that wait. WaitingCut means that there may be more.
 	Waiting    []waitingRow
 	WaitingCut bool
-	Endpoints  []db.Endpoint
+	Endpoints  []callbacks.Endpoint
 	// Retried are the callbacks that have failed and will be tried again. DeadLetters were given up.
 	Retried, DeadLetters []deliveryRow
-	Lanes                []db.HeldUp
+	Lanes                []reports.HeldUp
 	// Upstreams has their health, from the newest HealthTickets tickets.
 	Upstreams     []upstreamRow
 	HealthTickets int
 	// Slack is nil if the configuration has no Slack app. Socket is true in Socket Mode.
-	Slack  *db.SlackStatus
+	Slack  *slackstate.Connection
 	Socket bool
 	// AppShared is true if another installation is connected to the Slack app.
 	AppShared bool
@@ -63,7 +67,7 @@ func (p operationsPage) Quiet() bool {
 	listed := len(p.Incidents) + len(p.Unknown) + len(p.Stuck) + len(p.DeadLetters) + len(p.Lanes)
 	failing := vitals.Stuck + vitals.EndpointsDisabled + vitals.EndpointsFailing
 	stopped := p.Halted || vitals.Hold != approvals.HoldNone || vitals.Workers == 0
-	return listed == 0 && failing == 0 && !stopped && !p.slackFails() && !p.LogBehind() && !db.Differ(p.Processes)
+	return listed == 0 && failing == 0 && !stopped && !p.slackFails() && !p.LogBehind() && !execution.Differ(p.Processes)
 }
 
 func (p operationsPage) slackFails() bool {
@@ -76,7 +80,7 @@ func (p operationsPage) slackFails() bool {
 
 // SenderStopped reports whether no process sends to Slack. A sender that waits out an outage holds no lease, but still runs.
 func (p operationsPage) SenderStopped() bool {
-	paused := p.Slack.Sender.Open && slices.ContainsFunc(p.Processes, func(p db.Process) bool { return p.Works })
+	paused := p.Slack.Sender.Open && slices.ContainsFunc(p.Processes, func(p execution.Process) bool { return p.Works })
 	return !p.Slack.Sending && !paused
 }
 
@@ -110,10 +114,10 @@ func (v *visit) showOperations(status int, resolved batchResult) error {
 	if err := v.addUnfinishedCalls(&page); err != nil {
 		return err
 	}
-	if page.Endpoints, err = v.store.Endpoints(v.ctx(), db.EndpointFilter{}); err != nil {
+	if page.Endpoints, err = v.store.Endpoints(v.ctx(), callbacks.EndpointFilter{}); err != nil {
 		return err
 	}
-	slices.SortStableFunc(page.Endpoints, func(a, b db.Endpoint) int { return severity(b) - severity(a) })
+	slices.SortStableFunc(page.Endpoints, func(a, b callbacks.Endpoint) int { return severity(b) - severity(a) })
 	if page.Retried, page.DeadLetters, err = v.failedCallbacks(); err != nil {
 		return err
 	}
@@ -151,7 +155,7 @@ type waitingRow struct {
 // addUnfinishedCalls adds the calls that wait, and those that have been executing for too long.
 func (v *visit) addUnfinishedCalls(page *operationsPage) error {
 	for _, state := range []approvals.State{approvals.Executing, approvals.Approved} {
-		tickets, err := v.store.Tickets(v.ctx(), db.Filter{States: []approvals.State{state}, Limit: maxListed})
+		tickets, err := v.store.Tickets(v.ctx(), tickets.Filter{States: []approvals.State{state}, Limit: maxListed})
 		if err != nil {
 			return err
 		}
@@ -220,13 +224,13 @@ func (v *visit) switchCalls() error {
 const stuckAfter = 3 * time.Minute
 
 // severity ranks an endpoint. Those that need an operator come first.
-func severity(e db.Endpoint) int {
+func severity(e callbacks.Endpoint) int {
 	switch {
 	case e.Disabled():
 		return 3
 	case !e.FailingSince.IsZero():
 		return 2
-	case e.Verification == db.Unverified:
+	case e.Verification == callbacks.Unverified:
 		return 1
 	}
 	return 0

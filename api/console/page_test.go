@@ -12,7 +12,8 @@ import (
 
 	"countersign/api/console"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/auditlog"
+	"countersign/db/pg"
 	"countersign/test/browsertest"
 )
 
@@ -75,10 +76,10 @@ func TestApproverIsWarnedAfterRestore(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
 	before := h.submit(t, "/refunds", "").ID
-	signer, err := db.Open(t.Context(), db.PoolConfig{URL: h.pool.Config().ConnString(), Role: db.SignerRole})
+	signer, err := pg.Open(t.Context(), pg.PoolConfig{URL: h.pool.Config().ConnString(), Role: pg.SignerRole})
 	require.NoError(t, err)
 	t.Cleanup(signer.Close)
-	require.NoError(t, db.NewLog(signer, nil).Report(t.Context(), db.Signer, "it is older than what was published", true))
+	require.NoError(t, auditlog.NewLog(signer, nil).Report(t.Context(), auditlog.Signer, "it is older than what was published", true))
 	require.NoError(t, h.store.LookAtLog(t.Context()))
 	after := h.submit(t, "/refunds", "").ID
 	bo, warning := h.as(t, "bo"), "This call may already have been sent"

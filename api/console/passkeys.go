@@ -27,7 +27,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/approvals/story"
-	"countersign/db"
+	"countersign/db/sessions"
 	"countersign/internal/call/describe"
 )
 
@@ -47,7 +47,7 @@ func newRelyingParty(publicURL string) (*webauthn.WebAuthn, error) {
 // passkeyUser implements [webauthn.User] for a person.
 type passkeyUser struct {
 	name string
-	keys []db.Passkey
+	keys []sessions.Passkey
 	// backupEligible is the flag of the assertion that is being verified.
 	backupEligible bool
 }
@@ -78,9 +78,9 @@ func (u passkeyUser) WebAuthnCredentials() []webauthn.Credential {
 // passkeyUser returns the visitor with all their passkeys, or only the confirmed ones.
 func (v *visit) passkeyUser(counting bool) (passkeyUser, error) {
 	keys, err := v.store.Passkeys(v.ctx(), v.name)
-	keys = slices.DeleteFunc(keys, func(k db.Passkey) bool { return !v.owns(k.Person, k.CreatedAt) })
+	keys = slices.DeleteFunc(keys, func(k sessions.Passkey) bool { return !v.owns(k.Person, k.CreatedAt) })
 	if counting {
-		keys = slices.DeleteFunc(keys, func(k db.Passkey) bool { return k.ConfirmedAt.IsZero() })
+		keys = slices.DeleteFunc(keys, func(k sessions.Passkey) bool { return k.ConfirmedAt.IsZero() })
 	}
 	return passkeyUser{name: v.name, keys: keys}, err
 }
@@ -122,8 +122,8 @@ func (v *visit) takeCeremony() (c ceremony, err error) {
 
 // passkeysPage lists the visitor's passkeys. For an operator, it also lists other people's.
 type passkeysPage struct {
-	Keys, Waiting []db.Passkey
-	Others        []db.PasskeyEntry
+	Keys, Waiting []sessions.Passkey
+	Others        []sessions.PasskeyEntry
 	Possible      bool
 	Operator      bool
 	// FromKey is set if the visitor logged in with a personal key, and so can change nothing here.
@@ -144,11 +144,13 @@ func (v *visit) passkeys() error {
 		if page.Waiting, err = v.store.Passkeys(v.ctx(), ""); err != nil {
 			return err
 		}
-		page.Waiting = slices.DeleteFunc(page.Waiting, func(k db.Passkey) bool { return k.Person == v.name || !v.dir().Register.Had(k.Person, k.CreatedAt) })
+		page.Waiting = slices.DeleteFunc(page.Waiting, func(k sessions.Passkey) bool {
+			return k.Person == v.name || !v.dir().Register.Had(k.Person, k.CreatedAt)
+		})
 		if page.Others, err = v.store.ConfirmedPasskeys(v.ctx()); err != nil {
 			return err
 		}
-		page.Others = slices.DeleteFunc(page.Others, func(k db.PasskeyEntry) bool { return v.owns(k.Person, k.CreatedAt) })
+		page.Others = slices.DeleteFunc(page.Others, func(k sessions.PasskeyEntry) bool { return v.owns(k.Person, k.CreatedAt) })
 		for i, k := range page.Others {
 			page.Others[i].Person = story.NameAt(v.dir(), k.Person, k.CreatedAt)
 		}
@@ -210,7 +212,7 @@ func (v *visit) addPasskey() error {
 	if v.session.FromSlack() { // tells the confirming operator that only a Slack account vouches for it
 		label = "[Slack login] " + cut(label, 80)
 	}
-	if _, err := v.store.AddPasskey(v.ctx(), db.Passkey{Person: v.name, Label: label, CredentialID: made.ID, Credential: raw}, v.actor()); err != nil {
+	if _, err := v.store.AddPasskey(v.ctx(), sessions.Passkey{Person: v.name, Label: label, CredentialID: made.ID, Credential: raw}, v.actor()); err != nil {
 		return err
 	}
 	return v.redirect("/console/passkeys")
@@ -230,7 +232,7 @@ func (v *visit) revokePasskey() error {
 		return err
 	}
 	id := v.r.PostFormValue("passkey")
-	if !v.roles.Operator && !slices.ContainsFunc(h.keys, func(k db.Passkey) bool { return k.ID == id }) {
+	if !v.roles.Operator && !slices.ContainsFunc(h.keys, func(k sessions.Passkey) bool { return k.ID == id }) {
 		return errNoPasskey
 	}
 	if err := v.store.RevokePasskey(v.ctx(), id, v.actor()); err != nil {

@@ -16,7 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/sessions"
 )
 
 // authenticator is a passkey in software.
@@ -57,7 +57,7 @@ func (h *fixture) addPasskey(t *testing.T, person string, a *authenticator, conf
 	by := func(name string) approvals.Actor {
 		return approvals.Actor{Kind: approvals.ActorPerson, Name: name, Via: "console"}
 	}
-	k, err := h.store.AddPasskey(t.Context(), db.Passkey{Person: person, Label: "test", CredentialID: a.id, Credential: a.credential()}, by(person))
+	k, err := h.store.AddPasskey(t.Context(), sessions.Passkey{Person: person, Label: "test", CredentialID: a.id, Credential: a.credential()}, by(person))
 	require.NoError(t, err, "add a passkey")
 	if confirmed {
 		require.NoError(t, h.store.ConfirmPasskey(t.Context(), k.ID, by("olga")), "confirm it")

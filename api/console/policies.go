@@ -8,7 +8,8 @@ import (
 	"strings"
 	"time"
 
-	"countersign/db"
+	"countersign/db/auditlog"
+	"countersign/db/execution"
 	"countersign/db/history"
 	"countersign/internal/call/callcheck"
 	"countersign/policy"
@@ -21,9 +22,9 @@ type policiesPage struct {
 	// Digest tells whether a process has these rules. People see only Version, which is their name in History.
 	Digest, Version string
 	History         history.Timeline
-	Processes       []db.Process
+	Processes       []execution.Process
 	// Refused is set if the latest attempt to load a configuration has failed.
-	Refused *db.AuditEvent
+	Refused *auditlog.AuditEvent
 	Callers []string
 	Methods []string
 	// Upstreams are the choices for the form.
@@ -125,8 +126,8 @@ func (v *visit) upstreams() (out []string) {
 }
 
 // refusedLoad returns the latest event about the configuration if that is a refusal, and otherwise nil.
-func (v *visit) refusedLoad() (refused *db.AuditEvent, _ error) {
-	found, _, err := v.store.AuditEvents(v.ctx(), db.AuditFilter{Streams: []string{configStream}, Limit: 1})
+func (v *visit) refusedLoad() (refused *auditlog.AuditEvent, _ error) {
+	found, _, err := v.store.AuditEvents(v.ctx(), auditlog.AuditFilter{Streams: []string{configStream}, Limit: 1})
 	if len(found) > 0 && found[0].Type == "config.refused" {
 		refused = &found[0]
 	}

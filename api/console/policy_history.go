@@ -8,8 +8,8 @@ import (
 	"slices"
 	"strconv"
 
-	"countersign/db"
 	"countersign/db/history"
+	"countersign/db/tickets"
 )
 
 const (
@@ -79,7 +79,7 @@ func (v *visit) policyVersion() error {
 
 // ticketRules shows the version under which a ticket was submitted.
 func (v *visit) ticketRules() error {
-	t, err := v.store.Ticket(v.ctx(), db.Ref{ID: v.r.PathValue("id")})
+	t, err := v.store.Ticket(v.ctx(), tickets.Ref{ID: v.r.PathValue("id")})
 	if err != nil {
 		return err
 	}

@@ -9,10 +9,10 @@ import (
 
 	"countersign/approvals"
 	"countersign/audit"
-	"countersign/db"
+	"countersign/db/auditlog"
 )
 
-func (h *fixture) noteVersion(t *testing.T, revision string, state *db.DatabaseState) {
+func (h *fixture) noteVersion(t *testing.T, revision string, state *auditlog.DatabaseState) {
 	t.Helper()
 	data := map[string]any{"process": "p", "policy": h.policy().Digest, "database": state}
 	settings := []byte(`{"revision":"` + revision + `"}`)
@@ -22,9 +22,9 @@ func (h *fixture) noteVersion(t *testing.T, revision string, state *db.DatabaseS
 func TestHistoryPagesDoNotKnowWhatARestoreLost(t *testing.T) {
 	t.Parallel()
 	h := setup(t)
-	h.noteVersion(t, "older", &db.DatabaseState{Copy: "one"})
+	h.noteVersion(t, "older", &auditlog.DatabaseState{Copy: "one"})
 	before, during, stop := h.submit(t, "/refunds", ""), h.submit(t, "/refunds", ""), h.submit(t, "/refunds", "")
-	h.noteVersion(t, "newer", &db.DatabaseState{Copy: "two", LastActive: during.CreatedAt, RestoreStop: stop.CreatedAt})
+	h.noteVersion(t, "newer", &auditlog.DatabaseState{Copy: "two", LastActive: during.CreatedAt, RestoreStop: stop.CreatedAt})
 	vera := h.as(t, "vera")
 	require.Regexp(t, `(?s)newer.*not known: a restore lost.*older`, vera.get("/console/policies/history").body)
 	require.Contains(t, vera.get("/console/t/"+before.ID+"/rules").body, "older")

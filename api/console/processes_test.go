@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
+	"countersign/db/execution"
 )
 
 func TestSessionSurvivesProcessWithOlderConfig(t *testing.T) {
@@ -15,7 +15,7 @@ func TestSessionSurvivesProcessWithOlderConfig(t *testing.T) {
 	bo, now := h.as(t, "bo"), h.policy().Digest
 	h.reload(t, strings.NewReplacer("  - {name: bo, email: bo@example.com}\n", "", "[ana, bo, chen]", "[ana, chen, olga]").Replace(configuration))
 	for _, config := range []string{h.policy().Digest, now} {
-		require.NoError(t, h.store.ReportProcess(t.Context(), db.Process{ID: db.NewProcessID(), Host: "api", PID: 7, Version: "1", Works: true, Config: config}))
+		require.NoError(t, h.store.ReportProcess(t.Context(), execution.Process{ID: execution.NewProcessID(), Host: "api", PID: 7, Version: "1", Works: true, Config: config}))
 	}
 	require.Contains(t, bo.get("/console/").body, "<h1>Log in</h1>")
 	h.reload(t, configuration)
@@ -27,10 +27,10 @@ func TestDifferingConfigurationsAreReported(t *testing.T) {
 	h := setup(t)
 	vera := h.as(t, "vera")
 	report := func(id, host, config string) {
-		require.NoError(t, h.store.ReportProcess(t.Context(), db.Process{ID: id, Host: host, PID: 7, Version: "1", Works: true, Config: config}))
+		require.NoError(t, h.store.ReportProcess(t.Context(), execution.Process{ID: id, Host: host, PID: 7, Version: "1", Works: true, Config: config}))
 	}
 	here, other := h.policy().Digest, strings.Repeat("0", 64)
-	one, two := db.NewProcessID(), db.NewProcessID()
+	one, two := execution.NewProcessID(), execution.NewProcessID()
 	report(one, "api-1", here)
 	report(two, "api-2", here)
 	const loud = "Processes have different configurations"

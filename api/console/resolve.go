@@ -7,7 +7,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/approvals/story"
-	"countersign/db"
+	"countersign/db/tickets"
 )
 
 // maxResolved is how many calls in doubt System lists with a checkbox.
@@ -69,7 +69,7 @@ func (v *visit) resolve() error {
 	if v.r.PostFormValue("correct") == "true" {
 		record = v.user().Correct
 	}
-	_, err = v.store.Advance(v.ctx(), db.Ref{ID: t.ID}, record(outcome == approvals.Succeeded, v.typed("reason"), report))
+	_, err = v.store.Advance(v.ctx(), tickets.Ref{ID: t.ID}, record(outcome == approvals.Succeeded, v.typed("reason"), report))
 	switch {
 	case approvals.ErrorCode(err) == approvals.CodeNotOperator:
 		return v.forbidden(operator)
@@ -96,7 +96,7 @@ func (v *visit) resolveSelected() error {
 	tried := make(map[string]error)
 	var failure error
 	for _, id := range ids {
-		_, err := v.store.Advance(v.ctx(), db.Ref{ID: id}, v.user().Resolve(outcome == approvals.Succeeded, reason, nil))
+		_, err := v.store.Advance(v.ctx(), tickets.Ref{ID: id}, v.user().Resolve(outcome == approvals.Succeeded, reason, nil))
 		tried[id] = rowRefusal(err)
 		if err != nil && approvals.ErrorCode(tried[id]) == "" {
 			failure = err

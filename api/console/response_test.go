@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
+	"countersign/db/tickets"
 )
 
 func TestTicketPageStartsWithTheResponseForThoseWhoMayReadIt(t *testing.T) {
@@ -32,7 +32,7 @@ func TestSensitiveResponseNeedsAClick(t *testing.T) {
 	id := h.withResponse(t, `{"id":"re_81"}`)
 	ana := h.as(t, "ana")
 	require.NotContains(t, ana.get("/console/t/"+id).body, "re_81")
-	require.Empty(t, h.serviceEvents(t, db.TicketStream(id)))
+	require.Empty(t, h.serviceEvents(t, tickets.TicketStream(id)))
 	require.Contains(t, ana.get("/console/t/"+id+"/result").body, "re_81")
-	require.Len(t, h.serviceEvents(t, db.TicketStream(id)), 1)
+	require.Len(t, h.serviceEvents(t, tickets.TicketStream(id)), 1)
 }

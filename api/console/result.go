@@ -10,7 +10,7 @@ import (
 	"countersign/approvals"
 	"countersign/approvals/extid"
 	"countersign/approvals/story"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
 	"countersign/internal/call/resultbody"
@@ -67,7 +67,7 @@ func (v *visit) readResult() (t approvals.Ticket, r approvals.Result, headers bo
 	if headers, err = v.resultAccess(t); err != nil {
 		return t, r, false, err
 	}
-	r, err = v.store.ReadResult(v.ctx(), db.Ref{ID: t.ID}, v.actor())
+	r, err = v.store.ReadResult(v.ctx(), tickets.Ref{ID: t.ID}, v.actor())
 	return t, r, headers, err
 }
 
@@ -112,7 +112,7 @@ func (v *visit) addResponse(page *ticketPage, t approvals.Ticket) {
 	if !page.MayRead || page.Sensitive || t.Result.Size > maxTree {
 		return
 	}
-	r, err := v.store.Result(v.ctx(), db.Ref{ID: t.ID})
+	r, err := v.store.Result(v.ctx(), tickets.Ref{ID: t.ID})
 	if err != nil { // the response's own page says why
 		return
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 )
 
 func TestRunIsApprovedAndStoppedInTheConsole(t *testing.T) {
@@ -23,9 +23,9 @@ runs:
 	request := approvals.RunRequest{Command: []string{"./deploy.sh", "<b>"}, Show: "line 1\nline 2"}
 	plan, dir := h.policy().PlanRun("payroll", "", "deploy", realTime()), h.policy().Directory()
 	id := approvals.TicketID(uuid.Must(uuid.NewV7()))
-	_, err := h.store.Submit(t.Context(), db.SubmitRequest{
+	_, err := h.store.Submit(t.Context(), tickets.SubmitRequest{
 		Submission: approvals.Submission{ID: id, Caller: "payroll", Call: request.Call("deploy")}, Plan: plan, Directory: dir,
-		Key: db.IdempotencyKey{Route: "POST /v1/runs", Key: id, Fingerprint: sha256.Sum256(nil)},
+		Key: tickets.IdempotencyKey{Route: "POST /v1/runs", Key: id, Fingerprint: sha256.Sum256(nil)},
 	})
 	require.NoError(t, err)
 
@@ -37,7 +37,7 @@ runs:
 	require.NotContains(t, h.as(t, "ana").get(path).body, path+"/change")
 	bo.post(path+"/decide", with(bo.form(id), "verdict", "approve"))
 
-	_, err = h.store.Advance(t.Context(), db.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	_, err = h.store.Advance(t.Context(), tickets.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.StartRun(approvals.Actor{Kind: approvals.ActorCaller, Name: "payroll"}, approvals.RunStart{Nonce: "n", Command: request.Command}, dir, plan, now)
 	})
 	require.NoError(t, err)

@@ -16,7 +16,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/approvals/register"
-	"countersign/db"
+	"countersign/db/sessions"
 	"countersign/internal/call/describe"
 )
 
@@ -127,7 +127,7 @@ func (v *visit) renewable(err error) bool {
 }
 
 // sessionRefusal says why a session is not valid under the current configuration, or returns "".
-func (v *visit) sessionRefusal(x db.Session) string {
+func (v *visit) sessionRefusal(x sessions.Session) string {
 	dir := v.config.Directory()
 	if _, known := dir.People[x.Person]; !known {
 		return "the person is no longer in the configuration"
@@ -157,12 +157,12 @@ func (v *visit) sessionRefusal(x db.Session) string {
 }
 
 // openSession creates a session and redirects. The token is always new, which prevents session fixation.
-func (v *visit) openSession(x db.Session, to string) error {
+func (v *visit) openSession(x sessions.Session, to string) error {
 	return v.openSessionWith(x, to, v.store.OpenSession)
 }
 
 // openSessionWith is openSession with another way to store the session.
-func (v *visit) openSessionWith(x db.Session, to string, store func(context.Context, db.Session, []byte, time.Duration) (db.Session, error)) error {
+func (v *visit) openSessionWith(x sessions.Session, to string, store func(context.Context, sessions.Session, []byte, time.Duration) (sessions.Session, error)) error {
 	if v.dir().Register.PassedOn(x.Person, v.now) { // the register would take the session for another person's
 		return register.ErrDiffers
 	}
@@ -305,10 +305,10 @@ func (v *visit) endSession() error {
 }
 
 // sessions lists the sessions that the visitor may see and end. A Slack session sees only Slack sessions.
-func (v *visit) sessions() ([]db.Session, error) {
+func (v *visit) sessions() ([]sessions.Session, error) {
 	all, err := v.store.Sessions(v.ctx(), v.name, sessionIdle)
-	all = slices.DeleteFunc(all, func(x db.Session) bool { return !v.owns(x.Person, x.CreatedAt) })
-	return slices.DeleteFunc(all, func(x db.Session) bool { return v.session.FromSlack() && !x.FromSlack() }), err
+	all = slices.DeleteFunc(all, func(x sessions.Session) bool { return !v.owns(x.Person, x.CreatedAt) })
+	return slices.DeleteFunc(all, func(x sessions.Session) bool { return v.session.FromSlack() && !x.FromSlack() }), err
 }
 
 // logout ends the current session.

@@ -24,6 +24,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 	"countersign/internal/egress"
 	"countersign/policy"
 )
@@ -156,10 +157,10 @@ func (h *fixture) submitFor(t *testing.T, person, path, body string) approvals.T
 	if body != "" {
 		call.Headers = []approvals.Header{{Name: "Content-Type", Value: "application/json"}}
 	}
-	res, err := h.store.Submit(t.Context(), db.SubmitRequest{
+	res, err := h.store.Submit(t.Context(), tickets.SubmitRequest{
 		Submission: approvals.Submission{ID: approvals.TicketID(id), Caller: "payroll", OnBehalfOf: person, Justification: "case 991", Call: call, Callback: h.callback},
 		Plan:       h.policy().Plan(caller, person, call, realTime()), Directory: h.policy().Directory().At(realTime()),
-		Key: db.IdempotencyKey{Route: "POST /v1/tickets", Key: id.String(), Fingerprint: sha256.Sum256([]byte(path))},
+		Key: tickets.IdempotencyKey{Route: "POST /v1/tickets", Key: id.String(), Fingerprint: sha256.Sum256([]byte(path))},
 	})
 	require.NoError(t, err, "submit %s", path)
 	return res.Ticket
@@ -167,7 +168,7 @@ func (h *fixture) submitFor(t *testing.T, person, path, body string) approvals.T
 
 func (h *fixture) ticket(t *testing.T, id string) approvals.Ticket {
 	t.Helper()
-	out, err := h.store.Ticket(t.Context(), db.Ref{ID: id})
+	out, err := h.store.Ticket(t.Context(), tickets.Ref{ID: id})
 	require.NoError(t, err, "read ticket %s", id)
 	return out
 }
@@ -292,9 +293,9 @@ func fromJSON(t *testing.T, raw []byte, out any) {
 }
 
 // advance changes a ticket directly, as a worker or another interface would.
-func (h *fixture) advance(t *testing.T, id string, verb db.Decide) {
+func (h *fixture) advance(t *testing.T, id string, verb tickets.Decide) {
 	t.Helper()
-	_, err := h.store.Advance(t.Context(), db.Ref{ID: id}, verb)
+	_, err := h.store.Advance(t.Context(), tickets.Ref{ID: id}, verb)
 	require.NoError(t, err, "advance ticket %s", id)
 }
 

@@ -8,15 +8,15 @@ import (
 
 	"countersign/approvals"
 	"countersign/approvals/story"
-	"countersign/db"
+	"countersign/db/sessions"
 )
 
 // slackPage shows the visitor's Slack account. For an operator, it also lists the accounts that others have linked.
 type slackPage struct {
 	// Configured is the account that the configuration names, or that matches the person's e-mail address.
 	Configured string
-	Own        *db.SlackLink
-	Others     []db.SlackLink
+	Own        *sessions.SlackLink
+	Others     []sessions.SlackLink
 	Operator   bool
 }
 
@@ -40,7 +40,7 @@ func (v *visit) slack() error {
 
 // linkPage asks whether a Slack account is the visitor's.
 type linkPage struct {
-	Account db.SlackAccount
+	Account sessions.SlackAccount
 	Token   string
 	// Vouched is true if Slack has confirmed the visitor's e-mail address for the account. The link then needs no
 	// operator.
@@ -141,7 +141,9 @@ func (v *visit) unlink() error {
 		return err
 	}
 	id := v.r.PostFormValue("link")
-	if !slices.ContainsFunc(links, func(l db.SlackLink) bool { return l.ID == id && (v.owns(l.Person, l.CreatedAt) || v.roles.Operator) }) {
+	if !slices.ContainsFunc(links, func(l sessions.SlackLink) bool {
+		return l.ID == id && (v.owns(l.Person, l.CreatedAt) || v.roles.Operator)
+	}) {
 		return errNoLink
 	}
 	if err := v.store.EndSlackLink(v.ctx(), id, v.actor()); err != nil {

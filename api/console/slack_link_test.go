@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/sessions"
 )
 
 // offer creates a one-time link for a Slack account, and returns its path.
@@ -20,7 +20,7 @@ func (h *fixture) offer(t *testing.T, user, email string) string {
 	t.Helper()
 	token := "token-of-" + user
 	hash := sha256.Sum256([]byte(token))
-	a := db.SlackAccount{User: user, Team: "T1", Name: "Somebody <b>", Email: email}
+	a := sessions.SlackAccount{User: user, Team: "T1", Name: "Somebody <b>", Email: email}
 	require.NoError(t, h.store.OfferSlackLink(t.Context(), a, hash[:], time.Hour))
 	return "/console/slack/link/" + token
 }

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/sessions"
 )
 
 // This file handles logins with a link from /approvals login. Such a session proves only that the visitor controls a
@@ -55,7 +55,7 @@ func (v *visit) useSlackLogin() error {
 			"The login was refused, because " + why + ". Ask an operator.",
 		}, why)
 	}
-	err = v.openSessionWith(x, v.takeDestination(), func(ctx context.Context, x db.Session, hash []byte, life time.Duration) (db.Session, error) {
+	err = v.openSessionWith(x, v.takeDestination(), func(ctx context.Context, x sessions.Session, hash []byte, life time.Duration) (sessions.Session, error) {
 		return v.store.OpenSlackSession(ctx, link, x, hash, life)
 	})
 	if errors.Is(err, &approvals.Error{Code: approvals.CodeNotFound}) {
@@ -65,9 +65,9 @@ func (v *visit) useSlackLogin() error {
 }
 
 // slackLogin returns the session that a link's token would open, and the token's hash.
-func (v *visit) slackLogin(token string) (db.Session, []byte, error) {
+func (v *visit) slackLogin(token string) (sessions.Session, []byte, error) {
 	if v.c.SlackFacts == nil {
-		return db.Session{}, nil, errNoPage
+		return sessions.Session{}, nil, errNoPage
 	}
 	hash := sha256.Sum256([]byte(token))
 	x, err := v.store.OfferedSlackLogin(v.ctx(), hash[:])
@@ -97,7 +97,7 @@ func (v *visit) takeDestination() string {
 
 // loadSlackFacts gives a Slack session's request the configuration with fresh data about its account, and without
 // operators and auditors. If Slack cannot be reached, the last known data is enough to read pages and to log out.
-func (v *visit) loadSlackFacts(x db.Session) error {
+func (v *visit) loadSlackFacts(x sessions.Session) error {
 	if v.c.SlackFacts == nil {
 		return nil // sessionRefusal ends the session
 	}
@@ -117,7 +117,7 @@ func (v *visit) loadSlackFacts(x db.Session) error {
 }
 
 // slackRefusal says why a session's Slack account no longer qualifies, or returns "".
-func (v *visit) slackRefusal(x db.Session) string {
+func (v *visit) slackRefusal(x sessions.Session) string {
 	if v.c.SlackFacts == nil {
 		return "Slack is no longer configured"
 	}

@@ -18,8 +18,8 @@ import (
 	"countersign/api/actions"
 	"countersign/approvals"
 	"countersign/approvals/story"
-	"countersign/db"
 	"countersign/db/reader"
+	"countersign/db/tickets"
 	"countersign/internal/call/briefing"
 	"countersign/internal/call/checks"
 	"countersign/internal/call/describe"
@@ -409,7 +409,7 @@ func (v *visit) recordViewed(t approvals.Ticket, page ticketPage, body []byte) {
 	defer cancel()
 	kept, err := v.store.KeepRendering(ctx, t.ID, body)
 	if err == nil {
-		_, err = v.store.Advance(ctx, db.Ref{ID: t.ID}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		_, err = v.store.Advance(ctx, tickets.Ref{ID: t.ID}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			return t.View(v.actor(), approvals.Viewing{Person: v.name, Digest: page.Digest, Rendered: kept}, v.config.Directory(), now)
 		})
 	}

@@ -12,7 +12,7 @@ import (
 	"countersign/approvals"
 	"countersign/approvals/outcome"
 	"countersign/approvals/story"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/call/describe"
 	"countersign/internal/text/duration"
 	"countersign/internal/text/plural"
@@ -61,7 +61,7 @@ func isRoutine(t approvals.Ticket, e approvals.Event) bool {
 
 // timeline returns a ticket's events, the latest first.
 func (v *visit) timeline(t approvals.Ticket, a story.Story) ([]timelineEntry, error) {
-	events, err := v.store.Events(v.ctx(), db.Ref{ID: t.ID}, max(t.Version-maxTimeline, 0), maxTimeline)
+	events, err := v.store.Events(v.ctx(), tickets.Ref{ID: t.ID}, max(t.Version-maxTimeline, 0), maxTimeline)
 	if err != nil {
 		return nil, err
 	}

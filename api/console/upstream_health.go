@@ -4,7 +4,8 @@ import (
 	"slices"
 	"time"
 
-	"countersign/db"
+	"countersign/db/execution"
+	"countersign/db/reports"
 	"countersign/internal/incident"
 	"countersign/policy"
 )
@@ -15,8 +16,8 @@ const healthTickets = 5000
 // upstreamRow is an upstream with its health. Its URL is left out, because that of an MCP server can hold a secret.
 type upstreamRow struct {
 	Name, Host string
-	Recent     db.UpstreamHealth
-	Lane       db.HeldUp
+	Recent     reports.UpstreamHealth
+	Lane       reports.HeldUp
 	// Failing is true while it has an incident. Delayed counts the approved calls that something keeps from it.
 	Failing bool
 	Delayed int
@@ -30,10 +31,10 @@ func (v *visit) upstreamRows(page operationsPage) (rows []upstreamRow, _ error) 
 	}
 	for _, u := range v.config.Upstreams {
 		row := upstreamRow{Name: u.Name, Host: u.BaseURL.Host}
-		if i := slices.IndexFunc(recent, func(h db.UpstreamHealth) bool { return h.Upstream == u.Name }); i >= 0 {
+		if i := slices.IndexFunc(recent, func(h reports.UpstreamHealth) bool { return h.Upstream == u.Name }); i >= 0 {
 			row.Recent = recent[i]
 		}
-		if i := slices.IndexFunc(lanes, func(l db.HeldUp) bool { return l.Name == db.Lane{Upstream: u.Name}.Name() }); i >= 0 {
+		if i := slices.IndexFunc(lanes, func(l reports.HeldUp) bool { return l.Name == execution.Lane{Upstream: u.Name}.Name() }); i >= 0 {
 			row.Lane = lanes[i]
 		}
 		row.Failing = slices.ContainsFunc(page.Incidents, func(i incident.Incident) bool { return i.OfUpstream() && i.Subject == u.Name })
@@ -48,11 +49,11 @@ func (v *visit) upstreamRows(page operationsPage) (rows []upstreamRow, _ error) 
 }
 
 // heldUp lists the lanes that delay calls. The stored state of a breaker means nothing once the breaker is removed.
-func (v *visit) heldUp() (out []db.HeldUp, _ error) {
+func (v *visit) heldUp() (out []reports.HeldUp, _ error) {
 	lanes, err := v.store.HeldUp(v.ctx())
 	for _, l := range lanes {
 		hasBreaker := func(u policy.Upstream) bool {
-			return u.Breaker.Failures > 0 && l.Name == db.Lane{Upstream: u.Name}.Name()
+			return u.Breaker.Failures > 0 && l.Name == execution.Lane{Upstream: u.Name}.Name()
 		}
 		if !slices.ContainsFunc(v.config.Upstreams, hasBreaker) {
 			l.Health.OpenUntil = time.Time{}

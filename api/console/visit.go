@@ -9,7 +9,8 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/sessions"
+	"countersign/db/tickets"
 	"countersign/policy"
 )
 
@@ -22,7 +23,7 @@ type visit struct {
 	now    time.Time
 	// name is the logged-in person, or "". csrfSeed is what their CSRF token is derived from.
 	name     string
-	session  db.Session
+	session  sessions.Session
 	csrfSeed string
 	// roles are the person's current roles. claimedRoles also has those from a login claim that has expired.
 	roles, claimedRoles policy.Roles
@@ -148,7 +149,7 @@ func (v *visit) ticketOf() (approvals.Ticket, error) {
 	if !approvals.ValidTicketID(id) {
 		return approvals.Ticket{}, errNoTicket
 	}
-	t, err := v.store.Ticket(v.ctx(), db.Ref{ID: id})
+	t, err := v.store.Ticket(v.ctx(), tickets.Ref{ID: id})
 	switch {
 	case errors.Is(err, &approvals.Error{Code: approvals.CodeNotFound}):
 		return approvals.Ticket{}, errNoTicket

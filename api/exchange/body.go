@@ -12,7 +12,7 @@ import (
 	"github.com/labstack/echo/v4"
 
 	"countersign/api/problem"
-	"countersign/db"
+	"countersign/db/tickets"
 )
 
 // largeBody is the size from which a body needs one of the few slots for parsing. Evaluating rules can take fifty times
@@ -45,7 +45,7 @@ func (b Bodies) Read(r *http.Request) ([]byte, error) {
 	select {
 	case b.slots <- struct{}{}:
 	case <-ctx.Done():
-		return nil, db.ErrOverloaded
+		return nil, tickets.ErrOverloaded
 	}
 	Of(ctx).OnRelease(func() { <-b.slots })
 	return body, nil

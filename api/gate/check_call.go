@@ -14,7 +14,7 @@ import (
 
 	"countersign/api/problem"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/call/callcheck"
 	"countersign/internal/text/plural"
 	"countersign/policy"
@@ -181,7 +181,7 @@ func (g *Gate) checkUpstreamKey(ctx context.Context, c *Client, call approvals.C
 		if !approvals.ValidTicketID(id) {
 			continue
 		}
-		_, _, err := g.Store.Version(ctx, db.Ref{ID: id, Caller: c.Caller.Name})
+		_, _, err := g.Store.Version(ctx, tickets.Ref{ID: id, Caller: c.Caller.Name})
 		switch {
 		case approvals.ErrorCode(err) == approvals.CodeNotFound:
 			return problem.List(problem.CallInvalid, []problem.Item{{

@@ -9,7 +9,7 @@ import (
 
 	"countersign/api/problem"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/callbacks"
 	"countersign/internal/call/callcheck"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/text/shorten"
@@ -86,7 +86,7 @@ func unknownEvent(e approvals.EventType) string {
 // checkVerified refuses a callback to an unverified endpoint. It first schedules a challenge, and waits briefly for it.
 // The challenge goes to the configured path, or else to the submit's callback URL.
 func (g *Gate) checkVerified(ctx context.Context, c *Client, e policy.Endpoint, address string) error {
-	id := db.EndpointID(c.Caller.Name, e.Origin)
+	id := callbacks.EndpointID(c.Caller.Name, e.Origin)
 	at, cached := g.verified.Get(id)
 	recentlyVerified := cached && g.Now().Before(at.Add(verifiedFor))
 	if e.Waived || recentlyVerified {
@@ -96,7 +96,7 @@ func (g *Gate) checkVerified(ctx context.Context, c *Client, e policy.Endpoint, 
 	if err != nil && approvals.ErrorCode(err) != approvals.CodeNotFound {
 		return fmt.Errorf("read the endpoint of %s: %w", e.Origin, err)
 	}
-	if found.Verification != db.Verified {
+	if found.Verification != callbacks.Verified {
 		probe := address
 		if e.Verify != "" {
 			probe = e.Origin + e.Verify
@@ -108,7 +108,7 @@ func (g *Gate) checkVerified(ctx context.Context, c *Client, e policy.Endpoint, 
 		if due <= challengeSoon {
 			found = g.awaitChallenge(ctx, c, e, found, due+challengeTime)
 		}
-		if found.Verification != db.Verified {
+		if found.Verification != callbacks.Verified {
 			return unverified(e, found, due)
 		}
 	}
@@ -118,7 +118,7 @@ func (g *Gate) checkVerified(ctx context.Context, c *Client, e policy.Endpoint, 
 
 // awaitChallenge returns an endpoint once a challenge has ended, or as it was if none ends in time. It counts as one of
 // the caller's waits, so a dead receiver cannot tie up the server.
-func (g *Gate) awaitChallenge(ctx context.Context, c *Client, e policy.Endpoint, before db.Endpoint, limit time.Duration) db.Endpoint {
+func (g *Gate) awaitChallenge(ctx context.Context, c *Client, e policy.Endpoint, before callbacks.Endpoint, limit time.Duration) callbacks.Endpoint {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	end, err := g.BeginWait(c, cancel)
@@ -128,7 +128,7 @@ func (g *Gate) awaitChallenge(ctx context.Context, c *Client, e policy.Endpoint,
 	defer end()
 	for range sleep.Ticks(ctx, 200*time.Millisecond) {
 		now, err := g.Store.Endpoint(ctx, c.Caller.Name, e.Origin)
-		if err == nil && (now.Verification == db.Verified || now.VerifyTries > before.VerifyTries) {
+		if err == nil && (now.Verification == callbacks.Verified || now.VerifyTries > before.VerifyTries) {
 			return now
 		}
 	}
@@ -136,7 +136,7 @@ func (g *Gate) awaitChallenge(ctx context.Context, c *Client, e policy.Endpoint,
 }
 
 // unverified explains the last challenge. due is the time until the next one.
-func unverified(e policy.Endpoint, found db.Endpoint, due time.Duration) error {
+func unverified(e policy.Endpoint, found callbacks.Endpoint, due time.Duration) error {
 	again := max(due, time.Second).Round(time.Second)
 	detail := "this callback endpoint has not answered its challenge, the signed endpoint.verification event. "
 	if found.VerifyError != "" {

@@ -11,7 +11,7 @@ import (
 	"countersign/approvals"
 	"countersign/approvals/outcome"
 	"countersign/approvals/story"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/call/repeat"
 	"countersign/internal/text/plural"
 	"countersign/policy"
@@ -134,7 +134,7 @@ func (r *Request) JoinTerms() string {
 	switch t, join := r.Ticket, r.submit.Join; {
 	case join == nil:
 		return ""
-	case join.Mode == db.JoinByKey:
+	case join.Mode == tickets.JoinByKey:
 		return "if it has the same idempotency key"
 	case t.SentOnRepeat() && t.State != approvals.Executing, t.AwaitsRequest():
 		return untilSent
@@ -163,7 +163,7 @@ func (r *Request) CaveatError(caveat string) error {
 // DenialNotice tells a client that repeats a denied call how to ask again. It returns "" for any other request.
 func (r *Request) DenialNotice() string {
 	join := r.submit.Join
-	if !r.Repeats() || r.Ticket.State != approvals.Denied || join == nil || join.Mode == db.JoinByKey || !r.arrivedLate {
+	if !r.Repeats() || r.Ticket.State != approvals.Denied || join == nil || join.Mode == tickets.JoinByKey || !r.arrivedLate {
 		return ""
 	}
 	return fmt.Sprintf("This request repeats the denied call, so no approver was asked. To ask again, wait %.0f minutes, or choose a new idempotency key",

@@ -6,7 +6,10 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/callbacks"
+	"countersign/db/feed"
+	"countersign/db/retention"
+	"countersign/db/tickets"
 	"countersign/internal/call/repeat"
 	"countersign/internal/lru"
 	"countersign/policy"
@@ -15,20 +18,20 @@ import (
 
 // Store is the part of [db.Store] that the gate uses. The methods are documented there.
 type Store interface {
-	Submit(ctx context.Context, r db.SubmitRequest) (db.SubmitResult, error)
-	Keyed(ctx context.Context, caller string, key db.IdempotencyKey) (approvals.Ticket, error)
-	Advance(ctx context.Context, ref db.Ref, decide db.Decide) (approvals.Ticket, error)
-	Ticket(ctx context.Context, ref db.Ref) (approvals.Ticket, error)
+	Submit(ctx context.Context, r tickets.SubmitRequest) (tickets.SubmitResult, error)
+	Keyed(ctx context.Context, caller string, key tickets.IdempotencyKey) (approvals.Ticket, error)
+	Advance(ctx context.Context, ref tickets.Ref, decide tickets.Decide) (approvals.Ticket, error)
+	Ticket(ctx context.Context, ref tickets.Ref) (approvals.Ticket, error)
 	WholeID(ctx context.Context, text string, sees func(approvals.Ticket) bool) (string, error)
-	Tombstone(ctx context.Context, ref db.Ref, before time.Time) (t db.Tombstone, gone bool, err error)
-	Version(ctx context.Context, ref db.Ref) (int64, approvals.State, error)
-	ReadResult(ctx context.Context, ref db.Ref, by approvals.Actor) (approvals.Result, error)
+	Tombstone(ctx context.Context, ref tickets.Ref, before time.Time) (t retention.Tombstone, gone bool, err error)
+	Version(ctx context.Context, ref tickets.Ref) (int64, approvals.State, error)
+	ReadResult(ctx context.Context, ref tickets.Ref, by approvals.Actor) (approvals.Result, error)
 	RunCalls(ctx context.Context, run string, among []string) ([]string, error)
-	Subscribe(t db.Topic) *db.Subscription
+	Subscribe(t feed.Topic) *feed.Subscription
 	Hold() approvals.Hold
 	Delay(ctx context.Context, t approvals.Ticket) (approvals.Delay, error)
 	SetBack() time.Time
-	Endpoint(ctx context.Context, caller, origin string) (db.Endpoint, error)
+	Endpoint(ctx context.Context, caller, origin string) (callbacks.Endpoint, error)
 	WantVerification(ctx context.Context, caller, origin, probeURL string) (wait time.Duration, err error)
 
 	// Held requests and their repeats
@@ -44,7 +47,7 @@ type Store interface {
 // Executor sends calls at most once. Package execute implements it, and documents the methods.
 type Executor interface {
 	// SubmitDirect replaces Store.Submit for a request that calls Direct next.
-	SubmitDirect(ctx context.Context, r db.SubmitRequest) (db.SubmitResult, error)
+	SubmitDirect(ctx context.Context, r tickets.SubmitRequest) (tickets.SubmitResult, error)
 	// Direct sends an approved call from this process.
 	Direct(ctx context.Context, ticketID string, sink Sink) error
 	// RequestSend lets a worker send a call that awaits a request.

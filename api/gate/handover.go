@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/call/repeat"
 	"countersign/internal/deadline"
 )
@@ -43,7 +43,7 @@ func (r *Request) HandOver(ctx context.Context, how Handover) error {
 	t, now := r.Ticket, r.gate.Now()
 	errorFor := r.joinsFor(how, now)
 	isWaiter := r.handover() != untracked
-	joinsByRequest := r.submit.Join != nil && r.submit.Join.Mode != db.JoinByKey
+	joinsByRequest := r.submit.Join != nil && r.submit.Join.Mode != tickets.JoinByKey
 	switch {
 	case r.MayBeRetry():
 		return nil

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/call/repeat"
 	"countersign/policy"
 )
@@ -34,7 +34,7 @@ type Request struct {
 
 	gate   *Gate
 	client *Client
-	submit db.SubmitRequest
+	submit tickets.SubmitRequest
 	effect repeat.Effect
 	// keylessWrite means that a retry of the request may not find its ticket.
 	keylessWrite bool
@@ -286,7 +286,7 @@ func (r *Request) endHold(ctx context.Context) {
 func (r *Request) Result(ctx context.Context) (*approvals.Result, error) {
 	ctx, cancel := context.WithTimeout(ctx, r.gate.Timeout)
 	defer cancel()
-	result, err := r.gate.Store.ReadResult(ctx, db.Ref{ID: r.Ticket.ID, Caller: r.client.Caller.Name}, r.client.Actor())
+	result, err := r.gate.Store.ReadResult(ctx, tickets.Ref{ID: r.Ticket.ID, Caller: r.client.Caller.Name}, r.client.Actor())
 	switch {
 	case approvals.ErrorCode(err) == approvals.CodeNotFound:
 		return nil, nil

@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/call/callcheck"
 	"countersign/internal/call/repeat"
 	"countersign/internal/call/request"
@@ -17,7 +17,7 @@ import (
 // that decision.
 
 // joinOf says which earlier tickets a request may join. It returns nil if it can join none.
-func joinOf(c *Client, r SubmitParams) *db.Join {
+func joinOf(c *Client, r SubmitParams) *tickets.Join {
 	if !r.Held && !r.keylessWrite() { // its client has a key or a ticket to go by
 		return nil
 	}
@@ -43,9 +43,9 @@ func joinOf(c *Client, r SubmitParams) *db.Join {
 	}
 	waiting.Key = repeat.KeyOfClient(key, r.UserAgent, waiting.Identity)
 	_, waiting.ForwardsKey = submit.Submission.Call.OwnKey(r.Upstream.KeyHeader)
-	join := &db.Join{Mode: db.JoinUncollected, Request: waiting.Digest, Keyed: key != "", Waiting: waiting}
+	join := &tickets.Join{Mode: tickets.JoinUncollected, Request: waiting.Digest, Keyed: key != "", Waiting: waiting}
 	if onlyByKey || waiting.Key == repeat.ChosenKey {
-		join.Mode = db.JoinByKey
+		join.Mode = tickets.JoinByKey
 	}
 	return join
 }

@@ -7,13 +7,13 @@ import (
 
 	"countersign/api/problem"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 )
 
 // CallKey binds a key to a call through the proxy or MCP: SHA-256 over the method, upstream, path, query and raw body. Headers are left
 // out, because clients vary them between retries. Without a key, the ticket's id is used.
-func CallKey(key string, s approvals.Submission) db.IdempotencyKey {
-	out := db.IdempotencyKey{Route: s.Call.Method + proxyRoute, Key: key}
+func CallKey(key string, s approvals.Submission) tickets.IdempotencyKey {
+	out := tickets.IdempotencyKey{Route: s.Call.Method + proxyRoute, Key: key}
 	if key == "" {
 		out.Route, out.Key = unkeyedRoute, s.ID
 	}
@@ -28,7 +28,7 @@ func CallKey(key string, s approvals.Submission) db.IdempotencyKey {
 
 // BindKey binds a key to the person whom the client's token proves to be its requester, if there is one. The job of another
 // person then cannot resume the ticket. A token of an actor who is not listed matches no ticket.
-func (c *Client) BindKey(key db.IdempotencyKey) db.IdempotencyKey {
+func (c *Client) BindKey(key tickets.IdempotencyKey) tickets.IdempotencyKey {
 	var person string
 	switch {
 	case c.Requester != nil:

@@ -7,7 +7,7 @@ import (
 
 	"countersign/api/problem"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/deadline"
 	"countersign/policy"
 )
@@ -75,7 +75,7 @@ func (r *Request) withdraw(ctx context.Context) {
 	}
 	bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.gate.Timeout)
 	defer cancel()
-	after, err := r.gate.Store.Advance(bounded, db.Ref{ID: r.Ticket.ID}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	after, err := r.gate.Store.Advance(bounded, tickets.Ref{ID: r.Ticket.ID}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return t.Withdraw(reason, now)
 	})
 	if err != nil {

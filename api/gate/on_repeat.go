@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/call/repeat"
 	"countersign/internal/text/duration"
 	"countersign/policy"
@@ -24,7 +24,7 @@ const (
 )
 
 // submitOf returns a request's submit, with what only the request knows in each plan that it may get.
-func submitOf(c *Client, r SubmitParams) db.SubmitRequest {
+func submitOf(c *Client, r SubmitParams) tickets.SubmitRequest {
 	submit := r.Submit
 	submit.Plan = requestPlan(c, r, submit.Plan)
 	submit.Candidates = slices.Clone(submit.Candidates)

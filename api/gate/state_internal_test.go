@@ -7,13 +7,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 )
 
 func TestWhoSends(t *testing.T) {
 	t.Parallel()
 	request := func(plan approvals.Plan, held bool, streamsAfter time.Duration, budgets ...approvals.Plan) SubmitParams {
-		return SubmitParams{Submit: db.SubmitRequest{Plan: plan, Candidates: budgets}, Held: held, StreamsAfter: streamsAfter}
+		return SubmitParams{Submit: tickets.SubmitRequest{Plan: plan, Candidates: budgets}, Held: held, StreamsAfter: streamsAfter}
 	}
 	allow, approve := approvals.Plan{Action: approvals.ActionAllow}, approvals.Plan{Action: approvals.ActionApprove}
 	secret := approvals.Plan{Action: approvals.ActionAllow, Sensitive: true}

@@ -14,7 +14,7 @@ import (
 	"countersign/api/problem"
 	"countersign/approvals"
 	"countersign/approvals/httpmethod"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/call/repeat"
 	"countersign/internal/call/unique"
 	"countersign/policy"
@@ -58,7 +58,7 @@ func (g *Gate) Prepare(ctx context.Context, c *Client, call approvals.Call, body
 }
 
 // Plan evaluates the policy for a submission.
-func (g *Gate) Plan(c *Client, submission approvals.Submission, key db.IdempotencyKey, via Via) db.SubmitRequest {
+func (g *Gate) Plan(c *Client, submission approvals.Submission, key tickets.IdempotencyKey, via Via) tickets.SubmitRequest {
 	now := g.Now()
 	if c.Caller.DefaultCallback != nil {
 		submission.Reads = reads(c, submission.Call)
@@ -70,7 +70,7 @@ func (g *Gate) Plan(c *Client, submission approvals.Submission, key db.Idempoten
 	plan = excludeRunRequesters(c, plan)
 	plan = c.Config.WithRedactions(plan, c.Caller, submission.Call)
 	submission.Summary = c.Config.Summarize(plan, submission, now)
-	request := db.SubmitRequest{
+	request := tickets.SubmitRequest{
 		Submission: submission, Key: c.BindKey(key), Directory: c.Config.Directory().At(now),
 		Plan: plan, Quota: c.Caller.Limits.Open, Traceparent: c.Trace,
 	}
@@ -109,7 +109,7 @@ func excludeRunRequesters(c *Client, plan approvals.Plan) approvals.Plan {
 
 // ReplayOnly returns a submit that opens no ticket. It gets the ticket of its key, also of a submit that is still being
 // committed, or else a refusal.
-func ReplayOnly(r db.SubmitRequest) db.SubmitRequest {
+func ReplayOnly(r tickets.SubmitRequest) tickets.SubmitRequest {
 	r.Plan = approvals.Plan{Refusal: "the key has no ticket"}
 	r.Candidates, r.Quota, r.Submission.Supersedes = nil, 0, ""
 	return r
@@ -130,7 +130,7 @@ func RefusedSubmit(c *Client, err error, late bool) error {
 }
 
 // addBudgetPlans adds the plans that a submit gets if their budget covers it.
-func addBudgetPlans(c *Client, r *db.SubmitRequest, now time.Time) {
+func addBudgetPlans(c *Client, r *tickets.SubmitRequest, now time.Time) {
 	s := r.Submission
 	r.Candidates = c.Config.BudgetPlans(c.Caller, s.OnBehalfOf, s.Call, now, s.NotBefore)
 	if len(r.Candidates) == 0 {
@@ -143,12 +143,12 @@ func addBudgetPlans(c *Client, r *db.SubmitRequest, now time.Time) {
 }
 
 // AnyPlan reports whether a test holds for a plan that a submit may get. Budgets decide only in the store which it is.
-func AnyPlan(r db.SubmitRequest, test func(approvals.Plan) bool) bool {
+func AnyPlan(r tickets.SubmitRequest, test func(approvals.Plan) bool) bool {
 	return test(r.Plan) || slices.ContainsFunc(r.Candidates, test)
 }
 
 // NeedsKey reports whether a submit lacks an idempotency key that its rule requires.
-func NeedsKey(c *Client, r db.SubmitRequest) bool {
+func NeedsKey(c *Client, r tickets.SubmitRequest) bool {
 	return r.Key.Route == unkeyedRoute && AnyPlan(r, func(p approvals.Plan) bool {
 		return c.Config.KeyRequired(p.Rule) || slices.ContainsFunc(p.Rules, c.Config.KeyRequired)
 	})
@@ -156,7 +156,7 @@ func NeedsKey(c *Client, r db.SubmitRequest) bool {
 
 // SubmitParams describe a request whose client wants the upstream's response in return: one to the proxy, or a tool call.
 type SubmitParams struct {
-	Submit   db.SubmitRequest
+	Submit   tickets.SubmitRequest
 	Upstream policy.Upstream
 	// Held means that the request waits for the approval, and that its repeats join its ticket. Any other request is
 	// asynchronous: its client gets the ticket, and polls.
@@ -244,7 +244,7 @@ func (r *Request) closeForRun(ctx context.Context) (closed bool) {
 	}
 	bounded, cancel := context.WithTimeout(ctx, r.gate.Timeout)
 	defer cancel()
-	after, err := r.gate.Store.Advance(bounded, db.Ref{ID: r.Ticket.ID, Caller: c.Caller.Name}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	after, err := r.gate.Store.Advance(bounded, tickets.Ref{ID: r.Ticket.ID, Caller: c.Caller.Name}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		reason := r.whyRunReplaces(t)
 		if reason == "" { // it was decided meanwhile, so the request stays with it
 			return approvals.Transition{}, nil
@@ -295,7 +295,7 @@ func (g *Gate) submit(ctx context.Context, c *Client, p SubmitParams) (*Request,
 	if result.Replayed && t.ShreddedAt.IsZero() && !sameSelectors(t.Call, p.Submit.Submission.Call) {
 		r.endHold(ctx)
 		r.Close(ctx, true)
-		return nil, &db.KeyReusedError{Ticket: t.ID} // the key's fingerprint does not cover headers
+		return nil, &tickets.KeyReusedError{Ticket: t.ID} // the key's fingerprint does not cover headers
 	}
 	c.Ticket, c.Replayed = t.ID, result.Replayed
 	return r, nil
@@ -305,7 +305,7 @@ func (g *Gate) submit(ctx context.Context, c *Client, p SubmitParams) (*Request,
 // commit may have succeeded too late, and a caller without a key cannot retry.
 //
 // It goes on if the client leaves. The store commits a queued submit anyway, and would count its request as waiting.
-func (g *Gate) submitOrFind(ctx context.Context, c *Client, request db.SubmitRequest) (db.SubmitResult, error) {
+func (g *Gate) submitOrFind(ctx context.Context, c *Client, request tickets.SubmitRequest) (tickets.SubmitResult, error) {
 	ctx = context.WithoutCancel(ctx)
 	bounded, cancel := context.WithTimeout(ctx, g.Timeout)
 	defer cancel()
@@ -321,11 +321,11 @@ func (g *Gate) submitOrFind(ctx context.Context, c *Client, request db.SubmitReq
 	defer cancel()
 	before, missing := g.Store.Keyed(look, c.Caller.Name, request.Key)
 	join := request.Join
-	mayNotJoin := join != nil && (join.Waiting.Denied || !join.Waiting.MayRead || join.Mode != db.JoinByKey) // another key may have the outcome
+	mayNotJoin := join != nil && (join.Waiting.Denied || !join.Waiting.MayRead || join.Mode != tickets.JoinByKey) // another key may have the outcome
 	if missing != nil || (before.ID != request.Submission.ID && mayNotJoin) {
-		return db.SubmitResult{}, err
+		return tickets.SubmitResult{}, err
 	}
-	return db.SubmitResult{Ticket: before, Replayed: true}, nil // also for the request's own ticket, whose call it no longer sends
+	return tickets.SubmitResult{Ticket: before, Replayed: true}, nil // also for the request's own ticket, whose call it no longer sends
 }
 
 // Resume returns a request for one of the caller's tickets, in order to wait for it or to collect its outcome.

@@ -12,42 +12,42 @@ import (
 	"countersign/api/problem"
 	"countersign/approvals"
 	"countersign/approvals/story"
-	"countersign/db"
+	"countersign/db/tickets"
 )
 
 // FindTicket returns a reference to a ticket that the client may see. Any other ticket is a 404. A ticket past its
 // retention period is a 410, except for auditors and operators.
-func (g *Gate) FindTicket(ctx context.Context, c *Client, id string) (db.Ref, error) {
+func (g *Gate) FindTicket(ctx context.Context, c *Client, id string) (tickets.Ref, error) {
 	if _, short := approvals.ParseShortID(id); short {
-		return db.Ref{}, problem.New(problem.NotFound, "this needs the ticket's whole ID; show the ticket to get it")
+		return tickets.Ref{}, problem.New(problem.NotFound, "this needs the ticket's whole ID; show the ticket to get it")
 	}
 	if !approvals.ValidTicketID(id) {
-		return db.Ref{}, problem.NoTicket()
+		return tickets.Ref{}, problem.NoTicket()
 	}
 	c.Ticket = id
 	if c.Person.Name == "" {
 		owner, err := c.Owner()
 		if err != nil {
-			return db.Ref{}, err
+			return tickets.Ref{}, err
 		}
 		if reaches, err := g.reaches(ctx, c, id); !reaches {
-			return db.Ref{}, cmp.Or[error](err, problem.New(problem.NotFound, "this is %s", notOfRun))
+			return tickets.Ref{}, cmp.Or[error](err, problem.New(problem.NotFound, "this is %s", notOfRun))
 		}
-		ref := db.Ref{ID: id, Caller: owner}
+		ref := tickets.Ref{ID: id, Caller: owner}
 		return ref, g.CheckRetention(ctx, c, ref)
 	}
-	t, err := g.Store.Ticket(ctx, db.Ref{ID: id})
+	t, err := g.Store.Ticket(ctx, tickets.Ref{ID: id})
 	switch {
 	case approvals.ErrorCode(err) == approvals.CodeNotFound:
-		return db.Ref{}, cmp.Or(g.CheckRetention(ctx, c, db.Ref{ID: id}), err)
+		return tickets.Ref{}, cmp.Or(g.CheckRetention(ctx, c, tickets.Ref{ID: id}), err)
 	case err != nil:
-		return db.Ref{}, fmt.Errorf("read ticket %s: %w", id, err)
+		return tickets.Ref{}, fmt.Errorf("read ticket %s: %w", id, err)
 	case !g.personSees(c, t):
-		return db.Ref{}, hiddenTicket(c, t)
+		return tickets.Ref{}, hiddenTicket(c, t)
 	case c.SeesAll():
-		return db.Ref{ID: id}, nil
+		return tickets.Ref{ID: id}, nil
 	}
-	return db.Ref{ID: id}, g.CheckRetention(ctx, c, db.Ref{ID: id})
+	return tickets.Ref{ID: id}, g.CheckRetention(ctx, c, tickets.Ref{ID: id})
 }
 
 // notOfRun says why a run's key cannot reach a ticket.
@@ -81,10 +81,10 @@ func (g *Gate) personSees(c *Client, t approvals.Ticket) bool {
 }
 
 // FindShown is [Gate.FindTicket] for an operation that only reads. It also takes an id as screens shorten it.
-func (g *Gate) FindShown(ctx context.Context, c *Client, text string) (db.Ref, error) {
+func (g *Gate) FindShown(ctx context.Context, c *Client, text string) (tickets.Ref, error) {
 	id, err := g.WholeID(ctx, c, text)
 	if err != nil {
-		return db.Ref{}, err
+		return tickets.Ref{}, err
 	}
 	return g.FindTicket(ctx, c, id)
 }
@@ -134,7 +134,7 @@ func (g *Gate) RetentionCutoff(c *Client) time.Time {
 
 // CheckRetention returns a 410 for a ticket that is past its retention period. It returns nil for a missing ticket or
 // another caller's, so it reveals nothing about them.
-func (g *Gate) CheckRetention(ctx context.Context, c *Client, ref db.Ref) error {
+func (g *Gate) CheckRetention(ctx context.Context, c *Client, ref tickets.Ref) error {
 	since := g.RetentionCutoff(c)
 	if !CreatedAtOf(ref.ID).Before(since) { // a ticket created after the cutoff needs no query
 		return nil

@@ -7,8 +7,8 @@ import (
 
 	"countersign/api/problem"
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/durable"
+	"countersign/db/tickets"
 )
 
 // A write without a key is told to retry only if it has left no call behind, because its retry would be a second call.
@@ -16,7 +16,7 @@ import (
 
 // mayLeaveCall reports whether a call may be sent although its submit has returned err. A call that needs a waiting
 // request is not; see Executor.SubmitDirect.
-func mayLeaveCall(r db.SubmitRequest, err error) bool {
+func mayLeaveCall(r tickets.SubmitRequest, err error) bool {
 	mayBeStored := errors.Is(err, durable.ErrCommitUnknown) || errors.Is(err, context.DeadlineExceeded)
 	return mayBeStored && AnyPlan(r, func(p approvals.Plan) bool {
 		return p.Action == approvals.ActionApprove && !p.OnRepeat

@@ -9,7 +9,8 @@ import (
 
 	"countersign/api/problem"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/feed"
+	"countersign/db/tickets"
 )
 
 // WaitCondition reports whether a long poll can end.
@@ -20,12 +21,12 @@ func UntilDone(_ int64, state approvals.State) bool { return state.Final() }
 
 // Await returns a ticket's version and state once ok is true, the wait times out or the server drains. The wait counts
 // against the client's limit.
-func (g *Gate) Await(ctx context.Context, c *Client, ref db.Ref, length time.Duration, ok WaitCondition) (int64, approvals.State, error) {
+func (g *Gate) Await(ctx context.Context, c *Client, ref tickets.Ref, length time.Duration, ok WaitCondition) (int64, approvals.State, error) {
 	if length <= 0 {
 		return g.Store.Version(ctx, ref)
 	}
 	// Subscribe before reading, so that no change is missed and no second query is needed.
-	sub := g.Store.Subscribe(db.Topic{Ticket: ref.ID})
+	sub := g.Store.Subscribe(feed.Topic{Ticket: ref.ID})
 	defer sub.Close()
 	version, state, err := g.Store.Version(ctx, ref)
 	if err != nil || ok(version, state) {
@@ -54,8 +55,8 @@ func (g *Gate) Await(ctx context.Context, c *Client, ref db.Ref, length time.Dur
 
 // AwaitFinished is [Gate.Await] for a ticket that has ended. It reads the ticket after each signal, because a finding need
 // not raise the version.
-func (g *Gate) AwaitFinished(ctx context.Context, c *Client, ref db.Ref, length time.Duration, ok func(approvals.Ticket) bool) (approvals.Ticket, error) {
-	sub := g.Store.Subscribe(db.Topic{Ticket: ref.ID})
+func (g *Gate) AwaitFinished(ctx context.Context, c *Client, ref tickets.Ref, length time.Duration, ok func(approvals.Ticket) bool) (approvals.Ticket, error) {
+	sub := g.Store.Subscribe(feed.Topic{Ticket: ref.ID})
 	defer sub.Close()
 	t, err := g.Store.Ticket(ctx, ref)
 	if err != nil || ok(t) || length <= 0 {
@@ -86,7 +87,7 @@ func (g *Gate) AwaitTicket(ctx context.Context, c *Client, t approvals.Ticket, l
 	if ok(t.Version, t.State) {
 		return t, nil
 	}
-	ref := db.Ref{ID: t.ID, Caller: c.Caller.Name}
+	ref := tickets.Ref{ID: t.ID, Caller: c.Caller.Name}
 	version, _, err := g.Await(ctx, c, ref, length, ok)
 	if err != nil || version == t.Version {
 		return t, err

@@ -16,6 +16,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 )
 
 func TestMain(m *testing.M) { dbtest.Main(m) }
@@ -57,9 +58,9 @@ func (o *office) submit(n int, group, onBehalfOf string) (id string) {
 	for range n {
 		id = approvals.TicketID(uuid.Must(uuid.NewV7()))
 		call := approvals.Call{Upstream: "billing", Method: "POST", Path: "/" + id}
-		r := db.SubmitRequest{
+		r := tickets.SubmitRequest{
 			Submission: approvals.Submission{ID: id, Caller: "payroll", OnBehalfOf: onBehalfOf, Call: call},
-			Plan:       plan, Directory: o.dir, Key: db.IdempotencyKey{Route: "POST /v1/tickets", Key: id},
+			Plan:       plan, Directory: o.dir, Key: tickets.IdempotencyKey{Route: "POST /v1/tickets", Key: id},
 		}
 		slots <- struct{}{}
 		submits.Go(func() {
@@ -162,7 +163,7 @@ func TestABusyCallerHidesNeitherAQuestionNorItsOwnersCall(t *testing.T) {
 	t.Parallel()
 	o := newOffice(t)
 	asked, ended := o.submit(1, "legal", ""), o.submit(1, "", "ana")
-	_, err := o.store.Advance(t.Context(), db.Ref{ID: asked}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	_, err := o.store.Advance(t.Context(), tickets.Ref{ID: asked}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Ask(approvals.Actor{Kind: approvals.ActorPerson, Name: "dev"}, approvals.Question{Person: "dev", Text: "why?"}, o.dir, now)
 	})
 	require.NoError(t, err)

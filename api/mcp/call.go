@@ -18,7 +18,7 @@ import (
 	"countersign/api/problem"
 	"countersign/approvals"
 	"countersign/approvals/story"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/call/repeat"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/mcp/mcptool"
@@ -210,7 +210,7 @@ func (s *Server) reportProgress(ctx context.Context, x *exchange.Exchange, t app
 	var running sync.WaitGroup
 	running.Go(func() {
 		for sleep.For(ctx, progressInterval); ctx.Err() == nil; sleep.For(ctx, progressInterval) {
-			if current, err := s.Gate.Store.Ticket(ctx, db.Ref{ID: t.ID, Caller: t.Caller}); err == nil && !current.Done() {
+			if current, err := s.Gate.Store.Ticket(ctx, tickets.Ref{ID: t.ID, Caller: t.Caller}); err == nil && !current.Done() {
 				t = current
 				notify()
 			}
@@ -264,7 +264,7 @@ func (s *Server) collectOutcome(ctx context.Context, h *gate.Request, response *
 		bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), s.Gate.Timeout) // a client may have half-closed
 		defer cancel()
 		var err error
-		if t, err = s.Gate.Store.Ticket(bounded, db.Ref{ID: t.ID, Caller: t.Caller}); err != nil {
+		if t, err = s.Gate.Store.Ticket(bounded, tickets.Ref{ID: t.ID, Caller: t.Caller}); err != nil {
 			return nil, err
 		}
 	}

@@ -10,7 +10,7 @@ import (
 	"countersign/api/gate"
 	"countersign/approvals"
 	"countersign/approvals/story"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/policy"
 )
 
@@ -127,7 +127,7 @@ func (s *Server) cancelTicket(ctx context.Context, x *exchange.Exchange, _ *mcp.
 }
 
 // changeTicket applies an operation to one of the caller's tickets.
-func (s *Server) changeTicket(ctx context.Context, x *exchange.Exchange, id string, change db.Decide) (approvals.Ticket, error) {
+func (s *Server) changeTicket(ctx context.Context, x *exchange.Exchange, id string, change tickets.Decide) (approvals.Ticket, error) {
 	ctx, cancel := context.WithTimeout(ctx, s.Gate.Timeout)
 	defer cancel()
 	ref, err := s.Gate.FindTicket(ctx, x.Client, id)

@@ -12,8 +12,11 @@ import (
 
 	"countersign/approvals"
 	"countersign/approvals/register"
-	"countersign/db"
+	"countersign/db/callbacks"
 	"countersign/db/durable"
+	"countersign/db/pg"
+	"countersign/db/retention"
+	"countersign/db/tickets"
 	"countersign/internal/call/unique"
 	"countersign/internal/envelope"
 )
@@ -145,20 +148,20 @@ func domainFailure(e *approvals.Error) *Error {
 }
 
 func storeFailure(err error) *Error {
-	var over *db.QuotaError
-	var reused *db.KeyReusedError
+	var over *tickets.QuotaError
+	var reused *tickets.KeyReusedError
 	switch {
 	case errors.As(err, &over):
 		return tooManyOpen(over.Open)
-	case errors.Is(err, db.ErrEndpointDisabled):
+	case errors.Is(err, callbacks.ErrEndpointDisabled):
 		return New(EndpointDisabled, "this callback endpoint is disabled; enable it first")
-	case errors.Is(err, db.ErrMayNotShred):
-		return New(Conflict, "%v", db.ErrMayNotShred)
+	case errors.Is(err, retention.ErrMayNotShred):
+		return New(Conflict, "%v", retention.ErrMayNotShred)
 	case errors.As(err, &reused):
 		return New(KeyReused, "this Idempotency-Key %s; check that ticket, and use a new key only if you want a second call", whyReused(reused))
-	case errors.Is(err, db.ErrKeyInProgress):
+	case errors.Is(err, tickets.ErrKeyInProgress):
 		return New(KeyInProgress, "the first request with this Idempotency-Key is still running").RetryAfter(time.Second)
-	case errors.Is(err, db.ErrOverloaded):
+	case errors.Is(err, tickets.ErrOverloaded):
 		return New(Overloaded, "too many submits are waiting; nothing was done, try again").RetryAfter(time.Second)
 	case errors.Is(err, unique.ErrKey):
 		return New(Unavailable, "%v; nothing was done. If this lasts, ask an operator to read the log", unique.ErrKey).RetryAfter(5 * time.Second).Because(err)
@@ -170,7 +173,7 @@ func storeFailure(err error) *Error {
 		return New(Unavailable, "the database or its standby did not confirm the change, so it may or may not be in effect").RetryAfter(5 * time.Second).Because(err)
 	case errors.Is(err, envelope.ErrOtherKey):
 		return New(Unavailable, "this server does not have the ticket's encryption key yet; try again").RetryAfter(5 * time.Second).Because(err)
-	case errors.Is(err, db.ErrUnavailable):
+	case errors.Is(err, pg.ErrUnavailable):
 		return New(Unavailable, "the database cannot be reached, or is busy").RetryAfter(5 * time.Second).Because(err)
 	case errors.Is(err, context.DeadlineExceeded), errors.Is(err, context.Canceled):
 		return New(Unavailable, "the request timed out; try again").RetryAfter(5 * time.Second).Because(err)
@@ -221,13 +224,13 @@ func Unsupported(why string) *Error {
 }
 
 // whyReused says how an idempotency key was used before.
-func whyReused(e *db.KeyReusedError) string {
+func whyReused(e *tickets.KeyReusedError) string {
 	switch e.Why {
-	case db.KeyTooLate:
+	case tickets.TooLate:
 		return "belongs to " + e.Ticket + ", which ended more than 24 hours ago"
-	case db.KeyOfFormerCaller:
+	case tickets.FormerCaller:
 		return "belongs to " + e.Ticket + ", which this caller opened before it was renamed, and which only an operator can read now"
-	case db.KeyOfOtherRequest:
+	case tickets.OtherRequest:
 	}
 	return "was used with a different request, which opened " + e.Ticket
 }

@@ -14,7 +14,7 @@ import (
 	"countersign/api/problem"
 	"countersign/approvals"
 	"countersign/audit"
-	"countersign/db"
+	"countersign/db/execution"
 	"countersign/db/tickets"
 	"countersign/internal/call/display"
 	"countersign/policy/accesscall"
@@ -71,15 +71,15 @@ func accessRecord(s approvals.Submission, plan approvals.Plan) audit.AccessRecor
 // refusedAccess returns the problem for a call that was not started. Without a ticket it cannot be queued, so the client
 // has to retry.
 func refusedAccess(err error) error {
-	full, isFull := errors.AsType[*db.NoRoomError](err)
+	full, isFull := errors.AsType[*execution.NoRoomError](err)
 	switch {
 	case isFull && full.Open:
 		return problem.New(problem.Unavailable, "the circuit breaker of %s is open (the upstream's breaker), so the call was not sent; try again later", full.Lane).RetryAfter(full.Wait)
 	case isFull:
 		return problem.New(problem.QuotaExceeded, "%s is at its limit (%s), so the call was not sent; try again later", full.Lane, limitSetting(full)).RetryAfter(full.Wait)
-	case errors.Is(err, db.ErrHalted):
+	case errors.Is(err, execution.ErrHalted):
 		return problem.New(problem.Unavailable, "an operator has halted all calls, so this one was not sent; try again later").RetryAfter(10 * time.Second).Because(err)
-	case errors.Is(err, db.ErrLogHeld):
+	case errors.Is(err, execution.ErrLogHeld):
 		return problem.New(problem.Unavailable, "calls are stopped after a restore until an operator continues them, so this one was not sent").RetryAfter(10 * time.Second).Because(err)
 	case errors.Is(err, tickets.ErrLogUnchecked):
 		return problem.New(problem.Unavailable, "calls are held while the audit log is checked, so this one was not sent; try again later").RetryAfter(2 * time.Second).Because(err)
@@ -90,7 +90,7 @@ func refusedAccess(err error) error {
 }
 
 // limitSetting names the setting whose limit is reached.
-func limitSetting(full *db.NoRoomError) string {
+func limitSetting(full *execution.NoRoomError) string {
 	switch {
 	case strings.HasPrefix(full.Lane, "caller/"):
 		return "the caller's limits.executing"

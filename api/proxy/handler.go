@@ -10,7 +10,7 @@ import (
 	"countersign/api/gate"
 	"countersign/api/problem"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/call/repeat"
 	"countersign/policy"
 	"countersign/policy/accesscall"
@@ -40,7 +40,7 @@ func IncompleteURL(c echo.Context) error {
 
 // plannedCall is a proxied call, checked and planned.
 type plannedCall struct {
-	request  db.SubmitRequest
+	request  tickets.SubmitRequest
 	upstream policy.Upstream
 	wait     exchange.Wait
 	async    bool

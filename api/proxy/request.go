@@ -12,7 +12,7 @@ import (
 	"countersign/api/gate"
 	"countersign/api/problem"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/call/callcheck"
 	"countersign/internal/call/preset"
 	"countersign/policy"
@@ -133,23 +133,23 @@ func (h *Handler) callHeaders(c echo.Context, upstream policy.Upstream, call app
 	return headers.Kept, nil
 }
 
-func (h *Handler) plan(x *exchange.Exchange, r *http.Request, call approvals.Call, options gate.Options) (db.SubmitRequest, error) {
+func (h *Handler) plan(x *exchange.Exchange, r *http.Request, call approvals.Call, options gate.Options) (tickets.SubmitRequest, error) {
 	var key string
 	if values := keyValues(r, x.Config, call); len(values) > 0 {
 		var err error
 		if key, err = gate.ParseKey(values); err != nil {
-			return db.SubmitRequest{}, err
+			return tickets.SubmitRequest{}, err
 		}
 	}
 	bounded, cancel := context.WithTimeout(r.Context(), h.Gate.Timeout)
 	defer cancel()
 	submission, err := h.Gate.Prepare(bounded, x.Client, call, options)
 	if err != nil {
-		return db.SubmitRequest{}, err
+		return tickets.SubmitRequest{}, err
 	}
 	request := h.Gate.Plan(x.Client, submission, gate.CallKey(key, submission), gate.ViaProxy)
 	if gate.NeedsKey(x.Client, request) {
-		return db.SubmitRequest{}, gate.NoKey("the rule for this call requires")
+		return tickets.SubmitRequest{}, gate.NoKey("the rule for this call requires")
 	}
 	return request, x.LimitSubmit(request)
 }

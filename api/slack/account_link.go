@@ -8,7 +8,7 @@ import (
 	"encoding/base64"
 	"time"
 
-	"countersign/db"
+	"countersign/db/sessions"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"
 )
@@ -35,7 +35,7 @@ func newLinkToken() (token string, hash []byte) {
 // the account.
 func (d *Desk) offerLink(ctx context.Context, v viewer, c inbound.Command) (render.Message, string, error) {
 	facts, _ := v.config.SlackUser(c.User.ID)
-	a := db.SlackAccount{User: c.User.ID, Team: c.TeamID, Name: facts.Name}
+	a := sessions.SlackAccount{User: c.User.ID, Team: c.TeamID, Name: facts.Name}
 	if facts.EmailConfirmed {
 		a.Email = facts.Email
 	}

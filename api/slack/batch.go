@@ -11,7 +11,7 @@ import (
 
 	"countersign/api/actions"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/internal/call/checks"
 	"countersign/internal/call/describe"
 	"countersign/internal/slack/inbound"
@@ -35,7 +35,7 @@ func (d *Desk) handleBatch(ctx context.Context, in *interaction) error {
 	if err != nil {
 		return err
 	}
-	cards := make(map[string]db.Card, len(all)) // by ticket
+	cards := make(map[string]slackstate.Card, len(all)) // by ticket
 	selected := in.Selected()
 	for _, c := range all {
 		if in.Type == inbound.BlockActions || selected[c.Handle] != "" {
@@ -58,14 +58,14 @@ func (d *Desk) handleBatch(ctx context.Context, in *interaction) error {
 }
 
 // forCard returns a copy of the interaction that concerns another card of the batch.
-func (in *interaction) forCard(card db.Card, now time.Time) *interaction {
+func (in *interaction) forCard(card slackstate.Card, now time.Time) *interaction {
 	own := *in
 	own.card, own.now = card, now
 	return &own
 }
 
 // openList lists the tickets that wait for the user, largest first.
-func (d *Desk) openList(ctx context.Context, in *interaction, cards map[string]db.Card) error {
+func (d *Desk) openList(ctx context.Context, in *interaction, cards map[string]slackstate.Card) error {
 	in.now = d.c.Now()
 	outlines, err := d.store.Outlines(ctx, slices.Collect(maps.Keys(cards)))
 	if err != nil {
@@ -101,7 +101,7 @@ func (d *Desk) openList(ctx context.Context, in *interaction, cards map[string]d
 }
 
 // listRows lays out the rows of some tickets, in the order of their ids.
-func (d *Desk) listRows(ctx context.Context, in *interaction, cards map[string]db.Card, ids []string) ([]render.Row, error) {
+func (d *Desk) listRows(ctx context.Context, in *interaction, cards map[string]slackstate.Card, ids []string) ([]render.Row, error) {
 	tickets, err := d.store.TicketsByID(ctx, ids)
 	if err != nil {
 		return nil, err
@@ -120,7 +120,7 @@ func (d *Desk) listRows(ctx context.Context, in *interaction, cards map[string]d
 
 // decideSelected makes one decision for each selected ticket, each in that ticket's own transition. If it fails part of
 // the way, the stored request is retried and the decisions that were made are skipped.
-func (d *Desk) decideSelected(ctx context.Context, in *interaction, cards map[string]db.Card, proofs map[string]string) error {
+func (d *Desk) decideSelected(ctx context.Context, in *interaction, cards map[string]slackstate.Card, proofs map[string]string) error {
 	tickets, err := d.store.TicketsByID(ctx, slices.Collect(maps.Keys(cards)))
 	if err != nil {
 		return err
@@ -155,7 +155,7 @@ func (d *Desk) decideSelected(ctx context.Context, in *interaction, cards map[st
 }
 
 // afterList returns what replaces a submitted list: its result, and the rows that did not count because of a warning.
-func (d *Desk) afterList(ctx context.Context, in *interaction, cards map[string]db.Card, refusals map[string]error) render.ModalView {
+func (d *Desk) afterList(ctx context.Context, in *interaction, cards map[string]slackstate.Card, refusals map[string]error) render.ModalView {
 	warned := slices.DeleteFunc(slices.Sorted(maps.Keys(refusals)), func(id string) bool { return !actions.IsUnwarned(refusals[id]) })
 	if len(warned) == 0 {
 		return render.Notice(in.userText)

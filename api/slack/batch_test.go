@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/internal/call/briefing"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
@@ -80,7 +80,7 @@ func (o batchFixture) postBatch(t *testing.T) card {
 	require.NoError(t, err)
 	at, err := o.client.Post(t.Context(), posts[0].Destination, out.Message, webapi.PostOptions{})
 	require.NoError(t, err)
-	require.NoError(t, o.store.SentPost(t.Context(), posts[0], db.Shown{Channel: at.Channel, TS: at.TS, Version: out.Version}, nil))
+	require.NoError(t, o.store.SentPost(t.Context(), posts[0], slackstate.Shown{Channel: at.Channel, TS: at.TS, Version: out.Version}, nil))
 	return card{channel: at.Channel, ts: at.TS}
 }
 

@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"
 )
@@ -69,7 +69,7 @@ func (d *Desk) checkOrigin(ctx context.Context, in *interaction) (*approvals.Err
 		return d.refuseButton(ctx, in, "a button that belongs to another user"), nil
 	case in.Surface == inbound.SurfaceModal, in.Type != inbound.BlockActions:
 		return nil, nil // a modal has no location, and its owner was checked above
-	case in.card.Kind == db.CardPersonal:
+	case in.card.Kind == slackstate.CardPersonal:
 		return nil, nil // a Home tab or an ephemeral list
 	case in.Surface != inbound.SurfaceMessage || in.Ephemeral || in.Channel == "":
 		return d.refuseButton(ctx, in, "a button pressed outside its conversation"), nil
@@ -106,7 +106,7 @@ func (d *Desk) checkMessage(ctx context.Context, in *interaction) (*approvals.Er
 		return d.refuseButton(ctx, in, "a button on the message of another card"), nil
 	}
 	err = d.store.AdoptCopy(ctx, in.card.Handle, in.Channel, in.MessageTS)
-	if errors.Is(err, db.ErrCopies) {
+	if errors.Is(err, slackstate.ErrCopies) {
 		return d.refuseButton(ctx, in, "a button on a card that has too many copies"), nil
 	}
 	return nil, err

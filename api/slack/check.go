@@ -10,14 +10,14 @@ import (
 
 	"countersign/api/actions/refusal"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/internal/call/describe"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
 )
 
-// The states of a row in [db.SlackCheck].
+// The states of a row in [slackstate.Check].
 const (
 	RowSelected = render.CheckSelected
 	RowCleared  = render.CheckCleared
@@ -58,21 +58,21 @@ func (d *Desk) handleCheck(ctx context.Context, in *interaction) error {
 }
 
 // checkStep returns what an interaction adds to a check. It sets the dialog that replaces a submitted one.
-func (d *Desk) checkStep(ctx context.Context, in *interaction, check db.SlackCheck) db.SlackCheck {
+func (d *Desk) checkStep(ctx context.Context, in *interaction, check slackstate.Check) slackstate.Check {
 	switch {
 	case in.action() == render.CallbackCheckForm:
 		in.userText = render.CheckLastSteps
 		in.next = new(render.Notice(in.userText))
-		return db.SlackCheck{Inputs: checkInputs(in.Interaction)}
+		return slackstate.Check{Inputs: checkInputs(in.Interaction)}
 	case in.Type == inbound.ViewSubmission:
-		step := db.SlackCheck{User: in.User.ID, Rows: checkRows(in.View), Refusal: d.checkRefusal(ctx, in)}
+		step := slackstate.Check{User: in.User.ID, Rows: checkRows(in.View), Refusal: d.checkRefusal(ctx, in)}
 		if check.Full && !in.late && render.CheckFollowed(step.Rows, check.Toggled) {
 			step.LargeView = in.key
 			in.next = new(render.CheckLargeView(in.key))
 		}
 		return step
 	}
-	step := db.SlackCheck{Click: in.key, User: in.User.ID, Transport: string(in.transport)}
+	step := slackstate.Check{Click: in.key, User: in.User.ID, Transport: string(in.transport)}
 	if in.late {
 		step.DialogError = "the service needed more than 3 s for the click"
 	}
@@ -96,7 +96,7 @@ func (d *Desk) checkRefusal(ctx context.Context, in *interaction) string {
 
 func (d *Desk) respondForCheck(ctx context.Context, in *interaction) {
 	err := d.c.Client.Respond(ctx, in.ResponseURL, "This is a test reply that only you see. The reason for a refused click appears like this.")
-	step := db.SlackCheck{Responded: err == nil}
+	step := slackstate.Check{Responded: err == nil}
 	if err != nil {
 		step.ResponseError = err.Error()
 	}
@@ -105,7 +105,7 @@ func (d *Desk) respondForCheck(ctx context.Context, in *interaction) {
 
 func (d *Desk) openCheckDialog(ctx context.Context, in *interaction) error {
 	err := d.c.Client.OpenView(ctx, in.TriggerID, render.CheckDialog(in.Handle))
-	progress := db.SlackCheck{Opened: err == nil}
+	progress := slackstate.Check{Opened: err == nil}
 	if failure, ok := errors.AsType[*webapi.Error](err); ok {
 		progress.DialogError = failure.Code
 	}
@@ -117,7 +117,7 @@ func (d *Desk) openCheckDialog(ctx context.Context, in *interaction) error {
 }
 
 // advanceCheck records a step whose failure the user need not hear of. The check then times out.
-func (d *Desk) advanceCheck(ctx context.Context, handle string, progress db.SlackCheck) {
+func (d *Desk) advanceCheck(ctx context.Context, handle string, progress slackstate.Check) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), d.c.Budget)
 	defer cancel()
 	if _, err := d.store.AdvanceCheck(ctx, handle, progress); err != nil {
@@ -126,7 +126,7 @@ func (d *Desk) advanceCheck(ctx context.Context, handle string, progress db.Slac
 }
 
 // advanceFullChecks is advanceCheck for a request that has no handle.
-func (d *Desk) advanceFullChecks(ctx context.Context, user string, progress db.SlackCheck) {
+func (d *Desk) advanceFullChecks(ctx context.Context, user string, progress slackstate.Check) {
 	if err := d.store.AdvanceFullChecks(ctx, user, progress); err != nil {
 		d.c.Logger.WarnContext(ctx, "cannot record a step of slack check", slog.Any("error", err))
 	}

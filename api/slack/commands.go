@@ -13,7 +13,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/approvals/story"
-	"countersign/db"
+	"countersign/db/slackstate"
+	"countersign/db/tickets"
 	"countersign/internal/slack/render"
 	"countersign/policy"
 )
@@ -46,7 +47,7 @@ func (d *Desk) command(ctx context.Context, r request) (m render.Message, outcom
 			slog.String("app", c.AppID), slog.String("user", c.User.ID))
 		return render.Saying(otherWorkspace), outcomeRefused, nil
 	}
-	d.advanceFullChecks(ctx, c.User.ID, db.SlackCheck{Command: c.Name})
+	d.advanceFullChecks(ctx, c.User.ID, slackstate.Check{Command: c.Name})
 	words := strings.Fields(c.Text)
 	verb := ""
 	if len(words) > 0 {
@@ -174,7 +175,7 @@ func (d *Desk) showTicket(ctx context.Context, v viewer, typed string) (render.M
 	case !approvals.ValidTicketID(id):
 		return render.Saying(noSuchTicket), outcomeTold, nil
 	}
-	t, err := d.store.Ticket(ctx, db.Ref{ID: id})
+	t, err := d.store.Ticket(ctx, tickets.Ref{ID: id})
 	switch {
 	case errors.As(err, &refusal) && refusal.Code == approvals.CodeNotFound:
 		return render.Saying(noSuchTicket), outcomeTold, nil

@@ -13,7 +13,7 @@ import (
 
 	"countersign/api/slack"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/internal/slack/render"
 	"countersign/slack/emulator"
 )
@@ -67,7 +67,7 @@ func TestListButtonWorksOnlyForItsUser(t *testing.T) {
 	require.NotEqual(t, c.handle, button.Value, "its handle is not the card's")
 	kept, err := o.store.CardByHandle(t.Context(), button.Value)
 	require.NoError(t, err)
-	require.Equal(t, []any{db.CardPersonal, bo, c.ticket}, []any{kept.Kind, kept.SlackUser, kept.TicketID})
+	require.Equal(t, []any{slackstate.CardPersonal, bo, c.ticket}, []any{kept.Kind, kept.SlackUser, kept.TicketID})
 	again, _ := o.slash(t, bo, "").Button(render.ActionView)
 	require.Equal(t, button.Value, again.Value, "the same each time")
 	theirs, _ := o.slash(t, chen, "").Button(render.ActionView)

@@ -6,7 +6,7 @@ import (
 	"log/slog"
 
 	"countersign/approvals/extid"
-	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/webapi"
 )
@@ -86,7 +86,7 @@ func (d *Desk) homeOpened(ctx context.Context, e inbound.Event) (string, error) 
 	if err := d.store.OpenedHome(ctx, cmp.Or(e.TeamID, e.EnterpriseID), e.User, person.Name); err != nil {
 		return "", err
 	}
-	d.advanceFullChecks(ctx, e.User, db.SlackCheck{HomeOpened: true})
+	d.advanceFullChecks(ctx, e.User, slackstate.Check{HomeOpened: true})
 	return "opened", nil
 }
 

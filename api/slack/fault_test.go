@@ -13,8 +13,8 @@ import (
 
 	"countersign/api/slack"
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/slackstate"
 	"countersign/internal/slack/render"
 	"countersign/slack/emulator"
 )
@@ -134,7 +134,7 @@ func TestE2EARequestOfAProcessThatDiedIsFinishedOnce(t *testing.T) {
 	o := setup(t)
 	c := o.ask(t, twoApprovals)
 	key := strings.Repeat("ab", 32)
-	fresh, err := o.store.TakeInbound(t.Context(), db.Inbound{
+	fresh, err := o.store.TakeInbound(t.Context(), slackstate.Inbound{
 		Key: key, Kind: "interaction", Transport: "http", Body: []byte(o.payload(t, bo, c, render.ActionApprove, nil)),
 	})
 	require.NoError(t, err)
@@ -152,7 +152,7 @@ func TestE2EARequestOfAProcessThatDiedIsFinishedOnce(t *testing.T) {
 	stop()
 	workers.Wait()
 	o.trail(t, c.ticket, approvals.EventDecided)
-	require.NoError(t, o.handler.Finish(t.Context(), db.Inbound{
+	require.NoError(t, o.handler.Finish(t.Context(), slackstate.Inbound{
 		Key: key, Kind: "interaction", Transport: "http", At: o.clock.now(), Body: []byte(o.payload(t, bo, c, render.ActionApprove, nil)),
 	}), "a zombie that comes late")
 	o.trail(t, c.ticket, approvals.EventDecided)

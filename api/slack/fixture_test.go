@@ -27,6 +27,8 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/slackstate"
+	"countersign/db/tickets"
 	"countersign/internal/egress"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"
@@ -308,10 +310,10 @@ func (o *fixture) submit(t *testing.T, body string) string {
 	if len(call.Body) == 0 {
 		call.Body = nil
 	}
-	res, err := o.store.Submit(t.Context(), db.SubmitRequest{
+	res, err := o.store.Submit(t.Context(), tickets.SubmitRequest{
 		Submission: approvals.Submission{ID: approvals.TicketID(id), Caller: "payroll", Justification: asked.Justification, Call: call},
 		Plan:       config.Plan(caller, "", call, o.clock.now()), Directory: config.Directory().At(o.clock.now()),
-		Key: db.IdempotencyKey{Route: "POST /v1/tickets", Key: id.String()},
+		Key: tickets.IdempotencyKey{Route: "POST /v1/tickets", Key: id.String()},
 	})
 	require.NoError(t, err, "submit %s", body)
 	return res.Ticket.ID
@@ -339,23 +341,23 @@ func (o *fixture) show(t *testing.T, id string) card {
 	return card{ticket: id, channel: ref.Channel, ts: ref.TS, handle: prepared.Handle}
 }
 
-func (o *fixture) posted(t *testing.T, c db.Card, at webapi.Ref, version int64, rendered string) error {
+func (o *fixture) posted(t *testing.T, c slackstate.Card, at webapi.Ref, version int64, rendered string) error {
 	t.Helper()
-	post := db.Post{Kind: db.PostCard, Handle: c.Handle}
-	return o.store.SentPost(t.Context(), post, db.Shown{Channel: at.Channel, TS: at.TS, Version: version, Rendered: rendered}, nil)
+	post := slackstate.Post{Kind: slackstate.PostCard, Handle: c.Handle}
+	return o.store.SentPost(t.Context(), post, slackstate.Shown{Channel: at.Channel, TS: at.TS, Version: version, Rendered: rendered}, nil)
 }
 
-func (o *fixture) prepare(t *testing.T, id string) (db.Card, approvals.Ticket) {
+func (o *fixture) prepare(t *testing.T, id string) (slackstate.Card, approvals.Ticket) {
 	t.Helper()
 	ticket := o.ticket(t, id)
-	prepared, err := o.store.PrepareCard(t.Context(), db.NewCard{
+	prepared, err := o.store.PrepareCard(t.Context(), slackstate.NewCard{
 		TicketID: id, Stage: ticket.Stage, Channel: ticket.Plan.Stages[ticket.Stage].Channel, Digest: ticket.Digest,
 	})
 	require.NoError(t, err, "prepare the card of %s", id)
 	return prepared, ticket
 }
 
-func (o *fixture) viewOf(ticket approvals.Ticket, c db.Card) render.View {
+func (o *fixture) viewOf(ticket approvals.Ticket, c slackstate.Card) render.View {
 	config := o.facts.Policy()
 	dir := config.Directory()
 	pinned, offer := config.GrantScope(ticket)
@@ -368,7 +370,7 @@ func (o *fixture) viewOf(ticket approvals.Ticket, c db.Card) render.View {
 
 func (o *fixture) ticket(t *testing.T, id string) approvals.Ticket {
 	t.Helper()
-	ticket, err := o.store.Ticket(t.Context(), db.Ref{ID: id})
+	ticket, err := o.store.Ticket(t.Context(), tickets.Ref{ID: id})
 	require.NoError(t, err, "read ticket %s", id)
 	return ticket
 }
@@ -454,7 +456,7 @@ func (o *fixture) requireEphemeral(t *testing.T, user, words string) {
 
 func (o *fixture) events(t *testing.T, id string) []approvals.Event {
 	t.Helper()
-	events, err := o.store.Events(t.Context(), db.Ref{ID: id}, 0, 1000)
+	events, err := o.store.Events(t.Context(), tickets.Ref{ID: id}, 0, 1000)
 	require.NoError(t, err, "read the events of %s", id)
 	return events
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
 	"countersign/slack/emulator"
@@ -35,7 +35,7 @@ func TestGrantGivenInABatchIsRevokedOnItsMessage(t *testing.T) {
 	message := o.postBatch(t)
 	require.NotContains(t, o.redraw(t, message, ids[0]), render.ActionRevoke)
 
-	_, err := o.store.Advance(t.Context(), db.Ref{ID: ids[1]}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	_, err := o.store.Advance(t.Context(), tickets.Ref{ID: ids[1]}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		d := approvals.Decision{Person: "bo", Verdict: approvals.Approve, Digest: x.Digest, Grant: &approvals.GrantTerms{Duration: time.Hour, Calls: 5}}
 		return x.Decide(approvals.Actor{Kind: approvals.ActorPerson, Name: "bo", Via: "api"}, d, o.facts.Policy().Directory(), now)
 	})
@@ -57,8 +57,8 @@ func TestRowWhoseSummaryFailedStartsUnticked(t *testing.T) {
 		s := approvals.Submission{ID: id, Caller: "payroll", Call: approvals.Call{Upstream: "billing", Method: "POST", Path: "/refunds", Body: []byte(body)}}
 		plan := config.Plan(caller, "", s.Call, o.clock.now())
 		s.Summary = config.Summarize(plan, s, o.clock.now())
-		_, err := o.store.Submit(t.Context(), db.SubmitRequest{
-			Submission: s, Plan: plan, Directory: config.Directory(), Key: db.IdempotencyKey{Route: "POST /v1/tickets", Key: id},
+		_, err := o.store.Submit(t.Context(), tickets.SubmitRequest{
+			Submission: s, Plan: plan, Directory: config.Directory(), Key: tickets.IdempotencyKey{Route: "POST /v1/tickets", Key: id},
 		})
 		require.NoError(t, err)
 		require.NoError(t, o.planner.Notify(t.Context(), approvals.Notify{TicketID: id, Seq: 1}))
@@ -83,7 +83,7 @@ func TestPreviewStaysInTheFullView(t *testing.T) {
 	o := setupBatch(t)
 	o.rewrite("name: one-person", "name: one-person\n    preview: {path: /account, full_view_only: true}\n    summary: {title: \"Refund {{ preview.name }}\"}")
 	id := o.submit(t, oneApproval)
-	ticket, err := o.store.Advance(t.Context(), db.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	ticket, err := o.store.Advance(t.Context(), tickets.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.RecordPreview(approvals.Actor{Kind: approvals.ActorTimer, Name: "timer", Via: "job"}, o.facts.Policy().ReadPreview(x, []byte(`{"name":"canary"}`)), now)
 	})
 	require.NoError(t, err)

@@ -5,7 +5,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/internal/slack/render"
 )
 
@@ -59,7 +59,7 @@ func (d *Desk) groupBatches(ctx context.Context, v viewer, tickets []approvals.T
 }
 
 // batchOf returns the handle of the batch in which a user sees a stage of a ticket, or "".
-func batchOf(cards []db.Card, stage int, user string) string {
+func batchOf(cards []slackstate.Card, stage int, user string) string {
 	for _, c := range cards {
 		readable := c.SlackUser == "" || c.SlackUser == user
 		if c.Stage == stage && c.Batch != "" && readable {
@@ -71,8 +71,8 @@ func batchOf(cards []db.Card, stage int, user string) string {
 
 // batchCards returns the cards of the batch that an interaction is about. A row of a list has a personal card of one of its
 // tickets.
-func (d *Desk) batchCards(ctx context.Context, in *interaction) ([]db.Card, error) {
-	if in.card.Kind != db.CardPersonal {
+func (d *Desk) batchCards(ctx context.Context, in *interaction) ([]slackstate.Card, error) {
+	if in.card.Kind != slackstate.CardPersonal {
 		return d.store.BatchCards(ctx, in.card.Handle)
 	}
 	cards, err := d.store.CardsFor(ctx, []string{in.card.TicketID}, in.User.ID)

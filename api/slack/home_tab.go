@@ -9,8 +9,8 @@ import (
 	"countersign/api/inbox"
 	"countersign/approvals"
 	"countersign/approvals/extid"
-	"countersign/db"
 	"countersign/db/reader"
+	"countersign/db/slackstate"
 	"countersign/internal/call/describe"
 	"countersign/internal/deadline"
 	"countersign/internal/slack/render"
@@ -80,7 +80,7 @@ func (d *Desk) unlinked(team, user string) string {
 // Home renders a user's Home tab from the database and the last known Slack data. It lists the requests waiting for
 // them, their open questions and their own requests. An unknown user gets linking instructions. The tab grants no
 // permissions: every click is checked against fresh data.
-func (d *Desk) Home(ctx context.Context, h db.Home) (render.HomeView, error) {
+func (d *Desk) Home(ctx context.Context, h slackstate.Home) (render.HomeView, error) {
 	config, err := d.homeConfig(ctx, h.SlackUser)
 	if err != nil {
 		return render.HomeView{}, fmt.Errorf("look up the user of a Home tab: %w", err)
@@ -194,10 +194,10 @@ func (d *Desk) items(ctx context.Context, v viewer, tickets []approvals.Ticket, 
 }
 
 // newest returns the location of the latest stage's card, other than in another user's direct messages.
-func newest(cards []db.Card, user string) (ref webapi.Ref) {
+func newest(cards []slackstate.Card, user string) (ref webapi.Ref) {
 	for _, c := range cards {
 		readable := c.SlackUser == "" || c.SlackUser == user
-		if c.Kind == db.CardStage && c.TS != "" && readable {
+		if c.Kind == slackstate.CardStage && c.TS != "" && readable {
 			ref = webapi.Ref{Channel: c.PostedTo, TS: c.TS}
 		}
 	}
@@ -205,17 +205,17 @@ func newest(cards []db.Card, user string) (ref webapi.Ref) {
 }
 
 // personalHandle returns the handle for the viewer's own button on a ticket, or "" if the ticket is final.
-func (d *Desk) personalHandle(ctx context.Context, v viewer, t approvals.Ticket, cards []db.Card) (string, error) {
+func (d *Desk) personalHandle(ctx context.Context, v viewer, t approvals.Ticket, cards []slackstate.Card) (string, error) {
 	if t.State.Final() {
 		return "", nil
 	}
 	for _, c := range cards {
-		if c.Kind == db.CardPersonal && c.Stage == t.Stage && c.Digest == t.Digest && c.SlackUser == v.user {
+		if c.Kind == slackstate.CardPersonal && c.Stage == t.Stage && c.Digest == t.Digest && c.SlackUser == v.user {
 			return c.Handle, nil
 		}
 	}
-	c, err := d.store.PrepareCard(ctx, db.NewCard{
-		TicketID: t.ID, Stage: t.Stage, Kind: db.CardPersonal, Channel: "personal:" + v.user, SlackUser: v.user, Digest: t.Digest,
+	c, err := d.store.PrepareCard(ctx, slackstate.NewCard{
+		TicketID: t.ID, Stage: t.Stage, Kind: slackstate.CardPersonal, Channel: "personal:" + v.user, SlackUser: v.user, Digest: t.Digest,
 	})
 	return c.Handle, err
 }

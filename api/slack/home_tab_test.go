@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/internal/slack/render"
 	"countersign/slack/emulator"
 )
@@ -16,7 +16,7 @@ import (
 // home opens a home tab, publishes it as the sender does, and returns what is on it.
 func (o *fixture) home(t *testing.T, user string) emulator.View {
 	t.Helper()
-	view, err := o.handler.Home(t.Context(), db.Home{SlackUser: user, SlackTeam: "T0EMULATOR"})
+	view, err := o.handler.Home(t.Context(), slackstate.Home{SlackUser: user, SlackTeam: "T0EMULATOR"})
 	require.NoError(t, err, "render the home tab of %s", user)
 	require.NoError(t, o.client.PublishHome(t.Context(), user, view), "publish the home tab of %s", user)
 	shown, ok := o.emu.PublishedHome(user)
@@ -102,7 +102,7 @@ func TestHomeTabWaitsForUserData(t *testing.T) {
 	t.Parallel()
 	o := setup(t)
 	o.emu.AddFault(emulator.Fault{Method: "users.info", Kind: emulator.ErrorReply, Times: 100})
-	_, err := o.handler.Home(t.Context(), db.Home{SlackUser: bo, SlackTeam: "T0EMULATOR"})
+	_, err := o.handler.Home(t.Context(), slackstate.Home{SlackUser: bo, SlackTeam: "T0EMULATOR"})
 	require.Error(t, err, "it is retried, not shown to an unchecked user")
 	o.emu.ClearFaults()
 	require.Contains(t, o.home(t, bo).Text, "Waiting for you (0)")
@@ -111,7 +111,7 @@ func TestHomeTabWaitsForUserData(t *testing.T) {
 	_, err = o.facts.Fresh(t.Context(), []string{bo}, nil)
 	require.NoError(t, err)
 	require.Contains(t, o.home(t, ana).Text, "Waiting for you (0)")
-	view, err := o.handler.Home(t.Context(), db.Home{SlackUser: bo, SlackTeam: "T0EMULATOR"})
+	view, err := o.handler.Home(t.Context(), slackstate.Home{SlackUser: bo, SlackTeam: "T0EMULATOR"})
 	require.NoError(t, err)
 	require.NotContains(t, fmt.Sprint(view), "Waiting for you")
 }

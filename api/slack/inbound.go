@@ -8,7 +8,7 @@ import (
 	"log/slog"
 	"net/http"
 
-	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"
 )
@@ -86,13 +86,13 @@ func parseEnvelope(e Envelope) (r request, err error) {
 
 // inbound returns the row to store for the request. An event has the same key on both transports. Other requests are
 // deduplicated per transport.
-func (r request) inbound() db.Inbound {
+func (r request) inbound() slackstate.Inbound {
 	name := string(r.Kind) + "\n" + string(r.Transport) + "\n" + r.Key
 	if r.Kind == KindEvent && r.event.ID != "" {
 		name = string(r.Kind) + "\n" + r.event.ID
 	}
 	sum := sha256.Sum256([]byte(name))
-	return db.Inbound{Key: hex.EncodeToString(sum[:]), Kind: string(r.Kind), Transport: string(r.Transport), Body: r.Body}
+	return slackstate.Inbound{Key: hex.EncodeToString(sum[:]), Kind: string(r.Kind), Transport: string(r.Transport), Body: r.Body}
 }
 
 // Handle stores an authenticated request, processes it once, and returns the response for Slack. Processing continues
@@ -109,7 +109,7 @@ func (d *Desk) Handle(ctx context.Context, e Envelope) Ack {
 	}
 	if r.interaction.ActionID == render.ActionSelect {
 		if r.interaction.Handle != "" { // only the dialog of slack check has one here
-			d.advanceCheck(ctx, r.interaction.Handle, db.SlackCheck{Toggled: true})
+			d.advanceCheck(ctx, r.interaction.Handle, slackstate.Check{Toggled: true})
 		}
 		return Ack{Status: http.StatusOK} // a checkbox counts only when its list is submitted
 	}

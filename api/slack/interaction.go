@@ -10,7 +10,8 @@ import (
 
 	"countersign/api/actions/ask"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/slackstate"
+	"countersign/db/tickets"
 	"countersign/internal/call/briefing"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"
@@ -27,8 +28,8 @@ type interaction struct {
 	late        bool
 	lastAttempt bool
 	// card is the card behind the handle. review is set if the handle belongs to a full view.
-	card   db.Card
-	review *db.Review
+	card   slackstate.Card
+	review *slackstate.Review
 	// ticket is the ticket before the interaction. question is the question being answered, or nil.
 	ticket   approvals.Ticket
 	question *approvals.Question
@@ -83,7 +84,7 @@ func (d *Desk) handleInteraction(ctx context.Context, in *interaction) error {
 		}
 		return err
 	}
-	ticket, err := d.store.Ticket(ctx, db.Ref{ID: in.card.TicketID})
+	ticket, err := d.store.Ticket(ctx, tickets.Ref{ID: in.card.TicketID})
 	if err != nil {
 		return err
 	}
@@ -165,7 +166,7 @@ func (d *Desk) dispatch(ctx context.Context, in *interaction) error {
 	if err := d.brief(ctx, in); err != nil {
 		return err
 	}
-	if in.card.Kind == db.CardAnswer {
+	if in.card.Kind == slackstate.CardAnswer {
 		if err := d.findQuestion(ctx, in); err != nil {
 			return err
 		}
@@ -194,7 +195,7 @@ func (d *Desk) dispatch(ctx context.Context, in *interaction) error {
 // findQuestion loads the question that the user's message asked. The ticket may be waiting for a different one by now.
 func (d *Desk) findQuestion(ctx context.Context, in *interaction) error {
 	seq := in.card.Question()
-	events, err := d.store.Events(ctx, db.Ref{ID: in.card.TicketID}, seq-1, 1)
+	events, err := d.store.Events(ctx, tickets.Ref{ID: in.card.TicketID}, seq-1, 1)
 	if err != nil {
 		return err
 	}
@@ -223,16 +224,16 @@ func (in *interaction) actionValid() bool {
 	case in.Surface == inbound.SurfaceModal && in.Type == inbound.BlockActions && !in.clearsList():
 		return in.InList() && in.card.Batch != "" && slices.Contains(rowActions, action)
 	case action == render.ActionChange, action == render.ActionAgain:
-		return in.Type == inbound.BlockActions && in.card.Kind != db.CardStage
+		return in.Type == inbound.BlockActions && in.card.Kind != slackstate.CardStage
 	case batchVerdicts[action] != "":
-		return in.card.Batch == in.card.Handle || in.card.Kind == db.CardPersonal
+		return in.card.Batch == in.card.Handle || in.card.Kind == slackstate.CardPersonal
 	}
 	switch in.card.Kind {
-	case db.CardStage:
+	case slackstate.CardStage:
 		return action != render.ActionAnswer && action != render.ActionNext && action != render.ActionPrev
-	case db.CardAnswer:
+	case slackstate.CardAnswer:
 		return action == render.ActionAnswer
-	case db.CardPersonal:
+	case slackstate.CardPersonal:
 		return action == render.ActionView || action == render.ActionStop
 	}
 	return false
@@ -240,9 +241,9 @@ func (in *interaction) actionValid() bool {
 
 // advance applies decide to the ticket and marks the request as done, in one transaction. If the interaction already
 // has a refusal, advance records that instead, and decide may be nil.
-func (d *Desk) advance(ctx context.Context, in *interaction, decide db.Decide) (approvals.Ticket, error) {
+func (d *Desk) advance(ctx context.Context, in *interaction, decide tickets.Decide) (approvals.Ticket, error) {
 	decided := false
-	t, err := d.store.AdvanceInbound(ctx, in.key, db.Ref{ID: in.card.TicketID}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	t, err := d.store.AdvanceInbound(ctx, in.key, tickets.Ref{ID: in.card.TicketID}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		in.now, decided = now, true
 		if in.refusal != nil {
 			return t.Refuse(in.actor, in.auditAction(), in.refusal, now)

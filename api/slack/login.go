@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	"countersign/db"
+	"countersign/db/sessions"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"
 )
@@ -20,7 +20,7 @@ func (d *Desk) offerLogin(ctx context.Context, v viewer, c inbound.Command) (ren
 		return render.Saying(noConsole), outcomeRefused, nil
 	}
 	token, hash := newLinkToken()
-	account := db.SlackAccount{User: c.User.ID, Team: c.TeamID}
+	account := sessions.SlackAccount{User: c.User.ID, Team: c.TeamID}
 	if err := d.c.Store.OfferSlackLogin(ctx, account, v.person.Name, hash, loginTTL); err != nil {
 		return render.Message{}, "", err
 	}

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/slack/render"
 	"countersign/slack/emulator"
 )
@@ -17,7 +17,7 @@ import (
 // answers answers the open question of a ticket, as its caller.
 func (o *fixture) answers(t *testing.T, id, text string) approvals.Ticket {
 	t.Helper()
-	ticket, err := o.store.Advance(t.Context(), db.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	ticket, err := o.store.Advance(t.Context(), tickets.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Answer(approvals.Actor{Kind: approvals.ActorCaller, Name: "payroll", Via: "api"}, text, now)
 	})
 	require.NoError(t, err, "answer")

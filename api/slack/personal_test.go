@@ -8,7 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/slackstate"
+	"countersign/db/tickets"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
 	"countersign/slack/emulator"
@@ -26,8 +27,8 @@ func (o *fixture) asking(t *testing.T, c card, text string) card {
 	t.Helper()
 	o.mustSubmitModal(t, bo, o.openModal(t, bo, c, render.ActionAsk).ID, render.QuestionBlock, text)
 	ticket := o.ticket(t, c.ticket)
-	prepared, err := o.store.PrepareCard(t.Context(), db.NewCard{
-		TicketID: c.ticket, Kind: db.CardAnswer, Channel: db.AnswerPlace(ana, ticket.Version), SlackUser: ana, Digest: ticket.Digest,
+	prepared, err := o.store.PrepareCard(t.Context(), slackstate.NewCard{
+		TicketID: c.ticket, Kind: slackstate.CardAnswer, Channel: slackstate.AnswerPlace(ana, ticket.Version), SlackUser: ana, Digest: ticket.Digest,
 	})
 	require.NoError(t, err, "prepare the question")
 	ref, err := o.client.Post(t.Context(), ana, render.AnswerRequest(o.viewOf(ticket, prepared), *ticket.Question), webapi.PostOptions{})
@@ -114,8 +115,8 @@ func TestE2EAnswerIsCheckedAgainOnSubmit(t *testing.T) {
 // personal prepares a user's own handle for a ticket, as a list or a Home tab has.
 func (o *fixture) personal(t *testing.T, c card, user string) (handle string) {
 	t.Helper()
-	prepared, err := o.store.PrepareCard(t.Context(), db.NewCard{
-		TicketID: c.ticket, Kind: db.CardPersonal, Channel: "home/" + user, SlackUser: user, Digest: o.ticket(t, c.ticket).Digest,
+	prepared, err := o.store.PrepareCard(t.Context(), slackstate.NewCard{
+		TicketID: c.ticket, Kind: slackstate.CardPersonal, Channel: "home/" + user, SlackUser: user, Digest: o.ticket(t, c.ticket).Digest,
 	})
 	require.NoError(t, err)
 	return prepared.Handle
@@ -184,7 +185,7 @@ func TestHomeTabRefusalIsSentAsDirectMessage(t *testing.T) {
 // giveUp ends a ticket.
 func (o *fixture) giveUp(t *testing.T, c card) {
 	t.Helper()
-	_, err := o.store.Advance(t.Context(), db.Ref{ID: c.ticket}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	_, err := o.store.Advance(t.Context(), tickets.Ref{ID: c.ticket}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Cancel(approvals.Actor{Kind: approvals.ActorCaller, Name: "payroll", Via: "api"}, "", now)
 	})
 	require.NoError(t, err, "cancel")

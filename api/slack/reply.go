@@ -10,7 +10,7 @@ import (
 
 	"countersign/api/actions"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/internal/slack/inbound"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
@@ -31,7 +31,7 @@ var buttonNames = map[string]string{
 // isFinal reports whether err is a final result of an interaction. Any other error is retried.
 func isFinal(err error) bool {
 	var refusal *approvals.Error
-	return err == nil || errors.As(err, &refusal) || errors.Is(err, errDialogFailed) || errors.Is(err, db.ErrTaken)
+	return err == nil || errors.As(err, &refusal) || errors.Is(err, errDialogFailed) || errors.Is(err, slackstate.ErrTaken)
 }
 
 // ackClick tells the user about a click that was refused or is not finished, and returns the response for Slack. If a
@@ -44,7 +44,7 @@ func (d *Desk) ackClick(ctx context.Context, r request, in *interaction, err err
 		}
 	}
 	d.completeInteraction(ctx, r, in, err)
-	if err == nil || errors.Is(err, db.ErrTaken) {
+	if err == nil || errors.Is(err, slackstate.ErrTaken) {
 		return Ack{Status: http.StatusOK} // the card or the dialog shows the result
 	}
 	if !d.replyBeforeAck(ctx, in, d.errorText(ctx, in, err)) {
@@ -97,7 +97,7 @@ func (d *Desk) ackModal(ctx context.Context, r request, in *interaction, err err
 	if in.next != nil {
 		return Ack{Status: http.StatusOK, Body: d.ackNext(ctx, in)}
 	}
-	if err == nil || errors.Is(err, db.ErrTaken) {
+	if err == nil || errors.Is(err, slackstate.ErrTaken) {
 		return Ack{Status: http.StatusOK}
 	}
 	text := d.errorText(ctx, in, err)
@@ -116,7 +116,7 @@ func (d *Desk) ackModal(ctx context.Context, r request, in *interaction, err err
 func (d *Desk) completeInteraction(ctx context.Context, r request, in *interaction, err error) {
 	outcome := in.outcome
 	switch code := approvals.ErrorCode(err); {
-	case errors.Is(err, db.ErrTaken):
+	case errors.Is(err, slackstate.ErrTaken):
 		outcome = "taken"
 	case errors.Is(err, errDialogFailed):
 		outcome = "unopened"

@@ -9,7 +9,7 @@ import (
 
 	"countersign/api/actions"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/deadline"
 	"countersign/internal/slack/inbound"
@@ -62,7 +62,7 @@ const tooLate = "Countersign could not process your click within 10 minutes, so 
 
 // Finish processes a stored request and tells the user the result. It does nothing if the request is already done. An
 // error means that the request should be retried. On the last attempt it gives up and returns nil.
-func (d *Desk) Finish(ctx context.Context, in db.Inbound) error {
+func (d *Desk) Finish(ctx context.Context, in slackstate.Inbound) error {
 	ctx, cancel := context.WithTimeout(ctx, finishWithin)
 	defer cancel()
 	r, err := parseEnvelope(Envelope{Kind: Kind(in.Kind), Transport: Transport(in.Transport), Key: in.Key, Body: in.Body})
@@ -113,7 +113,7 @@ func (d *Desk) finishCommand(ctx context.Context, r request) error {
 func (d *Desk) finishInteraction(ctx context.Context, r request, last bool) error {
 	in := &interaction{Interaction: r.interaction, key: r.key, transport: r.Transport, late: true, lastAttempt: last}
 	err := d.handleInteraction(ctx, in)
-	if errors.Is(err, db.ErrTaken) {
+	if errors.Is(err, slackstate.ErrTaken) {
 		return nil
 	}
 	if !isFinal(err) && !last {

@@ -11,17 +11,17 @@ import (
 
 	"countersign/api/slack"
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/slackstate"
 	"countersign/internal/egress"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
 )
 
 // storeUnfinished stores a request, as a handler does that then crashes.
-func (o *fixture) storeUnfinished(t *testing.T, digit, body string) db.Inbound {
+func (o *fixture) storeUnfinished(t *testing.T, digit, body string) slackstate.Inbound {
 	t.Helper()
-	in := db.Inbound{Key: strings.Repeat(digit, 64), Kind: "interaction", Transport: "http", Body: []byte(body), At: o.clock.now()}
+	in := slackstate.Inbound{Key: strings.Repeat(digit, 64), Kind: "interaction", Transport: "http", Body: []byte(body), At: o.clock.now()}
 	fresh, err := o.store.TakeInbound(t.Context(), in)
 	require.NoError(t, err)
 	require.True(t, fresh)

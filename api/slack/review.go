@@ -9,7 +9,8 @@ import (
 
 	"countersign/api/actions"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/slackstate"
+	"countersign/db/tickets"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
 )
@@ -69,7 +70,7 @@ func (d *Desk) openReview(ctx context.Context, in *interaction, t approvals.Tick
 	if err != nil {
 		return fmt.Errorf("%w: %w", errDialogFailed, err)
 	}
-	review, err := d.store.OpenReview(ctx, db.Review{
+	review, err := d.store.OpenReview(ctx, slackstate.Review{
 		Card: in.card.Handle, TicketID: t.ID, Stage: in.card.Stage, Digest: t.Digest, Person: in.actor.Name,
 		SlackTeam: in.User.TeamID, SlackUser: in.User.ID, Pages: whole.Pages(), Rendered: rendered,
 	})
@@ -91,11 +92,11 @@ func (in *interaction) page(whole render.Review, handle string, page int, offer 
 
 // recordViewed records a viewed event after the last page has been displayed. If that write fails, the user can still
 // approve, because the review row tracks the pages. Only breaking the glass needs the event.
-func (d *Desk) recordViewed(ctx context.Context, in *interaction, r db.Review, obstacle string) {
+func (d *Desk) recordViewed(ctx context.Context, in *interaction, r slackstate.Review, obstacle string) {
 	if r.Seen < r.Pages || obstacle != "" { // a request that cannot be shown in full does not count as viewed
 		return
 	}
-	_, err := d.store.Advance(ctx, db.Ref{ID: r.TicketID}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	_, err := d.store.Advance(ctx, tickets.Ref{ID: r.TicketID}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return t.View(in.actor, in.viewing(r.Digest, r.Rendered, r.Pages), in.dir, now)
 	})
 	if err != nil {

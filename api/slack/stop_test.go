@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/slack/render"
 )
 
@@ -22,7 +22,7 @@ func (o *fixture) approvedCard(t *testing.T) card {
 func (o *fixture) beginSending(t *testing.T, id string) {
 	t.Helper()
 	dir := o.facts.Policy().Directory()
-	_, err := o.store.Advance(t.Context(), db.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	_, err := o.store.Advance(t.Context(), tickets.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		claimed, err := x.Claim("w", dir, x.Plan, now)
 		if err != nil {
 			return claimed, err
@@ -78,7 +78,7 @@ func TestE2EBatchOffersStopAndWarnsOfANewerCall(t *testing.T) {
 	const patch = `{"upstream":"billing","method":"DELETE","path":"/flags","body":"v=`
 	ids := o.join(t, patch+`1"}`, patch+`2"}`, patch+`3"}`)
 	for _, id := range ids[1:] {
-		_, err := o.store.Advance(t.Context(), db.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		_, err := o.store.Advance(t.Context(), tickets.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			d := approvals.Decision{Person: "bo", Verdict: approvals.Approve, Digest: x.Digest}
 			return x.Decide(approvals.Actor{Kind: approvals.ActorPerson, Name: "bo"}, d, o.facts.Policy().Directory(), now)
 		})

@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"countersign/api/httpstream"
-	"countersign/db"
+	"countersign/db/feed"
 )
 
 const (
@@ -27,9 +27,9 @@ const (
 type Feed struct {
 	feeds   *Feeds
 	cursors Cursors
-	sub     *db.Subscription
+	sub     *feed.Subscription
 	caller  string
-	start   db.Mark
+	start   feed.Mark
 	reset   bool // the client's cursor was unusable
 
 	horizon int64
@@ -60,7 +60,7 @@ func (f *Feed) Start(ctx context.Context, out *httpstream.Events) error {
 func (f *Feed) Send(ctx context.Context, out *httpstream.Events) error {
 	changes := f.sub.Take()
 	if changes.Lost {
-		return f.catchUp(ctx, out, db.Mark{Tx: f.horizon})
+		return f.catchUp(ctx, out, feed.Mark{Tx: f.horizon})
 	}
 	for ids := range slices.Chunk(changes.IDs, PageSize) {
 		if err := f.sendTickets(ctx, out, ids); err != nil {
@@ -87,7 +87,7 @@ func (f *Feed) Send(ctx context.Context, out *httpstream.Events) error {
 }
 
 // catchUp sends the events after mark in transaction order, up to the database's horizon.
-func (f *Feed) catchUp(ctx context.Context, out *httpstream.Events, mark db.Mark) error {
+func (f *Feed) catchUp(ctx context.Context, out *httpstream.Events, mark feed.Mark) error {
 	for more := true; more; {
 		found, next, hasMore, err := f.feeds.readHistory(ctx, f.caller, mark)
 		if err != nil {
@@ -98,7 +98,7 @@ func (f *Feed) catchUp(ctx context.Context, out *httpstream.Events, mark db.Mark
 				continue
 			}
 			f.noteTx(e.Tx)
-			id := f.cursors.Encode(db.Mark{Tx: e.Tx, TicketID: e.TicketID, Seq: e.Seq})
+			id := f.cursors.Encode(feed.Mark{Tx: e.Tx, TicketID: e.TicketID, Seq: e.Seq})
 			if err := out.Event(id, string(EventName(e.Type)), f.feeds.render(e.Event)); err != nil {
 				return err
 			}
@@ -122,7 +122,7 @@ func (f *Feed) sendTickets(ctx context.Context, out *httpstream.Events, ids []st
 		return err
 	}
 	if len(found) == maxBatch {
-		return f.catchUp(ctx, out, db.Mark{Tx: f.horizon})
+		return f.catchUp(ctx, out, feed.Mark{Tx: f.horizon})
 	}
 	id := f.horizonCursor()
 	for _, e := range found {
@@ -146,9 +146,9 @@ func (f *Feed) sendTickets(ctx context.Context, out *httpstream.Events, ids []st
 func (f *Feed) horizonCursor() string {
 	f.hasHistory = f.hasHistory || f.firstTx > 0 && f.firstTx < f.horizon
 	if !f.hasHistory {
-		return f.cursors.Encode(db.Mark{})
+		return f.cursors.Encode(feed.Mark{})
 	}
-	return f.cursors.Encode(db.Mark{Tx: f.horizon})
+	return f.cursors.Encode(feed.Mark{Tx: f.horizon})
 }
 
 func (f *Feed) noteTx(tx int64) {

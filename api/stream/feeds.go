@@ -11,7 +11,7 @@ import (
 
 	"countersign/api/httpstream"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/feed"
 )
 
 const (
@@ -25,10 +25,10 @@ const (
 
 // Store is the part of [db.Store] that feeds use.
 type Store interface {
-	Here(ctx context.Context) (db.Mark, error)
-	Follows(ctx context.Context, m db.Mark) error
-	EventsAfter(ctx context.Context, caller string, after db.Mark, limit int) ([]db.Written, db.Mark, bool, error)
-	EventsOf(ctx context.Context, caller string, ids []string, tx int64, limit int) ([]db.Written, error)
+	Here(ctx context.Context) (feed.Mark, error)
+	Follows(ctx context.Context, m feed.Mark) error
+	EventsAfter(ctx context.Context, caller string, after feed.Mark, limit int) ([]feed.Written, feed.Mark, bool, error)
+	EventsOf(ctx context.Context, caller string, ids []string, tx int64, limit int) ([]feed.Written, error)
 	Secret(ctx context.Context, name string) ([]byte, error)
 }
 
@@ -61,13 +61,13 @@ func (fs *Feeds) loadCursors(ctx context.Context) (Cursors, error) {
 }
 
 // Page returns a caller's events after a cursor, and the next cursor. An empty caller means all callers. An empty cursor
-// yields no events and the current position. An unusable cursor is [db.ErrNoHistory].
-func (fs *Feeds) Page(ctx context.Context, caller, after string, size int) (events []db.Written, next string, more bool, err error) {
+// yields no events and the current position. An unusable cursor is [feed.ErrNoHistory].
+func (fs *Feeds) Page(ctx context.Context, caller, after string, size int) (events []feed.Written, next string, more bool, err error) {
 	cursors, err := fs.loadCursors(ctx)
 	if err != nil {
 		return nil, "", false, err
 	}
-	var mark db.Mark
+	var mark feed.Mark
 	if after == "" {
 		mark, err = fs.store.Here(ctx)
 	} else if mark, err = cursors.Decode(after); err == nil {
@@ -78,7 +78,7 @@ func (fs *Feeds) Page(ctx context.Context, caller, after string, size int) (even
 
 // Open returns a feed that starts after lastID, or now if lastID is empty or unusable. Sub must already be subscribed to
 // the caller's tickets, or events could be missed.
-func (fs *Feeds) Open(ctx context.Context, sub *db.Subscription, caller, lastID string) (*Feed, error) {
+func (fs *Feeds) Open(ctx context.Context, sub *feed.Subscription, caller, lastID string) (*Feed, error) {
 	ctx, cancel := context.WithTimeout(ctx, ReadTimeout)
 	defer cancel()
 	cursors, err := fs.loadCursors(ctx)
@@ -90,7 +90,7 @@ func (fs *Feeds) Open(ctx context.Context, sub *db.Subscription, caller, lastID 
 		if f.start, err = cursors.Decode(lastID); err == nil {
 			err = fs.store.Follows(ctx, f.start)
 		}
-		if !errors.Is(err, db.ErrNoHistory) {
+		if !errors.Is(err, feed.ErrNoHistory) {
 			return f, err
 		}
 		f.reset = true
@@ -100,7 +100,7 @@ func (fs *Feeds) Open(ctx context.Context, sub *db.Subscription, caller, lastID 
 }
 
 // readHistory reads one page of old events.
-func (fs *Feeds) readHistory(ctx context.Context, caller string, after db.Mark) ([]db.Written, db.Mark, bool, error) {
+func (fs *Feeds) readHistory(ctx context.Context, caller string, after feed.Mark) ([]feed.Written, feed.Mark, bool, error) {
 	select {
 	case fs.catchingUp <- struct{}{}:
 		defer func() { <-fs.catchingUp }()

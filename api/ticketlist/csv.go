@@ -12,7 +12,7 @@ import (
 
 	"countersign/api/httpstream"
 	"countersign/approvals/story"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/display"
 	"countersign/internal/text/termtext"
@@ -72,7 +72,7 @@ func (e Export) WriteCSV(ctx context.Context, w http.ResponseWriter, authorize f
 			row := NewRow(t, r.Config, e.Now, e.Store.SetBack())
 			out.Add(row.csv() + reportCells(row.Facts.Report, e.Reports) + row.effectCells() + "\r\n")
 		}
-		if r.From = page.Next; r.From == (db.Cursor{}) {
+		if r.From = page.Next; r.From == (tickets.Cursor{}) {
 			return out.Flush()
 		}
 	}

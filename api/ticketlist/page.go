@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/policy"
 )
 
@@ -21,7 +21,7 @@ const (
 // Store is the part of [db.Store] that a list reads.
 type Store interface {
 	People
-	ScanTickets(ctx context.Context, f db.Filter, n db.Narrowing) (db.Scanned, error)
+	ScanTickets(ctx context.Context, f tickets.Filter, n tickets.Narrowing) (tickets.Scanned, error)
 	SetBack() time.Time
 }
 
@@ -36,16 +36,16 @@ type Request struct {
 	PreviewsFor string
 	// Also is a further filter. It may be nil.
 	Also func(approvals.Ticket) (bool, error)
-	// Size, From, EndedSince and MayLag are Limit, After, EndedSince and MayLag of [db.Filter].
+	// Size, From, EndedSince and MayLag are Limit, After, EndedSince and MayLag of [tickets.Filter].
 	Size       int
-	From       db.Cursor
+	From       tickets.Cursor
 	EndedSince time.Time
 	MayLag     bool
 }
 
 // Filter returns the indexed filters of the request.
-func (r Request) Filter() db.Filter {
-	return db.Filter{
+func (r Request) Filter() tickets.Filter {
+	return tickets.Filter{
 		Caller: r.Query.Caller, States: r.Query.States, CreatedAfter: r.Query.After, CreatedBefore: r.Query.Before,
 		EndedSince: r.EndedSince, Limit: r.Size, After: r.From, MayLag: r.MayLag,
 	}
@@ -56,7 +56,7 @@ type Page struct {
 	// Tickets have their decisions, but not the headers and bodies of their calls.
 	Tickets []approvals.Ticket
 	// Next is where the next page begins. It is zero at the end of the history.
-	Next db.Cursor
+	Next tickets.Cursor
 	// Partial means that the page ended after [MaxScan] tickets. Those older than Next have not been examined.
 	Partial bool
 }
@@ -83,7 +83,7 @@ func Read(ctx context.Context, store Store, r Request) (page Page, err error) {
 				page.Tickets = append(page.Tickets, t)
 			default:
 				last := page.Tickets[r.Size-1]
-				page.Next = db.Cursor{CreatedAt: last.CreatedAt, ID: last.ID}
+				page.Next = tickets.Cursor{CreatedAt: last.CreatedAt, ID: last.ID}
 				return page, nil
 			}
 		}
@@ -116,9 +116,9 @@ func (r Request) lists(t approvals.Ticket) (bool, error) {
 }
 
 // narrowing lets the store skip tickets that cannot match. It only saves time: [Read] checks every filter itself.
-func (r Request) narrowing() db.Narrowing {
+func (r Request) narrowing() tickets.Narrowing {
 	q := r.Query
-	n := db.Narrowing{Rule: q.Rule, Upstream: q.Upstream, Person: q.Person, Viewer: r.Viewer}
+	n := tickets.Narrowing{Rule: q.Rule, Upstream: q.Upstream, Person: q.Person, Viewer: r.Viewer}
 	n.PersonAliases = slices.Concat(q.aliases, r.Config.Directory().Register.FormerNames(q.aliases))
 	n.Effects, n.Report, n.Metadata = strings.Fields(q.TookEffect), q.Report, q.Metadata
 	n.ViewerAliases = r.Config.Directory().StoredNames(r.Viewer)

@@ -14,7 +14,9 @@ import (
 	"countersign/api/ticketlist"
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/auditlog"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 	"countersign/policy"
 )
 
@@ -59,7 +61,7 @@ func setup(tb testing.TB, url string) fixture {
 }
 
 // request builds a POST to a target such as "billing/refunds?a=b".
-func (f fixture) request(caller, onBehalfOf, target, body, why string) db.SubmitRequest {
+func (f fixture) request(caller, onBehalfOf, target, body, why string) tickets.SubmitRequest {
 	id, now := approvals.TicketID(uuid.Must(uuid.NewV7())), f.store.Now()
 	upstream, path, _ := strings.Cut(target, "/")
 	path, query, _ := strings.Cut(path, "?")
@@ -70,19 +72,19 @@ func (f fixture) request(caller, onBehalfOf, target, body, why string) db.Submit
 	c, _ := f.config.Caller(caller)
 	plan := f.config.Plan(c, onBehalfOf, s.Call, now)
 	s.Summary = f.config.Summarize(plan, s, now)
-	return db.SubmitRequest{Submission: s, Plan: plan, Directory: f.config.Directory(), Key: db.IdempotencyKey{Route: "POST /v1/tickets", Key: id}}
+	return tickets.SubmitRequest{Submission: s, Plan: plan, Directory: f.config.Directory(), Key: tickets.IdempotencyKey{Route: "POST /v1/tickets", Key: id}}
 }
 
-func (f fixture) submit(t *testing.T, r db.SubmitRequest) string {
+func (f fixture) submit(t *testing.T, r tickets.SubmitRequest) string {
 	t.Helper()
 	_, err := f.store.Submit(t.Context(), r)
 	require.NoError(t, err)
 	return r.Submission.ID
 }
 
-func (f fixture) advance(t *testing.T, id string, decide db.Decide) {
+func (f fixture) advance(t *testing.T, id string, decide tickets.Decide) {
 	t.Helper()
-	_, err := f.store.Advance(t.Context(), db.Ref{ID: id}, decide)
+	_, err := f.store.Advance(t.Context(), tickets.Ref{ID: id}, decide)
 	require.NoError(t, err)
 }
 
@@ -106,10 +108,10 @@ func (f fixture) all(t *testing.T, r ticketlist.Request, query string) (ids []st
 		for _, x := range page.Tickets {
 			ids = append(ids, x.ID)
 		}
-		if page.Next == (db.Cursor{}) {
+		if page.Next == (tickets.Cursor{}) {
 			return ids
 		}
-		r.From = db.Cursor{ID: page.Next.ID} // as the console does
+		r.From = tickets.Cursor{ID: page.Next.ID} // as the console does
 	}
 }
 
@@ -130,7 +132,7 @@ func TestRead(t *testing.T) {
 	f.advance(t, previewed, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.RecordPreview(actor, approvals.Preview{Summary: &approvals.Summary{Title: "Close Acme"}}, now)
 	})
-	first, err := f.store.Ticket(t.Context(), db.Ref{ID: denied})
+	first, err := f.store.Ticket(t.Context(), tickets.Ref{ID: denied})
 	require.NoError(t, err)
 	at := url.QueryEscape(first.CreatedAt.Format(time.RFC3339Nano))
 
@@ -210,9 +212,9 @@ func TestRead(t *testing.T) {
 // history is a store of tickets numbered from n down to 1. Only ticket 1 has a justification.
 type history struct{ n int }
 
-func (history) PersonHistories(context.Context) ([]db.PersonHistory, error) { return nil, nil }
+func (history) PersonHistories(context.Context) ([]auditlog.PersonHistory, error) { return nil, nil }
 
-func (h history) ScanTickets(_ context.Context, f db.Filter, _ db.Narrowing) (out db.Scanned, _ error) {
+func (h history) ScanTickets(_ context.Context, f tickets.Filter, _ tickets.Narrowing) (out tickets.Scanned, _ error) {
 	from := h.n
 	if _, err := fmt.Sscan(f.After.ID, &from); err == nil {
 		from--
@@ -230,7 +232,7 @@ func TestSearchSaysWhereItStoppedAndContinues(t *testing.T) {
 	store, r := history{ticketlist.MaxScan + 10}, ticketlist.Request{Query: parse(t, "q=needle"), Config: &policy.Config{}, Size: 50}
 	page, err := ticketlist.Read(t.Context(), store, r)
 	require.NoError(t, err)
-	require.Equal(t, ticketlist.Page{Next: db.Cursor{ID: "11"}, Partial: true}, page)
+	require.Equal(t, ticketlist.Page{Next: tickets.Cursor{ID: "11"}, Partial: true}, page)
 	r.From = page.Next
 	page, err = ticketlist.Read(t.Context(), store, r)
 	require.NoError(t, err)

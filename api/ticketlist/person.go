@@ -5,14 +5,14 @@ import (
 	"slices"
 	"strings"
 
-	"countersign/db"
+	"countersign/db/auditlog"
 	"countersign/internal/text/fold"
 	"countersign/policy"
 )
 
 // People is the part of [db.Store] that knows the former names of people.
 type People interface {
-	PersonHistories(ctx context.Context) ([]db.PersonHistory, error)
+	PersonHistories(ctx context.Context) ([]auditlog.PersonHistory, error)
 }
 
 // StoredNames returns the sorted names under which tickets and events have a person, also before an entry under people was

@@ -12,6 +12,8 @@ import (
 	"countersign/approvals"
 	"countersign/audit"
 	"countersign/db"
+	"countersign/db/pg"
+	"countersign/db/tickets"
 	"countersign/internal/envelope"
 )
 
@@ -57,7 +59,7 @@ func PoolOf(tb testing.TB, url string) *pgxpool.Pool {
 	if pool := poolOf(tb, url); pool != nil {
 		return pool
 	}
-	pool, err := db.Open(tb.Context(), db.PoolConfig{URL: url, MaxConns: maxConns})
+	pool, err := pg.Open(tb.Context(), pg.PoolConfig{URL: url, MaxConns: maxConns})
 	require.NoError(tb, err, "connect to the test database")
 	tb.Cleanup(pool.Close)
 	return pool
@@ -141,7 +143,7 @@ func Box(tb testing.TB) *envelope.Box {
 }
 
 // Store starts a store on a pool.
-func Store(tb testing.TB, pool *pgxpool.Pool, outbox db.Outbox, change ...func(*db.Config)) *db.Store {
+func Store(tb testing.TB, pool *pgxpool.Pool, outbox tickets.Outbox, change ...func(*db.Config)) *db.Store {
 	tb.Helper()
 	log, err := audit.ParseSigner(CheckpointKey)
 	require.NoError(tb, err)
@@ -170,7 +172,7 @@ func RequireTrail(tb testing.TB, s *db.Store, id string, types ...approvals.Even
 		got, events = append(got, e.Event.Type), append(events, e.Event)
 	}
 	require.Equal(tb, types, got, "types of the events of %s", id)
-	t, err := s.Ticket(tb.Context(), db.Ref{ID: id})
+	t, err := s.Ticket(tb.Context(), tickets.Ref{ID: id})
 	require.NoError(tb, err, "read ticket %s", id)
 	replayed := approvals.Replay(events)
 	require.Equal(tb, t.Folded(), replayed, "the stored ticket %s must equal the replay of its events", id)

@@ -9,7 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"countersign/db"
+	"countersign/db/pg"
 )
 
 const resetTimeout = 30 * time.Second
@@ -56,7 +56,7 @@ func (l *reusable) reset(fingerprint string) error {
 }
 
 // resetSession clears what a test may have left in a session.
-const resetSession = `RESET SESSION AUTHORIZATION; SET ROLE ` + db.AppRole + `; RESET ALL; UNLISTEN *; SELECT pg_advisory_unlock_all()`
+const resetSession = `RESET SESSION AUTHORIZATION; SET ROLE ` + pg.AppRole + `; RESET ALL; UNLISTEN *; SELECT pg_advisory_unlock_all()`
 
 // clean ends all sessions but those of the pool, deletes the rows, and returns the schema's fingerprint. It has a connection
 // of its own, because disabling the triggers makes a connection forget its plans.

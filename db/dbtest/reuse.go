@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
+	"countersign/db/pg"
 )
 
 // reusable is a migrated database and its pool, which tests use in turn. Most of the cost of a test would be creating
@@ -130,7 +130,7 @@ func poolOf(tb testing.TB, url string) *pgxpool.Pool {
 	if l.pool == nil {
 		var err error
 		// The pool outlives the test. With generic plans, each connection plans a statement once.
-		l.pool, err = db.Open(context.Background(), db.PoolConfig{URL: url, MaxConns: maxConns, Generic: true})
+		l.pool, err = pg.Open(context.Background(), pg.PoolConfig{URL: url, MaxConns: maxConns, Generic: true})
 		require.NoError(tb, err, "connect to the test database")
 	}
 	l.poolInUse = true

@@ -8,8 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/callbacks"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
 )
 
 // A test must not see anything that the previous one left.
@@ -36,7 +37,7 @@ func TestReusedDatabaseIsLikeNew(t *testing.T) { //nolint:paralleltest // anothe
 			pool := dbtest.PoolOf(t, url)
 			requireAsNew(t, pool)
 			store := dbtest.Store(t, pool, &dbtest.Outbox{})
-			require.NoError(t, store.NoteServiceEvent(t.Context(), db.EndpointStream("end_1"), db.EndpointEnabled, approvals.Actor{Kind: approvals.ActorCaller, Name: "a"}, nil))
+			require.NoError(t, store.NoteServiceEvent(t.Context(), callbacks.EndpointStream("end_1"), callbacks.EndpointEnabled, approvals.Actor{Kind: approvals.ActorCaller, Name: "a"}, nil))
 			_, err := pool.Exec(t.Context(), test.sql, pgx.QueryExecModeSimpleProtocol)
 			require.NoError(t, err)
 		})
@@ -102,7 +103,7 @@ func requireAsNew(t *testing.T, pool *pgxpool.Pool) {
 		(SELECT count(*) FROM service_events), (SELECT coalesce(last_value, 0) FROM pg_sequences WHERE sequencename = 'service_events_id_seq')`).
 		Scan(&timeout, &role, &locks, &events, &number))
 	require.Equal(t, "30s", timeout)
-	require.Equal(t, db.AppRole, role)
+	require.Equal(t, pg.AppRole, role)
 	require.Zero(t, locks, "locks")
 	require.Zero(t, events, "events")
 	require.Zero(t, number, "the sequence of events")

@@ -18,7 +18,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
+	"countersign/db/pg"
 	"countersign/migrations"
 )
 
@@ -117,7 +117,7 @@ func (m *factory) ensureTemplate(ctx context.Context, conn *pgxpool.Conn) error 
 			return fmt.Errorf("begin the template: %w", err)
 		}
 	}
-	if _, _, err := db.Migrate(ctx, m.url(m.template)); err != nil {
+	if _, _, err := pg.Migrate(ctx, m.url(m.template)); err != nil {
 		return fmt.Errorf("migrate the template: %w", err)
 	}
 	fingerprint, err := readFingerprint(ctx, m.url(m.template))

@@ -10,7 +10,7 @@ import (
 	"countersign/approvals/absence"
 	"countersign/approvals/extid"
 	"countersign/audit"
-	"countersign/db"
+	"countersign/db/reports"
 )
 
 // Approver is one way in which a person could approve under a rule.
@@ -74,7 +74,7 @@ type rule struct {
 
 // Approvers lists who could approve under the settings of a version at a time, in the order of the rules. recorded has the
 // members of Slack user groups at that time, and entered has the absences that people had entered.
-func Approvers(settings []byte, recorded map[string]audit.GroupMembers, at time.Time, entered ...db.EnteredAbsence) ([]Approver, error) {
+func Approvers(settings []byte, recorded map[string]audit.GroupMembers, at time.Time, entered ...reports.EnteredAbsence) ([]Approver, error) {
 	var v version
 	if err := json.Unmarshal(settings, &v); err != nil {
 		return nil, fmt.Errorf("read a version of the configuration: %w", err)
@@ -133,7 +133,7 @@ func newListing(v version, recorded map[string]audit.GroupMembers, at time.Time)
 }
 
 // addAbsences applies the absences that people had entered.
-func (l *listing) addAbsences(delegates map[string]string, entered []db.EnteredAbsence) {
+func (l *listing) addAbsences(delegates map[string]string, entered []reports.EnteredAbsence) {
 	byAccount := make(map[string]approvals.Absence, len(entered))
 	for _, e := range entered {
 		byAccount[e.Account] = approvals.Absence{From: e.From, Until: e.Until}

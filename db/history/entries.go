@@ -6,7 +6,7 @@ import (
 	"iter"
 	"slices"
 
-	"countersign/db"
+	"countersign/db/reports"
 )
 
 // Entry is a version that came into force, compared with the last known one before it, or a time that a restore lost.
@@ -21,7 +21,7 @@ type Entry struct {
 }
 
 // Entries yields an entry for each period, newest first. periods is the start of [Timeline.Changes].
-func Entries(ctx context.Context, from db.ConfigHistory, periods []Period) iter.Seq2[Entry, error] {
+func Entries(ctx context.Context, from reports.ConfigHistory, periods []Period) iter.Seq2[Entry, error] {
 	return func(yield func(Entry, error) bool) {
 		for i, p := range slices.Backward(periods) {
 			entry, err := readEntry(ctx, from, p, periods[:i])
@@ -32,7 +32,7 @@ func Entries(ctx context.Context, from db.ConfigHistory, periods []Period) iter.
 	}
 }
 
-func readEntry(ctx context.Context, from db.ConfigHistory, p Period, earlier []Period) (Entry, error) {
+func readEntry(ctx context.Context, from reports.ConfigHistory, p Period, earlier []Period) (Entry, error) {
 	entry := Entry{Period: p}
 	if p.Lost() {
 		return entry, nil

@@ -6,7 +6,8 @@ import (
 	"time"
 
 	"countersign/audit"
-	"countersign/db"
+	"countersign/db/auditlog"
+	"countersign/db/reports"
 )
 
 // Period is a time in which one version was in force, or a time that a restore lost.
@@ -42,13 +43,13 @@ type Timeline struct {
 }
 
 // Read reads the timeline from the database.
-func Read(ctx context.Context, from db.ConfigHistory) (Timeline, error) {
+func Read(ctx context.Context, from reports.ConfigHistory) (Timeline, error) {
 	events, err := from.Events(ctx)
 	return NewTimeline(events), err
 }
 
-// NewTimeline derives the timeline from the events of [db.ConfigHistory.Events].
-func NewTimeline(events []db.ConfigEvent) Timeline {
+// NewTimeline derives the timeline from the events of [reports.ConfigHistory.Events].
+func NewTimeline(events []reports.ConfigEvent) Timeline {
 	uses, lost := usesOf(events), lostPeriods(events)
 	for _, p := range lost {
 		endUses(uses, p)
@@ -97,7 +98,7 @@ func (t Timeline) Changes() []Period {
 }
 
 // usesOf lists the uses by their start. Release 0.6.0 did not record its processes, so its use ends with the next load.
-func usesOf(events []db.ConfigEvent) (uses []use) {
+func usesOf(events []reports.ConfigEvent) (uses []use) {
 	open := make(map[string]int) // the index in uses, by process
 	end := func(process string, at time.Time, silent bool) {
 		i, found := open[process]
@@ -135,10 +136,10 @@ func usesOf(events []db.ConfigEvent) (uses []use) {
 // lostPeriods lists the times that restores lost. Each lasts from the last activity in the old copy of the database until
 // a process records its version in the new one. A restart of Postgres looks the same, so only the last new copy before a
 // restore stop counts. That stop can come much later, when an operator runs restore --in-place.
-func lostPeriods(events []db.ConfigEvent) (lost []Period) {
+func lostPeriods(events []reports.ConfigEvent) (lost []Period) {
 	var gaps []Period // one for each new copy
 	var stops []time.Time
-	var last db.DatabaseState
+	var last auditlog.DatabaseState
 	for i, e := range events {
 		state := e.Data.Database
 		if state == nil {

@@ -8,21 +8,21 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/invariants"
+	"countersign/db/tickets"
 )
 
 func TestAccountThatCountedTwiceIsAWarningAndStillVerifies(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
 	id := approvals.TicketID(uuid.Must(uuid.NewV7()))
-	_, err := w.store.Submit(t.Context(), db.SubmitRequest{
+	_, err := w.store.Submit(t.Context(), tickets.SubmitRequest{
 		Submission: approvals.Submission{ID: id, Caller: "payroll-bot", Call: approvals.Call{Upstream: "billing", Method: "POST", Path: "/refunds"}},
 		Plan: approvals.Plan{
 			Rule: "pair", Action: approvals.ActionApprove, PolicyDigest: "p", UpstreamDigest: "u", ExpiresIn: time.Hour, ExecuteWithin: time.Hour,
 			Stages: []approvals.Stage{{Name: "pair", Denials: 1, Need: []approvals.ApproverSet{{From: []string{"security"}, Approvals: 2}}}},
 		},
-		Directory: directory, Key: db.IdempotencyKey{Route: "POST /v1/tickets", Key: id},
+		Directory: directory, Key: tickets.IdempotencyKey{Route: "POST /v1/tickets", Key: id},
 	})
 	require.NoError(t, err)
 	for _, name := range []string{"ana", "bo"} {

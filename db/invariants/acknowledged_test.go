@@ -8,7 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/audit"
-	"countersign/db"
+	"countersign/db/auditlog"
 	"countersign/db/dbtest"
 	"countersign/db/invariants"
 )
@@ -34,7 +34,7 @@ func TestE2EAcknowledgementCoversOnlyItsEvent(t *testing.T) {
 				FROM audit_events WHERE ticket_id = $1`, w.open)
 			w.sql(`UPDATE tickets SET version = 2, head_hash = (SELECT hash FROM audit_events WHERE ticket_id = $1 AND seq = 2) WHERE id = $1`, w.open)
 			require.Equal(t, map[invariants.Promise]int64{invariants.Forged: 2}, w.check(0).Counts, "its signature, and its place")
-			require.NoError(t, db.Acknowledge(t.Context(), dbtest.PoolOf(t, w.url), dbtest.Signer(t), nil, audit.Position{Stream: w.open, Seq: 2},
+			require.NoError(t, auditlog.Acknowledge(t.Context(), dbtest.PoolOf(t, w.url), dbtest.Signer(t), nil, audit.Position{Stream: w.open, Seq: 2},
 				approvals.Actor{Kind: approvals.ActorPerson, Name: "ana"}, "a stolen login"))
 			w.advance(w.open, cancel)
 			w.sql(c.harm, w.open)

@@ -7,8 +7,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/audit"
-	"countersign/db"
 	"countersign/db/invariants"
+	"countersign/db/slackstate"
+	"countersign/db/tickets"
 )
 
 func TestE2EBatchesAreChecked(t *testing.T) {
@@ -16,11 +17,11 @@ func TestE2EBatchesAreChecked(t *testing.T) {
 	w := setup(t)
 	first, second := w.submitWithGrants(), w.submitWithGrants()
 	for _, id := range []string{first, second} {
-		ticket, err := w.store.Ticket(t.Context(), db.Ref{ID: id})
+		ticket, err := w.store.Ticket(t.Context(), tickets.Ref{ID: id})
 		require.NoError(t, err)
-		require.NoError(t, w.store.JoinBatches(t.Context(), []db.BatchCard{{
-			Card: db.NewCard{TicketID: id, Channel: "C1", Digest: ticket.Digest}, Key: "key",
-			Post: db.Post{Name: id, TicketID: id, Kind: db.PostCard, Destination: "C1", Priority: 2},
+		require.NoError(t, w.store.JoinBatches(t.Context(), []slackstate.BatchCard{{
+			Card: slackstate.NewCard{TicketID: id, Channel: "C1", Digest: ticket.Digest}, Key: "key",
+			Post: slackstate.Post{Name: id, TicketID: id, Kind: slackstate.PostCard, Destination: "C1", Priority: 2},
 		}}))
 	}
 	w.sign()

@@ -8,7 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/audit"
-	"countersign/db"
+	"countersign/db/reports"
 )
 
 // budgetUse reads a ticket's use of its budget. It returns the amount, what was used before it in the window $4,
@@ -27,7 +27,7 @@ const budgetUse = `SELECT u.amount::text, (u.total - u.amount - earliest.total +
 
 // budget checks that a ticket which a budget allowed was counted with its signed amount, and stayed within the limit.
 // Uses are deleted after their window, so only recent tickets must have one.
-func (x *checker) budget(ctx context.Context, tx pgx.Tx, trail db.Trail) error {
+func (x *checker) budget(ctx context.Context, tx pgx.Tx, trail reports.Trail) error {
 	t := trail.Ticket
 	if t.Plan.Budget == nil {
 		return nil

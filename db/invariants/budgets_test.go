@@ -8,21 +8,21 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 )
 
 // spend submits an amount against a budget of 100 per hour.
 func (w *world) spend(caller, amount string) string {
 	w.Helper()
 	id := approvals.TicketID(uuid.Must(uuid.NewV7()))
-	res, err := w.store.Submit(w.Context(), db.SubmitRequest{
+	res, err := w.store.Submit(w.Context(), tickets.SubmitRequest{
 		Submission: approvals.Submission{ID: id, Caller: caller, Call: approvals.Call{Upstream: "billing", Method: "POST", Path: "/refunds"}},
 		Candidates: []approvals.Plan{{
 			Rule: "small", Action: approvals.ActionAllow, PolicyDigest: "p", UpstreamDigest: "u", ExpiresIn: time.Hour, ExecuteWithin: time.Hour,
 			Budget: &approvals.Budget{Rule: "small", Sum: "body.amount", Max: "100", Per: time.Hour, Amount: amount},
 		}},
 		Plan:      approvals.Plan{Action: approvals.ActionDeny},
-		Directory: directory, Key: db.IdempotencyKey{Route: "POST /v1/tickets", Key: id},
+		Directory: directory, Key: tickets.IdempotencyKey{Route: "POST /v1/tickets", Key: id},
 	})
 	require.NoError(w, err)
 	require.Equal(w, approvals.Approved, res.Ticket.State)

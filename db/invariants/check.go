@@ -13,7 +13,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/audit"
-	"countersign/db"
+	"countersign/db/auditlog"
+	"countersign/db/reports"
 	"countersign/internal/concurrency/parallel"
 	"countersign/internal/envelope"
 )
@@ -93,7 +94,7 @@ func Check(ctx context.Context, pool *pgxpool.Pool, c Config) (Report, error) {
 // loadAcknowledgements reads the operators' acknowledgements of invalid events.
 func (x *checker) loadAcknowledgements(ctx context.Context) error {
 	return x.inSnapshot(ctx, func(tx pgx.Tx) (err error) {
-		x.known, err = db.Acknowledgements(ctx, tx, x.c.Keys, "")
+		x.known, err = auditlog.Acknowledgements(ctx, tx, x.c.Keys, "")
 		return err
 	})
 }
@@ -166,14 +167,14 @@ func (x *checker) page(ctx context.Context, p page) checkedPage {
 	part := &checker{c: x.c, pool: x.pool, known: x.known, report: Report{Counts: make(map[Promise]int64)}}
 	err := x.inSnapshot(ctx, func(tx pgx.Tx) error {
 		for after := p.after; after < p.to; { // a page gains the tickets that commit after it was chosen
-			trails, err := db.Trails(ctx, tx, x.c.Box, after, pageSize)
+			trails, err := reports.Trails(ctx, tx, x.c.Box, after, pageSize)
 			if err != nil {
 				return err
 			}
 			if after = lastID; len(trails) == pageSize {
 				after = trails[pageSize-1].Ticket.ID
 			}
-			for _, t := range slices.DeleteFunc(trails, func(t db.Trail) bool { return t.Ticket.ID > p.to }) {
+			for _, t := range slices.DeleteFunc(trails, func(t reports.Trail) bool { return t.Ticket.ID > p.to }) {
 				part.report.Tickets++
 				part.report.Events += int64(len(t.Entries))
 				part.trail(t)

@@ -11,8 +11,12 @@ import (
 	"countersign/approvals"
 	"countersign/audit"
 	"countersign/db"
+	"countersign/db/auditlog"
 	"countersign/db/dbtest"
 	"countersign/db/invariants"
+	"countersign/db/pg"
+	"countersign/db/retention"
+	"countersign/db/tickets"
 	"countersign/jobs/ledger"
 )
 
@@ -60,7 +64,7 @@ func (w *world) submit(expires time.Duration) string {
 
 func (w *world) begin(id uuid.UUID, expires time.Duration) string {
 	w.Helper()
-	res, err := w.store.Submit(w.Context(), db.SubmitRequest{
+	res, err := w.store.Submit(w.Context(), tickets.SubmitRequest{
 		Submission: approvals.Submission{
 			ID: approvals.TicketID(id), Caller: "payroll-bot", Call: approvals.Call{Upstream: "billing", Method: "DELETE", Path: "/customers/42", Body: []byte(`{}`)},
 			Callback: &approvals.Callback{URL: "https://hooks.example.com/x"},
@@ -71,16 +75,16 @@ func (w *world) begin(id uuid.UUID, expires time.Duration) string {
 				Name: "security", Denials: 1, Need: []approvals.ApproverSet{{From: []string{"security"}, Approvals: 1}},
 			}},
 		},
-		Directory: directory, Key: db.IdempotencyKey{Route: "POST /v1/tickets", Key: approvals.TicketID(id)},
+		Directory: directory, Key: tickets.IdempotencyKey{Route: "POST /v1/tickets", Key: approvals.TicketID(id)},
 	})
 	require.NoError(w, err)
 	return res.Ticket.ID
 }
 
 // advance applies a verb to a ticket. The verb may be one that the domain lacks.
-func (w *world) advance(id string, verb db.Decide) {
+func (w *world) advance(id string, verb tickets.Decide) {
 	w.Helper()
-	_, err := w.store.Advance(w.Context(), db.Ref{ID: id}, verb)
+	_, err := w.store.Advance(w.Context(), tickets.Ref{ID: id}, verb)
 	require.NoError(w, err)
 }
 
@@ -110,17 +114,17 @@ func (w *world) send(id string) {
 // sign adds all events to the log and signs it.
 func (w *world) sign() {
 	w.Helper()
-	as := func(role string) *db.Log {
-		pool, err := db.Open(w.Context(), db.PoolConfig{URL: w.url, Role: role, MaxConns: 2})
+	as := func(role string) *auditlog.Log {
+		pool, err := pg.Open(w.Context(), pg.PoolConfig{URL: w.url, Role: role, MaxConns: 2})
 		require.NoError(w, err)
 		w.Cleanup(pool.Close)
-		return db.NewLog(pool, nil)
+		return auditlog.NewLog(pool, nil)
 	}
-	_, err := as(db.IntegratorRole).Integrate(w.Context(), dbtest.Keyring(w), 1000)
+	_, err := as(pg.IntegratorRole).Integrate(w.Context(), dbtest.Keyring(w), 1000)
 	require.NoError(w, err)
 	key, err := audit.ParseSigner(dbtest.CheckpointKey)
 	require.NoError(w, err)
-	signer, err := ledger.NewSigner(ledger.SignerConfig{Log: as(db.SignerRole), Key: key, EventKeys: []audit.PublicKey{dbtest.Keyring(w)[dbtest.Signer(w).ID()]}})
+	signer, err := ledger.NewSigner(ledger.SignerConfig{Log: as(pg.SignerRole), Key: key, EventKeys: []audit.PublicKey{dbtest.Keyring(w)[dbtest.Signer(w).ID()]}})
 	require.NoError(w, err)
 	require.NoError(w, signer.Round(w.Context()))
 }
@@ -172,11 +176,11 @@ func TestE2ERetentionIsNoFinding(t *testing.T) {
 	w.sql(`UPDATE tickets SET callback_state = 'delivered', finished_at = finished_at - interval '1 day' WHERE id = $1`, old)
 	w.sign()
 	pool := dbtest.PoolOf(t, w.url)
-	_, due, err := db.Retain(t.Context(), pool, dbtest.Signer(t), time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC), approvals.Actor{Kind: approvals.ActorPerson, Name: "vera"})
+	_, due, err := retention.Retain(t.Context(), pool, dbtest.Signer(t), time.Date(2025, 1, 1, 0, 0, 0, 0, time.UTC), approvals.Actor{Kind: approvals.ActorPerson, Name: "vera"})
 	require.NoError(t, err)
 	require.True(t, due)
 	w.sign()
-	_, err = db.DeleteRetained(t.Context(), pool, nil)
+	_, err = retention.DeleteRetained(t.Context(), pool, nil)
 	require.NoError(t, err)
 	var left int
 	require.NoError(t, pool.QueryRow(t.Context(), `SELECT count(*) FROM audit_leaves WHERE stream = $1`, old).Scan(&left))

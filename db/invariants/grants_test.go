@@ -9,21 +9,21 @@ import (
 
 	"countersign/approvals"
 	"countersign/audit"
-	"countersign/db"
 	"countersign/db/invariants"
+	"countersign/db/tickets"
 )
 
 func (w *world) submitWithGrants() string {
 	w.Helper()
 	id := approvals.TicketID(uuid.Must(uuid.NewV7()))
-	_, err := w.store.Submit(w.Context(), db.SubmitRequest{
+	_, err := w.store.Submit(w.Context(), tickets.SubmitRequest{
 		Submission: approvals.Submission{ID: id, Caller: "payroll-bot", Call: approvals.Call{Upstream: "billing", Method: "POST", Path: "/refunds"}},
 		Plan: approvals.Plan{
 			Rule: "refund", Action: approvals.ActionApprove, PolicyDigest: "p", UpstreamDigest: "u", ExpiresIn: time.Hour, ExecuteWithin: time.Hour,
 			Stages: []approvals.Stage{{Name: "security", Denials: 1, Need: []approvals.ApproverSet{{From: []string{"security"}, Approvals: 1}}}},
 			Grants: &approvals.GrantOffer{MaxDuration: time.Hour, MaxCalls: 5},
 		},
-		Directory: directory, Key: db.IdempotencyKey{Route: "POST /v1/tickets", Key: id},
+		Directory: directory, Key: tickets.IdempotencyKey{Route: "POST /v1/tickets", Key: id},
 	})
 	require.NoError(w, err)
 	return id

@@ -9,7 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"countersign/audit"
-	"countersign/db"
+	"countersign/db/auditlog"
 )
 
 // lastCheckpoints is how many checkpoints are checked. Each covers the whole log before it. Only countersign audit
@@ -26,11 +26,11 @@ func (x *checker) log(ctx context.Context) error {
 		return err
 	}
 	var tree audit.Tree
-	size, err := db.NewLog(x.pool, nil).Size(ctx)
+	size, err := auditlog.NewLog(x.pool, nil).Size(ctx)
 	if err != nil {
 		return err
 	}
-	err = db.EachLeaf(ctx, x.pool, size, func(index int64, leaf []byte) error {
+	err = auditlog.EachLeaf(ctx, x.pool, size, func(index int64, leaf []byte) error {
 		if index != tree.Size() {
 			return fmt.Errorf("%w: there is no leaf %d", audit.ErrTree, tree.Size())
 		}

@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"countersign/audit"
-	"countersign/db"
+	"countersign/db/reports"
 	"countersign/db/riversql"
 )
 
@@ -84,7 +84,7 @@ func (x *checker) logPositions(ctx context.Context, tx pgx.Tx, after, to string)
 // stuck reports unfinished tickets that have no work scheduled.
 func (x *checker) stuck(ctx context.Context) error {
 	return x.inSnapshot(ctx, func(tx pgx.Tx) error {
-		stuck, err := db.Stuck(ctx, tx, x.c.Grace, x.c.MaxFindings)
+		stuck, err := reports.Stuck(ctx, tx, x.c.Grace, x.c.MaxFindings)
 		for _, id := range slices.Sorted(maps.Keys(stuck)) {
 			x.found(Lost, id, "%s", stuck[id])
 		}

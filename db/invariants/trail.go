@@ -7,11 +7,11 @@ import (
 
 	"countersign/approvals"
 	"countersign/audit"
-	"countersign/db"
+	"countersign/db/reports"
 )
 
 // trail checks a ticket's events, and compares its rows with them.
-func (x *checker) trail(t db.Trail) {
+func (x *checker) trail(t reports.Trail) {
 	id := t.Ticket.ID
 	x.leaks(id, t.Entries)
 	genuine, err := audit.VerifyAnswered(id, t.Entries, x.c.Keys, x.known)
@@ -50,7 +50,7 @@ func (x *checker) trail(t db.Trail) {
 }
 
 // compareRows compares a ticket's rows with the replay of its events.
-func (x *checker) compareRows(t db.Trail, replayed approvals.Ticket) {
+func (x *checker) compareRows(t reports.Trail, replayed approvals.Ticket) {
 	rows := t.Ticket.Folded()
 	switch last := t.Entries[len(t.Entries)-1]; {
 	case rows.Version != replayed.Version || t.Ticket.Head != last.Hash:
@@ -74,7 +74,7 @@ func difference(a, b approvals.Ticket) string {
 }
 
 // contents checks that the stored call is the one that was approved. It skips a shredded call, which cannot be sent.
-func (x *checker) contents(t db.Trail) {
+func (x *checker) contents(t reports.Trail) {
 	switch {
 	case t.Sealed != nil:
 		x.found(audit.Altered, t.Ticket.ID, "its stored call cannot be decrypted")

@@ -4,14 +4,14 @@ import (
 	"context"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/form"
 	"countersign/policy"
 )
 
 // ResultStore reads the responses of tickets.
 type ResultStore interface {
-	Result(ctx context.Context, ref db.Ref) (approvals.Result, error)
+	Result(ctx context.Context, ref tickets.Ref) (approvals.Result, error)
 }
 
 // FormAnswer returns what a form tells a person about the response to its call. It is zero if there is no response.
@@ -24,7 +24,7 @@ func FormAnswer(ctx context.Context, store ResultStore, config *policy.Config, p
 	if shown.Text == nil {
 		return out, nil
 	}
-	response, err := store.Result(ctx, db.Ref{ID: t.ID})
+	response, err := store.Result(ctx, tickets.Ref{ID: t.ID})
 	switch code := approvals.ErrorCode(err); {
 	case code == approvals.CodeNotFound, code == approvals.CodeShredded: // it was erased after the ticket was read
 		return form.Answer{}, nil

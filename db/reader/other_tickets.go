@@ -4,7 +4,7 @@ import (
 	"context"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/call/display"
 	"countersign/internal/call/unique"
 )
@@ -20,7 +20,7 @@ func (r otherTickets) ticket(ctx context.Context, id string) (approvals.Ticket, 
 	if t, known := r.read[id]; known {
 		return t, nil
 	}
-	t, err := r.Store.Ticket(ctx, db.Ref{ID: id})
+	t, err := r.Store.Ticket(ctx, tickets.Ref{ID: id})
 	if err != nil && approvals.ErrorCode(err) != approvals.CodeNotFound {
 		return t, err
 	}

@@ -9,7 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/approvals/story"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/call/briefing"
 	"countersign/internal/call/repeat"
 	"countersign/internal/deadline"
@@ -20,7 +20,7 @@ import (
 type BriefingStore interface {
 	EventStore
 	Histories(ctx context.Context, config *policy.Config, tickets ...approvals.Ticket) (map[string]repeat.History, error)
-	Ticket(ctx context.Context, ref db.Ref) (approvals.Ticket, error)
+	Ticket(ctx context.Context, ref tickets.Ref) (approvals.Ticket, error)
 	RejectedSince() map[string]time.Time
 	SetBack() time.Time
 }
@@ -133,7 +133,7 @@ func (r Reader) replaced(ctx context.Context, t approvals.Ticket) (*approvals.Ti
 
 // TicketStore reads a ticket with its call.
 type TicketStore interface {
-	Ticket(ctx context.Context, ref db.Ref) (approvals.Ticket, error)
+	Ticket(ctx context.Context, ref tickets.Ref) (approvals.Ticket, error)
 }
 
 // Replaced returns the ticket that t superseded, if there is one. A ticket that retention has deleted counts as shredded.
@@ -141,7 +141,7 @@ func Replaced(ctx context.Context, store TicketStore, t approvals.Ticket) ([]app
 	if t.Supersedes == "" {
 		return nil, nil
 	}
-	old, err := store.Ticket(ctx, db.Ref{ID: t.Supersedes})
+	old, err := store.Ticket(ctx, tickets.Ref{ID: t.Supersedes})
 	switch {
 	case approvals.ErrorCode(err) == approvals.CodeNotFound:
 		old = approvals.Ticket{ID: t.Supersedes, ShreddedAt: t.CreatedAt}
@@ -153,7 +153,7 @@ func Replaced(ctx context.Context, store TicketStore, t approvals.Ticket) ([]app
 
 // EventStore reads a ticket's events.
 type EventStore interface {
-	Events(ctx context.Context, ref db.Ref, after int64, limit int) ([]approvals.Event, error)
+	Events(ctx context.Context, ref tickets.Ref, after int64, limit int) ([]approvals.Event, error)
 }
 
 // eventPage is the page size for reading events.
@@ -162,7 +162,7 @@ const eventPage = 500
 // ClosedQuestions returns a ticket's closed questions, oldest first. One that a decision or the ticket's end closed has no answer.
 func ClosedQuestions(ctx context.Context, store EventStore, t approvals.Ticket) (out []approvals.Question, err error) {
 	for after, answers, more := int64(0), 0, t.Questions > 0; more; {
-		events, err := store.Events(ctx, db.Ref{ID: t.ID}, after, eventPage)
+		events, err := store.Events(ctx, tickets.Ref{ID: t.ID}, after, eventPage)
 		if err != nil {
 			return nil, err
 		}

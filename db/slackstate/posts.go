@@ -258,10 +258,6 @@ const duePosts = `WITH RECURSIVE rooms (room) AS (
 		ORDER BY priority, created_at, seq, name LIMIT $1) next
 	ORDER BY priority, created_at, seq, name LIMIT $2`
 
-func (s *Store) posts(ctx context.Context, which string, args ...any) ([]Post, error) {
-	return readPosts(ctx, s.pool, `SELECT `+postColumns+` FROM slack_outbox `+which, args...)
-}
-
 func readPosts(ctx context.Context, pool *pgxpool.Pool, sql string, args ...any) ([]Post, error) {
 	return pg.All(ctx, pool, "list posts", scanPost, sql, args...)
 }

@@ -8,7 +8,7 @@ import (
 	"slices"
 	"time"
 
-	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/internal/slack/webapi"
 	"countersign/policy"
 )
@@ -87,7 +87,7 @@ func (s *Source) refreshChanged(ctx context.Context, n notice) {
 	case s.cache.fresh(n.key, MaxAge): // it was fetched in the meantime
 	case n.key.kind == ofGroup:
 		if err = s.fetchOne(ctx, n.key); err != nil {
-			err = errors.Join(err, s.store.OutdateSlackFact(ctx, db.SlackGroups, n.key.id))
+			err = errors.Join(err, s.store.OutdateSlackFact(ctx, slackstate.SlackGroups, n.key.id))
 		}
 	case slices.Contains(s.watched(), n.key.id), s.mayBeRequester(n.key.id):
 		err = s.refreshChangedUser(ctx, n)
@@ -124,5 +124,5 @@ func (s *Source) refreshChangedUser(ctx context.Context, n notice) (err error) {
 	if user.Deleted { // other processes may not have read that yet, and they load only recent facts
 		return err
 	}
-	return errors.Join(err, s.store.OutdateSlackFact(ctx, db.SlackUsers, id))
+	return errors.Join(err, s.store.OutdateSlackFact(ctx, slackstate.SlackUsers, id))
 }

@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/internal/slack/webapi"
 )
 
@@ -42,7 +42,7 @@ func (s *Source) Channel(ctx context.Context, name string) (webapi.ConversationF
 		return got.result()
 	}
 	before := s.c.Now()
-	rows, err := s.store.SlackFacts(ctx, db.SlackChannels, []string{name})
+	rows, err := s.store.SlackFacts(ctx, slackstate.SlackChannels, []string{name})
 	if err != nil {
 		return webapi.ConversationFacts{}, err
 	}
@@ -84,7 +84,7 @@ func (s *Source) fetchChannel(ctx context.Context, name string) error {
 		return err
 	}
 	s.channels.Add(name, cachedChannel{facts: facts, at: fetchedAt})
-	if err := s.store.PutSlackFacts(ctx, db.SlackChannels, s.c.Now, []db.SlackFact{row(name, facts, fetchedAt)}); err != nil {
+	if err := s.store.PutSlackFacts(ctx, slackstate.SlackChannels, s.c.Now, []slackstate.SlackFact{row(name, facts, fetchedAt)}); err != nil {
 		s.c.Logger.WarnContext(ctx, "cannot store Slack channel data", slog.Any("error", err))
 	}
 	return nil
@@ -116,7 +116,7 @@ func (s *Source) ChannelChanged(ctx context.Context, id string) error {
 			s.lookups.Forget("channel " + name)
 		}
 	}
-	return s.store.OutdateSlackFact(ctx, db.SlackChannels, id)
+	return s.store.OutdateSlackFact(ctx, slackstate.SlackChannels, id)
 }
 
 func (x cachedChannel) fresh(now time.Time) bool {

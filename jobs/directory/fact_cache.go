@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/sessions"
 	"countersign/policy"
 )
 
@@ -116,7 +116,7 @@ func (c *factCache) add(users []fact[policy.SlackUser], groups []fact[policy.Sla
 }
 
 // setLinks replaces the current and the former links, and reports whether they changed.
-func (c *factCache) setLinks(links map[string]string, confirmed map[string]db.SlackLink) (changed bool) {
+func (c *factCache) setLinks(links map[string]string, confirmed map[string]sessions.SlackLink) (changed bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	next := *c.current.Load()

@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"countersign/db"
 	"countersign/db/durable"
+	"countersign/db/slackstate"
 	"countersign/internal/slack/webapi"
 	"countersign/policy"
 )
@@ -96,7 +96,7 @@ func groupOf(id string, all []webapi.GroupFacts) policy.SlackGroup {
 func (s *Source) save(ctx context.Context, fetchedAt time.Time, users []policy.SlackUser, groups []policy.SlackGroup) {
 	at := fetchedAt.UTC().Round(0)
 	var newUsers []fact[policy.SlackUser]
-	var userRows, groupRows []db.SlackFact
+	var userRows, groupRows []slackstate.SlackFact
 	for _, u := range users {
 		u.ReadAt = at
 		newUsers = append(newUsers, fact[policy.SlackUser]{u, fetchedAt})
@@ -109,7 +109,7 @@ func (s *Source) save(ctx context.Context, fetchedAt time.Time, users []policy.S
 		groupRows = append(groupRows, row(g.ID, g, fetchedAt))
 	}
 	s.publish(newUsers, newGroups)
-	err := errors.Join(s.store.PutSlackFacts(ctx, db.SlackUsers, s.c.Now, userRows), s.store.PutSlackFacts(ctx, db.SlackGroups, s.c.Now, groupRows))
+	err := errors.Join(s.store.PutSlackFacts(ctx, slackstate.SlackUsers, s.c.Now, userRows), s.store.PutSlackFacts(ctx, slackstate.SlackGroups, s.c.Now, groupRows))
 	if err != nil {
 		s.c.Logger.WarnContext(ctx, "cannot store Slack user and group data", slog.Any("error", err))
 	}
@@ -122,9 +122,9 @@ func (s *Source) publish(users []fact[policy.SlackUser], groups []fact[policy.Sl
 	}
 }
 
-func row(id string, facts any, fetchedAt time.Time) db.SlackFact {
+func row(id string, facts any, fetchedAt time.Time) slackstate.SlackFact {
 	raw, _ := json.Marshal(facts) // these structs always marshal
-	return db.SlackFact{Key: id, Facts: raw, ReadAt: fetchedAt}
+	return slackstate.SlackFact{Key: id, Facts: raw, ReadAt: fetchedAt}
 }
 
 // loadStored loads the stored facts that are no older than within. Zero loads all.
@@ -134,11 +134,11 @@ func (s *Source) loadStored(ctx context.Context, within time.Duration) error {
 	}
 	before := s.c.Now()
 	facts := durable.Unconfirmed(ctx) // they are copies of Slack's data, so a failover cannot make them false
-	users, err := s.store.RecentSlackFacts(facts, db.SlackUsers, within)
+	users, err := s.store.RecentSlackFacts(facts, slackstate.SlackUsers, within)
 	if err != nil {
 		return err
 	}
-	groups, err := s.store.RecentSlackFacts(facts, db.SlackGroups, within)
+	groups, err := s.store.RecentSlackFacts(facts, slackstate.SlackGroups, within)
 	if err != nil {
 		return err
 	}
@@ -186,11 +186,11 @@ func (s *Source) loadKeys(ctx context.Context, need []key) error {
 		}
 	}
 	before := s.c.Now()
-	userRows, err := s.storedFacts(ctx, db.SlackUsers, users)
+	userRows, err := s.storedFacts(ctx, slackstate.SlackUsers, users)
 	if err != nil {
 		return err
 	}
-	groupRows, err := s.storedFacts(ctx, db.SlackGroups, groups)
+	groupRows, err := s.storedFacts(ctx, slackstate.SlackGroups, groups)
 	if err != nil {
 		return err
 	}
@@ -198,7 +198,7 @@ func (s *Source) loadKeys(ctx context.Context, need []key) error {
 	return nil
 }
 
-func (s *Source) storedFacts(ctx context.Context, kind db.SlackFacts, ids []string) ([]db.SlackFact, error) {
+func (s *Source) storedFacts(ctx context.Context, kind slackstate.SlackFacts, ids []string) ([]slackstate.SlackFact, error) {
 	if len(ids) == 0 {
 		return nil, nil
 	}
@@ -206,13 +206,13 @@ func (s *Source) storedFacts(ctx context.Context, kind db.SlackFacts, ids []stri
 }
 
 // cacheRows caches stored rows. before is a time before the query, so the facts never appear newer than they are.
-func (s *Source) cacheRows(before time.Time, users, groups []db.SlackFact) {
+func (s *Source) cacheRows(before time.Time, users, groups []slackstate.SlackFact) {
 	s.publish(factsOf(before, users, func(u *policy.SlackUser) (string, *time.Time) { return u.ID, &u.ReadAt }),
 		factsOf(before, groups, func(g *policy.SlackGroup) (string, *time.Time) { return g.ID, &g.ReadAt }))
 }
 
 // factsOf decodes rows. It skips a row that is invalid or does not match its key, so that fact is fetched again.
-func factsOf[T any](before time.Time, rows []db.SlackFact, parts func(*T) (string, *time.Time)) []fact[T] {
+func factsOf[T any](before time.Time, rows []slackstate.SlackFact, parts func(*T) (string, *time.Time)) []fact[T] {
 	var out []fact[T]
 	for _, r := range rows {
 		var value T

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/sessions"
 	"countersign/jobs/directory"
 	"countersign/policy"
 )
@@ -31,7 +31,7 @@ func TestUnlinkedAccountIsNotEnrolledAsASecondPerson(t *testing.T) {
 			s := w.source()
 			require.Equal(t, []string{"ana", "slack:U0FAY"}, oncall(click(s)))
 
-			require.NoError(t, w.store.OfferSlackLink(t.Context(), db.SlackAccount{User: "U0FAY", Team: "T0EMULATOR"}, make([]byte, 32), time.Hour))
+			require.NoError(t, w.store.OfferSlackLink(t.Context(), sessions.SlackAccount{User: "U0FAY", Team: "T0EMULATOR"}, make([]byte, 32), time.Hour))
 			link, err := w.store.LinkSlack(t.Context(), make([]byte, 32), "eve", "eve@example.com", inConsole("eve"))
 			require.NoError(t, err)
 			require.Equal(t, []string{"ana", "slack:U0FAY"}, oncall(click(s)), "an unconfirmed claim takes no one's vote")
@@ -54,7 +54,7 @@ func TestUnlinkedAccountIsNotEnrolledAsASecondPerson(t *testing.T) {
 func TestRevokedPasskeyIsKnownBeforeACallIsSent(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	key, err := w.store.AddPasskey(t.Context(), db.Passkey{Person: "bo", Label: "key", CredentialID: []byte("1"), Credential: []byte(`{}`)}, inConsole("bo"))
+	key, err := w.store.AddPasskey(t.Context(), sessions.Passkey{Person: "bo", Label: "key", CredentialID: []byte("1"), Credential: []byte(`{}`)}, inConsole("bo"))
 	require.NoError(t, err)
 	require.NoError(t, w.store.ConfirmPasskey(t.Context(), key.ID, inConsole("dora")))
 	withoutSlack := func(c *directory.Config) {

@@ -12,8 +12,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/slackstate"
 	"countersign/internal/slack/webapi"
 	"countersign/jobs/directory"
 	"countersign/slack/emulator"
@@ -309,7 +309,7 @@ func TestUnusedCacheEntriesAreDroppedAfterAMonth(t *testing.T) {
 	require.NoError(t, err)
 	w.run(w.source())
 	dbtest.Eventually(w.t, "it is dropped", func() bool {
-		rows, err := w.store.SlackFacts(t.Context(), db.SlackUsers, []string{"U0GIL"})
+		rows, err := w.store.SlackFacts(t.Context(), slackstate.SlackUsers, []string{"U0GIL"})
 		require.NoError(t, err)
 		return len(rows) == 0
 	})

@@ -19,6 +19,7 @@ import (
 	"countersign/approvals/absence"
 	"countersign/db"
 	"countersign/db/durable"
+	"countersign/db/sessions"
 	"countersign/internal/deadline"
 	"countersign/internal/lru"
 	"countersign/internal/slack/webapi"
@@ -71,8 +72,8 @@ type Source struct {
 	reloads chan struct{}
 
 	revoked    durable.Poller[map[string]bool]
-	links      durable.Poller[[]db.SlackLink]
-	everLinked durable.Poller[map[string]db.SlackLink]
+	links      durable.Poller[[]sessions.SlackLink]
+	everLinked durable.Poller[map[string]sessions.SlackLink]
 	absences   durable.Poller[map[string]absence.Dates]
 
 	joining sync.Mutex // serialises rebuilding joined

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/internal/slack/webapi"
 )
 
@@ -21,7 +22,7 @@ func (s tokenStore) SlackTokens(ctx context.Context, app string) (webapi.SealedT
 
 // PutSlackTokens implements [webapi.TokenStore].
 func (s tokenStore) PutSlackTokens(ctx context.Context, app string, t webapi.SealedTokens, before []byte) (bool, error) {
-	return s.store.PutSlackTokens(ctx, app, db.SlackTokens(t), before)
+	return s.store.PutSlackTokens(ctx, app, slackstate.SlackTokens(t), before)
 }
 
 // HoldLease implements [webapi.TokenStore].

@@ -11,7 +11,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/audit"
-	"countersign/db"
+	"countersign/db/execution"
 	"countersign/internal/egress"
 	"countersign/internal/incident"
 	"countersign/jobs/upstream"
@@ -30,7 +30,7 @@ const (
 type Admission struct {
 	stopped context.Context //nolint:containedctx // ends when Stop cancels the running calls
 	// Release frees the place and gives it to a queued ticket. It works even if the client has left.
-	Release func(db.CallHealth)
+	Release func(execution.CallHealth)
 }
 
 // Admit applies the limits to a call without a ticket. Call Release even after an error.
@@ -39,10 +39,10 @@ func (e *Executor) Admit(ctx context.Context, config *policy.Config, upstream, c
 	leave, ok := e.enterDirect(ctx, stop, e.accessShares, upstream)
 	if !ok {
 		stop()
-		return Admission{Release: func(db.CallHealth) {}}, accesscall.ErrBusy
+		return Admission{Release: func(execution.CallHealth) {}}, accesscall.ErrBusy
 	}
 	slot, err := e.Sender.Admit(ctx, config, upstream, caller)
-	return Admission{stopped: stopped, Release: func(health db.CallHealth) {
+	return Admission{stopped: stopped, Release: func(health execution.CallHealth) {
 		defer stop()
 		defer leave()
 		if e.Sender.Release(stopped, slot, health) {
@@ -56,7 +56,7 @@ type accessCall struct {
 	Admission
 	e       *Executor
 	request accesscall.Request
-	record  db.Access
+	record  execution.Access
 	sink    accesscall.Sink
 	began   time.Time
 	ended   sync.Once
@@ -65,18 +65,18 @@ type accessCall struct {
 // BeginAccess admits a call that gets no ticket, and commits its access record. It waits a few seconds for the limits of
 // the upstream and the caller.
 //
-// Errors: a *db.NoRoomError, and those of [db.Store.RecordAccess]. It also fails while this process is stopping or full.
+// Errors: a *execution.NoRoomError, and those of [db.Store.RecordAccess]. It also fails while this process is stopping or full.
 func (e *Executor) BeginAccess(ctx context.Context, request accesscall.Request) (_ accesscall.Call, err error) {
 	a := &accessCall{e: e, request: request}
 	a.Admission, err = e.Admit(ctx, request.Config, request.Record.Upstream, request.Record.Caller)
 	if err == nil {
 		a.record, err = e.store.RecordAccess(ctx, request.Record)
 	}
-	if full, ok := errors.AsType[*db.NoRoomError](err); ok && full.Open {
+	if full, ok := errors.AsType[*execution.NoRoomError](err); ok && full.Open {
 		e.noteLoss(&incident.Observation{Upstream: request.Record.Upstream, At: e.store.Now(), Cause: incident.BreakerOpen})
 	}
 	if err != nil {
-		go a.Release(db.Nothing) // the database may be down, and the client is waiting
+		go a.Release(execution.Nothing) // the database may be down, and the client is waiting
 		return accesscall.Call{}, err
 	}
 	return accesscall.Call{ID: a.record.ID(), Send: a.send}, nil
@@ -84,7 +84,7 @@ func (e *Executor) BeginAccess(ctx context.Context, request accesscall.Request) 
 
 // send implements [accesscall.Call].Send.
 func (a *accessCall) send(ctx context.Context, sink accesscall.Sink) error {
-	got := upstream.Result{Health: db.Nothing}
+	got := upstream.Result{Health: execution.Nothing}
 	defer func() { a.Release(got.Health) }()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()

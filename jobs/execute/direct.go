@@ -63,14 +63,14 @@ func (e *Executor) Direct(ctx context.Context, ticketID string, sink Sink) error
 
 // directCall is an execution without a job.
 type directCall struct {
-	*execution
+	*Execution
 	ctx     context.Context //nolint:containedctx // it outlives the request
 	timeout *time.Timer     // cancels ctx
 	cancel  context.CancelFunc
 }
 
 func (e *Executor) newDirectCall(ctx context.Context, id string) *directCall {
-	d := &directCall{execution: e.newExecution(id, client{direct: true})}
+	d := &directCall{Execution: e.newExecution(id, client{direct: true})}
 	d.ctx, d.timeout, d.cancel = e.directContext(ctx)
 	d.cleanups = append(d.cleanups, d.cancel)
 	return d

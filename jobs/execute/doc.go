@@ -1,6 +1,6 @@
 // Package execute sends the calls of approved tickets.
 //
-// A job (job.go) or a waiting request (direct.go) calls [execution.run], which makes at most one attempt. Read that
+// A job (job.go) or a waiting request (direct.go) calls [Execution.run], which makes at most one attempt. Read that
 // function first. The send intent is committed before the first byte is sent. After the attempt,
 // [approvals.Attempts.Next] says whether the ticket ends or gets another execution.
 //
@@ -10,15 +10,15 @@
 //
 // # The send intent
 //
-// execution.decide returns a decision: the transition, the claim, and whether it has the send intent. It changes
-// nothing, because its transaction may run several times. execution.adopt takes the decision over after the commit, and
+// Execution.decide returns a decision: the transition, the claim, and whether it has the send intent. It changes
+// nothing, because its transaction may run several times. Execution.adopt takes the decision over after the commit, and
 // only then is the call sent. The recheck uses Config.AtSend, so a freeze that began after the approval holds.
 //
 // A call may first have to run a credential program, fetch a token, reconnect or list tools. Then commit runs twice:
 // first for the claim, and then for the intent, which Sender.Send triggers through BeforeSend.
 //
 // If the database goes away during the commit of the intent, the process waits for it. sendLate then prepares the call
-// again, and RecheckIntent runs execution.decide without its writes (late_intent.go). That recheck also runs before any
+// again, and RecheckIntent runs Execution.decide without its writes (late_intent.go). That recheck also runs before any
 // try whose checks are over a second old.
 //
 // # Allowed calls

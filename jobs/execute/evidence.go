@@ -5,13 +5,13 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/execution"
 	"countersign/internal/incident"
 	"countersign/jobs/upstream"
 )
 
 // ownRejection reports whether a 401 concerns only this call: it has had one before, and the same credential has worked since.
-func (x *execution) ownRejection(got upstream.Result) bool {
+func (x *Execution) ownRejection(got upstream.Result) bool {
 	first := slices.IndexFunc(x.earlier, func(a approvals.Attempt) bool { return a.Status() == http.StatusUnauthorized })
 	return got.Status == http.StatusUnauthorized && first >= 0 && x.e.Sender.Accepts(&x.call, x.earlier[first].EndedAt)
 }
@@ -19,11 +19,11 @@ func (x *execution) ownRejection(got upstream.Result) bool {
 // attemptEvidence is what circuit breakers and incidents learn from an attempt.
 type attemptEvidence struct {
 	incident.Evidence
-	health db.CallHealth
+	health execution.CallHealth
 }
 
 // evidence returns what the attempt has shown besides its outcome.
-func (x *execution) evidence(o approvals.Outcome) attemptEvidence {
+func (x *Execution) evidence(o approvals.Outcome) attemptEvidence {
 	e := attemptEvidence{health: x.got.Health}
 	e.FailsAtOnce = !x.outlastsOutage(x.ticket)
 	if o.Kind == approvals.Unknown && x.ticket.Plan.Action == approvals.ActionAllow {

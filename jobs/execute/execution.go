@@ -9,7 +9,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/approvals/story"
-	"countersign/db"
+	"countersign/db/execution"
+	"countersign/db/tickets"
 	"countersign/internal/concurrency/sleep"
 	"countersign/jobs/crashpoint"
 	"countersign/jobs/upstream"
@@ -28,8 +29,8 @@ const (
 	recheckPause = time.Second
 )
 
-// execution is the state of one claim of one ticket.
-type execution struct {
+// Execution is the state of one claim of one ticket.
+type Execution struct {
 	e      *Executor
 	id     string
 	client client
@@ -39,7 +40,7 @@ type execution struct {
 	// cleanups run when the execution ends.
 	cleanups []func()
 	// submit is set if the ticket's submit carried the claim and the send intent; see [Executor.SubmitDirect].
-	submit *db.SubmitRequest
+	submit *tickets.SubmitRequest
 
 	// Set by prepare.
 	memory      *reservation
@@ -79,12 +80,12 @@ type client struct {
 	requestedUntil time.Time
 }
 
-func (e *Executor) newExecution(id string, c client) *execution {
-	return &execution{e: e, id: id, client: c}
+func (e *Executor) newExecution(id string, c client) *Execution {
+	return &Execution{e: e, id: id, client: c}
 }
 
 // run makes at most one attempt at a ticket's call. It is the only function that sends one.
-func (x *execution) run(ctx context.Context) result {
+func (x *Execution) run(ctx context.Context) result {
 	defer x.close(ctx)
 
 	// 1. Lock the ticket in this process, so that its sweep never takes the claim for abandoned.
@@ -124,13 +125,13 @@ func (x *execution) run(ctx context.Context) result {
 }
 
 // lock reports whether the execution has this process's lock on the ticket.
-func (x *execution) lock() bool {
+func (x *Execution) lock() bool {
 	x.locked = x.locked || x.e.executing.tryLock(x.id)
 	return x.locked
 }
 
 // close frees what the execution has taken. If a job for the ticket arrived meanwhile, it inserts that job again.
-func (x *execution) close(ctx context.Context) {
+func (x *Execution) close(ctx context.Context) {
 	x.call.Conn.Close()
 	x.memory.shrink(0)
 	if x.locked && x.e.executing.unlock(x.id) {
@@ -142,7 +143,7 @@ func (x *execution) close(ctx context.Context) {
 }
 
 // send sends the call of a claimed ticket. Without a committed send intent, nothing is sent.
-func (x *execution) send(ctx context.Context) {
+func (x *Execution) send(ctx context.Context) {
 	x.call.Sink = outcomeSink(x.client.sink, x.earlier, x.ticket, x.call.Upstream)
 	x.call.StreamEnd = x.client.gone
 	if x.unreachable == nil {
@@ -176,9 +177,9 @@ func (x *execution) send(ctx context.Context) {
 }
 
 // record records the attempt, and waits until the client has the response.
-func (x *execution) record(ctx context.Context) {
+func (x *Execution) record(ctx context.Context) {
 	if x.err != nil {
-		x.finish(ctx, x.refusedOutcome(ctx), attemptEvidence{health: db.Nothing})
+		x.finish(ctx, x.refusedOutcome(ctx), attemptEvidence{health: execution.Nothing})
 		x.err = nil
 		return
 	}
@@ -195,7 +196,7 @@ func (x *execution) record(ctx context.Context) {
 }
 
 // receipt returns the approval receipt for the upstream. If there is none, the call is sent without it.
-func (x *execution) receipt() string {
+func (x *Execution) receipt() string {
 	receipt, err := x.e.store.ReceiptBefore(x.ticket)
 	if err != nil || receipt == "" {
 		x.e.Log.Warn("the receipt is unavailable, so the call is sent without it", slog.String("ticket_id", x.id), slog.Any("error", err))
@@ -205,7 +206,7 @@ func (x *execution) receipt() string {
 
 // release cleans up after an execution without a send intent. A refusal by the domain is already recorded, so only its
 // slots are freed. After any other error the claim is released, which inserts a new job.
-func (x *execution) release(ctx context.Context) {
+func (x *Execution) release(ctx context.Context) {
 	refusal := approvals.ErrorCode(x.err)
 	if refusal != "" && (x.stage != unclaimed || refusal == approvals.CodeDigestMismatch) { // others only mean "not now"
 		x.e.Log.WarnContext(ctx, "execution refused", slog.String("ticket_id", x.id),
@@ -220,7 +221,7 @@ func (x *execution) release(ctx context.Context) {
 	} else if refusal == "" && !errors.Is(x.err, errNoRequest) {
 		sleep.For(ctx, time.Second<<min(x.epoch-1, 5)) // a lasting error must not flood the audit trail
 	}
-	err := x.endCall(ctx, attemptEvidence{health: db.Nothing}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	err := x.endCall(ctx, attemptEvidence{health: execution.Nothing}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		if refusal != "" {
 			return approvals.Transition{}, nil
 		}
@@ -237,7 +238,7 @@ func (x *execution) release(ctx context.Context) {
 
 // finish records the outcome, and retries until it succeeds or the process ends. An unrecorded response would leave the
 // ticket's outcome unknown.
-func (x *execution) finish(ctx context.Context, outcome approvals.Outcome, evidence attemptEvidence) {
+func (x *Execution) finish(ctx context.Context, outcome approvals.Outcome, evidence attemptEvidence) {
 	x.pauseAfter(outcome)
 	for {
 		var resolvedAs approvals.State
@@ -264,7 +265,7 @@ func (x *execution) finish(ctx context.Context, outcome approvals.Outcome, evide
 }
 
 // endCall changes the ticket and frees its slots, even if ctx has ended.
-func (x *execution) endCall(ctx context.Context, evidence attemptEvidence, decide db.Decide) (err error) {
+func (x *Execution) endCall(ctx context.Context, evidence attemptEvidence, decide tickets.Decide) (err error) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
 	defer cancel()
 	x.lanes, err = x.e.store.EndAttempt(ctx, x.id, x.lanes, evidence.health, evidence.Evidence, decide)

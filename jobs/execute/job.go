@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/execution"
 	"countersign/db/tickets"
 	"countersign/internal/concurrency/sleep"
 )
@@ -48,18 +48,18 @@ type result struct {
 	attempted bool
 	err       error
 	// freed are the lanes in which a slot became free. full names the lane for needRoom.
-	freed []db.Lane
+	freed []execution.Lane
 	full  string
 }
 
 // result says what the ticket needs, given the error that ended its execution.
-func (x *execution) result(ctx context.Context) result {
+func (x *Execution) result(ctx context.Context) result {
 	e, r := x.e, result{attempted: x.stage == begun, err: x.err, freed: x.lanes}
 	if later, ok := errors.AsType[*postponement](x.err); ok && x.stage == unclaimed {
 		return e.postpone(ctx, x.id, later)
 	}
 	e.postponed.times.Remove(x.id)
-	var full *db.NoRoomError
+	var full *execution.NoRoomError
 	var refusal *approvals.Error
 	switch {
 	case x.stage != unclaimed: // the end of the claim has inserted any job that is needed
@@ -72,7 +72,7 @@ func (x *execution) result(ctx context.Context) result {
 		if refusal.Code == approvals.CodeNotDue { // the limit lets the job notice that retry_on was removed
 			r.need, r.snooze = needSnooze, min(max(refusal.DueAt.Sub(e.store.Now()), minQueueDelay), e.MaxPostpone)
 		}
-	case errors.Is(x.err, db.ErrLogHeld), errors.Is(x.err, db.ErrHalted), errors.Is(x.err, tickets.ErrEventKeyMissing):
+	case errors.Is(x.err, execution.ErrLogHeld), errors.Is(x.err, execution.ErrHalted), errors.Is(x.err, tickets.ErrEventKeyMissing):
 		e.Log.ErrorContext(ctx, "a call is not made while calls are blocked; it will be retried", slog.String("ticket_id", x.id), slog.Any("error", x.err))
 		r.need, r.snooze = needSnooze, haltedSnooze
 	case errors.Is(x.err, tickets.ErrLogUnchecked):

@@ -10,7 +10,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/approvals/outcome"
-	"countersign/db"
+	"countersign/db/execution"
+	"countersign/db/pg"
 	"countersign/db/tickets"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/deadline"
@@ -30,7 +31,7 @@ var (
 
 // findIntent adopts a send intent that a failed commit has stored after all. It waits for the database, because only this
 // process knows that nothing was sent.
-func (x *execution) findIntent(ctx context.Context) {
+func (x *Execution) findIntent(ctx context.Context) {
 	inDoubt := x.stage != begun && x.lastDecision.intent
 	unacknowledged := mayHaveCommitted(x.err) || errors.Is(x.err, errLateIntent)
 	if !inDoubt || !unacknowledged {
@@ -39,7 +40,7 @@ func (x *execution) findIntent(ctx context.Context) {
 	var t approvals.Ticket
 	err := x.e.untilAvailable(ctx, func(ctx context.Context) (err error) {
 		// Advance locks the ticket, and so waits for a commit that is still in progress.
-		t, err = x.e.store.Advance(ctx, db.Ref{ID: x.id}, func(approvals.Ticket, time.Time) (approvals.Transition, error) {
+		t, err = x.e.store.Advance(ctx, tickets.Ref{ID: x.id}, func(approvals.Ticket, time.Time) (approvals.Transition, error) {
 			return approvals.Transition{}, nil
 		})
 		return err
@@ -52,7 +53,7 @@ func (x *execution) findIntent(ctx context.Context) {
 }
 
 // sendLate sends a call whose committed intent could not be used at once. It tries until the checks have a result.
-func (x *execution) sendLate(ctx context.Context) {
+func (x *Execution) sendLate(ctx context.Context) {
 	for x.stage == begun && isTemporary(x.err) {
 		// No connection is opened, and no credential program runs, for a call that is stopped.
 		x.checkFreshness(context.WithoutCancel(ctx), x.ticket)
@@ -69,7 +70,7 @@ func (x *execution) sendLate(ctx context.Context) {
 }
 
 // renew gives a call a new time limit and connection, and the current credential. It returns the call's context.
-func (x *execution) renew(ctx context.Context) context.Context {
+func (x *Execution) renew(ctx context.Context) context.Context {
 	fresh, timeout, cancel := x.e.directContext(ctx)
 	x.cleanups = append(x.cleanups, cancel)
 	if leave, running := x.e.directCalls.enter(cancel); running { // a shutdown can cancel only the old context
@@ -88,7 +89,7 @@ func (x *execution) renew(ctx context.Context) context.Context {
 }
 
 // lastCheck runs just before each try to send the call. It repeats the checks, unless they were just made for this try.
-func (x *execution) lastCheck(ctx context.Context) error {
+func (x *Execution) lastCheck(ctx context.Context) error {
 	if x.e.Now().Sub(x.checkedAt) > deadline.Of(checksLast) {
 		x.err = x.recheck(ctx)
 	}
@@ -97,7 +98,7 @@ func (x *execution) lastCheck(ctx context.Context) error {
 }
 
 // recheck returns why the call would not get its send intent now, or nil. It writes nothing.
-func (x *execution) recheck(ctx context.Context) error {
+func (x *Execution) recheck(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), finishTimeout)
 	defer cancel()
 	t, err := x.e.store.RecheckIntent(ctx, x.id, func(t approvals.Ticket, verify func() error, now time.Time) (approvals.Transition, error) {
@@ -123,11 +124,11 @@ var refusalProblems = map[approvals.Code]string{
 }
 
 // refusedOutcome returns the outcome of an attempt that has its send intent, and that a later check has stopped.
-func (x *execution) refusedOutcome(ctx context.Context) approvals.Outcome {
+func (x *Execution) refusedOutcome(ctx context.Context) approvals.Outcome {
 	x.e.Log.WarnContext(ctx, "a delayed call is not sent", slog.String("ticket_id", x.id), slog.Any("error", x.err))
 	// An unchecked database may be a restored one. Another worker may have repeated an idempotent call in the lost time.
 	unchecked := errors.Is(x.err, tickets.ErrLogUnchecked)
-	if errors.Is(x.err, db.ErrLogHeld) || unchecked && x.ticket.Plan.Idempotent {
+	if errors.Is(x.err, execution.ErrLogHeld) || unchecked && x.ticket.Plan.Idempotent {
 		const detail = "the database may have been restored to an earlier state; the call may have been sent since, and is not sent again"
 		return approvals.Outcome{Kind: approvals.Unknown, Problem: &approvals.Problem{Code: outcome.TraceLost, Detail: detail}}
 	}
@@ -137,7 +138,7 @@ func (x *execution) refusedOutcome(ctx context.Context) approvals.Outcome {
 	case x.cancelled:
 		problem.Code = outcome.Cancelled
 		why = "it was cancelled"
-	case errors.Is(x.err, db.ErrHalted):
+	case errors.Is(x.err, execution.ErrHalted):
 		why = "an operator halted all calls"
 	case errors.Is(x.err, errNoRequest):
 		why = errNoRequest.Error()
@@ -160,7 +161,7 @@ func isTemporary(err error) bool {
 
 // mayHaveCommitted reports whether a transaction that returned err may have been committed.
 func mayHaveCommitted(err error) bool {
-	return errors.Is(err, db.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
+	return errors.Is(err, pg.ErrUnavailable) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, context.Canceled)
 }
 
 // untilAvailable repeats a database operation until the database responds or this process stops. It goes on after ctx

@@ -11,7 +11,7 @@ import (
 
 // contradiction returns the finding for a response that clearly contradicts an operator's resolution of t. For any other
 // outcome it returns an empty transition. The state and the result stay, because the caller may have acted on them.
-func (x *execution) contradiction(t approvals.Ticket, o approvals.Outcome, now time.Time) approvals.Transition {
+func (x *Execution) contradiction(t approvals.Ticket, o approvals.Outcome, now time.Time) approvals.Transition {
 	found, recorded := x.provenBy(t, o), t.NewestFinding().Outcome
 	if found == "" || found == recorded {
 		return approvals.Transition{}
@@ -34,7 +34,7 @@ func (x *execution) contradiction(t approvals.Ticket, o approvals.Outcome, now t
 
 // provenBy returns the state that a response proves, or "". A success proves that the call took effect. A refusal proves
 // the opposite only if every other attempt was refused too.
-func (x *execution) provenBy(t approvals.Ticket, o approvals.Outcome) approvals.State {
+func (x *Execution) provenBy(t approvals.Ticket, o approvals.Outcome) approvals.State {
 	if o.Result == nil {
 		return ""
 	}

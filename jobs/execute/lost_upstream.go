@@ -4,7 +4,7 @@ import (
 	"context"
 	"errors"
 
-	"countersign/db"
+	"countersign/db/execution"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/egress"
 )
@@ -13,7 +13,7 @@ import (
 // verifiers take a second one for a call that was sent twice. So this execution keeps its intent, and waits.
 
 // lostUpstream reports whether the first attempt has not left, and its call may still wait for the upstream.
-func (x *execution) lostUpstream() bool {
+func (x *Execution) lostUpstream() bool {
 	if x.stage != begun || x.err != nil || x.got.Kind != egress.NotSent || len(x.earlier) > 0 || x.ticket.NeverQueues() {
 		return false
 	}
@@ -24,13 +24,13 @@ func (x *execution) lostUpstream() bool {
 }
 
 // awaitUpstream sends the call when its upstream is back. It repeats the checks meanwhile, so a cancel still stops the call.
-func (x *execution) awaitUpstream(ctx context.Context) {
+func (x *Execution) awaitUpstream(ctx context.Context) {
 	ctx = context.WithoutCancel(ctx) // the wait can be longer than a job or a direct call
 	for x.lostUpstream() && !x.e.Stopping() {
 		sleep.For(ctx, recheckPause)
 		x.checkFreshness(ctx, x.ticket)
 		x.err = x.recheck(ctx)
-		if errors.Is(x.err, db.ErrHalted) && !x.cancelled {
+		if errors.Is(x.err, execution.ErrHalted) && !x.cancelled {
 			x.err = nil
 			continue
 		}
@@ -41,7 +41,7 @@ func (x *execution) awaitUpstream(ctx context.Context) {
 	}
 }
 
-func (x *execution) reachable(ctx context.Context) bool {
+func (x *Execution) reachable(ctx context.Context) bool {
 	conn, err := x.e.Sender.Connect(ctx, x.call.Upstream)
 	conn.Close()
 	return err == nil

@@ -72,7 +72,7 @@ func (r *reservation) shrink(size int64) {
 }
 
 // reserveMemory reserves the memory for a response of an upstream, unless the execution has done so.
-func (x *execution) reserveMemory(ctx context.Context, upstream string, wait time.Duration) (ok bool) {
+func (x *Execution) reserveMemory(ctx context.Context, upstream string, wait time.Duration) (ok bool) {
 	if x.memory != nil {
 		return true
 	}

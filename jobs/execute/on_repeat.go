@@ -37,7 +37,7 @@ func (c client) waits(now time.Time) bool {
 }
 
 // checkRequest returns nil if a ticket's call may start for this execution's client.
-func (x *execution) checkRequest(t approvals.Ticket, now time.Time) error {
+func (x *Execution) checkRequest(t approvals.Ticket, now time.Time) error {
 	// Without the gate, a call is made even if its client leaves at once. So the first try of a read, or of a write with a
 	// key, goes on.
 	firstTry := x.stage != begun && !t.AwaitsRetry()

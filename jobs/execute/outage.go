@@ -37,17 +37,17 @@ func listingMayRecover(t approvals.Ticket, err error) bool {
 }
 
 // outlastsOutage reports whether a ticket's call waits for an upstream that fails.
-func (x *execution) outlastsOutage(t approvals.Ticket) bool {
+func (x *Execution) outlastsOutage(t approvals.Ticket) bool {
 	return x.e.Sender.OutlastsOutage(x.e.Policy(), t)
 }
 
 // mayAwaitOutage reports whether a ticket's call can still wait for the end of an outage.
-func (x *execution) mayAwaitOutage(t approvals.Ticket, now time.Time) bool {
+func (x *Execution) mayAwaitOutage(t approvals.Ticket, now time.Time) bool {
 	return t.AwaitsSend() && x.outlastsOutage(t) && untilFinalAttempt(t, now) > 0
 }
 
 // checkOutage postpones a call that was claimed before, while its outage lasts.
-func (x *execution) checkOutage(ctx context.Context, t approvals.Ticket) error {
+func (x *Execution) checkOutage(ctx context.Context, t approvals.Ticket) error {
 	now := x.e.store.Now()
 	if t.Epoch == 0 || !due(t, now) || !x.mayAwaitOutage(t, now) {
 		return nil
@@ -75,6 +75,6 @@ func (x *execution) checkOutage(ctx context.Context, t approvals.Ticket) error {
 }
 
 // metOutage reports whether a claimed call has met an outage, and is to be tried again later.
-func (x *execution) metOutage() bool {
+func (x *Execution) metOutage() bool {
 	return outageOf(x.ticket, x.got) != "" && x.mayAwaitOutage(x.ticket, x.e.store.Now())
 }

@@ -36,7 +36,7 @@ func unsendable(got upstream.Result) *approvals.Problem {
 }
 
 // outcomeOf converts the result of a call to the outcome of its attempt.
-func (x *execution) outcomeOf(ctx context.Context, got upstream.Result) approvals.Outcome {
+func (x *Execution) outcomeOf(ctx context.Context, got upstream.Result) approvals.Outcome {
 	failed := func(kind approvals.OutcomeKind, code, detail string) approvals.Outcome {
 		return approvals.Outcome{Kind: kind, Problem: &approvals.Problem{Code: code, Detail: detail}}
 	}
@@ -104,7 +104,7 @@ func mayConfirmWrite(method string, status int) bool {
 
 // fullResponse returns a response as conditions and presets read it, with every header and a decoded body. It is never
 // stored. A shutdown does not stop the decoding, because that would put a known outcome in doubt.
-func (x *execution) fullResponse(ctx context.Context, got upstream.Result) approvals.Result {
+func (x *Execution) fullResponse(ctx context.Context, got upstream.Result) approvals.Result {
 	body, complete := got.DecodedBody(context.WithoutCancel(ctx), x.call.Upstream.MaxResponseBytes)
 	return approvals.Result{
 		ResultSummary: approvals.ResultSummary{Status: got.Status, Size: max(got.Size, int64(len(body))), Truncated: !complete},
@@ -133,7 +133,7 @@ func (e *Executor) LogFailure(ctx context.Context, id slog.Attr, name string, go
 }
 
 // logErrorResponse logs a response that is no success, if the call outlasts an outage.
-func (x *execution) logErrorResponse(ctx context.Context, o approvals.Outcome) {
+func (x *Execution) logErrorResponse(ctx context.Context, o approvals.Outcome) {
 	if o.Result != nil && !o.Success && x.call.Approved {
 		x.e.Log.WarnContext(ctx, "an attempt of an approved call failed", slog.String("ticket_id", x.id), slog.String("upstream", x.call.Upstream.Name),
 			slog.String("code", strconv.Itoa(o.Result.Status)))

@@ -8,7 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/approvals/register"
-	"countersign/db"
+	"countersign/db/execution"
 	"countersign/internal/lru"
 )
 
@@ -64,7 +64,7 @@ func (e *Executor) processesDiffer(ctx context.Context) bool {
 		e.Log.WarnContext(ctx, "cannot check whether other processes have another configuration", slog.Any("error", err))
 	}
 	own := e.Policy().AccountsDigest()
-	return db.Differ(all) || slices.ContainsFunc(all, func(p db.Process) bool { return register.OtherKeys(own, p.Accounts) })
+	return execution.Differ(all) || slices.ContainsFunc(all, func(p execution.Process) bool { return register.OtherKeys(own, p.Accounts) })
 }
 
 // postponedTickets has the tickets that this process is postponing.

@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 )
 
 const (
@@ -27,7 +27,7 @@ const (
 
 // prepare does the slow work that may fail, before anything is locked or committed. It returns errNoRequest, a
 // *postponement, an error of the store, or nil.
-func (x *execution) prepare(ctx context.Context) error {
+func (x *Execution) prepare(ctx context.Context) error {
 	direct := x.client.direct
 	x.freshness.notNeeded = x.e.Fresh == nil
 	bounded, cancel := context.WithTimeout(ctx, freshTimeout)
@@ -64,7 +64,7 @@ func (x *execution) prepare(ctx context.Context) error {
 
 // takeShare takes a place among this process's calls to the ticket's upstream, and the memory for its response. Or it
 // postpones the call.
-func (x *execution) takeShare(ctx context.Context, t approvals.Ticket) error {
+func (x *Execution) takeShare(ctx context.Context, t approvals.Ticket) error {
 	now := x.e.store.Now()
 	if !due(t, now) {
 		return nil
@@ -88,11 +88,11 @@ func (x *execution) takeShare(ctx context.Context, t approvals.Ticket) error {
 
 // readTicket returns the ticket to prepare for. A ticket that this process has just approved needs no query, because
 // the claim reads it again under its lock.
-func (x *execution) readTicket(ctx context.Context) (approvals.Ticket, error) {
+func (x *Execution) readTicket(ctx context.Context) (approvals.Ticket, error) {
 	if t, ok := x.e.store.CachedTicket(x.id); ok && claimable(t) && x.e.store.Now().Sub(t.UpdatedAt) < maxCachedAge {
 		return t, nil
 	}
-	return x.e.store.Ticket(ctx, db.Ref{ID: x.id})
+	return x.e.store.Ticket(ctx, tickets.Ref{ID: x.id})
 }
 
 // hasStaleConfig reports whether a refusal of the ticket may come only from this process's outdated configuration. Either
@@ -115,7 +115,7 @@ func (e *Executor) hasStaleConfig(ctx context.Context, t approvals.Ticket) bool 
 
 // connect opens the connection before the claim. While the upstream is unreachable, no send intent is committed.
 // Another process can then try, and the approval is not used up.
-func (x *execution) connect(ctx context.Context, t approvals.Ticket) {
+func (x *Execution) connect(ctx context.Context, t approvals.Ticket) {
 	x.connectedUnder = x.e.Policy()
 	if u, ok := x.connectedUnder.Upstream(t.Call.Upstream); ok {
 		x.call.Conn, x.unreachable = x.e.Sender.Connect(ctx, u)
@@ -123,7 +123,7 @@ func (x *execution) connect(ctx context.Context, t approvals.Ticket) {
 }
 
 // waitForUpstream postpones a call whose upstream is unreachable and may return in time. Otherwise it returns nil.
-func (x *execution) waitForUpstream(t approvals.Ticket, now time.Time) error {
+func (x *Execution) waitForUpstream(t approvals.Ticket, now time.Time) error {
 	if x.unreachable == nil {
 		return nil
 	}
@@ -151,7 +151,7 @@ type freshness struct {
 
 // checkFreshness calls Config.Fresh. A failure means that the approvals cannot be checked now, not that they are
 // invalid.
-func (x *execution) checkFreshness(ctx context.Context, t approvals.Ticket) {
+func (x *Execution) checkFreshness(ctx context.Context, t approvals.Ticket) {
 	if x.freshness.notNeeded {
 		return
 	}

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/execution"
 	"countersign/jobs/upstream"
 )
 
@@ -31,7 +31,7 @@ const (
 
 // runQueued gives freed slots to queued calls. Until the deadline, it makes one of those calls at a time itself, and
 // inserts jobs for the others. The sweep handles anything that it misses.
-func (e *Executor) runQueued(ctx context.Context, freed []db.Lane, until time.Time) {
+func (e *Executor) runQueued(ctx context.Context, freed []execution.Lane, until time.Time) {
 	for try := 0; len(freed) > 0 && try < maxQueueMisses; try++ {
 		next, err := e.dequeue(ctx, freed)
 		if err != nil {
@@ -54,14 +54,14 @@ func (e *Executor) runQueued(ctx context.Context, freed []db.Lane, until time.Ti
 			freed, try = r.freed, -1
 		case r.need == needRequest: // its request tries again within a second; if not, the sweep hands the slot on
 			return
-		case slices.ContainsFunc(freed, func(l db.Lane) bool { return l.Name() == r.full }):
+		case slices.ContainsFunc(freed, func(l execution.Lane) bool { return l.Name() == r.full }):
 			return
 		}
 	}
 }
 
 // dequeue takes one ticket from the queue of each lane.
-func (e *Executor) dequeue(ctx context.Context, lanes []db.Lane) (out []string, err error) {
+func (e *Executor) dequeue(ctx context.Context, lanes []execution.Lane) (out []string, err error) {
 	bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), beginTimeout)
 	defer cancel()
 	for _, l := range lanes {
@@ -95,7 +95,7 @@ func (e *Executor) enqueueExecute(ctx context.Context, ids []string) {
 }
 
 // noteQueued logs that a lane is full, and sets the timer for when its rate limit or circuit breaker admits a call.
-func (e *Executor) noteQueued(ctx context.Context, full *db.NoRoomError) {
+func (e *Executor) noteQueued(ctx context.Context, full *execution.NoRoomError) {
 	e.queueTimer.fireWithin(full.Wait, e.Now())
 	if full.Reason != approvals.DelayOrder && e.queueLog.Take(full.Lane, 1, queueLogEvery, e.Now()).Allowed {
 		e.Log.WarnContext(ctx, "calls are queued behind a limit", slog.String("lane", full.Lane), slog.Bool("breaker_open", full.Open),

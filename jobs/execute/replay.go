@@ -9,7 +9,7 @@ import (
 )
 
 // doubtReplay applies [approvals.Ticket.DoubtReplay] to the outcome of a write.
-func (x *execution) doubtReplay(o approvals.Outcome) approvals.Outcome {
+func (x *Execution) doubtReplay(o approvals.Outcome) approvals.Outcome {
 	call := x.ticket.Call
 	if httpmethod.Reads(call.Method) {
 		return o
@@ -25,7 +25,7 @@ func (x *execution) doubtReplay(o approvals.Outcome) approvals.Outcome {
 var replayHeader = regexp.MustCompile(`(?i)^(x-)?idempoten(t|cy)-replay(ed)?$`)
 
 // replayMark reads what the response's headers say about a replay.
-func (x *execution) replayMark() approvals.ReplayMark {
+func (x *Execution) replayMark() approvals.ReplayMark {
 	for _, h := range x.got.AllHeaders {
 		switch {
 		case !replayHeader.MatchString(h.Name):

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/execution"
 	"countersign/internal/call/preset"
 	"countersign/internal/egress"
 	"countersign/jobs/upstream"
@@ -24,7 +24,7 @@ const defaultPause = time.Second
 const maxPause = time.Minute
 
 // withRetryAdvice adds what a response says about another attempt to its outcome.
-func (x *execution) withRetryAdvice(o approvals.Outcome, got upstream.Result, response approvals.Result) approvals.Outcome {
+func (x *Execution) withRetryAdvice(o approvals.Outcome, got upstream.Result, response approvals.Result) approvals.Outcome {
 	u, plan, limit := x.call.Upstream, x.ticket.Plan, got.RateLimit
 	o.Final = preset.RefusesRetry(u.Preset, response)
 	if !got.Success {
@@ -46,8 +46,8 @@ func (x *execution) withRetryAdvice(o approvals.Outcome, got upstream.Result, re
 }
 
 // pauseAfter says what the end of the attempt does to the pause of the upstream's other calls.
-func (x *execution) pauseAfter(o approvals.Outcome) {
-	i := slices.IndexFunc(x.lanes, func(l db.Lane) bool { return l.Pausable })
+func (x *Execution) pauseAfter(o approvals.Outcome) {
+	i := slices.IndexFunc(x.lanes, func(l execution.Lane) bool { return l.Pausable })
 	if i < 0 || o.Result == nil {
 		return
 	}

@@ -9,7 +9,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/approvals/outcome"
-	"countersign/db"
+	"countersign/db/execution"
+	"countersign/db/pg"
 	"countersign/db/tickets"
 	"countersign/internal/concurrency/sleep"
 	"countersign/jobs/crashpoint"
@@ -32,11 +33,11 @@ type claim struct {
 	call    upstream.Call
 	config  *policy.Config // the configuration at the time of the claim
 	epoch   int64
-	lanes   []db.Lane          // the limits that the call counts against
+	lanes   []execution.Lane   // the limits that the call counts against
 	earlier approvals.Attempts // the attempts before this one
 }
 
-// decision is what one transaction is to commit. It takes effect only through [execution.adopt].
+// decision is what one transaction is to commit. It takes effect only through [Execution.adopt].
 type decision struct {
 	transition approvals.Transition
 	claim      claim
@@ -51,13 +52,13 @@ type decision struct {
 // The first commit of an execution claims the ticket. If the call is ready to be sent, the same transaction has the
 // intent. Otherwise the slow work follows the claim, so the audit trail shows why a credential program ran, and a second
 // commit has the intent.
-func (x *execution) commit(ctx context.Context) error {
+func (x *Execution) commit(ctx context.Context) error {
 	last := x.lastDecision
 	decide := func(t approvals.Ticket, verify func() error, now time.Time) (_ approvals.Transition, err error) {
 		last, err = x.decide(ctx, last, t, verify, now)
 		return last.transition, err
 	}
-	lanes := func(approvals.Ticket) []db.Lane {
+	lanes := func(approvals.Ticket) []execution.Lane {
 		if x.stage != unclaimed {
 			return nil // the claim has entered them
 		}
@@ -69,7 +70,7 @@ func (x *execution) commit(ctx context.Context) error {
 	// ticket, and so waits for a commit that is still in progress.
 	retry, cancel := context.WithTimeout(ctx, x.e.BeginTimeout)
 	defer cancel()
-	for errors.Is(err, db.ErrUnavailable) && (x.stage != unclaimed || last.intent) && retry.Err() == nil {
+	for errors.Is(err, pg.ErrUnavailable) && (x.stage != unclaimed || last.intent) && retry.Err() == nil {
 		sleep.For(retry, commitRetry)
 		t, err = x.e.store.Claim(retry, x.id, lanes, decide)
 		if err == nil && last.intent { // its connection and its credential have waited too
@@ -85,7 +86,7 @@ func (x *execution) commit(ctx context.Context) error {
 }
 
 // adopt takes over a decision whose transaction has committed t. No other function changes x.stage.
-func (x *execution) adopt(d decision, t approvals.Ticket) {
+func (x *Execution) adopt(d decision, t approvals.Ticket) {
 	x.ticket = t
 	if x.stage == unclaimed {
 		if x.connectionOutdated(d.claim) {
@@ -104,7 +105,7 @@ func (x *execution) adopt(d decision, t approvals.Ticket) {
 // decide returns what a transaction is to commit. It runs under the ticket's lock, may run more than once, and does not
 // change x. previous is what it returned last, which may or may not have been committed. A refusal from the domain comes
 // with a transition that records it.
-func (x *execution) decide(ctx context.Context, previous decision, t approvals.Ticket, verify func() error, now time.Time) (decision, error) {
+func (x *Execution) decide(ctx context.Context, previous decision, t approvals.Ticket, verify func() error, now time.Time) (decision, error) {
 	// 1. An earlier try has committed the intent, but its response was lost.
 	if previous.intent && x.hasOwnIntent(previous.claim, t) {
 		return decision{claim: previous.claim, intent: true}, errLateIntent
@@ -175,7 +176,7 @@ func awaitUndo(config *policy.Config, t approvals.Ticket, now time.Time) error {
 }
 
 // decideClaim returns the claim, with the call as the current configuration has it.
-func (x *execution) decideClaim(config *policy.Config, t approvals.Ticket, now time.Time) (decision, error) {
+func (x *Execution) decideClaim(config *policy.Config, t approvals.Ticket, now time.Time) (decision, error) {
 	tr, err := t.Claim(x.e.Worker, config.Directory(), config.AtSend(t, now), now)
 	call := x.callOf(config, t)
 	call.Conn = x.call.Conn
@@ -185,7 +186,7 @@ func (x *execution) decideClaim(config *policy.Config, t approvals.Ticket, now t
 }
 
 // callOf returns a ticket's call to its upstream in a configuration. The checks refuse it if that upstream is missing.
-func (x *execution) callOf(config *policy.Config, t approvals.Ticket) upstream.Call {
+func (x *Execution) callOf(config *policy.Config, t approvals.Ticket) upstream.Call {
 	u, _ := config.Upstream(t.Call.Upstream)
 	return upstream.Call{
 		Upstream: u, Request: withIfMatch(t), Caller: t.Caller, Success: t.Plan.Success,
@@ -196,12 +197,12 @@ func (x *execution) callOf(config *policy.Config, t approvals.Ticket) upstream.C
 
 // connectionOutdated reports whether prepare connected under another configuration, in which the upstream may have had
 // another address.
-func (x *execution) connectionOutdated(c claim) bool {
+func (x *Execution) connectionOutdated(c claim) bool {
 	return c.call.Conn != nil && c.config != x.connectedUnder
 }
 
 // authorize returns the transition to executing. unproven is set if the ticket does not match its signed events.
-func (x *execution) authorize(config *policy.Config, c claim, t approvals.Ticket, unproven error, now time.Time) (approvals.Transition, error) {
+func (x *Execution) authorize(config *policy.Config, c claim, t approvals.Ticket, unproven error, now time.Time) (approvals.Transition, error) {
 	digest := "" // an empty digest matches no ticket
 	switch {
 	case errors.Is(unproven, tickets.ErrEventKeyMissing):
@@ -215,7 +216,7 @@ func (x *execution) authorize(config *policy.Config, c claim, t approvals.Ticket
 }
 
 // refuse records a refusal. But a stale configuration is no reason to fail the call or to ask for approval again.
-func (x *execution) refuse(t approvals.Ticket, d decision, refusal error, now time.Time) (decision, error) {
+func (x *Execution) refuse(t approvals.Ticket, d decision, refusal error, now time.Time) (decision, error) {
 	if left := untilFinalAttempt(t, now); x.staleConfig && due(t, now) && left > 0 {
 		return decision{}, &postponement{
 			reason: approvals.DelayConfig, cause: errors.New("other processes have a newer configuration"), limit: left, offer: true,
@@ -226,7 +227,7 @@ func (x *execution) refuse(t approvals.Ticket, d decision, refusal error, now ti
 
 // digest recomputes the request digest from what is about to be sent. Both the upstream that was claimed and the one
 // configured now must be compatible with the ticket's. Otherwise the digest differs, and the call is refused.
-func (x *execution) digest(c claim, t approvals.Ticket, config *policy.Config) string {
+func (x *Execution) digest(c claim, t approvals.Ticket, config *policy.Config) string {
 	current, _ := config.Upstream(t.Call.Upstream) // a removed upstream has an empty digest
 	for _, u := range []policy.Upstream{current, c.call.Upstream} {
 		if !x.e.store.CompatibleUpstream(t.Plan.UpstreamDigest, u.Digest) {
@@ -237,7 +238,7 @@ func (x *execution) digest(c claim, t approvals.Ticket, config *policy.Config) s
 }
 
 // hasOwnIntent reports whether the ticket has a send intent from the claim c.
-func (x *execution) hasOwnIntent(c claim, t approvals.Ticket) bool {
+func (x *Execution) hasOwnIntent(c claim, t approvals.Ticket) bool {
 	return t.State == approvals.Executing && t.Epoch == c.epoch && t.Worker == x.e.Worker && !t.AwaitsRetry()
 }
 

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/jobs/upstream"
 )
 
@@ -21,7 +21,7 @@ const directWithin = 10 * time.Second
 //
 // That call may be sent even if SubmitDirect returns an error, or if Direct is never called. But under on_repeat, an error
 // means that the call is never sent, so its client may retry.
-func (e *Executor) SubmitDirect(ctx context.Context, req db.SubmitRequest) (db.SubmitResult, error) {
+func (e *Executor) SubmitDirect(ctx context.Context, req tickets.SubmitRequest) (tickets.SubmitResult, error) {
 	s := req.Submission
 	if !req.Direct || s.Supersedes != "" || len(upstream.Lanes(e.Policy(), s.Call.Upstream, s.Caller)) > 0 {
 		return e.store.Submit(ctx, req)
@@ -32,7 +32,7 @@ func (e *Executor) SubmitDirect(ctx context.Context, req db.SubmitRequest) (db.S
 	d.freshness.notNeeded = true // an allowed call has no approvers
 
 	// The transaction cannot be interrupted, but the request must end in time.
-	var result db.SubmitResult
+	var result tickets.SubmitResult
 	var err error
 	ended := make(chan struct{})
 	go func() {
@@ -49,7 +49,7 @@ func (e *Executor) SubmitDirect(ctx context.Context, req db.SubmitRequest) (db.S
 			}
 			d.runWithoutClient()
 		}()
-		return db.SubmitResult{}, fmt.Errorf("submit: %w", ctx.Err())
+		return tickets.SubmitResult{}, fmt.Errorf("submit: %w", ctx.Err())
 	}
 
 	switch last, t := d.lastDecision, result.Ticket; {
@@ -124,7 +124,7 @@ func (e *Executor) takeSubmitted(id string) (_ *directCall, found bool) {
 // withdraw cancels the call of a submit that was committed after its client had been told to retry. That frees the unique
 // values and the budget, which the retry needs.
 func (d *directCall) withdraw() {
-	_, err := d.e.store.Advance(d.ctx, db.Ref{ID: d.id}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	_, err := d.e.store.Advance(d.ctx, tickets.Ref{ID: d.id}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return t.Withdraw(approvals.RequestEnded, now)
 	})
 	if err != nil {
@@ -152,7 +152,7 @@ func (d *directCall) runWithoutClient() {
 }
 
 // awaitSubmit waits for the transaction of a submit that has returned an error. Any send intent of it is late.
-func (x *execution) awaitSubmit(ctx context.Context) error {
+func (x *Execution) awaitSubmit(ctx context.Context) error {
 	err := x.e.untilAvailable(ctx, func(ctx context.Context) error { return x.e.store.AwaitSubmit(ctx, *x.submit) })
 	return cmp.Or(err, errLateIntent)
 }

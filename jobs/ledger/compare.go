@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"countersign/audit"
-	"countersign/db"
+	"countersign/db/auditlog"
 )
 
 // Doubt is the error for a log that contradicts its signed or published checkpoints.
@@ -20,7 +20,7 @@ func doubt(format string, args ...any) error { return &Doubt{Why: fmt.Sprintf(fo
 // Compare checks the log against the last checkpoint in the file, as the signer does before it
 // signs. It needs only the log's public key, and writes nothing. published is false if the file
 // has no checkpoint. A contradiction is a [*Doubt].
-func Compare(ctx context.Context, log *db.Log, file *File, key audit.PublicKey) (published bool, err error) {
+func Compare(ctx context.Context, log *auditlog.Log, file *File, key audit.PublicKey) (published bool, err error) {
 	c := comparer{log: log, file: file, public: key}
 	outside, published, err := c.lastPublished(ctx)
 	if err != nil || !published {
@@ -32,7 +32,7 @@ func Compare(ctx context.Context, log *db.Log, file *File, key audit.PublicKey) 
 
 // comparer compares the log in the database with its checkpoints. It only reads.
 type comparer struct {
-	log    *db.Log
+	log    *auditlog.Log
 	file   *File // may be nil
 	public audit.PublicKey
 	signed audit.Checkpoint // the last checkpoint that this process signed, stored or not

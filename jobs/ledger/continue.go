@@ -7,7 +7,7 @@ import (
 	"log/slog"
 
 	"countersign/audit"
-	"countersign/db"
+	"countersign/db/auditlog"
 )
 
 // ErrNotHeld means that there is no restore stop, so there is nothing to continue.
@@ -37,7 +37,7 @@ func (s *Signer) continueLocked(ctx context.Context, by, reason string, record f
 		return c, errors.Join(stop, ErrNotHeld)
 	}
 	// Record the stop for this copy of the database, as a round does. The next round would otherwise stop calls again.
-	if err := s.c.Log.Report(ctx, db.Signer, stop.Error(), true); err != nil {
+	if err := s.c.Log.Report(ctx, auditlog.Signer, stop.Error(), true); err != nil {
 		return c, err
 	}
 	outside, published, err := s.lastPublished(ctx)

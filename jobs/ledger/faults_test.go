@@ -11,7 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
+	"countersign/db/pg"
 )
 
 func clock() time.Time { return time.Now() } //nolint:forbidigo // the real one
@@ -96,7 +96,7 @@ func TestE2ESignerSurvivesEachFailedOrUnacknowledgedWrite(t *testing.T) {
 	t.Parallel()
 	w := newWorld(t)
 	wire, through := between(t, w.url)
-	log := w.as(through, db.SignerRole)
+	log := w.as(through, pg.SignerRole)
 	broken := 0
 	for _, late := range []bool{false, true} {
 		for n := 1; ; n++ {
@@ -112,7 +112,7 @@ func TestE2ESignerSurvivesEachFailedOrUnacknowledgedWrite(t *testing.T) {
 				break
 			}
 			broken++
-			require.ErrorIs(t, err, db.ErrUnavailable, "write %d, done: %t", n, late)
+			require.ErrorIs(t, err, pg.ErrUnavailable, "write %d, done: %t", n, late)
 			if n%2 == 0 { // another process continues
 				signer = w.newSigner(w.log, w.path)
 			}

@@ -5,7 +5,7 @@ import (
 	"os"
 	"time"
 
-	"countersign/db"
+	"countersign/db/auditlog"
 )
 
 // reportEvery is how often an idle signer records that the log is in order. After a promotion, the time that it gets
@@ -54,7 +54,7 @@ func (s *Signer) roundUnlessIdle(ctx context.Context) error {
 	return s.c.Log.RenewCheck(bounded)
 }
 
-func (s *Signer) inputsOf(state db.SignerState) inputs {
+func (s *Signer) inputsOf(state auditlog.SignerState) inputs {
 	in := inputs{database: state.Summary}
 	if s.c.File == nil {
 		return in

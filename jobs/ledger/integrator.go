@@ -7,7 +7,8 @@ import (
 	"time"
 
 	"countersign/audit"
-	"countersign/db"
+	"countersign/db/auditlog"
+	"countersign/db/pg"
 	"countersign/internal/concurrency/sleep"
 )
 
@@ -27,8 +28,8 @@ const (
 
 // IntegratorConfig configures an [Integrator].
 type IntegratorConfig struct {
-	// Log acts as db.IntegratorRole. Required.
-	Log *db.Log
+	// Log acts as pg.IntegratorRole. Required.
+	Log *auditlog.Log
 	// Known are the event keys that the configuration names.
 	Known []audit.PublicKey
 	// LogKey certifies further event keys. If it is zero, only Known keys count.
@@ -87,18 +88,18 @@ func (i *Integrator) Round(ctx context.Context) (int, error) {
 	return n, ignoreLocked(err)
 }
 
-// tryRound runs a round, or returns db.ErrTurnTaken.
+// tryRound runs a round, or returns auditlog.ErrTurnTaken.
 func (i *Integrator) tryRound(ctx context.Context) (int, error) {
 	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
 	n, err := i.c.Log.Integrate(ctx, i.keys, batchSize)
-	var refused *db.EventError
+	var refused *auditlog.EventError
 	if errors.As(err, &refused) && i.loadKeys(ctx) { // its key may have been certified since the last load
 		var more int
 		more, err = i.c.Log.Integrate(ctx, i.keys, batchSize)
 		n += more
 	}
-	if ctx.Err() != nil || errors.Is(err, db.ErrTurnTaken) || errors.Is(err, db.ErrUnavailable) { // the log's status is unknown
+	if ctx.Err() != nil || errors.Is(err, auditlog.ErrTurnTaken) || errors.Is(err, pg.ErrUnavailable) { // the log's status is unknown
 		return n, err
 	}
 	reason := ""
@@ -111,7 +112,7 @@ func (i *Integrator) tryRound(ctx context.Context) (int, error) {
 	if reason != i.reported {
 		i.logStatus(ctx, reason)
 	}
-	reportErr := i.c.Log.Report(ctx, db.Integrator, reason, false)
+	reportErr := i.c.Log.Report(ctx, auditlog.Integrator, reason, false)
 	if reportErr == nil {
 		i.reported = reason
 	}

@@ -6,7 +6,8 @@ import (
 	"fmt"
 	"time"
 
-	"countersign/db"
+	"countersign/db/auditlog"
+	"countersign/db/pg"
 	"countersign/internal/concurrency/sleep"
 )
 
@@ -35,7 +36,7 @@ func (i *Integrator) Settle(ctx context.Context) (err error) {
 func (s *Signer) Settle(ctx context.Context) error {
 	return retryRound(ctx, func() error {
 		err := s.tryRound(ctx)
-		if errors.Is(err, db.ErrNotNext) { // an interrupted round committed its checkpoint after all
+		if errors.Is(err, auditlog.ErrNotNext) { // an interrupted round committed its checkpoint after all
 			return s.tryRound(ctx)
 		}
 		return err
@@ -46,7 +47,7 @@ func (s *Signer) Settle(ctx context.Context) error {
 // after a failover may be the only one that ran through it.
 func retryRound(ctx context.Context, round func() error) error {
 	err := retryWhileLocked(ctx, round)
-	for n := 0; n < maxReconnects && errors.Is(err, db.ErrUnavailable) && ctx.Err() == nil; n++ {
+	for n := 0; n < maxReconnects && errors.Is(err, pg.ErrUnavailable) && ctx.Err() == nil; n++ {
 		err = retryWhileLocked(ctx, round)
 	}
 	return err
@@ -59,7 +60,7 @@ func retryWhileLocked(ctx context.Context, try func() error) error {
 	defer cancel()
 	for {
 		err := try()
-		if !errors.Is(err, db.ErrTurnTaken) {
+		if !errors.Is(err, auditlog.ErrTurnTaken) {
 			return err
 		}
 		if sleep.For(waiting, lockRetryPause); waiting.Err() != nil {
@@ -68,9 +69,9 @@ func retryWhileLocked(ctx context.Context, try func() error) error {
 	}
 }
 
-// ignoreLocked drops db.ErrTurnTaken, for callers that run again anyway.
+// ignoreLocked drops auditlog.ErrTurnTaken, for callers that run again anyway.
 func ignoreLocked(err error) error {
-	if errors.Is(err, db.ErrTurnTaken) {
+	if errors.Is(err, auditlog.ErrTurnTaken) {
 		return nil
 	}
 	return err
@@ -78,12 +79,12 @@ func ignoreLocked(err error) error {
 
 // Stopped adds all pending events to the log, like [Integrator.Settle]. It returns the event at which the log has
 // stopped, or nil. It waits for the lock, and does not report the log's status.
-func (i *Integrator) Stopped(ctx context.Context) (*db.EventError, error) {
+func (i *Integrator) Stopped(ctx context.Context) (*auditlog.EventError, error) {
 	for {
 		n, err := i.c.Log.Integrate(ctx, i.keys, batchSize)
-		var refused *db.EventError
+		var refused *auditlog.EventError
 		switch {
-		case errors.Is(err, db.ErrTurnTaken):
+		case errors.Is(err, auditlog.ErrTurnTaken):
 			sleep.For(ctx, busyPause)
 		case errors.As(err, &refused):
 			if !i.loadKeys(ctx) {

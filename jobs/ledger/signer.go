@@ -9,7 +9,8 @@ import (
 	"time"
 
 	"countersign/audit"
-	"countersign/db"
+	"countersign/db/auditlog"
+	"countersign/db/pg"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/deadline"
 )
@@ -34,8 +35,8 @@ type Sink interface {
 
 // SignerConfig configures a [Signer].
 type SignerConfig struct {
-	// Log acts as db.SignerRole. Required.
-	Log *db.Log
+	// Log acts as pg.SignerRole. Required.
+	Log *auditlog.Log
 	// Key signs checkpoints and certifies event keys. Required.
 	Key *audit.Signer
 	// EventKeys are the keys that may sign events.
@@ -107,20 +108,20 @@ func (s *Signer) Run(ctx context.Context) {
 // the log contradicts an earlier checkpoint, it signs nothing, records a restore stop and returns a *Doubt.
 func (s *Signer) Round(ctx context.Context) error { return ignoreLocked(s.tryRound(ctx)) }
 
-// tryRound runs a round, or returns db.ErrTurnTaken.
+// tryRound runs a round, or returns auditlog.ErrTurnTaken.
 func (s *Signer) tryRound(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, roundTimeout)
 	defer cancel()
 	return s.withLock(ctx, func(ctx context.Context) error {
 		err := s.round(ctx)
-		if ctx.Err() != nil || errors.Is(err, db.ErrUnavailable) || errors.Is(err, db.ErrNotNext) {
+		if ctx.Err() != nil || errors.Is(err, pg.ErrUnavailable) || errors.Is(err, auditlog.ErrNotNext) {
 			return err // the log's status is unknown
 		}
 		return errors.Join(err, s.report(ctx, err))
 	})
 }
 
-// withLock runs f as the only signer, or returns db.ErrTurnTaken.
+// withLock runs f as the only signer, or returns auditlog.ErrTurnTaken.
 func (s *Signer) withLock(ctx context.Context, f func(context.Context) error) error {
 	ran := false
 	err := s.c.Log.Exclusively(ctx, "log-signer", func(ctx context.Context) error {
@@ -128,7 +129,7 @@ func (s *Signer) withLock(ctx context.Context, f func(context.Context) error) er
 		return f(ctx)
 	})
 	if err == nil && !ran {
-		return db.ErrTurnTaken
+		return auditlog.ErrTurnTaken
 	}
 	return err
 }
@@ -146,7 +147,7 @@ func (s *Signer) report(ctx context.Context, err error) error {
 	}
 	s.reported = reason
 	s.failing.Store(err != nil && !stop && !errors.Is(err, errCannotVouch))
-	if err = s.c.Log.Report(ctx, db.Signer, reason, stop); err != nil && stop {
+	if err = s.c.Log.Report(ctx, auditlog.Signer, reason, stop); err != nil && stop {
 		s.c.Logger.ErrorContext(ctx, "the hold cannot be recorded; calls stay blocked while this process retries", slog.Any("error", err))
 	}
 	return err
@@ -230,7 +231,7 @@ func (s *Signer) round(ctx context.Context) error {
 func (s *Signer) restoreStop(ctx context.Context) (stop, err error) {
 	troubles, err := s.c.Log.Troubles(ctx)
 	for _, t := range troubles {
-		if t.Part == db.Signer && t.Held {
+		if t.Part == auditlog.Signer && t.Held {
 			return doubt("%s", t.Reason), nil
 		}
 	}
@@ -278,7 +279,7 @@ func (s *Signer) acknowledge(ctx context.Context, c signedCheckpoint) error {
 	if c.note == "" || s.latest.note == c.note {
 		return nil
 	}
-	if err := s.c.Log.Published(ctx, db.Acknowledged, c.Size, ""); err != nil {
+	if err := s.c.Log.Published(ctx, auditlog.Acknowledged, c.Size, ""); err != nil {
 		return err
 	}
 	s.latest = c

@@ -21,7 +21,9 @@ import (
 	"countersign/approvals"
 	"countersign/audit"
 	"countersign/db"
+	"countersign/db/auditlog"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
 	"countersign/jobs/ledger"
 )
 
@@ -35,7 +37,7 @@ type world struct {
 	url        string
 	store      *db.Store
 	integrator *ledger.Integrator
-	log        *db.Log // as the signer
+	log        *auditlog.Log // as the signer
 	key        *audit.Signer
 	public     audit.PublicKey
 	path       string // of the file
@@ -58,9 +60,9 @@ func newWorld(t *testing.T) *world {
 func (w *world) connect() {
 	w.t.Helper()
 	w.store = dbtest.Store(w.t, dbtest.PoolOf(w.t, w.url), &dbtest.Outbox{})
-	w.log = w.as(w.url, db.SignerRole)
+	w.log = w.as(w.url, pg.SignerRole)
 	var err error
-	w.integrator, err = ledger.NewIntegrator(ledger.IntegratorConfig{Log: w.as(w.url, db.IntegratorRole), LogKey: w.public, Now: clock, Logger: silent})
+	w.integrator, err = ledger.NewIntegrator(ledger.IntegratorConfig{Log: w.as(w.url, pg.IntegratorRole), LogKey: w.public, Now: clock, Logger: silent})
 	require.NoError(w.t, err)
 	w.signer = w.newSigner(w.log, w.path)
 }
@@ -72,15 +74,15 @@ func checkpointKey(t *testing.T) *audit.Signer {
 	return key
 }
 
-func (w *world) as(url, role string) *db.Log {
+func (w *world) as(url, role string) *auditlog.Log {
 	w.t.Helper()
-	pool, err := db.Open(w.t.Context(), db.PoolConfig{URL: url, Role: role, MaxConns: 4})
+	pool, err := pg.Open(w.t.Context(), pg.PoolConfig{URL: url, Role: role, MaxConns: 4})
 	require.NoError(w.t, err)
 	w.t.Cleanup(pool.Close)
-	return db.NewLog(pool, nil)
+	return auditlog.NewLog(pool, nil)
 }
 
-func (w *world) newSigner(log *db.Log, path string) *ledger.Signer {
+func (w *world) newSigner(log *auditlog.Log, path string) *ledger.Signer {
 	w.t.Helper()
 	c := ledger.SignerConfig{Log: log, Key: w.key, Logger: silent, EventKeys: []audit.PublicKey{dbtest.Keyring(w.t)[dbtest.Signer(w.t).ID()]}}
 	if path != "" {
@@ -178,7 +180,7 @@ func TestE2ETwoSignersNeverSignTwoHistories(t *testing.T) {
 		w.addEvents(10)
 		var both sync.WaitGroup
 		for range 2 {
-			s := w.newSigner(w.as(w.url, db.SignerRole), w.path)
+			s := w.newSigner(w.as(w.url, pg.SignerRole), w.path)
 			both.Go(func() {
 				if err := s.Round(t.Context()); err != nil {
 					t.Errorf("round %d: %v", round, err)
@@ -195,7 +197,7 @@ func TestE2ETwoSignersNeverSignTwoHistories(t *testing.T) {
 	w.addEvents(1) // a signer that ignores the lock
 	fork := audit.Checkpoint{Size: 51, Root: audit.Hash{1}}
 	require.NoError(t, w.log.AddCheckpoint(t.Context(), stored.Size, fork, "x"))
-	require.ErrorIs(t, w.log.AddCheckpoint(t.Context(), stored.Size, audit.Checkpoint{Size: 52}, "x"), db.ErrNotNext)
+	require.ErrorIs(t, w.log.AddCheckpoint(t.Context(), stored.Size, audit.Checkpoint{Size: 52}, "x"), auditlog.ErrNotNext)
 	w.requireStopped("is not signed by")
 }
 
@@ -444,7 +446,7 @@ func TestE2EIdleLogGetsAHeartbeat(t *testing.T) {
 	var minutes atomic.Int64
 	later := func() time.Time { return time.Unix(0, 0).Add(time.Duration(minutes.Add(1)) * time.Minute) }
 	i, err := ledger.NewIntegrator(ledger.IntegratorConfig{
-		Log: w.as(w.url, db.IntegratorRole), LogKey: w.public, Beat: w.store.BeatLog, Now: later, Logger: silent,
+		Log: w.as(w.url, pg.IntegratorRole), LogKey: w.public, Beat: w.store.BeatLog, Now: later, Logger: silent,
 	})
 	require.NoError(t, err)
 	ctx, stop := context.WithCancel(t.Context())

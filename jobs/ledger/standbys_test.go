@@ -6,8 +6,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
 	"countersign/jobs/ledger"
 )
 
@@ -18,7 +18,7 @@ func TestE2EALostAsynchronousStandbyStillStopsCallsOnANewTimeline(t *testing.T) 
 	t.Cleanup(func() { _ = primary.Stop(context.Background()) })
 	w := newWorld(t)
 	w.url = primary.URL().Reveal()
-	_, _, err = db.Migrate(t.Context(), w.url)
+	_, _, err = pg.Migrate(t.Context(), w.url)
 	require.NoError(t, err)
 	w.connect()
 	require.NoError(t, w.signer.Certify(t.Context()))

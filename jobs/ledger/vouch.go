@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"countersign/db"
+	"countersign/db/pg"
 )
 
 // maxFileLag is how far a running signer's file may be behind the file of another. Signers take turns, so one of them
@@ -30,7 +30,7 @@ func (s *Signer) vouch(ctx context.Context, found comparison, needed bool) error
 	}
 	latest, err := s.c.Log.LastInFile(ctx)
 	if err != nil {
-		return fmt.Errorf("%w: %w", db.ErrUnavailable, err)
+		return fmt.Errorf("%w: %w", pg.ErrUnavailable, err)
 	}
 	hasLatest := found.standing == contained && found.outside.Size >= latest.Size
 	keptUp := found.standing == contained && latest.SignedAt.Sub(s.comparedAt) <= maxFileLag

@@ -4,7 +4,7 @@ import (
 	"context"
 	"sync"
 
-	"countersign/db"
+	"countersign/db/auditlog"
 	"countersign/db/durable"
 	"countersign/internal/deadline"
 )
@@ -12,10 +12,10 @@ import (
 // witness remembers the newest position of the log that this process has seen, whichever process wrote it. A failover
 // and a point-in-time recovery look alike in the database, so only a process that ran through one can tell them apart.
 type witness struct {
-	log *db.Log
+	log *auditlog.Log
 
 	mu   sync.Mutex
-	seen db.LogPosition
+	seen auditlog.Position
 	// has is false until the process has seen a database that a signer had checked, and again during a restore stop.
 	has bool
 	// lossy says why a failover of the primary that the process saw can lose commits, or is "". A failover can also take
@@ -47,7 +47,7 @@ func (w *witness) look(ctx context.Context, replication bool) (found sighting, e
 	case err != nil:
 		return found, err
 	case now.Held || now.StoppedAt.After(w.seen.StoppedAt): // the stop covers whatever was lost
-		w.seen, w.has, w.lossy = db.LogPosition{}, false, ""
+		w.seen, w.has, w.lossy = auditlog.Position{}, false, ""
 	case w.has && (!now.HasEarlier || now.StoppedAt.Before(w.seen.StoppedAt)):
 		return found, doubt("the log had %d events, and the database no longer has them all: it was restored, or has lost commits", w.seen.Size)
 	}

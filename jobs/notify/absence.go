@@ -4,12 +4,12 @@ import (
 	"context"
 
 	"countersign/approvals/extid"
-	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/internal/slack/render"
 )
 
 // absencePost renders the message about a change of an absence. Such a post has no ticket.
-func (p *Planner) absencePost(ctx context.Context, post db.Post, account string, seq int64) (Outgoing, error) {
+func (p *Planner) absencePost(ctx context.Context, post slackstate.Post, account string, seq int64) (Outgoing, error) {
 	event, err := p.store.AbsenceEvent(ctx, account, seq)
 	if err != nil {
 		return Outgoing{}, err

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/internal/slack/render"
 )
 
@@ -26,12 +26,12 @@ func (p *Planner) LogNews(ctx context.Context, channel string, every time.Durati
 	if err != nil {
 		return err
 	}
-	post := func(what string, when int64) db.Post {
-		return db.Post{
-			Name: fmt.Sprintf("%s%s/%d/%s", logPrefix, what, when, channel), Kind: db.PostAnnouncement, Destination: channel, Priority: priorityProgress,
+	post := func(what string, when int64) slackstate.Post {
+		return slackstate.Post{
+			Name: fmt.Sprintf("%s%s/%d/%s", logPrefix, what, when, channel), Kind: slackstate.PostAnnouncement, Destination: channel, Priority: priorityProgress,
 		}
 	}
-	var posts []db.Post
+	var posts []slackstate.Post
 	for _, t := range troubles {
 		posts = append(posts, post(logTrouble, t.Since.Unix()))
 	}
@@ -49,7 +49,7 @@ func (p *Planner) LogNews(ctx context.Context, channel string, every time.Durati
 }
 
 // logPost renders a post about the audit log from its current state.
-func (p *Planner) logPost(ctx context.Context, post db.Post) (Outgoing, error) {
+func (p *Planner) logPost(ctx context.Context, post slackstate.Post) (Outgoing, error) {
 	if strings.HasPrefix(post.Name, logPrefix+logCheckpoint) {
 		note := p.store.Checkpoint()
 		if note == "" {

@@ -6,7 +6,8 @@ import (
 	"strings"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/callbacks"
+	"countersign/db/slackstate"
 	"countersign/internal/slack/render"
 )
 
@@ -23,7 +24,7 @@ const (
 
 // EndpointTrouble queues an alert that an endpoint is failing, has a dead letter, or was disabled. The alert goes to
 // the caller's alert channel, or to each of its owners if it has none. Each incident is reported once.
-func (p *Planner) EndpointTrouble(ctx context.Context, e db.Endpoint) error {
+func (p *Planner) EndpointTrouble(ctx context.Context, e callbacks.Endpoint) error {
 	what, since := endpointFailing, e.FailingSince.Unix()
 	switch {
 	case e.Disabled():
@@ -31,11 +32,11 @@ func (p *Planner) EndpointTrouble(ctx context.Context, e db.Endpoint) error {
 	case !e.DeadLetterAt.IsZero():
 		what, since = endpointDeadLetter, e.DeadLetterAt.UnixMicro() // a burst has several in one second
 	}
-	var posts []db.Post
+	var posts []slackstate.Post
 	for _, to := range p.endpointRecipients(e.Caller) {
-		posts = append(posts, db.Post{
+		posts = append(posts, slackstate.Post{
 			Name: fmt.Sprintf("%s%s/%s/%d/%s", endpointPrefix, e.ID, what, since, to),
-			Kind: db.PostAnnouncement, Destination: to, Priority: priorityProgress,
+			Kind: slackstate.PostAnnouncement, Destination: to, Priority: priorityProgress,
 		})
 	}
 	if err := p.store.QueuePosts(ctx, posts); err != nil {
@@ -61,7 +62,7 @@ func (p *Planner) endpointRecipients(caller string) []string {
 
 // endpointPost renders an alert from the endpoint's current state. The alert is obsolete if the endpoint has recovered
 // or was enabled, or if its dead letters were redelivered.
-func (p *Planner) endpointPost(ctx context.Context, post db.Post) (Outgoing, error) {
+func (p *Planner) endpointPost(ctx context.Context, post slackstate.Post) (Outgoing, error) {
 	parts := strings.SplitN(strings.TrimPrefix(post.Name, endpointPrefix), "/", 3)
 	e, err := p.store.EndpointByID(ctx, parts[0])
 	if approvals.ErrorCode(err) == approvals.CodeNotFound {
@@ -90,8 +91,8 @@ func (p *Planner) endpointPost(ctx context.Context, post db.Post) (Outgoing, err
 }
 
 // latestDeadLetter describes the endpoint's latest exhausted delivery. It returns "" if there is none.
-func (p *Planner) latestDeadLetter(ctx context.Context, e db.Endpoint) (string, error) {
-	found, err := p.store.Deliveries(ctx, db.DeliveryFilter{EndpointID: e.ID, State: approvals.CallbackExhausted, Limit: 1})
+func (p *Planner) latestDeadLetter(ctx context.Context, e callbacks.Endpoint) (string, error) {
+	found, err := p.store.Deliveries(ctx, callbacks.DeliveryFilter{EndpointID: e.ID, State: approvals.CallbackExhausted, Limit: 1})
 	if err != nil || len(found) == 0 {
 		return "", err
 	}

@@ -7,28 +7,28 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/internal/slack/render"
 )
 
 // cardAnnouncement is the kind of card that tells a channel of the calls under a rule with announce.
-const cardAnnouncement db.CardKind = "announcement"
+const cardAnnouncement slackstate.CardKind = "announcement"
 
 // announcedPrefix begins the name of such a card's post.
 const announcedPrefix = "announced/"
 
 // announce tells of the tickets whose rules have announce. The store decides which of them get a message of their own.
 func (p *Planner) announce(ctx context.Context, snapshots map[string]snapshot) error {
-	bySeries := make(map[string][]db.BatchCard)
+	bySeries := make(map[string][]slackstate.BatchCard)
 	for _, s := range snapshots {
 		t := s.ticket
 		if t.Plan.Announce == "" {
 			continue
 		}
 		series := fmt.Sprintf("%x", sha256.Sum256(fmt.Appendf(nil, "%q %q %q", t.Plan.Rule, t.Caller, t.Plan.Announce)))
-		call := db.BatchCard{Key: series, Card: db.NewCard{TicketID: t.ID, Kind: cardAnnouncement, Channel: string(cardAnnouncement), Digest: t.Digest}}
+		call := slackstate.BatchCard{Key: series, Card: slackstate.NewCard{TicketID: t.ID, Kind: cardAnnouncement, Channel: string(cardAnnouncement), Digest: t.Digest}}
 		if !shreddedLast(t) { // otherwise only its title is removed
-			call.Post = db.Post{Name: announcedPrefix + t.ID, TicketID: t.ID, Kind: db.PostOutcome, Destination: t.Plan.Announce, Priority: priorityProgress}
+			call.Post = slackstate.Post{Name: announcedPrefix + t.ID, TicketID: t.ID, Kind: slackstate.PostOutcome, Destination: t.Plan.Announce, Priority: priorityProgress}
 		}
 		bySeries[series] = append(bySeries[series], call)
 	}
@@ -42,7 +42,7 @@ func (p *Planner) announce(ctx context.Context, snapshots map[string]snapshot) e
 
 // announcement renders the message of an announcement. The card must have been read before this call, so that no later
 // call is missed. Its edits wait for each other, because a flood of calls must not delay the cards that need a decision.
-func (p *Planner) announcement(ctx context.Context, s snapshot, card db.Card) (Outgoing, error) {
+func (p *Planner) announcement(ctx context.Context, s snapshot, card slackstate.Card) (Outgoing, error) {
 	calls, err := p.store.AnnouncedCalls(ctx, card.Handle)
 	if err != nil {
 		return Outgoing{}, err
@@ -75,7 +75,7 @@ func (p *Planner) readSome(ctx context.Context, ids []string) ([]approvals.Ticke
 
 // announcementChannel returns where the announcement of the snapshot's ticket is posted.
 func (s snapshot) announcementChannel() string {
-	if at := slices.IndexFunc(s.posts, func(post db.Post) bool { return post.Name == fallbackName(s.ticket.ID) }); at >= 0 {
+	if at := slices.IndexFunc(s.posts, func(post slackstate.Post) bool { return post.Name == fallbackName(s.ticket.ID) }); at >= 0 {
 		return s.posts[at].Destination
 	}
 	return s.ticket.Plan.Announce
@@ -84,13 +84,13 @@ func (s snapshot) announcementChannel() string {
 func fallbackName(ticket string) string { return announcedPrefix + ticket + "/fallback" }
 
 // announcementFallback posts an announcement that its channel has refused to the fallback channel. The refusal is also an incident.
-func (p *Planner) announcementFallback(ctx context.Context, s snapshot, post db.Post, attrs []any) error {
+func (p *Planner) announcementFallback(ctx context.Context, s snapshot, post slackstate.Post, attrs []any) error {
 	p.log.WarnContext(ctx, "cannot announce a call in its rule's channel", attrs...)
 	to := s.slack.FallbackChannel
 	if to == "" || to == post.Destination {
 		return nil
 	}
 	return p.enqueue(ctx, s, []plannedPost{{
-		name: fallbackName(s.ticket.ID), kind: db.PostOutcome, handle: post.Handle, destination: to, priority: priorityProgress,
+		name: fallbackName(s.ticket.ID), kind: slackstate.PostOutcome, handle: post.Handle, destination: to, priority: priorityProgress,
 	}})
 }

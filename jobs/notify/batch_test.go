@@ -11,8 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 	"countersign/jobs/notify"
 	"countersign/policy"
 	"countersign/slack/emulator"
@@ -116,9 +116,9 @@ func TestE2EBatchSharesEscalations(t *testing.T) {
 	var ids []string
 	for range 5 {
 		id := approvals.TicketID(uuid.Must(uuid.NewV7()))
-		_, err := s.store.Submit(t.Context(), db.SubmitRequest{
+		_, err := s.store.Submit(t.Context(), tickets.SubmitRequest{
 			Submission: approvals.Submission{ID: id, Caller: "payroll-bot", Call: approvals.Call{Upstream: "billing", Method: "DELETE", Path: "/customers/42"}},
-			Directory:  s.config.Directory(), Key: db.IdempotencyKey{Route: "POST /v1/tickets", Key: id},
+			Directory:  s.config.Directory(), Key: tickets.IdempotencyKey{Route: "POST /v1/tickets", Key: id},
 			Plan: approvals.Plan{
 				Rule: "ask", Action: approvals.ActionApprove, PolicyDigest: "p", UpstreamDigest: "u", ExpiresIn: time.Hour, ExecuteWithin: time.Hour,
 				Stages: []approvals.Stage{{

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"testing"
 
-	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/jobs/notify"
 	"countersign/test/settle"
 )
@@ -16,9 +16,9 @@ func BenchmarkSend(b *testing.B) {
 	for _, inFlight := range []int{1, 8} {
 		b.Run(fmt.Sprintf("inflight-%d", inFlight), func(b *testing.B) {
 			s := newStation(b)
-			posts := make([]db.Post, b.N)
+			posts := make([]slackstate.Post, b.N)
 			for i := range posts {
-				posts[i] = db.Post{Name: fmt.Sprint("post/", i), Kind: db.PostOutcome, Destination: "C0" + []string{"ONE", "TWO", "THREE", "FOUR"}[i%4], Priority: 2}
+				posts[i] = slackstate.Post{Name: fmt.Sprint("post/", i), Kind: slackstate.PostOutcome, Destination: "C0" + []string{"ONE", "TWO", "THREE", "FOUR"}[i%4], Priority: 2}
 			}
 			if err := s.store.QueuePosts(b.Context(), posts); err != nil {
 				b.Fatal(err)

@@ -5,7 +5,8 @@ import (
 	"slices"
 	"time"
 
-	"countersign/db"
+	"countersign/db/slackstate"
+	"countersign/db/tickets"
 	"countersign/internal/deadline"
 	"countersign/internal/slack/render"
 )
@@ -37,13 +38,13 @@ func (p *Planner) mentioned(ctx context.Context, s snapshot) []string {
 		}
 		first, err := p.store.CardByHandle(ctx, card.Batch)
 		if err == nil {
-			posted.ticket, err = p.store.Ticket(ctx, db.Ref{ID: first.TicketID})
+			posted.ticket, err = p.store.Ticket(ctx, tickets.Ref{ID: first.TicketID})
 		}
 		if err != nil || posted.ticket.Stage != card.Stage {
 			return nil
 		}
 	}
-	ids := render.Mentioned(p.view(posted, db.Card{TicketID: posted.ticket.ID, Stage: posted.ticket.Stage}))
+	ids := render.Mentioned(p.view(posted, slackstate.Card{TicketID: posted.ticket.ID, Stage: posted.ticket.Stage}))
 	return slices.DeleteFunc(ids, func(id string) bool { return !slices.Contains(members, id) })
 }
 

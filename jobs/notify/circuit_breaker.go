@@ -5,7 +5,7 @@ import (
 	"sync"
 	"time"
 
-	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/internal/health"
 	"countersign/internal/slack/webapi"
 )
@@ -24,7 +24,7 @@ type breaker struct {
 
 	mu     sync.Mutex
 	state  health.State
-	status db.SenderStatus // open until a probe succeeds
+	status slackstate.SenderStatus // open until a probe succeeds
 }
 
 func newBreaker(first, longest time.Duration) *breaker {
@@ -52,7 +52,7 @@ func (b *breaker) failed(now time.Time, e *webapi.Error) (opened bool) {
 	if b.state = b.state.Done(false, now, b.limits); !b.state.Open(now) {
 		return false
 	}
-	b.status = db.SenderStatus{Open: true, Reason: e.Method + ": " + e.Code, Since: now, ProbeAt: b.state.OpenUntil}
+	b.status = slackstate.SenderStatus{Open: true, Reason: e.Method + ": " + e.Code, Since: now, ProbeAt: b.state.OpenUntil}
 	return true
 }
 
@@ -86,11 +86,11 @@ func (b *breaker) probed(now time.Time, err error) (resumed bool) {
 		b.status.ProbeAt = b.state.OpenUntil
 		return false
 	}
-	b.state.OpenUntil, b.status = now, db.SenderStatus{}
+	b.state.OpenUntil, b.status = now, slackstate.SenderStatus{}
 	return true
 }
 
-func (b *breaker) current() db.SenderStatus {
+func (b *breaker) current() slackstate.SenderStatus {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return b.status

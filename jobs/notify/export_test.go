@@ -3,7 +3,7 @@ package notify
 import (
 	"time"
 
-	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/internal/slack/webapi"
 )
 
@@ -51,4 +51,4 @@ func (b Breaker) Wait(now time.Time) (time.Duration, bool) { return b.b.wait(now
 func (b Breaker) Probed(now time.Time, err error) bool { return b.b.probed(now, err) }
 
 // Is is its state.
-func (b Breaker) Is() db.SenderStatus { return b.b.current() }
+func (b Breaker) Is() slackstate.SenderStatus { return b.b.current() }

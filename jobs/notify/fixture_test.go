@@ -16,6 +16,8 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/slackstate"
+	"countersign/db/tickets"
 	"countersign/internal/egress"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
@@ -72,7 +74,7 @@ func newPlanner(tb testing.TB, store *db.Store, config *policy.Config) *notify.P
 	tb.Helper()
 	p, err := notify.NewPlanner(notify.PlannerConfig{
 		Store: store, Policy: func() *policy.Config { return config }, PublicURL: "https://countersign.example.com", Now: wallClock, Logger: quiet(),
-		Home: func(context.Context, db.Home) (render.HomeView, error) {
+		Home: func(context.Context, slackstate.Home) (render.HomeView, error) {
 			return render.Home(render.HomeTab{Now: wallClock()}), nil
 		},
 	})
@@ -197,8 +199,8 @@ func (s *station) submitAs(caller, channel string) approvals.Ticket {
 		ID: approvals.TicketID(id), Caller: caller, Justification: "asked for erasure",
 		Call: approvals.Call{Upstream: "billing", Method: "DELETE", Path: "/customers/42"},
 	}
-	res, err := s.store.Submit(s.tb.Context(), db.SubmitRequest{
-		Submission: sub, Directory: s.config.Directory(), Key: db.IdempotencyKey{Route: "POST /v1/tickets", Key: sub.ID},
+	res, err := s.store.Submit(s.tb.Context(), tickets.SubmitRequest{
+		Submission: sub, Directory: s.config.Directory(), Key: tickets.IdempotencyKey{Route: "POST /v1/tickets", Key: sub.ID},
 		Plan: approvals.Plan{
 			Rule: "ask", Action: approvals.ActionApprove, PolicyDigest: "p", UpstreamDigest: "u", ExpiresIn: time.Hour, ExecuteWithin: 15 * time.Minute,
 			Stages: []approvals.Stage{{
@@ -213,9 +215,9 @@ func (s *station) submitAs(caller, channel string) approvals.Ticket {
 }
 
 // advance changes a ticket and plans what follows.
-func (s *station) advance(id string, decide db.Decide) {
+func (s *station) advance(id string, decide tickets.Decide) {
 	s.tb.Helper()
-	x, err := s.store.Advance(s.tb.Context(), db.Ref{ID: id}, decide)
+	x, err := s.store.Advance(s.tb.Context(), tickets.Ref{ID: id}, decide)
 	require.NoError(s.tb, err)
 	require.NoError(s.tb, s.planner.Notify(s.tb.Context(), approvals.Notify{TicketID: id, Seq: x.Version}))
 	require.NoError(s.tb, s.planner.Changed(s.tb.Context(), id))
@@ -286,7 +288,7 @@ func (s *station) posts(id string) (out []string) {
 // notified counts how often a ticket's trail says that its card was posted.
 func (s *station) notified(id string) (n int) {
 	s.tb.Helper()
-	events, err := s.store.Events(s.tb.Context(), db.Ref{ID: id}, 0, 100)
+	events, err := s.store.Events(s.tb.Context(), tickets.Ref{ID: id}, 0, 100)
 	require.NoError(s.tb, err)
 	for _, e := range events {
 		if e.Type == approvals.EventNotified {
@@ -309,9 +311,9 @@ func (s *station) requireShown(id string) {
 }
 
 // everyCard reads all cards.
-func (s *station) everyCard() (out []db.Card) {
+func (s *station) everyCard() (out []slackstate.Card) {
 	s.tb.Helper()
-	tickets, err := s.store.Tickets(s.tb.Context(), db.Filter{Limit: 1000})
+	tickets, err := s.store.Tickets(s.tb.Context(), tickets.Filter{Limit: 1000})
 	require.NoError(s.tb, err)
 	for _, x := range tickets {
 		cards, err := dbtest.Cards(s.tb.Context(), s.store, x.ID)
@@ -341,6 +343,6 @@ func (t *tape) before(tb testing.TB, first, then string) {
 // fixed is content that needs no ticket, and otherwise that of a planner.
 type fixed struct{ notify.Content }
 
-func (fixed) Post(context.Context, db.Post) (notify.Outgoing, error) {
+func (fixed) Post(context.Context, slackstate.Post) (notify.Outgoing, error) {
 	return notify.Outgoing{Message: render.Help()}, nil
 }

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/internal/slack/render"
 )
 
@@ -21,7 +21,7 @@ func (s snapshot) planGrantNotes(e approvals.Event) (out []plannedPost) {
 		return nil
 	}
 	cards := s.postedCards(len(s.ticket.Grant.Stages) - 1)
-	inChannel := slices.ContainsFunc(cards, func(c db.Card) bool { return c.SlackUser == "" })
+	inChannel := slices.ContainsFunc(cards, func(c slackstate.Card) bool { return c.SlackUser == "" })
 	approvers := s.slackIDs(s.ticket.Grant.Approvers())
 	for _, card := range cards {
 		if card.SlackUser == "" || !inChannel && slices.Contains(approvers, card.SlackUser) {
@@ -44,7 +44,7 @@ func (p *Planner) revocable(outlines []approvals.Ticket) (ids []string) {
 }
 
 // grantNotePost renders a note about a standing approval.
-func (p *Planner) grantNotePost(ctx context.Context, s snapshot, card db.Card, e approvals.Event, post db.Post) (Outgoing, error) {
+func (p *Planner) grantNotePost(ctx context.Context, s snapshot, card slackstate.Card, e approvals.Event, post slackstate.Post) (Outgoing, error) {
 	out := Outgoing{ThreadTS: card.TS, Version: s.ticket.Version, Priority: post.Priority}
 	if e.Type == approvals.EventGrantEnded {
 		out.Message = render.GrantEnded(p.view(s, card))

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/internal/call/briefing"
 )
 
@@ -29,20 +29,20 @@ const (
 // joinBatches creates the planned cards of batched tickets, each in its batch. A call with a grave warning gets a
 // card of its own, because a list cannot approve it.
 func (p *Planner) joinBatches(ctx context.Context, all []outboxUpdate) error {
-	var cards []db.BatchCard
+	var cards []slackstate.BatchCard
 	tickets := make(map[string]approvals.Ticket)
 	config := p.c.Policy()
 	for _, o := range all {
 		t := o.snapshot.ticket
 		for _, w := range o.posts {
-			if w.kind != db.PostCard || w.card == nil || !config.Batches(t) {
+			if w.kind != slackstate.PostCard || w.card == nil || !config.Batches(t) {
 				continue
 			}
 			if t.State.Open() {
 				tickets[t.ID] = t
 			}
 			key := sha256.Sum256(fmt.Appendf(nil, "%q %q %d %q", t.Caller, t.Plan.Rule, w.card.Stage, w.card.Channel))
-			cards = append(cards, db.BatchCard{Card: *w.card, Key: hex.EncodeToString(key[:]), Post: db.Post{
+			cards = append(cards, slackstate.BatchCard{Card: *w.card, Key: hex.EncodeToString(key[:]), Post: slackstate.Post{
 				Name: w.name, TicketID: t.ID, Kind: w.kind, Destination: w.destination, Priority: w.priority,
 			}})
 		}
@@ -51,7 +51,7 @@ func (p *Planner) joinBatches(ctx context.Context, all []outboxUpdate) error {
 	if err != nil { // the list searches again
 		p.log.WarnContext(ctx, "cannot search for the same calls of a batch", slog.Any("error", err))
 	}
-	cards = slices.DeleteFunc(cards, func(c db.BatchCard) bool {
+	cards = slices.DeleteFunc(cards, func(c slackstate.BatchCard) bool {
 		id := c.Post.TicketID
 		return slices.Concat(briefing.OfHistory(tickets[id], histories[id]), briefing.OfLeaver(tickets[id], config.Directory())).Graves() != 0
 	})
@@ -64,7 +64,7 @@ func (p *Planner) joinBatches(ctx context.Context, all []outboxUpdate) error {
 
 // batchPost returns what to queue in place of the post of a batched card. That is nothing, because the batch has its
 // post, unless that was rejected or dropped. Then all its cards share one retry.
-func (p *Planner) batchPost(ctx context.Context, s snapshot, card db.Card, post db.Post) ([]db.Post, error) {
+func (p *Planner) batchPost(ctx context.Context, s snapshot, card slackstate.Card, post slackstate.Post) ([]slackstate.Post, error) {
 	known, ok := s.card(card.Handle)
 	if !ok || s.live(known) {
 		return nil, nil
@@ -82,7 +82,7 @@ func (p *Planner) batchPost(ctx context.Context, s snapshot, card db.Card, post 
 		post.Name += afterDrops(posts[first.TicketID], first.Handle)
 	}
 	post.TicketID, post.Handle = first.TicketID, first.Handle
-	return []db.Post{post}, nil
+	return []slackstate.Post{post}, nil
 }
 
 // batches returns the batches whose messages show the ticket.
@@ -97,7 +97,7 @@ func (s snapshot) batches() (out []string) {
 
 // sharedNote returns the name of the note that stands for an event on all tickets of a card's batch. It returns "" if
 // the card is not in a batch, or the event concerns one ticket.
-func (s snapshot) sharedNote(card db.Card, e approvals.Event) string {
+func (s snapshot) sharedNote(card slackstate.Card, e approvals.Event) string {
 	if card.Batch == "" {
 		return ""
 	}
@@ -114,7 +114,7 @@ func (s snapshot) sharedNote(card db.Card, e approvals.Event) string {
 
 // outcomeCard returns the batched card with whose tickets this ticket's outcome is reported. An unknown outcome, and its
 // resolution, need attention and get messages of their own.
-func (s snapshot) outcomeCard() (card db.Card, ok bool) {
+func (s snapshot) outcomeCard() (card slackstate.Card, ok bool) {
 	t := s.ticket
 	if t.State == approvals.OutcomeUnknown || len(s.toldUnknown()) > 0 {
 		return card, false
@@ -131,17 +131,17 @@ func (s snapshot) outcomeCard() (card db.Card, ok bool) {
 func lastStage(t approvals.Ticket) int { return min(t.Stage, len(t.Plan.Stages)-1) }
 
 // sharedOutcome plans the direct message about all tickets of a batch that finished in the same period.
-func sharedOutcome(card db.Card, t approvals.Ticket, slackUser string) plannedPost {
+func sharedOutcome(card slackstate.Card, t approvals.Ticket, slackUser string) plannedPost {
 	period := t.FinishedAt.Truncate(outcomePeriod)
 	return plannedPost{
-		name: fmt.Sprintf("%s%s/outcome/%s/%d", batchPrefix, card.Batch, slackUser, period.Unix()), kind: db.PostOutcome,
+		name: fmt.Sprintf("%s%s/outcome/%s/%d", batchPrefix, card.Batch, slackUser, period.Unix()), kind: slackstate.PostOutcome,
 		destination: slackUser, seq: t.Version, priority: priorityFinal, due: period.Add(outcomePeriod + outcomeDelay),
 	}
 }
 
 // batchFallback plans the fallback for every waiting ticket of a batch whose post Slack rejected. It returns false if
 // the card turns out to be alone.
-func (p *Planner) batchFallback(ctx context.Context, post db.Post, reason string, attrs []any) (bool, error) {
+func (p *Planner) batchFallback(ctx context.Context, post slackstate.Post, reason string, attrs []any) (bool, error) {
 	if err := p.store.CloseBatch(ctx, post.Handle, reason); err != nil {
 		return false, err
 	}
@@ -173,7 +173,7 @@ func (p *Planner) batchFallback(ctx context.Context, post db.Post, reason string
 	return true, p.enqueueAll(ctx, updates)
 }
 
-func ticketIDs(cards []db.Card) []string {
+func ticketIDs(cards []slackstate.Card) []string {
 	ids := make([]string, 0, len(cards))
 	for _, c := range cards {
 		ids = append(ids, c.TicketID)

@@ -8,7 +8,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/approvals/story"
-	"countersign/db"
+	"countersign/db/slackstate"
 )
 
 // A stage can end before its card is posted, because Slack is down or because the approvers use the API. Its channel still
@@ -19,7 +19,7 @@ import (
 func (s snapshot) planClosedCards() (out []plannedPost, obsolete []uuid.UUID) {
 	for _, p := range s.posts {
 		card, _ := s.card(p.Handle)
-		untried := p.Kind == db.PostCard && p.State == db.PostQueued && p.Attempts == 0
+		untried := p.Kind == slackstate.PostCard && p.State == slackstate.PostQueued && p.Attempts == 0
 		shared := card.Batch != "" || card.Joinable // other tickets may need the post
 		switch {
 		case !untried || shared || s.decidable(card):
@@ -52,13 +52,13 @@ func (s snapshot) ended(stage int) bool {
 
 // continued reports whether a later stage's card, in the same conversation, shows the outcome of a decided ticket. That card
 // need not be planned yet.
-func (s snapshot) continued(card db.Card) bool {
+func (s snapshot) continued(card slackstate.Card) bool {
 	if s.ticket.State.Open() {
 		return false
 	}
 	for i := card.Stage + 1; i < len(s.ticket.Plan.Stages); i++ {
 		willBePlanned := s.ticket.Plan.Stages[i].Channel == card.Channel && s.ended(i) && !s.at(i).tried(card.Channel)
-		showsOutcome := func(c db.Card) bool {
+		showsOutcome := func(c slackstate.Card) bool {
 			sameConversation := c.Channel == card.Channel || cardDestination(c) == cardDestination(card)
 			willBeDropped := c.SlackUser != "" && c.TS == ""
 			return sameConversation && c.Frozen == "" && !willBeDropped
@@ -83,7 +83,7 @@ func (s snapshot) closedCardIn(stage int, channel string) plannedPost {
 }
 
 // planClosedFallback plans a closed card that Slack rejected for the first channel that was not tried.
-func (s snapshot) planClosedFallback(card db.Card) []plannedPost {
+func (s snapshot) planClosedFallback(card slackstate.Card) []plannedPost {
 	if card.SlackUser != "" || s.hasOtherCard(card) {
 		return nil
 	}
@@ -103,10 +103,10 @@ func (s snapshot) planResolutionNotices() (out []plannedPost) {
 	}
 	end := story.EndOf(s.ticket)
 	for _, p := range s.posts {
-		saidUnknown := p.Kind == db.PostNotice && !p.SentFrom.IsZero() && p.SentFrom.Before(end.At)
+		saidUnknown := p.Kind == slackstate.PostNotice && !p.SentFrom.IsZero() && p.SentFrom.Before(end.At)
 		if end.Resolved && saidUnknown {
 			out = append(out, plannedPost{
-				name: noticePrefix + p.Handle + "/resolved", kind: db.PostNotice, handle: p.Handle, destination: p.Destination, priority: priorityFinal,
+				name: noticePrefix + p.Handle + "/resolved", kind: slackstate.PostNotice, handle: p.Handle, destination: p.Destination, priority: priorityFinal,
 			})
 		}
 	}

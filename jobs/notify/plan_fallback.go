@@ -12,7 +12,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/approvals/absence"
-	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/internal/slack/webapi"
 )
 
@@ -38,7 +38,7 @@ func isDirect(destination string) bool { return directID.MatchString(destination
 // Dead plans the fallback for a post that Slack permanently rejected. A stage's card moves to the next fallback
 // channel, then to direct messages. If no destination is left, Dead logs an error for the operator. A break-glass
 // announcement moves to the fallback channel. Other posts are only logged.
-func (p *Planner) Dead(ctx context.Context, post db.Post, reason string) error {
+func (p *Planner) Dead(ctx context.Context, post slackstate.Post, reason string) error {
 	// Calls are serialised, so that when several posts fail at once, the last one sees that no card is left.
 	p.failed.Lock()
 	defer p.failed.Unlock()
@@ -64,33 +64,33 @@ func (p *Planner) Dead(ctx context.Context, post db.Post, reason string) error {
 		slog.String("destination", post.Destination), slog.String("reason", reason),
 	}
 	switch post.Kind {
-	case db.PostCard, db.PostNote:
+	case slackstate.PostCard, slackstate.PostNote:
 		card, ok := s.card(post.Handle)
-		if post.Kind == db.PostCard && (card.Batch != "" || card.Joinable) {
+		if post.Kind == slackstate.PostCard && (card.Batch != "" || card.Joinable) {
 			if batched, err := p.batchFallback(ctx, post, reason, attrs); batched || err != nil {
 				return err
 			}
 		}
-		if ok && post.Kind == db.PostCard && !s.decidable(card) {
+		if ok && post.Kind == slackstate.PostCard && !s.decidable(card) {
 			return p.enqueue(ctx, s, s.planClosedFallback(card))
 		}
 		if !ok || !s.decidable(card) {
 			return nil // the stage is over
 		}
-		if post.Kind == db.PostNote && slices.Contains(invalidMessageCodes, reason) {
+		if post.Kind == slackstate.PostNote && slices.Contains(invalidMessageCodes, reason) {
 			p.log.WarnContext(ctx, "cannot post a thread note; the card is still visible", attrs...)
 			return nil
 		}
 		return p.postFallback(ctx, s, card, attrs)
-	case db.PostAnnouncement:
+	case slackstate.PostAnnouncement:
 		return p.announceInFallback(ctx, s, post, attrs)
-	case db.PostQuestion, db.PostOutcome:
+	case slackstate.PostQuestion, slackstate.PostOutcome:
 		if strings.HasPrefix(post.Name, announcedPrefix) {
 			return p.announcementFallback(ctx, s, post, attrs)
 		}
 		p.log.WarnContext(ctx, "cannot notify a requester in Slack", attrs...)
 		return p.enqueue(ctx, s, s.planScheduledAlert())
-	case db.PostNotice:
+	case slackstate.PostNotice:
 		p.log.WarnContext(ctx, "cannot post the outcome below a card that cannot be edited", attrs...)
 	}
 	return nil
@@ -109,12 +109,12 @@ type failedPosts struct {
 const maxFailedPosts = 10_000
 
 // add records a post, removes those that known shows as dead, and returns the resulting set.
-func (d *failedPosts) add(post db.Post, known []db.Post) map[uuid.UUID]bool {
+func (d *failedPosts) add(post slackstate.Post, known []slackstate.Post) map[uuid.UUID]bool {
 	if d.posts == nil || len(d.posts) >= maxFailedPosts {
 		d.posts = map[uuid.UUID]bool{}
 	}
 	for _, p := range known {
-		if p.State == db.PostDead {
+		if p.State == slackstate.PostDead {
 			delete(d.posts, p.ID)
 		}
 	}
@@ -123,7 +123,7 @@ func (d *failedPosts) add(post db.Post, known []db.Post) map[uuid.UUID]bool {
 }
 
 // postFallback queues the card's stage for another destination.
-func (p *Planner) postFallback(ctx context.Context, s snapshot, card db.Card, attrs []any) error {
+func (p *Planner) postFallback(ctx context.Context, s snapshot, card slackstate.Card, attrs []any) error {
 	var planned []plannedPost
 	if card.SlackUser == "" || !s.hasOtherCard(card) {
 		// One failed direct message does not justify showing the request in a channel while other approvers still have
@@ -145,7 +145,7 @@ func (p *Planner) postFallback(ctx context.Context, s snapshot, card db.Card, at
 
 // planFallback plans a replacement for a failed card: a card in the first untried channel, or else a direct message to
 // each approver.
-func (s snapshot) planFallback(card db.Card) []plannedPost {
+func (s snapshot) planFallback(card slackstate.Card) []plannedPost {
 	for _, channel := range s.channelChoices() {
 		if channel != card.Channel && !s.tried(channel) {
 			return []plannedPost{s.cardIn(channel)}
@@ -188,29 +188,29 @@ func (s snapshot) fallbackChannel() string {
 
 // tried reports whether a card of the current stage is queued, posted or rejected at a destination.
 func (s snapshot) tried(destination string) bool {
-	return slices.ContainsFunc(s.cards, func(c db.Card) bool {
-		return c.Stage == s.ticket.Stage && c.Kind == db.CardStage && c.Channel == destination && s.planned(c)
+	return slices.ContainsFunc(s.cards, func(c slackstate.Card) bool {
+		return c.Stage == s.ticket.Stage && c.Kind == slackstate.CardStage && c.Channel == destination && s.planned(c)
 	})
 }
 
 // planned reports whether a card is queued, posted or rejected. A post that was dropped as obsolete does not count.
-func (s snapshot) planned(c db.Card) bool {
+func (s snapshot) planned(c slackstate.Card) bool {
 	if c.Shared() {
-		return c.Frozen != db.Pointless
+		return c.Frozen != slackstate.Pointless
 	}
-	return c.TS != "" || slices.ContainsFunc(s.posts, func(p db.Post) bool {
-		return p.Handle == c.Handle && p.Kind == db.PostCard && p.State != db.PostDropped
+	return c.TS != "" || slices.ContainsFunc(s.posts, func(p slackstate.Post) bool {
+		return p.Handle == c.Handle && p.Kind == slackstate.PostCard && p.State != slackstate.PostDropped
 	})
 }
 
 // hasOtherCard reports whether another card of the same stage is posted or pending.
-func (s snapshot) hasOtherCard(card db.Card) bool {
-	return slices.ContainsFunc(s.liveCards(card.Stage), func(c db.Card) bool { return c.Handle != card.Handle })
+func (s snapshot) hasOtherCard(card slackstate.Card) bool {
+	return slices.ContainsFunc(s.liveCards(card.Stage), func(c slackstate.Card) bool { return c.Handle != card.Handle })
 }
 
 // announceInFallback moves a failed break-glass announcement to the fallback channel. It always logs an error, because
 // the operator must know that the intended channel missed it.
-func (p *Planner) announceInFallback(ctx context.Context, s snapshot, post db.Post, attrs []any) error {
+func (p *Planner) announceInFallback(ctx context.Context, s snapshot, post slackstate.Post, attrs []any) error {
 	p.log.ErrorContext(ctx, "cannot announce a break-glass approval in its channel", attrs...)
 	channel := s.slack.FallbackChannel
 	e, err := p.event(ctx, post.TicketID, post.Seq)

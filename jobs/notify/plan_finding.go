@@ -7,7 +7,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/approvals/story"
-	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/internal/slack/render"
 )
 
@@ -41,7 +41,7 @@ func (s snapshot) planFinding() (out []plannedPost) {
 	for _, id := range s.findingRecipients() {
 		card, batched := s.outcomeCard()
 		if !batched || t.Plan.Form() != "" {
-			post := plannedPost{name: s.findingName(id), kind: db.PostOutcome, destination: id, seq: t.Version, priority: priorityProgress}
+			post := plannedPost{name: s.findingName(id), kind: slackstate.PostOutcome, destination: id, seq: t.Version, priority: priorityProgress}
 			if !s.followed() { // it has the whole outcome, which the next finding changes
 				post.card = s.requesterCard(id, fmt.Sprint(findingPrefix, story.Findings(t)))
 			}
@@ -64,16 +64,16 @@ func (s snapshot) findingName(slackUser string) string {
 // sharedFinding plans the direct message about all tickets of a batch that got their finding in the same period. It is not
 // needed if the ticket also finished in that period, because the message about its outcome then has the finding. But a
 // reversal has more recipients.
-func sharedFinding(card db.Card, t approvals.Ticket, slackUser string) (_ plannedPost, needed bool) {
+func sharedFinding(card slackstate.Card, t approvals.Ticket, slackUser string) (_ plannedPost, needed bool) {
 	period := t.Finding.At.Truncate(outcomePeriod)
 	return plannedPost{
-		name: fmt.Sprintf("%s%s/%s/%d", findingPrefix, card.Batch, slackUser, period.Unix()), kind: db.PostOutcome,
+		name: fmt.Sprintf("%s%s/%s/%d", findingPrefix, card.Batch, slackUser, period.Unix()), kind: slackstate.PostOutcome,
 		destination: slackUser, seq: t.Version, priority: priorityFinal, due: period.Add(outcomePeriod + outcomeDelay),
 	}, period.After(t.FinishedAt) || story.Reversed(t)
 }
 
 // findingPost renders a message of [snapshot.planFinding].
-func (p *Planner) findingPost(ctx context.Context, s snapshot, post db.Post) (Outgoing, error) {
+func (p *Planner) findingPost(ctx context.Context, s snapshot, post slackstate.Post) (Outgoing, error) {
 	to := post.Destination
 	card, batched := s.outcomeCard()
 	switch {
@@ -89,13 +89,13 @@ func (p *Planner) findingPost(ctx context.Context, s snapshot, post db.Post) (Ou
 	return p.requesterMessage(ctx, s, to), nil
 }
 
-func (p *Planner) batchFindingPost(ctx context.Context, s snapshot, card db.Card, post db.Post) (Outgoing, error) {
+func (p *Planner) batchFindingPost(ctx context.Context, s snapshot, card slackstate.Card, post slackstate.Post) (Outgoing, error) {
 	b, _, err := p.loadBatch(ctx, s, card)
 	if err != nil {
 		return Outgoing{}, err
 	}
 	b.Tickets = slices.DeleteFunc(b.Tickets, func(t approvals.Ticket) bool {
-		planned := snapshot{ticket: t, dir: s.dir, slack: s.slack, cards: []db.Card{card}}.planFinding()
+		planned := snapshot{ticket: t, dir: s.dir, slack: s.slack, cards: []slackstate.Card{card}}.planFinding()
 		return !slices.ContainsFunc(planned, func(w plannedPost) bool { return w.name == post.Name })
 	})
 	if len(b.Tickets) == 0 {

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/internal/slack/render"
 )
 
@@ -34,7 +34,7 @@ func (s snapshot) planHoursNotes() (out []plannedPost) {
 			name := hoursNoteName(card, at)
 			isPlanned := slices.ContainsFunc(out, func(w plannedPost) bool { return w.name == name })
 			if !isPlanned && s.reads(card, person) && postedAt(card).Before(at) && !s.hasPost(name) {
-				out = append(out, plannedPost{name: name, kind: db.PostNote, handle: card.Handle, destination: cardDestination(card), priority: priorityNew})
+				out = append(out, plannedPost{name: name, kind: slackstate.PostNote, handle: card.Handle, destination: cardDestination(card), priority: priorityNew})
 			}
 		}
 	}
@@ -51,31 +51,31 @@ func (s snapshot) planNeeded(e approvals.Event) []plannedPost {
 	return out
 }
 
-func hoursNoteName(card db.Card, began time.Time) string {
+func hoursNoteName(card slackstate.Card, began time.Time) string {
 	return fmt.Sprintf("%s%s/%d", hoursPrefix, messageOf(card), began.Unix())
 }
 
 // messageOf identifies the message of a card. The cards of a batch share one.
-func messageOf(card db.Card) string { return cmp.Or(card.Batch, card.Handle) }
+func messageOf(card slackstate.Card) string { return cmp.Or(card.Batch, card.Handle) }
 
 func (s snapshot) hasPost(name string) bool {
-	return slices.ContainsFunc(s.posts, func(p db.Post) bool { return p.Name == name })
+	return slices.ContainsFunc(s.posts, func(p slackstate.Post) bool { return p.Name == name })
 }
 
 // reads reports whether a card is in a channel, or is a person's direct message.
-func (s snapshot) reads(card db.Card, person string) bool {
+func (s snapshot) reads(card slackstate.Card, person string) bool {
 	return card.SlackUser == "" || card.SlackUser == s.dir.SlackID(person)
 }
 
 // postedAt reads the time from a card's timestamp in Slack.
-func postedAt(card db.Card) time.Time {
+func postedAt(card slackstate.Card) time.Time {
 	seconds, _, _ := strings.Cut(card.TS, ".")
 	n, _ := strconv.ParseInt(seconds, 10, 64)
 	return time.Unix(n, 0)
 }
 
 // arrivalsOf returns the approvers whom the note with a name is for, as far as they are still awaited and at work.
-func (s snapshot) arrivalsOf(card db.Card, name string) (people []string) {
+func (s snapshot) arrivalsOf(card slackstate.Card, name string) (people []string) {
 	for person, at := range s.ticket.Attendance(s.dir).Arrived {
 		if hoursNoteName(card, at) == name && s.reads(card, person) {
 			people = append(people, person)
@@ -84,7 +84,7 @@ func (s snapshot) arrivalsOf(card db.Card, name string) (people []string) {
 	return people
 }
 
-func (p *Planner) hoursPost(s snapshot, post db.Post) (Outgoing, error) {
+func (p *Planner) hoursPost(s snapshot, post slackstate.Post) (Outgoing, error) {
 	card, _ := s.card(post.Handle)
 	people := s.arrivalsOf(card, post.Name)
 	if len(people) == 0 || card.TS == "" || !s.decidable(card) {
@@ -107,7 +107,7 @@ func (s snapshot) planUnattended() (out []plannedPost) {
 	for _, id := range s.requesterIDs() {
 		if name := fmt.Sprintf("%s%s/%d/%s", unattendedPrefix, subject, t.Stage, id); !s.hasPost(name) {
 			out = append(out, plannedPost{
-				name: name, kind: db.PostOutcome, destination: id, seq: t.Version, priority: priorityNew, card: s.requesterCard(id, "unattended"),
+				name: name, kind: slackstate.PostOutcome, destination: id, seq: t.Version, priority: priorityNew, card: s.requesterCard(id, "unattended"),
 			})
 		}
 	}
@@ -116,7 +116,7 @@ func (s snapshot) planUnattended() (out []plannedPost) {
 
 // disturbs reports whether the note of an event would disturb the readers of a card outside their hours. An escalation
 // always may, and so may the answer to a question.
-func (s snapshot) disturbs(card db.Card, e approvals.Event) bool {
+func (s snapshot) disturbs(card slackstate.Card, e approvals.Event) bool {
 	if len(s.dir.Hours) == 0 || e.Type == approvals.EventEscalated || e.Type == approvals.EventAnswered {
 		return false
 	}

@@ -5,7 +5,7 @@ import (
 	"slices"
 
 	"countersign/approvals/story"
-	"countersign/db"
+	"countersign/db/slackstate"
 )
 
 // lateResponsePrefix begins the name of a message about a response that contradicts an operator's resolution.
@@ -24,7 +24,7 @@ func (s snapshot) planLateResponse() (out []plannedPost) {
 	}
 	slices.Sort(destinations)
 	for _, to := range slices.Compact(destinations) {
-		out = append(out, plannedPost{name: lateResponsePrefix + t.ID + "/" + to, kind: db.PostOutcome, destination: to, seq: t.Version, priority: priorityFinal})
+		out = append(out, plannedPost{name: lateResponsePrefix + t.ID + "/" + to, kind: slackstate.PostOutcome, destination: to, seq: t.Version, priority: priorityFinal})
 	}
 	return out
 }

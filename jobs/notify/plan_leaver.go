@@ -4,7 +4,7 @@ import (
 	"countersign/approvals"
 	"countersign/approvals/outcome"
 	"countersign/approvals/story"
-	"countersign/db"
+	"countersign/db/slackstate"
 )
 
 // leaverPrefix begins the name of the message that tells an approver of a leaver's call that has ended.
@@ -25,7 +25,7 @@ func (s snapshot) planLeaverNotices() (out []plannedPost) {
 	}
 	for _, id := range s.slackIDs(approvers) {
 		out = append(out, plannedPost{
-			name: leaverPrefix + t.ID + "/" + id, kind: db.PostOutcome, destination: id, seq: t.Version, priority: priorityFinal,
+			name: leaverPrefix + t.ID + "/" + id, kind: slackstate.PostOutcome, destination: id, seq: t.Version, priority: priorityFinal,
 		})
 	}
 	return out

@@ -10,7 +10,8 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/slackstate"
+	"countersign/db/tickets"
 	"countersign/internal/slack/render"
 )
 
@@ -85,7 +86,7 @@ func (p *Planner) redrawBatches(ctx context.Context, snapshots []snapshot) error
 		return nil
 	}
 	defer p.c.Wake()
-	return p.store.Owe(ctx, db.Owed{Batches: batches})
+	return p.store.Owe(ctx, slackstate.Owed{Batches: batches})
 }
 
 // planMissing plans the cards of the current stage that were never queued, or whose post was dropped.
@@ -95,7 +96,7 @@ func (s snapshot) planMissing(now time.Time) []plannedPost {
 	}
 	wanted := s.planStage()
 	live := s.liveCards(s.ticket.Stage)
-	onlyDirect := len(live) > 0 && !slices.ContainsFunc(live, func(c db.Card) bool { return c.SlackUser == "" })
+	onlyDirect := len(live) > 0 && !slices.ContainsFunc(live, func(c slackstate.Card) bool { return c.SlackUser == "" })
 	if onlyDirect && !s.usesDMs() { // Slack rejected every channel
 		ids, _ := s.reachable()
 		for _, id := range ids {
@@ -121,7 +122,7 @@ func (p *Planner) compareCards(s snapshot) (stale bool, notes []plannedPost) {
 
 // tellReturners queues the note for approvers whose absence has ended, before any redraw of a card. That would name them
 // without notifying them, and a reassessment would then find no one new.
-func (p *Planner) tellReturners(ctx context.Context, s snapshot, card db.Card) error {
+func (p *Planner) tellReturners(ctx context.Context, s snapshot, card slackstate.Card) error {
 	now := p.c.Now()
 	returned := func(a approvals.Absence) bool { return a.Until.After(postedAt(card)) && !a.Until.After(now) }
 	anyReturned := slices.ContainsFunc(slices.Concat(slices.Collect(maps.Values(s.dir.Away)), slices.Collect(maps.Values(s.dir.Entered))), returned)
@@ -131,7 +132,9 @@ func (p *Planner) tellReturners(ctx context.Context, s snapshot, card db.Card) e
 	_, newcomers := compareCard(p.view(s, card), card)
 	newcomers = slices.DeleteFunc(newcomers, func(id string) bool {
 		person, _ := s.dir.BySlack(id)
-		noted := slices.ContainsFunc(s.posts, func(post db.Post) bool { return post.Handle == card.Handle && slices.Contains(newcomersOf(post), id) })
+		noted := slices.ContainsFunc(s.posts, func(post slackstate.Post) bool {
+			return post.Handle == card.Handle && slices.Contains(newcomersOf(post), id)
+		})
 		hasReturned := returned(s.dir.Away[person.Name]) || returned(s.dir.Entered[person.Name])
 		return noted || !hasReturned
 	})
@@ -144,7 +147,7 @@ func (p *Planner) tellReturners(ctx context.Context, s snapshot, card db.Card) e
 // planNewcomerNotes plans the notes to new approvers below a card. Processes that notice the same change plan the same
 // name, or find the note pending. A note waits for notifyGrace, because the change may yet cause an event with a note of
 // its own.
-func (s snapshot) planNewcomerNotes(card db.Card, ids []string, now time.Time) (out []plannedPost) {
+func (s snapshot) planNewcomerNotes(card slackstate.Card, ids []string, now time.Time) (out []plannedPost) {
 	arrived := s.ticket.Attendance(s.dir).Arrived
 	ids = slices.DeleteFunc(ids, func(id string) bool {
 		othersCard := card.SlackUser != "" && card.SlackUser != id
@@ -156,22 +159,22 @@ func (s snapshot) planNewcomerNotes(card db.Card, ids []string, now time.Time) (
 	for some := range slices.Chunk(ids, maxNewcomers) {
 		out = append(out, plannedPost{
 			name: fmt.Sprintf("%s%s/%d/%s", newcomerPrefix, messageOf(card), now.Truncate(time.Minute).Unix(), strings.Join(some, ",")),
-			kind: db.PostNote, handle: card.Handle, destination: cardDestination(card), seq: card.Shown,
+			kind: slackstate.PostNote, handle: card.Handle, destination: cardDestination(card), seq: card.Shown,
 			priority: priorityNew, due: now.Add(notifyGrace),
 		})
 	}
 	return out
 }
 
-func (s snapshot) newcomerNotePending(card db.Card, id string) bool {
-	return slices.ContainsFunc(s.posts, func(p db.Post) bool {
-		pending := p.State == db.PostQueued || p.State == db.PostSending || p.State == db.PostUnknown
+func (s snapshot) newcomerNotePending(card slackstate.Card, id string) bool {
+	return slices.ContainsFunc(s.posts, func(p slackstate.Post) bool {
+		pending := p.State == slackstate.PostQueued || p.State == slackstate.PostSending || p.State == slackstate.PostUnknown
 		return pending && p.Handle == card.Handle && slices.Contains(newcomersOf(p), id)
 	})
 }
 
 // newcomersOf returns the Slack ids that a note to new approvers is for, or nil for any other post.
-func newcomersOf(post db.Post) []string {
+func newcomersOf(post slackstate.Post) []string {
 	if !strings.HasPrefix(post.Name, newcomerPrefix) {
 		return nil
 	}
@@ -180,12 +183,12 @@ func newcomersOf(post db.Post) []string {
 
 // newcomerPost renders a note to new approvers. It leaves out those who are no longer awaited, and those whom the note of
 // an event asks. post.Seq is the last event that the stale card showed.
-func (p *Planner) newcomerPost(ctx context.Context, s snapshot, post db.Post) (Outgoing, error) {
+func (p *Planner) newcomerPost(ctx context.Context, s snapshot, post slackstate.Post) (Outgoing, error) {
 	card, ok := s.card(post.Handle)
 	if !ok || card.TS == "" || !s.decidable(card) {
 		return Outgoing{}, ErrOver
 	}
-	events, err := p.store.Events(ctx, db.Ref{ID: post.TicketID}, post.Seq, eventPage)
+	events, err := p.store.Events(ctx, tickets.Ref{ID: post.TicketID}, post.Seq, eventPage)
 	if err != nil {
 		return Outgoing{}, err
 	}
@@ -199,7 +202,7 @@ func (p *Planner) newcomerPost(ctx context.Context, s snapshot, post db.Post) (O
 }
 
 // noteAsks reports whether an event that changed the approvers has a note below a card that asks this one.
-func (s snapshot) noteAsks(card db.Card, e approvals.Event, slackUser string) bool {
+func (s snapshot) noteAsks(card slackstate.Card, e approvals.Event, slackUser string) bool {
 	e = e.Shown()
 	switch e.Type { //nolint:exhaustive // the others do not change who is asked
 	case approvals.EventDelegated, approvals.EventEscalated:

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"time"
 
-	"countersign/db"
+	"countersign/db/slackstate"
 )
 
 const (
@@ -23,7 +23,7 @@ func (s snapshot) planRepeatNotice() (out []plannedPost) {
 	}
 	for _, id := range s.requesterIDs() {
 		out = append(out, plannedPost{
-			name: s.repeatName(id), kind: db.PostOutcome, destination: id, seq: s.ticket.Version, priority: priorityNew,
+			name: s.repeatName(id), kind: slackstate.PostOutcome, destination: id, seq: s.ticket.Version, priority: priorityNew,
 			due: s.ticket.ApprovedAt.Add(repeatDelay), card: s.requesterCard(id, fmt.Sprint(repeatPrefix, s.ticket.ApprovedAt.UnixMicro())),
 		})
 	}
@@ -36,6 +36,6 @@ func (s snapshot) repeatName(slackUser string) string {
 }
 
 // needsRepeatNotice reports whether a post is the notice for an approval that still awaits its request.
-func (s snapshot) needsRepeatNotice(post db.Post) bool {
+func (s snapshot) needsRepeatNotice(post slackstate.Post) bool {
 	return s.ticket.AwaitsRequest() && s.ticket.Worker == "" && post.Name == s.repeatName(post.Destination)
 }

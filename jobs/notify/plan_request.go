@@ -9,8 +9,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/approvals/extid"
-	"countersign/db"
 	"countersign/db/reader"
+	"countersign/db/slackstate"
 	"countersign/internal/deadline"
 	"countersign/internal/slack/render"
 )
@@ -42,7 +42,7 @@ func (s snapshot) planRequestNotice() (out []plannedPost) {
 		card := s.requesterCard(id, requestSubject)
 		card.Stage = 0 // it is one card through all stages
 		out = append(out, plannedPost{
-			name: requestSubject + "/" + s.ticket.ID + "/" + id, kind: db.PostOutcome, destination: id, seq: 1, priority: priorityProgress, card: card,
+			name: requestSubject + "/" + s.ticket.ID + "/" + id, kind: slackstate.PostOutcome, destination: id, seq: 1, priority: priorityProgress, card: card,
 		})
 	}
 	return out
@@ -58,12 +58,12 @@ func (s snapshot) endedOwnRequest() bool {
 	return by.Kind == approvals.ActorPerson && s.dir.Same(by.Name, t.OnBehalfOf)
 }
 
-func followsRequest(card db.Card) bool {
-	return card.Kind == db.CardPersonal && strings.HasPrefix(card.Channel, requestSubject+":")
+func followsRequest(card slackstate.Card) bool {
+	return card.Kind == slackstate.CardPersonal && strings.HasPrefix(card.Channel, requestSubject+":")
 }
 
 // requestMessage renders the message of [snapshot.planRequestNotice].
-func (p *Planner) requestMessage(ctx context.Context, s snapshot, card db.Card) (out Outgoing, err error) {
+func (p *Planner) requestMessage(ctx context.Context, s snapshot, card slackstate.Card) (out Outgoing, err error) {
 	card.Stage = lastStage(s.ticket)
 	v := p.view(s, card)
 	if f, isForm := p.formView(s); isForm {
@@ -87,8 +87,8 @@ const permalinkTimeout = 2 * time.Second
 
 // lineView returns the view for a line that leads to the message which follows a person's request.
 func (p *Planner) lineView(ctx context.Context, s snapshot, to string) render.View {
-	v := p.requesterView(s, db.Card{TicketID: s.ticket.ID, Stage: lastStage(s.ticket)})
-	i := slices.IndexFunc(s.cards, func(c db.Card) bool { return followsRequest(c) && c.SlackUser == to && c.TS != "" })
+	v := p.requesterView(s, slackstate.Card{TicketID: s.ticket.ID, Stage: lastStage(s.ticket)})
+	i := slices.IndexFunc(s.cards, func(c slackstate.Card) bool { return followsRequest(c) && c.SlackUser == to && c.TS != "" })
 	if i < 0 || p.c.Permalink == nil {
 		return v
 	}

@@ -8,8 +8,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/approvals/story"
-	"countersign/db"
 	"countersign/db/reader"
+	"countersign/db/slackstate"
 	"countersign/internal/slack/render"
 )
 
@@ -59,10 +59,10 @@ func (s snapshot) planQuestion(e approvals.Event) []plannedPost {
 	var out []plannedPost
 	for _, id := range s.slackIDs(s.ticket.Answering(s.dir)) {
 		out = append(out, plannedPost{
-			name: fmt.Sprintf("question/%s/%d/%s", s.ticket.ID, e.Seq, id), kind: db.PostQuestion, destination: id,
+			name: fmt.Sprintf("question/%s/%d/%s", s.ticket.ID, e.Seq, id), kind: slackstate.PostQuestion, destination: id,
 			seq: e.Seq, priority: priorityNew,
-			card: &db.NewCard{
-				TicketID: s.ticket.ID, Stage: s.ticket.Stage, Kind: db.CardAnswer, Channel: db.AnswerPlace(id, e.Seq),
+			card: &slackstate.NewCard{
+				TicketID: s.ticket.ID, Stage: s.ticket.Stage, Kind: slackstate.CardAnswer, Channel: slackstate.AnswerPlace(id, e.Seq),
 				SlackUser: id, Digest: s.ticket.Digest,
 			},
 		})
@@ -71,12 +71,12 @@ func (s snapshot) planQuestion(e approvals.Event) []plannedPost {
 }
 
 // questionPost renders the direct message that asks for an answer, if the question is still open.
-func (p *Planner) questionPost(ctx context.Context, s snapshot, post db.Post) (Outgoing, error) {
+func (p *Planner) questionPost(ctx context.Context, s snapshot, post slackstate.Post) (Outgoing, error) {
 	card, ok := s.card(post.Handle)
 	if ok && replacesCopy(post) {
 		return p.answerCard(ctx, s, card)
 	}
-	if !ok || card.Kind != db.CardAnswer || !s.ticket.State.Open() {
+	if !ok || card.Kind != slackstate.CardAnswer || !s.ticket.State.Open() {
 		return Outgoing{}, ErrOver
 	}
 	e, err := p.event(ctx, post.TicketID, post.Seq)
@@ -92,7 +92,7 @@ func (p *Planner) questionPost(ctx context.Context, s snapshot, post db.Post) (O
 }
 
 // answerCard renders the current state of a question.
-func (p *Planner) answerCard(ctx context.Context, s snapshot, card db.Card) (Outgoing, error) {
+func (p *Planner) answerCard(ctx context.Context, s snapshot, card slackstate.Card) (Outgoing, error) {
 	seq := card.Question()
 	e, err := p.event(ctx, card.TicketID, seq)
 	if err != nil {
@@ -155,14 +155,14 @@ func (s snapshot) planOutcome() []plannedPost {
 			out = append(out, sharedOutcome(card, s.ticket, id))
 			continue
 		}
-		w := plannedPost{name: s.outcomeName(id), kind: db.PostOutcome, destination: id, seq: s.ticket.Version, priority: priorityFinal}
+		w := plannedPost{name: s.outcomeName(id), kind: slackstate.PostOutcome, destination: id, seq: s.ticket.Version, priority: priorityFinal}
 		if s.ticket.State == approvals.OutcomeUnknown || s.ticket.TakesFinding() || s.ticket.EndedInDoubt() || story.Resolved(s.ticket) { // it can still change
 			w.card = s.requesterCard(id, string(s.ticket.State))
 		}
 		if s.followed() {
 			w.priority = priorityProgress // the line must not overtake the message that it leads to
 		}
-		if !slices.ContainsFunc(s.posts, func(p db.Post) bool { return p.Name == w.name }) {
+		if !slices.ContainsFunc(s.posts, func(p slackstate.Post) bool { return p.Name == w.name }) {
 			out = append(out, s.planRequestNotice()...) // the ticket may have ended before that was planned
 		}
 		out = append(out, w)
@@ -186,7 +186,7 @@ func (s snapshot) planStallNotice(e approvals.Event) (out []plannedPost) {
 	for _, id := range recipients {
 		since := s.ticket.Stalled.Since.UnixMicro()
 		out = append(out, plannedPost{
-			name: fmt.Sprintf("%s%s/%d/%s", stallPrefix, s.ticket.ID, since, id), kind: db.PostOutcome, destination: id,
+			name: fmt.Sprintf("%s%s/%d/%s", stallPrefix, s.ticket.ID, since, id), kind: slackstate.PostOutcome, destination: id,
 			seq: e.Seq, priority: priorityNew, card: s.requesterCard(id, fmt.Sprint(stallPrefix, since)),
 		})
 	}
@@ -206,9 +206,9 @@ func (s snapshot) toldUnknown() (ids []string) {
 
 // requesterCard returns a card for a direct message that will not stay true, so that the message is updated. subject
 // tells one person's messages apart.
-func (s snapshot) requesterCard(slackUser, subject string) *db.NewCard {
-	return &db.NewCard{
-		TicketID: s.ticket.ID, Stage: max(lastStage(s.ticket), 0), Kind: db.CardPersonal, Channel: subject + ":" + slackUser,
+func (s snapshot) requesterCard(slackUser, subject string) *slackstate.NewCard {
+	return &slackstate.NewCard{
+		TicketID: s.ticket.ID, Stage: max(lastStage(s.ticket), 0), Kind: slackstate.CardPersonal, Channel: subject + ":" + slackUser,
 		SlackUser: slackUser, Digest: s.ticket.Digest,
 	}
 }
@@ -219,7 +219,7 @@ func (s snapshot) outcomeName(slackUser string) string {
 }
 
 // outcomePost renders the direct message about a ticket's outcome, or the one that asks to repeat its request.
-func (p *Planner) outcomePost(ctx context.Context, s snapshot, post db.Post) (Outgoing, error) {
+func (p *Planner) outcomePost(ctx context.Context, s snapshot, post slackstate.Post) (Outgoing, error) {
 	switch card, _ := s.card(post.Handle); {
 	case followsRequest(card):
 		return p.requestMessage(ctx, s, card)
@@ -230,13 +230,13 @@ func (p *Planner) outcomePost(ctx context.Context, s snapshot, post db.Post) (Ou
 	case strings.HasPrefix(post.Name, findingPrefix):
 		return p.findingPost(ctx, s, post)
 	case strings.HasPrefix(post.Name, leaverPrefix):
-		return Outgoing{Message: render.LeaverNotice(p.view(s, db.Card{Stage: lastStage(s.ticket)})), Version: s.ticket.Version, Priority: post.Priority}, nil
+		return Outgoing{Message: render.LeaverNotice(p.view(s, slackstate.Card{Stage: lastStage(s.ticket)})), Version: s.ticket.Version, Priority: post.Priority}, nil
 	case strings.HasPrefix(post.Name, scheduledPrefix):
-		return Outgoing{Message: render.ScheduledFailure(p.view(s, db.Card{})), Version: s.ticket.Version, Priority: post.Priority}, nil
+		return Outgoing{Message: render.ScheduledFailure(p.view(s, slackstate.Card{})), Version: s.ticket.Version, Priority: post.Priority}, nil
 	case strings.HasPrefix(post.Name, lateResponsePrefix) && s.ticket.Plan.Form() != "" && s.followed() && s.toRequester(post.Destination):
 		return p.requesterMessage(ctx, s, post.Destination), nil
 	case strings.HasPrefix(post.Name, lateResponsePrefix) && story.Contradicted(s.ticket):
-		return Outgoing{Message: render.LateResponse(p.view(s, db.Card{})), Version: s.ticket.Version, Priority: post.Priority}, nil
+		return Outgoing{Message: render.LateResponse(p.view(s, slackstate.Card{})), Version: s.ticket.Version, Priority: post.Priority}, nil
 	case post.Name == s.outcomeName(post.Destination) && post.Handle != "":
 		return p.requesterCardMessage(ctx, s, card), nil
 	case post.Name == s.outcomeName(post.Destination), s.needsRepeatNotice(post), replacesCopy(post):
@@ -251,7 +251,7 @@ func (p *Planner) outcomePost(ctx context.Context, s snapshot, post db.Post) (Ou
 
 // requesterMessage renders the ticket's current state for a requester, given by their Slack id.
 func (p *Planner) requesterMessage(ctx context.Context, s snapshot, to string) Outgoing {
-	v := p.requesterView(s, db.Card{TicketID: s.ticket.ID, Stage: lastStage(s.ticket)})
+	v := p.requesterView(s, slackstate.Card{TicketID: s.ticket.ID, Stage: lastStage(s.ticket)})
 	message := render.OutcomeNotice
 	switch {
 	case s.ticket.AwaitsRequest():

@@ -4,7 +4,7 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/slackstate"
 )
 
 // scheduledPrefix begins the name of the message that tells the alert channel of a scheduled call's failure.
@@ -27,13 +27,13 @@ func (s snapshot) planScheduledAlert() []plannedPost {
 		return nil
 	}
 	return []plannedPost{{
-		name: scheduledPrefix + s.ticket.ID, kind: db.PostOutcome, destination: s.slack.AlertChannel, seq: s.ticket.Version, priority: priorityFinal,
+		name: scheduledPrefix + s.ticket.ID, kind: slackstate.PostOutcome, destination: s.slack.AlertChannel, seq: s.ticket.Version, priority: priorityFinal,
 	}}
 }
 
 // mayBeTold reports whether Slack has not refused the direct message about the outcome.
 func (s snapshot) mayBeTold(slackUser string) bool {
-	return !slices.ContainsFunc(s.posts, func(p db.Post) bool {
-		return p.Kind == db.PostOutcome && p.Destination == slackUser && (p.State == db.PostDead || s.dead[p.ID])
+	return !slices.ContainsFunc(s.posts, func(p slackstate.Post) bool {
+		return p.Kind == slackstate.PostOutcome && p.Destination == slackUser && (p.State == slackstate.PostDead || s.dead[p.ID])
 	})
 }

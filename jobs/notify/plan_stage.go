@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/slackstate"
 )
 
 // Message priorities. Lower numbers are sent first.
@@ -100,8 +100,8 @@ func (s snapshot) planReopenedStage(e approvals.Event) []plannedPost {
 
 // stagePlanned reports whether a card of the current stage is queued, posted or rejected, alone or in a batch.
 func (s snapshot) stagePlanned() bool {
-	return slices.ContainsFunc(s.cards, func(c db.Card) bool {
-		return c.Stage == s.ticket.Stage && c.Kind == db.CardStage && s.planned(c)
+	return slices.ContainsFunc(s.cards, func(c slackstate.Card) bool {
+		return c.Stage == s.ticket.Stage && c.Kind == slackstate.CardStage && s.planned(c)
 	})
 }
 
@@ -131,9 +131,9 @@ func (s snapshot) reachable() (ids []string, rest int) {
 // cardIn plans a card of the current stage in a channel.
 func (s snapshot) cardIn(channel string) plannedPost {
 	return plannedPost{
-		name: s.cardName(channel), kind: db.PostCard, destination: channel, priority: priorityNew,
-		card: &db.NewCard{
-			TicketID: s.ticket.ID, Stage: s.ticket.Stage, Kind: db.CardStage, Channel: channel, Digest: s.ticket.Digest,
+		name: s.cardName(channel), kind: slackstate.PostCard, destination: channel, priority: priorityNew,
+		card: &slackstate.NewCard{
+			TicketID: s.ticket.ID, Stage: s.ticket.Stage, Kind: slackstate.CardStage, Channel: channel, Digest: s.ticket.Digest,
 		},
 	}
 }
@@ -158,10 +158,10 @@ func (s snapshot) cardName(destination string) string {
 }
 
 // afterDrops returns a suffix for the name of a card's next post. It changes whenever a post of the card is dropped.
-func afterDrops(posts []db.Post, handle string) string {
+func afterDrops(posts []slackstate.Post, handle string) string {
 	dropped := 0
 	for _, p := range posts {
-		if p.Handle == handle && p.Kind == db.PostCard && p.State == db.PostDropped {
+		if p.Handle == handle && p.Kind == slackstate.PostCard && p.State == slackstate.PostDropped {
 			dropped++
 		}
 	}
@@ -207,7 +207,7 @@ func (s snapshot) planRetry(seq int64) []plannedPost {
 }
 
 // planNote plans a thread note below a card.
-func (s snapshot) planNote(card db.Card, e approvals.Event) plannedPost {
+func (s snapshot) planNote(card slackstate.Card, e approvals.Event) plannedPost {
 	priority := priorityProgress
 	switch e.Type { //nolint:exhaustive // the others are progress
 	case approvals.EventReminded:
@@ -216,13 +216,13 @@ func (s snapshot) planNote(card db.Card, e approvals.Event) plannedPost {
 		priority = priorityNew
 	}
 	return plannedPost{
-		name: cmp.Or(s.sharedNote(card, e), fmt.Sprintf("note/%s/%d", card.Handle, e.Seq)), kind: db.PostNote, handle: card.Handle,
+		name: cmp.Or(s.sharedNote(card, e), fmt.Sprintf("note/%s/%d", card.Handle, e.Seq)), kind: slackstate.PostNote, handle: card.Handle,
 		destination: cardDestination(card), seq: e.Seq, priority: priority,
 	}
 }
 
 // cardDestination returns the channel that a card was posted to, or else its intended destination.
-func cardDestination(card db.Card) string {
+func cardDestination(card slackstate.Card) string {
 	if card.PostedTo != "" {
 		return card.PostedTo
 	}
@@ -230,29 +230,29 @@ func cardDestination(card db.Card) string {
 }
 
 // liveCards returns the approval cards of a stage that are posted or pending.
-func (s snapshot) liveCards(stage int) []db.Card {
-	return slices.DeleteFunc(slices.Clone(s.cards), func(c db.Card) bool {
-		return c.Stage != stage || c.Kind != db.CardStage || !s.live(c)
+func (s snapshot) liveCards(stage int) []slackstate.Card {
+	return slices.DeleteFunc(slices.Clone(s.cards), func(c slackstate.Card) bool {
+		return c.Stage != stage || c.Kind != slackstate.CardStage || !s.live(c)
 	})
 }
 
 // live reports whether a card is posted or pending. A card in another card's message is pending until that post fails.
-func (s snapshot) live(c db.Card) bool {
+func (s snapshot) live(c slackstate.Card) bool {
 	return c.TS != "" || s.postPending(c.Handle) || (c.Shared() && c.Frozen == "")
 }
 
 // postedCards returns the approval cards of a stage that are posted.
-func (s snapshot) postedCards(stage int) []db.Card {
-	return slices.DeleteFunc(s.liveCards(stage), func(c db.Card) bool { return c.TS == "" })
+func (s snapshot) postedCards(stage int) []slackstate.Card {
+	return slices.DeleteFunc(s.liveCards(stage), func(c slackstate.Card) bool { return c.TS == "" })
 }
 
 // postPending reports whether a card's post may still be delivered.
 func (s snapshot) postPending(handle string) bool {
-	return slices.ContainsFunc(s.posts, func(p db.Post) bool {
-		if p.Handle != handle || p.Kind != db.PostCard || s.dead[p.ID] {
+	return slices.ContainsFunc(s.posts, func(p slackstate.Post) bool {
+		if p.Handle != handle || p.Kind != slackstate.PostCard || s.dead[p.ID] {
 			return false
 		}
-		return p.State == db.PostQueued || p.State == db.PostSending || p.State == db.PostUnknown
+		return p.State == slackstate.PostQueued || p.State == slackstate.PostSending || p.State == slackstate.PostUnknown
 	})
 }
 
@@ -287,7 +287,7 @@ func (s snapshot) planBreakGlass(e approvals.Event) []plannedPost {
 		out = append(out, s.planNote(card, e))
 	}
 	own := s.ticket.Plan.Stages[stage].Channel
-	if own != "" && !slices.ContainsFunc(s.postedCards(stage), func(c db.Card) bool { return c.Channel == own }) {
+	if own != "" && !slices.ContainsFunc(s.postedCards(stage), func(c slackstate.Card) bool { return c.Channel == own }) {
 		out = append(out, s.planAnnouncement(own, e)) // the glass was broken before the card was posted
 	}
 	for _, channel := range s.ticket.Plan.BreakGlass.Channels() {
@@ -301,7 +301,7 @@ func (s snapshot) planBreakGlass(e approvals.Event) []plannedPost {
 // planAnnouncement plans a break-glass announcement as a top-level message in a channel.
 func (s snapshot) planAnnouncement(channel string, e approvals.Event) plannedPost {
 	return plannedPost{
-		name: fmt.Sprintf("glass/%s/%d/%s", s.ticket.ID, e.Seq, channel), kind: db.PostAnnouncement,
+		name: fmt.Sprintf("glass/%s/%d/%s", s.ticket.ID, e.Seq, channel), kind: slackstate.PostAnnouncement,
 		destination: channel, seq: e.Seq, priority: priorityNew,
 	}
 }

@@ -13,7 +13,9 @@ import (
 	"countersign/approvals"
 	"countersign/approvals/story"
 	"countersign/db"
+	"countersign/db/pg"
 	"countersign/db/reader"
+	"countersign/db/slackstate"
 	"countersign/internal/lru"
 	"countersign/internal/slack/render"
 	"countersign/policy"
@@ -30,7 +32,7 @@ type PlannerConfig struct {
 	// PublicURL is the base URL of the ticket pages. Zero: no links.
 	PublicURL string
 	// Home renders a Home tab. Nil: Home tabs are not published.
-	Home func(context.Context, db.Home) (render.HomeView, error)
+	Home func(context.Context, slackstate.Home) (render.HomeView, error)
 	// Channels reports whether a channel, given by id or "#name", is shared with another organisation. After any error
 	// except [directory.ErrNoChannel], posts to the channel wait until a lookup succeeds. Nil: no channel counts as
 	// shared.
@@ -167,7 +169,7 @@ func (p *Planner) Changed(ctx context.Context, ticketIDs ...string) error {
 // block the others.
 func allOrEach[T any](ctx context.Context, all []T, do func(context.Context, []T) error) error {
 	err := do(ctx, all)
-	if err == nil || len(all) < 2 || errors.Is(err, db.ErrUnavailable) {
+	if err == nil || len(all) < 2 || errors.Is(err, pg.ErrUnavailable) {
 		return err
 	}
 	var failed []error
@@ -181,8 +183,8 @@ func allOrEach[T any](ctx context.Context, all []T, do func(context.Context, []T
 // same names.
 type snapshot struct {
 	ticket approvals.Ticket
-	cards  []db.Card
-	posts  []db.Post
+	cards  []slackstate.Card
+	posts  []slackstate.Post
 	slack  policy.Slack
 	// dir is the current directory.
 	dir approvals.Directory
@@ -240,7 +242,7 @@ func (p *Planner) loadSnapshots(ctx context.Context, ticketIDs []string) (map[st
 	return out, nil
 }
 
-func (p *Planner) newSnapshot(ctx context.Context, config *policy.Config, dir approvals.Directory, t approvals.Ticket, cards []db.Card, posts []db.Post) snapshot {
+func (p *Planner) newSnapshot(ctx context.Context, config *policy.Config, dir approvals.Directory, t approvals.Ticket, cards []slackstate.Card, posts []slackstate.Post) snapshot {
 	s := snapshot{ticket: t, cards: cards, posts: posts, slack: config.Slack, dir: dir, batched: config.Batches(t)}
 	s.mentioned = p.mentioned(ctx, s)
 	return s
@@ -250,10 +252,10 @@ func (p *Planner) newSnapshot(ctx context.Context, config *policy.Config, dir ap
 type plannedPost struct {
 	// name identifies the post. Queueing the same name twice has no effect.
 	name string
-	kind db.PostKind
+	kind slackstate.PostKind
 	// card is set if the post delivers a card, whose row is created if necessary. Otherwise handle names the card that
 	// the post belongs to, if any.
-	card   *db.NewCard
+	card   *slackstate.NewCard
 	handle string
 	// destination is a Slack channel id, user id or "#name".
 	destination string
@@ -284,7 +286,7 @@ func (p *Planner) enqueueAll(ctx context.Context, all []outboxUpdate) error {
 	if err := p.joinBatches(ctx, all); err != nil {
 		return err
 	}
-	var fresh []db.NewCard
+	var fresh []slackstate.NewCard
 	for _, o := range all {
 		for _, w := range o.posts {
 			if w.card != nil {
@@ -296,20 +298,20 @@ func (p *Planner) enqueueAll(ctx context.Context, all []outboxUpdate) error {
 	if err != nil {
 		return err
 	}
-	updates := make([]db.Owed, 0, len(all))
+	updates := make([]slackstate.Owed, 0, len(all))
 	some := false
 	for _, o := range all {
-		update := db.Owed{TicketID: o.snapshot.ticket.ID, Version: o.version, Homes: o.snapshot.homeTabPeople(), Over: o.obsolete}
+		update := slackstate.Owed{TicketID: o.snapshot.ticket.ID, Version: o.version, Homes: o.snapshot.homeTabPeople(), Over: o.obsolete}
 		if o.version > 0 {
 			update.Batches = o.snapshot.batches()
 		}
 		for _, w := range o.posts {
-			var card db.Card
+			var card slackstate.Card
 			if w.card != nil {
 				card, cards = cards[0], cards[1:]
 				w.handle = card.Handle
 			}
-			posts := []db.Post{{
+			posts := []slackstate.Post{{
 				Name: w.name, TicketID: o.snapshot.ticket.ID, Seq: w.seq, Kind: w.kind, Handle: w.handle,
 				Destination: w.destination, Priority: w.priority, DueAt: w.due,
 			}}

@@ -18,6 +18,8 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/slackstate"
+	"countersign/db/tickets"
 	"countersign/jobs/notify"
 	"countersign/policy"
 )
@@ -85,14 +87,14 @@ func (b *drawingBoard) submit(change func(*approvals.Plan)) approvals.Ticket {
 	}
 	plan := b.config.Plan(caller, "", s.Call, wallClock())
 	change(&plan)
-	res, err := b.store.Submit(b.tb.Context(), db.SubmitRequest{
-		Submission: s, Plan: plan, Directory: b.config.Directory().At(wallClock()), Key: db.IdempotencyKey{Route: "POST /v1/tickets", Key: s.ID},
+	res, err := b.store.Submit(b.tb.Context(), tickets.SubmitRequest{
+		Submission: s, Plan: plan, Directory: b.config.Directory().At(wallClock()), Key: tickets.IdempotencyKey{Route: "POST /v1/tickets", Key: s.ID},
 	})
 	require.NoError(b.tb, err)
 	return res.Ticket
 }
 
-func (b *drawingBoard) posts(id string) []db.Post {
+func (b *drawingBoard) posts(id string) []slackstate.Post {
 	b.tb.Helper()
 	posts, err := dbtest.Posts(b.tb.Context(), b.store, id)
 	require.NoError(b.tb, err)
@@ -154,14 +156,14 @@ func TestADirectMessageSaysWhetherItsReaderHasDecided(t *testing.T) {
 	says := func(destination string) string {
 		cards, err := dbtest.Cards(t.Context(), b.store, ticket.ID)
 		require.NoError(t, err)
-		i := slices.IndexFunc(cards, func(c db.Card) bool { return c.Channel == destination })
+		i := slices.IndexFunc(cards, func(c slackstate.Card) bool { return c.Channel == destination })
 		out, err := b.planner.Card(t.Context(), cards[i])
 		require.NoError(t, err)
 		return string(out.Message.JSON())
 	}
 	require.Contains(t, says("U0P01"), "*Your decision is needed.*")
 	require.NotContains(t, says("#approvals"), "*Your decision is needed.*")
-	_, err := b.store.Advance(t.Context(), db.Ref{ID: ticket.ID}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	_, err := b.store.Advance(t.Context(), tickets.Ref{ID: ticket.ID}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Decide(approvals.Actor{Kind: approvals.ActorPerson, Name: "p01", Via: "api"},
 			approvals.Decision{Person: "p01", Verdict: approvals.Approve, Digest: x.Digest}, b.config.Directory(), now)
 	})
@@ -178,7 +180,7 @@ func TestDirectMessagesAreCappedAtFiftyWithAFallback(t *testing.T) {
 		require.NoError(t, b.planner.Notify(t.Context(), approvals.Notify{TicketID: id, Seq: 1}))
 		posts := b.posts(id)
 		require.Len(t, posts, want)
-		require.Equal(t, more != "", slices.ContainsFunc(posts, func(p db.Post) bool { return p.Destination == "#last" }))
+		require.Equal(t, more != "", slices.ContainsFunc(posts, func(p slackstate.Post) bool { return p.Destination == "#last" }))
 		require.Contains(t, b.log.String(), `"msg":"some approvers get no direct message: they have no Slack id, or there are too many"`)
 		require.Contains(t, b.log.String(), `"written_to":50,"left_out":11`)
 	}
@@ -220,9 +222,9 @@ func TestThePlannerNamesWhatItLacks(t *testing.T) {
 	_, err := notify.NewPlanner(notify.PlannerConfig{})
 	require.ErrorContains(t, err, "Store, Policy and Now are required")
 	b := newDrawingBoard(t, "")
-	_, err = b.planner.Home(t.Context(), db.Home{})
+	_, err = b.planner.Home(t.Context(), slackstate.Home{})
 	require.ErrorIs(t, err, notify.ErrOver, "no home tabs without somebody who renders them")
-	_, err = b.planner.Post(t.Context(), db.Post{TicketID: b.submit(inChannel).ID, Kind: "letter"})
+	_, err = b.planner.Post(t.Context(), slackstate.Post{TicketID: b.submit(inChannel).ID, Kind: "letter"})
 	require.ErrorContains(t, err, "unknown post kind")
 	require.Error(t, b.planner.Notify(t.Context(), approvals.Notify{TicketID: "tkt_none", Seq: 1}))
 	require.Error(t, b.planner.Changed(t.Context(), "tkt_none"))
@@ -237,14 +239,14 @@ func TestQuestionsAndOutcomesGoToAtMostTwentyPeople(t *testing.T) {
 	}
 	b.config = crowded(t, "", owners)
 	id := b.submit(inChannel).ID
-	x, err := b.store.Advance(t.Context(), db.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	x, err := b.store.Advance(t.Context(), tickets.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Ask(approvals.Actor{Kind: approvals.ActorPerson, Name: "p50"}, approvals.Question{Person: "p50", Text: "Which?"}, b.config.Directory(), now)
 	})
 	require.NoError(t, err)
 	require.NoError(t, b.planner.Notify(t.Context(), approvals.Notify{TicketID: id, Seq: x.Version}))
 	var asked int
 	for _, p := range b.posts(id) {
-		if p.Kind == db.PostQuestion {
+		if p.Kind == slackstate.PostQuestion {
 			asked++
 		}
 	}
@@ -260,26 +262,26 @@ func TestUnpostedCardWaitsBehindOthersWhenItsTicketIsDecided(t *testing.T) {
 		id := b.submit(inChannel).ID
 		require.NoError(t, b.planner.Notify(t.Context(), approvals.Notify{TicketID: id, Seq: 1}))
 		require.NoError(t, b.planner.Changed(t.Context(), id))
-		require.Equal(t, db.PostQueued, b.posts(id)[0].State, "it is still asked")
+		require.Equal(t, slackstate.PostQueued, b.posts(id)[0].State, "it is still asked")
 		ids = append(ids, id)
 	}
 	_, mine, err := b.store.ClaimPost(t.Context(), b.posts(ids[1])[0], time.Minute)
 	require.NoError(t, err)
 	require.True(t, mine)
 	for _, id := range ids {
-		_, err := b.store.Advance(t.Context(), db.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		_, err := b.store.Advance(t.Context(), tickets.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			return x.Cancel(approvals.Actor{Kind: approvals.ActorCaller, Name: x.Caller, Via: "api"}, "", now)
 		})
 		require.NoError(t, err)
 	}
 	require.NoError(t, b.planner.Changed(t.Context(), ids...))
 	dropped := b.posts(ids[0])[0]
-	require.Equal(t, db.PostDropped, dropped.State)
-	require.Equal(t, db.Pointless, dropped.Reason)
-	require.True(t, slices.ContainsFunc(b.posts(ids[0]), func(p db.Post) bool {
-		return p.Handle == dropped.Handle && p.State == db.PostQueued && p.Priority > dropped.Priority
+	require.Equal(t, slackstate.PostDropped, dropped.State)
+	require.Equal(t, slackstate.Pointless, dropped.Reason)
+	require.True(t, slices.ContainsFunc(b.posts(ids[0]), func(p slackstate.Post) bool {
+		return p.Handle == dropped.Handle && p.State == slackstate.PostQueued && p.Priority > dropped.Priority
 	}))
-	require.Equal(t, db.PostSending, b.posts(ids[1])[0].State)
+	require.Equal(t, slackstate.PostSending, b.posts(ids[1])[0].State)
 }
 
 // TestCardIsPostedOnceWhenBatchedWithALaterEvent, as after a backlog: to that event there seems to be no card.
@@ -287,20 +289,20 @@ func TestCardIsPostedOnceWhenBatchedWithALaterEvent(t *testing.T) {
 	t.Parallel()
 	b := newDrawingBoard(t, "")
 	id := b.submit(inChannel).ID
-	_, err := b.store.Advance(t.Context(), db.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	_, err := b.store.Advance(t.Context(), tickets.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		asker := approvals.Actor{Kind: approvals.ActorPerson, Name: "p01", Via: "console"}
 		return x.Ask(asker, approvals.Question{Person: "p01", Text: "Which?"}, b.config.Directory(), now)
 	})
 	require.NoError(t, err)
 	require.NoError(t, b.planner.Notify(t.Context(), approvals.Notify{TicketID: id, Seq: 1}, approvals.Notify{TicketID: id, Seq: 2}))
-	cards := slices.DeleteFunc(b.posts(id), func(p db.Post) bool { return p.Kind != db.PostCard })
+	cards := slices.DeleteFunc(b.posts(id), func(p slackstate.Post) bool { return p.Kind != slackstate.PostCard })
 	require.Len(t, cards, 1, "a second post would be sent while the outcome of the first is unknown")
 
 	// An earlier release queued such a second post.
-	second := db.Post{Name: cards[0].Name + "/2", TicketID: id, Kind: db.PostCard, Handle: cards[0].Handle, Destination: cards[0].Destination, Priority: cards[0].Priority}
-	require.NoError(t, b.store.QueuePosts(t.Context(), []db.Post{second}))
+	second := slackstate.Post{Name: cards[0].Name + "/2", TicketID: id, Kind: slackstate.PostCard, Handle: cards[0].Handle, Destination: cards[0].Destination, Priority: cards[0].Priority}
+	require.NoError(t, b.store.QueuePosts(t.Context(), []slackstate.Post{second}))
 	sent := 0
-	for _, post := range slices.DeleteFunc(b.posts(id), func(p db.Post) bool { return p.Kind != db.PostCard }) {
+	for _, post := range slices.DeleteFunc(b.posts(id), func(p slackstate.Post) bool { return p.Kind != slackstate.PostCard }) {
 		out, err := b.planner.Post(t.Context(), post)
 		if errors.Is(err, notify.ErrOver) {
 			continue
@@ -309,7 +311,7 @@ func TestCardIsPostedOnceWhenBatchedWithALaterEvent(t *testing.T) {
 		post, _, err = b.store.ClaimPost(t.Context(), post, time.Minute)
 		require.NoError(t, err)
 		sent++
-		require.NoError(t, b.store.SentPost(t.Context(), post, db.Shown{Channel: "C0X", TS: fmt.Sprintf("1.%d", sent), Version: out.Version}, nil))
+		require.NoError(t, b.store.SentPost(t.Context(), post, slackstate.Shown{Channel: "C0X", TS: fmt.Sprintf("1.%d", sent), Version: out.Version}, nil))
 	}
 	require.Equal(t, 1, sent)
 }

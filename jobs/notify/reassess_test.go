@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 	"countersign/jobs/notify"
 	"countersign/policy"
 	"countersign/test/settle"
@@ -220,7 +220,7 @@ func (s *changingStation) reopen(id, rule, members string) {
 	stop()
 	s.reload("{name: ask,", rule, everyone, members)
 	var seq int64
-	x, err := s.store.Advance(s.tb.Context(), db.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	x, err := s.store.Advance(s.tb.Context(), tickets.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		tr, _ := x.Claim("worker", s.config.Directory(), x.Plan, now) // the refusal comes with the reopening
 		for _, e := range tr.Events {
 			if e.Type == approvals.EventReopened {

@@ -9,8 +9,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/approvals/absence"
-	"countersign/db"
 	"countersign/db/reader"
+	"countersign/db/slackstate"
+	"countersign/db/tickets"
 	"countersign/internal/call/describe"
 	"countersign/internal/incident"
 	"countersign/internal/slack/render"
@@ -21,7 +22,7 @@ import (
 
 // Post renders a post from the current state. It returns [ErrOver] if the post is obsolete, and an [*Undeliverable] if
 // it must never be sent to its destination.
-func (p *Planner) Post(ctx context.Context, post db.Post) (Outgoing, error) {
+func (p *Planner) Post(ctx context.Context, post slackstate.Post) (Outgoing, error) {
 	if err := p.checkChannel(ctx, post); err != nil {
 		return Outgoing{}, err
 	}
@@ -48,7 +49,7 @@ func (p *Planner) Post(ctx context.Context, post db.Post) (Outgoing, error) {
 	return out, err
 }
 
-func (p *Planner) ticketPost(ctx context.Context, s snapshot, post db.Post) (Outgoing, error) {
+func (p *Planner) ticketPost(ctx context.Context, s snapshot, post slackstate.Post) (Outgoing, error) {
 	if strings.HasPrefix(post.Name, newcomerPrefix) {
 		return p.newcomerPost(ctx, s, post)
 	}
@@ -56,43 +57,43 @@ func (p *Planner) ticketPost(ctx context.Context, s snapshot, post db.Post) (Out
 		return p.hoursPost(s, post)
 	}
 	switch post.Kind {
-	case db.PostCard:
+	case slackstate.PostCard:
 		return p.cardPost(ctx, s, post)
-	case db.PostNote:
+	case slackstate.PostNote:
 		return p.notePost(ctx, s, post)
-	case db.PostAnnouncement:
+	case slackstate.PostAnnouncement:
 		return p.announcementPost(ctx, s, post)
-	case db.PostQuestion:
+	case slackstate.PostQuestion:
 		return p.questionPost(ctx, s, post)
-	case db.PostOutcome:
+	case slackstate.PostOutcome:
 		return p.outcomePost(ctx, s, post)
-	case db.PostNotice:
+	case slackstate.PostNotice:
 		return p.noticePost(ctx, s, post)
 	}
 	return Outgoing{}, fmt.Errorf("unknown post kind %q", post.Kind)
 }
 
 // Card renders a card from the current state of its ticket.
-func (p *Planner) Card(ctx context.Context, card db.Card) (Outgoing, error) {
+func (p *Planner) Card(ctx context.Context, card slackstate.Card) (Outgoing, error) {
 	s, err := p.loadSnapshot(ctx, card.TicketID)
 	if err != nil {
 		return Outgoing{}, err
 	}
 	out, err := p.currentCard(ctx, s, card)
-	if err == nil && slices.ContainsFunc(s.posts, func(post db.Post) bool { return post.Handle == card.Handle && replacesCopy(post) }) {
+	if err == nil && slices.ContainsFunc(s.posts, func(post slackstate.Post) bool { return post.Handle == card.Handle && replacesCopy(post) }) {
 		out.Message = render.Replacing(out.Message)
 	}
 	return out, err
 }
 
-func (p *Planner) currentCard(ctx context.Context, s snapshot, card db.Card) (Outgoing, error) {
-	if card.Kind == db.CardAnswer {
+func (p *Planner) currentCard(ctx context.Context, s snapshot, card slackstate.Card) (Outgoing, error) {
+	if card.Kind == slackstate.CardAnswer {
 		return p.answerCard(ctx, s, card)
 	}
 	if followsRequest(card) {
 		return p.requestMessage(ctx, s, card)
 	}
-	if card.Kind == db.CardPersonal {
+	if card.Kind == slackstate.CardPersonal {
 		return p.requesterCardMessage(ctx, s, card), nil
 	}
 	version := s.ticket.Version
@@ -103,7 +104,7 @@ func (p *Planner) currentCard(ctx context.Context, s snapshot, card db.Card) (Ou
 		version = card.Desired
 	}
 	var undeliverable *Undeliverable
-	switch err := p.checkChannel(ctx, db.Post{Destination: card.PostedTo}); {
+	switch err := p.checkChannel(ctx, slackstate.Post{Destination: card.PostedTo}); {
 	case errors.As(err, &undeliverable): // the channel was shared after the card was posted
 		return Outgoing{Message: render.Elsewhere(), Version: version, Priority: updatePriority(s.ticket), Plain: render.Elsewhere}, nil
 	case err != nil:
@@ -122,7 +123,7 @@ func (p *Planner) currentCard(ctx context.Context, s snapshot, card db.Card) (Ou
 }
 
 // Home renders a Home tab.
-func (p *Planner) Home(ctx context.Context, h db.Home) (render.HomeView, error) {
+func (p *Planner) Home(ctx context.Context, h slackstate.Home) (render.HomeView, error) {
 	if p.c.Home == nil {
 		return render.HomeView{}, ErrOver
 	}
@@ -130,7 +131,7 @@ func (p *Planner) Home(ctx context.Context, h db.Home) (render.HomeView, error) 
 }
 
 // stageCard renders the card of a stage.
-func (p *Planner) stageCard(ctx context.Context, s snapshot, card db.Card) (Outgoing, error) {
+func (p *Planner) stageCard(ctx context.Context, s snapshot, card slackstate.Card) (Outgoing, error) {
 	v := p.view(s, card)
 	if s.continued(card) {
 		plain := func() render.Message { return render.Plain(v) }
@@ -166,8 +167,8 @@ func (p *Planner) stageCard(ctx context.Context, s snapshot, card db.Card) (Outg
 }
 
 // decidable reports whether a card belongs to the current stage of an open ticket.
-func (s snapshot) decidable(card db.Card) bool {
-	return card.Kind == db.CardStage && s.ticket.State.Open() && s.ticket.Stage == card.Stage
+func (s snapshot) decidable(card slackstate.Card) bool {
+	return card.Kind == slackstate.CardStage && s.ticket.State.Open() && s.ticket.Stage == card.Stage
 }
 
 // updatePriority puts the update that shows a ticket's outcome ahead of progress updates.
@@ -179,7 +180,7 @@ func updatePriority(t approvals.Ticket) int {
 }
 
 // cardPost renders a card for posting, in its current state.
-func (p *Planner) cardPost(ctx context.Context, s snapshot, post db.Post) (Outgoing, error) {
+func (p *Planner) cardPost(ctx context.Context, s snapshot, post slackstate.Post) (Outgoing, error) {
 	card, ok := s.card(post.Handle)
 	switch {
 	case !ok:
@@ -193,7 +194,7 @@ func (p *Planner) cardPost(ctx context.Context, s snapshot, post db.Post) (Outgo
 }
 
 // loneCardPost is cardPost for a card that has a message to itself.
-func (p *Planner) loneCardPost(ctx context.Context, s snapshot, card db.Card, post db.Post) (Outgoing, error) {
+func (p *Planner) loneCardPost(ctx context.Context, s snapshot, card slackstate.Card, post slackstate.Post) (Outgoing, error) {
 	asksInVain := card.SlackUser != "" && (!s.decidable(card) || !s.awaits(card.SlackUser))
 	if (asksInVain || s.postedByAnother(post, card)) && !replacesCopy(post) {
 		return Outgoing{}, ErrOver
@@ -205,9 +206,9 @@ func (p *Planner) loneCardPost(ctx context.Context, s snapshot, card db.Card, po
 
 // postedByAnother reports whether another post already delivered the card. A card has two posts if a later event was
 // planned before the first post was queued. A repost is exempt, because the earlier message was deleted.
-func (s snapshot) postedByAnother(post db.Post, card db.Card) bool {
-	return !strings.HasPrefix(post.Name, repostPrefix) && slices.ContainsFunc(s.posts, func(p db.Post) bool {
-		return p.Kind == db.PostCard && p.Handle == card.Handle && p.State == db.PostSent && p.TS == card.TS
+func (s snapshot) postedByAnother(post slackstate.Post, card slackstate.Card) bool {
+	return !strings.HasPrefix(post.Name, repostPrefix) && slices.ContainsFunc(s.posts, func(p slackstate.Post) bool {
+		return p.Kind == slackstate.PostCard && p.Handle == card.Handle && p.State == slackstate.PostSent && p.TS == card.TS
 	})
 }
 
@@ -216,10 +217,10 @@ var errOtherPostUnconfirmed = errors.New("another post of this card is not confi
 
 // unconfirmedByAnother reports whether another post may have delivered the card. This post must then wait. Once the card has
 // a message, the sender stops searching for the other one, which would keep its old text and buttons.
-func (s snapshot) unconfirmedByAnother(post db.Post) bool {
-	return slices.ContainsFunc(s.posts, func(p db.Post) bool {
-		unconfirmed := p.State == db.PostSending || p.State == db.PostUnknown
-		return unconfirmed && p.Kind == db.PostCard && p.Handle == post.Handle && p.ID != post.ID
+func (s snapshot) unconfirmedByAnother(post slackstate.Post) bool {
+	return slices.ContainsFunc(s.posts, func(p slackstate.Post) bool {
+		unconfirmed := p.State == slackstate.PostSending || p.State == slackstate.PostUnknown
+		return unconfirmed && p.Kind == slackstate.PostCard && p.Handle == post.Handle && p.ID != post.ID
 	})
 }
 
@@ -233,13 +234,13 @@ func (s snapshot) awaits(slackUser string) bool {
 	return false
 }
 
-func (s snapshot) card(handle string) (db.Card, bool) {
+func (s snapshot) card(handle string) (slackstate.Card, bool) {
 	for _, c := range s.cards {
 		if c.Handle == handle {
 			return c, true
 		}
 	}
-	return db.Card{}, false
+	return slackstate.Card{}, false
 }
 
 // eventPage is the page size for reading events.
@@ -247,7 +248,7 @@ const eventPage = 500
 
 // event reads one event of a ticket.
 func (p *Planner) event(ctx context.Context, ticketID string, seq int64) (approvals.Event, error) {
-	events, err := p.store.Events(ctx, db.Ref{ID: ticketID}, seq-1, 1)
+	events, err := p.store.Events(ctx, tickets.Ref{ID: ticketID}, seq-1, 1)
 	if err != nil {
 		return approvals.Event{}, err
 	}
@@ -258,7 +259,7 @@ func (p *Planner) event(ctx context.Context, ticketID string, seq int64) (approv
 }
 
 // view collects what the renderers of package slack need.
-func (p *Planner) view(s snapshot, card db.Card) render.View {
+func (p *Planner) view(s snapshot, card slackstate.Card) render.View {
 	config := p.c.Policy()
 	subject := describe.Subject{
 		Ticket: s.ticket, Directory: config.Directory(), Now: p.c.Now(), Stage: card.Stage,
@@ -282,7 +283,7 @@ func (p *Planner) view(s snapshot, card db.Card) render.View {
 
 // checkChannel returns an [*Undeliverable] for a channel that is shared with another organisation. If the lookup fails,
 // it returns that error and the post is retried.
-func (p *Planner) checkChannel(ctx context.Context, post db.Post) error {
+func (p *Planner) checkChannel(ctx context.Context, post slackstate.Post) error {
 	if p.c.Channels == nil || p.c.Policy().Slack.AllowExternal || isDirect(post.Destination) {
 		return nil
 	}

@@ -7,8 +7,8 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/reader"
+	"countersign/db/slackstate"
 	"countersign/internal/slack/render"
 )
 
@@ -17,12 +17,12 @@ type batchContent struct {
 	// open is true if a ticket is waiting.
 	open bool
 	// shared are the cards of the waiting tickets, other than the first card. versions has their tickets' versions.
-	shared   []db.Card
+	shared   []slackstate.Card
 	versions map[string]int64
 }
 
 // loadBatch reads the batch of a card. s is the snapshot of that card's ticket.
-func (p *Planner) loadBatch(ctx context.Context, s snapshot, card db.Card) (render.Batch, []db.Card, error) {
+func (p *Planner) loadBatch(ctx context.Context, s snapshot, card slackstate.Card) (render.Batch, []slackstate.Card, error) {
 	cards, err := p.store.BatchCards(ctx, card.Batch)
 	if err != nil {
 		return render.Batch{}, nil, err
@@ -39,7 +39,7 @@ func (p *Planner) addNamedCalls(ctx context.Context, b render.Batch) error {
 
 // batchMessage renders the message of a batch. first must have been read before this call: its revision is then no
 // newer than the content, so no change is missed.
-func (p *Planner) batchMessage(ctx context.Context, s snapshot, first db.Card) (Outgoing, error) {
+func (p *Planner) batchMessage(ctx context.Context, s snapshot, first slackstate.Card) (Outgoing, error) {
 	b, cards, err := p.loadBatch(ctx, s, first)
 	if err != nil {
 		return Outgoing{}, err
@@ -70,7 +70,7 @@ func (p *Planner) batchMessage(ctx context.Context, s snapshot, first db.Card) (
 	for _, t := range b.Waiting() {
 		content.open, content.versions[t.ID] = true, t.Version
 	}
-	content.shared = slices.DeleteFunc(cards, func(c db.Card) bool { return !c.Shared() || content.versions[c.TicketID] == 0 })
+	content.shared = slices.DeleteFunc(cards, func(c slackstate.Card) bool { return !c.Shared() || content.versions[c.TicketID] == 0 })
 	out := Outgoing{Version: first.Desired, Priority: priorityProgress, batch: content}
 	if len(continued) > 0 {
 		out.Message = render.ContinuedBatch(b, continued)
@@ -81,7 +81,7 @@ func (p *Planner) batchMessage(ctx context.Context, s snapshot, first db.Card) (
 }
 
 // splitContinued sets apart the tickets whose outcome a later stage shows in the same conversation as card.
-func (p *Planner) splitContinued(ctx context.Context, tickets []approvals.Ticket, card db.Card) (others, continued []approvals.Ticket, err error) {
+func (p *Planner) splitContinued(ctx context.Context, tickets []approvals.Ticket, card slackstate.Card) (others, continued []approvals.Ticket, err error) {
 	var ids []string
 	for _, t := range tickets {
 		if !t.State.Open() && card.Stage+1 < len(t.Plan.Stages) {
@@ -106,7 +106,7 @@ func (p *Planner) splitContinued(ctx context.Context, tickets []approvals.Ticket
 }
 
 // batchViews returns the views of some tickets of a batch, each with the handle of its own card. s is any snapshot.
-func (p *Planner) batchViews(ctx context.Context, s snapshot, cards []db.Card, ids []string) (views []render.View, err error) {
+func (p *Planner) batchViews(ctx context.Context, s snapshot, cards []slackstate.Card, ids []string) (views []render.View, err error) {
 	if len(ids) == 0 {
 		return nil, nil
 	}
@@ -121,7 +121,7 @@ func (p *Planner) batchViews(ctx context.Context, s snapshot, cards []db.Card, i
 
 // batchCardPost renders the post of a card that other cards have joined, or may join. Before it drops the post, it closes
 // the batch and looks again, so that a card that joins at that moment is not lost.
-func (p *Planner) batchCardPost(ctx context.Context, s snapshot, card db.Card, post db.Post) (out Outgoing, err error) {
+func (p *Planner) batchCardPost(ctx context.Context, s snapshot, card slackstate.Card, post slackstate.Post) (out Outgoing, err error) {
 	switch {
 	case s.postedByAnother(post, card) && !replacesCopy(post):
 		return Outgoing{}, ErrOver
@@ -138,7 +138,7 @@ func (p *Planner) batchCardPost(ctx context.Context, s snapshot, card db.Card, p
 		return out, err
 	}
 	if !card.Joinable { // the other cards get a new post if their tickets reopen
-		return Outgoing{}, cmp.Or(p.store.CloseBatch(ctx, card.Handle, db.Pointless), ErrOver)
+		return Outgoing{}, cmp.Or(p.store.CloseBatch(ctx, card.Handle, slackstate.Pointless), ErrOver)
 	}
 	if err := p.store.CloseBatch(ctx, card.Handle, ""); err != nil {
 		return Outgoing{}, err
@@ -150,7 +150,7 @@ func (p *Planner) batchCardPost(ctx context.Context, s snapshot, card db.Card, p
 }
 
 // batchNotePost renders the note that stands for an event on all tickets of a batch.
-func (p *Planner) batchNotePost(ctx context.Context, s snapshot, card db.Card, e approvals.Event, post db.Post) (Outgoing, error) {
+func (p *Planner) batchNotePost(ctx context.Context, s snapshot, card slackstate.Card, e approvals.Event, post slackstate.Post) (Outgoing, error) {
 	first, err := p.store.CardByHandle(ctx, card.Batch)
 	if err != nil {
 		return Outgoing{}, err
@@ -171,7 +171,7 @@ func (p *Planner) batchNotePost(ctx context.Context, s snapshot, card db.Card, e
 
 // batchOutcomePost renders the direct message about the tickets of a batch that finished in one period. It includes only
 // the tickets whose outcome the recipient is told.
-func (p *Planner) batchOutcomePost(ctx context.Context, s snapshot, post db.Post) (Outgoing, error) {
+func (p *Planner) batchOutcomePost(ctx context.Context, s snapshot, post slackstate.Post) (Outgoing, error) {
 	card, ok := s.outcomeCard()
 	if !ok {
 		return Outgoing{}, ErrOver

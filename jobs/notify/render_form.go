@@ -5,7 +5,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/approvals/extid"
-	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/internal/form"
 	"countersign/internal/slack/render"
 )
@@ -35,7 +35,7 @@ func (p *Planner) formView(s snapshot) (render.FormView, bool) {
 }
 
 // requesterView is [Planner.view] for a direct message to a requester. Those about a form's ticket are in plain words.
-func (p *Planner) requesterView(s snapshot, card db.Card) render.View {
+func (p *Planner) requesterView(s snapshot, card slackstate.Card) render.View {
 	v := p.view(s, card)
 	if f, isForm := p.formView(s); isForm {
 		return render.WithForm(v, f)

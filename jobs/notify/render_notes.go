@@ -5,7 +5,8 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/slackstate"
+	"countersign/db/tickets"
 	"countersign/internal/slack/render"
 )
 
@@ -32,7 +33,7 @@ func eventObsolete(t approvals.Ticket, e approvals.Event) bool {
 }
 
 // notePost renders a note for the thread below a card.
-func (p *Planner) notePost(ctx context.Context, s snapshot, post db.Post) (Outgoing, error) {
+func (p *Planner) notePost(ctx context.Context, s snapshot, post slackstate.Post) (Outgoing, error) {
 	card, ok := s.card(post.Handle)
 	if !ok {
 		return Outgoing{}, ErrOver
@@ -68,12 +69,12 @@ func (p *Planner) notePost(ctx context.Context, s snapshot, post db.Post) (Outgo
 
 // noteRelevant reports whether a note about an event is still useful below a card. Approvers who have decided or are no
 // longer eligible get no reminders.
-func (s snapshot) noteRelevant(card db.Card, e approvals.Event) bool {
+func (s snapshot) noteRelevant(card slackstate.Card, e approvals.Event) bool {
 	return s.ticket.State.Open() && !eventObsolete(s.ticket, e) && s.concerns(card, e)
 }
 
 // concerns reports whether an event of an open ticket concerns the readers of a card.
-func (s snapshot) concerns(card db.Card, e approvals.Event) bool {
+func (s snapshot) concerns(card slackstate.Card, e approvals.Event) bool {
 	if s.disturbs(card, e) {
 		return false
 	}
@@ -84,15 +85,15 @@ func (s snapshot) concerns(card db.Card, e approvals.Event) bool {
 }
 
 // delegateNeedsNote reports whether a new delegate can still decide, and hears of the ticket in no other way.
-func (s snapshot) delegateNeedsNote(card db.Card, name string) bool {
+func (s snapshot) delegateNeedsNote(card slackstate.Card, name string) bool {
 	a, id := s.story(), s.dir.People[name].Slack
 	stage, _ := a.Current()
 	members := s.ticket.Directory(s.dir)
 	wasAsked := slices.ContainsFunc(stage.Sets, func(set approvals.SetTally) bool {
 		return len(set.By) < set.Approvals && members.Members(set.From)[name]
 	})
-	wasTold := slices.ContainsFunc(s.posts, func(p db.Post) bool {
-		return p.Handle == card.Handle && p.State == db.PostSent && slices.Contains(newcomersOf(p), id)
+	wasTold := slices.ContainsFunc(s.posts, func(p slackstate.Post) bool {
+		return p.Handle == card.Handle && p.State == slackstate.PostSent && slices.Contains(newcomersOf(p), id)
 	})
 	getsCard := s.usesDMs() && id != ""
 	return slices.Contains(a.WaitingFor, name) && !wasAsked && !wasTold && !getsCard
@@ -107,11 +108,11 @@ func isNudge(e approvals.Event) bool {
 
 // cardPostedAfter reports whether a card was posted after a nudge. The card then notified the
 // approvers itself, so the reminders missed during a Slack outage are skipped.
-func (p *Planner) cardPostedAfter(ctx context.Context, card db.Card, e approvals.Event) (bool, error) {
+func (p *Planner) cardPostedAfter(ctx context.Context, card slackstate.Card, e approvals.Event) (bool, error) {
 	if !isNudge(e) {
 		return false, nil
 	}
-	events, err := p.store.Events(ctx, db.Ref{ID: card.TicketID}, e.Seq, eventPage)
+	events, err := p.store.Events(ctx, tickets.Ref{ID: card.TicketID}, e.Seq, eventPage)
 	if err != nil {
 		return false, err
 	}
@@ -121,7 +122,7 @@ func (p *Planner) cardPostedAfter(ctx context.Context, card db.Card, e approvals
 }
 
 // note renders the thread note for an event. If broadcast is true, the note also appears in the channel.
-func (p *Planner) note(s snapshot, e approvals.Event, card db.Card) (m render.Message, broadcast bool) {
+func (p *Planner) note(s snapshot, e approvals.Event, card slackstate.Card) (m render.Message, broadcast bool) {
 	v := p.view(s, card)
 	switch e.Type { //nolint:exhaustive // the others have no note
 	case approvals.EventEscalated:
@@ -144,7 +145,7 @@ func (p *Planner) note(s snapshot, e approvals.Event, card db.Card) (m render.Me
 }
 
 // announcementPost renders a break-glass announcement for a channel that has no card.
-func (p *Planner) announcementPost(ctx context.Context, s snapshot, post db.Post) (Outgoing, error) {
+func (p *Planner) announcementPost(ctx context.Context, s snapshot, post slackstate.Post) (Outgoing, error) {
 	e, err := p.event(ctx, post.TicketID, post.Seq)
 	if err != nil {
 		return Outgoing{}, err
@@ -152,12 +153,12 @@ func (p *Planner) announcementPost(ctx context.Context, s snapshot, post db.Post
 	if e.Data.Decision == nil {
 		return Outgoing{}, ErrOver
 	}
-	v := p.viewIn(post.Destination, s, db.Card{TicketID: s.ticket.ID, Stage: e.Data.Decision.Stage})
+	v := p.viewIn(post.Destination, s, slackstate.Card{TicketID: s.ticket.ID, Stage: e.Data.Decision.Stage})
 	return Outgoing{Message: render.GlassBroken(v, *e.Data.Decision), Version: s.ticket.Version, Priority: post.Priority}, nil
 }
 
 // noticePost renders the current card as a thread reply below a card that can no longer be edited.
-func (p *Planner) noticePost(ctx context.Context, s snapshot, post db.Post) (Outgoing, error) {
+func (p *Planner) noticePost(ctx context.Context, s snapshot, post slackstate.Post) (Outgoing, error) {
 	card, ok := s.card(post.Handle)
 	if !ok || card.TS == "" {
 		return Outgoing{}, ErrOver

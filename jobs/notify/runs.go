@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/internal/slack/render"
 )
 
@@ -20,7 +20,7 @@ func (s snapshot) endsRun(e approvals.Event) bool {
 }
 
 // runNotePost renders the outcome of a run, with its calls.
-func (p *Planner) runNotePost(ctx context.Context, s snapshot, card db.Card, post db.Post) (Outgoing, error) {
+func (p *Planner) runNotePost(ctx context.Context, s snapshot, card slackstate.Card, post slackstate.Post) (Outgoing, error) {
 	calls, err := p.store.GrantUses(ctx, s.ticket.ID)
 	if err != nil {
 		return Outgoing{}, err
@@ -29,7 +29,7 @@ func (p *Planner) runNotePost(ctx context.Context, s snapshot, card db.Card, pos
 }
 
 // onlyCounts reports whether a card already shows that its run is running, so that an edit only raises the count.
-func (s snapshot) onlyCounts(card db.Card, now time.Time) bool {
+func (s snapshot) onlyCounts(card slackstate.Card, now time.Time) bool {
 	t := s.ticket
 	return t.Plan.Run != nil && t.Running(now) && t.Version-card.Shown <= int64(t.Grant.Used)
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/slackstate"
 )
 
 func TestCountsOfARunArePaced(t *testing.T) {
@@ -19,7 +19,7 @@ func TestCountsOfARunArePaced(t *testing.T) {
 		Grant: &approvals.Grant{ID: "run", ExpiresAt: start.Add(time.Hour)},
 	}}
 	var pacer countPacer
-	card, edits := db.Card{Shown: startVersion - 1}, 0
+	card, edits := slackstate.Card{Shown: startVersion - 1}, 0
 	update := func(now time.Time) {
 		if pacer.delay(Outgoing{onlyCounts: s.onlyCounts(card, now)}, now) == 0 {
 			card.Shown = s.ticket.Version

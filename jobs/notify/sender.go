@@ -13,6 +13,7 @@ import (
 
 	"countersign/db"
 	"countersign/db/durable"
+	"countersign/db/slackstate"
 	"countersign/internal/deadline"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
@@ -26,14 +27,14 @@ var ErrOver = errors.New("the message is obsolete")
 // transaction. [Planner] implements it.
 type Content interface {
 	// Post renders a new message. [ErrOver] drops the post, and an [*Undeliverable] gives it up.
-	Post(ctx context.Context, p db.Post) (Outgoing, error)
+	Post(ctx context.Context, p slackstate.Post) (Outgoing, error)
 	// Card renders a card for an update.
-	Card(ctx context.Context, c db.Card) (Outgoing, error)
+	Card(ctx context.Context, c slackstate.Card) (Outgoing, error)
 	// Home renders a Home tab. [ErrOver] leaves the tab unchanged.
-	Home(ctx context.Context, h db.Home) (render.HomeView, error)
+	Home(ctx context.Context, h slackstate.Home) (render.HomeView, error)
 	// Dead plans the fallback for a post that Slack permanently rejected. It runs before the post is marked as dead and
 	// may run again, so it must be idempotent.
-	Dead(ctx context.Context, p db.Post, reason string) error
+	Dead(ctx context.Context, p slackstate.Post, reason string) error
 }
 
 // Outgoing is a rendered message with its delivery options.
@@ -47,7 +48,7 @@ type Outgoing struct {
 	Version int64
 	// Keep is true if approvers can decide on the message. Its rendering is then stored as evidence.
 	Keep bool
-	// Priority has the meaning it has in [db.Post]. The sender orders calls by the post's priority.
+	// Priority has the meaning it has in [slackstate.Post]. The sender orders calls by the post's priority.
 	Priority int
 	// Plain renders the message to send if Slack rejects the blocks. If it is nil or rejected too, only text is sent.
 	Plain func() render.Message
@@ -188,7 +189,7 @@ func (s *Sender) Trip(reason string) {
 }
 
 // Status reports whether sending is paused, and why.
-func (s *Sender) Status() db.SenderStatus { return s.breaker.current() }
+func (s *Sender) Status() slackstate.SenderStatus { return s.breaker.current() }
 
 func signal(c chan struct{}) {
 	select {

@@ -8,18 +8,18 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/slackstate"
 )
 
 // recordsAtOnce is how many tickets of a batch are recorded concurrently. They share transactions.
 const recordsAtOnce = 32
 
 // unrecorded returns the shared cards that are not yet recorded as shown in a message. b may be nil.
-func (b *batchContent) unrecorded(ts string) []db.Card {
+func (b *batchContent) unrecorded(ts string) []slackstate.Card {
 	if b == nil {
 		return nil
 	}
-	return slices.DeleteFunc(slices.Clone(b.shared), func(c db.Card) bool { return c.TS == ts })
+	return slices.DeleteFunc(slices.Clone(b.shared), func(c slackstate.Card) bool { return c.TS == ts })
 }
 
 // recordShared records a notified event on each ticket that a batch's message shows for the first time.
@@ -44,7 +44,7 @@ func (s *Sender) recordShared(ctx context.Context, out Outgoing, channel, ts str
 
 // needsRepost reports whether a message that Slack refuses to edit must be replaced. That is so if it was deleted while
 // open, or if it lacks tickets that joined its batch.
-func needsRepost(p db.Place, out Outgoing, code string) bool {
+func needsRepost(p slackstate.Place, out Outgoing, code string) bool {
 	if out.mustAppear {
 		return !p.Copy
 	}

@@ -6,8 +6,8 @@ import (
 	"log/slog"
 	"time"
 
-	"countersign/db"
 	"countersign/db/durable"
+	"countersign/db/slackstate"
 	"countersign/internal/slack/webapi"
 )
 
@@ -56,7 +56,7 @@ func (s *Sender) startHomes(ctx context.Context) time.Duration {
 }
 
 // publishHome publishes a Home tab. After a temporary failure, the tab is retried when its lease expires.
-func (s *Sender) publishHome(ctx context.Context, h db.Home) (called bool) {
+func (s *Sender) publishHome(ctx context.Context, h slackstate.Home) (called bool) {
 	view, err := s.c.Content.Home(ctx, h)
 	if err == nil {
 		called = true

@@ -12,7 +12,8 @@ import (
 	"github.com/google/uuid"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/pg"
+	"countersign/db/slackstate"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
 	"countersign/jobs/crashpoint"
@@ -20,13 +21,13 @@ import (
 
 // postTask returns the task that sends a post, or reconciles it if its outcome is unknown. Tasks for the same card run
 // one at a time.
-func (s *Sender) postTask(p db.Post) task {
+func (s *Sender) postTask(p slackstate.Post) task {
 	t := task{key: "post/" + p.ID.String(), method: methodPost, channel: p.Destination, priority: p.Priority}
 	if p.Handle != "" {
 		t.key = "card/" + p.Handle
 	}
 	t.do = func(ctx context.Context) bool { return s.post(ctx, p) }
-	if p.State == db.PostUnknown {
+	if p.State == slackstate.PostUnknown {
 		t.method, t.channel = methodHistory, ""
 		t.do = func(ctx context.Context) bool { return s.reconcile(ctx, p) }
 	}
@@ -34,7 +35,7 @@ func (s *Sender) postTask(p db.Post) task {
 }
 
 // post claims a post, renders it and sends it.
-func (s *Sender) post(ctx context.Context, due db.Post) (called bool) {
+func (s *Sender) post(ctx context.Context, due slackstate.Post) (called bool) {
 	begun := s.c.Now()
 	p, mine, err := s.store.ClaimPost(ctx, due, s.c.CallLease)
 	if err != nil || !mine {
@@ -43,7 +44,7 @@ func (s *Sender) post(ctx context.Context, due db.Post) (called bool) {
 	}
 	crashpoint.Hit("outbox.claimed")
 	p.Reason = ""
-	if due.State == db.PostUnknown && isUpdated(p) {
+	if due.State == slackstate.PostUnknown && isUpdated(p) {
 		p.Reason = reasonReplaces
 	}
 	out, hash, err := s.render(ctx, p)
@@ -85,7 +86,7 @@ func (s *Sender) inTime(begun time.Time) bool { return s.c.Now().Sub(begun) < s.
 
 // render renders a post. If approvers can decide on it, render stores the rendering first, as evidence of what they
 // saw.
-func (s *Sender) render(ctx context.Context, p db.Post) (out Outgoing, hash string, err error) {
+func (s *Sender) render(ctx context.Context, p slackstate.Post) (out Outgoing, hash string, err error) {
 	if out, err = s.c.Content.Post(ctx, p); err == nil && out.Keep {
 		hash, err = s.store.KeepRendering(ctx, p.TicketID, out.Message.JSON())
 	}
@@ -93,7 +94,7 @@ func (s *Sender) render(ctx context.Context, p db.Post) (out Outgoing, hash stri
 }
 
 // targetChannel returns the channel to post to. A thread reply goes to the channel of its card.
-func (s *Sender) targetChannel(ctx context.Context, p db.Post, out Outgoing) (string, error) {
+func (s *Sender) targetChannel(ctx context.Context, p slackstate.Post, out Outgoing) (string, error) {
 	if out.ThreadTS == "" || p.Handle == "" {
 		return s.resolve(ctx, p.Destination)
 	}
@@ -123,7 +124,7 @@ func (s *Sender) resolve(ctx context.Context, destination string) (string, error
 
 // send calls chat.postMessage. newID gives the attempt a client_msg_id of its own, for a message that Slack reported as a
 // duplicate without returning its timestamp.
-func (s *Sender) send(ctx context.Context, p db.Post, channel string, out Outgoing, m render.Message, newID bool) (webapi.Ref, error) {
+func (s *Sender) send(ctx context.Context, p slackstate.Post, channel string, out Outgoing, m render.Message, newID bool) (webapi.Ref, error) {
 	options := webapi.Tracked(p.ID)
 	options.ThreadTS, options.Broadcast = out.ThreadTS, out.Broadcast
 	if newID {
@@ -139,7 +140,7 @@ func (s *Sender) send(ctx context.Context, p db.Post, channel string, out Outgoi
 
 // recordPost marks a post as sent. If the database is unavailable until the claim expires, the post becomes unknown and
 // is reconciled later.
-func (s *Sender) recordPost(ctx context.Context, p db.Post, at db.Shown) {
+func (s *Sender) recordPost(ctx context.Context, p slackstate.Post, at slackstate.Shown) {
 	card, err := s.cardOf(ctx, p)
 	version := at.Version
 	if card.Batch != "" {
@@ -157,7 +158,7 @@ func (s *Sender) recordPost(ctx context.Context, p db.Post, at db.Shown) {
 }
 
 // cardOf returns the card that a post delivers, or the zero card.
-func (s *Sender) cardOf(ctx context.Context, p db.Post) (card db.Card, err error) {
+func (s *Sender) cardOf(ctx context.Context, p slackstate.Post) (card slackstate.Card, err error) {
 	if p.Kind.IsCard() && p.Handle != "" {
 		err = s.persist(ctx, func() error {
 			card, err = s.store.CardByHandle(ctx, p.Handle)
@@ -171,7 +172,7 @@ func (s *Sender) cardOf(ctx context.Context, p db.Post) (card db.Card, err error
 func (s *Sender) persist(ctx context.Context, write func() error) error {
 	for wait := 50 * time.Millisecond; ; wait = min(2*wait, time.Second) {
 		err := write()
-		if err == nil || !errors.Is(err, db.ErrUnavailable) || ctx.Err() != nil {
+		if err == nil || !errors.Is(err, pg.ErrUnavailable) || ctx.Err() != nil {
 			return err
 		}
 		t := time.NewTimer(wait)
@@ -184,11 +185,11 @@ func (s *Sender) persist(ctx context.Context, write func() error) error {
 }
 
 // handleRenderError drops, gives up or requeues a post that was claimed but could not be prepared.
-func (s *Sender) handleRenderError(ctx context.Context, due, p db.Post, err error) {
+func (s *Sender) handleRenderError(ctx context.Context, due, p slackstate.Post, err error) {
 	var undeliverable *Undeliverable
 	switch {
 	case errors.Is(err, ErrOver):
-		s.logPostError(ctx, "drop the post", p, s.store.GiveUpPost(ctx, p, db.PostDropped, db.Pointless))
+		s.logPostError(ctx, "drop the post", p, s.store.GiveUpPost(ctx, p, slackstate.PostDropped, slackstate.Pointless))
 	case errors.As(err, &undeliverable):
 		s.giveUp(ctx, due, p, undeliverable.Reason)
 	default:
@@ -202,7 +203,7 @@ func (s *Sender) handleRenderError(ctx context.Context, due, p db.Post, err erro
 }
 
 // handlePostError handles a post that Slack did not confirm, according to the class of the error.
-func (s *Sender) handlePostError(ctx context.Context, due, p db.Post, err error) {
+func (s *Sender) handlePostError(ctx context.Context, due, p slackstate.Post, err error) {
 	var e *webapi.Error
 	if !errors.As(err, &e) {
 		e = &webapi.Error{Class: webapi.Ambiguous, Method: methodPost, Code: "unexpected"}
@@ -222,7 +223,7 @@ func (s *Sender) handlePostError(ctx context.Context, due, p db.Post, err error)
 
 // requeue releases a post that this attempt certainly did not send. The post returns to its previous state, so one that
 // was unknown stays unknown.
-func (s *Sender) requeue(ctx context.Context, due, p db.Post, wait time.Duration, reason string) {
+func (s *Sender) requeue(ctx context.Context, due, p slackstate.Post, wait time.Duration, reason string) {
 	if due.Reason == reasonDuplicate {
 		reason = reasonDuplicate
 	}
@@ -231,7 +232,7 @@ func (s *Sender) requeue(ctx context.Context, due, p db.Post, wait time.Duration
 
 // giveUp plans the fallback for a post and then marks the post as dead. If the process crashes in between, the next
 // attempt fails again and plans the same fallback.
-func (s *Sender) giveUp(ctx context.Context, due, p db.Post, reason string) {
+func (s *Sender) giveUp(ctx context.Context, due, p slackstate.Post, reason string) {
 	s.log.WarnContext(ctx, "Slack permanently rejected a post", slog.String("name", p.Name), slog.String("ticket_id", p.TicketID),
 		slog.String("destination", p.Destination), slog.String("reason", reason))
 	if err := s.c.Content.Dead(ctx, p, reason); err != nil {
@@ -239,7 +240,7 @@ func (s *Sender) giveUp(ctx context.Context, due, p db.Post, reason string) {
 		s.requeue(ctx, due, p, s.backoff(p.Attempts), reason)
 		return
 	}
-	s.logPostError(ctx, "mark the post as undeliverable", p, s.store.GiveUpPost(ctx, p, db.PostDead, reason))
+	s.logPostError(ctx, "mark the post as undeliverable", p, s.store.GiveUpPost(ctx, p, slackstate.PostDead, reason))
 }
 
 // backoff returns the delay before the next attempt at one message: 1 s, doubling up to SenderConfig.LongestPause.
@@ -248,7 +249,7 @@ func (s *Sender) backoff(attempts int) time.Duration {
 }
 
 // logPostError logs err unless it is nil. what names the step that failed.
-func (s *Sender) logPostError(ctx context.Context, what string, p db.Post, err error) {
+func (s *Sender) logPostError(ctx context.Context, what string, p slackstate.Post, err error) {
 	if err != nil {
 		s.log.LogAttrs(ctx, slog.LevelWarn, "a Slack post failed", slog.String("what", what), slog.String("name", p.Name), slog.String("ticket_id", p.TicketID), slog.Any("error", err))
 	}

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/internal/slack/webapi"
 )
 
@@ -28,16 +28,16 @@ const (
 )
 
 // isUpdated reports whether the message of a post is edited later. Every other message says only what stays true.
-func isUpdated(p db.Post) bool {
-	return p.Handle != "" && (p.Kind.IsCard() || p.Kind == db.PostOutcome)
+func isUpdated(p slackstate.Post) bool {
+	return p.Handle != "" && (p.Kind.IsCard() || p.Kind == slackstate.PostOutcome)
 }
 
 // replacesCopy reports whether an earlier attempt of a post may have left a message that cannot be updated. Such a post
 // is never dropped, and its message says that it replaces the earlier one.
-func replacesCopy(p db.Post) bool { return p.Reason == reasonReplaces }
+func replacesCopy(p slackstate.Post) bool { return p.Reason == reasonReplaces }
 
 // markUnknown records that a post may or may not have arrived. Even a rate-limited post may have.
-func (s *Sender) markUnknown(ctx context.Context, p db.Post, e *webapi.Error, reason string) {
+func (s *Sender) markUnknown(ctx context.Context, p slackstate.Post, e *webapi.Error, reason string) {
 	wait := min(firstSearchDelay, s.c.Settle)
 	switch {
 	case strings.HasPrefix(e.Code, "duplicate_"):
@@ -45,12 +45,12 @@ func (s *Sender) markUnknown(ctx context.Context, p db.Post, e *webapi.Error, re
 	case e.Class == webapi.RateLimited:
 		wait = e.RetryAfter
 	}
-	s.logPostError(ctx, "reschedule the post", p, s.store.ReturnPost(ctx, p, db.PostUnknown, wait, reason))
+	s.logPostError(ctx, "reschedule the post", p, s.store.ReturnPost(ctx, p, slackstate.PostUnknown, wait, reason))
 }
 
 // reconcile resolves a post whose outcome is unknown. If the app may read the conversation, it searches for the
 // message. Otherwise it resends the post with the same client_msg_id.
-func (s *Sender) reconcile(ctx context.Context, p db.Post) (called bool) {
+func (s *Sender) reconcile(ctx context.Context, p slackstate.Post) (called bool) {
 	ref, err := s.adoptedRef(ctx, p)
 	clicked := ref.TS != ""
 	if err == nil && !clicked {
@@ -63,19 +63,19 @@ func (s *Sender) reconcile(ctx context.Context, p db.Post) (called bool) {
 			p.Reason = reasonReplaces
 		}
 		// No version is recorded, so the message is updated next.
-		s.recordPost(ctx, p, db.Shown{Channel: ref.Channel, TS: ref.TS})
+		s.recordPost(ctx, p, slackstate.Shown{Channel: ref.Channel, TS: ref.TS})
 	case errors.Is(err, errCannotSearch):
 		s.resend(ctx, p)
 	case err != nil:
 		s.logPostError(ctx, "search for an unconfirmed post", p, err)
-		s.logPostError(ctx, "reschedule the post", p, s.store.ReturnPost(ctx, p, db.PostUnknown, s.searchDelay(p, err), p.Reason))
+		s.logPostError(ctx, "reschedule the post", p, s.store.ReturnPost(ctx, p, slackstate.PostUnknown, s.searchDelay(p, err), p.Reason))
 	default:
 		s.markAbsent(ctx, p)
 	}
 	return called
 }
 
-func (s *Sender) searchDelay(p db.Post, err error) time.Duration {
+func (s *Sender) searchDelay(p slackstate.Post, err error) time.Duration {
 	var e *webapi.Error
 	if errors.As(err, &e) && e.Class == webapi.RateLimited {
 		return e.RetryAfter
@@ -84,7 +84,7 @@ func (s *Sender) searchDelay(p db.Post, err error) time.Duration {
 }
 
 // adoptedRef returns the location of a post's card, if a click on the card has revealed it.
-func (s *Sender) adoptedRef(ctx context.Context, p db.Post) (webapi.Ref, error) {
+func (s *Sender) adoptedRef(ctx context.Context, p slackstate.Post) (webapi.Ref, error) {
 	card, err := s.cardOf(ctx, p)
 	return webapi.Ref{Channel: card.PostedTo, TS: card.TS}, err
 }
@@ -93,7 +93,7 @@ func (s *Sender) adoptedRef(ctx context.Context, p db.Post) (webapi.Ref, error) 
 var errCannotSearch = errors.New("the app may not read this conversation")
 
 // find searches for a post by its metadata, among the messages since its first attempt.
-func (s *Sender) find(ctx context.Context, p db.Post) (ref webapi.Ref, called bool, err error) {
+func (s *Sender) find(ctx context.Context, p slackstate.Post) (ref webapi.Ref, called bool, err error) {
 	channel, thread := "", ""
 	if !p.Kind.IsCard() && p.Handle != "" {
 		card, err := s.store.CardByHandle(ctx, p.Handle)
@@ -132,7 +132,7 @@ func (s *Sender) classifySearchError(ctx context.Context, channel string, err er
 
 // markAbsent records that a search did not find the post. The post is resent once Slack has had SenderConfig.Settle to
 // show it.
-func (s *Sender) markAbsent(ctx context.Context, p db.Post) {
+func (s *Sender) markAbsent(ctx context.Context, p slackstate.Post) {
 	s.logPostError(ctx, "reschedule the post", p, s.store.AbsentPost(ctx, p, s.c.Settle))
 }
 
@@ -140,17 +140,17 @@ func (s *Sender) markAbsent(ctx context.Context, p db.Post) {
 // report a duplicate, without saying where the message is. That is enough for a message that is never edited. A card
 // must be editable, so it is posted once more under a new id, and says that it replaces the first copy. A click on that
 // copy reveals its location, and it is kept up to date from then on.
-func (s *Sender) resend(ctx context.Context, p db.Post) {
+func (s *Sender) resend(ctx context.Context, p slackstate.Post) {
 	switch {
 	case p.Reason == reasonDuplicate && !isUpdated(p):
-		s.logPostError(ctx, "mark the post as undeliverable", p, s.store.GiveUpPost(ctx, p, db.PostDropped, reasonDuplicate))
+		s.logPostError(ctx, "mark the post as undeliverable", p, s.store.GiveUpPost(ctx, p, slackstate.PostDropped, reasonDuplicate))
 		return
 	case p.Attempts >= maxUnconfirmedAttempts:
 		s.giveUp(ctx, p, p, "too many unconfirmed attempts: "+p.Reason)
 		return
 	}
 	if wait := s.limiter.take(s.c.Now(), methodPost, p.Destination); wait > 0 {
-		s.logPostError(ctx, "reschedule the post", p, s.store.ReturnPost(ctx, p, db.PostUnknown, wait, p.Reason))
+		s.logPostError(ctx, "reschedule the post", p, s.store.ReturnPost(ctx, p, slackstate.PostUnknown, wait, p.Reason))
 		return
 	}
 	if !s.post(ctx, p) {

@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/slackstate"
 	"countersign/jobs/notify"
 	"countersign/slack/emulator"
 	"countersign/test/settle"
@@ -153,8 +153,8 @@ func TestE2ESecondPostOfACardWaitsForAnUnconfirmedOne(t *testing.T) {
 			t.Parallel()
 			s := newStation(t)
 			x := s.submit("#approvals")
-			require.NoError(t, s.store.QueuePosts(t.Context(), []db.Post{{
-				Name: "second", TicketID: x.ID, Kind: db.PostCard, Handle: s.everyCard()[0].Handle, Destination: "#approvals", Priority: 7,
+			require.NoError(t, s.store.QueuePosts(t.Context(), []slackstate.Post{{
+				Name: "second", TicketID: x.ID, Kind: slackstate.PostCard, Handle: s.everyCard()[0].Handle, Destination: "#approvals", Priority: 7,
 			}}))
 			s.space.AddFault(emulator.Fault{Method: "chat.postMessage", Kind: kind})
 			s.send()
@@ -391,7 +391,7 @@ func TestE2ETheBreakerStopsEverythingAndClosesByItself(t *testing.T) {
 	require.NotEmpty(t, sender.Status().Reason)
 	pool := dbtest.PoolOf(t, s.url)
 	dbtest.Eventually(s.tb, "every process can see it", func() bool {
-		seen, err := db.SlackConnection(t.Context(), pool)
+		seen, err := slackstate.ReadConnection(t.Context(), pool)
 		return err == nil && seen.Sending && seen.Sender.Open
 	})
 	dbtest.Eventually(s.tb, "it is probed", func() bool { return s.calls.count("auth.test") > 3 })

@@ -6,7 +6,7 @@ import (
 	"log/slog"
 	"slices"
 
-	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
 	"countersign/jobs/crashpoint"
@@ -14,7 +14,7 @@ import (
 
 // placeTask returns the task that updates one stale copy of a card. A frozen copy cannot be edited, so its task makes
 // no Slack call.
-func (s *Sender) placeTask(p db.Place) task {
+func (s *Sender) placeTask(p slackstate.Place) task {
 	t := task{key: "place/" + p.Channel + "/" + p.TS, method: methodUpdate, priority: priorityProgress}
 	if p.Final {
 		t.priority = priorityFinal
@@ -30,7 +30,7 @@ func (s *Sender) placeTask(p db.Place) task {
 }
 
 // update edits one stale message. It renders the ticket's current state, so one call covers any number of changes.
-func (s *Sender) update(ctx context.Context, due db.Place) (called bool) {
+func (s *Sender) update(ctx context.Context, due slackstate.Place) (called bool) {
 	begun := s.c.Now()
 	p, mine, err := s.store.ClaimPlace(ctx, due, s.c.CallLease)
 	if err != nil || !mine {
@@ -63,14 +63,14 @@ func (s *Sender) update(ctx context.Context, due db.Place) (called bool) {
 	return true
 }
 
-func (s *Sender) renderCard(ctx context.Context, p db.Place) (out Outgoing, hash string, err error) {
+func (s *Sender) renderCard(ctx context.Context, p slackstate.Place) (out Outgoing, hash string, err error) {
 	if out, err = s.c.Content.Card(ctx, p.Card); err == nil && out.Keep {
 		hash, err = s.store.KeepRendering(ctx, p.Card.TicketID, out.Message.JSON())
 	}
 	return out, hash, err
 }
 
-func (s *Sender) edit(ctx context.Context, p db.Place, m render.Message) error {
+func (s *Sender) edit(ctx context.Context, p slackstate.Place, m render.Message) error {
 	err := s.c.Client.Update(ctx, webapi.Ref{Channel: p.Channel, TS: p.TS}, m)
 	s.recordResult(ctx, err)
 	return err
@@ -78,7 +78,7 @@ func (s *Sender) edit(ctx context.Context, p db.Place, m render.Message) error {
 
 // recordUpdate stores the result of an edit. It reposts an open card that was deleted, and freezes a message that Slack
 // permanently refuses to edit.
-func (s *Sender) recordUpdate(ctx context.Context, p db.Place, out Outgoing, hash string, err error) {
+func (s *Sender) recordUpdate(ctx context.Context, p slackstate.Place, out Outgoing, hash string, err error) {
 	var e *webapi.Error
 	switch {
 	case err == nil:
@@ -128,16 +128,16 @@ func (s *Sender) reopenChannel(ctx context.Context, channel string) {
 const repostPrefix = "again/"
 
 // repost queues a new message for an open card that was deleted in Slack, or for an announcement that cannot be edited.
-func (s *Sender) repost(ctx context.Context, p db.Place) error {
+func (s *Sender) repost(ctx context.Context, p slackstate.Place) error {
 	s.log.WarnContext(ctx, "a card was deleted in slack and is posted again", slog.String("ticket_id", p.Card.TicketID),
 		slog.String("channel", p.Channel), slog.String("ts", p.TS))
 	defer s.Wake()
-	post := db.Post{
-		Name: repostPrefix + p.Card.Handle + "/" + p.TS, TicketID: p.Card.TicketID, Kind: db.PostCard,
+	post := slackstate.Post{
+		Name: repostPrefix + p.Card.Handle + "/" + p.TS, TicketID: p.Card.TicketID, Kind: slackstate.PostCard,
 		Handle: p.Card.Handle, Destination: p.Channel, Priority: priorityNew,
 	}
 	if p.Card.Kind == cardAnnouncement {
-		post.Name, post.Kind, post.Priority = announcedPrefix+post.Name, db.PostOutcome, priorityProgress
+		post.Name, post.Kind, post.Priority = announcedPrefix+post.Name, slackstate.PostOutcome, priorityProgress
 	}
 	return s.persist(ctx, func() error { return s.store.RepostCard(ctx, p, post) })
 }
@@ -147,11 +147,11 @@ const noticePrefix = "notice/"
 
 // finishFrozen marks a message that cannot be edited as up to date. If its ticket is final, it first queues one thread
 // reply with the outcome. The old buttons have no effect by then.
-func (s *Sender) finishFrozen(ctx context.Context, p db.Place) {
+func (s *Sender) finishFrozen(ctx context.Context, p slackstate.Place) {
 	var err error
 	if p.Final && !p.Copy && p.Card.Kind != cardAnnouncement {
-		err = s.store.QueuePosts(ctx, []db.Post{{
-			Name: noticePrefix + p.Card.Handle, TicketID: p.Card.TicketID, Kind: db.PostNotice,
+		err = s.store.QueuePosts(ctx, []slackstate.Post{{
+			Name: noticePrefix + p.Card.Handle, TicketID: p.Card.TicketID, Kind: slackstate.PostNotice,
 			Handle: p.Card.Handle, Destination: p.Channel, Priority: priorityFinal,
 		}})
 	}
@@ -165,7 +165,7 @@ func (s *Sender) finishFrozen(ctx context.Context, p db.Place) {
 }
 
 // logCardError logs err unless it is nil. what names the step that failed.
-func (s *Sender) logCardError(ctx context.Context, what string, p db.Place, err error) {
+func (s *Sender) logCardError(ctx context.Context, what string, p slackstate.Place, err error) {
 	if err != nil {
 		s.log.LogAttrs(ctx, slog.LevelWarn, "a card update failed", slog.String("what", what), slog.String("ticket_id", p.Card.TicketID),
 			slog.String("channel", p.Channel), slog.String("ts", p.TS), slog.Any("error", err))

@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 	"countersign/jobs/notify"
 	"countersign/slack/emulator"
 	"countersign/test/settle"
@@ -137,7 +137,7 @@ func (s *station) titles() map[string]string {
 	s.tb.Helper()
 	out := map[string]string{}
 	for _, card := range s.everyCard() {
-		x, err := s.store.Ticket(s.tb.Context(), db.Ref{ID: card.TicketID})
+		x, err := s.store.Ticket(s.tb.Context(), tickets.Ref{ID: card.TicketID})
 		require.NoError(s.tb, err)
 		out[card.PostedTo+" "+card.TS] = map[approvals.State]string{
 			approvals.Denied: "Denied", approvals.Expired: "Expired", approvals.Cancelled: "Cancelled",

@@ -4,12 +4,12 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/internal/slack/render"
 )
 
 // viewIn is [Planner.view] for a message in a channel that need not have the ticket's card.
-func (p *Planner) viewIn(channel string, s snapshot, card db.Card) render.View {
+func (p *Planner) viewIn(channel string, s snapshot, card slackstate.Card) render.View {
 	v := p.view(s, card)
 	if p.c.Policy().ShowsTitleIn(s.ticket, channel) {
 		return v

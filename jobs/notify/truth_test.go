@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 	"countersign/jobs/notify"
 	"countersign/slack/emulator"
 	"countersign/test/settle"
@@ -28,8 +28,8 @@ func (s *changingStation) open(method, body string, change ...func(*approvals.Pl
 	for _, f := range change {
 		f(&plan)
 	}
-	_, err = s.store.Submit(s.tb.Context(), db.SubmitRequest{
-		Submission: sub, Plan: plan, Directory: s.config.Directory(), Key: db.IdempotencyKey{Route: "POST /v1/tickets", Key: sub.ID},
+	_, err = s.store.Submit(s.tb.Context(), tickets.SubmitRequest{
+		Submission: sub, Plan: plan, Directory: s.config.Directory(), Key: tickets.IdempotencyKey{Route: "POST /v1/tickets", Key: sub.ID},
 	})
 	require.NoError(s.tb, err)
 	return sub.ID

@@ -10,7 +10,7 @@ import (
 	"github.com/google/uuid"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/execution"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/egress"
 	"countersign/internal/health"
@@ -31,19 +31,19 @@ const (
 //
 // A lane is the concurrency limit, rate limit and circuit breaker of an upstream, or the concurrency limit of a caller.
 // All processes share it. A ticket enters its lanes in the transaction of its claim. Other calls use [Sender.Admit].
-func Lanes(config *policy.Config, upstream, caller string) (out []db.Lane) {
+func Lanes(config *policy.Config, upstream, caller string) (out []execution.Lane) {
 	if u, ok := config.Upstream(upstream); ok && (u.Concurrency > 0 || u.Rate.N > 0 || u.Breaker.Failures > 0) {
 		out = append(out, upstreamLane(u))
 	}
 	if c, ok := config.Caller(caller); ok && c.Limits.Executing > 0 {
-		out = append(out, db.Lane{Caller: c.Name, Slots: c.Limits.Executing})
+		out = append(out, execution.Lane{Caller: c.Name, Slots: c.Limits.Executing})
 	}
 	return out
 }
 
 // TicketLanes is [Lanes] with those that apply only to a call that outlasts an outage: its order, and its upstream's pause.
-func (s *Sender) TicketLanes(config *policy.Config, t approvals.Ticket) (out []db.Lane) {
-	if lane, ordered := db.OrderLane(t); ordered {
+func (s *Sender) TicketLanes(config *policy.Config, t approvals.Ticket) (out []execution.Lane) {
+	if lane, ordered := execution.OrderLane(t); ordered {
 		out = append(out, lane)
 	}
 	outlasts := s.OutlastsOutage(config, t)
@@ -57,17 +57,19 @@ func (s *Sender) TicketLanes(config *policy.Config, t approvals.Ticket) (out []d
 	return out
 }
 
-func pausableLane(u policy.Upstream) db.Lane { return db.Lane{Upstream: u.Name, Pausable: true} }
+func pausableLane(u policy.Upstream) execution.Lane {
+	return execution.Lane{Upstream: u.Name, Pausable: true}
+}
 
-func upstreamLane(u policy.Upstream) db.Lane {
-	return db.Lane{Upstream: u.Name, Slots: u.Concurrency, Limits: health.Limits{
+func upstreamLane(u policy.Upstream) execution.Lane {
+	return execution.Lane{Upstream: u.Name, Slots: u.Concurrency, Limits: health.Limits{
 		Rate:    health.Rate{N: u.Rate.N, Per: u.Rate.Per},
 		Breaker: health.Breaker{Failures: u.Breaker.Failures, Within: u.Breaker.Within, For: u.Breaker.For},
 	}}
 }
 
 // LaneNamed returns the lane with that name, or an unlimited one if it is no longer configured.
-func LaneNamed(config *policy.Config, name string) db.Lane {
+func LaneNamed(config *policy.Config, name string) execution.Lane {
 	for _, u := range config.Upstreams {
 		if lane := upstreamLane(u); lane.Name() == name {
 			return lane
@@ -77,42 +79,42 @@ func LaneNamed(config *policy.Config, name string) db.Lane {
 		}
 	}
 	for _, c := range config.Callers {
-		if lane := (db.Lane{Caller: c.Name, Slots: c.Limits.Executing}); lane.Name() == name {
+		if lane := (execution.Lane{Caller: c.Name, Slots: c.Limits.Executing}); lane.Name() == name {
 			return lane
 		}
 	}
-	return db.Lane{}
+	return execution.Lane{}
 }
 
-// Admit waits a few seconds until the lanes of a call without a ticket have room, or returns a *db.NoRoomError. It does
+// Admit waits a few seconds until the lanes of a call without a ticket have room, or returns a *execution.NoRoomError. It does
 // not wait for an open circuit breaker. Release the slot even after an error, because it may have been taken.
-func (s *Sender) Admit(ctx context.Context, config *policy.Config, upstream, caller string) (db.AccessSlot, error) {
+func (s *Sender) Admit(ctx context.Context, config *policy.Config, upstream, caller string) (execution.AccessSlot, error) {
 	lanes := Lanes(config, upstream, caller)
 	if len(lanes) == 0 {
-		return db.AccessSlot{}, nil
+		return execution.AccessSlot{}, nil
 	}
-	slot := db.AccessSlot{ID: uuid.New(), Worker: s.cfg.Worker, Upstream: upstream, Caller: caller, Lanes: lanes}
+	slot := execution.AccessSlot{ID: uuid.New(), Worker: s.cfg.Worker, Upstream: upstream, Caller: caller, Lanes: lanes}
 	u, _ := config.Upstream(upstream)
 	deadline := s.cfg.Now().Add(min(maxAdmitWait, u.Timeout))
 	for poll := minAdmitPoll; ; poll = min(2*poll, maxAdmitPoll) {
 		err := s.store.AdmitAccess(ctx, slot)
-		full, isFull := errors.AsType[*db.NoRoomError](err)
+		full, isFull := errors.AsType[*execution.NoRoomError](err)
 		if !isFull {
 			return slot, err
 		}
 		wait := max(poll, full.Wait)
 		if full.Open || s.cfg.Now().Add(wait).After(deadline) {
-			return db.AccessSlot{}, err
+			return execution.AccessSlot{}, err
 		}
 		if sleep.For(ctx, wait); ctx.Err() != nil {
-			return db.AccessSlot{}, err
+			return execution.AccessSlot{}, err
 		}
 	}
 }
 
 // Release frees a slot and records the health. It retries until ctx ends, because a slot of a live worker never
 // expires. It reports whether a slot became free.
-func (s *Sender) Release(ctx context.Context, slot db.AccessSlot, health db.CallHealth) bool {
+func (s *Sender) Release(ctx context.Context, slot execution.AccessSlot, health execution.CallHealth) bool {
 	for len(slot.Lanes) > 0 && ctx.Err() == nil {
 		bounded, cancel := context.WithTimeout(ctx, releaseTimeout)
 		err := s.store.ReleaseAccess(bounded, slot, health)
@@ -127,17 +129,17 @@ func (s *Sender) Release(ctx context.Context, slot db.AccessSlot, health db.Call
 
 // healthOf classifies a call for the upstream's circuit breaker. Any response is healthy, except the gateway errors
 // 502, 503 and 504.
-func healthOf(got egress.Outcome) db.CallHealth {
+func healthOf(got egress.Outcome) execution.CallHealth {
 	if got.Kind == egress.Answered {
 		switch got.Status {
 		case http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout:
-			return db.Unwell
+			return execution.Unwell
 		}
-		return db.Well
+		return execution.Well
 	}
 	switch got.ErrorClass {
 	case egress.ErrorInvalid, egress.ErrorRefused, egress.ErrorBlocked, egress.ErrorProxy, egress.ErrorCanceled:
-		return db.Nothing
+		return execution.Nothing
 	}
-	return db.Unwell
+	return execution.Unwell
 }

@@ -16,6 +16,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/db"
+	"countersign/db/execution"
 	"countersign/internal/call/preset"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/egress"
@@ -108,7 +109,7 @@ type Call struct {
 type Result struct {
 	egress.Outcome
 	// Health is what the call says about the upstream's health, for its circuit breaker.
-	Health db.CallHealth
+	Health execution.CallHealth
 	// ToolFailure says why a tool's response with a 2xx status is not a success.
 	ToolFailure string
 	// Observation is what the last attempt has shown about the upstream, or nil.
@@ -254,5 +255,5 @@ func Headers(kept []egress.Header) (out []approvals.Header) {
 }
 
 func unsent(class string, err error) Result {
-	return Result{Outcome: egress.Outcome{Kind: egress.NotSent, ErrorClass: class, Err: err}, Health: db.Nothing}
+	return Result{Outcome: egress.Outcome{Kind: egress.NotSent, ErrorClass: class, Err: err}, Health: execution.Nothing}
 }

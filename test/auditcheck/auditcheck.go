@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/assert"
 
 	"countersign/audit"
-	"countersign/db"
+	"countersign/db/reports"
 	"countersign/internal/envelope"
 )
 
@@ -91,7 +91,7 @@ func verify(ctx context.Context, bundle *audit.Bundle, publicKey string) error {
 
 func (l Log) export(ctx context.Context, pool *pgxpool.Pool) (*audit.Bundle, error) {
 	var file bytes.Buffer
-	if _, err := db.Export(ctx, pool, l.Box, db.Selection{}, audit.NewBundleWriter(&file, time.Time{}), nil); err != nil {
+	if _, err := reports.Export(ctx, pool, l.Box, reports.Selection{}, audit.NewBundleWriter(&file, time.Time{}), nil); err != nil {
 		return nil, err
 	}
 	return audit.ReadBundle(bytes.NewReader(file.Bytes()), int64(file.Len()))

@@ -14,8 +14,8 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"countersign/audit"
-	"countersign/db"
 	"countersign/db/invariants"
+	"countersign/db/pg"
 	"countersign/internal/envelope"
 	"countersign/test/auditcheck"
 	"countersign/test/harness"
@@ -82,7 +82,7 @@ func (j *checker) waitIdle(ctx context.Context, cycle int) (map[string]int, erro
 
 // check checks the tickets created since a time, and returns the new findings.
 func (j *checker) check(ctx context.Context, since time.Time) (found []invariants.Finding, err error) {
-	pool, err := db.Open(ctx, db.PoolConfig{URL: j.postgres.owner(), MaxConns: 2, Logger: slog.New(slog.DiscardHandler)})
+	pool, err := pg.Open(ctx, pg.PoolConfig{URL: j.postgres.owner(), MaxConns: 2, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		return nil, err
 	}

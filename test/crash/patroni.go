@@ -12,8 +12,8 @@ import (
 	"syscall"
 	"time"
 
-	"countersign/db"
 	"countersign/db/embedded"
+	"countersign/db/pg"
 	"countersign/test/harness"
 )
 
@@ -164,11 +164,11 @@ func startPatroni(ctx context.Context, dir, root string) (*postgres, error) {
 	if err := p.start(ctx, dir); err != nil {
 		return server, fmt.Errorf("start Patroni: %w", err)
 	}
-	if _, _, err := db.Migrate(ctx, p.owner()); err != nil {
+	if _, _, err := pg.Migrate(ctx, p.owner()); err != nil {
 		return server, err
 	}
 	var err error
-	server.login, err = db.ServiceLogin(ctx, p.owner())
+	server.login, err = pg.ServiceLogin(ctx, p.owner())
 	return server, err
 }
 

@@ -11,9 +11,9 @@ import (
 
 	toxiproxy "github.com/Shopify/toxiproxy/v2"
 
-	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/db/embedded"
+	"countersign/db/pg"
 	"countersign/test/harness"
 )
 
@@ -44,11 +44,11 @@ func startPostgres(ctx context.Context, dir string) (*postgres, error) {
 	if err := p.start(ctx); err != nil {
 		return nil, err
 	}
-	if _, _, err := db.Migrate(ctx, p.owner()); err != nil {
+	if _, _, err := pg.Migrate(ctx, p.owner()); err != nil {
 		return p, err
 	}
 	var err error
-	if p.direct, err = db.ServiceLogin(ctx, p.owner()); err != nil {
+	if p.direct, err = pg.ServiceLogin(ctx, p.owner()); err != nil {
 		return p, err
 	}
 	if p.proxy, err = dbtest.NewProxy(ctx, hostOf(p.direct)); err != nil {

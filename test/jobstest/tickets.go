@@ -12,8 +12,9 @@ import (
 
 	"countersign/approvals"
 	"countersign/audit"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/feed"
+	"countersign/db/tickets"
 	"countersign/internal/egress"
 	"countersign/test/settle"
 )
@@ -36,7 +37,7 @@ type Call struct {
 	Tell   string        // where callbacks go; "" for the receiver of the shape
 }
 
-func (w *World) Request(c Call) db.SubmitRequest {
+func (w *World) Request(c Call) tickets.SubmitRequest {
 	w.TB.Helper()
 	id, err := uuid.NewV7()
 	require.NoError(w.TB, err)
@@ -69,9 +70,9 @@ func (w *World) Request(c Call) db.SubmitRequest {
 	if c.Within > 0 {
 		plan.ExecuteWithin = c.Within
 	}
-	return db.SubmitRequest{
+	return tickets.SubmitRequest{
 		Submission: s, Plan: plan, Directory: config.Directory().At(now),
-		Key: db.IdempotencyKey{Route: "POST /v1/tickets", Key: s.ID}, Direct: c.Direct,
+		Key: tickets.IdempotencyKey{Route: "POST /v1/tickets", Key: s.ID}, Direct: c.Direct,
 	}
 }
 
@@ -112,16 +113,16 @@ func (w *World) Decide(id, person string, verdict approvals.Verdict) approvals.T
 	})
 }
 
-func (w *World) Advance(id string, verb db.Decide) approvals.Ticket {
+func (w *World) Advance(id string, verb tickets.Decide) approvals.Ticket {
 	w.TB.Helper()
-	t, err := w.Store.Advance(w.TB.Context(), db.Ref{ID: id}, verb)
+	t, err := w.Store.Advance(w.TB.Context(), tickets.Ref{ID: id}, verb)
 	require.NoError(w.TB, err, "advance %s", id)
 	return t
 }
 
 func (w *World) Ticket(id string) approvals.Ticket {
 	w.TB.Helper()
-	t, err := w.Store.Ticket(w.TB.Context(), db.Ref{ID: id})
+	t, err := w.Store.Ticket(w.TB.Context(), tickets.Ref{ID: id})
 	require.NoError(w.TB, err, "read %s", id)
 	return t
 }
@@ -131,7 +132,7 @@ func (w *World) Await(id, what string, want func(approvals.Ticket) bool) approva
 	w.TB.Helper()
 	ctx, cancel := context.WithTimeout(w.TB.Context(), Patience)
 	defer cancel()
-	changes := w.Store.Subscribe(db.Topic{Ticket: id})
+	changes := w.Store.Subscribe(feed.Topic{Ticket: id})
 	defer changes.Close()
 	for {
 		t := w.Ticket(id)
@@ -215,7 +216,7 @@ func Count(events []approvals.Event, typ approvals.EventType) (n int) {
 
 func (w *World) Events(id string) []approvals.Event {
 	w.TB.Helper()
-	out, err := w.Store.Events(w.TB.Context(), db.Ref{ID: id}, 0, 1000)
+	out, err := w.Store.Events(w.TB.Context(), tickets.Ref{ID: id}, 0, 1000)
 	require.NoError(w.TB, err)
 	return out
 }

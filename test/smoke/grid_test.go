@@ -18,9 +18,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/client"
-	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/db/embedded"
+	"countersign/db/pg"
 	"countersign/policy"
 	"countersign/slack/emulator"
 	"countersign/test/harness"
@@ -83,7 +83,7 @@ func TestE2ESmokeServe(t *testing.T) {
 	t.Cleanup(func() { _ = postgres.Stop(context.Background()) })
 	database := postgres.URL.Reveal()
 	run("migrate", "--database-url", database)
-	login, err := db.ServiceLogin(t.Context(), database)
+	login, err := pg.ServiceLogin(t.Context(), database)
 	require.NoError(t, err)
 	var keys map[string]string
 	require.NoError(t, json.Unmarshal([]byte(run("keys", "audit", "--json")), &keys))

@@ -13,7 +13,7 @@ import (
 
 	"countersign/api/gate"
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/call/describe"
 	"countersign/internal/call/unique"
 	"countersign/internal/concurrency/ratelimit"
@@ -24,9 +24,9 @@ import (
 
 // Store is the part of [db.Store] that a [Service] uses.
 type Store interface {
-	KeyedAny(ctx context.Context, caller string, key db.IdempotencyKey) (t approvals.Ticket, same bool, err error)
-	Submit(ctx context.Context, r db.SubmitRequest) (db.SubmitResult, error)
-	Ticket(ctx context.Context, ref db.Ref) (approvals.Ticket, error)
+	KeyedAny(ctx context.Context, caller string, key tickets.IdempotencyKey) (t approvals.Ticket, same bool, err error)
+	Submit(ctx context.Context, r tickets.SubmitRequest) (tickets.SubmitResult, error)
+	Ticket(ctx context.Context, ref tickets.Ref) (approvals.Ticket, error)
 	SetBack() time.Time
 }
 
@@ -99,15 +99,15 @@ func (s *Service) Submit(ctx context.Context, config *policy.Config, by approval
 }
 
 // keyOf binds an opened form to what was entered in it.
-func keyOf(person string, opened form.Opening, entered map[string]string) db.IdempotencyKey {
+func keyOf(person string, opened form.Opening, entered map[string]string) tickets.IdempotencyKey {
 	given := maps.Clone(entered)
 	maps.DeleteFunc(given, func(_, text string) bool { return text == "" })
 	text, _ := json.Marshal(given) // strings always marshal
-	return db.IdempotencyKey{Route: "form " + opened.Form, Key: person + " " + opened.ID, Fingerprint: sha256.Sum256(text)}
+	return tickets.IdempotencyKey{Route: "form " + opened.Form, Key: person + " " + opened.ID, Fingerprint: sha256.Sum256(text)}
 }
 
 // plan builds the call, and has the gate plan it as it would the caller's own. The mistakes are never nil.
-func (s *Service) plan(ctx context.Context, config *policy.Config, by approvals.Actor, f policy.Form, sheet form.Sheet, key db.IdempotencyKey) (r db.SubmitRequest, mistakes map[string]string, err error) {
+func (s *Service) plan(ctx context.Context, config *policy.Config, by approvals.Actor, f policy.Form, sheet form.Sheet, key tickets.IdempotencyKey) (r tickets.SubmitRequest, mistakes map[string]string, err error) {
 	call, found := config.Fill(f, by.Name, sheet.Entered)
 	mistakes = maps.Collect(maps.All(found))
 	_, why, wrong := form.WhyField().Read(sheet.Entered[form.Why])
@@ -139,7 +139,7 @@ func (s *Service) plan(ctx context.Context, config *policy.Config, by approvals.
 }
 
 // open stores the ticket, within the caller's limits.
-func (s *Service) open(ctx context.Context, config *policy.Config, r db.SubmitRequest, sheet form.Sheet) (Result, error) {
+func (s *Service) open(ctx context.Context, config *policy.Config, r tickets.SubmitRequest, sheet form.Sheet) (Result, error) {
 	refused := func(why string) (Result, error) {
 		sheet.Mistakes = map[string]string{"": why}
 		return Result{Sheet: sheet}, nil
@@ -151,11 +151,11 @@ func (s *Service) open(ctx context.Context, config *policy.Config, r db.SubmitRe
 		}
 	}
 	done, err := s.store.Submit(ctx, r)
-	if errors.Is(err, db.ErrKeyReused) { // a submit with other values came first
+	if errors.Is(err, tickets.ErrKeyReused) { // a submit with other values came first
 		t, _, err := s.store.KeyedAny(ctx, caller.Name, r.Key)
 		return Result{Sheet: sheet, Ticket: t, Other: true}, err
 	}
-	if quota, full := errors.AsType[*db.QuotaError](err); full {
+	if quota, full := errors.AsType[*tickets.QuotaError](err); full {
 		return refused(fmt.Sprintf("%s already has its limit of %d open requests. Try again later.", caller.Name, quota.Open))
 	}
 	if why, ok := errors.AsType[*approvals.Error](s.Refusal(ctx, config, r.Submission.Author.Name, err)); ok {
@@ -174,6 +174,6 @@ func (s *Service) Refusal(ctx context.Context, config *policy.Config, person str
 	if !ok {
 		return err
 	}
-	first, err := s.store.Ticket(ctx, db.Ref{ID: duplicate.First.Ticket})
+	first, err := s.store.Ticket(ctx, tickets.Ref{ID: duplicate.First.Ticket})
 	return &approvals.Error{Code: approvals.CodeInvalid, Message: duplicate.First.Named(err == nil && config.Sees(person, first)).Refusal()}
 }

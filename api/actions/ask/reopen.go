@@ -7,7 +7,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/approvals/story"
-	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/internal/form"
 	"countersign/policy"
 )
@@ -85,7 +85,7 @@ func (s *Service) mayChange(config *policy.Config, person string, t approvals.Ti
 
 // checkChange refuses a change of a ticket that cannot be changed. One that changes nothing would only discard approvals.
 func (s *Service) checkChange(ctx context.Context, config *policy.Config, person string, sheet form.Sheet, call approvals.Call, why string, mistakes map[string]string) error {
-	old, err := s.store.Ticket(ctx, db.Ref{ID: sheet.Replaces})
+	old, err := s.store.Ticket(ctx, tickets.Ref{ID: sheet.Replaces})
 	if err != nil {
 		return err
 	}

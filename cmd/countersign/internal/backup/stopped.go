@@ -8,7 +8,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/pg"
 )
 
 const (
@@ -31,7 +31,7 @@ func StopInPlace(ctx context.Context, pool *pgxpool.Pool, reason string) (r Rest
 		b := &pgx.Batch{}
 		b.Queue(`SELECT version FROM schema_migrations`).QueryRow(func(row pgx.Row) error { return row.Scan(&r.Schema) })
 		b.Queue(dropClicksSQL)
-		b.Queue(`SET LOCAL ROLE ` + db.IntegratorRole) // with a separate signer, the service's login lacks the signer's role
+		b.Queue(`SET LOCAL ROLE ` + pg.IntegratorRole) // with a separate signer, the service's login lacks the signer's role
 		b.Queue(recordStopSQL, "the database was recovered, so it lacks the calls that were sent since: "+approvals.Mend(reason, 1000))
 		return tx.SendBatch(ctx, b).Close()
 	})

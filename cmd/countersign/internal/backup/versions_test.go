@@ -13,9 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/cmd/countersign/internal/backup"
-	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/db/embedded"
+	"countersign/db/pg"
 	"countersign/test/harness"
 )
 
@@ -89,7 +89,7 @@ func TestE2ECheckedBackupRestoresElsewhere(t *testing.T) {
 	t.Parallel()
 	postgres15, postgres17 := harness.PostgresPrograms(t, 15), harness.PostgresPrograms(t, 17)
 	source, target, file := startServer(t, postgres15), startServer(t, postgres15), filepath.Join(t.TempDir(), "b.dump")
-	_, _, err := db.Migrate(t.Context(), source.String())
+	_, _, err := pg.Migrate(t.Context(), source.String())
 	require.NoError(t, err)
 	run(t, source.String(), provider+`; INSERT INTO encryption_keys VALUES ('\x005c27220a', '\x005c27220aff41');
 		INSERT INTO audit_continuations VALUES ('a', E'Zoë — 日本\n\\.\n' || repeat('x', 200000), '2026-03-04 05:06:07.000008Z')`)

@@ -15,8 +15,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/auditlog"
 	"countersign/db/dbtest"
+	"countersign/db/execution"
 )
 
 const accessPolicy = `audit: {event_key: env:EVENT_KEY, checkpoint_key: env:CHECKPOINT_KEY}
@@ -167,7 +168,7 @@ func TestE2EAccessRecords(t *testing.T) {
 	})
 	t.Run("ObeysTheKillSwitch", func(t *testing.T) {
 		by := approvals.Actor{Kind: approvals.ActorPerson, Name: "olga"}
-		require.NoError(t, db.NoteServiceEvent(t.Context(), dbtest.PoolOf(t, w.url), dbtest.Signer(t), db.CallsStream, db.CallsHalted, by, nil))
+		require.NoError(t, auditlog.NoteServiceEvent(t.Context(), dbtest.PoolOf(t, w.url), dbtest.Signer(t), execution.CallsStream, execution.CallsHalted, by, nil))
 		got := w.get(t, "/proxy/billing/halted")
 		require.Equal(t, 503, got.status)
 		require.Contains(t, string(got.body), "halted all calls")

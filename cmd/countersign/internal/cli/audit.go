@@ -19,8 +19,11 @@ import (
 	"countersign/audit"
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/term"
-	"countersign/db"
+	"countersign/db/auditlog"
+	"countersign/db/keys"
+	"countersign/db/pg"
 	"countersign/db/pgadmin"
+	"countersign/db/reports"
 	"countersign/internal/envelope"
 	"countersign/internal/text/plural"
 )
@@ -88,25 +91,25 @@ func (c auditExportCmd) Run(env environment) error {
 	if err := c.checkRecording(env, role, from.signer != nil); err != nil {
 		return err
 	}
-	if role == db.AuditorRole {
+	if role == reports.AuditorRole {
 		from.box = nil // the role cannot read encrypted calls
 	}
 	// A call that cannot be decrypted would be exported as tampered with.
-	if from.box != nil && errors.Is(db.CheckKeys(env.ctx, pool, from.box), db.ErrKeys) {
+	if from.box != nil && errors.Is(keys.CheckKeys(env.ctx, pool, from.box), keys.ErrKeys) {
 		return errors.New("the keyset lacks a key of this database, so the stored calls cannot be checked. Use the service's current keyset, or an auditor's login")
 	}
 	if from.signer != nil { // record the export before any data leaves
-		if err := db.NoteServiceEvent(env.ctx, pool, from.signer, auditStream, "audit.exported", operator(), map[string]string{"selection": selection.String()}); err != nil {
+		if err := auditlog.NoteServiceEvent(env.ctx, pool, from.signer, auditStream, "audit.exported", operator(), map[string]string{"selection": selection.String()}); err != nil {
 			return err
 		}
 	}
 	if from.readURL == "" {
 		return c.write(env, pool, from.box, selection)
 	}
-	standby, err := db.Open(env.ctx, db.PoolConfig{URL: from.readURL, Role: role, Standby: true, MaxConns: 1, Logger: slog.New(slog.DiscardHandler)})
+	standby, err := pg.Open(env.ctx, pg.PoolConfig{URL: from.readURL, Role: role, Standby: true, MaxConns: 1, Logger: slog.New(slog.DiscardHandler)})
 	if err == nil {
 		defer standby.Close()
-		_, err = db.Behind(env.ctx, pool, standby) // waits until the standby has this export's event
+		_, err = pg.Behind(env.ctx, pool, standby) // waits until the standby has this export's event
 	}
 	if err != nil {
 		_, _ = fmt.Fprintf(env.stderr, "warning: reading from the primary, because the standby is unusable: %s\n", term.Line(pgadmin.ExplainError(err)))
@@ -117,8 +120,8 @@ func (c auditExportCmd) Run(env environment) error {
 
 // openForExport connects as the service's role or, if the login is not a member of it, as the auditor's.
 func openForExport(env environment, url string) (pool *pgxpool.Pool, role string, err error) {
-	for _, role = range []string{db.AppRole, db.AuditorRole} {
-		pool, err = db.Open(env.ctx, db.PoolConfig{URL: url, Role: role, MaxConns: 1, Logger: slog.New(slog.DiscardHandler)})
+	for _, role = range []string{pg.AppRole, reports.AuditorRole} {
+		pool, err = pg.Open(env.ctx, pg.PoolConfig{URL: url, Role: role, MaxConns: 1, Logger: slog.New(slog.DiscardHandler)})
 		if pg, ok := errors.AsType[*pgconn.PgError](err); !ok || pg.Code != "42501" { // insufficient_privilege
 			break
 		}
@@ -132,9 +135,9 @@ func (c auditExportCmd) checkRecording(env environment, role string, hasSigner b
 	switch {
 	case c.Unrecorded:
 		return nil
-	case role == db.AuditorRole && hasSigner:
+	case role == reports.AuditorRole && hasSigner:
 		return usageError{errors.New("an auditor's login cannot record the export in the audit log. Add --unrecorded, or use the service's login")}
-	case role == db.AuditorRole:
+	case role == reports.AuditorRole:
 		_, err := fmt.Fprintln(env.stderr, "This export is not recorded in the audit log, because an auditor's login cannot write events.")
 		return err
 	case !hasSigner:
@@ -143,7 +146,7 @@ func (c auditExportCmd) checkRecording(env environment, role string, hasSigner b
 	return nil
 }
 
-func (c auditExportCmd) selection(now time.Time) (s db.Selection, err error) {
+func (c auditExportCmd) selection(now time.Time) (s reports.Selection, err error) {
 	if s.Ticket = c.Ticket; s.Ticket != "" {
 		s.Pruned = !c.WholeLog
 		switch {
@@ -209,14 +212,14 @@ func operator() approvals.Actor {
 	return who
 }
 
-func (c auditExportCmd) write(env environment, pool *pgxpool.Pool, box *envelope.Box, selection db.Selection) (err error) {
+func (c auditExportCmd) write(env environment, pool *pgxpool.Pool, box *envelope.Box, selection reports.Selection) (err error) {
 	bundle, end, err := c.create(env)
 	if err != nil {
 		return err
 	}
 	progress := &term.Progress{Out: env.stderr, Label: "events written"}
 	progress.Show("reading the audit log")
-	manifest, err := db.Export(env.ctx, pool, box, selection, bundle, progress.Update)
+	manifest, err := reports.Export(env.ctx, pool, box, selection, bundle, progress.Update)
 	progress.End()
 	if err == nil && selection.Ticket != "" && manifest.Events+manifest.Tickets == 0 {
 		err = fmt.Errorf("there is no ticket %s, or retention has deleted it", selection.Ticket)

@@ -4,7 +4,8 @@ import (
 	"fmt"
 
 	"countersign/audit"
-	"countersign/db"
+	"countersign/db/auditlog"
+	"countersign/db/pg"
 	"countersign/jobs/ledger"
 )
 
@@ -44,12 +45,12 @@ func (c auditAcknowledgeCmd) Run(env environment) error {
 	if err != nil {
 		return err
 	}
-	entries, err := db.Open(env.ctx, db.PoolConfig{URL: in.url, Role: db.IntegratorRole, MaxConns: 1, Logger: log})
+	entries, err := pg.Open(env.ctx, pg.PoolConfig{URL: in.url, Role: pg.IntegratorRole, MaxConns: 1, Logger: log})
 	if err != nil {
 		return err
 	}
 	defer entries.Close()
-	integrator, err := ledger.NewIntegrator(ledger.IntegratorConfig{Log: db.NewLog(entries, nil), Known: keys.EventKeys, LogKey: keys.LogKey, Now: env.now, Logger: log})
+	integrator, err := ledger.NewIntegrator(ledger.IntegratorConfig{Log: auditlog.NewLog(entries, nil), Known: keys.EventKeys, LogKey: keys.LogKey, Now: env.now, Logger: log})
 	if err != nil {
 		return err
 	}
@@ -57,12 +58,12 @@ func (c auditAcknowledgeCmd) Run(env environment) error {
 	if err != nil {
 		return err
 	}
-	pool, err := db.Open(env.ctx, db.PoolConfig{URL: in.url, MaxConns: 1, Logger: log})
+	pool, err := pg.Open(env.ctx, pg.PoolConfig{URL: in.url, MaxConns: 1, Logger: log})
 	if err != nil {
 		return err
 	}
 	defer pool.Close()
-	if err := db.Acknowledge(env.ctx, pool, keys.Event, refused, audit.Position{Stream: c.Stream, Seq: c.Event}, operator(), c.Reason); err != nil {
+	if err := auditlog.Acknowledge(env.ctx, pool, keys.Event, refused, audit.Position{Stream: c.Stream, Seq: c.Event}, operator(), c.Reason); err != nil {
 		return err
 	}
 	_ = integrator.Settle(env.ctx) // Stopped reports any failure below

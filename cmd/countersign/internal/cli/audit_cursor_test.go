@@ -16,7 +16,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
+	"countersign/db/auditlog"
 	"countersign/db/dbtest"
 )
 
@@ -66,7 +66,7 @@ func TestE2EKilledTailLosesNoEvent(t *testing.T) {
 	t.Cleanup(pool.Close)
 	committed, signer := make(chan error, 1), dbtest.Signer(t)
 	go func() {
-		committed <- db.NoteServiceEvent(t.Context(), pool, signer, "doctor", "test.late", operator(), nil)
+		committed <- auditlog.NoteServiceEvent(t.Context(), pool, signer, "doctor", "test.late", operator(), nil)
 	}()
 	arrival(t, late.reached, "the late event")
 

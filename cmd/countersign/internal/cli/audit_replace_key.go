@@ -8,7 +8,8 @@ import (
 	"countersign/audit"
 	"countersign/cmd/countersign/internal/logkey"
 	"countersign/cmd/countersign/internal/term"
-	"countersign/db"
+	"countersign/db/auditlog"
+	"countersign/db/execution"
 	"countersign/jobs/ledger"
 )
 
@@ -40,7 +41,7 @@ func (c auditReplaceKeyCmd) Run(env environment) error {
 		return err
 	}
 	defer k.close()
-	running, err := db.Processes(env.ctx, k.pool)
+	running, err := execution.Processes(env.ctx, k.pool)
 	if err != nil {
 		return err
 	}
@@ -51,7 +52,7 @@ func (c auditReplaceKeyCmd) Run(env environment) error {
 	if err != nil {
 		return err
 	}
-	err = db.NoteServiceEvent(env.ctx, k.pool, k.keys.Event, db.LogStream, "audit.key_replaced", operator(), map[string]any{
+	err = auditlog.NoteServiceEvent(env.ctx, k.pool, k.keys.Event, auditlog.LogStream, "audit.key_replaced", operator(), map[string]any{
 		"key": k.keys.LogKey.ID, "old_keys": keyIDs(old), "event_keys": keyIDs(eventKeys), "reason": c.Reason,
 	})
 	if err := errors.Join(err, k.integrator.Settle(env.ctx)); err != nil {

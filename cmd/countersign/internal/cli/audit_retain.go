@@ -11,7 +11,7 @@ import (
 
 	"countersign/audit"
 	"countersign/cmd/countersign/internal/term"
-	"countersign/db"
+	"countersign/db/retention"
 )
 
 type auditRetainCmd struct {
@@ -62,14 +62,14 @@ func (c auditRetainCmd) Run(env environment) error {
 	}
 	if c.DryRun {
 		progress := c.showScan(env)
-		what, due, err := db.WouldRetain(env.ctx, pool, keys.Event, month)
+		what, due, err := retention.WouldRetain(env.ctx, pool, keys.Event, month)
 		progress.End()
 		if err != nil {
 			return err
 		}
 		return c.report(env, what, due, 0)
 	}
-	return db.Retaining(env.ctx, pool, func(context.Context) error { return c.retain(env, pool, keys.Event, month) })
+	return retention.Retaining(env.ctx, pool, func(context.Context) error { return c.retain(env, pool, keys.Event, month) })
 }
 
 func (c auditRetainCmd) retain(env environment, pool *pgxpool.Pool, signer *audit.Signer, month time.Time) error {
@@ -78,7 +78,7 @@ func (c auditRetainCmd) retain(env environment, pool *pgxpool.Pool, signer *audi
 		return err
 	}
 	progress := c.showScan(env)
-	what, due, err := db.Retain(env.ctx, pool, signer, month, operator())
+	what, due, err := retention.Retain(env.ctx, pool, signer, month, operator())
 	progress.End()
 	if err != nil {
 		return err
@@ -103,7 +103,7 @@ func (c auditRetainCmd) showScan(env environment) *term.Progress {
 func (c auditRetainCmd) delete(env environment, pool *pgxpool.Pool) (int64, error) {
 	progress := &term.Progress{Out: env.stderr, Every: 10_000}
 	defer progress.End()
-	return db.DeleteRetained(env.ctx, pool, progress.UpdateLabel)
+	return retention.DeleteRetained(env.ctx, pool, progress.UpdateLabel)
 }
 
 func (c auditRetainCmd) report(env environment, what audit.Retained, due bool, deleted int64) error {

@@ -12,6 +12,8 @@ import (
 	"countersign/approvals"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/db"
+	"countersign/db/retention"
+	"countersign/db/tickets"
 	"countersign/internal/text/plural"
 )
 
@@ -125,7 +127,7 @@ func (c auditShredCmd) each(env environment, store *db.Store, ids []string) erro
 
 // one shreds a ticket. With --dry-run it only checks that it can.
 func (c auditShredCmd) one(env environment, store *db.Store, id string) error {
-	ref, done := db.Ref{ID: id}, int64(1)
+	ref, done := tickets.Ref{ID: id}, int64(1)
 	var err error
 	if c.DryRun {
 		var t approvals.Ticket
@@ -153,14 +155,14 @@ func (c auditShredCmd) one(env environment, store *db.Store, id string) error {
 }
 
 // shredBefore shreds all finished tickets created before a time, oldest first. A later run skips those already done.
-func shredBefore(ctx context.Context, store *db.Store, before time.Time, shred db.Decide, progress func(int64)) (done int64, err error) {
+func shredBefore(ctx context.Context, store *db.Store, before time.Time, shred tickets.Decide, progress func(int64)) (done int64, err error) {
 	for after := ""; ; {
 		ids, err := store.Shreddable(ctx, before, after, shredBatch)
 		if err != nil || len(ids) == 0 {
 			return done, err
 		}
 		for _, id := range ids {
-			_, err := store.Advance(ctx, db.Ref{ID: id}, shred)
+			_, err := store.Advance(ctx, tickets.Ref{ID: id}, shred)
 			if code := approvals.ErrorCode(err); code == approvals.CodeShredded || code == approvals.CodeNotFound {
 				continue // another process shredded or deleted it
 			}
@@ -174,13 +176,13 @@ func shredBefore(ctx context.Context, store *db.Store, before time.Time, shred d
 	}
 }
 
-func (c auditShredCmd) report(env environment, before time.Time, done int64, left db.Unshredded) error {
+func (c auditShredCmd) report(env environment, before time.Time, done int64, left retention.Unshredded) error {
 	if c.JSON {
 		return json.NewEncoder(env.stdout).Encode(struct {
-			Before   time.Time     `json:"before"`
-			Shredded int64         `json:"shredded"`
-			Left     db.Unshredded `json:"left"`
-			DryRun   bool          `json:"dry_run"`
+			Before   time.Time            `json:"before"`
+			Shredded int64                `json:"shredded"`
+			Left     retention.Unshredded `json:"left"`
+			DryRun   bool                 `json:"dry_run"`
 		}{before, done, left, c.DryRun})
 	}
 	text := fmt.Sprintf("the data of %d tickets from before %s is destroyed\n", done, before.Format(time.RFC3339))

@@ -12,7 +12,9 @@ import (
 	"countersign/cmd/countersign/internal/logkey"
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/term"
-	"countersign/db"
+	"countersign/db/auditlog"
+	"countersign/db/execution"
+	"countersign/db/pg"
 	"countersign/internal/text/plural"
 	"countersign/policy"
 )
@@ -61,16 +63,16 @@ func (c auditSignCmd) Run(env environment) error {
 	if err := service.OpenCheckpointFile(env.ctx, c.File); err != nil {
 		return err
 	}
-	pool, err := db.Open(env.ctx, db.PoolConfig{URL: url, Role: db.SignerRole, MaxConns: 3, Logger: log})
+	pool, err := pg.Open(env.ctx, pg.PoolConfig{URL: url, Role: pg.SignerRole, MaxConns: 3, Logger: log})
 	if err != nil {
 		return err
 	}
 	defer pool.Close()
-	signer, err := service.NewSigner(db.NewLog(pool, nil), keys, config, log)
+	signer, err := service.NewSigner(auditlog.NewLog(pool, nil), keys, config, log)
 	if err != nil {
 		return err
 	}
-	if err := logkey.Check(env.ctx, db.NewLog(pool, nil), keys.LogKey); err != nil {
+	if err := logkey.Check(env.ctx, auditlog.NewLog(pool, nil), keys.LogKey); err != nil {
 		return err
 	}
 	if err := signer.Certify(env.ctx); err != nil {
@@ -132,16 +134,16 @@ func (c auditContinueCmd) Run(env environment) error {
 	}
 	defer k.close()
 	keys, pool, signer, integrator := k.keys, k.pool, k.signer, k.integrator
-	if err := logkey.Check(env.ctx, db.NewLog(pool, nil), keys.LogKey); err != nil {
+	if err := logkey.Check(env.ctx, auditlog.NewLog(pool, nil), keys.LogKey); err != nil {
 		return err
 	}
 	var doubted int
 	who := operator()
 	done, err := signer.Continue(env.ctx, who.Name+"@"+who.Ref, c.Reason, func(ctx context.Context, to audit.Continuation) (err error) {
-		if doubted, err = db.Doubted(ctx, pool); err != nil { // counted while calls are still held
+		if doubted, err = execution.Doubted(ctx, pool); err != nil { // counted while calls are still held
 			return err
 		}
-		err = db.NoteServiceEvent(ctx, pool, keys.Event, db.LogStream, "audit.continued", who, map[string]any{
+		err = auditlog.NoteServiceEvent(ctx, pool, keys.Event, auditlog.LogStream, "audit.continued", who, map[string]any{
 			"origin": to.Origin, "known_origin": to.Known.Origin, "known_size": to.Known.Size, "known_root": fmt.Sprintf("%x", to.Known.Root), "reason": to.Reason,
 		})
 		return errors.Join(err, integrator.Settle(ctx))

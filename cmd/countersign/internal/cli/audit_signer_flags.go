@@ -6,7 +6,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/cmd/countersign/internal/service"
-	"countersign/db"
+	"countersign/db/auditlog"
+	"countersign/db/pg"
 	"countersign/jobs/ledger"
 	"countersign/policy"
 )
@@ -50,19 +51,19 @@ func (f signerFlags) openLog(env environment) (*signedLog, error) {
 
 func (k *signedLog) connect(env environment, log *slog.Logger) (err error) {
 	var pools [3]*pgxpool.Pool
-	for i, c := range []db.PoolConfig{{MaxConns: 1}, {Role: db.SignerRole, MaxConns: 3}, {Role: db.IntegratorRole, MaxConns: 3}} {
+	for i, c := range []pg.PoolConfig{{MaxConns: 1}, {Role: pg.SignerRole, MaxConns: 3}, {Role: pg.IntegratorRole, MaxConns: 3}} {
 		c.URL, c.Logger = k.url, log
-		if pools[i], err = db.Open(env.ctx, c); err != nil {
+		if pools[i], err = pg.Open(env.ctx, c); err != nil {
 			return err
 		}
 		k.cleanups = append(k.cleanups, pools[i].Close)
 	}
 	k.pool, k.signerPool = pools[0], pools[1]
-	if k.signer, err = service.NewSigner(db.NewLog(k.signerPool, nil), k.keys, policy.Audit{}, log); err != nil {
+	if k.signer, err = service.NewSigner(auditlog.NewLog(k.signerPool, nil), k.keys, policy.Audit{}, log); err != nil {
 		return err
 	}
 	k.integrator, err = ledger.NewIntegrator(ledger.IntegratorConfig{
-		Log: db.NewLog(pools[2], nil), Known: k.keys.EventKeys, LogKey: k.keys.LogKey, Now: env.now, Logger: log,
+		Log: auditlog.NewLog(pools[2], nil), Known: k.keys.EventKeys, LogKey: k.keys.LogKey, Now: env.now, Logger: log,
 	})
 	return err
 }

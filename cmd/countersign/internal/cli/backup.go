@@ -9,8 +9,8 @@ import (
 	"countersign/cmd/countersign/internal/backup"
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/term"
-	"countersign/db"
 	"countersign/db/embedded"
+	"countersign/db/keys"
 	"countersign/internal/text/termtext"
 )
 
@@ -153,5 +153,5 @@ func (in *installation) checkKeyset(env environment) error {
 	if err != nil {
 		return err
 	}
-	return db.CheckKeys(env.ctx, pool, box)
+	return keys.CheckKeys(env.ctx, pool, box)
 }

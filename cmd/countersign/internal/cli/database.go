@@ -12,6 +12,7 @@ import (
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/db"
+	"countersign/db/pg"
 	"countersign/internal/envelope"
 	"countersign/jobs"
 	"countersign/policy"
@@ -111,7 +112,7 @@ func (in *installation) keyset(env environment) (*envelope.Box, error) {
 
 // pool connects with the service's role.
 func (in *installation) pool(env environment) (*pgxpool.Pool, error) {
-	pool, err := db.Open(env.ctx, db.PoolConfig{URL: in.url, MaxConns: 2, Logger: slog.New(slog.DiscardHandler)})
+	pool, err := pg.Open(env.ctx, pg.PoolConfig{URL: in.url, MaxConns: 2, Logger: slog.New(slog.DiscardHandler)})
 	if err == nil {
 		in.cleanups = append(in.cleanups, pool.Close)
 	}

@@ -23,8 +23,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/cmd/countersign/internal/doctor"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/execution"
 	"countersign/db/invariants"
 	"countersign/internal/envelope"
 	"countersign/slack/emulator"
@@ -492,7 +492,7 @@ func TestE2EDoctorReportsTheKillSwitch(t *testing.T) {
 		require.NoError(t, err)
 	}
 	note := func(typ string) {
-		require.NoError(t, store.NoteServiceEvent(t.Context(), db.CallsStream, typ, approvals.Actor{Kind: approvals.ActorPerson, Name: "olga"}, nil))
+		require.NoError(t, store.NoteServiceEvent(t.Context(), execution.CallsStream, typ, approvals.Actor{Kind: approvals.ActorPerson, Name: "olga"}, nil))
 	}
 	c := newClinic(t)
 	c.env["DATABASE_URL"], c.env["EVENT_KEY"], c.env["CHECKPOINT_KEY"] = url, dbtest.EventKey, dbtest.CheckpointKey
@@ -503,14 +503,14 @@ func TestE2EDoctorReportsTheKillSwitch(t *testing.T) {
 	}
 	queue("now()")
 	says(doctor.LevelWarn, "without a signed event")
-	note(db.CallsHalted)
+	note(execution.CallsHalted)
 	says(doctor.LevelWarn, "were halted by olga at ")
 	queue("NULL")
 	says(doctor.LevelFail, "olga at ", "was resumed in the database")
 	_, err = owner.Exec(t.Context(), `SET session_replication_role = replica; UPDATE service_events SET signature = sha256('') || sha256('') WHERE stream = 'calls'`)
 	require.NoError(t, err)
 	says(doctor.LevelFail, "is not genuine")
-	note(db.CallsResumed)
+	note(execution.CallsResumed)
 	findings, _ := c.examine(t, "--only", "database")
 	for _, f := range findings {
 		require.NotContains(t, f.What, "halted")
@@ -521,7 +521,7 @@ func TestE2ETheDoctorFindsProcessesWithAnotherConfiguration(t *testing.T) {
 	t.Parallel()
 	url := dbtest.Database(t)
 	store := dbtest.Store(t, dbtest.PoolOf(t, url), &dbtest.Outbox{})
-	p := db.Process{ID: db.NewProcessID(), Host: "api-7", PID: 42, Version: "1", Config: strings.Repeat("0", 64)}
+	p := execution.Process{ID: execution.NewProcessID(), Host: "api-7", PID: 42, Version: "1", Config: strings.Repeat("0", 64)}
 	require.NoError(t, store.ReportProcess(t.Context(), p))
 	c := newClinic(t)
 	c.env["DATABASE_URL"] = url

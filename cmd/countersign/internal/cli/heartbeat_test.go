@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/slackstate"
 	"countersign/slack/emulator"
 )
 
@@ -24,7 +24,7 @@ func TestE2EHeartbeatStoresTheSocketAndTheUseOfKeys(t *testing.T) {
 	pool := dbtest.PoolOf(t, h.database)
 	require.Eventually(t, func() bool {
 		var keys int
-		slack, err := db.SlackConnection(t.Context(), pool)
+		slack, err := slackstate.ReadConnection(t.Context(), pool)
 		return err == nil && slack.SocketOpen && slack.Sending && pool.QueryRow(t.Context(), `SELECT count(*) FROM key_uses`).Scan(&keys) == nil && keys == 1
 	}, commandLimit, 200*time.Millisecond)
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"countersign/db"
+	"countersign/db/keys"
 	"countersign/internal/envelope"
 )
 
@@ -52,19 +52,19 @@ func (c reencryptCmd) Run(env environment) error {
 		return err
 	}
 	if c.Look {
-		if err := db.CheckKeys(env.ctx, pool, box); err != nil {
+		if err := keys.CheckKeys(env.ctx, pool, box); err != nil {
 			return err
 		}
 		return c.report(env, pool, box)
 	}
-	if _, used, err := db.KeysInUse(env.ctx, pool, box, db.KeySettled); err != nil || used > 0 {
+	if _, used, err := keys.InUse(env.ctx, pool, box, keys.KeySettled); err != nil || used > 0 {
 		return cmp.Or(err, errKeyInUse)
 	}
-	if err := db.UseKeys(env.ctx, pool, box); err != nil {
+	if err := keys.UseKeys(env.ctx, pool, box); err != nil {
 		return err
 	}
 	for done, over := int64(0), false; !over; {
-		step, err := db.Reencrypt(env.ctx, pool, box, db.KeySettled, reencryptBatch)
+		step, err := keys.Reencrypt(env.ctx, pool, box, keys.KeySettled, reencryptBatch)
 		if err != nil {
 			return fmt.Errorf("after %d keys: %w", done, err)
 		}
@@ -87,10 +87,10 @@ type oldKeyUsage struct {
 
 func (c reencryptCmd) report(env environment, pool *pgxpool.Pool, box *envelope.Box) (err error) {
 	var left oldKeyUsage
-	if left.Keys, left.Older, err = db.StillUnder(env.ctx, pool, box); err != nil {
+	if left.Keys, left.Older, err = keys.StillUnder(env.ctx, pool, box); err != nil {
 		return err
 	}
-	if _, left.Used, err = db.KeysInUse(env.ctx, pool, box, db.KeySettled); err != nil {
+	if _, left.Used, err = keys.InUse(env.ctx, pool, box, keys.KeySettled); err != nil {
 		return err
 	}
 	switch {

@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/cmd/countersign/internal/service"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 	"countersign/internal/envelope"
 	"countersign/policy"
 )
@@ -72,7 +72,7 @@ func TestE2EReencryptionWaitsUntilEveryProcessHasTheKey(t *testing.T) {
 	r := command(t, env, "keys", "reencrypt", "--config", config)
 	require.Equal(t, exitFailed, r.code)
 	require.Contains(t, r.stderr.String(), "give every process the new keyset, send SIGHUP")
-	_, err = store.Ticket(t.Context(), db.Ref{ID: id})
+	_, err = store.Ticket(t.Context(), tickets.Ref{ID: id})
 	require.NoError(t, err)
 
 	conn, err := pgx.Connect(t.Context(), url)

@@ -17,7 +17,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/audit"
-	"countersign/db"
+	"countersign/db/auditlog"
 	"countersign/db/dbtest"
 	"countersign/jobs/ledger"
 	"countersign/slack/emulator"
@@ -269,7 +269,7 @@ func TestE2EExitingProcessLeavesNoUnsignedEvent(t *testing.T) {
 			require.Equal(t, 0, command(t, nil, "audit", "export", "--unrecorded", "--database-url", database, "--out", bundle).code)
 			r := command(t, nil, "audit", "verify", bundle, "--key", checkpointKey(t))
 			require.Equal(t, 0, r.code, "%s%s", r.stdout, s.stderr)
-			lag, err := db.NewLog(pool, nil).Lag(t.Context())
+			lag, err := auditlog.NewLog(pool, nil).Lag(t.Context())
 			require.NoError(t, err)
 			require.Zero(t, lag.Unsigned)
 		})

@@ -7,7 +7,7 @@ import (
 
 	"countersign/cmd/countersign/internal/backup"
 	"countersign/cmd/countersign/internal/service"
-	"countersign/db"
+	"countersign/db/pg"
 	"countersign/db/pgadmin"
 )
 
@@ -66,7 +66,7 @@ func (c migrateCmd) migrate(env environment, in *installation) error {
 			return err
 		}
 	}
-	from, to, err := db.Migrate(env.ctx, c.DatabaseURL)
+	from, to, err := pg.Migrate(env.ctx, c.DatabaseURL)
 	asService := in.dir == "" && c.DatabaseURL == in.url
 	if asService && errors.Is(err, pgadmin.ErrCannotMigrate) {
 		address, _ := backup.ParseAddress(in.url) // Migrate has connected to it

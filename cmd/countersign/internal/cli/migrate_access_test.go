@@ -10,8 +10,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
 )
 
 // privateServer is a Postgres server without Countersign's roles or databases. It is the superuser's URL.
@@ -120,7 +120,7 @@ func TestE2EMigrateLeavesOtherObjectsAlone(t *testing.T) {
 func TestE2EMigrateKeepsOtherInstallationsOut(t *testing.T) {
 	t.Parallel()
 	s := newPrivateServer(t, `CREATE ROLE migrator LOGIN CREATEROLE PASSWORD 'secret'`, `CREATE DATABASE a OWNER migrator`, `CREATE DATABASE b`)
-	_, _, err := db.MigrateTo(t.Context(), s.url(t, "migrator", "a"), releasedSchema)
+	_, _, err := pg.MigrateTo(t.Context(), s.url(t, "migrator", "a"), releasedSchema)
 	require.NoError(t, err)
 	runSQL(t, string(s), `CREATE ROLE gate_a`+serviceRoles+`; CREATE ROLE auditors IN ROLE countersign_auditor;
 		CREATE ROLE auditor_a LOGIN PASSWORD 'secret' IN ROLE auditors; CREATE ROLE backup LOGIN PASSWORD 'secret' IN ROLE pg_read_all_data`)
@@ -155,7 +155,7 @@ func TestE2EMigrateLocksNoLoginOutOfTwoExistingInstallations(t *testing.T) {
 	t.Parallel()
 	s := newPrivateServer(t, `CREATE DATABASE a`, `CREATE DATABASE b`)
 	for _, database := range []string{"a", "b"} {
-		_, _, err := db.MigrateTo(t.Context(), s.url(t, "", database), releasedSchema)
+		_, _, err := pg.MigrateTo(t.Context(), s.url(t, "", database), releasedSchema)
 		require.NoError(t, err)
 		runSQL(t, string(s), `CREATE ROLE gate_`+database+serviceRoles)
 	}

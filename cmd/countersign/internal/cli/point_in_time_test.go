@@ -14,9 +14,9 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
 	"countersign/db/dbtest"
 	"countersign/db/embedded"
+	"countersign/db/pg"
 	"countersign/test/harness"
 )
 
@@ -83,7 +83,7 @@ func TestE2ERunningServiceNoticesARecovery(t *testing.T) {
 	t.Parallel()
 	up, calls := recorder(t, http.StatusOK)
 	database, platform := recoverablePostgres(t)
-	_, _, err := db.Migrate(t.Context(), database)
+	_, _, err := pg.Migrate(t.Context(), database)
 	require.NoError(t, err)
 	ask := func(step string) {
 		resp, err := http.Get(platform + step) //nolint:noctx // a server of the test

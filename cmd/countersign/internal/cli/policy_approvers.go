@@ -9,8 +9,8 @@ import (
 
 	"countersign/approvals"
 	"countersign/cmd/countersign/internal/term"
-	"countersign/db"
 	"countersign/db/history"
+	"countersign/db/reports"
 	"countersign/internal/text/termtext"
 )
 
@@ -100,7 +100,7 @@ func (r *approversReport) findPeriod(timeline history.Timeline, at, now time.Tim
 	return nil
 }
 
-func readApprovers(env environment, from db.ConfigHistory, timeline history.Timeline, at time.Time) (r approversReport, err error) {
+func readApprovers(env environment, from reports.ConfigHistory, timeline history.Timeline, at time.Time) (r approversReport, err error) {
 	if err := r.findPeriod(timeline, at, env.now()); err != nil {
 		return r, err
 	}

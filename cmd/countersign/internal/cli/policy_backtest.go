@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"countersign/cmd/countersign/internal/term"
-	"countersign/db"
+	"countersign/db/reports"
 	"countersign/internal/envelope"
 	"countersign/policy"
 )
@@ -64,12 +64,12 @@ func (c policyBacktestCmd) Run(env environment) error {
 		return err
 	}
 	progress := newProgress(env.stderr, c.Limit)
-	err = db.RecordedCalls(env.ctx, pool, box, since, until, func(r db.RecordedCall) error {
+	err = reports.RecordedCalls(env.ctx, pool, box, since, until, func(r reports.RecordedCall) error {
 		test.Add(policy.Recorded(r))
 		return progress.step()
 	})
 	progress.end()
-	if errors.Is(err, db.ErrNoKeyset) {
+	if errors.Is(err, reports.ErrNoKeyset) {
 		return usageError{fmt.Errorf("%w: give --keyset FILE", err)}
 	}
 	if err != nil && !errors.Is(err, errLimitReached) {

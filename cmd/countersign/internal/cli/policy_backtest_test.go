@@ -12,6 +12,7 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 	"countersign/policy"
 )
 
@@ -56,10 +57,10 @@ func (w recordedWorld) submit(t *testing.T, caller, person, method, path string)
 		Headers: []approvals.Header{{Name: "Accept", Value: "*/*"}}, Body: []byte(`{}`),
 	}
 	now := time.Now() //nolint:forbidigo // the database's is the real clock too
-	res, err := w.store.Submit(t.Context(), db.SubmitRequest{
+	res, err := w.store.Submit(t.Context(), tickets.SubmitRequest{
 		Submission: approvals.Submission{ID: approvals.TicketID(id), Caller: caller, OnBehalfOf: person, Call: call},
 		Plan:       w.config.Plan(who, person, call, now), Directory: w.config.Directory().At(now),
-		Key: db.IdempotencyKey{Route: "POST /v1/tickets", Key: id.String()},
+		Key: tickets.IdempotencyKey{Route: "POST /v1/tickets", Key: id.String()},
 	})
 	require.NoError(t, err)
 	return res.Ticket
@@ -67,7 +68,7 @@ func (w recordedWorld) submit(t *testing.T, caller, person, method, path string)
 
 func (w recordedWorld) approve(t *testing.T, x approvals.Ticket, person string) {
 	t.Helper()
-	_, err := w.store.Advance(t.Context(), db.Ref{ID: x.ID}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+	_, err := w.store.Advance(t.Context(), tickets.Ref{ID: x.ID}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.Decide(approvals.Actor{Kind: approvals.ActorPerson, Name: person, Via: "slack"},
 			approvals.Decision{Person: person, Verdict: approvals.Approve, Stage: x.Stage, Digest: x.Digest}, w.config.Directory(), now)
 	})

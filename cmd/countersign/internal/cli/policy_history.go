@@ -9,8 +9,8 @@ import (
 	"time"
 
 	"countersign/cmd/countersign/internal/term"
-	"countersign/db"
 	"countersign/db/history"
+	"countersign/db/reports"
 )
 
 // historyHelp ends the help of the commands that read the history.
@@ -18,7 +18,7 @@ const historyHelp = `The command reads the database, and writes nothing. With --
 and an auditor's login is enough.`
 
 // openHistory connects to the database, and returns its history with at least one period. The caller must close in.
-func (f databaseFlags) openHistory(env environment) (in *installation, from db.ConfigHistory, timeline history.Timeline, err error) {
+func (f databaseFlags) openHistory(env environment) (in *installation, from reports.ConfigHistory, timeline history.Timeline, err error) {
 	in, err = f.openOptional(env)
 	if url := cmp.Or(f.Database, env.getenv("DATABASE_URL")); err != nil && url != "" { // an auditor cannot read the secrets
 		in, err = &installation{url: url}, nil
@@ -29,7 +29,7 @@ func (f databaseFlags) openHistory(env environment) (in *installation, from db.C
 	pool, _, err := openForExport(env, in.url)
 	if err == nil {
 		in.cleanups = append(in.cleanups, pool.Close)
-		from = db.NewConfigHistory(pool)
+		from = reports.NewConfigHistory(pool)
 		timeline, err = history.Read(env.ctx, from)
 	}
 	if err == nil && len(timeline.Periods) == 0 {

@@ -12,8 +12,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
 )
 
 // revised writes a configuration whose version the history shows by its revision.
@@ -182,7 +182,7 @@ func TestE2EHistoryDoesNotKnowWhatARecoveryLostIfItIsToldLate(t *testing.T) {
 func TestE2EHistoryDoesNotKnowWhatARunningServiceLost(t *testing.T) {
 	t.Parallel()
 	database, platform := recoverablePostgres(t)
-	_, _, err := db.Migrate(t.Context(), database)
+	_, _, err := pg.Migrate(t.Context(), database)
 	require.NoError(t, err)
 	ask := func(step string) {
 		resp, err := http.Get(platform + step) //nolint:noctx // a server of the test

@@ -13,8 +13,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
 	"countersign/jobs/ledger"
 )
 
@@ -34,7 +34,7 @@ func newPair(t *testing.T) pair {
 	p.primary, err = dbtest.StartCluster(t.Context(), slog.New(slog.DiscardHandler))
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = p.primary.Stop(context.Background()) })
-	_, _, err = db.Migrate(t.Context(), p.primary.URL().Reveal())
+	_, _, err = pg.Migrate(t.Context(), p.primary.URL().Reveal())
 	require.NoError(t, err)
 	standby, err := p.primary.Standby(t.Context())
 	require.NoError(t, err)

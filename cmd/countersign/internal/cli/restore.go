@@ -16,8 +16,8 @@ import (
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/setup"
 	"countersign/cmd/countersign/internal/term"
-	"countersign/db"
 	"countersign/db/embedded"
+	"countersign/db/keys"
 	"countersign/internal/fileowner"
 	"countersign/internal/text/termtext"
 	"countersign/policy"
@@ -180,7 +180,7 @@ func (c restoreCmd) accept(env environment, in *installation, contents backup.Co
 	if err != nil {
 		return err
 	}
-	if db.CheckTestValues(box, contents.KeyTests) != nil {
+	if keys.CheckTestValues(box, contents.KeyTests) != nil {
 		return fmt.Errorf("the configured keyset cannot decrypt %s, and nothing was restored. Choose a backup of this installation, "+
 			"or put back the keys that were kept with the backup", c.File)
 	}

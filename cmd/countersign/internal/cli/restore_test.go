@@ -11,8 +11,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
 )
 
 // likeAurora makes pg_current_wal_lsn() fail in one database, with the error of Aurora PostgreSQL.
@@ -43,7 +43,7 @@ func newStaleBackup(t *testing.T, setup string) staleBackup {
 	b := staleBackup{live: dbtest.Empty(t), file: filepath.Join(t.TempDir(), "checkpoints.txt"), calls: calls}
 	b.config = publishing(t, settings{upstream: up}, b.file)
 	runSQL(t, b.live, setup)
-	_, _, err := db.Migrate(t.Context(), b.live)
+	_, _, err := pg.Migrate(t.Context(), b.live)
 	require.NoError(t, err)
 	run := func(work func(served), args ...string) {
 		s := serve(t, b.live, b.config, args...)
@@ -131,7 +131,7 @@ func TestE2EDoctorSaysThatAuroraHidesTheStandbysLag(t *testing.T) {
 	t.Parallel()
 	database := dbtest.Empty(t)
 	runSQL(t, database, likeAurora)
-	_, _, err := db.Migrate(t.Context(), database)
+	_, _, err := pg.Migrate(t.Context(), database)
 	require.NoError(t, err)
 	env := servingEnv(database)
 	env["READ_DATABASE_URL"] = database

@@ -12,8 +12,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
 	"countersign/policy"
 )
 
@@ -28,7 +28,7 @@ func TestE2ERestoreKeepsTheEncodingAndTheWarning(t *testing.T) {
 	server := newPrivateServer(t, `CREATE DATABASE live TEMPLATE template0 ENCODING 'LATIN1' LOCALE 'C'`, `CREATE DATABASE other`)
 	env, dump := servingEnv(server.url(t, "", "live")), filepath.Join(t.TempDir(), "b.dump")
 	env["COUNTERSIGN_CONFIG"], env["PATH"] = write(t, "countersign.yaml", fmt.Sprintf(standingConfig, callerHash, anaHash, up)), os.Getenv("PATH")
-	_, _, err = db.Migrate(t.Context(), env["DATABASE_URL"])
+	_, _, err = pg.Migrate(t.Context(), env["DATABASE_URL"])
 	require.NoError(t, err)
 	var service *running
 	var base string

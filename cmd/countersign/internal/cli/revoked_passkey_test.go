@@ -16,8 +16,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/sessions"
+	"countersign/db/tickets"
 	"countersign/policy"
 )
 
@@ -70,12 +71,12 @@ func TestE2ERevokedPasskeyEndsWhatItSignedWithoutSlack(t *testing.T) {
 		return approvals.Actor{Kind: approvals.ActorPerson, Name: name, Via: "console"}
 	}
 	approve := func(id, person string) {
-		_, err := store.Advance(t.Context(), db.Ref{ID: id}, func(tk approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		_, err := store.Advance(t.Context(), tickets.Ref{ID: id}, func(tk approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			return tk.Decide(actor(person), signedApproval(t, person, tk), in.config.Directory(), now)
 		})
 		require.NoError(t, err)
 	}
-	stolen, err := store.AddPasskey(t.Context(), db.Passkey{Person: "bo", Label: "key", CredentialID: []byte("bo"), Credential: []byte(`{}`)}, actor("bo"))
+	stolen, err := store.AddPasskey(t.Context(), sessions.Passkey{Person: "bo", Label: "key", CredentialID: []byte("bo"), Credential: []byte(`{}`)}, actor("bo"))
 	require.NoError(t, err)
 	require.NoError(t, store.ConfirmPasskey(t.Context(), stolen.ID, actor("chen")))
 
@@ -93,7 +94,7 @@ func TestE2ERevokedPasskeyEndsWhatItSignedWithoutSlack(t *testing.T) {
 	s.state(t, id, "pending")
 	require.Empty(t, queries)
 	dbtest.Eventually(t, "the run ends", func() bool {
-		tk, err := store.Ticket(t.Context(), db.Ref{ID: run.ID})
+		tk, err := store.Ticket(t.Context(), tickets.Ref{ID: run.ID})
 		return err == nil && tk.RunEnd(store.Now()) == approvals.RunInvalid
 	})
 

@@ -17,8 +17,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 )
 
 // served is a service under test, at its chosen port.
@@ -232,7 +232,7 @@ func TestE2EServeCutsOffACallThatOutlastsTheDrainAndSaysSo(t *testing.T) {
 func requireState(t *testing.T, database, id string, want approvals.State) {
 	t.Helper()
 	store := dbtest.Store(t, dbtest.PoolOf(t, database), &dbtest.Outbox{})
-	got, err := store.Ticket(t.Context(), db.Ref{ID: id})
+	got, err := store.Ticket(t.Context(), tickets.Ref{ID: id})
 	require.NoError(t, err)
 	require.Equal(t, want, got.State)
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/execution"
 )
 
 // requireNoted waits for an event of the service itself that has some words in its data.
@@ -35,7 +35,7 @@ func TestE2EServiceEventsAreAudited(t *testing.T) {
 	requireNoted(t, url, "process.started", `"workers"`)
 	requireNoted(t, url, "config.loaded", `countersign.yaml`)
 	requireNoted(t, url, "keys.changed", `"added": ["caller `)
-	processes, err := db.Processes(t.Context(), dbtest.PoolOf(t, url))
+	processes, err := execution.Processes(t.Context(), dbtest.PoolOf(t, url))
 	require.NoError(t, err)
 	require.Len(t, processes, 1)
 	require.Equal(t, os.Getpid(), processes[0].PID)

@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/cmd/countersign/internal/service"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/slackstate"
 	"countersign/slack/emulator"
 )
 
@@ -42,7 +42,7 @@ func TestE2ESecondInstallationOnOneSlackAppIsNoticed(t *testing.T) {
 	replica := serve(t, first.database, first.path)
 	pool := dbtest.PoolOf(t, first.database)
 	require.Eventually(t, func() bool { // the next heartbeat, by which time both have connected
-		slack, err := db.SlackConnection(t.Context(), pool)
+		slack, err := slackstate.ReadConnection(t.Context(), pool)
 		return err == nil && slack.SocketOpen
 	}, commandLimit, 100*time.Millisecond)
 	require.NotContains(t, first.stderr.String()+replica.stderr.String(), service.SharedAppEffect, "a replica is the same installation")

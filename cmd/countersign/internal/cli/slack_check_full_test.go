@@ -7,8 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/execution"
 	"countersign/internal/slack/render"
 	"countersign/slack/emulator"
 )
@@ -104,7 +104,7 @@ func TestE2EFullSlackCheckRefusesAnOlderProcess(t *testing.T) {
 	t.Parallel()
 	c := serveForCheck(t, emulator.Config{})
 	_, err := dbtest.PoolOf(t, c.database).Exec(t.Context(), `INSERT INTO processes (id, host, pid, version, works, config, seen_at)
-		VALUES ($1, 'web-2', 7, '0.8.0', false, 'x', now() + interval '1 hour')`, db.NewProcessID())
+		VALUES ($1, 'web-2', 7, '0.8.0', false, 'x', now() + interval '1 hour')`, execution.NewProcessID())
 	require.NoError(t, err)
 	r := c.launch(t, "slack", "check", "--full")
 	require.Equal(t, exitFailed, r.end(t, commandLimit), r.stdout)

@@ -15,6 +15,7 @@ import (
 	"countersign/cmd/countersign/internal/term"
 	"countersign/db"
 	"countersign/db/history"
+	"countersign/db/tickets"
 	"countersign/internal/text/termtext"
 )
 
@@ -184,7 +185,7 @@ func (l *follower) print(ctx context.Context, id string) {
 	if _, known := l.seen[id]; !known && len(l.seen) > 100_000 {
 		clear(l.seen) // bounds memory; at worst a line is repeated
 	}
-	events, err := l.store.Events(ctx, db.Ref{ID: id}, l.seen[id], 1000)
+	events, err := l.store.Events(ctx, tickets.Ref{ID: id}, l.seen[id], 1000)
 	if err != nil {
 		return
 	}

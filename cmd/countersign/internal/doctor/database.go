@@ -18,8 +18,11 @@ import (
 
 	"countersign/approvals/register"
 	"countersign/cmd/countersign/internal/service"
-	"countersign/db"
+	"countersign/db/auditlog"
 	"countersign/db/durable"
+	"countersign/db/execution"
+	"countersign/db/keys"
+	"countersign/db/pg"
 	"countersign/db/pgadmin"
 	"countersign/db/riversql"
 	"countersign/internal/envelope"
@@ -42,7 +45,7 @@ func (d *doctor) checkDatabase(ctx context.Context) {
 	where := d.data.URL
 	ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
 	defer cancel()
-	pool, err := db.Open(ctx, db.PoolConfig{URL: where, MaxConns: 1, Logger: slog.New(slog.DiscardHandler)})
+	pool, err := pg.Open(ctx, pg.PoolConfig{URL: where, MaxConns: 1, Logger: slog.New(slog.DiscardHandler)})
 	if err != nil {
 		d.fail(oneLine(err), connectAdvice(err))
 		return
@@ -61,7 +64,7 @@ func (d *doctor) checkDatabase(ctx context.Context) {
 	d.checkDatabaseClock(ctx, pool)
 	d.checkKeys(ctx, pool)
 	d.checkLog(ctx, pool)
-	d.checkPublished(ctx, db.NewLog(pool, nil))
+	d.checkPublished(ctx, auditlog.NewLog(pool, nil))
 	d.checkKillSwitch(ctx, pool)
 	d.checkProcesses(ctx, pool)
 	d.checkWaitingTickets(ctx, pool)
@@ -109,7 +112,7 @@ func connectAdvice(err error) string {
 		if pgErr.SeverityUnlocalized == "FATAL" {
 			return "let the login connect: countersign migrate --login NAME"
 		}
-		return "GRANT " + db.AppRole + " to the login of DATABASE_URL"
+		return "GRANT " + pg.AppRole + " to the login of DATABASE_URL"
 	case "22023": // no such role
 		return "run countersign migrate"
 	}
@@ -122,11 +125,11 @@ func (d *doctor) checkStandby(ctx context.Context, pool *pgxpool.Pool) {
 	if where == "" {
 		return
 	}
-	standby, err := db.Open(ctx, db.PoolConfig{URL: where, Standby: true, MaxConns: 1, Logger: slog.New(slog.DiscardHandler)})
+	standby, err := pg.Open(ctx, pg.PoolConfig{URL: where, Standby: true, MaxConns: 1, Logger: slog.New(slog.DiscardHandler)})
 	var behind time.Duration
 	if err == nil {
 		defer standby.Close()
-		behind, err = db.Behind(ctx, pool, standby)
+		behind, err = pg.Behind(ctx, pool, standby)
 	}
 	if err != nil {
 		d.warn("lists and searches are read from the primary because the standby is unusable: "+oneLine(err),
@@ -139,7 +142,7 @@ func (d *doctor) checkStandby(ctx context.Context, pool *pgxpool.Pool) {
 
 // checkProcesses checks that all running processes use this configuration.
 func (d *doctor) checkProcesses(ctx context.Context, pool *pgxpool.Pool) {
-	all, err := db.Processes(ctx, pool)
+	all, err := execution.Processes(ctx, pool)
 	if err != nil {
 		d.fail("cannot list the running processes: "+err.Error(), "")
 		return
@@ -167,7 +170,7 @@ func (d *doctor) checkProcesses(ctx context.Context, pool *pgxpool.Pool) {
 
 // checkLog checks that the audit log is being integrated, signed and published.
 func (d *doctor) checkLog(ctx context.Context, pool *pgxpool.Pool) {
-	log := db.NewLog(pool, nil)
+	log := auditlog.NewLog(pool, nil)
 	troubles, err := log.Troubles(ctx)
 	if err != nil {
 		d.fail("cannot read the state of the audit log: "+err.Error(), "")
@@ -176,7 +179,7 @@ func (d *doctor) checkLog(ctx context.Context, pool *pgxpool.Pool) {
 	for _, t := range troubles {
 		advice := "fix the cause; the log then resumes automatically"
 		switch {
-		case t.Part == db.Integrator:
+		case t.Part == auditlog.Integrator:
 			advice = "find out who wrote that event and how, then run countersign audit acknowledge to resume the log"
 		case t.Held:
 			advice = "all calls are held; find out what happened, then run countersign audit continue"
@@ -210,8 +213,8 @@ func (d *doctor) checkKeys(ctx context.Context, pool *pgxpool.Pool) {
 		d.fail("there are no usable keys to encrypt results and callbacks with", "generate a keyset with countersign keys encryption, and set encryption: {keyset: file:PATH}")
 		return
 	}
-	switch err := db.CheckKeys(ctx, pool, box); {
-	case errors.Is(err, db.ErrKeys):
+	switch err := keys.CheckKeys(ctx, pool, box); {
+	case errors.Is(err, keys.ErrKeys):
 		d.fail("the configured keyset is not the one that this database was encrypted with", "if it was rotated on another machine, copy that keyset here; otherwise restore the original keyset")
 	case err != nil:
 		d.fail("cannot check the keys: "+err.Error(), "")
@@ -236,7 +239,7 @@ func (d *doctor) checkKeyFiles() {
 
 // checkKeyRotation warns about an unfinished key rotation.
 func (d *doctor) checkKeyRotation(ctx context.Context, pool *pgxpool.Pool, box *envelope.Box) {
-	others, used, err := db.KeysInUse(ctx, pool, box, db.KeySettled)
+	others, used, err := keys.InUse(ctx, pool, box, keys.KeySettled)
 	switch {
 	case err != nil:
 		d.fail("cannot list the keys in use: "+err.Error(), "")
@@ -281,17 +284,17 @@ func (d *doctor) checkLogin(ctx context.Context, pool *pgxpool.Pool) {
 		d.fail("cannot read the login's privileges: "+err.Error(), "")
 	case super || owner:
 		d.warn("the login "+login+" owns the tables or is a superuser", "a stolen password could rewrite the audit tables; "+
-			"give DATABASE_URL a login that is only a member of "+db.AppRole)
+			"give DATABASE_URL a login that is only a member of "+pg.AppRole)
 	default:
-		d.ok("the login " + login + " owns nothing and acts as " + db.AppRole)
+		d.ok("the login " + login + " owns nothing and acts as " + pg.AppRole)
 	}
 }
 
 // checkRoles checks that the login is a member of the audit log's roles. The service does not start otherwise.
 func (d *doctor) checkRoles(ctx context.Context, pool *pgxpool.Pool) {
-	roles := []string{db.IntegratorRole}
+	roles := []string{pg.IntegratorRole}
 	if !d.config.Audit.CheckpointKey.IsZero() {
-		roles = append(roles, db.SignerRole)
+		roles = append(roles, pg.SignerRole)
 	}
 	for _, role := range roles {
 		var login string
@@ -343,23 +346,23 @@ func (d *doctor) checkPrivileges(ctx context.Context, pool *pgxpool.Pool) {
 	wrong := 0
 	for _, p := range privileges {
 		var has bool
-		err := pool.QueryRow(ctx, `SELECT has_table_privilege($1, $2, $3)`, db.AppRole, p.table, p.privilege).Scan(&has)
+		err := pool.QueryRow(ctx, `SELECT has_table_privilege($1, $2, $3)`, pg.AppRole, p.table, p.privilege).Scan(&has)
 		switch {
 		case err != nil:
-			d.fail(fmt.Sprintf("cannot check whether %s may %s %s: %s", db.AppRole, p.privilege, p.table, err), "")
+			d.fail(fmt.Sprintf("cannot check whether %s may %s %s: %s", pg.AppRole, p.privilege, p.table, err), "")
 		case has == p.want:
 			continue
 		case p.want:
-			d.fail(fmt.Sprintf("%s may not %s %s", db.AppRole, p.privilege, p.table),
-				fmt.Sprintf("GRANT %s ON %s TO %s", p.privilege, p.table, db.AppRole))
+			d.fail(fmt.Sprintf("%s may not %s %s", pg.AppRole, p.privilege, p.table),
+				fmt.Sprintf("GRANT %s ON %s TO %s", p.privilege, p.table, pg.AppRole))
 		default:
-			d.fail(fmt.Sprintf("%s may %s %s, which lets it change recorded history", db.AppRole, p.privilege, p.table),
-				fmt.Sprintf("REVOKE %s ON %s FROM %s", p.privilege, p.table, db.AppRole))
+			d.fail(fmt.Sprintf("%s may %s %s, which lets it change recorded history", pg.AppRole, p.privilege, p.table),
+				fmt.Sprintf("REVOKE %s ON %s FROM %s", p.privilege, p.table, pg.AppRole))
 		}
 		wrong++
 	}
 	if wrong == 0 {
-		d.ok(db.AppRole + " has the privileges it needs, and cannot change recorded history")
+		d.ok(pg.AppRole + " has the privileges it needs, and cannot change recorded history")
 	}
 }
 
@@ -382,10 +385,10 @@ func (d *doctor) record(ctx context.Context, where string) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
 	defer cancel()
-	pool, err := db.Open(ctx, db.PoolConfig{URL: where, MaxConns: 1, Logger: slog.New(slog.DiscardHandler)})
+	pool, err := pg.Open(ctx, pg.PoolConfig{URL: where, MaxConns: 1, Logger: slog.New(slog.DiscardHandler)})
 	if err == nil {
 		defer pool.Close()
-		err = db.NoteServiceEvent(ctx, pool, keys.Event, "doctor", "doctor.run", d.opts.Operator, d.counts)
+		err = auditlog.NoteServiceEvent(ctx, pool, keys.Event, "doctor", "doctor.run", d.opts.Operator, d.counts)
 	}
 	if err != nil {
 		d.area = "database"

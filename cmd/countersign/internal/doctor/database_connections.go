@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/cmd/countersign/internal/service"
-	"countersign/db"
+	"countersign/db/execution"
 	"countersign/db/pgadmin"
 )
 
@@ -20,7 +20,7 @@ func (d *doctor) checkConnections(ctx context.Context, pool *pgxpool.Pool) {
 		d.fail("cannot count the database's connections: "+oneLine(err), connectAdvice(err))
 		return
 	}
-	running, _ := db.Processes(ctx, pool) // checkProcesses reports a failure
+	running, _ := execution.Processes(ctx, pool) // checkProcesses reports a failure
 	processes, each := max(len(running), 1), service.ConnectionLimit(d.config, supply)
 	need, have, setting := processes*each, supply.Limit-supply.Others, supply.Setting
 	if supply.Pooled && need <= have {

@@ -13,8 +13,8 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/stretchr/testify/require"
 
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
 )
 
 func TestMain(m *testing.M) { dbtest.Main(m) }
@@ -58,7 +58,7 @@ func ownServer(t *testing.T) (cluster *dbtest.Cluster, where string) {
 	cluster, err := dbtest.StartCluster(t.Context(), slog.New(slog.DiscardHandler))
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, cluster.Stop(context.WithoutCancel(t.Context()))) })
-	_, _, err = db.Migrate(t.Context(), cluster.URL().Reveal())
+	_, _, err = pg.Migrate(t.Context(), cluster.URL().Reveal())
 	require.NoError(t, err)
 	return cluster, cluster.URL().Reveal()
 }
@@ -104,7 +104,7 @@ func TestE2EASnapshotOnAReplicaIsNamed(t *testing.T) {
 			connect(t, replica.URL().Reveal(), `SELECT pg_reload_conf()`)
 			pool := dbtest.PoolOf(t, service)
 			onReplica := fmt.Sprintf("%s&port=%d", service, connect(t, replica.URL().Reveal(), `SELECT`).Config().Port)
-			standby, err := db.Open(t.Context(), db.PoolConfig{URL: onReplica, Standby: true})
+			standby, err := pg.Open(t.Context(), pg.PoolConfig{URL: onReplica, Standby: true})
 			require.NoError(t, err)
 			t.Cleanup(standby.Close)
 

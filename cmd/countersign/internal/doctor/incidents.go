@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"countersign/cmd/countersign/internal/service"
-	"countersign/db"
+	"countersign/db/incidents"
 	"countersign/internal/incident"
 )
 
@@ -24,7 +24,7 @@ func (d *doctor) checkIncidents(ctx context.Context) {
 		defer pool.Close()
 		bounded, cancel := context.WithTimeout(ctx, databaseTimeout)
 		defer cancel()
-		d.incidents, err = db.Incidents(bounded, pool)
+		d.incidents, err = incidents.New(pool).Incidents(bounded)
 	}
 	if err != nil {
 		d.fail("cannot list the incidents: "+oneLine(err), "run countersign doctor --only database")

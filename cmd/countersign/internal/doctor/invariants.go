@@ -11,8 +11,9 @@ import (
 	"countersign/cmd/countersign/internal/logkey"
 	"countersign/cmd/countersign/internal/service"
 	"countersign/cmd/countersign/internal/term"
-	"countersign/db"
+	"countersign/db/auditlog"
 	"countersign/db/invariants"
+	"countersign/db/pg"
 	"countersign/internal/text/plural"
 	"countersign/policy"
 )
@@ -26,13 +27,13 @@ func (d *doctor) checkInvariants(ctx context.Context, where string, since time.T
 		d.fail("cannot check the invariants without the database", "give --database-url")
 		return
 	}
-	pool, err := db.Open(ctx, db.PoolConfig{URL: where, MaxConns: int32(min(2*runtime.GOMAXPROCS(0), maxCheckConns)), Logger: slog.New(slog.DiscardHandler)}) //nolint:gosec // at most maxCheckConns
+	pool, err := pg.Open(ctx, pg.PoolConfig{URL: where, MaxConns: int32(min(2*runtime.GOMAXPROCS(0), maxCheckConns)), Logger: slog.New(slog.DiscardHandler)}) //nolint:gosec // at most maxCheckConns
 	if err != nil {
 		d.fail(err.Error(), "check DATABASE_URL")
 		return
 	}
 	defer pool.Close()
-	c, err := d.invariantsConfig(ctx, db.NewLog(pool, nil))
+	c, err := d.invariantsConfig(ctx, auditlog.NewLog(pool, nil))
 	if err != nil {
 		d.fail("cannot check the invariants: "+err.Error(), "give the configuration the keys that the service has")
 		return
@@ -62,7 +63,7 @@ func CheckRestored(ctx context.Context, o Options, config *policy.Config, data s
 }
 
 // invariantsConfig loads the keys and secrets that the invariant checks need.
-func (d *doctor) invariantsConfig(ctx context.Context, log *db.Log) (c invariants.Config, err error) {
+func (d *doctor) invariantsConfig(ctx context.Context, log *auditlog.Log) (c invariants.Config, err error) {
 	if c.Box, err = service.LoadKeyset(ctx, d.config, d.data.Dir); err != nil {
 		return c, err
 	}

@@ -5,13 +5,13 @@ import (
 	"errors"
 
 	"countersign/cmd/countersign/internal/service"
-	"countersign/db"
+	"countersign/db/auditlog"
 	"countersign/jobs/ledger"
 )
 
 // checkPublished compares the database with the last published checkpoint. A restored backup
 // is consistent in itself, so only this comparison shows that it is out of date.
-func (d *doctor) checkPublished(ctx context.Context, log *db.Log) {
+func (d *doctor) checkPublished(ctx context.Context, log *auditlog.Log) {
 	const skipped = "the database was not compared with published checkpoints: "
 	const advice = "set audit.publish.file to the signer's checkpoint file, or to a copy of it"
 	d.checkLogKey(ctx, log)

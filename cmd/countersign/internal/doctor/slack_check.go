@@ -15,7 +15,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"countersign/db"
+	"countersign/db/execution"
+	"countersign/db/slackstate"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/deadline"
 	"countersign/internal/slack/render"
@@ -43,7 +44,7 @@ type slackCheck struct {
 	// posted is the database's time before the card was posted.
 	posted time.Time
 	// workers were running then.
-	workers []db.Process
+	workers []execution.Process
 	// user has submitted the dialog.
 	user string
 }
@@ -117,7 +118,7 @@ func (c *slackCheck) cleanUp(ctx context.Context) {
 	interrupted := ctx.Err() != nil
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), deadline.Of(5*time.Second))
 	defer cancel()
-	_ = db.BeginSlackCheck(ctx, c.pool, c.handle, 0) // otherwise it expires
+	_ = slackstate.BeginCheck(ctx, c.pool, c.handle, 0) // otherwise it expires
 	if c.card.TS != "" && (interrupted || c.result() != nil) {
 		_ = c.client.Update(ctx, c.card, c.testCard("", "The test did not pass. The operator's terminal says why.")) // the failure is already reported
 	}
@@ -154,7 +155,7 @@ func (c *slackCheck) checkService(ctx context.Context) {
 	if err == nil && c.socketMode() {
 		c.poll(ctx, min(c.timeout, connectingFor), func() bool {
 			state, err = readServiceState(ctx, c.pool)
-			return err == nil && !slices.ContainsFunc(state.workers, func(p db.Process) bool { return state.Sockets[p.ID].Open == 0 })
+			return err == nil && !slices.ContainsFunc(state.workers, func(p execution.Process) bool { return state.Sockets[p.ID].Open == 0 })
 		})
 	}
 	switch {
@@ -223,9 +224,9 @@ func (c *slackCheck) postCard(ctx context.Context) {
 	if channel == "" {
 		return
 	}
-	begin := db.BeginSlackCheck
+	begin := slackstate.BeginCheck
 	if c.full {
-		begin = db.BeginFullSlackCheck
+		begin = slackstate.BeginFullCheck
 	}
 	if err := begin(ctx, c.pool, c.handle, time.Duration(len(c.steps()))*c.timeout+time.Minute); err != nil {
 		c.fail("cannot tell the service about the test: "+oneLine(err), "run countersign doctor --only database")

@@ -8,15 +8,16 @@ import (
 
 	"countersign/api/slack"
 	"countersign/cmd/countersign/internal/service"
-	"countersign/db"
+	"countersign/db/execution"
+	"countersign/db/slackstate"
 	"countersign/internal/slack/render"
 )
 
 // await polls the check's progress until done returns true. It returns false after a timeout or a reported error.
-func (c *slackCheck) await(ctx context.Context, within time.Duration, done func(db.SlackCheck) bool) (progress db.SlackCheck, arrived bool) {
+func (c *slackCheck) await(ctx context.Context, within time.Duration, done func(slackstate.Check) bool) (progress slackstate.Check, arrived bool) {
 	var err error
 	arrived = c.poll(ctx, within, func() bool {
-		progress, err = db.ReadSlackCheck(ctx, c.pool, c.handle)
+		progress, err = slackstate.ReadCheck(ctx, c.pool, c.handle)
 		return err == nil && done(progress)
 	})
 	if err != nil && ctx.Err() == nil {
@@ -32,8 +33,8 @@ func (c *slackCheck) failRead(err error) {
 func (c *slackCheck) awaitClick(ctx context.Context) {
 	c.progress(fmt.Sprintf("In %s, press the button on the test card. In the dialog, clear the second row, and submit.", c.channel))
 	var refused string
-	progress, _ := c.await(ctx, c.timeout, func(p db.SlackCheck) bool {
-		if reports, err := db.ReadSlackReports(ctx, c.pool); err == nil && reports.Refused.At.After(c.posted) {
+	progress, _ := c.await(ctx, c.timeout, func(p slackstate.Check) bool {
+		if reports, err := slackstate.ReadReports(ctx, c.pool); err == nil && reports.Refused.At.After(c.posted) {
 			refused = reports.Refused.What
 		}
 		return p.Click != "" || refused != ""
@@ -55,7 +56,7 @@ func (c *slackCheck) explainNoClick(ctx context.Context) {
 	what := "no click reached the service within " + c.timeout.String()
 	state, err := readServiceState(ctx, c.pool)
 	for _, before := range c.workers {
-		reported := func(p db.Process) bool {
+		reported := func(p execution.Process) bool {
 			return p.ID == before.ID && state.Now.Sub(p.SeenAt) < service.HeartbeatInterval*3/2
 		}
 		if err == nil && !slices.ContainsFunc(state.workers, reported) {
@@ -84,7 +85,7 @@ func (c *slackCheck) explainNoClick(ctx context.Context) {
 
 func (c *slackCheck) awaitDialog(ctx context.Context) {
 	var repeated string // the click whose dialog must be submitted again
-	progress, arrived := c.await(ctx, c.timeout, func(p db.SlackCheck) bool {
+	progress, arrived := c.await(ctx, c.timeout, func(p slackstate.Check) bool {
 		if p.Rows != nil && !followed(p) && p.Click != repeated {
 			repeated = p.Click
 			c.progress("Clear the second row, and leave the first selected. Press the button again.")
@@ -112,7 +113,7 @@ func (c *slackCheck) awaitDialog(ctx context.Context) {
 	}
 }
 
-func followed(p db.SlackCheck) bool { return render.CheckFollowed(p.Rows, p.Toggled) }
+func followed(p slackstate.Check) bool { return render.CheckFollowed(p.Rows, p.Toggled) }
 
 func dialogAdvice(code string) string {
 	if advice, known := remedies[code]; known {

@@ -8,7 +8,8 @@ import (
 	"time"
 
 	"countersign/api/slack"
-	"countersign/db"
+	"countersign/db/execution"
+	"countersign/db/slackstate"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/slack/render"
 	"countersign/internal/slack/webapi"
@@ -34,10 +35,10 @@ func (c *slackCheck) fullSteps() []checkStep {
 
 // requireSlackEverywhere fails if a process without Slack could receive a request of the full check.
 func (c *slackCheck) requireSlackEverywhere(ctx context.Context) {
-	running, err := db.Processes(ctx, c.pool)
+	running, err := execution.Processes(ctx, c.pool)
 	var current []string
 	if err == nil {
-		current, err = db.SlackCheckers(ctx, c.pool)
+		current, err = slackstate.Checkers(ctx, c.pool)
 	}
 	if err != nil {
 		c.failRead(err)
@@ -53,7 +54,7 @@ func (c *slackCheck) requireSlackEverywhere(ctx context.Context) {
 
 // replaceLargeView shows the form. That works only if Slack has applied the large acknowledgement, which names the view.
 func (c *slackCheck) replaceLargeView(ctx context.Context) {
-	progress, err := db.ReadSlackCheck(ctx, c.pool, c.handle)
+	progress, err := slackstate.ReadCheck(ctx, c.pool, c.handle)
 	if err != nil {
 		c.failRead(err)
 		return
@@ -89,7 +90,7 @@ func (c *slackCheck) largeAckAdvice() string {
 
 func (c *slackCheck) awaitForm(ctx context.Context) {
 	c.progress("Fill in the form, and submit it.")
-	progress, arrived := c.await(ctx, c.timeout, func(p db.SlackCheck) bool { return p.Inputs != nil })
+	progress, arrived := c.await(ctx, c.timeout, func(p slackstate.Check) bool { return p.Inputs != nil })
 	if !arrived {
 		c.failUnlessEnded(ctx, "the form was not submitted within "+c.timeout.String(), "run this again, and submit the form that follows the first dialog")
 		return
@@ -111,7 +112,7 @@ func (c *slackCheck) awaitForm(ctx context.Context) {
 }
 
 func (c *slackCheck) awaitResponse(ctx context.Context) {
-	progress, arrived := c.await(ctx, answeringFor, func(p db.SlackCheck) bool { return p.Responded || p.ResponseError != "" })
+	progress, arrived := c.await(ctx, answeringFor, func(p slackstate.Check) bool { return p.Responded || p.ResponseError != "" })
 	switch {
 	case !arrived:
 		c.failUnlessEnded(ctx, "the service has not reported its reply to the click", "read its log, and run this again")
@@ -125,7 +126,7 @@ func (c *slackCheck) awaitResponse(ctx context.Context) {
 
 func (c *slackCheck) awaitHome(ctx context.Context) {
 	c.progress("Close the dialog, and open the app's Home tab. If it is open, switch to Messages and back.")
-	if _, opened := c.await(ctx, c.timeout, func(p db.SlackCheck) bool { return p.HomeOpened }); !opened {
+	if _, opened := c.await(ctx, c.timeout, func(p slackstate.Check) bool { return p.HomeOpened }); !opened {
 		advice := "if you opened it, turn on Event Subscriptions in the app's settings, and subscribe to the bot event app_home_opened"
 		if !c.socketMode() {
 			advice += ", with the verified Request URL " + c.config.Server.PublicURL + slack.PathEvents
@@ -134,7 +135,7 @@ func (c *slackCheck) awaitHome(ctx context.Context) {
 			advice+". If the app has no Home tab, turn it on under App Home")
 		return
 	}
-	if _, published := c.await(ctx, min(c.timeout, answeringFor), func(p db.SlackCheck) bool { return p.HomePublished }); !published {
+	if _, published := c.await(ctx, min(c.timeout, answeringFor), func(p slackstate.Check) bool { return p.HomePublished }); !published {
 		c.failUnlessEnded(ctx, "the event arrived, but the Home tab was not published", "turn on the Home Tab under App Home in the app's settings. The service's log has Slack's error")
 		return
 	}
@@ -143,7 +144,7 @@ func (c *slackCheck) awaitHome(ctx context.Context) {
 
 func (c *slackCheck) awaitCommand(ctx context.Context) {
 	c.progress(fmt.Sprintf("In %s, type /approvals, or the name that you gave that command.", c.channel))
-	progress, arrived := c.await(ctx, c.timeout, func(p db.SlackCheck) bool { return p.Command != "" })
+	progress, arrived := c.await(ctx, c.timeout, func(p slackstate.Check) bool { return p.Command != "" })
 	if arrived {
 		c.ok("the service received " + progress.Command)
 		return

@@ -13,7 +13,9 @@ import (
 
 	"countersign/api/slack"
 	"countersign/cmd/countersign/internal/service"
-	"countersign/db"
+	"countersign/db/execution"
+	"countersign/db/pg"
+	"countersign/db/slackstate"
 	"countersign/internal/incident"
 	"countersign/internal/text/plural"
 )
@@ -44,14 +46,14 @@ func (d *doctor) openDatabase(ctx context.Context) (_ *pgxpool.Pool, err error) 
 	}
 	ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
 	defer cancel()
-	return db.Open(ctx, db.PoolConfig{URL: d.data.URL, MaxConns: 1, Logger: slog.New(slog.DiscardHandler)})
+	return pg.Open(ctx, pg.PoolConfig{URL: d.data.URL, MaxConns: 1, Logger: slog.New(slog.DiscardHandler)})
 }
 
 // serviceState is what the running service has reported about Slack.
 type serviceState struct {
-	db.SlackReports
-	workers []db.Process
-	sender  db.SenderStatus
+	slackstate.Reports
+	workers []execution.Process
+	sender  slackstate.SenderStatus
 	// appShared is set if Slack counted more connections than the service has.
 	appShared bool
 }
@@ -59,10 +61,10 @@ type serviceState struct {
 func readServiceState(ctx context.Context, pool *pgxpool.Pool) (s serviceState, err error) {
 	ctx, cancel := context.WithTimeout(ctx, databaseTimeout)
 	defer cancel()
-	if s.SlackReports, err = db.ReadSlackReports(ctx, pool); err != nil {
+	if s.Reports, err = slackstate.ReadReports(ctx, pool); err != nil {
 		return s, err
 	}
-	processes, err := db.Processes(ctx, pool)
+	processes, err := execution.Processes(ctx, pool)
 	if err != nil {
 		return s, err
 	}
@@ -71,7 +73,7 @@ func readServiceState(ctx context.Context, pool *pgxpool.Pool) (s serviceState, 
 			s.workers = append(s.workers, p)
 		}
 	}
-	connection, err := db.SlackConnection(ctx, pool)
+	connection, err := slackstate.ReadConnection(ctx, pool)
 	if err != nil {
 		return s, err
 	}
@@ -135,7 +137,7 @@ func (d *doctor) reportConnections(state serviceState) {
 	}
 }
 
-func describeWorker(p db.Process) string {
+func describeWorker(p execution.Process) string {
 	return fmt.Sprintf("the worker on %s (process %d)", p.Host, p.PID)
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"countersign/cmd/countersign/internal/service"
-	"countersign/db"
+	"countersign/db/execution"
 	"countersign/internal/slack/webapi"
 	"countersign/internal/slack/wire"
 )
@@ -85,7 +85,7 @@ func (d *doctor) readTokenState(ctx context.Context) (state tokenState, err erro
 	if err != nil && !errors.Is(err, pgx.ErrNoRows) {
 		return state, err
 	}
-	processes, err := db.Processes(ctx, pool)
-	state.running = slices.ContainsFunc(processes, func(p db.Process) bool { return p.Config == d.config.Digest })
+	processes, err := execution.Processes(ctx, pool)
+	state.running = slices.ContainsFunc(processes, func(p execution.Process) bool { return p.Config == d.config.Digest })
 	return state, err
 }

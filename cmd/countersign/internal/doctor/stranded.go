@@ -10,12 +10,13 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/cmd/countersign/internal/service"
-	"countersign/db"
+	"countersign/db/callbacks"
+	"countersign/db/execution"
 )
 
 // checkWaitingTickets reports how many waiting tickets this configuration would end.
 func (d *doctor) checkWaitingTickets(ctx context.Context, pool *pgxpool.Pool) {
-	counts, err := db.CountStranded(ctx, pool, d.config.Upstreams)
+	counts, err := execution.CountStranded(ctx, pool, d.config.Upstreams)
 	if err != nil {
 		d.fail("cannot count the waiting tickets that this configuration would end: "+err.Error(), "")
 		return
@@ -31,7 +32,7 @@ func (d *doctor) checkWaitingTickets(ctx context.Context, pool *pgxpool.Pool) {
 
 // checkAwaitedCallbacks reports how many tickets would lose their callbacks under this configuration.
 func (d *doctor) checkAwaitedCallbacks(ctx context.Context, pool *pgxpool.Pool) {
-	awaited, err := db.ListAwaitedCallbacks(ctx, pool)
+	awaited, err := callbacks.ListAwaited(ctx, pool)
 	if err != nil {
 		d.warn("cannot count the tickets that await a callback: "+err.Error(), "")
 		return

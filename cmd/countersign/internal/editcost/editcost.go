@@ -12,6 +12,7 @@ import (
 	"countersign/approvals"
 	"countersign/approvals/register"
 	"countersign/db"
+	"countersign/db/tickets"
 	"countersign/policy"
 )
 
@@ -141,7 +142,7 @@ func (c *counter) countGrants(ctx context.Context) error {
 		return err
 	}
 	for _, outline := range owners {
-		t, err := c.store.Ticket(ctx, db.Ref{ID: outline.ID})
+		t, err := c.store.Ticket(ctx, tickets.Ref{ID: outline.ID})
 		if err != nil {
 			return err
 		}

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"countersign/db"
+	"countersign/db/reports"
 	"countersign/internal/text/plural"
 	"countersign/policy"
 )
@@ -31,7 +32,7 @@ func uniqueRules(settings []byte) []uniqueRule {
 }
 
 // SettingsInForce returns the settings of the configuration that was loaded last, or nil.
-func SettingsInForce(ctx context.Context, history db.ConfigHistory) ([]byte, error) {
+func SettingsInForce(ctx context.Context, history reports.ConfigHistory) ([]byte, error) {
 	loads, err := history.Loads(ctx)
 	if err != nil || len(loads) == 0 {
 		return nil, err

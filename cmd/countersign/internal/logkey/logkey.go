@@ -10,7 +10,7 @@ import (
 	"strings"
 
 	"countersign/audit"
-	"countersign/db"
+	"countersign/db/auditlog"
 )
 
 // Remedy says what to do about a configured key that is not the log's.
@@ -20,13 +20,13 @@ const Remedy = "Put back the key that signed last, or run countersign audit repl
 var ErrOtherKey = errors.New("the configured checkpoint key has not signed the audit log's last checkpoint")
 
 // WithFormer returns the log's key together with the keys that it has replaced.
-func WithFormer(ctx context.Context, log *db.Log, key audit.PublicKey) (audit.PublicKey, error) {
+func WithFormer(ctx context.Context, log *auditlog.Log, key audit.PublicKey) (audit.PublicKey, error) {
 	notes, err := log.Continuations(ctx)
 	return key.WithFormer(notes), err
 }
 
 // Check returns ErrOtherKey if key cannot continue the log in the database.
-func Check(ctx context.Context, log *db.Log, key audit.PublicKey) error {
+func Check(ctx context.Context, log *auditlog.Log, key audit.PublicKey) error {
 	last, err := log.LastCheckpoint(ctx)
 	if err != nil || last.Size == 0 {
 		return err

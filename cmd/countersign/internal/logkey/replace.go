@@ -10,7 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"countersign/audit"
-	"countersign/db"
+	"countersign/db/auditlog"
 )
 
 // Replacement describes a change of the log's key.
@@ -26,7 +26,7 @@ type Replacement struct {
 // Store records the replacement, and certifies the event keys with the new key. It returns those keys. pool has the
 // signer's role. The caller must sign a checkpoint next, and can repeat Store until it has.
 func (r Replacement) Store(ctx context.Context, pool *pgxpool.Pool) ([]audit.PublicKey, error) {
-	log := db.NewLog(pool, nil)
+	log := auditlog.NewLog(pool, nil)
 	public, err := audit.ParsePublicKey(r.New.Public())
 	if err != nil {
 		return nil, err
@@ -67,7 +67,7 @@ func (r Replacement) Store(ctx context.Context, pool *pgxpool.Pool) ([]audit.Pub
 }
 
 // currentKey returns the old key that signed the database's last checkpoint, with its own former keys.
-func (r Replacement) currentKey(last db.StoredCheckpoint, stored []string) (audit.PublicKey, error) {
+func (r Replacement) currentKey(last auditlog.StoredCheckpoint, stored []string) (audit.PublicKey, error) {
 	for _, old := range r.Old {
 		old = old.WithFormer(stored)
 		if _, err := audit.OpenAnyCheckpoint(last.Note, old); err == nil || last.Size == 0 {

@@ -14,6 +14,7 @@ import (
 	entered "countersign/approvals/absence"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/slackstate"
 )
 
 // planAbsence stores an absence as another process would. The form offers only midnight, which a test cannot wait for.
@@ -24,7 +25,7 @@ func (i *incidentWorld) planAbsence(person string, from, until time.Time) {
 	})
 	dates := entered.Dates{First: from.Format(time.DateOnly), Last: until.Format(time.DateOnly), From: from, Until: until}
 	key := fmt.Sprintf("%x", sha256.Sum256(fmt.Append(nil, dates)))
-	_, err := store.TakeInbound(i.t.Context(), db.Inbound{Key: key, Kind: "interaction", Transport: "http", Body: []byte("{}")})
+	_, err := store.TakeInbound(i.t.Context(), slackstate.Inbound{Key: key, Kind: "interaction", Transport: "http", Body: []byte("{}")})
 	require.NoError(i.t, err)
 	_, err = store.UpdateAbsence(i.t.Context(), entered.Update{
 		Account: "slack:" + slackID(person), Inbound: key, Delegate: operator,

@@ -20,8 +20,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/audit"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 	"countersign/slack/emulator"
 )
 
@@ -217,7 +217,7 @@ func refundOf(amount int, more ...any) fields {
 
 // requireTrue checks a ticket's events as an auditor's verifier does.
 func (f *formWorld) requireTrue(id string) {
-	events, err := dbtest.Store(f.t, f.w.pool, &dbtest.Outbox{}).Events(f.t.Context(), db.Ref{ID: id}, 0, 100)
+	events, err := dbtest.Store(f.t, f.w.pool, &dbtest.Outbox{}).Events(f.t.Context(), tickets.Ref{ID: id}, 0, 100)
 	require.NoError(f.t, err)
 	require.Empty(f.t, audit.Judge(events))
 }
@@ -367,7 +367,7 @@ func TestE2EFormsTicketChangesOnlyThroughItsForm(t *testing.T) {
 	require.NoError(t, f.w.pool.QueryRow(t.Context(), `SELECT convert_to(c::text, 'UTF8') || sealed FROM calls c WHERE ticket_id = $1`, id).Scan(&sealed))
 	require.False(t, bytes.Contains(sealed, []byte(canary)))
 	f.post(keyOf(operator), "/v1/tickets/"+id+"/shred", fields{"reason": "erasure"})
-	shredded, err := store.Ticket(t.Context(), db.Ref{ID: id})
+	shredded, err := store.Ticket(t.Context(), tickets.Ref{ID: id})
 	require.NoError(t, err)
 	require.Empty(t, shredded.Call.FormValues)
 }

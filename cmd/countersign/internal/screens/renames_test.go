@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/cmd/countersign/internal/service"
-	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/sessions"
 	"countersign/test/settle"
 )
 
@@ -187,7 +187,7 @@ func TestE2ERenamedPersonLinksTheirAccountAgain(t *testing.T) {
 	t.Parallel()
 	i := newIncidentWorld(t)
 	store := dbtest.Store(t, i.w.pool, &dbtest.Outbox{})
-	own := db.SlackAccount{User: slackID(firstChen), Team: "T0EMULATOR", Email: firstChen + "@example.com"}
+	own := sessions.SlackAccount{User: slackID(firstChen), Team: "T0EMULATOR", Email: firstChen + "@example.com"}
 	for _, name := range []string{"chen", "cw"} {
 		i.reconfigure(i.withPair(name, "  - {name: "+name+", email: "+own.Email+"}\n"))
 		i.openWrite(name, nil)

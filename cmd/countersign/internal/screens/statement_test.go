@@ -23,6 +23,7 @@ import (
 	"countersign/client"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/tickets"
 	"countersign/test/browsertest"
 	"countersign/test/settle"
 )
@@ -222,7 +223,7 @@ func TestE2EEveryOutputHasTheProvidersID(t *testing.T) {
 	late := n.pay(refund{Amount: 103, Status: http.StatusOK, Pays: true, Late: true}, fields{"callback": fields{"url": receiver.URL}})
 	<-n.arrived
 	store := dbtest.Store(t, n.w.pool, &dbtest.Outbox{}, func(c *db.Config) { c.Signer = n.w.keys.Event })
-	_, err := store.Advance(t.Context(), db.Ref{ID: late}, func(x approvals.Ticket, at time.Time) (approvals.Transition, error) { return x.Abandon(x.Epoch, at) })
+	_, err := store.Advance(t.Context(), tickets.Ref{ID: late}, func(x approvals.Ticket, at time.Time) (approvals.Transition, error) { return x.Abandon(x.Epoch, at) })
 	require.NoError(t, err)
 	n.requireCommand("", "resolve", late, "failed", "--reason", "it is not in the ledger yet")
 	close(n.late)

@@ -8,6 +8,8 @@ import (
 
 	"countersign/cmd/countersign/internal/logkey"
 	"countersign/db"
+	"countersign/db/auditlog"
+	"countersign/db/pg"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/deadline"
 	"countersign/internal/egress"
@@ -32,14 +34,14 @@ type logWorkers struct {
 	integrator *ledger.Integrator
 	signer     *ledger.Signer // nil if another process signs
 	store      *db.Store
-	status     *db.Log // acts as the service
+	status     *auditlog.Log // acts as the service
 	log        *slog.Logger
 }
 
 // newLogWorkers builds the workers without starting them.
-func (s *Service) newLogWorkers(ctx context.Context, status *db.Log) (*logWorkers, error) {
+func (s *Service) newLogWorkers(ctx context.Context, status *auditlog.Log) (*logWorkers, error) {
 	c := s.cfg
-	entries, err := s.openLog(ctx, db.IntegratorRole, s.conns.Integrator, s.Store.Own())
+	entries, err := s.openLog(ctx, pg.IntegratorRole, s.conns.Integrator, s.Store.Own())
 	if err != nil {
 		return nil, err
 	}
@@ -58,7 +60,7 @@ func (s *Service) newLogWorkers(ctx context.Context, status *db.Log) (*logWorker
 	if err := OpenCheckpointFile(ctx, c.AuditKeys.Files.Current); err != nil {
 		return nil, err
 	}
-	checkpoints, err := s.openLog(ctx, db.SignerRole, s.conns.Signer, nil)
+	checkpoints, err := s.openLog(ctx, pg.SignerRole, s.conns.Signer, nil)
 	if err != nil {
 		return nil, err
 	}
@@ -74,17 +76,17 @@ func (s *Service) newLogWorkers(ctx context.Context, status *db.Log) (*logWorker
 	return w, s.Store.LookAtLog(ctx)
 }
 
-func (s *Service) openLog(ctx context.Context, role string, conns int32, own *db.Own) (*db.Log, error) {
-	pool, err := db.Open(ctx, db.PoolConfig{URL: s.cfg.DatabaseURL, Role: role, MaxConns: conns, Logger: s.cfg.Log})
+func (s *Service) openLog(ctx context.Context, role string, conns int32, own *auditlog.Own) (*auditlog.Log, error) {
+	pool, err := pg.Open(ctx, pg.PoolConfig{URL: s.cfg.DatabaseURL, Role: role, MaxConns: conns, Logger: s.cfg.Log})
 	if err != nil {
 		return nil, err
 	}
 	s.cleanups = append(s.cleanups, pool.Close)
-	return db.NewLog(pool, own), nil
+	return auditlog.NewLog(pool, own), nil
 }
 
 // NewSigner builds the checkpoint signer, for the service or for the audit sign command.
-func NewSigner(log *db.Log, keys AuditKeys, config policy.Audit, logger *slog.Logger) (*ledger.Signer, error) {
+func NewSigner(log *auditlog.Log, keys AuditKeys, config policy.Audit, logger *slog.Logger) (*ledger.Signer, error) {
 	c := ledger.SignerConfig{Log: log, Key: keys.Checkpoint, EventKeys: keys.EventKeys, File: keys.Files.Ledger(), Logger: logger}
 	if url := config.Publish.URL; url != "" {
 		c.Sinks = append(c.Sinks, ledger.NewPost(url, egress.PublishClient(url, deadline.Of(publishTimeout))))

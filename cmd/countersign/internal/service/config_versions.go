@@ -7,6 +7,8 @@ import (
 
 	"countersign/audit"
 	"countersign/db"
+	"countersign/db/auditlog"
+	"countersign/db/execution"
 	"countersign/db/history"
 	"countersign/policy"
 )
@@ -26,7 +28,7 @@ type versionRecorder struct {
 	settings []byte
 	policy   string
 	// database is the state that this process last recorded.
-	database db.DatabaseState
+	database auditlog.DatabaseState
 	// pending are the events that are not written yet, oldest first.
 	pending []versionEvent
 	// stopped is set once the last event is queued.
@@ -51,7 +53,7 @@ func (v *versionRecorder) queue(typ string, data map[string]any) {
 func (v *versionRecorder) loaded(ctx context.Context, config *policy.Config, files []string) {
 	ctx, cancel := context.WithTimeout(ctx, recordTimeout)
 	defer cancel()
-	state, err := v.store.CheckHistory(ctx, v.process, db.DatabaseState{}, db.ProcessSeen)
+	state, err := v.store.CheckHistory(ctx, v.process, auditlog.DatabaseState{}, execution.ProcessSeen)
 	v.mu.Lock()
 	defer v.mu.Unlock()
 	v.settings, v.policy = config.Settings(v.key), config.Digest
@@ -84,7 +86,7 @@ func (v *versionRecorder) confirm(ctx context.Context) (queued bool, err error) 
 	v.mu.Lock()
 	recorded := v.database
 	v.mu.Unlock()
-	state, err := v.store.CheckHistory(ctx, v.process, recorded, db.ProcessSeen)
+	state, err := v.store.CheckHistory(ctx, v.process, recorded, execution.ProcessSeen)
 	if state == nil {
 		return false, err
 	}
@@ -102,7 +104,7 @@ func (v *versionRecorder) reclaim(ctx context.Context) {
 	defer cancel()
 	v.mu.Lock()
 	defer v.mu.Unlock()
-	outdated, err := v.store.VersionOutdated(ctx, audit.VersionDigest(v.settings), db.ProcessSeen)
+	outdated, err := v.store.VersionOutdated(ctx, audit.VersionDigest(v.settings), execution.ProcessSeen)
 	if err == nil && outdated && len(v.pending) == 0 { // after an error, the next call checks again
 		v.queue(configReloaded, map[string]any{"prompted_by": "an outdated history"})
 	}

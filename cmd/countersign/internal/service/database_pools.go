@@ -8,7 +8,7 @@ import (
 
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"countersign/db"
+	"countersign/db/pg"
 	"countersign/db/pgadmin"
 	"countersign/policy"
 )
@@ -46,27 +46,27 @@ func (s *Service) openPools(ctx context.Context) (main, batches, standby *pgxpoo
 	if err := s.planConnections(ctx); err != nil {
 		return nil, nil, nil, err
 	}
-	if main, err = s.connect(ctx, db.PoolConfig{MaxConns: s.conns.Main, MinConns: min(s.conns.Main/2, 4)}); err != nil {
+	if main, err = s.connect(ctx, pg.PoolConfig{MaxConns: s.conns.Main, MinConns: min(s.conns.Main/2, 4)}); err != nil {
 		return nil, nil, nil, err
 	}
 	if n := s.conns.Batches; n > 0 {
-		if batches, err = s.connect(ctx, db.PoolConfig{MaxConns: n, MinConns: n / 2, Generic: true}); err != nil {
+		if batches, err = s.connect(ctx, pg.PoolConfig{MaxConns: n, MinConns: n / 2, Generic: true}); err != nil {
 			return nil, nil, nil, err
 		}
 	}
 	if s.cfg.ReadURL != "" {
-		standby, err = s.connect(ctx, db.PoolConfig{MaxConns: s.conns.Standby, Standby: true})
+		standby, err = s.connect(ctx, pg.PoolConfig{MaxConns: s.conns.Standby, Standby: true})
 	}
 	return main, batches, standby, err
 }
 
 // connect opens a pool that is closed with the service.
-func (s *Service) connect(ctx context.Context, c db.PoolConfig) (*pgxpool.Pool, error) {
+func (s *Service) connect(ctx context.Context, c pg.PoolConfig) (*pgxpool.Pool, error) {
 	c.URL, c.Tracer, c.Logger = s.cfg.DatabaseURL, s.telemetry.QueryTracer(), s.cfg.Log
 	if c.Standby {
 		c.URL = s.cfg.ReadURL
 	}
-	pool, err := db.Open(ctx, c)
+	pool, err := pg.Open(ctx, c)
 	if err == nil {
 		s.cleanups = append(s.cleanups, pool.Close)
 	}

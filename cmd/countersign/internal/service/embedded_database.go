@@ -8,8 +8,8 @@ import (
 	"log/slog"
 	"testing"
 
-	"countersign/db"
 	"countersign/db/embedded"
+	"countersign/db/pg"
 	"countersign/policy"
 )
 
@@ -102,15 +102,15 @@ func startEmbedded(ctx context.Context, getenv func(string) string, c embedded.C
 		}
 		return getenv(name)
 	}
-	pg, err := embedded.Start(ctx, c)
+	server, err := embedded.Start(ctx, c)
 	if err != nil {
 		return Database{}, err
 	}
-	stop := func() error { return pg.Stop(context.WithoutCancel(ctx)) }
-	if ifEmpty != nil && isEmpty(ctx, pg.URL.Reveal()) { // a restore failed
+	stop := func() error { return server.Stop(context.WithoutCancel(ctx)) }
+	if ifEmpty != nil && isEmpty(ctx, server.URL.Reveal()) { // a restore failed
 		return Database{}, errors.Join(ifEmpty, stop())
 	}
-	from, to, err := db.Migrate(ctx, pg.URL.Reveal())
+	from, to, err := pg.Migrate(ctx, server.URL.Reveal())
 	if err != nil {
 		return Database{}, errors.Join(err, stop())
 	}
@@ -118,16 +118,16 @@ func startEmbedded(ctx context.Context, getenv func(string) string, c embedded.C
 		c.Logger.InfoContext(ctx, "schema migrated", slog.Int("from", from), slog.Int("to", to))
 	}
 	if prepare != nil {
-		err = prepare(ctx, pg.URL.Reveal())
+		err = prepare(ctx, server.URL.Reveal())
 	}
 	if err != nil {
 		return Database{}, errors.Join(err, stop())
 	}
-	login, err := db.ServiceLogin(ctx, pg.URL.Reveal())
+	login, err := pg.ServiceLogin(ctx, server.URL.Reveal())
 	if err != nil {
 		return Database{}, errors.Join(err, stop())
 	}
-	return Database{URL: login, Dir: c.Dir, Done: pg.Done(), Stop: stop}, nil
+	return Database{URL: login, Dir: c.Dir, Done: server.Done(), Stop: stop}, nil
 }
 
 // EmbeddedDir returns dir, or the default data directory if dir is empty.

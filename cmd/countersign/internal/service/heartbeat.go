@@ -8,13 +8,14 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/execution"
+	"countersign/db/slackstate"
 	"countersign/internal/incident"
 	"countersign/policy"
 )
 
 // HeartbeatInterval fits three heartbeats into the time for which a process counts as running.
-const HeartbeatInterval = db.ProcessSeen / 3
+const HeartbeatInterval = execution.ProcessSeen / 3
 
 // runHeartbeat periodically records that this process is running, and with which configuration, until ctx ends.
 func (s *Service) runHeartbeat(ctx context.Context) {
@@ -60,14 +61,14 @@ func (s *Service) requestHeartbeat() {
 
 // reportSocket records this worker's Socket Mode connections, for the console and for doctor.
 func (s *Service) reportSocket(ctx context.Context) error {
-	report := db.SocketReport{Open: s.slack.socket.Open()}
+	report := slackstate.SocketReport{Open: s.slack.socket.Open()}
 	if err := s.slack.socket.Problem(); err != nil {
 		report.Problem = err.Error()
 	}
-	if err := s.Store.ReportSockets(ctx, s.id, report, db.ProcessSeen); err != nil || report.Open == 0 {
+	if err := s.Store.ReportSockets(ctx, s.id, report, execution.ProcessSeen); err != nil || report.Open == 0 {
 		return err
 	}
-	return s.Store.ReportSocket(ctx, db.ProcessSeen)
+	return s.Store.ReportSocket(ctx, execution.ProcessSeen)
 }
 
 // recordUpstreams tells the store which earlier upstream settings are compatible with config. A failure is retried with
@@ -93,7 +94,7 @@ func (s *Service) reportProcess(ctx context.Context, starting bool) error {
 			s.people.PolicyChanged() // the database may also have lost the members of groups
 		}
 	}
-	return s.Store.ReportProcess(ctx, db.Process{
+	return s.Store.ReportProcess(ctx, execution.Process{
 		ID: s.id, Host: thisProcess().Name, PID: os.Getpid(), Version: s.cfg.Version, Works: s.cfg.Workers, Config: s.config.snapshot().Digest,
 	})
 }
@@ -106,7 +107,7 @@ func (s *Service) heartbeat(ctx context.Context, starting bool) {
 	s.checkLog(ctx)
 	s.reported = s.ownIncidents()
 	if s.slack != nil { // first, so that slack check never takes a running process for one without Slack
-		_ = s.Store.ReportChecker(ctx, s.id, 2*db.ProcessSeen) // the next write reports a failure of the database
+		_ = s.Store.ReportChecker(ctx, s.id, 2*execution.ProcessSeen) // the next write reports a failure of the database
 	}
 	err := s.reportProcess(ctx, starting)
 	if err == nil {

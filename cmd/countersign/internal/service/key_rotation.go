@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	"countersign/db"
+	"countersign/db/keys"
 	"countersign/internal/concurrency/sleep"
 	"countersign/policy"
 )
@@ -68,7 +68,7 @@ func (s *Service) takeKeyset(ctx context.Context, config *policy.Config) {
 		s.recordEvent(ctx, encryptionStream, keysetTaken, map[string]any{})
 	}
 	switch {
-	case errors.Is(err, db.ErrKeys):
+	case errors.Is(err, keys.ErrKeys):
 		s.rejectKeyset(ctx, err)
 	case err != nil:
 		s.keyset.unchecked = config
@@ -90,13 +90,13 @@ func (s *Service) rejectKeyset(ctx context.Context, err error) {
 // watchKeys periodically records which key this process encrypts with, and logs an error if another process uses a key
 // that this one lacks.
 func (s *Service) watchKeys(ctx context.Context) {
-	for range sleep.Ticks(ctx, db.KeyEvery) {
+	for range sleep.Ticks(ctx, keys.KeyEvery) {
 		s.retryKeyset(ctx)
 		bounded, cancel := context.WithTimeout(ctx, keyCheckTimeout)
 		err := s.Store.CheckKeys(bounded)
 		cancel()
 		switch {
-		case errors.Is(err, db.ErrKeys):
+		case errors.Is(err, keys.ErrKeys):
 			s.cfg.Log.ErrorContext(ctx, "another process encrypts with a key that this one lacks; give this process the new keyset and send it SIGHUP")
 		case err != nil && ctx.Err() == nil:
 			s.cfg.Log.WarnContext(ctx, "cannot check the keys in use", slog.Any("error", err))

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"countersign/cmd/countersign/internal/envfile"
-	"countersign/db"
+	"countersign/db/execution"
 	"countersign/db/history"
 	"countersign/policy"
 )
@@ -66,7 +66,7 @@ func (r *reloader) snapshot() *policy.Config { return r.current.Load() }
 func (r *reloader) watch(ctx context.Context) {
 	tick := time.NewTicker(pollInterval)
 	defer tick.Stop()
-	compare := time.NewTicker(db.ProcessSeen)
+	compare := time.NewTicker(execution.ProcessSeen)
 	defer compare.Stop()
 	tried, last := r.source.read, r.source.read
 	for {

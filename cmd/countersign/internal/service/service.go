@@ -21,6 +21,8 @@ import (
 	"countersign/cmd/countersign/internal/systemd"
 	"countersign/cmd/countersign/internal/telemetry"
 	"countersign/db"
+	"countersign/db/auditlog"
+	"countersign/db/execution"
 	"countersign/db/history"
 	"countersign/db/pgadmin"
 	"countersign/internal/egress"
@@ -108,7 +110,7 @@ type Service struct {
 // New connects to the database and builds the outbox, the store, the workers and the HTTP handlers, in that order. Run
 // starts them.
 func New(ctx context.Context, c Config) (_ *Service, err error) {
-	s := &Service{cfg: c, config: newReloader(c), id: db.NewProcessID(), heartbeatDue: make(chan struct{}, 1), register: newRegisterWriter()}
+	s := &Service{cfg: c, config: newReloader(c), id: execution.NewProcessID(), heartbeatDue: make(chan struct{}, 1), register: newRegisterWriter()}
 	s.cleanups = append(s.cleanups, s.config.close)
 	defer func() {
 		if err != nil {
@@ -168,7 +170,7 @@ func New(ctx context.Context, c Config) (_ *Service, err error) {
 		return nil, err
 	}
 	if c.Workers {
-		if s.auditLog, err = s.newLogWorkers(ctx, db.NewLog(pool, nil)); err != nil {
+		if s.auditLog, err = s.newLogWorkers(ctx, auditlog.NewLog(pool, nil)); err != nil {
 			return nil, err
 		}
 	}
@@ -232,7 +234,7 @@ func (s *Service) buildHandlers(ctx context.Context, current func() *policy.Conf
 		Store: s.Store, Policy: current, Now: c.Now, CheckCall: checkCall, PublicURL: c.consoleURL(), FingerprintKey: key,
 		Choice: c.DemoLogin, Calls: s.runner, Jobs: river, LogKey: c.AuditKeys.logKey(), Logger: c.Log,
 		OnCall: s.onCallCheck(), Begin: providers.begin, Finish: providers.finish, SlackFacts: s.slackFacts(),
-		Export: func(w http.ResponseWriter, r *http.Request, by approvals.Actor, f db.AuditFilter, filters any, still func() bool) error {
+		Export: func(w http.ResponseWriter, r *http.Request, by approvals.Actor, f auditlog.AuditFilter, filters any, still func() bool) error {
 			return s.api.ExportAudit(w, r, by, f, filters, still)
 		},
 	})

@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"countersign/api/slack"
-	"countersign/db"
+	"countersign/db/slackstate"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/egress"
 	"countersign/internal/slack/inbound"
@@ -176,7 +176,7 @@ func (a *slackApp) httpHandler() http.Handler {
 	return a.handler
 }
 
-func (a *slackApp) home(ctx context.Context, h db.Home) (render.HomeView, error) {
+func (a *slackApp) home(ctx context.Context, h slackstate.Home) (render.HomeView, error) {
 	return a.handler.Home(ctx, h)
 }
 

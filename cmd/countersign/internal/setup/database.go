@@ -14,7 +14,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"countersign/db"
+	"countersign/db/pg"
 	"countersign/db/pgadmin"
 )
 
@@ -229,7 +229,7 @@ func (d *database) create(ctx context.Context, out io.Writer) error {
 }
 
 func (d *database) migrate(ctx context.Context, quotedLogin string, out io.Writer) error {
-	if _, _, err := db.Migrate(ctx, d.adminURL()); err != nil {
+	if _, _, err := pg.Migrate(ctx, d.adminURL()); err != nil {
 		return err
 	}
 	return connect(ctx, d.adminURL(), func(conn *pgx.Conn) error {

@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
-	"countersign/db"
 	"countersign/db/durable"
+	"countersign/db/execution"
 	"countersign/internal/incident"
 )
 
@@ -53,8 +53,8 @@ func TestAlertsAndDashboardsUseExistingMetrics(t *testing.T) {
 	t.Parallel()
 	tm := setup(t, nil)
 	age := time.Second
-	tm.Watch(replicated{store{vitals: db.Vitals{
-		Queues: []db.QueueVitals{{Name: "execute"}}, Open: map[approvals.State]int64{approvals.Pending: 1}, Checkpoint: &age,
+	tm.Watch(replicated{store{vitals: execution.Vitals{
+		Queues: []execution.QueueVitals{{Name: "execute"}}, Open: map[approvals.State]int64{approvals.Pending: 1}, Checkpoint: &age,
 	}}})
 	tm.WatchCertificates(func() map[string]time.Time { return map[string]time.Time{"upstream billing": at} })
 	tm.WatchSlackSocket(func() int { return 2 })

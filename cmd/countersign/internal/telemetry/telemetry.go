@@ -15,7 +15,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"countersign/approvals"
-	"countersign/db"
+	"countersign/db/execution"
 )
 
 // Config holds the settings of a [Telemetry].
@@ -69,7 +69,7 @@ func (t *Telemetry) Watch(store Vital) { t.registry.MustRegister(newVitals(store
 
 // Vital is a store that reports its backlog.
 type Vital interface {
-	Vitals(ctx context.Context) (db.Vitals, error)
+	Vitals(ctx context.Context) (execution.Vitals, error)
 }
 
 // Metrics serves the metrics in the formats of Prometheus and OpenMetrics.

@@ -17,7 +17,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/cmd/countersign/internal/telemetry"
-	"countersign/db"
+	"countersign/db/execution"
 )
 
 var at = time.Date(2026, 3, 2, 10, 0, 0, 0, time.UTC)
@@ -97,11 +97,11 @@ func TestArbitraryInputIsNotALabel(t *testing.T) {
 }
 
 type store struct {
-	vitals db.Vitals
+	vitals execution.Vitals
 	err    error
 }
 
-func (s store) Vitals(context.Context) (db.Vitals, error) { return s.vitals, s.err }
+func (s store) Vitals(context.Context) (execution.Vitals, error) { return s.vitals, s.err }
 
 func TestUnavailableDatabaseIsAMetric(t *testing.T) {
 	t.Parallel()
@@ -112,7 +112,7 @@ func TestUnavailableDatabaseIsAMetric(t *testing.T) {
 	require.NotContains(t, got, "countersign_workers")
 
 	up := setup(t, nil)
-	up.Watch(store{vitals: db.Vitals{Workers: 2, Configurations: 2, Hold: approvals.HoldUnseen, Queues: []db.QueueVitals{{Name: "execute", Waiting: 3, Oldest: 4 * time.Second}}}})
+	up.Watch(store{vitals: execution.Vitals{Workers: 2, Configurations: 2, Hold: approvals.HoldUnseen, Queues: []execution.QueueVitals{{Name: "execute", Waiting: 3, Oldest: 4 * time.Second}}}})
 	got = scrape(t, up)
 	for _, line := range []string{"countersign_database_up 1", "countersign_workers 2", "countersign_configurations 2", `countersign_calls_on_hold{reason="log_unseen"} 1`, `countersign_calls_on_hold{reason="halted"} 0`, "countersign_river_led 0", "countersign_jobs_abandoned 0", `countersign_queue_waiting{queue="execute"} 3`, `countersign_queue_oldest_seconds{queue="execute"} 4`} {
 		require.Contains(t, got, line+"\n")
