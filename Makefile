@@ -34,7 +34,7 @@ HEAVY_PATTERN := $(LONG)($(subst $() ,|,$(HEAVY)))$$
 LONG_light := -skip '$(HEAVY_PATTERN)'
 LONG_heavy := -run '$(HEAVY_PATTERN)'
 # The tests of jobs and notify mostly wait for timers. They start first, beside the busy ones of cli.
-WAITING_FIRST := sed -E 's,^countersign/(jobs|cmd/countersign/internal/cli|notify)$$, &,' | LC_ALL=C sort
+WAITING_FIRST := sed -E 's,^countersign/(jobs|cmd/countersign/internal/cli|jobs/notify)$$, &,' | LC_ALL=C sort
 # Go links every test binary again in each run, unless -o keeps it. Packages with tests therefore need different names.
 KEEP_BINARIES := -o bin/tests/ -ldflags '-s -w'
 TESTED = $$(go list -e -f '{{if or .TestGoFiles .XTestGoFiles .Error}}{{.ImportPath}}{{end}}' $(PKGS))
@@ -72,13 +72,14 @@ test-long: postgres ## Run the slow tests, and those with a browser or Node.js; 
 		$$(echo "$(TESTED)" | $(WAITING_FIRST))
 
 # The packages that send, store and serve calls.
-RACE_PKGS := ./api/... ./db ./internal/egress ./jobs/... ./jobs/execute ./api/gate ./internal/concurrency/... ./jobs/upstream/...
+RACE_PKGS := ./api ./api/gate ./api/mcp ./api/proxy ./db ./internal/concurrency/... ./internal/egress \
+	./jobs ./jobs/execute ./jobs/riverx ./jobs/upstream/...
 
 test-race: postgres ## Run the race detector; needs a C compiler
 	@CGO_ENABLED=1 GOGC=400 RAPID_SEED=1 $(GO_TEST) -race -parallel 4 -timeout 20m -skip '$(LONG)' $(ARGS) $(RACE_PKGS)
 
 # pgx is no longer tested against Postgres 14. These packages have the SQL, the connections and the commands.
-SQL_PKGS := ./db/... ./audit ./db/invariants ./jobs/... ./jobs/ledger ./internal/postgres/... ./cmd/countersign/internal/cli
+SQL_PKGS := ./db/... ./audit ./jobs ./jobs/ledger ./jobs/riverx ./cmd/countersign/internal/cli
 
 test-postgres-14: ## Run the tests of the store on the oldest supported Postgres; needs micromamba
 	@programs=$$(scripts/ensure-postgres-versions 14) && if [[ -n $$programs ]]; then \
@@ -129,7 +130,7 @@ lint: ## Run the linters
 
 # The files that lint does not see.
 lint-tagged:
-	go vet -tags faultinject,servers,conformance,examples ./jobs/... ./jobs/notify ./test/sdktest
+	go vet -tags faultinject,servers,conformance,examples ./jobs/... ./test/sdktest
 	go run $(GOLANGCI) run --build-tags deploy ./test/deploytest
 
 lint-contract:
