@@ -40,7 +40,7 @@ func readProductSource(t *testing.T) *productSource {
 	t.Helper()
 	source := &productSource{constants: map[string]constant{}, packages: map[*ast.FuncDecl]string{}, writers: map[signature]int{}}
 	require.NoError(t, filepath.WalkDir("..", func(path string, entry fs.DirEntry, err error) error {
-		if err == nil && slices.Contains([]string{".git", "bin", "out", "node_modules", "testdata", "testtools", "emulator"}, entry.Name()) {
+		if err == nil && slices.Contains([]string{".git", "bin", "out", "node_modules", "testdata", "test", "emulator"}, entry.Name()) {
 			return fs.SkipDir
 		}
 		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {

@@ -65,7 +65,7 @@ type Config struct {
 	// Executions is how many upstream calls this process makes at once from jobs; 0 means 512. One upstream gets at most
 	// 256 of them, and as many again through [Runner.Direct]. Calls that are queued behind a limit do not count.
 	Executions int
-	// Credentials runs the programs that print credentials. Nil means the defaults of package credential.
+	// Credentials runs the programs that print credentials. Nil means the defaults of package credexec.
 	Credentials *credexec.Source
 	// Around wraps each job, for metrics and tracing. It must call run once and return its error. late is how long
 	// after its due time the job started. putOff reports whether an error only means that the job was snoozed. Around

@@ -5,7 +5,7 @@
 // commits it with db.Store.Advance. A duplicate or late job therefore does nothing. The ticket's row,
 // not River's attempt count, prevents a second execution, and a periodic sweep replaces lost jobs.
 //
-// Package jobs/execute sends the upstream calls. execute.go connects it to River.
+// Package execute sends the upstream calls. execute.go connects it to River.
 //
 // Start reading at runner.go. workers.go lists the jobs, and loops.go the background loops.
 //

@@ -35,5 +35,5 @@
 // Working hours go into a plan as fixed intervals that cover the ticket's lifetime. Later changes
 // to the time zone or the file do not affect them.
 //
-// The settings of the service itself, and secrets, are decoded in policy/internal/config.
+// The settings of the service itself, and secrets, are decoded in policy/config.
 package policy

@@ -103,7 +103,7 @@ func New(c Config) (*Desk, error) {
 		"Store": c.Store == nil, "Policy": c.Policy == nil, "Fresh": c.Fresh == nil, "Client": c.Client == nil, "Now": c.Now == nil,
 	} {
 		if missing {
-			errs = append(errs, fmt.Errorf("interact.New: %s is required", name))
+			errs = append(errs, fmt.Errorf("slack.New: %s is required", name))
 		}
 	}
 	if len(errs) > 0 {

@@ -10,7 +10,7 @@
 // Concurrent submits share a transaction, and so do concurrent changes. A shared transaction skips locked tickets, so
 // that one ticket cannot stall the others. A change that must wait, or whose transaction fails, runs again alone.
 //
-// A [PlanChooser] can change a new ticket's plan in the submit transaction, as package budgets does. A ticket under a
+// A [PlanChooser] can change a new ticket's plan in the submit transaction, as [ChooseByBudget] does. A ticket under a
 // grant opens with a copy of that grant, so its send intent reads no other ticket.
 //
 // The store applies Ticket.AfterRestore to every change, so a ticket from a backup never claims that its call was not

@@ -28,7 +28,7 @@ func TestDeadlinesAreStretchedUnlessATestAsksForTheRealOnes(t *testing.T) {
 }
 
 // notTheService lists the folders whose timeouts need no stretching.
-var notTheService = []string{"../../client", "../../examples", "../../test/browsertest", "../../bin", "../../db/dbtest", "../../test"}
+var notTheService = []string{"../../client", "../../examples", "../../bin", "../../db/dbtest", "../../test"}
 
 func TestE2ENoShortTimeoutBypassesThePackage(t *testing.T) {
 	t.Parallel()

@@ -258,7 +258,7 @@ func (p *Planner) event(ctx context.Context, ticketID string, seq int64) (approv
 	return events[0].Shown(), nil
 }
 
-// view collects what the renderers of package slack need.
+// view collects what package render needs.
 func (p *Planner) view(s snapshot, card slackstate.Card) render.View {
 	config := p.c.Policy()
 	subject := describe.Subject{

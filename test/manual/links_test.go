@@ -20,6 +20,8 @@ var (
 	notInAnchor  = regexp.MustCompile(`[^\w -]`)
 	markdownLink = regexp.MustCompile(`\]\(([^):\s]+)\)`)
 	namedPage    = regexp.MustCompile(`(?:docs/[a-z/-]+|docs/README|UPGRADING|CONTRIBUTING|SECURITY)\.md(?:#[\w-]+)?`)
+	codePath     = regexp.MustCompile("`((?:api|approvals|audit|client|cmd|db|internal|jobs|policy|slack|test)/[\\w./-]+)`")
+	lintedPath   = regexp.MustCompile(`(?m)(?:\$\{config-path\}|[ \[^]countersign)/([\w./]+)`)
 )
 
 func TestLinksBetweenPagesLeadSomewhere(t *testing.T) {
@@ -56,6 +58,38 @@ func TestPagesThatTheCodeNamesExist(t *testing.T) {
 		}
 	}
 	require.Greater(t, links, 30)
+}
+
+// A move must not leave the map of the code pointing to the old place.
+func TestPathsInTheContributorsPagesExist(t *testing.T) {
+	t.Parallel()
+	paths := 0
+	for name, text := range readFiles(t, ".md") {
+		if name != "CONTRIBUTING.md" && !strings.HasPrefix(name, "docs/contributing/") {
+			continue
+		}
+		for _, found := range codePath.FindAllStringSubmatch(text, -1) {
+			paths++
+			if _, err := fs.Stat(repository, found[1]); err != nil {
+				t.Errorf("%s names %s, which does not exist", name, found[1])
+			}
+		}
+	}
+	require.Greater(t, paths, 80)
+}
+
+// A linter's rule whose path matches no file reports nothing, and so fails silently.
+func TestPathsInTheLintersRulesExist(t *testing.T) {
+	t.Parallel()
+	rules, err := fs.ReadFile(repository, ".golangci.yaml")
+	require.NoError(t, err)
+	all := lintedPath.FindAllStringSubmatch(string(rules), -1)
+	require.Greater(t, len(all), 80)
+	for _, found := range all {
+		if _, err := fs.Stat(repository, strings.TrimSuffix(found[1], "/")); err != nil {
+			t.Errorf(".golangci.yaml names %s, which does not exist", found[1])
+		}
+	}
 }
 
 func TestGuideStaysShort(t *testing.T) {
