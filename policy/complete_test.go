@@ -94,7 +94,7 @@ func fieldLiterals(t *testing.T) (literals []fieldLiteral) {
 	t.Helper()
 	sources, err := filepath.Glob("*.go")
 	require.NoError(t, err)
-	service, err := filepath.Glob("internal/config/*.go")
+	service, err := filepath.Glob("config/*.go")
 	require.NoError(t, err)
 	for _, path := range append(sources, service...) {
 		if strings.HasSuffix(path, "_test.go") {

@@ -13,7 +13,6 @@ import (
 // Config is a complete, validated configuration. It is safe for concurrent use. Callers must not modify it or anything
 // reachable from it.
 type Config struct {
-
 	// Digest is the hex SHA-256 of a canonical form of everything that affects decisions: people, groups, logins,
 	// operators, callers, upstreams, rules, Slack and egress. It covers references to secrets. It does not cover their
 	// values, API keys, layout or comments.

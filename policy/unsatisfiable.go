@@ -9,8 +9,8 @@ import (
 	"countersign/approvals/extid"
 )
 
-// shortRule is a rule or a run with too few approvers.
-type shortRule struct {
+// ShortRule is a rule or a run with too few approvers.
+type ShortRule struct {
 	// Name is like "rule refund".
 	Name string
 	// Away names its absent approvers, if it would have enough with them.
@@ -18,14 +18,14 @@ type shortRule struct {
 }
 
 // Unsatisfiable lists the rules and runs that have too few active approvers for any caller.
-func (c *Config) Unsatisfiable(now time.Time) (out []shortRule) {
+func (c *Config) Unsatisfiable(now time.Time) (out []ShortRule) {
 	present, quorums := c.quorums()
 	dir := present.At(now)
 	for _, q := range quorums {
 		if q.metForAny(dir) {
 			continue
 		}
-		short := shortRule{Name: q.name}
+		short := ShortRule{Name: q.name}
 		if q.metForAny(present) {
 			for _, person := range approvals.Names(q.asked) {
 				if dir.ActingFor(person) != person {

@@ -25,7 +25,7 @@ func presetsOf(config *policy.Config) func(upstream string) string {
 // and bodies. The result tells of other callers' calls, so it must never reach a caller.
 func (s *Store) Histories(ctx context.Context, config *policy.Config, tickets ...approvals.Ticket) (map[string]repeat.History, error) {
 	byValues := make(map[string]*repeat.History)
-	found, _, err := s.search(ctx, newTargets(tickets, presetsOf(config)), func(b *pgx.Batch, tg target, l *leads) {
+	found, err := s.search(ctx, newTargets(tickets, presetsOf(config)), func(b *pgx.Batch, tg target, l *leads) {
 		l.queueCandidates(b, tg, pathScan)
 		l.queueWrites(b, tg)
 		for _, t := range tg.tickets {
@@ -58,7 +58,7 @@ func (s *Store) Histories(ctx context.Context, config *policy.Config, tickets ..
 // headers and body. preset is that of its upstream.
 func (s *Store) CallHistory(ctx context.Context, t approvals.Ticket, preset string) (repeat.History, error) {
 	targets := newTargets([]approvals.Ticket{t}, func(string) string { return preset })
-	found, _, err := s.search(ctx, targets, func(b *pgx.Batch, tg target, l *leads) {
+	found, err := s.search(ctx, targets, func(b *pgx.Batch, tg target, l *leads) {
 		l.queueCandidates(b, tg, historyScan)
 		if repeat.SetsState(t.Call) {
 			l.queueWrites(b, tg)
@@ -75,7 +75,7 @@ func (s *Store) CallHistory(ctx context.Context, t approvals.Ticket, preset stri
 // OlderWrites returns [repeat.History.Older] of all the tickets, without the rest of their histories. It decrypts no call.
 func (s *Store) OlderWrites(ctx context.Context, tickets ...approvals.Ticket) (ids []string, _ error) {
 	targets := newTargets(tickets, func(string) string { return "" })
-	found, _, err := s.search(ctx, targets, func(b *pgx.Batch, tg target, l *leads) { l.queueWrites(b, tg) })
+	found, err := s.search(ctx, targets, func(b *pgx.Batch, tg target, l *leads) { l.queueWrites(b, tg) })
 	if err != nil {
 		return nil, pg.Classify(fmt.Errorf("list the writes before ticket %s: %w", tickets[0].ID, err))
 	}

@@ -62,20 +62,19 @@ func (tg target) withoutSelf(ids []string) []string {
 }
 
 // search returns what it has found for each ticket, by its ID. queueLeads queues the queries of the first round trip.
-func (s *Store) search(ctx context.Context, targets []target, queueLeads func(*pgx.Batch, target, *leads)) (map[string]repeat.Found, []comparison, error) {
+func (s *Store) search(ctx context.Context, targets []target, queueLeads func(*pgx.Batch, target, *leads)) (map[string]repeat.Found, error) {
 	b, listed := &pgx.Batch{}, make([]leads, len(targets))
 	for i, tg := range targets {
 		queueLeads(b, tg, &listed[i])
 	}
 	if err := s.sendSearch(ctx, b); err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	compared, err := s.compare(ctx, targets, listed)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	found, err := s.readOthers(ctx, compared)
-	return found, compared, err
+	return s.readOthers(ctx, compared)
 }
 
 // searchSettingsSQL applies to one batch. A bitmap scan would read and sort every call to a path. Postgres would plan each

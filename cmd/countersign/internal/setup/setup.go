@@ -138,8 +138,10 @@ func (in *installation) checkSettings() error {
 	return err
 }
 
-func (in *installation) path(name string) string   { return filepath.Join(in.Dir, name) }
+func (in *installation) path(name string) string { return filepath.Join(in.Dir, name) }
+
 func (in *installation) lookup(name string) string { return pgadmin.LocateFiles(in.env[name], in.Dir) }
+
 func (in *installation) printf(format string, args ...any) {
 	_, _ = fmt.Fprintf(in.Stdout, format, args...)
 }
