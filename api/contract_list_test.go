@@ -46,7 +46,7 @@ var theContract = []section{
 		{says: "Authorization names the caller and is never forwarded", proof: "TestOnlyAValidKeyOpensTheAPI TestAnExistingClientWorksWithAnotherAddressAndKey TestBadSubmitsAreRefusedAndLeaveNothingBehind"},
 		{says: "Idempotency-Key: 1 to 255 characters, quoted or bare", proof: "TestParseKeyReadsBothForms TestReplayReturnsTheCurrentTicket TestBadSubmitsAreRefusedAndLeaveNothingBehind"},
 		{says: "Prefer: wait=N holds the 202 back", proof: "TestSubmitMayWait TestWaitersOfOneCallerAreCapped"},
-		{says: "path is joined to the base URL and is no URL of its own", proof: "TestBadSubmitsAreRefusedAndLeaveNothingBehind egress: FuzzJoinURL TestEveryAcceptedPathArrivesAsApproved"},
+		{says: "path is joined to the base URL and is no URL of its own", proof: "TestBadSubmitsAreRefusedAndLeaveNothingBehind internal/egress: FuzzJoinURL TestEveryAcceptedPathArrivesAsApproved"},
 		{says: "body and body_base64 exclude each other", proof: "TestBadSubmitsAreRefusedAndLeaveNothingBehind TestE2ESubmitKeepsTheBytesOfTheBody"},
 		{says: "expiry, approvers, timeout and success come from the configuration", proof: "TestE2ENoOperationTakesFieldsItDoesNotHave policy: TestResponseSettingsOfARuleAreFrozen"},
 		{says: "202 with Location, Operation-Location, Retry-After, ETag and the ticket", proof: "TestSubmitReturnsATicketAndItsLocation TestTicketHasExactlyTheDocumentedFields"},

@@ -26,7 +26,7 @@ type section struct {
 type row struct {
 	says string
 	// proof lists the tests that prove it, besides the subtest of its name: those of this
-	// package, and behind "egress:" those of another.
+	// package, and behind "db:" those of another.
 	proof string
 	// missing says what of it is not built. Empty: nothing.
 	missing string
