@@ -13,14 +13,7 @@ linters:
         # allows the floors below.
         floor-migrations: {list-mode: strict, files: ["${config-path}/migrations/**", "!$test"], allow: [$gostd]}
         floor-client: {list-mode: strict, files: ["${config-path}/client/**", "!$test"], allow: [$gostd]}
-        floor-approvals:
-          list-mode: strict
-          files: ["${config-path}/approvals/**", "!$test"]
-          allow: [$gostd, countersign/approvals]
-          deny:
-            - {pkg: net/http, desc: the domain knows nothing of transport}
-            - {pkg: log/slog, desc: the domain returns and does not log}
-            - {pkg: database/sql, desc: the domain knows nothing of storage}
+        floor-approvals: {list-mode: strict, files: ["${config-path}/approvals/**", "!$test"], allow: [$gostd, countersign/approvals]}
         floor-internal:
           list-mode: lax
           files: ["${config-path}/internal/**", "!$test"]
@@ -35,9 +28,6 @@ linters:
           list-mode: strict
           files: ["${config-path}/audit/**", "!$test"]
           allow: [$gostd, countersign/approvals, countersign/internal/concurrency/parallel, golang.org/x/mod, github.com/transparency-dev/formats]
-          deny:
-            - {pkg: net/http, desc: verifying needs no network}
-            - {pkg: database/sql, desc: verifying needs no database}
         floor-policy:
           list-mode: lax
           files: ["${config-path}/policy/**", "!$test"]
@@ -61,6 +51,12 @@ linters:
         floor-cmd: {files: ["${config-path}/cmd/**", "!$test"], deny: [{pkg: countersign/test, desc: the program has no test code}]}
 
         # Who may call out.
+        domain-is-pure: # In a strict rule, $gostd would override these.
+          files: ["${config-path}/approvals/**", "${config-path}/audit/**", "!$test"]
+          deny:
+            - {pkg: net/http, desc: deciding and verifying need no network}
+            - {pkg: database/sql, desc: deciding and verifying need no database}
+        domain-never-logs: {files: ["${config-path}/approvals/**", "!$test"], deny: [{pkg: log/slog, desc: return an error instead}]}
         db-never-calls-out:
           files: ["${config-path}/db/**", "!$test"]
           deny:
