@@ -170,8 +170,8 @@ func (as Attempts) withEnd(a Attempt) Attempts {
 	return append(slices.Clone(as[:len(as)-1]), a)
 }
 
-// These reasons of ticket.claim_released say how an attempt ended. Released verifiers reject new event fields, so the
-// texts must not change.
+// These reasons of ticket.claim_released say how an attempt ended. Stored events have only these texts, so
+// they must not change.
 const (
 	reasonNotSent     = "this attempt did not leave: the upstream will be asked again"
 	reasonRateLimited = "the upstream limits its rate: it will be asked again"

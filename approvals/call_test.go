@@ -81,7 +81,7 @@ func TestDigestChangesWithEverySingleField(t *testing.T) {
 			v.Set(other)
 			got := b.Digest()
 			require.NotEqual(t, want, got, "%s = %v is not in the digest", path, other)
-			require.Empty(t, seen[got], "%s = %v collides", path, other)
+			require.Empty(t, seen[got], "%s = %v collides; if the field is new, give it a value in binding()", path, other)
 			seen[got] = path
 		}
 		v.Set(old)

@@ -216,8 +216,8 @@ func (c *change) completeLastStage(dir Directory) {
 	}
 }
 
-// returnTo makes an open ticket wait for an earlier stage that has lost an approval. Released verifiers accept
-// ticket.reopened only after ticket.approved, which would mislead the caller. So the event is a ticket.stage_completed with
+// returnTo makes an open ticket wait for an earlier stage that has lost an approval. In the log,
+// ticket.reopened may only follow ticket.approved, which would mislead the caller. So the event is a ticket.stage_completed with
 // a reason. It names the last stage that is still complete, or -1.
 func (c *change) returnTo(stage int, dir Directory) {
 	c.record(EventStageCompleted, Pending, Data{Stage: new(stage - 1), Reason: c.ticket.whyUnmet(stage, dir)})

@@ -45,6 +45,6 @@
 // Refusals are recorded too: the verb returns a Transition with a ticket.refused event together
 // with the error. Its caller commits the event and then reports the error.
 //
-// db.Store.Advance is the only code that changes a ticket. It calls a verb with the database's
+// Every change of a ticket goes through apply in db/tickets. It calls a verb with the database's
 // time, and commits the new state, events and jobs in one transaction.
 package approvals

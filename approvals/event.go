@@ -242,7 +242,7 @@ type Amendment struct {
 	BreakGlass   *BreakGlass         `json:"break_glass,omitempty"`
 	Live         map[string]string   `json:"live,omitempty"`
 	Confirm      Confirm             `json:"confirm,omitempty"`
-	// Reason replaces the plan's. Released verifiers refuse it, so it is set only for a rule with continue and a reason.
+	// Reason replaces the plan's. It is set only for a rule with continue and a reason.
 	Reason string `json:"reason,omitempty"`
 }
 

@@ -7,8 +7,8 @@ import (
 )
 
 // viewsVersion is [Manifest].Views for the views and columns that this build exports and checks.
-// Released verifiers refuse a later version, and take an unknown column for tampering. So a new view or column gets a part
-// of its own, and a field in the manifest.
+// Stored bundles lack every later column, and must still verify. So a new view or column gets a part of its own, and a
+// field in the manifest.
 const viewsVersion = 1
 
 // The views in schema audit.

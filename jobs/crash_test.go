@@ -114,7 +114,7 @@ func work(ctx context.Context, stdin io.Reader, stdout io.Writer) error {
 // nowhere discards the responses of a worker's direct calls.
 type nowhere struct{}
 
-// Head implements jobs.AnswerSink.
+// Head implements accesscall.Sink.
 func (nowhere) Head(int, []approvals.Header, int64) io.Writer { return io.Discard }
 
 // outside returns a worker process's outbound clients. send runs the Slack sender.

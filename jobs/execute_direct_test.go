@@ -36,7 +36,7 @@ type sink struct {
 
 func newSink() *sink { return &sink{came: make(chan string, 1000)} }
 
-// Head implements jobs.AnswerSink.
+// Head implements accesscall.Sink.
 func (s *sink) Head(status int, headers []approvals.Header, length int64) io.Writer {
 	s.mu.Lock()
 	defer s.mu.Unlock()

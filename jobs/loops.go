@@ -16,7 +16,7 @@ const (
 	cleanupEvery   = 10 * time.Minute
 	cleanupTimeout = 5 * time.Minute
 	replayKept     = 26 * time.Hour // Slack may resend an event for up to 25 hours
-	// maxSkipped is how long a loop is skipped at most. Work that package pending overlooks is then only late.
+	// maxSkipped is how long a loop is skipped at most. Work that Store.PendingWork overlooks is then only late.
 	maxSkipped = time.Minute
 )
 

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Released verifiers reject new event fields, so the sentences below are the only record of their facts. They must not
+// In stored events, the sentences below are the only record of their facts. They must not
 // change. A caller's text never starts a detail, so a caller cannot imitate them.
 //
 // The SQL functions send_state and ended_in_doubt repeat the first two sentences. audit verify compares their results.

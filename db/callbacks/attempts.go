@@ -101,8 +101,8 @@ func (s *Store) RecordAttempt(ctx context.Context, rec AttemptRecord, decide fun
 }
 
 // setRef sets the Actor.Ref of the attempt's event: "MESSAGE-ID", or "MESSAGE-ID/CLASS" after a
-// failure. It signs the two facts that audit.deliveries shows and the event's data lacks. A new
-// field in the data would make released verifiers reject the event.
+// failure. It signs the two facts that audit.deliveries shows and the event's data lacks. Stored
+// events have them there, so the verifier reads only this form.
 func (rec AttemptRecord) setRef(events []approvals.Event) {
 	ref := rec.Delivery.MessageID
 	if rec.Class != "" {

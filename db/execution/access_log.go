@@ -80,7 +80,7 @@ func newAccessLog(s *Store) *accessLog {
 // RecordAccess signs and commits the record of a call that has no ticket. The call may be sent only if there is no
 // error. It reads the stops in the same round trip.
 //
-// Errors: ErrHalted, ErrLogHeld, notready.ErrLogUnchecked and ErrUnavailable.
+// Errors: ErrHalted, ErrLogHeld, tickets.ErrLogUnchecked and ErrUnavailable.
 func (s *Store) RecordAccess(ctx context.Context, record audit.AccessRecord) (Access, error) {
 	if err := s.confirmStop(ctx); err != nil {
 		return Access{}, err

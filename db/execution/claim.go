@@ -27,7 +27,7 @@ type DecideClaim func(t approvals.Ticket, unproven func() error, now time.Time) 
 // A ticket that was approved before the database was restored is ended instead. So is one whose unique value another
 // ticket reserves.
 //
-// Errors as for Advance, a *NoRoomError, ErrHalted, ErrLogHeld and notready.ErrLogUnchecked.
+// Errors as for Advance, a *NoRoomError, ErrHalted, ErrLogHeld and tickets.ErrLogUnchecked.
 func (s *Store) Claim(ctx context.Context, id string, lanes func(approvals.Ticket) []Lane, claim DecideClaim) (approvals.Ticket, error) {
 	var duplicate uniqueCheck
 	claim = duplicate.before(claim)
@@ -106,7 +106,9 @@ func queueEvidence(tx *tickets.Tx, e incident.Evidence, t approvals.Ticket) {
 	}
 }
 
-// EndAttempt is [Store.EndCall] with the evidence that incidents need. It returns the lanes in which a call may be queued.
+// EndAttempt is Advance for the transition that ends a claimed call. It records the call's health in the lanes that have a
+// circuit breaker, pauses those that have PauseFor, and stores the evidence that incidents need.
+// It returns the lanes in which a call may be queued.
 func (s *Store) EndAttempt(ctx context.Context, id string, lanes []Lane, health CallHealth, e incident.Evidence, decide tickets.Decide) ([]Lane, error) {
 	c, alone := endChange(id, lanes, health, e, decide), false
 	if at := slices.IndexFunc(lanes, Lane.isOrder); at >= 0 {

@@ -17,11 +17,11 @@ import (
 
 // AdvanceProven is Advance for a change that must not rely on the rows alone. decide gets nil if the
 // ticket matches its events, they form one chain signed by trusted keys, and the log has no later
-// ones. Otherwise it gets ErrUnproven or notready.ErrEventKeyMissing. decide should return notready.ErrEventKeyMissing, because the
+// ones. Otherwise it gets ErrUnproven or tickets.ErrEventKeyMissing. decide should return tickets.ErrEventKeyMissing, because the
 // ticket is usable again once the key is configured.
 //
 // Errors as for Advance. While calls are stopped, a transition is not written and the error is
-// ErrHalted, ErrLogHeld or notready.ErrLogUnchecked.
+// ErrHalted, ErrLogHeld or tickets.ErrLogUnchecked.
 func (s *Store) AdvanceProven(ctx context.Context, ref tickets.Ref, decide func(t approvals.Ticket, unproven error, now time.Time) (approvals.Transition, error)) (approvals.Ticket, error) {
 	return tickets.Commit(ctx, s.tickets, s.provenChange(ref, func(t approvals.Ticket, unproven func() error, _ *stopState, now time.Time) (approvals.Transition, error) {
 		return decide(t, unproven(), now)

@@ -53,16 +53,16 @@ var exportedViews = []exportedView{
 // wholeLogViews cannot be checked against a selection, so only a full export has their rows.
 var wholeLogViews = []string{"approver_load", "people", "config_history", "config_versions", "group_history"}
 
-// releasedRows are the rows of four views as bundles hold them. Released verifiers expect the send intent of a call that
+// releasedRows are the rows of four views as bundles hold them. The format of bundles has the send intent of a call that
 // never left in the first two, and the state of a callback's last attempt in the first and the third. For the fourth,
-// see doubtedLate. They would report tampering otherwise. Every other row is what the view shows.
+// see doubtedLate. The verifier would report tampering otherwise. Every other row is what the view shows.
 var releasedRows = map[string]string{
 	"tickets":   `(SELECT v.*, coalesce(v.sent_at, ` + unsentAttempt + `) AS sent_at, ` + storedCallback + ` AS callback FROM audit.tickets v)`, // the later column wins
 	"approvals": `(SELECT * FROM audit.approvals UNION ALL SELECT * FROM audit.attempted_approvals v WHERE ` + notInApprovals + `)`,
 	"deliveries": `(SELECT d.*, CASE WHEN ` + failedRepeat + ` THEN 'exhausted' ELSE d.state END AS state,
 		CASE WHEN ` + failedRepeat + ` THEN NULL ELSE d.delivered_after END AS delivered_after FROM audit.deliveries d)`,
 	"calls": `(SELECT v.*, CASE WHEN ` + doubtedLate + ` THEN ` + firstFinding + ` ELSE v.finding END AS finding FROM audit.calls v)`,
-	// Released verifiers ignore this part, which has the columns that they do not know.
+	// This part has the columns that older bundles lack.
 	"more_records": `(SELECT ticket, approved_through, metadata FROM audit.records)`,
 }
 
@@ -77,7 +77,7 @@ const firstFinding = `(SELECT e.data->>'outcome' FROM service_events e
 // failedRepeat holds for a callback d whose last attempt failed, although a signed event shows an earlier delivery.
 const failedRepeat = `d.delivered_after < d.last_attempt_at - d.created_at`
 
-// storedCallback is the callback of v.ticket as released verifiers replay it. It describes the callback of the last
+// storedCallback is the callback of v.ticket as the verifier replays it. It describes the callback of the last
 // final event.
 const storedCallback = `CASE WHEN v.callback = 'delivered' AND (SELECT ` + failedRepeat + ` FROM audit.deliveries d WHERE d.ticket = v.ticket
 	AND d.event IN ('ticket.succeeded', 'ticket.failed', 'ticket.outcome_unknown', 'ticket.resolved', 'ticket.checked',

@@ -114,11 +114,11 @@ func (s *Store) QueuePosts(ctx context.Context, posts []Post) error {
 // Owed is the Slack work that a change of a ticket causes.
 type Owed struct {
 	TicketID string
-	// Version is the least version that the ticket's cards must show, or zero for no update. See [Store.WantCards].
+	// Version is the least version that the ticket's cards must show, or zero for no update.
 	Version int64
 	// Posts are new messages; see [Store.QueuePosts].
 	Posts []Post
-	// Homes are the people whose home tabs are out of date; see [Store.DirtyHomes].
+	// Homes are the people whose home tabs are out of date. Tabs that were not opened within a week are skipped.
 	Homes []string
 	// Over lists obsolete posts. Those that were never claimed are dropped. The sender handles the others.
 	Over []uuid.UUID

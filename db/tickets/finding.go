@@ -39,7 +39,7 @@ func (s *Store) recordFinding(ctx context.Context, tx *Tx, c *Change) error {
 	return nil
 }
 
-// findingType returns the type of a finding's event. Released verifiers expect call.checked only once, and only for a call
+// findingType returns the type of a finding's event. The verifier expects call.checked only once, and only for a call
 // in doubt or a late response.
 func findingType(t approvals.Ticket, f approvals.Finding) string {
 	if t.Finding == nil && (t.EndedInDoubt() || f.By.Kind == approvals.ActorWorker) {

@@ -1,4 +1,4 @@
-// Package egress makes every outbound request. It is the only package that builds an outbound http.Client.
+// Package egress makes the service's outbound HTTP requests. No other package of the service builds an http.Client.
 //
 // It has three entry points:
 //

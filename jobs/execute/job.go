@@ -12,7 +12,7 @@ import (
 	"countersign/internal/concurrency/sleep"
 )
 
-// haltedSnooze is the wait while calls are blocked. unseenSnooze is the wait after notready.ErrLogUnchecked, which clears
+// haltedSnooze is the wait while calls are blocked. unseenSnooze is the wait after tickets.ErrLogUnchecked, which clears
 // quickly.
 const (
 	haltedSnooze = 10 * time.Second
