@@ -147,12 +147,12 @@ func (t *tape) busiest(method string) (most int) {
 	return most
 }
 
-func newClient(tb testing.TB, apiURL string, calls *tape) *webapi.Client {
+func newClient(tb testing.TB, apiURL string, calls *tape, timeout time.Duration) *webapi.Client {
 	tb.Helper()
-	inner := egress.SlackClient(egress.SlackConfig{AllowLoopback: true, Timeout: 20 * time.Second})
+	inner := egress.SlackClient(egress.SlackConfig{AllowLoopback: true, Timeout: 2 * timeout})
 	tb.Cleanup(inner.CloseIdleConnections)
 	calls.inner = inner
-	c, err := webapi.New(webapi.Config{Token: wire.Secret(stationSecrets("BOT")), APIURL: apiURL, HTTP: calls, Timeout: 9 * time.Second, Logger: quiet()})
+	c, err := webapi.New(webapi.Config{Token: wire.Secret(stationSecrets("BOT")), APIURL: apiURL, HTTP: calls, Timeout: timeout, Logger: quiet()})
 	require.NoError(tb, err)
 	return c
 }
@@ -160,7 +160,7 @@ func newClient(tb testing.TB, apiURL string, calls *tape) *webapi.Client {
 // senderConfig is one that is quick, and knows no limits.
 func (s *station) senderConfig() notify.SenderConfig {
 	return notify.SenderConfig{
-		Store: s.store, Client: newClient(s.tb, s.space.APIURL(), s.calls), Content: s.planner, Limits: notify.Limits{Off: true}, Now: wallClock, Logger: quiet(),
+		Store: s.store, Client: newClient(s.tb, s.space.APIURL(), s.calls, 9*time.Second), Content: s.planner, Limits: notify.Limits{Off: true}, Now: wallClock, Logger: quiet(),
 		Settle: 300 * time.Millisecond, Poll: 20 * time.Millisecond, Pause: 50 * time.Millisecond, LongestPause: 200 * time.Millisecond,
 	}
 }

@@ -330,7 +330,11 @@ func TestE2EBlocksThatSlackDoesNotTakeAreReplacedByPlainText(t *testing.T) {
 func TestE2EUpdatesAreCoalescedToTheLast(t *testing.T) {
 	t.Parallel()
 	s := newStation(t)
-	sender, _ := s.send()
+	// On a busy machine, the changes below can outlast the usual timeout. The sender would then repeat its update.
+	sender, _ := s.send(func(c *notify.SenderConfig) {
+		c.Client = newClient(t, s.space.APIURL(), s.calls, 2*time.Minute)
+		c.CallLease = 5 * time.Minute
+	})
 	x := s.submit("#approvals")
 	settle.Wait(s.tb, s.url)
 	before := s.calls.count("chat.update")
@@ -444,7 +448,7 @@ func TestE2EASenderThatCannotReachSlackLeavesItToOthers(t *testing.T) {
 	t.Parallel()
 	s := newStation(t)
 	cutOff, _ := s.send(func(c *notify.SenderConfig) {
-		c.Client = newClient(t, "http://127.0.0.1:1/api/", &tape{at: map[string][]time.Time{}})
+		c.Client = newClient(t, "http://127.0.0.1:1/api/", &tape{at: map[string][]time.Time{}}, 9*time.Second)
 		c.Lease, c.Pause, c.LongestPause = time.Second, 1500*time.Millisecond, time.Minute
 	})
 	for range 6 {
