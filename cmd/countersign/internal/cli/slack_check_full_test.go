@@ -100,7 +100,7 @@ func TestE2EFullSlackCheckNamesWhatIsBroken(t *testing.T) {
 	}
 }
 
-func TestE2EFullSlackCheckRefusesAnOlderProcess(t *testing.T) {
+func TestE2EFullSlackCheckRefusesAProcessWithoutSlack(t *testing.T) {
 	t.Parallel()
 	c := serveForCheck(t, emulator.Config{})
 	_, err := dbtest.PoolOf(t, c.database).Exec(t.Context(), `INSERT INTO processes (id, host, pid, version, works, config, seen_at)
@@ -108,7 +108,7 @@ func TestE2EFullSlackCheckRefusesAnOlderProcess(t *testing.T) {
 	require.NoError(t, err)
 	r := c.launch(t, "slack", "check", "--full")
 	require.Equal(t, exitFailed, r.end(t, commandLimit), r.stdout)
-	require.Contains(t, r.stdout.String(), "process 7 on web-2 (version 0.8.0) is older")
+	require.Contains(t, r.stdout.String(), "process 7 on web-2 (version 0.8.0) runs without Slack")
 	require.Empty(t, c.slack.Messages("C01BILLING"))
 
 	r = c.launch(t, "slack", "check")
