@@ -1,5 +1,5 @@
 -- Everything belongs to a role that nobody logs in as. Who migrates is a member of it; what
--- a step makes is handed to it when the last one is done (pg.Migrate).
+-- a step makes is handed to it when the last one is done (db.Migrate).
 DO $$
 BEGIN
     IF to_regrole('countersign_owner') IS NULL THEN
