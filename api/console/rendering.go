@@ -42,7 +42,8 @@ func (v *visit) showRendering() error {
 	if err != nil {
 		return err
 	}
-	if page.Withheld = v.config.WithholdsPreview(v.name, t); page.Withheld {
+	page.Withheld = v.config.WithholdsPreview(v.name, t)
+	if page.Withheld {
 		return v.render(http.StatusOK, "rendering", page)
 	}
 	if err := v.recordView(t); err != nil {

@@ -72,7 +72,8 @@ func (e Export) WriteCSV(ctx context.Context, w http.ResponseWriter, authorize f
 			row := NewRow(t, r.Config, e.Now, e.Store.SetBack())
 			out.Add(row.csv() + reportCells(row.Facts.Report, e.Reports) + row.effectCells() + "\r\n")
 		}
-		if r.From = page.Next; r.From == (tickets.Cursor{}) {
+		r.From = page.Next
+		if r.From == (tickets.Cursor{}) {
 			return out.Flush()
 		}
 	}

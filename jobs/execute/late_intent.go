@@ -127,8 +127,8 @@ var refusalProblems = map[approvals.Code]string{
 func (x *Execution) refusedOutcome(ctx context.Context) approvals.Outcome {
 	x.e.Log.WarnContext(ctx, "a delayed call is not sent", slog.String("ticket_id", x.id), slog.Any("error", x.err))
 	// An unchecked database may be a restored one. Another worker may have repeated an idempotent call in the lost time.
-	unchecked := errors.Is(x.err, tickets.ErrLogUnchecked)
-	if errors.Is(x.err, execution.ErrLogHeld) || unchecked && x.ticket.Plan.Idempotent {
+	mayBeRepeated := errors.Is(x.err, tickets.ErrLogUnchecked) && x.ticket.Plan.Idempotent
+	if errors.Is(x.err, execution.ErrLogHeld) || mayBeRepeated {
 		const detail = "the database may have been restored to an earlier state; the call may have been sent since, and is not sent again"
 		return approvals.Outcome{Kind: approvals.Unknown, Problem: &approvals.Problem{Code: outcome.TraceLost, Detail: detail}}
 	}
