@@ -3,6 +3,7 @@ package slack_test
 import (
 	"context"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -15,6 +16,7 @@ import (
 	"countersign/approvals"
 	"countersign/db/dbtest"
 	"countersign/db/slackstate"
+	"countersign/db/tickets"
 	"countersign/internal/slack/render"
 	"countersign/slack/emulator"
 )
@@ -32,7 +34,7 @@ func (o *fixture) outage(t *testing.T) (restore func()) {
 	require.NoError(t, err, "end all sessions")
 	return func() {
 		allow("true")
-		o.pool.Reset() // on an ended session, the search for the same call would fail, and a click would only open a fresh screen
+		o.pool.Reset()
 	}
 }
 
@@ -54,8 +56,17 @@ func TestE2EDatabaseOutageFailsClickCleanly(t *testing.T) {
 	dbtest.Eventually(t, "the database is back", func() bool { return o.store.Ready(t.Context()) == nil })
 	o.trail(t, c.ticket)
 	require.Zero(t, o.finishAll(t), "a request that was not stored is not finished later")
-	dbtest.Eventually(t, "a click is taken again", func() bool { return o.click(t, bo, c, render.ActionApprove).Warning == "" })
-	o.trail(t, c.ticket, approvals.EventDecided, approvals.EventApproved)
+	// The search for the same call can still fail. That click opens the full view, and decides nothing.
+	dbtest.Eventually(t, "a click approves again", func() bool {
+		o.click(t, bo, c, render.ActionApprove)
+		ticket, err := o.store.Ticket(t.Context(), tickets.Ref{ID: c.ticket})
+		return err == nil && ticket.State == approvals.Approved
+	})
+	want := []approvals.EventType{approvals.EventDecided, approvals.EventApproved}
+	if len(o.ticket(t, c.ticket).Viewers) > 0 {
+		want = slices.Insert(want, 0, approvals.EventViewed)
+	}
+	o.trail(t, c.ticket, want...)
 }
 
 // locked locks a ticket as a slow transaction would, so a click is stored but not decided.

@@ -212,6 +212,11 @@ func setupIn(t *testing.T, install emulator.Config, change ...func(*slack.Config
 		emu:    emulator.New(install),
 		outbox: &dbtest.Outbox{}, pool: dbtest.Pool(t), logs: &logBuffer{}, clock: &clock{}, change: change,
 	}
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(o.logs.String())
+		}
+	})
 	workspace := httptest.NewServer(o.emu)
 	t.Cleanup(workspace.Close)
 	t.Cleanup(o.emu.Close)
