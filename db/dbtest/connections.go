@@ -22,6 +22,10 @@ const (
 	clusterConnections = 3*packageConnections + 20
 )
 
+// ServiceConnections is how many connections a test's service opens at most, as on a small server. Postgres fills its
+// caches and plans each statement again for every connection, which is a large part of what a short test costs.
+const ServiceConnections = 16
+
 // limitParallel keeps the flag -parallel of go test, whose default is the number of processors, between 2 and maxParallel.
 func limitParallel() error {
 	flag.Parse()

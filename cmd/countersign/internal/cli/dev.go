@@ -51,6 +51,6 @@ func (c devCmd) Run(env environment) error {
 	}
 	return dev.Run(env.ctx, dev.Options{
 		Port: c.Port, Dir: c.Dir, Fresh: c.Fresh, JSON: c.JSON, Upstream: c.Upstream, Callback: c.Callback,
-		Version: env.version, Getenv: env.getenv, Stdout: env.stdout, Now: env.now, Log: log,
+		Version: env.version, Getenv: env.getenv, Stdout: env.stdout, Now: env.now, Log: log, MostConnections: env.mostConnections,
 	})
 }

@@ -84,6 +84,8 @@ type environment struct {
 	// sharesProcess is set by tests, which run many commands in one process. The command then leaves the default logger
 	// and the garbage collector alone.
 	sharesProcess bool
+	// mostConnections is service.Config.MostConnections.
+	mostConnections int
 	// hangup, if set, takes the place of SIGHUP, which would reach every test's service.
 	hangup chan os.Signal
 }

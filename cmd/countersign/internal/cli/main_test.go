@@ -108,7 +108,7 @@ func launchWith(t *testing.T, env map[string]string, stdin io.Reader, args ...st
 		defer close(r.done)
 		r.code = environment{
 			ctx: ctx, version: testVersion, getenv: getenv,
-			stdin: stdin, stdout: r.stdout, stderr: r.stderr, sharesProcess: true, hangup: r.hangup,
+			stdin: stdin, stdout: r.stdout, stderr: r.stderr, sharesProcess: true, hangup: r.hangup, mostConnections: dbtest.ServiceConnections,
 		}.run(args)
 	}()
 	t.Cleanup(func() { stop(); r.end(t, startLimit) })

@@ -127,6 +127,7 @@ func (c serveCmd) Run(env environment) (err error) {
 		ReadURL: cmp.Or(config.Database.ReadURL.Reveal(), env.getenv("READ_DATABASE_URL")),
 		Box:     box, DataDir: data.Dir, AuditKeys: auditKeys, Listener: listener, Now: env.now, Getenv: env.getenv, Log: log,
 		Workers: c.Workers, Version: env.version, SlackHTTP: service.SlackHTTPClient(config.Slack), Hangup: env.hangup, NotifySocket: notifySocket,
+		MostConnections: env.mostConnections,
 	})
 	if err != nil {
 		return err

@@ -56,6 +56,8 @@ type Options struct {
 	Stdout   io.Writer
 	Now      func() time.Time
 	Log      *slog.Logger
+	// MostConnections is service.Config.MostConnections.
+	MostConnections int
 }
 
 // Run starts the demo and runs it until ctx ends.
@@ -112,7 +114,7 @@ func Run(ctx context.Context, o Options) (err error) {
 		Policy: config, Loaded: config, Source: from, Reloaded: out.policy, Rejected: out.rejections(),
 		DatabaseURL: data.URL, DatabaseDone: data.Done, Box: box, DataDir: p.dir, AuditKeys: auditKeys,
 		Listener: p.listener, Workers: true, DemoLogin: true, ConsoleURL: p.addresses.Console,
-		Now: o.Now, Getenv: o.Getenv, Log: o.Log, Version: o.Version,
+		Now: o.Now, Getenv: o.Getenv, Log: o.Log, Version: o.Version, MostConnections: o.MostConnections,
 		SlackHTTP: egress.SlackClient(egress.SlackConfig{AllowLoopback: true}),
 	})
 	if err != nil {

@@ -189,7 +189,7 @@ func (w *world) serve(t *testing.T, path string, listener net.Listener, main boo
 	settings := service.Config{
 		Policy: config, Loaded: config, Source: source,
 		DatabaseURL: w.database, Box: dbtest.Box(t), AuditKeys: w.keys, Listener: listener, Workers: main, DemoLogin: true,
-		SlackHTTP: service.SlackHTTPClient(config.Slack), TuneSender: hurry, Getenv: source.Getenv,
+		SlackHTTP: service.SlackHTTPClient(config.Slack), TuneSender: hurry, Getenv: source.Getenv, MostConnections: dbtest.ServiceConnections,
 		Now: now, Log: slog.New(slog.NewTextHandler(t.Output(), &slog.HandlerOptions{Level: slog.LevelError})),
 	}
 	if w.log != nil {

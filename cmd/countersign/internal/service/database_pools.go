@@ -32,6 +32,9 @@ func (s *Service) planConnections(ctx context.Context) error {
 		return fmt.Errorf("connect to the database: %w", err)
 	}
 	limit := ConnectionLimit(s.cfg.Policy, supply)
+	if s.cfg.MostConnections > 0 && s.cfg.Policy.Database.MaxConnections == 0 {
+		limit = min(limit, s.cfg.MostConnections)
+	}
 	if free := supply.Limit - supply.Ours - supply.Others; limit > free {
 		s.cfg.Log.WarnContext(ctx, "the database has fewer free connections than this process may open: "+
 			"lower database.max_connections, or raise the server's limit",

@@ -67,6 +67,8 @@ type Config struct {
 	DemoLogin bool
 	// TuneSender, if set, changes the limits and pauses of the Slack sender. Only tests set it.
 	TuneSender func(*notify.SenderConfig)
+	// MostConnections, if set, lowers the default of database.max_connections. Only tests set it.
+	MostConnections int
 	// Workers is false for a process that only serves HTTP.
 	Workers bool
 	Now     func() time.Time
