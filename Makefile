@@ -28,20 +28,22 @@ LONG := ^TestE2E
 # These long tests repeat a check in volume, or for other systems and versions of Postgres. make release-check runs them.
 HEAVY := BrowserEveryPageFitsEveryWidth AlertsMatchTheLogsOfRandomUpstreams \
 	TamperingWithEveryColumnBehindAView AnyTicketRendersWithinTheLimitsAndSlackTakesIt CallOf400PagesCanBeApproved \
-	TenThousandReplaysDoNothing BatchOf500TakesOnePost LargeWorkspace ViewingTheCallChangesNothingElse \
+	BacklogOf500AfterAnOutage TenThousandReplaysDoNothing BatchOf500TakesOnePost LargeWorkspace ViewingTheCallChangesNothingElse \
 	ProgramTypeChecksForEveryReleasedSystem ProductionPage RecoveryPageUndoesAnUpgrade CheckedBackupRestoresElsewhere
 HEAVY_PATTERN := $(LONG)($(subst $() ,|,$(HEAVY)))$$
 LONG_light := -skip '$(HEAVY_PATTERN)'
 LONG_heavy := -run '$(HEAVY_PATTERN)'
-# The tests of jobs and notify mostly wait for timers. They start first, beside the busy ones of cli.
-WAITING_FIRST := sed -E 's,^countersign/(jobs|cmd/countersign/internal/cli|jobs/notify)$$, &,' | LC_ALL=C sort
+# The packages that take longest start first, so that none of them runs alone at the end.
+LONGEST_FIRST := sed -E 's,^countersign/(cmd/countersign/internal/(cli|screens)|db|jobs|jobs/notify|test/(sdktest|smoke))$$, &,' | LC_ALL=C sort
+# Many tests wait for timers or Postgres, so more packages run at once than there are processors.
+PACKAGES_AT_ONCE := -p $$(($$(getconf _NPROCESSORS_ONLN) + 1))
 # Go links every test binary again in each run, unless -o keeps it. Packages with tests therefore need different names.
 KEEP_BINARIES := -o bin/tests/ -ldflags '-s -w'
 TESTED = $$(go list -e -f '{{if or .TestGoFiles .XTestGoFiles .Error}}{{.ImportPath}}{{end}}' $(PKGS))
 
 .PHONY: help postgres dev test test-long test-race test-postgres-14 test-seeds test-contract test-install test-deploy test-upgrade-page test-servers test-examples \
 	test-screens test-conformance test-openapi smoke recording lint lint-tagged lint-contract lint-examples check-generated generate reference schema compat \
-	races faults histories simulate crashpoints crash tamper bench bench-drift overload install release release-check publish
+	races faults histories simulate crashpoints crash last-release few-crashes tamper bench bench-drift overload install release release-check publish
 
 help:
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -55,12 +57,11 @@ dev: postgres ## Run the service with a database, a Slack emulator and a demo AP
 	@GOGC=400 go build -o $(DEV_BINARY) ./cmd/countersign # go run reports Ctrl-C as a failure
 	@$(DEV_BINARY) dev $(ARGS)
 
-# Many tests wait for timers or Postgres, so more of them run at once than there are processors.
 # GOGC trades memory for time. Go's test cache does not notice another server in TEST_DATABASE_URL, so that turns it off.
 test: postgres ## Run the tests; needs only Go and Postgres
 	@echo "Compiling the tests and starting Postgres. The first time, this takes several minutes."
 	@GOGC=400 RAPID_SEED=1 $(GO_TEST_LIVE) $(KEEP_BINARIES) $(if $(TEST_DATABASE_URL),-count 1) \
-		-p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) -timeout 15m -skip '$(LONG)' $(ARGS) $(TESTED)
+		$(PACKAGES_AT_ONCE) -timeout 15m -skip '$(LONG)' $(ARGS) $(TESTED)
 
 test-long: postgres ## Run the slow tests, and those with a browser or Node.js; ONLY=light or ONLY=heavy runs a part
 	@scripts/ensure-chromium
@@ -68,8 +69,8 @@ test-long: postgres ## Run the slow tests, and those with a browser or Node.js; 
 	@scripts/ensure-tools pgbouncer nginx git python3
 	@scripts/ensure-postgres-versions
 	@scripts/ensure-sdks
-	@GOGC=400 RAPID_SEED=1 $(GO_TEST) $(KEEP_BINARIES) -count 1 -parallel 4 -timeout 40m -run '$(LONG)' $(LONG_$(ONLY)) $(ARGS) \
-		$$(echo "$(TESTED)" | $(WAITING_FIRST))
+	@GOGC=400 RAPID_SEED=1 $(GO_TEST) $(KEEP_BINARIES) -count 1 $(PACKAGES_AT_ONCE) -parallel 4 -timeout 40m -run '$(LONG)' $(LONG_$(ONLY)) $(ARGS) \
+		$$(echo "$(TESTED)" | $(LONGEST_FIRST))
 
 # The packages that send, store and serve calls.
 RACE_PKGS := ./api ./api/gate ./api/mcp ./api/proxy ./db ./internal/concurrency/... ./internal/egress \
@@ -184,6 +185,12 @@ CRASH := go build -o bin/crash ./test/crash && bin/crash
 
 crash: postgres ## Inject faults under load, CYCLES=100 times
 	@$(CRASH) -cycles $(or $(CYCLES),100) -seed $(or $(SEED),0) $(ARGS)
+
+last-release:
+	@scripts/steps 'compat ONLY=last'
+
+few-crashes:
+	@scripts/steps crashpoints 'crash CYCLES=5 ARGS="-faults kill"' 'crash CYCLES=1 ARGS="-faults failover -tickets 12"'
 
 tamper: postgres ## Check that changes to the audit log are detected, N=1000 times
 	TAMPER=$(or $(N),1000) go test -vet=off -timeout 600m -count 1 -v -run TestE2ETampering ./audit

@@ -70,7 +70,18 @@ func TestE2ERateLimitsLoseAndDuplicateNoMessage(t *testing.T) {
 
 func TestE2EOutdatedMessagesAreDroppedAfterAnOutage(t *testing.T) {
 	t.Parallel()
-	const before, during, scale = 40, 500, 20
+	checkBacklogAfterAnOutage(t, 125)
+}
+
+func TestE2EBacklogOf500AfterAnOutage(t *testing.T) {
+	t.Parallel()
+	checkBacklogAfterAnOutage(t, 500)
+}
+
+// checkBacklogAfterAnOutage opens some tickets while Slack is down.
+func checkBacklogAfterAnOutage(t *testing.T, during int) {
+	t.Helper()
+	const before, scale = 40, 20
 	s := newStation(t)
 	sender, _ := s.send(func(c *notify.SenderConfig) { c.Limits = notify.Limits{Scale: scale} })
 	shown := s.crowd(before)
