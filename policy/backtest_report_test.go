@@ -11,11 +11,12 @@ import (
 
 	"countersign/approvals"
 	"countersign/policy"
+	"countersign/policy/backtest"
 )
 
 // posted returns the report on calls to some paths, an hour apart, which were made under one policy and are evaluated
 // with another.
-func posted(t *testing.T, old, candidate *policy.Config, paths ...string) policy.BacktestReport {
+func posted(t *testing.T, old, candidate *policy.Config, paths ...string) backtest.Report {
 	t.Helper()
 	r, b := &recorder{t: t, old: old}, policy.NewBacktest(policy.BacktestConfig{Candidate: candidate})
 	for _, path := range paths {
@@ -70,9 +71,9 @@ func TestBacktestCountsStagesThatDependOnOnePerson(t *testing.T) {
 	t.Parallel()
 	c := backtestPolicy(t, "- {name: r, match: {}, distinct: stage, stages: ["+numbered(2, "{name: s#, need: [{from: [eva], approvals: 1}]}")+
 		", {name: last, need: [{from: [oncall], approvals: 1}]}]}\n")
-	require.Equal(t, []policy.Workload{{Person: "eva", AtLeast: 2, AtMost: 3, Share: 2.5}, {Person: "dora", AtMost: 1, Share: 0.5}}, posted(t, c, c, "/").Approvals)
+	require.Equal(t, []backtest.Workload{{Person: "eva", AtLeast: 2, AtMost: 3, Share: 2.5}, {Person: "dora", AtMost: 1, Share: 0.5}}, posted(t, c, c, "/").Approvals)
 	c = backtestPolicy(t, "- {name: r, match: {}, stages: [{name: s, need: [{from: [bo], approvals: 1}, {from: [oncall], approvals: 1}]}]}\n")
-	require.Equal(t, []policy.Workload{
+	require.Equal(t, []backtest.Workload{
 		{Person: "bo", AtLeast: 1, AtMost: 1, Share: 1}, {Person: "dora", AtMost: 1, Share: 0.5}, {Person: "eva", AtMost: 1, Share: 0.5},
 	}, posted(t, c, c, "/").Approvals)
 }

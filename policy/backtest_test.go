@@ -10,6 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/policy"
+	"countersign/policy/backtest"
 )
 
 // backtestPolicy has three of security, of whom ana owns the bot, and two on call.
@@ -52,10 +53,10 @@ type recorder struct {
 	n   int
 }
 
-func (r *recorder) call(method, path string, state approvals.State, decisions ...approvals.Decision) policy.Recorded {
+func (r *recorder) call(method, path string, state approvals.State, decisions ...approvals.Decision) backtest.Recorded {
 	r.t.Helper()
 	r.n++
-	out := policy.Recorded{
+	out := backtest.Recorded{
 		TicketID: fmt.Sprintf("tkt_%026d", r.n), CreatedAt: noon.Add(time.Duration(r.n) * time.Hour), Caller: "bot",
 		Call: approvals.Call{Upstream: "billing", Method: method, Path: path}, State: state,
 	}
@@ -73,7 +74,7 @@ func yes(person string) approvals.Decision {
 	return approvals.Decision{Person: person, Verdict: approvals.Approve}
 }
 
-func replay(t *testing.T, rules string, calls func(r *recorder) []policy.Recorded) policy.BacktestReport {
+func replay(t *testing.T, rules string, calls func(r *recorder) []backtest.Recorded) backtest.Report {
 	t.Helper()
 	b := policy.NewBacktest(policy.BacktestConfig{Candidate: backtestPolicy(t, rules)})
 	for _, c := range calls(&recorder{t: t, old: backtestPolicy(t, oldRules)}) {
@@ -84,8 +85,8 @@ func replay(t *testing.T, rules string, calls func(r *recorder) []policy.Recorde
 
 func TestBacktestOfTheSamePolicyFindsNoChange(t *testing.T) {
 	t.Parallel()
-	got := replay(t, oldRules, func(r *recorder) []policy.Recorded {
-		return []policy.Recorded{
+	got := replay(t, oldRules, func(r *recorder) []backtest.Recorded {
+		return []backtest.Recorded{
 			r.call("GET", "/a", approvals.Succeeded), r.call("POST", "/b", approvals.Succeeded, yes("bo")),
 			r.call("PUT", "/c", approvals.Denied),
 		}
@@ -93,7 +94,7 @@ func TestBacktestOfTheSamePolicyFindsNoChange(t *testing.T) {
 	require.Equal(t, 3, got.Calls)
 	require.Equal(t, 3, got.Same)
 	require.Empty(t, got.Changes)
-	require.Equal(t, policy.Votes{Approved: 1, Enough: 1, Examples: []string{}}, got.Votes)
+	require.Equal(t, backtest.Votes{Approved: 1, Enough: 1, Examples: []string{}}, got.Votes)
 	require.Equal(t, []string{"remove"}, got.Unreached)
 	require.Equal(t, noon.Add(time.Hour), got.Earliest)
 	require.Equal(t, noon.Add(3*time.Hour), got.Latest)
@@ -101,8 +102,8 @@ func TestBacktestOfTheSamePolicyFindsNoChange(t *testing.T) {
 
 func TestBacktestGroupsVerdictsThatChangeByRules(t *testing.T) {
 	t.Parallel()
-	got := replay(t, newRules, func(r *recorder) []policy.Recorded {
-		out := []policy.Recorded{r.call("GET", "/a", approvals.Succeeded), r.call("POST", "/b", approvals.Succeeded, yes("bo"))}
+	got := replay(t, newRules, func(r *recorder) []backtest.Recorded {
+		out := []backtest.Recorded{r.call("GET", "/a", approvals.Succeeded), r.call("POST", "/b", approvals.Succeeded, yes("bo"))}
 		for range 5 {
 			out = append(out, r.call("GET", "/exports", approvals.Succeeded))
 		}
@@ -111,38 +112,38 @@ func TestBacktestGroupsVerdictsThatChangeByRules(t *testing.T) {
 	})
 	require.Equal(t, 9, got.Calls)
 	require.Equal(t, 1, got.Same, "a rule of another name that says the same is no change")
-	require.Equal(t, []policy.Change{
+	require.Equal(t, []backtest.Change{
 		{
-			Before: policy.Demand{Action: "approve", Rule: "remove", Approvals: 2}, After: policy.Demand{Action: "allow", Rule: "remove"},
-			Direction: policy.Looser, Calls: 1, Examples: []string{"tkt_00000000000000000000000008"},
+			Before: backtest.Demand{Action: "approve", Rule: "remove", Approvals: 2}, After: backtest.Demand{Action: "allow", Rule: "remove"},
+			Direction: backtest.Looser, Calls: 1, Examples: []string{"tkt_00000000000000000000000008"},
 		},
 		{
-			Before: policy.Demand{Action: "approve", Rule: "write", Approvals: 1}, After: policy.Demand{Action: "approve", Rule: "write", Approvals: 1},
-			Direction: policy.Different, Calls: 1, Sent: 1, Examples: []string{"tkt_00000000000000000000000002"},
+			Before: backtest.Demand{Action: "approve", Rule: "write", Approvals: 1}, After: backtest.Demand{Action: "approve", Rule: "write", Approvals: 1},
+			Direction: backtest.Different, Calls: 1, Sent: 1, Examples: []string{"tkt_00000000000000000000000002"},
 		},
 		{
-			Before: policy.Demand{Action: "allow", Rule: "read"}, After: policy.Demand{Action: "approve", Rule: "exports", Approvals: 1},
-			Direction: policy.Stricter, Calls: 5, Sent: 5,
+			Before: backtest.Demand{Action: "allow", Rule: "read"}, After: backtest.Demand{Action: "approve", Rule: "exports", Approvals: 1},
+			Direction: backtest.Stricter, Calls: 5, Sent: 5,
 			Examples: []string{"tkt_00000000000000000000000003", "tkt_00000000000000000000000004", "tkt_00000000000000000000000005"},
 		},
 		{
-			Before: policy.Demand{Action: "approve", Rule: "remove", Approvals: 2}, After: policy.Demand{Action: "deny"},
-			Direction: policy.Stricter, Calls: 1, Sent: 1, Examples: []string{"tkt_00000000000000000000000009"},
+			Before: backtest.Demand{Action: "approve", Rule: "remove", Approvals: 2}, After: backtest.Demand{Action: "deny"},
+			Direction: backtest.Stricter, Calls: 1, Sent: 1, Examples: []string{"tkt_00000000000000000000000009"},
 		},
 	}, got.Changes)
 	require.Equal(t, []string{"never"}, got.Unreached)
-	require.Equal(t, policy.Votes{Approved: 1, Examples: []string{"tkt_00000000000000000000000002"}}, got.Votes, "bo may not approve it any more")
+	require.Equal(t, backtest.Votes{Approved: 1, Examples: []string{"tkt_00000000000000000000000002"}}, got.Votes, "bo may not approve it any more")
 }
 
 func TestBacktestBoundsTheApprovalsOfEachPerson(t *testing.T) {
 	t.Parallel()
-	got := replay(t, oldRules, func(r *recorder) []policy.Recorded {
-		return []policy.Recorded{
+	got := replay(t, oldRules, func(r *recorder) []backtest.Recorded {
+		return []backtest.Recorded{
 			r.call("POST", "/b", approvals.Succeeded, yes("bo")), r.call("POST", "/b", approvals.Expired),
 			r.call("DELETE", "/c", approvals.Succeeded, yes("bo"), yes("chen")),
 		}
 	})
-	require.Equal(t, []policy.Workload{ // of security, ana owns the bot
+	require.Equal(t, []backtest.Workload{ // of security, ana owns the bot
 		{Person: "bo", AtLeast: 1, AtMost: 3, Share: 2, Gave: 2},
 		{Person: "chen", AtLeast: 1, AtMost: 3, Share: 2, Gave: 1},
 	}, got.Approvals)
@@ -156,8 +157,10 @@ func TestBacktestCountsOncePerStageWhereTheRuleSaysSo(t *testing.T) {
     stages:
       - {name: one, need: [{from: [dora], approvals: 1}]}
       - {name: two, need: [{from: [security, oncall], approvals: 3}]}
-`, func(r *recorder) []policy.Recorded { return []policy.Recorded{r.call("POST", "/b", approvals.Pending)} })
-	byName := make(map[string]policy.Workload)
+`, func(r *recorder) []backtest.Recorded {
+		return []backtest.Recorded{r.call("POST", "/b", approvals.Pending)}
+	})
+	byName := make(map[string]backtest.Workload)
 	for _, l := range got.Approvals {
 		byName[l.Person] = l
 	}
@@ -171,10 +174,10 @@ func TestBacktestNamesCallsThatNobodyCouldApprove(t *testing.T) {
 	t.Parallel()
 	got := replay(t, `
   - {name: all, match: {upstream: billing}, stages: [{name: one, need: [{from: [security], approvals: 2}]}]}
-`, func(r *recorder) []policy.Recorded {
+`, func(r *recorder) []backtest.Recorded {
 		forBo := r.call("POST", "/b", approvals.Succeeded, yes("chen"))
 		forBo.OnBehalfOf = "bo"
-		return []policy.Recorded{forBo, r.call("POST", "/b", approvals.Pending)}
+		return []backtest.Recorded{forBo, r.call("POST", "/b", approvals.Pending)}
 	})
 	require.Len(t, got.Impossible, 1)
 	require.Equal(t, "all", got.Impossible[0].Rule)
@@ -207,18 +210,18 @@ func TestBacktestNoticesThatAGroupHasOtherMembers(t *testing.T) {
 	b.Add(r.call("POST", "/b", approvals.Pending))
 	report := b.Report()
 	require.Len(t, report.Changes, 1)
-	require.Equal(t, policy.Different, report.Changes[0].Direction)
+	require.Equal(t, backtest.Different, report.Changes[0].Direction)
 }
 
 func TestBacktestOfACallerWhoIsGoneDenies(t *testing.T) {
 	t.Parallel()
-	got := replay(t, oldRules, func(r *recorder) []policy.Recorded {
+	got := replay(t, oldRules, func(r *recorder) []backtest.Recorded {
 		gone := r.call("GET", "/a", approvals.Succeeded)
 		gone.Caller = "former-bot"
-		return []policy.Recorded{gone}
+		return []backtest.Recorded{gone}
 	})
 	require.Len(t, got.Changes, 1)
-	require.Equal(t, policy.Demand{Action: approvals.ActionDeny}, got.Changes[0].After)
+	require.Equal(t, backtest.Demand{Action: approvals.ActionDeny}, got.Changes[0].After)
 }
 
 func TestBacktestReportIsJSONWithoutNulls(t *testing.T) {

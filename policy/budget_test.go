@@ -10,6 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/policy"
+	"countersign/policy/backtest"
 )
 
 const askRule = `{name: ask, match: {path: "/customers/{id}"}, stages: [{name: s, need: [{from: [bo], approvals: 1}]}]}`
@@ -124,7 +125,7 @@ func TestBacktestCountsBudgetsInOrder(t *testing.T) {
 		Candidate: ruled(t, budgetRule("small", dailySum), askRule), Current: ruled(t, "{name: all, action: allow, match: {}}"),
 	})
 	for _, hour := range []int{25, 24, 2, 1, 0} { // latest first, as the store returns them
-		test.Add(policy.Recorded{TicketID: fmt.Sprint(hour), Caller: "bot", CreatedAt: noon.Add(time.Duration(hour) * time.Hour), Call: amountCall("2500")})
+		test.Add(backtest.Recorded{TicketID: fmt.Sprint(hour), Caller: "bot", CreatedAt: noon.Add(time.Duration(hour) * time.Hour), Call: amountCall("2500")})
 	}
 	report := test.Report()
 	require.Equal(t, []int{5, 4}, []int{report.Calls, report.Same})
@@ -192,6 +193,6 @@ func TestExplainAndBacktestGiveAFormNoBudgetAndNoGrant(t *testing.T) {
 	plan := c.Plan(caller, "ana", call, noon)
 	plan.RequesterProof, plan.Grants = approvals.OwnRequest("ana", "refund"), nil
 	test := policy.NewBacktest(policy.BacktestConfig{Candidate: c})
-	test.Add(policy.Recorded{TicketID: "1", Caller: "backoffice", OnBehalfOf: "ana", CreatedAt: noon, Call: call, Plan: plan})
+	test.Add(backtest.Recorded{TicketID: "1", Caller: "backoffice", OnBehalfOf: "ana", CreatedAt: noon, Call: call, Plan: plan})
 	require.Equal(t, 1, test.Report().Same)
 }

@@ -21,32 +21,12 @@ var FixtureTime = time.Date(2030, time.January, 7, 12, 0, 0, 0, time.UTC)
 type Fixture struct {
 	// Name is the file's path as it was given.
 	Name  string
-	Cases []Case
+	Cases []fixtures.Case
 	// UserGroups maps Slack user group IDs to the names of their members, for all cases.
 	UserGroups map[string][]string
 
 	text string // as read, for Update
 }
-
-// Case is a call and what the policy is expected to decide. Its names are looked up when it runs,
-// so it belongs to no configuration. Its fields are:
-//   - Name, Line: its name and its first line in the file.
-//   - Caller, OnBehalfOf, Call: the submission.
-//   - Form, Fields: the form that builds the call instead, and what is entered in it.
-//   - At: the submission time, [FixtureTime] by default.
-//   - Decisions: the [CaseDecision] values to apply to the ticket, in order.
-//   - UserGroups: members of Slack user groups. They replace the fixture's for the same group.
-//   - BudgetUsed: what the caller has already used of each rule's budget.
-type Case = fixtures.Case
-
-// CaseDecision is a Person's Verdict and Comment on the ticket of a [Case]. After is the time since
-// submission; timers that are due by then fire first. Refused is the expected error code, or "" if
-// the decision should be accepted.
-type CaseDecision = fixtures.CaseDecision
-
-// Difference is an expectation that a [Case] did not meet: its Field, such as "stages[0].need", its
-// Line, and the Want and Got values as text.
-type Difference = fixtures.Difference
 
 // LoadFixture reads a fixture file. The error is [Problems] if the content is invalid, and wraps the cause if the file
 // cannot be read.
@@ -100,7 +80,7 @@ type CaseResult struct {
 	Rule   string           `json:"rule"`
 	Action approvals.Action `json:"action"`
 	// Differences are the expectations that were not met.
-	Differences []Difference `json:"differences,omitempty"`
+	Differences []fixtures.Difference `json:"differences,omitempty"`
 	// Walk lists the rules that were evaluated. It is set only if the case failed.
 	Walk []Step `json:"walk,omitempty"`
 
@@ -117,7 +97,7 @@ func (f Fixture) Run(c *Config) []CaseResult {
 	return out
 }
 
-func (f Fixture) run(c *Config, one Case) CaseResult {
+func (f Fixture) run(c *Config, one fixtures.Case) CaseResult {
 	groups := maps.Clone(f.UserGroups)
 	if groups == nil {
 		groups = make(map[string][]string)
@@ -127,8 +107,8 @@ func (f Fixture) run(c *Config, one Case) CaseResult {
 	c = c.withGroupMembers(groups)
 	withUse, err := c.WithBudgetsUsed(one.BudgetUsed)
 	if err != nil {
-		wrong := Difference{Field: "budget_used", Line: one.Line, Want: "an amount for each rule with a budget", Got: err.Error()}
-		return CaseResult{File: f.Name, Line: one.Line, Name: one.Name, Differences: []Difference{wrong}}
+		wrong := fixtures.Difference{Field: "budget_used", Line: one.Line, Want: "an amount for each rule with a budget", Got: err.Error()}
+		return CaseResult{File: f.Name, Line: one.Line, Name: one.Name, Differences: []fixtures.Difference{wrong}}
 	}
 	c = withUse
 	o := c.outcomeOf(&one)
@@ -168,7 +148,7 @@ func (c *Config) Untested(results []CaseResult) []string {
 // uncertain, such as a text of several lines. If the result would not make the same calls, it
 // replaces nothing.
 func (f Fixture) Update(c *Config, results []CaseResult) (text []byte, replaced int) {
-	var differences []Difference
+	var differences []fixtures.Difference
 	for _, r := range results {
 		differences = append(differences, r.Differences...)
 	}

@@ -6,7 +6,7 @@ import (
 )
 
 // submitSimilar submits the later calls of a case, after its decisions.
-func (c *Config) submitSimilar(o *fixtures.Outcome, one Case) {
+func (c *Config) submitSimilar(o *fixtures.Outcome, one fixtures.Case) {
 	for _, call := range one.Similar {
 		caller, known := c.Caller(call.Caller)
 		if !known {

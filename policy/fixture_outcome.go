@@ -15,7 +15,7 @@ import (
 )
 
 // outcomeOf runs a case. It first gives the case of a form its caller and its call.
-func (c *Config) outcomeOf(filled *Case) *fixtures.Outcome {
+func (c *Config) outcomeOf(filled *fixtures.Case) *fixtures.Outcome {
 	o := &fixtures.Outcome{People: c.directory.People}
 	if filled.Form != "" && !c.fillCase(o, filled) {
 		return o
@@ -64,7 +64,7 @@ func (c *Config) outcomeOf(filled *Case) *fixtures.Outcome {
 }
 
 // fillCase builds the call of a case's form. It returns false, with the outcome complete, if there is no call.
-func (c *Config) fillCase(o *fixtures.Outcome, one *Case) bool {
+func (c *Config) fillCase(o *fixtures.Outcome, one *fixtures.Case) bool {
 	f, known := c.Form(one.Form)
 	if !known {
 		var names []string
@@ -111,7 +111,7 @@ func (c *Config) fillCase(o *fixtures.Outcome, one *Case) bool {
 }
 
 // checkCasePeople reports the people and user groups of a case that are not configured.
-func (c *Config) checkCasePeople(o *fixtures.Outcome, caller Caller, one Case) {
+func (c *Config) checkCasePeople(o *fixtures.Outcome, caller Caller, one fixtures.Case) {
 	for _, id := range phrase.SortedKeys(one.UserGroups) {
 		if len(c.userGroup(id)) == 0 {
 			o.ReportUnknown("usergroups", id, append(c.UserGroups(), c.Schedules()...), one.Line)
@@ -136,7 +136,7 @@ func (c *Config) checkCasePeople(o *fixtures.Outcome, caller Caller, one Case) {
 
 // checkCaseUpstream reports an upstream or header that the API would refuse. A case with such a
 // call proves nothing about the rules.
-func (c *Config) checkCaseUpstream(o *fixtures.Outcome, one Case) {
+func (c *Config) checkCaseUpstream(o *fixtures.Outcome, one fixtures.Case) {
 	upstream, ok := c.Upstream(one.Call.Upstream)
 	if !ok {
 		o.ReportUnknown("call.upstream", one.Call.Upstream, phrase.SortedKeys(c.upstreams), one.Line)
@@ -147,7 +147,7 @@ func (c *Config) checkCaseUpstream(o *fixtures.Outcome, one Case) {
 	}
 	for _, h := range one.Call.Headers {
 		if h.Name != "Content-Type" && !upstream.Allowlist().Accepts(h.Name) {
-			o.Invalid = append(o.Invalid, Difference{
+			o.Invalid = append(o.Invalid, fixtures.Difference{
 				Field: "call.headers." + h.Name, Line: one.Line, Want: "a header that callers may set",
 				Got: "upstream " + upstream.Name + " takes " + strings.Join(upstream.RequestHeaders, ", "),
 			})

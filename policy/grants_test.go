@@ -9,6 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/policy"
+	"countersign/policy/backtest"
 )
 
 func grantsConfig(rule string) (*policy.Config, error) {
@@ -135,19 +136,19 @@ func TestBacktestUnderstandsGrants(t *testing.T) {
 	without, err := grantsConfig(strings.TrimSpace(grantStages))
 	require.NoError(t, err)
 	bot, _ := with.Caller("bot")
-	run := func(candidate, recorded *policy.Config) policy.BacktestReport {
+	run := func(candidate, recorded *policy.Config) backtest.Report {
 		b := policy.NewBacktest(policy.BacktestConfig{Candidate: candidate})
 		for i, customer := range []string{"a", "a", "a", "a", "a", "b"} {
 			at, call := time.Date(2026, 3, 2, 9, 59-i, 0, 0, time.UTC), refundCall(`{"customer":"`+customer+`"}`)
-			b.Add(policy.Recorded{CreatedAt: at, Caller: "bot", Call: call, Plan: recorded.Plan(bot, "", call, at), State: approvals.Succeeded})
+			b.Add(backtest.Recorded{CreatedAt: at, Caller: "bot", Call: call, Plan: recorded.Plan(bot, "", call, at), State: approvals.Succeeded})
 		}
 		return b.Report()
 	}
 	added := run(with, without)
-	require.Equal(t, []policy.GrantEstimate{{Rule: "refund", Calls: 6, AtMost: 3}}, added.Grants)
-	require.Equal(t, policy.Looser, added.Changes[0].Direction)
+	require.Equal(t, []backtest.GrantEstimate{{Rule: "refund", Calls: 6, AtMost: 3}}, added.Grants)
+	require.Equal(t, backtest.Looser, added.Changes[0].Direction)
 	require.Equal(t, "2 in 1h, same body.customer", added.Changes[0].After.Grants)
-	require.Equal(t, policy.Stricter, run(without, with).Changes[0].Direction)
+	require.Equal(t, backtest.Stricter, run(without, with).Changes[0].Direction)
 	same := run(with, with)
 	require.Equal(t, []int{6, 6, 0}, []int{same.Same, same.Grants[0].Covered, same.Votes.Approved})
 }

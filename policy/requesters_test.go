@@ -9,6 +9,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/policy"
+	"countersign/policy/backtest"
 )
 
 const staffConfig = `
@@ -149,7 +150,7 @@ func TestBacktestDoesNotGuessTheManagerOffline(t *testing.T) {
 	plan := offline.Plan(bot, "slack:U0SAM", call, noon)
 	plan.Roster = map[string][]string{approvals.RequestersManager: {"max"}}
 	b := policy.NewBacktest(policy.BacktestConfig{Candidate: offline})
-	b.Add(policy.Recorded{TicketID: "tkt_1", CreatedAt: noon, Caller: "bot", OnBehalfOf: "slack:U0SAM", Call: call, Plan: plan, State: approvals.Succeeded})
+	b.Add(backtest.Recorded{TicketID: "tkt_1", CreatedAt: noon, Caller: "bot", OnBehalfOf: "slack:U0SAM", Call: call, Plan: plan, State: approvals.Succeeded})
 	require.Equal(t, 1, b.Report().Same)
 	require.Equal(t, 1, b.Report().Unjudged)
 }

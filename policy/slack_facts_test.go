@@ -10,6 +10,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/policy"
+	"countersign/policy/backtest"
 )
 
 // slackFile has a live group besides a list of people, and two people without a Slack id.
@@ -325,7 +326,7 @@ func TestBacktestSkipsUnknownGroups(t *testing.T) {
 	t.Parallel()
 	candidate := parse(t, slackFile(""))
 	b := policy.NewBacktest(policy.BacktestConfig{Candidate: candidate})
-	b.Add(policy.Recorded{TicketID: "tkt_1", CreatedAt: noon, Caller: "bot", Call: approvals.Call{Upstream: "billing", Method: "GET", Path: "/x"}, Plan: approvals.Plan{
+	b.Add(backtest.Recorded{TicketID: "tkt_1", CreatedAt: noon, Caller: "bot", Call: approvals.Call{Upstream: "billing", Method: "GET", Path: "/x"}, Plan: approvals.Plan{
 		Action: approvals.ActionApprove, Stages: []approvals.Stage{{Name: "one", Need: []approvals.ApproverSet{{From: []string{"security", "oncall"}, Approvals: 1}}, Denials: 1, Comment: approvals.CommentDeny}},
 		Roster: map[string][]string{"security": {"ana", "bo", "dee"}}, Live: map[string]string{"oncall": "S0ONCALL"},
 	}, State: approvals.Succeeded})

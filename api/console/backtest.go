@@ -10,13 +10,14 @@ import (
 	"countersign/db/reports"
 	"countersign/internal/call/display"
 	"countersign/policy"
+	"countersign/policy/backtest"
 )
 
 // backtestPage shows what a candidate policy would have required of recorded calls.
 type backtestPage struct {
 	Text   string
 	Days   string
-	Report *policy.BacktestReport
+	Report *backtest.Report
 	// Cut is true if not all calls were replayed.
 	Cut bool
 	// Hidden counts the calls that were skipped, because a new condition could reveal what their rules redact.
@@ -73,7 +74,7 @@ func (v *visit) replay(page *backtestPage) error {
 			page.Hidden++
 			return nil
 		}
-		test.Add(policy.Recorded(r))
+		test.Add(backtest.Recorded(r))
 		return nil
 	})
 	if page.Cut = errors.Is(err, errReplayLimit); err != nil && !page.Cut {

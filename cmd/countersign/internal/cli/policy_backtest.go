@@ -12,6 +12,7 @@ import (
 	"countersign/db/reports"
 	"countersign/internal/envelope"
 	"countersign/policy"
+	"countersign/policy/backtest"
 )
 
 type policyBacktestCmd struct {
@@ -65,7 +66,7 @@ func (c policyBacktestCmd) Run(env environment) error {
 	}
 	progress := newProgress(env.stderr, c.Limit)
 	err = reports.RecordedCalls(env.ctx, pool, box, since, until, func(r reports.RecordedCall) error {
-		test.Add(policy.Recorded(r))
+		test.Add(backtest.Recorded(r))
 		return progress.step()
 	})
 	progress.end()
@@ -193,12 +194,12 @@ func (p *progress) end() {
 type backtestReport struct {
 	Since time.Time `json:"since"`
 	Until time.Time `json:"until"`
-	policy.BacktestReport
+	backtest.Report
 }
 
-func (c policyBacktestCmd) print(env environment, r policy.BacktestReport, since, until time.Time) error {
+func (c policyBacktestCmd) print(env environment, r backtest.Report, since, until time.Time) error {
 	if c.JSON {
-		return encodeJSON(env, backtestReport{Since: since, Until: until, BacktestReport: r})
+		return encodeJSON(env, backtestReport{Since: since, Until: until, Report: r})
 	}
 	_, err := io.WriteString(env.stdout, backtestText{Style: stdoutStyle(env), cmd: c, r: r, since: since, until: until}.text())
 	return err

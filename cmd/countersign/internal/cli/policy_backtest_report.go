@@ -9,7 +9,7 @@ import (
 	"countersign/approvals"
 	"countersign/cmd/countersign/internal/term"
 	"countersign/internal/text/plural"
-	"countersign/policy"
+	"countersign/policy/backtest"
 )
 
 // backtestText formats a backtest report as text.
@@ -17,7 +17,7 @@ type backtestText struct {
 	term.Style
 
 	cmd          policyBacktestCmd
-	r            policy.BacktestReport
+	r            backtest.Report
 	since, until time.Time
 }
 
@@ -81,7 +81,7 @@ func (x backtestText) changes() string {
 		switch {
 		case row == 0:
 			return x.Dim(text)
-		case column == 0 && text == string(policy.Looser):
+		case column == 0 && text == string(backtest.Looser):
 			return x.Bad(text)
 		case column == 0:
 			return x.Alert(text)
@@ -90,7 +90,7 @@ func (x backtestText) changes() string {
 	})
 }
 
-func describeDemand(d policy.Demand) string {
+func describeDemand(d backtest.Demand) string {
 	out := string(d.Action)
 	if d.Action == approvals.ActionApprove {
 		out = "approve ×" + strconv.Itoa(d.Approvals)

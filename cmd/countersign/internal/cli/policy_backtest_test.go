@@ -14,6 +14,7 @@ import (
 	"countersign/db/dbtest"
 	"countersign/db/tickets"
 	"countersign/policy"
+	"countersign/policy/backtest"
 )
 
 // recordedWorld is a database with tickets that were submitted under the policy of the
@@ -151,15 +152,15 @@ func TestPolicyBacktestAsJSONIsOneObject(t *testing.T) {
 	require.Equal(t, 0, r.code, r.stderr)
 	var got struct {
 		Since, Until time.Time
-		policy.BacktestReport
+		backtest.Report
 	}
 	require.NoError(t, json.Unmarshal([]byte(r.stdout.String()), &got))
 	require.Equal(t, 8, got.Calls)
 	require.Equal(t, time.Hour, got.Until.Sub(got.Since))
-	require.Equal(t, policy.Looser, got.Changes[0].Direction, "what loosens comes first")
+	require.Equal(t, backtest.Looser, got.Changes[0].Direction, "what loosens comes first")
 	require.Equal(t, []string{"patches"}, got.Unreached)
 	require.Len(t, got.Impossible, 1)
-	require.Equal(t, policy.Votes{Approved: 2, Examples: got.Votes.Examples}, got.Votes)
+	require.Equal(t, backtest.Votes{Approved: 2, Examples: got.Votes.Examples}, got.Votes)
 	require.Len(t, got.Votes.Examples, 2)
 }
 
