@@ -240,7 +240,7 @@ func statementsOfTelling(t *testing.T, f fixture, x approvals.Ticket) (list []pg
 	card, err := f.store.PrepareCard(ctx, newCard(x, 0, "C1"))
 	require.NoError(t, err)
 	post := slackstate.Post{ID: uuid.New(), Name: "card", TicketID: x.ID, Kind: slackstate.PostCard, Handle: card.Handle, Destination: "C1", Priority: 2}
-	require.NoError(t, f.store.Owe(ctx, slackstate.Owed{TicketID: x.ID, Version: 1, Posts: []slackstate.Post{post}, Over: []uuid.UUID{post.ID}}))
+	require.NoError(t, f.store.QueueWork(ctx, slackstate.Work{TicketID: x.ID, Version: 1, Posts: []slackstate.Post{post}, Over: []uuid.UUID{post.ID}}))
 	_, _, err = f.store.Messages(ctx, []string{x.ID})
 	require.NoError(t, err)
 	_, err = f.store.DuePosts(ctx, 2, 10)

@@ -72,11 +72,11 @@ func TestE2ECardsThatAreSentAndUpdatedAtOnceDoNotDeadlock(t *testing.T) {
 			all.Go(func() {
 				random := rand.New(rand.NewPCG(uint64(round), uint64(writer))) //nolint:gosec // it must repeat
 				for version := range int64(8) {
-					var owed []slackstate.Owed
+					var owed []slackstate.Work
 					for _, i := range random.Perm(len(ids)) {
-						owed = append(owed, slackstate.Owed{TicketID: ids[i], Version: 2 + 3*version + int64(writer)})
+						owed = append(owed, slackstate.Work{TicketID: ids[i], Version: 2 + 3*version + int64(writer)})
 					}
-					assert.NoError(t, errors.Join(f.store.Owe(t.Context(), owed...), f.store.RefreshCards(t.Context(), ids)))
+					assert.NoError(t, errors.Join(f.store.QueueWork(t.Context(), owed...), f.store.RefreshCards(t.Context(), ids)))
 				}
 			})
 		}

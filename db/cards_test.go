@@ -107,7 +107,7 @@ func TestCardsCanBePreparedAndRequestedConcurrently(t *testing.T) {
 		})
 	}
 	for version := range int64(100) {
-		require.NoError(t, f.store.Owe(t.Context(), slackstate.Owed{TicketID: ticket.ID, Version: version + 1}))
+		require.NoError(t, f.store.QueueWork(t.Context(), slackstate.Work{TicketID: ticket.ID, Version: version + 1}))
 	}
 	wg.Wait()
 }
@@ -182,12 +182,12 @@ func TestMessageUpdatesAreSerialAndMonotonic(t *testing.T) {
 	ctx := t.Context()
 	x := f.submit(t, plan(stage(1)))
 	card := f.prepareCard(t, x)
-	require.NoError(t, f.store.Owe(ctx, slackstate.Owed{TicketID: x.ID, Version: 1}))
+	require.NoError(t, f.store.QueueWork(ctx, slackstate.Work{TicketID: x.ID, Version: 1}))
 	require.Empty(t, owed(f.duePlaces(t)), "nothing is updated before it is posted")
 	f.posted(t, card.Handle, slackstate.Shown{Channel: "C1", TS: "1.1", Version: 1})
 	require.NoError(t, f.store.AdoptCopy(ctx, card.Handle, "C1", "1.2"))
 	require.Equal(t, []string{"1.2+"}, owed(f.duePlaces(t)))
-	require.NoError(t, f.store.Owe(ctx, slackstate.Owed{TicketID: x.ID, Version: 4}))
+	require.NoError(t, f.store.QueueWork(ctx, slackstate.Work{TicketID: x.ID, Version: 4}))
 	_, places := f.duePlaces(t)
 	require.Len(t, places, 2)
 
@@ -198,7 +198,7 @@ func TestMessageUpdatesAreSerialAndMonotonic(t *testing.T) {
 		_, again, err := f.store.ClaimPlace(ctx, p, time.Minute)
 		require.NoError(t, err)
 		require.False(t, again, "one at a time")
-		require.NoError(t, f.store.Owe(ctx, slackstate.Owed{TicketID: x.ID, Version: 6}), "while it is under way")
+		require.NoError(t, f.store.QueueWork(ctx, slackstate.Work{TicketID: x.ID, Version: 6}), "while it is under way")
 		require.NotContains(t, strings.Join(owed(f.duePlaces(t)), " "), p.TS)
 		require.NoError(t, f.store.PlaceShown(ctx, first, 5, ""))
 	}
@@ -226,7 +226,7 @@ func TestFailedMessageUpdateStaysPendingUntilRecorded(t *testing.T) {
 	x := f.submit(t, plan(stage(1)))
 	card := f.prepareCard(t, x)
 	f.posted(t, card.Handle, slackstate.Shown{Channel: "C1", TS: "1.1", Version: 1})
-	require.NoError(t, f.store.Owe(ctx, slackstate.Owed{TicketID: x.ID, Version: 2}))
+	require.NoError(t, f.store.QueueWork(ctx, slackstate.Work{TicketID: x.ID, Version: 2}))
 	_, places := f.duePlaces(t)
 	p, _, err := f.store.ClaimPlace(ctx, places[0], time.Minute)
 	require.NoError(t, err)
@@ -242,7 +242,7 @@ func TestFailedMessageUpdateStaysPendingUntilRecorded(t *testing.T) {
 	require.True(t, mine)
 	require.NoError(t, f.store.PlaceLater(ctx, p, time.Hour))
 	require.Empty(t, owed(f.duePlaces(t)), "put off")
-	require.NoError(t, f.store.Owe(ctx, slackstate.Owed{TicketID: x.ID, Version: 3}))
+	require.NoError(t, f.store.QueueWork(ctx, slackstate.Work{TicketID: x.ID, Version: 3}))
 	_, places = f.duePlaces(t)
 	p, _, err = f.store.ClaimPlace(ctx, places[0], time.Minute)
 	require.NoError(t, err)

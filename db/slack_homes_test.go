@@ -58,14 +58,14 @@ func TestChangesOfAHomeTabAreCoalescedOverTenSeconds(t *testing.T) {
 		require.NoError(t, f.store.PublishedHome(t.Context(), h.SlackUser, h.DirtyAt))
 	}
 	for range 5 {
-		require.NoError(t, f.store.Owe(t.Context(), slackstate.Owed{Homes: []string{"ana", "chen"}}))
+		require.NoError(t, f.store.QueueWork(t.Context(), slackstate.Work{Homes: []string{"ana", "chen"}}))
 	}
 	require.Empty(t, due(t, f.store), "published a moment ago")
 	f.age(t, "10 seconds")
 	homes := due(t, f.store)
 	require.Len(t, homes, 1, "ana's, once; nothing has changed for bo, and chen has none")
 	require.Equal(t, "ana", homes[0].Person)
-	require.NoError(t, f.store.Owe(t.Context(), slackstate.Owed{Homes: []string{"ana"}}), "while it is being published")
+	require.NoError(t, f.store.QueueWork(t.Context(), slackstate.Work{Homes: []string{"ana"}}), "while it is being published")
 	require.NoError(t, f.store.PublishedHome(t.Context(), "U0ANA", homes[0].DirtyAt))
 	require.Empty(t, due(t, f.store))
 	f.age(t, "10 seconds")
@@ -78,8 +78,8 @@ func TestHomeTabUnopenedForAWeekIsNotUpdated(t *testing.T) {
 	require.NoError(t, f.store.OpenedHome(t.Context(), "T0", "U0ANA", "ana"))
 	require.NoError(t, f.store.PublishedHome(t.Context(), "U0ANA", due(t, f.store)[0].DirtyAt))
 	f.age(t, "8 days")
-	require.NoError(t, f.store.Owe(t.Context(), slackstate.Owed{Homes: []string{"ana"}}))
-	require.NoError(t, f.store.Owe(t.Context(), slackstate.Owed{Homes: nil}))
+	require.NoError(t, f.store.QueueWork(t.Context(), slackstate.Work{Homes: []string{"ana"}}))
+	require.NoError(t, f.store.QueueWork(t.Context(), slackstate.Work{Homes: nil}))
 	require.Empty(t, due(t, f.store))
 	require.NoError(t, f.store.OpenedHome(t.Context(), "T0", "U0ANA", "ana"))
 	require.Len(t, due(t, f.store), 1)

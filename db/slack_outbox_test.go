@@ -218,7 +218,7 @@ func TestACardIsSentRecordedAndPlacedTogether(t *testing.T) {
 	}
 	got := f.card(t, card.Handle)
 	require.Equal(t, []any{"C1", "1.1", int64(1), hash}, []any{got.PostedTo, got.TS, got.Shown, got.Rendered})
-	require.NoError(t, f.store.Owe(ctx, slackstate.Owed{TicketID: x.ID, Version: 2}))
+	require.NoError(t, f.store.QueueWork(ctx, slackstate.Work{TicketID: x.ID, Version: 2}))
 	require.ElementsMatch(t, []string{"1.1", "1.2+"}, owed(f.duePlaces(t)), "the second message is a copy")
 	stored, err := dbtest.Posts(ctx, f.store, x.ID)
 	require.NoError(t, err)

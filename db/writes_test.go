@@ -47,7 +47,7 @@ func onCard(do func(ctx context.Context, s *db.Store, c slackstate.Card) error) 
 		t.Helper()
 		c := s.prepareCard(t, s.submit(t, plan(stage(1))))
 		s.posted(t, c.Handle, slackstate.Shown{Channel: "C0X", TS: s.name(), Version: 1})
-		require.NoError(t, s.store.Owe(t.Context(), slackstate.Owed{TicketID: c.TicketID, Version: 2}))
+		require.NoError(t, s.store.QueueWork(t.Context(), slackstate.Work{TicketID: c.TicketID, Version: 2}))
 		c = s.card(t, c.Handle)
 		return func(ctx context.Context, l *db.Store) (any, error) { return nil, do(ctx, l, c) }
 	}
@@ -70,7 +70,7 @@ func (s *stand) place(t *testing.T) slackstate.Place {
 	c := s.prepareCard(t, s.submit(t, plan(stage(1))))
 	ts := s.name()
 	s.posted(t, c.Handle, slackstate.Shown{Channel: "C0X", TS: ts, Version: 1})
-	require.NoError(t, s.store.Owe(t.Context(), slackstate.Owed{TicketID: c.TicketID, Version: 2}))
+	require.NoError(t, s.store.QueueWork(t.Context(), slackstate.Work{TicketID: c.TicketID, Version: 2}))
 	return slackstate.Place{Card: s.card(t, c.Handle), Channel: "C0X", TS: ts}
 }
 
@@ -182,7 +182,7 @@ func writes(t *testing.T) map[string]write {
 			return s.PrepareCard(ctx, newCard(x, 0, "C0X"))
 		}),
 		"WantCards": onCard(func(ctx context.Context, s *db.Store, c slackstate.Card) error {
-			return s.Owe(ctx, slackstate.Owed{TicketID: c.TicketID, Version: 3})
+			return s.QueueWork(ctx, slackstate.Work{TicketID: c.TicketID, Version: 3})
 		}),
 		"AdoptCopy": onCard(func(ctx context.Context, s *db.Store, c slackstate.Card) error {
 			return s.AdoptCopy(ctx, c.Handle, "C0Y", c.Handle[:20])
@@ -282,7 +282,7 @@ func writes(t *testing.T) map[string]write {
 		"OpenedHome": does(func(ctx context.Context, s *db.Store, name string) error { return s.OpenedHome(ctx, "T0", name, name) }),
 		"DirtyHomes": after(func(ctx context.Context, s *db.Store, name string) error { return s.OpenedHome(ctx, "T0", name, name) },
 			func(ctx context.Context, s *db.Store, name string) error {
-				return s.Owe(ctx, slackstate.Owed{Homes: []string{name}})
+				return s.QueueWork(ctx, slackstate.Work{Homes: []string{name}})
 			}),
 		"PublishedHome": after(func(ctx context.Context, s *db.Store, name string) error { return s.OpenedHome(ctx, "T0", name, name) },
 			func(ctx context.Context, s *db.Store, name string) error {

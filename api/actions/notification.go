@@ -61,16 +61,16 @@ func NotificationOf(ctx context.Context, store NotificationStore, config *policy
 // notified summarizes the messages of a stage. One delivered message makes the status "sent". If no message is planned
 // yet, the delay counts from the start of the stage.
 func notified(n slackstate.Notified, since time.Time) Notification {
-	if !n.OwedSince.IsZero() {
-		since = n.OwedSince
+	if !n.PendingSince.IsZero() {
+		since = n.PendingSince
 	}
-	all := n.Sent + n.Owed + n.Dead
+	all := n.Sent + n.Pending + n.Dead
 	switch {
 	case n.Sent == all && all > 0:
 		return Notification{Status: notificationSent}
 	case n.Sent > 0:
 		return Notification{Status: notificationSent, Detail: fmt.Sprintf("%d of %d messages are in Slack", n.Sent, all)}
-	case n.Owed == 0 && n.Dead > 0:
+	case n.Pending == 0 && n.Dead > 0:
 		return Notification{Status: notificationFailed, Detail: "Slack rejected the message: " + strings.ReplaceAll(n.Reason, "_", " ")}
 	case n.Held:
 		return Notification{Status: notificationDelayed, Detail: "Slack is not accepting messages"}

@@ -111,12 +111,12 @@ func (s *Store) updateAbsence(ctx context.Context, tx pgx.Tx, u absence.Update) 
 	}
 
 	// 3. The messages and the Home tabs.
-	owed := slackstate.Owed{Homes: []string{u.By.Name, u.Delegate}}
+	work := slackstate.Work{Homes: []string{u.By.Name, u.Delegate}}
 	for _, user := range u.Told {
 		name := absence.PostName(u.Account, event.Seq, user)
-		owed.Posts = append(owed.Posts, slackstate.Post{Name: name, Kind: slackstate.PostAnnouncement, Destination: user, Priority: absencePriority})
+		work.Posts = append(work.Posts, slackstate.Post{Name: name, Kind: slackstate.PostAnnouncement, Destination: user, Priority: absencePriority})
 	}
-	return true, slackstate.FinishIn(ctx, tx, u.Inbound, owed)
+	return true, slackstate.FinishIn(ctx, tx, u.Inbound, work)
 }
 
 // absencePriority is that of a note on a ticket's progress.

@@ -193,7 +193,7 @@ func refreshCards(selected string) string {
 		UPDATE cards` + outdate + selected
 }
 
-func queueCardUpdates(b *pgx.Batch, all []Owed) {
+func queueCardUpdates(b *pgx.Batch, all []Work) {
 	var ids, batches []string
 	var versions []int64
 	for _, o := range all {

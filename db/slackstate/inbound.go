@@ -99,13 +99,13 @@ func (s *Store) AdvanceInbound(ctx context.Context, key string, ref tickets.Ref,
 
 // FinishIn finishes a Slack request in the transaction of another store, and enqueues its posts and Home tabs. It returns
 // ErrTaken if the request was already finished.
-func FinishIn(ctx context.Context, tx pgx.Tx, key string, owed Owed) error {
+func FinishIn(ctx context.Context, tx pgx.Tx, key string, work Work) error {
 	b := &pgx.Batch{}
 	b.Queue(finishInbound, key, "counted").Exec(requireOne(ErrTaken))
-	if err := QueuePostsIn(b, owed.Posts); err != nil {
+	if err := QueuePostsIn(b, work.Posts); err != nil {
 		return err
 	}
-	queueHomes(b, owed.Homes)
+	queueHomes(b, work.Homes)
 	return tx.SendBatch(ctx, b).Close()
 }
 

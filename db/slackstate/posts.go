@@ -108,11 +108,11 @@ func orZero(t time.Time) time.Time {
 
 // QueuePosts adds posts to the outbox atomically. It ignores a post whose name exists, in any state.
 func (s *Store) QueuePosts(ctx context.Context, posts []Post) error {
-	return s.Owe(ctx, Owed{Posts: posts})
+	return s.QueueWork(ctx, Work{Posts: posts})
 }
 
-// Owed is the Slack work that a change of a ticket causes.
-type Owed struct {
+// Work is the Slack work that a change of a ticket causes.
+type Work struct {
 	TicketID string
 	// Version is the least version that the ticket's cards must show, or zero for no update.
 	Version int64
@@ -129,8 +129,8 @@ type Owed struct {
 // Pointless is the Reason of a post that was dropped as obsolete.
 const Pointless = "it had become pointless"
 
-// Owe enqueues Slack work atomically.
-func (s *Store) Owe(ctx context.Context, all ...Owed) error {
+// QueueWork enqueues Slack work atomically.
+func (s *Store) QueueWork(ctx context.Context, all ...Work) error {
 	err := pg.Retry(ctx, func() error {
 		b := &pgx.Batch{}
 		var people []string

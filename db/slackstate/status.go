@@ -10,11 +10,11 @@ import (
 
 // Notified counts the Slack messages that ask approvers to decide one stage.
 type Notified struct {
-	// Sent counts messages in Slack, Owed those that are pending or possibly sent, and Dead those that failed
+	// Sent counts messages in Slack, Pending those that are queued or possibly sent, and Dead those that failed
 	// permanently.
-	Sent, Owed, Dead int
-	// OwedSince is when the oldest pending message was queued, or zero.
-	OwedSince time.Time
+	Sent, Pending, Dead int
+	// PendingSince is when the oldest pending message was queued, or zero.
+	PendingSince time.Time
 	// Reason is why the latest dead message failed: a Slack error code or our own text. It may be empty.
 	Reason string
 	// Held means that the sender's circuit breaker is open.
@@ -83,8 +83,8 @@ func (n *Notified) count(state PostState, at time.Time, reason string) {
 	case PostSent:
 		n.Sent++
 	case PostQueued, PostSending, PostUnknown:
-		if n.Owed++; n.Owed == 1 || at.Before(n.OwedSince) {
-			n.OwedSince = at
+		if n.Pending++; n.Pending == 1 || at.Before(n.PendingSince) {
+			n.PendingSince = at
 		}
 	case PostDead:
 		if n.Dead++; at.After(n.lastDeadAt) {

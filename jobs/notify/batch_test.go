@@ -71,7 +71,7 @@ func TestE2EBatchSharesOneMessage(t *testing.T) {
 		dbtest.Eventually(s.tb, "the ticket records its message once", func() bool { return s.notified(id) == 1 })
 		status, err := s.store.Notified(t.Context(), id, 0)
 		require.NoError(t, err)
-		require.Equal(t, []int{1, 0}, []int{status.Sent, status.Owed})
+		require.Equal(t, []int{1, 0}, []int{status.Sent, status.Pending})
 	}
 
 	for _, id := range ids {

@@ -104,7 +104,7 @@ func TestE2EUndeliverableCardIsLoggedOnce(t *testing.T) {
 	require.Equal(t, []string{"no approver can be reached in Slack; check the stage's channel and the approvers' Slack ids"}, alarms.alarms())
 	notified, err := w.Store.Notified(t.Context(), id, 0)
 	require.NoError(t, err)
-	require.Equal(t, []any{0, 0, 4, "restricted_action"}, []any{notified.Sent, notified.Owed, notified.Dead, notified.Reason})
+	require.Equal(t, []any{0, 0, 4, "restricted_action"}, []any{notified.Sent, notified.Pending, notified.Dead, notified.Reason})
 	w.Decide(id, "ana", approvals.Approve)
 	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 }

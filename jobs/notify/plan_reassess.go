@@ -86,7 +86,7 @@ func (p *Planner) redrawBatches(ctx context.Context, snapshots []snapshot) error
 		return nil
 	}
 	defer p.c.Wake()
-	return p.store.Owe(ctx, slackstate.Owed{Batches: batches})
+	return p.store.QueueWork(ctx, slackstate.Work{Batches: batches})
 }
 
 // planMissing plans the cards of the current stage that were never queued, or whose post was dropped.

@@ -298,10 +298,10 @@ func (p *Planner) enqueueAll(ctx context.Context, all []outboxUpdate) error {
 	if err != nil {
 		return err
 	}
-	updates := make([]slackstate.Owed, 0, len(all))
+	updates := make([]slackstate.Work, 0, len(all))
 	some := false
 	for _, o := range all {
-		update := slackstate.Owed{TicketID: o.snapshot.ticket.ID, Version: o.version, Homes: o.snapshot.homeTabPeople(), Over: o.obsolete}
+		update := slackstate.Work{TicketID: o.snapshot.ticket.ID, Version: o.version, Homes: o.snapshot.homeTabPeople(), Over: o.obsolete}
 		if o.version > 0 {
 			update.Batches = o.snapshot.batches()
 		}
@@ -325,7 +325,7 @@ func (p *Planner) enqueueAll(ctx context.Context, all []outboxUpdate) error {
 		some = some || len(update.Posts) > 0
 		updates = append(updates, update)
 	}
-	if err := p.store.Owe(ctx, updates...); err != nil {
+	if err := p.store.QueueWork(ctx, updates...); err != nil {
 		return err
 	}
 	if some {
