@@ -179,7 +179,9 @@ func TestE2EPayoutThatARestoreHasLostIsNotPaidAgain(t *testing.T) {
 	require.Len(t, b.payments(), 2)
 	b.requireEffect("yes", b.submit("/orders", "8", ""))
 
+	stopService(t, b.service) // a running signer would take the earlier time for another restore
 	runSQL(t, b.env["DATABASE_URL"], `UPDATE audit_status SET held_since = held_since - interval '25 hours'`)
+	b.start()
 	b.noEffect(again)
 	next := b.requireEffect("yes", b.submit("/payouts", "7", ""))
 	require.Equal(t, next.UpstreamKey, b.payments()[3], "the payout after a bounce needs a new key")

@@ -123,7 +123,8 @@ func TestE2EEnrolledApproversAndAnEmptyTier(t *testing.T) {
 	x := i.team
 	i.w.setMembers(x.crewID(), "una00", "vic00")
 	i.w.setMembers(x.department(0), "sam00")
-	i.edit("[bo00], approvals: 1}]", "[crew], approvals: 1}], escalate: [{after: 1s, to: [late]}]", "people:\n", fmt.Sprintf(
+	// The card must be posted first, also on a busy machine. A card that already shows an escalation gets no note about it.
+	i.edit("[bo00], approvals: 1}]", "[crew], approvals: 1}], escalate: [{after: 10s, to: [late]}]", "people:\n", fmt.Sprintf(
 		"groups: [{name: crew, slack_usergroup: %s, enroll: true}, {name: late, slack_usergroup: %s}]\ndelegates: {U0UNA00: olga}\npeople:\n", x.crewID(), x.department(0)))
 	i.openAway("una00", false) // the group is known now
 	i.id = i.submit(keyOf("bot00"), http.MethodPost, "billing", "escalates", nil)["id"].(string)
