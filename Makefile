@@ -35,15 +35,13 @@ LONG_light := -skip '$(HEAVY_PATTERN)'
 LONG_heavy := -run '$(HEAVY_PATTERN)'
 # The packages that take longest start first, so that none of them runs alone at the end.
 LONGEST_FIRST := sed -E 's,^countersign/(cmd/countersign/internal/(cli|screens)|db|jobs|jobs/notify|test/(sdktest|smoke))$$, &,' | LC_ALL=C sort
-# Many tests wait for timers or Postgres, so more packages run at once than there are processors.
-PACKAGES_AT_ONCE := -p $$(($$(getconf _NPROCESSORS_ONLN) + 1))
 # Go links every test binary again in each run, unless -o keeps it. Packages with tests therefore need different names.
 KEEP_BINARIES := -o bin/tests/ -ldflags '-s -w'
 TESTED = $$(go list -e -f '{{if or .TestGoFiles .XTestGoFiles .Error}}{{.ImportPath}}{{end}}' $(PKGS))
 
 .PHONY: help postgres dev test test-long test-race test-postgres-14 test-seeds test-contract test-install test-deploy test-upgrade-page test-servers test-examples \
 	test-screens test-conformance test-openapi smoke recording lint lint-tagged lint-contract lint-examples check-generated generate reference schema compat \
-	races faults histories simulate crashpoints crash last-release few-crashes tamper bench bench-drift overload install release release-check publish
+	races faults histories simulate crashpoints crash interfaces few-crashes tamper bench bench-drift overload install release release-check publish
 
 help:
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 18
@@ -57,11 +55,12 @@ dev: postgres ## Run the service with a database, a Slack emulator and a demo AP
 	@GOGC=400 go build -o $(DEV_BINARY) ./cmd/countersign # go run reports Ctrl-C as a failure
 	@$(DEV_BINARY) dev $(ARGS)
 
+# Many tests wait for timers or Postgres, so more of them run at once than there are processors.
 # GOGC trades memory for time. Go's test cache does not notice another server in TEST_DATABASE_URL, so that turns it off.
 test: postgres ## Run the tests; needs only Go and Postgres
 	@echo "Compiling the tests and starting Postgres. The first time, this takes several minutes."
 	@GOGC=400 RAPID_SEED=1 $(GO_TEST_LIVE) $(KEEP_BINARIES) $(if $(TEST_DATABASE_URL),-count 1) \
-		$(PACKAGES_AT_ONCE) -timeout 15m -skip '$(LONG)' $(ARGS) $(TESTED)
+		-p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) -timeout 15m -skip '$(LONG)' $(ARGS) $(TESTED)
 
 test-long: postgres ## Run the slow tests, and those with a browser or Node.js; ONLY=light or ONLY=heavy runs a part
 	@scripts/ensure-chromium
@@ -69,7 +68,7 @@ test-long: postgres ## Run the slow tests, and those with a browser or Node.js; 
 	@scripts/ensure-tools pgbouncer nginx git python3
 	@scripts/ensure-postgres-versions
 	@scripts/ensure-sdks
-	@GOGC=400 RAPID_SEED=1 $(GO_TEST) $(KEEP_BINARIES) -count 1 $(PACKAGES_AT_ONCE) -parallel 4 -timeout 40m -run '$(LONG)' $(LONG_$(ONLY)) $(ARGS) \
+	@GOGC=400 RAPID_SEED=1 $(GO_TEST) $(KEEP_BINARIES) -count 1 -parallel 4 -timeout 40m -run '$(LONG)' $(LONG_$(ONLY)) $(ARGS) \
 		$$(echo "$(TESTED)" | $(LONGEST_FIRST))
 
 # The packages that send, store and serve calls.
@@ -186,8 +185,9 @@ CRASH := go build -o bin/crash ./test/crash && bin/crash
 crash: postgres ## Inject faults under load, CYCLES=100 times
 	@$(CRASH) -cycles $(or $(CYCLES),100) -seed $(or $(SEED),0) $(ARGS)
 
-last-release:
-	@scripts/steps 'compat ONLY=last'
+# .ci/run runs these two beside each other.
+interfaces:
+	@scripts/steps test-contract 'compat ONLY=last'
 
 few-crashes:
 	@scripts/steps crashpoints 'crash CYCLES=5 ARGS="-faults kill"' 'crash CYCLES=1 ARGS="-faults failover -tickets 12"'
