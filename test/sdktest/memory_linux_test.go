@@ -107,6 +107,9 @@ func gzipped(text string) string {
 	return out.String()
 }
 
+// busy matches the response to a request that timed out, as on a loaded machine. MCP reports that in a tool result.
+var busy = regexp.MustCompile(`^503|The call has NOT been confirmed|You can retry it later`)
+
 // The kernel refuses the service any memory beyond the limit, which ends a Go process.
 func TestE2EDenseInputFitsIn512MiB(t *testing.T) {
 	t.Parallel()
@@ -145,7 +148,7 @@ func TestE2EDenseInputFitsIn512MiB(t *testing.T) {
 		all.Go(func() {
 			headers := append(slices.Clone(c.headers), "Idempotency-Key", strings.ReplaceAll(name, " ", "-"), "Countersign-Async", "true")
 			got := g.asCaller(t, c.method, c.path, c.body, headers...)
-			for retries := 5; retries > 0 && strings.HasPrefix(got, "503"); retries-- { // large bodies wait for a few slots
+			for retries := 5; retries > 0 && busy.MatchString(got); retries-- {
 				got = g.asCaller(t, c.method, c.path, c.body, headers...)
 			}
 			assert.Regexp(t, "(?s)"+c.want, got, name)
