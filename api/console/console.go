@@ -98,10 +98,7 @@ func New(c Config) (*Console, error) {
 	s.streams.closing = make(chan struct{})
 	s.refusedLogins = rate.NewLimiter(rate.Every(time.Second), 60)
 	s.anonymousForms = make(chan struct{}, maxAnonymousForms)
-	var err error
-	if s.relyingParty, err = newRelyingParty(c.PublicURL); err != nil {
-		return nil, err
-	}
+	s.relyingParty = newRelyingParty(c.PublicURL)
 	if c.PublicURL != "" { // a reverse proxy may have changed the Host header
 		if err := s.origin.AddTrustedOrigin(originOf(c.PublicURL)); err != nil {
 			return nil, err

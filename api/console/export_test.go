@@ -43,3 +43,6 @@ func flat(nodes []node) (out string) {
 
 // MaxAnonymousForms bounds the forms of logged-out visitors that are read at once.
 const MaxAnonymousForms = maxAnonymousForms
+
+// HasPasskeys reports whether people can add passkeys.
+func (s *Console) HasPasskeys() bool { return s.relyingParty != nil }

@@ -14,7 +14,6 @@ import (
 	"log/slog"
 	"math/big"
 	"net/http"
-	"net/netip"
 	"net/url"
 	"slices"
 	"strconv"
@@ -31,17 +30,18 @@ import (
 	"countersign/internal/call/describe"
 )
 
-// newRelyingParty returns the WebAuthn relying party for the public URL's domain. It returns nil if there is no domain, as
-// with an IP address.
-func newRelyingParty(publicURL string) (*webauthn.WebAuthn, error) {
-	u, err := url.Parse(publicURL)
+// newRelyingParty returns the WebAuthn relying party for the public URL's domain. It returns nil if passkeys cannot be bound
+// to the host, as with an IP address.
+func newRelyingParty(publicURL string) *webauthn.WebAuthn {
+	u, err := url.Parse(strings.ToLower(publicURL)) // as browsers send it
 	if err != nil || u.Hostname() == "" {
-		return nil, nil //nolint:nilnil,nilerr // without a public address there are no passkeys
+		return nil
 	}
-	if _, err := netip.ParseAddr(u.Hostname()); err == nil {
-		return nil, nil //nolint:nilnil // likewise
+	party, err := webauthn.New(&webauthn.Config{RPID: u.Hostname(), RPDisplayName: "Countersign", RPOrigins: []string{originOf(u.String())}})
+	if err != nil {
+		return nil
 	}
-	return webauthn.New(&webauthn.Config{RPID: u.Hostname(), RPDisplayName: "Countersign", RPOrigins: []string{originOf(publicURL)}})
+	return party
 }
 
 // passkeyUser implements [webauthn.User] for a person.

@@ -15,6 +15,7 @@ import (
 	"github.com/go-webauthn/webauthn/webauthn"
 	"github.com/stretchr/testify/require"
 
+	"countersign/api/console"
 	"countersign/approvals"
 	"countersign/db/sessions"
 )
@@ -225,4 +226,15 @@ func TestPasskeyStillWorksAfterItsFirstSync(t *testing.T) {
 	_, page = approve(key)
 	require.Contains(t, strings.ToLower(page), "user verification")
 	require.NotContains(t, page, "another action")
+}
+
+func TestConsoleStartsWithAnyPublicURL(t *testing.T) {
+	t.Parallel()
+	for address, hasPasskeys := range map[string]bool{
+		"https://Gate.Example.com": true, "https://gate": true,
+		"https://gate.example.com.": false, "https://bücher.example": false, "https://192.0.2.1": false,
+	} {
+		h := setup(t, func(_ *fixture, c *console.Config) { c.PublicURL = address })
+		require.Equal(t, hasPasskeys, h.pages.HasPasskeys(), address)
+	}
 }
