@@ -111,8 +111,9 @@ func gzipped(text string) string {
 var busy = regexp.MustCompile(`^503|The call has NOT been confirmed|You can retry it later`)
 
 // The kernel refuses the service any memory beyond the limit, which ends a Go process.
+//
+//nolint:paralleltest // the service has its real deadlines, and this input keeps the processors busy
 func TestE2EDenseInputFitsIn512MiB(t *testing.T) {
-	t.Parallel()
 	const channel = "C01BILLING"
 	g, upstream := newGate(t), httptest.NewServer(http.HandlerFunc(denseUpstream))
 	t.Cleanup(upstream.Close)

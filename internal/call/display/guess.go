@@ -135,7 +135,7 @@ func (f *finder) pairs(raw string) string {
 		name, value, _ := strings.Cut(pair, "=")
 		parent, member := lastStep(request.UnescapeLoosely(name))
 		if isOneOf(pairNames, member) && namesSecret(request.UnescapeLoosely(value)) {
-			secretPairs[parent] = "." + request.UnescapeLoosely(value)
+			secretPairs[parent] = "." + endOf(request.UnescapeLoosely(value))
 		}
 	}
 	end := -1
@@ -203,6 +203,7 @@ func (w *jsonWalker) value(first request.Token, name fieldName) bool {
 // children reads the rest of an object or a list.
 func (w *jsonWalker) children(object bool, name fieldName) bool {
 	inSecret := namesSecret(name.path)
+	listsNames := !object && strings.HasSuffix(BareName(name.own), "secrets") // a list of secrets usually has their names
 	var pairName, flag string
 	var pairValue edit
 	for {
@@ -217,12 +218,12 @@ func (w *jsonWalker) children(object bool, name fieldName) bool {
 		var member string
 		var child fieldName
 		if object {
-			member = w.decoded(token.From, token.To)
+			member = endOf(w.decoded(token.From, token.To))
 			child = fieldName{path: member, own: member}
 			token, ok = w.tokens.Next()
 		} else {
 			member, flag = afterFlag(flag, w.decoded(token.From, token.To))
-			child = name.item(member)
+			child = name.item(endOf(member), listsNames)
 		}
 		if inSecret {
 			child = name.inherit(child)
@@ -235,7 +236,7 @@ func (w *jsonWalker) children(object bool, name fieldName) bool {
 		case isOneOf(pairValues, member):
 			pairValue = edit{token.From, w.end, quotedMask}
 		case isOneOf(pairNames, member) && token.Kind == '"':
-			pairName += "." + w.decoded(token.From, token.To)
+			pairName = endOf(pairName) + "." + endOf(w.decoded(token.From, token.To))
 		}
 	}
 	if value := w.decoded(pairValue.from, pairValue.to); namesSecret(pairName) && seemsSecret(pairName, value) {

@@ -41,7 +41,7 @@ func seemsSecret(name, value string) bool {
 	if isBlank(value) || hasEnding(BareName(name), pagingEndings) { // also page[token]
 		return false
 	}
-	name = strings.ReplaceAll(name[max(len(name)-maxPath, 0):], "tls.key", "tls_key")
+	name = strings.ReplaceAll(endOf(name), "tls.key", "tls_key")
 	steps := strings.FieldsFunc(name, func(r rune) bool { return strings.ContainsRune(`.[]/"`, r) })
 	return slices.ContainsFunc(steps, func(step string) bool { return seemsSecretStep(step, value) })
 }
@@ -73,7 +73,7 @@ var secretNames = lru.New[string, bool](4096)
 
 // namesSecret reports whether a field with this name can hold a secret.
 func namesSecret(name string) bool {
-	name = name[max(len(name)-maxPath, 0):]
+	name = endOf(name)
 	secret, known := secretNames.Get(name)
 	if !known {
 		secret = seemsSecret(name, "any")
@@ -84,6 +84,14 @@ func namesSecret(name string) bool {
 
 // maxPath is how much of a name's end is read, in bytes.
 const maxPath = 300
+
+// endOf returns the part of a name that is read. Many values can share one name, so their cost must not grow with its length.
+func endOf(name string) string {
+	if len(name) <= maxPath {
+		return name
+	}
+	return strings.ToValidUTF8(name[len(name)-maxPath:], "")
+}
 
 // seemsSecretStep reads one name of a path. Words may follow that of the secret, as in db_password_prod, unless they describe it.
 func seemsSecretStep(name, value string) bool {

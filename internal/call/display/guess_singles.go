@@ -27,9 +27,9 @@ type fieldName struct {
 	given string
 }
 
-// item returns the name of a list's item that follows a flag, which may be "". A list of secrets usually has their names.
-func (n fieldName) item(flag string) fieldName {
-	if strings.HasSuffix(BareName(n.own), "secrets") {
+// item returns the name of a list's item that follows a flag, which may be "".
+func (n fieldName) item(flag string, isName bool) fieldName {
+	if isName {
 		return fieldName{path: flag}
 	}
 	return fieldName{path: flag, own: n.own, given: cmp.Or(flag, n.given)}

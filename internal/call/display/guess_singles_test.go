@@ -128,3 +128,20 @@ func BenchmarkGuess(b *testing.B) {
 		})
 	}
 }
+
+// If each value read its whole name again, these bodies would take many minutes.
+func TestGuessReadsOnlyTheEndOfALongName(t *testing.T) {
+	t.Parallel()
+	long, zeros := strings.Repeat("ü", 200_000), strings.Repeat("0,", 50_000)+"0"
+	for _, c := range [][2]string{
+		{jsonType, `{"` + long + `":[` + zeros + `],"password":"hunter22"}`},
+		{jsonType, `{"` + long + `_secrets":[` + strings.Repeat("[],", 5_000) + `[]],"password":"hunter22"}`},
+		{jsonType, `{"args":["--` + long + `",[` + zeros + `]],"password":"hunter22"}`},
+		{jsonType, `{"name":"` + long + `",` + strings.Repeat(`"name":"a",`, 50_000) + `"password":"hunter22"}`},
+		{"application/x-www-form-urlencoded", "name=" + long + "_token" + strings.Repeat("&value=", 5_000) + "&password=hunter22"},
+	} {
+		shown, names := guessed(c[0], c[1])
+		require.Equal(t, []string{"password"}, names)
+		require.False(t, strings.Contains(shown, "hunter22"), "%.20s", c[1]) //nolint:testifylint // NotContains would print the body
+	}
+}
