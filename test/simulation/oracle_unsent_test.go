@@ -7,8 +7,9 @@ import (
 	"countersign/approvals/outcome"
 )
 
-// reloadWithin is how long a busy process may go on with an edit that was reverted.
-const reloadWithin = 10 * time.Second
+// reloadWithin is how long a busy process may go on with an edit that was reverted. A reload can take it 10 s, and
+// the revert can wait behind the edit's own reload.
+const reloadWithin = 30 * time.Second
 
 // submitWithin is how long a submit may wait in an overloaded process.
 const submitWithin = 15 * time.Second
