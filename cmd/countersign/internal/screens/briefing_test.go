@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"net/http"
 	"os"
 	"regexp"
 	"slices"
@@ -93,6 +94,15 @@ func (p *played) restore() {
 
 func (p *played) deactivate(person string, deleted bool) {
 	p.w.slack.UpdateUser(slackID(person), func(u *emulator.User) { u.Deleted = deleted })
+}
+
+// reactivate waits until the ticket has lost a phrase, because the service hears of the change a moment later.
+func (p *played) reactivate(person, phrase string) {
+	p.deactivate(person, false)
+	p.eventually(func(c *assert.CollectT) {
+		_, body := p.request(operator, http.MethodGet, "/v1/tickets/"+p.id, nil, nil)
+		assert.NotContains(c, body, phrase)
+	})
 }
 
 func inAnHour() string { return now().Add(time.Hour).UTC().Format(time.RFC3339) }
@@ -190,7 +200,7 @@ var briefingCases = map[briefing.Kind]briefingCase{
 	briefing.Leaver: {name: "leaver", want: "The requester is inactive", call: fields{"on_behalf_of": "fay00"}, then: func(p *played) {
 		p.deactivate("fay00", true)
 		p.awaitTicket(p.id, p.c.want)
-		p.undo = func() { p.deactivate("fay00", false) }
+		p.undo = func() { p.reactivate("fay00", p.c.want) }
 	}},
 	briefing.Ownerless: {name: "ownerless", want: "All owners of this caller are inactive", caller: "bot02", then: func(p *played) { p.deactivate("gus00", true) }},
 	briefing.Unattended: {
@@ -199,7 +209,7 @@ var briefingCases = map[briefing.Kind]briefingCase{
 	},
 	briefing.Stalled: {name: "stalled", want: "Too few eligible approvers remain", stage: "{from: [bo00, eli00], approvals: 2}", then: func(p *played) {
 		p.deactivate("eli00", true)
-		p.undo = func() { p.deactivate("eli00", false) }
+		p.undo = func() { p.reactivate("eli00", `"stalled":{`) }
 	}},
 	briefing.Budget: {
 		name: "budget", want: "would exceed a budget", before: `{name: small, match: {path: "/budget/{rest...}"}, action: allow, budget: {sum: body.amount, max: 5, per: 1h}}`,
