@@ -225,7 +225,7 @@ func ticketError(p *approvals.Problem, state approvals.State) *TicketError {
 		return nil
 	}
 	out := &TicketError{Type: problem.TypeURI(p.Code), Title: titleOf(p.Code), Code: p.Code, Detail: p.Detail}
-	facts := outcome.Read(p.Detail)
+	facts := p.Read()
 	unknown := state == approvals.OutcomeUnknown && p.Code != outcome.RunLost
 	if unknown || facts.MayHaveActed || facts.Restored {
 		out.Title = doubtTitle
@@ -235,7 +235,8 @@ func ticketError(p *approvals.Problem, state approvals.State) *TicketError {
 
 // shownError renders the problem of a ticket. Its title agrees with took_effect.
 func shownError(t approvals.Ticket, dir approvals.Directory) *TicketError {
-	out := ticketError(t.ShownProblem().Named(dir), t.State)
+	p := t.ShownProblem().Named(dir)
+	out := ticketError(p, t.State)
 	switch effect := story.FinalEffect(t); {
 	case out == nil, t.Plan.Run != nil && t.Finding == nil:
 	case effect == story.EffectUnknown:
@@ -246,7 +247,7 @@ func shownError(t approvals.Ticket, dir approvals.Directory) *TicketError {
 		out.Title = "The call had no effect"
 	}
 	if out != nil && t.Finding != nil { // the finding replaces the advice to check the upstream
-		out.Detail = outcome.Read(out.Detail).WithoutDoubt()
+		out.Detail = p.WithoutDoubt()
 	}
 	return out
 }

@@ -192,7 +192,7 @@ func (o operations) StartRun(c echo.Context, id string, _ StartRunParams) error 
 			return approvals.Transition{}, err
 		}
 		if missing := config.Missing(t); missing != "" && t.State == approvals.Approved {
-			return approvals.Transition{}, &approvals.Error{Code: approvals.CodeConflict, Message: "the run was not started, because " + outcome.Orphan + missing}
+			return approvals.Transition{}, &approvals.Error{Code: approvals.CodeConflict, Message: "the run was not started, because " + outcome.ConfigLacks + missing}
 		}
 		start := start
 		start.Unproven = unproven != nil

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"countersign/approvals/outcome"
 )
 
 // MaxEpochs is the maximum number of attempts at an idempotent upstream that has no retry_on.
@@ -22,6 +24,7 @@ const (
 
 const (
 	statusUnauthorized        = 401
+	statusNotFound            = 404
 	statusConflict            = 409
 	statusTooManyRequests     = 429
 	statusInternalServerError = 500
@@ -170,30 +173,20 @@ func (as Attempts) withEnd(a Attempt) Attempts {
 	return append(slices.Clone(as[:len(as)-1]), a)
 }
 
-// These reasons of ticket.claim_released say how an attempt ended. Stored events have only these texts, so
-// they must not change.
-const (
-	reasonNotSent     = "this attempt did not leave: the upstream will be asked again"
-	reasonRateLimited = "the upstream limits its rate: it will be asked again"
-	reasonThrottled   = "the upstream throttled the call: it will be asked again"
-	reasonRejected    = "the upstream rejected the credential: it will be asked again"
-	reasonIdempotent  = "upstream is idempotent: it will be asked again"
-)
-
 // releaseData returns the data of the event that ends an attempt which is followed by another.
 func (a Attempt) releaseData() Data {
-	data := Data{Epoch: a.Epoch, Result: a.Result, Number: int(a.RetryAfter / time.Second), Reason: reasonIdempotent}
+	cause, reason := outcome.Idempotent, "upstream is idempotent: it will be asked again"
 	switch {
 	case a.Kind == NotSent:
-		data.Reason = reasonNotSent
+		cause, reason = outcome.NotSent, "this attempt did not leave: the upstream will be asked again"
 	case a.Throttled:
-		data.Reason = reasonThrottled
+		cause, reason = outcome.Throttled, "the upstream throttled the call: it will be asked again"
 	case a.Status() == statusTooManyRequests:
-		data.Reason = reasonRateLimited
+		cause, reason = outcome.RateLimited, "the upstream limits its rate: it will be asked again"
 	case a.Status() == statusUnauthorized:
-		data.Reason = reasonRejected
+		cause, reason = outcome.Rejected, "the upstream rejected the credential: it will be asked again"
 	}
-	return data
+	return Data{Epoch: a.Epoch, Result: a.Result, Number: int(a.RetryAfter / time.Second), Reason: reason, Cause: cause}
 }
 
 // After returns the attempts after an event. Only ticket.executing and ticket.claim_released change them.
@@ -205,13 +198,14 @@ func (as Attempts) After(e Event) Attempts {
 	if e.Type != EventClaimReleased || !as.awaitResponse(d.Epoch) {
 		return as
 	}
+	cause := d.Why()
 	a := Attempt{
 		EndedAt: e.At, Kind: Unknown, Result: d.Result,
-		RateLimited: d.Reason == reasonRateLimited, Throttled: d.Reason == reasonThrottled, RetryAfter: time.Duration(d.Number) * time.Second,
+		RateLimited: cause == outcome.RateLimited, Throttled: cause == outcome.Throttled, RetryAfter: time.Duration(d.Number) * time.Second,
 	}
 	if d.Result != nil {
 		a.Kind = Answered
-	} else if d.Reason == reasonNotSent {
+	} else if cause == outcome.NotSent {
 		a.Kind = NotSent
 	}
 	return as.withEnd(a)

@@ -175,6 +175,14 @@ type Evidence struct {
 	Receipt string `json:"receipt,omitempty"`
 }
 
+// errorOf returns a problem as callbacks have it, without its facts.
+func errorOf(p *Problem) *Problem {
+	if p == nil {
+		return nil
+	}
+	return &Problem{Code: p.Code, Detail: p.Detail}
+}
+
 // CallbackPayload renders the callback body for an event. It is rendered once, and every attempt signs and sends the
 // same bytes. t is the ticket after the event, and base is the service's public URL. For setBack, see [Ticket.MayHaveBeenMade].
 func (t Ticket) CallbackPayload(e Event, r *Result, base string, evidence Evidence, setBack time.Time) ([]byte, error) {
@@ -185,7 +193,7 @@ func (t Ticket) CallbackPayload(e Event, r *Result, base string, evidence Eviden
 func (t Ticket) CallbackWithFacts(e Event, r *Result, base string, evidence Evidence, facts Facts) ([]byte, error) {
 	data := callbackData{
 		TicketID: t.ID, Caller: t.Caller, State: e.State, Done: e.State.Final(), Sequence: e.Seq, Version: t.callbackVersion(e),
-		Metadata: t.Metadata, Links: Links(t.ID, base), Error: e.Data.Problem,
+		Metadata: t.Metadata, Links: Links(t.ID, base), Error: errorOf(e.Data.Problem),
 		Reason: reasonOf(e), SupersededBy: e.Data.SupersededBy, ExitStatus: e.Data.ExitStatus, Evidence: evidence,
 		SendState: facts.SendState,
 		Upstream:  t.Call.Upstream, Method: t.Call.Method, Path: t.Call.Path, Rule: t.Plan.Rule, Form: t.Plan.Form(),
@@ -197,7 +205,7 @@ func (t Ticket) CallbackWithFacts(e Event, r *Result, base string, evidence Evid
 		data.Report = facts.Report
 	}
 	if e.Type == EventChecked {
-		data.Error = t.ShownProblem()
+		data.Error = errorOf(t.ShownProblem())
 	}
 	if f := facts.Finding; f != nil && data.Done {
 		data.Finding = &findingBody{Outcome: f.Outcome, Reason: f.Reason, Person: f.By.Name, At: f.At.UTC()}

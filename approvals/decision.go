@@ -237,7 +237,7 @@ func (c *change) deny(stage int, dir Directory) {
 	}
 	c.record(EventDenied, Denied, Data{
 		Reason:  reason,
-		Problem: &Problem{Code: outcome.Denied, Detail: "denied by " + strings.Join(names, ", ")},
+		Problem: NewProblem(outcome.Denied, "denied by "+strings.Join(names, ", ")),
 	})
 }
 

@@ -49,7 +49,7 @@ func TestOneDenialEndsTheTicket(t *testing.T) {
 	tr, err := tk.Decide(person("bo"), approvals.Decision{Person: "bo", Verdict: approvals.Deny, Digest: tk.Digest, Comment: "no way"}, dir, after(2*time.Minute))
 	require.NoError(t, err)
 	require.Equal(t, approvals.Denied, tr.Ticket.State)
-	require.Equal(t, &approvals.Problem{Code: "denied", Detail: "denied by bo"}, tr.Ticket.Problem)
+	require.Equal(t, approvals.NewProblem("denied", "denied by bo"), tr.Ticket.Problem)
 	require.Equal(t, "no way", tr.Events[1].Data.Reason)
 }
 

@@ -36,26 +36,18 @@ func (t Ticket) ShownProblem() *Problem {
 	if t.Problem == nil {
 		return nil
 	}
-	text := t.problemText()
-	switch {
-	case t.State == Expired && text.NobodyDecided:
-		text.Cause = t.expiryDetail()
-	case t.Ending != nil && t.Ending.By.Kind == ActorPerson && text.CallerWithdrew:
-		text.Cause = t.cancelDetail(t.Ending.By, t.Ending.Reason)
-	case t.MayHaveTakenEffect() && !text.MayHaveActed:
-		text.MayHaveActed = true
-	default:
-		return t.Problem
+	switch facts := t.Problem.Read(); {
+	case facts.Cause == outcome.NobodyDecided:
+		facts.Cause = outcome.Expired
+		return withFacts(facts, t.expiryDetail())
+	case facts.Cause == outcome.CallerWithdrew && t.Ending != nil && t.Ending.By.Kind == ActorPerson:
+		facts.Cause = outcome.Cancelled
+		return withFacts(facts, t.cancelDetail(t.Ending.By, t.Ending.Reason))
+	case t.MayHaveTakenEffect() && !facts.MayHaveActed:
+		facts.MayHaveActed = true
+		return withFacts(facts, t.Problem.text())
 	}
-	return &Problem{Code: t.Problem.Code, Detail: text.Detail()}
-}
-
-// problemText returns what the text of the ticket's problem says, if it has one.
-func (t Ticket) problemText() outcome.Facts {
-	if t.Problem == nil {
-		return outcome.Facts{}
-	}
-	return outcome.Read(t.Problem.Detail)
+	return t.Problem
 }
 
 // ApprovedBy reports whether a person has approved the ticket, also through a delegate or if the approval has lapsed.
@@ -74,7 +66,7 @@ func (t Ticket) StopsIt(person string) bool {
 
 // cancelDetail says who cancelled the call, and why.
 func (t Ticket) cancelDetail(by Actor, reason string) string {
-	detail := outcome.CallerWithdrew
+	detail := "withdrawn by the caller"
 	switch {
 	case by.Kind != ActorPerson:
 	case t.StopsIt(by.Name):
@@ -99,7 +91,7 @@ func (t Ticket) lateCancel() Ending {
 // expiryDetail says how far an open ticket got before its deadline.
 func (t Ticket) expiryDetail() string {
 	if len(t.Decisions) == 0 || t.Stage >= len(t.Plan.Stages) {
-		return outcome.NobodyDecided
+		return "nobody decided in time"
 	}
 	tally := t.RecordedTally(t.Stage)
 	detail := fmt.Sprintf("the deadline passed with %d of %d approvals", tally.Have, tally.Needed)

@@ -67,6 +67,8 @@ type Error struct {
 	Message string
 	// DueAt is set with CodeNotDue and says when the timer is due.
 	DueAt time.Time
+	// Cause may be set with CodeStalePolicy; see [Plan.Cause].
+	Cause outcome.Cause
 }
 
 func (e *Error) Error() string { return string(e.Code) + ": " + e.Message }

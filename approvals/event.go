@@ -1,6 +1,10 @@
 package approvals
 
-import "time"
+import (
+	"time"
+
+	"countersign/approvals/outcome"
+)
 
 // EventType names a kind of event. The audit tables, callbacks and the event stream use the same names.
 type EventType string
@@ -198,7 +202,12 @@ type Data struct {
 	Report map[string]any `json:"report,omitempty"`
 	// free text where a person or rule gave one
 	Reason string `json:"reason,omitempty"`
+	// ticket.stalled, ticket.escalated, ticket.claim_released: what Reason says; read it with [Data.Why]
+	Cause outcome.Cause `json:"cause,omitempty"`
 }
+
+// Why returns the cause of a stall, an escalation or a released claim from any release.
+func (d Data) Why() outcome.Cause { return outcome.Of(d.Cause, d.Reason) }
 
 // CreatedData is the ticket as submitted.
 type CreatedData struct {
@@ -244,13 +253,19 @@ type Amendment struct {
 	Confirm      Confirm             `json:"confirm,omitempty"`
 	// Reason replaces the plan's. It is set only for a rule with continue and a reason.
 	Reason string `json:"reason,omitempty"`
+	// Added joins the plan's.
+	Added []string `json:"added,omitempty"`
 }
 
 // Stall says why the available approvers cannot complete a ticket.
 type Stall struct {
-	Reason string    `json:"reason"`
-	Since  time.Time `json:"since"`
+	Reason string        `json:"reason"`
+	Since  time.Time     `json:"since"`
+	Cause  outcome.Cause `json:"cause,omitempty"`
 }
+
+// IsOrphan reports whether the configuration lacks the ticket's caller or requester. s may be nil.
+func (s *Stall) IsOrphan() bool { return s != nil && outcome.Of(s.Cause, s.Reason) == outcome.Orphan }
 
 // Refusal records an attempted action and why it was refused.
 type Refusal struct {
@@ -259,10 +274,4 @@ type Refusal struct {
 	Message string `json:"message"`
 	// Last marks the last refusal recorded on this ticket. Later ones are returned but not recorded.
 	Last bool `json:"last,omitempty"`
-}
-
-// Problem says why a ticket ended without success.
-type Problem struct {
-	Code   string `json:"code"`
-	Detail string `json:"detail"`
 }

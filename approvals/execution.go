@@ -151,7 +151,7 @@ func (c *change) failBinding(digest string) Transition {
 		stop.Events[0].Data.Digest = digest
 		return c.done().Then(stop)
 	}
-	p := &Problem{Code: outcome.BindingViolation, Detail: "the request, its upstream or the policy changed after approval; nothing was sent"}
+	p := NewProblem(outcome.BindingViolation, "the request, its upstream or the policy changed after approval; nothing was sent")
 	c.record(EventFailed, Failed, Data{Epoch: c.ticket.Epoch, Digest: digest, Problem: p})
 	c.updateCard()
 	return c.done()
@@ -215,15 +215,15 @@ func (as Attempts) problem(o Outcome, r Retries) *Problem {
 	case o.Success, o.Kind == Unknown, as.lastSent().Result == nil && !as.Unanswered():
 		return o.Problem
 	case as.Unanswered():
-		return &Problem{Code: outcome.NoResponse, Detail: as.Summary() + ", and no attempt succeeded; the call may have happened"}
+		return NewProblem(outcome.NoResponse, as.Summary()+", and no attempt succeeded; the call may have happened")
 	case o.Kind == NotSent:
-		return &Problem{Code: outcome.UpstreamError, Detail: as.Summary() + ", and the call could not be sent again"}
+		return NewProblem(outcome.UpstreamError, as.Summary()+", and the call could not be sent again")
 	case as.worthRetrying(r) && as.Next(r).RetryAt.IsZero():
 		summary := as.Summary()
 		if o.Throttled && o.Problem != nil { // it says more than the attempts keep
 			summary = o.Problem.Detail
 		}
-		return &Problem{Code: outcome.UpstreamError, Detail: summary + ", and the next attempt would come after the deadline"}
+		return NewProblem(outcome.UpstreamError, summary+", and the next attempt would come after the deadline")
 	}
 	return o.Problem
 }
@@ -254,9 +254,7 @@ func (o Outcome) clean() Outcome {
 	}
 	wait := min(max(o.RetryAfter, 0), maxRetryAfter)
 	o.RetryAfter = (wait + time.Second - 1).Truncate(time.Second) // events have whole seconds
-	if o.Problem != nil {
-		o.Problem = &Problem{Code: cleanDetail(o.Problem.Code), Detail: cleanDetail(o.Problem.Detail)}
-	}
+	o.Problem = o.Problem.cleaned()
 	return o
 }
 
@@ -290,7 +288,7 @@ func (t Ticket) Resolve(actor Actor, succeeded bool, reason string, now time.Tim
 	state, data := Succeeded, Data{Epoch: t.Epoch, Reason: reason}
 	if !succeeded {
 		state = Failed
-		data.Problem = &Problem{Code: outcome.ResolvedAsFailed, Detail: cleanDetail("resolved as failed by " + actor.Name + ": " + reason)}
+		data.Problem = NewProblem(outcome.ResolvedAsFailed, cleanDetail("resolved as failed by "+actor.Name+": "+reason))
 	}
 	c := t.change(actor, now)
 	c.record(EventResolved, state, data)
@@ -311,14 +309,13 @@ func (t Ticket) Abandon(epoch int64, now time.Time) (Transition, error) {
 	next := t.attempts().withEnd(Attempt{EndedAt: c.now, Kind: Unknown}).Next(t.retries())
 	mayRetry := !next.RetryAt.IsZero() && t.CancelRequestedAt.IsZero()
 	if t.AwaitsSend() || mayRetry {
-		c.record(EventClaimReleased, t.State, Data{Epoch: epoch, Worker: t.Worker, Reason: "its worker is gone"})
+		c.record(EventClaimReleased, t.State, Data{Epoch: epoch, Worker: t.Worker, Reason: "its worker is gone", Cause: outcome.WorkerLost})
 		c.enqueue(Execute{TicketID: t.ID})
 		c.resetTimer()
 		return c.done(), nil
 	}
-	c.record(EventOutcomeUnknown, OutcomeUnknown, Data{Epoch: epoch, Problem: &Problem{
-		Code: outcome.WorkerLost, Detail: "the process sending the call died before it could record a response; the call may have been sent",
-	}})
+	p := NewProblem(outcome.WorkerLost, "the process sending the call died before it could record a response; the call may have been sent")
+	c.record(EventOutcomeUnknown, OutcomeUnknown, Data{Epoch: epoch, Problem: p})
 	c.updateCard()
 	return c.done(), nil
 }

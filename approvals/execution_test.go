@@ -224,7 +224,7 @@ func TestOperatorResolvesAnUnknownOutcome(t *testing.T) {
 	require.Equal(t, "ana", tr.Events[0].Actor.Name)
 	require.Equal(t, "seen in the ledger", tr.Events[0].Data.Reason)
 	failed := must(t)(doubt.Resolve(person("ana"), false, "not there", after(time.Hour)))
-	require.Equal(t, &approvals.Problem{Code: "resolved_as_failed", Detail: "resolved as failed by " + failed.Ending.By.Name + ": not there"}, failed.Problem)
+	require.Equal(t, approvals.NewProblem("resolved_as_failed", "resolved as failed by "+failed.Ending.By.Name+": not there"), failed.Problem)
 	_, err = failed.Resolve(person("ana"), true, "changed my mind", after(time.Hour))
 	requireCode(t, approvals.CodeConflict, err)
 }

@@ -274,8 +274,8 @@ func actions() []action {
 		{"StopDuplicate", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			return t.StopDuplicate(approvals.Actor{Kind: approvals.ActorWorker, Name: "w1", Via: "job"}, "the same payout took effect", now)
 		}},
-		{"EndForLeaver", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-			return t.EndForLeaver("its requester is inactive", now)
+		{"EndUnsendable", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+			return t.EndUnsendable("requester_inactive", "its requester is inactive", now)
 		}},
 		{"Withdraw", func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			t.Plan.Keyless = true

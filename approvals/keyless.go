@@ -38,7 +38,7 @@ func (t Ticket) Withdraw(reason string, now time.Time) (Transition, error) {
 	}
 	detail := cleanDetail("the call was not sent, because " + reason + ". A write without an idempotency key does not wait")
 	c := t.change(Actor{Kind: ActorPolicy, Name: t.Plan.Rule}, now)
-	c.record(EventCancelled, Cancelled, Data{Reason: reason, Problem: &Problem{Code: outcome.Cancelled, Detail: detail}})
+	c.record(EventCancelled, Cancelled, Data{Reason: reason, Problem: NewProblem(outcome.Cancelled, detail)})
 	c.updateCard()
 	return c.done(), nil
 }

@@ -65,7 +65,7 @@ func (p *Problem) Named(dir Directory) *Problem {
 	if p == nil {
 		return nil
 	}
-	return &Problem{Code: p.Code, Detail: dir.WithNames(p.Detail)}
+	return &Problem{Code: p.Code, Detail: dir.WithNames(p.Detail), Facts: p.Facts}
 }
 
 // placeShared reports whether a delegate decided for the person whose place a decision takes.

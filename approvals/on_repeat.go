@@ -13,12 +13,12 @@ func (t Ticket) AwaitsRequest() bool {
 }
 
 // unusedApproval is the problem of an approved ticket that was not sent before its deadline.
-func (t Ticket) unusedApproval() Problem {
+func (t Ticket) unusedApproval() *Problem {
 	if t.Plan.Run != nil {
-		return Problem{Code: outcome.ApprovalStale, Detail: "approved, but the run was not started in time"}
+		return NewProblem(outcome.ApprovalStale, "approved, but the run was not started in time")
 	}
 	if t.SentOnRepeat() {
-		return Problem{Code: outcome.ApprovalStale, Detail: "approved, but the request was not repeated in time; nothing was sent"}
+		return NewProblem(outcome.ApprovalStale, "approved, but the request was not repeated in time; nothing was sent")
 	}
-	return Problem{Code: outcome.ApprovalStale, Detail: "approved, but not started in time"}
+	return NewProblem(outcome.ApprovalStale, "approved, but not started in time")
 }

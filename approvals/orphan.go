@@ -13,10 +13,10 @@ import (
 // as "caller payroll", or is "". An open orphan stalls until nothing is missing. It still expires.
 func (t Ticket) ReassessOrphan(missing string, dir Directory, now time.Time) (Transition, error) {
 	waits := t.State.Open() && now.Before(t.ExpiresAt)
-	reason := cleanDetail(outcome.Orphan + missing)
+	reason := cleanDetail(outcome.ConfigLacks + missing)
 	c := t.change(timer, now)
 	switch {
-	case missing == "" && waits && t.stalledAsOrphan():
+	case missing == "" && waits && t.Stalled.IsOrphan():
 		c.record(EventUnstalled, t.State, Data{Stage: &t.Stage, Reason: "its caller and its requester are in the configuration again"})
 		c.updateCard()
 		dir = dir.At(c.now)
@@ -24,14 +24,10 @@ func (t Ticket) ReassessOrphan(missing string, dir Directory, now time.Time) (Tr
 		c.reassess(dir)
 	case missing == "", t.State.Open() && !waits:
 		return t.Reassess(dir, now)
-	case waits && !t.stalledAsOrphan():
-		c.record(EventStalled, t.State, Data{Stage: &t.Stage, Reason: reason})
+	case waits && !t.Stalled.IsOrphan():
+		c.record(EventStalled, t.State, Data{Stage: &t.Stage, Reason: reason, Cause: outcome.Orphan})
 		c.notify()
 		c.updateCard()
 	}
 	return c.done(), nil
-}
-
-func (t Ticket) stalledAsOrphan() bool {
-	return t.Stalled != nil && outcome.IsOrphan(t.Stalled.Reason)
 }

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"countersign/approvals/outcome"
 )
 
 // Action is what a rule says about a call it matches.
@@ -121,10 +123,15 @@ type Plan struct {
 	TookKey bool `json:"took_key,omitempty"`
 	// Refusal is why no ticket may be opened under this plan, or "". It is never stored.
 	Refusal string `json:"-"`
+	// Added names the rules that ask about the call besides its exact rule. Releases up to 0.12.0 stored only the Reason.
+	Added []string `json:"added,omitempty"`
+	// Cause is set if the current policy denies a ticket's call for another reason than its rules. It is never stored.
+	Cause outcome.Cause `json:"-"`
 }
 
 // Addition describes the rules with continue that add stages to a plan.
 type Addition struct {
+	Rules []string
 	// Why names the rules and gives their reasons.
 	Why string
 	// Stated is set if one of the rules has a reason of its own.

@@ -128,7 +128,7 @@ func TestAllowAndDenyRulesActAtOnce(t *testing.T) {
 	tr, err = approvals.Submit(submission(), approvals.Plan{Action: approvals.ActionDeny, Reason: "no rule matches"}, office(), start)
 	require.NoError(t, err)
 	require.Equal(t, approvals.Denied, tr.Ticket.State)
-	require.Equal(t, &approvals.Problem{Code: "denied_by_policy", Detail: "no rule matches"}, tr.Ticket.Problem)
+	require.Equal(t, approvals.NewProblem("denied_by_policy", "no rule matches"), tr.Ticket.Problem)
 	require.True(t, tr.Ticket.ExpiresAt.After(tr.Ticket.CreatedAt))
 	require.Equal(t, []approvals.Effect{approvals.Deliver{TicketID: ticketID, Seq: 2}}, tr.Effects)
 }
@@ -240,7 +240,7 @@ func TestGoldenPlanHasEveryField(t *testing.T) {
 	plan.Report, plan.RetryThrottled = map[string]any{"amount": "1"}, true
 	plan.BreakGlass.OwnCalls, plan.Unique = true, []approvals.Unique{{}}
 	plan.Announce, plan.ResponseReport = "#security", map[string]string{"id": "response.body.id"}
-	plan.Keyless = true
+	plan.Keyless, plan.Added, plan.Cause = true, []string{"freeze"}, "not stored"
 	plan.KeyHeader, plan.DerivedKey, plan.TookKey = "Paypal-Request-Id", &approvals.DerivedKey{}, true
 	plan.Run, plan.InRun = &approvals.RunScope{}, &approvals.RunRef{} // see the samples of package audit
 	for _, v := range []reflect.Value{reflect.ValueOf(plan), reflect.ValueOf(plan.Stages[0]), reflect.ValueOf(*plan.BreakGlass)} {

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"countersign/approvals/outcome"
 )
 
 // previewWithin is how long a ticket waits for its preview. After that, people are asked without it.
@@ -42,6 +44,8 @@ type Preview struct {
 	Summary *Summary `json:"summary,omitempty"`
 	// Redactions is the length of [Plan.Redact] when the preview was read.
 	Redactions int `json:"redactions,omitempty"`
+	// Cause is set if the upstream responded with another status than 200.
+	Cause outcome.Cause `json:"cause,omitempty"`
 
 	// visible is set by [Ticket.ForApprovers].
 	visible bool
@@ -57,14 +61,17 @@ type FieldChange struct {
 
 // FailedPreview returns the preview for a response that has another status than 200.
 func FailedPreview(status int) Preview {
-	return Preview{Error: fmt.Sprintf("the upstream responded with %d", status)}
+	p := Preview{Error: fmt.Sprintf("the upstream responded with %d", status), Cause: outcome.Status}
+	if status == statusNotFound {
+		p.Cause = outcome.NotFound
+	}
+	return p
 }
 
 // CreatesObject reports whether the shown preview found no object at the path to which the call writes one.
 func (t Ticket) CreatesObject() bool {
-	const notFound = 404
 	p := t.ShownPreview()
-	if p == nil || p.Error != FailedPreview(notFound).Error || t.Plan.Preview == nil {
+	if p == nil || outcome.Of(p.Cause, p.Error) != outcome.NotFound || t.Plan.Preview == nil {
 		return false
 	}
 	return (t.Call.Method == "PUT" || t.Call.Method == "POST") && t.Plan.Preview.Path == t.Call.Path

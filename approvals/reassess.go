@@ -3,6 +3,8 @@ package approvals
 import (
 	"cmp"
 	"time"
+
+	"countersign/approvals/outcome"
 )
 
 // Reassess re-evaluates an open ticket after membership changed. If the existing votes now meet the stage, the ticket
@@ -49,7 +51,7 @@ func (t Ticket) reopenIfUnmet(dir Directory, now time.Time) Transition {
 // It also records lapsed approvals and new delegates. An entered absence fires no tier, or a person could lower their
 // own quorum. An orphan keeps its stall; see [Ticket.ReassessOrphan].
 func (c *change) reassess(dir Directory) {
-	for c.ticket.State.Open() && !c.ticket.stalledAsOrphan() {
+	for c.ticket.State.Open() && !c.ticket.Stalled.IsOrphan() {
 		c.recordLapses(dir)
 		c.recordDelegates(dir)
 		ticket, present := c.ticket.asIfPresent(dir)
@@ -58,7 +60,7 @@ func (c *change) reassess(dir Directory) {
 			c.updateStall(dir)
 			return
 		}
-		c.escalate(dir, "out of reach: "+missing.String()+" by the current approvers"+c.ticket.whyNoManager(present))
+		c.escalate(dir, outcome.OutOfReach, "out of reach: "+missing.String()+" by the current approvers"+c.ticket.whyNoManager(present))
 		c.settle(dir)
 		c.resetTimer()
 	}
@@ -77,7 +79,7 @@ func (c *change) updateStall(dir Directory) {
 	switch {
 	case missing != nil && t.Stalled == nil:
 		reason := cleanDetail(missing.String() + " by the remaining approvers" + cmp.Or(t.whyNoManager(dir), rest.whoIsAway()) + t.whyRenamed(dir))
-		c.record(EventStalled, t.State, Data{Stage: &t.Stage, Reason: reason})
+		c.record(EventStalled, t.State, Data{Stage: &t.Stage, Reason: reason, Cause: outcome.TooFewApprovers})
 		c.notify()
 		c.updateCard()
 	case missing == nil && t.Stalled != nil:

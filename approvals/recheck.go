@@ -1,6 +1,7 @@
 package approvals
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -44,6 +45,7 @@ func (t Ticket) recheck(actor Actor, dir Directory, today Plan, now time.Time) (
 		}
 		more = ""
 	}
+	stale := &Error{Code: CodeStalePolicy, Message: more, Cause: today.Cause}
 	switch late := t.tooLate(today, now); {
 	case late && t.State == Approved:
 		return t.expireUnused(now), refuse(CodeExpired, "this request has expired")
@@ -55,10 +57,9 @@ func (t Ticket) recheck(actor Actor, dir Directory, today Plan, now time.Time) (
 		return t.stopRetries(actor, outcome.ApprovalWithdrawn, "the approvals are no longer valid for a retry", now),
 			refuse(CodeConflict, "stage %d is no longer met", stage+1)
 	case more != "" && t.State == Approved:
-		return t.tighten(actor, today, more, dir, now), refuse(CodeStalePolicy, "%s", more)
+		return t.tighten(actor, today, more, dir, now), stale
 	case more != "":
-		return t.stopRetries(actor, outcome.PolicyTightened, "the current policy does not allow a retry: "+more, now),
-			refuse(CodeStalePolicy, "%s", more)
+		return t.stopRetries(actor, today.tightened(), "the current policy does not allow a retry: "+more, now), stale
 	case !t.CancelRequestedAt.IsZero():
 		return t.stopCancelled(actor, now), refuse(CodeConflict, "the call was cancelled between its attempts")
 	case t.retryUnlisted(today):
@@ -80,7 +81,7 @@ func (t Ticket) tooLate(today Plan, now time.Time) bool {
 // expireUnused expires a ticket whose approval was not used in time.
 func (t Ticket) expireUnused(now time.Time) Transition {
 	c := t.change(timer, now)
-	c.record(EventExpired, Expired, Data{Problem: new(t.unusedApproval())})
+	c.record(EventExpired, Expired, Data{Problem: t.unusedApproval()})
 	c.updateCard()
 	return c.done()
 }
@@ -103,11 +104,14 @@ func (t Ticket) demandsMore(today Plan, dir Directory) string {
 	if t.meetsSameStages(today, dir) || t.meetsPooled(today, dir) {
 		return ""
 	}
-	if today.Addition != nil && !strings.Contains(t.Plan.Reason, today.Addition.Why) { // else another rule has changed
+	if today.Addition != nil && len(without(today.Addition.Rules, t.Plan.Added)) > 0 { // else another rule has changed
 		return today.Addition.demand()
 	}
 	return fmt.Sprintf("the policy has changed: rule %q now requires more than was approved", today.Rule)
 }
+
+// tightened returns the cause with which the current policy ends a call.
+func (p Plan) tightened() outcome.Cause { return cmp.Or(p.Cause, outcome.PolicyTightened) }
 
 // denial says that the current policy denies a call, by which rule, and why.
 func (p Plan) denial() string {
@@ -281,7 +285,7 @@ func (t Ticket) tighten(actor Actor, today Plan, why string, dir Directory, now 
 		why += ", and there are too few approvers or the request was reopened too often"
 	}
 	if !ok || t.Plan.OnStale == StaleEnd || today.OnStale == StaleEnd || !now.Before(t.ExpiresAt) {
-		return t.failUnsent(actor, outcome.PolicyTightened, why+"; nothing was sent", now)
+		return t.failUnsent(actor, today.tightened(), why+"; nothing was sent", now)
 	}
 	if today.Addition != nil {
 		amendment = t.withoutRepeatedStages(amendment, today, dir)
@@ -365,14 +369,14 @@ func (t Ticket) amendment(today Plan, dir Directory) (Amendment, bool) {
 		Round: t.Plan.Round + 1, Rule: today.Rule, PolicyDigest: today.PolicyDigest, Stages: stages,
 		Roster: merged.Roster, Delegates: merged.Delegates, Excluded: merged.Excluded, Redact: redact,
 		Distinct: distinct, BreakGlass: intersectBreakGlass(t.Plan.BreakGlass, today.BreakGlass),
-		Live: merged.Live, Confirm: t.Plan.Confirm.Stricter(today.Confirm), Reason: reason,
+		Live: merged.Live, Confirm: t.Plan.Confirm.Stricter(today.Confirm), Reason: reason, Added: today.Added,
 	}, true
 }
 
 // failUnsent fails an approved ticket whose call was not sent.
-func (t Ticket) failUnsent(actor Actor, code, detail string, now time.Time) Transition {
+func (t Ticket) failUnsent(actor Actor, cause outcome.Cause, detail string, now time.Time) Transition {
 	c := t.change(actor, now)
-	c.record(EventFailed, Failed, Data{Epoch: t.Epoch, Problem: &Problem{Code: code, Detail: cleanDetail(detail)}})
+	c.record(EventFailed, Failed, Data{Epoch: t.Epoch, Problem: NewProblem(cause, detail).cleaned()})
 	c.updateCard()
 	return c.done()
 }

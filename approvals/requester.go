@@ -42,8 +42,8 @@ func (t Ticket) MayBeReplacedBy(other Plan) error {
 	return nil
 }
 
-// EndForLeaver ends a waiting ticket whose requester is inactive, as the recheck before the send would. why says so. It
+// EndUnsendable ends a waiting ticket that no configuration can send any more, as the recheck before the send would. It
 // returns CodeConflict if the ticket is not waiting.
-func (t Ticket) EndForLeaver(why string, now time.Time) (Transition, error) {
-	return t.endWaiting(outcome.PolicyTightened, cleanDetail(why+"; nothing was sent"), now)
+func (t Ticket) EndUnsendable(cause outcome.Cause, why string, now time.Time) (Transition, error) {
+	return t.endWaiting(cause, cleanDetail(why+"; nothing was sent"), now)
 }

@@ -9,7 +9,7 @@ import (
 	"countersign/approvals/outcome"
 )
 
-// dropUnsentClaims removes the parts of a detail that contradict outcome.Restored.
+// dropUnsentClaims removes the parts of a detail that contradict [restoredWarning].
 var dropUnsentClaims = strings.NewReplacer(
 	"; nothing was sent", "", "; the call was not sent", "", "; submit the call again", "", "the run was not started", "the run was withdrawn",
 	askAgain, "",
@@ -26,9 +26,8 @@ func (t Ticket) Doubt(since, now time.Time) (Transition, error) {
 		return Transition{}, nil
 	}
 	const (
-		restored    = "the database was restored to an earlier state"
-		maybeSent   = restored + "; the call may have been sent since, and is not sent again"
-		maybeUndone = restored + ", so the approval may have been withdrawn; nothing was sent; submit the call again"
+		maybeSent   = wasRestored + "; the call may have been sent since, and is not sent again"
+		maybeUndone = wasRestored + ", so the approval may have been withdrawn; nothing was sent; submit the call again"
 	)
 	actor := Actor{Kind: ActorTimer, Name: "restore", Via: "job"}
 	c := t.change(actor, now)
@@ -38,7 +37,7 @@ func (t Ticket) Doubt(since, now time.Time) (Transition, error) {
 		}
 		c = t.restoreSendIntent(actor, cmp.Or(t.Worker, "restore"), now) // that worker may still report a response
 	}
-	c.record(EventOutcomeUnknown, OutcomeUnknown, Data{Epoch: c.ticket.Epoch, Problem: &Problem{Code: outcome.TraceLost, Detail: maybeSent}})
+	c.record(EventOutcomeUnknown, OutcomeUnknown, Data{Epoch: c.ticket.Epoch, Problem: NewProblem(outcome.TraceLost, maybeSent)})
 	c.updateCard()
 	return c.done(), refuse(CodeConflict, "the call may have been made already")
 }
@@ -70,7 +69,7 @@ func (t Ticket) MayHaveBeenMade(setBack time.Time) bool {
 	case OutcomeUnknown:
 		return t.Problem != nil && t.Problem.Code == outcome.TraceLost
 	case Denied, Expired, Cancelled, Failed:
-		return t.problemText().Restored
+		return t.Problem.Read().Restored
 	case Succeeded:
 	}
 	return false
@@ -98,12 +97,13 @@ func (t Ticket) AfterRestore(tr Transition, refusal error, setBack, now time.Tim
 		if !e.Type.final() || e.Data.Problem == nil {
 			continue
 		}
-		p := *e.Data.Problem
-		if e.Data.Reason == p.Detail {
-			e.Data.Reason = dropUnsentClaims.Replace(p.Detail)
+		facts, text := e.Data.Problem.Read(), dropUnsentClaims.Replace(e.Data.Problem.text())
+		if e.Data.Reason == e.Data.Problem.Detail {
+			e.Data.Reason = text
 		}
-		p.Detail = cleanDetail(outcome.Restored + dropUnsentClaims.Replace(p.Detail))
-		e.Data.Problem, tr.Ticket.Problem = &p, &p
+		facts.Restored = true
+		e.Data.Problem = withFacts(facts, text).cleaned()
+		tr.Ticket.Problem = e.Data.Problem
 		tr.Ticket = tr.Ticket.applyEnding(*e)
 	}
 	return tr, refusal
@@ -119,7 +119,7 @@ func (t Ticket) NotReplaceable() error {
 func (t Ticket) restoreSendIntent(actor Actor, worker string, now time.Time) *change {
 	c := t.change(actor, now)
 	if t.Worker != "" && t.Worker != worker { // the restore also lost the release of that claim
-		c.record(EventClaimReleased, t.State, Data{Epoch: t.Epoch, Worker: t.Worker, Reason: "another worker has made the call"})
+		c.record(EventClaimReleased, t.State, Data{Epoch: t.Epoch, Worker: t.Worker, Reason: "another worker has made the call", Cause: outcome.TraceLost})
 	}
 	if t.Worker != worker {
 		c.record(EventClaimed, t.State, Data{Epoch: t.Epoch + 1, Worker: worker})

@@ -52,7 +52,7 @@ func (t Ticket) MayHaveTakenEffect() bool {
 	if t.State != Failed || t.Result == nil {
 		return false
 	}
-	return t.problemText().MayHaveActed || t.failedWrite(t.Result.Status) // releases up to 0.5.0 did not record it
+	return t.Problem.Read().MayHaveActed || t.failedWrite(t.Result.Status) // releases up to 0.5.0 did not record it
 }
 
 // AttemptInDoubt reports whether the call is between two attempts, and an earlier one may have taken effect.
@@ -124,11 +124,12 @@ func (t Ticket) ending(as Attempts, p *Problem, report map[string]any, inconclus
 	if state != Failed || p == nil || !inDoubt {
 		return state, data
 	}
-	detail := p.Detail
+	facts, detail := p.Read(), p.Detail
 	if first >= 0 && !isServerError(as.lastSent().Status()) {
 		detail = fmt.Sprintf("an earlier attempt got %d; %s", as[first].Status(), detail)
 	}
-	data.Problem = &Problem{Code: p.Code, Detail: cleanDetail(outcome.MayHaveActed + detail)}
+	facts.MayHaveActed = true
+	data.Problem = withFacts(facts, detail).cleaned()
 	return state, data
 }
 
@@ -136,14 +137,14 @@ func (t Ticket) ending(as Attempts, p *Problem, report map[string]any, inconclus
 var outcomeEvents = map[State]EventType{Succeeded: EventSucceeded, Failed: EventFailed, OutcomeUnknown: EventOutcomeUnknown}
 
 // stopped returns the problem of a call that gets no further attempt.
-func (as Attempts) stopped(code, why string) *Problem {
-	return &Problem{Code: code, Detail: cleanDetail(as.Summary() + ", and " + why)}
+func (as Attempts) stopped(cause outcome.Cause, why string) *Problem {
+	return NewProblem(cause, as.Summary()+", and "+why).cleaned()
 }
 
 // stopRetries ends a ticket whose call may not be sent again.
-func (t Ticket) stopRetries(actor Actor, code, why string, now time.Time) Transition {
+func (t Ticket) stopRetries(actor Actor, cause outcome.Cause, why string, now time.Time) Transition {
 	as := t.attempts()
-	state, data := t.ending(as, as.stopped(code, why), t.Reported, false)
+	state, data := t.ending(as, as.stopped(cause, why), t.Reported, false)
 	c := t.change(actor, now)
 	c.record(outcomeEvents[state], state, data)
 	c.updateCard()
@@ -170,6 +171,6 @@ func (t Ticket) retryUnlisted(today Plan) bool {
 }
 
 func (t Ticket) stopUnlisted(actor Actor, now time.Time) (Transition, error) {
-	const why = outcome.RetryUnlisted
-	return t.stopRetries(actor, outcome.UpstreamError, why, now), refuse(CodeStalePolicy, why)
+	const why = "its retry_on no longer allows another attempt"
+	return t.stopRetries(actor, outcome.RetryUnlisted, why, now), refuse(CodeStalePolicy, why)
 }

@@ -402,7 +402,7 @@ func (u UnfinishedCalls) problem(exit string) *Problem {
 	if u.Attempted > 0 {
 		parts = append(parts, fmt.Sprintf("stopped %d of its calls after an attempt that may have taken effect; read their tickets before you run it again", u.Attempted))
 	}
-	return &Problem{Code: outcome.RunIncomplete, Detail: exit + ", but the gate " + strings.Join(parts, ", and ")}
+	return NewProblem(outcome.RunIncomplete, exit+", but the gate "+strings.Join(parts, ", and "))
 }
 
 // FinishRunWith is [Ticket.FinishRun] for a run whose calls may be between two attempts.
@@ -421,9 +421,9 @@ func (t Ticket) FinishRunWith(actor Actor, status int, left UnfinishedCalls, now
 	typ, state, data := EventFailed, Failed, Data{Epoch: t.Epoch, ExitStatus: &status}
 	switch exit := fmt.Sprintf("the command exited with status %d", status); {
 	case end != nil && (status != 0 || len(t.Plan.Run.Covers) > 0 || end.runEnd() != RunLost):
-		data.Problem = &Problem{Code: outcome.RunEnded, Detail: cleanDetail(exit + ", after the run had ended (" + end.ofRun() + ")")}
+		data.Problem = NewProblem(outcome.RunEnded, cleanDetail(exit+", after the run had ended ("+end.ofRun()+")"))
 	case status != 0:
-		data.Problem = &Problem{Code: outcome.RunFailed, Detail: exit}
+		data.Problem = NewProblem(outcome.RunFailed, exit)
 	case left != UnfinishedCalls{}:
 		data.Problem = left.problem(exit)
 	default:
@@ -450,7 +450,7 @@ func (c *change) loseRun() Transition {
 	if c.ticket.Grant.Ended != nil {
 		detail = cleanDetail(c.ticket.RunEnded(c.now) + ", and no exit status was reported; the command's outcome is unknown")
 	}
-	c.record(EventOutcomeUnknown, OutcomeUnknown, Data{Epoch: c.ticket.Epoch, Problem: &Problem{Code: outcome.RunLost, Detail: detail}})
+	c.record(EventOutcomeUnknown, OutcomeUnknown, Data{Epoch: c.ticket.Epoch, Problem: NewProblem(outcome.RunLost, detail)})
 	c.notify()
 	c.updateCard()
 	return c.done()

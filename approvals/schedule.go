@@ -49,7 +49,7 @@ func (t Ticket) Supersede(actor Actor, by string, now time.Time) (Transition, er
 		detail += ", because " + actor.Name + " changed the call"
 	}
 	c := t.change(actor, now)
-	c.record(EventCancelled, Cancelled, Data{SupersededBy: by, Problem: &Problem{Code: outcome.Superseded, Detail: detail}})
+	c.record(EventCancelled, Cancelled, Data{SupersededBy: by, Problem: NewProblem(outcome.Superseded, detail)})
 	c.updateCard()
 	return c.done(), nil
 }

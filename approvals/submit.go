@@ -263,7 +263,7 @@ func (c *change) begin(plan Plan) {
 		c.actor = rule
 		c.record(EventDenied, Denied, Data{
 			Reason:  plan.Reason,
-			Problem: &Problem{Code: outcome.DeniedByPolicy, Detail: plan.Reason},
+			Problem: NewProblem(outcome.DeniedByPolicy, plan.Reason),
 		})
 	}
 }

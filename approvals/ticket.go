@@ -242,7 +242,7 @@ func (t Ticket) apply(e Event) Ticket {
 	case EventEscalated:
 		t = t.applyEscalated(e)
 	case EventStalled:
-		t.Stalled = &Stall{Reason: e.Data.Reason, Since: e.At}
+		t.Stalled = &Stall{Reason: e.Data.Reason, Since: e.At, Cause: e.Data.Cause}
 	case EventUnstalled:
 		t.Stalled = nil
 	case EventClaimed:
@@ -333,6 +333,7 @@ func (t Ticket) amended(a Amendment) Ticket {
 	t.Plan.Distinct, t.Plan.BreakGlass = a.Distinct, a.BreakGlass
 	t.Plan.Live, t.Plan.Confirm = a.Live, a.Confirm
 	t.Plan.PolicyDigest, t.Plan.Reason = a.PolicyDigest, cmp.Or(a.Reason, t.Plan.Reason)
+	t.Plan.Added = slices.Concat(t.Plan.Added, without(a.Added, t.Plan.Added))
 	t.Tiers = append(slices.Clone(t.Tiers), make([]int, len(a.Stages))...)
 	return t
 }

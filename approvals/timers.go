@@ -183,7 +183,7 @@ func (t Ticket) Escalate(stage, tier int, dir Directory, now time.Time) (Transit
 	if tally := t.Tally(stage, dir); slices.ContainsFunc(t.Decisions, func(d Decision) bool { return d.Stage == stage }) {
 		reached = fmt.Sprintf("%d of %d approvals", tally.Have, tally.Needed)
 	}
-	c.escalate(dir, reached+" after "+fired.After.String())
+	c.escalate(dir, outcome.TierDue, reached+" after "+fired.After.String())
 	c.settle(dir) // votes that did not count before may count now
 	c.reassess(dir)
 	c.resetTimer()
@@ -191,11 +191,11 @@ func (t Ticket) Escalate(stage, tier int, dir Directory, now time.Time) (Transit
 }
 
 // escalate fires the next tier of the current stage, whose names are resolved now.
-func (c *change) escalate(dir Directory, reason string) {
+func (c *change) escalate(dir Directory, cause outcome.Cause, reason string) {
 	stage := c.ticket.Stage
 	tier := c.ticket.tiersOf(stage) + 1
 	fired := c.ticket.Plan.Stages[stage].Escalate[tier-1]
-	data := Data{Stage: &stage, Number: tier, Tier: &fired, Reason: reason}
+	data := Data{Stage: &stage, Number: tier, Tier: &fired, Reason: reason, Cause: cause}
 	asks := c.ticket
 	if asks.Plan.frozen() {
 		data.Roster, data.Delegates = asks.Plan.extendRoster(dir.For(asks.OnBehalfOf), fired.names(), asks.Plan.Live)
@@ -210,7 +210,7 @@ func (c *change) escalate(dir Directory, reason string) {
 // Expire ends a ticket that was not decided, or not sent, by its deadline. It returns CodeConflict if the ticket is
 // neither open nor approved, and CodeNotDue before the deadline.
 func (t Ticket) Expire(now time.Time) (Transition, error) {
-	deadline, problem := t.ExpiresAt, Problem{Code: outcome.Expired, Detail: t.expiryDetail()}
+	deadline, problem := t.ExpiresAt, NewProblem(outcome.Expired, t.expiryDetail())
 	switch {
 	case t.State == Approved:
 		deadline, problem = t.unusedUntil(), t.unusedApproval()
@@ -224,7 +224,7 @@ func (t Ticket) Expire(now time.Time) (Transition, error) {
 		return t.Withdraw(RequestEnded, now)
 	}
 	c := t.change(timer, now)
-	c.record(EventExpired, Expired, Data{Problem: &problem})
+	c.record(EventExpired, Expired, Data{Problem: problem})
 	c.updateCard()
 	return c.done(), nil
 }
@@ -268,7 +268,7 @@ func (t Ticket) Cancel(actor Actor, reason string, now time.Time) (Transition, e
 		if t.Plan.Run != nil && actor.Kind == ActorPerson {
 			detail = cleanDetail("the run was not started (" + GrantEnd{State: GrantRevoked, By: actor.Name, Reason: reason}.ofRun() + ")")
 		}
-		c.record(EventCancelled, Cancelled, Data{Reason: reason, Problem: &Problem{Code: outcome.Cancelled, Detail: detail}})
+		c.record(EventCancelled, Cancelled, Data{Reason: reason, Problem: NewProblem(outcome.Cancelled, detail)})
 		c.updateCard()
 	case Executing:
 		if t.CancelRequestedAt.IsZero() {

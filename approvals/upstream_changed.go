@@ -15,20 +15,20 @@ func (t Ticket) EndStranded(now time.Time) (Transition, error) {
 }
 
 // endWaiting cancels an open ticket, or fails an approved one that no worker has claimed.
-func (t Ticket) endWaiting(code, reason string, now time.Time) (Transition, error) {
+func (t Ticket) endWaiting(cause outcome.Cause, reason string, now time.Time) (Transition, error) {
 	switch {
 	case t.State == Approved && t.Worker == "":
-		return t.failUnsent(timer, code, reason, now), nil
+		return t.failUnsent(timer, cause, reason, now), nil
 	case !t.State.Open():
 		return Transition{}, refuse(CodeConflict, "the ticket is not waiting: it is %s", t.State)
 	}
 	c := t.change(timer, now)
-	c.cancelUnsent(code, reason)
+	c.cancelUnsent(cause, reason)
 	return c.done(), nil
 }
 
 // cancelUnsent cancels an open ticket for a reason of the service's own.
-func (c *change) cancelUnsent(code, reason string) {
-	c.record(EventCancelled, Cancelled, Data{Reason: reason, Problem: &Problem{Code: code, Detail: reason}})
+func (c *change) cancelUnsent(cause outcome.Cause, reason string) {
+	c.record(EventCancelled, Cancelled, Data{Reason: reason, Problem: NewProblem(cause, reason)})
 	c.updateCard()
 }

@@ -105,7 +105,7 @@ func (t Ticket) DoubtReplay(o Outcome, mark ReplayMark, setBack time.Time) Outco
 		return o
 	}
 	o.Success, o.Inconclusive = false, true
-	o.Problem = &Problem{Code: outcome.UpstreamError, Detail: outcome.Answered(o.Result.Status) + outcome.But + why}
+	o.Problem = NewProblem(outcome.DespiteStatus, outcome.Answered(o.Result.Status)+outcome.But+why)
 	return o
 }
 

@@ -229,6 +229,12 @@ func events() map[string]approvals.Event {
 		"tightened_reason": event(8, approvals.EventTightened, approvals.Pending, approvals.Data{
 			Stage: ptr(1), Amendment: &approvals.Amendment{Round: 1, Rule: "r", PolicyDigest: "p2", Stages: later.Plan.Stages, Reason: "the books are closed"},
 		}),
+		"typed": event(9, approvals.EventFailed, approvals.Failed, approvals.Data{
+			Created:   &approvals.CreatedData{Plan: approvals.Plan{Added: []string{"freeze"}}},
+			Amendment: &approvals.Amendment{Added: []string{"freeze"}},
+			Problem:   &approvals.Problem{Code: "c", Detail: "d", Cause: "status", Restored: true, MayHaveActed: true},
+			Cause:     "orphan",
+		}),
 		"created_retried": event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &retried}),
 		"created_default": event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &defaulted}),
 		"created_wired":   event(1, approvals.EventCreated, approvals.Pending, approvals.Data{Created: &wired}),

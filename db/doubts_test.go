@@ -41,6 +41,20 @@ func TestSQLKnowsTheSameReadingMethodsAsGo(t *testing.T) {
 	}
 }
 
+func TestProblemsOfAllReleasesAreFoundThroughTheIndexes(t *testing.T) {
+	t.Parallel()
+	conn := superuser(t, setup(t).url)
+	exec(t, conn, `SET enable_seqscan = off`)
+	for index, condition := range map[string]string{
+		"tickets_ended_restored": `state IN ('denied', 'expired', 'cancelled') AND typed_problem(problem) ? 'restored'`,
+		"tickets_failed_allowed": `state = 'failed' AND cardinality(tiers) = 0 AND typed_problem(problem) ?| '{restored,may_have_acted}'`,
+	} {
+		var plan string
+		require.NoError(t, conn.QueryRow(t.Context(), `EXPLAIN (FORMAT JSON) SELECT finished_at FROM tickets WHERE `+condition+` ORDER BY finished_at`).Scan(&plan))
+		require.Contains(t, plan, index)
+	}
+}
+
 func TestAllowedWritesThatFailedInDoubtFollowTheApprovedOnes(t *testing.T) {
 	t.Parallel()
 	f := setup(t)

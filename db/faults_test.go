@@ -225,8 +225,8 @@ var verbs = map[string]verb{
 		tr, _ := x.StopDuplicate(approvals.Actor{Kind: approvals.ActorWorker, Name: "w1", Via: "job"}, "the same payout took effect", now)
 		return tr, nil // recorded, and not an error to these tests
 	}},
-	"EndForLeaver": {do: func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
-		return x.EndForLeaver("its requester is inactive", now)
+	"EndUnsendable": {do: func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		return x.EndUnsendable("requester_inactive", "its requester is inactive", now)
 	}},
 	"EndGrant": {with: granted, do: func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
 		return x.EndGrant(person("ana"), approvals.GrantEnd{State: approvals.GrantRevoked, By: "ana"}, directory, now)

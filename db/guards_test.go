@@ -573,6 +573,7 @@ var privileges = []string{
 	"PUBLIC: EXECUTE on refuse_change",
 	"PUBLIC: EXECUTE on river_job_state_in_bitmask",
 	"PUBLIC: EXECUTE on server_timeline",
+	"PUBLIC: EXECUTE on typed_problem",
 }
 
 const privilegesSQL = `

@@ -202,8 +202,7 @@ CREATE FUNCTION public.ended_in_doubt(state text, send_state text, method text, 
     AS $$
     SELECT coalesce(send_state = 'unknown' OR state = 'failed' AND (
         (result->>'status')::integer >= 500 AND method NOT IN ('GET', 'HEAD', 'OPTIONS')
-        OR starts_with(problem->>'detail', 'the call may have taken effect, so check the upstream before you repeat it; ')
-        OR starts_with(problem->>'detail', 'the call may already have been sent, because the database was restored to an earlier state; ')), false)
+        OR public.typed_problem(problem) ?| '{restored,may_have_acted}'), false)
 $$;
 
 COMMENT ON FUNCTION public.ended_in_doubt(state text, send_state text, method text, result jsonb, problem jsonb) IS 'Whether the call of a finished ticket may have taken effect although it did not succeed.';
@@ -496,7 +495,7 @@ CREATE FUNCTION public.send_state(state text, result jsonb, problem jsonb, grant
     SELECT CASE
         WHEN result IS NOT NULL OR state = 'succeeded' OR grant_state ? 'run' AND grant_state->>'id' = ticket THEN 'sent'
         WHEN state IN ('executing', 'outcome_unknown') OR problem->>'code' = 'resolved_as_failed'
-            OR starts_with(problem->>'detail', 'the call may already have been sent, because the database was restored to an earlier state; ') THEN 'unknown'
+            OR public.typed_problem(problem) ? 'restored' THEN 'unknown'
         ELSE 'not_sent' END
 $$;
 
@@ -560,6 +559,42 @@ BEGIN
 END $$;
 
 COMMENT ON FUNCTION public.ticket_finding(ticket text) IS 'What an operator found out about a call that had ended in doubt; null if there is nothing.';
+
+CREATE FUNCTION public.typed_problem(problem jsonb) RETURNS jsonb
+    LANGUAGE plpgsql IMMUTABLE STRICT PARALLEL SAFE
+    AS $_$
+DECLARE
+    restored constant text := 'the call may already have been sent, because the database was restored to an earlier state; ';
+    may_have_acted constant text := 'the call may have taken effect, so check the upstream before you repeat it; ';
+    code text;
+    sentence text;
+BEGIN
+    IF problem ? 'cause' THEN
+        RETURN problem;
+    END IF;
+    code := problem->>'code';
+    sentence := problem->>'detail';
+    IF starts_with(sentence, restored) THEN
+        problem := problem || '{"restored": true}';
+        sentence := substr(sentence, length(restored) + 1);
+    END IF;
+    IF starts_with(sentence, may_have_acted) THEN
+        problem := problem || '{"may_have_acted": true}';
+        sentence := substr(sentence, length(may_have_acted) + 1);
+    END IF;
+    RETURN problem || jsonb_build_object('cause', CASE
+        WHEN code = 'cancelled' AND sentence ~ '^withdrawn by the caller' THEN 'caller_withdrew'
+        WHEN code = 'expired' AND sentence = 'nobody decided in time' THEN 'nobody_decided'
+        WHEN code = 'approval_stale' AND sentence ~ '^(the database|the start of the call was delayed)' THEN 'outage'
+        WHEN code = 'no_answer' AND sentence LIKE '%(timeout)' THEN 'timeout'
+        WHEN code = 'policy_tightened' AND sentence ~ 'its requester .* is inactive, because ' THEN 'requester_inactive'
+        WHEN code = 'upstream_error' AND sentence ~ 'its retry_on no longer allows another attempt' THEN 'retry_unlisted'
+        WHEN code = 'upstream_error' AND sentence ~ ', but ' THEN 'despite_status'
+        WHEN code = 'upstream_error' AND sentence ~ 'the upstream answered [0-9]+$' THEN 'status'
+        ELSE code END);
+END $_$;
+
+COMMENT ON FUNCTION public.typed_problem(problem jsonb) IS 'A ticket''s problem with its cause and its flags. They are read from the sentence if an older release stored the problem.';
 
 CREATE FUNCTION public.uncounted_approvals(ticket text) RETURNS integer[]
     LANGUAGE plpgsql STABLE PARALLEL SAFE
@@ -4101,9 +4136,9 @@ CREATE INDEX tickets_cancelled ON public.tickets USING btree (caller, finished_a
 
 CREATE INDEX tickets_claimed ON public.tickets USING btree (claimed_by) WHERE (claimed_by IS NOT NULL);
 
-CREATE INDEX tickets_ended_restored ON public.tickets USING btree (finished_at) WHERE ((state = ANY (ARRAY['denied'::text, 'expired'::text, 'cancelled'::text])) AND starts_with((problem ->> 'detail'::text), 'the call may already have been sent, because the database was restored to an earlier state; '::text));
+CREATE INDEX tickets_ended_restored ON public.tickets USING btree (finished_at) WHERE ((state = ANY (ARRAY['denied'::text, 'expired'::text, 'cancelled'::text])) AND (public.typed_problem(problem) ? 'restored'::text));
 
-CREATE INDEX tickets_failed_allowed ON public.tickets USING btree (finished_at) WHERE ((state = 'failed'::text) AND (cardinality(tiers) = 0) AND (starts_with((problem ->> 'detail'::text), 'the call may have taken effect, so check the upstream before you repeat it; '::text) OR starts_with((problem ->> 'detail'::text), 'the call may already have been sent, because the database was restored to an earlier state; '::text)));
+CREATE INDEX tickets_failed_allowed ON public.tickets USING btree (finished_at) WHERE ((state = 'failed'::text) AND (cardinality(tiers) = 0) AND (public.typed_problem(problem) ?| '{restored,may_have_acted}'::text[]));
 
 CREATE INDEX tickets_failed_approved ON public.tickets USING btree (finished_at) WHERE ((state = 'failed'::text) AND (cardinality(tiers) > 0));
 

@@ -4,19 +4,18 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/approvals/outcome"
 )
 
-// Leaver says why a ticket's call must not be sent, if it is a person's own request and that person is inactive. Otherwise
+// leaver says why a ticket's call must not be sent, if it is a person's own request and that person is inactive. Otherwise
 // it returns "".
-func (c *Config) Leaver(t approvals.Ticket) string {
+func (c *Config) leaver(t approvals.Ticket) string {
 	caller, _ := c.Caller(t.Caller)
 	person := caller.Person
 	if t.Plan.Personal() {
 		person = c.directory.CurrentName(t.OnBehalfOf)
 	}
 	if why := c.directory.Inactive[person]; why != "" {
-		return "its requester " + person + outcome.RequesterInactive + why
+		return "its requester " + person + " is inactive, because " + why
 	}
 	return ""
 }

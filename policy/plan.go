@@ -114,8 +114,8 @@ func (u Upstream) asSent(call approvals.Call) approvals.Call {
 // use the ticket's submission time and not_before, as in [Config.PlanAt]. A rule with a budget applies
 // only to a ticket that was counted against it.
 func (c *Config) Today(t approvals.Ticket) approvals.Plan {
-	if why := c.whyUnsendable(t); why != "" {
-		return approvals.Plan{Action: approvals.ActionDeny, Reason: why, PolicyDigest: c.Digest}
+	if cause, why := c.whyUnsendable(t); why != "" {
+		return approvals.Plan{Action: approvals.ActionDeny, Reason: why, Cause: cause, PolicyDigest: c.Digest}
 	}
 	return c.today(t)
 }

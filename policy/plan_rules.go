@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"countersign/approvals"
+	"countersign/approvals/outcome"
 	"countersign/internal/text/plural"
 	"countersign/policy/cel"
 )
@@ -80,17 +81,28 @@ func (c *Config) ask(plan *approvals.Plan, m ruleMatch, asking []match, q *cel.I
 			"write it so that fewer rules match it, or tell an operator", maxStages)
 		return
 	}
-	plan.Reason, plan.Addition = c.explainAdded(m, asking), c.addition(m, asking)
+	c.noteAdded(plan, m, asking)
 	plan.Preview = c.previewRequest(m.exact, q.Call)
 }
 
-// explainAdded tells approvers which rules ask besides the exact one, and why. It returns "" if there are none.
-func (c *Config) explainAdded(m ruleMatch, asking []match) string {
-	var sentences []string
+// noteAdded records which rules ask besides the exact one, and tells approvers why.
+func (c *Config) noteAdded(plan *approvals.Plan, m ruleMatch, asking []match) {
+	var sentences, continued []string
+	var addition approvals.Addition
 	for _, x := range asking {
-		if x.rule != m.exact.rule {
-			sentences = append(sentences, c.whyRuleAdded(m, x.rule))
+		if x.rule == m.exact.rule {
+			continue
 		}
+		r, why := c.Rules[x.rule], c.whyRuleAdded(m, x.rule)
+		plan.Added, sentences = append(plan.Added, r.Name), append(sentences, why)
+		if r.Continue {
+			addition.Rules, continued = append(addition.Rules, r.Name), append(continued, why)
+			addition.Stated = addition.Stated || r.Reason != ""
+		}
+	}
+	if continued != nil {
+		addition.Why = approvals.Mend(strings.Join(continued, " "), maxReason)
+		plan.Addition = &addition
 	}
 	if more := len(sentences) - maxAddedShown; more > 0 {
 		sentences = append(sentences[:maxAddedShown], plural.Count(more, "more rule was", "more rules were")+" added.")
@@ -98,38 +110,20 @@ func (c *Config) explainAdded(m ruleMatch, asking []match) string {
 	if exact := c.Rules[m.exact.rule]; exact.Action == approvals.ActionAllow {
 		sentences = append(sentences, fmt.Sprintf("Rule %q alone would allow the call.", exact.Name))
 	}
-	return approvals.Mend(strings.Join(sentences, " "), maxReason)
+	plan.Reason = approvals.Mend(strings.Join(sentences, " "), maxReason)
 }
 
 // whyRuleAdded says in one sentence why a call has rule i besides its exact rule. The rule's own reason comes first.
 func (c *Config) whyRuleAdded(m ruleMatch, i int) string {
 	at := slices.IndexFunc(m.added, func(a addedMatch) bool { return a.rule == i })
 	why := cmp.Or(c.Rules[i].Reason, m.added[at].why)
-	return wasAdded(c.Rules[i].Name) + strings.TrimSuffix(why, ".") + "."
+	return fmt.Sprintf("Rule %q was added: %s.", c.Rules[i].Name, strings.TrimSuffix(why, "."))
 }
 
-// addition describes the rules with continue among those that ask. It returns nil if there are none.
-func (c *Config) addition(m ruleMatch, asking []match) *approvals.Addition {
-	var sentences []string
-	stated := false
-	for _, x := range asking {
-		if r := c.Rules[x.rule]; r.Continue && x.rule != m.exact.rule {
-			sentences = append(sentences, c.whyRuleAdded(m, x.rule))
-			stated = stated || r.Reason != ""
-		}
-	}
-	if sentences == nil {
-		return nil
-	}
-	return &approvals.Addition{Why: approvals.Mend(strings.Join(sentences, " "), maxReason), Stated: stated}
-}
-
-func wasAdded(rule string) string { return fmt.Sprintf("Rule %q was added: ", rule) }
-
-// namesAddedRule reports whether a plan is named after an added rule. It also works for the plan of a ticket, which has
-// no list of rules.
+// namesAddedRule reports whether a plan is named after an added rule. A plan from before [approvals.Plan.Added]
+// counts if it has any added rule.
 func namesAddedRule(plan approvals.Plan) bool {
-	return plan.Reason != "" && strings.HasPrefix(plan.Reason, wasAdded(plan.Rule))
+	return slices.Contains(plan.Added, plan.Rule) || plan.Added == nil && outcome.Of("", plan.Reason) == outcome.RuleAdded
 }
 
 // rulesOf returns the rules of a plan that this configuration has just made.

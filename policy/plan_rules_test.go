@@ -183,7 +183,11 @@ func TestOnlyTheExactRuleDescribesACall(t *testing.T) {
 		require.Equal(t, "Delete all pods in prod", e.Summary.Title, rest)
 		require.Contains(t, e.Plan.Reason, `Rule "pod" was added: it matches delete pods, which the operation deletecollection pods includes.`)
 		e.Plan.Rules = nil // as on a ticket
+		stored, reworded := e.Plan, e.Plan
+		stored.Added, reworded.Reason = nil, "other words"
 		require.Equal(t, batched, c.Batches(approvals.Ticket{Plan: e.Plan}), rest)
+		require.Equal(t, batched, c.Batches(approvals.Ticket{Plan: reworded}), rest)
+		require.False(t, c.Batches(approvals.Ticket{Plan: stored}), "an older release's plan does not say which rule is the exact one")
 	}
 
 	e := explainWire(doubtful(t, "generic", "", "{name: a, match: {path: /a}, preview: {path: /a}, "+needsOne+"}", lastRule), "DELETE /a.json")

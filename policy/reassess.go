@@ -4,32 +4,33 @@ import (
 	"time"
 
 	"countersign/approvals"
+	"countersign/approvals/outcome"
 )
 
 // whyUnsendable says why a ticket's call cannot be sent for its requester or its caller, or returns "".
-func (c *Config) whyUnsendable(t approvals.Ticket) string {
-	if why := c.whyEnded(t); why != "" {
-		return why
+func (c *Config) whyUnsendable(t approvals.Ticket) (outcome.Cause, string) {
+	if cause, why := c.whyEnded(t); why != "" {
+		return cause, why
 	}
 	if !c.hasRequester(t) {
-		return noPerson
+		return outcome.PolicyTightened, noPerson
 	}
 	if _, known := c.Caller(t.Caller); !known {
-		return noCaller
+		return outcome.PolicyTightened, noCaller
 	}
-	return ""
+	return "", ""
 }
 
 // whyEnded is the part of whyUnsendable that undoing an edit cannot change.
-func (c *Config) whyEnded(t approvals.Ticket) string {
+func (c *Config) whyEnded(t approvals.Ticket) (outcome.Cause, string) {
 	hasPeople := len(t.Plan.Stages) > 0 || !c.hasRequester(t)
 	if c.directory.Register.Lost(t.CreatedAt) && hasPeople {
-		return "the register of accounts was lost after this call was submitted"
+		return outcome.PolicyTightened, "the register of accounts was lost after this call was submitted"
 	}
-	if why := c.Leaver(t); why != "" && c.hasRequester(t) {
-		return why
+	if why := c.leaver(t); why != "" && c.hasRequester(t) {
+		return outcome.RequesterInactive, why
 	}
-	return ""
+	return "", ""
 }
 
 // hasRequester reports whether a ticket's on_behalf_of is empty, or still names the person whom it named at the submit.
@@ -42,9 +43,10 @@ func (c *Config) hasRequester(t approvals.Ticket) bool {
 func (c *Config) Missing(t approvals.Ticket) string {
 	_, hasCaller := c.Caller(t.Caller)
 	hasRequester := c.hasRequester(t)
+	_, ended := c.whyEnded(t)
 	accounts, requester := c.directory.Register, "requester "+t.OnBehalfOf
 	switch {
-	case hasCaller && hasRequester, c.whyEnded(t) != "":
+	case hasCaller && hasRequester, ended != "":
 		return ""
 	case hasRequester:
 		return "caller " + t.Caller
@@ -59,8 +61,8 @@ func (c *Config) Missing(t approvals.Ticket) string {
 // Reassess returns what the current people and callers mean for a waiting ticket. It ends one that can never be sent, and
 // stalls an orphan, so that no one approves either in vain.
 func (c *Config) Reassess(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
-	if why := c.whyEnded(t); why != "" {
-		return t.EndForLeaver(why, now)
+	if cause, why := c.whyEnded(t); why != "" {
+		return t.EndUnsendable(cause, why, now)
 	}
 	return t.ReassessOrphan(c.Missing(t), c.directory, now)
 }

@@ -9,6 +9,7 @@ import (
 	"pgregory.net/rapid"
 
 	"countersign/approvals"
+	"countersign/approvals/outcome"
 	"countersign/policy"
 	"countersign/policy/backtest"
 )
@@ -95,6 +96,8 @@ func TestDeactivatedAccountDoesNotCount(t *testing.T) {
 		dir := c.With(f).Directory()
 		require.Equal(t, map[string]string{"ana": why}, dir.Inactive)
 		require.Equal(t, []string{"bo", "dee"}, approvals.Names(dir.Members([]string{"security", "ana"})))
+		own := approvals.Ticket{OnBehalfOf: "ana", Plan: approvals.Plan{RequesterProof: approvals.OwnRequest("ana", "")}}
+		require.Equal(t, outcome.RequesterInactive, c.With(f).Today(own).Cause)
 	}
 	require.Empty(t, c.SlackRefusal(user("U0X", "")))
 	grid := policy.SlackUser{ID: "W0ANA", TeamID: "T9", EnterpriseID: "E0"}

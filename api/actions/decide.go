@@ -111,7 +111,7 @@ func (u User) Decide(v Vote) tickets.Decide {
 func (u User) obstacle(t approvals.Ticket) string {
 	outdated := u.Config.AccountsOutdated() || u.Status.Outdated(u.Config.Digest)
 	if missing := u.Config.Missing(t); missing != "" && !outdated {
-		return outcome.Orphan + missing
+		return outcome.ConfigLacks + missing
 	}
 	return checks.Obstacle(reader.WithDestination(describe.Subject{Ticket: t}, u.Status, u.Config))
 }

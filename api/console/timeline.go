@@ -205,8 +205,8 @@ func entryOf(e approvals.Event, stages int) timelineEntry {
 		entry.Text, entry.Quote = "An approval counts again", d.Reason
 	case approvals.EventStalled:
 		entry.Text, entry.Quote, entry.Tone = "Not enough approvers are available", d.Reason, "doubt"
-		if outcome.IsOrphan(d.Reason) {
-			entry.Text = story.StallHeading(d.Reason)
+		if d.Why() == outcome.Orphan {
+			entry.Text = story.StalledByEdit
 		}
 	case approvals.EventUnstalled:
 		entry.Text = describe.Capital(cmp.Or(d.Reason, "enough approvers are available again"))
@@ -357,8 +357,8 @@ func (entry *timelineEntry) outcome(e approvals.Event) {
 	}
 	if entry.Quote == "" {
 		entry.problem(e.Data)
-		if r != nil { // the sentence has the status
-			entry.Quote = outcome.Read(entry.Quote).Beyond(r.Status)
+		if r != nil && e.Data.Problem != nil { // the sentence has the status
+			entry.Quote = e.Data.Problem.Beyond(r.Status)
 		}
 	}
 }

@@ -23,13 +23,12 @@ func WhyEnded(t approvals.Ticket, dir approvals.Directory) string {
 
 // withSetting returns the detail of a problem. If a time limit ended the ticket, it adds the name of the setting.
 func withSetting(p approvals.Problem) string {
-	text := outcome.Read(p.Detail)
-	switch {
+	switch cause := p.Read().Cause; {
 	case p.Code == outcome.Expired:
 		return p.Detail + " (the rule's expires_in)"
-	case p.Code == outcome.ApprovalStale && !text.Outage: // an outage is no time limit
+	case cause == outcome.ApprovalStale: // an outage is no time limit
 		return p.Detail + " (the rule's execute_within)"
-	case p.Code == outcome.NoResponse && text.TimedOut:
+	case cause == outcome.Timeout:
 		return p.Detail + "; an operator can raise the upstream's timeout"
 	}
 	return p.Detail

@@ -196,7 +196,7 @@ func withFailure(r *mcp.CallToolResult, t approvals.Ticket, dir approvals.Direct
 		return r
 	}
 	stopped := t.Problem.Code != outcome.UpstreamError
-	unexplained := !r.IsError || outcome.Read(t.Problem.Detail).DespiteStatus
+	unexplained := !r.IsError || t.Problem.Read().Cause == outcome.DespiteStatus
 	text := "The call FAILED: "
 	if story.FinalEffect(t) == story.TookEffect {
 		text = "The call TOOK EFFECT, so do not retry it. Its ticket FAILED: "

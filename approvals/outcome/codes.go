@@ -1,4 +1,4 @@
-// Package outcome is the vocabulary of a ticket's problem: its code, and the sentences in its detail that carry a fact.
+// Package outcome is the vocabulary of a ticket's problem: its code and its cause.
 // Signed events store both. api/problem_pages.go explains each code to users.
 //
 // A code says why a ticket ended. It does not say whether the call took effect; story.FinalEffect does.

@@ -2,7 +2,6 @@ package story
 
 import (
 	"countersign/approvals"
-	"countersign/approvals/outcome"
 )
 
 // Found says what became of a call. It follows the finder's name.
@@ -63,7 +62,7 @@ func Findings(t approvals.Ticket) int {
 func Settled(t approvals.Ticket) string {
 	cause := t.Finding.Reason
 	if p := t.ShownProblem(); p != nil && !Resolved(t) {
-		cause = outcome.Read(p.Detail).WithoutDoubt()
+		cause = p.WithoutDoubt()
 	}
 	return cause + "; " + Finder(*t.Finding) + " has since " + Found(*t.Finding)
 }

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"countersign/approvals"
-	"countersign/approvals/outcome"
 )
 
 // AskAgain is the advice for a ticket that [NeedsNewRequest].
@@ -12,6 +11,9 @@ const AskAgain = "the requester must withdraw the request and ask again"
 
 // AwaitsUndo is the advice for a ticket that is [Orphaned].
 const AwaitsUndo = "It goes on if an operator undoes that edit in time."
+
+// StalledByEdit is the heading for a ticket that is [Orphaned].
+const StalledByEdit = "Stalled by an edit"
 
 // ReachedNoOne describes an escalation that asked no one.
 const ReachedNoOne = "the escalation reached no one, because its tier has no eligible approver"
@@ -26,18 +28,18 @@ func StallOf(t approvals.Ticket) *approvals.Stall {
 	if !NeedsNewRequest(t) {
 		return t.Stalled
 	}
-	return &approvals.Stall{Reason: t.Stalled.Reason + "; " + AskAgain, Since: t.Stalled.Since}
+	return &approvals.Stall{Reason: t.Stalled.Reason + "; " + AskAgain, Since: t.Stalled.Since, Cause: t.Stalled.Cause}
 }
 
 // Orphaned reports whether an open ticket is stalled because the configuration lacks its caller or its requester.
 func Orphaned(t approvals.Ticket) bool {
-	return t.State.Open() && t.Stalled != nil && outcome.IsOrphan(t.Stalled.Reason)
+	return t.State.Open() && t.Stalled.IsOrphan()
 }
 
 // StallHeading introduces the reason of a stall.
-func StallHeading(reason string) string {
-	if outcome.IsOrphan(reason) {
-		return "Stalled by an edit"
+func StallHeading(s *approvals.Stall) string {
+	if s.IsOrphan() {
+		return StalledByEdit
 	}
 	return "Too few eligible approvers remain"
 }

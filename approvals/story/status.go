@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"countersign/approvals"
-	"countersign/approvals/outcome"
 )
 
 // words has the states whose word differs from their name.
@@ -103,5 +102,5 @@ func Cause(t approvals.Ticket) string {
 	case t.Result == nil:
 		return p.Detail
 	}
-	return outcome.Read(p.Detail).Beyond(t.Result.Status)
+	return p.Beyond(t.Result.Status)
 }

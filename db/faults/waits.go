@@ -7,7 +7,6 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"countersign/approvals/outcome"
 	"countersign/db/durable"
 	"countersign/db/pg"
 	"countersign/db/riversql"
@@ -59,7 +58,7 @@ const takeEndedSQL = `WITH ended AS (DELETE FROM call_failures WHERE ctid = ANY 
 			(NOT f.outlasts)::int AS allowed
 		FROM tickets t JOIN calls c ON c.ticket_id = t.id
 		WHERE t.id = f.ticket_id AND t.approved_at = f.approved_at
-		AND (t.problem->>'code' = 'approval_stale' OR strpos(t.problem->>'detail', '` + outcome.RetryUnlisted + `') > 0)
+		AND (t.problem->>'code' = 'approval_stale' OR typed_problem(t.problem)->>'cause' = 'retry_unlisted')
 		AND (NOT c.plan ? 'on_repeat' OR f.last_at > t.finished_at - $1::interval) OFFSET 0) w
 	WHERE NOT ` + riversql.ExecutePaused + ` AND NOT EXISTS (SELECT FROM audit_status WHERE held) ORDER BY f.ticket_id`
 

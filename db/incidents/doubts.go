@@ -6,7 +6,6 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"countersign/approvals/httpmethod"
-	"countersign/approvals/outcome"
 	"countersign/db/pg"
 	"countersign/db/reservations"
 	"countersign/internal/incident"
@@ -25,7 +24,7 @@ const doubtCandidates = `(SELECT t.id, t.finished_at, c.upstream, c.allowed, t.r
 		WHERE state = 'failed' AND cardinality(tiers) > 0 AND finished_at > statement_timestamp() - interval '7 days'
 		UNION ALL SELECT id, state, finished_at, result, problem, grant_state, tiers FROM tickets
 		WHERE state IN ('denied', 'expired', 'cancelled') AND finished_at > statement_timestamp() - interval '7 days'
-		AND starts_with(problem->>'detail', '` + outcome.Restored + `')
+		AND typed_problem(problem) ? 'restored'
 		UNION SELECT id, state, finished_at, result, problem, grant_state, tiers FROM tickets t
 		WHERE id = ANY (ARRAY(` + reservations.Unsettled + `)) AND ` + pg.UnindexedState + ` IN ('failed', 'denied', 'expired', 'cancelled')`
 
@@ -33,7 +32,7 @@ const doubtCandidates = `(SELECT t.id, t.finished_at, c.upstream, c.allowed, t.r
 // their upstream's incident counts them.
 const failedAllowed = ` UNION (SELECT id, state, finished_at, result, problem, grant_state, tiers FROM tickets
 		WHERE state = 'failed' AND cardinality(tiers) = 0 AND finished_at > statement_timestamp() - interval '7 days'
-		AND (starts_with(problem->>'detail', '` + outcome.MayHaveActed + `') OR starts_with(problem->>'detail', '` + outcome.Restored + `'))
+		AND typed_problem(problem) ?| '{restored,may_have_acted}'
 		ORDER BY finished_at DESC LIMIT 50000)`
 
 const doubtFilter = `) t, LATERAL (SELECT upstream, method, plan->>'action' = 'allow' AND cardinality(t.tiers) = 0 AND NOT plan ? 'unique' AS allowed

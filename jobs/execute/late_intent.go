@@ -115,8 +115,8 @@ func (x *Execution) recheck(ctx context.Context) error {
 	return err
 }
 
-// refusalProblems has the problem code with which each refusal ends a call that has no send intent yet.
-var refusalProblems = map[approvals.Code]string{
+// refusalCauses has the cause with which each refusal ends a call that has no send intent yet.
+var refusalCauses = map[approvals.Code]outcome.Cause{
 	approvals.CodeStalePolicy:    outcome.PolicyTightened,
 	approvals.CodeDuplicate:      outcome.DuplicateCall,
 	approvals.CodeConflict:       outcome.ApprovalWithdrawn,
@@ -130,27 +130,24 @@ func (x *Execution) refusedOutcome(ctx context.Context) approvals.Outcome {
 	mayBeRepeated := errors.Is(x.err, tickets.ErrLogUnchecked) && x.ticket.Plan.Idempotent
 	if errors.Is(x.err, execution.ErrLogHeld) || mayBeRepeated {
 		const detail = "the database may have been restored to an earlier state; the call may have been sent since, and is not sent again"
-		return approvals.Outcome{Kind: approvals.Unknown, Problem: &approvals.Problem{Code: outcome.TraceLost, Detail: detail}}
+		return approvals.Outcome{Kind: approvals.Unknown, Problem: approvals.NewProblem(outcome.TraceLost, detail)}
 	}
-	problem := approvals.Problem{Code: outcome.ApprovalStale}
-	why := "it could not be checked in time"
+	cause, why := outcome.Outage, "it could not be checked in time"
 	switch refusal, refused := errors.AsType[*approvals.Error](x.err); {
 	case x.cancelled:
-		problem.Code = outcome.Cancelled
-		why = "it was cancelled"
+		cause, why = outcome.Cancelled, "it was cancelled"
 	case errors.Is(x.err, execution.ErrHalted):
 		why = "an operator halted all calls"
 	case errors.Is(x.err, errNoRequest):
 		why = errNoRequest.Error()
 	case refused:
-		problem.Code = cmp.Or(refusalProblems[refusal.Code], problem.Code)
-		why = refusal.Message
+		cause, why = cmp.Or(refusal.Cause, refusalCauses[refusal.Code], cause), refusal.Message
 	}
-	problem.Detail = fmt.Sprintf("%s, and then a check stopped it (%s); nothing was sent", outcome.Delayed, why)
-	if problem.Code == outcome.ApprovalStale {
-		problem.Detail += "; submit the call again"
+	detail := fmt.Sprintf("the start of the call was delayed, and then a check stopped it (%s); nothing was sent", why)
+	if cause == outcome.Outage {
+		detail += "; submit the call again"
 	}
-	return approvals.Outcome{Kind: approvals.NotSent, Problem: &problem}
+	return approvals.Outcome{Kind: approvals.NotSent, Problem: approvals.NewProblem(cause, detail)}
 }
 
 // isTemporary reports whether err leaves open if a call may be sent.

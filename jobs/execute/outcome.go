@@ -1,7 +1,6 @@
 package execute
 
 import (
-	"cmp"
 	"context"
 	"encoding/base64"
 	"encoding/hex"
@@ -24,32 +23,35 @@ import (
 func unsendable(got upstream.Result) *approvals.Problem {
 	switch got.ErrorClass {
 	case egress.ErrorInvalid:
-		return &approvals.Problem{Code: outcome.RequestInvalid, Detail: "the request is not valid HTTP or the upstream's settings forbid it; nothing was sent"}
+		return approvals.NewProblem(outcome.RequestInvalid, "the request is not valid HTTP or the upstream's settings forbid it; nothing was sent")
 	case upstream.NoCredential:
-		return &approvals.Problem{Code: outcome.NoCredential, Detail: "the upstream's credential could not be read; nothing was sent"}
+		return approvals.NewProblem(outcome.NoCredential, "the upstream's credential could not be read; nothing was sent")
 	case upstream.ToolsUnlisted:
-		return &approvals.Problem{Code: outcome.Unreachable, Detail: fmt.Sprintf("the MCP server's tools could not be listed (%v); the call was not sent", got.Err)}
+		return approvals.NewProblem(outcome.Unreachable, fmt.Sprintf("the MCP server's tools could not be listed (%v); the call was not sent", got.Err))
 	case upstream.ToolChanged:
-		return &approvals.Problem{Code: outcome.ToolChanged, Detail: got.Err.Error() + "; nothing was sent"}
+		return approvals.NewProblem(outcome.ToolChanged, got.Err.Error()+"; nothing was sent")
 	}
 	return nil
 }
 
 // outcomeOf converts the result of a call to the outcome of its attempt.
 func (x *Execution) outcomeOf(ctx context.Context, got upstream.Result) approvals.Outcome {
-	failed := func(kind approvals.OutcomeKind, code, detail string) approvals.Outcome {
-		return approvals.Outcome{Kind: kind, Problem: &approvals.Problem{Code: code, Detail: detail}}
+	failed := func(kind approvals.OutcomeKind, cause outcome.Cause, detail string) approvals.Outcome {
+		return approvals.Outcome{Kind: kind, Problem: approvals.NewProblem(cause, detail)}
 	}
 	changed := got.Status == http.StatusPreconditionFailed && !got.Success && x.ticket.AddedIfMatch() != ""
+	noResponse := "the request was sent but no response arrived; the call may have happened (" + got.ErrorClass + ")"
 	switch p := unsendable(got); {
 	case p != nil:
-		return failed(approvals.NotSent, p.Code, p.Detail)
+		return failed(approvals.NotSent, p.Cause, p.Detail)
 	case got.Kind == egress.NotSent && x.unreachable != nil && x.call.Approved:
 		return failed(approvals.NotSent, outcome.Unreachable, "the upstream could not be reached before the execution deadline; nothing was sent ("+got.ErrorClass+")")
 	case got.Kind == egress.NotSent:
 		return failed(approvals.NotSent, outcome.Unreachable, "the upstream could not be reached; nothing was sent ("+got.ErrorClass+")")
+	case got.Kind != egress.Answered && got.ErrorClass == egress.ErrorTimeout:
+		return failed(approvals.Unknown, outcome.Timeout, noResponse)
 	case got.Kind != egress.Answered:
-		return failed(approvals.Unknown, outcome.NoResponse, "the request was sent but no response arrived; the call may have happened ("+got.ErrorClass+")")
+		return failed(approvals.Unknown, outcome.NoResponse, noResponse)
 	}
 	out := approvals.Outcome{Kind: approvals.Answered, Success: got.Success, Result: &approvals.Result{
 		ResultSummary: approvals.ResultSummary{
@@ -61,11 +63,14 @@ func (x *Execution) outcomeOf(ctx context.Context, got upstream.Result) approval
 	response := x.fullResponse(ctx, got)
 	out.Result.Report = x.e.Policy().ResponseValues(x.ticket, response)
 	out = x.withRetryAdvice(out, got, response)
-	detail := cmp.Or(got.ToolFailure, outcome.Answered(got.Status))
+	cause, detail := outcome.Status, outcome.Answered(got.Status)
+	if got.ToolFailure != "" {
+		cause, detail = outcome.UpstreamError, got.ToolFailure
+	}
 	switch {
 	case out.Throttled:
 		out.Success = false
-		detail += ", and reported " + preset.DescribeThrottling(response)
+		cause, detail = outcome.UpstreamError, detail+", and reported "+preset.DescribeThrottling(response)
 	case got.Success:
 		failure, inconclusive := x.call.Upstream.CheckResponse(x.ticket, response)
 		hasCondition := x.ticket.Plan.SuccessWhen != "" || x.call.Upstream.SuccessWhen != ""
@@ -73,7 +78,7 @@ func (x *Execution) outcomeOf(ctx context.Context, got upstream.Result) approval
 			failure, inconclusive = "the tool's result says that it did not succeed", true
 		}
 		out.Success, out.Inconclusive = failure == "", inconclusive
-		detail += outcome.But + failure
+		cause, detail = outcome.DespiteStatus, detail+outcome.But+failure
 		if out.Success && preset.StreamBrokeOff(x.call.Upstream.Preset, x.ticket.Call, response) {
 			out.Result.Truncated = true
 		}
@@ -85,13 +90,13 @@ func (x *Execution) outcomeOf(ctx context.Context, got upstream.Result) approval
 	}
 	if x.ownRejection(got) {
 		out.Final = true
-		detail += " again, although it accepts the credential for other calls"
-	}
-	if !out.Success {
-		out.Problem = &approvals.Problem{Code: outcome.UpstreamError, Detail: detail}
+		cause, detail = outcome.UpstreamError, detail+" again, although it accepts the credential for other calls"
 	}
 	if changed {
-		out.Problem.Detail = "the object changed after the approvers saw it, so the upstream refused the call (412); submit it again"
+		cause, detail = outcome.UpstreamError, "the object changed after the approvers saw it, so the upstream refused the call (412); submit it again"
+	}
+	if !out.Success {
+		out.Problem = approvals.NewProblem(cause, detail)
 	}
 	return out
 }

@@ -172,7 +172,7 @@ func awaitUndo(config *policy.Config, t approvals.Ticket, now time.Time) error {
 	if missing == "" {
 		return nil
 	}
-	return &postponement{reason: approvals.DelayConfig, cause: errors.New(outcome.Orphan + missing), limit: max(left/2, minPostpone), offer: true}
+	return &postponement{reason: approvals.DelayConfig, cause: errors.New(outcome.ConfigLacks + missing), limit: max(left/2, minPostpone), offer: true}
 }
 
 // decideClaim returns the claim, with the call as the current configuration has it.

@@ -3,7 +3,6 @@ package notify
 import (
 	"countersign/approvals"
 	"countersign/approvals/outcome"
-	"countersign/approvals/story"
 	"countersign/db/slackstate"
 )
 
@@ -14,7 +13,7 @@ const leaverPrefix = "leaver/"
 // reads no message, and the call may still be needed.
 func (s snapshot) planLeaverNotices() (out []plannedPost) {
 	t := s.ticket
-	if t.ApprovedAt.IsZero() || story.Code(t) != outcome.PolicyTightened || !outcome.IsLeaver(t.Problem.Detail) {
+	if t.ApprovedAt.IsZero() || t.Problem.Read().Cause != outcome.RequesterInactive {
 		return nil
 	}
 	var approvers []string

@@ -130,7 +130,7 @@ func (p *Planner) note(s snapshot, e approvals.Event, card slackstate.Card) (m r
 	case approvals.EventDelegated, approvals.EventApprovalLapsed:
 		return render.ApproversChanged(v, e), false
 	case approvals.EventStalled:
-		return render.Stalled(v, e.Data.Reason), true
+		return render.Stalled(v, e.Data), true
 	case approvals.EventReopened, approvals.EventTightened:
 		return render.AskedAgain(v, e.Data.Reason), true
 	case approvals.EventGlassBroken:

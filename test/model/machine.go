@@ -87,9 +87,9 @@ func outcome(p phase) approvals.Outcome {
 	case responded:
 		return approvals.Outcome{Kind: approvals.Answered, Success: true, Result: &approvals.Result{}}
 	case unsent:
-		return approvals.Outcome{Kind: approvals.NotSent, Problem: &approvals.Problem{Code: "unreachable"}}
+		return approvals.Outcome{Kind: approvals.NotSent, Problem: approvals.NewProblem("unreachable", "")}
 	}
-	return approvals.Outcome{Kind: approvals.Unknown, Problem: &approvals.Problem{Code: "no_answer"}}
+	return approvals.Outcome{Kind: approvals.Unknown, Problem: approvals.NewProblem("no_answer", "")}
 }
 
 // checkNumbers returns the violation in the event numbers of a transition, or "".

@@ -104,7 +104,7 @@ func Stall(t approvals.Ticket) Briefing {
 	if t.Stalled == nil {
 		return nil
 	}
-	item := say(Stalled, strong(story.StallHeading(t.Stalled.Reason)+":"), plain(" "), names(t.Stalled.Reason), plain("."))
+	item := say(Stalled, strong(story.StallHeading(t.Stalled)+":"), plain(" "), names(t.Stalled.Reason), plain("."))
 	if story.Orphaned(t) {
 		item.Words = append(item.Words, plain(" "+story.AwaitsUndo))
 	}

@@ -247,11 +247,11 @@ func (b Batch) Note(e approvals.Event) Message {
 	case approvals.EventDelegated, approvals.EventApprovalLapsed:
 		heading, text = b.First.approverChange(e)
 	case approvals.EventStalled:
-		heading, text = "Stalled", b.First.stallNote(e.Data.Reason)
+		heading, text = "Stalled", b.First.stallNote(e.Data)
 		if slices.ContainsFunc(b.Tickets, story.NeedsNewRequest) {
 			text += " Where an approval has lapsed, " + story.AskAgain + "."
 		}
-		if outcome.IsOrphan(e.Data.Reason) { // it affects only some calls, and asks no one
+		if e.Data.Why() == outcome.Orphan { // it affects only some calls, and asks no one
 			text += " The calls that it affects go on if an operator undoes that edit in time."
 			waiting = nil
 		}

@@ -70,7 +70,7 @@ func messagesOf(v render.View) []render.Message {
 	}
 	return []render.Message{
 		render.Card(v), render.Plain(v), render.Reminder(v, 1), render.Escalation(v, escalationOf(v, 1)), render.Asked(v, said, true),
-		render.Answered(v, said, approvals.Actor{Kind: approvals.ActorCaller, Name: v.Ticket.Caller}), render.Stalled(v, "2 approvals are needed"),
+		render.Answered(v, said, approvals.Actor{Kind: approvals.ActorCaller, Name: v.Ticket.Caller}), render.Stalled(v, approvals.Data{Reason: "2 approvals are needed"}),
 		render.AskedAgain(v, "an approval is no longer valid"), render.GlassBroken(v, broken),
 		render.OutcomeNotice(v), render.AnswerRequest(v, said), render.Listing("Waiting for you", []render.HomeItem{{View: v, Handle: v.Handle}}, v.Now),
 	}
@@ -107,7 +107,7 @@ func TestNamesInReasonsAreEscaped(t *testing.T) {
 	t.Parallel()
 	v := pendingView(t, nil)
 	for _, m := range []render.Message{
-		render.Stalled(v, "<!channel> "+strings.Repeat("&", 9000)), render.AskedAgain(v, "rule <!channel>\n"+strings.Repeat("&", 9000)),
+		render.Stalled(v, approvals.Data{Reason: "<!channel> " + strings.Repeat("&", 9000)}), render.AskedAgain(v, "rule <!channel>\n"+strings.Repeat("&", 9000)),
 		render.Escalation(v, approvals.Data{Reason: "<!channel> " + strings.Repeat("&", 9000)}),
 	} {
 		require.NoError(t, render.Lint(m))

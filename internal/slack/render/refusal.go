@@ -2,7 +2,6 @@ package render
 
 import (
 	"cmp"
-	"strings"
 
 	"countersign/approvals"
 	"countersign/internal/call/describe"
@@ -50,7 +49,7 @@ func RefusalToBypass(code approvals.Code, message string) string {
 	if code == approvals.CodeNotApprover {
 		return "You may not break the glass for this request, so nothing was done. The card lists the approvers."
 	}
-	if code == approvals.CodeSelfApproval && strings.Contains(message, "glass") {
+	if code == approvals.CodeSelfApproval && message != "" {
 		return "Nothing was done. " + describe.Capital(describe.ShortLine(message, 300)) + "."
 	}
 	return Refusal(code, message)

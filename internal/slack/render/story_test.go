@@ -131,7 +131,7 @@ func TestNotesDoNotStateTheCurrentState(t *testing.T) {
 	q := approvals.Question{Person: "bo", Text: "Why?", Answer: "Because."}
 	for _, m := range []render.Message{
 		render.Reminder(v, 1), render.Escalation(v, approvals.Data{Number: 1}), render.Asked(v, q, true), render.Answered(v, q, approvals.Actor{}),
-		render.Stalled(v, "x"), render.AskedAgain(v, "x"), render.NowAwaited(v, []string{"U02BO"}),
+		render.Stalled(v, approvals.Data{Reason: "x"}), render.AskedAgain(v, "x"), render.NowAwaited(v, []string{"U02BO"}),
 		render.Batch{First: v, Tickets: []approvals.Ticket{v.Ticket}}.Note(approvals.Event{Type: approvals.EventReminded}),
 	} {
 		require.NotRegexp(t, `(?i)approval needed|waiting for|please review|nothing (was|has been) sent|you can`, string(m.JSON()))

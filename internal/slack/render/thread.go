@@ -66,8 +66,8 @@ func (v View) why(e approvals.Data) string {
 	switch {
 	case e.Reason == "":
 		return "No decision"
-	case e.Tier != nil && strings.HasSuffix(e.Reason, " after "+e.Tier.After.String()):
-		return describe.Capital(mrkdwn(strings.TrimSuffix(e.Reason, " "+e.Tier.After.String()), roomReason)) + " " + duration.AllUnits(e.Tier.After)
+	case e.Tier != nil && e.Why() == outcome.TierDue:
+		return describe.Capital(mrkdwn(strings.Replace(e.Reason, e.Tier.After.String(), duration.AllUnits(e.Tier.After), 1), roomReason))
 	}
 	return describe.Capital(v.mentioning(mrkdwn(e.Reason, roomReason)))
 }
@@ -120,21 +120,21 @@ func HoursBegan(v View, people []string) Message {
 }
 
 // stallNote says why a ticket has stalled. A note stays when the stall ends, so it is in the past tense.
-func (v View) stallNote(reason string) string {
+func (v View) stallNote(e approvals.Data) string {
 	heading := "Too few eligible approvers remained"
-	if outcome.IsOrphan(reason) {
-		heading = story.StallHeading(reason)
+	if e.Why() == outcome.Orphan {
+		heading = story.StalledByEdit
 	}
-	return ":warning: *" + heading + ":* " + v.mentioning(mrkdwn(orDash(reason), roomReason)) + "."
+	return ":warning: *" + heading + ":* " + v.mentioning(mrkdwn(orDash(e.Reason), roomReason)) + "."
 }
 
 // Stalled renders the thread note that no one can complete the ticket now.
-func Stalled(v View, reason string) Message {
+func Stalled(v View, e approvals.Data) Message {
 	advice := cmp.Or(v.askAgain(), "It expires unless enough of its approvers return. A person who is added to a listed group now can decide only a new request. ")
-	if outcome.IsOrphan(reason) {
+	if e.Why() == outcome.Orphan {
 		advice = story.AwaitsUndo + " "
 	}
-	text := v.stallNote(reason) + " " + advice + "The deadline is " + date(v.Ticket.ExpiresAt) + "."
+	text := v.stallNote(e) + " " + advice + "The deadline is " + date(v.Ticket.ExpiresAt) + "."
 	if who := v.requesters(); len(who) > 0 {
 		text += " Requested by " + list(who, " and ") + "."
 	}

@@ -131,7 +131,7 @@ func TestNotesMatchGoldenFiles(t *testing.T) {
 		"asked":         render.Asked(viewOf(open, 0), *open.Question, true),
 		"answered":      render.Answered(viewOf(after, 0), question, approvals.Actor{Kind: approvals.ActorCaller, Name: "payroll-bot"}),
 		"answered_by":   render.Answered(viewOf(after, 0), question, approvals.Actor{Kind: approvals.ActorPerson, Name: "ana"}),
-		"stalled":       render.Stalled(states(t)["stalled"], states(t)["stalled"].Ticket.Stalled.Reason),
+		"stalled":       render.Stalled(states(t)["stalled"], approvals.Data{Reason: states(t)["stalled"].Ticket.Stalled.Reason}),
 		"tightened":     render.AskedAgain(viewOf(again, 0), tightened.Data.Reason),
 		"reopened":      render.AskedAgain(viewIn(back, without("bo")), reopened.Data.Reason),
 		"glass_broken":  render.GlassBroken(viewOf(glass, 0), glass.Decisions[1]),
