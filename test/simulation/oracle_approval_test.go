@@ -127,7 +127,7 @@ func (o *oracle) checkArrival(a *arrival) {
 
 // checkOrder checks docs/reference/sending.md#order.
 func (o *oracle) checkOrder() {
-	latest := map[*team]time.Time{}
+	latest := map[string]time.Time{} // by team and query
 	for _, a := range o.ledger.arrivals {
 		t, kept := o.tickets[a.ticket]
 		cover := coverOf(a.intent, t)
@@ -135,9 +135,10 @@ func (o *oracle) checkOrder() {
 		if !kept || !ordered || t.NotBefore != nil || t.ApprovedAt == nil || o.overlaps(lostTime, "", a.at, a.at) {
 			continue
 		}
-		if t.ApprovedAt.Add(tolerance).Before(latest[a.intent.team]) {
+		target := a.intent.team.name + "?" + t.Query
+		if t.ApprovedAt.Add(tolerance).Before(latest[target]) {
 			o.violation("out of order", a.intent, "%s arrived after a PUT that was approved later", t.ID)
 		}
-		latest[a.intent.team] = *t.ApprovedAt
+		latest[target] = *t.ApprovedAt
 	}
 }
