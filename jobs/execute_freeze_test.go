@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/approvals"
+	"countersign/approvals/outcome"
 	"countersign/db/dbtest"
 	"countersign/db/tickets"
 	"countersign/test/jobstest"
@@ -51,6 +52,7 @@ rules:
 		x := w.AwaitTold(ticket.ID, approvals.Failed, approvals.CallbackDelivered)
 		require.Equal(t, approvals.Problem{
 			Code: "policy_tightened", Detail: `the current policy denies this call by rule "freeze": not until January; nothing was sent`,
+			Facts: outcome.Facts{Cause: outcome.PolicyTightened},
 		}, *x.Problem, name)
 		w.RequireWhole(ticket.ID)
 	}
