@@ -123,7 +123,10 @@ func (c *Config) whyRuleAdded(m ruleMatch, i int) string {
 // namesAddedRule reports whether a plan is named after an added rule. A plan from before [approvals.Plan.Added]
 // counts if it has any added rule.
 func namesAddedRule(plan approvals.Plan) bool {
-	return slices.Contains(plan.Added, plan.Rule) || plan.Added == nil && outcome.Of("", plan.Reason) == outcome.RuleAdded
+	if plan.Added == nil {
+		return outcome.Of("", plan.Reason) == outcome.RuleAdded
+	}
+	return slices.Contains(plan.Added, plan.Rule)
 }
 
 // rulesOf returns the rules of a plan that this configuration has just made.
