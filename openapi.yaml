@@ -8,9 +8,14 @@ info:
     People approve the call in Slack. Countersign then sends it, once, and posts the result to your callback. You can
     also poll the ticket. The ticket is authoritative: a lost callback never changes an outcome.
 
+    A 202 does not mean that the call was sent. The ticket's `took_effect` says that. It is null until the ticket has
+    ended, and then has one of three values:
+    * `yes`: the call took effect.
+    * `no`: the call was not sent, or changed nothing. Only now may you submit it again with a new key.
+    * `unknown`: the call may have taken effect, as after a 502. Wait until an operator resolves it to `yes` or `no`.
+
     ### Reading a ticket
-    * The simplest client reads only `took_effect`. It is null until the ticket has ended, and then `yes`, `no` or `unknown`.
-      Never submit a call again while it is `unknown`. Tolerate states, events and fields that you do not know.
+    * The simplest client reads only `took_effect`. Tolerate states, events and fields that you do not know.
     * A failed *execution* is reported in the ticket's `error`. Reading such a ticket still returns 200.
     * `outcome_unknown` means that the call may have been sent and no response arrived. It is never resent automatically,
       unless the upstream is declared idempotent.
@@ -231,6 +236,45 @@ paths:
   /v1/tickets:
     post:
       operationId: submitTicket
+      x-codeSamples:
+        - lang: curl
+          source: |
+            TICKET=$(curl -sS "$URL/v1/tickets?fields=id" \
+              -H "Authorization: Bearer $KEY" \
+              -H "Idempotency-Key: refund-ch_42" \
+              -H "Content-Type: application/json" \
+              -d '{"upstream": "billing", "method": "POST",
+                   "path": "/refunds",
+                   "body": {"charge": "ch_42", "amount": 1200},
+                   "justification": "charged twice"}')
+            echo "$TICKET"
+            T=$(echo "$TICKET" | cut -d'"' -f4)
+        - lang: TypeScript
+          source: |
+            import { Countersign } from "countersign";
+
+            const gate = new Countersign();
+            const refund = {
+              upstream: "billing", method: "POST",
+              path: "/refunds",
+              body: { charge: "ch_42", amount: 1200 },
+              justification: "charged twice",
+            };
+            const options = { idempotencyKey: "refund-ch_42" };
+            const ticket = await gate.submit(refund, options);
+        - lang: Python
+          source: |
+            from countersign import Countersign
+
+            gate = Countersign()
+            refund = dict(
+                upstream="billing", method="POST",
+                path="/refunds",
+                body={"charge": "ch_42", "amount": 1200},
+                justification="charged twice",
+                idempotency_key="refund-ch_42",
+            )
+            ticket = gate.submit(**refund)
       x-access: {callers: submit}
       tags: [tickets]
       security:
@@ -298,15 +342,15 @@ paths:
               schema: {$ref: "#/components/schemas/Ticket"}
               example:
                 id: tkt_01jd8xk3r4f6v8w9y0z1a2b3c4
-                state: pending
-                done: false
                 took_effect: null
-                error: null
+                done: false
+                state: pending
                 reason: ""
                 question: null
+                metadata: {case: "991"}
+                error: null
                 waiting_for: [bo, chen]
                 expires_at: "2026-03-03T09:00:00.000Z"
-                metadata: {case: "991"}
                 links:
                   self: https://countersign.example.com/v1/tickets/tkt_01jd8xk3r4f6v8w9y0z1a2b3c4
                   result: https://countersign.example.com/v1/tickets/tkt_01jd8xk3r4f6v8w9y0z1a2b3c4/result
@@ -504,7 +548,29 @@ paths:
       - {$ref: "#/components/parameters/TicketID"}
     get:
       operationId: getTicket
-      x-example-query: wait=60s&fields=id,state,took_effect,result
+      x-codeSamples:
+        - lang: curl
+          source: |
+            curl -sS -G "$URL/v1/tickets/$T" \
+              -H "Authorization: Bearer $KEY" \
+              -d wait=50s -d fields=id,state,took_effect,result
+        - lang: TypeScript
+          source: |
+            const ended = await gate.wait(ticket.id);
+            console.log(ended.took_effect);
+
+            // Or submit and wait in one step.
+            // This throws unless the call took effect.
+            const { body } = await gate.call(refund, options);
+            console.log(body);
+        - lang: Python
+          source: |
+            ended = gate.wait(ticket["id"])
+            print(ended["took_effect"])
+
+            # Or submit and wait in one step.
+            # This raises unless the call took effect.
+            print(gate.call(**refund).body)
       x-access: {callers: read, people: [requester, approver, auditor, operator]}
       tags: [tickets]
       summary: Read a ticket, or wait for it
@@ -2570,8 +2636,53 @@ webhooks:
   ticketEvent:
     post:
       operationId: ticketEventWebhook
+      x-codeSamples:
+        - lang: curl
+          source: |
+            # Name your receiver in a submit.
+            curl -sS "$URL/v1/tickets?fields=id,callback" \
+              -H "Authorization: Bearer $KEY" \
+              -H "Idempotency-Key: refund-ch_43" \
+              -H "Content-Type: application/json" \
+              -d '{"upstream": "billing", "method": "POST",
+                   "path": "/refunds",
+                   "body": {"charge": "ch_43", "amount": 1200},
+                   "callback":
+                     {"url": "http://127.0.0.1:9000/hook"}}'
+        - lang: TypeScript
+          source: |
+            import { createServer } from "node:http";
+            import {
+              callbackHandler, nodeListener,
+            } from "countersign";
+
+            // It verifies signatures with CALLBACK_SECRET.
+            const handle = callbackHandler(({ data }) =>
+              console.log(data.ticket_id, data.took_effect));
+            createServer(nodeListener(handle)).listen(9000);
+        - lang: Python
+          source: |
+            # Start it with: flask run --port 9000
+            from countersign import handle_callback
+            from flask import Flask, request
+
+            app = Flask(__name__)
+
+            def on_event(event):
+                data = event["data"]
+                print(data["ticket_id"], data.get("took_effect"))
+
+            @app.post("/hook")
+            def hook():
+                # It verifies signatures with CALLBACK_SECRET.
+                return handle_callback(
+                    request.get_data(), request.headers, on_event)
       summary: An event of a ticket
       description: |
+        Countersign posts the outcome to the `callback.url` of your submit. Your receiver must verify each signature, and answer
+        one [challenge](#callback-endpoints) before its first callback. The packages do both. To try it with the demo, run
+        `countersign dev --callback http://127.0.0.1:9000/hook`, which prints `CALLBACK_SECRET`.
+
         The events of final states, `ticket.resolved`, `ticket.stalled` and `ticket.question_asked` are always sent. `callback.events` adds
         others. `ticket.question_asked` carries the question; answer it at `/v1/tickets/{id}/answers`.
         `ticket.checked` brings each finding that changes `took_effect`, and the others too if the caller has
@@ -3772,13 +3883,15 @@ components:
         links: {$ref: "#/components/schemas/Links"}
     Ticket:
       description: |
-        One privileged call and its state. A caller needs twelve fields:
-        * `id`, `links` and your own `metadata` identify the ticket.
-        * `state` and `done` say how far it is. Until it is done, read `question`, `waiting_for` and `expires_at`.
-        * `took_effect`, `error`, `reason` and `report` say how it ended.
+        One privileged call and its state. A caller needs eight fields:
+        * `id` and your own `metadata` identify the ticket.
+        * `state` and `done` say how far it is. Until it is done, answer any `question`.
+        * `took_effect` says how it ended, `reason` says why, and `result` is the upstream's response.
 
-        `took_effect` replaces `send_state` and `may_have_been_made`, which stay in the ticket.
-      x-essential: [id, state, done, took_effect, error, reason, report, question, waiting_for, expires_at, metadata, links]
+        Five fields describe the ending: `took_effect`, `state`, `error`, `send_state` and `may_have_been_made`.
+        **Trust only** `took_effect`. The others tell how the ticket got there. A `failed` call may have taken effect, and an
+        operator can find that a `succeeded` one did not.
+      x-essential: [id, took_effect, done, state, reason, result, question, metadata]
       allOf:
         - {$ref: "#/components/schemas/TicketSummary"}
         - type: object

@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -53,16 +54,22 @@ func TestE2EDocsShowTheContract(t *testing.T) {
 	require.Empty(t, regexp.MustCompile(".{0,30}([`*|]|###|\\]\\(|&lt;nil|ZgotmplZ).{0,30}").FindAllString(prose, 5), "raw Markdown")
 	require.Contains(t, page, "Changes caused only by time", "the end of a description")
 
-	for _, body := range submatches(`(?s)--json '(.*?)'</pre>`, page) {
+	for _, body := range submatches(`(?s)-d '(.*?)'</pre>`, page) {
 		require.NotContains(t, body, "&#39;", "an apostrophe would end the shell's quotes")
 	}
+
+	start, steps, _ := strings.Cut(page, `<section id="submitTicket">`)
+	require.Contains(t, start, "<code>took_effect</code>")
+	steps, _, _ = strings.Cut(steps, `<section id="Ticket">`)
+	require.Equal(t, slices.Repeat([]string{"curl", "TypeScript", "Python"}, 3), submatches(`<figcaption>(curl|TypeScript|Python)<`, steps))
+	require.NotContains(t, page, "uuidgen")
 
 	ticket := spec.doc.Components.Schemas["Ticket"].Value
 	_, first, _ := strings.Cut(page, `<section id="Ticket">`)
 	first, _, _ = strings.Cut(first, "More fields")
-	dozen := submatches(`<dt><b>(\w+)</b>`, first)
-	require.Len(t, dozen, 12)
-	for _, name := range dozen {
+	essential := submatches(`<dt><b>(\w+)</b>`, first)
+	require.Len(t, essential, 8)
+	for _, name := range essential {
 		require.Contains(t, ticket.Description, "`"+name+"`")
 	}
 }

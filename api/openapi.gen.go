@@ -1628,12 +1628,14 @@ type StartedRun struct {
 	// Key The run's key. Only its hash is stored.
 	Key string `json:"key"`
 
-	// Ticket One privileged call and its state. A caller needs twelve fields:
-	// * `id`, `links` and your own `metadata` identify the ticket.
-	// * `state` and `done` say how far it is. Until it is done, read `question`, `waiting_for` and `expires_at`.
-	// * `took_effect`, `error`, `reason` and `report` say how it ended.
+	// Ticket One privileged call and its state. A caller needs eight fields:
+	// * `id` and your own `metadata` identify the ticket.
+	// * `state` and `done` say how far it is. Until it is done, answer any `question`.
+	// * `took_effect` says how it ended, `reason` says why, and `result` is the upstream's response.
 	//
-	// `took_effect` replaces `send_state` and `may_have_been_made`, which stay in the ticket.
+	// Five fields describe the ending: `took_effect`, `state`, `error`, `send_state` and `may_have_been_made`.
+	// **Trust only** `took_effect`. The others tell how the ticket got there. A `failed` call may have taken effect, and an
+	// operator can find that a `succeeded` one did not.
 	Ticket Ticket `json:"ticket"`
 }
 
@@ -1720,12 +1722,14 @@ type TestEndpointRequest struct {
 	URL string `json:"url,omitempty"`
 }
 
-// Ticket One privileged call and its state. A caller needs twelve fields:
-// * `id`, `links` and your own `metadata` identify the ticket.
-// * `state` and `done` say how far it is. Until it is done, read `question`, `waiting_for` and `expires_at`.
-// * `took_effect`, `error`, `reason` and `report` say how it ended.
+// Ticket One privileged call and its state. A caller needs eight fields:
+// * `id` and your own `metadata` identify the ticket.
+// * `state` and `done` say how far it is. Until it is done, answer any `question`.
+// * `took_effect` says how it ended, `reason` says why, and `result` is the upstream's response.
 //
-// `took_effect` replaces `send_state` and `may_have_been_made`, which stay in the ticket.
+// Five fields describe the ending: `took_effect`, `state`, `error`, `send_state` and `may_have_been_made`.
+// **Trust only** `took_effect`. The others tell how the ticket got there. A `failed` call may have taken effect, and an
+// operator can find that a `succeeded` one did not.
 type Ticket = TicketDetails
 
 // TicketError Why a ticket ended without success, as a problem object (RFC 9457).
