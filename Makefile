@@ -15,7 +15,7 @@ QUICK_FLAGS := '-gcflags=all=-l -dwarf=false' $(foreach part,runtime internal cr
 # A make that a recipe starts inherits the flags, so they are removed first.
 RELEASE_FLAGS := $(strip $(filter-out -trimpath,$(subst $(QUICK_FLAGS),,$(shell go env GOFLAGS))) -trimpath)
 export GOFLAGS := $(RELEASE_FLAGS) $(QUICK_FLAGS)
-install release bench bench-drift overload: export GOFLAGS := $(RELEASE_FLAGS)
+install release bench bench-drift bench-packages overload: export GOFLAGS := $(RELEASE_FLAGS)
 # Only the race detector needs cgo.
 export CGO_ENABLED := 0
 
@@ -39,8 +39,8 @@ LONGEST_FIRST := sed -E 's,^countersign/(cmd/countersign/internal/(cli|screens)|
 KEEP_BINARIES := -o bin/tests/ -ldflags '-s -w'
 TESTED = $$(go list -e -f '{{if or .TestGoFiles .XTestGoFiles .Error}}{{.ImportPath}}{{end}}' $(PKGS))
 
-.PHONY: help postgres dev test test-long test-race test-postgres-14 test-seeds test-contract test-install test-deploy test-upgrade-page test-servers test-examples \
-	test-screens test-conformance test-openapi smoke recording lint lint-tagged lint-python lint-contract lint-examples check-generated generate reference schema compat \
+.PHONY: help postgres dev test test-long test-race test-postgres-14 test-seeds test-contract test-install test-deploy test-upgrade-page test-servers test-examples test-packages bench-packages \
+	test-screens test-conformance test-openapi smoke recording lint lint-tagged lint-contract lint-examples check-generated generate reference schema compat \
 	races faults histories simulate crashpoints crash interfaces few-crashes tamper bench bench-drift overload install release release-check publish
 
 help:
@@ -108,8 +108,11 @@ test-upgrade-page: postgres ## Run the commands of UPGRADING.md in a folder of t
 test-servers: ## Run real clients against real servers; needs Linux and micromamba
 	@scripts/test-servers $(ARGS)
 
-test-examples: lint-examples ## Check the examples, and run each against the gate; needs Linux and micromamba
+test-examples: lint-examples ## Run each example against the gate; needs Linux and micromamba
 	@scripts/test-examples
+
+test-packages: ## Check the packages for TypeScript and Python, install them, and run them against the gate; needs Linux, Node.js and micromamba
+	@scripts/test-packages -run TestPackage $(ARGS)
 
 test-conformance: postgres ## Run the official MCP conformance suite
 	@scripts/ensure-sdks
@@ -130,20 +133,14 @@ lint: ## Run the linters
 
 # The files that lint does not see.
 lint-tagged:
-	go vet -tags faultinject,servers,conformance,examples ./jobs/... ./test/sdktest
-	go run $(GOLANGCI) run --build-tags deploy ./test/deploytest
-
-# The Python that needs no library. test-examples checks the rest.
-lint-python:
-	@test -x bin/python-lint/bin/mypy || micromamba create --yes --quiet --prefix "$$PWD/bin/python-lint" --override-channels --channel conda-forge ruff mypy
-	cd examples/python && PATH="$(CURDIR)/bin/python-lint/bin:$$PATH" sh -ec 'ruff check .; ruff format --check .; mypy people_from_csv.py'
+	go vet -tags faultinject,servers,conformance ./jobs/... ./test/sdktest
+	go run $(GOLANGCI) run --build-tags deploy,examples,packages ./test/deploytest ./test/sdktest
 
 lint-contract:
 	cd scripts/contract/go && go run $(GOLANGCI) run --no-config .
 
 lint-examples:
 	cd examples/temporal && go run $(GOLANGCI) run --no-config .
-	go run $(GOLANGCI) run --build-tags examples ./test/sdktest
 
 check-generated: generate
 	@unformatted=$$(git ls-files '*.go' | xargs gofmt -l); test -z "$$unformatted" || { echo "Run gofmt on: $$unformatted"; exit 1; }
@@ -207,6 +204,9 @@ bench: postgres ## Compare speed with the last release
 # Each release may lose a tenth against the last. A fixed baseline keeps those losses from adding up.
 bench-drift: postgres ## Compare the rates of allowed calls and whole tickets with 0.5.0
 	go run ./test/bench -against 0.5.0 -only allowed,whole -turns 48 $(ARGS)
+
+bench-packages: ## Compare a call of each package with the same requests by fetch or httpx
+	@scripts/test-packages -run '^$$' -bench Packages -benchtime 1x
 
 overload: postgres ## Check that a flood from one caller does not hurt another
 	@$(CRASH) -measure overload $(ARGS)

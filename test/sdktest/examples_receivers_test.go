@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"net/http"
 	"os"
-	"path/filepath"
 	"regexp"
 	"strconv"
 	"strings"
@@ -24,17 +23,9 @@ import (
 
 func TestExampleReceiversKeepAResponseAcrossARestore(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile(examplePath(t, "docs/callers.md"))
-	require.NoError(t, err)
-	_, code, _ := strings.Cut(string(page), "```js\n")
-	code, _, _ = strings.Cut(code, "```")
-	manual := filepath.Join(t.TempDir(), "receiver.mjs")
-	require.NoError(t, os.Symlink(examplePath(t, "examples/typescript/node_modules"), filepath.Join(filepath.Dir(manual), "node_modules")))
-	require.NoError(t, os.WriteFile(manual, []byte(strings.Replace(code, "9000", "process.argv[2]", 1)), 0o600)) //nolint:gosec // a temporary directory
-
-	for _, command := range [][]string{{"node", manual}, commandFor(t, "python/receiver.py"), commandFor(t, "typescript/receiver.ts")} {
+	for _, command := range [][]string{commandFor(t, "python/receiver.py"), commandFor(t, "typescript/receiver.ts")} {
 		e := &example{receiver: ports.Reserve(t)}
-		e.env = []string{"PATH=" + os.Getenv("PATH"), "PYTHONPATH=" + os.Getenv("PYTHONPATH"), "CALLBACK_SECRET=" + exampleSecret}
+		e.env = []string{"PATH=" + os.Getenv("PATH"), "CALLBACK_SECRET=" + exampleSecret}
 		_, port, _ := strings.Cut(e.receiver, ":")
 		p := e.start(t, append(command, port)...)
 		e.awaitListener(t, e.receiver)
@@ -63,7 +54,7 @@ func (e *example) sendCallback(t *testing.T, event, ticket string, version int, 
 	id, now := fmt.Sprint("msg_", ticket, version), strconv.FormatInt(time.Now().Unix(), 10) //nolint:forbidigo // the receiver uses the real clock
 	mac := hmac.New(sha256.New, key)
 	mac.Write([]byte(id + "." + now + "." + body))
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+e.receiver, strings.NewReader(body))
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+e.receiver+"/hook", strings.NewReader(body))
 	require.NoError(t, err)
 	req.Header.Set("Webhook-Id", id)
 	req.Header.Set("Webhook-Timestamp", now)

@@ -65,7 +65,7 @@ func newExample(t *testing.T) *example {
 	model := httptest.NewServer(http.HandlerFunc(scriptedModel))
 	t.Cleanup(model.Close)
 	e.env = []string{
-		"PATH=" + os.Getenv("PATH"), "HOME=" + t.TempDir(), "PYTHONPATH=" + os.Getenv("PYTHONPATH"),
+		"PATH=" + os.Getenv("PATH"), "HOME=" + t.TempDir(),
 		"COUNTERSIGN_URL=" + e.url, "COUNTERSIGN_KEY=" + e.key, "CALLBACK_SECRET=" + exampleSecret, "CALLBACK_ADDRESS=" + e.receiver,
 		"OPENAI_BASE_URL=" + model.URL, "OPENAI_API_KEY=none", "OPENAI_AGENTS_DISABLE_TRACING=1",
 	}
@@ -122,8 +122,7 @@ func commandFor(t *testing.T, file string) []string {
 	if strings.HasSuffix(file, ".py") {
 		return []string{examplePath(t, "bin/examples/bin/python"), examplePath(t, "examples/"+file)}
 	}
-	loader := examplePath(t, "examples/typescript/node_modules/tsx/dist/loader.mjs")
-	return []string{"node", "--import", loader, examplePath(t, "examples/"+file)}
+	return []string{"node", examplePath(t, "examples/"+file)}
 }
 
 // process is a running example.
@@ -198,19 +197,6 @@ func TestExampleReceivesItsCallbackAfterARestart(t *testing.T) {
 	}
 }
 
-func TestExampleReceiverOfTheManual(t *testing.T) {
-	t.Parallel()
-	page, err := os.ReadFile(examplePath(t, "docs/callers.md"))
-	require.NoError(t, err)
-	_, code, _ := strings.Cut(string(page), "```js\n")
-	code, _, _ = strings.Cut(code, "```")
-	code = strings.NewReplacer("9000", "process.argv[2]", "data.took_effect", "JSON.stringify(data)").Replace(code)
-	dir := t.TempDir()
-	require.NoError(t, os.Symlink(examplePath(t, "examples/typescript/node_modules"), filepath.Join(dir, "node_modules")))
-	require.NoError(t, os.WriteFile(filepath.Join(dir, "receiver.mjs"), []byte(code), 0o600)) //nolint:gosec // a temporary directory
-	newExample(t).receiveCallback(t, []string{"node", filepath.Join(dir, "receiver.mjs")})
-}
-
 func TestExampleVerifiesItsCallbackWithAPublicKey(t *testing.T) {
 	t.Parallel()
 	e := newExample(t)
@@ -257,7 +243,7 @@ func (e *example) submitWithCallback(t *testing.T) {
 	require.NoError(t, err)
 	_, err = caller.Submit(t.Context(), client.Call{
 		Upstream: "billing", Method: http.MethodPost, Path: "/refunds", Body: []byte(`{"charge": "ch_42", "amount": 4900}`),
-		CallbackURL: "http://" + e.receiver + "/",
+		CallbackURL: "http://" + e.receiver + "/hook",
 	})
 	require.NoError(t, err)
 }
@@ -277,7 +263,7 @@ func TestExampleTestsEachEnding(t *testing.T) {
 
 func (e *example) requireForgeryRefused(t *testing.T) {
 	t.Helper()
-	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+e.receiver, strings.NewReader(`{"type": "ticket.succeeded"}`))
+	req, err := http.NewRequestWithContext(t.Context(), http.MethodPost, "http://"+e.receiver+"/hook", strings.NewReader(`{"type": "ticket.succeeded"}`))
 	require.NoError(t, err)
 	res, err := http.DefaultClient.Do(req)
 	require.NoError(t, err)

@@ -49,7 +49,7 @@ type gate struct {
 	server            harness.Server
 }
 
-func newGate(t *testing.T) *gate {
+func newGate(t testing.TB) *gate {
 	t.Helper()
 	dir := t.TempDir()
 	g := &gate{upstream: startUpstream(t), database: dbtest.Fresh(t), config: filepath.Join(dir, "countersign.yaml")}
@@ -69,7 +69,7 @@ func newGate(t *testing.T) *gate {
 	return g
 }
 
-func (g *gate) environment(t *testing.T) []string {
+func (g *gate) environment(t testing.TB) []string {
 	t.Helper()
 	key, keyHash, err := policy.NewKey()
 	require.NoError(t, err)
@@ -97,7 +97,7 @@ func (g *gate) serve(t *testing.T, hold string) {
 }
 
 // restart starts the binary with a configuration, after it has stopped the one that runs.
-func (g *gate) restart(t *testing.T, text string) {
+func (g *gate) restart(t testing.TB, text string) {
 	t.Helper()
 	if g.server.Running() {
 		require.NoError(t, g.server.Drain(t.Context()))
