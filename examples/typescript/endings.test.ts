@@ -6,6 +6,8 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { createInterface } from "node:readline";
 import { after, test } from "node:test";
+import { Countersign } from "countersign";
+import { refund, refundOf } from "./refund.ts";
 
 const dir = mkdtempSync(`${tmpdir()}/gate-`);
 const server = spawn("countersign", ["dev", "--json", "--port", "0", "--dir", dir], { stdio: ["ignore", "pipe", "inherit"] });
@@ -17,33 +19,31 @@ after(async () => {
   rmSync(dir, { recursive: true });
 });
 
-// The code under test reads its settings when it is imported.
-Object.assign(process.env, { COUNTERSIGN_URL: demo.api, COUNTERSIGN_KEY: demo.api_key });
-const { submit, advice } = await import("./refund.js");
+const gate = new Countersign({ url: demo.api, key: demo.api_key });
 
 for (const [ending, expected] of Object.entries({
-  succeeded: "refunded",
-  denied: "not refunded",
-  expired: "not refunded",
-  failed: "not refunded",
-  failed_in_doubt: "check the billing system",
-  outcome_unknown: "check the billing system",
+  succeeded: /^refunded as/,
+  denied: /^not refunded/,
+  expired: /^not refunded/,
+  failed: /^not refunded/,
+  failed_in_doubt: /^check the billing system/,
+  outcome_unknown: /^check the billing system/,
 })) {
   test(ending, async () => {
-    const id = await submit(`ch_test_${ending}`, 4900); // the charge chooses the ending
-    assert.equal(await advice(id), expected);
+    assert.match(await refund(gate, `ch_test_${ending}`), expected); // the charge chooses the ending
   });
 }
 
 for (const ending of ["failed_in_doubt", "outcome_unknown"]) {
   for (const [outcome, expected] of Object.entries({ succeeded: "refunded", failed: "not refunded" })) {
     test(`${ending}, and an operator finds that it ${outcome}`, async () => {
-      const id = await submit(`ch_${outcome}_test_${ending}`, 4900);
-      assert.equal(await advice(id), "check the billing system");
+      const charge = `ch_${outcome}_test_${ending}`;
+      const { id } = await gate.submit(...refundOf(charge));
+      assert.equal(await refund(gate, charge), "check the billing system");
       execFileSync("countersign", ["resolve", id, outcome, "--reason", "I read the ledger"], {
-        env: { ...process.env, COUNTERSIGN_KEY: demo.operator_key },
+        env: { ...process.env, COUNTERSIGN_URL: demo.api, COUNTERSIGN_KEY: demo.operator_key },
       });
-      assert.equal(await advice(id), expected);
+      assert.equal(await refund(gate, charge), expected);
     });
   }
 }

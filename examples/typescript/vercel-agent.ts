@@ -1,4 +1,4 @@
-// Give an agent of the Vercel AI SDK the gate's MCP tools: npx tsx vercel-agent.ts ch_42
+// Give an agent of the Vercel AI SDK the gate's MCP tools: node vercel-agent.ts ch_42
 import { createMCPClient } from "@ai-sdk/mcp";
 import { openai } from "@ai-sdk/openai";
 import { generateText, stepCountIs } from "ai";
