@@ -245,7 +245,7 @@ paths:
               -H "Content-Type: application/json" \
               -d '{"upstream": "billing", "method": "POST",
                    "path": "/refunds",
-                   "body": {"charge": "ch_42", "amount": 1200},
+                   "body": {"charge": "ch_42", "amount": 4900},
                    "justification": "charged twice"}')
             echo "$TICKET"
             T=$(echo "$TICKET" | cut -d'"' -f4)
@@ -257,7 +257,7 @@ paths:
             const refund = {
               upstream: "billing", method: "POST",
               path: "/refunds",
-              body: { charge: "ch_42", amount: 1200 },
+              body: { charge: "ch_42", amount: 4900 },
               justification: "charged twice",
             };
             const options = { idempotencyKey: "refund-ch_42" };
@@ -270,7 +270,7 @@ paths:
             refund = dict(
                 upstream="billing", method="POST",
                 path="/refunds",
-                body={"charge": "ch_42", "amount": 1200},
+                body={"charge": "ch_42", "amount": 4900},
                 justification="charged twice",
                 idempotency_key="refund-ch_42",
             )
@@ -2646,7 +2646,7 @@ webhooks:
               -H "Content-Type: application/json" \
               -d '{"upstream": "billing", "method": "POST",
                    "path": "/refunds",
-                   "body": {"charge": "ch_43", "amount": 1200},
+                   "body": {"charge": "ch_43", "amount": 4900},
                    "callback":
                      {"url": "http://127.0.0.1:9000/hook"}}'
         - lang: TypeScript

@@ -49,32 +49,32 @@ type gate struct {
 	server            harness.Server
 }
 
-func newGate(t testing.TB) *gate {
-	t.Helper()
-	dir := t.TempDir()
-	g := &gate{upstream: startUpstream(t), database: dbtest.Fresh(t), config: filepath.Join(dir, "countersign.yaml")}
+func newGate(tb testing.TB) *gate {
+	tb.Helper()
+	dir := tb.TempDir()
+	g := &gate{upstream: startUpstream(tb), database: dbtest.Fresh(tb), config: filepath.Join(dir, "countersign.yaml")}
 	binary := filepath.Join(dir, "countersign")
-	require.NoError(t, harness.Build(t.Context(), "", binary))
-	address, err := harness.FreeAddress(t.Context())
-	require.NoError(t, err)
+	require.NoError(tb, harness.Build(tb.Context(), "", binary))
+	address, err := harness.FreeAddress(tb.Context())
+	require.NoError(tb, err)
 	g.url, g.port = "http://"+address, strings.TrimPrefix(address, "127.0.0.1:")
 	log, err := os.Create(filepath.Join(dir, "server.log")) //nolint:gosec // a temporary directory
-	require.NoError(t, err)
-	g.server = harness.Server{Name: "countersign", Addr: address, Binary: binary, Args: []string{"serve", "--config", g.config}, Env: g.environment(t), Log: log}
-	t.Cleanup(func() {
+	require.NoError(tb, err)
+	g.server = harness.Server{Name: "countersign", Addr: address, Binary: binary, Args: []string{"serve", "--config", g.config}, Env: g.environment(tb), Log: log}
+	tb.Cleanup(func() {
 		g.server.Kill()
-		require.NoError(t, log.Close())
+		require.NoError(tb, log.Close())
 	})
-	auditcheck.ServerAtEnd(t, &g.server)
+	auditcheck.ServerAtEnd(tb, &g.server)
 	return g
 }
 
-func (g *gate) environment(t testing.TB) []string {
-	t.Helper()
+func (g *gate) environment(tb testing.TB) []string {
+	tb.Helper()
 	key, keyHash, err := policy.NewKey()
-	require.NoError(t, err)
+	require.NoError(tb, err)
 	approverKey, approverHash, err := policy.NewPersonKey()
-	require.NoError(t, err)
+	require.NoError(tb, err)
 	g.key, g.approverKey = key, approverKey
 	return []string{
 		"DATABASE_URL=" + g.database, "KEYSET=" + dbtest.Keyset, "EVENT_KEY=" + dbtest.EventKey, "CHECKPOINT_KEY=" + dbtest.CheckpointKey,
@@ -97,15 +97,15 @@ func (g *gate) serve(t *testing.T, hold string) {
 }
 
 // restart starts the binary with a configuration, after it has stopped the one that runs.
-func (g *gate) restart(t testing.TB, text string) {
-	t.Helper()
+func (g *gate) restart(tb testing.TB, text string) {
+	tb.Helper()
 	if g.server.Running() {
-		require.NoError(t, g.server.Drain(t.Context()))
+		require.NoError(tb, g.server.Drain(tb.Context()))
 	}
-	require.NoError(t, os.WriteFile(g.config, []byte(text), 0o600))
-	if err := g.server.Start(t.Context()); err != nil {
+	require.NoError(tb, os.WriteFile(g.config, []byte(text), 0o600))
+	if err := g.server.Start(tb.Context()); err != nil {
 		log, _ := os.ReadFile(g.server.Log.Name())
-		require.NoError(t, err, "%s", log)
+		require.NoError(tb, err, "%s", log)
 	}
 }
 

@@ -245,7 +245,7 @@ func endingScenarios(t *testing.T) map[string]func(scene) {
 	t.Helper()
 	page, err := os.ReadFile("../../docs/testing.md")
 	require.NoError(t, err)
-	rows := regexp.MustCompile("(?m)^\\| `(test_\\w+)` .* `(\\w+)` \\| `(\\w+)` \\|$").FindAllStringSubmatch(string(page), -1)
+	rows := regexp.MustCompile("(?m)^\\| `(test_\\w+)` .* `(\\w+)` \\| `(yes|no|unknown)` \\|$").FindAllStringSubmatch(string(page), -1)
 	require.Len(t, rows, 6)
 	kinds := map[string]string{"denied": "DeniedError", "expired": "ExpiredError", "failed": "FailedError"}
 	all := map[string]func(scene){}
@@ -262,7 +262,7 @@ func endingScenarios(t *testing.T) map[string]func(scene) {
 				s.requirePaid(o, first)
 			case client.EffectNo:
 				s.requireError(first, effect, kinds[state], "had no effect")
-			default:
+			case client.EffectUnknown:
 				s.requireError(first, effect, "InDoubtError", "may have taken effect")
 			}
 		}

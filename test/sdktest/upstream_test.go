@@ -27,11 +27,11 @@ type upstream struct {
 	requests []received
 }
 
-func startUpstream(t testing.TB) *upstream {
-	t.Helper()
+func startUpstream(tb testing.TB) *upstream {
+	tb.Helper()
 	u := &upstream{}
 	u.Server = httptest.NewServer(u)
-	t.Cleanup(u.Close)
+	tb.Cleanup(u.Close)
 	return u
 }
 
