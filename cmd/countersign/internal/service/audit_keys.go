@@ -22,6 +22,7 @@ Store the keys apart from the database, and add this to the configuration:
 const (
 	eventKeyFile      = "audit-event.key"
 	checkpointKeyFile = "audit-checkpoint.key"
+	publicKeyFile     = "checkpoint.pub"
 )
 
 // AuditKeys holds the private keys that sign the audit log and the public keys that verify it.
@@ -53,7 +54,7 @@ func LoadAuditKeys(ctx context.Context, config *policy.Config, dir string) (Audi
 		}
 	}
 	if checkpoint == "" && dir != "" {
-		if checkpoint, err = loadOrCreateAuditKey(dir, checkpointKeyFile, "countersign"); err != nil {
+		if checkpoint, err = loadOrCreateCheckpointKey(dir); err != nil {
 			return AuditKeys{}, err
 		}
 	}
@@ -128,6 +129,23 @@ func loadOrCreateAuditKey(dir, file, name string) (string, error) {
 		private, _, err := audit.NewKey(name)
 		return private + "\n", err
 	})
+}
+
+// loadOrCreateCheckpointKey also keeps the public key in dir, because auditors need it.
+func loadOrCreateCheckpointKey(dir string) (string, error) {
+	private, err := loadOrCreateAuditKey(dir, checkpointKeyFile, "countersign")
+	if err != nil {
+		return "", err
+	}
+	signer, err := audit.ParseSigner(private)
+	if err != nil {
+		return "", ConfigError{Err: fmt.Errorf("%s: %w", filepath.Join(dir, checkpointKeyFile), err)}
+	}
+	path, public := filepath.Join(dir, publicKeyFile), []byte(signer.Public()+"\n")
+	if written, _ := os.ReadFile(path); bytes.Equal(written, public) { //nolint:gosec // the operator's directory
+		return private, nil
+	}
+	return private, os.WriteFile(path, public, 0o600)
 }
 
 // logKey returns the log's public key, or "" if another process signs checkpoints.
