@@ -2254,7 +2254,7 @@ paths:
       security:
         - apiKey: []
       summary: Send a call through the proxy
-      description: See "The proxy" in the introduction. Headers that are not listed here belong to the call.
+      description: See [The proxy](#the-proxy). Headers that are not listed here belong to the call.
       parameters:
         - {$ref: "#/components/parameters/OptionalIdempotencyKey"}
         - {$ref: "#/components/parameters/Prefer"}
@@ -2274,7 +2274,7 @@ paths:
       security:
         - apiKey: []
       summary: Send a call through the proxy
-      description: See "The proxy" in the introduction.
+      description: See [The proxy](#the-proxy).
       parameters:
         - {$ref: "#/components/parameters/OptionalIdempotencyKey"}
         - {$ref: "#/components/parameters/Prefer"}
@@ -2294,7 +2294,7 @@ paths:
       security:
         - apiKey: []
       summary: Send a call through the proxy
-      description: See "The proxy" in the introduction.
+      description: See [The proxy](#the-proxy).
       parameters:
         - {$ref: "#/components/parameters/OptionalIdempotencyKey"}
         - {$ref: "#/components/parameters/Prefer"}
@@ -2318,7 +2318,7 @@ paths:
       security:
         - apiKey: []
       summary: Send a call through the proxy
-      description: See "The proxy" in the introduction.
+      description: See [The proxy](#the-proxy).
       parameters:
         - {$ref: "#/components/parameters/OptionalIdempotencyKey"}
         - {$ref: "#/components/parameters/Prefer"}
@@ -2342,7 +2342,7 @@ paths:
       security:
         - apiKey: []
       summary: Send a call through the proxy
-      description: See "The proxy" in the introduction.
+      description: See [The proxy](#the-proxy).
       parameters:
         - {$ref: "#/components/parameters/OptionalIdempotencyKey"}
         - {$ref: "#/components/parameters/Prefer"}
@@ -2366,7 +2366,7 @@ paths:
       security:
         - apiKey: []
       summary: Send a call through the proxy
-      description: See "The proxy" in the introduction.
+      description: See [The proxy](#the-proxy).
       parameters:
         - {$ref: "#/components/parameters/OptionalIdempotencyKey"}
         - {$ref: "#/components/parameters/Prefer"}
@@ -2390,7 +2390,7 @@ paths:
       security:
         - apiKey: []
       summary: Send a call through the proxy
-      description: See "The proxy" in the introduction.
+      description: See [The proxy](#the-proxy).
       parameters:
         - {$ref: "#/components/parameters/OptionalIdempotencyKey"}
         - {$ref: "#/components/parameters/Prefer"}
@@ -2656,12 +2656,16 @@ webhooks:
               callbackHandler, nodeListener,
             } from "countersign";
 
-            // It verifies signatures with CALLBACK_SECRET.
+            // Add this to each call:
+            //   callback: { url: "http://127.0.0.1:9000/hook" }
+            // The handler verifies it with CALLBACK_SECRET.
             const handle = callbackHandler(({ data }) =>
               console.log(data.ticket_id, data.took_effect));
             createServer(nodeListener(handle)).listen(9000);
         - lang: Python
           source: |
+            # Add this to each call:
+            #   callback={"url": "http://127.0.0.1:9000/hook"}
             # Start it with: flask run --port 9000
             from countersign import handle_callback
             from flask import Flask, request
@@ -2707,7 +2711,7 @@ webhooks:
     post:
       operationId: endpointVerificationWebhook
       summary: Endpoint verification challenge
-      description: See "Callback endpoints" in the introduction.
+      description: See [Callback endpoints](#callback-endpoints).
       parameters:
         - {$ref: "#/components/parameters/WebhookID"}
         - {$ref: "#/components/parameters/WebhookTimestamp"}
@@ -2905,7 +2909,7 @@ components:
       description: The wait that was granted.
       schema: {type: string, examples: [wait=30]}
     RateLimit:
-      description: The remaining quota (draft-ietf-httpapi-ratelimit-headers). See "Limits" in the introduction.
+      description: The remaining quota (draft-ietf-httpapi-ratelimit-headers). See [Limits](#limits).
       schema: {type: string}
     RateLimitPolicy:
       description: The quota (draft-ietf-httpapi-ratelimit-headers).
@@ -3110,7 +3114,7 @@ components:
   schemas:
     State:
       type: string
-      description: The state of a ticket. See [the table](#reading-a-ticket) in the introduction.
+      description: The state of a ticket. See [the table](#reading-a-ticket).
       enum:
         [pending, needs_info, approved, executing, succeeded, failed, outcome_unknown, denied, expired, cancelled]
     CallbackState:
@@ -4635,7 +4639,7 @@ components:
 
     ProblemCode:
       type: string
-      description: The machine-readable error code. See [the table](#errors) in the introduction.
+      description: The machine-readable error code. See [the table](#errors).
       enum:
         - bad_request
         - malformed_json

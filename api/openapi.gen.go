@@ -784,7 +784,7 @@ type Event struct {
 	// Sequence The ticket's version after the event.
 	Sequence int64 `json:"sequence"`
 
-	// State The state of a ticket. See [the table](#reading-a-ticket) in the introduction.
+	// State The state of a ticket. See [the table](#reading-a-ticket).
 	State State `json:"state"`
 
 	// Subtype The event's name in the audit log if `type` has no value for it: `ticket.grant_used`, `ticket.grant_ended`, `ticket.previewed`, `ticket.delegated`, `ticket.reassigned`, `ticket.approval_lapsed`, `ticket.approval_restored`, `ticket.checked` or `ticket.reported`. `type` is then `ticket.notified`.
@@ -1222,7 +1222,7 @@ type Problem struct {
 	// Allowed What would have been allowed.
 	Allowed []string `json:"allowed,omitempty"`
 
-	// Code The machine-readable error code. See [the table](#errors) in the introduction.
+	// Code The machine-readable error code. See [the table](#errors).
 	Code ProblemCode `json:"code"`
 
 	// Detail The details of this occurrence.
@@ -1242,7 +1242,7 @@ type Problem struct {
 	// RequestID Also in `X-Request-Id`; quote it when you ask for help.
 	RequestID string `json:"request_id"`
 
-	// State The state of a ticket. See [the table](#reading-a-ticket) in the introduction.
+	// State The state of a ticket. See [the table](#reading-a-ticket).
 	State  State `json:"state,omitempty"`
 	Status int   `json:"status"`
 
@@ -1262,7 +1262,7 @@ type Problem struct {
 	ViolatedPolicies []string `json:"violated-policies,omitempty"`
 }
 
-// ProblemCode The machine-readable error code. See [the table](#errors) in the introduction.
+// ProblemCode The machine-readable error code. See [the table](#errors).
 type ProblemCode = string
 
 // ProblemItem defines model for ProblemItem.
@@ -1639,7 +1639,7 @@ type StartedRun struct {
 	Ticket Ticket `json:"ticket"`
 }
 
-// State The state of a ticket. See [the table](#reading-a-ticket) in the introduction.
+// State The state of a ticket. See [the table](#reading-a-ticket).
 type State = approvals.State
 
 // SubmitRequest defines model for SubmitRequest.
@@ -1759,7 +1759,7 @@ type TicketSummary struct {
 	// ID Sorts by time; otherwise opaque.
 	ID string `json:"id"`
 
-	// State The state of a ticket. See [the table](#reading-a-ticket) in the introduction.
+	// State The state of a ticket. See [the table](#reading-a-ticket).
 	State State `json:"state"`
 
 	// Done Whether the state is final.
