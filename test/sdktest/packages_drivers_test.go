@@ -3,6 +3,7 @@
 package sdktest_test
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -131,15 +132,18 @@ func performInGo(ctx context.Context, gate *client.Client, o order, r *report) (
 		return client.Ticket{}, nil
 	}
 	ticket, err := callInGo(ctx, gate, o)
-	if err != nil {
+	if ticket.SendState != client.SendStateSent {
 		return ticket, err
 	}
-	result, err := gate.Result(ctx, ticket.ID)
+	result, unread := gate.Result(ctx, ticket.ID)
 	if result.Truncated {
 		return ticket, &client.TruncatedError{TicketError: client.TicketError{Ticket: ticket}}
 	}
 	r.Status, r.Location, r.Bytes = result.Status, result.Header.Get("Location"), result.Body
-	return ticket, err
+	if json.Valid(result.Body) {
+		r.JSON = result.Body
+	}
+	return ticket, cmp.Or(err, unread)
 }
 
 func callInGo(ctx context.Context, gate *client.Client, o order) (client.Ticket, error) {

@@ -25,8 +25,9 @@ import (
 const (
 	packageSecret = "whsec_MDEyMzQ1Njc4OWFiY2RlZjAxMjM0NTY3ODlhYmNkZWY="
 	// paidBody has spaces and an integer that JavaScript rounds, so only the exact bytes equal it.
-	paidBody   = "{ \"id\": 9007199254740993, \"to\": \"Zoë\" }\n"
-	binaryBody = "\xff\x00\xfe"
+	paidBody     = "{ \"id\": 9007199254740993, \"to\": \"Zoë\" }\n"
+	binaryBody   = "\xff\x00\xfe"
+	declinedBody = `{"error": "card declined"}`
 )
 
 const packageConfiguration = `
@@ -83,6 +84,7 @@ func (g *packageGate) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	switch path.Base(r.URL.Path) {
 	case "test_failed":
 		w.WriteHeader(http.StatusUnprocessableEntity)
+		_, _ = io.WriteString(w, declinedBody)
 	case "test_failed_in_doubt":
 		w.WriteHeader(http.StatusBadGateway)
 	case "test_outcome_unknown":

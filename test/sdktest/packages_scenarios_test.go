@@ -5,6 +5,7 @@ package sdktest_test
 import (
 	"context"
 	"encoding/json"
+	"net/http"
 	"os"
 	"regexp"
 	"slices"
@@ -99,9 +100,7 @@ func (s scene) requirePaid(o order, r report) {
 	require.Empty(s, r.Error, r.Message)
 	require.Equal(s, []any{client.EffectYes, 201, "/refunds/1", paidBody}, []any{r.Ticket.TookEffect, r.Status, r.Location, string(r.Bytes)})
 	require.Equal(s, []string{packageRefund}, s.gate.received(o.Path))
-	if s.driver.command != nil {
-		require.JSONEq(s, paidBody, string(r.JSON))
-	}
+	require.JSONEq(s, paidBody, string(r.JSON))
 }
 
 // requireError checks that the client returned no response. Go's errors go by the state, so kind is that of the packages.
@@ -229,6 +228,12 @@ var scenarios = map[string]func(scene){
 		require.Equal(s, []any{204, ""}, []any{empty.Status, string(empty.Bytes)}, empty.Message)
 		require.Equal(s, []any{200, binaryBody}, []any{binary.Status, string(binary.Bytes)}, binary.Message)
 		s.requireError(s.do(s.call("/allowed/huge")), client.EffectYes, "NoResultError", "took effect, but its response is truncated")
+	},
+	"FailureHasItsResponse": func(s scene) {
+		r := s.do(s.call("/allowed/test_failed"))
+		s.requireError(r, client.EffectNo, "FailedError", "422")
+		require.Equal(s, http.StatusUnprocessableEntity, r.Status)
+		require.JSONEq(s, declinedBody, string(r.JSON))
 	},
 	"ListFollowsPages": func(s scene) {
 		var ids []string

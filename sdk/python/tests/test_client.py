@@ -1,10 +1,12 @@
 """The cases that the real gate does not produce on demand. test/sdktest has the real one."""
 
+import asyncio
 import base64
 import json
 import pickle
 import threading
 import traceback
+from copy import copy
 from datetime import date, datetime, timezone
 from decimal import Decimal
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -12,7 +14,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 
 import countersign
-from countersign import APIError, Countersign, GaveUpError, NoResultError, TicketError
+from countersign import APIError, AsyncCountersign, Countersign, GaveUpError, NoResultError, TicketError
 
 KEY = "csk_secret"
 CALL = {"upstream": "billing", "method": "POST", "path": "/refunds", "idempotency_key": "refund-1"}
@@ -35,15 +37,19 @@ def stored(**fields):
 
 
 class Script(BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"  # connections stay open
+
     def do_GET(self):
         self.body = self.rfile.read(int(self.headers.get("Content-Length", 0)))
-        self.server.requests.append(self)
+        self.server.requests.append(copy(self))
         status, body, headers = self.server.responses.pop(0)
         self.send_response(status)
         for name, value in headers.items():
             self.send_header(name, value)
+        content = (body if isinstance(body, str) else json.dumps(body)).encode()
+        self.send_header("Content-Length", len(content))
         self.end_headers()
-        self.wfile.write((body if isinstance(body, str) else json.dumps(body)).encode())
+        self.wfile.write(content)
 
     do_POST = do_GET
 
@@ -78,8 +84,8 @@ def test_the_effect_decides_before_the_state(server, gate, state, effect, name):
     server.responses = [ended(state, effect)]
     with pytest.raises(TicketError) as raised:
         gate.call(**CALL)
-    copy = pickle.loads(pickle.dumps(raised.value))
-    assert (type(copy), copy.ticket["state"], str(copy)) == (getattr(countersign, name), state, str(raised.value))
+    same = pickle.loads(pickle.dumps(raised.value))
+    assert (type(same), same.ticket["state"], str(same)) == (getattr(countersign, name), state, str(raised.value))
 
 
 def test_unknown_states_and_fields_are_no_error(server, gate):
@@ -146,8 +152,8 @@ def test_a_list_continues_after_an_empty_page(server, gate):
     server.responses = [
         (200, {"items": items, "next_page_token": token}, {}) for items, token in [([], "a"), ([1], "")]
     ]
-    assert list(gate.list(created_after=date(2027, 1, 2), rule=None)) == [1]
-    assert server.requests[1].path == "/v1/tickets?created_after=2027-01-02&page_token=a"
+    assert list(gate.list(created_after=date(2027, 1, 2), rule=None, metadata={"a": "1"})) == [1]
+    assert server.requests[1].path == "/v1/tickets?created_after=2027-01-02&metadata=a%3A1&page_token=a"
 
 
 @pytest.mark.parametrize(
@@ -168,7 +174,15 @@ def test_text_and_bytes_are_sent_as_they_are(server, gate, body, headers, sent, 
     assert server.requests[0].headers["Idempotency-Key"] == r'"f%C3%BCr \"a\""'
 
 
-@pytest.mark.parametrize("fields", [{"idempotency_key": None}, {"body": [float("nan")]}, {"body": [Decimal(1)]}])
+@pytest.mark.parametrize(
+    "fields",
+    [
+        {"idempotency_key": None},
+        {"body": [float("nan")]},
+        {"body": [Decimal(1)]},
+        {"body": {"a": 1}, "headers": {"content-type": "text/csv"}},
+    ],
+)
 def test_nothing_is_submitted_without_a_key_or_with_a_value_that_json_lacks(server, gate, fields):
     with pytest.raises((TypeError, ValueError)):
         gate.call(**CALL | fields)
@@ -189,3 +203,31 @@ def test_a_bad_setting_is_an_error_that_shows_no_secret(url, key):
     with pytest.raises(ValueError) as raised:
         Countersign(url, key)
     assert KEY not in str(raised.value)
+
+
+def test_an_async_client_outlives_its_event_loop(server):
+    server.responses = [ticket(), ticket()]
+    gate = AsyncCountersign(f"http://127.0.0.1:{server.server_port}", KEY)
+    assert [asyncio.run(gate.submit(**CALL))["id"] for _ in range(2)] == ["tkt_1", "tkt_1"]
+
+
+def test_a_closed_client_says_that_the_call_may_still_be_sent(gate):
+    gate.close()
+    with pytest.raises(GaveUpError, match="may still be sent"):
+        gate.call(**CALL)
+
+
+def test_a_response_that_cannot_be_read_does_not_hide_a_failure(server, gate):
+    server.responses = [ended("failed", "no", send_state="sent"), problem(410, "shredded")]
+    with pytest.raises(countersign.FailedError) as raised:
+        gate.call(**CALL)
+    assert raised.value.result is None
+
+
+def test_a_local_request_does_not_go_through_a_proxy(server, monkeypatch):
+    url = f"http://127.0.0.1:{server.server_port}"
+    monkeypatch.setenv("HTTP_PROXY", url)
+    monkeypatch.setenv("no_proxy", "")
+    server.responses = [ticket()]
+    Countersign(url, KEY).get("tkt_1")
+    assert server.requests[0].path == "/v1/tickets/tkt_1"  # a proxy gets the whole URL

@@ -24,6 +24,9 @@ export function callbackHandler(
   if (!verifier && !secret?.trim()) throw new TypeError("Set CALLBACK_SECRET or the option secret.");
   const webhook = verifier ?? new Webhook(secret!.trim());
   return async (request) => {
+    if (typeof request.headers?.get !== "function") {
+      throw new TypeError("This handler takes a Request of fetch. For Express or Node's own server, wrap it in nodeListener.");
+    }
     if (request.method !== "POST") return new Response(null, { status: 405, headers: { Allow: "POST" } });
     const body = await readBounded(request.body ?? []);
     if (!body) return new Response(null, { status: 413 });

@@ -1,6 +1,6 @@
 import { encodeCall, encodeFilter, encodeKey } from "./encode.js";
-import { APIError, requireEffect } from "./errors.js";
-import { readResult } from "./result.js";
+import { APIError } from "./errors.js";
+import { conclude } from "./result.js";
 import type { components } from "./schema.js";
 import { begin, pause, readJSON, Transport, type ClientOptions, type Operation, type RequestOptions } from "./transport.js";
 import type { Call, Filter, Question, Result, Ticket, TicketSummary } from "./types.js";
@@ -36,8 +36,7 @@ export class Countersign {
     const operation = begin(options ?? {}, RERUN);
     const submitted = await this.#submit(operation, call, options?.idempotencyKey);
     const ticket = await this.#follow(operation, submitted, options);
-    requireEffect(ticket);
-    return (await readResult(this.#transport, operation, ticket)) as Result<Body>;
+    return (await conclude(this.#transport, operation, ticket)) as Result<Body>;
   }
 
   /** Submits a call, and returns its ticket. That does not mean that the call was approved or sent. */

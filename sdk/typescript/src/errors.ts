@@ -1,4 +1,4 @@
-import type { Problem, Ticket } from "./types.js";
+import type { Problem, Result, Ticket } from "./types.js";
 
 /** The base of this package's errors. */
 export class CountersignError extends Error {
@@ -56,11 +56,14 @@ export class NoResultError extends CountersignError {
 export class TicketError extends CountersignError {
   override name = "TicketError";
   declare readonly ticket: Ticket;
+  /** The upstream's response, if there is one and it could be read whole. */
+  declare readonly result?: Result;
 
-  constructor(ticket: Ticket) {
+  constructor(ticket: Ticket, result?: Result) {
     const effect = ticket.took_effect === "no" ? "had no effect" : "may have taken effect, so do not make it again";
     const why = ticket.finding ? `A later finding says: ${ticket.finding.reason}` : `It ended as ${ticket.state}: ${ticket.reason}`;
     super(`The call of ${ticket.id} ${effect}. ${why}`, ticket);
+    Object.defineProperty(this, "result", { value: result });
   }
 }
 
@@ -98,9 +101,8 @@ const errorsByState = new Map([
   ["outcome_unknown", FailedError],
 ]);
 
-/** Throws unless a ticket that has ended took effect. */
-export function requireEffect(ticket: Ticket): void {
-  if (ticket.took_effect === "yes") return;
-  if (ticket.took_effect !== "no") throw new InDoubtError(ticket);
-  throw new (errorsByState.get(ticket.state) ?? TicketError)(ticket);
+/** Returns the error of a ticket that has ended, and whose `took_effect` is not `yes`. */
+export function ticketError(ticket: Ticket, result?: Result): TicketError {
+  const kind = ticket.took_effect === "no" ? errorsByState.get(ticket.state) : InDoubtError;
+  return new (kind ?? TicketError)(ticket, result);
 }

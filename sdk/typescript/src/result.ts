@@ -1,5 +1,5 @@
 import { Buffer } from "node:buffer";
-import { CountersignError, NoResultError } from "./errors.js";
+import { CountersignError, NoResultError, ticketError } from "./errors.js";
 import type { components } from "./schema.js";
 import { readJSON, type Operation, type Transport } from "./transport.js";
 import type { Result, Ticket } from "./types.js";
@@ -7,9 +7,23 @@ import type { Result, Ticket } from "./types.js";
 type Stored = components["schemas"]["Result"];
 
 const DOWNLOAD_LIMIT = 300_000;
+const ERROR_DOWNLOAD_LIMIT = 10_000;
 
-/** Reads the response of a call that took effect. */
-export async function readResult(transport: Transport, operation: Operation, ticket: Ticket): Promise<Result> {
+/** Returns the response of a ticket that has ended, or throws unless its call took effect. */
+export async function conclude(transport: Transport, operation: Operation, ticket: Ticket): Promise<Result> {
+  if (ticket.took_effect !== "yes") {
+    // The outcome is known, so a response that cannot be read must not delay or hide it.
+    const deadline = Math.min(operation.deadline, performance.now() + ERROR_DOWNLOAD_LIMIT);
+    const reading = ticket.send_state === "sent" ? readResult(transport, { ...operation, deadline }, ticket) : undefined;
+    throw ticketError(ticket, await reading?.catch(() => undefined));
+  }
+  const result = await readResult(transport, operation, ticket);
+  const looksFailed = ticket.error !== null || result.status >= 400;
+  if (ticket.finding && looksFailed) throw new NoResultError(ticket, `its response (${result.status}) does not say so`);
+  return result;
+}
+
+async function readResult(transport: Transport, operation: Operation, ticket: Ticket): Promise<Result> {
   const path = `/v1/tickets/${ticket.id}/result`;
   async function download<T>(query: string, read: (response: Response) => Promise<T | undefined>): Promise<T> {
     try {
@@ -21,8 +35,6 @@ export async function readResult(transport: Transport, operation: Operation, tic
   }
 
   const stored = await download("", (response) => readJSON<Stored>(response, "status", "headers", "digest"));
-  const looksFailed = ticket.error !== null || stored.status >= 400;
-  if (ticket.finding && looksFailed) throw new NoResultError(ticket, `its response (${stored.status}) does not say so`);
   if (stored.truncated && ticket.method !== "HEAD") throw new NoResultError(ticket, "its response is truncated");
 
   const { status, body } = stored;

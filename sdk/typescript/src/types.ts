@@ -1,15 +1,17 @@
-import type { components, operations } from "./schema.js"; // npm ci generates it from openapi.yaml
+import type { components, operations } from "./schema.js"; // the build generates it from openapi.yaml
 
 type Schemas = components["schemas"];
 
 export type CallbackEvent = Schemas["CallbackEvent"];
 export type Problem = Schemas["Problem"];
 export type Question = Schemas["Question"];
-export type Ticket = Schemas["Ticket"];
+export type Ticket = Omit<Schemas["Ticket"], "result" | "result_omitted" | "your_vote" | "call">; // the client never gets these
 export type TicketSummary = Schemas["TicketSummary"];
 
 /** An HTTP call to be approved and sent. */
-export interface Call extends Omit<Schemas["SubmitRequest"], "body" | "body_base64" | "not_before"> {
+export interface Call extends Omit<Schemas["SubmitRequest"], "query" | "headers" | "body" | "body_base64" | "not_before"> {
+  query?: Record<string, string | number | boolean | string[] | undefined> | URLSearchParams;
+  headers?: Record<string, string> | Headers;
   /** A string, bytes and URLSearchParams are sent as they are. Any other value is sent as JSON. */
   body?: unknown;
   /** The earliest time to send the call. */
@@ -19,13 +21,15 @@ export interface Call extends Omit<Schemas["SubmitRequest"], "body" | "body_base
 type ListQuery = NonNullable<operations["listTickets"]["parameters"]["query"]>;
 
 /** Selects the tickets of a list. */
-export interface Filter extends Omit<ListQuery, "fields" | "page_token" | "wait" | "state" | `created_${string}`> {
+export interface Filter extends Omit<ListQuery, "fields" | "page_token" | "wait" | "state" | "metadata" | `created_${string}`> {
+  /** One pair, as "invoice:12" or { invoice: "12" }. */
+  metadata?: string | Record<string, string>;
   state?: string | string[];
   created_after?: string | Date;
   created_before?: string | Date;
 }
 
-/** The upstream's response to a call that took effect. */
+/** The upstream's response. */
 export interface Result<Body = unknown> {
   status: number;
   /** The headers, by their names in lower case. */

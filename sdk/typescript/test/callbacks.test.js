@@ -59,3 +59,7 @@ test("a body that Express has parsed gets a 500 and advice", async (t) => {
 test("a missing secret is an error", () => {
   assert.throws(() => callbackHandler(() => {}, { secret: "" }), /CALLBACK_SECRET/);
 });
+
+test("a request of Node gets advice", async () => {
+  await assert.rejects(callbackHandler(() => {}, { secret })({ method: "POST", headers: {} }), /nodeListener/);
+});

@@ -86,8 +86,8 @@ test("a response that cannot be read still says that the call took effect", asyn
 
 test("a list continues after an empty page", async (t) => {
   const { gate, requests } = await scripted(t, [200, { items: [], next_page_token: "a" }], [200, { items: [1], next_page_token: "" }]);
-  assert.deepEqual(await Array.fromAsync(gate.list({ created_after: new Date(0), rule: undefined })), [1]);
-  assert.equal(requests[1].url, "/v1/tickets?created_after=1970-01-01T00%3A00%3A00.000Z&page_token=a");
+  assert.deepEqual(await Array.fromAsync(gate.list({ created_after: new Date(0), rule: undefined, metadata: { a: "1" } })), [1]);
+  assert.equal(requests[1].url, "/v1/tickets?created_after=1970-01-01T00%3A00%3A00.000Z&metadata=a%3A1&page_token=a");
 });
 
 test("text and bytes are sent as they are", async (t) => {
@@ -111,7 +111,20 @@ test("nothing is submitted without a key, or with a value that JSON would change
   for (const body of [{ amount: NaN }, [new Map()], new FormData(), { at: new Date("x") }, { id: 1n }, { later: Promise.resolve() }]) {
     await assert.rejects(gate.call({ ...call, body }, options), TypeError);
   }
+  await assert.rejects(gate.call({ ...call, body: { a: 1 }, headers: { "content-type": "text/csv" } }, options), /must be a string/);
+  await assert.rejects(gate.list({ metadata: { a: "1", b: "2" } }).next(), /exactly one pair/);
   assert.deepEqual(requests, []);
+});
+
+test("a call takes the query and the headers of fetch", async (t) => {
+  const { gate, requests } = await scripted(t, ticket());
+  await gate.submit({ ...call, query: new URLSearchParams("a=1&a=2"), headers: new Headers({ Accept: "*/*" }) }, options);
+  assert.deepEqual(JSON.parse(requests[0].body), { ...call, query: { a: ["1", "2"] }, headers: { accept: "*/*" } });
+});
+
+test("a response that cannot be read does not hide a failure", async (t) => {
+  const { gate } = await scripted(t, ended("failed", "no", { send_state: "sent" }), problem(410, "shredded"));
+  await assert.rejects(gate.call(call, options), { name: "FailedError", result: undefined });
 });
 
 test("a bad setting is an error that shows no secret", () => {

@@ -43,7 +43,7 @@ class Countersign:
         http_client: httpx.Client | None = None,
     ) -> None:
         self._server = check_server(url, key, allow_http)
-        self._http = http_client or httpx.Client(limits=LIMITS)
+        self._http = http_client or httpx.Client(limits=LIMITS, trust_env=not self._server.local)
 
     def call(
         self,
@@ -107,7 +107,7 @@ class Countersign:
             if isinstance(step, httpx.Request):
                 try:
                     resume = partial(steps.send, self._http.send(step, follow_redirects=False))
-                except httpx.RequestError as lost:
+                except (httpx.RequestError, RuntimeError) as lost:
                     resume = partial(steps.throw, lost)
             elif callable(step):
                 resume = partial(steps.send, call_sync(step))
@@ -132,7 +132,8 @@ class AsyncCountersign:
         http_client: httpx.AsyncClient | None = None,
     ) -> None:
         self._server = check_server(url, key, allow_http)
-        self._http = http_client or httpx.AsyncClient(limits=LIMITS)
+        self._given = http_client
+        self._own: tuple[asyncio.AbstractEventLoop, httpx.AsyncClient] | None = None
 
     async def call(
         self,
@@ -181,7 +182,7 @@ class AsyncCountersign:
             query["page_token"] = page["next_page_token"]
 
     async def aclose(self) -> None:
-        await self._http.aclose()
+        await self._http().aclose()
 
     async def __aenter__(self) -> Self:
         return self
@@ -189,7 +190,17 @@ class AsyncCountersign:
     async def __aexit__(self, *_: object) -> None:
         await self.aclose()
 
+    def _http(self) -> httpx.AsyncClient:
+        """Return the client of this event loop. Connections cannot outlive their loop, as after asyncio.run."""
+        if self._given:
+            return self._given
+        loop, own = asyncio.get_running_loop(), self._own
+        if own is None or own[0] is not loop:
+            own = self._own = loop, httpx.AsyncClient(limits=LIMITS, trust_env=not self._server.local)
+        return own[1]
+
     async def _run(self, steps: Steps[T]) -> T:
+        http = self._http()
         resume = partial(steps.send, None)
         while True:
             try:
@@ -198,8 +209,8 @@ class AsyncCountersign:
                 return cast(T, end.value)
             if isinstance(step, httpx.Request):
                 try:
-                    resume = partial(steps.send, await self._http.send(step, follow_redirects=False))
-                except httpx.RequestError as lost:
+                    resume = partial(steps.send, await http.send(step, follow_redirects=False))
+                except (httpx.RequestError, RuntimeError) as lost:
                     resume = partial(steps.throw, lost)
             elif callable(step):
                 resume = partial(steps.send, await call_async(step))

@@ -3,6 +3,7 @@
 import base64
 import time
 from collections.abc import Callable, Mapping
+from contextlib import suppress
 from functools import partial
 from typing import Any
 from urllib.parse import quote, urlencode
@@ -10,13 +11,14 @@ from urllib.parse import quote, urlencode
 import httpx
 
 from ._encode import encode_call, encode_json, encode_key
-from ._errors import APIError, CountersignError, NoResultError, require_effect
+from ._errors import APIError, CountersignError, NoResultError, ticket_error
 from ._retry import Requests, Steps, json_with
 from .types import Call, Question, Result, Ticket
 
 OnQuestion = Callable[[Question, Ticket], object]
 
 POLL = 50  # seconds; many proxies time out after a minute
+ERROR_DOWNLOAD_LIMIT = 10
 
 _read_ticket: Callable[[httpx.Response], Ticket | None] = json_with("id", "done", "version")
 
@@ -35,14 +37,19 @@ class Operation(Requests):
     def call(self, call: Call, key: str, on_question: OnQuestion | None) -> Steps[Result]:
         submitted = yield from self.submit(call, key)
         ticket = yield from self._follow(submitted, on_question)
-        require_effect(ticket)
         self.advice = ""
+        if ticket.get("took_effect") != "yes":
+            raise ticket_error(ticket, (yield from self._result_of_failure(ticket)))
         try:
-            return (yield from self._result(ticket))
+            result = yield from self._result(ticket)
         except NoResultError:
             raise
         except CountersignError as cause:
             raise NoResultError(ticket, f"its response cannot be read: {str(cause).removesuffix('.')}") from cause
+        looks_failed = ticket["error"] is not None or result.status >= 400
+        if ticket.get("finding") and looks_failed:
+            raise NoResultError(ticket, f"its response ({result.status}) does not say so")
+        return result
 
     def submit(self, call: Call, key: str) -> Steps[Ticket]:
         self.advice = "The call may still be sent. Run it again with the same idempotency key."
@@ -116,12 +123,17 @@ class Operation(Requests):
             yield max(0.0, min(began + 1 - time.monotonic(), self.left()))
         return polled
 
+    def _result_of_failure(self, ticket: Ticket) -> Steps[Result | None]:
+        """The outcome is known, so a response that cannot be read must not delay or hide it."""
+        self.deadline = min(self.deadline, time.monotonic() + ERROR_DOWNLOAD_LIMIT)
+        if ticket.get("send_state") == "sent":
+            with suppress(CountersignError):
+                return (yield from self._result(ticket))
+        return None
+
     def _result(self, ticket: Ticket) -> Steps[Result]:
         path = _path(ticket["id"]) + "/result"
         stored = yield from self.send(path, json_with("status", "headers", "digest"))
-        looks_failed = ticket["error"] is not None or stored["status"] >= 400
-        if ticket.get("finding") and looks_failed:
-            raise NoResultError(ticket, f"its response ({stored['status']}) does not say so")
         if stored["truncated"] and ticket["method"] != "HEAD":
             raise NoResultError(ticket, "its response is truncated")
         if "body" in stored:

@@ -1,7 +1,7 @@
 import re
 from typing import Any
 
-from .types import Ticket
+from .types import Result, Ticket
 
 
 class CountersignError(Exception):
@@ -63,7 +63,9 @@ class TicketError(CountersignError):
 
     ticket: Ticket
 
-    def __init__(self, ticket: Ticket) -> None:
+    def __init__(self, ticket: Ticket, result: Result | None = None) -> None:
+        self.result = result
+        """The upstream's response, if there is one and it could be read whole."""
         effect = "may have taken effect, so do not make it again"
         if ticket.get("took_effect") == "no":
             effect = "had no effect"
@@ -103,9 +105,7 @@ _BY_STATE: dict[str, type[TicketError]] = {
 }
 
 
-def require_effect(ticket: Ticket) -> None:
-    """Raise an error unless a ticket that has ended took effect."""
-    if ticket.get("took_effect") == "no":
-        raise _BY_STATE.get(ticket["state"], TicketError)(ticket)
-    if ticket.get("took_effect") != "yes":
-        raise InDoubtError(ticket)
+def ticket_error(ticket: Ticket, result: Result | None) -> TicketError:
+    """Return the error of a ticket that has ended, and whose took_effect is not yes."""
+    kind = _BY_STATE.get(ticket["state"], TicketError) if ticket.get("took_effect") == "no" else InDoubtError
+    return kind(ticket, result)

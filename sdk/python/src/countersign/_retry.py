@@ -31,6 +31,7 @@ ATTEMPT_LIMIT = 30.0
 class Server:
     url: str
     key: str = field(repr=False)
+    local: bool  # plain http to this machine, which must not go through HTTP_PROXY
 
 
 def check_server(url: str | None, key: str | None, allow_http: bool) -> Server:
@@ -44,7 +45,7 @@ def check_server(url: str | None, key: str | None, allow_http: bool) -> Server:
         raise ValueError(f"Plain http to {parsed.host} would expose the key. Use https, or set allow_http.")
     if not re.fullmatch(r"[!-~]+", key):
         raise ValueError("Set COUNTERSIGN_KEY or key to the caller's key.")
-    return Server(url.rstrip("/"), key)
+    return Server(url.rstrip("/"), key, local=parsed.scheme == "http" and bool(loopback))
 
 
 def json_with(*fields: str) -> Callable[[httpx.Response], Any]:
@@ -90,6 +91,8 @@ class Requests:
                 response: httpx.Response = yield self._request(path, body, headers or {}, held)
             except httpx.RequestError as lost:
                 cause: Exception = lost
+            except RuntimeError as broken:  # the client or its event loop is closed, but the request may have left
+                raise self._gave_up(broken) from broken
             else:
                 value = read(response) if response.is_success or response.status_code == 304 else None
                 if value is not None:
@@ -97,10 +100,13 @@ class Requests:
                 cause = self._temporary_error(response, retried)
                 delay = max(delay, _retry_after(response.headers.get("Retry-After", "")))
             if time.monotonic() + delay >= end:
-                why = (str(cause) or type(cause).__name__).removesuffix(".")
-                raise GaveUpError(f"The client gave up: {why}. {self.advice}", self.ticket) from cause
+                raise self._gave_up(cause) from cause
             yield delay
             backoff, retried = min(2 * backoff, LONGEST_BACKOFF), True
+
+    def _gave_up(self, cause: Exception) -> GaveUpError:
+        why = (str(cause) or type(cause).__name__).removesuffix(".")
+        return GaveUpError(f"The client gave up: {why}. {self.advice}", self.ticket)
 
     def _request(self, path: str, body: bytes | None, headers: Mapping[str, str], held: float) -> httpx.Request:
         headers = {"Authorization": f"Bearer {self.server.key}", "User-Agent": "countersign-python", **headers}

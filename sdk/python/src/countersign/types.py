@@ -46,7 +46,7 @@ class Filter(TypedDict, total=False):
     path: str
     q: str
     report: str
-    metadata: str
+    metadata: str | Mapping[str, str]
     page_size: int
 
 
@@ -192,7 +192,7 @@ class CallbackEvent(TypedDict):
 
 @dataclass(frozen=True)
 class Result:
-    """The upstream's response to a call that took effect."""
+    """The upstream's response."""
 
     status: int
     headers: httpx.Headers = field(repr=False)

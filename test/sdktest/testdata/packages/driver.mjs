@@ -26,6 +26,7 @@ const operations = {
 
 const report = await operations[order.operation]().catch((error) => {
   if (!(error instanceof CountersignError)) throw error;
-  return { ticket: error.ticket, error: error.name, message: error.message, code: error.code, request: error.requestId };
+  const { ticket, name, message, code, requestId, result } = error;
+  return { ticket, error: name, message, code, request: requestId, status: result?.status, json: result?.body };
 });
 console.log(JSON.stringify(report));

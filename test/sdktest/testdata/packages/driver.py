@@ -54,4 +54,6 @@ except countersign.CountersignError as error:
     report = {"ticket": error.ticket, "error": type(error).__name__, "message": str(error)}
     if isinstance(error, countersign.APIError):
         report |= {"code": error.code, "request": error.request_id}
+    if isinstance(error, countersign.TicketError) and error.result:
+        report |= {"status": error.result.status, "json": error.result.body}
 print(json.dumps(report))
