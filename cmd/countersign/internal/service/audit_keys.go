@@ -145,7 +145,7 @@ func loadOrCreateCheckpointKey(dir string) (string, error) {
 	if written, _ := os.ReadFile(path); bytes.Equal(written, public) { //nolint:gosec // the operator's directory
 		return private, nil
 	}
-	return private, os.WriteFile(path, public, 0o600)
+	return private, writeAtomic(path, public)
 }
 
 // logKey returns the log's public key, or "" if another process signs checkpoints.
