@@ -235,7 +235,7 @@ func (s *Store) Messages(ctx context.Context, ticketIDs []string) (cards map[str
 }
 
 // DuePosts lists due posts in priority order. It returns at most each posts per destination, so a slow destination does
-// not starve the others. A reply to a card waits until the card is sent or given up.
+// not starve the others. A reply to a card waits until the card, or the message of its batch, is sent or given up.
 //
 // The query reads only the first posts of each destination from an index, so a long backlog does not slow it down.
 func (s *Store) DuePosts(ctx context.Context, each, limit int) ([]Post, error) {
@@ -253,7 +253,8 @@ const duePosts = `WITH RECURSIVE rooms (room) AS (
 	SELECT ` + postColumns + ` FROM rooms CROSS JOIN LATERAL (
 		SELECT * FROM slack_outbox o WHERE state IN ('queued', 'unknown') AND destination = room AND due_at <= clock_timestamp() AND (
 			kind NOT IN ('note', 'notice') OR handle IS NULL OR NOT EXISTS (
-				SELECT FROM slack_outbox c WHERE c.handle = o.handle AND c.ticket_id = o.ticket_id
+				SELECT FROM slack_outbox c WHERE (c.ticket_id, c.handle) = (SELECT ticket_id, handle FROM cards
+					WHERE handle = (SELECT coalesce(nullif(batch, ''), handle) FROM cards WHERE handle = o.handle))
 				AND c.kind IN ('card', 'question') AND c.state IN ('queued', 'sending', 'unknown') OFFSET 0))
 		ORDER BY priority, created_at, seq, name LIMIT $1) next
 	ORDER BY priority, created_at, seq, name LIMIT $2`
@@ -411,7 +412,7 @@ func requireOne(err error) func(pgconn.CommandTag) error {
 func queueCardMessage(b *pgx.Batch, handle string, at Shown) *pgx.QueuedQuery {
 	return b.Queue(`UPDATE cards SET posted_to = $2, ts = $3, shown = greatest(shown, $4), attempts = 0, due_at = clock_timestamp(),
 			rendered = CASE WHEN $4 > 0 AND $4 >= shown THEN $5 ELSE rendered END,
-			facts = CASE WHEN $4 > 0 AND $4 >= shown THEN $6 ELSE facts END,
+			facts = CASE WHEN $4 >= shown AND ($4 > 0 OR ts = '') THEN $6 ELSE facts END,
 			desired = CASE WHEN $4 = 0 AND shown = 0 THEN greatest(desired, 1) ELSE desired END
 		WHERE handle = $1 AND (ts = '' OR (posted_to = $2 AND ts = $3))`, handle, at.Channel, at.TS, at.Version, at.Rendered, at.Facts)
 }

@@ -12,13 +12,23 @@ import (
 // shown returns the record of a message that Slack has confirmed. hash is that of its stored rendering, or "".
 func (out Outgoing) shown(channel, ts, hash string) slackstate.Shown {
 	at := slackstate.Shown{Channel: channel, TS: ts, Version: out.Version, Rendered: hash}
-	if out.facts != nil && hash != "" {
+	if out.facts != nil && (hash != "" || out.batch != nil) {
 		facts := *out.facts
 		facts.Rendered = hash
 		raw, _ := json.Marshal(facts) // strings and booleans always encode
 		at.Facts = string(raw)
 	}
 	return at
+}
+
+// factsIn returns the facts of a message that a search has found. Only its mentions are known. It returns "" if it has none.
+func factsIn(text string) string {
+	ids := render.MentionsIn(text)
+	if len(ids) == 0 {
+		return ""
+	}
+	raw, _ := json.Marshal(render.CardFacts{Awaited: ids}) // strings and booleans always encode
+	return string(raw)
 }
 
 // outlook returns what a card says about today's rules. A process with an outdated configuration repeats what the card has

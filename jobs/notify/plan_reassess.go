@@ -127,12 +127,14 @@ func (p *Planner) compareCards(s snapshot) (stale bool, notes []plannedPost) {
 }
 
 // tellReturners queues the note for approvers whose absence has ended, before any redraw of a card. That would name them
-// without notifying them, and a reassessment would then find no one new.
+// without notifying them, and a reassessment would then find no one new. For the same reason, it tells everyone who
+// is new to a card that a search has just found.
 func (p *Planner) tellReturners(ctx context.Context, s snapshot, card slackstate.Card) error {
 	now := p.c.Now()
 	returned := func(a approvals.Absence) bool { return a.Until.After(postedAt(card)) && !a.Until.After(now) }
 	anyReturned := slices.ContainsFunc(slices.Concat(slices.Collect(maps.Values(s.dir.Away)), slices.Collect(maps.Values(s.dir.Entered))), returned)
-	if !anyReturned || card.Facts == "" || !s.decidable(card) {
+	found := card.Shown == 0
+	if (!anyReturned && !found) || card.Facts == "" || !s.decidable(card) {
 		return nil
 	}
 	_, newcomers := compareCard(p.view(s, card), card)
@@ -142,7 +144,7 @@ func (p *Planner) tellReturners(ctx context.Context, s snapshot, card slackstate
 			return post.Handle == card.Handle && slices.Contains(newcomersOf(post), id)
 		})
 		hasReturned := returned(s.dir.Away[person.Name]) || returned(s.dir.Entered[person.Name])
-		return noted || !hasReturned
+		return noted || (!hasReturned && !found)
 	})
 	if notes := s.planNewcomerNotes(card, newcomers, now); len(notes) > 0 {
 		return p.enqueue(ctx, s, notes)
@@ -191,6 +193,9 @@ func newcomersOf(post slackstate.Post) []string {
 // an event asks. post.Seq is the last event that the stale card showed.
 func (p *Planner) newcomerPost(ctx context.Context, s snapshot, post slackstate.Post) (Outgoing, error) {
 	card, ok := s.card(post.Handle)
+	if card.Batch != "" && card.TS != "" {
+		return p.batchNewcomerPost(ctx, s, card, post)
+	}
 	if !ok || card.TS == "" || !s.decidable(card) {
 		return Outgoing{}, ErrOver
 	}

@@ -258,3 +258,89 @@ func TestCardWithoutItsFactsIsDrawnAgainAndNotifiesNoOne(t *testing.T) {
 		})
 	}
 }
+
+func TestE2EBatchTellsNewApproversOnce(t *testing.T) {
+	t.Parallel()
+	const ask, anaAndBo = "{name: ask,", "[ana, bo]"
+	for name, c := range map[string]struct {
+		before []string
+		change func(*changingStation)
+	}{
+		"an absence ends": {[]string{everyone, anaAndBo, anaIsHere, anaIsAway()}, func(s *changingStation) {
+			s.ahead.Store(int64(40 * time.Minute))
+			s.plan()
+		}},
+		"a call joins after an edit": {[]string{everyone, "[bo, chen]"}, func(s *changingStation) {
+			s.reload(ask, batched)
+			s.submit("#approvals")
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newChangingStation(t, append(c.before, ask, batched)...)
+			s.send()
+			first := s.submit("#approvals").ID
+			s.submit("#approvals")
+			require.NotContains(t, s.onlyMessage("approvals"), "@ana")
+			s.advance(first, func(x approvals.Ticket, _ time.Time) (approvals.Transition, error) { return x.Expire(x.ExpiresAt) })
+			s.pass()
+			require.Empty(t, s.notes())
+
+			c.change(s)
+			dbtest.Eventually(t, "the message names her", func() bool { return strings.Contains(s.cardsIn("approvals")[0].Text, "@ana") })
+			s.flush()
+			s.submit("#approvals")
+			s.pass()
+			require.Len(t, s.notes(), 1)
+			require.Contains(t, s.notes()[0], "Asked: @ana.")
+		})
+	}
+}
+
+func TestE2EMessageThatIsFoundLateTellsThoseWhomItDidNotMention(t *testing.T) {
+	t.Parallel()
+	const ask = "{name: ask,"
+	absence := []string{anaIsHere, strings.Replace(anaIsAway(), ", delegate: chen", "", 1)}
+	endAbsence := func(s *changingStation) { s.ahead.Store(int64(40 * time.Minute)) }
+	for name, c := range map[string]struct {
+		config    []string
+		meanwhile func(*changingStation)
+		want      string
+	}{
+		"a card":  {absence, endAbsence, "@ana, please decide"},
+		"a batch": {append(absence, ask, batched), func(s *changingStation) { s.submit("#approvals"); endAbsence(s) }, "Asked: @ana."},
+		"a note of a call that joined": {[]string{ask, batched}, func(s *changingStation) {
+			s.remind(s.submit("#approvals").ID)
+			require.Never(s.tb, func() bool { return s.count(`state = 'dropped'`) > 0 }, 300*time.Millisecond, 20*time.Millisecond)
+		}, "Reminder"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := newChangingStation(t, c.config...)
+			s.send()
+			s.submit("#approvals")
+			settle.Wait(t, s.url)
+			_, err := dbtest.PoolOf(t, s.url).Exec(t.Context(), `UPDATE cards SET posted_to = '', ts = '', shown = 0, desired = 0, rendered = '', facts = '';
+				UPDATE slack_outbox SET state = 'unknown', done_at = NULL, due_at = now() + interval '1 hour' WHERE kind = 'card'`) // as after a restore
+			require.NoError(t, err)
+
+			c.meanwhile(s)
+			_, err = dbtest.PoolOf(t, s.url).Exec(t.Context(), `UPDATE slack_outbox SET due_at = now() WHERE state = 'unknown'`)
+			require.NoError(t, err)
+			dbtest.Eventually(t, "the note is queued", func() bool { return s.count(`kind = 'note'`) > 0 })
+			s.flush()
+			require.Len(t, s.cardsIn("approvals"), 1)
+			require.Len(t, s.notes(), 1)
+			require.Contains(t, s.notes()[0], c.want)
+		})
+	}
+}
+
+// count returns how many posts meet a condition.
+func (s *changingStation) count(condition string) (n int) {
+	s.tb.Helper()
+	pool := dbtest.PoolOf(s.tb, s.url)
+	defer pool.Close()
+	require.NoError(s.tb, pool.QueryRow(s.tb.Context(), `SELECT count(*) FROM slack_outbox WHERE `+condition).Scan(&n))
+	return n
+}

@@ -3,6 +3,7 @@ package notify
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"slices"
 
@@ -77,13 +78,42 @@ func (p *Planner) batchMessage(ctx context.Context, s snapshot, first slackstate
 		content.open, content.versions[t.ID] = true, t.Version
 	}
 	content.shared = slices.DeleteFunc(cards, func(c slackstate.Card) bool { return !c.Shared() || content.versions[c.TicketID] == 0 })
-	out := Outgoing{Version: first.Desired, Priority: priorityProgress, batch: content}
+	facts, err := p.tellBatchNewcomers(ctx, s, first, b)
+	if err != nil {
+		return Outgoing{}, err
+	}
+	out := Outgoing{Version: first.Desired, Priority: priorityProgress, batch: content, facts: &facts}
 	if len(continued) > 0 {
 		out.Message = render.ContinuedBatch(b, continued)
 	} else {
 		out.Message = b.Message()
 	}
 	return out, nil
+}
+
+// tellBatchNewcomers queues the note for approvers whom a batch's message has not asked yet, because an edit notifies no one.
+// It returns the facts of the new rendering. Without earlier facts, it is not known whom the message has asked.
+func (p *Planner) tellBatchNewcomers(ctx context.Context, s snapshot, first slackstate.Card, b render.Batch) (render.CardFacts, error) {
+	var before render.CardFacts
+	known := json.Unmarshal([]byte(first.Facts), &before) == nil
+	facts, newcomers := b.ChangedSince(before)
+	if !known || first.SlackUser != "" || len(newcomers) == 0 {
+		return facts, nil
+	}
+	return facts, p.enqueue(ctx, s, s.planNewcomerNotes(first, newcomers, p.c.Now()))
+}
+
+// batchNewcomerPost renders a note to the new approvers of a batch.
+func (p *Planner) batchNewcomerPost(ctx context.Context, s snapshot, card slackstate.Card, post slackstate.Post) (Outgoing, error) {
+	b, _, err := p.loadBatch(ctx, s, card)
+	if err != nil {
+		return Outgoing{}, err
+	}
+	m, awaited := b.NowAwaited(newcomersOf(post))
+	if !awaited {
+		return Outgoing{}, ErrOver
+	}
+	return Outgoing{Message: m, ThreadTS: card.TS, Priority: post.Priority}, nil
 }
 
 // splitContinued sets apart the tickets whose outcome a later stage shows in the same conversation as card.

@@ -55,7 +55,7 @@ type Outgoing struct {
 
 	// batch is set if the message is shared by a batch. Version is then the batch's revision.
 	batch *batchContent
-	// facts is set if the message is an open card.
+	// facts is set if the message is an open card, or a batch.
 	facts *render.CardFacts
 	// onlyCounts is true if the message differs from the one in Slack only by a count of calls.
 	onlyCounts bool

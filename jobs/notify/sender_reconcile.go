@@ -63,7 +63,7 @@ func (s *Sender) reconcile(ctx context.Context, p slackstate.Post) (called bool)
 			p.Reason = reasonReplaces
 		}
 		// No version is recorded, so the message is updated next.
-		s.recordPost(ctx, p, slackstate.Shown{Channel: ref.Channel, TS: ref.TS})
+		s.recordPost(ctx, p, slackstate.Shown{Channel: ref.Channel, TS: ref.TS, Facts: factsIn(ref.Text)})
 	case errors.Is(err, errCannotSearch):
 		s.resend(ctx, p)
 	case err != nil:
@@ -84,35 +84,35 @@ func (s *Sender) searchDelay(p slackstate.Post, err error) time.Duration {
 }
 
 // adoptedRef returns the location of a post's card, if a click on the card has revealed it.
-func (s *Sender) adoptedRef(ctx context.Context, p slackstate.Post) (webapi.Ref, error) {
+func (s *Sender) adoptedRef(ctx context.Context, p slackstate.Post) (webapi.Found, error) {
 	card, err := s.cardOf(ctx, p)
-	return webapi.Ref{Channel: card.PostedTo, TS: card.TS}, err
+	return webapi.Found{Ref: webapi.Ref{Channel: card.PostedTo, TS: card.TS}}, err
 }
 
 // errCannotSearch means that the app may not read the conversation.
 var errCannotSearch = errors.New("the app may not read this conversation")
 
 // find searches for a post by its metadata, among the messages since its first attempt.
-func (s *Sender) find(ctx context.Context, p slackstate.Post) (ref webapi.Ref, called bool, err error) {
+func (s *Sender) find(ctx context.Context, p slackstate.Post) (ref webapi.Found, called bool, err error) {
 	channel, thread := "", ""
 	if !p.Kind.IsCard() && p.Handle != "" {
 		card, err := s.store.CardByHandle(ctx, p.Handle)
 		if err != nil {
-			return webapi.Ref{}, false, err
+			return webapi.Found{}, false, err
 		}
 		channel, thread = card.PostedTo, card.TS
 	}
 	if channel == "" {
 		if channel, err = s.conversations.find(ctx, p.Destination); err != nil {
-			return webapi.Ref{}, true, s.classifySearchError(ctx, channel, err)
+			return webapi.Found{}, true, s.classifySearchError(ctx, channel, err)
 		}
 	}
 	switch can, err := s.conversations.readable(ctx, channel); {
 	case err != nil:
 		s.recordResult(ctx, err)
-		return webapi.Ref{}, true, err
+		return webapi.Found{}, true, err
 	case !can:
-		return webapi.Ref{}, false, errCannotSearch
+		return webapi.Found{}, false, errCannotSearch
 	}
 	ref, _, err = s.c.Client.FindTracked(ctx, channel, thread, p.SentFrom.Add(-clockSkew), p.ID)
 	return ref, true, s.classifySearchError(ctx, channel, err)

@@ -2,7 +2,6 @@ package simulation_test
 
 import (
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -25,12 +24,6 @@ func (o *oracle) checkNotified(open []ticket) {
 		}
 		messages := o.gate.query(`SELECT posted_to, ts FROM cards WHERE ticket_id = $1 AND ts <> ''`, t.ID)
 		for _, person := range t.WaitingFor {
-			if i.team.ask["batch"] != nil && o.overlaps(absence, person, time.Time{}, time.Now()) {
-				continue // docs/reference/cards.md#batches: a batch does not notify an approver who returns
-			}
-			if slices.ContainsFunc(messages, func(m []string) bool { return o.wasAwayAtUnrecordedPost(person, m[1]) }) {
-				continue // docs/reference/recovery.md#tickets-after-a-restore
-			}
 			if !slices.ContainsFunc(messages, func(m []string) bool { return o.slack.notifiedOf(person, m[0], m[1]) }) {
 				o.violation("not notified", i, "%s waited for %s, whom none of its messages %q notified", t.ID, person, messages)
 				break
@@ -43,17 +36,6 @@ func (o *oracle) checkNotified(open []ticket) {
 			o.checkToldWhy(i, t)
 		}
 	})
-}
-
-// wasAwayAtUnrecordedPost reports whether a person was away when a message was posted, and a fault may have kept the gate
-// from recording whom it mentioned.
-func (o *oracle) wasAwayAtUnrecordedPost(person, ts string) bool {
-	seconds, _ := strconv.ParseFloat(ts, 64)
-	posted := time.UnixMilli(int64(seconds * 1000))
-	unrecorded := slices.ContainsFunc([]string{kill, lostTime, slackOutage}, func(kind string) bool {
-		return o.overlaps(kind, "", posted.Add(-tolerance), posted.Add(tolerance))
-	})
-	return unrecorded && o.overlaps(absence, person, posted.Add(-longestAbsence-tolerance), posted)
 }
 
 // checkToldWhy checks the messages about an approved call that an edit or a leaver has ended.

@@ -262,11 +262,16 @@ func (b Batch) Note(e approvals.Event) Message {
 	case approvals.EventReopened, approvals.EventTightened:
 		heading, text = "Reopened", ":leftwards_arrow_with_hook: Approval was needed again: "+b.First.mentioning(prose(orDash(e.Data.Reason)))+"."
 	}
+	return b.note(heading, text, waiting, b.noteMentions(e, waiting))
+}
+
+// note completes a thread note with the calls that wait, and the mentions in who.
+func (b Batch) note(heading, text string, waiting []approvals.Ticket, who []string) Message {
 	calls := plural.Count(len(b.Tickets), "call", "calls") + " from " + mrkdwn(b.First.Ticket.Caller, roomName)
 	if len(waiting) > 0 {
 		calls = plural.Count(len(waiting), "call", "calls") + " from " + mrkdwn(b.First.Ticket.Caller, roomName)
 		text += " " + calls + " still needed approval."
-		if who := b.noteMentions(e, waiting); len(who) > 0 {
+		if len(who) > 0 {
 			text += " Asked: " + list(who, " and ") + "."
 		}
 	}

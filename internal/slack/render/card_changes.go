@@ -3,6 +3,7 @@ package render
 import (
 	"crypto/sha256"
 	"encoding/hex"
+	"regexp"
 	"slices"
 
 	"countersign/approvals"
@@ -60,6 +61,17 @@ func (v View) mentionedIDs() (ids []string) {
 	return slices.DeleteFunc(ids, func(id string) bool { return !slices.Contains(shown, mention(id)) })
 }
 
+var mentionMarkup = regexp.MustCompile(`<(?:@|!subteam\^)(\w+)`)
+
+// MentionsIn returns the Slack ids of the people and the user groups that a message's text mentions. Users' text cannot
+// add any, because it is escaped.
+func MentionsIn(text string) (ids []string) {
+	for _, match := range mentionMarkup.FindAllStringSubmatch(text, -1) {
+		ids = append(ids, match[1])
+	}
+	return ids
+}
+
 // ChangedSince compares the open card of a view with the facts of its earlier rendering. stale is true if the card must be
 // drawn again. newcomers are the Slack ids of the people whom only the new card would mention, also through a user group.
 func ChangedSince(v View, before CardFacts) (stale bool, newcomers []string) {
@@ -67,10 +79,38 @@ func ChangedSince(v View, before CardFacts) (stale bool, newcomers []string) {
 	now := FactsOf(v)
 	lacksAddress := now.Base != "" && now.Base != before.Base
 	warningsChanged := now.Ownerless != before.Ownerless || now.Unattended != before.Unattended || now.Leaver != before.Leaver
-	mentioned := func(id string) bool { return slices.Contains(before.Awaited, id) }
-	added := slices.DeleteFunc(now.Awaited, mentioned)
-	newcomers = slices.DeleteFunc(v.peopleIn(added), mentioned)
-	return now.People != before.People || lacksAddress || warningsChanged || now.Outlook != before.Outlook, newcomers
+	return now.People != before.People || lacksAddress || warningsChanged || now.Outlook != before.Outlook, v.newcomers(now.Awaited, before.Awaited)
+}
+
+// newcomers returns the Slack ids of the people whom the mentions in now reach, and those in before do not.
+func (v View) newcomers(now, before []string) []string {
+	mentioned := func(id string) bool { return slices.Contains(before, id) }
+	return slices.DeleteFunc(v.peopleIn(slices.DeleteFunc(slices.Clone(now), mentioned)), mentioned)
+}
+
+// ChangedSince returns the facts of a batch's message, and the people who are new since the facts in before. The facts keep
+// everyone whom the batch has asked, so that each is told once. People who are asked in person hear of a call in another way.
+func (b Batch) ChangedSince(before CardFacts) (now CardFacts, newcomers []string) {
+	now.Awaited = slices.Clone(before.Awaited)
+	for _, t := range b.Waiting() {
+		v := b.viewOf(t).withStory()
+		ids := v.mentionedIDs()
+		for _, name := range t.AskedInPerson(v.Directory.At(v.Now)) {
+			ids = slices.DeleteFunc(ids, func(id string) bool { return id == v.Directory.SlackID(name) })
+		}
+		newcomers = appendNew(newcomers, v.newcomers(ids, now.Awaited))
+		now.Awaited = appendNew(now.Awaited, ids)
+	}
+	return now, newcomers
+}
+
+// NowAwaited renders the thread note for those of some Slack ids whom a call of the batch still awaits, if there are any.
+func (b Batch) NowAwaited(ids []string) (m Message, ok bool) {
+	waiting := b.Waiting()
+	who := b.mentions(waiting, func(v View) []string {
+		return v.people(slices.DeleteFunc(slices.Clone(v.story().WaitingFor), func(name string) bool { return !slices.Contains(ids, v.Directory.SlackID(name)) }))
+	})
+	return b.note("Approvers changed", ":bell: The approvers changed.", waiting, who), len(who) > 0
 }
 
 // peopleIn returns the Slack ids of the first awaited people who have one of ids, or are in a user group that has one.

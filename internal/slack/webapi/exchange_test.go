@@ -149,7 +149,7 @@ func TestUnknownContentCannotFailASearch(t *testing.T) {
 	for _, thread := range []string{"", "1.1"} {
 		ref, _, err := client.FindByMetadata(t.Context(), channel, thread, start, "card", "blocks", "one")
 		require.NoError(t, err)
-		require.Equal(t, webapi.Ref{Channel: channel, TS: "5.5"}, ref)
+		require.Equal(t, webapi.Ref{Channel: channel, TS: "5.5"}, ref.Ref)
 	}
 }
 

@@ -59,7 +59,7 @@ func TestLiveAPostIsFoundByItsMetadata(t *testing.T) {
 	since := time.Now().Add(-time.Minute) //nolint:forbidigo // Slack's messages carry real time
 	require.Eventually(t, func() bool {
 		found, ok, err := client.FindByMetadata(t.Context(), posted.Channel, "", since, "countersign_post", "outbox_id", id)
-		return err == nil && ok && found == posted
+		return err == nil && ok && found.Ref == posted
 	}, time.Minute, time.Second)
 }
 

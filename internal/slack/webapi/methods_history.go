@@ -23,6 +23,7 @@ type wireMessage struct {
 	TS       string                `json:"ts"`
 	User     string                `json:"user"`
 	BotID    string                `json:"bot_id"`
+	Text     string                `json:"text"`
 	Metadata slackgo.SlackMetadata `json:"metadata"`
 }
 
@@ -31,35 +32,41 @@ func postedBy(m slackgo.Message, bot Identity) bool {
 	return (m.BotID != "" && m.BotID == bot.BotID) || (m.User != "" && m.User == bot.UserID)
 }
 
+// Found is a message that a search has found. Text is the text of its notification.
+type Found struct {
+	Ref
+	Text string
+}
+
 // FindByMetadata searches for a message by the bot whose metadata has the event type and key = value. It reads a
 // conversation from oldest on, or the replies to threadTS (conversations.history, conversations.replies; see
 // [HistoryScopes]). It returns false only after reading every message. With more than 2,000, it returns an error with
 // the code too_many_pages.
-func (c *Client) FindByMetadata(ctx context.Context, channel, threadTS string, oldest time.Time, eventType, key, value string) (Ref, bool, error) {
+func (c *Client) FindByMetadata(ctx context.Context, channel, threadTS string, oldest time.Time, eventType, key, value string) (Found, bool, error) {
 	method := "conversations.history"
 	if threadTS != "" {
 		method = "conversations.replies"
 	}
 	if err := c.checkID(ctx, method, channel); err != nil {
-		return Ref{}, false, err
+		return Found{}, false, err
 	}
 	bot, err := c.Self(ctx)
 	if err != nil {
-		return Ref{}, false, err
+		return Found{}, false, err
 	}
-	found := Ref{Channel: channel}
+	var found Found
 	from := fmt.Sprintf("%d.%06d", oldest.Unix(), oldest.Nanosecond()/1000)
 	err = c.pages(ctx, method, maxHistoryPages, func(ctx context.Context, cursor string) (string, error) {
 		messages, next, err := c.messages(ctx, channel, threadTS, from, cursor)
 		for _, m := range messages {
 			if said, _ := m.Metadata.EventPayload[key].(string); said == value && m.Metadata.EventType == eventType && postedBy(m, bot) {
-				found.TS, next = m.Timestamp, ""
+				found, next = Found{Ref: Ref{Channel: channel, TS: m.Timestamp}, Text: m.Text}, ""
 			}
 		}
 		return next, err
 	})
 	if err != nil || found.TS == "" {
-		return Ref{}, false, err
+		return Found{}, false, err
 	}
 	return found, true, nil
 }

@@ -221,7 +221,7 @@ func TestFindByMetadataFindsWhatWasPosted(t *testing.T) {
 	find := func(thread, typ, value string, oldest time.Time) (webapi.Ref, bool) {
 		ref, ok, err := client.FindByMetadata(t.Context(), "C0OPEN", thread, oldest, typ, "outbox_id", value)
 		require.NoError(t, err)
-		return ref, ok
+		return ref.Ref, ok
 	}
 	got, ok := find("", "countersign_post", "one", start)
 	require.True(t, ok)

@@ -22,6 +22,6 @@ func Tracked(id uuid.UUID) PostOptions {
 }
 
 // FindTracked is [Client.FindByMetadata] for a post with the options from [Tracked].
-func (c *Client) FindTracked(ctx context.Context, channel, threadTS string, oldest time.Time, id uuid.UUID) (Ref, bool, error) {
+func (c *Client) FindTracked(ctx context.Context, channel, threadTS string, oldest time.Time, id uuid.UUID) (Found, bool, error) {
 	return c.FindByMetadata(ctx, channel, threadTS, oldest, trackedType, trackedKey, id.String())
 }
