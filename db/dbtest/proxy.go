@@ -5,6 +5,7 @@ import (
 	"net"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // Proxy is a TCP proxy for Postgres. It injects the faults that need to know the protocol, or to tell old connections
@@ -12,6 +13,9 @@ import (
 type Proxy struct {
 	// Addr is where clients connect to.
 	Addr string
+	// Delay is added to each round trip. Set it before the first connection.
+	Delay   time.Duration
+	Traffic Traffic
 
 	atCommit atomic.Pointer[func() Fate]
 
@@ -95,9 +99,12 @@ func (p *Proxy) serve(ctx context.Context, client net.Conn) {
 	l := &link{client: client, server: server}
 	defer p.track(l)()
 	var commits Commits
+	count := p.Traffic.counter()
 	var both sync.WaitGroup
 	both.Go(func() { l.forward(client, server, func([]byte) Fate { return Passed }) })
 	l.forward(server, client, func(sent []byte) Fate {
+		count(sent)
+		time.Sleep(p.Delay)
 		if fate := p.atCommit.Load(); commits.In(sent) && fate != nil {
 			return (*fate)()
 		}

@@ -28,6 +28,7 @@ import (
 type options struct {
 	turns, rate                    int
 	only, binary, against, profile string
+	tour                           string
 	verbose                        bool
 }
 
@@ -40,6 +41,7 @@ func main() {
 	flag.StringVar(&o.binary, "binary", "", "measure this build of countersign instead of this tree")
 	flag.StringVar(&o.against, "against", "last", "compare with this release, such as 0.5.0, or with the binary at this path")
 	flag.StringVar(&o.profile, "profile", "", "write CPU profiles and pg_stat_statements to this directory")
+	flag.StringVar(&o.tour, "tour", "", "instead of comparing, time what users call with this many tickets, such as 1000,100000; -only is then a pattern of steps")
 	flag.BoolVar(&o.verbose, "v", false, "show the log of the service")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
@@ -52,6 +54,9 @@ func main() {
 }
 
 func run(ctx context.Context, o options) error {
+	if o.tour != "" {
+		return runTour(ctx, o)
+	}
 	chosen, err := choose(o.only)
 	if err != nil {
 		return err

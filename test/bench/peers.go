@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -37,6 +38,8 @@ type person struct{ name, slack, key, hash string }
 
 const (
 	signingSecret = "bench-signing-secret"
+	botToken      = "xoxb-bench"
+	channel       = "C0BENCH"
 	team, app     = "T0BENCH", "A0BENCH"
 	// The approvals are spread over this many people, because each may send 20 requests a second.
 	approvers = 40
@@ -79,7 +82,11 @@ func (w *peers) serveUpstream(rw http.ResponseWriter, r *http.Request) {
 		w.update(r.Header.Get("Idempotency-Key"), func(t *ticketTimes) { t.arrivedAt = time.Now() })
 	}
 	rw.Header().Set("Content-Type", "application/json")
-	_, _ = rw.Write([]byte(`{"ok":true}`))
+	response := []byte(`{"ok":true}`)
+	if strings.Contains(r.URL.Path, "/echo/") {
+		response, _ = io.ReadAll(r.Body)
+	}
+	_, _ = rw.Write(response)
 }
 
 func (w *peers) serveReceiver(rw http.ResponseWriter, r *http.Request) {
@@ -126,10 +133,16 @@ func (w *peers) serveSlack(rw http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// configuration returns the service's configuration. One receiver stands for many, so its concurrency is high.
+// slackSection returns the part of the configuration that leads to a Slack.
+func slackSection(url string) string {
+	return fmt.Sprintf(`slack: {bot_token: env:BENCH_TOKEN, signing_secrets: [env:BENCH_SIGNING], api_url: "%s/api/", team_ids: [%s], app_id: %s, channel: C0BENCH}
+`, url, team, app)
+}
+
+// configuration returns the rest of the service's configuration. One receiver stands for many, so its concurrency is high.
 func (w *peers) configuration(listen, keyHash string) (yaml string, env []string) {
 	env = append(w.keys.Env(),
-		"BENCH_TOKEN=xoxb-bench", "BENCH_SIGNING="+signingSecret, "BENCH_KEY="+keyHash,
+		"BENCH_TOKEN="+botToken, "BENCH_SIGNING="+signingSecret, "BENCH_KEY="+keyHash,
 		"BENCH_CALLBACK=whsec_"+base64.StdEncoding.EncodeToString([]byte(strings.Repeat("k", 32))),
 	)
 	var entries, names []string
@@ -139,15 +152,14 @@ func (w *peers) configuration(listen, keyHash string) (yaml string, env []string
 	}
 	return harness.KeysConfig + fmt.Sprintf(`
 server: {listen: "%s", public_url: "http://%s", drain: 10s}
-slack: {bot_token: env:BENCH_TOKEN, signing_secrets: [env:BENCH_SIGNING], api_url: "%s/api/", team_ids: [%s], app_id: %s, channel: C0BENCH}
 people: [%s]
 groups: [{name: security, members: [%s]}]
 callers: [{name: bench, key_sha256: env:BENCH_KEY, limits: {waiting: 20000, open: 1000000}, upstreams: [billing], callbacks: {verification: waived, origins: [{origin: "%s", concurrency: 64}], secret: env:BENCH_CALLBACK}}]
-upstreams: [{name: billing, base_url: "%s/v1", timeout: 10s}]
+upstreams: [{name: billing, base_url: "%s/v1", timeout: 10s, mcp: true}]
 egress: {callbacks: {allow_loopback: true, allow_http: true}}
 rules:
   - name: two
     match: {upstream: billing, methods: [DELETE]}
     stages: [{name: security, need: [{from: [security], approvals: 2}]}]
-`, listen, listen, w.slack.URL, team, app, strings.Join(entries, ", "), strings.Join(names, ", "), w.receiver.URL, w.upstream.URL), env
+`, listen, listen, strings.Join(entries, ", "), strings.Join(names, ", "), w.receiver.URL, w.upstream.URL), env
 }

@@ -5,12 +5,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"net/url"
 	"os"
 	"path/filepath"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	"countersign/db/dbtest"
 	"countersign/db/embedded"
 	"countersign/policy"
 	"countersign/test/harness"
@@ -23,6 +25,7 @@ type side struct {
 	postgres  *embedded.Database
 	standby   *embedded.Database // may be nil
 	db        *pgx.Conn
+	proxy     *dbtest.Proxy // may be nil
 	peers     *peers
 	service   harness.Server
 	key       string // the caller's API key
@@ -55,14 +58,20 @@ func (s *side) start(ctx context.Context, binary string, t trial) (err error) {
 	if s.key, hash, err = policy.NewKey(); err != nil {
 		return err
 	}
+	database, err := s.databaseURL(ctx, t)
+	if err != nil {
+		return err
+	}
 	yaml, env := s.peers.configuration(addr, hash)
-	config := filepath.Join(s.dir, "bench.yaml")
-	if err := os.WriteFile(config, []byte(yaml+t.rule), 0o600); err != nil {
+	if !t.noSlack {
+		yaml = slackSection(s.peers.slack.URL) + yaml
+	}
+	if err := os.WriteFile(s.configFile(), []byte(yaml+t.rule), 0o600); err != nil {
 		return err
 	}
 	s.service = harness.Server{
 		Name: "the service", Addr: addr, Binary: binary, Log: os.Stderr,
-		Args: []string{"serve", "--config", config, "--log-level", "warn"}, Env: append(env, "DATABASE_URL="+s.postgres.URL.Reveal()),
+		Args: []string{"serve", "--config", s.configFile(), "--log-level", "warn"}, Env: append(env, "DATABASE_URL="+database),
 	}
 	if s.workers = t.workers; !t.workers {
 		s.service.Args = append(s.service.Args, "--no-workers")
@@ -74,12 +83,27 @@ func (s *side) start(ctx context.Context, binary string, t trial) (err error) {
 		if s.service.Log, err = os.OpenFile(os.DevNull, os.O_WRONLY, 0); err != nil {
 			return err
 		}
-		defer s.service.Log.Close()
 	}
 	if err := s.service.Start(ctx); err != nil {
 		return fmt.Errorf("%w (-v shows its log)", err)
 	}
 	return s.db.QueryRow(ctx, sizeSQL).Scan(&s.emptySize)
+}
+
+// databaseURL returns the service's URL of its database. It starts the proxy, if the trial has one.
+func (s *side) databaseURL(ctx context.Context, t trial) (string, error) {
+	if !t.proxied {
+		return s.postgres.URL.Reveal(), nil
+	}
+	address, err := url.Parse(s.postgres.URL.Reveal())
+	if err != nil {
+		return "", err
+	}
+	if s.proxy, err = dbtest.NewProxy(ctx, address.Host); err != nil {
+		return "", err
+	}
+	s.proxy.Delay, address.Host = t.delay, s.proxy.Addr
+	return address.String(), nil
 }
 
 func (s *side) startPostgres(ctx context.Context, binary string) (err error) {
@@ -109,6 +133,8 @@ func (s *side) startPostgres(ctx context.Context, binary string) (err error) {
 	}
 	return nil
 }
+
+func (s *side) configFile() string { return filepath.Join(s.dir, "bench.yaml") }
 
 func (s *side) postgresDir() string { return filepath.Join(s.dir, "data") }
 

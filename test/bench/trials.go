@@ -28,6 +28,10 @@ type trial struct {
 	standby bool // the database has a synchronous standby
 	counted bool // usageOfBoth follows the turns
 	idle    bool // usageOfBoth replaces the turns
+	noSlack bool
+	// proxied leads the service to its database through a proxy, which counts statements, and adds delay to each round trip.
+	proxied bool
+	delay   time.Duration
 	// people is the number of approvers; 0 means [approvers]. A new service looks up one of them every 3 s.
 	people int
 	rule   string // added to the rule that needs two approvals
@@ -56,10 +60,21 @@ var trials = []trial{
 	{name: "whole", workers: true, prepare: approving((*side).completeAtTopRate), rows: []row{
 		{"whole tickets a second", perSecond, leastRate},
 		{"… peak memory, MiB", memoryMiB, mostUsage},
+		{"… stored for each, KB", storedKB, noLimit},
 	}},
 	{name: "paced", workers: true, prepare: pacing(15), rows: []row{
 		{"decision to upstream, ms", decisionMS, mostDelay},
 		{"response to callback, ms", callbackMS, mostDelay},
+	}},
+	{name: "delayed", workers: true, proxied: true, delay: time.Millisecond, prepare: pacing(15), rows: []row{
+		{"with 1 ms to the database: decision to upstream, ms", decisionMS, mostDelay},
+		{"… response to callback, ms", callbackMS, mostDelay},
+	}},
+	{name: "cost", workers: true, noSlack: true, proxied: true, counted: true, prepare: pacing(5), rows: []row{
+		{"one whole ticket: statements", statements, mostUsage},
+		{"… round trips", roundTrips, mostUsage},
+		{"… WAL, KB", walKB, mostUsage},
+		{"… processor time, ms", totalCPU, noLimit},
 	}},
 	{name: "submits", prepare: submitting, rows: []row{{"submits a second", perSecond, leastRate}, {"… peak memory, MiB", memoryMiB, mostUsage}}},
 	{name: "polls", prepare: polling, rows: []row{{"polls a second", perSecond, leastRate}}},

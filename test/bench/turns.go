@@ -40,6 +40,9 @@ const (
 	ownCPU       figure = "service's part of that CPU ms"
 	transactions figure = "transactions"
 	writes       figure = "commits that write"
+	statements   figure = "statements"
+	roundTrips   figure = "round trips"
+	walKB        figure = "WAL KB"
 )
 
 // figures are the results of one turn. All are above zero.

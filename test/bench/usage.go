@@ -70,9 +70,16 @@ func (s *side) usageUnder(ctx context.Context, seconds int, l load) (figures, er
 
 // usage returns what the service and its primary have used so far. Only a transaction that writes takes an id.
 func (s *side) usage(ctx context.Context) (figures, error) {
-	var all, writing float64
-	err := s.db.QueryRow(ctx, `SELECT (xact_commit + xact_rollback)::float8, pg_snapshot_xmax(pg_current_snapshot())::text::float8
-		FROM pg_stat_database WHERE datname = current_database()`).Scan(&all, &writing)
+	var all, writing, wal float64
+	err := s.db.QueryRow(ctx, `SELECT (xact_commit + xact_rollback)::float8, pg_snapshot_xmax(pg_current_snapshot())::text::float8,
+		(pg_current_wal_insert_lsn() - '0/0')::float8 FROM pg_stat_database WHERE datname = current_database()`).Scan(&all, &writing, &wal)
 	service, postgres := s.cpu()
-	return figures{transactions: all, writes: writing, totalCPU: (service + postgres).Seconds() * 1000, ownCPU: service.Seconds() * 1000}, err
+	used := figures{
+		transactions: all, writes: writing, walKB: wal / 1000,
+		totalCPU: (service + postgres).Seconds() * 1000, ownCPU: service.Seconds() * 1000,
+	}
+	if s.proxy != nil {
+		used[statements], used[roundTrips] = float64(s.proxy.Traffic.Statements.Load()), float64(s.proxy.Traffic.RoundTrips.Load())
+	}
+	return used, err
 }
