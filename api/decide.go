@@ -128,16 +128,12 @@ func (o operations) ShredTicket(c echo.Context, id string) error {
 // advance finds a ticket for the client, applies an operation to it and responds with the result.
 func (o operations) advance(c echo.Context, id, doing string, verb tickets.Decide) error {
 	ctx, x := requestOf(c)
-	ref, err := o.gate.FindTicket(ctx, x.Client, id)
-	if err != nil {
-		return err
-	}
-	t, err := o.store.Advance(ctx, ref, verb)
+	t, err := o.gate.Advance(ctx, x.Client, id, verb)
 	if refused, ok := errors.AsType[*approvals.Error](err); ok && refused.Code == approvals.CodeUnchecked {
 		return problem.New(problem.Unavailable, "%s", refused.Message).RetryAfter(5 * time.Second)
 	}
 	if err != nil {
-		return fmt.Errorf("%s ticket %s: %w", doing, ref.ID, withState(err, t.State))
+		return fmt.Errorf("%s ticket %s: %w", doing, id, withState(err, t.State))
 	}
 	return o.respondTicket(c, t)
 }

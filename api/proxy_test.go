@@ -90,7 +90,7 @@ func TestAllowedCallReturnsOnlyTheUpstreamResponse(t *testing.T) {
 		r.header.Del(droppedResponseHeaders)
 		require.Equal(t, c.header, headersOf(r), "header of %s", name)
 		require.Equal(t, c.body, string(r.raw), "body of %s", name)
-		dbtest.RequireTrail(t, w.store, id, approvals.EventCreated, approvals.EventApproved, approvals.EventClaimed,
+		dbtest.RequireTrail(t, w.store, id, approvals.EventCreated, approvals.EventApproved,
 			approvals.EventExecuting, map[bool]approvals.EventType{true: approvals.EventSucceeded, false: approvals.EventFailed}[c.status < 300])
 	}
 	require.NotContains(t, w.logs.String(), `"level":"ERROR"`, "an upstream's error is not logged as Countersign's")

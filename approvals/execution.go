@@ -87,6 +87,18 @@ func (t Ticket) Claim(worker string, dir Directory, today Plan, now time.Time) (
 	return c.done(), nil
 }
 
+// ThenSend is [Transition.Then] for a claim and its send intent. The intent names the worker and the epoch, so it
+// replaces the event of the claim.
+func (tr Transition) ThenSend(intent Transition) Transition {
+	last := len(tr.Events) - 1
+	if last >= 0 && tr.Events[last].Type == EventClaimed && len(intent.Events) == 1 {
+		send := intent.Events[0]
+		send.Seq = tr.Events[last].Seq
+		tr.Events, intent.Events, intent.Ticket.Version = tr.Events[:last], []Event{send}, send.Seq
+	}
+	return tr.Then(intent)
+}
+
 // claimable reports whether the ticket is unclaimed, and may have an attempt.
 func (t Ticket) claimable() bool { return t.Worker == "" && t.Plan.Run == nil && t.mayAttempt() }
 

@@ -253,6 +253,7 @@ func (t Ticket) apply(e Event) Ticket {
 			t.Reported = e.Data.Report
 		}
 	case EventExecuting:
+		t.Epoch, t.Worker = e.Data.Epoch, e.Data.Worker // see [Transition.ThenSend]
 		t.ExecutionStartedAt = e.At
 		t = t.applyRun(e)
 	case EventSucceeded, EventFailed, EventOutcomeUnknown, EventResolved:

@@ -12,7 +12,7 @@ import (
 // A bundle holds everything that an auditor needs to check the log without the database. It is a
 // tar archive, or the unpacked directory, with these files:
 //
-//	events/…         rows of audit_events, access_events and service_events, by stream and number, as JSON lines
+//	events/…         rows of ticket_events, access_events and service_events, by stream and number, as JSON lines
 //	tickets/…        the row of each of those tickets, as JSON lines
 //	leaves/…         all hashes of the log, in order, 32 bytes each
 //	subtrees/…       in place of leaves, in the bundle of one ticket; see [BundleWriter.Pruned]

@@ -60,7 +60,7 @@ func NewBundleDirWriter(dir string) (*BundleWriter, error) {
 	return &BundleWriter{put: put, end: func() error { return nil }, parts: make(map[string]*part)}, nil
 }
 
-// Event adds a row of audit_events or service_events. Add rows sorted by stream and number, tickets first.
+// Event adds a row of ticket_events or service_events. Add rows sorted by stream and number, tickets first.
 func (w *BundleWriter) Event(e BundleEvent) error {
 	w.written.Events++
 	return w.line(eventsPart, e)

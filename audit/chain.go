@@ -10,7 +10,7 @@ import (
 	"countersign/approvals"
 )
 
-// Entry is one row of audit_events: an event and the bytes that prove it.
+// Entry is one row of the view ticket_events: an event and the bytes that prove it.
 type Entry struct {
 	Event approvals.Event
 	// Data is the data column as sealed or read, or nil if the entry has another source. Event.Data cannot replace it,

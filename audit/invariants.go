@@ -195,6 +195,8 @@ func checkApproval(t approvals.Ticket, e approvals.Event) string {
 // checkSend checks that the approved call was sent in time, by the claiming worker, and only once unless the upstream
 // is idempotent or has refused every earlier attempt in a way that the plan lists.
 func checkSend(t approvals.Ticket, e approvals.Event, sends int) Breach {
+	holds := e.Data.Worker == t.Worker && e.Data.Epoch == t.Epoch
+	claims := t.Worker == "" && e.Data.Epoch == t.Epoch+1
 	switch {
 	case sends > 1 && !t.Plan.Idempotent && !onlyRefused(t):
 		return Breach{Promise: Doubled, Detail: "the call was made twice"}
@@ -208,7 +210,7 @@ func checkSend(t approvals.Ticket, e approvals.Event, sends int) Breach {
 		return Breach{Promise: Late, Detail: "the call was made after its approval had gone stale"}
 	case e.At.Before(t.NotBefore):
 		return Breach{Promise: Late, Detail: "the call was made before its scheduled time"}
-	case t.Worker == "" || e.Data.Worker != t.Worker || e.Data.Epoch != t.Epoch:
+	case e.Data.Worker == "", !holds && !claims:
 		return Breach{Promise: Doubled, Detail: "the call was made by a process that did not hold the ticket"}
 	}
 	return Breach{}

@@ -140,6 +140,9 @@ func TestSendInvariants(t *testing.T) {
 		"early":              {func(s *step) { s.NotBefore = at.Add(1) }, "late: the call was made before its scheduled time"},
 		"by nobody":          {func(s *step) { s.Worker, s.event.Data.Worker = "", "" }, unheld},
 		"by another":         {func(s *step) { s.Worker = "w2" }, unheld},
+		"claimed with it":    {func(s *step) { s.Worker, s.Epoch = "", 0 }, ""},
+		"taken with it":      {func(s *step) { s.Worker, s.Epoch = "w2", 0 }, unheld},
+		"after its release":  {func(s *step) { s.Worker = "" }, unheld},
 		"under an old claim": {func(s *step) { s.Epoch = 2 }, unheld},
 	}.try(t, approvals.EventExecuting, func(s *step) {
 		s.ApprovedAt, s.NotBefore, s.ExecuteBy, s.Worker, s.Epoch = at, at, at.Add(1), "w1", 1

@@ -11,6 +11,8 @@ import (
 	"countersign/approvals"
 	"countersign/db"
 	"countersign/db/dbtest"
+	"countersign/db/durable"
+	"countersign/db/pg"
 	"countersign/db/tickets"
 )
 
@@ -171,7 +173,7 @@ func TestCancelledQueuedChangeIsNotApplied(t *testing.T) {
 	require.Equal(t, approvals.Pending, f.ticket(t, id).State)
 }
 
-func TestVersionConflictIsTypedAndWritesNothing(t *testing.T) {
+func TestVersionConflictWritesNothing(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
 	id := f.submits(t, 1)[0]
@@ -180,8 +182,35 @@ func TestVersionConflictIsTypedAndWritesNothing(t *testing.T) {
 		CREATE TRIGGER skip_row BEFORE UPDATE ON tickets FOR EACH ROW EXECUTE FUNCTION skip_row()`)
 	before := contents(t, conn)
 	_, err := f.store.Advance(t.Context(), tickets.Ref{ID: id}, viewed)
-	var conflict *db.ConflictError
-	require.ErrorAs(t, err, &conflict)
 	require.ErrorContains(t, err, "write conflict in tickets: 0 of 1 rows")
 	require.Equal(t, before, contents(t, conn))
+}
+
+// Postgres would store such an event, but no view could read it.
+func TestEventWithANULIsRefused(t *testing.T) {
+	t.Parallel()
+	f := setup(t)
+	id := f.submits(t, 1)[0]
+	withReason := func(reason string) error {
+		_, err := f.store.Advance(t.Context(), tickets.Ref{ID: id}, func(x approvals.Ticket, now time.Time) (approvals.Transition, error) {
+			tr, err := viewed(x, now)
+			tr.Events[0].Data.Reason = reason
+			return tr, err
+		})
+		return err
+	}
+	require.ErrorContains(t, withReason("a\\\x00"), "has a NUL character")
+	require.NoError(t, withReason(`a\u0000`))
+	require.Len(t, rowsOf(t, superuser(t, f.url), `SELECT seq FROM ticket_events WHERE data->>'reason' = 'a\u0000'`), 1)
+}
+
+func TestWriteThatPostgresRefusesIsNotInDoubt(t *testing.T) {
+	t.Parallel()
+	f := setup(t)
+	id := f.submits(t, 1)[0]
+	exec(t, superuser(t, f.url), `CREATE FUNCTION no_room() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE too_many_connections; END $$;
+		CREATE TRIGGER no_room BEFORE UPDATE ON tickets FOR EACH ROW EXECUTE FUNCTION no_room()`)
+	_, err := f.store.Advance(t.Context(), tickets.Ref{ID: id}, viewed)
+	require.ErrorIs(t, err, pg.ErrUnavailable)
+	require.NotErrorIs(t, err, durable.ErrCommitUnknown)
 }

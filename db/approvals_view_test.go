@@ -51,7 +51,7 @@ func TestE2ETheManualsQuerySaysWhoApprovedEveryCall(t *testing.T) {
 		queryTexts(t, conn, `SELECT person || ' ' || verdict FROM audit.decisions WHERE ticket = $1 ORDER BY at`, lapse))
 
 	stored := f.whole(t, lapse, approvals.EventCreated, approvals.EventDecided, approvals.EventApprovalLapsed, approvals.EventDecided,
-		approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed, approvals.EventExecuting, approvals.EventSucceeded)
+		approvals.EventDecided, approvals.EventApproved, approvals.EventExecuting, approvals.EventSucceeded)
 	doc, err := f.store.Receipt(t.Context(), tickets.Ref{ID: lapse})
 	require.NoError(t, err)
 	key, err := audit.ParsePublicKey(dbtest.Signer(t).Public())

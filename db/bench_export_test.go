@@ -4,7 +4,6 @@ import (
 	"countersign/approvals"
 	"countersign/db/callbacks"
 	"countersign/db/encryption"
-	"countersign/db/pg"
 	"countersign/db/tickets"
 	"countersign/internal/envelope"
 )
@@ -22,9 +21,6 @@ func SealForBenchmark(box *envelope.Box, ticketID string, body []byte) (sealed, 
 
 // ChangeWorkers is how many batches of changes run at once.
 const ChangeWorkers = tickets.ChangeWorkers
-
-// ConflictError is the error of a guarded write.
-type ConflictError = pg.ConflictError
 
 // QueuedChanges counts the changes that wait for a batch.
 func (s *Store) QueuedChanges() int { return tickets.QueuedChanges(s.ticketStore) }

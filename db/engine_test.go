@@ -313,7 +313,7 @@ func TestStricterPolicyReopensAndIsStored(t *testing.T) {
 	f.advance(t, id, votes("bo", approvals.Approve, directory),
 		claims(directory, stricter), begins(directory, stricter), verbs["FinishExecution"].do)
 	got = f.whole(t, id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventTightened,
-		approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed, approvals.EventExecuting,
+		approvals.EventDecided, approvals.EventApproved, approvals.EventExecuting,
 		approvals.EventSucceeded)
 	require.Equal(t, []int{1}, got.Plan.Stages[1].Carried, "ana's approval counts in both rounds")
 }

@@ -111,7 +111,7 @@ func TestE2ELimitedAuditorCannotExportOrReadTheExportViews(t *testing.T) {
 	w := newTamperWorld(t)
 	login, loginURL := auditorLogin(t, w.fixture)
 	conn := superuser(t, loginURL)
-	require.NotEmpty(t, rowsOf(t, conn, `SELECT * FROM audit_export.audit_events`))
+	require.NotEmpty(t, rowsOf(t, conn, `SELECT * FROM audit_export.ticket_events`))
 	require.Empty(t, rowsOf(t, conn, `SELECT table_name, column_name FROM information_schema.columns
 		WHERE table_schema = 'audit_export' AND column_name IN ('sealed', 'key', 'body', 'headers', 'payload')`))
 

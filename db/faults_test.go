@@ -119,6 +119,9 @@ type hook struct {
 }
 
 func (h *hook) Enqueue(ctx context.Context, tx pgx.Tx, _ []approvals.Effect) error {
+	if err := tx.(*tickets.Tx).Flush(ctx); err != nil {
+		return err
+	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	if h.f == nil {

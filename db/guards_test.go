@@ -448,6 +448,8 @@ var privileges = []string{
 	"countersign_app: UPDATE on deliveries.state",
 	"countersign_app: UPDATE on deliveries.trigger",
 	"countersign_app: INSERT SELECT on delivery_attempts",
+	"countersign_app: INSERT SELECT on callback_bodies",
+	"countersign_app: SELECT on ticket_events",
 	"countersign_app: DELETE INSERT SELECT UPDATE on encryption_keys",
 	"countersign_app: DELETE INSERT SELECT on idempotency_keys",
 	"countersign_app: INSERT SELECT on instance_secrets",
@@ -565,6 +567,8 @@ var privileges = []string{
 	"countersign_app: USAGE on schema public",
 	"PUBLIC: USAGE on schema public",
 	"PUBLIC: CONNECT TEMPORARY on database",
+	"PUBLIC: EXECUTE on canon_field",
+	"PUBLIC: EXECUTE on write_conflict",
 	"PUBLIC: EXECUTE on guard_delivery",
 	"PUBLIC: EXECUTE on guard_tile",
 	"PUBLIC: EXECUTE on keep_facts",
@@ -689,11 +693,12 @@ func TestEditThatBypassesTheGuardsIsDetected(t *testing.T) {
 			`data || '{"epoch": "no number"}'`: audit.ClassColumns, `replace(data::text, '"decision"', '"Decision"')::jsonb`: audit.ClassColumns,
 			`jsonb_set(data, '{decision,comment}', '"all is well"')`: audit.ClassColumns,
 		},
-		"canon":     {`set_byte(canon, 80, get_byte(canon, 80) # 1)`: audit.ClassHash, `substr(canon, 2)`: audit.ClassCanon, `''`: audit.ClassCanon},
-		"prev_hash": {`set_byte(prev_hash, 0, get_byte(prev_hash, 0) # 1)`: audit.ClassLink, `''`: audit.ClassLink},
-		"key_id":    {`'other+01234567'`: audit.ClassColumns, `NULL`: audit.ClassColumns, `''`: audit.ClassColumns},
-		"signature": {`set_byte(signature, 0, get_byte(signature, 0) # 1)`: audit.ClassSignature, `NULL`: audit.ClassSignature, `''`: audit.ClassSignature},
-		"hash":      {`set_byte(hash, 31, get_byte(hash, 31) # 1)`: audit.ClassHash, `'\x00'`: audit.ClassHash},
+		"signed_data": {`'{}'`: audit.ClassHash, `NULL`: audit.ClassCanon, `signed_data::jsonb::json`: audit.ClassCanon},
+		"canon":       {`set_byte(canon, 80, get_byte(canon, 80) # 1)`: audit.ClassHash, `substr(canon, 2)`: audit.ClassCanon, `''`: audit.ClassCanon},
+		"prev_hash":   {`set_byte(prev_hash, 0, get_byte(prev_hash, 0) # 1)`: audit.ClassLink, `''`: audit.ClassLink},
+		"key_id":      {`'other+01234567'`: audit.ClassColumns, `NULL`: audit.ClassColumns, `''`: audit.ClassColumns},
+		"signature":   {`set_byte(signature, 0, get_byte(signature, 0) # 1)`: audit.ClassSignature, `NULL`: audit.ClassSignature, `''`: audit.ClassSignature},
+		"hash":        {`set_byte(hash, 31, get_byte(hash, 31) # 1)`: audit.ClassHash, `'\x00'`: audit.ClassHash},
 	}
 	rows, err := conn.Query(t.Context(), `SELECT attname FROM pg_attribute WHERE attrelid = 'audit_events'::regclass AND attnum > 0`)
 	require.NoError(t, err)
@@ -707,15 +712,25 @@ func TestEditThatBypassesTheGuardsIsDetected(t *testing.T) {
 		return audit.VerifyChain(id, entries, keys)
 	}
 	exec(t, conn, `CREATE TABLE kept AS SELECT * FROM audit_events`)
+	edit := func(column, value string) audit.Class {
+		exec(t, conn, `UPDATE audit_events SET `+column+` = `+value+` WHERE ticket_id = $1 AND seq = 2`, id)
+		var fault *audit.Fault
+		require.True(t, errors.As(verify(), &fault), "%s = %s is not found", column, value)
+		exec(t, conn, `DELETE FROM audit_events`)
+		exec(t, conn, `INSERT INTO audit_events SELECT * FROM kept`)
+		require.NoError(t, verify(), "as it was")
+		return fault.Class
+	}
 	for column, values := range edits {
 		for value, class := range values {
-			exec(t, conn, `UPDATE audit_events SET `+column+` = `+value+` WHERE ticket_id = $1 AND seq = 2`, id)
-			var fault *audit.Fault
-			require.True(t, errors.As(verify(), &fault), "%s = %s is not found", column, value)
-			require.Equal(t, class, fault.Class, "%s = %s: %v", column, value, fault)
-			exec(t, conn, `DELETE FROM audit_events`)
-			exec(t, conn, `INSERT INTO audit_events SELECT * FROM kept`)
-			require.NoError(t, verify(), "as it was")
+			if column != "signed_data" && column != "data" && column != "canon" {
+				edit(column, value) // in a new row, the column is part of the signed bytes, so the class may differ
+			}
+			if column != "signed_data" {
+				exec(t, conn, dbtest.OldEventRows)
+				require.NoError(t, verify(), "an old row")
+			}
+			require.Equal(t, class, edit(column, value), "%s = %s", column, value)
 		}
 	}
 	exec(t, conn, `DELETE FROM audit_events WHERE seq = 2`)

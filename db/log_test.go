@@ -46,7 +46,7 @@ func requireLog(t *testing.T, url string, log *auditlog.Log) int64 {
 	t.Helper()
 	conn := superuser(t, url)
 	rows, err := conn.Query(t.Context(), `SELECT coalesce(l.leaf_index, -1), e.canon, e.hash, l.hash, l.leaf_index > p.leaf_index OR e.seq = 1
-		FROM (SELECT ticket_id AS stream, seq, canon, hash FROM audit_events UNION ALL SELECT stream, seq, canon, hash FROM service_events) e
+		FROM (SELECT ticket_id AS stream, seq, canon, hash FROM ticket_events UNION ALL SELECT stream, seq, canon, hash FROM service_events) e
 		LEFT JOIN audit_leaves l USING (stream, seq) LEFT JOIN audit_leaves p ON p.stream = e.stream AND p.seq = e.seq - 1
 		ORDER BY l.leaf_index`)
 	require.NoError(t, err)

@@ -12,15 +12,15 @@ import (
 	"countersign/db/tickets"
 )
 
-// The outbox of this test sends no SQL, so the round trips are: BEGIN with the reads, the writes, and COMMIT.
-func TestTicketTransactionTakesThreeRoundTrips(t *testing.T) {
+// The round trips are BEGIN with the reads, and the writes with COMMIT.
+func TestTicketTransactionTakesTwoRoundTrips(t *testing.T) {
 	t.Parallel()
 	store := dbtest.Store(t, sawedPool(t, dbtest.Database(t)), &dbtest.Outbox{})
 	count := func(do func(context.Context) error) {
 		t.Helper()
 		trips := &cut{}
 		require.NoError(t, do(context.WithValue(t.Context(), cutKey{}, trips)))
-		require.Equal(t, []int64{3}, trips.commits, "only the third round trip leaves no transaction open")
+		require.Equal(t, []int64{2}, trips.commits, "only the second round trip leaves no transaction open")
 	}
 	var id string
 	count(func(ctx context.Context) error {

@@ -115,7 +115,7 @@ CREATE FUNCTION public.attempt_events(ticket text) RETURNS jsonb
     AS $$
 BEGIN
     RETURN (SELECT jsonb_agg(jsonb_build_object('type', e.type, 'at', e.at, 'data', e.data) ORDER BY e.seq)
-        FROM public.audit_events e WHERE e.ticket_id = ticket AND e.type IN ('ticket.executing', 'ticket.claim_released'));
+        FROM public.ticket_events e WHERE e.ticket_id = ticket AND e.type IN ('ticket.executing', 'ticket.claim_released'));
 END $$;
 
 COMMENT ON FUNCTION public.attempt_events(ticket text) IS 'The events that start and end the attempts of a ticket''s call, oldest first.';
@@ -129,6 +129,14 @@ CREATE FUNCTION public.audit_months() RETURNS TABLE(month regclass, until text)
 $$;
 
 COMMENT ON FUNCTION public.audit_months() IS 'Lists the monthly partitions of the audit trail, each with the lowest ticket id of the next month.';
+
+CREATE FUNCTION public.canon_field(value text) RETURNS bytea
+    LANGUAGE sql STABLE PARALLEL SAFE
+    AS $$
+    SELECT int8send(octet_length(convert_to(value, 'UTF8'))::bigint) || convert_to(value, 'UTF8')
+$$;
+
+COMMENT ON FUNCTION public.canon_field(value text) IS 'A text as the signed bytes of an event have it: its length, and then its UTF-8.';
 
 CREATE FUNCTION public.delete_retained(most integer) RETURNS bigint
     LANGUAGE plpgsql SECURITY DEFINER
@@ -379,7 +387,7 @@ CREATE FUNCTION public.newest_finding(ticket text) RETURNS jsonb
     AS $$
 BEGIN
     RETURN (SELECT jsonb_build_object('outcome', f.outcome, 'reason', f.reason, 'at', f.at, 'earlier', count(*) OVER () - 1,
-            'has_callback', f.outcome = (SELECT e.data->>'outcome' FROM public.audit_events e
+            'has_callback', f.outcome = (SELECT e.data->>'outcome' FROM public.ticket_events e
                 WHERE e.ticket_id = ticket AND e.type = 'ticket.checked' ORDER BY e.seq DESC LIMIT 1),
             'by', jsonb_build_object('kind', f.actor_kind, 'name', f.actor_name, 'via', f.actor_via, 'ref', f.actor_ref))
         FROM public.findings f WHERE f.stream = ('ticket/' || ticket) COLLATE "default" ORDER BY f.seq DESC LIMIT 1);
@@ -563,7 +571,7 @@ CREATE FUNCTION public.ticket_ending(ticket text) RETURNS jsonb
 BEGIN
     RETURN (SELECT jsonb_build_object('at', e.at, 'reason', e.data->>'reason', 'late', e.type = 'ticket.cancel_requested',
             'by', jsonb_build_object('kind', e.actor_kind, 'name', e.actor_name, 'via', e.actor_via, 'ref', e.actor_ref))
-        FROM public.audit_events e
+        FROM public.ticket_events e
         WHERE e.ticket_id = ticket AND (e.type IN ('ticket.cancelled', 'ticket.cancel_requested') OR e.type = 'ticket.resolved' AND e.actor_kind = 'person')
         ORDER BY e.seq DESC LIMIT 1);
 END $$;
@@ -626,7 +634,7 @@ BEGIN
         FROM (SELECT x.person, x.verdict, x.stage, x.seq, row_number() OVER (ORDER BY x.seq) AS position
             FROM public.decisions x WHERE x.ticket_id = ticket) d,
         -- The last event that says whether the approval counted: a tally of its stage, or a reopening that led nowhere.
-        LATERAL (SELECT e.type, e.data FROM public.audit_events e WHERE e.ticket_id = ticket AND e.seq > d.seq
+        LATERAL (SELECT e.type, e.data FROM public.ticket_events e WHERE e.ticket_id = ticket AND e.seq > d.seq
             AND coalesce(e.data->>'stage', e.data->'decision'->>'stage') = d.stage::text
             AND (e.data ? 'tally' OR e.type = 'ticket.reopened' AND (SELECT t.approved_at IS NULL FROM public.tickets t WHERE t.id = ticket))
             ORDER BY e.seq DESC LIMIT 1) last
@@ -636,6 +644,15 @@ BEGIN
 END $_$;
 
 COMMENT ON FUNCTION public.uncounted_approvals(ticket text) IS 'The positions, from 1, of a ticket''s approvals that later events show not to have counted. It serves tickets from before lapses were recorded.';
+
+CREATE FUNCTION public.write_conflict(name text, changed bigint, expected bigint) RETURNS void
+    LANGUAGE plpgsql
+    AS $$
+BEGIN
+    RAISE EXCEPTION 'write conflict in %: % of % rows had the expected state', name, changed, expected USING ERRCODE = 'integrity_constraint_violation';
+END $$;
+
+COMMENT ON FUNCTION public.write_conflict(name text, changed bigint, expected bigint) IS 'Fails a statement that has changed fewer rows than expected. The client would learn the count only after its commit.';
 
 CREATE TABLE public.access_batches (
     seq bigint NOT NULL,
@@ -777,28 +794,33 @@ CREATE TABLE public.audit_events (
     actor_via text NOT NULL,
     actor_ref text NOT NULL,
     state text NOT NULL,
-    data jsonb NOT NULL,
-    canon bytea NOT NULL,
+    data jsonb,
+    canon bytea,
     prev_hash bytea NOT NULL,
     hash bytea NOT NULL,
     tx bigint DEFAULT ((pg_current_xact_id())::text)::bigint,
     key_id text,
     signature bytea,
+    signed_data json,
     CONSTRAINT audit_events_hash_check CHECK ((octet_length(hash) = 32)),
     CONSTRAINT audit_events_prev_hash_check CHECK ((octet_length(prev_hash) = 32)),
     CONSTRAINT audit_events_seq_check CHECK ((seq >= 1))
 )
 PARTITION BY RANGE (ticket_id);
 
-COMMENT ON TABLE public.audit_events IS 'The append-only audit trail, hash-chained per ticket. canon holds the signed bytes, and the other columns are derived from it. Partitioned by the month in the ticket''s id.';
+COMMENT ON TABLE public.audit_events IS 'The append-only audit trail, hash-chained per ticket. Partitioned by the month in the ticket''s id. Read it through ticket_events.';
 
-COMMENT ON COLUMN public.audit_events.data IS 'The facts of the event; stages in it are counted from 0.';
+COMMENT ON COLUMN public.audit_events.data IS 'The facts of an event from before 0.13.0; otherwise null.';
+
+COMMENT ON COLUMN public.audit_events.canon IS 'The signed bytes of an event from before 0.13.0; otherwise null.';
 
 COMMENT ON COLUMN public.audit_events.tx IS 'The id of the transaction that wrote it. A stream that has read everything below an xmin has missed nothing. Null in older rows. It is not signed.';
 
 COMMENT ON COLUMN public.audit_events.key_id IS 'Which key signed canon; null in events from before there were any.';
 
 COMMENT ON COLUMN public.audit_events.signature IS 'Ed25519 over canon, by a key that the database does not hold.';
+
+COMMENT ON COLUMN public.audit_events.signed_data IS 'The facts of the event, as they were signed; stages in it are counted from 0. Null in rows from before 0.13.0.';
 
 CREATE TABLE public.calls (
     ticket_id text NOT NULL COLLATE pg_catalog."C",
@@ -882,6 +904,32 @@ COMMENT ON COLUMN public.decisions.rendered IS 'SHA-256 of what the approver was
 COMMENT ON COLUMN public.decisions.assertion IS 'A passkey''s signature of this decision, with all that is needed to verify it; null if there is none.';
 
 COMMENT ON COLUMN public.decisions.grant_terms IS 'The duration and the number of similar calls that this approval also covers. Null if it covers only this call.';
+
+CREATE VIEW public.ticket_events AS
+ SELECT audit_events.ticket_id,
+    audit_events.seq,
+    audit_events.type,
+    audit_events.at,
+    audit_events.actor_kind,
+    audit_events.actor_name,
+    audit_events.actor_via,
+    audit_events.actor_ref,
+    audit_events.state,
+    COALESCE(audit_events.data, (audit_events.signed_data)::jsonb, '{}'::jsonb) AS data,
+    COALESCE((audit_events.data)::text, (audit_events.signed_data)::text, '{}'::text) AS data_text,
+    COALESCE(audit_events.canon, (((((((((((((((public.canon_field('countersign-audit-event/v2'::text) || public.canon_field(audit_events.key_id)) || public.canon_field(audit_events.ticket_id)) || int8send((8)::bigint)) || int8send(audit_events.seq)) || int8send((32)::bigint)) || audit_events.prev_hash) || public.canon_field(audit_events.type)) || int8send((8)::bigint)) || int8send(
+        CASE
+            WHEN isfinite(audit_events.at) THEN ((EXTRACT(epoch FROM audit_events.at) * (1000000)::numeric))::bigint
+            ELSE (0)::bigint
+        END)) || public.canon_field(audit_events.actor_kind)) || public.canon_field(audit_events.actor_name)) || public.canon_field(audit_events.actor_via)) || public.canon_field(audit_events.actor_ref)) || public.canon_field(audit_events.state)) || public.canon_field((audit_events.signed_data)::text)), '\x'::bytea) AS canon,
+    audit_events.prev_hash,
+    audit_events.hash,
+    audit_events.tx,
+    audit_events.key_id,
+    audit_events.signature
+   FROM public.audit_events;
+
+COMMENT ON VIEW public.ticket_events IS 'audit_events, with the data and the signed bytes of every row. data_text is cheaper than data for a client that decodes it.';
 
 CREATE TABLE public.tickets (
     id text NOT NULL COLLATE pg_catalog."C",
@@ -1036,12 +1084,12 @@ CREATE VIEW audit.attempted_approvals WITH (security_barrier='true') AS
             d.at,
             ((t.lapses ->> (d."position")::text))::timestamp with time zone AS lapsed_at,
             (d.at - ( SELECT e.at
-                   FROM public.audit_events e
+                   FROM public.ticket_events e
                   WHERE ((e.ticket_id = t.id) AND (e.seq < d.seq) AND (e.type = ANY (ARRAY['ticket.created'::text, 'ticket.stage_completed'::text, 'ticket.reopened'::text, 'ticket.tightened'::text])))
                   ORDER BY e.seq DESC
                  LIMIT 1)) AS waited,
             ( SELECT COALESCE(max(((e.data ->> 'number'::text))::integer), 0) AS "coalesce"
-                   FROM public.audit_events e
+                   FROM public.ticket_events e
                   WHERE ((e.ticket_id = t.id) AND (e.seq < d.seq) AND (e.type = 'ticket.escalated'::text) AND (((e.data ->> 'stage'::text))::integer = d.stage))) AS tier,
             d.via,
             d.ref,
@@ -1072,15 +1120,15 @@ CREATE VIEW audit.attempted_approvals WITH (security_barrier='true') AS
             (d.value ->> 'for'::text),
             (((d.value ->> 'stage'::text))::integer + 1),
             ((d.value ->> 'at'::text))::timestamp with time zone AS timestamptz,
-            NULL::timestamp with time zone,
-            NULL::interval,
-            NULL::integer,
+            NULL::timestamp with time zone AS timestamptz,
+            NULL::interval AS "interval",
+            NULL::integer AS int4,
             (d.value ->> 'via'::text),
             (d.value ->> 'ref'::text),
             (d.value ->> 'channel'::text),
             (d.value ->> 'message_ts'::text)
            FROM ( SELECT (e.data -> 'grant'::text) AS covering
-                   FROM public.audit_events e
+                   FROM public.ticket_events e
                   WHERE ((e.ticket_id = t.id) AND (e.type = 'ticket.approved'::text))
                   ORDER BY e.seq DESC
                  LIMIT 1) g,
@@ -1253,7 +1301,7 @@ CREATE VIEW audit.decisions WITH (security_barrier='true') AS
      JOIN public.tickets t ON ((t.id = d.ticket_id)))
      JOIN public.calls c ON ((c.ticket_id = d.ticket_id)))
      LEFT JOIN LATERAL ( SELECT e.at
-           FROM public.audit_events e
+           FROM public.ticket_events e
           WHERE ((e.ticket_id = d.ticket_id) AND (e.seq < d.seq) AND (e.type = ANY (ARRAY['ticket.created'::text, 'ticket.stage_completed'::text, 'ticket.reopened'::text, 'ticket.tightened'::text])))
           ORDER BY e.seq DESC
          LIMIT 1) asked ON (true));
@@ -1416,7 +1464,7 @@ CREATE VIEW audit.calls WITH (security_barrier='true') AS
             ELSE NULL::boolean
         END AS may_have_been_made,
     COALESCE(( SELECT t.state
-           FROM public.audit_events e
+           FROM public.ticket_events e
           WHERE ((e.ticket_id = t.id) AND (e.type = 'ticket.resolved'::text))
          LIMIT 1), ( SELECT (s.data ->> 'outcome'::text)
            FROM public.service_events s
@@ -1432,7 +1480,7 @@ CREATE VIEW audit.calls WITH (security_barrier='true') AS
                   ORDER BY d.seq DESC
                  LIMIT 1)
                 ELSE COALESCE(( SELECT COALESCE((e.data ->> 'reason'::text), ''::text) AS "coalesce"
-                   FROM public.audit_events e
+                   FROM public.ticket_events e
                   WHERE ((e.ticket_id = t.id) AND (e.actor_kind = ANY (ARRAY['person'::text, 'caller'::text])) AND ((e.type = ANY (ARRAY['ticket.cancelled'::text, 'ticket.resolved'::text])) OR ((e.type = 'ticket.cancel_requested'::text) AND ((t.problem ->> 'code'::text) = 'cancelled'::text))))
                   ORDER BY e.seq DESC
                  LIMIT 1),
@@ -1483,7 +1531,7 @@ CREATE VIEW audit.calls WITH (security_barrier='true') AS
             public.send_state(t.state, t.result, t.problem, t.grant_state, t.id) AS send_state,
             COALESCE((((t.grant_state ->> 'id'::text) <> t.id) AND (NOT (COALESCE(t.amended_plan, c.plan) ? 'reopened'::text))), false) AS covered) p)
      LEFT JOIN LATERAL ( SELECT e.data
-           FROM public.audit_events e
+           FROM public.ticket_events e
           WHERE ((e.ticket_id = t.id) AND (e.type = 'ticket.notified'::text))
           ORDER BY e.seq
          LIMIT 1) card ON (true));
@@ -1623,7 +1671,7 @@ CREATE TABLE public.deliveries (
     CONSTRAINT pending_is_due CHECK (((state = 'pending'::text) = (next_attempt_at IS NOT NULL)))
 );
 
-COMMENT ON TABLE public.deliveries IS 'Callbacks to callers. payload holds the bytes that every attempt sends and signs.';
+COMMENT ON TABLE public.deliveries IS 'Callbacks to callers. sealed has the body of one from before 0.13.0, and callback_bodies that of any other.';
 
 COMMENT ON COLUMN public.deliveries.endpoint_id IS 'The endpoint it goes to; null in older rows, until they are claimed.';
 
@@ -1676,7 +1724,7 @@ CREATE VIEW audit.deliveries WITH (security_barrier='true') AS
                         WHEN 'ticket.redelivery_requested'::text THEN e.at
                         ELSE last.next_at
                     END AS next_at
-               FROM public.audit_events e
+               FROM public.ticket_events e
               WHERE ((e.ticket_id = d.ticket_id) AND (e.seq > d.seq) AND (((e.data -> 'delivery'::text) -> 'seq'::text) = to_jsonb(d.seq)))
               ORDER BY e.seq DESC
              LIMIT 1), d.created_at)
@@ -1690,7 +1738,7 @@ CREATE VIEW audit.deliveries WITH (security_barrier='true') AS
             WHEN (d.state <> 'delivered'::text) THEN NULL::timestamp with time zone
             WHEN ((last.status >= 200) AND (last.status <= 299)) THEN last.at
             ELSE ( SELECT COALESCE(max(e.at), last.at) AS "coalesce"
-               FROM public.audit_events e
+               FROM public.ticket_events e
               WHERE ((e.ticket_id = d.ticket_id) AND (e.type = 'ticket.callback_delivered'::text) AND (((e.data -> 'delivery'::text) -> 'seq'::text) = to_jsonb(d.seq))))
         END - d.created_at) AS delivered_after
    FROM ((public.deliveries d
@@ -1778,7 +1826,7 @@ CREATE VIEW audit.effects WITH (security_barrier='true') AS
             (e.data ->> 'reason'::text),
             e.actor_name,
             e.at
-           FROM public.audit_events e
+           FROM public.ticket_events e
           WHERE ((t.result IS NULL) AND (t.state = ANY (ARRAY['succeeded'::text, 'failed'::text])) AND (e.ticket_id = t.id) AND (e.type = 'ticket.resolved'::text) AND (e.actor_kind = 'person'::text))
   ORDER BY 1 DESC
  LIMIT 1) f ON (true));
@@ -1824,7 +1872,7 @@ CREATE VIEW audit.executions WITH (security_barrier='true') AS
     (e.data ->> 'digest'::text) AS digest
    FROM (((((public.tickets t
      JOIN public.calls c ON ((c.ticket_id = t.id)))
-     JOIN public.audit_events e ON (((e.ticket_id = t.id) AND (e.type = 'ticket.executing'::text))))
+     JOIN public.ticket_events e ON (((e.ticket_id = t.id) AND (e.type = 'ticket.executing'::text))))
      LEFT JOIN LATERAL ( SELECT first.type,
             first.at,
             first.data,
@@ -1833,7 +1881,7 @@ CREATE VIEW audit.executions WITH (security_barrier='true') AS
                     n.at,
                     n.data,
                     n.seq
-                   FROM public.audit_events n
+                   FROM public.ticket_events n
                   WHERE ((n.ticket_id = e.ticket_id) AND (n.seq > e.seq) AND (n.type = ANY (ARRAY['ticket.succeeded'::text, 'ticket.failed'::text, 'ticket.outcome_unknown'::text, 'ticket.executing'::text])))
                   ORDER BY n.seq
                  LIMIT 1) first) o ON (true))
@@ -1841,7 +1889,7 @@ CREATE VIEW audit.executions WITH (security_barrier='true') AS
             first.data
            FROM ( SELECT n.at,
                     n.data
-                   FROM public.audit_events n
+                   FROM public.ticket_events n
                   WHERE ((n.ticket_id = e.ticket_id) AND (n.seq > e.seq) AND
                         CASE
                             WHEN (o.type <> 'ticket.executing'::text) THEN (n.seq = o.seq)
@@ -1852,7 +1900,7 @@ CREATE VIEW audit.executions WITH (security_barrier='true') AS
      LEFT JOIN LATERAL ( SELECT n.state,
             n.actor_name,
             n.at
-           FROM public.audit_events n
+           FROM public.ticket_events n
           WHERE ((n.ticket_id = e.ticket_id) AND (n.seq > o.seq) AND (n.type = 'ticket.resolved'::text) AND (o.type = 'ticket.outcome_unknown'::text))
           ORDER BY n.seq DESC
          LIMIT 1) r ON (true))
@@ -1940,7 +1988,7 @@ CREATE VIEW audit.outcomes WITH (security_barrier='true') AS
      LEFT JOIN LATERAL ( SELECT e.actor_kind,
             e.actor_name,
             e.data
-           FROM public.audit_events e
+           FROM public.ticket_events e
           WHERE ((e.ticket_id = t.id) AND (t.finished_at IS NOT NULL) AND (e.type = ANY (ARRAY['ticket.succeeded'::text, 'ticket.failed'::text, 'ticket.outcome_unknown'::text, 'ticket.resolved'::text, 'ticket.denied'::text, 'ticket.expired'::text, 'ticket.cancelled'::text])))
           ORDER BY e.seq DESC
          LIMIT 1) ending ON (true))
@@ -1948,7 +1996,7 @@ CREATE VIEW audit.outcomes WITH (security_barrier='true') AS
             e.actor_name,
             COALESCE((e.data ->> 'reason'::text), ((e.data -> 'grant_end'::text) ->> 'reason'::text), ''::text) AS reason,
             ((e.type = 'ticket.cancel_requested'::text) OR ((e.data -> 'grant_end'::text) ? 'by'::text)) AS asked
-           FROM public.audit_events e
+           FROM public.ticket_events e
           WHERE ((e.ticket_id = t.id) AND (e.type = ANY (ARRAY['ticket.cancel_requested'::text, 'ticket.grant_ended'::text])) AND (t.state <> 'cancelled'::text) AND ((t.problem ->> 'code'::text) = ANY (ARRAY['cancelled'::text, 'run_ended'::text, 'run_lost'::text])))
           ORDER BY e.seq
          LIMIT 1) stop ON (stop.asked));
@@ -2093,7 +2141,7 @@ CREATE VIEW audit.records WITH (security_barrier='true') AS
           WHERE (a.verdict = 'break_glass'::text)) AS approved_through,
     t.metadata,
     ( SELECT COALESCE(((v.data -> 'amendment'::text) ->> 'by'::text), ((v.data -> 'amendment'::text) ->> 'rule'::text)) AS "coalesce"
-           FROM public.audit_events v
+           FROM public.ticket_events v
           WHERE ((v.ticket_id = t.id) AND (v.type = 'ticket.tightened'::text))
           ORDER BY v.seq DESC
          LIMIT 1) AS tightened_by
@@ -2373,7 +2421,7 @@ CREATE VIEW audit.timeline WITH (security_barrier='true') AS
             WHEN (jsonb_typeof((e.data -> 'asked'::text)) = 'array'::text) THEN ARRAY( SELECT jsonb_array_elements_text((e.data -> 'asked'::text)) AS jsonb_array_elements_text)
             ELSE NULL::text[]
         END AS asked
-   FROM ((public.audit_events e
+   FROM ((public.ticket_events e
      JOIN public.tickets t ON ((t.id = e.ticket_id)))
      JOIN public.calls c ON ((c.ticket_id = e.ticket_id)))
 UNION ALL
@@ -2531,27 +2579,6 @@ CREATE VIEW audit_export.audit_continuations WITH (security_barrier='true') AS
            FROM public.auditor_limits
           WHERE (auditor_limits.login = SESSION_USER))));
 
-CREATE VIEW audit_export.audit_events WITH (security_barrier='true') AS
- SELECT audit_events.ticket_id,
-    audit_events.seq,
-    audit_events.type,
-    audit_events.at,
-    audit_events.actor_kind,
-    audit_events.actor_name,
-    audit_events.actor_via,
-    audit_events.actor_ref,
-    audit_events.state,
-    audit_events.data,
-    audit_events.canon,
-    audit_events.prev_hash,
-    audit_events.hash,
-    audit_events.key_id,
-    audit_events.signature
-   FROM public.audit_events
-  WHERE (NOT (EXISTS ( SELECT
-           FROM public.auditor_limits
-          WHERE (auditor_limits.login = SESSION_USER))));
-
 CREATE TABLE public.audit_keys (
     key_id text NOT NULL,
     public text NOT NULL,
@@ -2703,6 +2730,28 @@ CREATE VIEW audit_export.service_events WITH (security_barrier='true') AS
     service_events.key_id,
     service_events.signature
    FROM public.service_events
+  WHERE (NOT (EXISTS ( SELECT
+           FROM public.auditor_limits
+          WHERE (auditor_limits.login = SESSION_USER))));
+
+CREATE VIEW audit_export.ticket_events WITH (security_barrier='true') AS
+ SELECT ticket_events.ticket_id,
+    ticket_events.seq,
+    ticket_events.type,
+    ticket_events.at,
+    ticket_events.actor_kind,
+    ticket_events.actor_name,
+    ticket_events.actor_via,
+    ticket_events.actor_ref,
+    ticket_events.state,
+    ticket_events.data,
+    ticket_events.data_text,
+    ticket_events.canon,
+    ticket_events.prev_hash,
+    ticket_events.hash,
+    ticket_events.key_id,
+    ticket_events.signature
+   FROM public.ticket_events
   WHERE (NOT (EXISTS ( SELECT
            FROM public.auditor_limits
           WHERE (auditor_limits.login = SESSION_USER))));
@@ -2880,6 +2929,15 @@ COMMENT ON COLUMN public.call_order.lane IS 'The queue of the calls with the sam
 COMMENT ON COLUMN public.call_order.ready_at IS 'The call''s place in the order: when it was approved, or its scheduled time.';
 
 COMMENT ON COLUMN public.call_order.due_at IS 'The earliest time of its next attempt; null for at once.';
+
+CREATE TABLE public.callback_bodies (
+    ticket_id text NOT NULL COLLATE pg_catalog."C",
+    seq bigint NOT NULL,
+    sealed bytea NOT NULL
+)
+WITH (toast_tuple_target='8160');
+
+COMMENT ON TABLE public.callback_bodies IS 'The bytes that every attempt of a delivery sends and signs, compressed and then encrypted.';
 
 CREATE TABLE public.callback_endpoints (
     id text NOT NULL COLLATE pg_catalog."C",
@@ -3676,7 +3734,7 @@ CREATE VIEW public.stops AS
  SELECT e.ticket_id AS ticket,
     e.actor_name AS person,
     COALESCE((e.data ->> 'reason'::text), ''::text) AS reason
-   FROM public.audit_events e
+   FROM public.ticket_events e
   WHERE ((e.actor_kind = 'person'::text) AND ((e.type = 'ticket.cancel_requested'::text) OR ((e.type = 'ticket.cancelled'::text) AND (NOT (e.data ? 'superseded_by'::text)))) AND (NOT (EXISTS ( SELECT
            FROM (public.tickets t
              JOIN public.calls c ON ((c.ticket_id = t.id))),
@@ -3876,6 +3934,9 @@ ALTER TABLE public.calls
 
 ALTER TABLE ONLY public.call_order
     ADD CONSTRAINT call_order_pkey PRIMARY KEY (ticket_id);
+
+ALTER TABLE ONLY public.callback_bodies
+    ADD CONSTRAINT callback_bodies_pkey PRIMARY KEY (ticket_id, seq);
 
 ALTER TABLE ONLY public.callback_endpoints
     ADD CONSTRAINT callback_endpoints_caller_origin_key UNIQUE (caller, origin);
@@ -4338,7 +4399,7 @@ CREATE TRIGGER no_truncate BEFORE TRUNCATE ON public.tickets FOR EACH STATEMENT 
 
 CREATE CONSTRAINT TRIGGER recorded AFTER INSERT ON public.retentions DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION public.guard_retention();
 
-CREATE TRIGGER sealed BEFORE INSERT ON public.deliveries FOR EACH ROW WHEN (((new.sealed IS NULL) OR (new.payload <> '\x'::bytea))) EXECUTE FUNCTION public.guard_delivery();
+CREATE TRIGGER sealed BEFORE INSERT ON public.deliveries FOR EACH ROW WHEN ((new.payload <> '\x'::bytea)) EXECUTE FUNCTION public.guard_delivery();
 
 CREATE CONSTRAINT TRIGGER shredding AFTER DELETE ON public.ticket_keys DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION public.guard_shredding();
 
@@ -4358,6 +4419,9 @@ ALTER TABLE ONLY public.access_slots
 
 ALTER TABLE ONLY public.announced_calls
     ADD CONSTRAINT announced_calls_ticket_id_fkey FOREIGN KEY (ticket_id) REFERENCES public.tickets(id) ON DELETE CASCADE;
+
+ALTER TABLE ONLY public.callback_bodies
+    ADD CONSTRAINT callback_bodies_ticket_id_seq_fkey FOREIGN KEY (ticket_id, seq) REFERENCES public.deliveries(ticket_id, seq) ON DELETE CASCADE;
 
 ALTER TABLE ONLY public.calls
     ADD CONSTRAINT calls_ticket_id_fkey FOREIGN KEY (ticket_id) REFERENCES public.tickets(id);

@@ -79,7 +79,7 @@ func TestForgedCallbackRowIsNotSent(t *testing.T) {
 	super := superuser(t, f.url)
 	exec(t, super, `SET session_replication_role = replica`)
 	w := f.owed(t)
-	exec(t, super, `UPDATE deliveries SET payload = '{"type": "ticket.succeeded"}', sealed = NULL`)
+	exec(t, super, `UPDATE deliveries SET payload = '{"type": "ticket.succeeded"}', sealed = NULL; DELETE FROM callback_bodies`)
 	c := f.claimDelivery(t, w, "w1", terms(1, health.Rate{}))
 	require.Equal(t, callbacks.Unreadable, c.Admission)
 	require.Empty(t, c.Payload)

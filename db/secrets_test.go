@@ -47,7 +47,7 @@ func blobs(t *testing.T, f fixture) (id string, out []blob) {
 		{"slack_renderings", "sealed", of, func() error { _, err := f.store.Rendering(t.Context(), id, hash); return err }},
 	}
 	for _, d := range list {
-		out = append(out, blob{"deliveries", "sealed", of + fmt.Sprintf(" AND seq = %d", d.Seq), func() error {
+		out = append(out, blob{"callback_bodies", "sealed", of + fmt.Sprintf(" AND seq = %d", d.Seq), func() error {
 			_, err := f.store.DeliveryByID(t.Context(), d.MessageID)
 			return err
 		}})

@@ -144,7 +144,7 @@ func TestTicketIsRebuiltFromItsEvents(t *testing.T) {
 	})
 	dbtest.RequireTrail(t, f.store, id,
 		approvals.EventCreated, approvals.EventDecided, approvals.EventStageCompleted, approvals.EventRefused, approvals.EventDecided,
-		approvals.EventApproved, approvals.EventClaimed, approvals.EventExecuting, approvals.EventSucceeded,
+		approvals.EventApproved, approvals.EventExecuting, approvals.EventSucceeded,
 		approvals.EventCallbackFailed, approvals.EventCallbackDelivered)
 	stored, err := f.store.Result(t.Context(), tickets.Ref{ID: id})
 	require.NoError(t, err)

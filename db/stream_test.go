@@ -28,6 +28,9 @@ type gate struct {
 func newGate() *gate { return &gate{reached: make(chan struct{}, 1), open: make(chan struct{})} }
 
 func (g *gate) Enqueue(ctx context.Context, tx pgx.Tx, effects []approvals.Effect) error {
+	if err := tx.(*tickets.Tx).Flush(ctx); err != nil {
+		return err
+	}
 	g.reached <- struct{}{}
 	select {
 	case <-g.open:

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/audit"
+	"countersign/db/dbtest"
 	"countersign/db/reports"
 )
 
@@ -21,10 +22,21 @@ var crimesInSQL = []struct {
 	sql  []string
 	want []audit.Class
 }{
-	{"a byte is edited", []string{`UPDATE audit_events SET canon = set_byte(canon, 200, get_byte(canon, 200) # 1) WHERE ticket_id = $1 AND seq = 2`}, []audit.Class{audit.ClassCanon, audit.ClassHash}},
+	{"a byte is edited", []string{dbtest.OldEventRows, `UPDATE audit_events SET canon = set_byte(canon, 200, get_byte(canon, 200) # 1) WHERE ticket_id = $1 AND seq = 2`}, []audit.Class{audit.ClassCanon, audit.ClassHash}},
 	{"only a column is edited", []string{`UPDATE audit_events SET data = '{"reason": "forged"}' WHERE ticket_id = $1 AND seq = 2`}, []audit.Class{audit.ClassColumns}},
-	{"a column holds what is no time", []string{`UPDATE audit_events SET at = 'infinity' WHERE ticket_id = $1 AND seq = 2`}, []audit.Class{audit.ClassColumns}},
+	{"a column holds what is no time", []string{`UPDATE audit_events SET at = 'infinity' WHERE ticket_id = $1 AND seq = 2`}, []audit.Class{audit.ClassHash}},
+	{"the signed data is edited", []string{`UPDATE audit_events SET signed_data = '{"reason":"forged"}' WHERE ticket_id = $1 AND seq = 2`}, []audit.Class{audit.ClassHash}},
+	{"the signed data is removed", []string{`UPDATE audit_events SET signed_data = NULL WHERE ticket_id = $1 AND seq = 2`}, []audit.Class{audit.ClassCanon, audit.ClassHash}},
+	{"the signed data is edited behind its bytes", []string{
+		dbtest.OldEventRows, `UPDATE audit_events SET data = NULL, signed_data = '{"reason":"forged"}' WHERE ticket_id = $1 AND seq = 2`,
+	}, []audit.Class{audit.ClassColumns}},
+	{"a column, the hash and the log are edited together", []string{
+		`UPDATE audit_events SET actor_via = 'SLACK' WHERE ticket_id = $1 AND actor_via = 'slack'`,
+		`UPDATE audit_events e SET hash = sha256('\x00'::bytea || v.canon) FROM ticket_events v WHERE e.ticket_id = $1 AND (v.ticket_id, v.seq) = (e.ticket_id, e.seq)`,
+		`UPDATE audit_leaves l SET hash = e.hash FROM audit_events e WHERE e.ticket_id = l.stream AND e.seq = l.seq AND l.stream = $1`,
+	}, []audit.Class{audit.ClassSignature}},
 	{"bytes, hash and log are edited together", []string{
+		dbtest.OldEventRows,
 		`UPDATE audit_events SET canon = overlay(canon placing 'SLACK'::bytea from position('slack'::bytea in canon)) WHERE ticket_id = $1 AND position('slack'::bytea in canon) > 0`,
 		`UPDATE audit_events SET hash = sha256('\x00'::bytea || canon) WHERE ticket_id = $1`,
 		`UPDATE audit_leaves l SET hash = e.hash FROM audit_events e WHERE e.ticket_id = l.stream AND e.seq = l.seq AND l.stream = $1`,
@@ -38,19 +50,20 @@ var crimesInSQL = []struct {
 	{"a forged event is inserted", []string{
 		`INSERT INTO audit_events SELECT (jsonb_populate_record(e, jsonb_build_object('seq', t.version + 1))).* FROM audit_events e JOIN tickets t ON t.id = e.ticket_id WHERE e.ticket_id = $1 AND e.seq = 2`,
 		`UPDATE tickets SET version = version + 1 WHERE id = $1`,
-	}, []audit.Class{audit.ClassSequence}},
+	}, []audit.Class{audit.ClassHash}},
 	{"two events are swapped", []string{
 		`UPDATE audit_events SET seq = 1000 WHERE ticket_id = $1 AND seq = 2`,
 		`UPDATE audit_events SET seq = 2 WHERE ticket_id = $1 AND seq = 3`,
 		`UPDATE audit_events SET seq = 3 WHERE ticket_id = $1 AND seq = 1000`,
-	}, []audit.Class{audit.ClassSequence}},
+	}, []audit.Class{audit.ClassHash}},
 	{"two entries of the log are swapped", []string{
 		`UPDATE audit_leaves SET leaf_index = leaf_index + 1000000 WHERE stream = $1 AND seq IN (2, 3)`,
 		`UPDATE audit_leaves l SET leaf_index = o.leaf_index - 1000000 FROM audit_leaves o WHERE l.stream = $1 AND o.stream = $1 AND l.seq IN (2, 3) AND o.seq = 5 - l.seq`,
 	}, []audit.Class{audit.ClassTree, audit.ClassLeaf}},
 	{"an event is moved to another ticket", []string{`UPDATE audit_events SET ticket_id = $2, seq = 1000 WHERE ticket_id = $1 AND seq = 2`}, []audit.Class{audit.ClassMissing}},
-	{"a timestamp is changed", []string{`UPDATE audit_events SET at = at - interval '1 day' WHERE ticket_id = $1 AND seq = 2`}, []audit.Class{audit.ClassColumns}},
-	{"an actor is changed", []string{`UPDATE audit_events SET actor_name = 'eve' WHERE ticket_id = $1 AND seq = 2`}, []audit.Class{audit.ClassColumns}},
+	{"a timestamp is changed", []string{`UPDATE audit_events SET at = at - interval '1 day' WHERE ticket_id = $1 AND seq = 2`}, []audit.Class{audit.ClassHash}},
+	{"an actor is changed", []string{`UPDATE audit_events SET actor_name = 'eve' WHERE ticket_id = $1 AND seq = 2`}, []audit.Class{audit.ClassHash}},
+	{"an actor of an old row is changed", []string{dbtest.OldEventRows, `UPDATE audit_events SET actor_name = 'eve' WHERE ticket_id = $1 AND seq = 2`}, []audit.Class{audit.ClassColumns}},
 	{"the policy is changed afterwards", []string{`UPDATE calls SET plan = jsonb_set(plan, '{action}', '"allow"') WHERE ticket_id = $1`}, []audit.Class{audit.ClassTicket}},
 	{"the state of a ticket is changed", []string{`UPDATE tickets SET state = 'failed' WHERE id = $1`}, []audit.Class{audit.ClassTicket}},
 	{"what a call carries is replaced", []string{`UPDATE calls c SET sealed = o.sealed FROM calls o WHERE c.ticket_id = $1 AND o.ticket_id = $2`}, []audit.Class{audit.ClassContents}},

@@ -319,6 +319,7 @@ func unsigned(t *testing.T, f fixture) {
 	back(`ALTER TABLE calls ADD CONSTRAINT call_is_sealed CHECK (sealed IS NOT NULL AND headers = '[]' AND body = '') NOT VALID`)
 	back(`DELETE FROM ticket_keys`)
 	back(ofEachMonth(`ALTER TABLE %s DROP CONSTRAINT event_is_signed`))
+	back(dbtest.OldEventRows)
 	back(`UPDATE audit_events SET key_id = NULL, signature = NULL`)
 	back(ofEachMonth(`ALTER TABLE %s ADD CONSTRAINT event_is_signed CHECK (key_id IS NOT NULL AND signature IS NOT NULL AND octet_length(signature) = 64) NOT VALID`))
 	back(`ALTER TABLE service_events DROP CONSTRAINT service_event_is_signed`)
@@ -332,7 +333,7 @@ func unsigned(t *testing.T, f fixture) {
 func unsealed(t *testing.T, f fixture) {
 	t.Helper()
 	back := past(t, f)
-	back(`UPDATE deliveries SET payload = '{}', sealed = NULL`)
+	back(`UPDATE deliveries SET payload = '{}', sealed = NULL; DELETE FROM callback_bodies`)
 	back(`UPDATE results SET sealed = NULL`)
 	unsigned(t, f)
 }

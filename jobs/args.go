@@ -173,8 +173,3 @@ func (ReencryptArgs) InsertOpts() river.InsertOpts {
 func opts(queue string, attempts int) river.InsertOpts {
 	return river.InsertOpts{Queue: queue, MaxAttempts: attempts}
 }
-
-func scheduledAt(opts river.InsertOpts, t time.Time) *river.InsertOpts {
-	opts.ScheduledAt = t // zero means now
-	return &opts
-}

@@ -244,26 +244,26 @@ func TestCrashWhileExecuting(t *testing.T) {
 		events     []approvals.EventType // after approved
 	}{
 		{"execute.claimed", false, approvals.Succeeded, 1, []approvals.EventType{
-			approvals.EventClaimed, approvals.EventClaimReleased, approvals.EventClaimed, approvals.EventExecuting, approvals.EventSucceeded,
+			approvals.EventClaimed, approvals.EventClaimReleased, approvals.EventExecuting, approvals.EventSucceeded,
 		}},
 		{"execute.credentials", false, approvals.Succeeded, 1, []approvals.EventType{
-			approvals.EventClaimed, approvals.EventClaimReleased, approvals.EventClaimed, approvals.EventExecuting, approvals.EventSucceeded,
+			approvals.EventClaimed, approvals.EventClaimReleased, approvals.EventExecuting, approvals.EventSucceeded,
 		}},
 		{"execute.begun", false, approvals.OutcomeUnknown, 0, []approvals.EventType{
-			approvals.EventClaimed, approvals.EventExecuting, approvals.EventOutcomeUnknown,
+			approvals.EventExecuting, approvals.EventOutcomeUnknown,
 		}},
 		{"execute.answered", false, approvals.OutcomeUnknown, 1, []approvals.EventType{
-			approvals.EventClaimed, approvals.EventExecuting, approvals.EventOutcomeUnknown,
+			approvals.EventExecuting, approvals.EventOutcomeUnknown,
 		}},
 		{"execute.recorded", false, approvals.Succeeded, 1, []approvals.EventType{
-			approvals.EventClaimed, approvals.EventExecuting, approvals.EventSucceeded,
+			approvals.EventExecuting, approvals.EventSucceeded,
 		}},
 		{"execute.begun", true, approvals.Succeeded, 1, []approvals.EventType{
-			approvals.EventClaimed, approvals.EventExecuting, approvals.EventClaimReleased, approvals.EventClaimed,
+			approvals.EventExecuting, approvals.EventClaimReleased,
 			approvals.EventExecuting, approvals.EventSucceeded,
 		}},
 		{"execute.answered", true, approvals.Succeeded, 2, []approvals.EventType{
-			approvals.EventClaimed, approvals.EventExecuting, approvals.EventClaimReleased, approvals.EventClaimed,
+			approvals.EventExecuting, approvals.EventClaimReleased,
 			approvals.EventExecuting, approvals.EventSucceeded,
 		}},
 	} {
@@ -304,19 +304,19 @@ func TestCrashDuringADirectCall(t *testing.T) {
 		events []approvals.EventType // after approved
 	}{
 		{"execute.claimed", approvals.Succeeded, 1, []approvals.EventType{
-			approvals.EventClaimed, approvals.EventClaimReleased, approvals.EventClaimed, approvals.EventExecuting, approvals.EventSucceeded,
+			approvals.EventClaimed, approvals.EventClaimReleased, approvals.EventExecuting, approvals.EventSucceeded,
 		}},
 		{"execute.credentials", approvals.Succeeded, 1, []approvals.EventType{
-			approvals.EventClaimed, approvals.EventClaimReleased, approvals.EventClaimed, approvals.EventExecuting, approvals.EventSucceeded,
+			approvals.EventClaimed, approvals.EventClaimReleased, approvals.EventExecuting, approvals.EventSucceeded,
 		}},
 		{"execute.begun", approvals.OutcomeUnknown, 0, []approvals.EventType{
-			approvals.EventClaimed, approvals.EventExecuting, approvals.EventOutcomeUnknown,
+			approvals.EventExecuting, approvals.EventOutcomeUnknown,
 		}},
 		{"execute.answered", approvals.OutcomeUnknown, 1, []approvals.EventType{
-			approvals.EventClaimed, approvals.EventExecuting, approvals.EventOutcomeUnknown,
+			approvals.EventExecuting, approvals.EventOutcomeUnknown,
 		}},
 		{"execute.recorded", approvals.Succeeded, 1, []approvals.EventType{
-			approvals.EventClaimed, approvals.EventExecuting, approvals.EventSucceeded,
+			approvals.EventExecuting, approvals.EventSucceeded,
 		}},
 	} {
 		t.Run(test.point, func(t *testing.T) {
@@ -522,5 +522,5 @@ func TestCrashBeforeAScheduledCallLosesNothing(t *testing.T) {
 	require.Equal(t, 1, w.Upstream.CallsOf(x.ID))
 	require.False(t, x.ExecutionStartedAt.Before(x.NotBefore))
 	w.RequireEvents(x.ID, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventReleased,
-		approvals.EventClaimed, approvals.EventExecuting, approvals.EventSucceeded, approvals.EventCallbackDelivered)
+		approvals.EventExecuting, approvals.EventSucceeded, approvals.EventCallbackDelivered)
 }

@@ -79,7 +79,7 @@ func TestE2EUnreadableCallbackDoesNotBlockOthers(t *testing.T) {
 	conn, err := pgx.Connect(t.Context(), w.URL)
 	require.NoError(t, err)
 	defer conn.Close(t.Context()) //nolint:errcheck // going away
-	_, err = conn.Exec(t.Context(), `SET session_replication_role = replica; UPDATE deliveries SET sealed = '\x00' WHERE ticket_id = '`+broken+`'`)
+	_, err = conn.Exec(t.Context(), `SET session_replication_role = replica; UPDATE callback_bodies SET sealed = '\x00' WHERE ticket_id = '`+broken+`'`)
 	require.NoError(t, err)
 	w.jobless()
 	w.Run(jobstest.Sweeping)

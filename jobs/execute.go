@@ -3,6 +3,7 @@ package jobs
 import (
 	"context"
 	"errors"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/riverqueue/river"
@@ -47,7 +48,7 @@ func (r *Runner) execute(ctx context.Context, args ExecuteArgs) error {
 func (r *Runner) enqueueExecute(ctx context.Context, jobs ...execute.Job) error {
 	params := make([]river.InsertManyParams, 0, len(jobs))
 	for _, job := range jobs {
-		params = append(params, river.InsertManyParams{Args: ExecuteArgs(job)})
+		params = append(params, jobAt(ExecuteArgs(job), time.Time{}))
 	}
 	return pgx.BeginFunc(ctx, r.cfg.Pool, func(tx pgx.Tx) error { return r.cfg.Outbox.insert(ctx, tx, params) })
 }

@@ -71,7 +71,7 @@ func TestE2EApprovedCallWaitsForItsUpstreamAndIsMadeOnce(t *testing.T) {
 			back()
 			w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 			require.Equal(t, 1, w.Upstream.CallsOf(id))
-			w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
+			w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved,
 				approvals.EventExecuting, approvals.EventSucceeded, approvals.EventCallbackDelivered)
 		})
 	}
@@ -149,6 +149,6 @@ func TestE2ECallToAnUnreachableUpstreamFailsAtItsDeadline(t *testing.T) {
 	require.Contains(t, x.Problem.Detail, "before the execution deadline")
 	require.Nil(t, x.Result)
 	require.Equal(t, "upstream_unreachable", w.callbacks(id)[0].Data.Error.Code)
-	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
+	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved,
 		approvals.EventExecuting, approvals.EventFailed, approvals.EventCallbackDelivered)
 }

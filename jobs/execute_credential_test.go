@@ -31,7 +31,7 @@ func TestE2EApprovedCallOutlastsAFailingCredential(t *testing.T) {
 	w.AwaitState(id, approvals.Succeeded)
 	require.Equal(t, []string{"recovered"}, w.Upstream.Authorizations())
 	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
-		approvals.EventClaimReleased, approvals.EventClaimed, approvals.EventExecuting, approvals.EventSucceeded)
+		approvals.EventClaimReleased, approvals.EventExecuting, approvals.EventSucceeded)
 	require.Contains(t, last(t, w.RequireWhole(id), approvals.EventClaimReleased).Data.Reason, "credential")
 }
 

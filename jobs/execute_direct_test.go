@@ -115,7 +115,7 @@ func TestDirectCallStreamsAndRecordsTheResponse(t *testing.T) {
 	require.Zero(t, w.Number(`SELECT count(*) FROM river_job WHERE kind = 'execute'`), "no job was needed")
 	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 	require.Equal(t, 1, w.Upstream.CallsOf(id))
-	w.RequireEvents(id, approvals.EventCreated, approvals.EventApproved, approvals.EventClaimed, approvals.EventExecuting,
+	w.RequireEvents(id, approvals.EventCreated, approvals.EventApproved, approvals.EventExecuting,
 		approvals.EventSucceeded, approvals.EventCallbackDelivered)
 }
 

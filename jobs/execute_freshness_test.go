@@ -137,7 +137,7 @@ func TestE2EApproverRemovedBeforeTheClaimIsDetected(t *testing.T) {
 			settle.Wait(c.TB, c.URL)
 			require.Empty(t, c.Upstream.Requests())
 			events := c.RequireWhole(id)
-			require.Zero(t, jobstest.Count(events, approvals.EventClaimed))
+			require.Zero(t, jobstest.Claims(events))
 			require.Equal(t, 1, jobstest.Count(events, approvals.EventReopened))
 		})
 	}
@@ -186,7 +186,7 @@ func TestE2ECallWhoseApproversCannotBeConfirmedExpires(t *testing.T) {
 	x := c.AwaitTold(id, approvals.Expired, approvals.CallbackDelivered)
 	require.Equal(t, "approval_stale", x.Problem.Code)
 	require.Empty(t, c.Upstream.Requests())
-	require.Zero(t, jobstest.Count(c.RequireWhole(id), approvals.EventClaimed))
+	require.Zero(t, jobstest.Claims(c.RequireWhole(id)))
 }
 
 func TestCallThatNeedsNoSlackDataDoesNotWaitForSlack(t *testing.T) {

@@ -58,7 +58,7 @@ func TestE2EOnRepeatStreamsALargeResponseAfterARestart(t *testing.T) {
 	require.ErrorIs(t, second.Direct(t.Context(), id, newSink()), execute.ErrNotDirect)
 	require.Equal(t, 1, w.Upstream.CallsOf(id))
 	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved,
-		approvals.EventClaimed, approvals.EventExecuting, approvals.EventSucceeded)
+		approvals.EventExecuting, approvals.EventSucceeded)
 }
 
 func TestE2EOnRepeatExpiresWithNothingSent(t *testing.T) {

@@ -33,7 +33,7 @@ func TestFiftyJobsForOneTicketMakeOneCall(t *testing.T) {
 	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 	w.awaitNoExecuteJobs()
 	require.Equal(t, 1, w.Upstream.CallsOf(id))
-	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
+	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved,
 		approvals.EventExecuting, approvals.EventSucceeded, approvals.EventCallbackDelivered)
 }
 
@@ -78,7 +78,7 @@ func TestE2ESilentUpstreamLeavesTheOutcomeUnknown(t *testing.T) {
 	w.Enqueue(approvals.Execute{TicketID: id})
 	settle.Wait(w.TB, w.URL)
 	require.Equal(t, 1, w.Upstream.CallsOf(id), "a call in doubt is never made again")
-	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
+	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved,
 		approvals.EventExecuting, approvals.EventOutcomeUnknown, approvals.EventCallbackDelivered)
 }
 
@@ -101,7 +101,7 @@ func TestE2EUpstreamThatRefusesConnectionsIsTriedForSecondsAndNothingIsSent(t *t
 	require.GreaterOrEqual(t, dials(), 3)
 	require.Contains(t, x.Problem.Detail, "the upstream could not be reached; nothing was sent")
 	require.Equal(t, "upstream_unreachable", w.callbacks(id)[0].Data.Error.Code)
-	w.RequireEvents(id, approvals.EventCreated, approvals.EventApproved, approvals.EventClaimed,
+	w.RequireEvents(id, approvals.EventCreated, approvals.EventApproved,
 		approvals.EventExecuting, approvals.EventFailed, approvals.EventCallbackDelivered)
 }
 
@@ -211,8 +211,8 @@ func TestE2EIdempotentCallIsRetriedWithTheSameKey(t *testing.T) {
 	require.Equal(t, id, calls[0].Ticket())
 	require.Equal(t, id, calls[1].Ticket())
 	require.Equal(t, calls[0].Body, calls[1].Body)
-	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
-		approvals.EventExecuting, approvals.EventClaimReleased, approvals.EventClaimed, approvals.EventExecuting,
+	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved,
+		approvals.EventExecuting, approvals.EventClaimReleased, approvals.EventExecuting,
 		approvals.EventSucceeded, approvals.EventCallbackDelivered)
 }
 
@@ -249,7 +249,7 @@ func TestInvalidRequestFailsWithoutARetry(t *testing.T) {
 	x := w.AwaitTold(id, approvals.Failed, approvals.CallbackDelivered)
 	require.Equal(t, "request_invalid", x.Problem.Code)
 	require.Empty(t, w.Upstream.Requests())
-	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
+	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved,
 		approvals.EventExecuting, approvals.EventFailed, approvals.EventCallbackDelivered)
 }
 

@@ -319,7 +319,7 @@ func TestE2ERetryQueuedBehindABreakerEndsAsUnknown(t *testing.T) {
 	w.SkipTo(w.Ticket(id).ExecuteBy)
 	w.AwaitState(id, approvals.OutcomeUnknown)
 	require.Equal(t, 1, w.Upstream.CallsOf(id), "the breaker let it try no more")
-	w.RequireEvents(id, approvals.EventCreated, approvals.EventApproved, approvals.EventClaimed, approvals.EventExecuting,
+	w.RequireEvents(id, approvals.EventCreated, approvals.EventApproved, approvals.EventExecuting,
 		approvals.EventClaimReleased, approvals.EventOutcomeUnknown)
 }
 

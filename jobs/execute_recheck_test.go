@@ -49,7 +49,7 @@ func TestRemovedApproverInvalidatesTheApproval(t *testing.T) {
 	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 	require.Equal(t, 1, w.Upstream.CallsOf(id))
 	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventApprovalLapsed, approvals.EventReopened,
-		approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed, approvals.EventExecuting,
+		approvals.EventDecided, approvals.EventApproved, approvals.EventExecuting,
 		approvals.EventSucceeded, approvals.EventCallbackDelivered)
 }
 
@@ -144,7 +144,7 @@ func TestE2EPolicyThatNowDeniesTheCallEndsIt(t *testing.T) {
 			require.Equal(t, "policy_tightened", x.Problem.Code)
 			require.Equal(t, "policy_tightened", w.callbacks(id)[0].Data.Error.Code)
 			require.Empty(t, w.Upstream.Requests())
-			require.Zero(t, jobstest.Count(w.RequireWhole(id), approvals.EventClaimed))
+			require.Zero(t, jobstest.Claims(w.RequireWhole(id)))
 		})
 	}
 }
@@ -250,7 +250,7 @@ func TestE2EPolicyChangeBetweenClaimAndIntentApplies(t *testing.T) {
 			x := w.Await(id, string(test.state), func(x approvals.Ticket) bool { return x.Epoch == 1 && x.State == test.state })
 			settle.Wait(w.TB, w.URL)
 			events := w.RequireWhole(id)
-			require.Equal(t, 1, jobstest.Count(events, approvals.EventClaimed))
+			require.Equal(t, 1, jobstest.Claims(events))
 			if test.state == approvals.Succeeded {
 				require.Equal(t, 1, w.Upstream.CallsOf(id))
 				return

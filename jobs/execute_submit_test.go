@@ -24,7 +24,7 @@ var allowedCall = jobstest.Call{Method: http.MethodGet, Direct: true, Quiet: tru
 func (w *world) requireSentOnce(id string) {
 	w.TB.Helper()
 	w.Await(id, "done", approvals.Ticket.Done)
-	w.RequireEvents(id, approvals.EventCreated, approvals.EventApproved, approvals.EventClaimed, approvals.EventExecuting, approvals.EventSucceeded)
+	w.RequireEvents(id, approvals.EventCreated, approvals.EventApproved, approvals.EventExecuting, approvals.EventSucceeded)
 	require.Equal(w.TB, 1, w.Upstream.CallsOf(id))
 }
 
@@ -100,7 +100,7 @@ func TestE2ESubmitDirectCommitsNoIntentThatItMayNotSend(t *testing.T) {
 			res, err := prepare(w).SubmitDirect(t.Context(), request)
 			require.NoError(t, err)
 			require.Equal(t, approvals.Approved, res.Ticket.State)
-			require.Zero(t, jobstest.Count(w.RequireWhole(res.Ticket.ID), approvals.EventClaimed))
+			require.Zero(t, jobstest.Claims(w.RequireWhole(res.Ticket.ID)))
 			require.Empty(t, w.Upstream.Requests())
 		})
 	}

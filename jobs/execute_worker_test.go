@@ -71,7 +71,7 @@ func TestE2ECallWithoutItsCredentialIsNotMade(t *testing.T) {
 	x := w.AwaitTold(id, approvals.Failed, approvals.CallbackDelivered)
 	require.Equal(t, "credential_unavailable", x.Problem.Code)
 	require.Empty(t, w.Upstream.Requests())
-	w.RequireEvents(id, approvals.EventCreated, approvals.EventApproved, approvals.EventClaimed, approvals.EventExecuting,
+	w.RequireEvents(id, approvals.EventCreated, approvals.EventApproved, approvals.EventExecuting,
 		approvals.EventFailed, approvals.EventCallbackDelivered)
 }
 
@@ -205,7 +205,7 @@ func TestUpstreamIsReachedThroughItsProxy(t *testing.T) {
 	require.Empty(t, w.Upstream.Requests()[0].Header.Get("Proxy-Authorization"), "only the proxy is told")
 }
 
-// Both events are in the trail, from one commit.
+// One commit writes one event, the intent.
 func TestReadyCallCommitsClaimAndIntentTogether(t *testing.T) {
 	t.Parallel()
 	for name, test := range map[string]struct {
@@ -219,7 +219,7 @@ func TestReadyCallCommitsClaimAndIntentTogether(t *testing.T) {
 			w.Run()
 			w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 			require.Equal(t, 1, w.Upstream.CallsOf(id))
-			require.Equal(t, test.commits, w.Number(`SELECT count(DISTINCT tx) FROM audit_events WHERE ticket_id = $1 AND type IN ('ticket.claimed', 'ticket.executing')`, id))
+			require.Equal(t, test.commits, w.Number(`SELECT count(*) FROM audit_events WHERE ticket_id = $1 AND type IN ('ticket.claimed', 'ticket.executing')`, id))
 		})
 	}
 }

@@ -50,7 +50,7 @@ func TestAllowedCallIsMadeAndItsResultDelivered(t *testing.T) {
 	w.Run()
 	id := w.Submit(jobstest.Call{Method: http.MethodGet}).ID
 	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	w.RequireEvents(id, approvals.EventCreated, approvals.EventApproved, approvals.EventClaimed,
+	w.RequireEvents(id, approvals.EventCreated, approvals.EventApproved,
 		approvals.EventExecuting, approvals.EventSucceeded, approvals.EventCallbackDelivered)
 
 	calls := w.Upstream.Requests()

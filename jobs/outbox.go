@@ -1,9 +1,11 @@
 package jobs
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -13,6 +15,8 @@ import (
 	"github.com/riverqueue/river/rivertype"
 
 	"countersign/approvals"
+	"countersign/db/pg"
+	"countersign/db/riversql"
 	"countersign/db/tickets"
 	"countersign/jobs/riverx"
 )
@@ -23,36 +27,21 @@ const remoteNotifyEvery = 250 * time.Millisecond
 
 // Outbox turns effects into River jobs, in the transaction that caused them.
 type Outbox struct {
-	// Both clients only insert jobs. quietClient announces them at most every remoteNotifyEvery.
-	client, quietClient *river.Client[pgx.Tx]
-	local               riverx.LocalNotifier
-	hasWorkers          atomic.Bool // a started Runner listens to local
+	client     *river.Client[pgx.Tx] // it only inserts unique jobs
+	local      riverx.LocalNotifier
+	hasWorkers atomic.Bool // a started Runner listens to local
+	announced  sync.Map    // when each queue was last announced with a NOTIFY
 	// notifies reports whether Slack or mail is set up. New sets it; without a Runner, the Outbox assumes so.
 	notifies atomic.Pointer[func() bool]
 }
 
 // NewOutbox returns an Outbox. It needs no connection of its own.
 func NewOutbox() (*Outbox, error) {
-	client, err := newInsertClient(fetchCooldown)
-	if err != nil {
-		return nil, err
-	}
-	quietClient, err := newInsertClient(remoteNotifyEvery)
-	if err != nil {
-		return nil, err
-	}
-	return &Outbox{client: client, quietClient: quietClient}, nil
-}
-
-// newInsertClient returns a client that sends at most one NOTIFY for each queue in a period.
-func newInsertClient(period time.Duration) (*river.Client[pgx.Tx], error) {
-	client, err := river.NewClient(riverpgxv5.New(nil), &river.Config{
-		FetchCooldown: period,
-	})
+	client, err := river.NewClient(riverpgxv5.New(nil), &river.Config{FetchCooldown: fetchCooldown})
 	if err != nil {
 		return nil, fmt.Errorf("create insert-only River client: %w", err)
 	}
-	return client, nil
+	return &Outbox{client: client}, nil
 }
 
 // Enqueue inserts the jobs for effects. All notifications share one job, and so do all card updates. A timer with a due
@@ -85,22 +74,57 @@ func (o *Outbox) Enqueue(ctx context.Context, tx pgx.Tx, effects []approvals.Eff
 	return nil
 }
 
-// insert inserts jobs, and wakes the workers of their queues.
-func (o *Outbox) insert(ctx context.Context, tx pgx.Tx, params []river.InsertManyParams) (err error) {
-	var inserted []*rivertype.JobInsertResult
-	wakeOwnWorkers := func() {
-		for _, row := range inserted {
-			if row.Job.State == rivertype.JobStateAvailable {
-				o.local.Notify(row.Job.Queue)
-			}
+var insertJobs = pg.NewBulk(riversql.InsertJobs, riversql.JobFields)
+
+// insert inserts jobs, and wakes the workers of their queues. In a transaction on tickets, the jobs travel with the commit.
+func (o *Outbox) insert(ctx context.Context, tx pgx.Tx, jobs []river.InsertManyParams) error {
+	ticketTx, onTickets := tx.(*tickets.Tx)
+	wakesOwnWorkers := onTickets && o.hasWorkers.Load()
+	period := fetchCooldown
+	if wakesOwnWorkers {
+		period = remoteNotifyEvery
+	}
+	var rows pg.Columns
+	addRow := rows.Add
+	if onTickets {
+		addRow = func(values ...any) { ticketTx.AddRow(insertJobs, values...) }
+	}
+	for _, job := range jobs {
+		opts := job.InsertOpts
+		due := opts.ScheduledAt.IsZero()
+		addRow(job.Args.Kind(), pg.MustJSON(job.Args), opts.Queue, cmp.Or(opts.Priority, river.PriorityDefault), opts.MaxAttempts,
+			pg.Null(opts.ScheduledAt), due && o.mayAnnounce(opts.Queue, period))
+		if due && wakesOwnWorkers {
+			ticketTx.AfterCommit(func() { o.local.Notify(opts.Queue) })
 		}
 	}
-	client := o.client
-	if o.hasWorkers.Load() && tickets.AfterCommit(ctx, wakeOwnWorkers) {
-		client = o.quietClient
+	if onTickets {
+		return nil
 	}
-	inserted, err = client.InsertManyTx(ctx, tx, params)
-	return err
+	b := &pgx.Batch{}
+	insertJobs.Queue(b, rows)
+	return tx.SendBatch(ctx, b).Close()
+}
+
+// mayAnnounce returns true at most once in a period for each queue.
+//
+//nolint:forbidigo // an age, never stored
+func (o *Outbox) mayAnnounce(queue string, period time.Duration) bool {
+	last, announced := o.announced.LoadOrStore(queue, time.Now())
+	return !announced || (time.Since(last.(time.Time)) >= period && o.announced.CompareAndSwap(queue, last, time.Now()))
+}
+
+// jobArgs are arguments that also name their queue.
+type jobArgs interface {
+	river.JobArgs
+	river.JobArgsWithInsertOpts
+}
+
+// jobAt returns a job that is due at a time, or at once for the zero time.
+func jobAt(args jobArgs, at time.Time) river.InsertManyParams {
+	opts := args.InsertOpts()
+	opts.ScheduledAt = at
+	return river.InsertManyParams{Args: args, InsertOpts: &opts}
 }
 
 func notifyJobs(events []NotifyArgs) []river.InsertManyParams {
@@ -108,9 +132,9 @@ func notifyJobs(events []NotifyArgs) []river.InsertManyParams {
 	case 0:
 		return nil
 	case 1:
-		return []river.InsertManyParams{{Args: events[0]}}
+		return []river.InsertManyParams{jobAt(events[0], time.Time{})}
 	}
-	return []river.InsertManyParams{{Args: NotifyAllArgs{Events: events}}}
+	return []river.InsertManyParams{jobAt(NotifyAllArgs{Events: events}, time.Time{})}
 }
 
 func cardUpdateJobs(tickets []string) []river.InsertManyParams {
@@ -120,9 +144,9 @@ func cardUpdateJobs(tickets []string) []river.InsertManyParams {
 	case 0:
 		return nil
 	case 1:
-		return []river.InsertManyParams{{Args: UpdateCardArgs{TicketID: tickets[0]}}}
+		return []river.InsertManyParams{jobAt(UpdateCardArgs{TicketID: tickets[0]}, time.Time{})}
 	}
-	return []river.InsertManyParams{{Args: UpdateCardsArgs{TicketIDs: tickets}}}
+	return []river.InsertManyParams{jobAt(UpdateCardsArgs{TicketIDs: tickets}, time.Time{})}
 }
 
 // isScheduledTimer reports whether an effect is a timer with a due time.
@@ -169,34 +193,27 @@ var unfinished = []rivertype.JobState{
 func jobFor(effect approvals.Effect) river.InsertManyParams {
 	switch e := effect.(type) {
 	case approvals.Notify:
-		return river.InsertManyParams{Args: NotifyArgs{TicketID: e.TicketID, Seq: e.Seq}}
+		return jobAt(NotifyArgs{TicketID: e.TicketID, Seq: e.Seq}, time.Time{})
 	case approvals.UpdateCard:
-		return river.InsertManyParams{Args: UpdateCardArgs{TicketID: e.TicketID}}
+		return jobAt(UpdateCardArgs{TicketID: e.TicketID}, time.Time{})
 	case approvals.RemindAt:
-		args := RemindArgs{TicketID: e.TicketID, Stage: e.Stage, Number: e.Number}
-		return river.InsertManyParams{Args: args, InsertOpts: scheduledAt(args.InsertOpts(), e.At)}
+		return jobAt(RemindArgs{TicketID: e.TicketID, Stage: e.Stage, Number: e.Number}, e.At)
 	case approvals.EscalateAt:
-		args := EscalateArgs{TicketID: e.TicketID, Stage: e.Stage, Tier: e.Tier}
-		return river.InsertManyParams{Args: args, InsertOpts: scheduledAt(args.InsertOpts(), e.At)}
+		return jobAt(EscalateArgs{TicketID: e.TicketID, Stage: e.Stage, Tier: e.Tier}, e.At)
 	case approvals.ExpireAt:
-		args := ExpireArgs{TicketID: e.TicketID}
-		return river.InsertManyParams{Args: args, InsertOpts: scheduledAt(args.InsertOpts(), e.At)}
+		return jobAt(ExpireArgs{TicketID: e.TicketID}, e.At)
 	case approvals.ReleaseAt:
-		args := ReleaseArgs{TicketID: e.TicketID}
-		return river.InsertManyParams{Args: args, InsertOpts: scheduledAt(args.InsertOpts(), e.At)}
+		return jobAt(ReleaseArgs{TicketID: e.TicketID}, e.At)
 	case approvals.FetchPreview:
-		args := previewArgs{TicketID: e.TicketID}
-		return river.InsertManyParams{Args: args, InsertOpts: scheduledAt(args.InsertOpts(), e.At)}
+		return jobAt(previewArgs{TicketID: e.TicketID}, e.At)
 	case approvals.Execute:
-		args := ExecuteArgs{TicketID: e.TicketID}
-		opts := scheduledAt(args.InsertOpts(), e.At)
+		job := jobAt(ExecuteArgs{TicketID: e.TicketID}, e.At)
 		if e.Behind {
-			opts.Priority = river.PriorityDefault + 1
+			job.InsertOpts.Priority = river.PriorityDefault + 1
 		}
-		return river.InsertManyParams{Args: args, InsertOpts: opts}
+		return job
 	case approvals.Deliver:
-		args := DeliverArgs{TicketID: e.TicketID, Seq: e.Seq}
-		return river.InsertManyParams{Args: args, InsertOpts: scheduledAt(args.InsertOpts(), e.At)}
+		return jobAt(DeliverArgs{TicketID: e.TicketID, Seq: e.Seq}, e.At)
 	}
 	panic(fmt.Sprintf("jobs: an effect without a job: %T", effect)) // unreachable; a linter and a test check that
 }

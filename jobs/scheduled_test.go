@@ -33,7 +33,7 @@ func TestE2EScheduledCallIsSentAtItsTime(t *testing.T) {
 			require.False(t, done.ExecutionStartedAt.Before(x.NotBefore), "it went out early: %s before %s", done.ExecutionStartedAt, x.NotBefore)
 			events := w.RequireWhole(x.ID)
 			require.Equal(t, 1, jobstest.Count(events, approvals.EventReleased))
-			require.Equal(t, 1, jobstest.Count(events, approvals.EventClaimed))
+			require.Equal(t, 1, jobstest.Claims(events))
 			require.Equal(t, 1, w.Upstream.CallsOf(x.ID))
 		})
 	}

@@ -43,7 +43,7 @@ func TestE2EStopWaitsForARunningCall(t *testing.T) {
 	w.Run() // the callback is for the next process
 	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 	require.Equal(t, 1, w.Upstream.CallsOf(id))
-	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
+	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved,
 		approvals.EventExecuting, approvals.EventSucceeded, approvals.EventCallbackDelivered)
 }
 
@@ -69,7 +69,7 @@ func TestForcedStopRecordsUnknownAndDoesNotResend(t *testing.T) {
 	w.AwaitTold(id, approvals.OutcomeUnknown, approvals.CallbackDelivered)
 	w.awaitNoExecuteJobs()
 	require.Equal(t, 1, w.Upstream.CallsOf(id))
-	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
+	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved,
 		approvals.EventExecuting, approvals.EventOutcomeUnknown, approvals.EventCallbackDelivered)
 }
 

@@ -111,7 +111,7 @@ func TestE2EUnsentClaimOfADeadWorkerIsExecutedByAnother(t *testing.T) {
 	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
 	require.Equal(t, 1, w.Upstream.CallsOf(id))
 	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
-		approvals.EventClaimReleased, approvals.EventClaimed, approvals.EventExecuting, approvals.EventSucceeded,
+		approvals.EventClaimReleased, approvals.EventExecuting, approvals.EventSucceeded,
 		approvals.EventCallbackDelivered)
 }
 
@@ -125,7 +125,7 @@ func TestE2ESentClaimOfADeadWorkerLeavesTheOutcomeUnknown(t *testing.T) {
 	settle.Wait(w.TB, w.URL)
 	require.Zero(t, w.Upstream.CallsOf(id), "what may have been sent is never sent again")
 	require.Equal(t, "worker_lost", w.callbacks(id)[0].Data.Error.Code)
-	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
+	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved,
 		approvals.EventExecuting, approvals.EventOutcomeUnknown, approvals.EventCallbackDelivered)
 }
 
@@ -183,7 +183,7 @@ func TestE2EDatabaseStallMarksNoWorkerDead(t *testing.T) {
 	require.Equal(t, approvals.Executing, w.Ticket(id).State)
 	release()
 	w.AwaitTold(id, approvals.Succeeded, approvals.CallbackDelivered)
-	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved, approvals.EventClaimed,
+	w.RequireEvents(id, approvals.EventCreated, approvals.EventDecided, approvals.EventApproved,
 		approvals.EventExecuting, approvals.EventSucceeded, approvals.EventCallbackDelivered)
 }
 

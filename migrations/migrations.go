@@ -10,4 +10,4 @@ import "embed"
 var FS embed.FS
 
 // Latest is the version that this build of the service expects.
-const Latest = 90
+const Latest = 92

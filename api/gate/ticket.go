@@ -76,6 +76,31 @@ func hiddenTicket(c *Client, t approvals.Ticket) error {
 	return problem.NoTicket()
 }
 
+// Advance changes a ticket that the client may see, with the errors of [Gate.FindTicket]. For a person and a ticket within its
+// retention period, that check runs under the ticket's lock, which saves a read.
+func (g *Gate) Advance(ctx context.Context, c *Client, id string, decide tickets.Decide) (approvals.Ticket, error) {
+	if c.Person.Name == "" || !approvals.ValidTicketID(id) || CreatedAtOf(id).Before(g.RetentionCutoff(c)) {
+		ref, err := g.FindTicket(ctx, c, id)
+		if err != nil {
+			return approvals.Ticket{}, err
+		}
+		return g.Store.Advance(ctx, ref, decide)
+	}
+	c.Ticket = id
+	var sees bool
+	t, err := g.Store.Advance(ctx, tickets.Ref{ID: id}, func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
+		sees = g.personSees(c, t)
+		if !sees {
+			return approvals.Transition{}, hiddenTicket(c, t)
+		}
+		return decide(t, now)
+	})
+	if !sees {
+		return approvals.Ticket{}, err
+	}
+	return t, err
+}
+
 func (g *Gate) personSees(c *Client, t approvals.Ticket) bool {
 	return c.Sees(t) || slices.Contains(t.WaitingFor(c.Config.Directory().At(g.Now())), c.Person.Name) // the plan may lack a new delegate
 }

@@ -23,10 +23,13 @@ const (
 	// sealName and the version are the context of the encryption. So a copy of an earlier row does not count.
 	sealName = "account_register"
 	lockKey  = `hashtextextended('countersign/register', 0)`
-	// selectVersion selects the hash of the latest event. Its number could repeat after a restore.
-	selectVersion = `SELECT coalesce((SELECT encode(hash, 'hex') FROM service_events
+	// Pin is a condition that always holds. It keeps the register as it is until the transaction ends.
+	Pin = `pg_advisory_xact_lock_shared(` + lockKey + `) IS NOT NULL`
+	// Version is the hash of the latest event. Its number could repeat after a restore. Read it in a statement after [Pin].
+	Version = `coalesce((SELECT encode(hash, 'hex') FROM service_events
 		WHERE stream = '` + register.Stream + `' AND seq IS NOT NULL ORDER BY seq DESC LIMIT 1), '')`
-	selectSealed = selectVersion + `, (SELECT sealed FROM account_register)`
+	selectVersion = `SELECT ` + Version
+	selectSealed  = selectVersion + `, (SELECT sealed FROM account_register)`
 )
 
 // Store reads and writes the register.
@@ -64,23 +67,24 @@ func (s *Store) Refresh(ctx context.Context) error {
 	if err := s.pool.QueryRow(ctx, selectVersion).Scan(&version); err != nil {
 		return pg.Classify(fmt.Errorf("read the version of the register: %w", err))
 	}
-	return pg.Classify(s.loadIfChanged(ctx, s.pool, version))
+	return pg.Classify(s.LoadIfChanged(ctx, s.pool, version))
 }
 
-// Pin queues the statements that keep the register as it is until tx ends. Call the result after they have run, to make
-// the cache current. With needed false, or an empty cache, Pin queues nothing.
-func (s *Store) Pin(tx pgx.Tx, b *pgx.Batch, needed bool) (finish func(context.Context) error) {
+// QueuePin queues the statements that keep the register as it is until tx ends. Call the result after they have run, to make
+// the cache current. With needed false, or an empty cache, it queues nothing.
+func (s *Store) QueuePin(tx pgx.Tx, b *pgx.Batch, needed bool) (finish func(context.Context) error) {
 	if !needed || s.Cache.Load() == nil {
 		return func(context.Context) error { return nil }
 	}
 	var version string
-	b.Queue(`SELECT pg_advisory_xact_lock_shared(` + lockKey + `)`)
+	b.Queue(`SELECT ` + Pin)
 	b.Queue(selectVersion).QueryRow(func(row pgx.Row) error { return row.Scan(&version) })
-	return func(ctx context.Context) error { return s.loadIfChanged(ctx, tx, version) }
+	return func(ctx context.Context) error { return s.LoadIfChanged(ctx, tx, version) }
 }
 
-func (s *Store) loadIfChanged(ctx context.Context, from rowQuerier, version string) error {
-	if cached := s.Cache.Load(); cached.Version == version && !cached.Unreadable {
+// LoadIfChanged makes a filled cache current, given the value of [Version].
+func (s *Store) LoadIfChanged(ctx context.Context, from rowQuerier, version string) error {
+	if cached := s.Cache.Load(); cached == nil || (cached.Version == version && !cached.Unreadable) {
 		return nil
 	}
 	return s.load(ctx, from)

@@ -57,7 +57,7 @@ func Acknowledge(ctx context.Context, pool *pgxpool.Pool, signer *audit.Signer, 
 	var hash, canon []byte
 	err := pool.QueryRow(ctx, `SELECT hash, canon, EXISTS (SELECT FROM audit_leaves WHERE stream = $1 AND seq = $2),
 			EXISTS (SELECT FROM audit_pending WHERE stream = $1 AND seq = $2)
-		FROM (SELECT hash, canon FROM audit_events WHERE ticket_id = $1 AND seq = $2
+		FROM (SELECT hash, canon FROM ticket_events WHERE ticket_id = $1 AND seq = $2
 			UNION ALL SELECT hash, canon FROM service_events WHERE stream = $1 AND seq = $2
 			UNION ALL SELECT hash, canon FROM access_events WHERE stream = $1 AND seq = $2) e`,
 		event.Stream, event.Seq).Scan(&hash, &canon, &logged, &pending)

@@ -10,7 +10,7 @@ import (
 // reportEvents selects the events of the ticket m that have set its report by the time of the event l. It is null until the
 // ticket has ended.
 const reportEvents = `CASE WHEN m.plan ? 'response_report' AND m.finished_at <= l.at THEN (
-	SELECT jsonb_agg(jsonb_build_object('type', x.type, 'state', x.state, 'report', x.data->'report') ORDER BY x.seq) FROM audit_events x
+	SELECT jsonb_agg(jsonb_build_object('type', x.type, 'state', x.state, 'report', x.data->'report') ORDER BY x.seq) FROM ticket_events x
 	WHERE x.ticket_id = m.id AND x.at BETWEEN m.finished_at AND l.at AND (l.state = '' OR x.seq <= l.seq)
 		AND x.type IN ('ticket.succeeded', 'ticket.failed', 'ticket.outcome_unknown', 'ticket.resolved', 'ticket.reported')) END`
 

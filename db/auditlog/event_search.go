@@ -133,7 +133,7 @@ func (f AuditFilter) withDefaults() AuditFilter {
 // to scanEvents.
 const scanSQL = `WITH looked AS MATERIALIZED (
 	SELECT * FROM (
-		(SELECT at, ticket_id AS stream, seq, type, actor_kind, actor_name, actor_via, state, data, hash FROM audit_events
+		(SELECT at, ticket_id AS stream, seq, type, actor_kind, actor_name, actor_via, state, data, hash FROM ticket_events
 			WHERE at >= $1 AND at <= $2 AND (at, ticket_id, seq) %[1]s ($3, $4, $5) AND at < $6%[3]s ORDER BY at %[2]s, ticket_id %[2]s, seq %[2]s LIMIT $7)
 		UNION ALL
 		(SELECT at, stream COLLATE "C", coalesce(seq, 0), type, actor_kind, actor_name, actor_via, '', data, hash FROM service_events

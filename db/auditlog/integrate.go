@@ -215,7 +215,7 @@ func (l *Log) readUncached(ctx context.Context, tx pgx.Tx, batch []pendingEvent)
 	rows, err := tx.Query(ctx, `SELECT u.place, coalesce(e.canon, s.canon, a.canon), coalesce(e.key_id, s.key_id, a.key_id),
 		coalesce(e.signature, s.signature, a.signature)
 		FROM unnest($1::text[], $2::bigint[]) WITH ORDINALITY AS u(stream, seq, place)
-		LEFT JOIN audit_events e ON u.stream LIKE 'tkt\_%' AND e.ticket_id = u.stream AND e.seq = u.seq
+		LEFT JOIN ticket_events e ON u.stream LIKE 'tkt\_%' AND e.ticket_id = u.stream AND e.seq = u.seq
 		LEFT JOIN service_events s ON u.stream NOT LIKE 'tkt\_%' AND s.stream = u.stream AND s.seq = u.seq
 		LEFT JOIN access_events a ON u.stream LIKE 'acc\_%' AND a.stream = u.stream AND a.seq = u.seq`, streams, seqs)
 	if err != nil {

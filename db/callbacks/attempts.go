@@ -61,9 +61,9 @@ type Recorded struct {
 func (s *Store) RecordAttempt(ctx context.Context, rec AttemptRecord, decide func(approvals.Ticket, Delivery, time.Time) (approvals.Transition, error)) (Recorded, error) {
 	var out Recorded
 	var current deliveryState
-	var waiting *bool // set if the health write was skipped
+	var healthSkipped bool
 	write := func(ctx context.Context, tx *tickets.Tx, c *tickets.Change) error {
-		out, waiting = Recorded{Endpoint: *current.endpoint}, nil
+		out, healthSkipped = Recorded{Endpoint: current.endpoint.Endpoint}, false
 		switch {
 		case c.Transition.Empty():
 			return nil
@@ -72,8 +72,8 @@ func (s *Store) RecordAttempt(ctx context.Context, rec AttemptRecord, decide fun
 			if err := s.writeHealth(ctx, tx, rec, &out, c.Transition.Events[0]); err != nil {
 				return err
 			}
-		case s.successes.skipHealthWrite(*current.endpoint, current.now):
-			waiting = queueBacklogCheck(tx, rec)
+		case out.Endpoint.healthy(current.now):
+			out.Waiting, healthSkipped = current.endpoint.backlog, true
 		default:
 			c.Block() // the health write needs the endpoint's lock
 			return nil
@@ -82,8 +82,8 @@ func (s *Store) RecordAttempt(ctx context.Context, rec AttemptRecord, decide fun
 	}
 	_, err := tickets.Commit(ctx, s.tickets, &tickets.Change{
 		Ref:       tickets.Ref{ID: rec.Delivery.TicketID},
-		Exclusive: !rec.OK || rec.Hold != 0 || rec.Disable != "",
-		Hook:      tickets.Hook{Read: func(tx *tickets.Tx) { current.queueRead(tx, rec.Delivery) }, Write: write},
+		Exclusive: !rec.OK || rec.Hold != 0 || rec.Disable != "" || s.successes.startWrite(rec.Delivery.EndpointID),
+		Hook:      tickets.Hook{Read: func(tx *tickets.Tx) { current.queueRead(tx, rec.Delivery, rec.Concurrency) }, Write: write},
 		Decide: func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			if err := rec.checkClaim(current.delivery); err != nil {
 				return approvals.Transition{}, err
@@ -93,8 +93,7 @@ func (s *Store) RecordAttempt(ctx context.Context, rec AttemptRecord, decide fun
 			return tr, err
 		},
 	})
-	if err == nil && waiting != nil {
-		out.Waiting = *waiting
+	if err == nil && healthSkipped {
 		s.successes.add(rec.Delivery.EndpointID)
 	}
 	return out, err
@@ -117,24 +116,39 @@ func (rec AttemptRecord) setRef(events []approvals.Event) {
 
 // deliveryState is a delivery and its endpoint, read under the lock of the ticket.
 type deliveryState struct {
-	endpoint *Endpoint
+	endpoint *endpointState
 	delivery Delivery
 	now      time.Time
 }
 
+// endpointState is an endpoint, and the value of hasBacklog.
+type endpointState struct {
+	Endpoint
+	backlog bool
+}
+
+// ownJobGrace is how long a due delivery is left to its own job before another job may claim it.
+const ownJobGrace = 300 * time.Millisecond
+
+// hasBacklog holds if a due delivery at the endpoint $1 may have been refused a slot: half of the $2 slots are taken, or it
+// has been due for $3. It is read before an attempt's slot is freed.
+const hasBacklog = `coalesce((SELECT d.next_attempt_at FROM deliveries d WHERE d.endpoint_id = $1 AND d.state = 'pending'
+	AND (d.claimed_until IS NULL OR d.claimed_until <= statement_timestamp()) ORDER BY d.next_attempt_at LIMIT 1)
+	<= statement_timestamp() - CASE WHEN 2 * ` + countActiveClaims + ` >= $2 THEN interval '0' ELSE $3 END, false)`
+
 // queueRead queues the queries that fill s. An exclusive transaction also locks the endpoint.
-func (s *deliveryState) queueRead(tx *tickets.Tx, d Delivery) {
-	query := `SELECT ` + endpointColumns + ` FROM callback_endpoints e WHERE e.id = $1`
+func (s *deliveryState) queueRead(tx *tickets.Tx, d Delivery, slots int) {
+	query := `SELECT ` + endpointColumns + `, ` + hasBacklog + ` FROM callback_endpoints e WHERE e.id = $1`
 	if tx.Exclusive {
 		query += ` FOR NO KEY UPDATE`
 	}
-	s.endpoint = tickets.QueueShared(tx, query, func(row pgx.Row) (Endpoint, error) {
-		e, err := scanEndpointAnd(row)
+	s.endpoint = tickets.QueueShared(tx, query, func(row pgx.Row) (e endpointState, err error) {
+		e.Endpoint, err = scanEndpointAnd(row, &e.backlog)
 		if err != nil {
 			return e, fmt.Errorf("read endpoint %s: %w", d.EndpointID, err)
 		}
 		return e, nil
-	}, d.EndpointID)
+	}, d.EndpointID, slots, ownJobGrace)
 	tx.Queue(`SELECT `+deliveryColumns+`, clock_timestamp()`+fromDeliveries+`WHERE d.ticket_id = $1 AND d.seq = $2`, d.TicketID, d.Seq).QueryRow(func(row pgx.Row) (err error) {
 		s.delivery, err = scanDeliveryAnd(row, &s.now)
 		if err != nil {
@@ -142,22 +156,6 @@ func (s *deliveryState) queueRead(tx *tickets.Tx, d Delivery) {
 		}
 		return nil
 	})
-}
-
-// ownJobGrace is how long a due delivery is left to its own job before another job may claim it.
-const ownJobGrace = 300 * time.Millisecond
-
-// queueBacklogCheck finds out whether a due delivery at the endpoint may have been refused a slot: half of the slots
-// are taken, or it has been due for ownJobGrace. It runs before this attempt's slot is freed.
-func queueBacklogCheck(tx *tickets.Tx, rec AttemptRecord) *bool {
-	return tickets.QueueShared(tx, `SELECT coalesce((SELECT d.next_attempt_at FROM deliveries d WHERE d.endpoint_id = $1 AND d.state = 'pending'
-		AND (d.claimed_until IS NULL OR d.claimed_until <= statement_timestamp()) ORDER BY d.next_attempt_at LIMIT 1)
-		<= statement_timestamp() - CASE WHEN 2 * `+countActiveClaims+` >= $2 THEN interval '0' ELSE $3 END, false)`,
-		func(row pgx.Row) (waiting bool, err error) {
-			err = row.Scan(&waiting)
-			return waiting, err
-		},
-		rec.Delivery.EndpointID, rec.Concurrency, ownJobGrace)
 }
 
 // checkClaim returns a conflict if the delivery is no longer the one that was claimed.

@@ -137,13 +137,6 @@ func (s *Store) readDelivery(ctx context.Context, w Wanted) (DeliveryClaim, erro
 	return DeliveryClaim{Delivery: d}.at(now), nil
 }
 
-// byKeys restricts a query of deliveries d to the ticket ids $1 and sequence numbers $2. It forces
-// one index lookup per key: a join that was planned on a small table would read all of it.
-func byKeys(query string) string {
-	return `SELECT one.* FROM unnest($1::text[], $2::bigint[]) AS w(ticket_id, seq),
-		LATERAL (` + query + `WHERE d.ticket_id = w.ticket_id AND d.seq = w.seq OFFSET 0) one`
-}
-
 // at returns c with its Admission, Wait and Age at now. It does not consider the endpoint.
 func (c DeliveryClaim) at(now time.Time) DeliveryClaim {
 	c.Admission, c.Wait, c.Age = checkDue(c.Delivery, now), max(0, c.NextAttemptAt.Sub(now)), now.Sub(c.CreatedAt)

@@ -58,11 +58,15 @@ type endpointQueue struct {
 	leases pg.Columns
 }
 
+// If Postgres crashes and loses a lease, the callback is sent again, which receivers must expect anyway. So the commit does not
+// wait for the disk. A synchronous standby must have the payload's event, though, and this commit is the cheapest way to wait for it.
 var leaseDeliveries = pg.NewBulk(`UPDATE deliveries d SET claimed_by = u.worker, claimed_until = u.until, trigger = 'auto'
-	FROM $rows WHERE d.ticket_id = u.ticket_id AND d.seq = u.seq`, `ticket_id text, seq bigint, worker text, until timestamptz`).Guard("deliveries")
+	FROM $rows WHERE d.ticket_id = u.ticket_id AND d.seq = u.seq
+	RETURNING CASE WHEN current_setting('synchronous_standby_names') = '' THEN set_config('synchronous_commit', 'off', true) END`,
+	`ticket_id text, seq bigint, worker text, until timestamptz`)
 
 // claimAll decides the claims of one endpoint in order, and writes the leases.
-func (s *Store) claimAll(ctx context.Context, tx pgx.Tx, requests []*claimRequest) error {
+func (s *Store) claimAll(ctx context.Context, tx *pg.LazyTx, requests []*claimRequest) error {
 	q, err := lockEndpointQueue(ctx, tx, requests)
 	if err != nil {
 		return err
@@ -93,15 +97,10 @@ func (s *Store) claimAll(ctx context.Context, tx pgx.Tx, requests []*claimReques
 		}
 	}
 	if len(q.leases) > 0 {
-		// If Postgres crashes and loses a lease, the callback is sent again, which receivers must expect anyway.
-		// A synchronous standby must have the payload's event, though, and this commit is the cheapest way to wait for it.
-		q.writes.Queue(`SELECT set_config('synchronous_commit', 'off', true) WHERE current_setting('synchronous_standby_names') = ''`)
 		leaseDeliveries.Queue(&q.writes, q.leases)
 	}
-	if q.writes.Len() == 0 {
-		return nil
-	}
-	return tx.SendBatch(ctx, &q.writes).Close()
+	tx.Last = q.writes
+	return nil
 }
 
 // lease claims a due delivery if the endpoint accepts one more. It updates q and d for the later
@@ -151,7 +150,7 @@ func (q *endpointQueue) find(w Wanted) *DeliveryClaim {
 }
 
 const claimableDeliveries = `SELECT ` + deliveryColumns + payloadColumns + `, d.endpoint_id IS NULL,
-	coalesce((SELECT traceparent FROM traces WHERE ticket_id = d.ticket_id), '')` + fromDeliveries
+	coalesce((SELECT traceparent FROM traces WHERE ticket_id = d.ticket_id), ''), ` + countActiveClaims + `, clock_timestamp()` + fromDeliveries
 
 // lockEndpointQueue locks the endpoint of a batch. Later statements of the same round trip read the
 // deliveries, so that they see the state after the wait for the lock.
@@ -167,7 +166,7 @@ func lockEndpointQueue(ctx context.Context, tx pgx.Tx, requests []*claimRequest)
 			wantsNext = true
 		}
 	}
-	collect := pg.EachRow(scanClaimable, func(d *DeliveryClaim) {
+	collect := pg.EachRow(q.scanClaimable, func(d *DeliveryClaim) {
 		if q.find(Wanted{TicketID: d.TicketID, Seq: d.Seq}) == nil {
 			q.deliveries = append(q.deliveries, d)
 		}
@@ -180,9 +179,10 @@ func lockEndpointQueue(ctx context.Context, tx pgx.Tx, requests []*claimRequest)
 			AND (d.claimed_until IS NULL OR d.claimed_until <= clock_timestamp()) ORDER BY d.next_attempt_at LIMIT $2`, id, len(requests)).Query(collect)
 	}
 	if len(named) > 0 {
-		b.Queue(byKeys(claimableDeliveries), named.Args()...).Query(collect)
+		// This forces one index lookup per key. A join that was planned on a small table would read all of it.
+		b.Queue(`SELECT one.* FROM unnest($2::text[], $3::bigint[]) AS w(ticket_id, seq),
+			LATERAL (`+claimableDeliveries+`WHERE d.ticket_id = w.ticket_id AND d.seq = w.seq OFFSET 0) one`, id, named[0], named[1]).Query(collect)
 	}
-	b.Queue(`SELECT `+countActiveClaims+`, clock_timestamp()`, id).QueryRow(func(row pgx.Row) error { return row.Scan(&q.sending, &q.now) })
 	if err := tx.SendBatch(ctx, b).Close(); err != nil {
 		return nil, fmt.Errorf("lock endpoint %s: %w", id, err)
 	}
@@ -190,9 +190,10 @@ func lockEndpointQueue(ctx context.Context, tx pgx.Tx, requests []*claimRequest)
 	return q, nil
 }
 
-func scanClaimable(row pgx.CollectableRow) (_ *DeliveryClaim, err error) {
+// scanClaimable scans a delivery, and sets what each row repeats about the endpoint.
+func (q *endpointQueue) scanClaimable(row pgx.CollectableRow) (_ *DeliveryClaim, err error) {
 	c := &DeliveryClaim{}
-	c.Delivery, err = scanDeliveryAnd(row, append(c.stored.targets(), &c.stored.noEndpoint, &c.Traceparent)...)
+	c.Delivery, err = scanDeliveryAnd(row, append(c.stored.targets(), &c.stored.noEndpoint, &c.Traceparent, &q.sending, &q.now)...)
 	return c, err
 }
 

@@ -11,7 +11,6 @@ import (
 	"countersign/approvals"
 	"countersign/db/encryption"
 	"countersign/db/pg"
-	"countersign/internal/envelope"
 )
 
 // Trigger says why an attempt is made.
@@ -81,28 +80,6 @@ func (s *Store) DeliveryByID(ctx context.Context, messageID string) (Delivery, e
 	}
 	d.Payload, err = s.payload(d, p)
 	return d, err
-}
-
-// payloadColumns select the encrypted payload and its key.
-const payloadColumns = `, d.sealed, ` + encryption.KeyOf
-
-// encryptedPayload is a payload as it is stored.
-type encryptedPayload struct {
-	sealed []byte
-	key    encryption.KeptKey
-	// noEndpoint marks a row from before deliveries had an endpoint_id. Only claims read it.
-	noEndpoint bool
-}
-
-func (p *encryptedPayload) targets() []any { return []any{&p.sealed, &p.key} }
-
-// payload decrypts the payload of a delivery. It rejects an unencrypted one: anyone who can write the table could have
-// forged it, and the worker would sign it.
-func (s *Store) payload(d Delivery, p encryptedPayload) ([]byte, error) {
-	if p.sealed == nil {
-		return nil, fmt.Errorf("delivery %s/%d is not encrypted: %w", d.TicketID, d.Seq, envelope.ErrSealed)
-	}
-	return encryption.Open(s.box, p.sealed, p.key, d.TicketID, encryption.FieldPayload, d.Seq)
 }
 
 // DeliveryFilter selects deliveries, newest first. Empty fields match everything.

@@ -14,13 +14,9 @@ func (e Endpoint) healthy(now time.Time) bool {
 	return e.Failures == 0 && e.Health.Row == 0 && e.Health.MissedBy == "" && e.Health.OpenUntil.IsZero() && !e.HeldUntil.After(now) && !e.Disabled()
 }
 
-// skipHealthWrite reports whether an endpoint is healthy and its row is recent, or about to be written.
-func (s *successCounts) skipHealthWrite(e Endpoint, now time.Time) bool {
-	return e.healthy(now) && (now.Sub(e.SucceededAt) < healthWriteEvery || !s.startWrite(e.ID, now))
-}
-
 // startWrite reports whether the caller should write the row now. It returns true once per healthWriteEvery.
-func (s *successCounts) startWrite(endpointID string, now time.Time) bool {
+func (s *successCounts) startWrite(endpointID string) bool {
+	now := time.Now() //nolint:forbidigo // an age, never stored
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if now.Sub(s.lastWrite[endpointID]) < healthWriteEvery {

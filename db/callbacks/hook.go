@@ -8,7 +8,6 @@ import (
 
 	"countersign/approvals"
 	"countersign/audit"
-	"countersign/db/encryption"
 	"countersign/db/execution"
 	"countersign/db/pg"
 	"countersign/db/tickets"
@@ -19,8 +18,9 @@ import (
 const wasDelivered = `EXISTS (SELECT FROM delivery_attempts a WHERE a.ticket_id = d.ticket_id AND a.seq = d.seq AND a.status BETWEEN 200 AND 299)`
 
 var (
-	insertDeliveries = pg.NewBulk(`INSERT INTO deliveries ($names, next_attempt_at, payload, state, attempts)
-		SELECT *, created_at, '', 'pending', 0 FROM $rows`,
+	insertDeliveries = pg.NewBulk(`WITH bodies AS (INSERT INTO callback_bodies (ticket_id, seq, sealed) SELECT ticket_id, seq, sealed FROM $rows)
+		INSERT INTO deliveries (ticket_id, seq, message_id, event_type, url, endpoint_id, created_at, next_attempt_at, payload, state, attempts)
+		SELECT ticket_id, seq, message_id, event_type, url, endpoint_id, created_at, created_at, '', 'pending', 0 FROM $rows`,
 		`ticket_id text, seq bigint, message_id text, event_type text, url text, endpoint_id text, sealed bytea, created_at timestamptz`)
 	requestAttempts = pg.NewBulk(`UPDATE deliveries d SET state = 'pending', next_attempt_at = u.at, trigger = 'manual'
 		FROM $rows WHERE d.ticket_id = u.ticket_id AND d.seq = u.seq`,
@@ -96,7 +96,7 @@ func (s *Store) queueDelivery(tx *tickets.Tx, tr approvals.Transition, e approva
 	if err != nil {
 		return fmt.Errorf("generate a message id: %w", err)
 	}
-	sealed, err := encryption.Seal(s.box, payload, t.Call.Key, t.ID, encryption.FieldPayload, e.Seq)
+	sealed, err := s.sealPayload(t, e.Seq, payload, evidence.Receipt)
 	if err != nil {
 		return err
 	}

@@ -39,7 +39,7 @@ func (s *Store) redeliver(ctx context.Context, messageID string, actor approvals
 	var current deliveryState
 	_, err = tickets.Commit(ctx, s.tickets, &tickets.Change{
 		Ref: tickets.Ref{ID: d.TicketID}, Exclusive: true,
-		Hook: tickets.Hook{Read: func(tx *tickets.Tx) { current.queueRead(tx, d) }, Write: write},
+		Hook: tickets.Hook{Read: func(tx *tickets.Tx) { current.queueRead(tx, d, 0) }, Write: write},
 		Decide: func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
 			switch {
 			case current.endpoint.Disabled():

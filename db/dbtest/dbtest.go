@@ -171,9 +171,25 @@ func RequireTrail(tb testing.TB, s *db.Store, id string, types ...approvals.Even
 	for _, e := range entries {
 		got, events = append(got, e.Event.Type), append(events, e.Event)
 	}
-	require.Equal(tb, types, got, "types of the events of %s", id)
+	require.Equal(tb, types, WithoutUsedClaims(got), "types of the events of %s", id)
 	t, err := s.Ticket(tb.Context(), tickets.Ref{ID: id})
 	require.NoError(tb, err, "read ticket %s", id)
 	replayed := approvals.Replay(events)
 	require.Equal(tb, t.Folded(), replayed, "the stored ticket %s must equal the replay of its events", id)
 }
+
+// WithoutUsedClaims leaves out each claim that its send intent follows. Whether such a claim has its own event depends on
+// whether the connection and the credential were ready.
+func WithoutUsedClaims(types []approvals.EventType) (out []approvals.EventType) {
+	for i, typ := range types {
+		used := typ == approvals.EventClaimed && i+1 < len(types) && types[i+1] == approvals.EventExecuting
+		if !used {
+			out = append(out, typ)
+		}
+	}
+	return out
+}
+
+// OldEventRows is SQL that stores all events as releases before 0.13.0 did, with data and canon. Turn the triggers off first.
+const OldEventRows = `UPDATE audit_events e SET data = whole.data, canon = whole.canon, signed_data = NULL FROM ticket_events whole
+	WHERE (whole.ticket_id, whole.seq) = (e.ticket_id, e.seq)`

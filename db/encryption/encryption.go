@@ -23,7 +23,6 @@ const (
 	FieldKey       = "key"
 	fieldCall      = "call"
 	fieldResult    = "result"
-	FieldPayload   = "payload"
 	FieldRendering = "rendering"
 )
 

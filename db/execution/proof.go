@@ -36,7 +36,7 @@ func (s *Store) provenChange(ref tickets.Ref, decide func(t approvals.Ticket, un
 	return &tickets.Change{
 		Ref: ref, Uncached: true,
 		Hook: tickets.Hook{Read: func(tx *tickets.Tx) {
-			events.queueRead(tx, ref.ID)
+			tx.Queue(allEvents, ref.ID).Query(events.read)
 			stops = tickets.QueueShared(tx, stopsSQL, s.readStops)
 		}},
 		Decide: func(t approvals.Ticket, now time.Time) (approvals.Transition, error) {
@@ -66,23 +66,22 @@ func (r ticketEvents) hasUntrustedKey(trusted audit.Keyring) bool {
 	})
 }
 
-// queueRead queues the queries that fill r.
-func (r *ticketEvents) queueRead(tx *tickets.Tx, id string) {
-	r.queue(tx, id, tx.Queue(tickets.EntriesSQL, id, 0, 1<<30))
-}
+// These select events for a ticketEvents: all of ticket $1, or those from number $2 on if that event has the hash $3.
+const (
+	selectEvents = `SELECT ` + tickets.EntryColumns + `, (SELECT coalesce(max(seq), 0) FROM audit_leaves WHERE stream = $1), ARRAY(SELECT key_id FROM audit_keys)
+		FROM ticket_events WHERE ticket_id = $1`
+	allEvents  = selectEvents + ` ORDER BY seq`
+	eventsFrom = selectEvents + ` AND seq >= coalesce((SELECT seq FROM audit_events WHERE ticket_id = $1 AND seq = $2 AND hash = $3), 0) ORDER BY seq`
+)
 
-// queue fills r from a queued query for entries, and from one for the log.
-func (r *ticketEvents) queue(tx *tickets.Tx, id string, entries *pgx.QueuedQuery) {
-	entries.Query(func(rows pgx.Rows) (err error) {
-		r.entries, err = pgx.CollectRows(rows, tickets.ScanEntry)
-		for i := range r.entries {
-			r.entries[i].Data = nil // already decoded; only a full audit checks its unknown fields
-		}
-		return err
+// read fills r from the rows of selectEvents.
+func (r *ticketEvents) read(rows pgx.Rows) (err error) {
+	r.entries, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (audit.Entry, error) {
+		entry, err := tickets.ScanEntryAnd(row, &r.loggedSeq, &r.certified)
+		entry.Data = nil // already decoded; only a full audit checks its unknown fields
+		return entry, err
 	})
-	tx.Queue(`SELECT coalesce(max(seq), 0), ARRAY(SELECT key_id FROM audit_keys) FROM audit_leaves WHERE stream = $1`, id).QueryRow(func(row pgx.Row) error {
-		return row.Scan(&r.loggedSeq, &r.certified)
-	})
+	return err
 }
 
 func (s *Store) verifyTicket(t approvals.Ticket, r ticketEvents) error {

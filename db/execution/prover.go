@@ -24,7 +24,7 @@ func Prover(s *Store) tickets.Prover {
 	return func(tx *tickets.Tx, id string) func(approvals.Ticket) error {
 		cached, isCached := proofs.Get(id)
 		var events ticketEvents
-		events.queue(tx, id, tx.Queue(tickets.EntriesFromSQL, id, cached.last.Event.Seq, cached.last.Hash[:]))
+		tx.Queue(eventsFrom, id, cached.last.Event.Seq, cached.last.Hash[:]).Query(events.read)
 		return func(t approvals.Ticket) error {
 			var earlier *provenTrail
 			unverified := events

@@ -118,10 +118,10 @@ func (s *Store) readableRange(ctx context.Context, after *Mark) (end int64, err 
 	return end, nil
 }
 
-const writtenColumns = `e.tx, e.ticket_id, e.seq, e.type, e.at, e.actor_kind, e.actor_name, e.actor_via, e.actor_ref, e.state, e.data`
+const writtenColumns = `e.tx, e.ticket_id, e.seq, e.type, e.at, e.actor_kind, e.actor_name, e.actor_via, e.actor_ref, e.state, e.data_text::json`
 
 func (s *Store) eventsBetween(ctx context.Context, caller string, after Mark, to int64, limit int) ([]Written, error) {
-	return pg.All(ctx, s.pool, "read events", scanWritten, `SELECT `+writtenColumns+` FROM audit_events e JOIN tickets t ON t.id = e.ticket_id
+	return pg.All(ctx, s.pool, "read events", scanWritten, `SELECT `+writtenColumns+` FROM ticket_events e JOIN tickets t ON t.id = e.ticket_id
 		WHERE e.tx >= $1 AND e.tx < $2 AND (e.tx, e.ticket_id, e.seq) > ($1, $3, $4) AND ($5 = '' OR t.caller = $5)
 		ORDER BY e.tx, e.ticket_id, e.seq LIMIT $6`, after.Tx, to, after.TicketID, after.Seq, caller, limit)
 }
@@ -129,7 +129,7 @@ func (s *Store) eventsBetween(ctx context.Context, caller string, after Mark, to
 // EventsOf reads up to limit events of some tickets, written by transaction tx or later. A non-empty caller restricts
 // it to that caller's tickets. The order is by ticket, then by sequence number.
 func (s *Store) EventsOf(ctx context.Context, caller string, ids []string, tx int64, limit int) ([]Written, error) {
-	return pg.All(ctx, s.pool, "read events", scanWritten, `SELECT `+writtenColumns+` FROM audit_events e JOIN tickets t ON t.id = e.ticket_id
+	return pg.All(ctx, s.pool, "read events", scanWritten, `SELECT `+writtenColumns+` FROM ticket_events e JOIN tickets t ON t.id = e.ticket_id
 		WHERE e.ticket_id = ANY($1) AND e.tx >= $2 AND ($3 = '' OR t.caller = $3)
 		AND e.tx < pg_snapshot_xmax(pg_current_snapshot())::text::bigint -- those above are restored ones
 		ORDER BY e.ticket_id, e.seq LIMIT $4`, ids, tx, caller, limit)

@@ -31,7 +31,7 @@ func TestE2EAcknowledgementCoversOnlyItsEvent(t *testing.T) {
 			w := setup(t)
 			w.sql(`INSERT INTO audit_events (ticket_id, seq, type, at, actor_kind, actor_name, actor_via, actor_ref, state, data, canon, prev_hash, hash, key_id, signature)
 				SELECT ticket_id, seq + 1, type, at, actor_kind, 'somebody', actor_via, actor_ref, state, data, canon || 'x', hash, sha256(canon || 'x'), key_id, signature
-				FROM audit_events WHERE ticket_id = $1`, w.open)
+				FROM ticket_events WHERE ticket_id = $1`, w.open)
 			w.sql(`UPDATE tickets SET version = 2, head_hash = (SELECT hash FROM audit_events WHERE ticket_id = $1 AND seq = 2) WHERE id = $1`, w.open)
 			require.Equal(t, map[invariants.Promise]int64{invariants.Forged: 2}, w.check(0).Counts, "its signature, and its place")
 			require.NoError(t, auditlog.Acknowledge(t.Context(), dbtest.PoolOf(t, w.url), dbtest.Signer(t), nil, audit.Position{Stream: w.open, Seq: 2},

@@ -55,7 +55,7 @@ func (x *checker) rows(ctx context.Context, tx pgx.Tx, after, to string) error {
 }
 
 // misplacedEvents selects the events that are neither in the log nor pending, or whose log entry has another hash.
-const misplacedEvents = `SELECT e.ticket_id, e.seq, e.hash, e.canon, l.hash IS NOT NULL FROM audit_events e
+const misplacedEvents = `SELECT e.ticket_id, e.seq, e.hash, e.canon, l.hash IS NOT NULL FROM ticket_events e
 	LEFT JOIN audit_leaves l ON l.stream = e.ticket_id AND l.seq = e.seq
 	WHERE e.ticket_id > $1 AND e.ticket_id <= $2 AND (l.hash <> e.hash OR (l.hash IS NULL
 		AND NOT EXISTS (SELECT FROM audit_pending p WHERE p.stream = e.ticket_id AND p.seq = e.seq)))`

@@ -128,6 +128,7 @@ func finishRotation(ctx context.Context, tx pgx.Tx, box *envelope.Box, settled t
 // legacyCountSQL counts the values that are encrypted directly with a keyset key other than $1.
 const legacyCountSQL = `(SELECT count(*) FROM results WHERE get_byte(sealed, 0) = 1 AND substring(sealed FOR 5) <> $1) +
 	(SELECT count(*) FROM deliveries WHERE get_byte(sealed, 0) = 1 AND substring(sealed FOR 5) <> $1) +
+	(SELECT count(*) FROM callback_bodies WHERE get_byte(sealed, 0) = 1 AND substring(sealed FOR 5) <> $1) +
 	(SELECT count(*) FROM delivery_attempts WHERE get_byte(snippet, 0) = 1 AND substring(snippet FOR 5) <> $1)`
 
 // StillUnder counts what is encrypted with a key other than the primary. keys counts ticket keys and the key of unique

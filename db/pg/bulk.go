@@ -37,8 +37,9 @@ func (c *Columns) Args(more ...any) []any {
 type Bulk struct {
 	// many takes an array for each column. one takes the values of a single row, which saves unnesting the arrays.
 	many, one string
-	// guarded names the table of an UPDATE that must affect one row for each input row.
-	guarded string
+	// guarded means that the statement takes the number of rows as its last argument.
+	guarded bool
+	columns int
 }
 
 // NewBulk builds a statement. fields lists the input columns as "name type, ...". In sql, $rows
@@ -54,13 +55,14 @@ func NewBulk(sql, fields string) *Bulk {
 	from := func(rows string) string {
 		return strings.NewReplacer("$names", list, "$rows", rows+" AS u("+list+")").Replace(sql)
 	}
-	return &Bulk{many: from("unnest(" + strings.Join(arrays, ", ") + ")"), one: from("(VALUES (" + strings.Join(values, ", ") + "))")}
+	return &Bulk{many: from("unnest(" + strings.Join(arrays, ", ") + ")"), one: from("(VALUES (" + strings.Join(values, ", ") + "))"), columns: len(names)}
 }
 
-// Guard makes the statement fail with a [ConflictError] unless it updates every input row.
+// Guard makes an UPDATE fail unless it changes one row for each input row. The rows are locked, so a failure points to a
+// bug or to a write outside the store. Postgres checks the count, because COMMIT may follow in the same round trip.
 func (s *Bulk) Guard(table string) *Bulk {
-	s.guarded = table
-	return s
+	check := fmt.Sprintf(` RETURNING 1) SELECT write_conflict('%s', count(*), $%[2]d) FROM changed HAVING count(*) <> $%[2]d`, table, s.columns+1)
+	return &Bulk{many: `WITH changed AS (` + s.many + check, one: `WITH changed AS (` + s.one + check, guarded: true}
 }
 
 // Queue adds the statement to b. rows must not be empty.
@@ -72,10 +74,10 @@ func (s *Bulk) Queue(b *pgx.Batch, rows Columns) {
 			args[i] = column[0]
 		}
 	}
-	q := b.Queue(sql, args...)
-	if s.guarded != "" {
-		q.Exec(Affects(s.guarded, len(rows[0])))
+	if s.guarded {
+		args = append(args, len(rows[0]))
 	}
+	b.Queue(sql, args...)
 }
 
 // IntArray renders numbers as a Postgres array literal, because unnest flattens nested arrays.

@@ -20,22 +20,11 @@ import (
 // write may or may not have happened. It is safe to repeat with the same idempotency key or version.
 var ErrUnavailable = errors.New("the database is unavailable")
 
-// ConflictError means that a guarded write did not affect the expected number of rows. For tickets
-// this is a version conflict. The row was locked, so it points to a bug or to a write outside the store.
-type ConflictError struct {
-	table     string
-	want, got int64
-}
-
-func (e *ConflictError) Error() string {
-	return fmt.Sprintf("write conflict in %s: %d of %d rows had the expected state", e.table, e.got, e.want)
-}
-
 // Affects returns a check that a statement affected n rows of a table.
 func Affects(table string, n int) func(pgconn.CommandTag) error {
 	return func(tag pgconn.CommandTag) error {
 		if tag.RowsAffected() != int64(n) {
-			return &ConflictError{table: table, want: int64(n), got: tag.RowsAffected()}
+			return fmt.Errorf("write conflict in %s: %d of %d rows had the expected state", table, tag.RowsAffected(), n)
 		}
 		return nil
 	}

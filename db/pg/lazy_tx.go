@@ -1,9 +1,11 @@
 package pg
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -12,12 +14,16 @@ import (
 	"countersign/db/durable"
 )
 
-// LazyTx is a transaction that begins with its first statement. If that is a batch, BEGIN shares its round trip.
+// LazyTx is a transaction whose BEGIN and COMMIT share the round trips of its first and last batch.
 // The first call must be SendBatch, Exec, Query or QueryRow.
 type LazyTx struct {
 	pgx.Tx // nil until the first statement
 
+	// Last has the statements that run last, together with COMMIT.
+	Last pgx.Batch
+
 	pool *pgxpool.Pool
+	conn *pgxpool.Conn
 }
 
 // InLazyTx is [pgx.BeginFunc] for a [LazyTx]: it commits if f returns nil, and otherwise rolls back.
@@ -27,22 +33,60 @@ type LazyTx struct {
 func InLazyTx(ctx context.Context, pool *pgxpool.Pool, f func(*LazyTx) error) error {
 	tx := &LazyTx{pool: pool}
 	defer func() {
-		if tx.Tx != nil {
-			_ = tx.Rollback(ctx) // does nothing after a commit; a failure closes the connection
+		if tx.conn != nil {
+			_ = tx.rollback(ctx) // a failure closes the connection
+			tx.conn.Release()
 		}
 	}()
 	err := f(tx)
 	switch {
-	case tx.Tx == nil, Unavailable(err), errors.Is(err, context.Canceled):
-		return err
 	case err == nil:
-		if err = tx.Commit(ctx); Unavailable(err) {
-			err = fmt.Errorf("%w: %w", durable.ErrCommitUnknown, err)
+		return tx.commit(ctx)
+	case tx.conn == nil, Unavailable(err), errors.Is(err, context.Canceled):
+		return err
+	}
+	return cmp.Or(tx.rollback(ctx), err)
+}
+
+// rollback does nothing if the transaction has ended.
+func (tx *LazyTx) rollback(ctx context.Context) error {
+	const idle = 'I'
+	if tx.conn.Conn().PgConn().TxStatus() == idle {
+		return nil
+	}
+	if err := tx.Rollback(ctx); !errors.Is(err, pgx.ErrTxClosed) {
+		return err
+	}
+	return nil
+}
+
+// commit sends Last and COMMIT. Postgres skips the COMMIT if a statement fails.
+func (tx *LazyTx) commit(ctx context.Context) error {
+	b := &tx.Last
+	readsResult := slices.ContainsFunc(b.QueuedQueries, func(q *pgx.QueuedQuery) bool { return q.Fn != nil })
+	if readsResult { // its reader may still fail the transaction
+		if err := tx.SendBatch(ctx, b).Close(); err != nil {
+			return err
+		}
+		b = &pgx.Batch{}
+	}
+	if tx.Tx == nil && b.Len() == 0 {
+		return nil
+	}
+	reached := false
+	b.Queue("commit").Fn = func(results pgx.BatchResults) error {
+		reached = true
+		tag, err := results.Exec()
+		if err == nil && tag.String() != "COMMIT" {
+			return pgx.ErrTxCommitRollback
 		}
 		return err
 	}
-	if failed := tx.Rollback(ctx); failed != nil && !errors.Is(failed, pgx.ErrTxClosed) {
-		return failed
+	err := tx.SendBatch(ctx, b).Close()
+	_, refused := errors.AsType[*pgconn.PgError](err)
+	skipped := tx.conn == nil || (refused && !reached)
+	if Unavailable(err) && !skipped {
+		return fmt.Errorf("%w: %w", durable.ErrCommitUnknown, err)
 	}
 	return err
 }
@@ -55,7 +99,13 @@ func (tx *LazyTx) SendBatch(ctx context.Context, b *pgx.Batch) pgx.BatchResults 
 	first := &pgx.Batch{}
 	first.BeginTx(pgx.TxOptions{})
 	first.QueuedQueries = append(first.QueuedQueries, b.QueuedQueries...)
-	results := tx.pool.SendBatch(ctx, first)
+	var results pgx.BatchResults
+	var err error
+	if tx.conn, err = tx.pool.Acquire(ctx); err == nil {
+		results = tx.conn.SendBatch(ctx, first)
+	} else {
+		results = pgx.FailedBatchResults(first, err)
+	}
 	tx.Tx = results.Tx()
 	_, _ = results.Exec() // the result of BEGIN; the next read or Close returns its error
 	return results

@@ -62,8 +62,8 @@ const (
 // other streams in the order of their names.
 const (
 	exportedEvents = `SELECT l.leaf_index, e.ticket_id, e.seq, e.type, e.at, e.actor_kind, e.actor_name, e.actor_via, e.actor_ref, e.state,
-		e.data::text, e.canon, e.prev_hash, e.hash, coalesce(e.key_id, ''), e.signature
-		FROM audit_events e LEFT JOIN audit_leaves l ON l.stream = e.ticket_id AND l.seq = e.seq
+		e.data_text, e.canon, e.prev_hash, e.hash, coalesce(e.key_id, ''), e.signature
+		FROM ticket_events e LEFT JOIN audit_leaves l ON l.stream = e.ticket_id AND l.seq = e.seq
 		WHERE e.ticket_id %s AND (e.ticket_id >= (SELECT coalesce(max(before), '') FROM retentions) -- a month's events go after its tickets
 				OR EXISTS (SELECT FROM tickets t WHERE t.id = e.ticket_id))
 		ORDER BY e.ticket_id, e.seq`
@@ -88,7 +88,7 @@ const (
 		WHERE t.id %s ORDER BY t.id`
 	exportedCheckpoints = `SELECT size, prev_size, root, note, at FROM audit_checkpoints ORDER BY size`
 	exportedUnbound     = `SELECT l.leaf_index, l.stream, l.seq FROM audit_leaves l WHERE l.leaf_index >= $1 AND l.leaf_index < $2
-		AND NOT EXISTS (SELECT FROM audit_events e WHERE e.ticket_id = l.stream AND e.seq = l.seq)
+		AND NOT EXISTS (SELECT FROM ticket_events e WHERE e.ticket_id = l.stream AND e.seq = l.seq)
 		AND NOT EXISTS (SELECT FROM service_events e WHERE e.stream = l.stream COLLATE "default" AND e.seq = l.seq)
 		AND NOT EXISTS (SELECT FROM access_events e WHERE e.stream = l.stream AND e.seq = l.seq)
 		ORDER BY l.leaf_index LIMIT $3`
@@ -158,7 +158,7 @@ func (x *export) findRange(ctx context.Context, s Selection) error {
 	}
 	var first, last *int64
 	err = x.tx.QueryRow(ctx, `SELECT min(leaf_index), max(leaf_index) FROM (
-		SELECT l.leaf_index FROM audit_events e JOIN audit_leaves l ON l.stream = e.ticket_id AND l.seq = e.seq WHERE e.at >= $1 AND e.at < $2
+		SELECT l.leaf_index FROM ticket_events e JOIN audit_leaves l ON l.stream = e.ticket_id AND l.seq = e.seq WHERE e.at >= $1 AND e.at < $2
 		UNION ALL
 		SELECT l.leaf_index FROM service_events e JOIN audit_leaves l ON l.stream = e.stream COLLATE "C" AND l.seq = e.seq WHERE e.at >= $1 AND e.at < $2
 		UNION ALL

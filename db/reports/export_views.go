@@ -70,7 +70,7 @@ var releasedRows = map[string]string{
 // doubtedLate holds if a late response has ended the unknown outcome of v.ticket, but left its effect in doubt. audit.calls
 // then has the state as its finding, where verifiers expect firstFinding.
 const doubtedLate = `v.may_have_been_made AND v.send_state = 'sent' AND v.finding = 'failed'
-	AND EXISTS (SELECT FROM audit_events e WHERE e.ticket_id = v.ticket AND e.type = 'ticket.resolved' OFFSET 0)`
+	AND EXISTS (SELECT FROM ticket_events e WHERE e.ticket_id = v.ticket AND e.type = 'ticket.resolved' OFFSET 0)`
 
 const firstFinding = `(SELECT e.data->>'outcome' FROM service_events e
 	WHERE e.stream = ('ticket/' || v.ticket) COLLATE "default" AND e.type = 'call.checked' AND e.seq IS NOT NULL ORDER BY e.seq LIMIT 1)`

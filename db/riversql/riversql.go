@@ -10,6 +10,15 @@ const JobTable = "river_job"
 // InsertTopic is the topic on which River announces new jobs.
 const InsertTopic = "river_insert"
 
+// InsertJobs is a bulk statement with the fields JobFields. It inserts jobs, and announces the queues of those with announce.
+// River's client needs a round trip for each of the two.
+const (
+	InsertJobs = `INSERT INTO river_job (kind, args, queue, priority, max_attempts, scheduled_at, state)
+		SELECT kind, args, queue, priority, max_attempts, coalesce(at, now()), CASE WHEN at IS NULL THEN 'available' ELSE 'scheduled' END::river_job_state
+		FROM $rows WHERE NOT announce OR pg_notify(current_schema() || '.` + InsertTopic + `', json_build_object('queue', queue)::text) IS NOT NULL`
+	JobFields = `kind text, args jsonb, queue text, priority smallint, max_attempts smallint, at timestamptz, announce boolean`
+)
+
 // These statements return running jobs to the queue. JobRetry ignores running jobs, and River's own rescuer waits for
 // longer than the job timeout.
 const (

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"countersign/db/dbtest"
+	"countersign/db/pg"
 	"countersign/db/riversql"
 )
 
@@ -149,4 +150,33 @@ func TestRiverPausesAQueueThatNoWorkerHasCreated(t *testing.T) {
 	require.Equal(t, []bool{false}, column[bool](t, r, `SELECT `+riversql.ExecutePaused))
 	require.NoError(t, r.QueuePause(t.Context(), queue, nil))
 	require.Equal(t, []bool{true}, column[bool](t, r, `SELECT `+riversql.ExecutePaused))
+}
+
+func TestInsertJobsIsLikeRiversInsert(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, succeed)
+	listener, err := r.pool.Acquire(t.Context())
+	require.NoError(t, err)
+	defer listener.Release()
+	_, err = listener.Exec(t.Context(), `LISTEN "public.`+riversql.InsertTopic+`"`)
+	require.NoError(t, err)
+
+	later := time.Date(2100, 1, 1, 0, 0, 0, 0, time.UTC)
+	r.insert(t, river.InsertOpts{Priority: 2, MaxAttempts: 5})
+	r.insert(t, river.InsertOpts{Priority: 2, MaxAttempts: 5, ScheduledAt: later})
+	var rows pg.Columns
+	rows.Add(queue, `{"ticket_id": "tkt_1"}`, queue, 2, 5, nil, true)
+	rows.Add(queue, `{"ticket_id": "tkt_1"}`, queue, 2, 5, later, false)
+	b := &pgx.Batch{}
+	pg.NewBulk(riversql.InsertJobs, riversql.JobFields).Queue(b, rows)
+	require.NoError(t, r.pool.SendBatch(t.Context(), b).Close())
+
+	jobs := column[map[string]any](t, r, `SELECT to_jsonb(j) - '{id,created_at,scheduled_at}'::text[]
+		|| jsonb_build_object('due', scheduled_at <= now()) FROM river_job j ORDER BY id`)
+	require.Equal(t, jobs[:2], jobs[2:])
+	rivers, err := listener.Conn().WaitForNotification(t.Context())
+	require.NoError(t, err)
+	ours, err := listener.Conn().WaitForNotification(t.Context())
+	require.NoError(t, err)
+	require.JSONEq(t, rivers.Payload, ours.Payload)
 }

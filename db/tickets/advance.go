@@ -12,6 +12,7 @@ import (
 
 	"countersign/approvals"
 	"countersign/audit"
+	"countersign/db/accounts"
 	"countersign/db/auditlog"
 	"countersign/db/durable"
 	"countersign/db/encryption"
@@ -257,16 +258,18 @@ func (s *Store) lockTickets(ctx context.Context, tx *Tx, changes []*Change, with
 	if !tx.Exclusive {
 		lock += ` SKIP LOCKED`
 	}
+	if withRegister {
+		lock = `SELECT * FROM (` + lock + ` OFFSET 0) locked WHERE ` + accounts.Pin
+	}
 	read := s.newCachedRead(ids, cacheable)
 	read.queue(&tx.queued, lock, ids, callers)
-	readRegister := s.accounts.Pin(tx, &tx.queued, withRegister)
 	var now time.Time
-	var firstKept string
+	var firstKept, registerVersion string
 	var restoredAt *time.Time
 	var uncompared bool
 	tx.Queue(`SELECT clock_timestamp(), coalesce(max(before), ''), (SELECT held_since FROM audit_status WHERE part = 'signer'),
-		` + auditlog.NotCompared + ` OR ` + auditlog.CallsBlocked + ` FROM retentions`).QueryRow(func(row pgx.Row) error {
-		return row.Scan(&now, &firstKept, &restoredAt, &uncompared)
+		`+auditlog.NotCompared+` OR `+auditlog.CallsBlocked+`, CASE WHEN $1 THEN `+accounts.Version+` ELSE '' END FROM retentions`, withRegister).QueryRow(func(row pgx.Row) error {
+		return row.Scan(&now, &firstKept, &restoredAt, &uncompared, &registerVersion)
 	})
 	for _, c := range changes {
 		if c.Hook.Read != nil {
@@ -276,8 +279,10 @@ func (s *Store) lockTickets(ctx context.Context, tx *Tx, changes []*Change, with
 	if err := tx.Flush(ctx); err != nil {
 		return nil, lockTimes{}, fmt.Errorf("lock tickets: %w", err)
 	}
-	if err := readRegister(ctx); err != nil {
-		return nil, lockTimes{}, err
+	if withRegister {
+		if err := s.accounts.LoadIfChanged(ctx, tx, registerVersion); err != nil {
+			return nil, lockTimes{}, err
+		}
 	}
 	locked, err := read.finish(ctx, tx)
 	if err != nil {
@@ -310,7 +315,9 @@ func (s *Store) sign(head audit.Hash, events []approvals.Event) ([]audit.Entry, 
 // Store.hooks and the jobs.
 func (s *Store) record(ctx context.Context, tx *Tx, c *Change) error {
 	for _, entry := range c.Entries {
-		queueEvent(tx, entry)
+		if err := queueEvent(tx, entry); err != nil {
+			return err
+		}
 		if entry.Event.Data.Decision != nil {
 			queueDecision(tx, entry.Event)
 		}

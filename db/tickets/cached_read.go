@@ -46,7 +46,7 @@ func (s *Store) newCachedRead(ids, cacheable []string) *cachedRead {
 	return r
 }
 
-// queue queues the first round trip. versions must start with selectVersions.
+// queue queues the first round trip. versions must have the columns of selectVersions.
 func (r *cachedRead) queue(b *pgx.Batch, versions string, args ...any) {
 	b.Queue(versions, args...).Query(r.compareVersions)
 	if len(r.uncached) > 0 {

@@ -66,7 +66,7 @@ func GrantChooser(s *Store, prove Prover) PlanChooser {
 
 // freeNumbersSQL selects the numbers of the run $1 that only withdrawn calls have. It reads nothing unless $2 more calls
 // would exceed the run's limit.
-const freeNumbersSQL = `SELECT ARRAY(SELECT (e.data->'grant_use'->>'number')::int FROM audit_events e
+const freeNumbersSQL = `SELECT ARRAY(SELECT (e.data->'grant_use'->>'number')::int FROM ticket_events e
 	WHERE (SELECT grant_state ? 'run' AND coalesce((grant_state->>'used')::int, 0) + $2 > (grant_state->'terms'->>'calls')::int FROM tickets WHERE id = $1)
 		AND e.ticket_id = $1 AND e.type = 'ticket.grant_used' GROUP BY 1
 	HAVING bool_and(EXISTS (SELECT` + From + `WHERE t.id = e.data->'grant_use'->>'ticket_id' AND ` + pg.UnindexedState + ` = 'cancelled' AND c.plan ? 'keyless')))`
@@ -134,7 +134,7 @@ func (s *Store) Grants(ctx context.Context, caller string) ([]approvals.Ticket, 
 }
 
 // grantUses selects the ids of the tickets that used the grant $1.
-const grantUses = `SELECT data->'grant_use'->>'ticket_id' FROM audit_events WHERE ticket_id = $1 AND type = 'ticket.grant_used'`
+const grantUses = `SELECT data->'grant_use'->>'ticket_id' FROM ticket_events WHERE ticket_id = $1 AND type = 'ticket.grant_used'`
 
 // GrantUses returns the tickets that used a standing approval, oldest first. They have no headers and no body.
 func (s *Store) GrantUses(ctx context.Context, id string) ([]approvals.Ticket, error) {

@@ -9,7 +9,7 @@ import (
 )
 
 // Outbox turns effects into jobs inside the transaction that caused them. The store calls it once
-// per transaction. It is an interface, so that this package does not depend on River.
+// per transaction, with a [*Tx] whose writes are still queued. It is an interface, so that this package does not depend on River.
 type Outbox interface {
 	Enqueue(ctx context.Context, tx pgx.Tx, effects []approvals.Effect) error
 }

@@ -68,8 +68,8 @@ func (s *Store) Happened(ctx context.Context, wanted []approvals.Notify) ([]appr
 	for i, w := range wanted {
 		ids[i], seqs[i] = w.TicketID, w.Seq
 	}
-	rows, err := s.shared.Query(ctx, `SELECT ticket_id, seq, type, at, actor_kind, actor_name, actor_via, actor_ref, state, data
-		FROM unnest($1::text[], $2::bigint[]) AS w(ticket_id, seq) JOIN audit_events USING (ticket_id, seq)`, ids, seqs)
+	rows, err := s.shared.Query(ctx, `SELECT ticket_id, seq, type, at, actor_kind, actor_name, actor_via, actor_ref, state, data_text::json
+		FROM unnest($1::text[], $2::bigint[]) AS w(ticket_id, seq) JOIN ticket_events USING (ticket_id, seq)`, ids, seqs)
 	if err != nil {
 		return nil, pg.Classify(fmt.Errorf("read %d events: %w", len(wanted), err))
 	}
@@ -109,15 +109,12 @@ func (s *Store) Entries(ctx context.Context, ref Ref, after int64, limit int) ([
 	return out, pg.Classify(err)
 }
 
-const entryColumns = `ticket_id, seq, type, at, actor_kind, actor_name, actor_via, actor_ref, state,
-	data, canon, prev_hash, hash, coalesce(key_id, ''), signature`
+// EntryColumns are the columns of ticket_events that [ScanEntry] takes.
+const EntryColumns = `ticket_id, seq, type, at, actor_kind, actor_name, actor_via, actor_ref, state,
+	data_text, canon, prev_hash, hash, coalesce(key_id, ''), signature`
 
 // EntriesSQL selects up to $3 events of ticket $1 whose sequence number is above $2.
-const EntriesSQL = `SELECT ` + entryColumns + ` FROM audit_events WHERE ticket_id = $1 AND seq > $2 ORDER BY seq LIMIT $3`
-
-// EntriesFromSQL selects the events of ticket $1 from number $2 on, if that event has the hash $3. Otherwise it selects all.
-const EntriesFromSQL = `SELECT ` + entryColumns + ` FROM audit_events WHERE ticket_id = $1
-	AND seq >= coalesce((SELECT seq FROM audit_events WHERE ticket_id = $1 AND seq = $2 AND hash = $3), 0) ORDER BY seq`
+const EntriesSQL = `SELECT ` + EntryColumns + ` FROM ticket_events WHERE ticket_id = $1 AND seq > $2 ORDER BY seq LIMIT $3`
 
 // ReadEntries runs [EntriesSQL] on a pool or a transaction.
 func ReadEntries(ctx context.Context, q interface {
@@ -133,13 +130,18 @@ func ReadEntries(ctx context.Context, q interface {
 
 // ScanEntry scans a row of [EntriesSQL]. It accepts malformed hashes and data, so that verification can report a
 // tampered row.
-func ScanEntry(r pgx.CollectableRow) (audit.Entry, error) {
+func ScanEntry(r pgx.CollectableRow) (audit.Entry, error) { return ScanEntryAnd(r) }
+
+// ScanEntryAnd is [ScanEntry] for a row with more columns.
+func ScanEntryAnd(r pgx.Row, more ...any) (audit.Entry, error) {
 	var x audit.Entry
 	var prev, hash []byte
 	e := &x.Event
-	err := r.Scan(&e.TicketID, &e.Seq, &e.Type, &e.At, &e.Actor.Kind, &e.Actor.Name, &e.Actor.Via, &e.Actor.Ref,
-		&e.State, &x.Data, &x.Canon, &prev, &hash, &x.KeyID, &x.Signature)
-	if err != nil {
+	targets := []any{
+		&e.TicketID, &e.Seq, &e.Type, &e.At, &e.Actor.Kind, &e.Actor.Name, &e.Actor.Via, &e.Actor.Ref,
+		&e.State, (*[]byte)(&x.Data), &x.Canon, &prev, &hash, &x.KeyID, &x.Signature,
+	}
+	if err := r.Scan(append(targets, more...)...); err != nil {
 		return x, err
 	}
 	e.At = e.At.UTC()

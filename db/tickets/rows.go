@@ -1,7 +1,10 @@
 package tickets
 
 import (
+	"bytes"
+	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -117,18 +120,17 @@ func changedViewers(before, after approvals.Ticket) *string {
 	return new(pg.MustJSON(after.Viewers))
 }
 
-var (
-	insertCalls = pg.NewBulk(`INSERT INTO calls
-		(ticket_id, upstream, method, path, query, headers, body, sealed, digest, on_behalf_of, justification, metadata,
-		 callback_url, callback_events, callback_payload, callback_default, plan, not_before, supersedes)
-		SELECT ticket_id, upstream, method, path, query, '[]', '', sealed, digest, on_behalf_of, justification, metadata,
-		 callback_url, string_to_array(callback_events, ','), callback_payload, callback_default, plan, not_before, supersedes
-		FROM $rows`, `
-		ticket_id text, upstream text, method text, path text, query text, sealed bytea,
-		digest text, on_behalf_of text, justification text, metadata jsonb,
-		callback_url text, callback_events text, callback_payload text, callback_default boolean, plan jsonb, not_before timestamptz, supersedes text`)
-	insertTicketKeys = pg.NewBulk(`INSERT INTO ticket_keys ($names) SELECT * FROM $rows`, `ticket_id text, key bytea`)
-)
+var insertCalls = pg.NewBulk(`WITH keys AS (INSERT INTO ticket_keys (ticket_id, key) SELECT ticket_id, key FROM $rows)
+	INSERT INTO calls
+	(ticket_id, upstream, method, path, query, headers, body, sealed, digest, on_behalf_of, justification, metadata,
+	 callback_url, callback_events, callback_payload, callback_default, plan, not_before, supersedes)
+	SELECT ticket_id, upstream, method, path, query, '[]', '', sealed, digest, on_behalf_of, justification, metadata,
+	 callback_url, string_to_array(callback_events, ','), callback_payload, callback_default, plan, not_before, supersedes
+	FROM $rows`, `
+	ticket_id text, upstream text, method text, path text, query text, sealed bytea,
+	digest text, on_behalf_of text, justification text, metadata jsonb,
+	callback_url text, callback_events text, callback_payload text, callback_default boolean, plan jsonb, not_before timestamptz, supersedes text,
+	key bytea`)
 
 // queueCall inserts the encrypted call of a new ticket, and the key that encrypts it.
 func (s *Store) queueCall(tx *Tx, t approvals.Ticket, submitted approvals.Plan) error {
@@ -157,22 +159,30 @@ func (s *Store) queueCall(tx *Tx, t approvals.Ticket, submitted approvals.Plan) 
 	tx.AddRow(insertCalls,
 		t.ID, t.Call.Upstream, t.Call.Method, t.Call.Path, t.Folded().Call.Query, sealed,
 		t.Digest, t.OnBehalfOf, t.Justification, metadata,
-		url, strings.Join(events, ","), payload, byDefault, pg.MustJSON(submitted), pg.Null(t.NotBefore), pg.NullText(t.Supersedes))
-	tx.AddRow(insertTicketKeys, t.ID, key)
+		url, strings.Join(events, ","), payload, byDefault, pg.MustJSON(submitted), pg.Null(t.NotBefore), pg.NullText(t.Supersedes),
+		key)
 	return nil
 }
 
 var insertEvents = pg.NewBulk(`INSERT INTO audit_events ($names) SELECT * FROM $rows`, `
 	ticket_id text, seq bigint, type text, at timestamptz, state text,
 	actor_kind text, actor_name text, actor_via text, actor_ref text,
-	data jsonb, canon bytea, prev_hash bytea, hash bytea, key_id text, signature bytea`)
+	signed_data json, prev_hash bytea, hash bytea, key_id text, signature bytea`)
 
-func queueEvent(tx *Tx, entry audit.Entry) {
+// escapedNUL matches the JSON escape of U+0000, unless its backslash is itself escaped.
+var escapedNUL = regexp.MustCompile(`[^\\](\\\\)*\\u0000`)
+
+// queueEvent inserts an event. The view ticket_events rebuilds its signed bytes.
+func queueEvent(tx *Tx, entry audit.Entry) error {
 	e := entry.Event
+	if bytes.Contains(entry.Data, []byte(`\u0000`)) && escapedNUL.Match(entry.Data) { // the column accepts it, but the views could not read it
+		return fmt.Errorf("event %d of ticket %s has a NUL character", e.Seq, e.TicketID)
+	}
 	tx.AddRow(insertEvents,
 		e.TicketID, e.Seq, string(e.Type), e.At, string(e.State),
 		string(e.Actor.Kind), e.Actor.Name, e.Actor.Via, e.Actor.Ref,
-		string(entry.Data), entry.Canon, entry.Prev[:], entry.Hash[:], entry.KeyID, entry.Signature)
+		string(entry.Data), entry.Prev[:], entry.Hash[:], entry.KeyID, entry.Signature)
+	return nil
 }
 
 var insertDecisions = pg.NewBulk(`INSERT INTO decisions

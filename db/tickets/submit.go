@@ -225,7 +225,7 @@ func (s *Store) openTickets(ctx context.Context, tx *Tx, submits []*submission) 
 		return err
 	}
 	hasPeople := slices.ContainsFunc(admitted, func(sub *submission) bool { return len(sub.people()) > 0 })
-	readRegister := s.accounts.Pin(tx, &tx.queued, hasPeople)
+	readRegister := s.accounts.QueuePin(tx, &tx.queued, hasPeople)
 	fresh, err := claimKeys(ctx, tx, admitted)
 	if err != nil {
 		return err

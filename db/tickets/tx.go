@@ -16,7 +16,7 @@ import (
 )
 
 // Tx is a transaction that opens or changes tickets. The methods of pgx.Tx run at once. Queue and AddRow collect
-// statements, which Flush sends in one round trip. BEGIN goes with the first of them.
+// statements, which Flush sends in one round trip. BEGIN goes with the first of them, and COMMIT with the last.
 type Tx struct {
 	pgx.Tx
 
@@ -27,6 +27,7 @@ type Tx struct {
 	bulks    []bulkRows
 	shared   map[[2]string]any // the results of QueueShared
 	recorded []*Change
+	onCommit []func()
 }
 
 // A transaction costs as much as about ten of its submits or changes. So another starts only for as many items as are
@@ -49,17 +50,15 @@ func parallelDelay(l batch.Load) time.Duration {
 // commits. It then publishes the transitions.
 func (s *Store) inTicketTx(ctx context.Context, pool *pgxpool.Pool, exclusive bool, write func(context.Context, *Tx) error) error {
 	return pg.Retry(ctx, func() error {
-		ctx, committed := withAfterCommit(ctx)
 		tx := &Tx{Exclusive: exclusive}
 		err := pg.InLazyTx(ctx, pool, func(lazy *pg.LazyTx) error {
 			tx.Tx = lazy
 			if err := write(ctx, tx); err != nil {
 				return err
 			}
-			if err := tx.Flush(ctx); err != nil {
-				return fmt.Errorf("write tickets: %w", err)
-			}
-			return s.enqueueJobs(ctx, tx)
+			err := s.enqueueJobs(ctx, tx)
+			lazy.Last = tx.take()
+			return err
 		})
 		if err != nil {
 			return err
@@ -70,7 +69,9 @@ func (s *Store) inTicketTx(ctx context.Context, pool *pgxpool.Pool, exclusive bo
 			feed.Publish(s.feed, t)
 			s.committed(c.Transition)
 		}
-		committed()
+		for _, f := range tx.onCommit {
+			f()
+		}
 		return nil
 	})
 }
@@ -83,11 +84,14 @@ func (s *Store) enqueueJobs(ctx context.Context, tx *Tx) error {
 	for _, c := range tx.recorded {
 		effects = append(effects, c.Transition.Effects...)
 	}
-	if err := s.outbox.Enqueue(ctx, tx.Tx, effects); err != nil {
+	if err := s.outbox.Enqueue(ctx, tx, effects); err != nil {
 		return fmt.Errorf("enqueue jobs: %w", err)
 	}
 	return nil
 }
+
+// AfterCommit has f called if the transaction commits. f must not block.
+func (tx *Tx) AfterCommit(f func()) { tx.onCommit = append(tx.onCommit, f) }
 
 // Queue adds a statement to the next flush.
 func (tx *Tx) Queue(sql string, args ...any) *pgx.QueuedQuery {
@@ -124,15 +128,21 @@ func (tx *Tx) AddRow(statement *pg.Bulk, values ...any) {
 
 // Flush sends the queued statements, then the bulk statements in the order of their first rows.
 func (tx *Tx) Flush(ctx context.Context) error {
+	b := tx.take()
+	if b.Len() == 0 {
+		return nil
+	}
+	return tx.SendBatch(ctx, &b).Close()
+}
+
+// take removes and returns the statements of the next flush.
+func (tx *Tx) take() pgx.Batch {
 	b := tx.queued
 	for _, rows := range tx.bulks {
 		rows.statement.Queue(&b, rows.rows)
 	}
 	tx.queued, tx.bulks, tx.shared = pgx.Batch{}, nil, nil
-	if b.Len() == 0 {
-		return nil
-	}
-	return tx.SendBatch(ctx, &b).Close()
+	return b
 }
 
 // bulkRows is a bulk statement with the rows collected for it.

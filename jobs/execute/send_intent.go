@@ -158,7 +158,7 @@ func (x *Execution) decide(ctx context.Context, previous decision, t approvals.T
 	}
 
 	// 6. From this commit on, the call may have been sent.
-	return decision{transition: d.transition.Then(intent), claim: d.claim, intent: true, checkedAt: x.e.Now()}, nil
+	return decision{transition: d.transition.ThenSend(intent), claim: d.claim, intent: true, checkedAt: x.e.Now()}, nil
 }
 
 // awaitUndo postpones the call of an orphan until its deadline, because the edit may be undone. Otherwise it returns nil.

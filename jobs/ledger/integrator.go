@@ -15,9 +15,8 @@ import (
 const (
 	// batchSize is how many events are added to the log at once. At full load that happens several times a second.
 	batchSize = 2000
-	// busyPause follows a round that found events, and idlePause one that found none.
-	busyPause = 500 * time.Millisecond
-	idlePause = time.Second
+	// roundPause follows a round that has left no events pending. Each round with events writes the log's last tile again.
+	roundPause = time.Second
 	// errorPause follows a round that failed.
 	errorPause = 2 * time.Second
 	// roundTimeout bounds one round of the integrator or the signer.
@@ -73,10 +72,10 @@ func (i *Integrator) Run(ctx context.Context) {
 			sleep.For(ctx, errorPause)
 		case n == batchSize:
 		case n > 0:
-			sleep.For(ctx, busyPause)
+			sleep.For(ctx, roundPause)
 		default:
 			i.heartbeat(ctx)
-			sleep.For(ctx, idlePause)
+			sleep.For(ctx, roundPause)
 		}
 	}
 }

@@ -85,7 +85,7 @@ func (i *Integrator) Stopped(ctx context.Context) (*auditlog.EventError, error) 
 		var refused *auditlog.EventError
 		switch {
 		case errors.Is(err, auditlog.ErrTurnTaken):
-			sleep.For(ctx, busyPause)
+			sleep.For(ctx, roundPause/2)
 		case errors.As(err, &refused):
 			if !i.loadKeys(ctx) {
 				return refused, nil

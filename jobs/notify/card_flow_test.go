@@ -34,7 +34,7 @@ func TestE2ECardIsPostedAndFollowsTheTicketToItsEnd(t *testing.T) {
 	require.Empty(t, card.Buttons, "nothing is left to press")
 	require.NotContains(t, card.Text, "Callback", "only a callback that fails gets a line")
 	w.RequireEvents(id, approvals.EventCreated, approvals.EventNotified, approvals.EventDecided, approvals.EventApproved,
-		approvals.EventClaimed, approvals.EventExecuting, approvals.EventSucceeded, approvals.EventCallbackDelivered)
+		approvals.EventExecuting, approvals.EventSucceeded, approvals.EventCallbackDelivered)
 	require.Empty(t, space.Snapshot().Warnings)
 }
 

@@ -110,7 +110,7 @@ func TestE2EBreakGlassIsBroadcastAfterTheDecision(t *testing.T) {
 	}
 	require.Contains(t, all[0].Text, "@chen approved this call alone: 2 approvals were bypassed.")
 	w.RequireEvents(id, approvals.EventCreated, approvals.EventNotified, approvals.EventGlassBroken, approvals.EventApproved,
-		approvals.EventClaimed, approvals.EventExecuting, approvals.EventSucceeded, approvals.EventCallbackDelivered)
+		approvals.EventExecuting, approvals.EventSucceeded, approvals.EventCallbackDelivered)
 }
 
 func TestE2EBrokenGlassIsAnnouncedWhereThereIsNoCardYet(t *testing.T) {

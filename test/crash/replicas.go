@@ -80,7 +80,7 @@ func (c *campaign) share(ctx context.Context, conn *pgx.Conn) error {
 	}
 	rate := float64(t.statuses[202]) / time.Since(began).Seconds()
 	rows, err := conn.Query(ctx, `SELECT (100 * count(*) / sum(count(*)) OVER ())::int || '%' FROM audit_events
-		WHERE type = 'ticket.claimed' AND at >= $1 GROUP BY actor_name ORDER BY count(*) DESC`, began)
+		WHERE type = 'ticket.executing' AND at >= $1 GROUP BY actor_name ORDER BY count(*) DESC`, began)
 	if err != nil {
 		return err
 	}

@@ -201,8 +201,11 @@ func (w *World) RequireWhole(id string) []approvals.Event {
 func (w *World) RequireEvents(id string, types ...approvals.EventType) {
 	w.TB.Helper()
 	w.RequireWhole(id)
-	require.Equal(w.TB, types, w.Trail(id), "events of %s", id)
+	require.Equal(w.TB, types, dbtest.WithoutUsedClaims(w.Trail(id)), "events of %s", id)
 }
+
+// Claims counts how often a ticket was claimed, with or without a send intent.
+func Claims(events []approvals.Event) int { return int(approvals.Replay(events).Epoch) }
 
 // Count counts events of a type.
 func Count(events []approvals.Event, typ approvals.EventType) (n int) {

@@ -26,7 +26,7 @@ func forge(t *testing.T, database, ticket string) {
 	_, err = conn.Exec(t.Context(), `SET session_replication_role = replica;
 		INSERT INTO audit_events (ticket_id, seq, type, at, actor_kind, actor_name, actor_via, actor_ref, state, data, canon, prev_hash, hash, key_id, signature)
 		SELECT ticket_id, seq + 1, type, at, actor_kind, 'somebody', actor_via, actor_ref, state, data, canon || 'x', hash, sha256('\x00' || canon || 'x'), key_id, signature
-		FROM audit_events WHERE ticket_id = '`+ticket+`' ORDER BY seq DESC LIMIT 1;
+		FROM ticket_events WHERE ticket_id = '`+ticket+`' ORDER BY seq DESC LIMIT 1;
 		UPDATE tickets t SET version = e.seq, head_hash = e.hash FROM audit_events e WHERE t.id = e.ticket_id AND e.seq = t.version + 1`)
 	require.NoError(t, err)
 }

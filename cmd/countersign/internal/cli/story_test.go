@@ -108,7 +108,7 @@ func TestACallIsApprovedInSlackMadeOnceAndItsResultDelivered(t *testing.T) {
 	require.Empty(t, callbacks, "the callback was posted once")
 	dbtest.RequireTrail(t, dbtest.Store(t, dbtest.PoolOf(t, database), &dbtest.Outbox{}), id,
 		approvals.EventCreated, approvals.EventNotified, approvals.EventDecided, approvals.EventApproved,
-		approvals.EventClaimed, approvals.EventExecuting, approvals.EventSucceeded, approvals.EventCallbackDelivered)
+		approvals.EventExecuting, approvals.EventSucceeded, approvals.EventCallbackDelivered)
 }
 
 func requireCall(t *testing.T, call recorded, id string) {

@@ -319,6 +319,7 @@ var privileges = []struct {
 	{"audit_events", "UPDATE", false},
 	{"audit_events", "DELETE", false},
 	{"audit_events", "TRUNCATE", false},
+	{"ticket_events", "SELECT", true},
 	{"tickets", "INSERT", true},
 	{"tickets", "UPDATE", true},
 	{"tickets", "DELETE", false},

@@ -163,7 +163,7 @@ func TestE2ECallbacksHaveTheQuestionAndTheRequestersAddresses(t *testing.T) {
 	i.approve(ticket)
 	i.awaitCallback(`"type":"ticket.succeeded".*"requester_emails":\{"ana00":"ana00@example.com"\}`)
 	var signed bool
-	require.NoError(t, i.w.pool.QueryRow(t.Context(), `SELECT bool_or(data::text LIKE '%@example.com%') FROM audit_events`).Scan(&signed))
+	require.NoError(t, i.w.pool.QueryRow(t.Context(), `SELECT bool_or(data::text LIKE '%@example.com%') FROM ticket_events`).Scan(&signed))
 	require.False(t, signed, "no signed event has an address")
 }
 

@@ -146,7 +146,7 @@ func (h *history) logSlackState() {
 		SELECT to_json(o)::text FROM slack_outbox o WHERE ticket_id = $1 UNION ALL SELECT to_json(c)::text FROM cards c WHERE ticket_id = $1
 		UNION ALL SELECT concat_ws(' ', 'click', at, state, attempts, outcome) FROM slack_inbound
 			WHERE at > (SELECT created_at FROM tickets WHERE id = $1) AND (attempts > 0 OR state <> 'done')
-		UNION ALL SELECT concat_ws(' ', 'event', at, type, actor_name, data->'refusal') FROM audit_events WHERE ticket_id = $1) r(line)`, h.id).Scan(&rows))
+		UNION ALL SELECT concat_ws(' ', 'event', at, type, actor_name, data->'refusal') FROM ticket_events WHERE ticket_id = $1) r(line)`, h.id).Scan(&rows))
 	h.t.Log(rows)
 	for _, v := range h.votes {
 		h.t.Log(v.person, "was told:", h.w.slack.Ephemerals(slackID(v.person)))
