@@ -26,6 +26,13 @@ func overrideReason(q *cel.Input) string {
 			return "the call would be sent with the method override " + h.Name + "; remove it from the upstream's configuration"
 		}
 	}
+	return overridesInParameters.Get(q.Call, nil, func() string { return parameterOverride(q) })
+}
+
+var overridesInParameters = request.NewMemo[string]()
+
+// parameterOverride is overrideReason for the query and the body.
+func parameterOverride(q *cel.Input) string {
 	found, err := hasOverride(q.Reading(), q.Call.Method)
 	switch {
 	case found:

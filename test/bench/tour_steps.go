@@ -220,7 +220,7 @@ func (t *tour) post(ctx context.Context, path string, values url.Values, loaded 
 }
 
 func (t *tour) submitForm(ctx context.Context, started *time.Time) error {
-	return t.post(ctx, "/console/forms/refund", url.Values{"field.order": {t.label()}, "field.justification": {"restock"}}, func() { *started = time.Now() })
+	return t.post(ctx, "/console/forms/refund", url.Values{"field.order": {t.label()}, "field._why": {"restock"}}, func() { *started = time.Now() })
 }
 
 // logIn logs the operator in to the console.

@@ -233,10 +233,12 @@ func (r Redaction) guessInBody(body string, read *request.Reading, spans []span)
 	return inOrder(append(spans, f.singles...))
 }
 
+var guesses = request.NewMemo[bool]()
+
 // WithGuess returns the redactions of a call with [Guessed], if that hides more of it.
 func WithGuess(redact []string, call approvals.Call) []string {
 	guessing := append(slices.Clip(redact), Guessed)
-	if NewRedaction(guessing).Mask(call).GuessedNames() == nil {
+	if !guesses.Get(call, redact, func() bool { return NewRedaction(guessing).Mask(call).GuessedNames() != nil }) {
 		return redact
 	}
 	return guessing

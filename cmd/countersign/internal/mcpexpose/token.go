@@ -12,7 +12,8 @@ import (
 	"strings"
 )
 
-var validToken = regexp.MustCompile(`^[!-~]{16,1000}$`)
+// visibleASCII has no bounds on the length, because compiling them would delay the start of every command.
+var visibleASCII = regexp.MustCompile(`^[!-~]+$`)
 
 // Token returns the token in a file. If there is no file, it writes one that only this user can read.
 func Token(path string) (string, error) {
@@ -26,7 +27,7 @@ func Token(path string) (string, error) {
 	defer func() { _ = file.Close() }()
 	text, err := io.ReadAll(io.LimitReader(file, 1<<10))
 	token := strings.TrimSpace(string(text))
-	if err == nil && !validToken.MatchString(token) {
+	if err == nil && (len(token) < 16 || len(token) > 1000 || !visibleASCII.MatchString(token)) {
 		err = fmt.Errorf("%s must contain 16 to 1000 ASCII characters without spaces; delete it to get a new token", path)
 	}
 	return token, err
