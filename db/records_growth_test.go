@@ -3,6 +3,7 @@ package db_test
 import (
 	"context"
 	"fmt"
+	"io"
 	"math"
 	"os"
 	"regexp"
@@ -14,7 +15,10 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"countersign/audit"
 	"countersign/db/dbtest"
+	"countersign/db/pg"
+	"countersign/db/reports"
 	"countersign/db/tickets"
 )
 
@@ -49,7 +53,7 @@ func manualQueries(tb testing.TB) map[string]string {
 // pastPayouts is a database with copies of one approved payout. Its log does not verify.
 type pastPayouts struct {
 	admin, auditor *pgx.Conn
-	original       string
+	url, original  string
 	perMonth, size int
 }
 
@@ -74,7 +78,7 @@ func newPastPayouts(tb testing.TB, perMonth int) *pastPayouts {
 		require.NoError(tb, err)
 	}
 	return &pastPayouts{
-		admin: connect(`SET session_replication_role = replica`), original: opened.Ticket.ID, perMonth: perMonth,
+		admin: connect(`SET session_replication_role = replica`), url: url, original: opened.Ticket.ID, perMonth: perMonth,
 		auditor: connect(`SET SESSION AUTHORIZATION countersign_auditor; SET jit = off; CREATE TEMP TABLE statement (id text, amount numeric)`),
 	}
 }
@@ -165,4 +169,24 @@ func BenchmarkQueriesOfTheManual(b *testing.B) {
 	require.NoError(b, err)
 	withLookup, _ := p.measure(b, manualQueries(b)["close a month"], 5)
 	b.Logf("close a month with an unknown ID: %v", withLookup.Round(time.Microsecond))
+}
+
+// A nested loop over a subquery reads all decisions for each ticket.
+func TestE2EExportReadsEachDecisionOnlyAFewTimes(t *testing.T) {
+	t.Parallel()
+	const size = 1_000
+	p := newPastPayouts(t, size)
+	p.growTo(t, size)
+	pool, err := pg.Open(t.Context(), pg.PoolConfig{URL: p.url, MaxConns: 1})
+	require.NoError(t, err)
+	defer pool.Close()
+	_, err = reports.Export(t.Context(), pool, nil, reports.Selection{}, audit.NewBundleWriter(io.Discard, time.Unix(0, 0)), nil)
+	require.NoError(t, err)
+	pool.Close() // a backend reports its statistics when it exits
+	var read int
+	dbtest.Eventually(t, "the export's statistics", func() bool {
+		err := p.admin.QueryRow(t.Context(), `SELECT seq_tup_read + idx_tup_fetch FROM pg_stat_user_tables WHERE relname = 'decisions'`).Scan(&read)
+		return err == nil && read > size
+	})
+	require.Less(t, read, 100*size)
 }

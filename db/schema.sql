@@ -2407,23 +2407,25 @@ CREATE VIEW audit.timeline WITH (security_barrier='true') AS
     NULLIF(e.actor_name, ''::text) AS who,
     e.actor_via AS via,
     e.state,
-    ((COALESCE((e.data ->> 'stage'::text),
+    ((COALESCE((parsed.data ->> 'stage'::text),
         CASE e.type
-            WHEN 'ticket.decided'::text THEN ((e.data -> 'decision'::text) ->> 'stage'::text)
+            WHEN 'ticket.decided'::text THEN ((parsed.data -> 'decision'::text) ->> 'stage'::text)
             ELSE NULL::text
         END))::integer + 1) AS stage,
-    ((e.data -> 'refusal'::text) ->> 'code'::text) AS refusal,
-    COALESCE(((e.data -> 'decision'::text) ->> 'comment'::text), ((e.data -> 'refusal'::text) ->> 'message'::text), ((e.data -> 'question'::text) ->> 'answer'::text), ((e.data -> 'question'::text) ->> 'text'::text), ((e.data -> 'problem'::text) ->> 'detail'::text), (e.data ->> 'reason'::text), ((e.data -> 'created'::text) ->> 'justification'::text)) AS said,
+    ((parsed.data -> 'refusal'::text) ->> 'code'::text) AS refusal,
+    COALESCE(((parsed.data -> 'decision'::text) ->> 'comment'::text), ((parsed.data -> 'refusal'::text) ->> 'message'::text), ((parsed.data -> 'question'::text) ->> 'answer'::text), ((parsed.data -> 'question'::text) ->> 'text'::text), ((parsed.data -> 'problem'::text) ->> 'detail'::text), (parsed.data ->> 'reason'::text), ((parsed.data -> 'created'::text) ->> 'justification'::text)) AS said,
     t.caller,
     c.upstream,
     encode(e.hash, 'hex'::text) AS hash,
         CASE
-            WHEN (jsonb_typeof((e.data -> 'asked'::text)) = 'array'::text) THEN ARRAY( SELECT jsonb_array_elements_text((e.data -> 'asked'::text)) AS jsonb_array_elements_text)
+            WHEN (jsonb_typeof((parsed.data -> 'asked'::text)) = 'array'::text) THEN ARRAY( SELECT jsonb_array_elements_text((parsed.data -> 'asked'::text)) AS jsonb_array_elements_text)
             ELSE NULL::text[]
         END AS asked
    FROM ((public.ticket_events e
      JOIN public.tickets t ON ((t.id = e.ticket_id)))
-     JOIN public.calls c ON ((c.ticket_id = e.ticket_id)))
+     JOIN public.calls c ON ((c.ticket_id = e.ticket_id))),
+    LATERAL ( SELECT e.data
+         OFFSET 0) parsed
 UNION ALL
  SELECT s.at,
     "substring"(s.stream, '^ticket/(tkt_[0-9a-z]{26})$'::text) AS ticket,

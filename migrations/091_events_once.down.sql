@@ -12,6 +12,19 @@ WHERE (whole.ticket_id, whole.seq) = (e.ticket_id, e.seq) AND e.canon IS NULL;
 ALTER TABLE audit_events ENABLE TRIGGER no_change;
 
 DROP VIEW audit_export.ticket_events;
+CREATE OR REPLACE VIEW audit.timeline WITH (security_barrier) AS
+SELECT e.at, e.ticket_id AS ticket, e.ticket_id AS stream, e.seq AS sequence, e.type AS event, e.actor_kind AS who_kind, nullif(e.actor_name, '') AS who, e.actor_via AS via,
+    e.state, (coalesce(e.data->>'stage', CASE e.type WHEN 'ticket.decided' THEN e.data->'decision'->>'stage' END))::integer + 1 AS stage,
+    e.data->'refusal'->>'code' AS refusal,
+    coalesce(e.data->'decision'->>'comment', e.data->'refusal'->>'message', e.data->'question'->>'answer', e.data->'question'->>'text',
+        e.data->'problem'->>'detail', e.data->>'reason', e.data->'created'->>'justification') AS said,
+    t.caller, c.upstream, encode(e.hash, 'hex') AS hash,
+    CASE WHEN jsonb_typeof(e.data->'asked') = 'array' THEN ARRAY(SELECT jsonb_array_elements_text(e.data->'asked')) END AS asked
+FROM public.audit_events e JOIN public.tickets t ON t.id = e.ticket_id JOIN public.calls c ON c.ticket_id = e.ticket_id
+UNION ALL
+SELECT s.at, substring(s.stream FROM '^ticket/(tkt_[0-9a-z]{26})$'), s.stream, s.seq, s.type, s.actor_kind, nullif(s.actor_name, ''), s.actor_via,
+    NULL, NULL, NULL, coalesce(s.data->>'reason', s.data->>'error'), NULL, NULL, encode(s.hash, 'hex'), NULL
+FROM public.service_events s WHERE s.seq IS NOT NULL;
 DO $$
 DECLARE
     reader record;

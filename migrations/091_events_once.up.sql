@@ -56,6 +56,22 @@ BEGIN
     END LOOP;
 END $$;
 
+-- Without the subquery, each use of the data would parse it again.
+CREATE OR REPLACE VIEW audit.timeline WITH (security_barrier) AS
+SELECT e.at, e.ticket_id AS ticket, e.ticket_id AS stream, e.seq AS sequence, e.type AS event, e.actor_kind AS who_kind, nullif(e.actor_name, '') AS who, e.actor_via AS via,
+    e.state, (coalesce(parsed.data->>'stage', CASE e.type WHEN 'ticket.decided' THEN parsed.data->'decision'->>'stage' END))::integer + 1 AS stage,
+    parsed.data->'refusal'->>'code' AS refusal,
+    coalesce(parsed.data->'decision'->>'comment', parsed.data->'refusal'->>'message', parsed.data->'question'->>'answer', parsed.data->'question'->>'text',
+        parsed.data->'problem'->>'detail', parsed.data->>'reason', parsed.data->'created'->>'justification') AS said,
+    t.caller, c.upstream, encode(e.hash, 'hex') AS hash,
+    CASE WHEN jsonb_typeof(parsed.data->'asked') = 'array' THEN ARRAY(SELECT jsonb_array_elements_text(parsed.data->'asked')) END AS asked
+FROM public.ticket_events e JOIN public.tickets t ON t.id = e.ticket_id JOIN public.calls c ON c.ticket_id = e.ticket_id,
+    LATERAL (SELECT e.data OFFSET 0) parsed
+UNION ALL
+SELECT s.at, substring(s.stream FROM '^ticket/(tkt_[0-9a-z]{26})$'), s.stream, s.seq, s.type, s.actor_kind, nullif(s.actor_name, ''), s.actor_via,
+    NULL, NULL, NULL, coalesce(s.data->>'reason', s.data->>'error'), NULL, NULL, encode(s.hash, 'hex'), NULL
+FROM public.service_events s WHERE s.seq IS NOT NULL;
+
 CREATE OR REPLACE FUNCTION write_conflict(name text, changed bigint, expected bigint) RETURNS void
 LANGUAGE plpgsql AS $$
 BEGIN

@@ -107,7 +107,7 @@ func Export(ctx context.Context, pool *pgxpool.Pool, box *envelope.Box, s Select
 	err := pgx.BeginTxFunc(ctx, pool, options, func(tx pgx.Tx) error {
 		x.tx = tx
 		// Every cursor is read to its end, so plan for all rows and not for a fast start.
-		if _, err := tx.Exec(ctx, `SET LOCAL cursor_tuple_fraction = 1; SET LOCAL statement_timeout = '`+exportTimeout+`'`); err != nil {
+		if _, err := tx.Exec(ctx, wholeTableJoins+`; SET LOCAL cursor_tuple_fraction = 1; SET LOCAL statement_timeout = '`+exportTimeout+`'`); err != nil {
 			return err
 		}
 		if err := x.checkAccess(ctx); err != nil {

@@ -25,8 +25,6 @@ func (x *export) checkAccess(ctx context.Context) error {
 	case x.box != nil:
 		return errors.New("an auditor cannot read encrypted calls. Export without a keyset")
 	}
-	// Postgres cannot push a join condition into a security barrier view, so a nested loop would
-	// read the whole view once for every row.
-	_, err := x.tx.Exec(ctx, `SET LOCAL search_path = audit_export; SET LOCAL enable_hashjoin = on; SET LOCAL enable_mergejoin = on`)
+	_, err := x.tx.Exec(ctx, `SET LOCAL search_path = audit_export`)
 	return err
 }

@@ -77,7 +77,7 @@ const withStages = `WITH x AS (SELECT p->>'rule' AS rule, t.state, t.approved_at
 	FROM tickets t JOIN calls c ON c.ticket_id = t.id LEFT JOIN (SELECT DISTINCT ticket_id FROM cards
 		WHERE batch <> '' AND batch <> handle AND stage = 0 AND ticket_id >= audit.first_ticket($1)) j ON j.ticket_id = t.id,
 		coalesce(t.amended_plan, c.plan) p
-	WHERE t.id >= audit.first_ticket($1) AND p ? 'stages') `
+	WHERE t.id >= audit.first_ticket($1) AND cardinality(t.tiers) > 0) `
 
 // Figures counts the tickets submitted since a time. It reads all of them, so it can be slow. It may read from the
 // standby.
@@ -92,8 +92,9 @@ func (s *Store) Figures(ctx context.Context, since time.Time) (f Figures, err er
 func figures(ctx context.Context, pool *pgxpool.Pool, since time.Time) (Figures, error) {
 	var f Figures
 	b := &pgx.Batch{}
+	b.Queue(wholeTableJoins)
 	collect(b, &f.Days, `SELECT date_trunc('day', created_at AT TIME ZONE 'UTC') AT TIME ZONE 'UTC', state, count(*)
-		FROM audit.tickets WHERE ticket >= audit.first_ticket($1) GROUP BY 1, 2 ORDER BY 1, 2`, since)
+		FROM tickets WHERE id >= audit.first_ticket($1) GROUP BY 1, 2 ORDER BY 1, 2`, since)
 	var rules []struct {
 		RuleFigure
 		ApprovalMedian, ApprovalSlow time.Duration
