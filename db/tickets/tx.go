@@ -16,7 +16,7 @@ import (
 )
 
 // Tx is a transaction that opens or changes tickets. The methods of pgx.Tx run at once. Queue and AddRow collect
-// statements, which Flush sends in one round trip. BEGIN goes with the first of them, and COMMIT with the last.
+// statements, which Flush sends in one round trip. BEGIN goes with the first flush, and COMMIT with what is left at the end.
 type Tx struct {
 	pgx.Tx
 
