@@ -3,6 +3,7 @@ package db_test
 import (
 	"context"
 	"fmt"
+	"net/url"
 	"sync"
 	"testing"
 	"time"
@@ -228,4 +229,30 @@ func TestAccessSharesSlotsWithTickets(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, claim(ctx, f.store, id, lane))
 	require.ErrorAs(t, f.store.AdmitAccess(ctx, newSlot()), full, "the ticket has the slot")
+}
+
+func TestE2EEventsKeepTheirBytesInAnyEncoding(t *testing.T) {
+	t.Parallel()
+	address, err := url.Parse(dbtest.Database(t))
+	require.NoError(t, err)
+	admin, name := superuser(t, address.String()), "latin_"+pg.RandomID()
+	exec(t, admin, `CREATE DATABASE `+name+` TEMPLATE template0 ENCODING 'LATIN1' LOCALE 'C'`)
+	t.Cleanup(func() { _, _ = admin.Exec(context.Background(), `DROP DATABASE `+name+` WITH (FORCE)`) })
+	address.Path = "/" + name
+	_, _, err = pg.Migrate(t.Context(), address.String())
+	require.NoError(t, err)
+	pool := dbtest.PoolOf(t, address.String())
+	store := dbtest.Store(t, pool, &dbtest.Outbox{})
+
+	read, submit := accessOf("ci", "/builds/7"), request(t, plan(stage(1)))
+	read.Justification, submit.Submission.Justification = "Zoë — 日本", "Zoë — 日本"
+	_, err = store.RecordAccess(t.Context(), read)
+	require.NoError(t, err)
+	_, err = store.Submit(t.Context(), submit)
+	require.NoError(t, err)
+	for _, view := range []string{"access_events", "ticket_events"} {
+		var intact bool
+		require.NoError(t, pool.QueryRow(t.Context(), `SELECT bool_and(sha256('\x00'::bytea || canon) = hash) FROM `+view).Scan(&intact))
+		require.True(t, intact, view)
+	}
 }

@@ -199,7 +199,7 @@ func TestEventWithANULIsRefused(t *testing.T) {
 		})
 		return err
 	}
-	require.ErrorContains(t, withReason("a\\\x00"), "has a NUL character")
+	require.ErrorContains(t, withReason("a\x00"), "unsupported Unicode escape sequence")
 	require.NoError(t, withReason(`a\u0000`))
 	require.Len(t, rowsOf(t, superuser(t, f.url), `SELECT seq FROM ticket_events WHERE data->>'reason' = 'a\u0000'`), 1)
 }

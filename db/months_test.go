@@ -139,10 +139,12 @@ func TestE2EUpgradePartitionsExistingEventsWithoutLoss(t *testing.T) {
 	f := setup(t)
 	super := superuser(t, f.url)
 	done := f.of(t, retired, "Decide", "Claim", "BeginExecution", "FinishExecution")
-	open := f.of(t, time.Now()) //nolint:forbidigo // as ids are
+	open := f.of(t, time.Now())                   //nolint:forbidigo // as ids are
+	exec(t, super, `DELETE FROM callback_bodies`) // no earlier schema can hold them
+	migrateTo(t, f.url, 90, migrations.Latest, 90)
 	const all = `SELECT * FROM audit_events ORDER BY ticket_id, seq`
 	before := rowsOf(t, super, all)
-	migrateTo(t, f.url, 28, migrations.Latest, 28)
+	migrateTo(t, f.url, 28, 90, 28)
 	require.Equal(t, before, rowsOf(t, super, all), "in one table")
 	migrateTo(t, f.url, 29, 28, 29)
 	require.Equal(t, before, rowsOf(t, super, all), "by months")

@@ -133,10 +133,10 @@ COMMENT ON FUNCTION public.audit_months() IS 'Lists the monthly partitions of th
 CREATE FUNCTION public.canon_field(value text) RETURNS bytea
     LANGUAGE sql STABLE PARALLEL SAFE
     AS $$
-    SELECT int8send(octet_length(convert_to(value, 'UTF8'))::bigint) || convert_to(value, 'UTF8')
+    SELECT int8send(octet_length(textsend(value))::bigint) || textsend(value)
 $$;
 
-COMMENT ON FUNCTION public.canon_field(value text) IS 'A text as the signed bytes of an event have it: its length, and then its UTF-8.';
+COMMENT ON FUNCTION public.canon_field(value text) IS 'A text as the signed bytes of an event have it: its length, and then its bytes.';
 
 CREATE FUNCTION public.delete_retained(most integer) RETURNS bigint
     LANGUAGE plpgsql SECURITY DEFINER
@@ -2496,11 +2496,11 @@ CREATE VIEW public.access_events AS
     'proxy'::text AS actor_via,
     ''::text AS actor_ref,
     b.data,
-    ((((((((((((((((((((((int8send((26)::bigint) || '\x636f756e7465727369676e2d61756469742d6576656e742f7632'::bytea) || int8send((octet_length(convert_to(b.key_id, 'UTF8'::name)))::bigint)) || convert_to(b.key_id, 'UTF8'::name)) || int8send((octet_length(b.stream))::bigint)) || convert_to(b.stream, 'UTF8'::name)) || int8send((8)::bigint)) || int8send(b.seq)) || int8send((32)::bigint)) || b.prev_hash) || int8send((15)::bigint)) || '\x6163636573732e7265636f72646564'::bytea) || int8send((8)::bigint)) || int8send(
+    ((((((((((((((((((((((int8send((26)::bigint) || '\x636f756e7465727369676e2d61756469742d6576656e742f7632'::bytea) || int8send((octet_length(textsend(b.key_id)))::bigint)) || textsend(b.key_id)) || int8send((octet_length(b.stream))::bigint)) || textsend(b.stream)) || int8send((8)::bigint)) || int8send(b.seq)) || int8send((32)::bigint)) || b.prev_hash) || int8send((15)::bigint)) || '\x6163636573732e7265636f72646564'::bytea) || int8send((8)::bigint)) || int8send(
         CASE
             WHEN isfinite(b.at) THEN ((EXTRACT(epoch FROM b.at) * (1000000)::numeric))::bigint
             ELSE (0)::bigint
-        END)) || int8send((6)::bigint)) || '\x776f726b6572'::bytea) || int8send((0)::bigint)) || int8send((5)::bigint)) || '\x70726f7879'::bytea) || int8send((0)::bigint)) || int8send((0)::bigint)) || int8send((octet_length(convert_to(b.data, 'UTF8'::name)))::bigint)) || convert_to(b.data, 'UTF8'::name)) AS canon,
+        END)) || int8send((6)::bigint)) || '\x776f726b6572'::bytea) || int8send((0)::bigint)) || int8send((5)::bigint)) || '\x70726f7879'::bytea) || int8send((0)::bigint)) || int8send((0)::bigint)) || int8send((octet_length(textsend(b.data)))::bigint)) || textsend(b.data)) AS canon,
     b.prev_hash,
     b.hash,
     b.key_id,

@@ -110,7 +110,7 @@ func (w tamperWorld) viewContents(t *testing.T) string {
 // tablesBehindViews returns the tables whose data the audit views show, according to the catalog.
 func (w tamperWorld) tablesBehindViews(t *testing.T) []string {
 	t.Helper()
-	return queryTexts(t, w.conn, `SELECT DISTINCT table_name::text FROM information_schema.view_column_usage
+	return queryTexts(t, w.conn, `SELECT DISTINCT replace(table_name, 'ticket_events', 'audit_events') FROM information_schema.view_column_usage
 		WHERE view_schema = 'audit' AND table_schema = 'public' AND table_name NOT IN ('auditor_limits', 'first_access_stream', 'findings', 'reversals') ORDER BY 1`)
 }
 
@@ -282,7 +282,11 @@ func (w tamperWorld) editsOf(t *testing.T, table string) (out []string) {
 	if os.Getenv("TAMPER") != "" {
 		conditions = queryTexts(t, w.conn, `SELECT format('x::text = %L', x::text) FROM `+table+` x`)
 	}
-	read := queryTexts(t, w.conn, `SELECT column_name::text FROM information_schema.view_column_usage WHERE view_schema = 'audit' AND table_name = $1`, table)
+	read := queryTexts(t, w.conn, `SELECT column_name::text FROM information_schema.view_column_usage WHERE view_schema = 'audit'
+		AND replace(table_name, 'ticket_events', 'audit_events') = $1`, table)
+	if table == "audit_events" {
+		read = append(read, "signed_data")
+	}
 	for _, condition := range conditions {
 		out = append(out, `DELETE FROM `+table+` x WHERE `+condition)
 		for _, c := range columnsOf(t, w.conn, table) {

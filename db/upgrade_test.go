@@ -188,7 +188,7 @@ func requireFold(t *testing.T, s *db.Store, id string) {
 	for _, e := range entries {
 		types = append(types, e.Event.Type)
 	}
-	dbtest.RequireTrail(t, s, id, types...)
+	dbtest.RequireTrail(t, s, id, dbtest.WithoutUsedClaims(types)...)
 }
 
 // decideOnce is a decision as there was before the schema held what people were shown.
@@ -271,7 +271,17 @@ func TestE2EDownMigrationRefusesToLoseData(t *testing.T) {
 		"an encrypted callback": {15, func(t *testing.T, f fixture) {
 			t.Helper()
 			prepare(t, f.store, verb{after: []string{"Cancel"}})
+			past(t, f)(`UPDATE deliveries d SET sealed = b.sealed FROM callback_bodies b WHERE b.ticket_id = d.ticket_id; DELETE FROM callback_bodies`)
 		}, "only this schema can hold"},
+		"a compressed callback": {92, func(t *testing.T, f fixture) {
+			t.Helper()
+			prepare(t, f.store, verb{after: []string{"Cancel"}})
+		}, "callbacks that an earlier release cannot read"},
+		"an intent without a claim": {91, func(t *testing.T, f fixture) {
+			t.Helper()
+			prepare(t, f.store, verb{after: []string{"Decide", "Claim", "BeginExecution"}})
+			past(t, f)(`DELETE FROM audit_events WHERE type = 'ticket.claimed'; DELETE FROM callback_bodies`)
+		}, "send intents without a claim"},
 		"a redelivery": {15, func(t *testing.T, f fixture) {
 			t.Helper()
 			prepare(t, f.store, verb{after: []string{"Cancel", "DeliveryFailed", "RequestRedelivery"}})

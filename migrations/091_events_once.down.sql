@@ -39,6 +39,10 @@ BEGIN
         EXECUTE replace(pg_get_functiondef(reader.name), 'ticket_events', 'audit_events');
     END LOOP;
 END $$;
+DO $$ BEGIN
+    EXECUTE 'CREATE OR REPLACE VIEW access_events AS '
+        || regexp_replace(pg_get_viewdef('access_events'), 'textsend\(([a-z_.]+)\)', 'convert_to(\1, ''UTF8'')', 'g');
+END $$;
 DROP VIEW ticket_events;
 DROP FUNCTION canon_field(text), write_conflict(text, bigint, bigint);
 ALTER TABLE audit_events DROP COLUMN signed_data, ALTER data SET NOT NULL, ALTER canon SET NOT NULL;

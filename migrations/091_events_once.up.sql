@@ -8,12 +8,13 @@ COMMENT ON COLUMN audit_events.signed_data IS 'The facts of the event, as they w
 COMMENT ON COLUMN audit_events.data IS 'The facts of an event from before 0.13.0; otherwise null.';
 COMMENT ON COLUMN audit_events.canon IS 'The signed bytes of an event from before 0.13.0; otherwise null.';
 
--- It is not STRICT, so that Postgres inlines it.
+-- It is not STRICT, so that Postgres inlines it. The service stores its UTF-8 as it is in a database of any encoding, so a
+-- conversion would change the bytes.
 CREATE OR REPLACE FUNCTION canon_field(value text) RETURNS bytea
 LANGUAGE sql STABLE PARALLEL SAFE AS $$
-    SELECT int8send(octet_length(convert_to(value, 'UTF8'))::bigint) || convert_to(value, 'UTF8')
+    SELECT int8send(octet_length(textsend(value))::bigint) || textsend(value)
 $$;
-COMMENT ON FUNCTION canon_field(text) IS 'A text as the signed bytes of an event have it: its length, and then its UTF-8.';
+COMMENT ON FUNCTION canon_field(text) IS 'A text as the signed bytes of an event have it: its length, and then its bytes.';
 
 -- A row that lacks both forms gets empty values, which a verifier reports.
 CREATE OR REPLACE VIEW ticket_events AS
@@ -54,6 +55,12 @@ BEGIN
     FOR reader IN SELECT unnest('{attempt_events, newest_finding, ticket_ending, uncounted_approvals}'::regproc[]) AS name LOOP
         EXECUTE replace(pg_get_functiondef(reader.name), 'audit_events', 'ticket_events');
     END LOOP;
+END $$;
+
+-- access_events had such a conversion.
+DO $$ BEGIN
+    EXECUTE 'CREATE OR REPLACE VIEW access_events AS '
+        || regexp_replace(pg_get_viewdef('access_events'), 'convert_to\(([a-z_.]+), ''UTF8''::name\)', 'textsend(\1)', 'g');
 END $$;
 
 -- Without the subquery, each use of the data would parse it again.

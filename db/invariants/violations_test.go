@@ -95,7 +95,7 @@ var violations = []struct {
 	{audit.Doubled, "a call by who does not hold the ticket", func(w *world) string {
 		w.approve(w.open)
 		w.claim(w.open)
-		w.sends(w.open, func(_ approvals.Ticket, e *approvals.Event) { e.Data.Worker = "w2" })
+		w.sends(w.open, func(_ approvals.Ticket, e *approvals.Event) { e.Data.Epoch++ })
 		return w.open
 	}},
 
@@ -133,7 +133,7 @@ var violations = []struct {
 		return w.done
 	}},
 	{invariants.Edited, "an event that reads differently", func(w *world) string {
-		w.sql(`UPDATE audit_events SET actor_name = 'eve' WHERE ticket_id = $1 AND seq = 2`, w.done)
+		w.sql(`UPDATE audit_events SET data = '{"reason": "forged"}' WHERE ticket_id = $1 AND seq = 2`, w.done)
 		return w.done
 	}},
 

@@ -315,9 +315,7 @@ func (s *Store) sign(head audit.Hash, events []approvals.Event) ([]audit.Entry, 
 // Store.hooks and the jobs.
 func (s *Store) record(ctx context.Context, tx *Tx, c *Change) error {
 	for _, entry := range c.Entries {
-		if err := queueEvent(tx, entry); err != nil {
-			return err
-		}
+		queueEvent(tx, entry)
 		if entry.Event.Data.Decision != nil {
 			queueDecision(tx, entry.Event)
 		}

@@ -1,10 +1,7 @@
 package tickets
 
 import (
-	"bytes"
-	"fmt"
 	"maps"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -164,25 +161,18 @@ func (s *Store) queueCall(tx *Tx, t approvals.Ticket, submitted approvals.Plan) 
 	return nil
 }
 
-var insertEvents = pg.NewBulk(`INSERT INTO audit_events ($names) SELECT * FROM $rows`, `
+// The view ticket_events rebuilds the signed bytes of a row. The cast refuses data that the view could not read, such as a NUL.
+var insertEvents = pg.NewBulk(`INSERT INTO audit_events ($names) SELECT * FROM $rows WHERE signed_data::jsonb IS NOT NULL`, `
 	ticket_id text, seq bigint, type text, at timestamptz, state text,
 	actor_kind text, actor_name text, actor_via text, actor_ref text,
 	signed_data json, prev_hash bytea, hash bytea, key_id text, signature bytea`)
 
-// escapedNUL matches the JSON escape of U+0000, unless its backslash is itself escaped.
-var escapedNUL = regexp.MustCompile(`[^\\](\\\\)*\\u0000`)
-
-// queueEvent inserts an event. The view ticket_events rebuilds its signed bytes.
-func queueEvent(tx *Tx, entry audit.Entry) error {
+func queueEvent(tx *Tx, entry audit.Entry) {
 	e := entry.Event
-	if bytes.Contains(entry.Data, []byte(`\u0000`)) && escapedNUL.Match(entry.Data) { // the column accepts it, but the views could not read it
-		return fmt.Errorf("event %d of ticket %s has a NUL character", e.Seq, e.TicketID)
-	}
 	tx.AddRow(insertEvents,
 		e.TicketID, e.Seq, string(e.Type), e.At, string(e.State),
 		string(e.Actor.Kind), e.Actor.Name, e.Actor.Via, e.Actor.Ref,
 		string(entry.Data), entry.Prev[:], entry.Hash[:], entry.KeyID, entry.Signature)
-	return nil
 }
 
 var insertDecisions = pg.NewBulk(`INSERT INTO decisions

@@ -80,7 +80,7 @@ func (s *simulation) violation(kind string, i *intent, format string, args ...an
 		return
 	}
 	for _, row := range s.gate.query(`SELECT to_json(e.at) #>> '{}', e.ticket_id, e.type, coalesce(e.data->'problem'->>'detail', e.data->>'reason', '')
-		FROM audit_events e JOIN audit.records r ON r.ticket = e.ticket_id WHERE r.justification ILIKE $1`, i.invoice+"%") {
+		FROM ticket_events e JOIN audit.records r ON r.ticket = e.ticket_id WHERE r.justification ILIKE $1`, i.invoice+"%") {
 		at, _ := time.Parse(time.RFC3339Nano, row[0])
 		lines = append(lines, line{at, "    " + strings.Join(row[1:], " ")})
 	}

@@ -112,7 +112,7 @@ func previewChanges(d demo) {
 	require.NotRegexp(d.t, previewSecrets, d.fetched(d.at["callback"]+"/received"))
 	require.Regexp(d.t, `^[^G]*("GET"[^G]*){2}$`, d.fetched(d.at["upstream"]+"/calls"), "one GET for each ticket")
 	require.NotRegexp(d.t, previewSecrets, d.sql(`SELECT string_agg(concat(t::text, e.data, encode(t.preview, 'escape')), '')
-		FROM tickets t JOIN audit_events e ON e.ticket_id = t.id`))
+		FROM tickets t JOIN ticket_events e ON e.ticket_id = t.id`))
 }
 
 func previewFails(d demo) {

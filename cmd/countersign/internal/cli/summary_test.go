@@ -43,7 +43,7 @@ func TestE2ESummaryLifecycle(t *testing.T) {
 	defer func() { _ = conn.Close(t.Context()) }()
 	var stored, digest string
 	require.NoError(t, conn.QueryRow(t.Context(), `SELECT concat(t::text, c::text, e.data, encode(t.summary, 'escape')), e.data #>> '{created,summary_hmac}'
-		FROM tickets t JOIN calls c ON c.ticket_id = t.id JOIN audit_events e ON e.ticket_id = t.id AND e.seq = 1 WHERE t.id = $1`, id).Scan(&stored, &digest))
+		FROM tickets t JOIN calls c ON c.ticket_id = t.id JOIN ticket_events e ON e.ticket_id = t.id AND e.seq = 1 WHERE t.id = $1`, id).Scan(&stored, &digest))
 	require.NotRegexp(t, "canary|9,900", stored)
 	require.Len(t, digest, 64, "the signed event commits to the summary")
 
