@@ -23,11 +23,24 @@ const (
 	fieldUncompressed = "payload"
 )
 
+// dictionary has the words that most bodies share. Stored bodies depend on it, so it must never change.
+var dictionary = []byte(`{"alg":"EdDSA","typ":"countersign-receipt+json","kid":"","cert":"countersign-event-key/v1\n` +
+	`{"ticket_id":"tkt_","event":"ticket.succeeded","sequence":,"leaf":"","at":"","caller":"","on_behalf_of":"",` +
+	`"call":{"upstream":"","method":"POST","path":"","target_sha256":"","body_sha256":""},"request_digest":"","policy_digest":"","rule":"",` +
+	`"action":"approve","stages":[{"name":"","need":[{"from":[""],"approvals":1}]}],"decisions":[{"person":"","verdict":"approve","stage":1,"at":"",` +
+	`"method":"slack"}],"result":{"state":"succeeded","status":200,"digest":"","executed_at":""}}` +
+	`{"type":"ticket.succeeded","timestamp":"","data":{"ticket_id":"tkt_","caller":"","upstream":"","method":"DELETE","path":"","rule":"","form":"",` +
+	`"state":"succeeded","done":true,"send_state":"sent","sequence":,"version":,"metadata":{},"links":{"cancel":"https:///v1/tickets/tkt_` +
+	`/cancel","events":"http/events","result":"http/result","self":"http"},"error":null,"took_effect":"yes","requesters":[],"approvers":[""],` +
+	`"requester_emails":{},"result":{"status":200,"headers":[{"name":"Content-Type","value":"application/json"},{"name":"Content-Length","value":""},` +
+	`{"name":"Date","value":" GMT"}],"body":{},"truncated":false,"size":,"digest":"","duration_ms":,"executed_at":""},"result_omitted":null,` +
+	`"evidence":{"sequence":,"leaf":"","checkpoint":"","receipt":"`)
+
 // These fail only for an invalid option.
 var (
 	compressor, _ = zstd.NewWriter(nil, zstd.WithEncoderLevel(zstd.SpeedFastest), zstd.WithEncoderConcurrency(1), zstd.WithWindowSize(32<<10),
-		zstd.WithLowerEncoderMem(true), zstd.WithEncoderCRC(false), zstd.WithAllLitEntropyCompression(true))
-	decompressor, _ = zstd.NewReader(nil, zstd.WithDecoderConcurrency(1))
+		zstd.WithLowerEncoderMem(true), zstd.WithEncoderCRC(false), zstd.WithAllLitEntropyCompression(true), zstd.WithEncoderDictRaw(1, dictionary))
+	decompressor, _ = zstd.NewReader(nil, zstd.WithDecoderConcurrency(1), zstd.WithDecoderDictRaw(1, dictionary))
 )
 
 // separator joins the parts of a body for compression. JSON never contains it.

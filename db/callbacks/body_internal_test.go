@@ -1,7 +1,9 @@
 package callbacks
 
 import (
+	"crypto/sha256"
 	"encoding/base64"
+	"fmt"
 	"strings"
 	"testing"
 
@@ -24,4 +26,10 @@ func TestCompressionKeepsTheExactBytes(t *testing.T) {
 		require.NoError(t, err, name)
 		require.Equal(t, c.body, string(body), name)
 	}
+}
+
+func TestDictionaryIsUnchanged(t *testing.T) {
+	t.Parallel()
+	sum := fmt.Sprintf("%x", sha256.Sum256(dictionary))
+	require.Equal(t, "bbabc560e83a714a6b3b1342ab7fd4877b267399a14896accfed040b0089fda1", sum, "stored callbacks need it; add a second dictionary instead")
 }
