@@ -13,7 +13,9 @@ const memoSize = 1024
 
 // Memo caches the results of one search in calls, and keeps no part of a call. A ticket's plan is made again for each
 // decision, card and attempt, and hashing a body is much faster than searching it.
-type Memo[T any] struct{ results lru.Cache[[sha256.Size]byte, T] }
+type Memo[T any] struct {
+	results lru.Cache[[sha256.Size]byte, T]
+}
 
 // NewMemo returns an empty Memo.
 func NewMemo[T any]() Memo[T] { return Memo[T]{lru.New[[sha256.Size]byte, T](memoSize)} }
