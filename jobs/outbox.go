@@ -17,7 +17,6 @@ import (
 	"countersign/approvals"
 	"countersign/db/pg"
 	"countersign/db/riversql"
-	"countersign/db/tickets"
 	"countersign/jobs/riverx"
 )
 
@@ -76,9 +75,15 @@ func (o *Outbox) Enqueue(ctx context.Context, tx pgx.Tx, effects []approvals.Eff
 
 var insertJobs = pg.NewBulk(riversql.InsertJobs, riversql.JobFields)
 
+// queueingTx is what a transaction on tickets adds to [pgx.Tx].
+type queueingTx interface {
+	AddRow(statement *pg.Bulk, values ...any)
+	AfterCommit(f func())
+}
+
 // insert inserts jobs, and wakes the workers of their queues. In a transaction on tickets, the jobs travel with the commit.
 func (o *Outbox) insert(ctx context.Context, tx pgx.Tx, jobs []river.InsertManyParams) error {
-	ticketTx, onTickets := tx.(*tickets.Tx)
+	ticketTx, onTickets := tx.(queueingTx)
 	wakesOwnWorkers := onTickets && o.hasWorkers.Load()
 	period := fetchCooldown
 	if wakesOwnWorkers {

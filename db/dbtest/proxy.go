@@ -104,7 +104,7 @@ func (p *Proxy) serve(ctx context.Context, client net.Conn) {
 	both.Go(func() { l.forward(client, server, func([]byte) Fate { return Passed }) })
 	l.forward(server, client, func(sent []byte) Fate {
 		count(sent)
-		time.Sleep(p.Delay)
+		time.Sleep(p.Delay) //nolint:forbidigo // the network takes real time
 		if fate := p.atCommit.Load(); commits.In(sent) && fate != nil {
 			return (*fate)()
 		}
