@@ -94,6 +94,8 @@ func notSubmittedText(f *problem.Error) string {
 		return "The call was NOT made: " + f.Detail + ". You can retry it later."
 	case f.Code == problem.DuplicateCall:
 		return "This call is a duplicate: " + f.Detail + ". Do not retry it, and do not change its values to get past this check. Tell the user."
+	case f.Code == problem.NoResult:
+		return "The call has NOT been confirmed: " + f.Detail
 	case status >= http.StatusInternalServerError: // the submit may have been committed
 		return "The call has NOT been confirmed: " + f.Detail + ". If it needs approval, a retry with the same arguments joins its ticket. " +
 			"Otherwise it may have been sent, so check before you retry."
