@@ -177,7 +177,8 @@ func (t *tour) click(ctx context.Context, started *time.Time) error {
 			if at < 0 {
 				continue
 			}
-			if card = cards[at]; want() {
+			card = cards[at]
+			if want() {
 				return nil
 			}
 		}
