@@ -48,7 +48,7 @@ func TestBudgets(t *testing.T) {
 			requests = append(requests, req, req)
 			requests[len(requests)-1].Submission.ID = request(t, allowed()).Submission.ID
 		}
-		together(t, []*db.Store{f.store, dbtest.Store(t, dbtest.PoolOf(t, f.url), &dbtest.Outbox{})}, requests)
+		together(t, []*db.Store{f.store, dbtest.Store(t, dbtest.BatchPool(t, f.url), &dbtest.Outbox{})}, requests)
 		var approved, all int
 		require.NoError(t, dbtest.PoolOf(t, f.url).QueryRow(t.Context(),
 			`SELECT count(*) FILTER (WHERE state = 'approved'), count(*) FROM tickets WHERE caller = 'racer'`).Scan(&approved, &all))

@@ -39,7 +39,7 @@ func granted(t *testing.T, s *db.Store, r *tickets.SubmitRequest) {
 func TestGrants(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	other := dbtest.Store(t, dbtest.PoolOf(t, f.url), &dbtest.Outbox{}) // as in a second process
+	other := dbtest.Store(t, dbtest.BatchPool(t, f.url), &dbtest.Outbox{}) // as in a second process
 	revoked := approvals.GrantEnd{State: approvals.GrantRevoked, By: "bo"}
 	grant := func(t *testing.T, calls int) (approvals.Ticket, approvals.Plan) {
 		t.Helper()

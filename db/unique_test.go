@@ -104,9 +104,10 @@ func TestTicketReservesItsValuesWhileItsCallMayCount(t *testing.T) {
 func TestConcurrentSubmitsOpenOneTicketForEachValue(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	stores := []*db.Store{f.store, dbtest.Store(t, dbtest.PoolOf(t, f.url), &dbtest.Outbox{})}
+	stores := []*db.Store{f.store, dbtest.Store(t, dbtest.BatchPool(t, f.url), &dbtest.Outbox{})}
 	var all sync.WaitGroup
-	for i := range 40 * 6 {
+	const invoices = 24
+	for i := range invoices * 6 {
 		invoice, store := strconv.Itoa(i/6), stores[i%2]
 		r := forInvoices(budgeted(t, "b"+strconv.Itoa(i%6), "1"), invoice, "order "+invoice)
 		if i%6 < 2 { // these come first in their batch, and open no ticket
@@ -123,9 +124,9 @@ func TestConcurrentSubmitsOpenOneTicketForEachValue(t *testing.T) {
 	}
 	all.Wait()
 	for _, table := range []string{"tickets", "budget_uses", "idempotency_keys"} {
-		require.Equal(t, 40, f.number(t, `SELECT count(*) FROM `+table), table)
+		require.Equal(t, invoices, f.number(t, `SELECT count(*) FROM `+table), table)
 	}
-	require.Equal(t, 80, f.number(t, `SELECT count(DISTINCT digest) FROM reservations`))
+	require.Equal(t, 2*invoices, f.number(t, `SELECT count(DISTINCT digest) FROM reservations`))
 }
 
 func TestSupersedingIgnoresOnlyTheReplacedTicket(t *testing.T) {

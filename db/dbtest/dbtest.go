@@ -65,6 +65,15 @@ func PoolOf(tb testing.TB, url string) *pgxpool.Pool {
 	return pool
 }
 
+// BatchPool opens another pool like the one on which the service runs its batches. It plans each statement once.
+func BatchPool(tb testing.TB, url string) *pgxpool.Pool {
+	tb.Helper()
+	pool, err := pg.Open(tb.Context(), pg.PoolConfig{URL: url, MaxConns: maxConns, Generic: true})
+	require.NoError(tb, err, "connect to the test database")
+	tb.Cleanup(pool.Close)
+	return pool
+}
+
 // Hold runs a statement in a transaction that keeps its locks until it is rolled back, or until the test ends.
 // It uses its own connection, because the waiters may use all of the pool's.
 func Hold(tb testing.TB, pool *pgxpool.Pool, sql string, args ...any) pgx.Tx {
