@@ -363,7 +363,7 @@ func TestCrashDuringAResponseLeavesTheOutcomeUnknown(t *testing.T) {
 func TestCrashZombieOfADirectCall(t *testing.T) {
 	t.Parallel()
 	w := setup(t)
-	zombie := w.start("CRASH=execute.begun", "CRASH_SIGNAL=STOP")
+	zombie := w.start("CRASH=execute.checked", "CRASH_SIGNAL=STOP")
 	id := w.Submit(jobstest.Call{Method: http.MethodGet, Direct: true}).ID
 	zombie.directly(id)
 	zombie.stops()
@@ -467,9 +467,9 @@ func TestCrashZombie(t *testing.T) {
 		resolved   int
 	}{
 		{"execute.claimed", false, approvals.Succeeded, approvals.Succeeded, 1, 0},
-		{"execute.begun", false, approvals.OutcomeUnknown, approvals.Succeeded, 1, 1},
+		{"execute.checked", false, approvals.OutcomeUnknown, approvals.Succeeded, 1, 1},
 		{"execute.answered", false, approvals.OutcomeUnknown, approvals.Succeeded, 1, 1},
-		{"execute.begun", true, approvals.Succeeded, approvals.Succeeded, 2, 0},
+		{"execute.checked", true, approvals.Succeeded, approvals.Succeeded, 2, 0},
 	} {
 		name := "zombie " + test.point
 		if test.idempotent {

@@ -15,6 +15,7 @@ import (
 	"countersign/db/tickets"
 	"countersign/internal/concurrency/sleep"
 	"countersign/internal/deadline"
+	"countersign/jobs/crashpoint"
 )
 
 // A call leaves right after its checks. If anything comes between them, such as an outage of the database, the send intent
@@ -94,6 +95,7 @@ func (x *Execution) lastCheck(ctx context.Context) error {
 		x.err = x.recheck(ctx)
 	}
 	x.checkedAt = time.Time{}
+	crashpoint.Hit("execute.checked")
 	return x.err
 }
 
