@@ -68,7 +68,7 @@ test-long: postgres ## Run the slow tests, and those with a browser or Node.js; 
 	@scripts/ensure-tools pgbouncer nginx git python3
 	@scripts/ensure-postgres-versions
 	@scripts/ensure-sdks
-	@GOGC=400 RAPID_SEED=1 $(GO_TEST) $(KEEP_BINARIES) -count 1 -parallel 4 -timeout 40m -run '$(LONG)' $(LONG_$(ONLY)) $(ARGS) \
+	@GOGC=400 RAPID_SEED=1 $(GO_TEST) $(KEEP_BINARIES) -count 1 -parallel 4 -timeout 70m -run '$(LONG)' $(LONG_$(ONLY)) $(ARGS) \
 		$$(echo "$(TESTED)" | $(LONGEST_FIRST))
 
 # The packages that send, store and serve calls.

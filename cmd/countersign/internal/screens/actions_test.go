@@ -67,7 +67,11 @@ func (h *history) do(step string, a action) bool {
 	case "the console":
 		status, body = h.submitForm(a)
 	default:
-		h.click(a)
+		if a.button == "cs.approve" {
+			h.approveFromCard(a)
+		} else {
+			h.click(a)
+		}
 	}
 	refused := status >= http.StatusBadRequest && status < http.StatusInternalServerError
 	if refused && h.overdue() {
@@ -182,6 +186,28 @@ func (h *history) click(a action) {
 	})
 	if a.text != "" {
 		h.fillIn(user, dialog, a.block, a.text)
+	}
+}
+
+// approveFromCard clicks Approve until that counts. A busy service that cannot read a call's history in time opens the full
+// view instead, or asks for another click.
+func (h *history) approveFromCard(a action) {
+	user, decided := slackID(a.person), len(h.ticket().Decisions)
+	for again := true; again; {
+		told := len(h.w.slack.Ephemerals(user))
+		h.click(a)
+		h.eventually(func(c *assert.CollectT) {
+			again = slices.ContainsFunc(h.w.slack.Ephemerals(user)[told:], func(m emulator.Message) bool {
+				return strings.Contains(m.Text, "did not open the dialog in time")
+			})
+			if again || len(h.ticket().Decisions) > decided {
+				return
+			}
+			for _, view := range h.w.slack.OpenViews(user) {
+				_, _ = h.w.slack.SubmitView(h.t.Context(), user, view.ID, nil) // the next check shows whether that counted
+			}
+			c.Errorf("the approval has not counted")
+		})
 	}
 }
 

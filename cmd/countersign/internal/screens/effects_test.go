@@ -53,6 +53,15 @@ func TestE2ECorrectionReachesEveryOutput(t *testing.T) {
 	n.awaitTicket(n.id, `"took_effect":"yes"`)
 	settle.Wait(t, n.w.database)
 
+	tab := browsertest.Open(t, n.w.url+"/console/t/"+n.id, browsertest.Size{Width: 390, Height: 1800})
+	tab.Click(`button[value="` + operator + `"]`)
+	tab.Click("#act summary")
+	tab.Type(`[name="reason"]`, "the bank returned it")
+	tab.Click(`[name="correct"]`)
+	tab.RequireAccessible("a correction")
+	tab.Screenshot("correction")
+
+	// The polls start last, because a browser on a busy machine can take longer than they wait.
 	polled := make(chan string, 2)
 	for _, path := range []string{"/v1/tickets/" + n.id, "/v1/tickets"} {
 		_, tag, _ := second.poll(path, nil)
@@ -62,13 +71,6 @@ func TestE2ECorrectionReachesEveryOutput(t *testing.T) {
 			polled <- fmt.Sprint(status, " ", body)
 		}()
 	}
-	tab := browsertest.Open(t, n.w.url+"/console/t/"+n.id, browsertest.Size{Width: 390, Height: 1800})
-	tab.Click(`button[value="` + operator + `"]`)
-	tab.Click("#act summary")
-	tab.Type(`[name="reason"]`, "the bank returned it")
-	tab.Click(`[name="correct"]`)
-	tab.RequireAccessible("a correction")
-	tab.Screenshot("correction")
 	tab.Press(`//div[@id="act"]`, "It had no effect")
 	tab.Await("main", "no effect", "the bank returned it")
 	tab.Screenshot("corrected")
