@@ -84,7 +84,7 @@ var billing = execution.Lane{Upstream: "billing", Slots: 3}
 func TestE2EConcurrentClaimsRespectTheLimit(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	other := dbtest.Store(t, dbtest.PoolOf(t, f.url), f.outbox) // another process
+	other := dbtest.Store(t, dbtest.BatchPool(t, f.url), f.outbox) // another process
 	ids := f.readies(t, 16, "payroll-bot")
 	var claims sync.WaitGroup
 	var got, full atomic.Int32

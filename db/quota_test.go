@@ -156,7 +156,7 @@ func together(t *testing.T, stores []*db.Store, requests []tickets.SubmitRequest
 func TestASmallQuotaIsExactAcrossProcesses(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	other := dbtest.Store(t, dbtest.PoolOf(t, f.url), &dbtest.Outbox{})
+	other := dbtest.Store(t, dbtest.BatchPool(t, f.url), &dbtest.Outbox{})
 	requests := make([]tickets.SubmitRequest, 0, 150)
 	for range 150 {
 		requests = append(requests, limited(t, "payroll-bot", 9))
@@ -168,7 +168,7 @@ func TestASmallQuotaIsExactAcrossProcesses(t *testing.T) {
 func TestALargeQuotaIsOvershotByASixteenthForEachProcessAtMost(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	other := dbtest.Store(t, dbtest.PoolOf(t, f.url), &dbtest.Outbox{})
+	other := dbtest.Store(t, dbtest.BatchPool(t, f.url), &dbtest.Outbox{})
 	requests := make([]tickets.SubmitRequest, 0, 300)
 	for range 300 {
 		requests = append(requests, limited(t, "payroll-bot", 160))

@@ -63,7 +63,7 @@ var races = map[string]race{
 func TestTwoApproversAtOnceMakeOneDecision(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	stores := []*db.Store{f.store, dbtest.Store(t, dbtest.PoolOf(t, f.url), &dbtest.Outbox{})}
+	stores := []*db.Store{f.store, dbtest.Store(t, dbtest.BatchPool(t, f.url), &dbtest.Outbox{})}
 	total := defaultRaces
 	if text := os.Getenv("RACES"); text != "" {
 		var err error

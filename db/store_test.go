@@ -221,7 +221,7 @@ func TestTheSameKeyFindsTheSameTicket(t *testing.T) {
 func TestConcurrentSubmitsOfOneKeyMakeOneTicket(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	other := dbtest.Store(t, dbtest.PoolOf(t, f.url), &dbtest.Outbox{})
+	other := dbtest.Store(t, dbtest.BatchPool(t, f.url), &dbtest.Outbox{})
 	const keys, tries = 10, 20
 	var wg sync.WaitGroup
 	all := make([]sync.Map, keys)
@@ -303,7 +303,7 @@ func TestTwoApproversAtOnceBothCount(t *testing.T) {
 func TestWaitReturnsWhenAnotherProcessChangesTheTicket(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	other := dbtest.Store(t, dbtest.PoolOf(t, f.url), &dbtest.Outbox{})
+	other := dbtest.Store(t, dbtest.BatchPool(t, f.url), &dbtest.Outbox{})
 	go other.Listen(t.Context())
 	id := f.submit(t, plan(stage(1))).ID
 	woken := make(chan error, 1)

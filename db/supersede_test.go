@@ -119,7 +119,7 @@ func TestE2EATicketThatCannotBeSupersededLeavesNothingOfTheNewOne(t *testing.T) 
 func TestE2EOneOfConcurrentSupersedesWins(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	other := dbtest.Store(t, dbtest.PoolOf(t, f.url), &dbtest.Outbox{})
+	other := dbtest.Store(t, dbtest.BatchPool(t, f.url), &dbtest.Outbox{})
 	for round := range 25 {
 		old := prepare(t, f.store, verb{})
 		var won atomic.Value

@@ -33,7 +33,7 @@ func TestE2ECachedTicketEqualsStoredTicket(t *testing.T) {
 func TestAChangeByAnotherProcessIsSeenAtOnce(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	other := dbtest.Store(t, dbtest.PoolOf(t, f.url), f.outbox)
+	other := dbtest.Store(t, dbtest.BatchPool(t, f.url), f.outbox)
 	ids := []string{f.open(t, eventful(), nil).ID, f.open(t, eventful(), nil).ID, f.open(t, eventful(), nil).ID}
 	for i, id := range ids {
 		_, err := other.Advance(t.Context(), tickets.Ref{ID: id}, verbs["Decide"].do)

@@ -102,7 +102,7 @@ func TestCallDuringARestoreStopStaysAPossibleCopy(t *testing.T) {
 func TestBudgetCoversOneOfConcurrentSimilarCalls(t *testing.T) {
 	t.Parallel()
 	f := setup(t)
-	stores := []*db.Store{f.store, dbtest.Store(t, dbtest.PoolOf(t, f.url), &dbtest.Outbox{})}
+	stores := []*db.Store{f.store, dbtest.Store(t, dbtest.BatchPool(t, f.url), &dbtest.Outbox{})}
 	var all sync.WaitGroup
 	for i := range 30 * 4 {
 		r := forInvoices(budgeted(t, "b"+strconv.Itoa(i%4), "1"), []string{"a", "A", "a-", "a0"}[i%4]+strconv.Itoa(1+i/4))
