@@ -190,7 +190,7 @@ func (h *history) click(a action) {
 }
 
 // approveFromCard clicks Approve until that counts. A busy service that cannot read a call's history in time opens the full
-// view instead, or asks for another click.
+// view instead. If that fails too, it says so in one of two ways.
 func (h *history) approveFromCard(a action) {
 	user, decided := slackID(a.person), len(h.ticket().Decisions)
 	for again := true; again; {
@@ -198,7 +198,7 @@ func (h *history) approveFromCard(a action) {
 		h.click(a)
 		h.eventually(func(c *assert.CollectT) {
 			again = slices.ContainsFunc(h.w.slack.Ephemerals(user)[told:], func(m emulator.Message) bool {
-				return strings.Contains(m.Text, "did not open the dialog in time")
+				return strings.Contains(m.Text, "did not open the dialog in time") || strings.Contains(m.Text, "that you must read first")
 			})
 			if again || len(h.ticket().Decisions) > decided {
 				return

@@ -493,3 +493,13 @@ func (b *briefingWorld) glance(random *rand.Rand, w way, person string) (s drawn
 	s = w.open(b, unavailable{}, person, open[random.IntN(len(open))])
 	return s, s.approve != nil && (w.list || !graveWarning.MatchString(s.text))
 }
+
+func TestE2ECommandLineAsksNothingIfTheApprovalCannotCount(t *testing.T) {
+	t.Parallel()
+	b := newBriefingWorld(t, "rules:\n"+rulesFor("pay", "", approvers))
+	id := (&played{briefingWorld: b, path: "/pay/card/1"}).same("", nil)
+	b.decide("bo00", id, "deny", nil)
+	s := b.prompt(t, "chen00", id)
+	require.NotContains(t, s.text, "Type yes")
+	require.Empty(t, s.approve())
+}

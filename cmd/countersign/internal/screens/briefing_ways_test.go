@@ -266,7 +266,7 @@ func (b *briefingWorld) consolePage(_ require.TestingT, person, id string) drawn
 	}}
 }
 
-// terminal is the input and the output of a command. It passes on what was printed whenever the command asks, or ends.
+// terminal is the input and the output of a command. It passes on what was printed whenever the command asks.
 type terminal struct {
 	lockedBuffer
 	printed, typed chan string
@@ -283,14 +283,23 @@ func (b *briefingWorld) prompt(_ require.TestingT, person, id string) drawn {
 	env := map[string]string{"COUNTERSIGN_URL": b.w.url, "COUNTERSIGN_KEY": keyOf(person)}
 	x := &terminal{printed: make(chan string, 3), typed: make(chan string, 1)}
 	b.t.Cleanup(func() { close(x.typed) })
+	ended := make(chan struct{})
 	go func() {
+		defer close(ended)
 		cli.Run(b.t.Context(), "test", []string{"approve", id}, func(name string) string { return env[name] }, x, x, x)
-		x.printed <- x.String()
 	}()
-	shown := <-x.printed
+	screen := func() string {
+		select {
+		case text := <-x.printed:
+			return text
+		case <-ended: // it asks nothing if the approval cannot count
+			return x.String()
+		}
+	}
+	shown := screen()
 	return drawn{shown, func() string {
 		x.typed <- "yes"
-		return strings.TrimPrefix(<-x.printed, shown)
+		return strings.TrimPrefix(screen(), shown)
 	}}
 }
 
