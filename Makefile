@@ -33,6 +33,10 @@ HEAVY := BrowserEveryPageFitsEveryWidth AlertsMatchTheLogsOfRandomUpstreams \
 HEAVY_PATTERN := $(LONG)($(subst $() ,|,$(HEAVY)))$$
 LONG_light := -skip '$(HEAVY_PATTERN)'
 LONG_heavy := -run '$(HEAVY_PATTERN)'
+# The package screens starts a whole service for each test, and takes longer than all others together. It is a part of its own.
+LONG_screens := $(LONG_light)
+PACKAGES_light := | grep -v /screens$$
+PACKAGES_screens := | grep /screens$$
 # The packages that take longest start first, so that none of them runs alone at the end.
 LONGEST_FIRST := sed -E 's,^countersign/(cmd/countersign/internal/(cli|screens)|db|jobs|jobs/notify|test/(sdktest|smoke))$$, &,' | LC_ALL=C sort
 # Go links every test binary again in each run, unless -o keeps it. Packages with tests therefore need different names.
@@ -62,14 +66,14 @@ test: postgres ## Run the tests; needs only Go and Postgres
 	@GOGC=400 RAPID_SEED=1 $(GO_TEST_LIVE) $(KEEP_BINARIES) $(if $(TEST_DATABASE_URL),-count 1) \
 		-p $$(($$(getconf _NPROCESSORS_ONLN) + 1)) -timeout 15m -skip '$(LONG)' $(ARGS) $(TESTED)
 
-test-long: postgres ## Run the slow tests, and those with a browser or Node.js; ONLY=light or ONLY=heavy runs a part
+test-long: postgres ## Run the slow tests, and those with a browser or Node.js; ONLY=light, heavy or screens runs a part
 	@scripts/ensure-chromium
 	@scripts/ensure-promtool
 	@scripts/ensure-tools pgbouncer nginx git python3
 	@scripts/ensure-postgres-versions
 	@scripts/ensure-sdks
 	@GOGC=400 RAPID_SEED=1 $(GO_TEST) $(KEEP_BINARIES) -count 1 -parallel 4 -timeout 70m -run '$(LONG)' $(LONG_$(ONLY)) $(ARGS) \
-		$$(echo "$(TESTED)" | $(LONGEST_FIRST))
+		$$(echo "$(TESTED)" $(PACKAGES_$(ONLY)) | $(LONGEST_FIRST))
 
 # The packages that send, store and serve calls.
 RACE_PKGS := ./api ./api/gate ./api/mcp ./api/proxy ./db ./internal/concurrency/... ./internal/egress \
@@ -223,6 +227,7 @@ release: ## Build archives, Debian packages, images and SBOMs in out/release
 release-check: ## Run the slower checks that a release needs besides .ci/run; needs root on Debian, and micromamba
 	@scripts/steps --keep-going \
 		'test-long ONLY=heavy' \
+		'test-long ONLY=screens' \
 		compat \
 		test-upgrade-page \
 		test-install \
