@@ -9,6 +9,7 @@ import (
 
 	"countersign/client"
 	"countersign/internal/concurrency/sleep"
+	"countersign/slack/emulator"
 )
 
 type ticket = client.Ticket
@@ -83,11 +84,10 @@ func (s *simulation) decide(ctx context.Context, t ticket) (ignored bool) {
 		s.update(t.ID, func(a *acts) { a.ignored = true })
 		return true
 	}
-	delay := oneOf(d, 0, time.Second, time.Second, 5*time.Second)
+	sleep.For(ctx, oneOf(d, 0, time.Second, time.Second, 5*time.Second))
 	if h == clicks {
-		delay += 3 * time.Second // for the card
+		s.awaitCard(ctx, i)
 	}
-	sleep.For(ctx, delay)
 	for id := t.ID; ctx.Err() == nil; sleep.For(ctx, 500*time.Millisecond) {
 		t, err := s.read(ctx, id)
 		s.secrets.read(inAPI, id, string(t.Raw))
@@ -164,19 +164,38 @@ func (s *simulation) looksPaid(i *intent, t ticket) bool {
 	return false
 }
 
-// click approves the newest card that names an invoice, if it has that button. If the button opens the full view, the person
-// approves there.
-func (s *simulation) click(ctx context.Context, i *intent, person string) error {
+// card returns the newest card that names an invoice and has the button Approve.
+func (s *simulation) card(i *intent) (emulator.Message, bool) {
 	for _, m := range slices.Backward(s.slack.Messages(i.team.channel())) {
 		if _, offered := m.Button("cs.approve"); offered && strings.Contains(m.Text, i.invoice) {
-			s.count("a click in Slack")
-			if _, err := s.slack.Click(ctx, slackID(person), m.Channel, m.TS, "cs.approve", true); err != nil {
-				return err
-			}
-			return s.approveInFullView(ctx, i, person)
+			return m, true
 		}
 	}
-	return nil
+	return emulator.Message{}, false
+}
+
+// awaitCard waits for a card, which is late on a busy machine. It gives up, because a call in a batch gets none.
+func (s *simulation) awaitCard(ctx context.Context, i *intent) {
+	ctx, cancel := context.WithTimeout(ctx, 25*time.Second)
+	defer cancel()
+	for ; ctx.Err() == nil; sleep.For(ctx, time.Second) {
+		if _, posted := s.card(i); posted {
+			return
+		}
+	}
+}
+
+// click approves on an invoice's card, if it has one. If the button opens the full view, the person approves there.
+func (s *simulation) click(ctx context.Context, i *intent, person string) error {
+	m, posted := s.card(i)
+	if !posted {
+		return nil
+	}
+	s.count("a click in Slack")
+	if _, err := s.slack.Click(ctx, slackID(person), m.Channel, m.TS, "cs.approve", true); err != nil {
+		return err
+	}
+	return s.approveInFullView(ctx, i, person)
 }
 
 func (s *simulation) approveInFullView(ctx context.Context, i *intent, person string) error {
